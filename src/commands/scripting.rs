@@ -267,12 +267,11 @@ fn evaluate(
 ) -> Result<(), CommandError> {
     let body = args.next()?;
     let keys = read_keys_count(args)?;
-    let sha = ScriptSha::of(body);
     core.execution
         .scripts_mut()
         .sync_version(core.group.keyspace().scripts.scripts_version());
     // Again, because a SCRIPT FLUSH may have run since the command was queued.
-    kept::keep(core, session, body);
+    let sha = kept::keep(core, session, body).unwrap_or_else(|| ScriptSha::of(body));
     let flags = cache(core, sha, body)?;
     let vm = take(core)?;
     start(

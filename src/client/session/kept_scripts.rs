@@ -31,7 +31,8 @@ pub(crate) struct KeptScript {
 /// A connection's scripts, the most recently used first.
 #[derive(Debug, Default)]
 pub(crate) struct KeptScripts {
-    scripts: VecDeque<KeptScript>,
+    /// Each with the checksum of its source code.
+    scripts: VecDeque<(u32, KeptScript)>,
     churn: usize,
 }
 
@@ -47,7 +48,7 @@ impl KeptScripts {
 
     /// Finds a script, and marks it as used.
     pub(crate) fn by_sha(&mut self, sha: &ScriptSha) -> Option<&mut KeptScript> {
-        self.touch(|source| source.sha == *sha)
+        self.touch(|_, source| source.sha == *sha)
     }
 
     /// Like [`Self::by_sha`], for a command of the client.
@@ -57,22 +58,28 @@ impl KeptScripts {
         Some(script)
     }
 
-    /// Like [`Self::by_sha`]. Comparing source code is faster than hashing it.
+    /// Like [`Self::by_sha`]. A checksum is much cheaper than SHA-1, and saves the comparison with
+    /// each script that differs only near its end.
     pub(crate) fn by_body(&mut self, body: &[u8]) -> Option<&mut KeptScript> {
-        self.touch(|source| *source.body == *body)
+        let wanted = crc32fast::hash(body);
+        self.touch(|checksum, source| checksum == wanted && *source.body == *body)
     }
 
-    fn touch(&mut self, is_wanted: impl Fn(&ScriptSource) -> bool) -> Option<&mut KeptScript> {
-        let at = self.scripts.iter().position(|it| is_wanted(&it.source))?;
-        let script = self.scripts.remove(at)?;
-        self.scripts.push_front(script);
-        self.scripts.front_mut()
+    fn touch(&mut self, is_wanted: impl Fn(u32, &ScriptSource) -> bool) -> Option<&mut KeptScript> {
+        let mut scripts = self.scripts.iter();
+        let at = scripts.position(|(checksum, it)| is_wanted(*checksum, &it.source))?;
+        if at > 0 {
+            let script = self.scripts.remove(at)?;
+            self.scripts.push_front(script);
+        }
+        self.scripts.front_mut().map(|(_, script)| script)
     }
 
     /// Adds a script that is not kept yet.
     pub(crate) fn insert(&mut self, script: KeptScript) {
         self.churn += 1 + script.source.body.len() / CHURN_UNIT_BYTES;
-        self.scripts.push_front(script);
+        let checksum = crc32fast::hash(&script.source.body);
+        self.scripts.push_front((checksum, script));
         self.evict_while(|count| count > EVALUATED_MAX);
     }
 
@@ -80,7 +87,7 @@ impl KeptScripts {
     /// for the latest.
     pub(crate) fn evict_one_offs(&mut self) {
         let mut is_latest = true;
-        self.scripts.retain(|it| {
+        self.scripts.retain(|(_, it)| {
             std::mem::take(&mut is_latest) || it.is_named || Rc::strong_count(&it.source) > 1
         });
     }
@@ -98,8 +105,46 @@ impl KeptScripts {
 
     /// Records that the leader may have none of the scripts.
     pub(crate) fn forget_leader(&mut self) {
-        for script in &mut self.scripts {
+        for (_, script) in &mut self.scripts {
             script.is_at_leader = false;
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::client::script_sources::ScriptSources;
+
+    fn keeping(bodies: &[&[u8]]) -> KeptScripts {
+        let (mut kept, sources) = (KeptScripts::default(), ScriptSources::default());
+        for body in bodies {
+            kept.insert(KeptScript {
+                source: sources.share(body),
+                flushes_count: 0,
+                is_at_leader: false,
+                is_named: false,
+            });
+        }
+        kept
+    }
+
+    #[test]
+    fn a_script_is_found_by_its_text_as_by_its_sha_even_if_checksums_collide() {
+        let bodies: [&[u8]; 4] = [b"plumless", b"return 1", b"buckeroo", b"return 2"];
+        assert_eq!(crc32fast::hash(bodies[0]), crc32fast::hash(bodies[2]));
+        let order = |kept: &KeptScripts| -> Vec<_> {
+            kept.scripts.iter().map(|(_, it)| it.source.sha).collect()
+        };
+        for count in 0..=bodies.len() {
+            let (mut one, mut other) = (keeping(&bodies[..count]), keeping(&bodies[..count]));
+            for at in [2, 0, 0, 3, 2, 1] {
+                let sha = ScriptSha::of(bodies[at]);
+                let want = (at < count).then_some(sha);
+                assert_eq!(one.by_body(bodies[at]).map(|it| it.source.sha), want);
+                assert_eq!(other.by_sha(&sha).map(|it| it.source.sha), want);
+                assert_eq!(order(&one), order(&other));
+            }
         }
     }
 }

@@ -61,26 +61,32 @@ pub(crate) fn note_line(core: &mut Core, session: &mut Session, line: &[&[u8]]) 
     }
 }
 
-/// Keeps a script for a session until the next SCRIPT FLUSH.
-pub(crate) fn keep(core: &mut Core, session: &mut Session, body: &[u8]) {
+/// Keeps a script for a session until the next SCRIPT FLUSH. Returns its SHA-1, unless it is too
+/// large to keep.
+pub(crate) fn keep(core: &mut Core, session: &mut Session, body: &[u8]) -> Option<ScriptSha> {
     let flushes_count = core.group.keyspace().scripts.flushes_count();
     let bytes_max = core.config.script_kept_bytes_max;
     if let Some(script) = session.scripts.by_body(body) {
         script.flushes_count = script.flushes_count.max(flushes_count);
         script.is_at_leader = false;
-    } else if body.len() < bytes_max / 2 {
-        let script = KeptScript {
-            source: core.execution.scripts().sources.share(body),
-            flushes_count,
-            is_at_leader: false,
-            is_named: false,
-        };
-        session.scripts.insert(script);
-        if core.execution.scripts().sources.bytes() > bytes_max {
-            // With room to spare, so that the sessions are seldom sorted.
-            shrink_to(core, session, bytes_max - bytes_max / 4);
-        }
+        return Some(script.source.sha);
     }
+    if body.len() >= bytes_max / 2 {
+        return None;
+    }
+    let source = core.execution.scripts().sources.share(body);
+    let sha = source.sha;
+    session.scripts.insert(KeptScript {
+        source,
+        flushes_count,
+        is_at_leader: false,
+        is_named: false,
+    });
+    if core.execution.scripts().sources.bytes() > bytes_max {
+        // With room to spare, so that the sessions are seldom sorted.
+        shrink_to(core, session, bytes_max - bytes_max / 4);
+    }
+    Some(sha)
 }
 
 /// Takes scripts from the connections that have sent the most, one-off scripts first. A library with
