@@ -14,9 +14,9 @@ use mimalloc::MiMalloc;
 
 /// A thread flushes its local count once it reaches this many bytes, in either direction.
 const FLUSH_THRESHOLD_BYTES: isize = 32 * 1024;
-/// Every block of mimalloc has this alignment. [`MiMalloc`] requests it anyway, and the padding for
-/// that moves a block that fills its size class into the next one, which is up to 25 % larger.
-const NATURAL_ALIGNMENT: usize = align_of::<usize>();
+/// Every block of mimalloc has this alignment, except those of the smallest size class. Lua and hash
+/// tables ask for it.
+const NATURAL_ALIGNMENT: usize = 16;
 /// A larger block has a page of its own.
 const CLASS_BYTES_MAX: usize = 512 << 10;
 
@@ -44,13 +44,14 @@ thread_local! {
 #[derive(Debug)]
 pub struct Counting;
 
-// SAFETY: the signatures match those of the linked mimalloc, and any thread may call these
+// SAFETY: the signatures match those of the linked mimalloc, and any thread may call the safe
 // functions at any time.
 unsafe extern "C" {
     safe fn mi_thread_init();
     safe fn mi_collect(force: bool);
     safe fn mi_malloc(size: usize) -> *mut c_void;
     safe fn mi_zalloc(size: usize) -> *mut c_void;
+    fn mi_realloc(block: *mut c_void, size: usize) -> *mut c_void;
 }
 
 /// `mi_heap_area_t`.
@@ -304,6 +305,14 @@ const fn class_bytes(size: usize) -> usize {
     }
 }
 
+/// Whether a plain block of this size has the alignment. [`MiMalloc`] would request it anyway. That
+/// is slower, and its padding moves a block that fills its size class into the next one, which is
+/// up to 25 % larger.
+#[inline]
+const fn is_naturally_aligned(size: usize, alignment: usize) -> bool {
+    alignment <= align_of::<usize>() || alignment <= NATURAL_ALIGNMENT && class_bytes(size) > 8
+}
+
 #[inline]
 fn signed(bytes: usize) -> isize {
     // No allocation is larger than isize::MAX, by the contract of `Layout`.
@@ -316,7 +325,7 @@ unsafe impl GlobalAlloc for Counting {
     #[inline]
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
         count(signed(layout.size()), padding(layout.size()));
-        if layout.align() <= NATURAL_ALIGNMENT {
+        if is_naturally_aligned(layout.size(), layout.align()) {
             return mi_malloc(layout.size()).cast();
         }
         // SAFETY: mimalloc has the same requirements as this method.
@@ -333,7 +342,7 @@ unsafe impl GlobalAlloc for Counting {
     #[inline]
     unsafe fn alloc_zeroed(&self, layout: Layout) -> *mut u8 {
         count(signed(layout.size()), padding(layout.size()));
-        if layout.align() <= NATURAL_ALIGNMENT {
+        if is_naturally_aligned(layout.size(), layout.align()) {
             return mi_zalloc(layout.size()).cast();
         }
         // SAFETY: mimalloc has the same requirements as this method.
@@ -347,11 +356,12 @@ unsafe impl GlobalAlloc for Counting {
             signed(new_size) - signed(size),
             padding(new_size) - padding(size),
         );
+        if !is_naturally_aligned(new_size, layout.align()) {
+            // SAFETY: mimalloc has the same requirements as this method.
+            return unsafe { MiMalloc.realloc(pointer, layout, new_size) };
+        }
         // mimalloc would keep a block of up to twice the new size, and its page would look full.
-        if class_bytes(new_size) < size
-            && size <= CLASS_BYTES_MAX
-            && layout.align() <= NATURAL_ALIGNMENT
-        {
+        if class_bytes(new_size) < size && size <= CLASS_BYTES_MAX {
             let smaller: *mut u8 = mi_malloc(new_size).cast();
             if !smaller.is_null() {
                 // SAFETY: both blocks have at least `new_size` bytes, and the caller gives up the old one.
@@ -362,8 +372,8 @@ unsafe impl GlobalAlloc for Counting {
             }
             return smaller;
         }
-        // SAFETY: mimalloc has the same requirements as this method.
-        unsafe { MiMalloc.realloc(pointer, layout, new_size) }
+        // SAFETY: the block is mimalloc's. It keeps its address, or moves to a plain block that is aligned.
+        unsafe { mi_realloc(pointer.cast(), new_size).cast() }
     }
 }
 
@@ -401,6 +411,27 @@ mod tests {
                     assert_eq!(block.addr() % NATURAL_ALIGNMENT, 0);
                     assert_eq!(mi_usable_size(block.cast()), size);
                     Counting.dealloc(block, layout);
+                }
+            }
+        }
+    }
+
+    #[test]
+    fn blocks_have_their_alignment_at_every_size_and_after_resizing() {
+        let sizes = (1..=300).chain((9..=22).flat_map(|bits| [(1 << bits) - 8, (1 << bits) + 8]));
+        for (size, alignment) in sizes.flat_map(|size| [8, 16, 32].map(|it| (size, it))) {
+            let layout = |size| Layout::from_size_align(size, alignment).unwrap();
+            // SAFETY: no size is zero, and each block is used and freed with its current layout.
+            unsafe {
+                // Neighbours in a page differ in their alignment.
+                let blocks = [(); 4].map(|()| Counting.alloc(layout(size)));
+                for (block, new_size) in blocks.into_iter().zip([1, 24, size + 8, 3 * size]) {
+                    assert_eq!(block.addr() % alignment, 0, "{size}");
+                    block.write(7);
+                    let block = Counting.realloc(block, layout(size), new_size);
+                    let found = (block.addr() % alignment, block.read());
+                    assert_eq!(found, (0, 7), "{size} to {new_size}");
+                    Counting.dealloc(block, layout(new_size));
                 }
             }
         }
