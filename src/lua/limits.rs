@@ -11,6 +11,8 @@ use mlua::Lua;
 /// Error messages, log lines and chunk names are truncated to this fraction of the memory limit.
 /// The server copies them several times, and UTF-8 replacement can triple their size.
 const MESSAGE_DIVISOR: usize = 16;
+/// The most that [`prepaid`] accepts. No table reaches Lua's limit of 2^26 elements with it.
+const PREPAID_BYTES_MAX: usize = 256 << 20;
 
 /// What a script may use.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -34,6 +36,25 @@ pub(crate) fn set_memory(lua: &Lua, bytes_max: usize, reserved_bytes: usize) -> 
     Ok(())
 }
 
+/// Runs `work`, which must allocate at most `bytes_max` on the Lua heap and run no script code.
+///
+/// Under a memory limit, mlua makes a protected call for each new string, table and element, which
+/// costs five times as much as the operation. So the limit is lifted where `work` cannot reach it.
+pub(crate) fn prepaid<R>(lua: &Lua, bytes_max: usize, work: impl FnOnce() -> R) -> R {
+    let limit = lua.set_memory_limit(0).unwrap_or(0);
+    // A new string may also double the table of all strings, which is smaller than the heap.
+    let worst = lua
+        .used_memory()
+        .saturating_mul(2)
+        .saturating_add(bytes_max);
+    if bytes_max > PREPAID_BYTES_MAX || worst > limit {
+        drop(lua.set_memory_limit(limit));
+    }
+    let result = work();
+    drop(lua.set_memory_limit(limit));
+    result
+}
+
 /// The largest buffer that Rust code may build for a script.
 pub(crate) fn buffer_bytes_max(lua: &Lua) -> usize {
     let limit = lua.app_data_ref::<MemoryLimit>();
@@ -54,3 +75,6 @@ pub(crate) fn message(lua: &Lua, bytes: &[u8]) -> String {
 pub(crate) fn truncated(bytes: &[u8], bytes_max: usize) -> String {
     String::from_utf8_lossy(bytes.get(..bytes_max).unwrap_or(bytes)).into_owned()
 }
+
+#[cfg(test)]
+mod tests;

@@ -10,12 +10,15 @@ use crate::{limits, native};
 
 /// The deepest nesting. It also stops tables that contain themselves.
 const DEPTH_MAX: usize = 256;
+/// Reading a table allocates only the names of the special fields.
+const NAMES_BYTES_MAX: usize = 1 << 10;
 const TOO_LARGE: &str = "the reply of this script is larger than holdfast-script-memory-max allows";
 
 /// If the value is an error table: its message, and whether the error statistics already include it.
 pub(crate) fn error_of(lua: &Lua, value: &Value) -> Option<(String, bool)> {
     let table = value.as_table()?;
-    let Ok(Value::String(text)) = table.raw_get("err") else {
+    let Ok(Value::String(text)) = limits::prepaid(lua, NAMES_BYTES_MAX, || table.raw_get("err"))
+    else {
         return None;
     };
     let counted = table.raw_get::<bool>("ignore_error_stats_update");
@@ -40,7 +43,7 @@ pub(crate) fn write(
         scratch: reply,
         out: Output::new(lua),
     };
-    writer.table(table, 0)?;
+    limits::prepaid(lua, NAMES_BYTES_MAX, || writer.table(table, 0))?;
     let bytes = writer.out.bytes().map_err(|_| too_large())?;
     writer.scratch.raw(bytes);
     Ok(())

@@ -12,10 +12,13 @@ use std::rc::Rc;
 
 use mlua::{Lua, MultiValue, Table, Value};
 
+use crate::limits;
 use crate::native::{self, NativeError, bad_argument};
 
 /// The nesting limit, whatever a script sets. It protects the Rust stack.
 const DEPTH_LIMIT: usize = 1000;
+/// The most heap that decoding takes for one byte: `[` makes a table, and an element in another.
+pub(crate) const HEAP_BYTES_PER_BYTE_MAX: usize = 256;
 const PRECISION_MAX: i32 = 14;
 /// A table whose metatable has this field is encoded as an array, even if it is empty.
 const ARRAY_MARK: &str = "__is_cjson_array";
@@ -82,7 +85,9 @@ pub(crate) fn table(lua: &Lua) -> mlua::Result<Table> {
         let arguments = MultiValue::from_iter([only(arguments)?]);
         let json = native::string_at(lua, &arguments, 1)?;
         let settings = *settings.borrow();
-        decode::read(lua, &json.as_bytes(), &settings)
+        let json = json.as_bytes();
+        let bytes_max = json.len().saturating_mul(HEAP_BYTES_PER_BYTE_MAX);
+        limits::prepaid(lua, bytes_max, || decode::read(lua, &json, &settings))
     };
     library.raw_set("decode", native::function(lua, &[], decode)?)?;
     sizes(lua, &library, &shared)?;
@@ -138,7 +143,7 @@ fn choice(lua: &Lua, arguments: &MultiValue, words: &[&str]) -> Result<Option<us
     match words.iter().position(|known| known.as_bytes() == &*word) {
         Some(place) => Ok(Some(place)),
         None => {
-            let word = crate::limits::message(lua, &word);
+            let word = limits::message(lua, &word);
             bad_argument(1, format!("invalid option '{word}'"))
         }
     }

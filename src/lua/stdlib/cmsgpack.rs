@@ -2,6 +2,7 @@
 
 use mlua::{Lua, MultiValue, String as LuaString, Table, Value};
 
+use crate::limits;
 use crate::native::ArgType::Str;
 use crate::native::{self, NativeError, Shape, bad_argument, number_at, string_at, text};
 use crate::output::Output;
@@ -9,6 +10,8 @@ use crate::output::Output;
 /// Deeper tables are encoded as nil, as in Redis.
 const WRITTEN_DEPTH_MAX: usize = 16;
 const READ_DEPTH_MAX: usize = 128;
+/// The most heap that decoding takes for one byte. Each open array may reserve 16 bytes for it.
+pub(crate) const HEAP_BYTES_PER_BYTE_MAX: usize = 256 + 16 * (READ_DEPTH_MAX + 1);
 
 /// Creates the library's table.
 pub(crate) fn table(lua: &Lua) -> mlua::Result<Table> {
@@ -194,13 +197,16 @@ fn read_several(
         rest: data.get(offset..).unwrap_or_default(),
     };
     let mut values = MultiValue::new();
-    while !reader.rest.is_empty() && values.len() < limit {
-        if values.len() >= VALUES_MAX {
-            return text("too many results to unpack");
+    let bytes_max = reader.rest.len().saturating_mul(HEAP_BYTES_PER_BYTE_MAX);
+    limits::prepaid(lua, bytes_max, || {
+        while !reader.rest.is_empty() && values.len() < limit {
+            if values.len() >= VALUES_MAX {
+                return text("too many results to unpack");
+            }
+            values.push_back(reader.value(0)?);
         }
-        values.push_back(reader.value(0)?);
-    }
-    Ok((values, data.len() - reader.rest.len()))
+        Ok((values, data.len() - reader.rest.len()))
+    })
 }
 
 struct Reader<'a> {
@@ -289,7 +295,7 @@ impl Reader<'_> {
             .lua
             .create_table_with_capacity(count.min(self.rest.len()), 0)?;
         for index in 1..=count {
-            table.raw_set(index, self.value(depth + 1)?)?;
+            table.raw_seti(index, self.value(depth + 1)?)?;
         }
         Ok(Value::Table(table))
     }

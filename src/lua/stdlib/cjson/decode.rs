@@ -1,5 +1,7 @@
 //! `cjson.decode`: JSON to Lua values.
 
+use std::borrow::Cow;
+
 use mlua::{Lua, Value};
 
 use super::{ARRAY_METATABLE, DEPTH_LIMIT, Invalid, Settings, number};
@@ -26,15 +28,15 @@ pub(super) fn read(lua: &Lua, json: &[u8], settings: &Settings) -> Result<Value,
 }
 
 /// A JSON token.
-#[derive(Clone, Debug, PartialEq)]
-enum Token {
+#[derive(Debug)]
+enum Token<'a> {
     ObjectBegin,
     ObjectEnd,
     ArrayBegin,
     ArrayEnd,
     Colon,
     Comma,
-    String(Vec<u8>),
+    String(Cow<'a, [u8]>),
     Number(f64),
     Boolean(bool),
     Null,
@@ -42,7 +44,7 @@ enum Token {
     Invalid(&'static str),
 }
 
-impl Token {
+impl Token<'_> {
     /// The name that lua-cjson uses in errors.
     const fn name(&self) -> &'static str {
         match self {
@@ -74,8 +76,8 @@ struct Reader<'a> {
     steps: Steps<'a>,
 }
 
-impl Reader<'_> {
-    fn rest(&self) -> &[u8] {
+impl<'a> Reader<'a> {
+    fn rest(&self) -> &'a [u8] {
         self.json.get(self.at..).unwrap_or_default()
     }
 
@@ -99,7 +101,7 @@ impl Reader<'_> {
         self.value_of(token, depth)
     }
 
-    fn value_of(&mut self, token: Token, depth: usize) -> Result<Value, NativeError> {
+    fn value_of(&mut self, token: Token<'_>, depth: usize) -> Result<Value, NativeError> {
         self.steps.take()?;
         Ok(match token {
             Token::String(string) => Value::String(self.lua.create_string(&string)?),
@@ -126,14 +128,14 @@ impl Reader<'_> {
         self.check_depth(depth)?;
         let table = self.lua.create_table()?;
         let mut token = self.token()?;
-        if token == Token::ObjectEnd {
+        if matches!(token, Token::ObjectEnd) {
             return Ok(Value::Table(table));
         }
         loop {
             let Token::String(name) = token else {
                 return self.expected("object key string");
             };
-            if self.token()? != Token::Colon {
+            if !matches!(self.token()?, Token::Colon) {
                 return self.expected("colon");
             }
             let value = self.value(depth)?;
@@ -154,12 +156,12 @@ impl Reader<'_> {
             table.set_metatable(Some(metatable))?;
         }
         let mut token = self.token()?;
-        if token == Token::ArrayEnd {
+        if matches!(token, Token::ArrayEnd) {
             return Ok(Value::Table(table));
         }
         for index in 1.. {
             let value = self.value_of(token, depth)?;
-            table.raw_set(index, value)?;
+            table.raw_seti(index, value)?;
             match self.token()? {
                 Token::ArrayEnd => break,
                 Token::Comma => token = self.token()?,
@@ -171,11 +173,11 @@ impl Reader<'_> {
 
     // ---- tokens --------------------------------------------------------------------------------
 
-    fn token(&mut self) -> Result<Token, NativeError> {
+    fn token(&mut self) -> Result<Token<'a>, NativeError> {
         let blank = self
             .rest()
             .iter()
-            .take_while(|byte| b" \t\r\n".contains(byte));
+            .take_while(|byte| matches!(byte, b' ' | b'\t' | b'\r' | b'\n'));
         self.at += blank.count();
         self.start_of_last = self.at;
         self.wrong_at = self.at;
@@ -198,7 +200,7 @@ impl Reader<'_> {
         })
     }
 
-    fn word(&mut self) -> Token {
+    fn word(&mut self) -> Token<'a> {
         let rest = self.rest();
         if matches!(rest, [b'-' | b'0'..=b'9', ..]) {
             return if self.settings.decode_invalid == Invalid::Refused && is_extended(rest) {
@@ -223,7 +225,7 @@ impl Reader<'_> {
         Token::Invalid("invalid token")
     }
 
-    fn number(&mut self) -> Token {
+    fn number(&mut self) -> Token<'a> {
         match number::prefix(self.rest()) {
             Some((number, bytes)) => {
                 self.at += bytes;
@@ -233,8 +235,8 @@ impl Reader<'_> {
         }
     }
 
-    fn string(&mut self) -> Result<Token, NativeError> {
-        let mut string = Vec::new();
+    fn string(&mut self) -> Result<Token<'a>, NativeError> {
+        let mut string = Cow::<[u8]>::Borrowed(&[]);
         loop {
             self.steps.take()?;
             let plain = self
@@ -242,7 +244,11 @@ impl Reader<'_> {
                 .iter()
                 .take_while(|&&byte| byte != b'"' && byte != b'\\');
             let count = plain.count();
-            string.extend_from_slice(self.rest().get(..count).unwrap_or_default());
+            let plain = self.rest().get(..count).unwrap_or_default();
+            match &mut string {
+                Cow::Borrowed(first) => *first = plain,
+                Cow::Owned(unescaped) => unescaped.extend_from_slice(plain),
+            }
             self.at += count + 1;
             match self.json.get(self.at - 1) {
                 Some(b'"') => return Ok(Token::String(string)),
@@ -254,7 +260,7 @@ impl Reader<'_> {
             }
             let backslash = self.at - 1;
             let is_unicode = self.rest().first() == Some(&b'u');
-            if !self.escape(&mut string) {
+            if !self.escape(string.to_mut()) {
                 self.wrong_at = backslash;
                 return Ok(Token::Invalid(if is_unicode {
                     "invalid unicode escape code"

@@ -1,5 +1,6 @@
 //! `cjson.encode`: Lua values to JSON.
 
+use holdfast_resp::DecimalText;
 use mlua::{Lua, Table, Value};
 
 use super::{ARRAY_MARK, ARRAY_METATABLE, DEPTH_LIMIT, Invalid, Settings};
@@ -71,8 +72,7 @@ impl Writer<'_, '_> {
             }
             return Ok(());
         }
-        let written = general(number, self.settings.precision);
-        self.out.put(written.as_bytes());
+        general(number, self.settings.precision, |text| self.out.put(text));
         Ok(())
     }
 
@@ -173,8 +173,31 @@ impl Writer<'_, '_> {
     }
 }
 
-/// Formats a number like C's `%.*g`.
-fn general(number: f64, precision: usize) -> String {
+/// Calls `put` with a finite number as C's `%.*g` formats it, for a precision of at most 15.
+///
+/// The shortest text that parses back to the number is much cheaper than a rounded one. If it has no
+/// more digits than the precision, both are the same: a double tells any two such texts apart.
+fn general(number: f64, precision: usize, put: impl FnOnce(&[u8])) {
+    let whole = number as i64;
+    // This compares the bits, because minus zero keeps its sign.
+    if (whole as f64).to_bits() == number.to_bits() {
+        let mut text = DecimalText::new();
+        let text = text.format(whole);
+        if text.len() <= precision {
+            return put(text);
+        }
+    } else if (1e-4..1e15).contains(&number.abs()) {
+        let text = number.to_string();
+        let digits = text.trim_start_matches(['-', '0', '.']).bytes();
+        if digits.filter(u8::is_ascii_digit).count() <= precision {
+            return put(text.as_bytes());
+        }
+    }
+    put(rounded(number, precision).as_bytes());
+}
+
+/// Like [`general`], for any number of digits.
+fn rounded(number: f64, precision: usize) -> String {
     let scientific = format!("{number:.*e}", precision.saturating_sub(1));
     let (digits, exponent) = scientific.split_once('e').unwrap_or((&scientific, "0"));
     let exponent: i32 = exponent.parse().unwrap_or(0);
@@ -198,7 +221,38 @@ fn trimmed(digits: &str) -> &str {
 
 #[cfg(test)]
 mod tests {
-    use super::general;
+    use super::rounded;
+
+    fn general(number: f64, precision: usize) -> String {
+        let mut text = String::new();
+        super::general(number, precision, |it| {
+            text = String::from_utf8_lossy(it).into_owned()
+        });
+        text
+    }
+
+    #[test]
+    fn short_numbers_are_written_as_if_they_were_rounded() {
+        let mut state = 0x5eed_u64;
+        let mut below = |bound: u64| {
+            state = state
+                .wrapping_mul(6_364_136_223_846_793_005)
+                .wrapping_add(1);
+            (state >> 4) % bound
+        };
+        for _ in 0..3_000 {
+            let end = 10u64.pow(below(18) as u32);
+            let digits = [below(end), end - 1, end][below(3) as usize];
+            let text = format!("{digits}e{}", below(26).cast_signed() - 21);
+            let drawn: f64 = text.parse().unwrap();
+            for number in [drawn, -drawn, drawn.next_up(), digits as f64] {
+                for precision in [1 + below(14) as usize, 14] {
+                    let want = rounded(number, precision);
+                    assert_eq!(general(number, precision), want, "{number:e} {precision}");
+                }
+            }
+        }
+    }
 
     #[test]
     fn numbers_are_written_as_c_writes_them() {
