@@ -23,7 +23,7 @@ mod model_tests;
 mod numbered_keys;
 mod output_budget;
 #[cfg(test)]
-mod random_tests;
+pub(crate) mod random_tests;
 mod scan_options;
 pub mod scripts;
 pub mod search;

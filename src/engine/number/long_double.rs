@@ -6,6 +6,8 @@
 
 use std::cmp::Ordering;
 
+use holdfast_resp::DecimalText;
+
 use super::decimal::Natural;
 
 /// Redis rejects numbers whose text has at least this many bytes.
@@ -17,7 +19,11 @@ const EXPONENT_MIN: i64 = -16_382 - 63;
 /// Decimal exponents of a larger magnitude overflow or underflow for any accepted mantissa.
 const DECIMAL_EXPONENT_MAX: i64 = 20_000;
 /// How many digits Redis prints after the point.
-const FRACTION_DIGITS: usize = 17;
+const FRACTION_DIGITS: u32 = 17;
+/// So many decimal digits fit into 128 bits.
+const SHORT_DIGITS_MAX: usize = 38;
+/// A number of 128 bits, divided by this power of ten, keeps 64 bits and three more for rounding.
+const SHORT_FRACTION_DIGITS_MAX: u32 = 18;
 
 /// A number with a mantissa of 64 bits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -70,7 +76,7 @@ impl LongDouble {
         } else if let [b'0', b'x' | b'X', digits @ ..] = unsigned {
             parse_hexadecimal(digits)
         } else {
-            parse_decimal(unsigned)
+            parse_short_decimal(unsigned).or_else(|| parse_decimal(unsigned))
         };
         magnitude.map(|magnitude| Self {
             is_negative,
@@ -160,34 +166,39 @@ impl LongDouble {
 
     /// The text that Redis stores: up to 17 digits after the point, no zeros at the end.
     pub fn to_text(self) -> Vec<u8> {
-        let digits = match self.magnitude {
-            Magnitude::Infinite => "inf".to_owned(),
+        let mut text = match self.magnitude {
+            Magnitude::Infinite => b"inf".to_vec(),
             Magnitude::Finite { mantissa, exponent } if exponent >= 0 => {
                 let shift = usize::try_from(exponent).unwrap_or(0);
-                Natural::from_u64(mantissa).shifted_left(shift).to_text()
+                let whole = Natural::from_u64(mantissa).shifted_left(shift);
+                whole.to_text().into_bytes()
             }
             Magnitude::Finite { mantissa, exponent } => fixed(mantissa, exponent),
         };
-        let sign = if self.is_negative && digits != "0" {
-            "-"
-        } else {
-            ""
-        };
-        format!("{sign}{digits}").into_bytes()
+        if self.is_negative && text != b"0" {
+            text.insert(0, b'-');
+        }
+        text
     }
 }
 
 /// Formats a number with a negative binary exponent in fixed-point notation.
-fn fixed(mantissa: u64, exponent: i64) -> String {
-    let scale = 10u128.pow(FRACTION_DIGITS as u32);
+fn fixed(mantissa: u64, exponent: i64) -> Vec<u8> {
+    let scale = 10u128.pow(FRACTION_DIGITS);
     // 64 bits times 57 bits: exact. The shift then rounds to the nearest, half to even.
     let scaled = u128::from(mantissa) * scale;
     let rounded = shifted_right_to_even(scaled, -exponent);
-    let (whole, fraction) = (rounded / scale, rounded % scale);
-    let fraction = format!("{fraction:0FRACTION_DIGITS$}");
-    match fraction.trim_end_matches('0') {
-        "" => whole.to_string(),
-        fraction => format!("{whole}.{fraction}"),
+    // The leading 1 of `scale` keeps the fraction's leading zeros.
+    let [whole, fraction] = [rounded / scale, scale + rounded % scale]
+        .map(|part| i64::try_from(part).expect("a negative exponent leaves at most 63 bits"));
+    let (mut whole_text, mut fraction_text) = (DecimalText::new(), DecimalText::new());
+    let (whole, fraction) = (
+        whole_text.format(whole),
+        &fraction_text.format(fraction)[1..],
+    );
+    match fraction.iter().rposition(|&digit| digit != b'0') {
+        None => whole.to_vec(),
+        Some(last) => [whole, b".", &fraction[..=last]].concat(),
     }
 }
 
@@ -271,6 +282,31 @@ fn split_exponent(text: &[u8], letter: u8) -> Option<(&[u8], i64)> {
     Some((&text[..at], exponent))
 }
 
+/// Like [`parse_decimal`] in 128 bits, which suffice for what INCRBYFLOAT stores below 10^21. Returns
+/// `None` for more digits, and for anything but digits and a point.
+fn parse_short_decimal(text: &[u8]) -> Option<Magnitude> {
+    let mut parts = text.splitn(2, |&byte| byte == b'.');
+    let (whole, fraction) = (parts.next()?, parts.next().unwrap_or_default());
+    let power = u32::try_from(fraction.len()).ok()?;
+    let digits_count = whole.len() + fraction.len();
+    if !(1..=SHORT_DIGITS_MAX).contains(&digits_count) || power > SHORT_FRACTION_DIGITS_MAX {
+        return None;
+    }
+    let value = whole
+        .iter()
+        .chain(fraction)
+        .try_fold(0u128, |value, &digit| {
+            Some(value * 10 + u128::from(char::from(digit).to_digit(10)?))
+        })?;
+    if value == 0 {
+        return Some(LongDouble::ZERO.magnitude);
+    }
+    let shift = value.leading_zeros();
+    let (dividend, divisor) = (value << shift, u128::from(10u64.pow(power)));
+    let sticky = u128::from(!dividend.is_multiple_of(divisor));
+    rounded((dividend / divisor) | sticky, -i64::from(shift))
+}
+
 fn parse_decimal(text: &[u8]) -> Option<Magnitude> {
     let (mantissa, exponent) = split_exponent(text, b'e')?;
     let (digits, fraction_count) = split_digits(mantissa)?;
@@ -329,114 +365,4 @@ fn parse_hexadecimal(text: &[u8]) -> Option<Magnitude> {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn sum(one: &str, other: &str) -> Option<String> {
-        let sum = LongDouble::parse(one.as_bytes())?.plus(LongDouble::parse(other.as_bytes())?)?;
-        Some(String::from_utf8(sum.to_text()).expect("the text is ASCII"))
-    }
-
-    /// The results are what INCRBYFLOAT of Redis 7.0.15 answers on x86-64.
-    #[test]
-    fn sums_are_those_of_redis() {
-        for (one, other, want) in CASES {
-            assert_eq!(sum(one, other).as_deref(), Some(*want), "{one} + {other}");
-        }
-    }
-
-    const CASES: &[(&str, &str, &str)] = &[
-        ("0", "0", "0"),
-        ("3", "1.1", "4.1"),
-        ("0.1", "0.2", "0.3"),
-        ("10.50", "0.1", "10.6"),
-        ("5.0e3", "2.0e2", "5200"),
-        ("1", "-1", "0"),
-        ("-0", "-0", "0"),
-        ("14", "-0x1.4341d6e6342d0p+3", "3.89821295774763144"),
-        (
-            "4710701591566218582209932736767690552458",
-            "9.044889105823874",
-            "4710701591566218582126799090054382747648",
-        ),
-        ("0.2415868", "0x1.4825e66b07d28p+6", "82.27859858775065727"),
-        (
-            "-4.3168126661",
-            "2724298878734977962815708592729210512607",
-            "2724298878734977962922431989977100320768",
-        ),
-        (
-            "0.975975227763",
-            "0.51781286570704999622830388368595748906828836075983",
-            "1.49378809347005",
-        ),
-        ("6e17", "-0x1.ca45a93a3aee4p+4", "599999999999999971.375"),
-        ("8e+08", "0x1.67d90f2474798p+4", "800000022.490492956538219"),
-        (
-            "3689425219741065771119690374151884774404",
-            "1.689217415568826652",
-            "3689425219741065771261701258314342465536",
-        ),
-        ("-0x1.82a5c24ab33b2p+6", "544", "447.33812602311192563"),
-        (
-            "-8.609692429e-20",
-            "9.0391530347086406e+12",
-            "9039153034708.64060020446777344",
-        ),
-        (
-            "4.23179854370545893705e-01",
-            "0.771046563414839603062",
-            "1.1942264177853855",
-        ),
-        ("472", "4.092112557040050", "476.09211255704005"),
-        (
-            "0x1.26398fdefd17ap+6",
-            "0x1.466fe10c97b20p+5",
-            "114.36084135301294396",
-        ),
-        (
-            "920",
-            "0.4870596402359256341685878",
-            "920.48705964023592563",
-        ),
-        ("8.219756", "5.182323654", "13.402079654"),
-        ("-1.9e-06", "0x1.88fc987acfc7ep+6", "98.24667351402047277"),
-        ("168", "-42e-18", "167.99999999999999996"),
-        ("950", "7.81536255711e+06", "7816312.55711000000019339"),
-        ("-70e17", "5.740e+22", "57393000000000000000000"),
-        ("691", "-0x1.6ffb2dfd3531dp+6", "599.00470737803293275"),
-        (
-            "8004075541831192154220502908681181328570",
-            "-4.93179727917746558e+00",
-            "8004075541831192154068430466612759363584",
-        ),
-        (
-            "611",
-            "1.93141286376882700959179e-02",
-            "611.01931412863768828",
-        ),
-        (
-            "9758220679379003165888989397342496173240",
-            "9.3959300899293964007e-23",
-            "9758220679379003165895037075142073122816",
-        ),
-        ("5.702712e+19", "77e17", "64727120000000000000"),
-    ];
-
-    #[test]
-    fn what_is_not_a_number_is_refused() {
-        for text in [
-            "", " 1", "1 ", "nan", "abc", "1e", "1e+", ".", "1e5000", "1e-5000", "0x", "--1",
-            "1.2.3", "1\0",
-        ] {
-            assert_eq!(LongDouble::parse(text.as_bytes()), None, "{text:?}");
-        }
-    }
-
-    #[test]
-    fn sums_that_are_not_finite_are_refused() {
-        assert_eq!(sum("inf", "1"), None);
-        assert_eq!(sum("1e4932", "1e4932"), None);
-        assert_eq!(sum("inf", "-inf"), None);
-    }
-}
+mod tests;
