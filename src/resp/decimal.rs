@@ -96,15 +96,21 @@ impl HeaderText {
 
 /// Appends a header line with `marker` and `len`. Up to three digits, the common case, use
 /// fixed-size copies, which compile to plain stores instead of a `memcpy` call.
-#[inline]
+#[inline(always)]
 pub(crate) fn put_header(out: &mut BytesMut, marker: u8, len: usize) {
-    let number = u64::try_from(len).unwrap_or(u64::MAX);
-    let [tens, ones] = pair_of(number % 100);
-    match number {
-        0..10 => out.extend_from_slice(&[marker, ones, b'\r', b'\n']),
-        10..100 => out.extend_from_slice(&[marker, tens, ones, b'\r', b'\n']),
-        100..1000 => {
-            let [_, hundreds] = pair_of(number / 100);
+    match DIGIT_PAIRS.get(len) {
+        Some(&[b'0', ones]) => out.extend_from_slice(&[marker, ones, b'\r', b'\n']),
+        Some(&[tens, ones]) => out.extend_from_slice(&[marker, tens, ones, b'\r', b'\n']),
+        None => put_long_header(out, marker, len),
+    }
+}
+
+/// Kept apart, so that what is inlined for each argument stays small.
+#[inline(never)]
+fn put_long_header(out: &mut BytesMut, marker: u8, len: usize) {
+    match u64::try_from(len) {
+        Ok(number @ 100..1000) => {
+            let ([_, hundreds], [tens, ones]) = (pair_of(number / 100), pair_of(number % 100));
             out.extend_from_slice(&[marker, hundreds, tens, ones, b'\r', b'\n']);
         }
         _ => out.extend_from_slice(HeaderText::new().format_len(marker, len)),
@@ -280,6 +286,15 @@ mod tests {
             let text = room.format(value);
             prop_assert_eq!(text.to_vec(), value.to_string().into_bytes());
             prop_assert_eq!(parse_i64(text), Some(value));
+        }
+    }
+
+    #[test]
+    fn short_headers_equal_formatted_ones() {
+        for len in 0..1100 {
+            let mut out = BytesMut::new();
+            put_header(&mut out, b'$', len);
+            assert_eq!(&out[..], format!("${len}\r\n").as_bytes());
         }
     }
 }
