@@ -5,6 +5,7 @@ use std::borrow::Cow;
 use holdfast_formats::DecimalBuffer;
 use holdfast_formats::rdb::StreamId;
 use holdfast_resp::Reply;
+use smallvec::SmallVec;
 
 use super::idempotence::{self, Producer};
 use super::ids::{self, AddedId};
@@ -208,13 +209,12 @@ fn log(
     fields: &[&[u8]],
 ) {
     let (id, mut text) = (ids::text(id), DecimalBuffer::new());
-    let mut command: Vec<&[u8]> = Vec::with_capacity(fields.len() + 6);
-    command.extend([b"XADD", key.bytes]);
+    let mut command: SmallVec<[&[u8]; 16]> = SmallVec::from_slice(&[b"XADD", key.bytes]);
     if let Some(length) = length {
-        command.extend([b"MAXLEN", b"=" as &[u8], text.format(counter(length))]);
+        command.extend_from_slice(&[b"MAXLEN", b"=", text.format(counter(length))]);
     }
     command.push(&id);
-    command.extend(fields);
+    command.extend_from_slice(fields);
     context.log(&command);
 }
 

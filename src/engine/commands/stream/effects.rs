@@ -286,9 +286,9 @@ pub(super) fn log_trimmed(context: &mut WriteContext<'_>, key: Key<'_>, gone: &[
 }
 
 fn log_ids(context: &mut WriteContext<'_>, head: &[&[u8]], ids: &[StreamId], tail: &[&[u8]]) {
-    let texts: Vec<Vec<u8>> = ids.iter().map(|&id| ids::text(id)).collect();
+    let texts: Vec<_> = ids.iter().map(|&id| ids::text(id)).collect();
     let mut command = head.to_vec();
-    command.extend(texts.iter().map(Vec::as_slice));
+    command.extend(texts.iter().map(SmallVec::as_slice));
     command.extend(tail);
     context.log(&command);
 }

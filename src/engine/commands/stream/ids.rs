@@ -1,7 +1,8 @@
 //! Parses stream ids: complete ids, ids without a sequence number, and range bounds.
 
 use holdfast_formats::rdb::StreamId;
-use holdfast_resp::Reply;
+use holdfast_resp::{DecimalText, Reply};
+use smallvec::SmallVec;
 
 use crate::command::Argument;
 use crate::error::CommandError;
@@ -157,12 +158,18 @@ pub(super) fn parse_or_edge(text: &[u8], sequence: u64) -> Result<StreamId, Comm
 
 /// Writes an id.
 pub(super) fn write(reply: &mut Reply, id: StreamId) {
-    reply.bulk_display(id);
+    reply.bulk(&text(id));
 }
 
-/// An id as an argument of an effect.
-pub(super) fn text(id: StreamId) -> Vec<u8> {
-    id.to_string().into_bytes()
+/// An id as clients and effects have it. `Display` would cost a sixth of an XADD.
+pub(super) fn text(id: StreamId) -> SmallVec<[u8; 40]> {
+    let (Ok(ms), Ok(sequence)) = (i64::try_from(id.ms), i64::try_from(id.sequence)) else {
+        return id.to_string().into_bytes().into();
+    };
+    let mut text = SmallVec::from_slice(DecimalText::new().format(ms));
+    text.push(b'-');
+    text.extend_from_slice(DecimalText::new().format(sequence));
+    text
 }
 
 #[cfg(test)]
@@ -208,5 +215,18 @@ mod tests {
         assert_eq!(parse_start(b"(+"), Err(CommandError::InvalidStreamId));
         assert_eq!(parse_end(b"(0-0"), Err(CommandError::IntervalEnd));
         assert_eq!(AddedId::parse(b"5-*"), Ok(AddedId::In(5)));
+    }
+
+    #[test]
+    fn ids_are_written_as_they_are_displayed() {
+        let powers = (0..20).map(|exponent| 10u64.pow(exponent));
+        let edges = powers.chain([1 << 63]).flat_map(|it| [it - 1, it]);
+        let parts: Vec<u64> = edges.chain([u64::MAX]).collect();
+        for &ms in &parts {
+            for &sequence in &parts {
+                let id = StreamId { ms, sequence };
+                assert_eq!(&text(id)[..], id.to_string().as_bytes());
+            }
+        }
     }
 }
