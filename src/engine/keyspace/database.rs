@@ -418,11 +418,15 @@ impl Database {
         }
         entry.set_expires_at_ms(expires_at_ms);
         let index = Index::of(entry);
-        if let Some(deadline) = before {
-            self.remove_deadline(deadline, key.place);
-        }
-        if let Some(deadline) = expires_at_ms {
-            self.add_deadline(deadline, key.place, index);
+        match (before, expires_at_ms) {
+            (Some(old), Some(new)) => {
+                // The counts stay as they are, and reaching them may miss the cache.
+                self.unindex(old, key.place);
+                self.index(new, key.place, index);
+            }
+            (Some(old), None) => self.remove_deadline(old, key.place),
+            (None, Some(new)) => self.add_deadline(new, key.place, index),
+            (None, None) => {}
         }
         true
     }
@@ -434,22 +438,30 @@ impl Database {
     }
 
     fn add_deadline(&mut self, expires_at_ms: i64, place: KeyHash, index: Index) {
+        self.index(expires_at_ms, place, index);
+        self.volatile.increase(place.slot);
+    }
+
+    fn remove_deadline(&mut self, expires_at_ms: i64, place: KeyHash) {
+        self.unindex(expires_at_ms, place);
+        self.volatile.decrease(place.slot);
+    }
+
+    fn index(&mut self, expires_at_ms: i64, place: KeyHash, index: Index) {
         let deadline = Deadline::new(expires_at_ms, place);
         match index {
             Index::Ordinary => self.deadlines.insert(deadline),
             Index::Records => self.record_deadlines.insert(deadline),
         };
         self.deadlines_sum_ms += i128::from(deadline.ms());
-        self.volatile.increase(place.slot);
     }
 
-    fn remove_deadline(&mut self, expires_at_ms: i64, place: KeyHash) {
+    fn unindex(&mut self, expires_at_ms: i64, place: KeyHash) {
         let deadline = Deadline::new(expires_at_ms, place);
         if !self.deadlines.remove(&deadline) {
             self.record_deadlines.remove(&deadline);
         }
         self.deadlines_sum_ms -= i128::from(deadline.ms());
-        self.volatile.decrease(place.slot);
     }
 
     /// The key that expires first.
