@@ -14,7 +14,7 @@ use crate::error::CommandError;
 use crate::keyspace::Key;
 use crate::values::direction::Direction;
 use crate::values::geo::{Cell, Place, Region};
-use crate::values::sorted_set::{ScoreBound, ScoreRange, SortedSet, SortedSetRef};
+use crate::values::sorted_set::{SortedSet, SortedSetRef};
 
 /// A member within the shape.
 struct Point {
@@ -126,12 +126,7 @@ fn find_in_cell(
     enough: usize,
     points: &mut Vec<Point>,
 ) {
-    let scores = ScoreRange {
-        min: ScoreBound::Inclusive(cell.first_score()),
-        max: ScoreBound::Exclusive(cell.end_score()),
-    };
-    let ranks = set.ranks_by_score(&scores);
-    for (member, score) in set.range(ranks, Direction::Forward) {
+    for (member, score) in set.between_scores(cell.first_score(), cell.end_score()) {
         let place = Place::of_score(score);
         if let Some(distance_m) = area.distance_within(place) {
             points.push(Point {

@@ -541,3 +541,25 @@ fn encodings_change_at_redis_thresholds() {
     set.insert(&[b'x'; 65], 1.0, &encodings);
     assert_eq!(set.as_ref().encoding_name(), "skiplist");
 }
+
+#[test]
+fn the_elements_between_two_scores_are_those_between_their_ranks() {
+    let mut random = crate::commands::random_tests::Random(0x5eed);
+    for len in [0, 5, 100, 3_000] {
+        let mut set = SortedSet::new();
+        for member in 0..len {
+            let (member, score) = (format!("m{member}"), random.below(200) as f64);
+            set.insert(member.as_bytes(), score, &Encodings::default());
+        }
+        let set = set.as_ref();
+        for _ in 0..100 {
+            let [first, end] = [(); 2].map(|()| random.below(220) as f64 - 10.0);
+            let ranks = set.ranks_by_score(&ScoreRange {
+                min: ScoreBound::Inclusive(first),
+                max: ScoreBound::Exclusive(end),
+            });
+            let want = set.range(ranks, Direction::Forward);
+            assert!(set.between_scores(first, end).eq(want), "{first} {end}");
+        }
+    }
+}

@@ -82,6 +82,17 @@ impl<'a> SortedSetRef<'a> {
         self.ranks_between(range.boundaries())
     }
 
+    /// The elements from the score `first` up to, but without, `end`. It searches only for the start.
+    pub(crate) fn between_scores(
+        self,
+        first: f64,
+        end: f64,
+    ) -> impl Iterator<Item = (Element<'a>, f64)> {
+        let start = self.rank_at(range::Boundary::BeforeScore(first));
+        self.range(start..self.len(), Direction::Forward)
+            .take_while(move |&(_, score)| score < end)
+    }
+
     /// The ranks, in ascending order, of the elements whose members lie in the range.
     #[must_use]
     pub fn ranks_by_lex(self, range: &LexRange<'_>) -> Range<usize> {
@@ -204,13 +215,16 @@ impl<'a> SortedSetRef<'a> {
     }
 
     fn ranks_between(self, (from, to): (range::Boundary<'_>, range::Boundary<'_>)) -> Range<usize> {
-        let rank = |boundary| match self.0 {
+        let start = self.rank_at(from);
+        // An inverted range selects nothing.
+        start..self.rank_at(to).max(start)
+    }
+
+    fn rank_at(self, boundary: range::Boundary<'_>) -> usize {
+        match self.0 {
             View::Pairs(pairs) => pairs.rank(boundary),
             View::Indexed(set) => set.rank(boundary),
-        };
-        let start = rank(from);
-        // An inverted range selects nothing.
-        start..rank(to).max(start)
+        }
     }
 
     pub(super) fn clamp(self, ranks: Range<usize>) -> Range<usize> {

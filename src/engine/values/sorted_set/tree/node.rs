@@ -66,19 +66,11 @@ impl Leaf {
     /// This uses two rounds of independent probes instead.
     #[inline]
     pub(super) fn rank(&self, elements: &Elements, boundary: Boundary<'_>) -> usize {
-        let stands_before = |id: &&u32| {
-            let (score, member) = elements.get(**id);
-            boundary.is_after(score, || member.bytes())
-        };
         let ids = self.ids();
-        let steps = ids
-            .iter()
-            .skip(STEP - 1)
-            .step_by(STEP)
-            .filter(stands_before)
-            .count();
-        let rest = ids.get(steps * STEP..).unwrap_or(&[]);
-        steps * STEP + rest.iter().take(STEP - 1).filter(stands_before).count()
+        let lasts = ids.as_chunks::<STEP>().0.iter().map(|step| step[STEP - 1]);
+        let passed = STEP * count_before(lasts, elements, boundary);
+        let rest = &ids[passed..ids.len().min(passed + STEP - 1)];
+        passed + count_before(rest.iter().copied(), elements, boundary)
     }
 
     /// Inserts an id at `at`. A full leaf splits and returns its right part.
@@ -274,6 +266,21 @@ impl Node {
         }
         children.iter().map(|child| child.count as usize).sum()
     }
+}
+
+/// How many of these elements precede `boundary`. As a closure for `filter`, the probe is not inlined.
+#[inline(always)]
+fn count_before(
+    ids: impl Iterator<Item = u32>,
+    elements: &Elements,
+    boundary: Boundary<'_>,
+) -> usize {
+    let mut count = 0;
+    for id in ids {
+        let (score, member) = elements.get(id);
+        count += usize::from(boundary.is_after(score, || member.bytes()));
+    }
+    count
 }
 
 /// The child in which `boundary` lies: the last whose first element precedes it.
