@@ -375,6 +375,12 @@ impl Reply {
         self.out = Buffer::default();
     }
 
+    /// Makes room for `additional` bytes, so that a new buffer need not grow in many small steps.
+    #[inline]
+    pub fn reserve(&mut self, additional: usize) {
+        self.out.reserve(additional);
+    }
+
     /// How many bytes the buffer can hold without growing.
     #[must_use]
     pub fn capacity(&self) -> usize {

@@ -103,13 +103,37 @@ impl SlotCounts {
 
     /// The first slot from `slot` on that holds a key.
     pub(super) fn next_occupied(&self, slot: u16) -> Option<u16> {
-        self.slot_of_nth(self.before(slot))
+        // Each step passes the largest empty group that the slot is in.
+        let mut at = usize::from(slot);
+        while at < SLOTS {
+            let mut levels = self.levels.iter().zip(LEVEL_BITS);
+            match levels.find(|(counts, bits)| counts[at >> bits] == 0) {
+                Some((_, bits)) => at = ((at >> bits) + 1) << bits,
+                None => return u16::try_from(at).ok(),
+            }
+        }
+        None
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::commands::random_tests::Random;
+
+    #[test]
+    fn the_next_occupied_slot_is_that_of_the_next_key() {
+        let (mut random, mut counts) = (Random(0x5eed), SlotCounts::default());
+        for added_count in [0, 1, 10, 300, 20_000] {
+            for _ in 0..added_count {
+                counts.increase(random.index(SLOTS) as u16);
+            }
+            for slot in 0..=SLOTS as u16 {
+                let want = counts.slot_of_nth(counts.before(slot));
+                assert_eq!(counts.next_occupied(slot), want, "{added_count} {slot}");
+            }
+        }
+    }
 
     #[test]
     fn the_nth_key_is_found_in_its_slot() {

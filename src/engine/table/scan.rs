@@ -2,6 +2,7 @@
 //! reloaded, and on another node with the same hash seed.
 
 use hashbrown::HashTable;
+use smallvec::SmallVec;
 
 use super::{Hold, Shape, Table};
 
@@ -78,8 +79,13 @@ fn scan_segment<T>(
     rehash: &impl Fn(&T) -> u64,
     visit: &mut dyn FnMut(&T),
 ) -> Result<usize, u64> {
-    let placed = items.iter().map(|item| (position_of(rehash(item)), item));
-    let mut found: Vec<(u64, &T)> = placed.filter(|&(position, _)| position >= from).collect();
+    let mut found: SmallVec<[(u64, &T); 32]> = SmallVec::with_capacity(items.len());
+    for item in items {
+        let position = position_of(rehash(item));
+        if position >= from {
+            found.push((position, item));
+        }
+    }
     let last = count
         .checked_sub(1)
         .filter(|&last| last < found.len())
@@ -96,7 +102,7 @@ fn scan_segment<T>(
             .map(|&(position, _)| position)
             .filter(|&at| at > last)
             .min();
-        found.retain(|&(position, _)| position <= last);
+        found.retain(|&mut (position, _)| position <= last);
         found.sort_unstable_by_key(|&(position, _)| position);
         found.iter().for_each(|(_, item)| visit(item));
         return after.map_or(Ok(found.len()), Err);

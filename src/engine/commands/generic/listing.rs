@@ -58,6 +58,9 @@ pub(super) const SCAN: Command<Handler> = Command::read("scan", Group::Generic, 
         ],
     );
 
+/// The first size of SCAN's buffer for its keys.
+const SCANNED_BYTES_FIRST: usize = 1024;
+
 /// Whether a client may see the key. An expired key is queued for deletion after the command.
 pub(super) fn is_visible(context: &ReadContext<'_>, entry: &Entry) -> bool {
     let is_expired =
@@ -128,12 +131,13 @@ fn scan(
         }
     }
     let selects = |entry: &Entry| {
-        let own = entry.value().type_name().as_bytes();
-        options.shows(entry.key()) && type_name.is_none_or(|name| name.eq_ignore_ascii_case(own))
+        let own = || entry.value().type_name().as_bytes();
+        options.shows(entry.key()) && type_name.is_none_or(|name| name.eq_ignore_ascii_case(own()))
     };
     context.keyspace.observe_all();
     // Buffer the keys: the cursor comes first in the reply, but is known only after the scan.
     let mut keys = Reply::new(reply.protocol());
+    keys.reserve(SCANNED_BYTES_FIRST);
     let mut count = 0;
     let next = context.keyspace.scan(
         context.database,

@@ -118,9 +118,9 @@ fn smembers(
     let key = context.key(args.next()?);
     let set = context.get::<SetValue>(key)?;
     reply.set(set.map_or(0, SetValue::len));
-    for member in set.into_iter().flat_map(SetValue::iter) {
-        write_element(reply, member);
-    }
+    // A `for` loop would descend through the iterator's layers for each member.
+    let members = set.into_iter().flat_map(SetValue::iter);
+    members.for_each(|member| write_element(reply, member));
     Ok(())
 }
 
