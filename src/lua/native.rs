@@ -351,7 +351,8 @@ impl Shape {
             is_array: true,
             largest: 0,
         };
-        table.for_each(|key: Value, _: Value| {
+        // Any value converts to a boolean, which needs no handle.
+        table.for_each(|key: Value, _: bool| {
             shape.count += 1;
             match key {
                 Value::Integer(index) if index > 0 => shape.largest = shape.largest.max(index),

@@ -19,6 +19,8 @@ const CACHE_FROM_BYTES: usize = 64 << 10;
 /// A table with a shorter encoding is not worth a cache entry.
 const CACHED_BYTES_MIN: usize = 256;
 const CACHED_TABLES_MAX: usize = 1 << 18;
+/// What Lua stores for a string besides its bytes.
+const STRING_HEADER_BYTES_MAX: usize = 64;
 
 /// Serialized bytes, up to the memory limit.
 pub(crate) struct Output {
@@ -71,7 +73,9 @@ impl Output {
 
     /// The contents as a Lua string.
     pub(crate) fn finish(self, lua: &Lua) -> Result<LuaString, NativeError> {
-        Ok(lua.create_string(self.bytes()?)?)
+        let bytes = self.bytes()?;
+        let heap_bytes = bytes.len() + STRING_HEADER_BYTES_MAX;
+        limits::prepaid(lua, heap_bytes, || Ok(lua.create_string(bytes)?))
     }
 
     /// Appends the cached encoding of `table` and returns `None`. If there is none, returns the
