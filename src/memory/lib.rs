@@ -425,7 +425,7 @@ mod tests {
             unsafe {
                 // Neighbours in a page differ in their alignment.
                 let blocks = [(); 4].map(|()| Counting.alloc(layout(size)));
-                for (block, new_size) in blocks.into_iter().zip([1, 24, size + 8, 3 * size]) {
+                for (block, new_size) in blocks.into_iter().zip([1, 24, size + 8, 2 * size]) {
                     assert_eq!(block.addr() % alignment, 0, "{size}");
                     block.write(7);
                     let block = Counting.realloc(block, layout(size), new_size);

@@ -226,7 +226,7 @@ mod tests {
     fn general(number: f64, precision: usize) -> String {
         let mut text = String::new();
         super::general(number, precision, |it| {
-            text = String::from_utf8_lossy(it).into_owned()
+            text = String::from_utf8_lossy(it).into_owned();
         });
         text
     }
