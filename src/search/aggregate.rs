@@ -68,6 +68,9 @@ pub struct Table<'a> {
     pub total: usize,
     /// In order.
     pub rows: Vec<Row<'a>>,
+    /// The sources that a stage relies on and that no match has. Unless another document of the
+    /// index has each of them, the rows stem from a misspelled name.
+    pub unseen: Vec<Vec<u8>>,
 }
 
 /// A document or a group.
@@ -138,8 +141,12 @@ impl Aggregation<'_> {
                 cells,
             });
         }
+        let mut unseen = Vec::new();
         for (column, source) in self.sources.iter().enumerate() {
-            source.check(rows.iter().map(|it| &it.cells[column]))?;
+            if source.is_unseen(&rows, column) {
+                unseen.push(source.name.clone());
+            }
+            source.infer_text(&mut rows, column, budget)?;
         }
         let mut total = found.total;
         for stage in &self.stages {
@@ -155,7 +162,11 @@ impl Aggregation<'_> {
                 rows.len()
             };
         }
-        Ok(Table { total, rows })
+        Ok(Table {
+            total,
+            rows,
+            unseen,
+        })
     }
 
     /// The names and values that a row of the result has. `None` stands for null.

@@ -85,8 +85,10 @@ pub enum SearchError {
     LeftOut { key: String, field: String },
     #[error("ERR cannot load '{0}' from JSON: it is neither an indexed field nor a JSONPath")]
     NotInJson(String),
-    #[error("ERR cannot load '{0}': no matching hash has a field of this name")]
-    NotInHashes(String),
+    #[error("ERR cannot load '{0}': no document of the index has it")]
+    NotInDocuments(String),
+    #[error("ERR cannot load '{0}': no match has it, and the index is too large to check the name")]
+    NotInMatches(String),
     #[error("No such field")]
     NoField,
     #[error("Not a tag field")]
@@ -98,6 +100,18 @@ impl SearchError {
     #[must_use]
     pub fn bad_path(path: &[u8]) -> Self {
         Self::BadPath(excerpt(path))
+    }
+
+    /// The error for a name that no document has.
+    #[must_use]
+    pub fn not_in_documents(name: &[u8]) -> Self {
+        Self::NotInDocuments(excerpt(name))
+    }
+
+    /// The error for a name that was not found before a limit was reached.
+    #[must_use]
+    pub fn not_in_matches(name: &[u8]) -> Self {
+        Self::NotInMatches(excerpt(name))
     }
 
     pub(crate) fn unsupported(what: &str, value: &[u8]) -> Self {

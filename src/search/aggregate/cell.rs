@@ -12,6 +12,8 @@ use crate::limits::COMPARED_BYTES;
 pub(super) const CELL_STEPS: usize = 3;
 /// That includes parsing a number of up to this length. Words such as `infinity` are shorter.
 const SHORT_BYTES_MAX: usize = 24;
+/// What it costs to find out whether a short text is an amount.
+pub(super) const AMOUNT_STEPS: usize = 12;
 
 /// A value of a document, as a reply has it.
 #[derive(Clone, Copy, Debug)]

@@ -3,7 +3,7 @@
 use std::cmp::Ordering;
 
 use super::Row;
-use super::cell::Cell;
+use super::cell::{AMOUNT_STEPS, Cell};
 use super::parse::Columns;
 use crate::error::{SearchError, excerpt};
 use crate::limits::Budget;
@@ -14,8 +14,8 @@ type Test = fn(&Cell, &Cell) -> bool;
 
 /// Values that cannot be compared are only unequal.
 const COMPARISONS: [(&str, Test); 6] = [
-    ("==", are_equal),
-    ("!=", |a, b| !are_equal(a, b)),
+    ("==", |a, b| compare(a, b).is_some_and(Ordering::is_eq)),
+    ("!=", |a, b| compare(a, b).is_none_or(Ordering::is_ne)),
     ("<=", |a, b| compare(a, b).is_some_and(Ordering::is_le)),
     (">=", |a, b| compare(a, b).is_some_and(Ordering::is_ge)),
     ("<", |a, b| compare(a, b).is_some_and(Ordering::is_lt)),
@@ -24,8 +24,6 @@ const COMPARISONS: [(&str, Test); 6] = [
 
 /// What a byte costs to parse. It also bounds the memory of a condition.
 const BYTE_STEPS: usize = 10;
-/// What it costs to read a short text as a number, for one comparison.
-const AMOUNT_STEPS: usize = 12;
 
 #[derive(Debug)]
 pub(super) enum Condition {
@@ -92,7 +90,8 @@ impl Condition {
                     Operand::Literal(cell) => cell,
                 });
                 for cell in [one, other] {
-                    let amount_steps = AMOUNT_STEPS * usize::from(cell.looks_like_amount());
+                    let is_parsed = may_be_amounts(one, other) && cell.looks_like_amount();
+                    let amount_steps = AMOUNT_STEPS * usize::from(is_parsed);
                     budget.spend(cell.steps() + amount_steps + cell.parsing_steps())?;
                 }
                 Ok(test(one, other))
@@ -101,24 +100,28 @@ impl Condition {
     }
 }
 
-/// The ids `007` and `7` differ if either is known to be text.
-fn are_equal(one: &Cell, other: &Cell) -> bool {
-    match (one, other) {
-        (Cell::Text(a), Cell::Text(b) | Cell::Untyped(b)) | (Cell::Untyped(a), Cell::Text(b)) => {
-            a == b
+/// The order of SORTBY: text goes by its bytes, and untyped amounts come before other text.
+fn compare(one: &Cell, other: &Cell) -> Option<Ordering> {
+    match (one.string(), other.string()) {
+        (Some(a), Some(b)) if may_be_amounts(one, other) => {
+            Some(match (one.to_amount(), other.to_amount()) {
+                (Some(a), Some(b)) => a.cmp(&b),
+                (Some(_), None) => Ordering::Less,
+                (None, Some(_)) => Ordering::Greater,
+                (None, None) => a.cmp(b),
+            })
         }
-        _ => compare(one, other).is_some_and(Ordering::is_eq),
+        (Some(a), Some(b)) => Some(a.cmp(b)),
+        _ => Some(one.to_number()?.cmp(&other.to_number()?)),
     }
 }
 
-fn compare(one: &Cell, other: &Cell) -> Option<Ordering> {
-    match (one.string(), other.string()) {
-        (Some(a), Some(b)) => {
-            let of_amounts = || Some(one.to_amount()?.cmp(&other.to_amount()?));
-            Some(of_amounts().unwrap_or_else(|| a.cmp(b)))
-        }
-        _ => Some(one.to_number()?.cmp(&other.to_number()?)),
-    }
+/// Whether both are strings, and at least one is untyped.
+const fn may_be_amounts(one: &Cell, other: &Cell) -> bool {
+    matches!(
+        (one, other),
+        (Cell::Untyped(_), Cell::Untyped(_) | Cell::Text(_)) | (Cell::Text(_), Cell::Untyped(_))
+    )
 }
 
 struct Parser<'a> {
@@ -162,7 +165,7 @@ impl<'a> Parser<'a> {
     fn operand(&mut self) -> Result<Operand, SearchError> {
         if self.accept("@") {
             let name = text::unescape(self.take(text::word_len(self.rest)));
-            return self.columns.position(&name).map(Operand::Column);
+            return self.columns.operand(&name).map(Operand::Column);
         }
         let (len, literal) = match self.rest {
             [quote @ (b'"' | b'\''), inside @ ..]

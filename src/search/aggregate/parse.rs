@@ -62,6 +62,9 @@ impl<'a> Aggregation<'a> {
         for column in pipeline.columns.used {
             sources[column].require()?;
         }
+        for column in pipeline.columns.operands {
+            sources[column].is_operand = true;
+        }
         let mut names = Vec::from_iter(pipeline.columns.positions);
         names.sort_unstable_by_key(|it| it.1);
         Ok(Self {
@@ -134,7 +137,7 @@ impl Pipeline {
             .iter()
             .map(|it| property(it).to_vec())
             .collect();
-        let columns = names
+        let columns: Vec<usize> = names
             .iter()
             .map(|it| self.columns.position(it))
             .collect::<Result<_, _>>()?;
@@ -146,7 +149,7 @@ impl Pipeline {
                 (false, [operand]) => Some(property(operand)),
                 _ => return Err(SearchError::BadValue("REDUCE")),
             };
-            let column = operand.map(|it| self.columns.position(it)).transpose()?;
+            let column = operand.map(|it| self.columns.operand(it)).transpose()?;
             if !self.columns.is_grouped {
                 self.columns.reduced.extend(column);
             }
@@ -162,6 +165,7 @@ impl Pipeline {
                 .to_ascii_lowercase(),
             });
         }
+        self.columns.origins = columns.iter().map(|&it| self.columns.origin(it)).collect();
         self.stages
             .push(Stage::Group(Grouping { columns, reducers }));
         self.columns.positions.clear();
@@ -264,11 +268,31 @@ pub(super) struct Columns {
     used: BTreeSet<usize>,
     /// Those that a reducer uses.
     reduced: BTreeSet<usize>,
+    /// Those that a reducer or a comparison uses, also by way of a group.
+    operands: BTreeSet<usize>,
+    /// For each column by which the rows are grouped, the source of its values.
+    origins: Vec<Option<usize>>,
     is_grouped: bool,
 }
 
 impl Columns {
-    pub(super) fn position(&mut self, name: &[u8]) -> Result<usize, SearchError> {
+    /// The column of a name that a reducer or a comparison uses.
+    pub(super) fn operand(&mut self, name: &[u8]) -> Result<usize, SearchError> {
+        let position = self.position(name)?;
+        let origin = self.origin(position);
+        self.operands.extend(origin);
+        Ok(position)
+    }
+
+    /// The source of a column's values, unless a reducer has computed them.
+    fn origin(&self, column: usize) -> Option<usize> {
+        match self.is_grouped {
+            true => *self.origins.get(column)?,
+            false => Some(column),
+        }
+    }
+
+    fn position(&mut self, name: &[u8]) -> Result<usize, SearchError> {
         let position = match self.positions.get(name) {
             Some(&position) => position,
             None if self.is_grouped => return Err(SearchError::NotSortable(excerpt(name))),

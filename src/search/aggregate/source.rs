@@ -3,8 +3,8 @@
 
 use smallvec::SmallVec;
 
-use super::KEY;
-use super::cell::{CELL_STEPS, Cell, Loaded};
+use super::cell::{AMOUNT_STEPS, CELL_STEPS, Cell, Loaded};
+use super::{KEY, Row};
 use crate::error::{SearchError, excerpt};
 use crate::limits::Budget;
 use crate::request::Request;
@@ -18,6 +18,8 @@ pub(super) struct Source {
     kind: Kind,
     /// Whether a stage uses it.
     is_used: bool,
+    /// Whether a reducer or a comparison does.
+    pub(super) is_operand: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -26,7 +28,8 @@ enum Kind {
     Numeric,
     /// Any other indexed field.
     Text,
-    /// A distance, or a value that is not indexed.
+    Distance,
+    /// A value that is not indexed.
     Untyped,
     /// A hash field that is named like a JSONPath, or like a property such as Redis's `__score`.
     Unlikely,
@@ -40,7 +43,7 @@ impl Source {
             _ if name == KEY => Kind::Key,
             (Some(at), _) if schema.fields[at].kind == FieldKind::Numeric => Kind::Numeric,
             (Some(_), _) => Kind::Text,
-            _ if request.distance_names().any(|it| it == name) => Kind::Untyped,
+            _ if request.distance_names().any(|it| it == name) => Kind::Distance,
             (None, KeyType::Json) if !name.starts_with(b"$") => Kind::Absent,
             (None, KeyType::Hash) if name.starts_with(b"$") || name.starts_with(b"__") => {
                 Kind::Unlikely
@@ -51,6 +54,7 @@ impl Source {
             name,
             kind,
             is_used: false,
+            is_operand: false,
         }
     }
 
@@ -63,16 +67,41 @@ impl Source {
         }
     }
 
-    /// Checks the cells that the documents have given it.
-    pub(super) fn check<'c>(
+    /// Whether its name may be a mistake, given the cells that the matches have given it.
+    pub(super) fn is_unseen(&self, rows: &[Row<'_>], column: usize) -> bool {
+        let must_exist = match self.kind {
+            Kind::Untyped => self.is_operand,
+            Kind::Unlikely => self.is_used,
+            _ => false,
+        };
+        must_exist && !rows.is_empty() && rows.iter().all(|it| it.cells[column] == Cell::Missing)
+    }
+
+    /// Makes text of an untyped operand that is an amount in no row. A loaded date such as
+    /// `2024-12-31` is then below `'2025'`, although amounts come before other text.
+    pub(super) fn infer_text(
         &self,
-        mut cells: impl ExactSizeIterator<Item = &'c Cell>,
+        rows: &mut [Row<'_>],
+        column: usize,
+        budget: &mut Budget,
     ) -> Result<(), SearchError> {
-        let is_doubtful = self.is_used && self.kind == Kind::Unlikely && cells.len() > 0;
-        match is_doubtful && !cells.any(Cell::has_value) {
-            true => Err(SearchError::NotInHashes(excerpt(&self.name))),
-            false => Ok(()),
+        if !self.is_operand || !matches!(self.kind, Kind::Untyped | Kind::Unlikely) {
+            return Ok(());
         }
+        for cell in rows.iter().map(|it| &it.cells[column]) {
+            if cell.looks_like_amount() {
+                budget.spend(AMOUNT_STEPS + cell.parsing_steps())?;
+            }
+            if matches!(cell, Cell::Number(_)) || cell.to_amount().is_some() {
+                return Ok(());
+            }
+        }
+        for cell in rows.iter_mut().map(|it| &mut it.cells[column]) {
+            if let Cell::Untyped(text) = cell {
+                *cell = Cell::Text(std::mem::take(text));
+            }
+        }
+        Ok(())
     }
 
     /// Its cell before anything is loaded.

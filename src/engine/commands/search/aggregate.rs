@@ -1,7 +1,7 @@
 //! FT.AGGREGATE. It keeps no cursor: the first reply has all rows, so they are of one moment.
 
 use holdfast_resp::{Protocol, Reply};
-use holdfast_search::{Aggregation, Budget, Row, Table};
+use holdfast_search::{Aggregation, Budget, Index, Row, SearchError, Table};
 
 use super::content::ContentWriter;
 use super::find::write_results;
@@ -91,6 +91,10 @@ fn aggregate(
             }
             Ok(())
         })?;
+    for name in &table.unseen {
+        let loader = Loader::new(context, schema, request, [((), &name[..])], &mut budget)?;
+        require_in_some_document(name, loader, &index.index, &mut budget)?;
+    }
     let output = OutputBudget::of(context.keyspace);
     let mut content = ContentWriter::new(context, schema, request, budget, output)?;
     if aggregation.has_cursor {
@@ -103,6 +107,27 @@ fn aggregate(
         reply.integer(EXHAUSTED);
     }
     Ok(())
+}
+
+/// Tells an optional field from a misspelled one. `loader` loads only that name.
+fn require_in_some_document(
+    name: &[u8],
+    mut loader: Loader<'_, ()>,
+    index: &Index,
+    budget: &mut Budget,
+) -> Result<(), SearchError> {
+    for key in index.keys() {
+        let mut is_found = false;
+        let loaded = loader.load(key, &[], budget, |(), _, _, _| {
+            is_found = true;
+            Ok(())
+        });
+        loaded.map_err(|_| SearchError::not_in_matches(name))?;
+        if is_found {
+            return Ok(());
+        }
+    }
+    Err(SearchError::not_in_documents(name))
 }
 
 fn write_table(

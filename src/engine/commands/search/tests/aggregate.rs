@@ -238,8 +238,8 @@ fn no_stage_uses_a_name_that_could_not_be_loaded() {
         ("j * LOAD 1 @x", "'x' from JSON"),
         ("j * LOAD *", "'x' from JSON"),
         ("j @id:{none} LOAD 3 .balance AS x", "'.balance' from JSON"),
-        ("h * LOAD 3 $.balance AS x", "'$.balance': no matching hash"),
-        ("h * LOAD 3 __score AS x", "'__score': no matching hash"),
+        ("h * LOAD 3 $.balance AS x", "'$.balance': no document"),
+        ("h * LOAD 3 __score AS x", "'__score': no document"),
     ] {
         for stage in [
             "GROUPBY 0 REDUCE SUM 1 @x",
@@ -289,5 +289,118 @@ fn a_mean_neither_overflows_nor_underflows() {
             ),
             format!("*2 :1 *2 a {mean}")
         );
+    }
+}
+
+#[test]
+fn a_misspelled_operand_is_refused() {
+    let mut harness = accounts();
+    for head in [
+        "h * LOAD 1 balanse",
+        "h * LOAD *",
+        "h @id:{7} LOAD 3 balanse AS balanse",
+        "j * LOAD 3 $.balanse AS balanse",
+    ] {
+        for stages in [
+            "GROUPBY 0 REDUCE SUM 1 @balanse",
+            "GROUPBY 1 @id REDUCE MIN 1 @balanse",
+            "FILTER @balanse<0",
+            "GROUPBY 2 @id @balanse FILTER 0>@balanse",
+            "GROUPBY 2 @id @balanse GROUPBY 0 REDUCE SUM 1 @balanse",
+        ] {
+            let reply = harness.run(&format!("FT.AGGREGATE {head} {stages}"));
+            assert!(
+                reply.starts_with("-ERR") && reply.contains("balanse': no document"),
+                "{head} {stages}: {reply}"
+            );
+        }
+    }
+}
+
+#[test]
+fn an_optional_field_needs_only_one_document_of_the_index() {
+    let mut harness = accounts();
+    for line in [
+        "HSET h:a fee 2 __fee 2",
+        "JSON.SET j:a $.fee null",
+        "JSON.SET j:a $.fees [1,2]",
+    ] {
+        assert!(harness.changes(line));
+    }
+    for (head, reply) in [
+        ("h @id:{7} LOAD 1 fee", "*2 :1 *2 s 0"),
+        ("h @id:{7} LOAD 3 __fee AS fee", "*2 :1 *2 s 0"),
+        ("j @id:{7} LOAD 3 $.fee AS fee", "*2 :1 *2 s 0"),
+        ("j @id:{7} LOAD 3 $.fees[*] AS fee", "*2 :1 *2 s 0"),
+        ("h * LOAD 2 fee other SORTBY 1 @other", "*2 :1 *2 s 2"),
+        ("h @id:{none} LOAD 3 other AS fee", "*1 :0"),
+    ] {
+        let line = format!("FT.AGGREGATE {head} GROUPBY 0 REDUCE SUM 1 @fee AS s");
+        assert_eq!(short(&mut harness, &line), reply, "{head}");
+    }
+}
+
+#[test]
+fn only_a_name_that_no_match_has_costs_a_look_at_other_documents() {
+    let mut harness = accounts();
+    for number in 0..500 {
+        harness.changes(&format!("HSET {number} id other"));
+    }
+    harness.keyspace.options.search.steps_max = 10_000;
+    let sum = |name| format!("FT.AGGREGATE h @id:{{8}} LOAD * GROUPBY 0 REDUCE SUM 1 @{name} AS s");
+    assert_eq!(short(&mut harness, &sum("floor")), "*2 :1 *2 s 7");
+    assert!(
+        harness
+            .run(&sum("flor"))
+            .contains("'flor': no match has it")
+    );
+}
+
+#[test]
+fn a_filter_agrees_with_the_order_of_a_sort() {
+    for (name, ascending) in [
+        ("id", &["007", "10", "100", "1a", "2", "7"][..]),
+        ("loaded", &["-3", "2", "10", "100", "0a", "1a", "b"][..]),
+    ] {
+        let mut harness = Harness::new().at_level(FormatLevel::FOUR);
+        harness.changes("FT.CREATE i SCHEMA id TAG");
+        for value in ascending {
+            harness.changes(&format!("HSET k{value} {name} {value}"));
+        }
+        for (at, value) in ascending.iter().enumerate() {
+            for (test, wanted) in [
+                ("<", &ascending[..at]),
+                ("<=", &ascending[..=at]),
+                ("==", &ascending[at..=at]),
+                (">=", &ascending[at..]),
+                (">", &ascending[at + 1..]),
+            ] {
+                let line = format!(
+                    r#"FT.AGGREGATE i * LOAD 1 {name} FILTER "@{name} {test} '{value}'" SORTBY 1 @{name}"#
+                );
+                let reply = short(&mut harness, &line);
+                let separator = format!(" *2 {name} ");
+                let found = Vec::from_iter(reply.split(separator.as_str()).skip(1));
+                assert_eq!(found, wanted, "{line}");
+            }
+        }
+    }
+}
+
+#[test]
+fn a_quoted_string_compares_as_the_loaded_values_do() {
+    let mut harness = accounts();
+    harness.changes("HSET h:a day 2024-12-31");
+    harness.changes("HSET h:b day 2025-01-01");
+    for (condition, keys) in [
+        ("@balance == '7.00'", "e"),
+        ("@balance != '7.00'", "abcd"),
+        ("@day < '2025'", "a"),
+        ("@day >= '2025'", "b"),
+    ] {
+        let line = format!(r#"FT.AGGREGATE h * LOAD 3 __key balance day FILTER "{condition}""#);
+        let reply = short(&mut harness, &line);
+        let found: String = reply.split("__key ").skip(1).map(|it| &it[2..3]).collect();
+        assert_eq!(found, keys, "{condition}");
     }
 }
