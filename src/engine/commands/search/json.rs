@@ -10,9 +10,9 @@ use crate::values::json::{self, Limits, Node, Path, View};
 const PATH_STEPS: usize = 2;
 /// How many bytes of a packed document one step skips.
 const SKIPPED_BYTES: usize = 16;
-/// What it costs to print a float, and any other value or name without its bytes.
-const FLOAT_STEPS: usize = 16;
-const VALUE_STEPS: usize = 3;
+/// What it costs to print a value or a name, without its bytes. A float takes longer than that, but
+/// a page of 1,000 documents with vectors must fit in the default budget.
+const VALUE_STEPS: usize = 1;
 /// What a character costs that is printed with a backslash.
 const ESCAPE_STEPS: usize = 3;
 
@@ -79,7 +79,6 @@ pub(super) fn with_loaded(
 
 fn pay_for_printing(node: &Node, steps: &mut Budget) -> Result<(), SearchError> {
     match node {
-        Node::Float(_) => steps.spend(FLOAT_STEPS),
         Node::String(text) => pay_for_string(text.as_bytes(), steps),
         Node::Array(array) => {
             steps.spend(VALUE_STEPS)?;

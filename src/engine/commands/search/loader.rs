@@ -15,6 +15,9 @@ const KEY_STEPS: usize = 50;
 pub(super) const ITEM_STEPS: usize = 10;
 /// The search of a compact hash pays for each field beyond this many.
 const INCLUDED_FIELDS_COUNT: usize = 4;
+/// A command also passes one field for each step of its budget without paying, and up to this many
+/// in one hash. So a few names cost no more in hashes of an ordinary width than in narrow ones.
+const FREE_FIELDS_PER_KEY_MAX: usize = 256;
 /// What it costs to print a distance.
 const DISTANCE_STEPS: usize = 40;
 
@@ -23,6 +26,8 @@ pub(super) struct Loader<'a, Label> {
     context: ReadContext<'a>,
     items: Vec<(Label, Source<'a>)>,
     paths: Paths,
+    /// How many more fields of compact hashes it passes without paying.
+    free_fields_count: usize,
 }
 
 enum Source<'a> {
@@ -62,6 +67,7 @@ impl<'a, Label: Copy> Loader<'a, Label> {
             context,
             items,
             paths,
+            free_fields_count: steps.steps_left(),
         })
     }
 
@@ -88,6 +94,9 @@ impl<'a, Label: Copy> Loader<'a, Label> {
             Some(ValueRef::Json(document)) => (None, Some(View::new(document))),
             _ => (None, None),
         };
+        let free_floor = self
+            .free_fields_count
+            .saturating_sub(FREE_FIELDS_PER_KEY_MAX);
         for &(label, ref source) in &self.items {
             match source {
                 Source::Distance(at) if let Some(&Some(distance)) = distances.get(*at) => {
@@ -97,7 +106,9 @@ impl<'a, Label: Copy> Loader<'a, Label> {
                 }
                 Source::HashField(field) if let Some(fields) = fields => {
                     let passed_count = fields.lookup_len().saturating_sub(INCLUDED_FIELDS_COUNT);
-                    steps.spend_comparisons(field, passed_count)?;
+                    let free_count = passed_count.min(self.free_fields_count - free_floor);
+                    self.free_fields_count -= free_count;
+                    steps.spend_comparisons(field, passed_count - free_count)?;
                     steps.spend_bytes(field.len())?;
                     if let Some(value) = fields.get(field) {
                         let mut text = DecimalBuffer::new();

@@ -100,3 +100,36 @@ fn a_row_stops_at_the_first_value_that_it_cannot_pay_for() {
         assert!(reply.contains("search-steps-max"), "{reply}");
     }
 }
+
+/// With a hundredth of the default budget, these stand for 100 times as many documents.
+fn with_small_budget(create: &str, write: &str, count: usize) -> Harness {
+    let mut harness = Harness::new().at_level(FormatLevel::FOUR);
+    harness.run(create);
+    for number in 0..count {
+        assert!(harness.changes(&write.replace('#', &number.to_string())));
+    }
+    harness.keyspace.options.search.steps_max /= 100;
+    harness
+}
+
+#[test]
+fn a_page_of_documents_with_vectors_fits() {
+    for dimensions in [1536, 3072] {
+        let vector = vec!["-0.012345678918063641"; dimensions].join(",");
+        let write = format!(r#"JSON.SET k# $ '{{"t":"a","v":[{vector}]}}'"#);
+        let mut harness = with_small_budget("FT.CREATE j ON JSON SCHEMA $.t TAG", &write, 10);
+        let reply = harness.run("FT.SEARCH j * LIMIT 0 1000");
+        assert!(reply.starts_with("*21|:10|"), "{reply:.80}");
+    }
+}
+
+#[test]
+fn a_total_covers_as_many_hashes_of_ordinary_width_as_narrow_ones() {
+    for others_count in [0, 48] {
+        let others = String::from_iter((0..others_count).map(|it| format!(" f{it} 1")));
+        let write = format!("HSET k#{others} cur EUR n 1");
+        let mut harness = with_small_budget("FT.CREATE h SCHEMA cur TAG n NUMERIC", &write, 900);
+        let reply = harness.run("FT.AGGREGATE h * GROUPBY 1 @cur REDUCE SUM 1 @n");
+        assert!(reply.ends_with("|900"), "{others_count}: {reply}");
+    }
+}
