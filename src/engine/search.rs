@@ -5,15 +5,18 @@
 //! |---|---|
 //! | `definition` | the stored form of an index |
 //! | `build` | whether a new index fits in memory |
+//! | `forecast` | whether eviction could make room for it |
 //! | `maintained` | one index, and how it reads a hash or a JSON document |
 
 pub(crate) mod build;
 mod definition;
+mod forecast;
 mod maintained;
 
 pub(crate) use build::Build;
 pub use build::{accept_built, fail_pending};
 pub use definition::{Definition, FIELD};
+pub use forecast::{Memory, fail_oversized, sampled_bytes};
 pub use holdfast_search::SearchError;
 pub use maintained::IndexStatus;
 pub(crate) use maintained::Maintained;

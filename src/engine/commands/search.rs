@@ -41,6 +41,8 @@ pub(super) const COMMANDS: &[Command<Handler>] = &[
 
 /// What it costs to remove an expired key.
 const EXPIRY_STEPS: usize = 400;
+/// A command continues the build of a pending index only until it has read values of this size.
+const INLINE_BUILD_BYTES_MAX: usize = 8 << 20;
 /// The size of a logged DEL, without its key.
 const DEL_BYTES: usize = 32;
 
@@ -136,10 +138,15 @@ fn searchable<'c>(
 }
 
 /// A transaction or script cannot wait for a build, but may create and use an index of a small
-/// database.
+/// database. Nothing checks `maxmemory` meanwhile, so an index that has yet to fit must be small too.
 fn require_built(keyspace: &mut Keyspace, name: &[u8]) -> Result<(), SearchError> {
-    if keyspace.len(DATABASE) <= define::FIRST_KEYS_COUNT {
-        keyspace.build_index(name, usize::MAX);
+    let may_continue = |index: &Maintained| {
+        index.build_position.is_some()
+            && (!index.build.is_pending() || index.read_bytes < INLINE_BUILD_BYTES_MAX)
+    };
+    let is_small = keyspace.len(DATABASE) <= define::FIRST_KEYS_COUNT;
+    while is_small && keyspace.index(name).is_some_and(may_continue) {
+        keyspace.build_index(name, 1);
     }
     match keyspace.index(name) {
         Some(index) if index.build.has_failed() => Err(SearchError::BuildFailed),

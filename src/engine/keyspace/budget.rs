@@ -28,7 +28,7 @@ impl Budget {
 
 impl Entry {
     /// About its size, in bounded time.
-    pub(super) fn budget_bytes(&self) -> usize {
+    pub(crate) fn budget_bytes(&self) -> usize {
         match self.value().weight() {
             weight if weight > MEASURED_WEIGHT_MAX => weight * ALLOCATION_BYTES,
             _ => self.allocated_bytes(),

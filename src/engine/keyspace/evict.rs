@@ -19,6 +19,10 @@ const POOL_MAX: usize = 16;
 const ROUNDS_MAX: usize = 16;
 /// After sampling this many ONCE records in a row, a key is picked from an index instead.
 const RECORDS_DRAWN_MAX: usize = 16;
+/// How many random keys of a database show the size of its evictable ones.
+const MEASURED_COUNT: usize = 256;
+/// About what a key takes in the tables of its database.
+const TABLE_BYTES: usize = 32;
 
 /// An eviction candidate. The highest `rank` is evicted first.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -97,6 +101,16 @@ impl Keyspace {
             && self
                 .databases()
                 .any(|database| self.candidates_count(database, policy) > 0)
+    }
+
+    /// About the size of the keys that this policy may evict.
+    pub(crate) fn evictable_bytes(&self, policy: EvictionPolicy) -> usize {
+        let of_database = |database: DatabaseIndex| {
+            let drawn = (0..MEASURED_COUNT).map_while(|_| self.draw(database, policy));
+            let bytes: usize = drawn.map(|it| it.budget_bytes() + TABLE_BYTES).sum();
+            bytes / MEASURED_COUNT * self.candidates_count(database, policy)
+        };
+        self.databases().map(of_database).sum()
     }
 
     fn databases(&self) -> impl Iterator<Item = DatabaseIndex> + use<> {

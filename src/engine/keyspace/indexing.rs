@@ -62,6 +62,10 @@ impl Keyspace {
         self.indexes.all.iter()
     }
 
+    pub(crate) fn indexes_mut(&mut self) -> impl Iterator<Item = &mut Maintained> {
+        self.indexes.all.iter_mut()
+    }
+
     /// The state of each search index, ordered by name.
     pub fn index_statuses(&self) -> impl Iterator<Item = IndexStatus<'_>> {
         self.indexes.all.iter().map(Maintained::status)
@@ -209,6 +213,16 @@ impl Keyspace {
 
     /// Continues the build of an index with about `count` keys, or fewer if they are large.
     pub fn build_index(&mut self, name: &[u8], count: usize) {
+        // An index copies its values, so their size stands in for a measurement.
+        self.continue_build(name, count, |index| index.read_bytes.cast_signed());
+    }
+
+    /// Like [`Self::build_index`], and measures the index with `allocated`, the bytes of this thread.
+    pub fn build_index_measured(&mut self, name: &[u8], count: usize, allocated: fn() -> isize) {
+        self.continue_build(name, count, |_| allocated());
+    }
+
+    fn continue_build(&mut self, name: &[u8], count: usize, meter: impl Fn(&Maintained) -> isize) {
         let Ok(at) = self.indexes.position(name) else {
             return;
         };
@@ -217,6 +231,7 @@ impl Keyspace {
             return;
         };
         let database = &self.databases[DATABASE.0 as usize];
+        let bytes_before = meter(index);
         index.build_position = database.scan_within(from, &mut budget_for(count), &mut |entry| {
             let bytes = entry.key();
             if !index.definition.schema().covers(bytes) {
@@ -228,6 +243,8 @@ impl Keyspace {
             index.visited_bytes += entry_bytes;
             entry_bytes
         });
+        let added_bytes = meter(index).wrapping_sub(bytes_before);
+        index.growth.record(index.visited_bytes, added_bytes);
         // The scan may have seen uncommitted changes that were never noted.
         self.dirty.raise_indexes_to(self.dirty.need_of_all());
     }

@@ -98,6 +98,17 @@ pub fn fail_pending(keyspace: &mut Keyspace, effects: &mut Effects) -> bool {
         return false;
     };
     let (definition, previous) = (index.definition.clone(), index.fallback());
+    fail(keyspace, effects, &definition, previous);
+    true
+}
+
+/// Discards an index, or goes back to its previous definition, and logs that.
+pub(super) fn fail(
+    keyspace: &mut Keyspace,
+    effects: &mut Effects,
+    definition: &Definition,
+    previous: Option<Definition>,
+) {
     let name = definition.name();
     // Replicas and restores see only the effects on definitions.
     keyspace.drop_index(name);
@@ -112,7 +123,6 @@ pub fn fail_pending(keyspace: &mut Keyspace, effects: &mut Effects) -> bool {
         None => Build::Failed(definition.clone()),
     };
     log(keyspace, effects, name, build);
-    true
 }
 
 fn log(keyspace: &mut Keyspace, effects: &mut Effects, name: &[u8], build: Build) {

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use holdfast_formats::DecimalBuffer;
 use holdfast_search::{DocumentKey, FieldValue, Index, KeyType, Scalar};
 
+use super::forecast::Growth;
 use super::{Build, Definition};
 use crate::keyspace::{Entry, Key};
 use crate::prefixes;
@@ -45,6 +46,9 @@ pub(crate) struct Maintained {
     pub(crate) build: Build,
     /// The size of the keys that the build on this node has indexed.
     pub(crate) visited_bytes: usize,
+    /// The size of all values that it has been given. A value counts once for each of its fields.
+    pub(crate) read_bytes: usize,
+    pub(crate) growth: Growth,
     /// The SCAN position at which the build continues; `None` once it is complete.
     pub(crate) build_position: Option<u64>,
     /// Whether the other nodes had it before this one started or installed a snapshot.
@@ -60,6 +64,8 @@ impl Maintained {
             definition,
             build: Build::Accepted,
             visited_bytes: 0,
+            read_bytes: 0,
+            growth: Growth::default(),
             build_position: Some(0),
             is_recovered: false,
             hidden: BTreeSet::new(),
@@ -129,6 +135,7 @@ impl Maintained {
             return self.index.remove(key);
         };
         let expires_at_ms = next_expiry_ms(entry, now_ms);
+        let mut read_bytes = 0;
         match (definition.schema().key_type, entry.value()) {
             (KeyType::Hash, ValueRef::Hash(hash)) if !hash.is_all_due(now_ms) => {
                 let fields = UnexpiredFields::new(hash, now_ms);
@@ -136,17 +143,21 @@ impl Maintained {
                     if let Some(found) =
                         fields.get(&definition.schema().fields[position].identifier)
                     {
-                        value.push(Scalar::Untyped(found.to_bytes(&mut DecimalBuffer::new())));
+                        let mut buffer = DecimalBuffer::new();
+                        let text = found.to_bytes(&mut buffer);
+                        read_bytes += text.len();
+                        value.push(Scalar::Untyped(text));
                     }
                 });
             }
             (KeyType::Json, ValueRef::Json(document)) => {
                 self.index.put(key, expires_at_ms, &mut |position, value| {
-                    read_json(definition.path(position), document, value);
+                    read_bytes += read_json(definition.path(position), document, value);
                 });
             }
             _ => self.index.remove(key),
         }
+        self.read_bytes = self.read_bytes.saturating_add(read_bytes);
     }
 }
 
@@ -170,16 +181,20 @@ fn next_expiry_ms(entry: &Entry, now_ms: i64) -> Option<i64> {
     of_field.into_iter().chain(entry.expires_at_ms()).min()
 }
 
-fn read_json(path: &Path, document: &Document, value: &mut FieldValue<'_>) {
+/// Returns the size of what it has pushed.
+fn read_json(path: &Path, document: &Document, value: &mut FieldValue<'_>) -> usize {
     let root = &document.root_for(path);
     // Not the configured limits, which may differ between nodes.
     let Ok(nodes) = path.select(root, &mut Budget::new(Limits::default())) else {
-        return value.push(Scalar::Other);
+        value.push(Scalar::Other);
+        return 0;
     };
     // A path such as `$[0,0,0]` would multiply the memory of a document. Without repetitions, a
     // path that fits a field selects a value at most twice: by itself, and within its array.
-    if nodes.iter().map(|node| node.bytes()).sum::<usize>() > 2 * document.tree_bytes() {
-        return value.push(Scalar::Other);
+    let bytes = nodes.iter().map(|node| node.bytes()).sum::<usize>();
+    if bytes > 2 * document.tree_bytes() {
+        value.push(Scalar::Other);
+        return 0;
     }
     for node in nodes {
         match node {
@@ -188,6 +203,7 @@ fn read_json(path: &Path, document: &Document, value: &mut FieldValue<'_>) {
             _ => value.push(scalar(node)),
         }
     }
+    bytes
 }
 
 fn scalar(node: &Node) -> Scalar<'_> {

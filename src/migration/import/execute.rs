@@ -61,7 +61,8 @@ pub(super) async fn read_and_execute(
     present: Present,
 ) -> Result<(Tally, Counts), ImportError> {
     let _suspension = shared.borrow().process.eviction().suspend();
-    let failed_before = failed_indexes(&shared.borrow());
+    let failed_builds_count = || shared.borrow().process.eviction().failed_builds_count();
+    let failed_before = failed_builds_count();
     let mut replayer = Replayer::new(&settings, sandbox_limits(&shared.borrow().config));
     let state = Arc::clone(&settings.state);
     let missing_slots = Arc::clone(&settings.missing_slots);
@@ -94,23 +95,13 @@ pub(super) async fn read_and_execute(
     counts.digest = counts.digest.plus(tally.large_digest);
     drop(freed);
     check_fits(shared).await?;
-    if failed_indexes(&shared.borrow())
-        .iter()
-        .any(|name| !failed_before.contains(name))
-    {
+    if failed_builds_count() > failed_before {
         return Err(ImportError::Memory);
     }
     if let Some(slots) = missing_slots.get() {
         warn_of_missing(slots);
     }
     Ok((tally, counts))
-}
-
-/// The names of the indexes whose build did not fit in `maxmemory`.
-fn failed_indexes(core: &Core) -> Vec<Vec<u8>> {
-    let indexes = core.group.keyspace().index_statuses();
-    let failed = indexes.filter(|it| it.has_failed);
-    failed.map(|it| it.name.to_vec()).collect()
 }
 
 /// The last item may have crossed `maxmemory`. A copy of a primary is checked at its promotion.

@@ -5,8 +5,8 @@
 //! limit is exceeded by at most one command's allocations.
 //!
 //! Only a leader evicts, only between commands, and not while a pending lazy free may release
-//! enough memory. During an import, every policy acts as `noeviction`. With no key left to evict, the
-//! build of a new index fails before any write does.
+//! enough memory. During an import, every policy acts as `noeviction`. The build of a new index fails
+//! before any write does, and before any key is evicted if eviction could not make room for it.
 
 use std::cell::Cell;
 use std::rc::Rc;
@@ -61,6 +61,7 @@ pub(crate) struct Eviction {
     interim_bytes_max: usize,
     suspensions: Rc<()>,
     promoted_copy: Cell<Option<PromotedCopy>>,
+    failed_builds_count: u64,
 }
 
 /// A former replica's data, of which nothing is evicted until it has been seen to fit.
@@ -74,6 +75,11 @@ impl Eviction {
     /// Whether there is memory, as of the start of the running command.
     pub(crate) const fn headroom(&self) -> Headroom {
         self.headroom
+    }
+
+    /// How many builds of indexes this process has failed.
+    pub(crate) const fn failed_builds_count(&self) -> u64 {
+        self.failed_builds_count
     }
 
     /// For a promotion at which the size of the copy is not known yet.
@@ -305,18 +311,28 @@ fn evict_one(core: &mut Core) -> Option<Headroom> {
         return Some(Headroom::Coming);
     }
     let (policy, samples) = (policy_in_force(core), core.config.maxmemory_samples);
+    let memory = search::Memory {
+        used_bytes: counted_bytes(&core.group),
+        bytes_max: core.config.maxmemory,
+        policy,
+    };
     let Engine { keyspace, effects } = core.group.engine();
-    let has_freed = keyspace.evict_one(effects, policy, samples).is_some()
-        || search::fail_pending(keyspace, effects);
+    let is_oversized = search::fail_oversized(keyspace, effects, memory);
+    let has_evicted = !is_oversized && keyspace.evict_one(effects, policy, samples).is_some();
+    let has_failed = is_oversized || (!has_evicted && search::fail_pending(keyspace, effects));
+    core.process.eviction_mut().failed_builds_count += u64::from(has_failed);
     completion::propagate(core);
     // Until the broadcast is sent, the tracking table keeps the name of the key.
     tracking::send_broadcasts(core);
-    (!has_freed).then_some(Headroom::Lacking)
+    (!has_evicted && !has_failed).then_some(Headroom::Lacking)
 }
 
 fn is_above(core: &Core, bytes_max: usize) -> bool {
     // The first test is the cheaper one.
-    allocator::used_bytes() > bytes_max && counted_bytes(&core.group) > bytes_max
+    allocator::used_bytes() > bytes_max && {
+        let sampled = search::sampled_bytes(core.group.keyspace(), core.config.maxmemory);
+        counted_bytes(&core.group).saturating_sub(sampled) > bytes_max
+    }
 }
 
 /// The memory that counts against `maxmemory`. What eviction would not reduce does not: the log's

@@ -19,7 +19,7 @@ use crate::client::session::{Session, SessionId};
 use crate::node::core::{Core, Shared};
 use crate::node::exec::{blocking, completion, inspect};
 use crate::node::{changes, log_space, push};
-use crate::platform::clock;
+use crate::platform::{allocator, clock};
 
 /// How long a build runs before clients are served again.
 const SLICE: Duration = Duration::from_millis(1);
@@ -104,7 +104,8 @@ fn build_step(core: &mut Core) -> Progress {
     let Some(name) = name else {
         return Progress::Finished;
     };
-    core.group.keyspace_mut().build_index(&name, STEP_COUNT);
+    let keyspace = core.group.keyspace_mut();
+    keyspace.build_index_measured(&name, STEP_COUNT, allocator::thread_bytes);
     if !is_accepted_next {
         // If that was the last step, the decision precedes the searches that have waited.
         check_pending(core);

@@ -2,8 +2,9 @@
 
 use super::short;
 use crate::commands::testing::Harness;
+use crate::keyspace::EvictionPolicy::{AllKeysLru, VolatileLru};
 use crate::level::FormatLevel;
-use crate::search::{accept_built, fail_pending};
+use crate::search::{Memory, accept_built, fail_oversized, fail_pending, sampled_bytes};
 use crate::state::{Entries, Field, Kind};
 
 const CREATE: &str = "FT.CREATE i SCHEMA a TAG";
@@ -120,4 +121,65 @@ fn older_nodes_get_no_effect_that_they_do_not_know() {
     let mut harness = with_new_index(FormatLevel::FIVE);
     assert_eq!(harness.logged, "HOLDFAST.INDEX CREATE i SCHEMA a TAG");
     assert!(!fail(&mut harness));
+}
+
+/// Writes the hashes `d:*`, and creates an index that copies each value `copies_count` times.
+fn with_copies(keys_count: usize, value_bytes: usize, copies_count: usize) -> Harness {
+    let mut harness = Harness::new().at_level(FormatLevel::SIX);
+    let value = vec![b'x'; value_bytes];
+    for number in 0..keys_count {
+        let key = format!("d:{number}");
+        harness.execute_unreplicated(&[b"HSET", key.as_bytes(), b"a", &value]);
+    }
+    harness.follow();
+    let fields = String::from_iter((0..copies_count).map(|it| format!(" a AS a{it} TAG")));
+    assert!(harness.changes(&format!("FT.CREATE i PREFIX 1 d: SCHEMA{fields}")));
+    harness
+}
+
+#[test]
+fn a_search_that_cannot_wait_builds_only_a_small_pending_index() {
+    with_copies(20, 50_000, 1).expect(&[(COUNT, "*1|:20")]);
+    let mut harness = with_copies(20, 50_000, 40);
+    for line in [COUNT, COUNT, "FT.DROPINDEX i DD"] {
+        assert!(harness.run(line).starts_with("-LOADING"), "{line}");
+        let index = harness.keyspace.index(b"i").unwrap();
+        assert_eq!(index.index.documents_count(), 5);
+    }
+}
+
+#[test]
+fn a_build_fails_after_its_sample_if_eviction_could_not_make_room() {
+    // The keys take 2 MB, and their index will take 8 MB.
+    for (policy, volatile, limit_mb, is_oversized) in [
+        (AllKeysLru, "", 6, true),
+        (AllKeysLru, "", 20, false),
+        (VolatileLru, "", 20, true),
+        (VolatileLru, "SETRANGE v 1000000 x", 20, true),
+        (VolatileLru, "SETRANGE v 12000000 x", 20, false),
+    ] {
+        let mut harness = with_copies(500, 4000, 4);
+        if !volatile.is_empty() {
+            assert!(harness.changes(volatile));
+            assert!(harness.changes("EXPIRE v 1000"));
+        }
+        let bytes_max = limit_mb * 1_000_000;
+        let memory = Memory {
+            used_bytes: bytes_max + 1,
+            bytes_max,
+            policy,
+        };
+        let Harness {
+            keyspace, effects, ..
+        } = &mut harness;
+        while sampled_bytes(keyspace, bytes_max) > 0 {
+            assert!(!fail_oversized(keyspace, effects, memory));
+            keyspace.build_index(b"i", 64);
+        }
+        let has_failed = fail_oversized(keyspace, effects, memory);
+        assert_eq!(has_failed, is_oversized, "{policy:?} {volatile} {limit_mb}");
+        harness.follow();
+        let build = &harness.replica.index(b"i").unwrap().build;
+        assert_eq!(build.has_failed(), is_oversized);
+    }
 }
