@@ -31,6 +31,7 @@ pub use node::handle::Raft;
 pub use node::options::{Loss, Options};
 pub use node::restart_delay::is_election_timeout_record;
 pub use state::lease::Lease;
+pub use state::read_leases::{HolderId, ReadLeases};
 pub use state::status::{NodeState, PeerStatus, Status};
 pub use transport::repair::{Applicant, Condition, RepairRequest, Verdict};
 pub use transport::starting::StartNotice;

@@ -22,6 +22,12 @@ pub fn random_u64() -> u64 {
     Chance.next_u64()
 }
 
+/// Makes a voter campaign without a pre-vote. The node's runtime must be the current one.
+pub fn campaign(raft: &Raft) {
+    let openraft = raft.shared.raft.clone();
+    tokio::spawn(async move { drop(openraft.trigger().elect(false).await) });
+}
+
 /// Passes Raft's events on to the server, so that a simulation can inspect and delay them.
 #[derive(Debug)]
 pub struct Relay(EventQueue);

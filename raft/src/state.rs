@@ -9,6 +9,7 @@
 //! | `peer_disks` | which followers report a full disk |
 //! | `promises` | the acknowledgements on which the lease rests |
 //! | `quorum_followers` | which followers get each entry immediately |
+//! | `read_leases` | the leases that this node has granted to followers |
 //! | `stall` | detects a leader that cannot commit |
 //! | `status` | a summary of the node for INFO and metrics |
 
@@ -19,5 +20,6 @@ pub(crate) mod lease;
 pub(crate) mod peer_disks;
 pub(crate) mod promises;
 pub(crate) mod quorum_followers;
+pub(crate) mod read_leases;
 pub(crate) mod stall;
 pub(crate) mod status;

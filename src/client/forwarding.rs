@@ -12,6 +12,7 @@
 //! - `config_set`, `array_reply`: the follower's part of a forwarded CONFIG SET, also in a transaction.
 //! - `handback`: what a session takes from one leader to the next.
 //! - `read_rounds`: the requests for a read index that a follower's clients share.
+//! - `read_lease`: a follower's read lease, and the keys that its leader is changing.
 //! - `user_checks`: the questions whether a follower has a user's committed rules.
 //! - `survey`: CLIENT LIST and CLIENT KILL on their way to the other nodes.
 //! - `dedicated`: the connection per client that nodes of format level 1 use.
@@ -26,6 +27,7 @@ pub(crate) mod handback;
 pub(crate) mod host;
 pub(crate) mod link_state;
 pub(crate) mod mirror;
+pub(crate) mod read_lease;
 pub(crate) mod read_rounds;
 pub(crate) mod receipt;
 pub(crate) mod report;

@@ -93,6 +93,10 @@ pub(crate) struct Activity {
     pub(crate) pipelines: u64,
     /// The commands of those slices.
     pub(crate) pipelined_commands: u64,
+    /// Reads that this node has answered under a read lease.
+    pub(crate) leased_reads: u64,
+    /// Reads for which it has needed the leader, although read leases are on.
+    pub(crate) unleased_reads: u64,
 }
 
 impl Activity {

@@ -252,6 +252,8 @@ pub struct Config {
     pub disk_check_period: Duration,
     /// `holdfast-disk-check-rate-limit`, in bytes per second; 0 means no limit.
     pub disk_check_rate_bytes_max: u64,
+    /// `holdfast-read-leases`.
+    pub uses_read_leases: bool,
     /// `holdfast-self-repair`.
     pub repairs_itself: bool,
     /// `holdfast-self-repairs-per-day`.
@@ -416,6 +418,7 @@ impl Config {
             disk_check_rate_bytes_max: 0,
             repairs_itself: false,
             repairs_per_day_max: 0,
+            uses_read_leases: false,
             dump_file: String::new(),
             rdb_compression: false,
             encodings: Encodings::default(),

@@ -14,6 +14,7 @@
 //! - `retry`: dispatches commands again that no leader has executed.
 //! - `admission`: local replies that the leader may replace with an error.
 //! - `follower_reads`: linearizable reads on a follower.
+//! - `leased_reads`: reads that a follower answers under its read lease.
 //! - `read_index`: makes one command wait for the leader's read index.
 //! - `redirect`: registers the target of CLIENT TRACKING REDIRECT with the leader.
 //! - `scripts`: gives the leader the scripts that a connection has sent earlier.
@@ -36,6 +37,7 @@ pub(crate) mod busy;
 mod counts;
 mod follower_reads;
 pub(crate) mod host;
+pub(crate) mod leased_reads;
 mod read_index;
 mod redirect;
 pub(crate) mod reloading;

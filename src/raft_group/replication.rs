@@ -17,6 +17,7 @@
 //! | `progress` | reports how far execution, commit and apply have come |
 //! | `fencing`, `leader` | watch this leader's lease; track which node leads |
 //! | `receipts` | logs the replies of forwarded writes, and finds them in committed batches |
+//! | `holders` | grants read leases, and tells their holders what each batch changes |
 //! | `reload`, `rebuild` | replace the keyspace after a rollback or a snapshot from the leader |
 //! | `snapshots` | says where a snapshot may start, and resumes from one |
 //! | `user_scan` | reads the users from the entries that are not replayed yet |
@@ -28,6 +29,7 @@ mod batching;
 mod errors;
 mod events;
 mod fencing;
+pub(crate) mod holders;
 mod leader;
 mod progress;
 pub(crate) mod rebuild;
@@ -54,6 +56,7 @@ use tokio::sync::Notify;
 use tokio::time::Instant;
 
 use crate::storage::identity::Owner;
+use holders::Holders;
 use leader::Leader;
 use receipts::Receipts;
 use reload::Reload;
@@ -112,6 +115,7 @@ pub struct Replication {
     /// The effects of the open batch.
     pub effects: Effects,
     pub(crate) receipts: Receipts,
+    holders: Holders,
     in_flight: VecDeque<InFlight>,
     in_flight_bytes: usize,
     /// The last proposed batch on a leader, else the last valid one. The open batch is executed on
@@ -161,6 +165,7 @@ impl Replication {
             lineage: Lineage::default(),
             effects: Effects::default(),
             receipts: Receipts::default(),
+            holders: Holders::default(),
             in_flight: VecDeque::new(),
             in_flight_bytes: 0,
             tip: BatchId::default(),

@@ -20,6 +20,7 @@ use tracing::{info, warn};
 use crate::client::session::{Closing, Session};
 use crate::node::core::{Core, Shared};
 use crate::node::process::Shutdown;
+use crate::node::routing::leased_reads;
 use crate::node::tasks::{admin, commit, snapshot};
 use crate::platform::clock;
 use crate::raft_group::replication::Phase;
@@ -82,6 +83,7 @@ pub(super) async fn wait_for_request(shared: &Shared) -> Shutdown {
 /// Shuts down gracefully. Returns when the process may exit. `unix_acceptor` is the task that
 /// accepts on the Unix socket.
 pub(super) async fn run(shared: &Shared, unix_acceptor: Option<JoinHandle<()>>) {
+    leased_reads::give_all_back(&shared.borrow());
     let mut was_leader = give_up_leadership(shared).await;
     drain(shared, |core| core.group.phase() == Phase::Leading).await;
     // Another stopping node may have chosen this one as its successor. It passes leadership on only

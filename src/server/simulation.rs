@@ -23,7 +23,7 @@ use holdfast_engine::repairs::Stage;
 use holdfast_engine::slots::SlotMap;
 use holdfast_net::Stream;
 use holdfast_raft::simulation::{Relay, Started};
-use holdfast_raft::{Accept, Dial, Event, Loss, Options};
+use holdfast_raft::{Accept, Dial, Event, HolderId, Loss, Options};
 use holdfast_wal::storage::SimulatedDisk;
 use tokio::runtime::{EnterGuard, Runtime};
 use tokio::sync::mpsc::unbounded_channel;
@@ -35,6 +35,7 @@ use super::{ServerError, listeners, self_repair, shutdown, tasks};
 use crate::client::acl::configured::ConfiguredUsers;
 use crate::node::core::{Core, Shared};
 use crate::node::repair::{self, RESTART_CODE};
+use crate::node::routing::leased_reads;
 use crate::node::sharding::{link, moves};
 use crate::platform::simulation::WallClock;
 use crate::raft_group::leadership::{self, TransferRequest};
@@ -369,6 +370,25 @@ impl Node {
     #[must_use]
     pub fn may_serve(&self) -> bool {
         self.with_core(|core| core.group.replication().may_serve())
+    }
+
+    /// The read lease that this node may use now: the node that has granted it, and its id there.
+    #[must_use]
+    pub fn read_lease(&self) -> Option<(u64, HolderId)> {
+        let trunk = self.with_core(|core| leased_reads::leased_trunk(core))?;
+        Some((trunk.leader, HolderId(trunk.id.0)))
+    }
+
+    /// Whether this node has a read lease on record that it has granted.
+    #[must_use]
+    pub fn has_granted(&self, holder: HolderId) -> bool {
+        self.with_core(|core| core.group.raft().read_leases().is_held_by(holder))
+    }
+
+    /// How many reads this process has answered under a read lease.
+    #[must_use]
+    pub fn leased_reads_count(&self) -> u64 {
+        self.shared.borrow().process.stats().activity.leased_reads
     }
 
     /// The index of the last applied entry.

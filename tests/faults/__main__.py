@@ -6,6 +6,7 @@
     python3 tests/faults --only "kill -9,pause"        these faults only
     python3 tests/faults --scenarios torn              the scenarios with this in their names only
     python3 tests/faults --slow-follower               how long writes take while a follower's syncs take 200 ms
+    python3 tests/faults --read-leases                 with `holdfast-read-leases yes`, and readers that stay at each node
     python3 tests/faults --mutant all                  a build with the feature `mutants`: each (or the one named) must be convicted
     python3 -m unittest discover -s tests/faults       the checker itself
 
@@ -26,6 +27,7 @@ import counters  # noqa: E402
 import failovers  # noqa: E402
 import mutants  # noqa: E402
 import promises  # noqa: E402
+import read_leases  # noqa: E402
 import scenarios  # noqa: E402
 import slow_nodes  # noqa: E402
 from audit_shim import ShimMissing  # noqa: E402
@@ -71,6 +73,7 @@ def arguments():
     parser.add_argument("--slow-follower", action="store_true", help="measure writes while a follower's syncs take 200 ms")
     parser.add_argument("--scenarios", nargs="?", const="", help="only scenarios: all, or those with this in their names")
     parser.add_argument("--without-scenarios", action="store_true", help="only random faults")
+    parser.add_argument("--read-leases", action="store_true", help="turn read leases on, and bound the delay of writes")
     parser.add_argument("--real-syncs", action="store_true", help="sync the real disk too")
     parser.add_argument("--mutant", default="", help="which fault of its own the binary is to have, or all in turn")
     parser.add_argument("--keep", action="store_true", help="keep data and logs")
@@ -101,9 +104,10 @@ def proofs(options):
 
 def scenarios_hold(options):
     """Runs those that were asked for, or all."""
-    chosen = [scenario for scenario in _SCENARIOS if (options.scenarios or "") in scenario.__name__]
+    known = (*_SCENARIOS, *(read_leases.SCENARIOS if options.read_leases else ()))
+    chosen = [scenario for scenario in known if (options.scenarios or "") in scenario.__name__]
     if not chosen:
-        raise SystemExit(f"scenarios are: {', '.join(scenario.__name__ for scenario in _SCENARIOS)}")
+        raise SystemExit(f"scenarios are: {', '.join(scenario.__name__ for scenario in known)}")
     return not any([scenario_findings(options, scenario) for scenario in chosen])
 
 

@@ -56,7 +56,7 @@ class Node:
         options = [
             *("--port", str(PORT), "--bind", self.host, "--dir", str(self.directory), "--protected-mode", "no"),
             *("--node-id", str(self.number), "--cluster", members, "--cluster-secret", "faults"),
-            *("--wal-method", "fdatasync", "--save", "", *self.cluster.sizes, *extra),
+            *("--wal-method", "fdatasync", "--save", "", *self.cluster.sizes, *self.cluster.options, *extra),
         ]
         settings = {**self.shim.environment(), **self.cluster.mutant}
         if "POWERCUT_DELAY_US" in settings:
@@ -145,7 +145,8 @@ class Node:
 class Cluster:
     """The nodes and their network."""
 
-    def __init__(self, binary, count=3, syncs="delayed", mutant=None, sizes=_SMALL):
+    def __init__(self, binary, count=3, syncs="delayed", mutant=None, sizes=_SMALL, options=()):
+        self.options = options
         self.sizes = sizes
         self.mutant = {"HOLDFAST_MUTANT": mutant} if mutant else {}
         self.network = Network(count)

@@ -8,6 +8,7 @@ import statistics
 import time
 
 import bank_changes
+import read_leases
 from bank import Bank
 from checker import check
 from clients import Board, Client
@@ -48,6 +49,10 @@ def kinds(options):
     return chosen
 
 
+def _server_options(options) -> tuple[str, ...]:
+    return read_leases.OPTIONS if options.read_leases else ()
+
+
 def form(cluster):
     """Starts a new cluster and waits until all its nodes belong to it; raises `Stuck` if they do not."""
     cluster.start()
@@ -61,7 +66,7 @@ def form(cluster):
 def scenario_findings(options, scenario, mutant=None):
     """What one scenario finds, on a cluster of its own."""
     name, findings, began = scenario.__name__.replace("_", " "), [], time.monotonic()
-    cluster = Cluster(options.server, mutant=mutant)
+    cluster = Cluster(options.server, mutant=mutant, options=_server_options(options))
     try:
         form(cluster)
         scenario(cluster)
@@ -94,7 +99,8 @@ class Run:
         """Runs it; says whether nothing was found."""
         print(f"seed {self.seed}", flush=True)
         options = self.options
-        cluster = Cluster(options.server, syncs="real" if options.real_syncs else "delayed", mutant=self.mutant)
+        syncs = "real" if options.real_syncs else "delayed"
+        cluster = Cluster(options.server, syncs=syncs, mutant=self.mutant, options=_server_options(options))
         passed = False
         try:
             form(cluster)
@@ -112,6 +118,8 @@ class Run:
 
     def _live(self, cluster):
         clients = [Client(number, cluster, self.history, self.board, self.seed) for number in range(self.options.clients)]
+        readers = read_leases.readers(len(clients), cluster, self.history, self.board, self.seed) if self.options.read_leases else []
+        clients += readers
         counters = [RetryingCounter(number, cluster, self.seed) for number in range(_COUNTERS_COUNT)]
         if self.has_change_stream:
             bank_changes.create(cluster.nodes, ["bank"])
@@ -126,6 +134,8 @@ class Run:
         for client in clients:
             client.join(10)
         self.findings += nemesis.tally.findings
+        if readers and not any(reader.has_seen_a_lease for reader in readers):
+            self.findings.append(Stuck("no read was answered under a lease"))
         self.findings += [finding for counter in counters for finding in counter.finish()]
         acknowledged, retries = (sum(counts) for counts in zip(*((it.acknowledged, it.retries_count) for it in counters)))
         print(f"{acknowledged:,} increments with ONCE were acknowledged, after {retries:,} retries")

@@ -64,11 +64,11 @@ def _check_names() -> None:
 
 def _check_options(scratch: Path) -> None:
     values = scratch / "values.yaml"
-    values.write_text("memory: 3Gi\noptions: {holdfast-self-repair: no, proto-max-bulk-len: 100000000, save: 60 1}")
+    values.write_text("memory: 3Gi\nreadLeases: true\noptions: {holdfast-self-repair: no, proto-max-bulk-len: 100000000, save: 60 1}")
     [nodes] = (it for it in _render("shop", "--values", values) if it["kind"] == "StatefulSet")
     variables = [(it["name"], it.get("value")) for it in nodes["spec"]["template"]["spec"]["containers"][0]["env"]]
     assert len(dict(variables)) == len(variables)
-    expected = {"MAXMEMORY": "1536mb", "SELF_REPAIR": "no", "PROTO_MAX_BULK_LEN": "100000000", "SAVE": "60 1"}
+    expected = {"MAXMEMORY": "1536mb", "SELF_REPAIR": "no", "PROTO_MAX_BULK_LEN": "100000000", "SAVE": "60 1", "READ_LEASES": "yes"}
     assert {name: dict(variables)[f"HOLDFAST_{name}"] for name in expected} == expected
 
 

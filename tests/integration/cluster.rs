@@ -12,6 +12,7 @@ mod info;
 mod kept_scripts;
 mod logins;
 mod moving_sessions;
+mod read_leases;
 mod reload;
 mod secret_rotation;
 mod self_repair;

@@ -97,6 +97,7 @@ def long_checks(server: Path) -> list[Suite]:
         " cargo simulate --from $first --seeds 1000; cargo simulate --from $first --seeds 100 --shards 3"
         "; cargo simulate --from $first --seeds 300 --staged DisksFail"
         "; for name in TwinAsks RemovedNodeAsks AllDisksFail DiskKeepsFailing; do cargo simulate --from $first --seeds 20 --staged $name; done"
+        "; leased=$((10000000000 + first)); cargo simulate --from $leased --seeds 300; cargo simulate --from $leased --seeds 40 --shards 3"
     )
     properties = (
         'for round in 1 2 3; do export PROPTEST_RNG_SEED=$round$(git rev-list --count HEAD); echo "PROPTEST_RNG_SEED=$PROPTEST_RNG_SEED"'
@@ -104,6 +105,8 @@ def long_checks(server: Path) -> list[Suite]:
     )
     return [
         Suite("faults", run("faults --mode long --minutes 10"), 1, _HOUR),
+        # It bounds the delay of writes, so it must not wait for a core.
+        Suite("faults with read leases", run("faults --read-leases --mode long --minutes 6"), 2, _HOUR),
         Suite("resharding under faults", run("resharding --runs 4 --seconds 60"), 1, _HOUR),
         Suite("repairs by element", f"HOLDFAST_DOCTOR={doctor} {run('dumps Repairs --megabytes 10 --trials 20')}", 1, _HOUR),
         Suite("recovery rates", f"HOLDFAST_DOCTOR={doctor} {run('dumps Rates --trials 20')}", 1, _HOUR),

@@ -13,6 +13,7 @@ from pathlib import Path
 sys.path.insert(0, str(Path(__file__).resolve().parents[1]))
 
 from forwarding import check_forwarding
+from leases import check_leases
 from load import Load
 from members import IDS, NEWCOMER, Cluster
 from servers import target_directory, temporary_directory
@@ -171,6 +172,9 @@ def check_upgrade(old, new):
             mixed_bootstrap(cluster, programs, new, old_level)
     with Cluster(folder / "databases") as cluster:
         old_member_lacks_a_database(cluster, old, new)
+    step("read leases, with leaders of both releases")
+    with Cluster(folder / "leases") as cluster:
+        check_leases(cluster, old, new)
     shutil.rmtree(folder)
     print(f"passed: {load.summary()}")
 

@@ -33,6 +33,10 @@ tolerations: []
 # A Secret of yours with the keys `password` and `cluster-secret`. Empty generates one.
 existingSecret: ""
 
+# Followers answer reads themselves. One that dies or stalls then delays writes once, for up to 0.36 s.
+# See docs/clients.md#read-leases.
+readLeases: false
+
 # Further options of docs/configuration.md, such as `maxmemory-policy: allkeys-lru`.
 options: {}
 

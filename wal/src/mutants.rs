@@ -193,6 +193,42 @@ pub enum Regression {
     RemovedNodeReturns,
     /// `replacement-founds-cluster`: an empty node that has seen its cluster may still bootstrap an empty one.
     ReplacementFoundsCluster,
+    /// `commit-ignores-holders`: a batch commits before the holders of read leases know of it.
+    CommitIgnoresHolders,
+    /// `notice-names-only-keys`: the holders of read leases are not told of a flush, or of a change of users or slots.
+    NoticeNamesOnlyKeys,
+    /// `read-lease-checks-first-key`: a holder checks only the first key of a read.
+    ReadLeaseChecksFirstKey,
+    /// `floor-kept-after-gap`: a holder keeps its first floor, although it has missed notices between two leases.
+    FloorKeptAfterGap,
+    /// `floor-omits-batches-in-flight`: a new holder waits only for the batches that have committed.
+    FloorOmitsBatchesInFlight,
+    /// `read-lease-counts-from-grant`: a holder counts its lease from the answer, not from the request.
+    ReadLeaseCountsFromGrant,
+    /// `read-lease-without-margin`: a holder uses the whole length of its lease.
+    ReadLeaseWithoutMargin,
+    /// `read-lease-outlasts-leaders`: a read lease lasts its full length, however little is left of the leader's.
+    ReadLeaseOutlastsLeaders,
+    /// `sole-voter-grants-leases`: a sole voter grants read leases to its learners.
+    SoleVoterGrantsLeases,
+    /// `votes-during-read-leases`: a deposed leader votes and campaigns while its read leases run.
+    VotesDuringReadLeases,
+    /// `transfer-during-read-leases`: a leader transfers leadership while its read leases run.
+    TransferDuringReadLeases,
+    /// `voters-change-during-read-leases`: a leader changes the voters while its read leases run.
+    VotersChangeDuringReadLeases,
+    /// `closed-trunk-ends-lease`: a leader forgets the read lease of a trunk that has closed.
+    ClosedTrunkEndsLease,
+    /// `option-ends-read-leases`: a leader forgets a read lease when the option is turned off.
+    OptionEndsReadLeases,
+    /// `returned-lease-revived`: a holder that has returned its lease accepts a grant in flight.
+    ReturnedLeaseRevived,
+    /// `pause-keeps-read-leases`: CLIENT PAUSE is answered while read leases run.
+    PauseKeepsReadLeases,
+    /// `slow-holder-renewed`: a holder that delays writes keeps getting leases.
+    SlowHolderRenewed,
+    /// `read-lease-ignores-expiry`: a holder serves a key that may expire during its lease.
+    ReadLeaseIgnoresExpiry,
 }
 
 #[cfg(not(any(test, feature = "mutants")))]
@@ -258,6 +294,24 @@ impl Regression {
             "set-aside-before-removal" => Some(Self::SetAsideBeforeRemoval),
             "removed-node-returns" => Some(Self::RemovedNodeReturns),
             "replacement-founds-cluster" => Some(Self::ReplacementFoundsCluster),
+            "commit-ignores-holders" => Some(Self::CommitIgnoresHolders),
+            "notice-names-only-keys" => Some(Self::NoticeNamesOnlyKeys),
+            "read-lease-checks-first-key" => Some(Self::ReadLeaseChecksFirstKey),
+            "floor-kept-after-gap" => Some(Self::FloorKeptAfterGap),
+            "floor-omits-batches-in-flight" => Some(Self::FloorOmitsBatchesInFlight),
+            "read-lease-counts-from-grant" => Some(Self::ReadLeaseCountsFromGrant),
+            "read-lease-without-margin" => Some(Self::ReadLeaseWithoutMargin),
+            "read-lease-outlasts-leaders" => Some(Self::ReadLeaseOutlastsLeaders),
+            "sole-voter-grants-leases" => Some(Self::SoleVoterGrantsLeases),
+            "votes-during-read-leases" => Some(Self::VotesDuringReadLeases),
+            "transfer-during-read-leases" => Some(Self::TransferDuringReadLeases),
+            "voters-change-during-read-leases" => Some(Self::VotersChangeDuringReadLeases),
+            "closed-trunk-ends-lease" => Some(Self::ClosedTrunkEndsLease),
+            "option-ends-read-leases" => Some(Self::OptionEndsReadLeases),
+            "returned-lease-revived" => Some(Self::ReturnedLeaseRevived),
+            "pause-keeps-read-leases" => Some(Self::PauseKeepsReadLeases),
+            "slow-holder-renewed" => Some(Self::SlowHolderRenewed),
+            "read-lease-ignores-expiry" => Some(Self::ReadLeaseIgnoresExpiry),
             _ => None,
         }
     }

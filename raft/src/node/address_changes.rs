@@ -15,6 +15,7 @@ use crate::node::change::ChangeError;
 use crate::node::membership::{ChangeLock, commit, finish_joint_change, member};
 use crate::node::outbox::Outbox;
 use crate::state::leader_contact::LeaderContact;
+use crate::state::leadership::Leadership;
 use crate::storage::state_machine::OpenRaft;
 use crate::transport::handshake::Caller;
 use crate::transport::{LocalNode, Purpose};
@@ -99,6 +100,7 @@ pub(crate) struct AddressChanges {
     pub(crate) outbox: Arc<Outbox>,
     pub(crate) leader_contact: LeaderContact,
     pub(crate) change_lock: ChangeLock,
+    pub(crate) leadership: Arc<Leadership>,
 }
 
 impl AddressChanges {
@@ -127,7 +129,7 @@ impl AddressChanges {
     async fn record(&self, addresses: &Addresses) -> Result<(), ChangeError> {
         let _guard = self.change_lock.lock().await;
         // This may remove the member, which `SetNodes` would add again.
-        finish_joint_change(&self.raft).await?;
+        finish_joint_change(&self.raft, &self.leadership).await?;
         let known = member(&self.raft, addresses.id)?;
         let node = addresses.corrected(&self.local, &known).await;
         if node == known {

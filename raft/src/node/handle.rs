@@ -35,7 +35,7 @@ use crate::{Entry, Options, ProposeError, RaftError, SnapshotPosition, Status};
 /// waiting.
 #[derive(Clone)]
 pub struct Raft {
-    shared: Arc<Shared>,
+    pub(crate) shared: Arc<Shared>,
 }
 
 /// State shared by all handles.
@@ -160,6 +160,12 @@ impl Raft {
     #[must_use]
     pub fn lease(&self) -> Lease {
         self.shared.lease.clone()
+    }
+
+    /// The read leases that this node has granted.
+    #[must_use]
+    pub fn read_leases(&self) -> &crate::ReadLeases {
+        &self.shared.store.leadership.read_leases
     }
 
     /// A summary of the node for INFO and metrics.

@@ -102,7 +102,7 @@ pub(crate) async fn change(
         Change::Init | Change::Transfer { .. } | Change::TryTransfer { .. }
     ) {
         guard = Some(wait_for(&raft, &change_lock).await?);
-        finish_joint_change(&raft).await?;
+        finish_joint_change(&raft, &leadership).await?;
     }
     match change {
         Change::Init => init(&raft, &leadership, local).await,
@@ -110,14 +110,14 @@ pub(crate) async fn change(
         Change::Promote { id } => {
             member(&raft, id)?;
             ready(&raft, id, Duration::ZERO).await?;
-            change_voters(&raft, VoterChange::Promote(id)).await
+            change_voters(&raft, &leadership, VoterChange::Promote(id)).await
         }
-        Change::Remove { id } => remove(&raft, id).await,
+        Change::Remove { id } => remove(&raft, &leadership, id).await,
         Change::Replace { id, peer_address } => {
             let local = local.ok_or(ChangeError::Alone)?;
-            if replace(&raft, &local, id, peer_address).await? {
+            if replace(&raft, &leadership, &local, id, peer_address).await? {
                 drop(guard); // Catching up can take long.
-                promote_when_caught_up(&raft, &local, &change_lock, id).await?;
+                promote_when_caught_up(&raft, &leadership, &local, &change_lock, id).await?;
             }
             Ok(())
         }
@@ -208,7 +208,7 @@ async fn add(
     commit(raft, ChangeMembers::AddNodes(BTreeMap::from([(id, node)]))).await
 }
 
-async fn remove(raft: &OpenRaft, id: u64) -> Result<(), ChangeError> {
+async fn remove(raft: &OpenRaft, leadership: &Leadership, id: u64) -> Result<(), ChangeError> {
     member(raft, id)?;
     let (voters, _) = members(raft);
     if voters.contains(&id) {
@@ -222,7 +222,7 @@ async fn remove(raft: &OpenRaft, id: u64) -> Result<(), ChangeError> {
                 left.len()
             ))
         })?;
-        return change_voters(raft, VoterChange::Remove(id)).await;
+        return change_voters(raft, leadership, VoterChange::Remove(id)).await;
     }
     commit(raft, ChangeMembers::RemoveNodes(BTreeSet::from([id]))).await
 }
@@ -231,6 +231,7 @@ async fn remove(raft: &OpenRaft, id: u64) -> Result<(), ChangeError> {
 /// whether the new member should be promoted once it has caught up.
 async fn replace(
     raft: &OpenRaft,
+    leadership: &Leadership,
     local: &LocalNode,
     id: u64,
     address: String,
@@ -263,13 +264,14 @@ async fn replace(
             reason,
         });
     }
-    remove(raft, id).await?;
+    remove(raft, leadership, id).await?;
     add(raft, Some(local.clone()), id, address).await?;
     Ok(was_voter)
 }
 
 async fn promote_when_caught_up(
     raft: &OpenRaft,
+    leadership: &Leadership,
     local: &LocalNode,
     change_lock: &ChangeLock,
     id: u64,
@@ -282,8 +284,8 @@ async fn promote_when_caught_up(
             () = becomes_unreachable(local, &address) => return Err(ChangeError::NotReady(id, "does not answer")),
         }
         let _guard = wait_for(raft, change_lock).await?;
-        finish_joint_change(raft).await?;
-        change_voters(raft, VoterChange::Promote(id)).await
+        finish_joint_change(raft, leadership).await?;
+        change_voters(raft, leadership, VoterChange::Promote(id)).await
     };
     votes.await.map_err(|error| {
         refused(format!(

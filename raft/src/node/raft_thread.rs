@@ -238,6 +238,7 @@ fn address_changes(raft: &OpenRaft, parts: &Parts) -> Option<AddressChanges> {
         outbox: Arc::clone(&parts.outbox),
         leader_contact: parts.leader_contact.clone(),
         change_lock: Arc::clone(&parts.change_lock),
+        leadership: Arc::clone(&parts.leadership),
     })
 }
 

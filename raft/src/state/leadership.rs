@@ -20,6 +20,7 @@ use crate::state::lease::{Awake, Lease};
 use crate::state::peer_disks::PeerDisks;
 use crate::state::promises::Promises;
 use crate::state::quorum_followers::QuorumFollowers;
+use crate::state::read_leases::ReadLeases;
 use crate::types::queue::EventQueue;
 use crate::types::{ElectionTimeout, Members, Vote};
 use crate::{Event, Node, RaftError};
@@ -79,6 +80,7 @@ pub(crate) struct Leadership {
     pub(crate) quorum_followers: QuorumFollowers,
     pub(crate) announced_commit: AnnouncedCommit,
     pub(crate) peer_disks: PeerDisks,
+    pub(crate) read_leases: ReadLeases,
 }
 
 impl Leadership {
@@ -90,6 +92,7 @@ impl Leadership {
     ) -> Arc<Self> {
         Arc::new(Self {
             node_id,
+            read_leases: ReadLeases::new(lease.clone()),
             lease,
             election_timeout,
             queue,

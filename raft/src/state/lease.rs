@@ -78,6 +78,11 @@ impl Lease {
         }
     }
 
+    /// The time on the lease clock.
+    pub(crate) fn now(&self) -> Duration {
+        self.clock.now()
+    }
+
     /// Holds the lease until [`Lease::end`]. Only for a sole voter.
     pub(crate) fn hold_unlimited(&self) {
         self.shared

@@ -12,6 +12,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use futures_util::{Stream, StreamExt as _};
+use holdfast_wal::mutants::Regression;
 use openraft::alias::{SnapshotOf, VoteOf};
 use openraft::base::{BoxFuture, BoxStream};
 use openraft::errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Unreachable};
@@ -286,6 +287,9 @@ impl RaftNetworkV2<TypeConfig> for Peer {
     ) -> Rpc<TransferLeaderResponse<TypeConfig>> {
         // openraft also starts a transfer by itself, when the leader has been removed.
         self.leadership.begin_transfer();
+        if !Regression::TransferDuringReadLeases.is_enabled() {
+            self.leadership.read_leases.end_all().await;
+        }
         let write = move |out: &mut bytes::BytesMut| message::put_transfer(out, &request);
         let answered = self.request(kind::TRANSFER, kind::TRANSFERRED, write).await;
         answered

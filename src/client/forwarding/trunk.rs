@@ -18,6 +18,7 @@ use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
 use super::busy_script::BusyScript;
+use super::read_lease::{LeaseGrant, Notice, ReadLease};
 use super::read_rounds::{ReadGrant, ReadRounds};
 use super::receipt::{Receipt, Undelivered};
 use super::survey::{Found, Survey};
@@ -67,6 +68,18 @@ pub(crate) enum Message {
     Submit(Submission),
     /// From the leader: writes on channels that are opened from now on get receipts.
     LogsReceipts,
+    /// From the follower: it wants a read lease, or a renewal.
+    AskForLease,
+    /// The answer to `AskForLease`.
+    Lease(Option<LeaseGrant>),
+    /// From the leader to a holder: it has sealed a batch.
+    Notice(Notice),
+    /// The answer to the `Notice` of this batch.
+    Noticed(u64),
+    /// From the leader: it wants the lease back.
+    RecallLease,
+    /// From the follower: it uses no lease that it has asked for so far.
+    ReturnLease,
 }
 
 /// One user's pending changes of options, with the state by which their node has judged them.
@@ -90,8 +103,11 @@ pub(crate) struct SubmittedOption {
 
 impl Message {
     pub(crate) fn send(&self, multiplexer: &Multiplexer) {
-        let json = serde_json::to_vec(self).expect("numbers and strings always serialize");
-        multiplexer.send(&json);
+        multiplexer.send(&self.encode());
+    }
+
+    pub(crate) fn encode(&self) -> Vec<u8> {
+        serde_json::to_vec(self).expect("numbers and strings always serialize")
     }
 
     /// Returns `None` for a message of a later release.
@@ -133,6 +149,7 @@ pub(crate) struct Trunk {
     pub(crate) leader: u64,
     pub(crate) multiplexer: Multiplexer,
     pub(crate) read_rounds: ReadRounds,
+    pub(crate) read_lease: RefCell<ReadLease>,
     pub(crate) user_checks: UserChecks,
     pub(crate) busy_script: RefCell<Option<BusyScript>>,
     /// Whether the leader has sent `LogsReceipts`. The format level of a node that is loading or
@@ -154,6 +171,7 @@ impl Trunk {
             leader,
             multiplexer,
             read_rounds: ReadRounds::default(),
+            read_lease: RefCell::default(),
             user_checks: UserChecks::default(),
             busy_script: RefCell::default(),
             has_receipts: Cell::new(false),
@@ -346,6 +364,34 @@ mod tests {
             ),
         ] {
             assert_eq!(Message::parse(json.as_bytes()), Some(message));
+        }
+    }
+
+    #[test]
+    fn the_messages_of_read_leases_keep_their_encoding() {
+        let grant = LeaseGrant {
+            length_ms: 3,
+            floor: 7,
+            time_ms: 9,
+        };
+        let notice = |cells| Message::Notice(Notice { batch: 8, cells });
+        for (json, message) in [
+            (r#""AskForLease""#, Message::AskForLease),
+            (r#"{"Lease":null}"#, Message::Lease(None)),
+            (
+                r#"{"Lease":{"length_ms":3,"floor":7,"time_ms":9}}"#,
+                Message::Lease(Some(grant)),
+            ),
+            (
+                r#"{"Notice":{"batch":8,"cells":[5]}}"#,
+                notice(Some(vec![5])),
+            ),
+            (r#"{"Notice":{"batch":8,"cells":null}}"#, notice(None)),
+            (r#"{"Noticed":8}"#, Message::Noticed(8)),
+            (r#""RecallLease""#, Message::RecallLease),
+            (r#""ReturnLease""#, Message::ReturnLease),
+        ] {
+            assert_eq!(message.encode(), json.as_bytes());
         }
     }
 }

@@ -73,6 +73,9 @@ fn pause(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<
         .pause_mut()
         .start(scope, until.ok_or(CommandError::TimeoutOutOfRange)?);
     hiding::update(core);
+    if scope == PauseScope::All {
+        pause::end_read_leases(core, session);
+    }
     session.out.reply.ok();
     Ok(())
 }

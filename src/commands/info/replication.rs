@@ -12,6 +12,7 @@ use crate::node::jobs::primary_link::LinkState;
 use crate::node::predecessors;
 use crate::node::probes;
 use crate::node::repair;
+use crate::node::routing::leased_reads;
 use crate::node::settings;
 use crate::node::sharding;
 use crate::node::topology;
@@ -165,6 +166,7 @@ pub(super) fn raft(core: &Core, _: &Session, text: &mut Text) {
         core.group.replication().uncommitted_bytes(),
     );
     group_ids(core, text);
+    read_leases(core, text);
     repairs(core, text);
     options(core, text);
     for peer in &status.peers {
@@ -183,6 +185,23 @@ pub(super) fn raft(core: &Core, _: &Session, text: &mut Text) {
         );
     }
     wal(core, &status.wal, text);
+}
+
+fn read_leases(core: &Core, text: &mut Text) {
+    let (activity, leases) = (
+        &core.process.stats().activity,
+        core.group.raft().read_leases(),
+    );
+    let is_held = leased_reads::leased_trunk(core).is_some();
+    text.line("read_lease_held", u8::from(is_held));
+    text.line("read_lease_reads", activity.leased_reads);
+    text.line("read_lease_fallbacks", activity.unleased_reads);
+    text.line("read_lease_holders", leases.count());
+    text.line("read_lease_delayed_commits", leases.delayed_count());
+    text.line(
+        "read_lease_suspensions",
+        core.group.replication().suspensions_count(),
+    );
 }
 
 fn repairs(core: &Core, text: &mut Text) {

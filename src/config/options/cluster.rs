@@ -94,6 +94,13 @@ pub(super) const OPTIONS: &[Row] = &[
             Ok(())
         },
     ),
+    yes_no("holdfast-read-leases", "no").replicated().sets(
+        "Let followers answer reads from their own memory, still linearizably. A follower that dies or stalls then delays writes once, for up to 0.36 s.",
+        |config, value| {
+            config.uses_read_leases = value.is_yes();
+            Ok(())
+        },
+    ),
     integer("holdfast-leader-sync-max", 0, INT_MAX, "1000").sets(
         "Milliseconds that an fsync of the leader's log may take before it transfers leadership; 0 means no limit.",
         |config, value| {

@@ -106,6 +106,8 @@ impl Flags {
     pub const READS_OWN_WRITES: Self = Self::bit(40);
     /// Reports or changes idle times or access counts, which only the leader knows.
     pub const REPORTS_IDLE_TIME: Self = Self::bit(41);
+    /// A read whose reply depends on the leader's clock, even if no key is about to expire.
+    pub const REPORTS_TIME: Self = Self::bit(62);
     /// A server command that a Redis primary may send in its replication stream.
     pub const ALLOW_FROM_PRIMARY: Self = Self::bit(42);
     /// Runs the command that follows its own arguments (ONCE).

@@ -7,7 +7,7 @@ use holdfast_resp::Reply;
 
 use crate::args::Args;
 use crate::command::Arity::{AtLeast, Exactly};
-use crate::command::{Argument, ArgumentKind, Command, Group, KeySpec};
+use crate::command::{Argument, ArgumentKind, Command, Flags, Group, KeySpec};
 use crate::commands::time_unit::TimeUnit;
 use crate::context::{ReadContext, WriteContext};
 use crate::error::CommandError;
@@ -109,6 +109,7 @@ const TTL: Command<Handler> = Command::read("ttl", Group::Generic, ttl)
     .tips(&["nondeterministic_output"])
     .arity(Exactly(2))
     .keys(&[KeySpec::READ])
+    .flags(Flags::REPORTS_TIME)
     .fast()
     .doc(
         "1.0.0",
@@ -121,6 +122,7 @@ const PTTL: Command<Handler> = Command::read("pttl", Group::Generic, pttl)
     .tips(&["nondeterministic_output"])
     .arity(Exactly(2))
     .keys(&[KeySpec::READ])
+    .flags(Flags::REPORTS_TIME)
     .fast()
     .doc(
         "2.6.0",
@@ -132,6 +134,7 @@ const PTTL: Command<Handler> = Command::read("pttl", Group::Generic, pttl)
 const EXPIRETIME: Command<Handler> = Command::read("expiretime", Group::Generic, expiretime)
     .arity(Exactly(2))
     .keys(&[KeySpec::READ])
+    .flags(Flags::REPORTS_TIME)
     .fast()
     .doc(
         "7.0.0",
@@ -143,6 +146,7 @@ const EXPIRETIME: Command<Handler> = Command::read("expiretime", Group::Generic,
 const PEXPIRETIME: Command<Handler> = Command::read("pexpiretime", Group::Generic, pexpiretime)
     .arity(Exactly(2))
     .keys(&[KeySpec::READ])
+    .flags(Flags::REPORTS_TIME)
     .fast()
     .doc(
         "7.0.0",

@@ -10,6 +10,8 @@
 use super::{DatabaseIndex, Key};
 
 const CELLS: usize = 1 << 20;
+/// A batch that marks more keys than this counts as changing all, for the holders of read leases.
+const CHANGED_CELLS_MAX: usize = 4096;
 const SPREAD: u64 = 0x9e37_79b9_7f4a_7c15;
 
 /// For each key, the last batch that changed it.
@@ -39,6 +41,8 @@ pub struct DirtyTable {
     replayed: u64,
     /// The cells show every change of the batches after this one.
     complete_after: Option<u64>,
+    /// The [cells](Key::changed_cell) of all keys that the open batch changes, if they are collected.
+    changed_cells: Option<Vec<u16>>,
 }
 
 impl Default for DirtyTable {
@@ -57,6 +61,7 @@ impl Default for DirtyTable {
             committed: 0,
             replayed: 0,
             complete_after: None,
+            changed_cells: None,
         }
     }
 }
@@ -157,6 +162,30 @@ impl DirtyTable {
         if let Some(cell) = self.cells.get_mut(index(database, hash)) {
             *cell = relative;
         }
+        if self.changed_cells.is_some() {
+            self.collect(changed_cell(database, hash));
+        }
+    }
+
+    #[inline(never)]
+    fn collect(&mut self, cell: u16) {
+        match &mut self.changed_cells {
+            Some(cells) if cells.last() == Some(&cell) => {}
+            Some(cells) if cells.len() < CHANGED_CELLS_MAX => cells.push(cell),
+            _ => self.changed_cells = None,
+        }
+    }
+
+    /// The [cells](Key::changed_cell) of the keys that the open batch changes, or `None` if any read
+    /// may depend on that batch. From now on they are collected for the next one.
+    pub fn take_changed_cells(&mut self) -> Option<Vec<u16>> {
+        let cells = self.changed_cells.replace(Vec::new());
+        cells.filter(|_| ![self.all, self.users, self.slots].contains(&self.filling))
+    }
+
+    /// Stops collecting cells, so that the open batch counts as changing all keys.
+    pub fn forget_changed_cells(&mut self) {
+        self.changed_cells = None;
     }
 
     /// Marks all keys.
@@ -264,6 +293,18 @@ impl DirtyTable {
     }
 }
 
+impl Key<'_> {
+    /// A short hash of the key in a database, which is the same on all nodes of a group.
+    #[must_use]
+    pub const fn changed_cell(self, database: DatabaseIndex) -> u16 {
+        changed_cell(database, self.place.hash)
+    }
+}
+
+const fn changed_cell(database: DatabaseIndex, hash: u64) -> u16 {
+    index(database, hash) as u16
+}
+
 const fn index(database: DatabaseIndex, hash: u64) -> usize {
     let mixed = hash ^ (database.0 as u64).wrapping_mul(SPREAD);
     (mixed as usize) & (CELLS - 1)
@@ -288,6 +329,30 @@ mod tests {
         }
         table.mark(DATABASE, 100);
         assert!(table.need(DATABASE, 200) <= table.committed);
+    }
+
+    #[test]
+    fn the_changed_cells_of_a_batch_are_complete_or_absent() {
+        let mut table = DirtyTable::default();
+        let mut cells_after = |change: fn(&mut DirtyTable)| {
+            table.mark(DATABASE, 5);
+            change(&mut table);
+            let cells = table.take_changed_cells();
+            table.fill(table.filling() + 1);
+            cells
+        };
+        assert_eq!(cells_after(|_| {}), None, "collecting began too late");
+        let changes: [fn(&mut DirtyTable); 5] = [
+            DirtyTable::mark_all,
+            DirtyTable::mark_users,
+            DirtyTable::mark_slots,
+            DirtyTable::forget_changed_cells,
+            |table| (0..=CHANGED_CELLS_MAX as u64).for_each(|hash| table.mark(DATABASE, hash)),
+        ];
+        for change in changes {
+            assert_eq!(cells_after(change), None);
+            assert_eq!(cells_after(|it| it.mark(DATABASE, 9)), Some(vec![5, 9]));
+        }
     }
 
     #[test]

@@ -2,6 +2,7 @@
 //! dispatched again when the pause ends.
 
 use holdfast_engine::command::Flags;
+use holdfast_wal::mutants::Regression;
 
 use crate::client::forwarding::frame::FrameKind;
 use crate::client::pause::PauseScope;
@@ -9,7 +10,7 @@ use crate::client::registry::Registered;
 use crate::client::session::Session;
 use crate::node::core::Core;
 use crate::node::exec::{hiding, inspect, scripts};
-use crate::raft_group::replication::Phase;
+use crate::raft_group::replication::{Phase, receipts};
 
 /// Whether the pause holds this command. If so, the session is woken when the pause ends.
 #[inline]
@@ -53,6 +54,24 @@ fn holds_while_active(
             .finish_as(FrameKind::Waits, 0, core.group.committed());
     }
     is_held
+}
+
+/// Recalls the read leases, and holds the session's reply until they have ended. For that it waits
+/// for a batch of which each holder hears after the recall, unless a full disk allows no batch.
+pub(crate) fn end_read_leases(core: &mut Core, session: &mut Session) {
+    if Regression::PauseKeepsReadLeases.is_enabled() {
+        return;
+    }
+    let replication = core.group.replication_mut();
+    if replication.recall_read_leases()
+        && replication.phase() == Phase::Leading
+        && !replication.is_reserve_spent()
+    {
+        receipts::open_batch(core.group.engine());
+        let dirty = &mut core.group.keyspace_mut().dirty;
+        dirty.forget_changed_cells();
+        session.need = dirty.filling();
+    }
 }
 
 /// Ends the pause and resumes the commands that it held.

@@ -26,15 +26,19 @@ use crate::node::sharding;
 use crate::node::waiting;
 use crate::raft_group::read_index;
 
-/// The leader's answer to a round of reads. It declines whenever it might hold or refuse a read of
-/// its own clients, so that the forwarded reads get the same treatment.
+/// Whether this node leads, and may let followers answer reads. It may not whenever it might hold
+/// or refuse a read of its own clients, so that the forwarded reads get the same treatment.
+pub(super) fn may_grant(core: &Core) -> bool {
+    core.group.leading_term().is_some()
+        && !core.is_quiesced()
+        && !core.hides_stale_data()
+        && !core.jobs.is_loading_import()
+        && !sharding::may_withhold_keys(core)
+}
+
+/// The leader's answer to a round of reads.
 pub(super) fn grant(core: &mut Core) -> ReadGrant {
-    if core.group.leading_term().is_none()
-        || core.is_quiesced()
-        || core.hides_stale_data()
-        || core.jobs.is_loading_import()
-        || sharding::may_withhold_keys(core)
-    {
+    if !may_grant(core) {
         return ReadGrant::Declined;
     }
     core.tick();
@@ -72,19 +76,28 @@ pub(super) fn route(
         Step::Wait(wait) => Some(waiting::park(core, session, wait)),
         Step::AskForIndex => read_at_index(core, session, has_pending),
         Step::Forward => Some(forward(core, session, command, arguments)),
-        Step::RunAt(time_ms) => {
-            hiding::update(core);
-            // The time is not in the log, so neither stale reads nor a later term may see it.
-            let own_ms = core.group.keyspace_mut().replace_now_ms(time_ms);
-            let flow = dispatch::run_here(core, session, command, arguments);
-            core.group.keyspace_mut().replace_now_ms(own_ms);
-            Some(flow)
-        }
+        Step::RunAt(time_ms) => Some(run_at(core, session, command, arguments, time_ms)),
     }
 }
 
+/// Runs a read on this follower, at a time that the leader has given out.
+pub(super) fn run_at(
+    core: &mut Core,
+    session: &mut Session,
+    command: &Registered,
+    arguments: &[&[u8]],
+    time_ms: i64,
+) -> Flow {
+    hiding::update(core);
+    // The time is not in the log, so neither stale reads nor a later term may see it.
+    let own_ms = core.group.keyspace_mut().replace_now_ms(time_ms);
+    let flow = dispatch::run_here(core, session, command, arguments);
+    core.group.keyspace_mut().replace_now_ms(own_ms);
+    flow
+}
+
 /// The trunk to the leader, if that answers rounds.
-fn granting_trunk(core: &Core) -> Option<Rc<Trunk>> {
+pub(super) fn granting_trunk(core: &Core) -> Option<Rc<Trunk>> {
     let (leader, _) = core.group.replication().live_leader()?;
     match core.clients.trunks().route_to(*leader)? {
         Route::Trunk(trunk) if trunk.read_rounds.is_supported() => Some(trunk),
@@ -142,7 +155,7 @@ fn await_grant(session: &mut Session, trunk: &Trunk) -> Option<ReadGrant> {
     ticket.get_or_insert_with(join).grant()
 }
 
-fn reads_unnamed_keys(command: &Registered, arguments: &[&[u8]]) -> bool {
+pub(super) fn reads_unnamed_keys(command: &Registered, arguments: &[&[u8]]) -> bool {
     match command.spec.unnamed_keys {
         UnnamedKeys::None => command.spec.keys.is_empty() || command.rules.reach != Reach::Named,
         UnnamedKeys::ReadsAny => true,
@@ -154,25 +167,31 @@ fn reads_unnamed_keys(command: &Registered, arguments: &[&[u8]]) -> bool {
 }
 
 /// Whether the leader would take a session that is read only on followers for idle, and evict it.
-const fn evicts_unread_keys(core: &Core) -> bool {
+pub(super) const fn evicts_unread_keys(core: &Core) -> bool {
     core.config.maxmemory > 0 && core.config.maxmemory_policy.counts_reads()
 }
 
 /// The earliest expiry time among the keys that a command names, and their fields.
-fn first_expiry_ms(
+pub(super) fn first_expiry_ms(
     keyspace: &Keyspace,
     database: DatabaseIndex,
     command: &Registered,
     arguments: &[&[u8]],
 ) -> Option<i64> {
-    let specs = command.spec.keys.iter();
-    let positions = specs.flat_map(|spec| spec.positions(arguments));
-    let named = positions.filter_map(|at| arguments.get(at).copied());
-    named
+    named_keys(command, arguments)
         .filter_map(|name| {
             keyspace
                 .stored(database, keyspace.key(name))?
                 .first_expiry_ms()
         })
         .min()
+}
+
+pub(super) fn named_keys<'a>(
+    command: &'a Registered,
+    arguments: &'a [&'a [u8]],
+) -> impl Iterator<Item = &'a [u8]> {
+    let specs = command.spec.keys.iter();
+    let positions = specs.flat_map(move |spec| spec.positions(arguments));
+    positions.filter_map(move |at| arguments.get(at).copied())
 }

@@ -9,7 +9,7 @@ use super::admission::{ping, queue, select};
 use super::counts;
 use super::read_index::{has_written, needs_read_index, read_at_index, read_own_writes};
 use super::send::forward;
-use super::{follower_reads, resume, settings, step_down};
+use super::{follower_reads, leased_reads, resume, settings, step_down};
 use crate::client::forwarding::upstream::Upstream;
 use crate::client::refusal::Refusal;
 use crate::client::registry::{Found, Registered, Registry};
@@ -171,6 +171,9 @@ fn route_data_command(
         Reads::Stale => {
             hiding::update(core);
             return has_pending.then(|| waiting::for_replies(session));
+        }
+        _ if core.config.uses_read_leases && session.login.is_confirmed() => {
+            return leased_reads::route(core, session, command, arguments, has_pending);
         }
         Reads::Linearizable if session.login.is_confirmed() => {
             return follower_reads::route(core, session, command, arguments, has_pending);

@@ -3,10 +3,12 @@
 //!
 //! - `follower`: opens a trunk to each new leader.
 //! - `leader`: serves the trunks of followers.
+//! - `grants`: answers their requests for read leases.
 //! - `resolve`: gets end marks into the log, and reads receipts from it.
 //! - `silence`: detects a trunk that stays open but carries nothing.
 
 pub(crate) mod follower;
+mod grants;
 pub(super) mod leader;
 pub(crate) mod resolve;
 pub(super) mod silence;

@@ -113,6 +113,11 @@ async fn prepare(
     let to = find_successor(shared, request, began).await?;
     advance(shared, TransferStage::Draining)?;
     shared.borrow_mut().clients.trunks_mut().ask_for_listeners();
+    shared
+        .borrow_mut()
+        .group
+        .replication_mut()
+        .recall_read_leases();
     let drain_max = shared.borrow().group.raft().scale_timeout(DRAIN_MAX);
     let drain_max = request.timeout.unwrap_or(clock::elapsed(began) + drain_max);
     let mut drained_at = None;

@@ -100,6 +100,7 @@ impl Replication {
         // A restart right after a step of the wall clock must not take the step for downtime.
         clock::log_if_new(keyspace, &mut self.effects);
         self.receipts.seal(&mut self.effects);
+        self.notify_holders(keyspace);
         let body = self.effects.take();
         let bytes = body.len();
         let header = BatchHeader {

@@ -42,6 +42,8 @@ pub enum Habit {
     Watches,
     /// It stays at one node and only reads, after READONLY LINEARIZABLE.
     ReadsHere,
+    /// The same without that command, so that only a read lease keeps its reads there.
+    Reads,
     /// It stays at one node and takes jobs with BLPOP.
     Consumes,
     /// It writes with ONCE, and repeats each write at other nodes until it has the result.

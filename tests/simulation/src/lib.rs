@@ -40,5 +40,6 @@ pub mod trace;
 pub mod world;
 
 pub use world::{
-    Hazard, Mishap, Report, Run, Scenario, TopologyTraffic, measure_topology, run, run_sharded,
+    Hazard, LEASE_SEEDS_FROM, LeaseCase, Mishap, Report, Run, Scenario, TopologyTraffic,
+    measure_topology, run, run_sharded,
 };

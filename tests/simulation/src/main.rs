@@ -9,7 +9,9 @@ use clap::Parser;
 use holdfast::platform::allocator::Counting;
 use holdfast_simulation::faults::{self, Counts};
 use holdfast_simulation::oracle::MoveCounts;
-use holdfast_simulation::{Report, Run, Scenario, measure_topology, run_sharded};
+use holdfast_simulation::{
+    LEASE_SEEDS_FROM, LeaseCase, Report, Run, Scenario, measure_topology, run_sharded,
+};
 use holdfast_wal::mutants;
 
 #[global_allocator]
@@ -21,7 +23,7 @@ struct Arguments {
     /// How many seeds.
     #[arg(long, default_value_t = 100)]
     seeds: u64,
-    /// The first of them.
+    /// The first of them. From 10000000000 on, the nodes use read leases.
     #[arg(long, default_value_t = 1)]
     from: u64,
     /// How many Raft groups a run has. Several become shards, whose slots move all the time.
@@ -75,6 +77,7 @@ struct Total {
     leaders_count: usize,
     installs_count: u64,
     followers_reads_count: u64,
+    leased_reads_count: u64,
     simulated_ms: u64,
     operations_least: Option<usize>,
 }
@@ -96,6 +99,7 @@ impl Total {
         self.leaders_count += report.leaders_count;
         self.installs_count += report.installs_count;
         self.followers_reads_count += report.followers_reads_count;
+        self.leased_reads_count += report.leased_reads_count;
         self.simulated_ms += report.simulated_ms;
         let least = self.operations_least.get_or_insert(usize::MAX);
         *least = report.operations_count.min(*least);
@@ -123,8 +127,8 @@ impl Total {
             self.followers_reads_count
         );
         println!(
-            "{} trunks resolved from the log, {} jobs taken",
-            self.end_marks_count, self.jobs_count
+            "{} trunks resolved from the log, {} jobs taken, {} reads under a lease",
+            self.end_marks_count, self.jobs_count, self.leased_reads_count
         );
         if self.moves != MoveCounts::default() {
             println!(
@@ -210,7 +214,7 @@ fn run_seeds(arguments: &Arguments) -> ExitCode {
             }
             let run = Run {
                 seed,
-                staged: scenario.map(|scenario| (scenario, seed)),
+                staged: scenario.map(|scenario| (scenario, seed % LEASE_SEEDS_FROM)),
                 ..wanted
             };
             let (report, moves) = run_sharded(run, arguments.shards);
@@ -260,7 +264,8 @@ impl Arguments {
     /// What every seed has in common, and the scenario.
     fn wanted(&self) -> (Run, Option<Scenario>) {
         let scenario = named(self.staged.as_deref(), |name| {
-            let mut all = Scenario::ALL.iter().copied();
+            let leases = LeaseCase::ALL.map(Scenario::Leases);
+            let mut all = Scenario::ALL.iter().copied().chain(leases);
             all.find(|one| one.name() == name)
         });
         let wanted = Run {

@@ -21,6 +21,8 @@ type Outcome = Arc<Mutex<Option<Result<(), ChangeError>>>>;
 #[derive(Debug, Default)]
 pub(crate) struct Operator {
     underway: Option<(u64, Change, Outcome)>,
+    /// A learner that only a random change promotes.
+    pub(crate) kept_learner: Option<u64>,
 }
 
 /// The kind of change to request.
@@ -69,6 +71,11 @@ impl Operator {
     ) -> Option<Change> {
         let raft = leader.raft()?;
         let change = choose(leader.id, &raft.membership(), dirs, wish, chance)?;
+        if wish == Wish::Complete
+            && matches!(change, Change::Promote { id } if Some(id) == self.kept_learner)
+        {
+            return None;
+        }
         if let Change::Transfer { to } = change {
             leader.core()?.request_transfer(to);
             return Some(change);

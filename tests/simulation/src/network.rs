@@ -153,6 +153,13 @@ pub(crate) enum Muted {
     Both,
 }
 
+/// One direction of a connection, as its caller sees it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Direction {
+    Requests,
+    Replies,
+}
+
 /// The address of a node.
 #[must_use]
 pub fn address_of(node: u64) -> String {
@@ -243,11 +250,30 @@ impl Network {
 
     /// Delays what `caller` sends from now on over the connections that it has opened to `callee`.
     pub fn slow_down(&self, caller: u64, callee: u64, extra_ms: u64) {
+        self.delay(caller, callee, Direction::Requests, extra_ms);
+    }
+
+    /// Like [`Self::slow_down`], in either direction.
+    pub(crate) fn delay(&self, caller: u64, callee: u64, direction: Direction, extra_ms: u64) {
         let mut state = self.lock();
         let connections = state.connections.values_mut();
         for connection in connections.filter(|it| it.nodes == [caller, callee]) {
-            connection.pipes[0].extra_ms = extra_ms;
+            connection.pipes[usize::from(direction == Direction::Replies)].extra_ms = extra_ms;
         }
+    }
+
+    /// Resets the connections that `caller` has opened to `callee`, which only `callee` learns.
+    pub(crate) fn reset_callee(&self, caller: u64, callee: u64) {
+        let mut state = self.lock();
+        let ids = state
+            .connections
+            .iter()
+            .filter(|(_, it)| it.nodes == [caller, callee]);
+        for id in ids.map(|(id, _)| *id).collect::<Vec<u64>>() {
+            state.send(id, 0, Piece::Reset);
+        }
+        drop(state);
+        self.mute(caller, callee, Muted::Both);
     }
 
     /// Makes the connections that `caller` has opened to `callee` swallow their data. New ones work.

@@ -7,6 +7,7 @@ mod connections;
 mod disturbing;
 mod follower_reads;
 mod forwarding;
+mod leases;
 mod leaving;
 mod logins;
 mod membership;
@@ -44,6 +45,8 @@ use crate::oracle::{MoveCounts, Oracle};
 use crate::sessions::{Moment, Sessions};
 use crate::trace::Trace;
 use clocks::Clocks;
+use leases::Leases;
+pub use leases::{LEASE_SEEDS_FROM, LeaseCase};
 pub use moves::Hazard;
 use observer::Observer;
 pub use repairs::Mishap;
@@ -123,6 +126,8 @@ pub struct Report {
     pub counts: Counts,
     /// The number of reads that followers answered.
     pub followers_reads_count: u64,
+    /// The number of reads under a read lease.
+    pub leased_reads_count: u64,
     /// For how long the cluster was simulated.
     pub simulated_ms: u64,
 }
@@ -200,6 +205,7 @@ struct World {
     operators: Vec<Operator>,
     resharding: Resharding,
     repairs: Repairs,
+    leases: Leases,
     kinds: Vec<Kind>,
     active: Vec<Active>,
     counts: Counts,
@@ -243,7 +249,8 @@ impl World {
             overlaps_writes: run.staged.is_none() && run.seed % 4 == 3,
         };
         let lag_percent = chance.below(40);
-        let spares_count = chance.between(1, 2).min(spares_count_max);
+        let spares_count_min = 1 + u64::from(run.has_read_leases());
+        let spares_count = chance.between(spares_count_min, 2).min(spares_count_max);
         let mut machines = BTreeMap::new();
         let hosts = |group| (1..=FOUNDERS_COUNT + spares_count).map(move |id| host_of(group, id));
         for id in (0..groups_count).flat_map(hosts) {
@@ -278,6 +285,7 @@ impl World {
             operators: (0..groups_count).map(|_| Operator::default()).collect(),
             resharding: Resharding::default(),
             repairs: Repairs::default(),
+            leases: Leases::new(run.seed),
             kinds,
             active: Vec::new(),
             counts: Counts::default(),
@@ -288,11 +296,19 @@ impl World {
             sequels: Vec::new(),
             chance,
         };
-        world.choose_options();
-        if run.staged.is_some() {
-            world.quieten();
-        }
+        world.prepare();
         world
+    }
+
+    /// Adapts the nodes and the clients to the kind of run.
+    fn prepare(&mut self) {
+        self.choose_options();
+        if self.run.has_read_leases() {
+            self.prepare_leases();
+        }
+        if self.run.staged.is_some() {
+            self.quieten();
+        }
     }
 
     fn nodes(&self) -> Vec<u64> {
@@ -347,6 +363,7 @@ impl World {
             None if self.has_connections() => self.disturb_connections(),
             None => self.disturb(),
         }
+        self.undo_lease_faults(u64::MAX);
         self.calm_down();
         if self.is_well() {
             let mut wrong = history::check(&self.operations, &self.observer.oracle);
@@ -364,6 +381,9 @@ impl World {
     }
 
     fn disturb(&mut self) {
+        if self.run.has_read_leases() {
+            self.add_spares();
+        }
         if CHANGE_STREAM_SEEDS.contains(&(self.run.seed % 100)) {
             self.wait_for("leader", CALM_MS, |world| world.leader_of(0).is_some());
             let create = self.bank.expect_change_stream();
@@ -408,6 +428,9 @@ impl World {
         self.bury();
         self.restart_repairing();
         self.receive();
+        if self.run.has_read_leases() {
+            self.check_leases();
+        }
     }
 
     /// Stops nodes whose disk has failed or whose shutdown is complete, and schedules their restart.
@@ -468,6 +491,7 @@ impl World {
             installs_count: self.observer.installs_count,
             counts: self.counts.clone(),
             followers_reads_count: self.followers_reads_count,
+            leased_reads_count: self.leased_reads_count(),
             simulated_ms: self.now_ms,
         }
     }

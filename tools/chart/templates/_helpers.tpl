@@ -118,6 +118,9 @@ securityContext:
   "maxmemory" (printf "%dmb" (div (include "holdfast.mebibytes" .) 2))
   "self-repair" "yes"
   "shutdown-drain-ms" "3000" -}}
+{{- if .Values.readLeases -}}
+  {{- $_ := set $options "read-leases" "yes" -}}
+{{- end -}}
 {{- if .Values.tls.secret -}}
   {{- $fixed = merge $fixed (dict
     "port" "0"

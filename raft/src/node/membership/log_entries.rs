@@ -7,6 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use holdfast_wal::mutants::Regression;
 use openraft::ChangeMembers;
 use openraft::entry::RaftPayload as _;
 use openraft::errors::{ChangeMembershipError, ClientWriteError, RaftError};
@@ -15,6 +16,8 @@ use openraft::raft::Precondition;
 use super::POLL_INTERVAL;
 use crate::Node;
 use crate::node::change::{ChangeError, refused};
+use crate::state::leadership::Leadership;
+use crate::state::read_leases::NoGrants;
 use crate::storage::state_machine::OpenRaft;
 use crate::types::{EntryPayload, Members, StoredMembers, TypeConfig};
 
@@ -25,7 +28,12 @@ pub(super) enum VoterChange {
 }
 
 /// Commits both phases of a change. The membership must not be joint.
-pub(super) async fn change_voters(raft: &OpenRaft, change: VoterChange) -> Result<(), ChangeError> {
+pub(super) async fn change_voters(
+    raft: &OpenRaft,
+    leadership: &Leadership,
+    change: VoterChange,
+) -> Result<(), ChangeError> {
+    let _no_grants = end_read_leases(leadership).await;
     begin_joint_change(raft, change).await?;
     keep_new_voters(raft).await
 }
@@ -60,13 +68,25 @@ pub(super) async fn begin_joint_change(
 /// Completes a joint membership that a former leader left behind.
 ///
 /// Fails if that or an earlier change removed this node, which is then about to step down.
-pub(crate) async fn finish_joint_change(raft: &OpenRaft) -> Result<(), ChangeError> {
+pub(crate) async fn finish_joint_change(
+    raft: &OpenRaft,
+    leadership: &Leadership,
+) -> Result<(), ChangeError> {
     if effective(raft).await?.membership().get_joint_config().len() > 1 {
+        let _no_grants = end_read_leases(leadership).await;
         keep_new_voters(raft).await?;
     }
     match effective(raft).await?.get_node(raft.node_id()) {
         Some(_) => Ok(()),
         None => Err(ChangeError::NotLeader),
+    }
+}
+
+/// A read lease rests on the promises of the present voters, which do not bind a quorum of others.
+async fn end_read_leases(leadership: &Leadership) -> Option<NoGrants<'_>> {
+    match Regression::VotersChangeDuringReadLeases.is_enabled() {
+        true => None,
+        false => Some(leadership.read_leases.end_all().await),
     }
 }
 

@@ -79,6 +79,8 @@ pub(super) struct Appends<'s, S> {
     /// This stream's unacknowledged requests.
     in_flight: VecDeque<InFlight>,
     in_flight_bytes: usize,
+    /// The acknowledgements that wait for the holders of read leases, oldest first.
+    withheld: VecDeque<Option<LogId>>,
     /// When the request of the latest response was sent.
     last_answered_sent_at: Instant,
     /// Fires at or before the next deadline of this stream.
@@ -118,6 +120,7 @@ impl<'s, S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Unpin> Appends<'s,
             lag_threshold: LagThreshold::default(),
             in_flight_bytes: in_flight.iter().map(|request| request.bytes).sum(),
             in_flight,
+            withheld: VecDeque::new(),
             last_answered_sent_at: Instant::now(),
             timer: Box::pin(tokio::time::sleep(Duration::ZERO)),
             is_timer_set: false,
@@ -140,9 +143,14 @@ impl<'s, S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Unpin> Appends<'s,
         Some(oldest.sent_at.max(self.peer.answered_at) + self.peer.silence_max())
     }
 
+    /// Whether openraft has yet to get a response.
+    fn is_waiting(&self) -> bool {
+        !self.in_flight.is_empty() || !self.withheld.is_empty()
+    }
+
     /// The next response. `None` once the input has ended and every request is answered.
     pub(super) async fn next(&mut self) -> Option<Rpc<AppendResult<TypeConfig>>> {
-        if self.ended || (self.input_ended && self.in_flight.is_empty() && self.held.is_none()) {
+        if self.ended || (self.input_ended && !self.is_waiting() && self.held.is_none()) {
             return None;
         }
         match self.advance().await {
@@ -168,8 +176,7 @@ impl<'s, S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Unpin> Appends<'s,
             if self.input_ended {
                 self.send_held()?;
             }
-            let is_waiting = !self.in_flight.is_empty();
-            if self.input_ended && !is_waiting {
+            if self.input_ended && !self.is_waiting() {
                 return Ok(None);
             }
             self.set_timer();
@@ -179,10 +186,15 @@ impl<'s, S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Unpin> Appends<'s,
                 && link.has_capacity()
                 && self.in_flight.len() < IN_FLIGHT_COUNT_MAX
                 && self.in_flight_bytes < IN_FLIGHT_BYTES_MAX;
+            let read_leases = &self.peer.leadership.read_leases;
+            let oldest = self.withheld.front().map(|last| index_of(*last));
             tokio::select! {
                 biased;
+                () = read_leases.until_confirmed(oldest.unwrap_or(0)), if oldest.is_some() => {
+                    return Ok(self.withheld.pop_front().map(Ok));
+                }
                 frame = link.exchange() => {
-                    if let Some(result) = self.answered(frame?)? {
+                    if let Some(result) = self.answered(frame?)?.and_then(|it| self.withhold(it)) {
                         return Ok(Some(result));
                     }
                 }
@@ -195,6 +207,22 @@ impl<'s, S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Unpin> Appends<'s,
                     self.on_timer()?;
                 }
             }
+        }
+    }
+
+    /// Keeps back an acknowledgement that could commit a batch before the holders of read leases know
+    /// of it. Returns any other response. openraft commits nothing by the response to a heartbeat.
+    fn withhold(&mut self, result: AppendResult<TypeConfig>) -> Option<AppendResult<TypeConfig>> {
+        let read_leases = &self.peer.leadership.read_leases;
+        match result {
+            Ok(last)
+                if self.peer.purpose == Purpose::Append
+                    && (!self.withheld.is_empty() || read_leases.withholds(index_of(last))) =>
+            {
+                self.withheld.push_back(last);
+                None
+            }
+            result => Some(result),
         }
     }
 
@@ -429,4 +457,8 @@ impl<'s, S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Unpin> Appends<'s,
         }
         Ok(())
     }
+}
+
+fn index_of(last: Option<LogId>) -> u64 {
+    last.map_or(0, |last| last.index)
 }

@@ -38,6 +38,8 @@ impl Peer {
         request_kind: u8,
         request: VoteRequest<TypeConfig>,
     ) -> io::Result<VoteResponse<TypeConfig>> {
+        let read_leases = &self.leadership.read_leases;
+        read_leases.check_election().map_err(io::Error::other)?;
         self.local()?
             .prepare_spare(self.target, &self.node, Purpose::Control);
         let vote = request.vote;

@@ -34,10 +34,9 @@ impl Service {
             kind::VOTE if request.leadership_transfer_from.is_some() => gate.check_transfer(),
             _ => gate.check_election(),
         };
-        if let Err(reason) = allowed {
-            return link.push(kind::UNAVAILABLE, frame.seq, |out| {
-                out.put_slice(reason.as_bytes());
-            });
+        let read_leases = &self.leadership.read_leases;
+        if let Err(reason) = allowed.and_then(|()| read_leases.check_election()) {
+            return abstain(link, frame.seq, reason);
         }
         let response = match frame.kind {
             kind::VOTE => self.raft.vote(request).await,
@@ -45,6 +44,10 @@ impl Service {
         };
         let response = response.map_err(io::Error::other)?;
         if response.vote_granted {
+            // The server can grant a lease until the vote has ended this node's leadership.
+            if let Err(reason) = read_leases.check_election() {
+                return abstain(link, frame.seq, reason);
+            }
             gate.note_granted(caller.id);
         }
         link.push(kind::VOTED, frame.seq, |out| {
@@ -107,4 +110,10 @@ impl Service {
             drop(tokio::time::timeout(self.local.election_timeout.duration(), opening).await);
         }
     }
+}
+
+fn abstain(link: &mut Link, seq: u64, reason: &str) -> io::Result<()> {
+    link.push(kind::UNAVAILABLE, seq, |out| {
+        out.put_slice(reason.as_bytes());
+    })
 }

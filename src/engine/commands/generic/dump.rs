@@ -27,6 +27,7 @@ pub(super) const DUMP: Command<Handler> = Command::read("dump", Group::Generic, 
     .tips(&["nondeterministic_output"])
     .arity(Exactly(2))
     .keys(&[KeySpec::READ])
+    .flags(Flags::REPORTS_TIME)
     .doc(
         "2.6.0",
         "O(N) where N is the size of the value",

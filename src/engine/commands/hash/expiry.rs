@@ -114,6 +114,7 @@ pub(super) const HPEXPIREAT: Command<Handler> =
 pub(super) const HTTL: Command<Handler> = Command::read("httl", Group::Hash, httl)
     .arity(AtLeast(5))
     .keys(&[KeySpec::READ])
+    .flags(Flags::REPORTS_TIME)
     .fast()
     .doc(
         "7.4.0",
@@ -125,6 +126,7 @@ pub(super) const HTTL: Command<Handler> = Command::read("httl", Group::Hash, htt
 pub(super) const HPTTL: Command<Handler> = Command::read("hpttl", Group::Hash, hpttl)
     .arity(AtLeast(5))
     .keys(&[KeySpec::READ])
+    .flags(Flags::REPORTS_TIME)
     .fast()
     .doc(
         "7.4.0",
@@ -137,6 +139,7 @@ pub(super) const HEXPIRETIME: Command<Handler> =
     Command::read("hexpiretime", Group::Hash, hexpiretime)
         .arity(AtLeast(5))
         .keys(&[KeySpec::READ])
+        .flags(Flags::REPORTS_TIME)
         .fast()
         .doc(
             "7.4.0",
@@ -149,6 +152,7 @@ pub(super) const HPEXPIRETIME: Command<Handler> =
     Command::read("hpexpiretime", Group::Hash, hpexpiretime)
         .arity(AtLeast(5))
         .keys(&[KeySpec::READ])
+        .flags(Flags::REPORTS_TIME)
         .fast()
         .doc(
             "7.4.0",

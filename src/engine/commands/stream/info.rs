@@ -28,6 +28,7 @@ pub(super) const XINFO: Command<Handler> = Command::container("xinfo", CommandGr
 const STREAM: Command<Handler> = Command::read("stream", CommandGroup::Stream, stream)
     .arity(AtLeast(3))
     .keys(&[KeySpec::READ.index(2)])
+    .flags(Flags::REPORTS_TIME)
     .doc(
         "5.0.0",
         "O(1)",

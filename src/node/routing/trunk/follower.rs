@@ -20,6 +20,7 @@ use crate::node::connection::survey;
 use crate::node::core::{Core, Shared};
 use crate::node::push::sentinel;
 use crate::node::routing::accept::Introduction;
+use crate::node::routing::leased_reads;
 use crate::platform::random::random_u64;
 
 /// The pause after a failed attempt. It starts short because a node that has just been elected is
@@ -154,6 +155,7 @@ async fn drive(shared: Shared, trunk: Rc<Trunk>, mut driver: Driver) {
             },
             _ = keep_alive.tick() => {
                 trunk.multiplexer.send(&[]);
+                leased_reads::keep_up(&shared.borrow(), &trunk);
                 if watchdog.is_dead(&shared, &trunk, driver.silence())
                     && !Regression::SilentTrunkKept.is_enabled()
                 {
@@ -203,6 +205,7 @@ fn on_message(core: &mut Core, trunk: &Trunk, watchdog: &mut Watchdog, json: &[u
         Some(Message::Busy(script)) => *trunk.busy_script.borrow_mut() = script,
         Some(Message::Retired) => {
             trunk.retire();
+            leased_reads::give_back(trunk);
             core.clients.trunks().changed().notify_waiters();
         }
         Some(Message::Survey(number, asked)) => {
@@ -218,6 +221,9 @@ fn on_message(core: &mut Core, trunk: &Trunk, watchdog: &mut Watchdog, json: &[u
             }
         }
         Some(Message::LogsReceipts) => trunk.has_receipts.set(true),
+        Some(Message::Lease(grant)) => leased_reads::on_answer(trunk, grant),
+        Some(Message::Notice(notice)) => leased_reads::on_notice(trunk, &notice),
+        Some(Message::RecallLease) => leased_reads::give_back(trunk),
         Some(Message::ChecksUsers) => trunk.user_checks.note_support(),
         Some(Message::UserChecked(answer)) => {
             if let Some(id) = trunk.user_checks.finish(answer) {
@@ -231,6 +237,9 @@ fn on_message(core: &mut Core, trunk: &Trunk, watchdog: &mut Watchdog, json: &[u
             Message::Accepted
             | Message::Resolve(_)
             | Message::ReadRound
+            | Message::AskForLease
+            | Message::Noticed(_)
+            | Message::ReturnLease
             | Message::CheckUser(..)
             | Message::Submit(_)
             | Message::Transferring

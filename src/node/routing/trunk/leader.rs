@@ -6,11 +6,12 @@ use std::io;
 use std::rc::Rc;
 use std::time::Duration;
 
-use holdfast_net::mux::{Channel, Driver, Event, Multiplexer};
-use holdfast_raft::PeerStatus;
+use holdfast_net::mux::{Channel, Driver, Event};
+use holdfast_raft::{HolderId, PeerStatus};
 use tokio::time::Instant;
 use tracing::{debug, info};
 
+use super::grants::Grantor;
 use super::silence::KeepAlives;
 use super::{keep_alive_timer, resolve};
 use crate::client::forwarding::forwarded::OnTrunk;
@@ -25,6 +26,7 @@ use crate::node::routing::follower_reads;
 use crate::node::settings::pending;
 use crate::raft_group::peer_options::is_responsive;
 use crate::raft_group::replication::Phase;
+use crate::raft_group::replication::holders::Holder;
 
 /// How often a node that has just been elected checks whether it serves.
 const POLL_INTERVAL: Duration = Duration::from_millis(1);
@@ -44,6 +46,11 @@ pub(in crate::node::routing) async fn serve(
     Message::GrantsReads.send(&multiplexer);
     Message::ChecksUsers.send(&multiplexer);
     resolve::announce_receipts_on_trunk(&mut shared.borrow_mut(), &multiplexer);
+    let mut grantor = Grantor::new(Holder {
+        id: HolderId(id.0),
+        node: follower,
+        multiplexer: multiplexer.clone(),
+    });
     let trunk = AcceptedTrunk {
         id,
         follower,
@@ -52,24 +59,27 @@ pub(in crate::node::routing) async fn serve(
     };
     shared.borrow_mut().clients.trunks_mut().accept(trunk);
     let (mut keep_alive, mut keep_alives) = (keep_alive_timer(), KeepAlives::default());
-    let error = loop {
+    let error: io::Error = loop {
         let event = tokio::select! {
             biased;
             event = driver.next() => event,
             _ = keep_alive.tick() => {
                 if is_gone(&shared.borrow(), follower, driver.silence()) {
                     info!(node = follower, "a follower is silent: closing its clients' sessions");
-                    return;
+                    break io::ErrorKind::TimedOut.into();
                 }
                 keep_alives.send(&driver);
+                continue;
+            }
+            () = grantor.next_check() => {
+                grantor.check(&mut shared.borrow_mut());
                 continue;
             }
         };
         let handled = match event {
             Ok(Event::Opened(channel, json)) => open(&shared, (id, term), channel, &json).await,
             Ok(Event::Message(json)) => {
-                let origin = (follower, driver.multiplexer().clone());
-                on_message(&mut shared.borrow_mut(), origin, &json);
+                on_message(&mut shared.borrow_mut(), &mut grantor, &json);
                 Ok(())
             }
             Err(error) => Err(error),
@@ -78,6 +88,7 @@ pub(in crate::node::routing) async fn serve(
             break error;
         }
     };
+    grantor.on_trunk_end(&mut shared.borrow_mut());
     debug!(node = follower, %error, "a forwarding connection has ended");
 }
 
@@ -140,7 +151,8 @@ async fn open(
     Ok(())
 }
 
-fn on_message(core: &mut Core, origin: (u64, Multiplexer), json: &[u8]) {
+fn on_message(core: &mut Core, grantor: &mut Grantor, json: &[u8]) {
+    let origin = (grantor.holder.node, grantor.holder.multiplexer.clone());
     match Message::parse(json) {
         Some(Message::Resolve(id)) => resolve::end_trunk(core, id),
         Some(Message::Survey(number, asked)) => {
@@ -150,6 +162,9 @@ fn on_message(core: &mut Core, origin: (u64, Multiplexer), json: &[u8]) {
             core.clients.trunks_mut().surveys.on_answer(number, found);
         }
         Some(Message::ReadRound) => Message::ReadGrant(follower_reads::grant(core)).send(&origin.1),
+        Some(Message::AskForLease) => grantor.answer(core),
+        Some(Message::Noticed(batch)) => grantor.on_noticed(core, batch),
+        Some(Message::ReturnLease) => grantor.on_return(core),
         Some(Message::CheckUser(name, digest)) => {
             Message::UserChecked(check::answer(core, &name, digest.as_deref())).send(&origin.1);
         }
@@ -162,6 +177,9 @@ fn on_message(core: &mut Core, origin: (u64, Multiplexer), json: &[u8]) {
             | Message::Unheard
             | Message::Busy(_)
             | Message::GrantsReads
+            | Message::Lease(_)
+            | Message::Notice(_)
+            | Message::RecallLease
             | Message::ChecksUsers
             | Message::LogsReceipts
             | Message::UserChecked(_)

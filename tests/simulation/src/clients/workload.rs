@@ -139,7 +139,7 @@ impl Workload {
     pub(super) fn next_pipeline(&mut self) -> Vec<Request> {
         self.consider_tag();
         match (self.habit, self.chance.below(100)) {
-            (Habit::ReadsHere, _) => vec![Request::Plain(self.read())],
+            (Habit::ReadsHere | Habit::Reads, _) => vec![Request::Plain(self.read())],
             (Habit::Retries, _) => vec![self.once()],
             (Habit::Consumes, 0..20) => [self.pop(), self.append()].map(Request::Plain).into(),
             (Habit::Consumes, _) => vec![Request::Plain(self.pop())],

@@ -4,6 +4,9 @@ use super::*;
 
 impl World {
     pub(super) fn change_faults(&mut self) {
+        if self.run.has_read_leases() {
+            self.disturb_leases();
+        }
         let now_ms = self.now_ms;
         let (ended, active) = std::mem::take(&mut self.active)
             .into_iter()
@@ -320,6 +323,7 @@ impl World {
     }
 
     pub(super) fn stop(&mut self, node: u64, parting: Parting) {
+        self.note_end_of_leases(node);
         if let Some(machine) = self.machines.get_mut(&node) {
             machine.crash(parting);
             machine.paused_until_ms = 0;

@@ -256,12 +256,12 @@ impl World {
         replies.collect::<Vec<_>>().pop().unwrap_or_else(ok)
     }
 
-    fn connect(&mut self, node: u64) -> Console {
+    pub(super) fn connect(&mut self, node: u64) -> Console {
         let machine = self.machines.get_mut(&node).expect("a node of this run");
         Console::send_all(machine, &[""; 0], u64::MAX)
     }
 
-    fn exchange(&mut self, console: &mut Console, command: &str) -> Reply {
+    pub(super) fn exchange(&mut self, console: &mut Console, command: &str) -> Reply {
         console.send_more(&[command]);
         let until_ms = self.now_ms + STEP_MS_MAX;
         loop {

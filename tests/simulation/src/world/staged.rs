@@ -50,6 +50,8 @@ pub enum Scenario {
     Moves(Hazard),
     /// Nodes repair themselves.
     Repairs(Mishap),
+    /// Followers read under leases.
+    Leases(LeaseCase),
     /// Sessions expire while all nodes read them, on drifting clocks and across a failover.
     SessionsExpire,
     /// A follower shows a write before the leader has applied it. Then the other follower is read.
@@ -88,7 +90,7 @@ pub enum Scenario {
 }
 
 impl Scenario {
-    /// All scenarios.
+    /// All scenarios but those of [`LeaseCase::ALL`].
     pub const ALL: &[Self] = &[
         Self::GapInAnEpoch,
         Self::LeaseAfterRestart,
@@ -139,6 +141,7 @@ impl Scenario {
         match self {
             Self::Moves(hazard) => format!("{hazard:?}"),
             Self::Repairs(mishap) => format!("{mishap:?}"),
+            Self::Leases(case) => format!("{case:?}"),
             _ => format!("{self:?}"),
         }
     }
@@ -198,6 +201,7 @@ impl World {
             Scenario::ClientsLeaveInTransfer => self.clients_leave_in_transfer(leader, late_ms),
             Scenario::ClientsLeaveFollower => self.clients_leave_follower(leader, late_ms),
             Scenario::Repairs(mishap) => self.stage_repairs(mishap, leader, late_ms),
+            Scenario::Leases(case) => self.stage_leases(case, leader, late_ms),
             Scenario::Moves(_) => {}
         }
         self.pass(REST_MS);
