@@ -1,7 +1,7 @@
 //! `holdfast-read-leases` with real processes: which reads a follower answers itself. The simulation
 //! has the races.
 
-use crate::harness::{Client, cluster, eventually, expect};
+use crate::harness::{Client, eventually, expect, steady_cluster};
 
 /// Sends a read, and returns whether it ran under a lease.
 fn is_leased(reader: &mut Client, line: &str, reply: &str) -> bool {
@@ -12,7 +12,7 @@ fn is_leased(reader: &mut Client, line: &str, reply: &str) -> bool {
 
 #[test]
 fn a_follower_answers_plain_reads_of_named_keys_while_the_option_is_on() {
-    let [leader, follower, _other] = cluster(&[]);
+    let [leader, follower, _other] = steady_cluster(&[]);
     let (mut admin, mut reader) = (leader.client(), follower.client());
     let writes = [
         ("SET plain a", "OK"),
