@@ -3,7 +3,7 @@
 A bank is a hash tag, such as `{east}`, so its keys are on one shard and change atomically:
 
     account:{east}NAME   a hash with the account's currency, kind and balance
-    {east}accounts       the names of those accounts
+    {east}accounts       the currency and kind that each of them was opened with
     {east}journal        a stream with an entry for each movement between two of them
     {east}ids            a digest of each entry, kept for good so that no retry can repeat it
     {east}holds          the holds that are neither captured nor voided
@@ -12,6 +12,7 @@ A bank is a hash tag, such as `{east}`, so its keys are on one shard and change 
 Every call is safe to repeat. It needs Python 3.11 and redis-py 8, and the audit needs holdfast-doctor.
 """
 
+import contextlib
 import functools
 import hashlib
 import json
@@ -49,11 +50,11 @@ class Undelivered(Exception):
 
 
 class AuditFailed(Exception):
-    """The books are wrong, or a journal could not be read. `args` holds the findings."""
+    """The books are wrong, or could not be read. `args` holds the findings."""
 
 
 def bank_of(account: str) -> str:
-    return account[: account.index("}") + 1]
+    return account.partition("}")[0] + "}"
 
 
 @dataclass(frozen=True)
@@ -130,9 +131,21 @@ PRELUDE = """
 local accounts, journal, ids, holds, outbox = unpack(KEYS)
 local function refuse(reason) error({err = 'REFUSED ' .. reason}) end
 local function open(name, currency, kind)
-  if redis.call('EXISTS', 'account:' .. name) == 1 then return end
-  redis.call('HSET', 'account:' .. name, 'currency', currency, 'kind', kind, 'balance', '0')
-  redis.call('SADD', accounts, name)
+  local terms, opened = currency .. ' ' .. kind, redis.call('HGET', accounts, name)
+  if opened and opened ~= terms then refuse(name .. ' has another currency or kind') end
+  if redis.call('EXISTS', 'account:' .. name) == 0 then
+    redis.call('HSET', 'account:' .. name, 'currency', currency, 'kind', kind, 'balance', '0')
+    redis.call('HSET', accounts, name, terms)
+  elseif not opened then
+    refuse(name .. ' exists, but the ledger has not opened it')
+  end
+end
+local function kind_of(name, currency)
+  local opened_in, kind = (redis.call('HGET', accounts, name) or ''):match('(.*) (.*)')
+  if opened_in ~= currency or redis.call('HGET', 'account:' .. name, 'currency') ~= currency then
+    refuse(name .. ' is no account in ' .. currency)
+  end
+  return kind
 end
 """
 
@@ -146,12 +159,12 @@ if found[1] ~= currency or found[2] ~= kind then refuse(name .. ' has another cu
 POST = """
 redis.call('ATOMIC')
 local function add(name, amount, currency)
-  local key, own_kind = 'account:' .. name, name:match('}/(%a+)/')
+  local own_kind = name:match('}/(%a+)/')
   if own_kind then open(name, currency, own_kind) end
-  if redis.call('HGET', key, 'currency') ~= currency then refuse(name .. ' is no account in ' .. currency) end
-  local balance = redis.call('HINCRBYDECIMAL', key, 'balance', amount)
-  local kind = redis.call('HGET', key, 'kind')
-  if balance:sub(1, 1) == '-' and kind ~= 'external' and kind ~= 'clearing' then refuse(name .. ' lacks the funds') end
+  local kind = kind_of(name, currency)
+  local balance = redis.call('HINCRBYDECIMAL', 'account:' .. name, 'balance', amount)
+  local overdraws = amount:sub(1, 1) == '-' and balance:sub(1, 1) == '-'
+  if overdraws and kind ~= 'external' and kind ~= 'clearing' then refuse(name .. ' lacks the funds') end
 end
 
 for _, entry in ipairs(cjson.decode(ARGV[1])) do
@@ -173,14 +186,19 @@ end
 
 SNAPSHOT = """
 if redis.call('EXISTS', journal) == 0 then refuse('it has no journal') end
-local state, info = {accounts = {}}, redis.call('XINFO', 'STREAM', journal)
-for i = 1, #info, 2 do
-  if info[i] == 'last-generated-id' then state.last_id = info[i + 1] end
+local function map(...)
+  local found, words = {}, redis.call(...)
+  for i = 1, #words, 2 do found[words[i]] = words[i + 1] end
+  return found
 end
-for _, name in ipairs(redis.call('SMEMBERS', accounts)) do
-  state.accounts[name] = redis.call('HMGET', 'account:' .. name, 'balance', 'currency')
+local state = {holds = map('HGETALL', holds), outbox = map('HGETALL', outbox), accounts = {}}
+state.last_id = map('XINFO', 'STREAM', journal)['last-generated-id']
+local function read(name)
+  local found = redis.call('HMGET', 'account:' .. name, 'balance', 'currency', 'kind')
+  state.accounts[name] = {redis.call('HGET', accounts, name), unpack(found)}
 end
-state.holds, state.outbox = redis.call('HVALS', holds), redis.call('HVALS', outbox)
+for _, name in ipairs(redis.call('HKEYS', accounts)) do read(name) end
+for _, key in ipairs(redis.call('KEYS', 'account:' .. ARGV[1] .. '*')) do read(key:match(':(.*)')) end
 return cjson.encode(state)
 """
 
@@ -218,7 +236,8 @@ class Ledger:
     @retried
     def balance(self, account: str) -> Decimal:
         """What the account can spend, which excludes its holds."""
-        if (balance := self.field(f"account:{account}", "balance")) is None:
+        balance = self.field(f"account:{account}", "balance")
+        if balance is None or self.field(f"{bank_of(account)}accounts", account) is None:
             raise KeyError(account)
         return Decimal(balance)
 
@@ -248,23 +267,29 @@ class Ledger:
     def deliver(self, bank: str) -> None:
         """Finishes the transfers to other banks that a crash has interrupted. Run it periodically."""
         failures = []
-        for transfer in self.pending(bank, "outbox"):
+        for name, value in self._list(bank, "outbox").items():
             try:
-                self._deliver(transfer)
-            except (Undelivered, redis.RedisError, RedisClusterException) as error:
+                self._deliver(parse_pending(f"{bank}outbox", name, value).transfer)
+            except (Undelivered, ValueError, redis.RedisError, RedisClusterException) as error:
                 failures.append(error)  # The other transfers go on.
         if failures:
             raise ExceptionGroup(f"transfers remain in {bank}outbox", failures)
 
     def pending(self, bank: str, place: Literal["holds", "outbox"]) -> list[Transfer]:
-        return [parse(json.loads(fields)).transfer for fields in self.scan(bank + place).values()]
+        return [parse_pending(bank + place, *it).transfer for it in self._list(bank, place).items()]
+
+    def _list(self, bank: str, place: str) -> dict[str, str]:
+        if place not in ("holds", "outbox"):
+            raise ValueError(f"the place must be 'holds' or 'outbox', not {place!r}")
+        if not retried(self.client.exists)(f"{bank}accounts"):
+            raise ValueError(f"there is no bank {bank!r}: expected a hash tag like '{{east}}' that has accounts")
+        return self.scan(bank + place)
 
     def _begin(self, entry: Entry) -> None:
         it = entry.transfer
         try:
             # Checked before the money leaves, because the payee may be on another shard.
-            if self.field(f"account:{it.payee}", "currency") != it.currency:
-                raise Refused(f"{it.payee} is no account in {it.currency}")
+            self.run("kind_of(unpack(ARGV))", bank_of(it.payee), it.payee, it.currency)
             self._post(entry)
         except Refused as refusal:
             # Make the refusal final, or a delayed attempt could still pay. If one has just paid, this call succeeds.
@@ -319,6 +344,15 @@ def parse(fields: dict[str, Any]) -> Entry:
     return Entry(fields["step"], transfer)
 
 
+def parse_pending(key: str, name: str, value: str) -> Entry:
+    """Reads a field of a bank's holds or outbox."""
+    with contextlib.suppress(KeyError, TypeError, ValueError):
+        entry = parse(fields := json.loads(value))
+        if entry.fields == fields and entry.transfer.id == name:
+            return entry
+    raise ValueError(f"field {name} of {key} is malformed")
+
+
 class Audit:
     """Checks the books while transfers go on. `archive` is the journal archive, and `url` names a running node."""
 
@@ -329,23 +363,31 @@ class Audit:
 
     def run(self, since: dict[str, str] | None = None) -> dict[str, str]:
         """Returns only if every bank could be read and is right. Give the result to the next audit, as `since`."""
-        self.checkpoint = dict(since or {})
-        # Read first, so that each of these ids has its entry in the journal that is read later.
-        self.ids = {bank: self.ledger.scan(f"{bank}ids") for bank in self.banks}
+        self.ids, self.checkpoint = {}, {bank: str(last_id) for bank, last_id in (since or {}).items()}
         findings = [] if self.banks else ["no bank was named"]
-        with localcontext(prec=DIGITS_MAX):
-            for bank in self.banks:
-                try:
-                    findings += [f"{bank}: {finding}" for finding in self._check(bank)]
-                except (Refused, OSError) as error:
-                    findings.append(f"{bank}: cannot be audited: {error}")
+        findings += [f"the checkpoint has {it}, which was not named" for it in self.checkpoint if it not in self.banks]
+
+        @contextlib.contextmanager
+        def reading(bank: str) -> Iterator[None]:
+            try:
+                yield
+            except (Refused, OSError, ValueError, redis.RedisError, RedisClusterException) as error:
+                findings.append(f"{bank}: cannot be audited: {error}")
+
+        # Read first, so that each of these ids has its entry in the journal that is read later.
+        for bank in self.banks:
+            with reading(bank):
+                self.ids[bank] = self.ledger.scan(f"{bank}ids")
+        for bank in self.ids:
+            with reading(bank), localcontext(prec=DIGITS_MAX):
+                findings.extend(f"{bank}: {finding}" for finding in self._check(bank))
         if findings:
             raise AuditFailed(*dict.fromkeys(findings))
         return self.checkpoint
 
     def _check(self, bank: str) -> Iterator[str]:
-        state = json.loads(retried(self.ledger.run)(SNAPSHOT, bank))
-        holds, outbox = ({parse(json.loads(it)) for it in state[place]} for place in ("holds", "outbox"))
+        state = json.loads(retried(self.ledger.run)(SNAPSHOT, bank, bank))
+        holds, outbox = ({parse_pending(bank + key, *it) for it in state[key].items()} for key in ("holds", "outbox"))
         sums: defaultdict[tuple[str, str], Decimal] = defaultdict(Decimal)
         seen, held = set(), set()
         awaited, self.checkpoint[bank] = self.checkpoint.get(bank), state["last_id"]
@@ -355,7 +397,7 @@ class Audit:
             try:
                 entry = parse(line["fields"])
                 it, (debit, credit) = entry.transfer, entry.accounts
-            except (KeyError, ValueError):
+            except (KeyError, TypeError, ValueError):
                 yield f"entry {line['id']} is malformed"
                 continue
             if entry.id in seen:
@@ -370,15 +412,24 @@ class Audit:
             elif not it.is_local:
                 yield from self._check_other_bank(entry, outbox)
 
-        if awaited:
+        if awaited is not None:
             yield f"it has been rewound: entry {awaited}, which the last audit saw, is gone"
         booked = {entry_id for entry_id, digest in self.ids[bank].items() if not digest.startswith("refused: ")}
         yield from (f"{entry_id} is lost" for entry_id in sorted(booked - seen))
         yield from (f"{entry.id} is in the outbox, but was not sent" for entry in outbox)
         still_held = {entry for entry in held if Entry("void", entry.transfer).id not in seen}
         yield from (f"hold {entry.transfer.id} disagrees with the journal" for entry in holds ^ still_held)
-        for account, (balance, currency) in sorted(state["accounts"].items()):
+        yield from self._check_accounts(state["accounts"], sums)
+
+    def _check_accounts(self, accounts: dict[str, Any], sums: dict[tuple[str, str], Decimal]) -> Iterator[str]:
+        for account, (opened, balance, currency, kind) in sorted(accounts.items()):
             total = sums.pop((account, currency), Decimal())
+            if not opened:
+                yield f"{account} exists, but the ledger has not opened it"
+            elif opened != f"{currency} {kind}":
+                yield f"{account} was opened as {opened}, but is {currency or '?'} {kind or '?'}"
+            if total < 0 and kind not in ("external", "clearing"):
+                yield f"{account} is overdrawn: its entries add up to {total:f}"
             if not (balance and re.fullmatch(r"-?[0-9]+(\.[0-9]+)?", balance) and Decimal(balance) == total):
                 yield f"{account} has {balance or 'no balance'}, but its entries add up to {total:f}"
         yield from (f"{account} has entries, but is no account in {currency}" for account, currency in sums)

@@ -250,7 +250,9 @@ def an_undeliverable_transfer_delays_no_other(books):
     fails(ExceptionGroup, "transfers remain", ledger.deliver, east)
     fails(books.program.Undelivered, "is no account", ledger.pay, stuck)
     books.deliver(east, remaining=[stuck])
-    books.expect([east, west], f"{west}: {west}bob has no balance, but its entries add up to 0")
+    gone = f"{west}: {west}bob was opened as EUR customer, but is ? ?"
+    books.expect([east, west], gone, f"{west}: {west}bob has no balance, but its entries add up to 0")
+    fails(books.program.Refused, "another currency or kind", ledger.open, f"{west}bob", "EUR", "external")
     ledger.open(f"{west}bob", "EUR")
     books.deliver(east)
     assert books.balances(east, west) == [97, 0, 102, 1]
@@ -326,7 +328,67 @@ def audit_finds_a_changed_account(books):
         books.expect([bank], f"{bank}: {bank}bob has {balance}, but its entries add up to 30")
     books.call("HSET", f"account:{bank}bob", "balance", "30", "currency", "USD")
     unknown = f"{bank}: {bank}bob has entries, but is no account in EUR"
-    books.expect([bank], f"{bank}: {bank}bob has 30, but its entries add up to 0", unknown)
+    changed = f"{bank}: {bank}bob was opened as EUR customer, but is USD customer"
+    books.expect([bank], f"{bank}: {bank}bob has 30, but its entries add up to 0", unknown, changed)
+
+
+def a_changed_kind_allows_no_overdraft(books):
+    bank, ledger, refused = books.bank(), books.ledger, books.program.Refused
+    bob, overdraft = f"{bank}bob", books.transfer(1, f"{bank}bob", f"{bank}ann", "500")
+    books.call("HSET", f"account:{bob}", "kind", "external")
+    books.expect([bank], f"{bank}: {bob} was opened as EUR customer, but is EUR external")
+    fails(refused, "lacks the funds", ledger.pay, overdraft)
+    # The record of its opening is changed too, and both are changed back.
+    books.call("HSET", f"{bank}accounts", bob, "EUR external")
+    ledger.pay(replace(overdraft, id="2"))
+    books.call("HSET", f"{bank}accounts", bob, "EUR customer")
+    books.call("HSET", f"account:{bob}", "kind", "customer")
+    books.expect([bank], f"{bank}: {bob} is overdrawn: its entries add up to -500")
+    ledger.pay(books.transfer(3, f"{bank}cash", bob, "1"))
+    fails(refused, "lacks the funds", ledger.pay, replace(overdraft, id="4", amount="1"))
+    ledger.pay(books.transfer(5, f"{bank}cash", bob, "499"))
+    books.expect([bank])
+
+
+def a_hand_made_account_is_no_account(books):
+    east, west, ledger, refused = books.bank(1), books.bank(2), books.ledger, books.program.Refused
+    zed, unopened = f"{east}zed", f"{east}zed exists, but the ledger has not opened it"
+    books.call("HSET", f"account:{zed}", "currency", "EUR", "kind", "customer", "balance", "1000")
+    fails(refused, unopened, ledger.open, zed, "EUR")
+    fails(KeyError, zed, ledger.balance, zed)
+    for number, (payer, payee) in enumerate([(zed, f"{east}bob"), (f"{east}ann", zed), (f"{west}ann", zed)]):
+        fails(refused, f"{zed} is no account in EUR", ledger.pay, books.transfer(number, payer, payee, "1"))
+    books.expect([east, west], f"{east}: {unopened}", f"{east}: {zed} has 1000, but its entries add up to 0")
+    books.call("DEL", f"account:{zed}")
+    books.expect([east, west])
+
+
+def typos_are_errors(books):
+    bank, ledger = books.bank(), books.ledger
+    for typo in bank.strip("{}"), "{typo}", f"{bank}ann":
+        fails(ValueError, "there is no bank", ledger.deliver, typo)
+        fails(ValueError, "there is no bank", ledger.pending, typo, "holds")
+        books.expect([bank], f"the checkpoint has {typo}, which was not named", since={typo: "1-1"})
+    for place in "hold", "ids":
+        fails(ValueError, "the place must be", ledger.pending, bank, place)
+    for last_id in "", None:
+        gone = f"{bank}: it has been rewound: entry {last_id}, which the last audit saw, is gone"
+        books.expect([bank], gone, since={bank: last_id})
+
+
+def malformed_holds_and_outboxes_are_named(books):
+    east, west, ledger = books.bank(1), books.bank(2), books.ledger
+    ledger.hold(books.transfer(1, f"{east}ann", f"{west}bob", "1"))
+    books.send_only(books.transfer(2, f"{east}ann", f"{west}bob", "2"))
+    misplaced = books.call("HGET", f"{east}holds", "1")
+    for place in "holds", "outbox":
+        malformed = f"field 10 of {east}{place} is malformed"
+        for value in "oops", "7", "{}", misplaced:
+            books.call("HSET", east + place, "10", value)
+            books.expect([east], f"{east}: cannot be audited: {malformed}")
+            fails(ValueError, malformed, ledger.pending, east, place)
+        books.call("HDEL", f"{east}holds", "10")
+    wait_for(lambda: fails(ExceptionGroup, "remain", ledger.deliver, east) or books.balances(west)[1] == 2, "the delivery")
 
 
 def audit_finds_changed_holds_and_outboxes(books):
@@ -353,7 +415,7 @@ def audit_fails_if_it_cannot_look(books):
         expect_blind(east, "holdfast-doctor")
     for position in range(2):
         with books.fault(position, redis.ResponseError("NOPERM")):
-            fails(redis.ResponseError, "NOPERM", books.audit, east)
+            expect_blind(east, "NOPERM")
     content = file.read_bytes()
     file.unlink()
     expect_blind(east, "exit status 1")
@@ -363,6 +425,9 @@ def audit_fails_if_it_cannot_look(books):
     books.ledger.pay(books.transfer(1, f"{east}ann", f"{west}bob", "1"))
     books.expect([east], f"{east}: it deals with {west}, which was not named")
     books.expect([east, west])
+    for key in f"account:{west}bob", f"{west}holds", f"{west}ids":
+        books.call("SET", key, "oops")
+        expect_blind(west, "WRONGTYPE")
     books.call("DEL", f"{east}journal")
     expect_blind(east, "it has no journal")
 
@@ -450,7 +515,15 @@ def audit_finds_a_rewound_shard(books):
     books.expect([sender, payees_bank, payers_bank, receiver, alone])
 
 
-# The first one creates the archive.
+def audit_fails_with_a_shard_down(books):
+    bank = books.bank(2)
+    books.deployment.groups[1].kill()
+    with mock.patch.dict(books.program.retried.__globals__, RETRY_SECONDS_MAX=0):
+        [finding] = books.findings(bank)
+    assert finding.startswith(f"{bank}: cannot be audited: "), finding
+
+
+# The first one creates the archive, and the last one leaves a shard down.
 CHECKS = [
     amounts_are_exact,
     refusals_are_final,
@@ -462,10 +535,15 @@ CHECKS = [
     audit_finds_a_doubled_entry,
     audit_finds_a_changed_entry,
     audit_finds_a_changed_account,
+    a_changed_kind_allows_no_overdraft,
+    a_hand_made_account_is_no_account,
+    typos_are_errors,
+    malformed_holds_and_outboxes_are_named,
     audit_finds_changed_holds_and_outboxes,
     audit_fails_if_it_cannot_look,
     audit_passes_under_load_and_a_failover,
     audit_finds_a_rewound_shard,
+    audit_fails_with_a_shard_down,
 ]
 
 
