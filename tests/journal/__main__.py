@@ -29,12 +29,14 @@ from servers import doctor_program, target_directory, temporary_directory
 
 
 def plan(options):
-    """Each check with its place. CI uses one place for a check, and the long run all that it works in."""
+    """Each check with its place. CI skips the slow ones and uses one place for a check. The long run uses all."""
     anywhere = lifecycle.CHECKS + damage.CHECKS + losses.CHECKS + owners.CHECKS + transfers.CHECKS
     if options.long:
         anywhere = [(check, place) for check, _ in anywhere for place in Place]
-    planned = [(check, Place.S3) for check in races.CHECKS + losses.S3_CHECKS]
+    planned = [(check, Place.S3) for check in races.CHECKS + losses.S3_CHECKS + owners.S3_CHECKS]
     planned += [(check, Place.DIRECTORY) for check in owners.DIRECTORY_CHECKS] + anywhere
+    if not options.long:
+        planned = [(check, place) for check, place in planned if check not in losses.SLOW_CHECKS + owners.SLOW_CHECKS]
     return [(check, place) for check, place in planned if options.only in f"{check.__name__} {place.value}"]
 
 
@@ -53,7 +55,7 @@ def main():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawTextHelpFormatter)
     parser.add_argument("--server", type=Path, default=target_directory() / "release" / "holdfast")
     parser.add_argument("--only", default="", help="run only the checks whose name contains this text")
-    parser.add_argument("--long", action="store_true", help="more data and more faults, in each kind of store")
+    parser.add_argument("--long", action="store_true", help="the slow checks too, with more data and more faults, in each kind of store")
     parser.add_argument("--mutants", action="store_true", help="build doctors with a bug, which the checks must find")
     options = parser.parse_args()
     if not (planned := plan(options)):

@@ -89,8 +89,18 @@ class Archive:
         return times_of(self.read("--live", self.url, *flags, **expected))
 
     def name(self, number, key=KEY):
-        suffix = ".age" if KEY_FILE in self.scene.environment else ""
-        return f"streams/0-{hashlib.sha256(key.encode()).hexdigest()}/{number:012}.jsonl.zst{suffix}"
+        return f"streams/0-{hashlib.sha256(key.encode()).hexdigest()}/{number:012}.jsonl.zst{self._suffix()}"
+
+    def seen_name(self, key=KEY):
+        return f"seen/0-{hashlib.sha256(key.encode()).hexdigest()}{self._suffix()}"
+
+    def freeze(self, *names):
+        """Only these objects are in S3's cold storage from now on."""
+
+        def deny(request):
+            return (403, "InvalidObjectState") if request.path.partition(self.scene.prefix)[2] in names else None
+
+        self.scene.gateway.fault = deny
 
     def names(self):
         if self.is_s3:
@@ -121,6 +131,9 @@ class Archive:
 
     def encode(self, text):
         return self._age("--encrypt", self._filter(text, "zstd"))
+
+    def _suffix(self):
+        return ".age" if KEY_FILE in self.scene.environment else ""
 
     def _age(self, direction, content):
         key_file = self.scene.environment.get(KEY_FILE)

@@ -104,10 +104,10 @@ def entries_that_others_remove_are_counted(archive):
     assert "1 lost entries" in archive.run(pattern="capped", status=1)
 
 
-def restore(archive, name):
+def restore(archive, name, status):
     archive.node.kill()
     archive.use(Node(archive.scene, name, ("--import", f"{name}.rdb")).launch().wait_until_serving())
-    archive.run("--take-over", "--older-than", "1000y")
+    archive.run("--take-over", "--older-than", "1000y", status=status)
 
 
 def a_restore_continues_or_rewinds(archive):
@@ -119,14 +119,15 @@ def a_restore_continues_or_rewinds(archive):
         archive.scene.run("restore", "node", "--output", f"{name}.rdb")
     archive.run(*ONE_ENTRY_A_FILE)
 
-    restore(archive, "recent")
+    restore(archive, "recent", status=0)
     archive.add([6])
     archive.run()
     assert (archive.times(), archive.client.xlen(KEY)) == ([1, 2, 3, 4, 5, 6], 0)
 
-    restore(archive, "older")
+    restore(archive, "older", status=4)
     archive.add([4, 7], value="other")
-    assert archive.times() == [1, 2, 3, 4, 7]
+    assert archive.times("--until", 3) == [1, 2, 3]
+    assert archive.times(status=4, message=archive.name(4)) == []
     archive.refuse(archive.name(4))
     archive.refuse("--rewind", "--accept-gap")
     abandoned = [archive.get(archive.name(number)) for number in (4, 5, 6)]

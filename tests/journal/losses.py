@@ -1,6 +1,6 @@
 """A run that could not look, or that finds entries gone, does not pass."""
 
-from archives import KEY, Place, times_of
+from archives import KEY, MARK, Place, times_of
 from lifecycle import ONE_ENTRY_A_FILE, PERMISSIONS
 
 NOTHING_DUE = ("--older-than", "1000y")
@@ -40,6 +40,51 @@ def a_deleted_stream_is_reported_and_restored(archive):
     archive.scene.run("restore", "node", *repair, "--into", archive.url)
     archive.run()
     assert archive.times() == [1, 2, 3, 4, 5]
+
+
+def a_stream_deleted_before_its_first_file_is_reported(archive):
+    client = archive.start_node()
+    archive.add([1])
+    client.xgroup_create("empty-journal", "workers", 0, mkstream=True)
+    archive.run(*NOTHING_DUE)
+    assert not any(KEY.encode() in archive.get(name) for name in archive.names() if name.endswith(".age"))
+    client.delete(KEY)
+    archive.refuse(f"{KEY}: the stream is gone", *NOTHING_DUE)
+    archive.add([2])
+    archive.refuse(f"--skip-flush --pattern '{KEY}'", *NOTHING_DUE)
+    archive.times(status=4, message="is gone")
+    archive.scene.run("restore", "node", "--skip-flush", "--pattern", KEY, "--into", archive.url)
+    archive.run(*NOTHING_DUE)
+    assert archive.times() == [1, 2]
+
+    client.flushall()
+    client.xgroup_create(KEY, MARK, 0, mkstream=True)
+    for key in (KEY, "empty-journal"):
+        archive.add([3], key=key)
+        archive.refuse("none of its entries was archived", pattern=key)
+    archive.run("--accept-gap", *NOTHING_DUE)
+    archive.run()
+    assert archive.times() == [3]
+
+
+def a_rewound_stream_is_reported_at_once(archive):
+    client, dumps = archive.start_node(), []
+    archive.add([1])
+    archive.run()
+    for time in (2, 3):
+        dumps.append(client.dump(KEY))
+        archive.add([time])
+    dumps.append(client.dump(KEY))
+    archive.run(*ONE_ENTRY_A_FILE)
+    for last in (1, 2):
+        client.restore(KEY, 0, dumps[last - 1], replace=True)
+        for flags in ((), ("--until", 3)):
+            archive.times(*flags, status=4, message=archive.name(last + 1))
+        assert archive.times("--until", last) == [*range(1, last + 1)]
+        archive.refuse(archive.name(last + 1), *NOTHING_DUE)
+    client.restore(KEY, 0, dumps[2], replace=True)
+    assert archive.times() == [1, 2, 3]
+    archive.run(*NOTHING_DUE)
 
 
 def a_stream_may_end_and_begin_again(archive):
@@ -88,8 +133,7 @@ def a_bounded_read_notices_stale_files(archive):
     archive.run("--rewind", *ONE_ENTRY_A_FILE)
     for name, content in stale.items():
         archive.put(name, content)
-    for flags in ((), ("--live", archive.url)):
-        archive.read("--until", 2, *flags, status=1, message=archive.name(4))
+    archive.times("--until", 2, status=1, message=archive.name(4))
 
 
 def adjacent_ranges_share_no_entry(archive):
@@ -121,6 +165,34 @@ def an_unreadable_file_stops_only_its_stream(archive):
     archive.read("--after", 2, key=keys[3], status=4, message="InvalidObjectState")
 
 
+def a_bounded_read_of_files_needs_no_later_ones(archive):
+    archive.start_node()
+    archive.add([1, 2, 3])
+    archive.run(*ONE_ENTRY_A_FILE)
+    archive.freeze(archive.name(3))
+    assert times_of(archive.read("--until", 1)) == [1]
+    archive.times("--until", 1, status=4, message="InvalidObjectState")
+
+
+def a_cold_deleted_stream_fails_only_runs_that_may_select_it(archive):
+    client = archive.start_node()
+    for key in (KEY, "current"):
+        archive.add([1], key=key)
+    archive.run(pattern="*")
+    client.delete(KEY)
+    archive.freeze(archive.name(1))
+    archive.run(pattern="current")
+    assert "warning" not in archive.run(pattern="current*")
+    archive.refuse(f"{KEY}: the stream is gone", pattern="*")
+    archive.freeze(archive.name(1), archive.seen_name())
+    archive.run(pattern="current")
+    archive.refuse("its name cannot be read", pattern="*")
+    # Release 0.4.0 leaves no such record.
+    archive.put(archive.seen_name(), None)
+    archive.freeze(archive.name(1))
+    assert "its name cannot be read" in archive.run(pattern="current*")
+
+
 def a_missing_permission_is_named(archive):
     client = archive.start_node()
     archive.url = archive.url.replace("//", "//journal:secret@")
@@ -136,10 +208,17 @@ def a_missing_permission_is_named(archive):
 
 CHECKS = [
     (a_deleted_stream_is_reported_and_restored, Place.DIRECTORY),
+    (a_stream_deleted_before_its_first_file_is_reported, Place.ENCRYPTED),
+    (a_rewound_stream_is_reported_at_once, Place.DIRECTORY),
     (a_stream_may_end_and_begin_again, Place.DIRECTORY),
     (an_undone_loss_hides_no_later_one, Place.DIRECTORY),
     (a_bounded_read_notices_stale_files, Place.DIRECTORY),
     (adjacent_ranges_share_no_entry, Place.DIRECTORY),
     (a_missing_permission_is_named, Place.DIRECTORY),
 ]
-S3_CHECKS = [an_unreadable_file_stops_only_its_stream]
+S3_CHECKS = [
+    an_unreadable_file_stops_only_its_stream,
+    a_bounded_read_of_files_needs_no_later_ones,
+    a_cold_deleted_stream_fails_only_runs_that_may_select_it,
+]
+SLOW_CHECKS = [a_deleted_stream_is_reported_and_restored]

@@ -9,6 +9,7 @@ from archives import KEY, Place
 from scene import Node
 from servers import repository_root
 from servers.polling import wait_for
+from servers.shards import Deployment, spread_tags
 
 
 def group_id(node):
@@ -99,13 +100,80 @@ def an_older_archive_adopts_the_server_that_continues_it(archive):
     forget_owner(archive)
 
     archive.use(start_copy(archive, "outdated", "outdated.rdb"))
-    archive.run()
-    archive.add([1], key="new-journal")
-    archive.refuse("no selected stream continues", pattern="new-journal")
+    for key in ("idle-journal", "new-journal"):
+        archive.add([2], key=key)
+    for pattern in ("*journal", "idle-journal", "new-journal"):
+        archive.refuse("nothing was archived", pattern=pattern)
+    archive.refuse("nothing was archived", "--accept-gap")
+    archive.client.delete(KEY)
+    archive.refuse("nothing was archived")
+    archive.client.delete("idle-journal")
+    for flags in ((), ("--rewind",), ("--accept-gap",)):
+        archive.refuse("no stream of this server continues", *flags, pattern="new-journal")
     assert "owner" not in manifest(archive)
+
     archive.use(original)
+    for database in (0, 1):
+        original.redis_py(db=database).xadd("new-journal", {"value": "x"}, id=1)
+        archive.url = f"redis://{original.address}/{database}"
+        forget_owner(archive)
+        assert "archived 1 entries" in archive.run(pattern="new-journal")
+        assert manifest(archive)["owner"]["shards"] == {"1": group_id(original)}
+
+
+def an_older_archive_is_repaired_without_a_takeover(archive):
+    client = archive.start_node()
+    archive.add([1])
     archive.run()
-    assert manifest(archive)["owner"]["shards"] == {"1": group_id(original)}
+    earlier = client.dump(KEY)
+    archive.add([2])
+    archive.run()
+    forget_owner(archive)
+    client.restore(KEY, 0, earlier, replace=True)
+    archive.add([3])
+    archive.run("--rewind")
+    assert "owner" not in manifest(archive)
+    client.delete(KEY)
+    archive.add([4])
+    archive.run("--accept-gap")
+    assert archive.times(message="gap") == [1, 3, 4]
+    archive.run()
+    assert "owner" in manifest(archive)
+
+
+def an_older_archive_with_a_cold_file_goes_on_without_an_owner(archive):
+    archive.start_node()
+    archive.add([1])
+    archive.run()
+    forget_owner(archive)
+    archive.freeze(archive.name(1))
+    archive.add([1], key="new-journal")
+    output = archive.run()
+    assert "archived 1 entries" in output and "is not tied" in output, output
+    assert "owner" not in manifest(archive)
+
+
+def a_copy_of_one_shard_is_refused(archive):
+    """It lists the real shards' addresses, but they do not accept it."""
+    scene = archive.scene
+    with Deployment(scene.server, 2, 1) as deployment:
+        deployment.set_mode("strict")
+        deployment.add(deployment.groups[1:])
+        for tag in spread_tags(2):
+            deployment.call_by_key("XADD", f"{{{tag}}}journal", 1, "value", "x")
+        archive.url = f"redis://{deployment.nodes[0].address}"
+        archive.run()
+        recorded = manifest(archive)
+        scene.run("restore", deployment.nodes[1].directory, "--output", "shard.rdb")
+        copy = Node(scene, "copy", ("--import", "shard.rdb", "--holdfast-import-as-shard", "yes", "--cluster-secret", "tests"))
+        copy.join([copy])
+        copy.launch()
+        wait_for(lambda: copy.call("RAFT", "INIT"), "RAFT INIT")
+        wait_for(lambda: copy.info().get("shard_fenced") == "1", "the fence")
+        archive.url = f"redis://{copy.address}"
+        output = archive.run("--timeout", 5, status=4)
+        assert manifest(archive) == recorded
+        assert "may be a copy" in output, output
 
 
 def a_recorded_owner_is_kept_until_a_takeover(archive):
@@ -124,6 +192,15 @@ CHECKS = [
     (a_recovery_with_the_backup_continues, Place.DIRECTORY),
     (a_grown_or_forced_cluster_continues, Place.DIRECTORY),
     (an_older_archive_adopts_the_server_that_continues_it, Place.DIRECTORY),
+    (an_older_archive_is_repaired_without_a_takeover, Place.DIRECTORY),
+    (a_copy_of_one_shard_is_refused, Place.DIRECTORY),
 ]
+S3_CHECKS = [an_older_archive_with_a_cold_file_goes_on_without_an_owner]
 # These copy files into the archive, or keep a backup at its S3 prefix.
 DIRECTORY_CHECKS = [every_node_of_a_restored_cluster_continues, a_recorded_owner_is_kept_until_a_takeover]
+SLOW_CHECKS = [
+    a_recovery_with_the_backup_continues,
+    a_grown_or_forced_cluster_continues,
+    a_copy_of_one_shard_is_refused,
+    every_node_of_a_restored_cluster_continues,
+]

@@ -6,8 +6,9 @@
 //! | file | job |
 //! |---|---|
 //! | `archive` | one run over all matching streams, and its report |
+//! | `listing` | the streams that the archive knows |
 //! | `admission` | refuses the server of another deployment |
-//! | `gone`, `lagging` | archived streams that the server lacks; groups that prevent a trim |
+//! | `gone`, `lagging` | streams that were deleted; groups that prevent a trim |
 //! | `archiver` | the steps that archive one stream |
 //! | `destination` | starts an archive, keeps its manifest, and sets files aside |
 //! | `read` | prints the files, and then the stream |
@@ -25,6 +26,7 @@ mod destination;
 pub(crate) mod error;
 mod gone;
 mod lagging;
+mod listing;
 mod mark;
 pub(crate) mod read;
 mod reply;

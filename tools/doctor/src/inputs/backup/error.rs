@@ -53,6 +53,11 @@ impl BackupError {
         matches!(self, Self::Doctor(DoctorError::Io { source, .. }) if source.kind() == io::ErrorKind::PermissionDenied)
     }
 
+    /// Whether the store works, but this object is damaged, denied or encrypted to other keys.
+    pub(crate) fn is_unreadable(&self) -> bool {
+        matches!(self, Self::Damaged { .. } | Self::WrongKey { .. }) || self.is_denied()
+    }
+
     /// Passes this error through a reader or writer. `of_stream` gets it back.
     pub(super) fn into_io(self) -> io::Error {
         io::Error::other(self)

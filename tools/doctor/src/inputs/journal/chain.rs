@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use holdfast_formats::rdb::StreamId;
 
 use super::file::{File, Header, Summary, hash_of, text_buffer};
+use super::seen;
 use crate::base::report::{printable, shown_path};
 use crate::inputs::backup::error::BackupError;
 use crate::inputs::backup::store::Store;
@@ -16,7 +17,7 @@ const NUMBER_DIGITS: usize = 12;
 const HASH_DIGITS: usize = 64;
 
 pub(crate) struct Chain<'s> {
-    store: &'s dyn Store,
+    pub(super) store: &'s dyn Store,
     pub(crate) database: u64,
     key_hash: String,
     /// The text buffer of an earlier file. A freed one would stay resident beside its successor.
@@ -36,10 +37,19 @@ impl<'s> Chain<'s> {
 
     /// Every chain of an archive.
     pub(crate) fn all(store: &'s dyn Store) -> Result<Vec<Self>, BackupError> {
-        let mut folders = store.folders(FOLDER)?;
-        folders.sort_unstable();
-        let chain = |folder: &String| {
-            let (database, hash) = folder.split_once('-')?;
+        Ok(Self::with_ids(store, store.folders(FOLDER)?))
+    }
+
+    /// The chain of each stream that has a `Seen` record. It may have no files.
+    pub(crate) fn all_seen(store: &'s dyn Store) -> Result<Vec<Self>, BackupError> {
+        let ids = store.list(seen::FOLDER)?.into_iter().map(|it| it.name);
+        Ok(Self::with_ids(store, ids.collect()))
+    }
+
+    fn with_ids(store: &'s dyn Store, mut ids: Vec<String>) -> Vec<Self> {
+        ids.sort_unstable();
+        let chain = |id: &String| {
+            let (database, hash) = id.split_once('-')?;
             let (database, key_hash) = (database.parse().ok()?, hash.to_owned());
             (hash.len() == HASH_DIGITS).then_some(Self {
                 store,
@@ -48,15 +58,19 @@ impl<'s> Chain<'s> {
                 spare: Cell::default(),
             })
         };
-        Ok(folders.iter().filter_map(chain).collect())
+        ids.iter().filter_map(chain).collect()
     }
 
     pub(crate) fn is_of(&self, key: &[u8]) -> bool {
         hash_of(key) == self.key_hash
     }
 
+    pub(super) fn id(&self) -> String {
+        format!("{}-{}", self.database, self.key_hash)
+    }
+
     pub(crate) fn folder(&self) -> String {
-        format!("{FOLDER}/{}-{}", self.database, self.key_hash)
+        format!("{FOLDER}/{}", self.id())
     }
 
     pub(crate) fn name(&self, number: u64) -> String {

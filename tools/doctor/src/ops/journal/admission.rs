@@ -70,7 +70,15 @@ pub(super) fn check(
 /// For an archive that has files, but no owner yet.
 pub(super) fn unmatched(options: &Options) -> JournalError {
     JournalError::Refused(format!(
-        "no selected stream continues the files in {}, so they may be another deployment's. {ADVICE}",
+        "no stream of this server continues the files in {}, so they may be another deployment's. {ADVICE}",
+        shown_path(&options.to)
+    ))
+}
+
+/// For an archive without an owner, whose files some streams disagree with.
+pub(super) fn doubted(options: &Options) -> JournalError {
+    JournalError::Refused(format!(
+        "nothing was archived, because {} may be another deployment's. If it is this server's, repair those streams first. {ADVICE}",
         shown_path(&options.to)
     ))
 }

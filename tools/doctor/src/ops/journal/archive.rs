@@ -1,5 +1,7 @@
 //! One run of `journal archive`: finds the streams, archives each, and reports.
 
+mod adoption;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::path::PathBuf;
@@ -9,10 +11,11 @@ use holdfast_engine::pattern;
 use holdfast_formats::rdb::StreamId;
 
 pub(crate) use super::admission::OnOtherOwner;
-use super::archiver::{Archiver, Files};
+use super::archiver::Archiver;
 use super::client::Client;
 use super::destination::Destination;
 use super::error::JournalError;
+use super::listing::{self, Listing};
 pub(crate) use super::mark::Trim;
 use super::state::State;
 use super::{admission, gone};
@@ -57,16 +60,19 @@ pub(crate) fn archive(endpoint: &Endpoint, options: &Options) -> Result<Outcome,
     let mut client = Client::new(endpoint, database, &options.access.interrupt);
     let due = last_due_id(client.time()?, options.older_than);
     // Listed before the scan, so that a stream that another run has just begun does not seem gone.
-    let (manifest, chains) = match exists {
-        true => (destination.manifest()?.0, Chain::all(&*destination.store)?),
-        false => (None, Vec::new()),
+    let (manifest, listing) = match exists {
+        true => (
+            destination.manifest()?.0,
+            listing::read(&*destination.store)?,
+        ),
+        false => (None, Listing::new()),
     };
     let mut run = Run {
         client,
         destination: &destination,
         options,
         manifest: manifest.unwrap_or_default(),
-        chains: chains.into_iter().map(|it| (it.folder(), it)).collect(),
+        listing,
         tally: Tally::new(),
     };
     let streams = run.find_streams();
@@ -93,10 +99,9 @@ struct Run<'r> {
     client: Client<'r>,
     destination: &'r Destination<'r>,
     options: &'r Options,
-    /// As it was at the start, like the chains.
+    /// As it was at the start, like the listing.
     manifest: Manifest,
-    /// By folder.
-    chains: BTreeMap<String, Chain<'r>>,
+    listing: Listing<'r>,
     tally: Tally,
 }
 
@@ -109,6 +114,25 @@ struct Streams {
     present: BTreeSet<String>,
     /// The selected ones that are only in the archive, by folder.
     gone: BTreeMap<String, Vec<u8>>,
+    /// Whether every shard was scanned.
+    is_complete: bool,
+}
+
+impl Streams {
+    fn add_unscanned(
+        &mut self,
+        client: &mut Client<'_>,
+        folder: &str,
+        key: Vec<u8>,
+    ) -> Result<(), JournalError> {
+        if gone::is_confirmed(client, &key)? {
+            self.gone.insert(folder.to_owned(), key);
+        } else {
+            self.present.insert(folder.to_owned());
+            self.keys.insert(key);
+        }
+        Ok(())
+    }
 }
 
 impl<'r> Run<'r> {
@@ -117,7 +141,7 @@ impl<'r> Run<'r> {
         let mut streams = Streams::default();
         let scan = self.client.scan(&mut |key| {
             let folder = Chain::of(&*self.destination.store, database, key).folder();
-            if self.chains.contains_key(&folder) {
+            if self.listing.contains_key(&folder) {
                 streams.present.insert(folder);
             }
             patterns.iter().any(|it| pattern::matches(it, key))
@@ -127,14 +151,20 @@ impl<'r> Run<'r> {
             self.tally.report(error.outcome(), &error.to_string());
             return streams;
         }
-        for (folder, chain) in &self.chains {
+        streams.is_complete = true;
+        for (folder, (chain, listed)) in &self.listing {
             let is_known = streams.present.contains(folder) || self.manifest.ended.contains(folder);
             if chain.database != database || is_known {
                 continue;
             }
-            match gone::selected_key(chain, self.options) {
-                Ok(key) => streams.gone.extend(key.map(|key| (folder.clone(), key))),
-                Err(error @ JournalError::Interrupted) => {
+            let added =
+                gone::selected_key(chain, *listed, self.options).and_then(|key| match key {
+                    Some(key) => streams.add_unscanned(&mut self.client, folder, key),
+                    None => Ok(()),
+                });
+            match added {
+                Ok(()) => {}
+                Err(error @ (JournalError::Interrupted | JournalError::Outage(_))) => {
                     self.tally.report(error.outcome(), &error.to_string());
                     return Streams::default();
                 }
@@ -158,7 +188,12 @@ impl<'r> Run<'r> {
     fn update_manifest(&mut self, streams: &Streams) -> Result<(), JournalError> {
         let (options, owner) = (self.options, self.manifest.owner.as_ref());
         let groups = admission::admitted_groups(&mut self.client, owner, options)?;
-        let owns = !groups.is_empty() && (owner.is_some() || self.is_adopted(&streams.keys)?);
+        let owns = match owner.is_some() {
+            _ if groups.is_empty() => false,
+            // A shard without a leader does not say that it is fenced.
+            true => streams.is_complete || options.on_other_owner == OnOtherOwner::TakeOver,
+            false => self.is_adopted(streams)?,
+        };
         self.destination.update_manifest(|manifest| {
             admission::check(manifest.owner.as_ref(), &groups, options)?;
             if owns {
@@ -170,37 +205,6 @@ impl<'r> Run<'r> {
             }
             Ok(())
         })
-    }
-
-    /// Whether an archive without an owner becomes this server's. An outdated copy agrees with the
-    /// files of its idle streams, so all must agree. Fails if none does.
-    fn is_adopted(&mut self, keys: &BTreeSet<Vec<u8>>) -> Result<bool, JournalError> {
-        if self.chains.is_empty() || self.options.on_other_owner == OnOtherOwner::TakeOver {
-            return Ok(true);
-        }
-        let (mut has_match, mut is_doubtful, mut failures) = (false, false, Vec::new());
-        for key in keys {
-            match self.archiver(key).continues_files() {
-                Ok(continues) => has_match |= continues,
-                // Another run is moving the mark.
-                Err(JournalError::Changed) => has_match = true,
-                Err(error @ (JournalError::Outage(_) | JournalError::Interrupted)) => {
-                    return Err(error);
-                }
-                Err(error) => {
-                    is_doubtful |= matches!(error, JournalError::Refused(_));
-                    failures.push((key, error));
-                }
-            }
-        }
-        if has_match || keys.is_empty() || self.options.on_mismatch != OnMismatch::Refuse {
-            return Ok(has_match && !is_doubtful);
-        }
-        for (key, error) in failures {
-            self.tally
-                .report(error.outcome(), &format!("{}: {error}", printable(key)));
-        }
-        Err(admission::unmatched(self.options))
     }
 
     fn archive_all(&mut self, keys: &BTreeSet<Vec<u8>>, due: StreamId) {
@@ -237,15 +241,12 @@ impl<'r> Run<'r> {
 
     fn archiver<'a>(&'a mut self, key: &'a [u8]) -> Archiver<'a, 'r> {
         let chain = Chain::of(&*self.destination.store, self.client.database, key);
-        let files = match self.chains.contains_key(&chain.folder()) {
-            true => Files::Listed,
-            false => Files::Unlisted,
-        };
+        let listed = self.listing.get(&chain.folder()).map(|(_, listed)| *listed);
         Archiver::new(
             &mut self.client,
             self.destination,
             self.options,
-            (key, files),
+            (key, listed.unwrap_or_default()),
             &mut self.tally,
         )
     }

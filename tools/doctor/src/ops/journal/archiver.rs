@@ -7,15 +7,19 @@
 //!
 //! No file is ever replaced, so runs may be killed or overlap without a lock.
 
+mod identity;
+
 use std::collections::BTreeSet;
 
 use holdfast_formats::rdb::StreamId;
 
+pub(super) use self::identity::Evidence;
 use super::archive::{OnMismatch, Options, Tally};
 use super::client::Client;
 use super::cursor::{Cursor, Entry};
 use super::destination::Destination;
 use super::error::JournalError;
+use super::listing::Listed;
 use super::mark::{Mark, Move, Moved, Trim};
 use super::state::State;
 use super::{gone, lagging};
@@ -34,20 +38,13 @@ pub(super) struct Archiver<'a, 'e> {
     destination: &'a Destination<'a>,
     options: &'a Options,
     key: &'a [u8],
-    files: Files,
+    listed: Listed,
     tally: &'a mut Tally,
     chain: Chain<'a>,
     /// The last file that this run has verified.
     verified: Option<Summary>,
     /// The groups that were reported as overtaken.
     overtaken: BTreeSet<Vec<u8>>,
-}
-
-/// Whether the archive had a folder for the stream when the run began.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Files {
-    Listed,
-    Unlisted,
 }
 
 enum Step {
@@ -68,7 +65,7 @@ impl<'a, 'e> Archiver<'a, 'e> {
         client: &'a mut Client<'e>,
         destination: &'a Destination<'a>,
         options: &'a Options,
-        (key, files): (&'a [u8], Files),
+        (key, listed): (&'a [u8], Listed),
         tally: &'a mut Tally,
     ) -> Self {
         let chain = Chain::of(&*destination.store, client.database, key);
@@ -77,7 +74,7 @@ impl<'a, 'e> Archiver<'a, 'e> {
             destination,
             options,
             key,
-            files,
+            listed,
             tally,
             chain,
             verified: None,
@@ -110,20 +107,6 @@ impl<'a, 'e> Archiver<'a, 'e> {
         Err(JournalError::Changed)
     }
 
-    /// Whether the stream has files, which it continues. Fails if it disagrees with them.
-    pub(super) fn continues_files(mut self) -> Result<bool, JournalError> {
-        if self.files == Files::Unlisted {
-            return Ok(false);
-        }
-        let state = State::read(self.client, self.key)?;
-        let marked = self.marked_file(&state.mark)?;
-        match self.later_files(&state.mark, marked.as_ref(), state.last_id)? {
-            Later::Absent => Ok(marked.is_some()),
-            Later::Equal(..) => Ok(true),
-            Later::DifferentFrom(number) => Err(self.mismatch(number)),
-        }
-    }
-
     fn step(&mut self, state: &State, until: StreamId) -> Result<Step, JournalError> {
         let mark = &state.mark;
         if state.last_id < mark.id {
@@ -133,15 +116,16 @@ impl<'a, 'e> Archiver<'a, 'e> {
             )));
         }
         let first_due = self.first_entry(mark, until)?;
-        // A deleted stream must be reported while the history can still restore it.
-        let has_lost_mark = mark.number == 0 && self.files == Files::Listed;
-        if first_due.is_none() && !has_lost_mark && self.options.on_mismatch == OnMismatch::Refuse {
+        // A deleted or rewound stream must be reported while the history can still restore it.
+        let is_idle = first_due.is_none() && self.options.on_mismatch == OnMismatch::Refuse;
+        if is_idle && self.is_at_last_file(mark)? {
             return self.finish(state);
         }
         let previous = self.marked_file(mark)?;
         match (self.later_files(mark, previous.as_ref(), until)?, first_due) {
             (Later::Equal(files, last), _) => self.advance(mark, &files, &last)?,
             (Later::Absent, Some(first)) => {
+                self.verify_seen(state)?;
                 let (file, last) = self.write_file(state, previous, &first, until)?;
                 self.advance(mark, &[file], &last)?;
             }
@@ -175,6 +159,8 @@ impl<'a, 'e> Archiver<'a, 'e> {
     /// With no entry due, trims what a group had kept, and reports a loss that no file records yet
     /// and the groups that still keep entries.
     fn finish(&mut self, state: &State) -> Result<Step, JournalError> {
+        self.verify_seen(state)?;
+        self.record_seen(state)?;
         let mark = &state.mark;
         if mark.number == 0 && state.removed_count > 0 {
             self.report_loss(&loss_text(state.removed_count));

@@ -17,6 +17,8 @@ const RETRY_PAUSE: Duration = Duration::from_millis(100);
 const SCAN_COUNT: &[u8] = b"1000";
 /// Maximum number of scans while slots or leaders keep moving.
 const SCANS_MAX: usize = 4;
+/// A temporary error, because the fence of a recovered shard soon ends.
+const FENCED: &str = "CLUSTERDOWN the other shards have not accepted this one, so it may be a copy";
 
 pub(super) struct Client<'e> {
     endpoint: &'e Endpoint,
@@ -44,6 +46,10 @@ impl<'e> Client<'e> {
         }
     }
 
+    pub(super) fn in_database(&self, database: u64) -> Self {
+        Self::new(self.endpoint, database, self.interrupt)
+    }
+
     /// Pipelines commands about a key, and returns their encoded replies.
     pub(super) fn ask(
         &mut self,
@@ -69,11 +75,20 @@ impl<'e> Client<'e> {
     }
 
     /// The Raft groups that answer and name themselves. The scan reports those that are down.
+    ///
+    /// A fenced shard may be a copy, which knows the addresses of the deployment's other shards.
     pub(super) fn groups(&mut self) -> Result<Vec<Group>, JournalError> {
         self.retry(|nodes| {
             let mut groups = Vec::from_iter(group_of(&nodes.info(ENTRY_NODE)?));
             for node in layout::primaries(nodes)?.into_keys() {
-                let group = nodes.info(node).ok().as_ref().and_then(group_of);
+                let info = nodes.info(node).unwrap_or_default();
+                let group = group_of(&info);
+                if info.get("shard_fenced").is_some_and(|it| it == "1") {
+                    match group.zip(groups.first()) {
+                        Some((it, own)) if it.id == own.id => return Err(FENCED.to_owned()),
+                        _ => continue,
+                    }
+                }
                 // A node that is starting, or that has replaced a lost one, knows of no deployment.
                 let is_other_shard = |it: &Group| {
                     let mut known = groups.iter();

@@ -1,12 +1,22 @@
-//! Streams that have files in the archive, but are no longer on the server. No scan finds those.
+//! Streams that the archive knows, but that were deleted from the server. No scan finds those.
 
 use holdfast_engine::pattern;
+use holdfast_formats::rdb::StreamId;
 
 use super::archive::Options;
+use super::client::Client;
+use super::cursor::Cursor;
 use super::error::JournalError;
-use crate::base::report::{printable, shown_path};
+use super::listing::Listed;
+use super::state::State;
+use crate::base::report::printable;
+use crate::base::stdio::note;
 use crate::inputs::backup::error::BackupError;
 use crate::inputs::journal::chain::Chain;
+use crate::inputs::journal::seen::Seen;
+
+/// The bytes that have a meaning in a pattern.
+const WILDCARDS: &[u8] = br"*?[\";
 
 /// What to do about a stream that was deleted.
 pub(super) fn remedy(key: &[u8]) -> String {
@@ -25,28 +35,105 @@ pub(super) fn text(key: &[u8]) -> String {
     )
 }
 
-/// The key of a chain that has files, if the run selects it.
+/// The key of a stream that the scan has not found, if the run selects it.
 pub(super) fn selected_key(
     chain: &Chain<'_>,
+    listed: Listed,
     options: &Options,
 ) -> Result<Option<Vec<u8>>, JournalError> {
-    let Some(last) = chain.numbers()?.pop() else {
+    if !listed.is_seen && chain.numbers()?.is_empty() {
         return Ok(None);
-    };
-    // Only a file has the key, so a stream whose last file is unreadable must be named exactly.
-    if let Some(key) = options.patterns.iter().find(|it| chain.is_of(it)) {
+    }
+    let patterns = &options.patterns;
+    if let Some(key) = patterns.iter().find(|it| chain.is_of(it)) {
         return Ok(Some(key.clone()));
     }
-    let key = match chain.load(last) {
-        Err(error @ (BackupError::Damaged { .. } | BackupError::Doctor(_))) => {
-            options.access.interrupt.check()?;
-            return Err(JournalError::Refused(format!(
-                "the stream of {} is gone from the server, and its name cannot be read: {error}",
-                shown_path(&chain.path(last))
-            )));
+    if !patterns.iter().flatten().any(|it| WILDCARDS.contains(it)) {
+        return Ok(None);
+    }
+    let error = match stored_key(chain) {
+        Ok(key) => {
+            let is_selected = patterns.iter().any(|it| pattern::matches(it, &key));
+            return Ok(is_selected.then_some(key));
         }
-        loaded => loaded?.summary.key,
+        Err(error) if error.is_unreadable() => error,
+        Err(error) => return Err(error.into()),
     };
-    let is_selected = options.patterns.iter().any(|it| pattern::matches(it, &key));
-    Ok(is_selected.then_some(key))
+    let text = format!(
+        "a stream is gone from the server, and its name cannot be read: {error}. \
+         If it was deleted on purpose, run once with --accept-gap and its exact name as the pattern"
+    );
+    if listed.is_seen {
+        return Err(JournalError::Refused(text));
+    }
+    // No run has selected it since release 0.4.0.
+    note(&format!("warning: {text}"));
+    Ok(None)
+}
+
+fn stored_key(chain: &Chain<'_>) -> Result<Vec<u8>, BackupError> {
+    Seen::load(chain)
+        .map(|seen| seen.key)
+        .or_else(|error| match chain.numbers()?.pop() {
+            Some(last) => Ok(chain.load(last)?.summary.key),
+            None => Err(error),
+        })
+}
+
+/// Asks the key's owner. A scan misses a stream whose slot is between two shards.
+pub(super) fn is_confirmed(client: &mut Client<'_>, key: &[u8]) -> Result<bool, JournalError> {
+    match client.ask(key, &[&State::command(key)], usize::MAX) {
+        Err(JournalError::Refused(reply))
+            if reply.starts_with("ERR no such key") || reply.starts_with("WRONGTYPE") =>
+        {
+            Ok(true)
+        }
+        reply => reply.map(|_| false),
+    }
+}
+
+/// Fails with the remedy if a stream without files is not the one that a run has seen.
+pub(super) fn verify_seen(
+    client: &mut Client<'_>,
+    chain: &Chain<'_>,
+    key: &[u8],
+) -> Result<(), JournalError> {
+    match is_replaced(client, chain, key)? {
+        false => Ok(()),
+        true => Err(JournalError::Refused(format!(
+            "the stream that an earlier run has seen is gone, and none of its entries was archived. {}. \
+             After a restore from before that run, use --rewind",
+            remedy(key)
+        ))),
+    }
+}
+
+/// Whether a stream without files is not the one that a run has seen.
+pub(super) fn is_replaced(
+    client: &mut Client<'_>,
+    chain: &Chain<'_>,
+    key: &[u8],
+) -> Result<bool, JournalError> {
+    let recorded = match Seen::load(chain) {
+        Err(BackupError::Missing { .. }) => return Ok(false),
+        Err(error) if error.is_unreadable() => None,
+        loaded => loaded?.first,
+    };
+    let (now, state) = look(client, key)?;
+    if state.mark.number > 0 || (recorded.is_some() && recorded == now.first) {
+        return Ok(false);
+    }
+    // A script that sets the stream up may have created the group again.
+    Ok(!state.has_mark_group() || (recorded.is_some() && state.removed_count == 0))
+}
+
+/// The record of a stream without files as it is now, and a state that is no older.
+pub(super) fn look(client: &mut Client<'_>, key: &[u8]) -> Result<(Seen, State), JournalError> {
+    let page = Cursor::new(key, StreamId::MIN, StreamId::MAX).next_page(client)?;
+    let line = page.entries.first().map(|first| {
+        let mut line = Vec::new();
+        first.write_line(key, &mut line);
+        line
+    });
+    Ok((Seen::new(key, line.as_deref()), page.state))
 }

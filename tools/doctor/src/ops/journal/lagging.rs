@@ -35,7 +35,7 @@ pub(super) fn warn(client: &mut Client<'_>, key: &[u8], state: &State) -> Result
     match client.ask(key, &[&[b"CHANGES", b"LIST"]], usize::MAX) {
         // The archiver's user does not need this permission.
         Err(JournalError::Refused(_)) => {
-            warn("its change stream may await a group; see CHANGES LIST")
+            warn("its change stream may await a group; see CHANGES LIST");
         }
         rules => {
             for group in awaited(Nested(&rules?), client.database, key).unwrap_or_default() {

@@ -47,7 +47,7 @@ local current = groups[mark] and next(xinfo('CONSUMERS', mark)) or ''
 local moves = current ~= name or name == ''
 if moves then
   if current ~= old_name then return false end
-  if not has_witness() then return false end
+  if ARGV[WITNESS] and not has_witness() then return false end
   call('XGROUP', groups[mark] and 'SETID' or 'CREATE', key, mark, id, 'ENTRIESREAD', counted)
   if current ~= '' then call('XGROUP', 'DELCONSUMER', key, mark, current) end
   if name ~= '' then call('XGROUP', 'CREATECONSUMER', key, mark, name) end

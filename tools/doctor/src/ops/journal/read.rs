@@ -1,7 +1,8 @@
 //! `journal read`: prints a range of a stream from its files, and then from the server.
 //!
 //! A file is printed only after the next file or the mark has confirmed its hash. Without a server,
-//! nothing confirms the last one. The files after the range are read too, for their links.
+//! nothing confirms the last one. With a server, the files after the range are read too, for their
+//! links, and those after the mark must equal the stream.
 
 use std::io::Write;
 
@@ -10,6 +11,7 @@ use holdfast_formats::rdb::StreamId;
 use super::client::Client;
 use super::cursor::Cursor;
 use super::error::JournalError;
+use super::gone;
 use super::mark::Mark;
 use crate::base::error::DoctorError;
 use crate::base::outcome::Outcome;
@@ -106,6 +108,7 @@ impl Reader<'_> {
         if page.state.mark.number == 0 {
             self.refuse_lost_mark(client)?;
         }
+        self.refuse_rewound(client, &page.state.mark)?;
         // The file that counts a deletion can lie before the range that lacks the entry.
         let deleted_id = page.state.deleted_id;
         if StreamId::MIN < after && after < deleted_id {
@@ -147,10 +150,10 @@ impl Reader<'_> {
         Ok(())
     }
 
-    /// A stream without a mark is complete if it has no files, or still starts with their first entry.
+    /// A stream without a mark is complete if it still starts with the entry that the archive knows.
     fn refuse_lost_mark(&self, client: &mut Client<'_>) -> Result<(), JournalError> {
         if self.chain.numbers()?.is_empty() {
-            return Ok(());
+            return gone::verify_seen(client, &self.chain, self.range.key);
         }
         let page = Cursor::new(self.range.key, StreamId::MIN, StreamId::MAX).next_page(client)?;
         let mut line = Vec::new();
@@ -163,6 +166,58 @@ impl Reader<'_> {
                 "the stream has lost its mark (the consumer group that records the archive position), as after DEL or \
                  a flush; restore it, or run `journal archive --accept-gap`. Without --live, the files can be read".to_owned(),
             )),
+        }
+    }
+
+    /// A killed run leaves files after the mark, and so does a restore. Within the range, the stream
+    /// must have exactly their entries.
+    fn refuse_rewound(&self, client: &mut Client<'_>, mark: &Mark) -> Result<(), JournalError> {
+        let (mut number, mut end) = (mark.number + 1, mark.id);
+        while end < self.range.until {
+            self.interrupt.check()?;
+            let file = match self.chain.load(number) {
+                Err(BackupError::Missing { .. }) => break,
+                loaded => loaded?,
+            };
+            if self.differs(client, mark, end.max(self.range.after), &file)? {
+                return Err(JournalError::Refused(format!(
+                    "{} does not hold the stream's next entries, as after a restore to an earlier moment; \
+                     restore the stream, or run `journal archive --rewind`. Without --live, the files can be read",
+                    shown_path(&self.chain.path(number))
+                )));
+            }
+            (number, end) = (number + 1, self.chain.close(file).last_id);
+        }
+        Ok(())
+    }
+
+    /// Compares a file with the stream, from `after` to the end of the file or of the range.
+    fn differs(
+        &self,
+        client: &mut Client<'_>,
+        mark: &Mark,
+        after: StreamId,
+        file: &File,
+    ) -> Result<bool, JournalError> {
+        let (key, until) = (self.range.key, self.range.until.min(file.summary.last_id));
+        let mut archived = file.entries().filter(|(id, _)| after < *id && *id <= until);
+        let (mut cursor, mut line) = (Cursor::new(key, after, until), Vec::new());
+        loop {
+            let page = cursor.next_page(client)?;
+            // A run compares all later files before it moves the mark.
+            if page.state.mark != *mark {
+                return Ok(false);
+            }
+            if page.entries.is_empty() {
+                return Ok(archived.next().is_some());
+            }
+            for entry in &page.entries {
+                line.clear();
+                entry.write_line(key, &mut line);
+                if archived.next().is_none_or(|(_, it)| it != line.as_slice()) {
+                    return Ok(true);
+                }
+            }
         }
     }
 
@@ -185,9 +240,12 @@ impl Reader<'_> {
                 if file.summary.last_id < self.range.until {
                     self.warn_of_loss(&next.summary);
                 }
+                let Some(mark) = mark else {
+                    return Ok(());
+                };
                 self.out.flush().map_err(output_error)?;
                 let newest = self.follow_links(self.chain.close(next), last)?;
-                return mark.map_or(Ok(()), |mark| self.verify_mark(mark, &newest));
+                return self.verify_mark(mark, &newest);
             }
             self.chain.close(std::mem::replace(&mut file, next));
         }

@@ -85,6 +85,11 @@ impl State {
         (!self.mark.is_gap).then(|| self.removed_count.saturating_sub(counted))
     }
 
+    /// The group exists before it names a file.
+    pub(super) fn has_mark_group(&self) -> bool {
+        self.groups.iter().any(|(name, _)| name == GROUP.as_bytes())
+    }
+
     pub(super) fn may_have_lost_entries(&self) -> bool {
         self.mark.number > 0 && self.lost_since(self.counted_hint) > Some(0)
     }
