@@ -505,10 +505,12 @@ def audit_finds_a_rewound_shard(books):
     books.expect([payers_bank, receiver], f"{payers_bank}: it has delivered {received}, which {receiver} has not received")
     # New entries do not hide it.
     books.ledger.pay(replace(local, id="2"))
-    gone = f"{alone}: it has been rewound: entry {checkpoint[alone]}, which the last audit saw, is gone"
-    books.expect([alone], gone, since=checkpoint)
+    [finding] = books.findings(alone)
+    assert "cannot be audited" in finding and "--rewind" in finding, finding
     # The manual's remedy.
     books.archive_all(alone, flags=["--rewind"])
+    gone = f"{alone}: it has been rewound: entry {checkpoint[alone]}, which the last audit saw, is gone"
+    books.expect([alone], gone, since=checkpoint)
     for transfer in sent, received, local:
         books.ledger.pay(transfer)
     assert books.balances(sender, payees_bank, payers_bank, receiver) == [90, 0, 100, 10, 80, 0, 100, 20]
