@@ -2,6 +2,9 @@
 
 use crate::harness::{Client, Host, cluster, eventually, expect, hand_over, steady_cluster};
 
+/// Every node leads in turn, and one that loses its lease in a stall fails the reads that it holds.
+const LONG_LEASE: [&str; 2] = ["--holdfast-election-timeout-ms", "3000"];
+
 fn exec(client: &mut Client) -> String {
     expect(client, &[("MULTI", "OK"), ("ECHO ran", "QUEUED")]);
     client.ask("EXEC")
@@ -34,7 +37,7 @@ fn a_watch_on_an_untouched_key_outlasts_transfers_and_a_crash() {
 
 #[test]
 fn a_watch_fails_for_a_change_under_either_leader() {
-    let hosts = cluster(&[]);
+    let hosts = cluster(&LONG_LEASE);
     let mut admin = hosts[0].client();
     let changes: [&[&str]; 8] = [
         &["SET k 1"],
@@ -65,7 +68,7 @@ fn a_watch_fails_for_a_change_under_either_leader() {
 
 #[test]
 fn watched_increments_lose_no_update_in_transfers() {
-    let hosts = cluster(&[]);
+    let hosts = cluster(&LONG_LEASE);
     expect(&mut hosts[0].client(), &[("SET n 0", "OK")]);
     let mut clients = hosts.each_ref().map(Host::client);
     for round in 0..9 {
