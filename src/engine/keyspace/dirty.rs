@@ -331,6 +331,13 @@ mod tests {
         assert!(table.need(DATABASE, 200) <= table.committed);
     }
 
+    /// Nodes of different releases must agree on them, or a lease holder would miss a change.
+    #[test]
+    fn changed_cells_keep_their_numbers() {
+        let cells = [0, 3].map(|it| changed_cell(DatabaseIndex(it), 0x1234_5678_9abc));
+        assert_eq!(cells, [39612, 61059]);
+    }
+
     #[test]
     fn the_changed_cells_of_a_batch_are_complete_or_absent() {
         let mut table = DirtyTable::default();

@@ -335,12 +335,12 @@ const INDEX_BUILDS: Declaration = Declaration {
     },
     decode: |value| {
         update(Build::decode(value), |to, it| {
-            to.set_index_build(it.0, it.1)
+            to.set_index_build(it.0, it.1);
         })
     },
     effect: Some((control::BUILD, |arguments| {
         update(Build::parse(arguments), |to, it| {
-            to.set_index_build(it.0, it.1)
+            to.set_index_build(it.0, it.1);
         })
     })),
     // Another group has its own memory.
