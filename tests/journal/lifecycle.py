@@ -128,10 +128,10 @@ def a_restore_continues_or_rewinds(archive):
     archive.add([4, 7], value="other")
     assert archive.times("--until", 3) == [1, 2, 3]
     assert archive.times(status=4, message=archive.name(4)) == []
-    archive.refuse(archive.name(4))
-    archive.refuse("--rewind", "--accept-gap")
+    archive.refuse(archive.name(4), "--take-over")
+    archive.refuse("--rewind", "--take-over", "--accept-gap")
     abandoned = [archive.get(archive.name(number)) for number in (4, 5, 6)]
-    archive.run("--rewind")
+    archive.run("--take-over", "--rewind")
     assert [archive.get(name) for name in archive.names() if name.startswith("set-aside-")] == abandoned
     assert [line["fields"]["value"] for line in archive.read()] == ["x", "x", "x", "other", "other"]
     archive.check()

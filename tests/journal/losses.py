@@ -1,5 +1,8 @@
 """A run that could not look, or that finds entries gone, does not pass."""
 
+import hashlib
+import shlex
+
 from archives import KEY, MARK, Place, times_of
 from lifecycle import ONE_ENTRY_A_FILE, PERMISSIONS
 
@@ -145,6 +148,54 @@ def adjacent_ranges_share_no_entry(archive):
     for bound in (midnight, "2023-11-15", "2023-11-15T01:00:00+01:00"):
         ranges = [[line["id"] for line in archive.read(flag, bound)] for flag in ("--until", "--after")]
         assert ranges == [ids[:3], ids[3:]], (bound, ranges)
+    assert [line["id"] for line in archive.read("--after", "2023-11-14T23:59:59.999Z")] == ids[1:]
+    assert len(archive.read("--until", "2023-12-01", message=f"the archive ends at {ids[-1]}")) == len(ids)
+    assert len(archive.read("--until", ids[-1])) == len(archive.times("--until", "2023-12-01")) == len(ids)
+    assert archive.read("--after", 2023, "--until", 2024, message="2023 is read as a stream id") == []
+
+
+def a_rewind_is_described_read_and_undone(archive):
+    client, root = archive.start_node(), archive.path
+    archive.add([1])
+    archive.run()
+    earlier = client.dump(KEY)
+    archive.add([2, 3, 4])
+    archive.run(*ONE_ENTRY_A_FILE)
+    latest = client.dump(KEY)
+    client.restore(KEY, 0, earlier, replace=True)
+    output = archive.run("--rewind")
+    assert "3 entries from 2-0 to 4-0, and may be the only copy" in output, output
+    command = shlex.split(output.partition("Read them with: holdfast-doctor")[2].splitlines()[0])
+    assert '"id":"4-0"' in archive.scene.run(*command)
+
+    archive.path = command[-2]
+    for after in range(5):
+        assert times_of(archive.read("--after", after, message="files 2 to 4")) == [*range(max(after, 1) + 1, 5)]
+    archive.times(status=4, message="leave out --live")
+    archive.path = root
+
+    for name in archive.names():
+        if name.startswith("set-aside-"):
+            archive.put(name.partition("/")[2], archive.get(name))
+    client.restore(KEY, 0, latest, replace=True)
+    archive.run()
+    assert archive.times() == [1, 2, 3, 4]
+
+
+def a_destroyed_mark_is_created_again(archive):
+    client = archive.start_node()
+    archive.add([1, 2])
+    archive.run(*ONE_ENTRY_A_FILE)
+    archive.add([3])
+    client.xgroup_destroy(KEY, MARK)
+    archive.refuse("XGROUP DESTROY")
+    client.xgroup_create(KEY, MARK, "2-0")
+    client.xgroup_createconsumer(KEY, MARK, f"2:{hashlib.sha256(archive.text(2)).hexdigest()}")
+    archive.run(*NOTHING_DUE)
+    archive.run()
+    assert (archive.times(), client.xlen(KEY)) == ([1, 2, 3], 0)
+    client.delete(KEY)
+    archive.refuse("Repair first")
 
 
 def an_unreadable_file_stops_only_its_stream(archive):
@@ -214,6 +265,8 @@ CHECKS = [
     (an_undone_loss_hides_no_later_one, Place.DIRECTORY),
     (a_bounded_read_notices_stale_files, Place.DIRECTORY),
     (adjacent_ranges_share_no_entry, Place.DIRECTORY),
+    (a_rewind_is_described_read_and_undone, Place.ENCRYPTED_S3),
+    (a_destroyed_mark_is_created_again, Place.DIRECTORY),
     (a_missing_permission_is_named, Place.DIRECTORY),
 ]
 S3_CHECKS = [

@@ -188,7 +188,36 @@ def a_recorded_owner_is_kept_until_a_takeover(archive):
     assert "streams: 2" in archive.check()
 
 
+def a_mistaken_takeover_fails_or_is_undone(archive):
+    archive.start_node()
+    original = archive.node
+    archive.add([1])
+    archive.run()
+    archive.scene.run("restore", "node", "--output", "copy.rdb")
+    archive.add([2])
+    archive.run()
+    recorded = manifest(archive)
+
+    copy = start_copy(archive, "copy", "copy.rdb")
+    archive.use(copy)
+    for flags in ((), ("--accept-gap",)):
+        archive.refuse("was not taken over", "--take-over", *flags)
+    assert manifest(archive) == recorded
+    archive.add([2, 3])
+    output = archive.run("--take-over")
+    assert "now belongs to this deployment" in output and group_id(copy) in output, output
+    assert "now belongs" not in archive.run("--take-over")
+
+    archive.use(original)
+    archive.add([4])
+    archive.refuse("was not taken over", "--take-over")
+    assert "now belongs" in archive.run("--take-over", "--rewind")
+    archive.run()
+    assert archive.times() == [1, 2, 4]
+
+
 CHECKS = [
+    (a_mistaken_takeover_fails_or_is_undone, Place.DIRECTORY),
     (a_recovery_with_the_backup_continues, Place.DIRECTORY),
     (a_grown_or_forced_cluster_continues, Place.DIRECTORY),
     (an_older_archive_adopts_the_server_that_continues_it, Place.DIRECTORY),

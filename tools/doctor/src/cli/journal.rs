@@ -74,10 +74,10 @@ pub(super) struct ArchiveArguments {
     /// Also trim archived entries that a consumer group has not read or acknowledged
     #[arg(long)]
     trim_unread: bool,
-    /// After a restore, move the files that no longer match their stream to set-aside-TIME/. Stop all other runs first
+    /// After a restore, move the files that no longer match their stream to set-aside-TIME/. Stop all other runs first. Not for DEL or a flush
     #[arg(long, conflicts_with = "accept_gap")]
     rewind: bool,
-    /// After DEL or a flush, append the new stream to the old stream's archive, and record the gap. Without a new stream, record that the old one has ended
+    /// After DEL or a flush, append the new stream to the old stream's archive, and record the gap. Without a new stream, record that the old one has ended. Try `restore --skip-flush` first
     #[arg(long)]
     accept_gap: bool,
     /// Give the archive to this deployment, after a recovery that has not taken over the backup. The earlier one is refused from then on
@@ -91,7 +91,7 @@ pub(super) struct ArchiveArguments {
 
 #[derive(Args, Debug)]
 pub(super) struct ReadArguments {
-    /// The archive: a directory, or s3://bucket/prefix
+    /// The archive, or one of its set-aside-TIME folders: a directory, or s3://bucket/prefix
     path: PathBuf,
     /// The stream
     #[arg(value_name = "KEY")]
@@ -141,10 +141,11 @@ fn bound(text: &str) -> Result<StreamId, &'static str> {
     )
 }
 
-/// Whether a valid id may be meant as a month, as a date without hyphens or as Unix seconds.
+/// Whether a valid id may be meant as a year, as a month, as a date without hyphens or as Unix seconds.
 fn looks_like_time(id: &str) -> bool {
     let is_date = |text: &str, format| NaiveDate::parse_from_str(text, format).is_ok();
     match id.len() {
+        4 => id.starts_with("20") && is_date(&format!("{id}-01-01"), "%Y-%m-%d"),
         7 => is_date(&format!("{id}-01"), "%Y-%m-%d"),
         8 => id.starts_with("20") && is_date(id, "%Y%m%d"),
         10 => id.bytes().all(|byte| byte.is_ascii_digit()),
@@ -260,6 +261,7 @@ mod tests {
     #[test]
     fn ids_that_resemble_times_are_noticed() {
         let texts = [
+            "2023",
             "2023-11",
             "20231115",
             "1700006400",
@@ -269,7 +271,7 @@ mod tests {
         ];
         assert_eq!(
             texts.map(looks_like_time),
-            [true, true, true, false, false, false]
+            [true, true, true, true, false, false, false]
         );
     }
 }

@@ -11,6 +11,7 @@
 //! | `gone`, `lagging` | streams that were deleted; groups that prevent a trim |
 //! | `archiver` | the steps that archive one stream |
 //! | `destination` | starts an archive, keeps its manifest, and sets files aside |
+//! | `set_aside` | names and describes what `--rewind` has moved |
 //! | `read` | prints the files, and then the stream |
 //! | `mark` | the mark, and the script that moves it and trims |
 //! | `cursor`, `state` | a stream's entries in pages; its counters and groups |
@@ -30,4 +31,5 @@ mod listing;
 mod mark;
 pub(crate) mod read;
 mod reply;
+mod set_aside;
 mod state;

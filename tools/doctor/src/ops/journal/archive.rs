@@ -1,6 +1,7 @@
 //! One run of `journal archive`: finds the streams, archives each, and reports.
 
 mod adoption;
+mod takeover;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -194,6 +195,10 @@ impl<'r> Run<'r> {
             true => streams.is_complete || options.on_other_owner == OnOtherOwner::TakeOver,
             false => self.is_adopted(streams)?,
         };
+        let takes_over = self.takes_over(&groups);
+        if takes_over {
+            self.verify_takeover(streams)?;
+        }
         self.destination.update_manifest(|manifest| {
             admission::check(manifest.owner.as_ref(), &groups, options)?;
             if owns {
@@ -204,7 +209,11 @@ impl<'r> Run<'r> {
                 manifest.ended.extend(streams.gone.keys().cloned());
             }
             Ok(())
-        })
+        })?;
+        if takes_over {
+            self.announce_takeover(&groups);
+        }
+        Ok(())
     }
 
     fn archive_all(&mut self, keys: &BTreeSet<Vec<u8>>, due: StreamId) {

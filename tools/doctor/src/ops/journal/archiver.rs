@@ -22,7 +22,7 @@ use super::error::JournalError;
 use super::listing::Listed;
 use super::mark::{Mark, Move, Moved, Trim};
 use super::state::State;
-use super::{gone, lagging};
+use super::{gone, lagging, set_aside};
 use crate::base::outcome::Outcome;
 use crate::base::report::{printable, shown_path};
 use crate::base::stdio::note;
@@ -348,10 +348,13 @@ impl<'a, 'e> Archiver<'a, 'e> {
                     self.report_loss("it is a new stream, so all its archived files are set aside and `journal read` no longer shows them; \
                      after DEL or a flush, --accept-gap would have kept them");
                 }
+                let contents = set_aside::contents(&self.chain, number)?;
                 let folder = self.destination.set_aside(&self.chain, number)?;
+                let command = set_aside::read_command(&folder, self.chain.database, self.key);
                 let (key, folder) = (printable(self.key), shown_path(&folder));
                 note(&format!(
-                    "{key}: moved file {number} and all later ones to {folder}"
+                    "{key}: moved file {number} and all later ones to {folder}. They hold {contents}, \
+                     and may be the only copy. Read them with: {command}"
                 ));
                 Ok(())
             }
@@ -364,7 +367,8 @@ impl<'a, 'e> Archiver<'a, 'e> {
         let advice = match number {
             1 => format!(
                 "The stream has no mark (the consumer group that records the archive position). {}. \
-                 After a restore from before the first run, use --rewind",
+                 After a restore from before the first run, use --rewind. \
+                 After XGROUP DESTROY, create the mark again as the manual's page on journal archives shows",
                 gone::remedy(self.key)
             ),
             _ => "After a restore to an earlier moment, or if entries of that file were deleted from the stream, use --rewind".to_owned(),
@@ -383,8 +387,8 @@ impl<'a, 'e> Archiver<'a, 'e> {
             .is_none_or(|file| Some(file.first_id) == first_id))
     }
 
-    /// Marks a new stream at the last file of its predecessor.
-    fn accept_gap(&mut self, old: &Mark) -> Result<(), JournalError> {
+    /// The mark at the last file of a new stream's predecessor, and the entry that follows it.
+    fn gap(&mut self, old: &Mark) -> Result<(Mark, Entry), JournalError> {
         let number = self.chain.numbers()?.pop().ok_or(JournalError::Changed)?;
         let new = Mark {
             is_gap: true,
@@ -397,7 +401,12 @@ impl<'a, 'e> Archiver<'a, 'e> {
                 new.id
             ))
         })?;
-        self.destination.store.sync(&self.chain.name(number))?;
+        Ok((new, first))
+    }
+
+    fn accept_gap(&mut self, old: &Mark) -> Result<(), JournalError> {
+        let (new, first) = self.gap(old)?;
+        self.destination.store.sync(&self.chain.name(new.number))?;
         self.move_mark(old, &new, 0, Some(&first))?;
         note(&format!(
             "{}: accepted a gap between {} and {}",

@@ -7,7 +7,8 @@ use std::sync::Arc;
 
 use super::archive::Options;
 use super::error::JournalError;
-use crate::base::clock::{now_ms, utc_text};
+use super::set_aside;
+use crate::base::clock::now_ms;
 use crate::base::output_file::folder_of;
 use crate::base::stdio::note;
 use crate::inputs::backup::error::BackupError;
@@ -140,10 +141,7 @@ impl<'o> Destination<'o> {
     /// Moves the files from `first` on into a folder, and returns its path. The newest goes first,
     /// so an interrupted run leaves no gap.
     pub(super) fn set_aside(&self, chain: &Chain<'_>, first: u64) -> Result<PathBuf, BackupError> {
-        let folder = format!(
-            "set-aside-{}",
-            utc_text(self.started_ms).replace(['-', ':'], "")
-        );
+        let folder = set_aside::folder_name(self.started_ms);
         // A damaged file cannot be decrypted, so the stored bytes are copied.
         let plain = store::open_plain(&self.options.to, &self.options.access)?;
         let suffix = self.store.keys().map_or("", |_| ENCRYPTED_SUFFIX);

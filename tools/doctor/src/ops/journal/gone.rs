@@ -22,7 +22,8 @@ const WILDCARDS: &[u8] = br"*?[\";
 pub(super) fn remedy(key: &[u8]) -> String {
     format!(
         "After DEL or a flush, bring it back with `holdfast-doctor restore DIRECTORY --skip-flush --pattern '{}' --into URL` \
-         while the node's history has it, or use --accept-gap",
+         while the node's history has it. Repair first, because --accept-gap and --rewind can make that impossible. \
+         To give the unarchived entries up, use --accept-gap",
         printable(key)
     )
 }

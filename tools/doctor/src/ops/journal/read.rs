@@ -11,8 +11,8 @@ use holdfast_formats::rdb::StreamId;
 use super::client::Client;
 use super::cursor::Cursor;
 use super::error::JournalError;
-use super::gone;
 use super::mark::Mark;
+use super::{gone, set_aside};
 use crate::base::error::DoctorError;
 use crate::base::outcome::Outcome;
 use crate::base::progress::Interrupt;
@@ -40,7 +40,9 @@ pub(crate) fn read(
     out: &mut dyn Write,
     interrupt: &Interrupt,
 ) -> Result<Outcome, JournalError> {
+    let is_set_aside = set_aside::is_folder(store)?;
     let outcome = match root::exists(store) {
+        _ if is_set_aside => Outcome::Good,
         Ok(true) => Outcome::Good,
         Ok(false) => {
             return Err(JournalError::Refused(format!(
@@ -60,11 +62,16 @@ pub(crate) fn read(
     let mut reader = Reader {
         chain,
         range,
+        first_number: 1,
         last_file: None,
         out,
         interrupt,
     };
     let result = match client {
+        Some(_) if is_set_aside => Err(JournalError::Refused(
+            "no server continues files that were set aside; leave out --live".to_owned(),
+        )),
+        None if is_set_aside => reader.print_set_aside(),
         Some(mut client) => reader.print_live(&mut client),
         None => reader.print_archive(),
     };
@@ -80,6 +87,7 @@ struct Reader<'r> {
     chain: Chain<'r>,
     /// What is left to print.
     range: Range<'r>,
+    first_number: u64,
     last_file: Option<Summary>,
     out: &'r mut dyn Write,
     interrupt: &'r Interrupt,
@@ -94,6 +102,32 @@ impl Reader<'_> {
             ))
         };
         let last = self.chain.numbers()?.pop().ok_or_else(unknown)?;
+        self.print_files(last, None)?;
+        let until = self.range.until;
+        if let Some(file) = &self.last_file
+            && file.last_id < until
+            && until < StreamId::MAX
+        {
+            note(&format!(
+                "warning: the archive ends at {}, before --until, so entries that are not archived yet are left out; add --live URL",
+                file.last_id
+            ));
+        }
+        Ok(())
+    }
+
+    fn print_set_aside(&mut self) -> Result<(), JournalError> {
+        let numbers = self.chain.numbers()?;
+        let Some((&first, &last)) = numbers.first().zip(numbers.last()) else {
+            return Err(JournalError::Refused(format!(
+                "this folder has no such stream in database {}; an encrypted archive needs its key here too",
+                self.range.database
+            )));
+        };
+        note(&format!(
+            "warning: these are only the files {first} to {last}, which --rewind has set aside"
+        ));
+        self.first_number = first;
         self.print_files(last, None)
     }
 
@@ -164,7 +198,7 @@ impl Reader<'_> {
             true => Ok(()),
             false => Err(JournalError::Refused(
                 "the stream has lost its mark (the consumer group that records the archive position), as after DEL or \
-                 a flush; restore it, or run `journal archive --accept-gap`. Without --live, the files can be read".to_owned(),
+                 a flush; first try `restore --skip-flush`, and only then `journal archive --accept-gap`. Without --live, the files can be read".to_owned(),
             )),
         }
     }
@@ -229,7 +263,7 @@ impl Reader<'_> {
                 first if first == last && first > 1 && mark.is_none() => {
                     (first, self.chain.probe(first - 1)?)
                 }
-                first => (first, None),
+                first => (first.max(self.first_number), None),
             },
         };
         let mut file = self.load_after(previous.as_ref(), first)?;

@@ -38,6 +38,19 @@ impl Archiver<'_, '_> {
         })
     }
 
+    /// Fails if a run with these options would refuse the stream for its files. Changes nothing.
+    pub(crate) fn dry_run(mut self) -> Result<(), JournalError> {
+        let state = State::read(self.client, self.key)?;
+        let marked = self.marked_file(&state.mark)?;
+        let later = self.later_files(&state.mark, marked.as_ref(), state.last_id)?;
+        match (later, self.options.on_mismatch) {
+            (Later::Absent, OnMismatch::Refuse) => self.verify_seen(&state),
+            (Later::Absent | Later::Equal(..), _) | (_, OnMismatch::Rewind) => Ok(()),
+            (Later::DifferentFrom(1), OnMismatch::AcceptGap) => self.gap(&state.mark).map(drop),
+            (Later::DifferentFrom(number), _) => Err(self.mismatch(number)),
+        }
+    }
+
     /// Whether no file follows the mark. The marked file is not read, since it may be in cold storage.
     pub(super) fn is_at_last_file(&self, mark: &Mark) -> Result<bool, JournalError> {
         if mark.number == 0 || !self.listed.has_folder {
