@@ -5,6 +5,7 @@ clients that block on the same key may be served in another order, and a kill of
 """
 
 import collections
+import itertools
 import re
 
 import compare
@@ -256,8 +257,9 @@ class ClusterRound(Round):
         change()
         if sender:
             self._receive(sender)
-        for database in "10":
-            self.links[0].all([["SELECT", database], ["SET", "leadership", "changed"], ["DEL", "leadership"]])
+        # A new leader may fail a watch whose keys have not changed, so all watches are made to fail.
+        for link, database in itertools.product(self.links, "10"):
+            link.all([["SELECT", database], ["SET", "leadership", "changed"], ["DEL", "leadership"]])
         self._settle()
 
     def _shares_a_key(self):
