@@ -16,5 +16,5 @@ module.exports = [
   { ignores: ["**/target/", "data/", ...exempt] },
   js.configs.recommended,
   { languageOptions: { globals: globals.node } },
-  { files: ["src/http/page/*.js"], languageOptions: { sourceType: "script", globals: globals.browser } },
+  { files: ["src/crates/http/page/*.js"], languageOptions: { sourceType: "script", globals: globals.browser } },
 ];

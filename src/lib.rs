@@ -14,9 +14,21 @@
 //! | [`commands`] | the handlers of the server's own commands, and INFO |
 //! | [`server`] | startup, listeners, cron and shutdown |
 //!
-//! The other folders of `src/` are crates below all of these: `resp` (the protocol), `formats` (RDB
-//! and AOF), `engine` (data types and their commands), `lua` (the script sandbox), `net` (sockets
-//! and TLS), `config` (options) and `commit` (the build's git commit).
+//! `compat.rs` keeps the paths of earlier releases. `crates/` holds the crates below all of these:
+//!
+//! | crate | job |
+//! |---|---|
+//! | `commit` | the build's git commit |
+//! | `config` | options |
+//! | `engine` | data types and their commands |
+//! | `files` | finds and opens the data files of Redis |
+//! | `formats` | RDB and AOF |
+//! | `http` | metrics and the status page |
+//! | `lua` | the script sandbox |
+//! | `memory` | the counting allocator |
+//! | `net` | sockets and TLS |
+//! | `resp` | the protocol |
+//! | `search` | search indexes and queries |
 
 pub mod client;
 pub mod commands;

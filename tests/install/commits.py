@@ -83,7 +83,7 @@ def check_commits(scratch):
 
 
 def _write_sources(folder):
-    shutil.copytree(ROOT / "src" / "commit", folder / "commit", ignore=shutil.ignore_patterns("LICENSE-*"))
+    shutil.copytree(ROOT / "src" / "crates" / "commit", folder / "commit", ignore=shutil.ignore_patterns("LICENSE-*"))
     for name, text in _FILES.items():
         (folder / name).parent.mkdir(exist_ok=True)
         (folder / name).write_text(text)

@@ -49,7 +49,7 @@ OPTIONS = ("--user", "configured", "on", ">password", "--maxmemory-samples", "7"
 
 def declared():
     """Whether each declared kind is portable, by name."""
-    source = (repository_root() / "src/engine/state/kinds.rs").read_text()
+    source = (repository_root() / "src/crates/engine/state/kinds.rs").read_text()
     found = re.findall(r'^    name: "([^"]+)",$.*?^    portable: (Some|None)', source, re.MULTILINE | re.DOTALL)
     return {name: portable == "Some" for name, portable in found}
 

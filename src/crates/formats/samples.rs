@@ -15,7 +15,7 @@ fn root() -> PathBuf {
 
 /// The root of the set in the repository.
 pub(crate) fn bundled_root() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/fixtures/samples")
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../tests/fixtures/samples")
 }
 
 /// Picks what applies to the set in use, such as a file name or the expected number of files.

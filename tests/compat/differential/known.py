@@ -80,7 +80,7 @@ SHAPES = {
 }
 
 # Facts of XINFO that are not compared. Redis 7.0 miscounts them after XTRIM or XDEL of unread entries and takes any
-# ENTRIESREAD. Holdfast has the values of Redis 8.8, which src/engine/commands/stream/lag_tests.rs checks.
+# ENTRIESREAD. Holdfast has the values of Redis 8.8, which src/crates/engine/commands/stream/lag_tests.rs checks.
 GROUP_PROGRESS = {"entries-read", "lag"}
 
 # Only among members of one score has a range by text a meaning: for others Redis's manual leaves open what it holds.

@@ -33,7 +33,7 @@ cargo xtask fix               format, and apply what the lints suggest
 cargo xtask long [--list] [--only <name>...]
                               run the checks that are too long for CI; needs root
 cargo xtask fuzz <crate> <target> [seconds]
-                              run a fuzz target, as in: cargo xtask fuzz src/resp commands 60
+                              run a fuzz target, as in: cargo xtask fuzz src/crates/resp commands 60
 cargo xtask package [--binaries <server> <doctor>] [--output <directory>] [--no-deb]
                               make a tarball and a Debian package in target/packages, from the
                               dist profile or from binaries that are already built";

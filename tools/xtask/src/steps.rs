@@ -74,9 +74,9 @@ pub(crate) fn dist_build(root: &Path) -> Command {
 /// The manifests of the fuzz crates. They are separate workspaces because they need nightly Rust.
 fn outside_the_workspace(root: &Path) -> Vec<PathBuf> {
     [
-        "src/resp",
-        "src/formats",
-        "src/search",
+        "src/crates/resp",
+        "src/crates/formats",
+        "src/crates/search",
         "wal",
         "tools/doctor",
     ]

@@ -7,14 +7,17 @@
 use holdfast_config::kind::Kind;
 use holdfast_config::options::{self, Changes, Definition, Meaning, Scope};
 
-const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/configuration.md");
+const PAGE: &str = concat!(
+    env!("CARGO_MANIFEST_DIR"),
+    "/../../../docs/configuration.md"
+);
 const COMMAND: &str = "UPDATE_DOCS=1 cargo test -p holdfast-config --test reference";
 
 #[test]
 fn the_configuration_reference_is_up_to_date() {
     let page = std::fs::read_to_string(PAGE).expect("docs/configuration.md exists");
     let marker = format!(
-        "<!-- The rest of this page is generated from src/config/options/ by: {COMMAND} -->\n"
+        "<!-- The rest of this page is generated from src/crates/config/options/ by: {COMMAND} -->\n"
     );
     let (introduction, _) = page.split_once(&marker).expect("the page has the marker");
     let current = [

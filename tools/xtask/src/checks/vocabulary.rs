@@ -31,12 +31,12 @@ const WORDS: &[(&str, &[&str], &str)] = &[
     ("src/", &["deferred"], "held"),
     ("src/", &["checkpoint"], "snapshot"),
     (
-        "src/engine/",
+        "src/crates/engine/",
         &["request", "response", "params"],
         "command, arguments, reply",
     ),
     (
-        "src/resp/",
+        "src/crates/resp/",
         &["request", "response", "params"],
         "command, arguments, reply",
     ),
@@ -163,7 +163,7 @@ mod tests {
                 "use other::flush; // flush\nfile.flush(\"flush\");",
             ),
             ("raft/src/a.rs", "fn flush() {}"),
-            ("src/engine/a.rs", "fn reply() {}"),
+            ("src/crates/engine/a.rs", "fn reply() {}"),
         ] {
             assert_eq!(found(path, text), [""; 0], "{text}");
         }
