@@ -1,18 +1,11 @@
-"""Checks what an operator watches during a change: `/ready`, and the events of the status page.
+"""What an operator watches during a change: `/ready`, and the events of the status page."""
 
-    python3 tests/rollout --server target/release/holdfast
-"""
-
-import argparse
 import contextlib
 import http.client
 import json
 import os
-import sys
-from pathlib import Path
 
-sys.path.insert(1, str(Path(__file__).resolve().parents[1]))
-
+import pytest
 from servers.shards import Deployment, Node, wait_for
 
 READY = "ready\n"
@@ -34,7 +27,12 @@ def await_answer(node: Node, start: str, path: str = "/ready") -> None:
     wait_for(lambda: get(node, path).startswith(start), f"{start!r} from {path}")
 
 
-def check_catching_up(server: str, *options: str) -> None:
+# The rate limit stands in for a large snapshot.
+BY_SNAPSHOT = ("--holdfast-lagging-log-bytes-max", "1mb", "--holdfast-transfer-rate-limit", "1mb")
+
+
+@pytest.mark.parametrize("options", [(), BY_SNAPSHOT], ids=["log", "snapshot"])
+def test_catching_up(server, options):
     """A restarted follower has all that it missed by the time it is first ready."""
     with with_http(Deployment(server, 1, options=("--wal-segment-bytes", "1mb", *options))) as deployment:
         for node in deployment.nodes:
@@ -55,7 +53,7 @@ def check_catching_up(server: str, *options: str) -> None:
         assert ("catching-up: the node is receiving a snapshot\n" in answers) == bool(options), answers
 
 
-def check_learner(server: str) -> None:
+def test_learner(server):
     with with_http(Deployment(server, 1)) as deployment:
         first, _, third = deployment.nodes
         await_answer(third, READY, "/ready?voter")
@@ -79,7 +77,7 @@ def await_event(nodes: list[Node], text: str) -> None:
     wait_for(lambda: all(map(has_event, nodes)), f"the event {text!r}")
 
 
-def check_shard_events(server: str) -> None:
+def test_shard_events(server):
     with with_http(Deployment(server, 2)) as deployment:
         first, second = deployment.groups
         for group in deployment.groups:
@@ -104,18 +102,3 @@ def check_shard_events(server: str) -> None:
         deployment.shard("REMOVE", 2)
         await_event(first.nodes, "100 slots moved from shard 2 to shard 1")
         await_event(first.nodes, "shard 2 has left")
-
-
-def main() -> None:
-    parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--server", type=Path, required=True)
-    server = str(parser.parse_args().server.resolve())
-    check_catching_up(server)
-    # The rate limit stands in for a large snapshot.
-    check_catching_up(server, "--holdfast-lagging-log-bytes-max", "1mb", "--holdfast-transfer-rate-limit", "1mb")
-    check_learner(server)
-    check_shard_events(server)
-    print("passed")
-
-
-main()

@@ -6,6 +6,8 @@ import subprocess
 import sys
 from pathlib import Path
 
+from .locks import locked
+from .network import online
 from .process import target_directory
 
 _LISTS = ("requirements.txt", "package.json", "package-lock.json")
@@ -17,8 +19,13 @@ def install_pinned(name: str, folder: Path) -> Path:
     lists = [folder / file for file in _LISTS if (folder / file).exists()]
     digest = hashlib.sha256(sys.version.encode() + b"".join(path.read_bytes() for path in lists))
     place = target_directory().resolve() / "proof" / f"{name}-packages-{digest.hexdigest()[:12]}"
-    if (place / "complete").exists():
-        return place
+    with locked(f"{name}-packages"), online():
+        if not (place / "complete").exists():
+            _install(lists, place)
+    return place
+
+
+def _install(lists: list[Path], place: Path) -> None:
     shutil.rmtree(place, ignore_errors=True)
     place.mkdir(parents=True)
     for path in lists:
@@ -32,4 +39,3 @@ def install_pinned(name: str, folder: Path) -> Path:
     for command in commands:
         subprocess.run(command, cwd=place, check=True, timeout=_INSTALL_SECONDS_MAX)
     (place / "complete").touch()
-    return place

@@ -6,14 +6,13 @@ Each is looked for in an environment variable, and then below the target directo
 
 import os
 import subprocess
-import sys
 from dataclasses import dataclass
 from pathlib import Path
 
-if not __package__:
-    sys.path.insert(0, str(Path(__file__).resolve().parents[1]))
-
-from servers.process import target_directory
+if __package__:
+    from .process import target_directory
+else:
+    from process import target_directory
 
 
 @dataclass(frozen=True)

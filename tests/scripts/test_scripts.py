@@ -1,0 +1,5 @@
+"""Runs the hostile, long and durable scripts."""
+
+
+def test_scripts(suite):
+    suite("scripts")
