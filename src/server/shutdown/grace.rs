@@ -52,6 +52,10 @@ struct Departure {
 /// The connections of a node in its grace period.
 struct Grace {
     began: Instant,
+    stepped: Instant,
+    /// When this node last woke from a stall. If the whole host has stalled, its clients are about
+    /// to send.
+    woke: Option<Instant>,
     /// Whether clients that make no pause are now closed with a reply.
     is_urgent: bool,
     open: BTreeMap<SessionId, Departure>,
@@ -68,6 +72,8 @@ pub(super) async fn run(
 ) -> Vec<Rc<Stream>> {
     let mut grace = Grace {
         began: clock::now(),
+        stepped: clock::now(),
+        woke: None,
         is_urgent: false,
         open: BTreeMap::new(),
         half_closed: Vec::new(),
@@ -92,10 +98,7 @@ pub(super) async fn run(
                 break;
             }
         }
-        // The sessions end now. A command that is sent before their FIN arrives would fail.
-        tokio::task::yield_now().await;
-        grace.half_close_ended(&shared.borrow());
-        tokio::time::sleep(Duration::from_millis(1)).await;
+        grace.finish_step(shared).await;
     }
     grace.end_remaining(shared).await
 }
@@ -120,6 +123,10 @@ fn period(core: &Core) -> Duration {
 impl Grace {
     fn step(&mut self, core: &mut Core) {
         let now = clock::now();
+        if now.saturating_duration_since(std::mem::replace(&mut self.stepped, now)) >= MOMENT {
+            self.woke = Some(now);
+        }
+        let has_just_woken = self.woke.is_some_and(|woke| now < woke + MOMENT);
         // Until the next leader is known, a client that reconnects could be told of none.
         let has_leader = core.group.replication().live_leader().is_some();
         let may_leave = turn_to_leave(core);
@@ -161,11 +168,20 @@ impl Grace {
             }
             let is_idle =
                 departure.pauses.silence(now).min(elapsed) >= departure.silence_min(session);
-            if !is_busy && is_idle && !has_unread_input(&session.stream) {
+            let may_be_due = has_just_woken && !departure.is_withholding;
+            if !is_busy && is_idle && !may_be_due && !has_unread_input(&session.stream) {
                 stop_reading(session);
             }
         }
         self.half_close_ended(core);
+    }
+
+    /// Lets the sessions end, and closes them at once: a command that is sent before the FIN arrives
+    /// would fail.
+    async fn finish_step(&mut self, shared: &Shared) {
+        tokio::task::yield_now().await;
+        self.half_close_ended(&shared.borrow());
+        tokio::time::sleep(Duration::from_millis(1)).await;
     }
 
     /// Sends the FIN, and with it the withheld reply, on each connection whose session has ended.
@@ -192,7 +208,7 @@ impl Grace {
         while !self.open.is_empty() && clock::now() < deadline {
             let may_leave = turn_to_leave(&shared.borrow());
             self.stop_reading_if(&mut shared.borrow_mut(), may_leave);
-            tokio::time::sleep(Duration::from_millis(1)).await;
+            self.finish_step(shared).await;
             self.half_close_ended(&shared.borrow());
         }
         self.stop_reading_if(&mut shared.borrow_mut(), |_| true);

@@ -10,6 +10,9 @@ pub(super) const IDLE_MIN: Duration = Duration::from_millis(350);
 pub(super) const MOMENT: Duration = Duration::from_millis(65);
 /// A shorter silence is part of a request.
 const PAUSE_MIN: Duration = Duration::from_millis(10);
+/// How many pauses are remembered. A single long one, as after a slow reply, is soon forgotten: half of
+/// it may be more than the client ever pauses again.
+const RECENT_COUNT: usize = 4;
 
 /// The pauses of one client: the times from a reply to its next command.
 pub(super) struct Pauses {
@@ -19,7 +22,7 @@ pub(super) struct Pauses {
     has_been_active: bool,
     /// When the current silence began. `None` while a command or a transaction is unfinished.
     silent_since: Option<Instant>,
-    longest: Duration,
+    recent: [Duration; RECENT_COUNT],
     total: Duration,
 }
 
@@ -32,7 +35,7 @@ impl Pauses {
             active,
             has_been_active: false,
             silent_since: Some(silent_since),
-            longest: Duration::ZERO,
+            recent: [Duration::ZERO; RECENT_COUNT],
             total: Duration::ZERO,
         }
     }
@@ -60,7 +63,8 @@ impl Pauses {
         let since = self.silent_since.take().unwrap_or(active);
         let pause = active.saturating_duration_since(since);
         if pause >= PAUSE_MIN {
-            self.longest = self.longest.max(pause);
+            self.recent.rotate_right(1);
+            self.recent[0] = pause;
             self.total += pause;
         }
     }
@@ -81,7 +85,8 @@ impl Pauses {
         if !self.has_been_active {
             IDLE_MIN
         } else if self.are_regular() {
-            MOMENT.min(self.longest / 2)
+            let longest = self.recent.into_iter().max().unwrap_or_default();
+            MOMENT.min(longest / 2)
         } else {
             MOMENT
         }
@@ -112,6 +117,7 @@ mod tests {
             (&[150, 0], 65, true),
             (&[20, 0, 20, 0], 10, true),
             (&[12, 60, 12], 30, true),
+            (&[120, 24, 24, 24, 24], 12, true),
             (&[2; 100], 65, false),
             (&busy_with_a_stall, 65, false),
         ] {
