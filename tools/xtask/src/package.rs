@@ -70,7 +70,7 @@ pub(crate) fn run(root: &Path, options: Options) -> bool {
 }
 
 fn make(root: &Path, options: Options) -> io::Result<()> {
-    let target = root.join(std::env::var_os("CARGO_TARGET_DIR").unwrap_or_else(|| "target".into()));
+    let target = steps::target_directory(root);
     let (server, doctor) = match options.binaries {
         Some(binaries) => binaries,
         None => build(root, &target)?,

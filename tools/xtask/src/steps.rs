@@ -56,11 +56,27 @@ pub(crate) fn fix(root: &Path) -> bool {
     fixed & formatted
 }
 
-/// Builds the server and runs the long checks, which `tests/suites/catalog.py` lists.
+/// Builds the programs and runs the tests that are marked `long`.
 pub(crate) fn long(root: &Path, arguments: &[&str]) -> bool {
-    let mut suites = command_in(root, "python3".as_ref());
-    suites.args(["tests/suites", "--long"]);
-    (arguments.contains(&"--list") || run(&mut dist_build(root))) && run(suites.args(arguments))
+    let is_listing = arguments.contains(&"--list");
+    let mut names = arguments.to_vec();
+    names.retain(|word| !["--list", "--only"].contains(word));
+    let programs = target_directory(root).join(DIST_PROFILE);
+    let mut pytest = command_in(root, "python3".as_ref());
+    pytest
+        .args(["-m", "pytest", "-m", "long", "-k", &names.join(" or ")])
+        .args(match is_listing {
+            true => ["--collect-only", "--quiet"].as_slice(),
+            false => &["--verbose", "--numprocesses=2", "--durations=0"],
+        })
+        .arg(format!("--server={}", programs.join("holdfast").display()))
+        .env("HOLDFAST_DOCTOR", programs.join("holdfast-doctor"));
+    (is_listing || run(&mut dist_build(root))) && run(&mut pytest)
+}
+
+/// Where Cargo puts what it builds.
+pub(crate) fn target_directory(root: &Path) -> PathBuf {
+    root.join(std::env::var_os("CARGO_TARGET_DIR").unwrap_or_else(|| "target".into()))
 }
 
 /// Builds the programs that the packages ship, and that the long checks test.
