@@ -1,23 +1,27 @@
-"""The processes of one check: nodes, and runs of the doctor against the S3 server."""
+"""The processes of one test: nodes, and runs of the doctor against the S3 server."""
 
+import itertools
 import json
+import os
+import random
 import re
 import signal
 import subprocess
 
 import redis
-from gateway import Gateway
-from harness import expect, next_port
-from proxy import Proxy
-from seaweedfs import BUCKET, KEY_ID, REGION, SECRET
 from servers import group
 from servers.polling import WAIT_SECONDS_MAX, wait_for
 
+from .gateway import Gateway
+from .proxy import Proxy
+from .seaweedfs import BUCKET, KEY_ID, REGION, SECRET, next_port
+
+MIB = 1 << 20
 KEY_FILE = "HOLDFAST_BACKUP_KEY_FILE"
 
 
 class Node(group.Node):
-    """A node in the directory and the environment of a scene. Scenes run side by side, so it takes any free ports."""
+    """A node in the directory and the environment of a scene. It takes any free ports."""
 
     def __init__(self, scene, name, options):
         super().__init__(scene.server, options=options, port=next_port(), directory=scene.directory.resolve() / name)
@@ -31,17 +35,24 @@ class Node(group.Node):
 
     def wait_until_serving(self):
         def serves():
-            expect(self.alive(), f"{self.name} has ended")
+            assert self.alive(), f"{self.name} has ended"
             return self.client.exists("x") == 0
 
         wait_for(serves, self.name, tolerated=redis.RedisError)
         return self
 
+    def insist(self, *words):
+        """Sends a command that may be repeated until it succeeds, for an election can fail it."""
+        wait_for(lambda: self.call(*words), words[0])
+
 
 class Scene:
     """Its backup is at `url`. Every process that it starts talks to the S3 server on loopback only."""
 
-    def __init__(self, directory, s3, server, doctor):
+    _numbers = itertools.count()
+
+    def __init__(self, parent, s3, server, doctor):
+        directory = parent / f"scene-{next(self._numbers)}"
         directory.mkdir()
         self.directory, self.s3, self.server, self.doctor = directory, s3, server, doctor
         self.prefix = f"{directory.name}/"
@@ -77,8 +88,9 @@ class Scene:
             self.keygen("backup.key")
             self.environment[KEY_FILE] = "backup.key"
 
-    def spawn(self, command, log_name, variables=None):
-        environment = {**self.environment, **(variables or {})}
+    def spawn(self, arguments, log_name, variables=None):
+        """Starts the doctor."""
+        command, environment = [self.doctor, *arguments], {**self.environment, **(variables or {})}
         with open(self.directory / log_name, "ab") as log:
             process = subprocess.Popen(command, cwd=self.directory, env=environment, stdout=log, stderr=log)
         self.processes.append(process)
@@ -113,15 +125,15 @@ class Scene:
         )
         output = done.stdout + done.stderr
         statuses = status if isinstance(status, tuple) else (status,)
-        expect(done.returncode in statuses, f"{arguments} ended with {done.returncode}, not {status}:\n{output}")
-        expect(SECRET not in output, f"{arguments} printed the secret")
+        assert done.returncode in statuses, f"{arguments} ended with {done.returncode}, not {status}:\n{output}"
+        assert SECRET not in output, f"{arguments} printed the secret"
         return output
 
     def backup(self, node, *options, variables=None):
         return json.loads(self.run("backup", node.name, "--to", self.url, "--json", *options, variables=variables))
 
     def follow(self, node, *options, variables=None):
-        command = [self.doctor, "backup", node.name, "--to", self.url, "--follow", *options]
+        command = ["backup", node.name, "--to", self.url, "--follow", *options]
         log = f"follow-{node.name}.log"
         (self.directory / log).unlink(missing_ok=True)
         process = self.spawn(command, log, variables)
@@ -130,7 +142,7 @@ class Scene:
 
     def stop(self, follower):
         follower.send_signal(signal.SIGTERM)
-        expect(follower.wait(WAIT_SECONDS_MAX) == 0, f"--follow ended with {follower.returncode}")
+        assert follower.wait(WAIT_SECONDS_MAX) == 0, f"--follow ended with {follower.returncode}"
 
     def expect_backup_equals(self, node):
         """The backup is intact, and its newest state is the node's."""
@@ -141,3 +153,15 @@ class Scene:
         self.run("restore", self.url, "--output", "restored.rdb")
         self.run("diff", "restored.rdb", f"{node.name}/dump.rdb")
         (self.directory / "restored.rdb").unlink()
+
+
+def write(node, count):
+    """One log entry for each write."""
+    for _ in range(count):
+        node.client.rpush("list", random.randbytes(8))
+
+
+def pause(process):
+    """Returns once all of its threads have stopped."""
+    process.send_signal(signal.SIGSTOP)
+    os.waitid(os.P_PID, process.pid, os.WSTOPPED | os.WEXITED | os.WNOWAIT)

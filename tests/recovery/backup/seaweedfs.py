@@ -1,9 +1,11 @@
 """A SeaweedFS server on loopback, and the few S3 requests with which the tests look into it."""
 
+import contextlib
 import fcntl
 import hashlib
 import hmac
 import http.client
+import itertools
 import os
 import shutil
 import subprocess
@@ -11,8 +13,7 @@ import time
 from urllib.parse import quote
 from xml.etree import ElementTree
 
-from harness import Failure, next_port
-from servers import target_directory
+from servers import free_port, target_directory
 from servers.polling import wait_for
 
 KEY_ID = "holdfast-test-key"
@@ -23,18 +24,27 @@ SELF_SIGNED = (
     "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -keyout key.pem -out cert.pem -subj /CN=s3"
     " -addext subjectAltName=IP:127.0.0.1 -addext basicConstraints=critical,CA:FALSE"
 )
+# Clear of the fixed ports of other suites, which share the network with this server unless the tests run as root.
+_ports = itertools.count(9821)
+
+
+def next_port():
+    """A free port that no earlier call has returned."""
+    while True:
+        with contextlib.suppress(RuntimeError):
+            return free_port(next(_ports), 1)
 
 
 def program():
     """`weed` from the PATH, or from where `.ci/run` installs it."""
     path = f"{os.environ['PATH']}:{target_directory() / 'seaweedfs' / 'bin'}"
-    if found := shutil.which("weed", path=path):
-        return found
-    raise Failure("SeaweedFS is missing: put `weed` on the PATH, or let .ci/run install it")
+    found = shutil.which("weed", path=path)
+    assert found, "SeaweedFS is missing: put `weed` on the PATH, or let .ci/run install it"
+    return found
 
 
 def grpc_port():
-    """A port that no other suite's server has, even in another network namespace.
+    """A port that no other SeaweedFS has, even in another network namespace.
 
     SeaweedFS also connects its parts by sockets in /tmp, which it names after these ports.
     """
@@ -51,7 +61,6 @@ def grpc_port():
 
 class SeaweedFS:
     def __init__(self, directory):
-        directory.mkdir()
         self.port = next_port()
         command = [program(), "server", "-s3", "-dir=.", "-ip=127.0.0.1", "-ip.bind=127.0.0.1"]
         command += ["-master.telemetry=false", "-master.peers=none", "-volume.max=32", "-volume.minFreeSpace=0"]
@@ -67,15 +76,13 @@ class SeaweedFS:
             self.process = subprocess.Popen(command, cwd=directory, env=credentials, stdout=log, stderr=log)
 
     def wait_until_ready(self):
-        def succeeds(*request):
-            try:
-                self.request(*request)
-            except (OSError, Failure):
-                return False
-            return True
+        def put(*key_and_body):
+            wait_for(lambda: self.request("PUT", *key_and_body) is not None, "S3", tolerated=(OSError, AssertionError))
 
-        wait_for(lambda: succeeds("PUT"), "the bucket")
-        wait_for(lambda: succeeds("PUT", "ready", b"yes"), "the first object")
+        put()
+        put("ready", b"yes")
+        # It holds later writes back until its master has led for 15 s, which would use up a test's time limits.
+        put("volumes", bytes(100_000))
 
     def kill(self):
         self.process.kill()
@@ -103,8 +110,7 @@ class SeaweedFS:
             content = response.read()
         finally:
             connection.close()
-        if response.status >= 300:
-            raise Failure(f"{method} {path}: {response.status} {content!r}")
+        assert response.status < 300, f"{method} {path}: {response.status} {content!r}"
         return content
 
     def keys(self, prefix):

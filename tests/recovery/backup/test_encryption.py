@@ -1,15 +1,16 @@
-"""Checks of encrypted backups. `--encrypted` runs all other checks with a key."""
+"""Encrypted backups. The long checks also run the tests of the other files with a key."""
 
 import json
 import random
 import subprocess
 from pathlib import Path
 
-from checks import MIB, write
-from harness import expect
-from scene import KEY_FILE, Node, Scene
+import pytest
 from servers.polling import wait_for
 
+from .scene import KEY_FILE, MIB, Node, Scene, write
+
+pytestmark = pytest.mark.parametrize("encryption", ["own-keys"])
 AGE_BLOCK_BYTES = (64 << 10) + 16
 
 
@@ -28,22 +29,22 @@ def with_base_and_chunk(scene: Scene, *options: str, value_bytes: int = 200_000)
     return node, base, chunk
 
 
-def age_and_the_doctor_read_each_others_files(scene: Scene) -> None:
+def test_age_and_the_doctor_read_each_others_files(scene):
     scene.encrypt()
     tool(scene, "age-keygen", "-o", "recovery.key")
     recovery = tool(scene, "age-keygen", "-y", "recovery.key").decode().strip()
     node, base, chunk = with_base_and_chunk(scene, "--recipient", recovery)
     for key in ("backup.key", "recovery.key"):
         snapshot = tool(scene, "zstd", "-d", given=tool(scene, "age", "-d", "-i", key, base))
-        expect(snapshot == (node.directory / "dump.rdb").read_bytes(), f"{key} does not give the snapshot")
-    expect("age -d" in scene.run("check", base, status=3), "a single object gets no advice")
+        assert snapshot == (node.directory / "dump.rdb").read_bytes(), f"{key} does not give the snapshot"
+    assert "age -d" in scene.run("check", base, status=3), "a single object gets no advice"
     for path in (base, chunk):
         path.write_bytes(tool(scene, "age", "-r", recovery, given=tool(scene, "age", "-d", "-i", "backup.key", path)))
     scene.environment[KEY_FILE] = "recovery.key"
     scene.expect_backup_equals(node)
 
 
-def no_plaintext_leaves_the_machine(scene: Scene) -> None:
+def test_no_plaintext_leaves_the_machine(scene):
     """Searches every request, which covers unfinished uploads. The plain backup shows that the search works."""
     scene.encrypt()
     node, marker = scene.node(), random.randbytes(32)
@@ -59,19 +60,20 @@ def no_plaintext_leaves_the_machine(scene: Scene) -> None:
         scene.url += "-next"
         scene.backup(node, "--keep", "1ms", variables={**scene.gateway.variables, KEY_FILE: key})
         found = [request.path for request in scene.gateway.requests if has_marker(request.body)]
-        expect(len(found) == leaks, f"with the key {key!r}, the marker is in {found}")
+        assert len(found) == leaks, f"with the key {key!r}, the marker is in {found}"
 
 
 def expect_noticed(scene: Scene, path: Path, changed: bytes, statuses: tuple[int, ...] = (1,)) -> None:
     intact = path.read_bytes()
     path.write_bytes(changed)
-    expect(path.name in scene.run("check", scene.url, status=statuses), f"check does not name {path.name}")
+    assert path.name in scene.run("check", scene.url, status=statuses), f"check does not name {path.name}"
     scene.run("restore", scene.url, "--output", "wrong.rdb", status=4)
-    expect(not (scene.directory / "wrong.rdb").exists(), "a restore wrote a file")
+    assert not (scene.directory / "wrong.rdb").exists(), "a restore wrote a file"
     path.write_bytes(intact)
 
 
-def every_flipped_byte_is_noticed(scene: Scene) -> None:
+@pytest.mark.long
+def test_every_flipped_byte_is_noticed(scene):
     scene.encrypt()
     node, _, chunk = with_base_and_chunk(scene, value_bytes=1)
     intact = chunk.read_bytes()
@@ -83,7 +85,7 @@ def every_flipped_byte_is_noticed(scene: Scene) -> None:
     scene.expect_backup_equals(node)
 
 
-def a_cut_or_swapped_object_is_noticed(scene: Scene) -> None:
+def test_a_cut_or_swapped_object_is_noticed(scene):
     scene.encrypt()
     node, base, chunk = with_base_and_chunk(scene)
     intact = base.read_bytes()
@@ -97,7 +99,7 @@ def a_cut_or_swapped_object_is_noticed(scene: Scene) -> None:
     scene.expect_backup_equals(node)
 
 
-def a_wrong_key_is_no_damage_and_changes_nothing(scene: Scene) -> None:
+def test_a_wrong_key_is_no_damage_and_changes_nothing(scene):
     scene.encrypt()
     scene.keygen("other.key")
     node, _, _ = with_base_and_chunk(scene)
@@ -116,8 +118,8 @@ def a_wrong_key_is_no_damage_and_changes_nothing(scene: Scene) -> None:
             before, backup = contents(url), ("backup", node.name, "--to", url)
             for command in (("check", url), ("restore", url), ("history", url), backup, (*backup, "--follow")):
                 output = scene.run(*command, status=4, variables={KEY_FILE: key}).lower()
-                expect(reason in output and "damage" not in output and "delete" not in output, f"{command}: {output}")
-            expect(contents(url) == before, f"{url} has changed")
+                assert reason in output and "damage" not in output and "delete" not in output, f"{command}: {output}"
+            assert contents(url) == before, f"{url} has changed"
 
     expect_refusals()
     for url in ("backup", "plain"):
@@ -126,7 +128,7 @@ def a_wrong_key_is_no_damage_and_changes_nothing(scene: Scene) -> None:
     scene.run("restore", "backup")
 
 
-def an_object_of_another_key_is_kept_and_stays_reported(scene: Scene) -> None:
+def test_an_object_of_another_key_is_kept_and_stays_reported(scene):
     scene.encrypt()
     node, _, chunk = with_base_and_chunk(scene)
     write(node, 40)
@@ -136,7 +138,7 @@ def an_object_of_another_key_is_kept_and_stays_reported(scene: Scene) -> None:
     follower = scene.follow(node, "--interval", "50ms")
     scene.wait_for_line("follow-node.log", "(?s)no given key.*up to date")
     scene.stop(follower)
-    expect("no given key" in scene.log("node/backup-status"), "the next upload has cleared the error")
+    assert "no given key" in scene.log("node/backup-status"), "the next upload has cleared the error"
 
     (scene.directory / "both.key").write_text(scene.log("backup.key") + scene.log("other.key"))
     importer = Node(scene, "importer", ["--import", scene.url]).launch()
@@ -144,15 +146,15 @@ def an_object_of_another_key_is_kept_and_stays_reported(scene: Scene) -> None:
     importer.kill()
     scene.environment[KEY_FILE] = "both.key"
     importer.start()
-    expect(importer.wait_until_serving().client.llen("list") == 41, "the import is incomplete")
+    assert importer.wait_until_serving().client.llen("list") == 41, "the import is incomplete"
 
 
-def key_files_are_private_and_mistakes_reveal_no_key(scene: Scene) -> None:
+def test_key_files_are_private_and_mistakes_reveal_no_key(scene):
     public, path = scene.keygen("new.key"), scene.directory / "new.key"
     text = path.read_text()
     private = text.split()[-1]
     scene.run("keygen", "--output", "new.key", status=4)
-    expect(path.read_text() == text and path.stat().st_mode & 0o777 == 0o600, "the key file is not safe")
+    assert path.read_text() == text and path.stat().st_mode & 0o777 == 0o600, "the key file is not safe"
     node = scene.node()
     write(node, 1)
     for content, options, status in (
@@ -168,11 +170,11 @@ def key_files_are_private_and_mistakes_reveal_no_key(scene: Scene) -> None:
     ):
         path.write_bytes(content.encode())
         output = scene.run("backup", node.name, "--to", "backup", *options, status=status, variables={KEY_FILE: ""})
-        expect(private[20:-1] not in output, f"the key was printed: {output}")
-        expect((scene.directory / "backup").exists() == (status == 0), output)
+        assert private[20:-1] not in output, f"the key was printed: {output}"
+        assert (scene.directory / "backup").exists() == (status == 0), output
 
 
-def keys_rotate_while_the_backup_follows(scene: Scene) -> None:
+def test_keys_rotate_while_the_backup_follows(scene):
     old, new = scene.keygen("old.key"), scene.keygen("new.key")
     node, scene.environment[KEY_FILE] = scene.node(), "current.key"
 
@@ -194,14 +196,14 @@ def keys_rotate_while_the_backup_follows(scene: Scene) -> None:
     before = follow_one_write()
     use("new.key", "old.key")
     refusal = scene.run("backup", node.name, "--to", scene.url, status=4)
-    expect(refusal.split()[-2] == "--drop-recipient", refusal)
+    assert refusal.split()[-2] == "--drop-recipient", refusal
     after = follow_one_write("--drop-recipient", refusal.split()[-1])
     for state in (before, after):
         restored = json.loads(scene.run("restore", scene.url, "--to-index", str(state["last_index"]), "--json"))
-        expect(restored["digest"] == state["digest"], f"index {state['last_index']} has another state")
+        assert restored["digest"] == state["digest"], f"index {state['last_index']} has another state"
     objects = [key for key in scene.s3.keys(scene.prefix) if key.endswith(".age")]
-    expect(needed()[old] > 0 and needed()[old] + needed()[new] == len(objects), f"{needed()} of {objects}")
-    expect("no given key" in scene.run("check", scene.url, "--key-file", "new.key", status=4), "one key is enough")
+    assert needed()[old] > 0 and needed()[old] + needed()[new] == len(objects), f"{needed()} of {objects}"
+    assert "no given key" in scene.run("check", scene.url, "--key-file", "new.key", status=4), "one key is enough"
 
     node.client.save()
     follower = scene.follow(node, "--interval", "50ms", "--keep", "1s", "--drop-recipient", old)
@@ -210,15 +212,3 @@ def keys_rotate_while_the_backup_follows(scene: Scene) -> None:
     use("new.key")
     follow_one_write()
     scene.expect_backup_equals(node)
-
-
-CHECKS = [
-    age_and_the_doctor_read_each_others_files,
-    no_plaintext_leaves_the_machine,
-    a_cut_or_swapped_object_is_noticed,
-    a_wrong_key_is_no_damage_and_changes_nothing,
-    an_object_of_another_key_is_kept_and_stays_reported,
-    key_files_are_private_and_mistakes_reveal_no_key,
-    keys_rotate_while_the_backup_follows,
-]
-LONG_CHECKS = [every_flipped_byte_is_noticed]

@@ -1,4 +1,4 @@
-//! Backups in a directory, through the program. `tests/backup` has S3 and running clusters.
+//! Backups in a directory, through the program. `tests/recovery/backup` has S3 and running clusters.
 
 mod takeover;
 
