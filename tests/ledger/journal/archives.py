@@ -1,40 +1,52 @@
-"""An archive with its server, as a check sees it."""
+"""An archive with its server, as a test sees it."""
 
 import enum
 import hashlib
 import json
 import subprocess
 
-from scene import KEY_FILE
+import pytest
+from recovery.backup.scene import KEY_FILE
 from servers.polling import WAIT_SECONDS_MAX
 
 KEY = "{bank}journal"
 MARK = "holdfast-journal"
+ONE_ENTRY_A_FILE = ("--file-bytes", 1)
+PERMISSIONS = "+scan +time +info +select +cluster|nodes +eval +atomic +xinfo +xrange +xpending +xgroup +xtrim"
 
 
 class Place(enum.Enum):
-    DIRECTORY = "in a directory"
-    ENCRYPTED = "in an encrypted directory"
-    S3 = "on S3"
-    ENCRYPTED_S3 = "on encrypted S3"
+    DIRECTORY = "directory"
+    ENCRYPTED = "encrypted-directory"
+    S3 = "s3"
+    ENCRYPTED_S3 = "encrypted-s3"
+
+
+def places(in_ci=None):
+    """All places, as parameters. CI uses one, and the long checks the others."""
+    return [pytest.param(it, id=it.value, marks=() if it is in_ci else pytest.mark.long) for it in Place]
+
+
+def in_ci(place):
+    return pytest.mark.parametrize("place", places(place))
+
+
+def only(place):
+    return pytest.mark.parametrize("place", [place], ids=[place.value])
 
 
 class Archive:
-    def __init__(self, scene, place, *, is_long):
-        self.scene, self.is_long = scene, is_long
+    def __init__(self, scene, place):
+        self.scene = scene
         self.is_s3 = place in (Place.S3, Place.ENCRYPTED_S3)
         self.path = scene.url if self.is_s3 else "archive"
         if place in (Place.ENCRYPTED, Place.ENCRYPTED_S3):
             scene.encrypt()
         scene.environment |= scene.gateway.variables
 
-    def start_node(self, *options):
-        """Returns its client."""
-        self.use(self.scene.node(*options))
-        return self.client
-
     def use(self, node):
         self.node, self.url, self.client = node, f"redis://{node.address}", node.client
+        return self
 
     def add(self, times, key=KEY, value="x"):
         """Adds an entry at each of these milliseconds."""

@@ -2,11 +2,10 @@
 
 import secrets
 
-from archives import KEY, MARK, Place, times_of
+from .archives import KEY, MARK, Place, in_ci, times_of
 
 
-def changed_files_are_named(archive):
-    archive.start_node()
+def test_changed_files_are_named(archive):
     for key in (KEY, "other-journal"):
         archive.add(range(1, 7), key=key)
     archive.run("--file-bytes", 1)
@@ -52,8 +51,7 @@ def changed_files_are_named(archive):
     assert archive.read(status=1, message="holdfast-journal is missing") == truth
 
 
-def mistakes_trim_nothing(archive):
-    client = archive.start_node()
+def test_mistakes_trim_nothing(archive, client):
     archive.add([1])
     archive.scene.run("backup", "node", "--to", "backup")
     archive.refuse("this is a backup", to="backup")
@@ -87,10 +85,10 @@ def mistakes_trim_nothing(archive):
     assert "cannot connect" in archive.run(status=4)
 
 
-def only_the_right_keys_continue_an_archive(archive):
-    scene, secret = archive.scene, secrets.token_urlsafe()
+@in_ci(Place.ENCRYPTED)
+def test_only_the_right_keys_continue_an_archive(archive, scene):
+    secret = secrets.token_urlsafe()
     scene.encrypt()
-    archive.start_node()
     old = (scene.directory / "backup.key").read_text()
     old_public, recovery = old.split()[3], ("--recipient", scene.keygen("recovery.key"))
     archive.add([1], value=secret)
@@ -112,10 +110,3 @@ def only_the_right_keys_continue_an_archive(archive):
     assert times_of(archive.read("--key-file", "recovery.key")) == [1, 2]
     del scene.environment["HOLDFAST_BACKUP_KEY_FILE"]
     archive.refuse("is encrypted")
-
-
-CHECKS = [
-    (changed_files_are_named, Place.DIRECTORY),
-    (mistakes_trim_nothing, Place.DIRECTORY),
-    (only_the_right_keys_continue_an_archive, Place.ENCRYPTED),
-]

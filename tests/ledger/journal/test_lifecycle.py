@@ -3,17 +3,17 @@
 import hashlib
 import itertools
 
+import pytest
 import redis
-from archives import KEY, MARK, Place, times_of
-from scene import Node
+from recovery.backup.scene import Node
 from servers.polling import wait_for
 
-ONE_ENTRY_A_FILE = ("--file-bytes", 1)
-PERMISSIONS = "+scan +time +info +select +cluster|nodes +eval +atomic +xinfo +xrange +xpending +xgroup +xtrim"
+from .archives import KEY, MARK, ONE_ENTRY_A_FILE, PERMISSIONS, Place, in_ci, times_of
+
+ROOM_BYTES = 4 * 2**20
 
 
-def old_entries_move_and_any_range_returns(archive):
-    client = archive.start_node()
+def test_old_entries_move_and_any_range_returns(archive, client):
     now = client.time()[0] * 1000
     times = [*range(2, 42, 2), now, 2**64 - 1]
     archive.add(times)
@@ -34,8 +34,8 @@ def old_entries_move_and_any_range_returns(archive):
     assert "files: 8, entries: 22" in archive.check()
 
 
-def every_byte_returns(archive):
-    archive.start_node()
+@in_ci(Place.ENCRYPTED)
+def test_every_byte_returns(archive):
     client, key = archive.node.redis_py(db=3, decode_responses=False), b'\xff"/../journal'
     entries = [[b"a", bytes(range(256))], [b"a", b"1", b"a", b"2"], ["é".encode(), "商".encode()], [b"", b""]]
     # After many small entries, these overflow a page.
@@ -52,8 +52,7 @@ def every_byte_returns(archive):
         assert [it.encode("utf-8" if line["charset"] == "utf-8" else "latin-1") for it in texts] == [key, *words]
 
 
-def groups_keep_what_they_need(archive):
-    client = archive.start_node()
+def test_groups_keep_what_they_need(archive, client):
     archive.add(range(1, 13))
     client.xgroup_create(KEY, "slow", 0)
     client.xreadgroup("slow", "worker", {KEY: ">"}, count=9)
@@ -72,8 +71,7 @@ def groups_keep_what_they_need(archive):
     assert "warning" not in archive.run("--trim-unread")
 
 
-def an_awaited_group_keeps_its_changes(archive):
-    client = archive.start_node()
+def test_an_awaited_group_keeps_its_changes(archive, client):
     wait_for(lambda: archive.node.call("CHANGES", "CREATE", "journal", "PREFIX", "account:"), "the rule")
     client.xgroup_create("journal", "mirror", 0)
     client.flushall()
@@ -85,8 +83,7 @@ def an_awaited_group_keeps_its_changes(archive):
     assert client.xlen("journal") == 0
 
 
-def entries_that_others_remove_are_counted(archive):
-    client = archive.start_node()
+def test_entries_that_others_remove_are_counted(archive, client):
     archive.add([1, 2])
     archive.run()
     archive.add([3, 4])
@@ -110,8 +107,8 @@ def restore(archive, name, status):
     archive.run("--take-over", "--older-than", "1000y", status=status)
 
 
-def a_restore_continues_or_rewinds(archive):
-    archive.start_node()
+@in_ci(Place.ENCRYPTED_S3)
+def test_a_restore_continues_or_rewinds(archive):
     archive.add([1])
     archive.run()
     for name, times in (("older", [2, 3]), ("recent", [4, 5])):
@@ -137,8 +134,7 @@ def a_restore_continues_or_rewinds(archive):
     archive.check()
 
 
-def a_flush_is_undone_or_accepted(archive):
-    client = archive.start_node()
+def test_a_flush_is_undone_or_accepted(archive, client):
     archive.add([1, 2])
     archive.run()
     archive.add([3])
@@ -168,17 +164,24 @@ def a_flush_is_undone_or_accepted(archive):
     assert "all its archived files are set aside" in archive.run("--rewind", status=1)
 
 
-def a_journal_stays_flat(archive):
-    archive.start_node()
-    return fill_and_archive(archive, lambda pipe, value: pipe.xadd(KEY, {"new": value}), KEY, status=0)
+def totals(place_in_ci):
+    """`total` gives the bytes that pass through, for a `maxmemory`."""
+    long = [pytest.param(it, lambda limit: 20 * limit, id=f"{it.value}-long", marks=pytest.mark.long) for it in Place]
+    short = pytest.param(place_in_ci, lambda _: 2 * ROOM_BYTES, id=place_in_ci.value)
+    return pytest.mark.parametrize(("place", "total"), [short, *long])
 
 
-def a_stalled_change_stream_stays_flat(archive):
-    client = archive.start_node()
+@totals(Place.S3)
+def test_a_journal_stays_flat(archive, total):
+    fill_and_archive(archive, total, lambda pipe, value: pipe.xadd(KEY, {"new": value}), KEY, status=0)
+
+
+@totals(Place.DIRECTORY)
+def test_a_stalled_change_stream_stays_flat(archive, client, total):
     wait_for(lambda: archive.node.call("CHANGES", "CREATE", "journal", "PREFIX", "account:"), "the rule")
     for group in (MARK, "stalled"):
         client.xgroup_create("journal", group, 0)
-    return fill_and_archive(archive, lambda pipe, value: pipe.set("account:1", value), "journal", status=1)
+    fill_and_archive(archive, total, lambda pipe, value: pipe.set("account:1", value), "journal", status=1)
 
 
 def counted_bytes(client):
@@ -187,16 +190,14 @@ def counted_bytes(client):
     return memory["used_memory"] - memory["mem_not_counted_for_evict"]
 
 
-def fill_and_archive(archive, write, key, status):
-    """Each round writes until OOM. In the long run, twenty times `maxmemory` passes through."""
+def fill_and_archive(archive, total, write, key, status):
+    """Each round writes until OOM."""
     client, requests, value_bytes = archive.client, archive.scene.gateway.requests, 4000
-    room = 4 * 2**20
-    limit = counted_bytes(client) + room
-    total_bytes = 20 * limit if archive.is_long else 2 * room
+    limit = counted_bytes(client) + ROOM_BYTES
     numbers, written, rounds = itertools.count(), [], []
-    while len(written) * value_bytes < total_bytes:
+    while len(written) * value_bytes < total(limit):
         client.config_set("maxmemory", limit)
-        wait_for(lambda: counted_bytes(client) < limit - room / 2, "the memory of the last round")
+        wait_for(lambda: counted_bytes(client) < limit - ROOM_BYTES / 2, "the memory of the last round")
         refusals = []
         while not refusals:
             batch, pipe = list(itertools.islice(numbers, 16)), client.pipeline(transaction=False)
@@ -217,17 +218,4 @@ def fill_and_archive(archive, write, key, status):
     assert max(memory) < memory[0] + value_bytes, memory
     assert max(snapshots) < snapshots[0] + value_bytes, snapshots
     assert [int(line["fields"]["new"]) for line in archive.read(key=key)] == written
-    return f"{len(written) * value_bytes / limit:.1f} times maxmemory; {counts[-1]} S3 requests a run"
-
-
-CHECKS = [
-    (old_entries_move_and_any_range_returns, Place.DIRECTORY),
-    (every_byte_returns, Place.ENCRYPTED),
-    (groups_keep_what_they_need, Place.DIRECTORY),
-    (an_awaited_group_keeps_its_changes, Place.DIRECTORY),
-    (entries_that_others_remove_are_counted, Place.DIRECTORY),
-    (a_restore_continues_or_rewinds, Place.ENCRYPTED_S3),
-    (a_flush_is_undone_or_accepted, Place.DIRECTORY),
-    (a_journal_stays_flat, Place.S3),
-    (a_stalled_change_stream_stays_flat, Place.DIRECTORY),
-]
+    print(f"{len(written) * value_bytes / limit:.1f} times maxmemory; {counts[-1]} S3 requests a run")

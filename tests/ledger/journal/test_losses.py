@@ -3,14 +3,15 @@
 import hashlib
 import shlex
 
-from archives import KEY, MARK, Place, times_of
-from lifecycle import ONE_ENTRY_A_FILE, PERMISSIONS
+import pytest
+
+from .archives import KEY, MARK, ONE_ENTRY_A_FILE, PERMISSIONS, Place, in_ci, only, times_of
 
 NOTHING_DUE = ("--older-than", "1000y")
 
 
-def a_deleted_stream_is_reported_and_restored(archive):
-    client = archive.start_node()
+@pytest.mark.long
+def test_a_deleted_stream_is_reported_and_restored(archive, client):
     client.flushall()
     for key in (KEY, "other-journal"):
         archive.add([1], key=key)
@@ -45,8 +46,8 @@ def a_deleted_stream_is_reported_and_restored(archive):
     assert archive.times() == [1, 2, 3, 4, 5]
 
 
-def a_stream_deleted_before_its_first_file_is_reported(archive):
-    client = archive.start_node()
+@in_ci(Place.ENCRYPTED)
+def test_a_stream_deleted_before_its_first_file_is_reported(archive, client):
     archive.add([1])
     client.xgroup_create("empty-journal", "workers", 0, mkstream=True)
     archive.run(*NOTHING_DUE)
@@ -70,8 +71,8 @@ def a_stream_deleted_before_its_first_file_is_reported(archive):
     assert archive.times() == [3]
 
 
-def a_rewound_stream_is_reported_at_once(archive):
-    client, dumps = archive.start_node(), []
+def test_a_rewound_stream_is_reported_at_once(archive, client):
+    dumps = []
     archive.add([1])
     archive.run()
     for time in (2, 3):
@@ -90,8 +91,7 @@ def a_rewound_stream_is_reported_at_once(archive):
     archive.run(*NOTHING_DUE)
 
 
-def a_stream_may_end_and_begin_again(archive):
-    client = archive.start_node()
+def test_a_stream_may_end_and_begin_again(archive, client):
     for key in (KEY, "other-journal"):
         archive.add([1], key=key)
     archive.run()
@@ -106,8 +106,7 @@ def a_stream_may_end_and_begin_again(archive):
     assert archive.times(message="gap") == [1, 2, 3]
 
 
-def an_undone_loss_hides_no_later_one(archive):
-    client = archive.start_node()
+def test_an_undone_loss_hides_no_later_one(archive, client):
     far = 2**60
     archive.add([1])
     archive.run()
@@ -123,8 +122,7 @@ def an_undone_loss_hides_no_later_one(archive):
     assert "1 lost" in archive.run(status=1)
 
 
-def a_bounded_read_notices_stale_files(archive):
-    client = archive.start_node()
+def test_a_bounded_read_notices_stale_files(archive, client):
     archive.add([1])
     archive.run()
     earlier = client.dump(KEY)
@@ -139,8 +137,8 @@ def a_bounded_read_notices_stale_files(archive):
     archive.times("--until", 2, status=1, message=archive.name(4))
 
 
-def adjacent_ranges_share_no_entry(archive):
-    client, midnight = archive.start_node(), 1_700_006_400_000
+def test_adjacent_ranges_share_no_entry(archive, client):
+    midnight = 1_700_006_400_000
     ids = [f"{midnight - 1}-0", f"{midnight}-0", f"{midnight}-1", f"{midnight + 1}-0"]
     for it in ids:
         client.xadd(KEY, {"value": "x"}, id=it)
@@ -154,8 +152,9 @@ def adjacent_ranges_share_no_entry(archive):
     assert archive.read("--after", 2023, "--until", 2024, message="2023 is read as a stream id") == []
 
 
-def a_rewind_is_described_read_and_undone(archive):
-    client, root = archive.start_node(), archive.path
+@in_ci(Place.ENCRYPTED_S3)
+def test_a_rewind_is_described_read_and_undone(archive, client):
+    root = archive.path
     archive.add([1])
     archive.run()
     earlier = client.dump(KEY)
@@ -182,8 +181,7 @@ def a_rewind_is_described_read_and_undone(archive):
     assert archive.times() == [1, 2, 3, 4]
 
 
-def a_destroyed_mark_is_created_again(archive):
-    client = archive.start_node()
+def test_a_destroyed_mark_is_created_again(archive, client):
     archive.add([1, 2])
     archive.run(*ONE_ENTRY_A_FILE)
     archive.add([3])
@@ -198,8 +196,9 @@ def a_destroyed_mark_is_created_again(archive):
     archive.refuse("Repair first")
 
 
-def an_unreadable_file_stops_only_its_stream(archive):
-    client, keys = archive.start_node(), ["a-journal", "b-journal", "c-journal", "d-journal"]
+@only(Place.S3)
+def test_an_unreadable_file_stops_only_its_stream(archive, client):
+    keys = ["a-journal", "b-journal", "c-journal", "d-journal"]
     for key in keys:
         archive.add([1], key=key)
     archive.run()
@@ -216,8 +215,8 @@ def an_unreadable_file_stops_only_its_stream(archive):
     archive.read("--after", 2, key=keys[3], status=4, message="InvalidObjectState")
 
 
-def a_bounded_read_of_files_needs_no_later_ones(archive):
-    archive.start_node()
+@only(Place.S3)
+def test_a_bounded_read_of_files_needs_no_later_ones(archive):
     archive.add([1, 2, 3])
     archive.run(*ONE_ENTRY_A_FILE)
     archive.freeze(archive.name(3))
@@ -225,8 +224,8 @@ def a_bounded_read_of_files_needs_no_later_ones(archive):
     archive.times("--until", 1, status=4, message="InvalidObjectState")
 
 
-def a_cold_deleted_stream_fails_only_runs_that_may_select_it(archive):
-    client = archive.start_node()
+@only(Place.S3)
+def test_a_cold_deleted_stream_fails_only_runs_that_may_select_it(archive, client):
     for key in (KEY, "current"):
         archive.add([1], key=key)
     archive.run(pattern="*")
@@ -244,8 +243,7 @@ def a_cold_deleted_stream_fails_only_runs_that_may_select_it(archive):
     assert "its name cannot be read" in archive.run(pattern="current*")
 
 
-def a_missing_permission_is_named(archive):
-    client = archive.start_node()
+def test_a_missing_permission_is_named(archive, client):
     archive.url = archive.url.replace("//", "//journal:secret@")
     for command in ("scan", "time", "info", "eval", "atomic", "xinfo", "xrange", "xpending", "xgroup", "xtrim"):
         key = f"{len(client.keys())}-journal"
@@ -255,23 +253,3 @@ def a_missing_permission_is_named(archive):
         output = archive.run(pattern=key, status=4)
         assert command in output.lower(), (command, output)
         assert client.xlen(key) == 1
-
-
-CHECKS = [
-    (a_deleted_stream_is_reported_and_restored, Place.DIRECTORY),
-    (a_stream_deleted_before_its_first_file_is_reported, Place.ENCRYPTED),
-    (a_rewound_stream_is_reported_at_once, Place.DIRECTORY),
-    (a_stream_may_end_and_begin_again, Place.DIRECTORY),
-    (an_undone_loss_hides_no_later_one, Place.DIRECTORY),
-    (a_bounded_read_notices_stale_files, Place.DIRECTORY),
-    (adjacent_ranges_share_no_entry, Place.DIRECTORY),
-    (a_rewind_is_described_read_and_undone, Place.ENCRYPTED_S3),
-    (a_destroyed_mark_is_created_again, Place.DIRECTORY),
-    (a_missing_permission_is_named, Place.DIRECTORY),
-]
-S3_CHECKS = [
-    an_unreadable_file_stops_only_its_stream,
-    a_bounded_read_of_files_needs_no_later_ones,
-    a_cold_deleted_stream_fails_only_runs_that_may_select_it,
-]
-SLOW_CHECKS = [a_deleted_stream_is_reported_and_restored]

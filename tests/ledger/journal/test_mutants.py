@@ -1,29 +1,33 @@
-"""Builds doctors with one bug each, from a copy of the sources. A check must fail with each."""
+"""Builds doctors with one bug each, from a copy of the sources. A test must fail with each."""
 
 import shutil
 import subprocess
 
-import races
-from archives import Place
-from harness import Failure
+import pytest
 from servers import repository_root, target_directory
+from servers.network import online
 
-# The check, the file, and the text to replace there.
+from . import test_races as races
+from .archives import Archive, Place
+
+pytestmark = [pytest.mark.long, pytest.mark.alone, pytest.mark.online]
+
+# The test, the file, and the text to replace there.
 MUTANTS = {
     "no read-back": (
-        races.a_file_that_does_not_read_back_trims_nothing,
+        races.test_a_file_that_does_not_read_back_trims_nothing,
         "inputs/journal/chain.rs",
         "stored)?;\n        let read_back = self.close(self.load(number)?)",
         "stored.clone())?; let read_back = File::decode(number, &*stored, Vec::new()).unwrap().summary",
     ),
     "create overwrites": (
-        races.a_late_run_replaces_no_file,
+        races.test_a_late_run_replaces_no_file,
         "inputs/journal/chain.rs",
         "create(&self.name(number), stored)",
         "put(&self.name(number), &mut &*stored, 0)",
     ),
     "the script ignores the old mark": (
-        races.a_late_run_does_not_move_the_mark_back,
+        races.test_a_late_run_does_not_move_the_mark_back,
         "ops/journal/mark.lua",
         "current ~= old_name",
         "false",
@@ -31,29 +35,38 @@ MUTANTS = {
 }
 
 
-def convict_all(run):
-    target = target_directory().resolve() / "journal-mutants"
-    sources = target / "sources"
+@pytest.fixture(scope="module")
+def sources():
+    sources = target_directory().resolve() / "journal-mutants" / "sources"
     shutil.rmtree(sources, ignore_errors=True)
-    ignored = shutil.ignore_patterns(".git", "target", target.parent.name)
+    ignored = shutil.ignore_patterns(".git", "target", sources.parents[1].name)
     # New modification times, so that cargo does not keep the last mutant of an earlier run.
-    shutil.copytree(repository_root(), sources, symlinks=True, ignore=ignored, copy_function=shutil.copy)
+    return shutil.copytree(repository_root(), sources, symlinks=True, ignore=ignored, copy_function=shutil.copy)
 
-    def build():
-        subprocess.run(["cargo", "build", "-qp", "holdfast-doctor", "--target-dir", target], cwd=sources, check=True)
-        return target / "debug" / "holdfast-doctor"
 
-    for check, *_ in MUTANTS.values():
-        run(build(), check, Place.S3)
-    for name, (check, file, right, wrong) in MUTANTS.items():
-        path = sources / "tools" / "doctor" / "src" / file
-        original = path.read_text()
-        assert original.count(right) == 1, f"{file} no longer has the text for the mutant {name!r}"
-        path.write_text(original.replace(right, wrong))
-        try:
-            run(build(), check, Place.S3)
-        except (AssertionError, Failure) as failure:
-            print(f"found  {name}: {failure}", flush=True)
-        else:
-            raise Failure(f"the mutant {name!r} has survived")
-        path.write_text(original)
+def build(sources):
+    with online():
+        subprocess.run(["cargo", "build", "-qp", "holdfast-doctor", "--target-dir", sources.parent], cwd=sources, check=True)
+    return sources.parent / "debug" / "holdfast-doctor"
+
+
+@pytest.fixture(scope="module")
+def correct_doctor(sources):
+    return shutil.copy(build(sources), sources / "holdfast-doctor")
+
+
+@pytest.mark.parametrize(("test", "file", "right", "wrong"), MUTANTS.values(), ids=MUTANTS)
+def test_a_mutant_is_caught(open_scene, stack, sources, correct_doctor, test, file, right, wrong):
+    def archive_with(doctor):
+        scene = open_scene(doctor)
+        return Archive(scene, Place.S3).use(scene.node())
+
+    test(archive_with(correct_doctor))
+    path = sources / "tools" / "doctor" / "src" / file
+    original = path.read_text()
+    assert original.count(right) == 1, f"{file} no longer has the text to replace"
+    stack.callback(path.write_text, original)
+    path.write_text(original.replace(right, wrong))
+    archive = archive_with(build(sources))
+    with pytest.raises(AssertionError):
+        test(archive)

@@ -4,12 +4,14 @@ import json
 import shutil
 import zlib
 
-import takeover
-from archives import KEY, Place
-from scene import Node
+import pytest
+from recovery.backup import restoring
+from recovery.backup.scene import Node
 from servers import repository_root
 from servers.polling import wait_for
-from servers.shards import Deployment, spread_tags
+from servers.shards import spread_tags
+
+from .archives import KEY, Archive, Place, only
 
 
 def group_id(node):
@@ -35,9 +37,8 @@ def start_copy(archive, name, source):
     return Node(archive.scene, name, ("--import", source)).launch().wait_until_serving()
 
 
-def a_recovery_with_the_backup_continues(archive):
-    scene = archive.scene
-    archive.start_node()
+@pytest.mark.long
+def test_a_recovery_with_the_backup_continues(archive, scene):
     old = archive.node
     archive.add([1])
     archive.run()
@@ -56,24 +57,25 @@ def a_recovery_with_the_backup_continues(archive):
     assert (owner["shards"], owner["former"]) == ({"1": group_id(archive.node)}, [group_id(old)])
 
 
-def every_node_of_a_restored_cluster_continues(archive):
-    scene = archive.scene
-    archive.start_node()
+# It keeps a backup at the S3 prefix.
+@pytest.mark.long
+@only(Place.DIRECTORY)
+def test_every_node_of_a_restored_cluster_continues(archive, scene):
     old_id = group_id(archive.node)
     archive.add([1])
     archive.run()
     archive.add([2])
     scene.run("backup", "node", "--to", scene.url)
-    nodes = takeover.waiting_cluster(scene, "new")
-    assert takeover.may_have_restored(takeover.restore(nodes[0], "TAKEOVER"))
+    nodes = restoring.waiting_cluster(scene, "new")
+    assert restoring.may_have_restored(restoring.restore(nodes[0], "TAKEOVER"))
     archive.use(nodes[1].wait_until_serving())
     wait_for(lambda: old_id in raft_field(archive.node, "raft_earlier_ids"), "another node to learn of it")
     archive.run()
     assert archive.times() == [1, 2]
 
 
-def a_grown_or_forced_cluster_continues(archive):
-    archive.start_node()
+@pytest.mark.long
+def test_a_grown_or_forced_cluster_continues(archive):
     archive.add([1])
     archive.run()
     ids = {group_id(archive.node)}
@@ -88,8 +90,7 @@ def a_grown_or_forced_cluster_continues(archive):
     assert (archive.times(), len(ids)) == ([1, 2, 3], 3)
 
 
-def an_older_archive_adopts_the_server_that_continues_it(archive):
-    archive.start_node()
+def test_an_older_archive_adopts_the_server_that_continues_it(archive):
     original = archive.node
     for key in (KEY, "idle-journal"):
         archive.add([1], key=key)
@@ -121,8 +122,7 @@ def an_older_archive_adopts_the_server_that_continues_it(archive):
         assert manifest(archive)["owner"]["shards"] == {"1": group_id(original)}
 
 
-def an_older_archive_is_repaired_without_a_takeover(archive):
-    client = archive.start_node()
+def test_an_older_archive_is_repaired_without_a_takeover(archive, client):
     archive.add([1])
     archive.run()
     earlier = client.dump(KEY)
@@ -141,8 +141,8 @@ def an_older_archive_is_repaired_without_a_takeover(archive):
     assert "owner" in manifest(archive)
 
 
-def an_older_archive_with_a_cold_file_goes_on_without_an_owner(archive):
-    archive.start_node()
+@only(Place.S3)
+def test_an_older_archive_with_a_cold_file_goes_on_without_an_owner(archive):
     archive.add([1])
     archive.run()
     forget_owner(archive)
@@ -153,33 +153,33 @@ def an_older_archive_with_a_cold_file_goes_on_without_an_owner(archive):
     assert "owner" not in manifest(archive)
 
 
-def a_copy_of_one_shard_is_refused(archive):
+@pytest.mark.long
+def test_a_copy_of_one_shard_is_refused(scene, place, start_deployment):
     """It lists the real shards' addresses, but they do not accept it."""
-    scene = archive.scene
-    with Deployment(scene.server, 2, 1) as deployment:
-        deployment.set_mode("strict")
-        deployment.add(deployment.groups[1:])
-        for tag in spread_tags(2):
-            deployment.call_by_key("XADD", f"{{{tag}}}journal", 1, "value", "x")
-        archive.url = f"redis://{deployment.nodes[0].address}"
-        archive.run()
-        recorded = manifest(archive)
-        scene.run("restore", deployment.nodes[1].directory, "--output", "shard.rdb")
-        copy = Node(scene, "copy", ("--import", "shard.rdb", "--holdfast-import-as-shard", "yes", "--cluster-secret", "tests"))
-        copy.join([copy])
-        copy.launch()
-        wait_for(lambda: copy.call("RAFT", "INIT"), "RAFT INIT")
-        wait_for(lambda: copy.info().get("shard_fenced") == "1", "the fence")
-        archive.url = f"redis://{copy.address}"
-        output = archive.run("--timeout", 5, status=4)
-        assert manifest(archive) == recorded
-        assert "may be a copy" in output, output
+    archive, deployment = Archive(scene, place), start_deployment(2, size=1)
+    deployment.set_mode("strict")
+    deployment.add(deployment.groups[1:])
+    for tag in spread_tags(2):
+        deployment.call_by_key("XADD", f"{{{tag}}}journal", 1, "value", "x")
+    archive.url = f"redis://{deployment.nodes[0].address}"
+    archive.run()
+    recorded = manifest(archive)
+    scene.run("restore", deployment.nodes[1].directory, "--output", "shard.rdb")
+    copy = Node(scene, "copy", ("--import", "shard.rdb", "--holdfast-import-as-shard", "yes", "--cluster-secret", "tests"))
+    copy.join([copy])
+    copy.launch()
+    wait_for(lambda: copy.call("RAFT", "INIT"), "RAFT INIT")
+    wait_for(lambda: copy.info().get("shard_fenced") == "1", "the fence")
+    archive.url = f"redis://{copy.address}"
+    output = archive.run("--timeout", 5, status=4)
+    assert manifest(archive) == recorded
+    assert "may be a copy" in output, output
 
 
-def a_recorded_owner_is_kept_until_a_takeover(archive):
+@only(Place.DIRECTORY)
+def test_a_recorded_owner_is_kept_until_a_takeover(archive):
     shutil.copytree(repository_root() / "tests/fixtures/journal-1-owner", archive.scene.directory / archive.path)
     recorded = manifest(archive)
-    archive.start_node()
     archive.add([1])
     archive.refuse(recorded["owner"]["shards"]["1"])
     # The fixture's only stream has ended, so its absence is no error.
@@ -188,8 +188,7 @@ def a_recorded_owner_is_kept_until_a_takeover(archive):
     assert "streams: 2" in archive.check()
 
 
-def a_mistaken_takeover_fails_or_is_undone(archive):
-    archive.start_node()
+def test_a_mistaken_takeover_fails_or_is_undone(archive):
     original = archive.node
     archive.add([1])
     archive.run()
@@ -214,22 +213,3 @@ def a_mistaken_takeover_fails_or_is_undone(archive):
     assert "now belongs" in archive.run("--take-over", "--rewind")
     archive.run()
     assert archive.times() == [1, 2, 4]
-
-
-CHECKS = [
-    (a_mistaken_takeover_fails_or_is_undone, Place.DIRECTORY),
-    (a_recovery_with_the_backup_continues, Place.DIRECTORY),
-    (a_grown_or_forced_cluster_continues, Place.DIRECTORY),
-    (an_older_archive_adopts_the_server_that_continues_it, Place.DIRECTORY),
-    (an_older_archive_is_repaired_without_a_takeover, Place.DIRECTORY),
-    (a_copy_of_one_shard_is_refused, Place.DIRECTORY),
-]
-S3_CHECKS = [an_older_archive_with_a_cold_file_goes_on_without_an_owner]
-# These copy files into the archive, or keep a backup at its S3 prefix.
-DIRECTORY_CHECKS = [every_node_of_a_restored_cluster_continues, a_recorded_owner_is_kept_until_a_takeover]
-SLOW_CHECKS = [
-    a_recovery_with_the_backup_continues,
-    a_grown_or_forced_cluster_continues,
-    a_copy_of_one_shard_is_refused,
-    every_node_of_a_restored_cluster_continues,
-]

@@ -4,8 +4,11 @@ import contextlib
 import threading
 from concurrent.futures import ThreadPoolExecutor
 
-from archives import KEY, times_of
 from servers.polling import wait_for
+
+from .archives import KEY, Place, only, times_of
+
+pytestmark = only(Place.S3)
 
 
 @contextlib.contextmanager
@@ -33,14 +36,13 @@ def held(archive, action, name, *methods):
 
 def begin(archive):
     """File 1 has entry 1, and the entries 2 and 3 are due."""
-    client = archive.start_node()
     archive.add([1])
     archive.run()
     archive.add([2, 3])
-    return client
+    return archive.client
 
 
-def a_file_that_does_not_read_back_trims_nothing(archive):
+def test_a_file_that_does_not_read_back_trims_nothing(archive):
     client = begin(archive)
     with held(archive, lambda: archive.run(status=1), archive.name(2), "PUT", "GET"):
         archive.put(archive.name(2), archive.get(archive.name(2))[:-1])
@@ -49,7 +51,7 @@ def a_file_that_does_not_read_back_trims_nothing(archive):
     assert (archive.times(), client.xlen(KEY)) == ([1, 2, 3], 0)
 
 
-def a_late_run_replaces_no_file(archive):
+def test_a_late_run_replaces_no_file(archive):
     begin(archive)
     with held(archive, archive.run, archive.name(2), "PUT"):
         archive.add([4])
@@ -57,7 +59,7 @@ def a_late_run_replaces_no_file(archive):
     assert archive.times() == [1, 2, 3, 4]
 
 
-def a_late_run_does_not_move_the_mark_back(archive):
+def test_a_late_run_does_not_move_the_mark_back(archive):
     # The group keeps the file's last entry in the stream, so that only the mark differs.
     begin(archive).xgroup_create(KEY, "stalled", 0)
     with held(archive, archive.run, archive.name(2), "PUT", "GET") as late:
@@ -67,7 +69,7 @@ def a_late_run_does_not_move_the_mark_back(archive):
     assert "archived 0 entries" in late.result()
 
 
-def a_restore_during_a_run_trims_nothing(archive):
+def test_a_restore_during_a_run_trims_nothing(archive):
     client = begin(archive)
     earlier = client.dump(KEY)
     archive.add([4])
@@ -77,7 +79,7 @@ def a_restore_during_a_run_trims_nothing(archive):
     assert client.xlen(KEY) == 3
 
 
-def a_reader_follows_the_mark(archive):
+def test_a_reader_follows_the_mark(archive):
     begin(archive)
     archive.add(range(4, 100))
     with held(archive, archive.times, archive.name(1), "GET") as reader:
@@ -85,7 +87,7 @@ def a_reader_follows_the_mark(archive):
     assert reader.result() == [*range(1, 100)]
 
 
-def a_store_that_replaces_files_is_refused(archive):
+def test_a_store_that_replaces_files_is_refused(archive):
     begin(archive)
 
     def ignore_condition(request):
@@ -96,7 +98,7 @@ def a_store_that_replaces_files_is_refused(archive):
     archive.refuse("conditional writes")
 
 
-def a_stream_that_the_scan_missed_is_not_gone(archive):
+def test_a_stream_that_the_scan_missed_is_not_gone(archive):
     """It is absent during the scan only, as when its slot is between two shards."""
     client = begin(archive)
     stream = client.dump(KEY)
@@ -106,7 +108,7 @@ def a_stream_that_the_scan_missed_is_not_gone(archive):
     assert times_of(archive.read()) == [1, 2, 3]
 
 
-def an_idle_stream_costs_one_request(archive):
+def test_an_idle_stream_costs_one_request(archive):
     begin(archive).xgroup_create(KEY, "stalled", 0)
     archive.run()
     archive.scene.gateway.requests.clear()
@@ -115,15 +117,3 @@ def an_idle_stream_costs_one_request(archive):
     names = ["a listing" if "list-type" in path else path.rpartition("/")[2] for path in paths]
     of_run = ["holdfast-journal", "holdfast-manifest", "a listing", "a listing", "holdfast-manifest"]
     assert names == [*of_run, "000000000003.jsonl.zst"], names
-
-
-CHECKS = [
-    a_file_that_does_not_read_back_trims_nothing,
-    a_late_run_replaces_no_file,
-    a_late_run_does_not_move_the_mark_back,
-    a_restore_during_a_run_trims_nothing,
-    a_reader_follows_the_mark,
-    a_store_that_replaces_files_is_refused,
-    a_stream_that_the_scan_missed_is_not_gone,
-    an_idle_stream_costs_one_request,
-]

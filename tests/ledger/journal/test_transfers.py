@@ -6,9 +6,11 @@ import signal
 import threading
 from concurrent.futures import ThreadPoolExecutor
 
-from archives import Place
+import pytest
 from servers.polling import WAIT_SECONDS_MAX, wait_for
-from servers.shards import Deployment, slot_of_tag, spread_tags
+from servers.shards import slot_of_tag, spread_tags
+
+from .archives import Archive, Place, only, places
 
 TAGS = spread_tags(2)
 ACCOUNTS = "abcd"
@@ -50,7 +52,7 @@ class Bank:
         scene, log = self.archive.scene, f"{name}.log"
         (scene.directory / log).unlink(missing_ok=True)
         self.archive.url = self.any_url()
-        self.archivers[name] = scene.spawn([scene.doctor, *self.archive.command(*FLAGS)], log)
+        self.archivers[name] = scene.spawn(self.archive.command(*FLAGS), log)
         self.count(name, self.archivers[name].wait(3 * WAIT_SECONDS_MAX), scene.log(log))
 
     def run_reader(self):
@@ -146,24 +148,28 @@ class Bank:
         assert self.deployment.call_by_key("XLEN", f"{{{tag}}}journal") == 0
 
 
-def each_transfer_is_archived_once(archive):
-    seed = random.randrange(2**32)
-    print(f"seed {seed}", flush=True)
-    with Deployment(archive.scene.server, 2) as deployment:
-        deployment.set_mode("strict")
-        deployment.add(deployment.groups[1:])
-        deployment.await_no_failed_node(deployment.groups)
-        bank = Bank(archive, deployment, seed)
-        for tag in TAGS:
-            bank.transfer(tag)
-        archive.url = bank.any_url()
-        archive.run()
-        bank.suffer(8 if archive.is_long else 1)
-        archive.run("--older-than", "0s")
-        for tag in TAGS:
-            bank.audit(tag)
+@only(Place.DIRECTORY)
+def test_each_transfer_is_archived_once(scene, place, start_deployment):
+    archive_under_faults(Archive(scene, place), start_deployment(2), seed=1, rounds_count=1)
+
+
+@pytest.mark.parametrize("place", places())
+def test_each_transfer_is_archived_once_in_eight_rounds(scene, place, start_deployment, seed):
+    archive_under_faults(Archive(scene, place), start_deployment(2), seed, rounds_count=8)
+
+
+def archive_under_faults(archive, deployment, seed, rounds_count):
+    deployment.set_mode("strict")
+    deployment.add(deployment.groups[1:])
+    deployment.await_no_failed_node(deployment.groups)
+    bank = Bank(archive, deployment, seed)
+    for tag in TAGS:
+        bank.transfer(tag)
+    archive.url = bank.any_url()
+    archive.run()
+    bank.suffer(rounds_count)
+    archive.run("--older-than", "0s")
+    for tag in TAGS:
+        bank.audit(tag)
     assert "warning" not in archive.check()
-    return f"{sum(bank.acknowledged.values())} transfers; runs: {dict(bank.counts)}"
-
-
-CHECKS = [(each_transfer_is_archived_once, Place.DIRECTORY)]
+    print(f"{sum(bank.acknowledged.values())} transfers; runs: {dict(bank.counts)}")
