@@ -1,4 +1,4 @@
-"""A temporary PostgreSQL server on loopback. Callers: `tests/changes`, `benches/transfers`."""
+"""A temporary PostgreSQL server on loopback. Callers: `tests/ledger/changes`, `benches/transfers`."""
 
 import contextlib
 import os

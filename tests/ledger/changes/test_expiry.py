@@ -7,6 +7,7 @@ import contextlib
 import random
 import time
 
+import pytest
 from servers.changes import entries_by_key
 from servers.resp3 import Client, ReplyError
 from servers.shards import WAIT_SECONDS_MAX, Deployment, Group, slot_of_tag, spread_tags, wait_for
@@ -16,12 +17,27 @@ _SESSIONS_PER_ROUND = 250
 _ROUNDS_PER_KILL = 5
 _KILL_DELAY_SECONDS_MAX = 0.05
 _READS_PER_POLL = 50
+_MUTANT_RUNS_MAX = 10
 _RECORD_TTL_MS = 3_600_000
 # The TTLs go from 1 ms to 3 s, and are densest at the start, when the move is most likely to freeze the slot.
 _OPEN = """for number, key in ipairs(KEYS) do
   redis.call('HSET', key, 'name', key)
   redis.call('PEXPIRE', key, math.ceil(number * number / 20))
 end"""
+
+
+@pytest.mark.parametrize("sessions_count", [2500, pytest.param(100_000, marks=pytest.mark.long)])
+def test_each_session_expires_once(server, sessions_count):
+    wrong = findings(server, sessions_count)
+    assert not wrong, "\n".join(wrong[:10])
+
+
+@pytest.mark.alone
+@pytest.mark.long
+@pytest.mark.online
+def test_expiry_in_a_frozen_range_is_caught(mutant_server, monkeypatch):
+    monkeypatch.setenv("HOLDFAST_MUTANT", "expiry-in-frozen-range")
+    assert any(findings(mutant_server, 10_000) for _ in range(_MUTANT_RUNS_MAX))
 
 
 def findings(server: str, sessions_count: int) -> list[str]:

@@ -15,6 +15,7 @@ from pathlib import Path
 
 import psycopg
 from servers import postgres, repository_root
+from servers.pinned import install_pinned
 from servers.shards import Deployment, wait_for
 
 _PROGRAM = re.compile(r"^```python\n(# (\w+\.py)\n.*?)^```$", re.MULTILINE | re.DOTALL)
@@ -33,25 +34,21 @@ redis.call('RPUSH', KEYS[2], 'book')
 redis.call('SADD', KEYS[3], ARGV[1])"""
 
 
-def check(server: str, packages: Path) -> None:
-    with contextlib.ExitStack() as stack:
-        directory = Path(stack.enter_context(tempfile.TemporaryDirectory()))
-        for code, name in _PROGRAM.findall((repository_root() / "docs" / "changes.md").read_text()):
-            (directory / name).write_text(code)
-        # Not below the checkout, which PostgreSQL's user may be unable to reach.
-        database_url = stack.enter_context(postgres.running(postgres.find_programs(), Path(tempfile.mkdtemp())))
-        deployment = stack.enter_context(Deployment(server, 1))
-        environment = {
-            "NODES": " ".join(node.address for node in deployment.nodes),
-            "DATABASE_URL": database_url,
-            "PYTHONPATH": str(packages),
-        }
-        cleanup, mirror = (
-            stack.enter_context(contextlib.closing(_Consumer(directory / name, environment)))
-            for name in ("cleanup.py", "mirror.py")
-        )
-        database = stack.enter_context(psycopg.connect(database_url, autocommit=True))
-        _Run(deployment, database, cleanup, mirror).check()
+def test_the_recipes_stay_right(files, stack, start_deployment):
+    packages = install_pinned("changes", Path(__file__).parent) / "python"
+    for code, name in _PROGRAM.findall((repository_root() / "docs" / "changes.md").read_text()):
+        (files / name).write_text(code)
+    # Not below the checkout, which PostgreSQL's user may be unable to reach.
+    database_url = stack.enter_context(postgres.running(postgres.find_programs(), Path(tempfile.mkdtemp())))
+    deployment = start_deployment(1)
+    addresses = " ".join(node.address for node in deployment.nodes)
+    environment = {"NODES": addresses, "DATABASE_URL": database_url, "PYTHONPATH": str(packages)}
+    cleanup, mirror = (
+        stack.enter_context(contextlib.closing(_Consumer(files / name, environment)))
+        for name in ("cleanup.py", "mirror.py")
+    )
+    database = stack.enter_context(psycopg.connect(database_url, autocommit=True))
+    _Run(deployment, database, cleanup, mirror).check()
 
 
 class _Consumer:
@@ -205,14 +202,14 @@ class _Run:
         self._steps_count += 1
 
     def _kill_leader(self) -> None:
-        print(f"step {self._steps_count}: killing the leader", flush=True)
+        print(f"step {self._steps_count}: killing the leader")
         self._group.leader().kill()
         self._await_progress()
         self._group.start()
 
     def _kill_consumers(self) -> None:
         """The lock stops the mirror between reading entries and applying them."""
-        print(f"step {self._steps_count}: killing the consumers", flush=True)
+        print(f"step {self._steps_count}: killing the consumers")
         with self._database.transaction():
             self._database.execute("LOCK TABLE accounts")
             waiting = "SELECT 1 FROM pg_locks WHERE NOT granted"
