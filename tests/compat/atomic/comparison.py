@@ -4,9 +4,10 @@ import collections
 import re
 import time
 
-from blocks import TAG, KilledScript
-from servers.shards import wait_for
-from side import plain
+from servers.polling import wait_for
+
+from .blocks import TAG, KilledScript
+from .side import plain
 
 _BRIEF = TAG + "brief"
 # Well beyond the TTL of 1 ms.
@@ -29,12 +30,8 @@ class Comparison:
             except (AssertionError, OSError) as error:
                 error.add_note(f"in this block, as {type(form).__name__}: {block}")
                 raise
-
-    def summary(self):
-        """What has been compared. Raises if that is too little to prove anything."""
         for what in ("rollbacks", "messages", "failed watches", "woken clients"):
             assert self.counts[what], f"no {what} were compared"
-        return ", ".join(f"{count} {what}" for what, count in self.counts.items())
 
     def _run_block(self, sides, block, form):
         redis, holdfast = sides
@@ -48,12 +45,12 @@ class Comparison:
         before = redis.contents()
         # The whole block fails once before any read or WATCH, so that the block itself meets the expired key.
         self._fail(holdfast, block, len(block), form)
-        require_equal("the contents after the first failure", before, holdfast.contents())
+        assert holdfast.contents() == before, "after the first failure"
         for side in sides:
             side.watch()
         for position in range(len(block) + 1):
             self._fail(holdfast, block, position, form)
-            require_equal(f"the contents after a failure at {position}", before, holdfast.contents())
+            assert holdfast.contents() == before, f"after a failure at {position}"
         self._compare(sides, "after the failures")
         for side in sides:
             side.watch()
@@ -61,8 +58,7 @@ class Comparison:
         self.counts["woken clients"] += waiters_count - redis.blocked_count()
         self._compare(sides, "after the success")
         stream_id = self.generator.stream_id()
-        require_equal("what blocked clients got", *(side.wake_waiters(stream_id) for side in sides))
-        self.counts["blocks"] += 1
+        assert holdfast.wake_waiters(stream_id) == redis.wake_waiters(stream_id)
 
     def _fail(self, holdfast, block, position, form):
         request, error = form.failing(block, position)
@@ -77,19 +73,17 @@ class Comparison:
         expected, found = (plain(side.run(request)[-1]) for side, request in zip(sides, requests, strict=True))
         for at, words in enumerate(requests[1][1:]):
             if words[0] in ("ATOMIC", "ASSERT"):
-                require_equal(f"the reply to {words}", "OK", found.pop(at))
-        require_equal("the replies", expected, found)
+                assert found.pop(at) == "OK", words
+        assert found == expected
 
     def _compare(self, sides, when):
-        for what, observe in (
-            ("messages", lambda side: side.messages()),
-            ("failed watches", lambda side: side.failed_watches()),
-        ):
-            expected, found = map(observe, sides)
-            require_equal(f"the {what} {when}", expected, found)
-            self.counts[what] += len(expected)
-        require_equal(f"the blocked clients {when}", *(side.blocked_count() for side in sides))
-        require_equal(f"the contents {when}", *(side.contents() for side in sides))
+        redis, holdfast = sides
+        messages, failed_watches = redis.messages(), redis.failed_watches()
+        assert holdfast.messages() == messages, when
+        assert holdfast.failed_watches() == failed_watches, when
+        assert holdfast.blocked_count() == redis.blocked_count(), when
+        assert holdfast.contents() == redis.contents(), when
+        self.counts.update({"messages": len(messages), "failed watches": len(failed_watches)})
 
 
 def await_suspension(holdfast):
@@ -98,7 +92,7 @@ def await_suspension(holdfast):
 
 def kill_script(holdfast):
     await_suspension(holdfast)
-    require_equal("the reply to SCRIPT KILL", ("+", "OK"), holdfast.admin.ask(["SCRIPT", "KILL"]))
+    assert holdfast.admin.ask(["SCRIPT", "KILL"]) == ("+", "OK")
 
 
 def expect_error(holdfast, request, error):
@@ -106,10 +100,3 @@ def expect_error(holdfast, request, error):
     kind, text = [holdfast.actor.reply() for _ in request][-1]
     assert kind == "-", f"{request} succeeded with {text}"
     assert re.match(error, text), f"{request} failed with {text!r}, not with {error!r}"
-
-
-def require_equal(what, expected, found):
-    if isinstance(expected, dict) and expected != found:
-        names = [name for name in expected if expected[name] != found[name]]
-        expected, found = ({name: side[name] for name in names} for side in (expected, found))
-    assert expected == found, f"{what} differ\n  expected {expected}\n  found    {found}"

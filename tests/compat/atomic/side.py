@@ -1,8 +1,12 @@
 """The clients of one server: one runs the blocks, and the others subscribe, watch each key, and block on three keys."""
 
-from blocks import ALL_KEYS, CHANNEL, KEYS, TAG
-from link import Link
-from servers.shards import WAIT_SECONDS_MAX, wait_for
+from servers.imports import importing_from
+from servers.polling import WAIT_SECONDS_MAX, wait_for
+
+from .blocks import ALL_KEYS, CHANNEL, KEYS, TAG
+
+with importing_from("compat/differential"):
+    from link import Link
 
 _READS = {
     "string": "GET {}",

@@ -5,11 +5,10 @@ import operator
 import random
 from decimal import Decimal
 
-from comparison import require_equal
 from servers import Server, flavour_of
+from servers.polling import wait_for
 from servers.references import REDIS_8
 from servers.resp3 import Client, ReplyError
-from servers.shards import wait_for
 
 _DIGITS_MAX = 80
 _PAIRS_COUNT = 400
@@ -17,12 +16,12 @@ _FAR_MS = 4_000_000_000_000
 _EXACT = decimal.Context(prec=3 * _DIGITS_MAX, traps=[decimal.Inexact])
 
 
-def check(binary: str, dice: random.Random) -> str:
-    with Server(flavour_of(binary), extra=("--holdfast-replica-format", "7.4")) as server:
-        following = ("--replicaof", "127.0.0.1", str(server.port))
+def test_sums_and_comparisons_are_exact(server, dice):
+    with Server(flavour_of(server), extra=("--holdfast-replica-format", "7.4")) as node:
+        following = ("--replicaof", "127.0.0.1", str(node.port))
         with (
             Server(flavour_of(REDIS_8.binary()), "volatile", following) as redis,
-            Client(server.port) as ours,
+            Client(node.port) as ours,
             Client(redis.port) as theirs,
         ):
             wait_for(lambda: theirs.info()["master_link_status"] == "up", "the replica")
@@ -31,15 +30,13 @@ def check(binary: str, dice: random.Random) -> str:
             ours("SET", "done", 1)
             wait_for(lambda: theirs("GET", "done"), "the replica to catch up")
             # A full sync would hide a wrong command.
-            require_equal("the streamed transactions", f"calls={sum(map(bool, sums))}", theirs.info()["cmdstat_rename"].split(",")[0])
+            assert theirs.info()["cmdstat_rename"].startswith(f"calls={sum(map(bool, sums))},")
             _check_stored(theirs, sums)
-        server.kill()
-        server.start()
-        with Client(server.port) as ours:
+        node.kill()
+        node.start()
+        with Client(node.port) as ours:
             _check_stored(ours, sums)
-    refused_count = sums.count(None)
-    assert 0 < refused_count < len(sums), refused_count
-    return f"{len(sums)} sums, of which {refused_count} were too long"
+    assert 0 < sums.count(None) < len(sums), "some sums, but not all, must be too long"
 
 
 def _amount(dice: random.Random) -> str:
@@ -65,11 +62,11 @@ def _check_pair(client: Client, dice: random.Random, number: int) -> str | None:
         [("HSETEX", "h", "PXAT", _FAR_MS, "FIELDS", 1, number, value), ("HINCRBYDECIMAL", "h", number, amount)],
     ):
         replies = _transact(client, *commands)
-        require_equal(f"{value} + {amount}", total, replies and replies[1])
+        assert (replies and replies[1]) == total, f"{value} + {amount}"
     operand = dice.choice((amount, value[:-1] + dice.choice("09"), f"{Decimal(value):e}"))
     name = dice.choice(("lt", "le", "gt", "ge"))
     holds = _transact(client, setup, ("ASSERT", "k", "GET", name, operand)) is not None
-    require_equal(f"{value} {name} {operand}", getattr(operator, name)(Decimal(value), Decimal(operand)), holds)
+    assert holds == getattr(operator, name)(Decimal(value), Decimal(operand)), f"{value} {name} {operand}"
     return total
 
 
@@ -94,7 +91,7 @@ def _transact(client: Client, *commands: tuple[object, ...]) -> list[object] | N
 
 def _check_stored(client: Client, sums: list[str | None]) -> None:
     names, ttls = range(len(sums)), [_FAR_MS if it else -2 for it in sums]
-    require_equal("the strings", sums, client("MGET", *names))
-    require_equal("the fields", sums, client("HMGET", "h", *names))
-    require_equal("the TTLs", ttls, [client("PEXPIRETIME", name) for name in names])
-    require_equal("the fields' TTLs", ttls, client("HPEXPIRETIME", "h", "FIELDS", len(sums), *names))
+    assert client("MGET", *names) == sums
+    assert client("HMGET", "h", *names) == sums
+    assert [client("PEXPIRETIME", name) for name in names] == ttls
+    assert client("HPEXPIRETIME", "h", "FIELDS", len(sums), *names) == ttls

@@ -6,9 +6,8 @@ import pathlib
 import subprocess
 import sys
 
-from comparison import require_equal
-from packages import install
-from servers.shards import WAIT_SECONDS_MAX, Deployment, spread_tags, wait_for
+from cluster.workers.packages import install
+from servers.shards import WAIT_SECONDS_MAX, spread_tags, wait_for
 
 _PROGRAMS = pathlib.Path(__file__).resolve().parent / "programs"
 _COMMANDS = {
@@ -28,18 +27,18 @@ _EXPECTED = {
 }
 
 
-def check(binary, options):
-    with Deployment(binary, 1, options=options) as deployment:
-        leader = deployment.groups[0].leader()
-        follower = next(node for node in deployment.nodes if node is not leader)
-        wait_for(lambda: follower.call("DBSIZE") == 0, "the follower")
-        _run_programs("plain", follower.port, ["bank"])
-    with Deployment(binary, 2, nodes_count=1, options=options) as deployment:
-        deployment.set_mode("strict")
-        deployment.add(deployment.groups[1:])
-        deployment.await_no_failed_node(deployment.groups)
-        _run_programs("cluster", deployment.nodes[0].port, spread_tags(2))
-    return f"{' and '.join(_COMMANDS)}, plain and cluster"
+def test_transfer_through_a_follower(start_group, options):
+    follower = start_group(*options).followers()[0]
+    wait_for(lambda: follower.call("DBSIZE") == 0, "the follower")
+    _run_programs("plain", follower.port, ["bank"])
+
+
+def test_transfer_on_two_shards(start_deployment, options):
+    deployment = start_deployment(2, *options, size=1)
+    deployment.set_mode("strict")
+    deployment.add(deployment.groups[1:])
+    deployment.await_no_failed_node(deployment.groups)
+    _run_programs("cluster", deployment.nodes[0].port, spread_tags(2))
 
 
 def _run_programs(mode, port, tags):
@@ -49,4 +48,4 @@ def _run_programs(mode, port, tags):
         for tag in tags:
             line = [*command, mode, str(port), f"{{{tag}}}{library}:"]
             output = subprocess.check_output(line, env=environment, timeout=WAIT_SECONDS_MAX)
-            require_equal(f"the results of {library} ({mode}, {tag})", _EXPECTED, json.loads(output))
+            assert json.loads(output) == _EXPECTED, (library, tag)

@@ -1,42 +1,23 @@
 """Failed ATOMIC blocks leave no trace: Holdfast against a Redis 8.8 that gets only the blocks that succeeded.
 
-    python3 tests/atomic [--server PATH] [--part NAME] [--seed N]
-
 Each random block fails at every position before it succeeds. Contents, replies, messages, WATCH results and woken
 clients must be equal: on one node, in suspended scripts, during snapshots, through a follower and during slot moves.
-Another part checks decimal amounts against Python. The last one runs a transfer with redis-py and ioredis, plain and cluster, at default settings.
-
-Needs Redis 8.8 (python3 tests/servers/references.py), Node, npm and pip. Exit status: 0 all is well, 1 otherwise.
 """
 
-import argparse
 import contextlib
-import pathlib
-import random
+import os
 import signal
-import sys
 import time
 
-TESTS = pathlib.Path(__file__).resolve().parents[1]
-sys.path[1:1] = [str(TESTS), str(TESTS / "failover"), str(TESTS / "compat" / "differential")]
-
-import amounts
-import libraries
-from blocks import TAG, Generator, KilledScript, Script, SlowScript, Transaction, initial_commands
-from comparison import Comparison, await_suspension, expect_error, kill_script, require_equal
-from servers import Server, flavour_of, target_directory
+import pytest
+from servers import Server, flavour_of
 from servers.references import REDIS_8
-from servers.shards import WAIT_SECONDS_MAX, Deployment, slot_of_tag, wait_for
-from side import Side
+from servers.shards import WAIT_SECONDS_MAX, slot_of_tag, wait_for
 
-_NOTIFY = ("--notify-keyspace-events", "EAn")
-# A busy machine must cause neither an election nor the end of a move.
-_OPTIONS = (
-    *_NOTIFY,
-    *("--holdfast-compatibility", "8", "--wal-segment-bytes", "4mb"),
-    *("--holdfast-election-timeout-ms", "3000", "--holdfast-heartbeat-interval-ms", "300"),
-    *("--holdfast-shard-link-timeout-ms", str(WAIT_SECONDS_MAX * 1000)),
-)
+from .blocks import TAG, Generator, KilledScript, Script, SlowScript, Transaction, initial_commands
+from .comparison import Comparison, await_suspension, expect_error, kill_script
+from .side import Side
+
 _QUICK = (Transaction, Script)
 _ALL = (Transaction, Script, SlowScript, KilledScript)
 _SUSPEND_AT_ONCE = ["CONFIG", "SET", "busy-reply-threshold", "1"]
@@ -50,26 +31,15 @@ _SNAPSHOT_VALUE_BYTES = 1500
 _SLOT = slot_of_tag(TAG[1:-1])
 
 
-def main():
-    parts = {"one-node": one_node, "suspended": suspended, "snapshot": snapshot, "follower": follower, "move": move}
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--server", default=str(target_directory() / "release" / "holdfast"), help="binary to test")
-    parser.add_argument("--part", choices=[*parts, "amounts", "libraries"])
-    parser.add_argument("--seed", type=int, default=random.randrange(1 << 32))
-    options = parser.parse_args()
-    print(f"seed {options.seed}", flush=True)
-    for name in [options.part] if options.part else [*parts, "amounts", "libraries"]:
-        began = time.monotonic()
-        if name == "libraries":
-            summary = libraries.check(options.server, _OPTIONS)
-        elif name == "amounts":
-            summary = amounts.check(options.server, random.Random(options.seed))
-        else:
-            comparison = Comparison(Generator(random.Random(f"{options.seed}-{name}")))
-            with Server(flavour_of(REDIS_8.binary()), "volatile", _NOTIFY) as redis:
-                parts[name](options.server, redis, comparison)
-            summary = comparison.summary()
-        print(f"{name}: {summary}; passed in {time.monotonic() - began:.0f} s", flush=True)
+@pytest.fixture
+def redis():
+    with Server(flavour_of(REDIS_8.binary()), "volatile", ("--notify-keyspace-events", "EAn")) as redis:
+        yield redis
+
+
+@pytest.fixture
+def comparison(dice):
+    return Comparison(Generator(dice))
 
 
 @contextlib.contextmanager
@@ -77,39 +47,36 @@ def connected(redis, port, leader_port=None):
     """The clients of both servers. Empty servers get the initial data."""
     with Side(redis.port) as theirs, Side(port, leader_port) as ours:
         for side in (theirs, ours):
-            require_equal("the reply to DEBUG", ("+", "OK"), side.admin.ask(_NO_ACTIVE_EXPIRY))
+            assert side.admin.ask(_NO_ACTIVE_EXPIRY) == ("+", "OK")
         if theirs.actor.ask(["DBSIZE"]) == (":", "0"):
             for side in (theirs, ours):
                 side.run(initial_commands())
         ours.run([_SUSPEND_AT_ONCE])
-        require_equal("the contents", theirs.contents(), ours.contents())
+        assert ours.contents() == theirs.contents()
         yield theirs, ours
 
 
-def restart_and_compare(server, redis):
-    server.kill()
-    server.start()
-    with connected(redis, server.port):
+def restart_and_compare(node, redis):
+    node.kill()
+    node.start()
+    with connected(redis, node.port):
         pass
 
 
-def one_node(binary, redis, comparison, forms=_QUICK, rounds_count=_ROUNDS_COUNT):
-    with Server(flavour_of(binary), extra=_OPTIONS) as server:
-        with connected(redis, server.port) as sides:
-            for _ in range(rounds_count):
+@pytest.mark.parametrize("rounds", [[_QUICK] * _ROUNDS_COUNT, [(SlowScript, KilledScript)]], ids=["quick", "suspended"])
+def test_on_one_node(server, options, redis, comparison, rounds):
+    with Server(flavour_of(server), extra=options) as node:
+        with connected(redis, node.port) as sides:
+            for forms in rounds:
                 comparison.run(*sides, forms)
-        restart_and_compare(server, redis)
+        restart_and_compare(node, redis)
 
 
-def suspended(binary, redis, comparison):
-    one_node(binary, redis, comparison, (SlowScript, KilledScript), rounds_count=1)
-
-
-def snapshot(binary, redis, comparison):
+def test_during_a_snapshot(server, options, redis, comparison):
     """The blocks change keys that the snapshot's walk has not reached. A restart then loads that snapshot."""
-    with Server(flavour_of(binary), extra=(*_OPTIONS, "--rdbcompression", "no")) as server:
+    with Server(flavour_of(server), extra=(*options, "--rdbcompression", "no", "--save", "")) as node:
         for _ in range(_ROUNDS_COUNT):
-            with connected(redis, server.port) as (theirs, ours):
+            with connected(redis, node.port) as (theirs, ours):
                 add_ballast((theirs, ours), "ballast", _SNAPSHOT_VALUE_BYTES)
                 ours.run([["CONFIG", "SET", "holdfast-snapshot-rate-limit", "50kb"], ["BGSAVE"]])
                 wait_for(lambda: ours.info("persistence")["current_save_keys_total"] != "0", "the snapshot to start")
@@ -119,43 +86,42 @@ def snapshot(binary, redis, comparison):
                 assert written_count < total_count / 2, f"the walk may have passed the keys: {info}"
                 ours.run([["CONFIG", "SET", "holdfast-snapshot-rate-limit", "0"]])
                 wait_for(lambda: ours.info("persistence")["rdb_bgsave_in_progress"] == "0", "the snapshot")
-                require_equal("the snapshot's status", "ok", ours.info("persistence")["rdb_last_bgsave_status"])
-            restart_and_compare(server, redis)
+                assert ours.info("persistence")["rdb_last_bgsave_status"] == "ok"
+            restart_and_compare(node, redis)
 
 
-def follower(binary, redis, comparison):
-    with Deployment(binary, 1, options=_OPTIONS) as deployment:
-        leader = deployment.groups[0].leader()
-        node = next(node for node in deployment.nodes if node is not leader)
-        wait_for(lambda: node.call("DBSIZE") == 0, "the follower")
-        with connected(redis, node.port, leader.port) as sides:
-            for forms in (_QUICK, _ALL):
-                comparison.run(*sides, forms)
-        wait_for(lambda: len({it.call("DEBUG", "DIGEST") for it in deployment.nodes}) == 1, "equal digests")
+def test_through_a_follower(start_group, options, redis, comparison):
+    cluster = start_group(*options)
+    follower = cluster.followers()[0]
+    wait_for(lambda: follower.call("DBSIZE") == 0, "the follower")
+    with connected(redis, follower.port, cluster.leader().port) as sides:
+        for forms in (_QUICK, _ALL):
+            comparison.run(*sides, forms)
+    wait_for(lambda: len({node.call("DEBUG", "DIGEST") for node in cluster.nodes}) == 1, "equal digests")
 
 
-def move(binary, redis, comparison):
+def test_during_a_slot_move(start_deployment, options, redis, comparison):
     """The blocks run while the target is paused in the copy. It continues during a script that is then killed."""
-    with Deployment(binary, 2, nodes_count=1, options=_OPTIONS) as deployment:
-        deployment.set_mode("strict")
-        shard_ids = [1, *deployment.add(deployment.groups[1:], "NOREBALANCE")]
-        owner, rounds_count = 0, 0
-        deadline = time.monotonic() + WAIT_SECONDS_MAX
-        while rounds_count < _ROUNDS_COUNT:
-            assert time.monotonic() < deadline, "the moves end before they can be paused"
-            source, target = deployment.nodes[owner], deployment.nodes[1 - owner]
-            with connected(redis, source.port) as sides:
-                add_ballast(sides, TAG + "ballast", 10)
-                done_count = sides[1].info("cluster")["shard_moves_done"]
-                source.call("SHARD", "MOVE", _SLOT, _SLOT, shard_ids[1 - owner])
-                if pause_in_copy(sides[1], target, done_count):
-                    run_during_move(sides, target, comparison, is_last=rounds_count == _ROUNDS_COUNT - 1)
-                    rounds_count += 1
-                    deadline = time.monotonic() + WAIT_SECONDS_MAX
-            deployment.await_plans()
-            owner = 1 - owner
-        with connected(redis, deployment.nodes[owner].port):
-            pass
+    deployment = start_deployment(2, *options, size=1)
+    deployment.set_mode("strict")
+    shard_ids = [1, *deployment.add(deployment.groups[1:], "NOREBALANCE")]
+    owner, rounds_count = 0, 0
+    deadline = time.monotonic() + WAIT_SECONDS_MAX
+    while rounds_count < _ROUNDS_COUNT:
+        assert time.monotonic() < deadline, "the moves end before they can be paused"
+        source, target = deployment.nodes[owner], deployment.nodes[1 - owner]
+        with connected(redis, source.port) as sides:
+            add_ballast(sides, TAG + "ballast", 10)
+            done_count = sides[1].info("cluster")["shard_moves_done"]
+            source.call("SHARD", "MOVE", _SLOT, _SLOT, shard_ids[1 - owner])
+            if pause_in_copy(sides[1], target, done_count):
+                run_during_move(sides, target, comparison, is_last=rounds_count == _ROUNDS_COUNT - 1)
+                rounds_count += 1
+                deadline = time.monotonic() + WAIT_SECONDS_MAX
+        deployment.await_plans()
+        owner = 1 - owner
+    with connected(redis, deployment.nodes[owner].port):
+        pass
 
 
 def pause_in_copy(source, target, done_count):
@@ -166,6 +132,7 @@ def pause_in_copy(source, target, done_count):
         if info["shard_moves_done"] != done_count:
             return False
     target.process.send_signal(signal.SIGSTOP)
+    os.waitid(os.P_PID, target.pid, os.WSTOPPED)
     # A reply that the target has already sent may still end the copy.
     source.run([["WAIT", "1", "50"]])
     if source.info("cluster")["shard_move_stage"] == "copy":
@@ -177,7 +144,7 @@ def pause_in_copy(source, target, done_count):
 def run_during_move(sides, target, comparison, is_last):
     ours = sides[1]
     comparison.run(*sides, _QUICK)
-    require_equal("the stage of the move", "copy", ours.info("cluster")["shard_move_stage"])
+    assert ours.info("cluster")["shard_move_stage"] == "copy"
     if not is_last:
         target.process.send_signal(signal.SIGCONT)
         return
@@ -195,7 +162,3 @@ def add_ballast(sides, prefix, value_bytes):
     for side in sides:
         side.run([["DEBUG", "POPULATE", str(_BALLAST_COUNT), prefix, str(value_bytes)]])
         side.messages()
-
-
-if __name__ == "__main__":
-    main()

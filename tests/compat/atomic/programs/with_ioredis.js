@@ -1,4 +1,4 @@
-// Transfers with ioredis. `libraries.py` describes the arguments and the output.
+// Transfers with ioredis. `test_libraries.py` describes the arguments and the output.
 
 const assert = require("node:assert/strict");
 const Redis = require("ioredis");

@@ -1,4 +1,4 @@
-"""Transfers with redis-py. `libraries.py` describes the arguments and the output."""
+"""Transfers with redis-py. `test_libraries.py` describes the arguments and the output."""
 
 import json
 import sys
