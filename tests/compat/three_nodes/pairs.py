@@ -2,19 +2,18 @@
 
 import socket
 
-import compare
-from link import Link
+from servers.imports import importing_from
+
+with importing_from("compat/differential"):
+    import compare
+    from link import Link
 
 _MESSAGE_KINDS = [("$", kind) for kind in ("message", "pmessage", "smessage")]
 
 
-class Difference(Exception):
-    """The two servers did not behave alike."""
-
-
 def differ(what, one, two):
     """The exception for two replies that differ."""
-    return Difference("{}\n    redis    {}\n    holdfast {}".format(what, *compare.show(one, two)))
+    return AssertionError("{}\n    redis    {}\n    holdfast {}".format(what, *compare.show(one, two)))
 
 
 class Pair:

@@ -5,24 +5,30 @@ clients that block on the same key may be served in another order, and a kill of
 """
 
 import collections
+import contextlib
 import itertools
 import re
 
-import compare
-import known
-from coverage import Coverage
-from generator import Generator
-from link import Link
-from pairs import Pair, differ
-from rounds import Diverged, Round, apart
+from servers.imports import importing_from
 from servers.polling import TimedOut, wait_for
-from specials import SPECIALS
-from words import SCRIPTS
+
+from .pairs import Pair, differ
+
+with importing_from("compat/differential"):
+    import compare
+    import known
+    from coverage import Coverage
+    from generator import Generator
+    from link import Link
+    from rounds import Diverged, Round, apart
+    from specials import SPECIALS
+    from tables import Table
+    from words import SCRIPTS
 
 _CLIENTS_COUNT = 7
 _STEPS_COUNT = 200
-_FAULTS_COUNT = {"transfer": 6, "kill": 1}
-_SETTLING = {"seconds": 20, "pause_seconds": 0.002, "tolerated": ()}
+_TRANSFERS_COUNT = 6
+_SETTLING = {"pause_seconds": 0.002, "tolerated": ()}
 _CHANNELS = ("news:a", "news:b", "news:c")
 _GROUPS = ("string", "bitmap", "hyperloglog", "list", "set", "sorted-set", "hash", "geo", "stream", "generic")
 _SCRIPTING = ("eval", "eval_ro", "evalsha", "evalsha_ro")
@@ -35,8 +41,10 @@ _LEFT_OUT += ("bl", "br", "bz", "xread", "wait", "restore")
 class ClusterRound(Round):
     """`links` are an observer on redis-server and one on the leader."""
 
-    def __init__(self, cluster, peer_port, table, source, counts):
-        self.cluster, self.peer_port, self.random, self.counts = cluster, peer_port, source, counts
+    def __init__(self, cluster, peer_port, source):
+        self.cluster, self.peer_port, self.random, self.counts = cluster, peer_port, source, collections.Counter()
+        with contextlib.closing(Link(peer_port)) as link:
+            table = Table(link.beside())
         self.leader = cluster.leader()
         super().__init__([Link(peer_port), Link(self.leader.port)], None, Coverage(), 2)
         self.generator = Generator(table, self.coverage, source, apart(table.docs))
@@ -50,17 +58,15 @@ class ClusterRound(Round):
         ]
         self.clients, self.trace, self.serial = [], [], 0
 
-    def play(self, faults):
-        """Raises `Difference` at the first one."""
+    def play(self):
+        """Fails at the first difference."""
         self._lead_at(self.random.choice(self.cluster.nodes))
         for link in self.links:
             self.generator.words.shas = [sha for _, sha in link.all([["SCRIPT", "LOAD", text] for text in SCRIPTS])]
         self._fill(self.generator)
         self.clients = [self._connect(number) for number in range(_CLIENTS_COUNT)]
         self._settle()
-        plan = [self._step] * _STEPS_COUNT
-        for fault in faults:
-            plan += [{"transfer": self._transfer, "kill": self._kill}[fault]] * _FAULTS_COUNT[fault]
+        plan = [self._step] * _STEPS_COUNT + [self._transfer] * _TRANSFERS_COUNT + [self._kill]
         self.random.shuffle(plan)
         try:
             for step in plan:
