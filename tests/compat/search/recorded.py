@@ -1,9 +1,12 @@
 """Compares FT.SEARCH with the replies that the valkey-search project has recorded from Redis Stack.
 
+    cd tests && python3 -m compat.search.recorded CHECKOUT [--server PATH]
+
 Counts, keys and fields must be equal. Order is compared only under SORTBY, because Redis Stack scores by TF-IDF and
 breaks ties by age. Distances may differ by rounding. Where Redis Stack gave an error, its text was not recorded.
 """
 
+import argparse
 import gzip
 import hashlib
 import itertools
@@ -17,7 +20,7 @@ from types import ModuleType
 from typing import Any, NoReturn
 
 import redis
-from servers import Server, flavour_of
+from servers import Server, flavour_of, target_directory
 
 _COMMIT = "cbad9d689198623b3cc65151916672d339b1e5ec"
 # The program that generates the documents is run, so only this version of it is accepted.
@@ -127,3 +130,11 @@ def _has_same_fields(ours: dict[bytes, bytes], theirs: dict[bytes, bytes]) -> bo
         math.isclose(float(value), float(theirs[name]), abs_tol=1e-6) if name == b"__v1_score" else value == theirs[name]
         for name, value in ours.items()
     )
+
+
+if __name__ == "__main__":
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("checkout", type=Path, help="a checkout of github.com/valkey-io/valkey-search")
+    parser.add_argument("--server", default=str(target_directory() / "release" / "holdfast"))
+    options = parser.parse_args()
+    check(options.server, options.checkout)

@@ -1,24 +1,23 @@
 """Runs the test suites of Redis OM and RedisVL, from their source packages on PyPI.
 
-Exactly the tests in `expected.tsv` must fail, each with the text that it lists. A skipped test counts as failed.
+Exactly the tests in `upstream/expected.tsv` must fail, each with the text that it lists. A skipped test counts as failed.
 """
 
 import os
 import subprocess
 import sys
 import tarfile
-import tempfile
 from importlib.metadata import distributions
 from pathlib import Path
 from xml.etree import ElementTree
 
-from servers import Server, flavour_of
+import pytest
+from servers import Server, flavour_of, repository_root
+from servers.network import online
 from servers.pinned import install_pinned
 
-from search import libraries
-
-_HERE = Path(__file__).resolve().parent
-_REDIS_PY = _HERE.parents[1] / "compat" / "redis_py"
+_UPSTREAM = Path(__file__).resolve().with_name("upstream")
+_REDIS_PY = repository_root() / "tests" / "compat" / "redis_py"
 _SECONDS_MAX = 600
 # Redis OM's tests leave their indexes behind.
 _OPTIONS = ("--holdfast-compatibility", "8", "--holdfast-search-indexes-max", "1000")
@@ -38,25 +37,27 @@ _FILES = {
 }
 
 
-def check(binary: str) -> None:
-    paths = [str(place / "python") for place in (libraries.install(), install_pinned("search-suites", _HERE))]
-    failures: dict[str, str] = {}
-    for library, files in _FILES.items():
-        with tempfile.TemporaryDirectory() as place:
-            tests = _download_tests(library, paths, Path(place))
-            chosen = [min(tests.rglob(f"test_{name}.py")) for name in files.split()]
-            cases = _run(binary, paths, tests.parent, chosen)
-        failed = {f"{library} {_name(case)}": "".join(case.itertext()) for case in cases if len(case) > 0}
-        print(f"{library}: {len(cases) - len(failed)} of {len(cases)} tests pass", flush=True)
-        failures |= failed
-    _compare(failures)
+@pytest.mark.long
+@pytest.mark.parametrize("library", _FILES)
+def test_only_the_expected_tests_fail(server, packages, tmp_path, library):
+    paths = [str(place / "python") for place in (packages, install_pinned("search-suites", _UPSTREAM))]
+    tests = _download_tests(library, paths, tmp_path)
+    cases = _run(server, paths, tests.parent, [min(tests.rglob(f"test_{name}.py")) for name in _FILES[library].split()])
+    failures = {f"{library} {_name(case)}": "".join(case.itertext()) for case in cases if len(case) > 0}
+    print(f"{library}: {len(cases) - len(failures)} of {len(cases)} tests pass")
+    lines = (_UPSTREAM / "expected.tsv").read_text().splitlines()
+    expected = dict(line.split("\t") for line in lines if line.startswith(f"{library} "))
+    worse = [f"WORSE {test}\n{text}" for test, text in failures.items() if test not in expected or expected[test] not in text]
+    better = [f"BETTER {test}" for test in expected if test not in failures]
+    assert not worse + better, "\n".join(worse + better)
 
 
 def _download_tests(library: str, paths: list[str], place: Path) -> Path:
     """Those of the installed version. Both suites import themselves as `tests`."""
     [installed] = distributions(name=library, path=paths)
     pip = [sys.executable, "-m", "pip", "download", "--quiet", "--no-deps", "--no-binary", library]
-    subprocess.run([*pip, f"{library}=={installed.version}"], cwd=place, check=True, timeout=_SECONDS_MAX)
+    with online():
+        subprocess.run([*pip, f"{library}=={installed.version}"], cwd=place, check=True, timeout=_SECONDS_MAX)
     [archive] = place.iterdir()
     with tarfile.open(archive) as package:
         package.extractall(place, filter="data")
@@ -70,24 +71,16 @@ def _run(binary: str, paths: list[str], place: Path, files: list[Path]) -> list[
     command += ["--tb=native", "--junitxml=results.xml", *files]
     with Server(flavour_of(binary), extra=_OPTIONS) as server:
         environment = {
-            "PYTHONPATH": os.pathsep.join([*paths, str(_HERE), str(_REDIS_PY)]),
+            "PYTHONPATH": os.pathsep.join([*paths, str(_UPSTREAM), str(_REDIS_PY)]),
             "HOLDFAST_PORT": str(server.port),
             "REDIS_OM_URL": f"redis://127.0.0.1:{server.port}?decode_responses=True",
         }
         done = subprocess.run(command, cwd=place, env=environment, timeout=_SECONDS_MAX, capture_output=True, text=True, check=False)
     # 1 means that tests have failed; any other status that they have not all run.
-    if done.returncode not in (0, 1) or not (place / "results.xml").exists():
-        sys.exit(done.stdout + done.stderr)
+    assert done.returncode in (0, 1), done.stdout + done.stderr
+    assert (place / "results.xml").exists(), done.stdout + done.stderr
     return list(ElementTree.parse(place / "results.xml").iter("testcase"))
 
 
 def _name(case: ElementTree.Element) -> str:
     return f"{case.attrib['classname'].rpartition('.')[2]}::{case.attrib['name']}"
-
-
-def _compare(failures: dict[str, str]) -> None:
-    expected = dict(line.split("\t") for line in (_HERE / "expected.tsv").read_text().splitlines()[1:])
-    worse = [f"WORSE {test}\n{text}" for test, text in failures.items() if test not in expected or expected[test] not in text]
-    better = [f"BETTER {test}" for test in expected if test not in failures]
-    if worse or better:
-        sys.exit("\n".join(worse + better))

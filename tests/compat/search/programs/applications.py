@@ -1,4 +1,4 @@
-"""Uses each Python library as its manual shows. See `libraries.py` for the input."""
+"""Uses each Python library as its manual shows. See `test_libraries.py` for the input."""
 
 import asyncio
 import operator

@@ -1,4 +1,4 @@
-// Uses LangGraph.js and LangChain.js as their manuals show. See `libraries.py` for the input.
+// Uses LangGraph.js and LangChain.js as their manuals show. See `test_libraries.py` for the input.
 const assert = require("node:assert/strict");
 const { Annotation, START, StateGraph } = require("@langchain/langgraph");
 const { RedisSaver } = require("@langchain/langgraph-checkpoint-redis");

@@ -1,4 +1,4 @@
-// Uses Redis OM as its manual shows. See `libraries.py` for the input.
+// Uses Redis OM as its manual shows. See `test_libraries.py` for the input.
 const assert = require("node:assert/strict");
 const { createClient } = require("redis");
 const { EntityId, Repository, Schema } = require("redis-om");
