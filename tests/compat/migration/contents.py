@@ -55,13 +55,13 @@ def drop_absent_idle_consumers(expected: Contents, found: Contents) -> None:
             ]
 
 
-def differences(expected: Contents, found: Contents, replayed: tuple[str, ...]) -> list[str]:
-    """One line for each difference. Keys with a prefix in `replayed` have arrived as commands."""
+def assert_same(expected: Contents, found: Contents, *replayed: str) -> None:
+    """Fails with one line for each difference. Keys with a prefix in `replayed` have arrived as commands."""
     lines = [f"{key}: only one server has it" for key in sorted(expected.keys() ^ found.keys())]
     for place in sorted(expected.keys() & found.keys()):
         ignored = INTERNAL_FIELDS | (CONSUMER_TIMES if place[1].startswith(replayed) else frozenset())
         lines += _compare(str(place), expected[place], found[place], ignored, in_info=False)
-    return lines
+    assert not lines, "\n".join(lines)
 
 
 def _compare(path: str, expected: object, found: object, ignored: frozenset[str], *, in_info: bool) -> list[str]:

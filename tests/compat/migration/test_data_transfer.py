@@ -1,25 +1,21 @@
 """Moves the data of every new command between Holdfast and live Redis 8.8 and Valkey 9.1 servers.
 
-    python3 tests/follow [--server PATH] [--only redis|valkey]
-
 Inward: REPLICAOF, imports of the reference's files, and the doctor on those files. Outward: the
 reference as a replica of Holdfast, and an export. `tests/servers/references.py` finds the references.
 """
 
-import argparse
 import subprocess
-import sys
 from dataclasses import dataclass
 from pathlib import Path
 
-sys.path.insert(0, str(Path(__file__).resolve().parents[1]))
-
-import contents
-import workloads
-from servers import Flavour, Server, doctor_program, flavour_of, target_directory
-from servers.polling import TimedOut, wait_for
+import pytest
+from servers import Server, flavour_of
+from servers.polling import wait_for
 from servers.references import REDIS_8, VALKEY_9, Reference
 from servers.resp3 import Client, ReplyError
+
+from . import contents, workloads
+from .contents import assert_same
 
 # Key prefixes: written before a full sync or an AOF rewrite, and after it.
 SAVED, REPLAYED = "saved:", "replayed:"
@@ -70,140 +66,116 @@ def catch_up(primary: Client, replica: Server) -> None:
 
         def has_marker() -> bool:
             info = client.info()
-            assert "stopped" not in info.get("master_link_error", ""), replica.log_tail()
+            assert "stopped" not in info.get("master_link_error", "")
             return info["loading"] == "0" and info["master_link_status"] == "up" and client("GET", "marker") == marker
 
-        try:
-            wait_for(has_marker, "the replica", tolerated=())
-        except TimedOut as error:
-            error.add_note(replica.log_tail())
-            raise
+        wait_for(has_marker, "the replica", tolerated=())
 
 
-class Run:
-    """The checks of one case. They go on after a difference, so that one run shows all of them."""
+def contents_of(server: Server) -> contents.Contents:
+    with Client(server.port) as client:
+        return contents.read(client)
 
-    def __init__(self, case: Case, holdfast: Flavour, doctor: Path) -> None:
-        self.case, self.holdfast, self.doctor = case, holdfast, doctor
-        self.reference = flavour_of(case.reference.binary())
-        self.failures: list[str] = []
 
-    def report(self, what: str, lines: list[str]) -> None:
-        print(f"{'FAILED' if lines else 'ok'}: {self.reference.name}: {what}", *lines[:20], sep="\n    ", flush=True)
-        if lines:
-            self.failures.append(f"{self.reference.name}: {what}")
+def imported(binary: str, path: Path) -> contents.Contents:
+    """What Holdfast makes of an RDB file or an AOF."""
+    with Server(flavour_of(binary), extra=(*MODE_8, "--import", str(path))) as node:
+        return contents_of(node)
 
-    def compare(self, what: str, expected: contents.Contents, server: Server, *replayed: str) -> None:
-        with Client(server.port) as client:
-            self.report(what, contents.differences(expected, contents.read(client), replayed))
 
-    def run_doctor(self, *arguments: str | Path) -> None:
-        done = subprocess.run([self.doctor, *arguments], capture_output=True, text=True, check=False)
-        what = " ".join(["doctor", *(Path(argument).name for argument in arguments)])
-        self.report(what, [f"status {done.returncode}", done.stdout, done.stderr] if done.returncode else [])
+def loaded(case: Case, rdb: Path) -> contents.Contents:
+    """What the reference makes of an RDB file."""
+    with Server(flavour_of(case.reference.binary()), "volatile", ("--dbfilename", rdb.name), rdb.parent) as loader:
+        return contents_of(loader)
 
-    def importer(self, path: Path) -> Server:
-        return Server(self.holdfast, extra=(*MODE_8, "--import", str(path)))
 
-    def loader(self, folder: Path, name: str) -> Server:
-        """A reference server that loads an RDB file."""
-        return Server(self.reference, "volatile", ("--dbfilename", name), directory=folder)
+@pytest.fixture(params=CASES)
+def case(request):
+    return CASES[request.param]
 
-    def inward(self) -> None:
-        with Server(self.reference, extra=REFERENCE_OPTIONS) as source, Client(source.port) as client:
-            workloads.run(client, self.case.workload, SAVED)
-            rewrite_aof(client)
-            self.follow(source, client)
-            self.read_files(source, client)
 
-    def follow(self, source: Server, client: Client) -> None:
-        with Server(self.holdfast, extra=MODE_8) as replica:
-            with Client(replica.port) as link:
-                link("REPLICAOF", "127.0.0.1", source.port)
-                catch_up(client, replica)
-                workloads.run(client, self.case.workload, REPLAYED)
-                catch_up(client, replica)
-                assert client.info()["sync_full"] == "1", "the second half must arrive as commands"
-                expected = contents.read(client)
-                self.compare("REPLICAOF", expected, replica, REPLAYED)
-                self.run_doctor("diff", f"redis://127.0.0.1:{source.port}", f"redis://127.0.0.1:{replica.port}")
-                link("REPLICAOF", "NO", "ONE")
-            replica.kill()
-            self.compare("the former replica after a crash", expected, replica.start(), REPLAYED)
-            with Client(replica.port) as link:
-                save(link)
-            replica.kill()
-            self.compare("the former replica from its snapshot", expected, replica.start(), REPLAYED)
-            with Client(replica.port) as link:
-                for prefix in (SAVED, REPLAYED) if self.case.probes else ():
-                    replies = [workloads.run(one, self.case.probes, prefix) for one in (client, link)]
-                    self.report(f"repeated additions to {prefix}*", [] if replies[0] == replies[1] else [str(replies)])
+@pytest.fixture
+def source(case):
+    with Server(flavour_of(case.reference.binary()), extra=REFERENCE_OPTIONS) as source:
+        yield source
 
-    def read_files(self, source: Server, client: Client) -> None:
-        folder = source.directory
-        rdb, aof = folder / "dump.rdb", folder / "appendonlydir"
-        save(client)
-        with self.importer(rdb) as node:
-            self.compare("import of the RDB file", contents.read(client), node)
-        self.run_doctor("check", rdb)
-        self.read_aof("an AOF with an RDB base", client, aof, REPLAYED)
+
+@pytest.fixture
+def client(case, source):
+    """A client of the reference, whose AOF base has the first half of the data."""
+    with Client(source.port) as client:
+        workloads.run(client, case.workload, SAVED)
+        rewrite_aof(client)
+        yield client
+
+
+def test_replicaof_and_restarts_keep_the_data(server, doctor, stack, case, source, client):
+    """The first restart replays the log, and the second loads a snapshot."""
+    replica = stack.enter_context(Server(flavour_of(server), extra=MODE_8))
+    with Client(replica.port) as link:
+        link("REPLICAOF", "127.0.0.1", source.port)
+        catch_up(client, replica)
+        workloads.run(client, case.workload, REPLAYED)
+        catch_up(client, replica)
+        assert client.info()["sync_full"] == "1", "the second half must arrive as commands"
+        expected = contents.read(client)
+        assert_same(expected, contents.read(link), REPLAYED)
+        subprocess.run([doctor, "diff", *(f"redis://127.0.0.1:{it.port}" for it in (source, replica))], check=True)
+        link("REPLICAOF", "NO", "ONE")
+    replica.kill()
+    with Client(replica.start().port) as link:
+        assert_same(expected, contents.read(link), REPLAYED)
+        save(link)
+    replica.kill()
+    with Client(replica.start().port) as link:
+        assert_same(expected, contents.read(link), REPLAYED)
+        for prefix in (SAVED, REPLAYED):
+            assert workloads.run(link, case.probes, prefix) == workloads.run(client, case.probes, prefix)
+
+
+def test_an_rdb_file_is_imported(server, doctor, case, source, client):
+    workloads.run(client, case.workload, REPLAYED)
+    save(client)
+    rdb = source.directory / "dump.rdb"
+    assert_same(contents.read(client), imported(server, rdb))
+    subprocess.run([doctor, "check", rdb], check=True)
+
+
+@pytest.mark.parametrize("base", ["rdb", "commands"])
+def test_an_aof_is_imported_and_converted(server, doctor, case, source, client, base):
+    workloads.run(client, case.workload, REPLAYED)
+    replayed = [REPLAYED]
+    if base == "commands":
         client("CONFIG", "SET", "aof-use-rdb-preamble", "no")
         rewrite_aof(client)
-        self.read_aof("an AOF that was rewritten as commands", client, aof, SAVED, REPLAYED)
-
-    def read_aof(self, what: str, client: Client, aof: Path, *replayed: str) -> None:
-        # An AOF lacks some counters, so the reference itself shows what it holds.
-        client("DEBUG", "LOADAOF")
-        expected = contents.read(client)
-        with self.importer(aof) as node:
-            self.compare(f"import of {what}", expected, node, *replayed)
-        self.run_doctor("check", aof)
-        converted = aof.with_name("converted.rdb")
-        self.run_doctor("convert", aof, "--to", self.case.rdb_form, "--output", converted)
-        with self.loader(aof.parent, converted.name) as loader, Client(loader.port) as link:
-            found = contents.read(link)
-        # The doctor replays as Redis 7.0 does: without the activity times of consumers, and an XCLAIM that claims
-        # nothing creates no consumer.
-        contents.drop_absent_idle_consumers(expected, found)
-        self.report(f"the doctor's conversion of {what}", contents.differences(expected, found, (SAVED, REPLAYED)))
-        converted.unlink(missing_ok=True)
-
-    def outward(self) -> None:
-        options = (*MODE_8, "--holdfast-replica-format", self.case.target)
-        with Server(self.holdfast, extra=options) as source, Client(source.port) as client:
-            workloads.run(client, self.case.workload, SAVED)
-            primary = ("--replicaof", "127.0.0.1", str(source.port))
-            with Server(self.reference, "volatile", primary) as replica, Client(replica.port) as link:
-                catch_up(client, replica)
-                workloads.run(client, self.case.workload, REPLAYED)
-                catch_up(client, replica)
-                # A snapshot in the format of Redis 7.0 has no active times either.
-                self.compare("as a replica of Holdfast", contents.read(link), source, SAVED, REPLAYED)
-            expected = contents.read(client)
-            source.kill()
-            export = ("--export", str(source.directory / "export.rdb"), "--target", self.case.target)
-            command = self.holdfast.command(source.port, source.directory, extra=export)
-            done = subprocess.run(command, capture_output=True, text=True, check=False)
-            assert done.returncode == 0, done.stderr
-            with self.loader(source.directory, "export.rdb") as loader, Client(loader.port) as link:
-                # The export has replayed the end of the log.
-                self.report("an export", contents.differences(contents.read(link), expected, (SAVED, REPLAYED)))
+        replayed.append(SAVED)
+    # An AOF lacks some counters, so the reference itself shows what it holds.
+    client("DEBUG", "LOADAOF")
+    expected = contents.read(client)
+    aof, converted = source.directory / "appendonlydir", source.directory / "converted.rdb"
+    assert_same(expected, imported(server, aof), *replayed)
+    subprocess.run([doctor, "check", aof], check=True)
+    subprocess.run([doctor, "convert", aof, "--to", case.rdb_form, "--output", converted], check=True)
+    found = loaded(case, converted)
+    # The doctor replays as Redis 7.0 does: without the activity times of consumers, and an XCLAIM that claims
+    # nothing creates no consumer.
+    contents.drop_absent_idle_consumers(expected, found)
+    assert_same(expected, found, SAVED, REPLAYED)
 
 
-def main() -> int:
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--server", type=Path, default=target_directory() / "release" / "holdfast")
-    parser.add_argument("--only", choices=CASES)
-    arguments = parser.parse_args()
-    holdfast, doctor = flavour_of(str(arguments.server.resolve())), doctor_program()
-    runs = [Run(case, holdfast, doctor) for name, case in CASES.items() if arguments.only in (None, name)]
-    for run in runs:
-        run.inward()
-        run.outward()
-    failures = [failure for run in runs for failure in run.failures]
-    print("\n".join(["FAILED:", *failures]) if failures else "passed")
-    return 1 if failures else 0
-
-
-if __name__ == "__main__":
-    sys.exit(main())
+def test_the_reference_follows_holdfast_and_loads_its_export(server, stack, case):
+    node = stack.enter_context(Server(flavour_of(server), extra=(*MODE_8, "--holdfast-replica-format", case.target)))
+    ours = stack.enter_context(Client(node.port))
+    workloads.run(ours, case.workload, SAVED)
+    with Server(flavour_of(case.reference.binary()), "volatile", ("--replicaof", "127.0.0.1", str(node.port))) as replica:
+        catch_up(ours, replica)
+        workloads.run(ours, case.workload, REPLAYED)
+        catch_up(ours, replica)
+        # A snapshot in the format of Redis 7.0 has no active times either.
+        assert_same(contents_of(replica), contents.read(ours), SAVED, REPLAYED)
+    expected = contents.read(ours)
+    node.kill()
+    rdb = node.directory / "export.rdb"
+    subprocess.run(node.flavour.command(node.port, node.directory, extra=("--export", rdb, "--target", case.target)), check=True)
+    # The export has replayed the end of the log.
+    assert_same(loaded(case, rdb), expected, SAVED, REPLAYED)
