@@ -22,12 +22,14 @@ import signal
 import subprocess
 import sys
 
-from packages import PROGRAMS
 from servers.polling import TimedOut, wait_for
 
+from .packages import PROGRAMS, environment_with_packages
+
+# The pause between two writes of a client.
+_PAUSE_MS = 25
 _WAIT_SECONDS_MAX = 90
 _JOBS_SECONDS_MAX = 30
-_FAILURES_SHOWN_MAX = 5
 # Celery and RQ recover from some errors by themselves, and only log them.
 _LOGGED_ERROR = re.compile(r".*(?:Error\b|: (?:ERROR|CRITICAL)/|onnection to broker lost|[Cc]ould not connect).*")
 # Each has a subscription for its control messages, which a kill of the leader closes.
@@ -39,28 +41,24 @@ class Tally:
 
     def __init__(self):
         self.counts = collections.defaultdict(collections.Counter)
-        self.failures = collections.defaultdict(collections.Counter)
+        self.failures = collections.Counter()
 
     def fail(self, client, text):
         """Records a failure."""
-        self.failures[client][text[:200]] += 1
+        self.failures[f"{client}: {text[:200]}"] += 1
 
-    def print(self):
-        """Prints the counts, and the most frequent failures."""
+    def check(self):
+        """Prints the counts, and fails if there was a failure."""
         for client, counts in sorted(self.counts.items()):
             print(f"  {client:34}", ", ".join(f"{count} {what}" for what, count in counts.items()))
-        for client, failures in sorted(self.failures.items()):
-            print(f"FAILED {client}: {failures.total()} failures")
-            for text, count in failures.most_common(_FAILURES_SHOWN_MAX):
-                print(f"    {count} x {text}")
-        print("FAILED" if self.failures else "passed", flush=True)
+        assert not self.failures, "\n".join(f"{count} x {text}" for text, count in self.failures.items())
 
 
 class Launcher:
     """Starts applications, and kills what is left of them when it is closed."""
 
-    def __init__(self, cluster, packages, pause_ms):
-        self.cluster, self.packages, self.pause_ms = cluster, packages, pause_ms
+    def __init__(self, cluster):
+        self.cluster, self.environment = cluster, environment_with_packages(PROGRAMS)
         self.numbers = itertools.count(1)
         self.applications = []
 
@@ -81,13 +79,8 @@ class Launcher:
 
     def _application(self, mode, ports):
         name = f"{mode}{next(self.numbers)}"
-        environment = {
-            **os.environ,
-            "PYTHONPATH": os.pathsep.join([str(self.packages / "python"), str(PROGRAMS)]),
-            "NODE_PATH": str(self.packages / "node_modules"),
-            "TRIAL": json.dumps({"name": name, "mode": mode, "ports": ports, "pause_ms": self.pause_ms}),
-        }
-        application = Application(self.cluster, name, environment)
+        trial = json.dumps({"name": name, "mode": mode, "ports": ports, "pause_ms": _PAUSE_MS})
+        application = Application(self.cluster, name, self.environment | {"TRIAL": trial})
         self.applications.append(application)
         application.start_clients("python", [sys.executable, PROGRAMS / "clients.py"])
         application.start_clients("node", ["node", PROGRAMS / "clients.js"])
