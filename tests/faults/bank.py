@@ -3,7 +3,7 @@
 Every transfer is repeated with ONCE until its outcome is known. The sum must be constant, no balance negative, and the
 journal must hold exactly the transfers that succeeded, and explain every balance that a teller was told.
 
-Callers: `runs.py`, and `tests/resharding` while the accounts' slots move.
+Callers: `runs.py`, and `tests/sharding/resharding` while the accounts' slots move.
 """
 
 import itertools

@@ -1,6 +1,6 @@
 """A change stream of the bank's accounts, which must have exactly one entry for each acknowledged change of a balance.
 
-Callers: `runs.py`, and `tests/resharding`.
+Callers: `runs.py`, and `tests/sharding/resharding`.
 """
 
 import argparse

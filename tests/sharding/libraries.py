@@ -9,7 +9,6 @@ JSON report, and prints a last one after its input has ended. A report has the i
 import collections
 import contextlib
 import json
-import os
 import pathlib
 import re
 import select
@@ -17,7 +16,7 @@ import subprocess
 import sys
 import time
 
-from packages import install
+from cluster.workers.packages import environment_with_packages
 from servers.shards import WAIT_SECONDS_MAX, spread_tags, wait_for
 
 _PROGRAMS = pathlib.Path(__file__).resolve().parent / "programs"
@@ -49,11 +48,10 @@ class Libraries:
         self._stack = contextlib.ExitStack()
 
     def __enter__(self):
-        packages = install()
-        paths = {"PYTHONPATH": str(packages / "python"), "NODE_PATH": str(packages / "node_modules")}
+        shared = environment_with_packages()
         for library, command in _COMMANDS.items():
             trial = {**self._settings, "name": f"{self._name}:{library}", "keys": self._keys(library, TAGS)}
-            environment = {**os.environ, **paths, "TRIAL": json.dumps(trial)}
+            environment = shared | {"TRIAL": json.dumps(trial)}
             pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE, "bufsize": 0}
             self._processes[library] = self._stack.enter_context(subprocess.Popen(command, env=environment, **pipes))
             self._stack.callback(self._processes[library].kill)
@@ -115,7 +113,7 @@ class Libraries:
             report["unacknowledged"] = sum(excess)
             kinds = collections.Counter(error.partition(":")[0] for error in report["errors"])
             errors = ", ".join(f"{count} x {kind}" for kind, count in kinds.items()) or "none"
-            print(f"{self._name}: {library}: {sum(counts.values())} increments; errors: {errors}", flush=True)
+            print(f"{self._name}: {library}: {sum(counts.values())} increments; errors: {errors}")
         return reports
 
 

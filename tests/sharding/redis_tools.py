@@ -16,16 +16,13 @@ def cli(node, *arguments):
 
 def await_cli(node, arguments, *parts):
     """Repeats redis-cli until its output has all these parts, because nodes learn of a change one after another."""
-    outputs = [""]
 
-    def matches():
-        outputs[0] = cli(node, *arguments)
-        return all(part in outputs[0] for part in parts)
+    def check():
+        output = cli(node, *arguments)
+        assert all(part in output for part in parts), output
+        return True
 
-    try:
-        wait_for(matches, f"{parts} from redis-cli {arguments}")
-    except AssertionError as error:
-        raise AssertionError(f"{error}\n{outputs[0]}") from None
+    wait_for(check, f"{parts} from redis-cli {arguments}", tolerated=AssertionError)
 
 
 def await_cluster_check(node, shards_count):

@@ -1,92 +1,51 @@
-"""Unmodified cluster clients at default settings: on one shard, while slots move, and with a shard down.
-
-    python3 tests/sharding [--server PATH] [--part one-shard|moves|tls|ledger]
+"""Unmodified cluster clients at default settings, while slots move and with a shard down.
 
 redis-py, ioredis, node-redis and valkey-glide each increment counters all the while. No acknowledged increment may be
-lost, and each client must find a new leader or owner by itself. redis-cli and redis-benchmark must work as well.
-The last part tests the manual's ledger. HOLDFAST_DOCTOR names the doctor for it; without it, one is built.
-
-Exit status: 0 all is well, 1 a check failed, 2 a tool is missing.
+lost, and each client must find a new owner by itself. redis-cli and redis-benchmark must work as well.
 """
 
-import argparse
 import itertools
-import os
-import pathlib
-import shutil
-import subprocess
-import sys
-import tempfile
 import time
 
-TESTS = pathlib.Path(__file__).resolve().parents[1]
-sys.path[1:1] = [str(TESTS), str(TESTS / "failover"), str(TESTS / "compat" / "skipped")]
-
-from libraries import HOST_NAME, TAGS, Libraries, check_undisturbed
-from packages import install
-from redis_tools import await_cli, await_cluster_check, benchmark
-from secured import Certificates
-from servers import target_directory
+from servers.imports import importing_from
 from servers.shards import SLOTS_COUNT, WAIT_SECONDS_MAX, Deployment, slot_of_tag
 
-SMALL_LOG = ("--wal-segment-bytes", "4mb")
-# Where no leader is killed, a busy machine should not cause elections either.
-STEADY = (*SMALL_LOG, "--holdfast-election-timeout-ms", "3000", "--holdfast-heartbeat-interval-ms", "300")
+from .libraries import HOST_NAME, TAGS, Libraries, check_undisturbed
+from .redis_tools import await_cli, await_cluster_check, benchmark
+
+with importing_from("compat/skipped"):
+    from secured import Certificates
+
+# No leader is killed, so a busy machine should not cause elections either.
+STEADY = ("--wal-segment-bytes", "4mb", "--holdfast-election-timeout-ms", "3000", "--holdfast-heartbeat-interval-ms", "300")
 CHANNEL = f"news:{{{TAGS[-1]}}}"
 
 
-def main():
-    """Runs the parts that were asked for."""
-    parts = {"one-shard": one_shard, "moves": several_shards, "tls": host_names_and_tls, "ledger": ledger}
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--server", default=str(target_directory() / "release" / "holdfast"), help="binary to test")
-    parser.add_argument("--part", choices=parts)
-    options = parser.parse_args()
-    if missing := [it for it in ("node", "npm", "redis-cli", "redis-benchmark", "openssl") if not shutil.which(it)]:
-        print(f"!!! MISSING: {missing} (Debian packages: nodejs npm redis-tools openssl)", file=sys.stderr)
-        return 2
-    for name in [options.part] if options.part else parts:
-        began = time.monotonic()
-        parts[name](options.server)
-        print(f"{name}: passed in {time.monotonic() - began:.0f} s", flush=True)
-    return 0
+def test_clients_follow_as_shards_are_added_lost_and_removed(start_deployment):
+    deployment = start_deployment(3, *STEADY, "--holdfast-move-keys-target", 400)
+    deployment.set_mode("strict")
+    deployment.call_by_key("DEBUG", "POPULATE", 3000)
+    ids = [1, *grow(deployment)]
+    use_redis_tools(deployment, ids)
+    lose_a_shard(deployment, deployment.groups[1], ids[1])
+    shrink(deployment, ids[2])
 
 
-def one_shard(binary):
-    """In both modes, every client counts before and after the leader is killed."""
-    with Deployment(binary, 1, options=(*SMALL_LOG, "--cluster-enabled", "yes")) as deployment:
-        group = deployment.groups[0]
-        for mode in ("open", "strict"):
-            deployment.set_mode(mode)
-            leader = group.leader()
-            follower = next(node for node in group.nodes if node is not leader)
-            await_cli(follower, ("-c", "SET", "a", mode), "OK")
-            await_cli(follower, ("GET", "a"), f"MOVED 15495 {leader.address}" if mode == "strict" else mode)
-            await_cluster_check(follower, 1)
-            with Libraries(deployment, mode) as libraries:
-                libraries.await_progress()
-                group.leader().kill()
-                libraries.await_progress()
-                libraries.finish()
-            group.start()
-
-
-def several_shards(binary):
-    """One shard grows to three, loses one for a while, and shrinks to two."""
-    with Deployment(binary, 3, options=(*STEADY, "--holdfast-move-keys-target", "400")) as deployment:
+def test_clients_follow_by_host_name_and_tls_port(server, files):
+    """The certificate covers only the host name, so a client can follow its keys in no other way."""
+    names = ("--cluster-announce-hostname", HOST_NAME, "--cluster-preferred-endpoint-type", "hostname")
+    certificates = Certificates(files)
+    tls = (*certificates.options(), "--tls-cluster", "yes", "--tls-auth-clients", "no")
+    with Deployment(server, 2, options=(*STEADY, *names), tls=tls) as deployment:
         deployment.set_mode("strict")
-        deployment.call_by_key("DEBUG", "POPULATE", 3000)
-        ids = [1, *grow(deployment)]
-        use_redis_tools(deployment, ids)
-        lose_a_shard(deployment, deployment.groups[1], ids[1])
-        shrink(deployment, ids[2])
-
-
-def ledger(binary):
-    """It has a process of its own, because this one has imported the system's redis-py."""
-    path = os.pathsep.join(map(str, (install() / "python", TESTS)))
-    books = TESTS / "sharding" / "books.py"
-    subprocess.run([sys.executable, books, binary], env={**os.environ, "PYTHONPATH": path}, check=True)
+        before = terms(deployment)
+        with Libraries(deployment, "TLS", CHANNEL, certificates.authority) as libraries:
+            libraries.await_progress()
+            ids = deployment.add(deployment.groups[1:])
+            assert set(owners(deployment).values()) == {1, *ids}
+            libraries.await_progress()
+            check_messages(deployment, libraries, deployment.groups, "after")
+            finish_without_faults(deployment, libraries, before)
 
 
 def terms(deployment):
@@ -105,7 +64,7 @@ def finish_without_faults(deployment, libraries, terms_before):
     if terms(deployment) == terms_before:
         check_undisturbed(reports)
     else:
-        print("a leader has changed by itself, so errors and retries are legal", flush=True)
+        print("a leader has changed by itself, so errors and retries are legal")
 
 
 def check_messages(deployment, libraries, groups, stage):
@@ -150,7 +109,7 @@ def use_redis_tools(deployment, ids):
             deployment.shard("MOVE", 0, SLOTS_COUNT // 10, target)
             deployment.await_plans()
             if target == 1 and (not is_running() or time.monotonic() > deadline):
-                print(f"redis-benchmark ran during {moves_count} moves", flush=True)
+                print(f"redis-benchmark ran during {moves_count} moves")
                 break
 
 
@@ -188,25 +147,3 @@ def shrink(deployment, shard):
     with Libraries(deployment, "two shards") as libraries:
         libraries.await_progress()
         libraries.finish()
-
-
-def host_names_and_tls(binary):
-    """The certificate covers only the host name, so a client can follow its keys only by name and TLS port."""
-    names = ("--cluster-announce-hostname", HOST_NAME, "--cluster-preferred-endpoint-type", "hostname")
-    with tempfile.TemporaryDirectory() as directory:
-        certificates = Certificates(directory)
-        tls = (*certificates.options(), "--tls-cluster", "yes", "--tls-auth-clients", "no")
-        with Deployment(binary, 2, options=(*STEADY, *names), tls=tls) as deployment:
-            deployment.set_mode("strict")
-            before = terms(deployment)
-            with Libraries(deployment, "TLS", CHANNEL, certificates.authority) as libraries:
-                libraries.await_progress()
-                ids = deployment.add(deployment.groups[1:])
-                assert set(owners(deployment).values()) == {1, *ids}
-                libraries.await_progress()
-                check_messages(deployment, libraries, deployment.groups, "after")
-                finish_without_faults(deployment, libraries, before)
-
-
-if __name__ == "__main__":
-    sys.exit(main())

@@ -1,46 +1,34 @@
 """A large set moves between two shards of three nodes, at default settings and while it is written to.
 
-    python3 tests/large_move [--server PATH] [--members COUNT]
-
 Then the target is made too slow for the link timeout. The plan must fail, say why, and leave the set where it is.
-
-Exit status: 0 all is well, 1 a check failed.
 """
 
-import argparse
 import itertools
 import os
-import pathlib
 import signal
-import sys
 import time
 from typing import Any
 
-sys.path.insert(1, str(pathlib.Path(__file__).resolve().parents[1]))
-
-from servers import target_directory
+import pytest
 from servers.shards import Deployment, slot_of_tag, wait_for
 
 KEY = "large"
 SLOT = slot_of_tag(KEY)
+MEMBERS_COUNT = 3_000_000
 MEMBERS_PER_COMMAND = 10_000
 
 
-def main() -> None:
-    """Fills the set, and runs both parts."""
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--server", default=str(target_directory() / "release" / "holdfast"), help="binary to test")
-    parser.add_argument("--members", type=int, default=3_000_000)
-    options = parser.parse_args()
-    with Deployment(options.server, 2) as deployment:
-        deployment.set_mode("strict")
-        deployment.add(deployment.groups[1:], "NOREBALANCE")
-        for first in range(0, options.members, MEMBERS_PER_COMMAND):
-            deployment.call_by_key("SADD", KEY, *range(first, min(first + MEMBERS_PER_COMMAND, options.members)))
-        count = options.members + move_under_writes(deployment)
-        assert deployment.groups[1].leader().call("SCARD", KEY) == count
-        give_up_on_a_slow_target(deployment)
-        assert deployment.groups[1].leader().call("SCARD", KEY) == count
+@pytest.mark.long
+def test_a_large_set_moves_unless_the_target_is_too_slow(start_deployment):
+    deployment = start_deployment(2)
+    deployment.set_mode("strict")
+    deployment.add(deployment.groups[1:], "NOREBALANCE")
+    for first in range(0, MEMBERS_COUNT, MEMBERS_PER_COMMAND):
+        deployment.call_by_key("SADD", KEY, *range(first, first + MEMBERS_PER_COMMAND))
+    count = MEMBERS_COUNT + move_under_writes(deployment)
+    assert deployment.groups[1].leader().call("SCARD", KEY) == count
+    give_up_on_a_slow_target(deployment)
+    assert deployment.groups[1].leader().call("SCARD", KEY) == count
 
 
 def ended_plan(deployment: Deployment) -> Any:
@@ -61,7 +49,7 @@ def move_under_writes(deployment: Deployment) -> int:
     plan = wait_for(write_and_check, "the move")
     assert plan["state"] == "done", plan
     aborts = deployment.groups[0].leader().info()["shard_moves_aborted"]
-    print(f"moved in {time.monotonic() - began:.1f} s, after {aborts} aborts", flush=True)
+    print(f"moved in {time.monotonic() - began:.1f} s, after {aborts} aborts")
     return next(added)
 
 
@@ -78,8 +66,3 @@ def give_up_on_a_slow_target(deployment: Deployment) -> None:
         os.kill(target.pid, signal.SIGCONT)
     plan = source.call("SHARD", "STATUS")["plans"][-1]
     assert plan["state"] == "failed" and "holdfast-shard-link-timeout-ms" in plan["note"], plan
-    print(f"gave up: {plan['note']}")
-
-
-if __name__ == "__main__":
-    main()

@@ -5,8 +5,11 @@ Each hash tag has two accounts, a stream that journals their transfers, a list o
 
 import time
 
-from failures import Stuck, require
-from once_worker import OnceWorker
+from servers.imports import importing_from
+
+with importing_from("faults"):
+    from failures import Stuck, require
+    from once_worker import OnceWorker
 
 _PAUSE_SECONDS = 0.03
 _BLOCK_MS = 500

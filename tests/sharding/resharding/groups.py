@@ -3,15 +3,20 @@
 import contextlib
 import time
 
-from cluster import PORT, Cluster
-from link import Link, LinkBroken, Refused
-from nemesis import Fault, Isolation, Kill, OneWay, Pause, PowerLoss, PowerLossOfAll
+from servers.imports import importing_from
 from servers.polling import TimedOut, wait_for
 from servers.resp3 import Client
-from worker import SECONDS_MAX
+
+with importing_from("faults"):
+    from cluster import PORT, Cluster
+    from link import Link, LinkBroken, Refused
+    from nemesis import Fault, Isolation, Kill, OneWay, Pause, PowerLoss, PowerLossOfAll
+    from worker import SECONDS_MAX
 
 GROUP_SIZE = 3
 _OPTIONS = (
+    # Three times the defaults, because nine nodes share the cores.
+    *("--holdfast-election-timeout-ms", "1800", "--holdfast-heartbeat-interval-ms", "300"),
     # A short log, so that nodes restart from snapshots that were taken during moves.
     *("--wal-segment-bytes", "1mb", "--holdfast-snapshot-log-bytes", "256kb"),
     # Many small moves, so that faults hit them in every step.
@@ -24,10 +29,8 @@ _CALL_SECONDS_MAX = 10
 class Groups(Cluster):
     """Nine nodes. To the faults they are one cluster, whose leader is that of a shard in a move."""
 
-    def __init__(self, binary, random, election_timeout_ms):
-        timing = ("--holdfast-election-timeout-ms", str(election_timeout_ms))
-        timing += ("--holdfast-heartbeat-interval-ms", str(election_timeout_ms // 6))
-        super().__init__(binary, count=3 * GROUP_SIZE, sizes=(*_OPTIONS, *timing))
+    def __init__(self, binary, random):
+        super().__init__(binary, count=3 * GROUP_SIZE, sizes=_OPTIONS)
         self.groups = [self.nodes[first : first + GROUP_SIZE] for first in range(0, len(self.nodes), GROUP_SIZE)]
         # A group that has not joined would serve any key.
         self.joined = list(self.groups[0])

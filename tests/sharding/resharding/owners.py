@@ -2,13 +2,17 @@
 
 import time
 
-from cluster import PORT
-from failures import require
-from groups import GROUP_SIZE
-from link import Link, LinkBroken, Refused
-from routing import TAGS
+from servers.imports import importing_from
 from servers.shards import SLOTS_COUNT
-from worker import Worker
+
+from .groups import GROUP_SIZE
+from .routing import TAGS
+
+with importing_from("faults"):
+    from cluster import PORT
+    from failures import require
+    from link import Link, LinkBroken, Refused
+    from worker import Worker
 
 _PAUSE_SECONDS = 0.01
 _CALL_SECONDS_MAX = 0.3

@@ -2,13 +2,17 @@
 
 import time
 
-from cluster import PORT
-from failures import Stuck
-from groups import ask
-from routing import TAGS
+from servers.imports import importing_from
 from servers.resp3 import ReplyError
 from servers.shards import slot_of_tag
-from worker import SECONDS_MAX, Worker
+
+from .groups import ask
+from .routing import TAGS
+
+with importing_from("faults"):
+    from cluster import PORT
+    from failures import Stuck
+    from worker import SECONDS_MAX, Worker
 
 _POLL_SECONDS = 0.1
 

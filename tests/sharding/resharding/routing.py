@@ -2,11 +2,14 @@
 
 import time
 
-from clients import Board, Client, Declined
-from history import OK, REFUSED, UNKNOWN
-from link import LinkBroken, Refused
-from router import Router
+from servers.imports import importing_from
 from servers.shards import spread_tags
+
+with importing_from("faults"):
+    from clients import Board, Client, Declined
+    from history import OK, REFUSED, UNKNOWN
+    from link import LinkBroken, Refused
+    from router import Router
 
 # All objects live in these few slots, which the operator keeps moving.
 TAGS = spread_tags(6)

@@ -1,40 +1,33 @@
 """A ledger, banks and random clients while the deployment goes from one shard to three to two, under faults.
 
-    python3 tests/resharding                            the short run of CI
-    python3 tests/resharding --runs 10 --seconds 60     ten seeds, with a minute of moves on three shards in each
-
 Nodes are killed, paused, partitioned and lose their power. No acknowledged write may be lost or doubled, histories must
 be linearizable, and no slot may have two owners. A run goes on until slots have moved and each class of fault has had
 an effect, and fails if that does not happen.
-
-Needs what `tests/faults` needs. Exit status: 0 all is well, 1 a check failed, 2 a tool is missing.
 """
 
-import argparse
-import pathlib
 import random
-import sys
 import time
 
-TESTS = pathlib.Path(__file__).resolve().parents[1]
-sys.path[1:1] = [str(TESTS), str(TESTS / "faults")]
-
-import bank_changes
-from accounts import Ledger
-from audit_shim import ShimMissing
-from bank import Bank
-from checker import check
-from failures import Stuck, Wrong, require
-from groups import FAULT_CLASSES, FAULTS, Groups, ask
-from history import OK, REFUSED, UNKNOWN, History
-from nemesis import Nemesis
-from network import ToolMissing
-from owners import OwnerProbe, check_claims
-from resharder import Resharder
-from routing import TAGS, RoutingClient, TaggedBoard
-from servers import target_directory
+import pytest
+from servers.imports import importing_from
 from servers.shards import wait_for
-from worker import SECONDS_MAX
+
+from .accounts import Ledger
+from .groups import FAULT_CLASSES, FAULTS, Groups, ask
+from .owners import OwnerProbe, check_claims
+from .resharder import Resharder
+from .routing import TAGS, RoutingClient, TaggedBoard
+
+with importing_from("faults"):
+    import bank_changes
+    from bank import Bank
+    from checker import check
+    from failures import Stuck, Wrong, require
+    from history import OK, REFUSED, UNKNOWN, History
+    from nemesis import Nemesis
+    from worker import SECONDS_MAX
+
+pytestmark = pytest.mark.root
 
 _CLIENTS_COUNT = 4
 _BANK_TAGS = TAGS[::2]
@@ -46,38 +39,32 @@ _OWNER_CHANGES_MIN = 12
 _OVERTIME_SECONDS_MAX = 600
 
 
-def main():
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--server", default=str(target_directory() / "release" / "holdfast"), help="binary to test")
-    parser.add_argument("--seconds", type=float, default=10, help="how long slots move between three shards")
-    parser.add_argument("--runs", type=int, default=1)
-    parser.add_argument("--seed", type=int, default=random.randrange(1 << 32))
-    parser.add_argument("--election-timeout-ms", type=int, default=1800, help="600 is the server's default")
-    parser.add_argument("--keep", action="store_true", help="keep data and logs")
-    bank_changes.add_option(parser)
-    options = parser.parse_args()
-    try:
-        return 0 if all(Run(options, options.seed + number).passes() for number in range(options.runs)) else 1
-    except (ShimMissing, ToolMissing) as missing:
-        print(f"!!! MISSING: {missing}", file=sys.stderr)
-        return 2
+def test_nothing_is_lost_while_slots_move_under_faults(server):
+    Run(server, seed=1, seconds=10).check()
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("number", range(4))
+def test_a_minute_of_moves(server, seed, number):
+    """Whatever the seed, every other run has an odd one."""
+    Run(server, seed=2 * seed + number, seconds=60).check()
 
 
 class Run:
-    """One deployment, from nine empty nodes to the last audit."""
+    """One deployment, from nine empty nodes to the last audit. Slots move between three shards for `seconds`."""
 
-    def __init__(self, options, seed):
-        self.options, self.seed, self.random = options, seed, random.Random(seed)
+    def __init__(self, server, seed, seconds):
+        self.seconds, self.seed, self.random = seconds, seed, random.Random(seed)
         self.history, self.board = History(), TaggedBoard()
-        self.cluster = Groups(options.server, self.random, options.election_timeout_ms)
+        self.cluster = Groups(server, self.random)
         self.nemesis = Nemesis(self.cluster, self.random, self.history, FAULTS)
-        self.resharder = Resharder(self.cluster, random.Random(f"{seed}-operator"), self.history, options.seconds)
+        self.resharder = Resharder(self.cluster, random.Random(f"{seed}-operator"), self.history, seconds)
         self.probe = OwnerProbe(self.cluster)
         self.ledgers, self.banks, self.findings = [], [], []
-        self.has_change_stream = bank_changes.is_wanted(options, seed)
+        # A rule changes how writes, expiry and slot moves run, so runs without one are needed too.
+        self.has_change_stream = seed % 2 == 1
 
-    def passes(self):
-        print(f"seed {self.seed}", flush=True)
+    def check(self):
         is_complete = False
         try:
             self._form()
@@ -94,11 +81,9 @@ class Run:
             for node in self.cluster.nodes:
                 self.findings += [Wrong(f"node {node.number} said: {line}") for line in node.deadly_lines()[:5]]
                 self.findings += [Wrong(node.last_words())] if node.has_died() else []
-            self.cluster.close(keep=self.options.keep or self.findings or not is_complete)
+            self.cluster.close(keep=self.findings or not is_complete)
         self._print_totals()
-        for finding in self.findings:
-            print(f"  FINDING (seed {self.seed}): {finding}", flush=True)
-        return not self.findings
+        assert not self.findings, "\n".join(map(str, self.findings))
 
     def _await_leaders(self):
         if self.cluster.seconds_until_writing(SECONDS_MAX) is None:
@@ -124,22 +109,25 @@ class Run:
         clients = [self._client(number) for number in range(_CLIENTS_COUNT)]
         for thread in (*clients, *reversed(workers)):
             thread.start()
-        deadline = time.monotonic() + self.options.seconds + _OVERTIME_SECONDS_MAX
+        try:
+            self._inject_faults(workers)
+        finally:
+            for client in clients:
+                client.stop()
+            for worker in workers:
+                worker.stopping.set()
+            self.findings += [*self.nemesis.tally.findings, *(it for worker in workers for it in worker.finish())]
+            for client in clients:
+                client.join(SECONDS_MAX)
+
+    def _inject_faults(self, workers):
+        deadline = time.monotonic() + self.seconds + _OVERTIME_SECONDS_MAX
         while (missing := self._missing()) and not any(it.findings for it in (self.nemesis.tally, *workers)):
             if time.monotonic() > deadline:
                 self.findings.append(Stuck(f"the run proves nothing without {missing}"))
                 break
             self.nemesis.round()
             self.cluster.await_moves(_MOVES_BETWEEN_FAULTS, _CALM_SECONDS_MAX)
-        for client in clients:
-            client.stop()
-        for worker in workers:
-            worker.stopping.set()
-        self.findings += [*self.nemesis.tally.findings, *(it for worker in workers for it in worker.findings)]
-        if not self.findings:
-            self.findings += [finding for worker in workers for finding in worker.finish()]
-        for client in clients:
-            client.join(SECONDS_MAX)
 
     def _client(self, number):
         return RoutingClient(number, self.cluster, self.history, self.board, self.seed)
@@ -191,14 +179,9 @@ class Run:
             f"  {Bank.summary(self.banks)}\n"
             f"  busy slots changed their owner at least {self.probe.owner_changes_count} times; "
             f"{self.cluster.leaders_found_moving_count} rounds of faults began in a move\n"
-            f"  effective of begun: {faults}",
-            flush=True,
+            f"  effective of begun: {faults}"
         )
 
 
 def _keys(group, pattern):
     return wait_for(lambda: [ask(group[0], "KEYS", pattern)], "KEYS")[0]
-
-
-if __name__ == "__main__":
-    sys.exit(main())
