@@ -21,7 +21,7 @@ def bullmq(port: int, jobs_count: int) -> None:
 
 def sidekiq(port: int, jobs_count: int) -> None:
     """The program adds a job for each line of its input, and each job adds a line to a file with its queue's name."""
-    command = ["ruby", str(repository_root() / "tests/clients/programs/jobs.rb"), "mail", "direct", str(port)]
+    command = ["ruby", str(repository_root() / "tests/cluster/clients/programs/jobs.rb"), "mail", "direct", str(port)]
     with tempfile.TemporaryDirectory() as directory:
         numbers, ledger, log = (Path(directory, name) for name in ("numbers", "mail", "log"))
         numbers.write_text("".join(f"{number}\n" for number in range(jobs_count)))

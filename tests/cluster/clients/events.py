@@ -7,9 +7,10 @@ import time
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 
-from deployment import Deployment, Route
 from servers.group import Node
-from workload import Counts, Workload, start_all
+
+from .deployment import Deployment, Route
+from .workload import Counts, Workload, start_all
 
 # Clients run at least this long between two disturbances.
 _CALM_SECONDS = 0.5
@@ -134,6 +135,9 @@ class Event:
             return self.kills or self.pauses or (self.closes and is_exposed)
         if not is_exposed:
             return False
+        # A stopping node rightly takes a client that stalls in the middle of a request for an idle one.
+        if error == "Error: cut off in a stall":
+            return self.closes or self.kills
         # In a pause a client may give up, but the leader must not leave a write in doubt.
         return self.kills or (self.pauses and "UNKNOWN" not in error) or (self.closes and library.fails_at_close)
 

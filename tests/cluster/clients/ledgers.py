@@ -2,7 +2,7 @@
 
 import json
 
-from deployment import Deployment
+from .deployment import Deployment
 
 
 def from_list(deployment: Deployment, key: str) -> list[int]:

@@ -7,11 +7,12 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from pathlib import Path
 
-import ledgers
-from deployment import Deployment, Route
-from failover.packages import install
+from cluster.workers.packages import environment_with_packages
 from servers import target_directory
 from servers.pinned import install_pinned
+
+from . import ledgers
+from .deployment import Deployment, Route
 
 PROGRAMS = Path(__file__).resolve().parent / "programs"
 _GO_PROGRAM = target_directory().resolve() / "proof" / "go_redis"
@@ -98,9 +99,8 @@ LIBRARIES = [
 
 def prepare() -> dict[Library, dict[str, str]]:
     """Installs and compiles what Debian's packages do not provide. Returns the environment of each program."""
-    packages, own_packages = install(), install_pinned("clients", PROGRAMS)
     go = {"GO111MODULE": "off", "GOPATH": "/usr/share/gocode", "GOCACHE": str(_GO_PROGRAM.with_name("go-cache"))}
     subprocess.run(["go", "build", "-o", _GO_PROGRAM, PROGRAMS / "go_redis.go"], env=os.environ | go, check=True)
-    shared = os.environ | {"PYTHONPATH": str(packages / "python"), "NODE_PATH": str(packages / "node_modules")}
-    own = shared | {"PYTHONPATH": str(own_packages / "python")}
+    shared = environment_with_packages()
+    own = shared | {"PYTHONPATH": str(install_pinned("clients", PROGRAMS) / "python")}
     return {library: own if library.has_own_packages else shared for library in LIBRARIES}

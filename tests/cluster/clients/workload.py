@@ -16,10 +16,13 @@ from collections import Counter
 from collections.abc import Iterator
 from dataclasses import dataclass, field
 
-from deployment import Deployment, Route
-from libraries import Library
 from servers.polling import TimedOut, wait_for
 
+from .deployment import Deployment, Route
+from .libraries import Library
+
+# The pause between two bookings of a process.
+_PAUSE_SECONDS = 0.05
 _WAIT_SECONDS_MAX = 90
 # Jobs run after they were acknowledged. Those that are missing count as lost if none of them runs for this long.
 _CATCH_UP_SECONDS_MAX = 10
@@ -57,12 +60,10 @@ class Counts:
 
 
 class Workload:
-    def __init__(
-        self, deployment: Deployment, library: Library, route: Route, environment: dict[str, str], pause_seconds: float
-    ) -> None:
+    def __init__(self, deployment: Deployment, library: Library, route: Route, environment: dict[str, str]) -> None:
         self.library, self.route = library, route
         self.key = f"{library.name}-{route.value}"
-        self._deployment, self._environment, self._pause_seconds = deployment, environment, pause_seconds
+        self._deployment, self._environment, self._pause_seconds = deployment, environment, _PAUSE_SECONDS
         self._numbers = itertools.count(1)
         self._processes: list[subprocess.Popen[str]] = []
         self._threads: list[threading.Thread] = []
@@ -97,7 +98,8 @@ class Workload:
         while not self._is_stopping.wait(self._pause_seconds):
             with lock:
                 number = next(self._numbers)
-                print(number, file=process.stdin, flush=True)
+                with contextlib.suppress(BrokenPipeError):
+                    os.write(process.stdin.fileno(), b"%d\n" % number)
                 if not (line := process.stdout.readline().strip()):
                     return
                 error = None if line == "ok" else line.removeprefix("error ")
@@ -116,9 +118,11 @@ class Workload:
     @contextlib.contextmanager
     def slowed(self, factor: int) -> Iterator[None]:
         """The pauses between its bookings are longer during the body."""
-        usual, self._pause_seconds = self._pause_seconds, self._pause_seconds * factor
-        yield
-        self._pause_seconds = usual
+        self._pause_seconds = _PAUSE_SECONDS * factor
+        try:
+            yield
+        finally:
+            self._pause_seconds = _PAUSE_SECONDS
 
     def await_streak(self, since: float) -> None:
         """Waits until bookings succeed again."""
@@ -190,6 +194,8 @@ class Workload:
             # The group includes a worker and its children.
             os.killpg(process.pid, signal.SIGKILL)
             process.wait()
+        for thread in self._threads:
+            thread.join(_WAIT_SECONDS_MAX)
 
 
 def start_all(workloads: list[Workload]) -> None:

@@ -8,6 +8,9 @@ const readline = require("node:readline");
 const [library, key, mode, ...ports] = process.argv.slice(2);
 const addresses = ports.map((port) => ({ host: "127.0.0.1", port: Number(port) }));
 
+// A stopping node closes a connection that has been silent for this long, even between a request's read and its save.
+const SILENCE_MS = 65;
+
 // Both libraries emit `error` for each lost connection, even if no command fails.
 const libraries = {
   async ioredis() {
@@ -36,7 +39,22 @@ const libraries = {
     const session = require("express-session");
     const { RedisStore } = require("connect-redis");
     const secret = "made up for this test";
-    const store = new RedisStore({ client: await connectNodeRedis() });
+    const { ErrorReply } = require("redis");
+    // A save that fails sooner after its read, or with a reply, stays silent and counts as lost.
+    class TimedStore extends RedisStore {
+      get(id, done) {
+        this.readAt = performance.now();
+        this.hasStalled = false;
+        return super.get(id, done);
+      }
+      set(id, data, done) {
+        return super.set(id, data, (error) => {
+          this.hasStalled = error && !(error instanceof ErrorReply) && performance.now() - this.readAt >= SILENCE_MS;
+          done(error);
+        });
+      }
+    }
+    const store = new TimedStore({ client: await connectNodeRedis() });
     const withSession = session({ store, secret, genid: () => key, resave: false, saveUninitialized: false });
     const server = http.createServer((request, response) =>
       withSession(request, response, (error) => {
@@ -56,6 +74,7 @@ const libraries = {
       const [response] = await once(http.get(options), "response");
       const text = (await response.toArray()).join("");
       if (response.statusCode !== 200) throw new Error(`HTTP ${response.statusCode}: ${text}`);
+      if (store.hasStalled) throw new Error("cut off in a stall");
     };
     return { command: book, transaction: book };
   },
