@@ -1,32 +1,41 @@
 """Runs holdfast-doctor and parses its JSON."""
 
+import functools
 import json
-import pathlib
+import os
 import subprocess
-from typing import Any
+
+from servers import doctor_program
+
+# Only catches a hang in a thread, which the timeout of a test does not end.
+_SECONDS_MAX = 1800
+
+program = functools.cache(doctor_program)
 
 
-class Doctor:
-    """One build of the doctor."""
+def search_path():
+    """A value of PATH with which a server or a shell finds it."""
+    return f"{program().parent}{os.pathsep}{os.environ['PATH']}"
 
-    def __init__(self, program: pathlib.Path) -> None:
-        self.program = program
 
-    def run(self, *arguments: object) -> subprocess.CompletedProcess[str]:
-        """Runs it, whatever its exit status."""
-        command = [str(argument) for argument in (self.program, *arguments)]
-        return subprocess.run(command, capture_output=True, text=True, check=False, timeout=120)
+def run(*words, status=0, **environment):
+    """It must exit with `status`, which is one or several."""
+    command, environment = [program(), *map(str, words)], {**os.environ, **environment}
+    done = subprocess.run(command, capture_output=True, text=True, check=False, timeout=_SECONDS_MAX, env=environment)
+    assert done.returncode in ([status] if isinstance(status, int) else status), f"{command}:\n{done.stdout[-2000:]}{done.stderr}"
+    return done
 
-    def output(self, *arguments: object) -> str:
-        """The output of a run that must succeed."""
-        done = self.run(*arguments)
-        assert done.returncode == 0, f"{done.args} ended with {done.returncode}:\n{done.stdout[-2000:]}{done.stderr}"
-        return done.stdout
 
-    def report(self, *arguments: object) -> Any:
-        """The JSON report of a run that must succeed."""
-        return json.loads(self.output(*arguments, "--json"))
+def said(*words, status=0):
+    """All that it prints."""
+    done = run(*words, status=status)
+    return done.stdout + done.stderr
 
-    def history(self, *arguments: object) -> list[Any]:
-        """The changes that `history` lists."""
-        return [json.loads(line) for line in self.output("history", *arguments, "--json").splitlines()]
+
+def report(*words, **settings):
+    return json.loads(run(*words, "--json", **settings).stdout)
+
+
+def history(*words):
+    """The changes that `history` lists."""
+    return [json.loads(line) for line in run("history", *words, "--json").stdout.split("\n") if line]

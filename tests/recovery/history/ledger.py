@@ -17,7 +17,6 @@ for _, command in ipairs(cjson.decode(ARGV[2])) do redis.pcall(unpack(command)) 
 return 1
 """
 FAR_FUTURE_MS = 4_000_000_000_000
-RETRY_SECONDS_MAX = 60
 
 
 def arguments_of(seed: int, step: int) -> list[Any]:
@@ -49,15 +48,14 @@ class Ledger(threading.Thread):
         self.seed = seed
         self.times_ms: dict[int, int] = {}
         self.goal = 0
-        self.is_finished = False
+        self.stopped = threading.Event()
 
     def run(self) -> None:
-        while not self.is_finished:
+        while not self.stopped.wait(0.003):
             step = len(self.times_ms) + 1
             if step <= self.goal:
                 self._write(step)
                 self.times_ms[step] = time.time_ns() // 1_000_000 + 1
-            time.sleep(0.003)
 
     def _write(self, step: int) -> None:
         def is_written() -> bool:
@@ -68,7 +66,7 @@ class Ledger(threading.Thread):
                 return False
             return True
 
-        wait_for(is_written, f"step {step}", RETRY_SECONDS_MAX)
+        wait_for(lambda: is_written() or self.stopped.is_set(), f"step {step}")
 
     def order(self, steps: int) -> None:
         """Has that many more steps written in the background."""

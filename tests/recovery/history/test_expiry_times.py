@@ -7,12 +7,13 @@ import time
 from collections.abc import Iterator
 from pathlib import Path
 
-from doctor import Doctor
+import pytest
+from recovery import doctor
 from servers.clock import SteppingClock
 from servers.flavour import flavour_of
 from servers.group import Node
 from servers.polling import wait_for
-from servers.process import Server, temporary_directory
+from servers.process import Server
 from servers.references import REDIS_8
 from servers.resp3 import Client
 
@@ -25,33 +26,52 @@ LARGE_FIELDS_COUNT = 3000
 LARGE_VALUE = "x" * 1000
 
 
-def run(binary: str, doctor: Doctor, _seed: int) -> str:
-    """Corrects a slow clock, and then a fast one."""
-    for offset_seconds in (-STEP_SECONDS, STEP_SECONDS):
-        directory = temporary_directory("expiry-times")
-        clock = SteppingClock(directory)
-        clock.set(offset_seconds)
-        options = ("--holdfast-files-dir", str(directory), "--holdfast-replica-format", "8.8")
-        with Node(binary, 0, options, directory=directory / "data", environment=clock.environment()) as node:
-            wait_for(lambda: node.call("SET", "before", 1, "EX", TTL_SECONDS), "the first write")
-            clock.set(0)
-            at_ms = (int(time.time()) + TTL_SECONDS) * 1000
-            write(node, "first", at_ms)
-            # At once, so that only the log can have the step.
-            node.kill()
-            node.start()
-            wait_for(lambda: node.call("EXISTS", "before"), "the key from before the step")
-            expect(node, "first", at_ms)
-            distance_seconds = int(node.info()["clock_distance_ms"]) / 1000
-            assert abs(distance_seconds + offset_seconds) < 60, distance_seconds
-            check_change_stream(node, at_ms)
-            check_redis(node, at_ms)
-            check_files(binary, doctor, node, at_ms)
-            check_undo(doctor, node, at_ms)
-            check_long_gap(node, clock)
-        check_copy_of_redis(binary, clock, offset_seconds)
-        shutil.rmtree(directory)
-    return "replicas, exports, imports and restores have the true expiry times after steps in both directions"
+@pytest.fixture(params=[-STEP_SECONDS, STEP_SECONDS], ids=["slow", "fast"])
+def offset_seconds(request):
+    return request.param
+
+
+@pytest.fixture
+def clock(files, offset_seconds):
+    """A clock that is wrong until the test corrects it."""
+    clock = SteppingClock(files)
+    clock.set(offset_seconds)
+    return clock
+
+
+def test_replicas_files_and_restores_have_the_true_times(server, files, clock, offset_seconds):
+    options = ("--holdfast-files-dir", str(files), "--holdfast-replica-format", "8.8")
+    with Node(server, 0, options, directory=files / "data", environment=clock.environment()) as node:
+        wait_for(lambda: node.call("SET", "before", 1, "EX", TTL_SECONDS), "the first write")
+        clock.set(0)
+        at_ms = (int(time.time()) + TTL_SECONDS) * 1000
+        write(node, "first", at_ms)
+        # At once, so that only the log can have the step.
+        node.kill()
+        node.start()
+        wait_for(lambda: node.call("EXISTS", "before"), "the key from before the step")
+        expect(node, "first", at_ms)
+        assert abs(int(node.info()["clock_distance_ms"]) / 1000 + offset_seconds) < 60
+        check_change_stream(node, at_ms)
+        check_redis(node, at_ms)
+        check_files(server, node, at_ms)
+        check_undo(node, at_ms)
+        check_long_gap(node, clock)
+
+
+def test_a_copy_that_was_made_by_a_wrong_clock_gets_the_times_of_its_primary(server, clock):
+    at_ms = (int(time.time()) + TTL_SECONDS) * 1000
+    with redis_with() as redis, Node(server, environment=clock.environment()) as node:
+        write(redis, "copied", at_ms)
+        with Client(redis.port) as client:
+            client("CONFIG", "SET", "repl-diskless-sync-delay", 0)
+        wait_for(lambda: node.call("REPLICAOF", "127.0.0.1", redis.port), "REPLICAOF")
+        wait_for(lambda: node.info()["master_link_status"] == "up", "the full sync")
+        clock.set(0)
+        wait_for(lambda: abs(node.call("PEXPIRETIME", "copied:key") - at_ms) < MARGIN_MS, "another full sync")
+        wait_for(lambda: node.info()["master_link_status"] == "up", "its end")
+        node.call("REPLICAOF", "NO", "ONE")
+        expect(node, "copied", at_ms)
 
 
 def write(server: Server, prefix: str, at_ms: int) -> None:
@@ -114,15 +134,15 @@ def check_redis(node: Node, at_ms: int) -> None:
         expect(redis, "streamed", at_ms)
 
 
-def check_files(binary: str, doctor: Doctor, node: Node, at_ms: int) -> None:
+def check_files(binary: str, node: Node, at_ms: int) -> None:
     """Each kind of file gives them to Redis, and to a Holdfast whose log has another time."""
     files = node.directory.parent
     node.call("HOLDFAST", "EXPORT", "exported.rdb", "TARGET", "8.8")
     wait_for(lambda: (files / "exported.rdb").exists(), "the export")
     wait_for(lambda: node.call("SAVE"), "a snapshot")
     shutil.copy(node.directory / "dump.rdb", files / "snapshot.rdb")
-    doctor.output("convert", files / "snapshot.rdb", "--to", "rdb12", "--output", files / "converted.rdb")
-    doctor.output("restore", node.directory, "--output", files / "restored.rdb")
+    doctor.run("convert", files / "snapshot.rdb", "--to", "rdb12", "--output", files / "converted.rdb")
+    doctor.run("restore", node.directory, "--output", files / "restored.rdb")
     subprocess.run(["redis-cli", "-p", str(node.port), "--rdb", files / "fetched.rdb"], check=True, capture_output=True)
     for name in ("exported.rdb", "converted.rdb", "restored.rdb", "fetched.rdb"):
         with redis_with(files / name) as redis:
@@ -138,29 +158,12 @@ def check_files(binary: str, doctor: Doctor, node: Node, at_ms: int) -> None:
     expect(node, "first", at_ms)
 
 
-def check_undo(doctor: Doctor, node: Node, at_ms: int) -> None:
+def check_undo(node: Node, at_ms: int) -> None:
     """Both ways to undo a flush keep them."""
     for way in ("--before-flush", "--skip-flush"):
         node.call("FLUSHALL")
-        doctor.output("restore", node.directory, way, "--pattern", "first:*", "--into", f"redis://{node.address}")
+        doctor.run("restore", node.directory, way, "--pattern", "first:*", "--into", f"redis://{node.address}")
         expect(node, "first", at_ms)
-
-
-def check_copy_of_redis(binary: str, clock: SteppingClock, offset_seconds: int) -> None:
-    """A copy that was made by a wrong clock has the primary's expiry times after the correction."""
-    clock.set(offset_seconds)
-    at_ms = (int(time.time()) + TTL_SECONDS) * 1000
-    with redis_with() as redis, Node(binary, environment=clock.environment()) as node:
-        write(redis, "copied", at_ms)
-        with Client(redis.port) as client:
-            client("CONFIG", "SET", "repl-diskless-sync-delay", 0)
-        wait_for(lambda: node.call("REPLICAOF", "127.0.0.1", redis.port), "REPLICAOF")
-        wait_for(lambda: node.info()["master_link_status"] == "up", "the full sync")
-        clock.set(0)
-        wait_for(lambda: abs(node.call("PEXPIRETIME", "copied:key") - at_ms) < MARGIN_MS, "another full sync")
-        wait_for(lambda: node.info()["master_link_status"] == "up", "its end")
-        node.call("REPLICAOF", "NO", "ONE")
-        expect(node, "copied", at_ms)
 
 
 def check_long_gap(node: Node, clock: SteppingClock) -> None:

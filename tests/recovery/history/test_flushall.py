@@ -1,53 +1,48 @@
-"""At default settings, every key comes back after a FLUSHALL and ten more snapshots."""
+"""At the history's default settings, every key comes back after a FLUSHALL and ten more snapshots."""
 
-import itertools
 import threading
-import time
 from concurrent.futures import ThreadPoolExecutor
 
-from doctor import Doctor
-from moments import save
-from servers.group import Group
+from recovery import doctor
+from servers.polling import wait_for
 
-ACCOUNTS = 2000
-SNAPSHOTS = 10
+from .snapshots import save
+
+ACCOUNTS = {f"acct:{number}": str(number * 7) for number in range(2000)}
+SNAPSHOTS_COUNT = 10
 
 
-def run(binary: str, doctor: Doctor, _seed: int) -> str:
-    """Runs the trial, and says what came back."""
-    with Group(binary) as cluster, ThreadPoolExecutor(1) as pool:
-        client = cluster.leader().redis_py()
-        accounts = {f"acct:{number}": str(number * 7) for number in range(ACCOUNTS)}
-        client.mset(accounts)
-        stop = threading.Event()
-        writing = pool.submit(write_steadily, cluster, stop)
+def test_one_command_undoes_a_flushall_under_load(start_group):
+    cluster = start_group("--holdfast-election-timeout-ms", 3000)
+    client, writer = cluster.leader().redis_py(), cluster.nodes[0].redis_py()
+    events, stop = [], threading.Event()
+
+    def write_steadily():
+        while not stop.wait(0.002):
+            writer.set(f"event:{len(events)}", len(events))
+            events.append(f"event:{len(events)}")
+
+    def await_events(count):
+        goal = len(events) + count
+        wait_for(lambda: len(events) >= goal or writing.done(), "the steady writes")
+
+    client.mset(ACCOUNTS)
+    with ThreadPoolExecutor(1) as pool:
+        writing = pool.submit(write_steadily)
         try:
-            time.sleep(0.3)
+            await_events(40)
             client.flushall()
             client.set("later", "stays")
-            for _ in range(SNAPSHOTS):
-                time.sleep(0.05)
+            for _ in range(SNAPSHOTS_COUNT):
+                await_events(5)
                 for node in cluster.nodes:
-                    save(node.redis_py())
-            data, url = cluster.followers()[0].directory, f"redis://127.0.0.1:{cluster.nodes[0].port}"
-            changes = doctor.history(data, "acct:7")
-            assert [change["command"][0] for change in changes] == ["MSET", "FLUSHALL"], changes
-            doctor.output("restore", data, "--before-flush", "--into", url)
+                    save(node)
+            data = cluster.followers()[0].directory
+            assert [change["command"][0] for change in doctor.history(data, "acct:7")] == ["MSET", "FLUSHALL"]
+            doctor.run("restore", data, "--before-flush", "--into", f"redis://{cluster.nodes[0].address}")
         finally:
             stop.set()
-        written = writing.result()
-        assert client.mget(list(accounts)) == list(accounts.values()), "an account did not come back"
-        assert client.get("later") == "stays"
-        missing = {f"event:{number}" for number in range(written)} - set(client.keys("event:*"))
-        assert not missing, f"missing: {sorted(missing)}"
-    return f"{ACCOUNTS} accounts and {written} steady writes are there after {SNAPSHOTS} more snapshots"
-
-
-def write_steadily(cluster: Group, stop: threading.Event) -> int:
-    """Writes a new key every few milliseconds, and returns how many."""
-    client = cluster.nodes[0].redis_py()
-    for number in itertools.count():
-        if stop.wait(0.002):
-            break
-        client.set(f"event:{number}", number)
-    return number
+    writing.result()
+    assert client.mget(list(ACCOUNTS)) == list(ACCOUNTS.values())
+    assert client.get("later") == "stays"
+    assert set(events) - set(client.keys("event:*")) == set()
