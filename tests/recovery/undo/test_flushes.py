@@ -1,13 +1,15 @@
 """`--before-flush` and `--skip-flush`: which flush is undone, and what becomes of the writes after it."""
 
 import json
+import re
 import threading
 from concurrent.futures import ThreadPoolExecutor
 
-from case import Case, reasons, run_lines
+from recovery import doctor
 from servers.polling import wait_for
 
-SKIP = ("--skip-flush", "--pattern", "*")
+from .scene import SKIP, reasons, run_lines
+
 # For each key: its commands before the flush, those after it, and why it cannot be repaired.
 WRITES = {
     "untouched": ("SET K 1", "PING", None),
@@ -40,116 +42,118 @@ WRITES = {
 }
 
 
-class Flushes(Case):
-    def test_only_the_flushed_database_returns_but_a_file_has_all(self):
-        client, third = self.start(), self.connect(db=3)
-        client.rpush("payouts", "pay-1")
-        run_lines(third, "SET report 1", "FLUSHDB")
-        client.lpop("payouts")
-        self.predicted("--before-flush")
-        self.assertEqual((client.keys(), third.keys()), ([], [b"report"]))
-        written = self.run_doctor("restore", self.directory, "--before-flush", "--output", self.folder() / "all.rdb")
-        self.assertIn("2 keys written", written.stdout)
+def test_only_the_flushed_database_returns_but_a_file_has_all(scene, client, files):
+    third = scene.connect(db=3)
+    client.rpush("payouts", "pay-1")
+    run_lines(third, "SET report 1", "FLUSHDB")
+    client.lpop("payouts")
+    scene.predicted("--before-flush")
+    assert (client.keys(), third.keys()) == ([], [b"report"])
+    written = doctor.run("restore", scene.directory, "--before-flush", "--output", files / "all.rdb")
+    assert "2 keys written" in written.stdout
 
-    def test_flushes_that_removed_nothing_are_passed_over(self):
-        client = self.start()
-        run_lines(client, "SET a 1", "FLUSHDB", "SAVE", "FLUSHALL", "SET b 1", "FLUSHALL")
-        failed = self.doctor("now", "--before-flush", "--pattern", "c", status=4)
-        self.assertIn("no selected key was removed", failed.stderr)
-        self.predicted("--before-flush", "--pattern", "a")
-        self.assertEqual(client.keys(), [b"a"])
 
-    def test_an_earlier_flush_is_named_with_the_flags_that_undo_both(self):
-        client = self.start()
-        run_lines(client, "SET a 100", "FLUSHALL", "INCRBY a 5", "SET b 1", "FLUSHALL", "INCR a", "INCR b")
-        for options in (SKIP, ["--before-flush"]):
-            self.assertIn("a was removed by", self.run_doctor("restore", self.directory, "--into", self.url, *options, status=4).stderr)
-        report = json.loads(self.doctor("now", *SKIP, "--dry-run", "--json").stdout)
-        self.predicted(*SKIP, *report["warnings"][0].split("`")[1].split())
-        self.assertEqual(client.mget("a", "b"), [b"106", b"2"])
+def test_flushes_that_removed_nothing_are_passed_over(scene, client):
+    run_lines(client, "SET a 1", "FLUSHDB", "SAVE", "FLUSHALL", "SET b 1", "FLUSHALL")
+    failed = scene.restore("now", "--before-flush", "--pattern", "c", status=4)
+    assert "no selected key was removed" in failed.stderr
+    scene.predicted("--before-flush", "--pattern", "a")
+    assert client.keys() == [b"a"]
 
-    def test_an_earlier_flush_is_a_failure_until_its_keys_are_back(self):
-        client = self.start()
-        run_lines(client, "MSET a 1 b 1", "FLUSHALL")
-        client.pipeline().set("b", 2).flushall().execute()
-        report = self.predicted("--before-flush", status=1)
-        self.assertRegex(report["missing"][0], "^1 keys that the flush")
-        self.predicted("--before-flush", "--pattern", "a")
-        client.flushall()
-        self.predicted("--before-flush")
-        self.assertEqual(client.mget("a", "b"), [b"1", b"2"])
 
-    def test_a_key_that_has_outlived_its_old_ttl_is_named(self):
-        client = self.start()
-        client.pipeline().psetex("a", 500, 100).psetex("b", 500, 100).flushall().incr("a").incr("b").psetex("timer", 600, 1).execute()
-        wait_for(lambda: not client.exists("timer"), "the expiry")
-        client.incr("b")
-        self.assertEqual(reasons(self.predicted(*SKIP, status=1)), dict.fromkeys("ab", "outlived"))
+def test_an_earlier_flush_is_named_with_the_flags_that_undo_both(scene, client):
+    run_lines(client, "SET a 100", "FLUSHALL", "INCRBY a 5", "SET b 1", "FLUSHALL", "INCR a", "INCR b")
+    for options in (SKIP, ["--before-flush"]):
+        assert "a was removed by" in doctor.run("restore", scene.directory, "--into", scene.url, *options, status=4).stderr
+    report = json.loads(scene.restore("now", *SKIP, "--dry-run", "--json").stdout)
+    scene.predicted(*SKIP, *report["warnings"][0].split("`")[1].split())
+    assert client.mget("a", "b") == [b"106", b"2"]
 
-    def test_each_key_is_as_without_the_flush_or_left_alone_and_named(self):
-        client, unflushed = self.start("--enable-debug-command", "yes"), self.connect(db=1)
-        for phase in (0, 1):
-            client.flushdb()
-            for key, writes in WRITES.items():
-                lines = writes[phase].replace(" K", f" {key}").split("; ")
-                run_lines(client, *lines)
-                run_lines(unflushed, *([] if writes[2] else lines))
-        conflicts = {key: writes[2] for key, writes in WRITES.items() if writes[2]} | {"op": "overwritten"}
 
-        def contents(of, key):
-            return of.execute_command("DEBUG", "DIGEST-VALUE", key), of.pexpiretime(key)
+def test_an_earlier_flush_is_a_failure_until_its_keys_are_back(scene, client):
+    run_lines(client, "MSET a 1 b 1", "FLUSHALL")
+    client.pipeline().set("b", 2).flushall().execute()
+    report = scene.predicted("--before-flush", status=1)
+    assert re.search("^1 keys that the flush", report["missing"][0])
+    scene.predicted("--before-flush", "--pattern", "a")
+    client.flushall()
+    scene.predicted("--before-flush")
+    assert client.mget("a", "b") == [b"1", b"2"]
 
-        want = {key: contents(client if key in conflicts else unflushed, key) for key in WRITES}
-        for _ in range(2):
-            self.assertEqual(reasons(self.predicted(*SKIP, status=1)), conflicts)
-            self.assertEqual({key: contents(client, key) for key in WRITES}, want)
 
-    def test_a_repair_needs_a_pattern_and_sees_once_records_outside_it(self):
-        client = self.start()
-        run_lines(client, "ONCE op 600000 INCR acct:1", "SET acct:2 100", "SAVE")
-        client.pipeline().incr("acct:2").flushall().incrby("acct:2", 4).execute()
-        run_lines(client, "ONCE op 600000 INCR acct:1")
-        self.assertIn("logout", self.doctor("now", "--skip-flush", status=2).stderr)
-        report = self.predicted("--skip-flush", "--pattern", "acct:*", status=1)
-        self.assertEqual(reasons(report), {"acct:1": "repeated-once"})
-        self.assertIn("1 flushed ONCE records are not selected", report["warnings"][-1])
-        self.assertEqual(client.mget("acct:1", "acct:2"), [b"1", b"105"])
-        client.swapdb(0, 1)
-        self.assertIn("swaps a flushed database", self.doctor("now", *SKIP, status=4).stderr)
+def test_a_key_that_has_outlived_its_old_ttl_is_named(scene, client):
+    client.pipeline().psetex("a", 500, 100).psetex("b", 500, 100).flushall().incr("a").incr("b").psetex("timer", 600, 1).execute()
+    wait_for(lambda: not client.exists("timer"), "the expiry")
+    client.incr("b")
+    assert reasons(scene.predicted(*SKIP, status=1)) == dict.fromkeys("ab", "outlived")
 
-    def test_a_repair_needs_transactions(self):
-        client = self.start()
-        run_lines(client, "ACL SETUSER narrow on nopass ~* +@all -multi", "SET a 100", "FLUSHALL", "INCR a")
-        self.assertIn("NOPERM", self.doctor("now", *SKIP, "--user", "narrow", status=4).stdout)
-        self.assertEqual(client.get("a"), b"1")
 
-    def test_a_write_that_the_log_lacks_is_not_overwritten(self):
-        client, backup = self.start(), self.folder() / "backup"
-        run_lines(client, "MSET a 100 b 100 c 100", "FLUSHALL", "INCR a", "INCR c")
-        self.run_doctor("backup", self.directory, "--to", backup)
-        run_lines(client, "INCR a", "INCR b")
-        self.directory = backup
-        self.assertEqual(reasons(self.predicted(*SKIP, status=1)), dict.fromkeys("ab", "changed-meanwhile"))
-        self.assertEqual(client.mget("a", "b", "c"), [b"2", b"1", b"101"])
+def test_each_key_is_as_without_the_flush_or_left_alone_and_named(scene, client):
+    unflushed = scene.connect(db=1)
+    for phase in (0, 1):
+        client.flushdb()
+        for key, writes in WRITES.items():
+            lines = writes[phase].replace(" K", f" {key}").split("; ")
+            run_lines(client, *lines)
+            run_lines(unflushed, *([] if writes[2] else lines))
+    conflicts = {key: writes[2] for key, writes in WRITES.items() if writes[2]} | {"op": "overwritten"}
 
-    def test_no_increment_is_lost_or_doubled_during_a_repair(self):
-        client, stop, names = self.start(), threading.Event(), [f"acct:{number}" for number in range(20)]
-        client.mset(dict.fromkeys(names, 1_000_000))
-        client.flushall()
+    def contents(of, key):
+        return of.execute_command("DEBUG", "DIGEST-VALUE", key), of.pexpiretime(key)
 
-        def increment():
-            count = 0
-            while not stop.wait(0.001):
-                client.incr(names[count % len(names)])
-                count += 1
-            return count
+    want = {key: contents(client if key in conflicts else unflushed, key) for key in WRITES}
+    for _ in range(2):
+        assert reasons(scene.predicted(*SKIP, status=1)) == conflicts
+        assert {key: contents(client, key) for key in WRITES} == want
 
-        with ThreadPoolExecutor(1) as pool:
-            writing = pool.submit(increment)
-            try:
-                wait_for(lambda: client.dbsize() == len(names), "all keys")
-                self.doctor("now", *SKIP, status=(0, 1))
-            finally:
-                stop.set()
-        self.predicted(*SKIP)
-        self.assertEqual(sum(map(int, client.mget(names))), 20_000_000 + writing.result())
+
+def test_a_repair_needs_a_pattern_and_sees_once_records_outside_it(scene, client):
+    run_lines(client, "ONCE op 600000 INCR acct:1", "SET acct:2 100", "SAVE")
+    client.pipeline().incr("acct:2").flushall().incrby("acct:2", 4).execute()
+    run_lines(client, "ONCE op 600000 INCR acct:1")
+    assert "logout" in scene.restore("now", "--skip-flush", status=2).stderr
+    report = scene.predicted("--skip-flush", "--pattern", "acct:*", status=1)
+    assert reasons(report) == {"acct:1": "repeated-once"}
+    assert "1 flushed ONCE records are not selected" in report["warnings"][-1]
+    assert client.mget("acct:1", "acct:2") == [b"1", b"105"]
+    client.swapdb(0, 1)
+    assert "swaps a flushed database" in scene.restore("now", *SKIP, status=4).stderr
+
+
+def test_a_repair_needs_transactions(scene, client):
+    run_lines(client, "ACL SETUSER narrow on nopass ~* +@all -multi", "SET a 100", "FLUSHALL", "INCR a")
+    assert "NOPERM" in scene.restore("now", *SKIP, "--user", "narrow", status=4).stdout
+    assert client.get("a") == b"1"
+
+
+def test_a_write_that_the_log_lacks_is_not_overwritten(scene, client, files):
+    backup = files / "backup"
+    run_lines(client, "MSET a 100 b 100 c 100", "FLUSHALL", "INCR a", "INCR c")
+    doctor.run("backup", scene.directory, "--to", backup)
+    run_lines(client, "INCR a", "INCR b")
+    scene.directory = backup
+    assert reasons(scene.predicted(*SKIP, status=1)) == dict.fromkeys("ab", "changed-meanwhile")
+    assert client.mget("a", "b", "c") == [b"2", b"1", b"101"]
+
+
+def test_no_increment_is_lost_or_doubled_during_a_repair(scene, client):
+    stop, names = threading.Event(), [f"acct:{number}" for number in range(20)]
+    client.mset(dict.fromkeys(names, 1_000_000))
+    client.flushall()
+
+    def increment():
+        count = 0
+        while not stop.wait(0.001):
+            client.incr(names[count % len(names)])
+            count += 1
+        return count
+
+    with ThreadPoolExecutor(1) as pool:
+        writing = pool.submit(increment)
+        try:
+            wait_for(lambda: client.dbsize() == len(names), "all keys")
+            scene.restore("now", *SKIP, status=(0, 1))
+        finally:
+            stop.set()
+    scene.predicted(*SKIP)
+    assert sum(map(int, client.mget(names))) == 20_000_000 + writing.result()

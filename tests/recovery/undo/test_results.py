@@ -1,139 +1,143 @@
 """What a restore finds besides its own keys: newer keys, ONCE records, doubtful transactions, indexes and shards."""
 
 import json
+import re
 
-from case import Case, reasons, run_lines
-from flushes import SKIP
-from interceptor import intercepting
-from servers.shards import Deployment, slot_of_tag
+from servers.shards import slot_of_tag
+
+from .interceptor import intercepting
+from .scene import SKIP, mark_time, reasons, run_lines
 
 # Ways to record that a transfer has been received.
 GUARDS = ["SADD K 7", "HSETNX K 7 1", "HSETEX K EX 5000 FIELDS 1 7 1", "SET K:7 1 NX", "ZADD K NX 1 7", "SETBIT K 7 1", "BF.ADD K 7"]
 GUARDS += ["XADD K 7-0 f v"]
 
 
-class Results(Case):
-    def pipe(self, *lines: str) -> None:
-        """Sends the commands in one write, so that they tend to share a log entry."""
-        pipeline = self.connect().pipeline(transaction=False)
-        # A queued command has another reply than its callback expects.
-        pipeline.response_callbacks.clear()
-        run_lines(pipeline, *lines)
-        pipeline.execute()
+def pipe(scene, *lines):
+    """Sends the commands in one write, so that they tend to share a log entry."""
+    pipeline = scene.connect().pipeline(transaction=False)
+    # A queued command has another reply than its callback expects.
+    pipeline.response_callbacks.clear()
+    run_lines(pipeline, *lines)
+    pipeline.execute()
 
-    def test_newer_keys_are_named_and_deleted_on_request(self) -> None:
-        client, other = self.start(), self.connect(db=2)
-        transfer = ("MULTI", "ONCE transfer 600000", "DECRBY acct:a 30", "INCRBY acct:b 30", "EXEC")
-        client.set("acct:a", 100)
-        then = ("--to-time", self.moment())
-        self.pipe(*transfer, "ONCE unrelated 600000 INCR visits", "CHANGES CREATE feed PREFIX acct:")
-        other.rpush("list", 1)
-        newer = ["acct:b", "transfer", "unrelated", "visits", "list"]
-        self.assertEqual(reasons(self.predicted(*then, "--replace")), {"acct:a": "replaced"} | dict.fromkeys(newer, "created-since"))
-        self.assertEqual(reasons(self.predicted(*then, "--replace", "--type", "list", "--db", 2)), {"list": "created-since"})
-        self.assertEqual(reasons(self.predicted(*then, "--exact", "--pattern", "acct:*")), {"acct:b": "deleted", "transfer": "undone-once"})
-        self.assertEqual(reasons(self.predicted(*then, "--exact")), dict.fromkeys(newer[1:], "deleted"))
-        self.assertEqual((sorted(client.keys()), other.keys()), ([b"acct:a", b"feed"], []))
-        self.pipe(*transfer)
-        self.assertEqual(client.mget("acct:a", "acct:b"), [b"70", b"30"])
 
-    def test_exact_fails_if_a_restored_key_changes_before_the_end(self) -> None:
-        client = self.start()
-        run_lines(client, "MSET changed 100 deleted 100 same 100", "SET ttl 100 EX 5000", "SETRANGE large 3000000 x")
-        moment = self.moment()
-        client.set("surplus", 1)
-        writes = ("INCR changed", "DEL deleted", "PERSIST ttl", "SETRANGE large 0 y")
-        # The doctor deletes keys once it has written all others.
-        with intercepting(self.server.port, b"UNLINK", lambda: run_lines(client, *writes)) as url:
-            report = json.loads(self.doctor(moment, "--exact", "--json", url=url, status=1).stdout)
-        written = dict.fromkeys(["changed", "deleted", "ttl", "large"], "written-meanwhile")
-        self.assertEqual(reasons(report), written | {"surplus": "deleted"})
-        self.doctor(moment, "--exact")
-        self.assertEqual(client.mget("changed", "deleted"), [b"100", b"100"])
+def test_newer_keys_are_named_and_deleted_on_request(scene, client):
+    other = scene.connect(db=2)
+    transfer = ("MULTI", "ONCE transfer 600000", "DECRBY acct:a 30", "INCRBY acct:b 30", "EXEC")
+    client.set("acct:a", 100)
+    then = ("--to-time", mark_time())
+    pipe(scene, *transfer, "ONCE unrelated 600000 INCR visits", "CHANGES CREATE feed PREFIX acct:")
+    other.rpush("list", 1)
+    newer = ["acct:b", "transfer", "unrelated", "visits", "list"]
+    assert reasons(scene.predicted(*then, "--replace")) == {"acct:a": "replaced"} | dict.fromkeys(newer, "created-since")
+    assert reasons(scene.predicted(*then, "--replace", "--type", "list", "--db", 2)) == {"list": "created-since"}
+    assert reasons(scene.predicted(*then, "--exact", "--pattern", "acct:*")) == {"acct:b": "deleted", "transfer": "undone-once"}
+    assert reasons(scene.predicted(*then, "--exact")) == dict.fromkeys(newer[1:], "deleted")
+    assert (sorted(client.keys()), other.keys()) == ([b"acct:a", b"feed"], [])
+    pipe(scene, *transfer)
+    assert client.mget("acct:a", "acct:b") == [b"70", b"30"]
 
-    def test_exact_keeps_to_its_database_and_needs_scan(self) -> None:
-        client, other = self.start(), self.connect(db=5)
-        run_lines(client, "ACL SETUSER blind on nopass ~* +@all -scan", "SET a 1")
-        moment = self.moment()
-        run_lines(client, "MSET a 2 b 2")
-        other.set("c", 3)
-        self.assertIn("NOPERM", self.doctor(moment, "--exact", "--user", "blind", status=4).stdout)
-        self.doctor(moment, "--exact", "--db", 0, url=f"{self.url}/5")
-        self.assertEqual((client.mget("a", "b"), other.keys()), ([b"2", b"2"], [b"a"]))
-        self.assertIn("cannot list the keys", self.doctor(moment, "--replace", "--user", "blind").stdout)
 
-    def test_exact_sees_every_partition_of_a_large_state(self) -> None:
-        client = self.start()
-        client.eval("for n = 1, 30 do redis.call('SETRANGE', 'old' .. n, 500000, 'x') end", 0)
-        moment = self.moment()
-        client.mset({f"{number:01000}": 1 for number in range(1500)})
-        done = self.doctor(moment, "--exact", "--memory", "16M", TMPDIR=str(self.folder()))
-        self.assertRegex(done.stdout, "(?s)partitions.*1500 keys that were created since were deleted")
-        self.assertEqual((client.dbsize(), len(client.keys("old*"))), (30, 30))
+def test_exact_fails_if_a_restored_key_changes_before_the_end(scene, client):
+    run_lines(client, "MSET changed 100 deleted 100 same 100", "SET ttl 100 EX 5000", "SETRANGE large 3000000 x")
+    moment = mark_time()
+    client.set("surplus", 1)
+    writes = ("INCR changed", "DEL deleted", "PERSIST ttl", "SETRANGE large 0 y")
+    # The doctor deletes keys once it has written all others.
+    with intercepting(scene.server.port, b"UNLINK", lambda: run_lines(client, *writes)) as url:
+        report = json.loads(scene.restore(moment, "--exact", "--json", url=url, status=1).stdout)
+    written = dict.fromkeys(["changed", "deleted", "ttl", "large"], "written-meanwhile")
+    assert reasons(report) == written | {"surplus": "deleted"}
+    scene.restore(moment, "--exact")
+    assert client.mget("changed", "deleted") == [b"100", b"100"]
 
-    def test_other_shards_are_named_and_left_alone(self) -> None:
-        with Deployment(self.binary, 2, nodes_count=1) as deployment:
-            one, two = deployment.nodes
-            two.call("SET", "scratch", 1)
-            two.call("DEL", "scratch")
-            alone = self.moment()
-            deployment.add(deployment.groups[1:], "NOREBALANCE")
-            deployment.shard("MOVE", slot_of_tag("theirs"), slot_of_tag("theirs"), 2)
-            deployment.await_plans()
-            moment = self.moment()
-            one.call("SET", "mine", 1)
-            two.call("SET", "theirs", 1)
-            self.directory, self.url = two.directory, f"redis://{two.address}"
-            self.assertIn("keys of all shards", self.doctor(alone, "--exact", status=4).stdout)
-            self.directory = one.directory
-            one.call("FLUSHALL")
-            self.assertIn("the keys of shard 2 are not restored", self.doctor("now", "--before-flush").stdout)
-            self.assertEqual(reasons(self.predicted("--to-time", moment, "--exact")), {"mine": "deleted"})
-            self.assertEqual(two.call("KEYS", "*"), ["theirs"])
 
-    def test_a_repeated_transaction_is_in_doubt_but_not_its_neighbors(self) -> None:
-        client = self.start()
+def test_exact_keeps_to_its_database_and_needs_scan(scene, client):
+    other = scene.connect(db=5)
+    run_lines(client, "ACL SETUSER blind on nopass ~* +@all -scan", "SET a 1")
+    moment = mark_time()
+    run_lines(client, "MSET a 2 b 2")
+    other.set("c", 3)
+    assert "NOPERM" in scene.restore(moment, "--exact", "--user", "blind", status=4).stdout
+    scene.restore(moment, "--exact", "--db", 0, url=f"{scene.url}/5")
+    assert (client.mget("a", "b"), other.keys()) == ([b"2", b"2"], [b"a"])
+    assert "cannot list the keys" in scene.restore(moment, "--replace", "--user", "blind").stdout
 
-        def transfers(transfer: str, payee: str) -> list[str]:
-            guards = [guard.replace("7", transfer).replace(" K", f" seen{n}") for n, guard in enumerate(GUARDS)]
-            return [line for n, guard in enumerate(guards) for line in ("MULTI", f"INCRBY acct:{payee}{n} 30", guard, "EXEC")]
 
-        twice, again, once = ([f"acct:{payee}{n}" for n in range(len(GUARDS))] for payee in ("twice", "again", "once"))
-        client.mset(dict.fromkeys(twice + again + once, 100))
-        self.pipe(*transfers("7", "twice"), "FLUSHALL")
-        first_flush = ("--to-time", self.moment())
-        self.pipe(*transfers("7", "twice"), *transfers("8", "once"), *transfers("9", "again"), "FLUSHALL", *transfers("9", "again"))
-        for _ in range(2):
-            report = self.predicted(*first_flush, "--skip-flush", "--pattern", "acct:*", status=1)
-            self.assertEqual(reasons(report), dict.fromkeys(twice + again, "in-doubt"))
-            self.assertEqual((set(client.mget(once)), set(client.mget(again))), ({b"130"}, {b"30"}))
-        self.predicted(*first_flush, "--skip-flush", "--pattern", "acct:twice*", "--accept-doubt")
-        self.assertEqual(set(client.mget(twice)), {b"160"})
+def test_exact_sees_every_partition_of_a_large_state(scene, client, files):
+    client.eval("for n = 1, 30 do redis.call('SETRANGE', 'old' .. n, 500000, 'x') end", 0)
+    moment = mark_time()
+    client.mset({f"{number:01000}": 1 for number in range(1500)})
+    done = scene.restore(moment, "--exact", "--memory", "16M", TMPDIR=str(files))
+    assert re.search("(?s)partitions.*1500 keys that were created since were deleted", done.stdout)
+    assert (client.dbsize(), len(client.keys("old*"))) == (30, 30)
 
-    def test_new_keys_and_every_job_of_a_queue_can_be_in_doubt(self) -> None:
-        run_lines(self.start(), 'JSON.SET seen $ {"old":1}', "RPUSH jobs 1", "MSET a 1 b 1 c 1", "FLUSHALL", "JSON.SET seen $ {}")
-        self.pipe("RPUSH jobs 2 3")
-        for guard, key in [("JSON.SET seen $.old 1 NX", "new"), ("LPOP jobs", "a"), ("LPOP jobs", "b"), ("JSON.SET seen $.x 1 NX", "c")]:
-            self.pipe("MULTI", guard, f"INCR {key}", "EXEC")
-        named = dict.fromkeys(["new", "a", "b"], "in-doubt") | dict.fromkeys(["seen", "jobs"], "overwritten")
-        self.assertEqual(reasons(self.predicted(*SKIP, status=1)), named)
 
-    def test_indexes_return_and_unread_changes_are_named(self) -> None:
-        client = self.start()
-        run_lines(client, "FT.CREATE logins PREFIX 1 login: SCHEMA user TAG", "CHANGES CREATE audit PREFIX login:", "HSET login:a user ann")
-        for options in (["--before-flush"], SKIP):
-            run_lines(client, "XGROUP CREATE audit warehouse 0", "XGROUP CREATE audit done $", "FLUSHALL")
-            report = self.predicted(*options, status=1)
-            self.assertEqual(report["into"]["indexes"], ["logins"])
-            self.assertRegex(report["warnings"][-1], "change stream audit .*: warehouse$")
-            self.assertEqual(client.ft("logins").search("@user:{ann}").total, 1)
-            report = self.predicted("--before-flush", "--pattern", "login:*")
-            self.assertEqual(report["into"]["indexes"], [])
-            self.assertIn("change stream audit", report["warnings"][-1])
+def test_other_shards_are_named_and_left_alone(scene, start_deployment):
+    deployment = start_deployment(2, size=1)
+    one, two = deployment.nodes
+    two.call("SET", "scratch", 1)
+    two.call("DEL", "scratch")
+    alone = mark_time()
+    deployment.add(deployment.groups[1:], "NOREBALANCE")
+    deployment.shard("MOVE", slot_of_tag("theirs"), slot_of_tag("theirs"), 2)
+    deployment.await_plans()
+    moment = mark_time()
+    one.call("SET", "mine", 1)
+    two.call("SET", "theirs", 1)
+    scene.directory, scene.url = two.directory, f"redis://{two.address}"
+    assert "keys of all shards" in scene.restore(alone, "--exact", status=4).stdout
+    scene.directory = one.directory
+    one.call("FLUSHALL")
+    assert "the keys of shard 2 are not restored" in scene.restore("now", "--before-flush").stdout
+    assert reasons(scene.predicted("--to-time", moment, "--exact")) == {"mine": "deleted"}
+    assert two.call("KEYS", "*") == ["theirs"]
 
-    def test_decimal_balances_are_repaired(self) -> None:
-        client = self.start()
-        run_lines(client, "SET a 100.50", "HSET h f 0.001", "FLUSHALL", "INCRBYDECIMAL a -0.5", "HINCRBYDECIMAL h f 100000000000000000000")
-        for _ in range(2):
-            self.predicted(*SKIP)
-            self.assertEqual((client.get("a"), client.hget("h", "f")), (b"100.00", b"100000000000000000000.001"))
+
+def test_a_repeated_transaction_is_in_doubt_but_not_its_neighbors(scene, client):
+
+    def transfers(transfer: str, payee: str) -> list[str]:
+        guards = [guard.replace("7", transfer).replace(" K", f" seen{n}") for n, guard in enumerate(GUARDS)]
+        return [line for n, guard in enumerate(guards) for line in ("MULTI", f"INCRBY acct:{payee}{n} 30", guard, "EXEC")]
+
+    twice, again, once = ([f"acct:{payee}{n}" for n in range(len(GUARDS))] for payee in ("twice", "again", "once"))
+    client.mset(dict.fromkeys(twice + again + once, 100))
+    pipe(scene, *transfers("7", "twice"), "FLUSHALL")
+    first_flush = ("--to-time", mark_time())
+    pipe(scene, *transfers("7", "twice"), *transfers("8", "once"), *transfers("9", "again"), "FLUSHALL", *transfers("9", "again"))
+    for _ in range(2):
+        report = scene.predicted(*first_flush, "--skip-flush", "--pattern", "acct:*", status=1)
+        assert reasons(report) == dict.fromkeys(twice + again, "in-doubt")
+        assert (set(client.mget(once)), set(client.mget(again))) == ({b"130"}, {b"30"})
+    scene.predicted(*first_flush, "--skip-flush", "--pattern", "acct:twice*", "--accept-doubt")
+    assert set(client.mget(twice)) == {b"160"}
+
+
+def test_new_keys_and_every_job_of_a_queue_can_be_in_doubt(scene, client):
+    run_lines(client, 'JSON.SET seen $ {"old":1}', "RPUSH jobs 1", "MSET a 1 b 1 c 1", "FLUSHALL", "JSON.SET seen $ {}")
+    pipe(scene, "RPUSH jobs 2 3")
+    for guard, key in [("JSON.SET seen $.old 1 NX", "new"), ("LPOP jobs", "a"), ("LPOP jobs", "b"), ("JSON.SET seen $.x 1 NX", "c")]:
+        pipe(scene, "MULTI", guard, f"INCR {key}", "EXEC")
+    named = dict.fromkeys(["new", "a", "b"], "in-doubt") | dict.fromkeys(["seen", "jobs"], "overwritten")
+    assert reasons(scene.predicted(*SKIP, status=1)) == named
+
+
+def test_indexes_return_and_unread_changes_are_named(scene, client):
+    run_lines(client, "FT.CREATE logins PREFIX 1 login: SCHEMA user TAG", "CHANGES CREATE audit PREFIX login:", "HSET login:a user ann")
+    for options in (["--before-flush"], SKIP):
+        run_lines(client, "XGROUP CREATE audit warehouse 0", "XGROUP CREATE audit done $", "FLUSHALL")
+        report = scene.predicted(*options, status=1)
+        assert report["into"]["indexes"] == ["logins"]
+        assert re.search("change stream audit .*: warehouse$", report["warnings"][-1])
+        assert client.ft("logins").search("@user:{ann}").total == 1
+        report = scene.predicted("--before-flush", "--pattern", "login:*")
+        assert report["into"]["indexes"] == []
+        assert "change stream audit" in report["warnings"][-1]
+
+
+def test_decimal_balances_are_repaired(scene, client):
+    run_lines(client, "SET a 100.50", "HSET h f 0.001", "FLUSHALL", "INCRBYDECIMAL a -0.5", "HINCRBYDECIMAL h f 100000000000000000000")
+    for _ in range(2):
+        scene.predicted(*SKIP)
+        assert (client.get("a"), client.hget("h", "f")) == (b"100.00", b"100000000000000000000.001")

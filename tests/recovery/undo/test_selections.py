@@ -1,9 +1,13 @@
 """Restores of some keys, and of keys whose slots have moved."""
 
+import functools
 import json
+import re
 
-from case import Case, run_lines
-from servers.shards import Deployment, slot_of_tag
+from recovery import doctor
+from servers.shards import slot_of_tag
+
+from .scene import mark_time, run_lines
 
 BEFORE_THE_SNAPSHOT = [
     "MSET a 1 moved 2 chain0 3 bits x",
@@ -36,49 +40,48 @@ AFTER_THE_SNAPSHOT = [
 ]
 
 
-class Selections(Case):
-    def restored(self, *options):
-        """The report, and the keys as JSON objects."""
-        file = self.folder() / "keys.json"
-        done = self.run_doctor("restore", self.directory, "--output", file, "--to", "json", "--json", *options)
-        keys = [json.loads(line) for line in file.read_text().splitlines()]
-        return json.loads(done.stdout), sorted(keys, key=lambda key: key["key"])
+def restored(scene, files, *options):
+    """The report, and the keys as JSON objects."""
+    file = files / "keys.json"
+    file.unlink(missing_ok=True)
+    report = doctor.report("restore", scene.directory, "--output", file, "--to", "json", *options)
+    keys = [json.loads(line) for line in file.read_text().splitlines()]
+    return report, sorted(keys, key=lambda key: key["key"])
 
-    def test_each_key_alone_is_as_in_the_whole_state(self):
-        run_lines(self.start(), *BEFORE_THE_SNAPSHOT, "SAVE", *AFTER_THE_SNAPSHOT)
-        _, keys = self.restored()
-        self.assertEqual(len(keys), 19)
-        for key in keys:
-            self.assertEqual(self.restored("--pattern", key["key"], "--db", key["db"])[1], [key])
-        self.assertEqual(self.restored("--pattern", "copied")[0]["effects"], 4)
 
-    def test_keys_return_to_their_shards_from_a_log_with_moves(self):
-        with Deployment(self.binary, 2, nodes_count=1) as deployment:
-            one, two = deployment.nodes
-            deployment.add(deployment.groups[1:], "NOREBALANCE")
-            one.call("EVAL", "for n = 1, 30 do redis.call('SETRANGE', 'large' .. n, 500000, 'x') end", 0)
-            for key in ("stays", "leaves", "returns"):
-                one.call("SET", key, 100)
-            before = self.moment()
-            for key, shard in (("leaves", 2), ("returns", 2), ("returns", 1)):
-                deployment.shard("MOVE", slot_of_tag(key), slot_of_tag(key), shard)
-                deployment.await_plans()
-            self.directory = one.directory
+def test_each_key_alone_is_as_in_the_whole_state(scene, client, files):
+    run_lines(client, *BEFORE_THE_SNAPSHOT, "SAVE", *AFTER_THE_SNAPSHOT)
+    _, keys = restored(scene, files)
+    assert len(keys) == 19
+    for key in keys:
+        assert restored(scene, files, "--pattern", key["key"], "--db", key["db"])[1] == [key]
+    assert restored(scene, files, "--pattern", "copied")[0]["effects"] == 4
 
-            def report(*options):
-                return json.loads(self.run_doctor("restore", self.directory, "--json", *options).stdout)
 
-            spilled = report("--memory", "16M")
-            self.assertGreater(spilled["parts"], 1)
-            self.assertEqual((spilled["keys"], spilled["digest"]), (32, report()["digest"]))
-            narrow = report("--memory", "16M", "--pattern", "*s", "--db", 0)
-            self.assertEqual((narrow["keys"], narrow["parts"]), (2, 1))
-            self.assertRegex(self.run_doctor("history", self.directory, "returns").stdout, "(?s)moved to shard 2.*arrived from shard 2")
-            self.assertNotIn("shard", self.run_doctor("history", self.directory, "stays").stdout)
+def test_keys_return_to_their_shards_from_a_log_with_moves(scene, start_deployment):
+    deployment = start_deployment(2, size=1)
+    one, two = deployment.nodes
+    deployment.add(deployment.groups[1:], "NOREBALANCE")
+    one.call("EVAL", "for n = 1, 30 do redis.call('SETRANGE', 'large' .. n, 500000, 'x') end", 0)
+    for key in ("stays", "leaves", "returns"):
+        one.call("SET", key, 100)
+    before = mark_time()
+    for key, shard in (("leaves", 2), ("returns", 2), ("returns", 1)):
+        deployment.shard("MOVE", slot_of_tag(key), slot_of_tag(key), shard)
+        deployment.await_plans()
+    scene.directory = one.directory
+    report = functools.partial(doctor.report, "restore", scene.directory)
+    spilled = report("--memory", "16M")
+    assert spilled["parts"] > 1
+    assert (spilled["keys"], spilled["digest"]) == (32, report()["digest"])
+    narrow = report("--memory", "16M", "--pattern", "*s", "--db", 0)
+    assert (narrow["keys"], narrow["parts"]) == (2, 1)
+    assert re.search("(?s)moved to shard 2.*arrived from shard 2", doctor.run("history", scene.directory, "returns").stdout)
+    assert "shard" not in doctor.run("history", scene.directory, "stays").stdout
 
-            for node in (one, two):
-                one.call("FLUSHALL")
-                two.call("FLUSHALL")
-                self.url = f"redis://{node.address}"
-                self.assertEqual(self.predicted("--to-time", before, "--pattern", "*s")["into"]["restored"], 3)
-                self.assertEqual((sorted(one.call("KEYS", "*")), two.call("KEYS", "*")), (["returns", "stays"], ["leaves"]))
+    for node in (one, two):
+        one.call("FLUSHALL")
+        two.call("FLUSHALL")
+        scene.url = f"redis://{node.address}"
+        assert scene.predicted("--to-time", before, "--pattern", "*s")["into"]["restored"] == 3
+        assert (sorted(one.call("KEYS", "*")), two.call("KEYS", "*")) == (["returns", "stays"], ["leaves"])
