@@ -1,15 +1,12 @@
 """A sample of each kind of state that the engine declares, and what a node holds of each."""
 
-import json
 import re
 import shutil
 import socket
-import subprocess
 
-from servers import doctor_program, free_port, repository_root
+from recovery import doctor
+from servers import free_port, repository_root
 from servers.polling import wait_for
-
-DOCTOR = doctor_program()
 
 SCRIPTS = "loaded scripts"
 LIBRARIES = "function libraries"
@@ -87,13 +84,6 @@ def fill(node, clock):
     wait_for(lambda: node.call("INCR", "writes") and {kind for kind, it in state_of(node).items() if not it} == absent, "every kind")
 
 
-def doctor(*words, status=0):
-    """Runs the doctor, and returns all that it prints."""
-    done = subprocess.run([DOCTOR, *map(str, words)], capture_output=True, text=True, check=False)
-    assert done.returncode == status, done
-    return done.stdout + done.stderr
-
-
 def saved(node):
     """Takes a snapshot, and returns the path of a copy, which no later snapshot replaces."""
     wait_for(lambda: node.call("SAVE"), "a snapshot")
@@ -102,7 +92,7 @@ def saved(node):
 
 def state_of(node):
     """The entries of each kind in a new snapshot."""
-    summary = json.loads(doctor("inspect", saved(node), "--json"))
+    summary = doctor.report("inspect", saved(node))
     state = {kind: sorted(value for name, value in summary["aux"] if name == field) for kind, field in FIELDS.items()}
     # The summary only counts libraries, and has all rules in one field, with the keys of this shard's streams.
     if summary["functions"]:

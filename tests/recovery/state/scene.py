@@ -1,38 +1,31 @@
 """What the tests share: groups that end with the test, and a directory for files."""
 
 import itertools
+import re
 import shutil
-import unittest
 
-from kinds import DOCTOR, doctor, saved
-from servers import temporary_directory
+from recovery import doctor
 from servers.group import Group
 from servers.polling import wait_for
 
+from .kinds import saved
 
-class Case(unittest.TestCase):
-    binary = ""
-    maxDiff = None
 
-    def setUp(self):
-        self.files = temporary_directory("state")
-        self.addCleanup(shutil.rmtree, self.files)
-        self.numbers = itertools.count()
+class Scene:
+    def __init__(self, binary, files, stack):
+        self.binary, self.files, self.stack, self.numbers = binary, files, stack, itertools.count()
 
-    def group(self, *options, size=1, environment=None):
+    def group(self, *options, size=1):
         """A group that has yet to start."""
         numbers = list(itertools.islice(self.numbers, size))
         common = ("--holdfast-files-dir", self.files, "--wal-segment-bytes", "1mb")
         # Some sources have a clock that was stepped.
         common += ("--holdfast-move-clock-skew-max-ms", 600_000)
-        group = Group(self.binary, numbers, tuple(map(str, common + options)))
-        for node in group.nodes:
-            node.environment.update(environment or {}, PATH=f"{DOCTOR.parent}:{node.environment['PATH']}")
-        return group
+        return Group(self.binary, numbers, tuple(map(str, common + options)))
 
     def node(self, *options):
         """The running node of a group of one."""
-        return self.enterContext(self.group(*options)).leader()
+        return self.stack.enter_context(self.group(*options)).leader()
 
     def snapshot(self, node, name):
         return shutil.copyfile(saved(node), self.files / name)
@@ -43,19 +36,25 @@ class Case(unittest.TestCase):
         node.call("SET", "last-write", "is-uploaded")
 
         def is_complete():
-            doctor("backup", node.directory, "--to", path)
-            return "is-uploaded" in doctor("history", path)
+            doctor.run("backup", node.directory, "--to", path)
+            return "is-uploaded" in doctor.said("history", path)
 
         wait_for(is_complete, "the backup")
         return path
 
-    def run_job(self, node, job, *words):
-        """Runs a node's first HOLDFAST IMPORT or EXPORT, and returns INFO."""
-        node.call("HOLDFAST", job, *words)
-        wait_for(lambda: node.info()[f"{job}_last_status"] != "none", job)
-        info = node.info()
-        self.assertEqual(info[f"{job}_last_status"], "ok", node.log_tail())
-        return info
+
+def run_job(node, job, *words):
+    """Runs a node's first HOLDFAST IMPORT or EXPORT, and returns INFO."""
+    node.call("HOLDFAST", job, *words)
+    wait_for(lambda: node.info()[f"{job}_last_status"] != "none", job)
+    info = node.info()
+    assert info[f"{job}_last_status"] == "ok"
+    return info
+
+
+def await_log(node, pattern):
+    """A thread of its own writes the server log, so a line can come later than a reply."""
+    wait_for(lambda: re.search(pattern, node.log_path.read_text()), f"{pattern!r} in the server log")
 
 
 def left_behind(node):
