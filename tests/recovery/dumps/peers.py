@@ -1,13 +1,11 @@
 """The three real servers, and what the tests do with each."""
 
-import shutil
-import subprocess
-import unittest
 from dataclasses import dataclass
 
+import pytest
 import redis
-from servers import Server, flavour_of, temporary_directory
-from servers.references import REDIS_8, VALKEY_9
+from servers import Server, flavour_of
+from servers.references import REDIS_8, VALKEY_9, Reference
 
 # One line for each element, with its key and expiry time. Reading them with redis-py takes ten times as long.
 ELEMENTS = r"""
@@ -31,22 +29,27 @@ return table.concat(lines, '\n')
 class Peer:
     """A server, with its names in `--for` and as an export target, and the options that make DUMP write for it."""
 
-    binary: str
+    reference: Reference | None
     name: str
     target: str
     dump_options: tuple = ()
 
     def server(self, *options, directory=None, mode="volatile"):
         strict = ("--sanitize-dump-payload", "yes", "--crash-memcheck-enabled", "no")
-        return Server(flavour_of(self.binary), mode, (*strict, *options), directory)
+        binary = self.reference.binary() if self.reference else "redis-server"
+        return Server(flavour_of(binary), mode, (*strict, *options), directory)
 
 
-def peers():
-    return [
-        Peer("redis-server", "redis-7.0", "7.0"),
-        Peer(REDIS_8.binary(), "redis-8.8", "8.8", ("--holdfast-compatibility", "8")),
-        Peer(VALKEY_9.binary(), "valkey-9", "valkey9", ("--holdfast-dump-format", "valkey")),
-    ]
+PEERS = [
+    Peer(None, "redis-7.0", "7.0"),
+    Peer(REDIS_8, "redis-8.8", "8.8", ("--holdfast-compatibility", "8")),
+    Peer(VALKEY_9, "valkey-9", "valkey9", ("--holdfast-dump-format", "valkey")),
+]
+each_peer = pytest.mark.parametrize("peer", PEERS, ids=lambda peer: peer.name)
+
+
+def holdfast(binary, *options):
+    return Server(flavour_of(binary), extra=map(str, options))
 
 
 def connect(server):
@@ -55,19 +58,3 @@ def connect(server):
 
 def elements(server):
     return set(connect(server).eval(ELEMENTS, 0).splitlines())
-
-
-class Case(unittest.TestCase):
-    options = doctor_binary = None
-
-    def setUp(self):
-        self.folder = temporary_directory("dumps")
-        self.addCleanup(shutil.rmtree, self.folder)
-
-    def holdfast(self, *options):
-        return Server(flavour_of(self.options.server), extra=map(str, options))
-
-    def doctor(self, *words, status=0):
-        done = subprocess.run([self.doctor_binary, *words], capture_output=True, text=True, check=False)
-        self.assertEqual(done.returncode, status, done.stdout + done.stderr)
-        return done.stdout

@@ -1,9 +1,9 @@
 """Elements on both sides of each length at which an encoding changes, from each server to Holdfast and back."""
 
-import json
-
-from case import Case, connect, peers
+from recovery import doctor
 from servers.polling import wait_for
+
+from .peers import PEERS, connect, each_peer, holdfast
 
 # Compression, the 6, 12 and 14 bits of string lengths, list nodes, and back lengths of 1, 2 and 3 bytes.
 LENGTHS = [edge + step for edge in (1, 20, 63, 125, 4095, 8184, 16_378, 16_383, 2_097_146) for step in (-1, 0, 1)]
@@ -43,46 +43,49 @@ def copy(source, target):
         target.restore(key, 0, source.dump(key))
 
 
-class Lengths(Case):
-    def test_every_boundary_survives_both_directions(self):
-        for peer in peers():
-            sets = () if peer.target == "7.0" else ("--set-max-listpack-value", "3000000")
-            with self.subTest(peer.name), peer.server(*PACKED, *sets) as source:
-                theirs, dump = connect(source), source.directory / "dump.rdb"
-                fill(theirs)
-                theirs.save()
-                self.expected = contents(theirs)
-                self.doctor("check", dump)
-                self.doctor("convert", dump, "--for", peer.name, "--output", self.folder / peer.name)
-                with peer.server(directory=self.folder / peer.name) as converted:
-                    self.assert_holds_all(connect(converted))
-                options = ("--import", dump, "--holdfast-replica-format", peer.target, *peer.dump_options)
-                with self.holdfast(*PACKED, *options) as node:
-                    self.exchange(connect(node), theirs, peer, node.port)
+@each_peer
+def test_every_boundary_survives_both_directions(server, files, peer):
+    sets = () if peer.target == "7.0" else ("--set-max-listpack-value", "3000000")
+    with peer.server(*PACKED, *sets) as source:
+        theirs, dump = connect(source), source.directory / "dump.rdb"
+        fill(theirs)
+        theirs.save()
+        expected = contents(theirs)
+        doctor.run("check", dump)
+        doctor.run("convert", dump, "--for", peer.name, "--output", files / "data")
+        with peer.server(directory=files / "data") as converted:
+            assert differing(connect(converted), expected) == []
+        options = ("--import", dump, "--holdfast-replica-format", peer.target, *peer.dump_options)
+        with holdfast(server, *PACKED, *options) as node:
+            exchange(node, theirs, peer, expected)
 
-    def test_the_log_has_the_form_that_earlier_releases_read(self):
-        oldest, _, valkey = peers()
-        with valkey.server() as new, oldest.server() as old, self.holdfast() as node:
-            connect(new).xadd("s", {"f": "x" * 16_378}, "1-0")
-            copy(connect(new), connect(node))
-            logged = json.loads(self.doctor("history", node.directory, "s", "--json", "--full").splitlines()[-1])
-            connect(old).restore("s", 0, logged["command"][3].encode("latin-1"))
-            self.assertEqual(connect(old).xrange("s"), connect(new).xrange("s"))
 
-    def exchange(self, ours, theirs, peer, port):
-        self.assert_holds_all(ours)
-        copy(ours, theirs)
-        self.assert_holds_all(theirs)
-        with peer.server("--replicaof", "127.0.0.1", str(port)) as server:
-            replica = connect(server)
-            wait_for(lambda: replica.info("replication")["master_link_status"] == "up", "the full sync")
-            self.assert_holds_all(replica)
-            copy(theirs, ours)
-            self.assert_holds_all(ours)
-            ours.set("string:last", 1)
-            wait_for(lambda: replica.exists("string:last"), "the RESTORE commands")
-            self.assert_holds_all(replica)
+def test_the_log_has_the_form_that_earlier_releases_read(server):
+    oldest, _, valkey = PEERS
+    with valkey.server() as new, oldest.server() as old, holdfast(server) as node:
+        connect(new).xadd("s", {"f": "x" * 16_378}, "1-0")
+        copy(connect(new), connect(node))
+        logged = doctor.history(node.directory, "s", "--full")[-1]
+        connect(old).restore("s", 0, logged["command"][3].encode("latin-1"))
+        assert connect(old).xrange("s") == connect(new).xrange("s")
 
-    def assert_holds_all(self, client):
-        found = contents(client)
-        self.assertEqual([key for key, value in self.expected.items() if found.get(key) != value], [])
+
+def exchange(node, theirs, peer, expected):
+    ours = connect(node)
+    assert differing(ours, expected) == []
+    copy(ours, theirs)
+    assert differing(theirs, expected) == []
+    with peer.server("--replicaof", "127.0.0.1", str(node.port)) as server:
+        replica = connect(server)
+        wait_for(lambda: replica.info("replication")["master_link_status"] == "up", "the full sync")
+        assert differing(replica, expected) == []
+        copy(theirs, ours)
+        assert differing(ours, expected) == []
+        ours.set("string:last", 1)
+        wait_for(lambda: replica.exists("string:last"), "the RESTORE commands")
+        assert differing(replica, expected) == []
+
+
+def differing(client, expected):
+    found = contents(client)
+    return [key for key, value in expected.items() if found.get(key) != value]

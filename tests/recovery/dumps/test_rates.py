@@ -10,15 +10,54 @@ import shutil
 from collections import Counter, defaultdict
 from pathlib import Path
 
-from case import Case, connect, elements, peers
-from repairs import PAGE_BYTES, ROUNDS_PER_MEGABYTE, commands
+import pytest
+from recovery import doctor
 from servers.polling import wait_for
 from servers.wire import encode, load
+
+from .peers import PEERS, connect, elements
+from .sample import PAGE_BYTES, ROUNDS_PER_MEGABYTE, commands
+
+pytestmark = pytest.mark.long
 
 SAVED_MIN = 0.99
 WRONG_MAX = 0.0005
 WALLETS = 200
 SINGLE = "appendonly.aof"
+
+
+@pytest.mark.parametrize(("megabytes", "trials"), [(0.1, 0), (1, 20)])
+def test_append_only_files(files, megabytes, trials):
+    rates = Rates(files, megabytes, trials)
+    for peer in PEERS:
+        base, log, rewritten, truth = rates.append_only_files(peer)
+        image = rates.records(base)
+        # What a server before 7.0 writes, but for the name of one field.
+        forms = {"one file": ([rewritten + log], []), "preamble": ([base + log], image)}
+        forms["directory"] = ([base, log], image)
+        for form, (parts, records) in forms.items():
+            for place, at in rates.places(parts, len(log)):
+                rates.score_append_only(peer, f"{form}, {place}", (parts, records, truth), at)
+    rates.report()
+
+
+@pytest.mark.parametrize(("megabytes", "trials"), [(0.5, 3), (1, 20)])
+def test_dumps(files, megabytes, trials):
+    rates = Rates(files, megabytes, trials)
+    for peer in PEERS:
+        older, image, truth = rates.dumps(peer)
+        records = rates.records(image)
+        for _ in range(trials):
+            one, two, three = rates.numbers.sample(range(0, min(len(image), len(older)) - PAGE_BYTES, PAGE_BYTES), 3)
+            for kind, pages in {
+                "one zeroed page": {one: bytes(PAGE_BYTES)},
+                "three holes": dict.fromkeys((one, two, three), bytes(PAGE_BYTES)),
+                "swapped pages": {one: page_of(image, two), two: page_of(image, one)},
+                "a page of an older dump": {one: page_of(older, one)},
+            }.items():
+                found, suspects = rates.repaired(peer, {"dump.rdb": overwrite(image, pages)})
+                rates.score(kind, (truth, found, suspects), records, pages, 0)
+    rates.report()
 
 
 def updates(rounds, numbers):
@@ -47,41 +86,12 @@ def page_of(data, at):
     return data[at : at + PAGE_BYTES]
 
 
-class Rates(Case):
-    def setUp(self):
-        super().setUp()
-        self.numbers, self.scores = random.Random(self.options.seed), defaultdict(Counter)
-        self.rounds = int(self.options.megabytes * ROUNDS_PER_MEGABYTE)
+class Rates:
+    """Makes, repairs and scores files in `folder`."""
 
-    def test_append_only_files(self):
-        for peer in peers():
-            base, log, rewritten, truth = self.append_only_files(peer)
-            image = self.records(base)
-            # What a server before 7.0 writes, but for the name of one field.
-            forms = {"one file": ([rewritten + log], []), "preamble": ([base + log], image)}
-            forms["directory"] = ([base, log], image)
-            for form, (files, records) in forms.items():
-                for place, at in self.places(files, len(log)):
-                    with self.subTest(server=peer.name, form=form, at=at):
-                        self.score_append_only(peer, f"{form}, {place}", (files, records, truth), at)
-        self.report()
-
-    def test_dumps(self):
-        for peer in peers():
-            older, image, truth = self.dumps(peer)
-            records = self.records(image)
-            for _ in range(self.options.trials or 1):
-                one, two, three = self.numbers.sample(range(0, min(len(image), len(older)) - PAGE_BYTES, PAGE_BYTES), 3)
-                for kind, pages in {
-                    "one zeroed page": {one: bytes(PAGE_BYTES)},
-                    "three holes": dict.fromkeys((one, two, three), bytes(PAGE_BYTES)),
-                    "swapped pages": {one: page_of(image, two), two: page_of(image, one)},
-                    "a page of an older dump": {one: page_of(older, one)},
-                }.items():
-                    with self.subTest(server=peer.name, kind=kind, at=list(pages)):
-                        found, suspects = self.repaired(peer, {"dump.rdb": overwrite(image, pages)})
-                        self.score(kind, (truth, found, suspects), records, pages, 0)
-        self.report()
+    def __init__(self, folder, megabytes, trials):
+        self.folder, self.rounds, self.trials = folder, int(megabytes * ROUNDS_PER_MEGABYTE), trials
+        self.numbers, self.scores = random.Random(1), defaultdict(Counter)
 
     def places(self, files, log_bytes):
         """The offsets of the pages to lose, in the files taken as one."""
@@ -92,7 +102,7 @@ class Rates(Case):
         yield "before the boundary", boundary - PAGE_BYTES
         yield "after the boundary", boundary
         yield "across the boundary", boundary - PAGE_BYTES // 2
-        for _ in range(self.options.trials):
+        for _ in range(self.trials):
             yield "anywhere", self.numbers.randrange(size // PAGE_BYTES - 1) * PAGE_BYTES
 
     def score_append_only(self, peer, kind, intact, at):
@@ -131,12 +141,12 @@ class Rates(Case):
         output.mkdir()
         option, mode = ("--keep-suspects", "volatile") if name == "dump.rdb" else ("--past-damage", "durable")
         report = output / "report.json"
-        self.doctor("repair", self.write(files) / name, "--output", output / name, option, "--report", report, status=1)
+        doctor.run("repair", self.write(files) / name, "--output", output / name, option, "--report", report, status=1)
         with peer.server(directory=output, mode=mode) as server:
             return by_key(elements(server)), {key["key"] for key in json.loads(report.read_text())["suspects"]}
 
     def records(self, image):
-        listing = self.doctor("inspect", self.write({"dump.rdb": image}) / "dump.rdb", "--keys", "--json")
+        listing = doctor.run("inspect", self.write({"dump.rdb": image}) / "dump.rdb", "--keys", "--json").stdout
         return [json.loads(line) for line in listing.splitlines()]
 
     def score(self, kind, result, records, pages, lost_commands):
@@ -156,7 +166,7 @@ class Rates(Case):
         score = Counter(files=1, untouched=untouched, saved=saved, keys=len(found), good=len(good), wrong=wrong)
         score["unnamed"] = max(0, min(unnamed, untouched - saved))
         if wrong or saved + score["unnamed"] < untouched * SAVED_MIN:
-            print(f"{kind} at {list(pages)}: {dict(score)}", flush=True)
+            print(f"{kind} at {list(pages)}: {dict(score)}")
         self.scores[kind] += score
 
     def report(self):
@@ -169,8 +179,8 @@ class Rates(Case):
                 f" of {score['keys']}"
             )
         total = sum(self.scores.values(), Counter())
-        self.assertGreaterEqual(total["saved"] + total["unnamed"], total["untouched"] * SAVED_MIN)
-        self.assertLessEqual(total["wrong"], total["good"] * WRONG_MAX)
+        assert total["saved"] + total["unnamed"] >= total["untouched"] * SAVED_MIN
+        assert total["wrong"] <= total["good"] * WRONG_MAX
 
     def fill(self, server):
         wallets = [("SET", f"wallet:{number}", 1000) for number in range(WALLETS)]

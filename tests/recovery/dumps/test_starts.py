@@ -3,10 +3,13 @@
 import os
 import socket
 
-from case import Case, connect, peers
+import pytest
+from recovery import doctor
 from servers import free_port
 from servers.polling import wait_for
 from servers.wire import encode
+
+from .peers import connect, each_peer, holdfast
 
 
 def transfer(client, amount):
@@ -27,51 +30,46 @@ NEWER_IMAGE = with_checksum(b"REDIS0015\xf2\x00\x01\x04name\xfe\x00\x20\x01a\x00
 NEWER_COMMAND = encode("RESTORE", "b", 0, b"\x1f\x01\x01\x04name\x02bo\x0f\x00" + bytes(8), "REPLACE")
 
 
-class Starts(Case):
-    def test_a_repair_after_a_torn_transfer_starts_with_the_later_writes(self):
-        for peer in peers():
-            # The crash tears the transfer's second command, or its first.
-            for cut_bytes in (20, 50):
-                with self.subTest(peer.name, cut_bytes=cut_bytes):
-                    output = self.repair_torn(peer, cut_bytes)
-                    for mode in ("volatile", "durable"):
-                        with peer.server(directory=output, mode=mode) as server:
-                            self.assertEqual(connect(server).mget("a", "b", "later"), [b"99", b"1", b"yes"])
+@each_peer
+@pytest.mark.parametrize("cut_bytes", [20, 50], ids=["second-command", "first-command"])
+def test_a_repair_after_a_torn_transfer_starts_with_the_later_writes(files, peer, cut_bytes):
+    with peer.server(mode="durable") as server:
+        connect(server).set("a", 100)
+        transfer(connect(server), 30)
+        server.kill()
+        (log,) = server.directory.glob("appendonlydir/*.incr.aof")
+        os.truncate(log, log.stat().st_size - cut_bytes)
+        connect(server.start()).set("later", "yes")
+        transfer(connect(server), 1)
+        server.kill()
+        doctor.run("repair", server.directory, "--for", peer.name, "--output", files / "data", status=1)
+    for mode in ("volatile", "durable"):
+        with peer.server(directory=files / "data", mode=mode) as server:
+            assert connect(server).mget("a", "b", "later") == [b"99", b"1", b"yes"]
 
-    def repair_torn(self, peer, cut_bytes):
-        output = self.folder / f"{peer.name}-{cut_bytes}"
-        with peer.server(mode="durable") as server:
-            connect(server).set("a", 100)
-            transfer(connect(server), 30)
-            server.kill()
-            (log,) = server.directory.glob("appendonlydir/*.incr.aof")
-            os.truncate(log, log.stat().st_size - cut_bytes)
-            connect(server.start()).set("later", "yes")
-            transfer(connect(server), 1)
-            server.kill()
-            self.doctor("repair", server.directory, "--for", peer.name, "--output", output, status=1)
-        return output
 
-    def test_hash_templates_are_imported(self):
-        file = self.folder / "newer.aof"
-        file.write_bytes(NEWER_IMAGE + NEWER_COMMAND)
-        with self.holdfast("--import", file) as node:
-            self.assert_has_templates(node)
+def test_hash_templates_are_imported(server, files):
+    file = files / "newer.aof"
+    file.write_bytes(NEWER_IMAGE + NEWER_COMMAND)
+    with holdfast(server, "--import", file) as node:
+        assert_has_templates(node)
 
-    def test_hash_templates_are_replicated(self):
-        with self.holdfast() as node, socket.create_server(("127.0.0.1", free_port())) as primary:
-            primary.settimeout(120)
-            connect(node).replicaof(*primary.getsockname())
-            with primary.accept()[0] as link, link.makefile("rb") as lines:
-                while (name := read_command(lines)[0].upper()) != b"PSYNC":
-                    link.sendall({b"PING": b"+PONG\r\n", b"REPLCONF": b"+OK\r\n"}.get(name, b"-ERR unknown command\r\n"))
-                link.sendall(b"+FULLRESYNC %s 0\r\n$%d\r\n" % (b"a" * 40, len(NEWER_IMAGE)) + NEWER_IMAGE + NEWER_COMMAND)
-                wait_for(lambda: node.serves() and connect(node).exists("b"), "the command", tolerated=Exception)
-                self.assert_has_templates(node)
 
-    def assert_has_templates(self, node):
-        self.assertEqual([connect(node).hgetall(key) for key in "ab"], [{b"name": b"ann"}, {b"name": b"bo"}])
-        wait_for(lambda: "newer RDB version" in node.log_tail(1 << 20), "the warning")
+def test_hash_templates_are_replicated(server):
+    with holdfast(server) as node, socket.create_server(("127.0.0.1", free_port())) as primary:
+        primary.settimeout(120)
+        connect(node).replicaof(*primary.getsockname())
+        with primary.accept()[0] as link, link.makefile("rb") as lines:
+            while (name := read_command(lines)[0].upper()) != b"PSYNC":
+                link.sendall({b"PING": b"+PONG\r\n", b"REPLCONF": b"+OK\r\n"}.get(name, b"-ERR unknown command\r\n"))
+            link.sendall(b"+FULLRESYNC %s 0\r\n$%d\r\n" % (b"a" * 40, len(NEWER_IMAGE)) + NEWER_IMAGE + NEWER_COMMAND)
+            wait_for(lambda: node.serves() and connect(node).exists("b"), "the command", tolerated=Exception)
+            assert_has_templates(node)
+
+
+def assert_has_templates(node):
+    assert [connect(node).hgetall(key) for key in "ab"] == [{b"name": b"ann"}, {b"name": b"bo"}]
+    wait_for(lambda: "newer RDB version" in node.log_tail(1 << 20), "the warning")
 
 
 def read_command(lines):
