@@ -3,12 +3,13 @@
 import os
 import shutil
 import signal
-import subprocess
 from pathlib import Path
 
-from ledger import WAIT_SECONDS
+from recovery import doctor
 from servers.resp3 import Client
 from servers.shards import SLOTS_COUNT, Deployment, Group, Node, wait_for
+
+from .ledger import WAIT_SECONDS
 
 
 def slow_call(node: Node, *words: object) -> object:
@@ -81,17 +82,11 @@ def replace_node(deployment: Deployment) -> None:
     await_current(group)
 
 
-def doctor(*words: object) -> None:
-    """Runs the holdfast-doctor on the PATH, which must succeed."""
-    ran = subprocess.run(["holdfast-doctor", *map(str, words)], capture_output=True, text=True, check=False)
-    assert ran.returncode == 0, ran
-
-
 def recover(nodes: list[Node], backup: Path) -> None:
     """The runbook for a lost cluster."""
     for node in nodes:
         node.kill()
-    doctor("check", backup)
+    doctor.run("check", backup)
     start_empty(nodes[0], "--import", backup)
     for node in nodes[1:]:
         start_empty(node)

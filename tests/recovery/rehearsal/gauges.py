@@ -22,7 +22,8 @@ class Gauges:
         self.resident_bytes = 0
         self._nodes = nodes
         # Processes, because a thread that waits for Python's lock would see several steps as one.
-        self._context = multiprocessing.get_context("spawn")
+        # Forked ones, because "spawn" leaves a tracker process behind.
+        self._context = multiprocessing.get_context("fork")
         self._pauses = self._context.RawArray("d", len(nodes))
         self._threads = self._context.RawArray("i", len(nodes))
         self._ended = threading.Event()
@@ -42,9 +43,9 @@ class Gauges:
             self._context.Process(target=_probe, args=(node.port, at, self._threads, self._pauses, started), daemon=True)
             for at, node in enumerate(self._nodes)
         ]
-        for worker in (self._sampler, *self._probes):
+        for worker in (*self._probes, self._sampler):
             worker.start()
-        started.wait(60)
+        started.wait()
         return self
 
     def __exit__(self, *_: object) -> None:

@@ -2,9 +2,10 @@
 
 from collections.abc import Callable
 
-from ledger import ACCOUNTS, JOURNAL, OPENING_BALANCE
 from servers.resp3 import Client
 from servers.wire import Wire, encode
+
+from .ledger import ACCOUNTS, JOURNAL, OPENING_BALANCE
 
 ITEMS_PER_SCRIPT = 250
 STEP_BYTES = 2_000_000

@@ -1,30 +1,22 @@
 """Three nodes with the Kubernetes manifest's settings go through every job whose cost could grow with their data.
 
-    python3 tests/rehearsal [--server PATH] [--megabytes 900] [--shape NAME] [--restore-only]
-
-Balances must end exact, and resident memory must stay near maxmemory. It prints each step's peak resident memory and longest
-pause. At another size than 900 MB, maxmemory is scaled with the data.
-
-Exit status: 0 all is well, 1 a check failed.
+Balances must end exact, and resident memory must stay near maxmemory. `pytest -s` shows each step's peak resident memory and
+longest pause. At another size than 900 MB, maxmemory is scaled with the data.
 """
 
-import argparse
 import contextlib
-import os
-import shutil
-import sys
 import time
-from collections.abc import Iterator
-from pathlib import Path
 
-sys.path.insert(1, str(Path(__file__).resolve().parents[1]))
+import pytest
+from recovery import doctor
+from servers.shards import Node, wait_for
 
-import events
-from gauges import Gauges
-from ledger import Ledger
-from servers import doctor_program, target_directory, temporary_directory
-from servers.shards import Deployment, Node, wait_for
-from shapes import SHAPES, open_accounts
+from . import events
+from .gauges import Gauges
+from .ledger import Ledger
+from .shapes import SHAPES, open_accounts
+
+pytestmark = pytest.mark.alone
 
 MIB = 1 << 20
 FULL_DATA_BYTES = 900_000_000
@@ -37,106 +29,100 @@ BUFFERS_BYTES = 80 * MIB
 class Rehearsal:
     """One shape at one size."""
 
-    def __init__(self, server: str, shape: str, data_bytes: int, backup: Path) -> None:
-        self.server, self.shape, self.data_bytes, self.backup = server, shape, data_bytes, backup
-        self.maxmemory = FULL_MAXMEMORY_BYTES * data_bytes // FULL_DATA_BYTES
+    def __init__(self, shape, megabytes):
+        self.shape, self.data_bytes, self.oversized_steps = shape, megabytes * 1_000_000, []
+        self.maxmemory = FULL_MAXMEMORY_BYTES * self.data_bytes // FULL_DATA_BYTES
         self.options = ("--holdfast-compatibility", "8", "--maxmemory", str(self.maxmemory))
-        self.oversized_steps: list[str] = []
 
-    def run(self) -> None:
-        """All events, on three nodes and a second shard."""
-        with Deployment(self.server, 2, options=self.options) as deployment:
-            group, target = deployment.groups
-            with self.step("fill", group.nodes):
-                open_accounts(group.leader().port)
-                SHAPES[self.shape](group.leader().port, self.data_bytes)
-                events.await_current(group)
-            ledger = Ledger(deployment)
-            for name, event in (
-                ("snapshots", events.take_snapshots),
-                ("deposed leader", events.depose_leader),
-                ("replaced node", events.replace_node),
-            ):
-                with self.step(name, group.nodes), ledger.running():
-                    event(deployment)
-                ledger.check()
-            with ledger.running():
-                events.doctor("backup", group.leader().directory, "--to", self.backup)
-            digest = self.finish_backup(group.leader())
-            with self.step("lost cluster", group.nodes):
-                events.recover(group.nodes, self.backup)
-                events.await_current(group)
-            ledger.check()
-            assert events.slow_call(group.leader(), "DEBUG", "DIGEST") == digest
-            other_keys_count = group.leader().call("DBSIZE") - ledger.transfers_count
-            deployment.set_mode("strict")
-            deployment.add([target], "NOREBALANCE")
-            with self.step("slot move", deployment.nodes), ledger.running():
-                events.move_slots(deployment)
-            ledger.check()
-            left, moved = (shard.leader().call("DBSIZE") for shard in deployment.groups)
-            assert left < moved and left + moved == other_keys_count + ledger.transfers_count, (left, moved)
-
-    def restore(self) -> None:
-        """Both ways back from a backup, on one node."""
-        with Node(self.server, 0, self.options) as node:
-            wait_for(lambda: node.call("DBSIZE") == 0, "the node")
-            with self.step("fill", [node]):
-                SHAPES[self.shape](node.port, self.data_bytes)
-            digest = self.finish_backup(node)
-            with self.step("--import", [node]):
-                events.recover([node], self.backup)
-            assert events.slow_call(node, "DEBUG", "DIGEST") == digest
-            events.start_empty(node)
-            wait_for(lambda: node.call("DBSIZE") == 0, "the empty node")
-            with self.step("restore --into", [node]):
-                events.doctor("restore", self.backup, "--into", f"redis://{node.address}")
-            assert events.slow_call(node, "DEBUG", "DIGEST") == digest
-
-    def finish_backup(self, leader: Node) -> object:
-        """Backs up all that the leader holds, and returns its digest."""
-        digest = events.slow_call(leader, "DEBUG", "DIGEST")
-        events.doctor("backup", leader.directory, "--to", self.backup)
-        return digest
+    def fill(self, node):
+        SHAPES[self.shape](node.port, self.data_bytes)
 
     @contextlib.contextmanager
-    def step(self, name: str, nodes: list[Node]) -> Iterator[None]:
+    def step(self, name, nodes):
         """Measures the block, and prints one line."""
         began = time.monotonic()
         with Gauges(nodes) as gauges:
             yield
-        assert all(map(Node.alive, nodes)), "a node has exited"
+            assert all(map(Node.alive, nodes)), "a node has exited"
+            wait_for(lambda: gauges.pause_seconds > 0, "a measurement")
         resident = gauges.resident_bytes
-        assert resident > self.data_bytes / 2 and gauges.pause_seconds > 0, "nothing was measured"
+        assert resident > self.data_bytes / 2, "nothing was measured"
         print(
             f"{self.shape:8} {name:14} {resident / MIB:5.0f} MiB, {resident / self.maxmemory:.2f} of maxmemory;"
-            f" pause {gauges.pause_seconds * 1000:4.0f} ms; took {time.monotonic() - began:.0f} s",
-            flush=True,
+            f" pause {gauges.pause_seconds * 1000:4.0f} ms; took {time.monotonic() - began:.0f} s"
         )
         if resident > RESIDENT_RATIO_MAX * self.maxmemory + BUFFERS_BYTES:
-            self.oversized_steps.append(f"{self.shape}: {name}")
+            self.oversized_steps.append(name)
 
 
-def main() -> None:
-    """Runs each shape with an encrypted backup of its own."""
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--server", default=str(target_directory() / "release" / "holdfast"), help="binary to test")
-    parser.add_argument("--megabytes", type=int, default=FULL_DATA_BYTES // 1_000_000)
-    parser.add_argument("--shape", choices=SHAPES, action="append", help="by default, all")
-    parser.add_argument("--restore-only", action="store_true", help="only back up and restore, on one node")
-    options = parser.parse_args()
-    os.environ["PATH"] = f"{doctor_program().parent}{os.pathsep}{os.environ['PATH']}"
-    oversized = []
-    for shape in options.shape or SHAPES:
-        folder = temporary_directory("rehearsal")
-        events.doctor("keygen", "--output", folder / "backup.key")
-        os.environ["HOLDFAST_BACKUP_KEY_FILE"] = str(folder / "backup.key")
-        rehearsal = Rehearsal(options.server, shape, options.megabytes * 1_000_000, folder / "backup")
-        (rehearsal.restore if options.restore_only else rehearsal.run)()
-        oversized += rehearsal.oversized_steps
-        shutil.rmtree(folder)
-    assert not oversized, f"too much resident memory: {oversized}"
+@pytest.fixture(autouse=True)
+def backup(files, monkeypatch):
+    """The location of an encrypted backup, which nodes can import."""
+    doctor.run("keygen", "--output", files / "backup.key")
+    monkeypatch.setenv("HOLDFAST_BACKUP_KEY_FILE", str(files / "backup.key"))
+    monkeypatch.setenv("PATH", doctor.search_path())
+    return files / "backup"
 
 
-if __name__ == "__main__":
-    main()
+def finish_backup(leader, backup):
+    """Backs up all that the leader holds, and returns its digest."""
+    digest = events.slow_call(leader, "DEBUG", "DIGEST")
+    doctor.run("backup", leader.directory, "--to", backup)
+    return digest
+
+
+@pytest.mark.parametrize("megabytes", [90, pytest.param(900, marks=pytest.mark.long)])
+@pytest.mark.parametrize("shape", SHAPES)
+def test_every_job_keeps_the_balances_and_the_memory_limit(start_deployment, backup, shape, megabytes):
+    rehearsal = Rehearsal(shape, megabytes)
+    deployment = start_deployment(2, *rehearsal.options)
+    group, target = deployment.groups
+    with rehearsal.step("fill", group.nodes):
+        open_accounts(group.leader().port)
+        rehearsal.fill(group.leader())
+        events.await_current(group)
+    ledger = Ledger(deployment)
+    for name, event in (
+        ("snapshots", events.take_snapshots),
+        ("deposed leader", events.depose_leader),
+        ("replaced node", events.replace_node),
+    ):
+        with rehearsal.step(name, group.nodes), ledger.running():
+            event(deployment)
+        ledger.check()
+    with ledger.running():
+        doctor.run("backup", group.leader().directory, "--to", backup)
+    digest = finish_backup(group.leader(), backup)
+    with rehearsal.step("lost cluster", group.nodes):
+        events.recover(group.nodes, backup)
+        events.await_current(group)
+    ledger.check()
+    assert events.slow_call(group.leader(), "DEBUG", "DIGEST") == digest
+    other_keys_count = group.leader().call("DBSIZE") - ledger.transfers_count
+    deployment.set_mode("strict")
+    deployment.add([target], "NOREBALANCE")
+    with rehearsal.step("slot move", deployment.nodes), ledger.running():
+        events.move_slots(deployment)
+    ledger.check()
+    left, moved = (shard.leader().call("DBSIZE") for shard in deployment.groups)
+    assert left < moved and left + moved == other_keys_count + ledger.transfers_count
+    assert rehearsal.oversized_steps == []
+
+
+@pytest.mark.long
+def test_a_journal_of_3_gb_returns_from_its_backup_in_both_ways(server, backup):
+    rehearsal = Rehearsal("journal", 3000)
+    with Node(server, 0, rehearsal.options) as node:
+        wait_for(lambda: node.call("DBSIZE") == 0, "the node")
+        with rehearsal.step("fill", [node]):
+            rehearsal.fill(node)
+        digest = finish_backup(node, backup)
+        with rehearsal.step("--import", [node]):
+            events.recover([node], backup)
+        assert events.slow_call(node, "DEBUG", "DIGEST") == digest
+        events.start_empty(node)
+        wait_for(lambda: node.call("DBSIZE") == 0, "the empty node")
+        with rehearsal.step("restore --into", [node]):
+            doctor.run("restore", backup, "--into", f"redis://{node.address}")
+        assert events.slow_call(node, "DEBUG", "DIGEST") == digest
+    assert rehearsal.oversized_steps == []
