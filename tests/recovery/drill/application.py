@@ -36,7 +36,7 @@ class Application:
                 self.ledger.pay(self.program.Transfer(name, f"{bank}cash", name, str(OPENING_BALANCE), "EUR"))
 
     def connect(self) -> None:
-        # Imported late, because the suite first puts a pinned version on the path.
+        # Imported late, because the test first puts a pinned version on the path.
         import redis
 
         self.errors = (redis.RedisError, redis.exceptions.RedisClusterException)

@@ -44,6 +44,7 @@ class Ledger:
 
     def stop(self):
         self.stopped.set()
+        self.pool.shutdown()
         for writer in self.writers:
             writer.result()
 

@@ -1,32 +1,33 @@
 """The runbooks Lost cluster and Lost quorum, as a tired operator follows them: each step twice, on the wrong node, and
 with its flag left in place. Each mistake ends with the right data or a clear refusal."""
 
-import contextlib
-import re
 import subprocess
 import time
 from concurrent.futures import ThreadPoolExecutor
-from datetime import datetime
 
-from disasters import destroy, start
+import pytest
+from recovery import doctor
 from servers.group import Node
-from servers.polling import WAIT_SECONDS_MAX
+from servers.polling import WAIT_SECONDS_MAX, wait_for
 from servers.resp3 import Client, ReplyError
-from servers.shards import wait_for
+
+from .scene import destroy, end_ms_of, start
+
+pytestmark = pytest.mark.long
 
 
 class Backup:
     """The group's backup location, and uploaders that a supervisor would restart."""
 
     def __init__(self, drill):
-        self.drill, self.location, self.uploaders = drill, drill.folder / "backup", {}
+        self.drill, self.location, self.uploaders = drill, drill.group.directory / "backup", {}
         for node in drill.group.nodes:
             node.extra += ("--holdfast-backup-location", str(self.location))
 
     def follow(self, nodes):
         for node in nodes:
             if node not in self.uploaders or self.uploaders[node].poll() is not None:
-                command = [self.drill.doctor_binary, "backup", node.directory, "--to", self.location, "--follow"]
+                command = [doctor.program(), "backup", node.directory, "--to", self.location, "--follow"]
                 self.uploaders[node] = subprocess.Popen(command, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
 
     def close(self):
@@ -36,10 +37,7 @@ class Backup:
 
     def run(self, node, *flags):
         """Returns what the doctor has said, whether or not it has refused."""
-        command = [self.drill.doctor_binary, "backup", node.directory, "--to", self.location, *flags]
-        done = subprocess.run(command, check=False, capture_output=True, text=True, timeout=WAIT_SECONDS_MAX)
-        assert done.returncode in (0, 4), done
-        return done.stdout + done.stderr
+        return doctor.said("backup", node.directory, "--to", self.location, *flags, status=(0, 4))
 
     def await_upload(self, nodes, mark):
         """Waits until the backup has all that was acknowledged so far."""
@@ -47,7 +45,7 @@ class Backup:
 
         def has_mark():
             self.follow(nodes)
-            return f"mark {mark}" in self.drill.doctor("history", self.location, "mark", statuses=(0, 1, 3, 4))
+            return f"mark {mark}" in doctor.run("history", self.location, "mark", status=(0, 1, 3, 4)).stdout
 
         wait_for(has_mark, f"the upload of {mark}")
 
@@ -55,9 +53,19 @@ class Backup:
         manifests = [it.read_text() for it in self.location.rglob("holdfast-manifest")]
         return any('"claim"' in it and '"is_closed"' not in it for it in manifests)
 
-    def end_ms(self):
-        end = re.search(r"latest restorable moment: (\S+)", self.drill.doctor("check", self.location))[1]
-        return datetime.fromisoformat(end).timestamp() * 1000
+
+@pytest.fixture
+def drill(start_drill):
+    drill = start_drill(shards_count=1)
+    drill.pass_time()
+    return drill
+
+
+@pytest.fixture
+def backup(drill):
+    backup = Backup(drill)
+    yield backup
+    backup.close()
 
 
 def ask(node, *words):
@@ -82,7 +90,7 @@ def lose_and_restore(drill, backup):
     """Returns the times between which a lost transfer must have been acknowledged."""
     nodes = drill.group.nodes
     backup.close()
-    end_ms = backup.end_ms()
+    end_ms = end_ms_of(backup.location)
     destroy(nodes)
     drill.group.start()
     backup.follow(nodes)
@@ -104,24 +112,22 @@ def lose_and_restore(drill, backup):
     return window
 
 
-def lost_cluster_with_mistakes(drill):
+def test_a_lost_cluster_lacks_only_the_transfers_after_the_ends_of_its_backup(drill, backup):
     nodes, windows = drill.group.nodes, []
-    with contextlib.closing(Backup(drill)) as backup:
-        for loss in ("first", "second"):
-            backup.await_upload(nodes, loss)
-            assert "has its data already" in restore(drill.chance.choice(nodes), "TAKEOVER")
-            windows.append(lose_and_restore(drill, backup))
-            assert drill.deployment.call_by_key("GET", "mark") == loss
-            drill.pass_time()
-        drill.ledger.stop()
-        backup.await_upload(nodes, "last")
-        lost, wrong = drill.ledger.audit()
-        assert not wrong, wrong
-        assert all(any(first <= it.acknowledged_ms <= last for first, last in windows) for it in lost), (windows, lost)
-        said = wait_for(lambda: "only behind" not in (it := backup.run(nodes[0], "--take-over")) and it, "the node to catch up")
-        assert "already belongs" in said, said
-        expect_idle_uploader_to_refuse(drill, backup)
-    return f"only the {len(lost)} transfers after the ends of the backup are lost"
+    for loss in ("first", "second"):
+        backup.await_upload(nodes, loss)
+        assert "has its data already" in restore(drill.chance.choice(nodes), "TAKEOVER")
+        windows.append(lose_and_restore(drill, backup))
+        assert drill.deployment.call_by_key("GET", "mark") == loss
+        drill.pass_time()
+    drill.ledger.stop()
+    backup.await_upload(nodes, "last")
+    lost, wrong = drill.ledger.audit()
+    assert not wrong, wrong
+    assert all(any(first <= it.acknowledged_ms <= last for first, last in windows) for it in lost), (windows, lost)
+    said = wait_for(lambda: "only behind" not in (it := backup.run(nodes[0], "--take-over")) and it, "the node to catch up")
+    assert "already belongs" in said, said
+    expect_idle_uploader_to_refuse(drill, backup)
 
 
 def expect_idle_uploader_to_refuse(drill, backup):
@@ -131,59 +137,54 @@ def expect_idle_uploader_to_refuse(drill, backup):
         assert "is alive" in (said := backup.run(copy, "--take-over")), said
 
 
-def lost_quorum_with_mistakes(drill):
+def test_a_lost_quorum_lacks_only_the_transfers_that_the_survivor_lacked(drill, backup):
     nodes = drill.group.nodes
     survivor, wiped, returning = drill.chance.sample(nodes, 3)
-    with contextlib.closing(Backup(drill)) as backup:
-        backup.await_upload([survivor], "before")
-        destroy([wiped])
-        returning.kill()
-        # Too early, and on a node without data.
-        assert "already belongs" in backup.run(survivor, "--take-over")
-        assert "has its data already" in ask(survivor, "HOLDFAST", "RESTORE", "TAKEOVER")
-        wiped.extra += ("--force-new-cluster",)
-        wiped.launch()
-        assert wiped.process.wait(WAIT_SECONDS_MAX) != 0, "an empty node has become the database"
-        wiped.extra = wiped.extra[:-1]
+    backup.await_upload([survivor], "before")
+    destroy([wiped])
+    returning.kill()
+    # Too early, and on a node without data.
+    assert "already belongs" in backup.run(survivor, "--take-over")
+    assert "has its data already" in ask(survivor, "HOLDFAST", "RESTORE", "TAKEOVER")
+    wiped.extra += ("--force-new-cluster",)
+    wiped.launch()
+    assert wiped.process.wait(WAIT_SECONDS_MAX) != 0, "an empty node has become the database"
+    wiped.extra = wiped.extra[:-1]
 
-        # The flag stays for all further starts.
-        survivor.extra += ("--force-new-cluster",)
+    # The flag stays for all further starts.
+    survivor.extra += ("--force-new-cluster",)
+    for _ in range(2):
+        survivor.kill()
+        survivor.start()
+        drill.group.leader()
+    drill.pass_time()
+    wait_for(lambda: "now belongs" in backup.run(survivor, "--take-over"), "the takeover")
+    assert "already belongs" in backup.run(survivor, "--take-over")
+    for flags in [], ["--take-over"]:
+        assert "has taken this backup over" in backup.run(returning, *flags)
+    for node in wiped, returning:
+        start(node, "--rejoin")
         for _ in range(2):
-            survivor.kill()
-            survivor.start()
-            drill.group.leader()
-        drill.pass_time()
-        wait_for(lambda: "now belongs" in backup.run(survivor, "--take-over"), "the takeover")
-        assert "already belongs" in backup.run(survivor, "--take-over")
-        for flags in [], ["--take-over"]:
-            assert "has taken this backup over" in backup.run(returning, *flags)
-        for node in wiped, returning:
-            start(node, "--rejoin")
-            for _ in range(2):
-                ask(survivor, "RAFT", "ADD", node.id, node.member_address)
-            wait_for(lambda node=node: survivor.call("RAFT", "PROMOTE", node.id), "the promotion")
-        drill.group.kill()
-        drill.group.start()
-        assert drill.group.leader().info()["raft_voters"] == "1,2,3"
-        drill.pass_time()
-        drill.ledger.stop()
-        lost, wrong = drill.ledger.audit()
-        assert not wrong, wrong
+            ask(survivor, "RAFT", "ADD", node.id, node.member_address)
+        wait_for(lambda node=node: survivor.call("RAFT", "PROMOTE", node.id), "the promotion")
+    drill.group.kill()
+    drill.group.start()
+    assert drill.group.leader().info()["raft_voters"] == "1,2,3"
+    drill.pass_time()
+    drill.ledger.stop()
+    lost, wrong = drill.ledger.audit()
+    assert not wrong, wrong
 
-        # The new backup has it all.
-        backup.await_upload(nodes, "after")
-        backup.close()
-        destroy(nodes)
-        for node in nodes:
-            node.extra = tuple(it for it in node.extra if it != "--rejoin")
-        survivor.launch()
-        assert survivor.process.wait(WAIT_SECONDS_MAX) != 0, "a leftover flag has made an empty database"
-        survivor.extra = tuple(it for it in survivor.extra if it != "--force-new-cluster")
-        drill.group.start()
-        assert (reply := restore(wiped)) == "OK" or "from this restore or another" in reply, reply
-        assert drill.deployment.call_by_key("GET", "mark") == "after"
-        assert drill.ledger.audit() == (lost, set())
-    return f"only the {len(lost)} transfers that the survivor lacked are lost"
-
-
-MISTAKES = [lost_cluster_with_mistakes, lost_quorum_with_mistakes]
+    # The new backup has it all.
+    backup.await_upload(nodes, "after")
+    backup.close()
+    destroy(nodes)
+    for node in nodes:
+        node.extra = tuple(it for it in node.extra if it != "--rejoin")
+    survivor.launch()
+    assert survivor.process.wait(WAIT_SECONDS_MAX) != 0, "a leftover flag has made an empty database"
+    survivor.extra = tuple(it for it in survivor.extra if it != "--force-new-cluster")
+    drill.group.start()
+    assert (reply := restore(wiped)) == "OK" or "from this restore or another" in reply, reply
+    assert drill.deployment.call_by_key("GET", "mark") == "after"
+    assert drill.ledger.audit() == (lost, set())

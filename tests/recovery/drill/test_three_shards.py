@@ -1,26 +1,27 @@
 """The recipes on three shards, with users, settings, a change consumer and a rebalance. Then the runbook for lost shards."""
 
 import contextlib
-import json
-import random
-import subprocess
 import threading
 import time
-from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
-from pathlib import Path
-from typing import Any
 
-from application import BANKS, LOGIN, OPENING_BALANCE, Application, Mirror
-from disasters import destroy, start
-from servers.shards import Deployment, Group, slot_of_tag, wait_for
+import pytest
+from cluster.workers import packages
+from recovery import doctor
+from servers.imports import importing_from
+from servers.shards import slot_of_tag, wait_for
+
+from .application import BANKS, LOGIN, OPENING_BALANCE, Application, Mirror
+from .scene import STABLE, destroy, start
+
+pytestmark = pytest.mark.long
 
 SETTING = ("notify-keyspace-events", "xE")
 
 
 class ShardsDrill:
-    def __init__(self, deployment: Deployment, doctor: Path, chance: random.Random) -> None:
-        self.deployment, self.doctor, self.victim = deployment, doctor, chance.randint(1, 3)
+    def __init__(self, deployment, chance):
+        self.deployment, self.victim = deployment, chance.randint(1, 3)
         deployment.add(deployment.groups[1:])
         for user in (LOGIN["username"], "former"):
             deployment.shard("EACH", "ACL", "SETUSER", user, "on", ">first", "~*", "+@all", "-@admin")
@@ -31,42 +32,8 @@ class ShardsDrill:
         self.application = Application(deployment, chance)
         self.mirror = Mirror(self.application)
 
-    def lost_deployment(self) -> str:
-        with self._load():
-            self._rebalance()
-            for group in self.deployment.groups:
-                self._back_up(group)
-        moment_ms = self._lose(self.deployment.groups)["moment_ms"]
-        paid, steps = self.application.audit(), self.application.steps
-        for number, (_, began_ms, ended_ms) in steps.items():
-            assert (began_ms < moment_ms + 2) if number in paid else (ended_ms >= moment_ms), (number, moment_ms)
-        sessions = {int(key.partition(":")[2]) for key in self.application.client.scan_iter("session:*")}
-        assert sessions and all(abs(number - max(paid)) <= 1 for number in sessions), (sessions, max(paid))
-        lost_count = len(steps) - len(paid)
-        self._resume()
-        balances = self.application.balances()
-        assert sum(balances.values()) == OPENING_BALANCE * len(balances)
-        return f"the total is right, and only the {lost_count} transfers after the moment are lost"
-
-    def lost_shard(self) -> str:
-        group, own = self.deployment.groups[self.victim - 1], self._banks_of_victim()
-        with self._load():
-            kept_until_ms = dict.fromkeys(own, time.time() * 1000)
-            self._back_up(group)
-            began_ms = time.time() * 1000
-            self._rebalance()
-        arrived = self._banks_of_victim() - own
-        assert arrived, "the rebalance has moved no bank"
-        kept_until_ms |= dict.fromkeys(arrived, began_ms)
-        self._lose([group], "--shard", self.victim)
-        paid = self.application.audit()
-        lost = [step for number, step in self.application.steps.items() if number not in paid]
-        assert lost and all(ended_ms >= kept_until_ms[bank] for bank, _, ended_ms in lost), (kept_until_ms, lost)
-        self._resume()
-        return f"{len(arrived)} banks came from other shards, and {len(lost)} transfers of the lost one are gone"
-
     @contextlib.contextmanager
-    def _load(self) -> Iterator[None]:
+    def load(self):
         stopped = threading.Event()
         with ThreadPoolExecutor(1) as pool:
             writer = pool.submit(self.application.run_until, stopped)
@@ -77,31 +44,26 @@ class ShardsDrill:
                 stopped.set()
                 writer.result()
 
-    def _rebalance(self) -> None:
+    def rebalance(self):
         self.deployment.shard("REBALANCE", "WEIGHT", self.victim, 4)
         self.deployment.await_plans()
         self.deployment.groups[0].leader().call("SAVE")
         self.application.await_steps()
 
-    def _banks_of_victim(self) -> set[str]:
+    def banks_of_victim(self):
         ranges = [it for it in self.deployment.shard("STATUS")["slots"] if it["shard"] == self.victim]
         return {bank for bank in BANKS if any(it["first"] <= slot_of_tag(bank[1:-1]) <= it["last"] for it in ranges)}
 
-    def _back_up(self, group: Group) -> None:
-        self._doctor("backup", group.leader().directory, "--to", group.directory / "backup")
+    def back_up(self, group):
+        doctor.report("backup", group.leader().directory, "--to", group.directory / "backup")
         self.application.await_steps()
 
-    def _doctor(self, *words: object) -> Any:
-        done = subprocess.run([self.doctor, *map(str, words), "--json"], check=False, capture_output=True, text=True, timeout=600)
-        assert done.returncode == 0, done
-        return json.loads(done.stdout)
-
-    def _lose(self, groups: list[Group], *flags: object) -> Any:
+    def lose(self, groups, *flags):
         """Follows the runbook, and checks all but the keys. Returns the doctor's report."""
         assert self.mirror.catch_up() == 0 and self.mirror.balances == self.application.balances()
         destroy([node for group in groups for node in group.nodes])
         inputs = [it.directory / "backup" if it in groups else it.leader().directory for it in self.deployment.groups]
-        report = self._doctor("recover", *inputs, *flags, "--output", groups[0].directory / "recovered")
+        report = doctor.report("recover", *inputs, *flags, "--output", groups[0].directory / "recovered")
         for group, shard in zip(groups, report["shards"], strict=True):
             start(group.nodes[0], "--import", shard["file"])
             group.start()
@@ -116,7 +78,7 @@ class ShardsDrill:
         assert self.mirror.catch_up() == len(groups)
         return report
 
-    def _resume(self) -> None:
+    def resume(self):
         for bank in BANKS:
             self.application.deliver(bank)
         self.application.visit_all_banks()
@@ -124,4 +86,40 @@ class ShardsDrill:
         assert self.mirror.catch_up() == 0 and self.mirror.balances == self.application.balances()
 
 
-SHARDS_DISASTERS = [ShardsDrill.lost_deployment, ShardsDrill.lost_shard]
+@pytest.fixture
+def drill(start_deployment, chance):
+    with importing_from(packages.install() / "python"):
+        yield ShardsDrill(start_deployment(3, *STABLE), chance)
+
+
+def test_a_lost_deployment_returns_to_one_moment_with_the_right_total(drill):
+    with drill.load():
+        drill.rebalance()
+        for group in drill.deployment.groups:
+            drill.back_up(group)
+    moment_ms = drill.lose(drill.deployment.groups)["moment_ms"]
+    paid, steps = drill.application.audit(), drill.application.steps
+    for number, (_, began_ms, ended_ms) in steps.items():
+        assert (began_ms < moment_ms + 2) if number in paid else (ended_ms >= moment_ms), (number, moment_ms)
+    sessions = {int(key.partition(":")[2]) for key in drill.application.client.scan_iter("session:*")}
+    assert sessions and all(abs(number - max(paid)) <= 1 for number in sessions), (sessions, max(paid))
+    drill.resume()
+    balances = drill.application.balances()
+    assert sum(balances.values()) == OPENING_BALANCE * len(balances)
+
+
+def test_a_lost_shard_gets_back_the_banks_that_moved_to_it_after_its_backup(drill):
+    group, own = drill.deployment.groups[drill.victim - 1], drill.banks_of_victim()
+    with drill.load():
+        kept_until_ms = dict.fromkeys(own, time.time() * 1000)
+        drill.back_up(group)
+        began_ms = time.time() * 1000
+        drill.rebalance()
+    arrived = drill.banks_of_victim() - own
+    assert arrived, "the rebalance has moved no bank"
+    kept_until_ms |= dict.fromkeys(arrived, began_ms)
+    drill.lose([group], "--shard", drill.victim)
+    paid = drill.application.audit()
+    lost = [step for number, step in drill.application.steps.items() if number not in paid]
+    assert lost and all(ended_ms >= kept_until_ms[bank] for bank, _, ended_ms in lost), (kept_until_ms, lost)
+    drill.resume()
