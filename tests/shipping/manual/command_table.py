@@ -1,35 +1,26 @@
-"""Generates the tables of docs/commands.md from the replies of the server, and compares them with the page."""
+"""Generates the tables of docs/commands.md from the replies of the server. As a program, it rewrites the page."""
 
-import difflib
+import argparse
 from collections import defaultdict
 from pathlib import Path
 from typing import Any
 
-import comparison
-from pages import ROOT, Failure
-from surface import surface_of
+from servers import target_directory
 
-_PAGE = ROOT / "docs" / "commands.md"
-_BEGIN = "<!-- begin generated: python3 tests/docs --write-commands -->\n"
+from . import comparison
+from .pages import ROOT
+from .surface import surface_of
+
+PAGE = ROOT / "docs" / "commands.md"
+COMMAND = "cd tests && python3 -m shipping.manual.command_table"
+_BEGIN = f"<!-- begin generated: {COMMAND} -->\n"
 _END = "<!-- end generated -->\n"
 
 
-def check(server: Path) -> None:
-    found, wanted = _PAGE.read_text(encoding="utf-8"), _regenerated(server)
-    if found != wanted:
-        lines = difflib.unified_diff(found.splitlines(), wanted.splitlines(), "page", "server", n=0, lineterm="")
-        raise Failure("\n".join([*lines, "run: python3 tests/docs --write-commands"]))
-
-
-def write(server: Path) -> None:
-    _PAGE.write_text(_regenerated(server), encoding="utf-8")
-
-
-def _regenerated(server: Path) -> str:
-    head, begin, rest = _PAGE.read_text(encoding="utf-8").partition(_BEGIN)
+def regenerated(server: Path) -> str:
+    head, begin, rest = PAGE.read_text(encoding="utf-8").partition(_BEGIN)
     _, end, tail = rest.partition(_END)
-    if not end:
-        raise Failure("docs/commands.md has lost the markers around its generated part")
+    assert end, "docs/commands.md has lost the markers around its generated part"
     ours = surface_of(server, "--holdfast-compatibility", "8")
     return head + begin + "\n".join(["", *comparison.lines(ours), ""]) + _tables(ours.commands) + end + tail
 
@@ -50,3 +41,9 @@ def _tables(commands: dict[str, Any]) -> str:
 
 def _listed(names: list[str]) -> str:
     return ", ".join(f"`{name}`" for name in sorted(name.upper() for name in names))
+
+
+if __name__ == "__main__":
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--server", type=Path, default=target_directory() / "release" / "holdfast")
+    PAGE.write_text(regenerated(parser.parse_args().server.resolve()), encoding="utf-8")

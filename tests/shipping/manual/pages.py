@@ -5,7 +5,9 @@ import shlex
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 
-ROOT = Path(__file__).resolve().parents[2]
+from servers import repository_root
+
+ROOT = repository_root()
 
 _BLOCK = re.compile(r"^ *```(\w*)\n(.*?)^ *```$", re.MULTILINE | re.DOTALL)
 _SETUP = re.compile(r"^<!-- run first: (\S+) -->$", re.MULTILINE)
@@ -15,10 +17,6 @@ _SESSION = Path(__file__).with_name("python_session.py")
 
 # A page with a block for one of these is run once for each.
 DEPLOYMENTS = ("one node", "shards")
-
-
-class Failure(Exception):
-    """The manual and the product disagree."""
 
 
 @dataclass
@@ -81,8 +79,7 @@ def _console_steps(page: Path, first_line: int, block: str) -> list[Step]:
             steps[-1].command += f"\n{line}"
         elif line.startswith(_PROMPT):
             steps.append(Step(page, number, line.removeprefix(_PROMPT)))
-        elif steps:
-            steps[-1].expected.append(line)
         else:
-            raise Failure(f"{page}:{number}: a console block must begin with a prompt")
+            assert steps, f"{page}:{number}: a console block must begin with a prompt"
+            steps[-1].expected.append(line)
     return steps

@@ -14,8 +14,6 @@ import tty
 from pathlib import Path
 from typing import Self
 
-from pages import Failure
-
 _COMMAND_SECONDS_MAX = 90
 _FINISHED = re.compile(rb"\0(\d+)\0")
 # Bash reports a killed job some time later, in the output of an unrelated command.
@@ -78,9 +76,9 @@ class Shell:
             self._process.stdin.write(command.encode() + b"\0")
             while not (finished := _FINISHED.search(output)):
                 if not select.select([self._terminal], [], [], max(0, deadline - time.monotonic()))[0]:
-                    raise Failure(f"still running after {_COMMAND_SECONDS_MAX} s: {output!r}")
+                    raise AssertionError(f"still running after {_COMMAND_SECONDS_MAX} s: {output!r}")
                 output += os.read(self._terminal, 1 << 16)
         except OSError as error:
-            raise Failure(f"the shell ended (it needs unshare, ip and namespaces): {output!r}") from error
+            raise AssertionError(f"the shell ended (it needs unshare, ip and namespaces): {output!r}") from error
         text = output[: finished.start()].decode(errors="replace").replace("\r", "")
         return int(finished[1]), _JOB_NOTICE.sub("", text)

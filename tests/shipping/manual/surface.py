@@ -3,14 +3,12 @@
 import json
 import subprocess
 import tempfile
-import time
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from pages import Failure
+from servers.polling import wait_for
 
-_START_SECONDS_MAX = 60
 # These lines depend on what the server has been asked.
 _BY_USE = ("cmdstat_", "errorstat_", "latency_percentiles_", "db0")
 
@@ -37,16 +35,15 @@ def surface_of(server: Path, *options: str) -> Surface:
     with tempfile.TemporaryDirectory() as directory:
         start = [str(server), "--port", "0", "--unixsocket", "socket", "--logfile", "log", *options]
         with subprocess.Popen(start, cwd=directory) as process:
+
+            def answers() -> Surface:
+                assert process.poll() is None, f"{server} has ended:\n{Path(directory, 'log').read_text()}"
+                return _ask_all(directory)
+
             try:
-                deadline = time.monotonic() + _START_SECONDS_MAX
-                while process.poll() is None and time.monotonic() < deadline:
-                    try:
-                        return _ask_all(directory)
-                    except subprocess.CalledProcessError:
-                        time.sleep(0.1)
+                return wait_for(answers, f"{server} answers", tolerated=subprocess.CalledProcessError)
             finally:
                 process.kill()
-        raise Failure(f"{server} did not answer:\n{Path(directory, 'log').read_text()}")
 
 
 def _ask_all(directory: str) -> Surface:

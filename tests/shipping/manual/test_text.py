@@ -1,17 +1,30 @@
-"""Checks that every relative link of the manual leads to a file, and to a heading if it names one."""
+"""The manual's text: its links, the size of the README, and the generated tables."""
 
+import difflib
 import re
 from pathlib import Path
 
-from pages import ROOT, Failure, all_pages, prose_of
+from . import command_table
+from .pages import ROOT, all_pages, prose_of
 
+README_BYTES_MAX = 8000
 _LINK = re.compile(r"\]\(([^)\s]+)\)")
 _CODE = re.compile(r"`[^`\n]*`")
 _HEADING = re.compile(r"^#+ +(.*)$", re.MULTILINE)
 _SCHEME = re.compile(r"[a-z]+:")
 
 
-def check() -> None:
+def test_the_readme_is_short():
+    assert (ROOT / "README.md").stat().st_size < README_BYTES_MAX
+
+
+def test_the_command_tables_are_current(server):
+    found, wanted = command_table.PAGE.read_text(encoding="utf-8"), command_table.regenerated(Path(server))
+    differences = list(difflib.unified_diff(found.splitlines(), wanted.splitlines(), "page", "server", n=0, lineterm=""))
+    assert found == wanted, "\n".join([*differences, f"run: {command_table.COMMAND}"])
+
+
+def test_links_lead_somewhere_and_reach_every_page():
     problems = []
     linked = {ROOT / "README.md"}
     for page in all_pages():
@@ -26,8 +39,7 @@ def check() -> None:
                 if not target.exists() or (anchor and anchor not in _anchors(target)):
                     problems.append(f"{page.relative_to(ROOT)}:{number}: broken link {link}")
     problems += [f"{page.relative_to(ROOT)}: no page links to it" for page in all_pages() if page not in linked]
-    if problems:
-        raise Failure("\n".join(problems))
+    assert not problems, "\n".join(problems)
 
 
 def _anchors(page: Path) -> set[str]:

@@ -7,8 +7,8 @@ from dataclasses import dataclass
 from itertools import zip_longest
 from pathlib import Path
 
-from pages import ROOT, Failure, Step
-from shell import Shell
+from .pages import ROOT, Step
+from .shell import Shell
 
 _RETRY_SECONDS_MAX = 45
 _RETRY_PAUSE_SECONDS = 0.2
@@ -40,8 +40,8 @@ def run_steps(steps: list[Step], programs: Programs) -> None:
                 shows_status = following is not None and following.command == _SHOWS_STATUS
                 try:
                     _run_step(shell, step, may_fail=shows_status or bool(_ENDS_IN_WAIT.search(step.command)))
-                except Failure as failure:
-                    raise Failure(f"{step.place}: {step.command}\n{failure}\n{_logs(directory)}") from None
+                except AssertionError as failure:
+                    raise AssertionError(f"{step.place}: {step.command}\n{failure}\n{_logs(directory)}") from None
 
 
 def _imitate_checkout(directory: Path, programs: Programs) -> Path:
@@ -70,7 +70,7 @@ def _run_step(shell: Shell, step: Step, *, may_fail: bool) -> None:
             return
         if not (is_early or _ASKS_TO_REPEAT.search(command)) or time.monotonic() > deadline:
             shown = "".join(f"{line}\n" for line in step.expected)
-            raise Failure(f"--- the page shows\n{shown}--- the command printed, with status {status}\n{output}")
+            raise AssertionError(f"--- the page shows\n{shown}--- the command printed, with status {status}\n{output}")
         time.sleep(_RETRY_PAUSE_SECONDS)
 
 
