@@ -1,4 +1,4 @@
-"""An S3 bucket in memory, which serves only those who have its key id. tests/backup has a real server."""
+"""An S3 bucket in memory, which serves only those who have its key id. tests/recovery/backup has a real server."""
 
 import hashlib
 import threading

@@ -11,10 +11,10 @@ import ssl
 import subprocess
 from pathlib import Path
 
-from harness import run
 from servers.polling import wait_for
 
-from engine import GATEWAY
+from .engine import GATEWAY
+from .harness import run
 
 PORT = 6443
 # The first letter is the zone.

@@ -9,11 +9,11 @@ from collections.abc import Callable
 from pathlib import Path
 
 import redis
-from chart import CHART
-from control_plane import WAIT_SECONDS_MAX
-from harness import NOT_READY, run
-from kubelet import Kubelet, Pod
 from servers.polling import wait_for
+
+from .control_plane import WAIT_SECONDS_MAX
+from .harness import CHART, NOT_READY, run
+from .kubelet import Kubelet, Pod
 
 NAMESPACE = "shop"
 

@@ -14,8 +14,8 @@ import time
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from dns import Dns
-from harness import ROOT, VERSION, WORKSPACE, package_in, run
+from .dns import Dns
+from .harness import ROOT, VERSION, WORKSPACE, package_in, run
 
 FILES = ROOT / "tools" / "container"
 _SUBNET = "10.88.0"

@@ -1,13 +1,15 @@
-"""What the checks share: running programs, waiting, and finding the packages."""
+"""What the tests share: running programs, waiting, and finding the packages."""
 
 import subprocess
 import tomllib
 from pathlib import Path
 
 import redis
+from servers import repository_root
 from servers.polling import wait_for
 
-ROOT = Path(__file__).resolve().parents[2]
+ROOT = repository_root()
+CHART = ROOT / "tools" / "chart"
 WORKSPACE = tomllib.loads((ROOT / "Cargo.toml").read_text())
 VERSION = WORKSPACE["workspace"]["package"]["version"]
 # What redis-py raises while a node starts or has no leader.
@@ -23,7 +25,7 @@ def run(*command, **options):
 
 def package_in(directory, suffix):
     found = list(directory.glob(f"holdfast[-_]{VERSION}[-_]*{suffix}"))
-    assert len(found) == 1, f"{directory} should hold one {suffix} file; run `cargo xtask package`"
+    assert len(found) == 1, f"{directory} should hold one {suffix} file"
     return found[0]
 
 

@@ -16,10 +16,9 @@ import traceback
 from collections.abc import Callable
 from pathlib import Path
 
-from control_plane import PORT, ControlPlane
-from manifests import DOMAIN, container_spec
-
-from engine import GATEWAY, Container, Engine
+from .control_plane import PORT, ControlPlane
+from .engine import GATEWAY, Container, Engine
+from .manifests import DOMAIN, container_spec
 
 _PAUSE_SECONDS = 0.5
 _VOLUME_REFRESH_SECONDS = 3

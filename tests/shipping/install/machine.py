@@ -6,9 +6,10 @@ import shutil
 import subprocess
 from pathlib import Path
 
-from harness import run
 from servers import target_directory
 from servers.polling import WAIT_SECONDS_MAX, wait_for
+
+from .harness import run
 
 PACKAGES = "systemd,systemd-sysv,systemd-container,dbus,adduser,redis-tools,ca-certificates"
 CGROUPS = Path("/sys/fs/cgroup")

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import yaml
 
-from engine import FILES, Container, Spec
+from .engine import FILES, Container, Spec
 
 DOMAIN = "cluster.local"
 SECRETS = {"cluster-secret": "between-nodes", "password": "for-clients"}

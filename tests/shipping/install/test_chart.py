@@ -5,12 +5,12 @@ import re
 import subprocess
 from pathlib import Path
 
+import pytest
 import yaml
-from harness import ROOT, VERSION, run
 
-from engine import FILES
+from .engine import FILES
+from .harness import CHART, ROOT, VERSION, run
 
-CHART = ROOT / "tools" / "chart"
 _EVERYTHING = (
     "replicas=5,memory=3Gi,cpu=500m,storage.className=fast,spread.zones=required,spread.machines=preferred,"
     "image.pullSecrets={registry},nodeSelector.pool=data,tolerations[0].operator=Exists,backup.secret=backup,"
@@ -19,20 +19,22 @@ _EVERYTHING = (
 )
 
 
-def check_chart(_packages: Path, scratch: Path) -> None:
+def test_the_chart_has_our_version_and_passes_the_lint():
     metadata = yaml.safe_load((CHART / "Chart.yaml").read_text())
     assert metadata["version"] == metadata["appVersion"] == VERSION
     run("helm", "lint", "--strict", CHART)
     run("helm", "lint", "--strict", CHART, "--set", _EVERYTHING)
+
+
+def test_the_manifest_is_current_and_has_no_secret():
     manifest = (FILES / "kubernetes.yaml").read_text()
     assert run(FILES / "generate-manifest") == manifest, "kubernetes.yaml is outdated: see generate-manifest"
     assert all(it["kind"] != "Secret" for it in yaml.safe_load_all(manifest))
-    _check_names()
-    _check_options(scratch)
-    _check_alerts(scratch)
-    _check_hooks()
-    _check_broken_secrets(scratch)
-    for mistake, complaint in (
+
+
+@pytest.mark.parametrize(
+    ("mistake", "complaint"),
+    [
         ("replicas=4", "replicas"),
         ("memory=2G", "memory"),
         ("backup.secrets=backup", "secrets"),
@@ -41,18 +43,19 @@ def check_chart(_packages: Path, scratch: Path) -> None:
         ("tls.clientCertificates=true", "needs tls.secret"),
         ("image.repository=registry:5000/holdfast:0.5.0", "repository"),
         ("monitoring.alerts=true", "needs monitoring.podMonitor"),
-    ):
-        done = subprocess.run(["helm", "template", CHART, "--set", mistake], capture_output=True, text=True, check=False)
-        assert done.returncode != 0, mistake
-        assert complaint in done.stderr, done.stderr
+    ],
+)
+def test_a_mistake_is_refused(mistake, complaint):
+    done = subprocess.run(["helm", "template", CHART, "--set", mistake], capture_output=True, text=True, check=False)
+    assert done.returncode != 0
+    assert complaint in done.stderr
 
 
 def _render(release: str, *options: str | Path) -> list[dict]:
     return list(filter(None, yaml.safe_load_all(run("helm", "template", release, CHART, "--namespace", "123", *options))))
 
 
-def _check_names() -> None:
-    """Any release gets valid names, which it shares with no other."""
+def test_each_release_gets_valid_names_of_its_own():
     taken: set[str] = set()
     for release in ("holdfast", "peers", "a", "a-holdfast", "1.2", "1-2", "x" * 35, "x" * 52, "x" * 53):
         names = {it["metadata"]["name"] for it in _render(release, "--set", _EVERYTHING)}
@@ -62,7 +65,7 @@ def _check_names() -> None:
         taken |= names
 
 
-def _check_options(scratch: Path) -> None:
+def test_options_become_variables(scratch):
     values = scratch / "values.yaml"
     values.write_text("memory: 3Gi\nreadLeases: true\noptions: {holdfast-self-repair: no, proto-max-bulk-len: 100000000, save: 60 1}")
     [nodes] = (it for it in _render("shop", "--values", values) if it["kind"] == "StatefulSet")
@@ -72,7 +75,7 @@ def _check_options(scratch: Path) -> None:
     assert {name: dict(variables)[f"HOLDFAST_{name}"] for name in expected} == expected
 
 
-def _check_hooks() -> None:
+def test_hooks_get_what_they_need_and_no_more():
     """What the first job needs is made before it, and no job gets a private key that it does not use."""
     objects = _render("shop", "--set", "tls.secret=tls,journal.secret=journal")
     hooks = [(it["kind"], it["metadata"].get("annotations", {})) for it in objects]
@@ -86,8 +89,7 @@ def _check_hooks() -> None:
         assert "tls.key" not in str(job)
 
 
-def _check_broken_secrets(scratch: Path) -> None:
-    """A Secret that names no location keeps only an empty node from starting, and fails the jobs."""
+def test_a_secret_without_a_location_stops_only_jobs_and_empty_nodes(scratch):
     secrets, data = scratch / "secrets", scratch / "data"
     data.mkdir()
 
@@ -108,8 +110,7 @@ def _check_broken_secrets(scratch: Path) -> None:
     assert succeeds("node.sh")
 
 
-def _check_alerts(scratch: Path) -> None:
-    """The rules are those of tools/monitoring, and each selector names the release's job."""
+def test_the_alerts_are_those_of_tools_monitoring_for_the_releases_job(scratch):
     objects = {it["kind"]: it for it in _render("shop", "--set", _EVERYTHING)}
     job = objects["PodMonitor"]["spec"]["podMetricsEndpoints"][0]["relabelings"][0]["replacement"]
     rules, original = objects["PrometheusRule"]["spec"], yaml.safe_load((ROOT / "tools/monitoring/alerts.yml").read_text())

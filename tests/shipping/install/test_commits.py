@@ -7,7 +7,7 @@ import json
 import os
 import shutil
 
-from harness import ROOT, run
+from .harness import ROOT, run
 
 _FILES = {
     ".gitignore": "target\n",
@@ -33,10 +33,10 @@ _FILES = {
 _VARIABLE = "HOLDFAST_BUILD_COMMIT"
 
 
-def check_commits(scratch):
-    """Each build names the right commit or none, and a new commit recompiles only the binary."""
+def test_each_build_names_the_right_commit_or_none(scratch, monkeypatch):
+    """A new commit recompiles only the binary."""
     for name in (_VARIABLE, "CARGO_TARGET_DIR"):
-        os.environ.pop(name, None)
+        monkeypatch.delenv(name, raising=False)
     checkout = _write_sources(scratch / "checkout")
     assert _build(checkout)[0] == "unknown"
     shutil.rmtree(checkout / "target")

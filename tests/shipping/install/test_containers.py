@@ -5,16 +5,19 @@ import os
 import shutil
 import threading
 
+import pytest
 import redis
-from bucket import URL, Bucket
-from harness import NOT_READY, await_backup, run
-from manifests import SECRETS, Compose, Kubernetes
 from servers.polling import wait_for
 
-from engine import GATEWAY, Engine
+from .bucket import URL, Bucket
+from .engine import GATEWAY, Engine
+from .harness import NOT_READY, await_backup, run
+from .isolation import isolated
+from .manifests import SECRETS, Compose, Kubernetes
 
 
-def check_compose(packages, scratch):
+@isolated
+def test_compose(packages, scratch):
     engine = Engine(packages, scratch)
     compose = Compose(engine)
     first, *others = (name for name in compose.services if name != "backup")
@@ -57,7 +60,8 @@ def check_compose(packages, scratch):
     assert wait_for(lambda: _client(nodes[first], 6379).mget("backed-up"), "the import", tolerated=NOT_READY) == ["yes"]
 
 
-def check_kubernetes(packages, scratch):
+@isolated
+def test_kubernetes_manifest(packages, scratch):
     engine = Engine(packages, scratch)
     kubernetes = Kubernetes(engine)
     _check_objects(kubernetes, engine.image)
@@ -262,8 +266,5 @@ def _check_identity(container, port, node_id):
     """The node has its id from its host name, and both secrets from their files."""
     client = _client(container, port)
     assert client.info("raft")["raft_node_id"] == node_id
-    try:
+    with pytest.raises(redis.AuthenticationError):
         _client(container, port, password=None).get("key")
-    except redis.AuthenticationError:
-        return
-    raise AssertionError("a client needs no password")

@@ -1,4 +1,4 @@
-"""Follows docs/kubernetes.md on a real control plane, under a write load. Needs helm, and the programs of control_plane.py."""
+"""Follows docs/kubernetes.md on a real control plane, under a write load."""
 
 import base64
 import contextlib
@@ -13,21 +13,37 @@ from collections import Counter
 from collections.abc import Iterator
 from pathlib import Path
 
-from bucket import URL, Bucket
-from chart import CHART
-from control_plane import WAIT_SECONDS_MAX, ControlPlane
-from deployment import NAMESPACE, Deployment, Load, eventually, kubectl
-from harness import ROOT, await_backup, run
-from kubelet import Kubelet, Pod
+import pytest
+from servers import target_directory
+from servers.network import online
+from servers.releases import COMMITS
 
-from engine import FILES, GATEWAY, Engine
+from .bucket import URL, Bucket
+from .control_plane import WAIT_SECONDS_MAX, ControlPlane
+from .deployment import NAMESPACE, Deployment, Load, eventually, kubectl
+from .engine import FILES, GATEWAY, Engine
+from .harness import CHART, ROOT, await_backup, run
+from .isolation import isolated
+from .kubelet import Kubelet, Pod
 
-# Release 0.4.0.
-_RELEASED = "a5bc9ec"
+pytestmark = [pytest.mark.long, pytest.mark.alone]
+
 _NEW_KEY = ("-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:prime256v1", "-nodes")
 
 
-def check_helm(packages: Path, scratch: Path) -> None:
+@pytest.fixture(scope="module", autouse=True)
+def _kubernetes_programs():
+    prefix = target_directory().resolve() / "kubernetes"
+    create = ["micromamba", "create", "--quiet", "--yes", "--prefix", prefix, "--override-channels", "--channel", "conda-forge"]
+    with online():
+        run(*create, "kubernetes-helm", "kubernetes-server", "kubernetes-client", "etcd")
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setenv("PATH", str(prefix / "bin"), prepend=os.pathsep)
+        yield
+
+
+@isolated
+def test_helm(packages, scratch):
     kubelet = _start(packages, scratch)
     ledger = Deployment(kubelet, "ledger", "ledger-holdfast")
     run(*ledger.helm("install"))
@@ -48,12 +64,13 @@ def check_helm(packages: Path, scratch: Path) -> None:
     _restore(ledger, load)
 
 
-def check_manifest(packages: Path, scratch: Path) -> None:
+@isolated
+def test_manifest(packages, scratch):
     """kubernetes.yaml replaces the released one, `roll-out` replaces the pods, and then Helm takes over."""
     kubelet = _start(packages, scratch)
     cluster, image = Deployment(kubelet, "holdfast", "holdfast"), kubelet.engine.image.name
     _put_secret("holdfast", {"password": "for-clients", "cluster-secret": "between-nodes"})
-    released = run("git", "-C", ROOT, "show", f"{_RELEASED}:tools/container/kubernetes.yaml")
+    released = run("git", "-C", ROOT, "show", f"{COMMITS['0.4.0']}:tools/container/kubernetes.yaml")
     kubectl("apply", "--filename", "-", input=released.replace("holdfast:0.4.0", image))
     cluster.await_ready(3)
     budget = "poddisruptionbudget/holdfast"
@@ -95,7 +112,7 @@ def check_manifest(packages: Path, scratch: Path) -> None:
 
 
 def _start(packages: Path, scratch: Path) -> Kubelet:
-    engine = Engine(packages.resolve(), scratch)
+    engine = Engine(packages, scratch)
     api = ControlPlane(scratch)
     api.add_namespace(NAMESPACE)
     return Kubelet(engine, api)

@@ -9,7 +9,12 @@ import subprocess
 import tarfile
 from pathlib import Path
 
-from harness import ROOT, VERSION, run
+import pytest
+
+from .harness import ROOT, VERSION, run
+
+# For the index of crates.
+pytestmark = pytest.mark.online
 
 _INCLUDED = re.compile(r'(?:\binclude(?:_str|_bytes)?!\(\s*|#\[path = )("[^"]*"|\w+)')
 _INLINE_TESTS = re.compile(r"^#\[cfg\(test\)\]\nmod tests \{.*", re.MULTILINE | re.DOTALL)
@@ -23,8 +28,7 @@ exit 1
 """
 
 
-def check_packaged_crates(scratch):
-    """Every crate packages, and its archive holds each file that its build reads."""
+def test_each_packaged_crate_holds_the_files_that_its_build_reads(scratch):
     run("cargo", "package", "--workspace", "--locked", "--no-verify", "--allow-dirty", "--target-dir", scratch, cwd=ROOT)
     members = json.loads(run("cargo", "metadata", "--no-deps", "--format-version", "1", cwd=ROOT))["packages"]
     directories = {Path(member["manifest_path"]).parent for member in members}
@@ -61,7 +65,7 @@ def _included_by(source):
         yield Path(os.path.normpath(source.parent / argument.strip('"')))
 
 
-def check_install_from_git(scratch):
+def test_install_from_git(scratch):
     """The manual's command finds both packages in a clone, and accepts the lock file."""
     repository = scratch / "holdfast.git"
     run("git", "init", "--quiet", "--bare", repository)

@@ -9,9 +9,11 @@ import subprocess
 from pathlib import Path
 
 import redis
-from harness import NOT_READY, ROOT, VERSION, await_backup, package_in, run
 from servers.polling import WAIT_SECONDS_MAX, wait_for
-from unit import Service, Unit
+
+from .harness import NOT_READY, ROOT, VERSION, await_backup, package_in, run
+from .isolation import isolated
+from .unit import Service, Unit
 
 CONFIGURATION = Path("/etc/holdfast/holdfast.conf")
 DATA = Path("/var/lib/holdfast")
@@ -21,7 +23,8 @@ LOG_SCRIPT = "redis.log(redis.LOG_WARNING, 'rotated') return 1"
 EXPOSURE_MAX = 20
 
 
-def check_tarball(packages, scratch):
+@isolated
+def test_tarball(packages, scratch):
     tarball = _isolate(package_in(packages, ".tar.gz"), scratch)
     page = (scratch / "install.md").read_text()
     [commands] = re.findall(r"^```sh\n(tar .*?)^```", page, re.MULTILINE | re.DOTALL)
@@ -39,11 +42,12 @@ def check_tarball(packages, scratch):
     _check_recovery(unit, scratch)
 
 
-def check_lintian(packages: Path, _scratch: Path) -> None:
+def test_lintian_finds_no_error(packages):
     run("lintian", "--allow-root", "--fail-on", "error", package_in(packages, ".deb"))
 
 
-def check_deb(packages, scratch):
+@isolated
+def test_deb(packages, scratch):
     deb = _isolate(package_in(packages, ".deb"), scratch)
     _dpkg("--install", deb)
     assert run("dpkg", "--verify", "holdfast") == ""
@@ -108,7 +112,8 @@ def _check_backup(prefix: Path, scratch: Path) -> None:
     service = Service(_check_unit(prefix, "holdfast-backup"), scratch)
     assert _client().set("backed-up", "yes")
     await_backup(doctor, backup, "backed-up", "--key-file", key)
-    assert '"is_encrypted":true' in (DATA / "backup-status").read_text()
+    # The status follows the upload.
+    wait_for(lambda: '"is_encrypted":true' in (DATA / "backup-status").read_text(), "the status of an encrypted backup")
     service.stop()
     run("systemd-analyze", "verify", prefix / "lib/systemd/system/holdfast-trial.timer")
     assert Service(_check_unit(prefix, "holdfast-trial"), scratch).wait() == 0

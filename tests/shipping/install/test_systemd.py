@@ -3,12 +3,14 @@
 import json
 import re
 import shutil
-import sys
-from pathlib import Path
 
-from harness import ROOT, package_in, run
-from machine import Machine
+import pytest
 from servers.polling import wait_for
+
+from .harness import ROOT, package_in
+from .machine import Machine
+
+pytestmark = [pytest.mark.long, pytest.mark.root, pytest.mark.online]
 
 CONFIGURATION = "/etc/holdfast/holdfast.conf"
 DATA, MOVED_DATA = "/var/lib/holdfast", "/srv/moved"
@@ -28,11 +30,9 @@ ExecStart=test ! -e /srv/nas-is-down
 TLS_OPTIONS = "tls-port 6380\ntls-auth-clients no\ntls-cert-file /etc/holdfast/db.crt\ntls-key-file /etc/holdfast/db.key\n"
 
 
-def check_services(packages: Path, server: Path | None, scratch: Path) -> None:
+def test_the_services_under_systemd(packages, scratch):
     machine = Machine(scratch)
-    deb = Path(shutil.copy(package_in(packages, ".deb"), machine.root))
-    if server:
-        _replace_programs(deb, server, scratch)
+    shutil.copy(package_in(packages, ".deb"), machine.root)
     steps = (
         _install,
         _crashes_and_passing_faults_restart_the_node,
@@ -51,21 +51,12 @@ def check_services(packages: Path, server: Path | None, scratch: Path) -> None:
         machine.boot()
         for step in steps:
             step(machine)
-            print(f"       {step.__name__.strip('_').replace('_', ' ')}", flush=True)
     except Exception:
-        journal = machine.attempt("journalctl --lines 80 --unit 'holdfast*'").stdout if machine.is_on() else ""
-        print(journal, file=sys.stderr)
+        if machine.is_on():
+            print(machine.attempt("journalctl --lines 80 --unit 'holdfast*'").stdout)
         raise
     finally:
         machine.power_off()
-
-
-def _replace_programs(deb: Path, server: Path, scratch: Path) -> None:
-    tree = scratch / "package"
-    run("dpkg-deb", "--raw-extract", deb, tree)
-    run("strip", "-o", tree / "usr/bin/holdfast", server)
-    run("strip", "-o", tree / "usr/bin/holdfast-doctor", server.with_name("holdfast-doctor"))
-    run("dpkg-deb", "-Znone", "--build", tree, deb)
 
 
 def _install(machine: Machine) -> None:

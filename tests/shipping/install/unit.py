@@ -10,8 +10,9 @@ import subprocess
 from collections import defaultdict
 from pathlib import Path
 
-from harness import child_of, run
 from servers.polling import WAIT_SECONDS_MAX
+
+from .harness import child_of, run
 
 _DIRECTORIES = {"StateDirectory": "/var/lib", "LogsDirectory": "/var/log", "RuntimeDirectory": "/run"}
 
