@@ -1,5 +1,5 @@
 //! Older directories stay at their format level until RAFT UPGRADE, and are at the newest level for
-//! good afterwards. `tests/upgrade` checks the same against the released binary.
+//! good afterwards. `tests/shipping/upgrade` checks the same against the released binary.
 
 use std::fs;
 

@@ -2,9 +2,11 @@
 
 from concurrent.futures import ThreadPoolExecutor
 
+import pytest
 import redis
-from members import IDS
 from servers.polling import WAIT_SECONDS_MAX, wait_for
+
+from .members import IDS
 
 ATTEMPTS_MAX = 5
 
@@ -14,7 +16,7 @@ def check_forwarding(cluster):
         term = current_term(cluster)
         try:
             return check_all_nodes(cluster)
-        except (AssertionError, redis.RedisError, TimeoutError):
+        except (AssertionError, pytest.fail.Exception, redis.RedisError, TimeoutError):
             # On a busy machine an election may happen by itself, and level 1 does not hide it.
             if current_term(cluster) == term:
                 raise
@@ -60,12 +62,8 @@ def check_transaction(client, other):
         other.set("key", 5)
         transaction.multi()
         transaction.incr("key")
-        try:
+        with pytest.raises(redis.WatchError):
             transaction.execute()
-        except redis.WatchError:
-            pass
-        else:
-            raise AssertionError("EXEC ignored a change of a watched key")
         assert transaction.incr("key").get("key").execute() == [6, "6"]
 
 

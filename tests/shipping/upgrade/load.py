@@ -3,9 +3,10 @@
 import threading
 import time
 
-from members import IDS
 from servers.polling import wait_for
 from servers.resp3 import ReplyError
+
+from .members import IDS
 
 PAUSE_SECONDS = 0.005
 WRITES_PER_STEP = 10

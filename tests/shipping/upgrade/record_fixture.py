@@ -1,6 +1,6 @@
 """Records the data directories of a new three-node cluster, as the fixture of a format level.
 
-    PYTHONPATH=tests python3 tests/upgrade/record_fixture.py SERVER tests/fixtures/level-N
+    cd tests && python3 -m shipping.upgrade.record_fixture SERVER fixtures/level-N
 
 Run it once for each level. Needs the `zstd` program. `tests/release/stored_data.rs` opens the result.
 """
@@ -14,7 +14,7 @@ import tempfile
 import time
 from pathlib import Path
 
-from members import IDS, Cluster
+from .members import IDS, Cluster
 
 # Commands with the replies that every node must give. A map may have more fields than these.
 READS = [

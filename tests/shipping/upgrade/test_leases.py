@@ -1,29 +1,30 @@
 """A rolling upgrade that turns read leases on. Only new nodes ask for them, and only a new leader grants them."""
 
-from pathlib import Path
-
-from load import Load
-from members import IDS, Cluster
+import pytest
 from servers.polling import wait_for
+
+from .load import Load
+from .members import IDS, Cluster
+
+pytestmark = [pytest.mark.long, pytest.mark.alone]
 
 # At format level 1, no leader grants a lease.
 LEVEL_MIN = 2
 ROUNDS = 50
 
 
-def check_leases(cluster: Cluster, old: Path, new: Path) -> None:
+def test_only_new_followers_of_a_new_leader_use_leases(cluster, old, old_level, server):
     cluster.start_all([old] * len(IDS))
-    has_leases = int(cluster.identity(1).split()[1]) >= LEVEL_MIN
     upgraded: set[int] = set()
     with Load(cluster) as load:
         for node in IDS:
             cluster.stop(node)
             cluster.nodes[node].extra += ("--holdfast-read-leases", "yes")
-            cluster.start(node, new)
+            cluster.start(node, server)
             upgraded.add(node)
             for leader in IDS:
                 cluster.transfer(leader)
-                holders = upgraded - {leader} if has_leases and leader in upgraded else set()
+                holders = upgraded - {leader} if old_level >= LEVEL_MIN and leader in upgraded else set()
                 check_reads(cluster, leader, upgraded, holders)
                 load.wait_for_progress()
     load.check()

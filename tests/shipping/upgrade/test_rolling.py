@@ -1,25 +1,14 @@
-"""Upgrades a cluster of each release under load, and checks that no acknowledged write is lost.
+"""Upgrades a cluster of each release under load, and checks that no acknowledged write is lost."""
 
-    python3 tests/upgrade [--server PATH] [--release VERSION | --old PATH]
-
-Without --old, the released servers are built from git history into the target directory.
-"""
-
-import argparse
-import shutil
-import sys
-from pathlib import Path
-
-sys.path.insert(0, str(Path(__file__).resolve().parents[1]))
-
-from forwarding import check_forwarding
-from leases import check_leases
-from load import Load
-from members import IDS, NEWCOMER, Cluster
-from servers import target_directory, temporary_directory
+import pytest
 from servers.polling import wait_for
-from servers.releases import COMMITS, build_release
 from servers.resp3 import ReplyError
+
+from .forwarding import check_forwarding
+from .load import Load
+from .members import IDS, NEWCOMER
+
+pytestmark = [pytest.mark.long, pytest.mark.alone]
 
 
 def step(text):
@@ -126,21 +115,36 @@ def old_version_is_refused(cluster, old, new, new_level):
     cluster.kill(NEWCOMER)
 
 
-def mixed_bootstrap(cluster, programs, new, old_level):
-    step(f"a new cluster with an old member stays at level {old_level}")
+def test_a_rolling_upgrade_loses_no_write(cluster, old, old_level, server):
+    cluster.start_all([old] * len(IDS))
+    with Load(cluster) as load:
+        new_level = rolling_upgrade(cluster, load, old, server, old_level)
+        old_version_is_refused(cluster, old, server, new_level)
+    step("every node has every acknowledged write, also after all are killed")
+    load.check()
+    for node in IDS:
+        cluster.kill(node)
+    cluster.start_all([server] * len(IDS))
+    expect_level(cluster, new_level)
+    load.check()
+    print(load.summary())
+
+
+@pytest.mark.parametrize("old_node", [1, 3], ids=["old-first", "old-last"])
+def test_a_new_cluster_with_an_old_member_stays_at_its_level(cluster, old, old_level, old_node, server):
+    programs = [old if node == old_node else server for node in IDS]
     cluster.start_all(programs)
     for node in IDS:
         cluster.transfer(node)
         assert cluster.client(node % len(IDS) + 1)("INCR", "leaders") == node
-    for node, program in zip(IDS, programs, strict=True):
+    for node in IDS:
         assert cluster.identity(node) == f"holdfast-identity {old_level}"
-        assert program != new or cluster.level(node) == old_level
+        assert node == old_node or cluster.level(node) == old_level
 
 
-def old_member_lacks_a_database(cluster, old, new):
-    step("a new leader refuses a database that an old member lacks")
+def test_a_new_leader_refuses_a_database_that_an_old_member_lacks(cluster, old, server):
     cluster.nodes[3].extra += ("--databases", "4")
-    cluster.start_all([new, new, old])
+    cluster.start_all([server, server, old])
     cluster.transfer(1)
     for node in (1, 2):
         client = cluster.client(node)
@@ -148,49 +152,3 @@ def old_member_lacks_a_database(cluster, old, new):
         expect_refusal(client, ["SELECT", 4], "out of range")
         assert [client("SELECT", 3), client("INCR", "near")] == ["OK", node]
     cluster.wait_until_current(3)
-
-
-def check_upgrade(old, new):
-    folder = temporary_directory("upgrade")
-    print(f"data and server logs: {folder}", flush=True)
-    with Cluster(folder / "rolling") as cluster:
-        cluster.start_all([old] * len(IDS))
-        old_level = int(cluster.identity(1).split()[1])
-        step(f"from {old}, at format level {old_level}")
-        with Load(cluster) as load:
-            new_level = rolling_upgrade(cluster, load, old, new, old_level)
-            old_version_is_refused(cluster, old, new, new_level)
-        step("every node has every acknowledged write, also after all are killed")
-        load.check()
-        for node in IDS:
-            cluster.kill(node)
-        cluster.start_all([new] * len(IDS))
-        expect_level(cluster, new_level)
-        load.check()
-    for name, programs in (("old-first", [old, new, new]), ("old-last", [new, new, old])):
-        with Cluster(folder / name) as cluster:
-            mixed_bootstrap(cluster, programs, new, old_level)
-    with Cluster(folder / "databases") as cluster:
-        old_member_lacks_a_database(cluster, old, new)
-    step("read leases, with leaders of both releases")
-    with Cluster(folder / "leases") as cluster:
-        check_leases(cluster, old, new)
-    shutil.rmtree(folder)
-    print(f"passed: {load.summary()}")
-
-
-def main():
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--server", type=Path, default=target_directory() / "release" / "holdfast")
-    source = parser.add_mutually_exclusive_group()
-    source.add_argument("--release", choices=COMMITS, action="append", help="by default, all")
-    source.add_argument("--old", type=Path, help="the holdfast binary of any release")
-    arguments = parser.parse_args()
-    if not arguments.server.is_file():
-        parser.error(f"{arguments.server} does not exist")
-    for old in [arguments.old] if arguments.old else map(build_release, arguments.release or COMMITS):
-        check_upgrade(old, arguments.server)
-
-
-if __name__ == "__main__":
-    main()

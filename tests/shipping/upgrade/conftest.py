@@ -1,0 +1,34 @@
+"""Each test of this folder runs with each release, which is built from git history into the target directory."""
+
+import shutil
+
+import pytest
+from servers import temporary_directory
+from servers.network import online
+from servers.releases import COMMITS, build_release
+
+from .members import IDS, Cluster
+
+
+@pytest.fixture(scope="module", params=COMMITS)
+def old(request):
+    with online():
+        return build_release(request.param)
+
+
+@pytest.fixture(scope="module")
+def old_level(old):
+    """The format level at which that release starts a cluster."""
+    folder = temporary_directory("upgrade")
+    with Cluster(folder) as cluster:
+        cluster.start_all([old] * len(IDS))
+        level = int(cluster.identity(1).split()[1])
+    shutil.rmtree(folder)
+    return level
+
+
+@pytest.fixture
+def cluster(files):
+    """No node runs yet."""
+    with Cluster(files) as cluster:
+        yield cluster
