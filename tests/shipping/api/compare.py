@@ -6,8 +6,8 @@ A type without a public path is paired with the one that took its place in a sig
 
 from collections import deque
 
-from rustdoc import Item
-from signatures import describe, show
+from .rustdoc import Item
+from .signatures import describe, show
 
 # The compiler implements these by itself. Programs rarely depend on the others, such as `Unpin`.
 AUTO_TRAITS = {"Send", "Sync"}

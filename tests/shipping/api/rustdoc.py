@@ -9,6 +9,7 @@ from dataclasses import dataclass
 from servers import target_directory
 from servers.releases import unpack_release
 
+FOLDER = target_directory().resolve() / "api"
 # Releases up to 0.3.0 have a stand-in for base2histogram.
 DEVELOPMENT_PACKAGES = {"base2histogram", "holdfast-benches", "holdfast-simulation", "xtask"}
 # RUSTC_BOOTSTRAP is for rustdoc alone: Cargo would otherwise compile all dependencies again.
@@ -19,15 +20,15 @@ RUSTC_BOOTSTRAP=1 exec rustdoc "$@" -Z unstable-options --output-format json --c
 """
 
 
-def document_release(version, folder):
+def document_release(version):
     """Like `document`, but only once for each compiler."""
     compiler = subprocess.run(["rustdoc", "--version"], capture_output=True, text=True, check=True).stdout.split()[1]
-    output, source = folder / f"{version}-by-{compiler}", folder / "source"
+    output, source = FOLDER / f"{version}-by-{compiler}", FOLDER / "source"
     if not output.exists():
         # Cargo tells apart releases that have the same version number only by the times of their files.
         shutil.rmtree(source, ignore_errors=True)
         unpack_release(version, source)
-        document(source, folder / "unfinished").rename(output)
+        document(source, FOLDER / "unfinished").rename(output)
         shutil.rmtree(source)
     return output
 
@@ -36,8 +37,7 @@ def document(source, output):
     """Fills the folder `output` with one file for each library, and returns it."""
     shutil.rmtree(output, ignore_errors=True)
     output.mkdir(parents=True)
-    target = target_directory().resolve()
-    wrapper = target / "api" / "rustdoc"
+    target, wrapper = FOLDER.parent, FOLDER / "rustdoc"
     wrapper.write_text(RUSTDOC)
     wrapper.chmod(0o755)
 

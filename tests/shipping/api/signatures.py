@@ -4,7 +4,7 @@ Aliases and `Self` are expanded, and ids become items. The names of parameters a
 are all lifetimes but `'static`.
 """
 
-from rustdoc import Item
+from .rustdoc import Item
 
 # Members are compared on their own. Values and the text of an expression are no part of a signature.
 IGNORED = {

@@ -1,7 +1,9 @@
-"""Checks the comparison on two small libraries. It runs first, since rustdoc's JSON may change with any compiler."""
+"""Checks the comparison on two small libraries. The JSON of rustdoc may change with any compiler."""
 
-from compare import differences
-from rustdoc import Api, document
+import pytest
+
+from .compare import differences
+from .rustdoc import FOLDER, Api, document
 
 OLD = """
 pub mod moved { pub struct Wish { pub count: u8 } pub fn make() -> Wish { todo!() } }
@@ -63,13 +65,14 @@ sample::Host::required: new required item
 """
 
 
-def check(folder):
+# It shares the wrapper of rustdoc with test_releases.py, which runs alone.
+@pytest.mark.long
+def test_each_kind_of_break_is_found():
     apis = []
     for name, code in (("old", OLD), ("new", NEW)):
-        source = folder / name
+        source = FOLDER / "selftest" / name
         (source / "src").mkdir(parents=True, exist_ok=True)
         (source / "Cargo.toml").write_text('[workspace]\n[package]\nname = "sample"\nedition = "2024"\n')
         (source / "src" / "lib.rs").write_text(f"#![allow(warnings)]\n{code}")
         apis.append(Api(document(source, source / "api")))
-    found, expected = set(differences(*apis)), set(EXPECTED.strip().splitlines())
-    assert found == expected, f"the comparison misses {expected - found}, and invents {found - expected}"
+    assert set(differences(*apis)) == set(EXPECTED.strip().splitlines())

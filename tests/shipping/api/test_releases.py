@@ -1,56 +1,32 @@
-"""Compares the public Rust API with that of each release, and fails on a break.
+"""Compares the public Rust API with that of each release. It needs the git history."""
 
-    python3 tests/api [--release VERSION]
-
-It needs the git history. `accepted.toml` lists the differences that are accepted, with their reasons.
-"""
-
-import argparse
 import fnmatch
-import sys
 import tomllib
 from pathlib import Path
 
-sys.path.insert(0, str(Path(__file__).resolve().parents[1]))
-
-import selftest
-from compare import differences
-from rustdoc import Api, document, document_release
-from servers import repository_root, target_directory
+import pytest
+from servers import repository_root
 from servers.releases import COMMITS
 
+from .compare import differences
+from .rustdoc import FOLDER, Api, document, document_release
 
-def report(version, found, accepted):
-    """Prints the differences from one release. Returns whether they are exactly the accepted ones."""
-    print(f"== release {version}")
-    breaks, stale = set(found), []
-    for group in (group for group in accepted if version in group["releases"]):
-        print(f"accepted: {' '.join(group['reason'].split())}")
-        for pattern in group["differences"]:
-            matches = sorted(line for line in found if fnmatch.fnmatchcase(line, pattern.replace("[", "[[]")))
-            print(*(f"    {line}\n" for line in matches), sep="", end="")
-            breaks -= set(matches)
-            stale += [] if matches else [pattern]
-    for line in sorted(breaks):
-        print(f"BREAK {line}{found[line]}")
-    for pattern in stale:
-        print(f"STALE {pattern} is in accepted.toml, but is no difference")
-    print(f"{len(breaks)} breaks, {len(found) - len(breaks)} accepted differences")
-    return not breaks and not stale
+pytestmark = [pytest.mark.long, pytest.mark.alone, pytest.mark.online]
 
 
-def main():
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--release", choices=COMMITS, action="append", help="by default, all")
-    versions = parser.parse_args().release or COMMITS
-    accepted = tomllib.loads(Path(__file__).with_name("accepted.toml").read_text())["accepted"]
-    folder = (target_directory() / "api").resolve()
-    selftest.check(folder / "selftest")
-    current = Api(document(repository_root(), folder / "current"))
-    released = {version: Api(document_release(version, folder)) for version in versions}
-    passed = [report(version, differences(api, current), accepted) for version, api in released.items()]
-    return 0 if all(passed) else 1
+@pytest.fixture(scope="module")
+def current():
+    return Api(document(repository_root(), FOLDER / "current"))
 
 
-if __name__ == "__main__":
-    sys.exit(main())
+@pytest.mark.parametrize("version", COMMITS)
+def test_the_differences_are_exactly_the_accepted_ones(version, current):
+    found = differences(Api(document_release(version)), current)
+    groups = tomllib.loads(Path(__file__).with_name("accepted.toml").read_text())["accepted"]
+    patterns = [pattern for group in groups if version in group["releases"] for pattern in group["differences"]]
+    matches = {pattern: fnmatch.filter(found, pattern.replace("[", "[[]")) for pattern in patterns}
+    accepted = set().union(*matches.values())
+    print(*sorted(accepted), f"{len(accepted)} accepted differences", sep="\n")
+    problems = [f"BREAK {line}{found[line]}" for line in sorted(found.keys() - accepted)]
+    problems += [f"STALE {it} is in accepted.toml, but is no difference" for it in patterns if not matches[it]]
+    assert not problems, "\n".join(problems)
