@@ -1,6 +1,6 @@
 """Records the small sample files that `cargo test` reads, by running our workload on real servers.
 
-    python3 tests/samples/record.py OUTPUT redis-6.2=PATH redis-7.0=PATH redis-8.6=PATH valkey-9.1=PATH
+    cd tests && python3 -m samples.record OUTPUT redis-6.2=PATH redis-7.0=PATH redis-8.6=PATH valkey-9.1=PATH
 
 The layout is described in README.md. Every expected value is a server's own answer.
 """
@@ -15,8 +15,6 @@ import sys
 import tempfile
 import time
 from pathlib import Path
-
-sys.path.insert(0, str(Path(__file__).resolve().parents[1]))
 
 from servers import free_port
 from servers.polling import wait_for

@@ -1,6 +1,6 @@
 """Records the fixtures of a release: its stored data with their contents, and its interface.
 
-    python3 tests/release/record --server PATH --doctor PATH --output tests/fixtures/release-VERSION
+    cd tests && python3 -m release.record --server PATH --doctor PATH --output fixtures/release-VERSION
 
 Run it once for each release, with that release's binaries. Needs the `zstd` program and libfaketime.
 """
@@ -10,20 +10,17 @@ import json
 import shutil
 import signal
 import subprocess
-import sys
 import tempfile
 import time
 from pathlib import Path
 
-sys.path[1:1] = [str(Path(__file__).resolve().parents[2] / folder) for folder in ("", "upgrade")]
-
-import interface
-import workload
-from nodes import Nodes
 from servers.clock import SteppingClock
 from servers.polling import wait_for
 from servers.resp3 import Client
-from uploads import Uploads
+
+from . import interface, workload
+from .nodes import Nodes
+from .uploads import Uploads
 
 # A leader logs the digest of the next keys each second in which something was written.
 DIGESTS_MIN = 16

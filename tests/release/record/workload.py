@@ -6,9 +6,9 @@ import shlex
 import time
 from pathlib import Path
 
-from record_fixture import NEWER_CONTINUATION, NEWER_WRITES
-from record_fixture import commands as level_commands
 from servers.resp3 import ReplyError
+from shipping.upgrade.record_fixture import NEWER_CONTINUATION, NEWER_WRITES
+from shipping.upgrade.record_fixture import commands as level_commands
 
 PREFIXES = ("snapshot_", "both_", "log_")
 DATABASES = range(16)
