@@ -22,6 +22,10 @@ class Browser:
         self.process = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE)
         self.events, self.input, self.last_id, self.session = [], b"", 0, {}
 
+    def close(self):
+        with self.process:
+            self.process.kill()
+
     def open(self, url):
         target = self.call("Target.createTarget", url="about:blank")
         self.session = self.call("Target.attachToTarget", flatten=True, **target)

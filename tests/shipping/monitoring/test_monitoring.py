@@ -1,15 +1,10 @@
-"""Checks tools/monitoring with a real Prometheus, and the status page in Chromium, on three nodes of which one dies.
+"""Checks tools/monitoring with a real Prometheus, and the status page in Chromium."""
 
-    python3 tests/monitoring --server target/release/holdfast [--screenshots DIRECTORY]
-"""
-
-import argparse
 import base64
 import contextlib
 import json
 import re
 import subprocess
-import sys
 import tempfile
 import threading
 import time
@@ -18,15 +13,15 @@ import urllib.request
 from collections.abc import Callable
 from pathlib import Path
 
-sys.path.insert(1, str(Path(__file__).resolve().parents[1]))
-
+import pytest
 import redis
-from browser import Browser
-from servers import free_port
+from servers import free_port, repository_root, target_directory
 from servers.group import Group
 from servers.polling import wait_for
 
-ROOT = Path(__file__).resolve().parents[2]
+from .browser import Browser
+
+ROOT = repository_root()
 TOOLS = ROOT / "tools" / "monitoring"
 PASSWORD = "private-password"
 KEY = "private-key"
@@ -41,21 +36,11 @@ def get(port, path):
         return response.read().decode()
 
 
-def adopt(stack, process):
-    stack.callback(process.wait)
-    stack.callback(process.kill)
-    return process
-
-
-def spawn(stack, *command):
-    words = [str(word) for word in command]
-    return adopt(stack, subprocess.Popen(words, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL))
-
-
 class Cluster(Group):
     def __init__(self, server):
         secrets = ("--requirepass", PASSWORD, "--cluster-secret", f"{PASSWORD}-of-the-cluster")
-        super().__init__(server, options=("--cluster-enabled", "yes", *secrets))
+        # The node that is watched must stay the leader through a stall.
+        super().__init__(server, options=("--cluster-enabled", "yes", "--holdfast-election-timeout-ms", "3000", *secrets))
 
     def __enter__(self):
         for node in self.nodes:
@@ -94,10 +79,9 @@ def start_prometheus(stack, folder, port, cluster):
         "scrape_configs": [job],
     }
     (folder / "prometheus.yml").write_text(json.dumps(config))
-    spawn(
-        stack, "prometheus", f"--config.file={folder}/prometheus.yml", f"--storage.tsdb.path={folder}/tsdb",
-        f"--web.listen-address=127.0.0.1:{port}",
-    )
+    command = ["prometheus", "--config.file=prometheus.yml", "--storage.tsdb.path=tsdb", f"--web.listen-address=127.0.0.1:{port}"]
+    process = stack.enter_context(subprocess.Popen(command, cwd=folder, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL))
+    stack.callback(process.kill)
 
     def query(expression):
         return json.loads(get(port, "/api/v1/query?" + urllib.parse.urlencode({"query": expression})))["data"]["result"]
@@ -131,7 +115,7 @@ def check_prometheus(query, dead_id):
             query(target["expr"].replace("$instance", ".*").replace("$__rate_interval", "1m"))
 
 
-def check_page(browser, dead_id, screenshots):
+def check_page(browser, dead_id):
     for width in (390, 1440):
         browser.resize(width)
         for selector, text in (
@@ -145,8 +129,8 @@ def check_page(browser, dead_id, screenshots):
         wait_for(lambda drawn=drawn: browser.evaluate(drawn) == 5, "both charts are drawn")
         assert browser.evaluate("document.documentElement.scrollWidth") <= width
         assert browser.evaluate("[...document.querySelectorAll('section')].every((s) => s.scrollWidth <= s.clientWidth)")
-        if screenshots:
-            (screenshots / f"status-{width}.png").write_bytes(browser.screenshot())
+    # For docs/status-page.png.
+    (target_directory() / "status-page.png").write_bytes(browser.screenshot())
     assert "private" not in browser.evaluate("document.body.innerText")
     markup = "<img src=x>"
     event = json.dumps({"at_ms": 0, "is_warning": True, "text": markup})
@@ -173,7 +157,7 @@ def check_catalog(browser: Browser, port: int) -> None:
 
 
 def check_stale_backup(browser: Browser, query: Callable[[str], object], directory: Path) -> None:
-    """Writes the file that a dead uploader leaves. tests/backup has a real one."""
+    """Writes the file that a dead uploader leaves. tests/recovery/backup has a real one."""
     wait_for(lambda: query('ALERTS{alertname="HoldfastBackupAbsent"}'), "an alert for the absent backup")
     assert browser.texts("#backup .figure") == ["None on this node"]
     at_ms = int(time.time() - 3600) * 1000
@@ -185,19 +169,24 @@ def check_stale_backup(browser: Browser, query: Callable[[str], object], directo
     wait_for(lambda: query('ALERTS{alertname="HoldfastBackupStale"}'), "an alert for the stale backup")
 
 
-def run(stack, server, screenshots):
+@pytest.mark.parametrize("arguments", ["check config prometheus.yml", "test rules alerts-test.yml"])
+def test_promtool_accepts(arguments):
+    subprocess.run(["promtool", *arguments.split()], cwd=TOOLS, check=True)
+
+
+def test_alerts_and_the_page_follow_three_nodes_of_which_one_dies(server, stack):
     cluster = stack.enter_context(Cluster(server))
     folder = Path(stack.enter_context(tempfile.TemporaryDirectory(ignore_cleanup_errors=True)))
     query = start_prometheus(stack, folder, free_port(), cluster)
     browser = Browser(folder / "profile")
-    adopt(stack, browser.process)
-    for arguments in (["check", "config", "prometheus.yml"], ["test", "rules", "alerts-test.yml"]):
-        subprocess.run(["promtool", *arguments], cwd=TOOLS, check=True)
+    stack.callback(browser.close)
     watched = wait_for(cluster.reported_leader, "three nodes vote")
     dead = cluster.others(watched)[0]
     stopped = threading.Event()
+    load = threading.Thread(target=cluster.load, args=(watched, stopped))
+    load.start()
+    stack.callback(load.join)
     stack.callback(stopped.set)
-    threading.Thread(target=cluster.load, args=(watched, stopped), daemon=True).start()
     browser.open(f"http://default:{PASSWORD}@127.0.0.1:{watched.http_port}/")
     wait_for(lambda: browser.texts("#state") == ["Healthy"], "the page shows a healthy cluster")
     wait_for(lambda: query("sum(up) == 3"), "Prometheus scrapes all nodes")
@@ -207,20 +196,7 @@ def run(stack, server, screenshots):
     check_stale_backup(browser, query, watched.directory)
     dead.kill()
     check_prometheus(query, dead.id)
-    check_page(browser, dead.id, screenshots)
+    check_page(browser, dead.id)
     watched.kill()
     wait_for(lambda: browser.texts("#state") == ["No contact"], "the page notices that its node is gone")
     assert not browser.errors(), browser.errors()
-
-
-def main():
-    parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--server", type=Path, required=True)
-    parser.add_argument("--screenshots", type=Path)
-    arguments = parser.parse_args()
-    with contextlib.ExitStack() as stack:
-        run(stack, arguments.server.resolve(), arguments.screenshots)
-    print("passed")
-
-
-main()
