@@ -264,6 +264,8 @@ pub(crate) fn run_here(
     call::record(core, session, command, arguments, &executed);
     let required_seq = if is_stale {
         refuse_if_stale(core, session, reply_start, executed.required_seq)
+    } else if core.group.phase() == Phase::Frozen {
+        refuse_if_uncommitted(core, session, reply_start, executed.required_seq)
     } else {
         executed.required_seq
     };
@@ -309,6 +311,23 @@ pub(crate) fn refuse_if_stale(
     required_seq: u64,
 ) -> u64 {
     if required_seq > core.group.committed() || !core.group.replication().awaits_lease() {
+        return required_seq;
+    }
+    session.out.reply.truncate(reply_start);
+    write_refusal(core, session, &Refusal::NoLeader);
+    0
+}
+
+/// On a node that is stepping down, replaces a reply that depends on a batch which may never commit.
+/// Returns the batch to wait for.
+#[cold]
+fn refuse_if_uncommitted(
+    core: &mut Core,
+    session: &mut Session,
+    reply_start: usize,
+    required_seq: u64,
+) -> u64 {
+    if required_seq <= core.group.committed() || session.blocked.is_some() {
         return required_seq;
     }
     session.out.reply.truncate(reply_start);

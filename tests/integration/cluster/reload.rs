@@ -5,7 +5,9 @@ use std::process::Command;
 
 use rustix::process::Signal;
 
-use crate::harness::{Host, cluster, eventually, expect, hand_over, signal, write_megabytes};
+use crate::harness::{
+    Host, cluster, eventually, expect, hand_over, signal, steady_cluster, write_megabytes,
+};
 
 /// A FIFO with this name holds a rollback in its search for a snapshot.
 const GATE: &str = "data/snapshot-00000000000000000001.rdb";
@@ -47,6 +49,27 @@ fn release(held: &Host, other: &Host) {
     eventually("the data is equal", || {
         held.client().ask("DEBUG DIGEST") == other.client().ask("DEBUG DIGEST")
     });
+}
+
+#[test]
+fn a_leader_that_lost_its_quorum_with_a_pending_write_answers_questions() {
+    let [leader, second, third] = steady_cluster(&[]);
+    let mut client = leader.client();
+    expect(&mut client, &[("INCR n", "1")]);
+    for host in [&second, &third] {
+        signal(host, Signal::KILL);
+    }
+    assert!(client.ask("INCR n").contains("UNKNOWN"));
+    let mut asking = leader.client();
+    let info = asking.ask("INFO");
+    assert!(
+        info.contains("# Keyspace") && !info.contains("db0:"),
+        "{info}"
+    );
+    for line in ["SLOWLOG GET", "MEMORY STATS"] {
+        assert!(asking.ask(line).contains("CLUSTERDOWN"), "{line}");
+    }
+    expect(&mut asking, &[("PING", "PONG")]);
 }
 
 #[test]
