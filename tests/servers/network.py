@@ -46,6 +46,21 @@ def online() -> Iterator[None]:
         yield
 
 
+class LastingNetwork:
+    """A namespace for a server that several test files use. Without root, it is the machine's network."""
+
+    def __init__(self) -> None:
+        with private() if os.geteuid() == 0 else contextlib.nullcontext():
+            self._namespace = os.open(_OWN, os.O_RDONLY)
+
+    @contextlib.contextmanager
+    def entered(self) -> Iterator[None]:
+        """Runs the body here. The threads and processes that it starts stay here."""
+        with _returning():
+            _enter(self._namespace)
+            yield
+
+
 @contextlib.contextmanager
 def _returning() -> Iterator[None]:
     with open(_OWN) as current:

@@ -5,7 +5,7 @@ import shutil
 
 import pytest
 from servers import temporary_directory
-from servers.lasting_network import LastingNetwork
+from servers.network import LastingNetwork
 
 from .scene import Scene
 from .seaweedfs import SeaweedFS
