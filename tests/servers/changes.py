@@ -1,4 +1,4 @@
-"""Reads whole change streams. Callers: `tests/changes`, `tests/faults`, `tests/resharding`."""
+"""Reads whole change streams. Callers: `tests/ledger/changes`, `tests/faults`, `tests/sharding/resharding`."""
 
 import itertools
 from collections.abc import Iterable, Sequence
