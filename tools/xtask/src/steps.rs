@@ -58,20 +58,25 @@ pub(crate) fn fix(root: &Path) -> bool {
 
 /// Builds the programs and runs the tests that are marked `long`.
 pub(crate) fn long(root: &Path, arguments: &[&str]) -> bool {
-    let is_listing = arguments.contains(&"--list");
+    let programs = target_directory(root).join(DIST_PROFILE);
+    let pytest = |names: &[&str], options: &[&str]| {
+        let names: Vec<_> = names.iter().map(|name| name.replace(' ', "_")).collect();
+        run(command_in(root, "python3".as_ref())
+            .args(["-m", "pytest", "-m", "long", "-k", &names.join(" or ")])
+            .arg(format!("--server={}", programs.join("holdfast").display()))
+            .args(options)
+            .env("HOLDFAST_DOCTOR", programs.join("holdfast-doctor")))
+    };
     let mut names = arguments.to_vec();
     names.retain(|word| !["--list", "--only"].contains(word));
-    let programs = target_directory(root).join(DIST_PROFILE);
-    let mut pytest = command_in(root, "python3".as_ref());
-    pytest
-        .args(["-m", "pytest", "-m", "long", "-k", &names.join(" or ")])
-        .args(match is_listing {
-            true => ["--collect-only", "--quiet"].as_slice(),
-            false => &["--verbose", "--numprocesses=2", "--durations=0"],
-        })
-        .arg(format!("--server={}", programs.join("holdfast").display()))
-        .env("HOLDFAST_DOCTOR", programs.join("holdfast-doctor"));
-    (is_listing || run(&mut dist_build(root))) && run(&mut pytest)
+    if arguments.contains(&"--list") {
+        return pytest(&names, &["--collect-only", "-q"]);
+    }
+    // pytest fails if it selects no test, so this finds a mistyped name.
+    let exists = |name: &&str| pytest(&[*name], &["--collect-only", "-qq"]);
+    names.iter().all(exists)
+        && run(&mut dist_build(root))
+        && pytest(&names, &["--verbose", "--numprocesses=2", "--durations=0"])
 }
 
 /// Where Cargo puts what it builds.
