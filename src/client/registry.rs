@@ -195,6 +195,7 @@ impl Registered {
         if let Some(inherited) = container.map(Spec::rules) {
             rules.databases = rules.databases.or(inherited.databases);
             rules.needs = rules.needs.or(inherited.needs);
+            rules.level = rules.level.max(inherited.level);
         }
         let id = ids.start;
         ids.start += 1;

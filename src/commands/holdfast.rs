@@ -4,6 +4,7 @@
 use holdfast_config::{ExportOptions, ExportTarget, Permission};
 use holdfast_engine::command::Arity::{AtLeast, Exactly};
 use holdfast_engine::command::{Argument, Command, Databases, Flags, Group, Routing};
+use holdfast_engine::level::FormatLevel;
 use holdfast_engine::{Args, CommandError};
 
 use super::{ServerHandler, no_subcommand, write_help};
@@ -85,6 +86,7 @@ const RESTORE: Command<ServerHandler> = command("restore", restore)
             .with(Flags::STALE)
             .with(Flags::ACTS_OUTSIDE_LOG),
     )
+    .added_at(FormatLevel::SIX)
     .doc(
         "0.5.0",
         "O(N) in the restored data",
@@ -100,6 +102,7 @@ const HISTORY: Command<ServerHandler> = command("history", history)
     .flags(FLAGS.with(Flags::ACTS_OUTSIDE_LOG))
     .databases(Databases::None)
     .routing(Routing::Purges)
+    .added_at(FormatLevel::TWO)
     .doc(
         "0.2.0",
         "O(N) in the keys, since it takes a snapshot",

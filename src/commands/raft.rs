@@ -143,7 +143,8 @@ const UPGRADE: Command<ServerHandler> = change_since(
     &[],
 )
 .arity(Exactly(2))
-.routing(Routing::Upgrades);
+.routing(Routing::Upgrades)
+.added_at(FormatLevel::TWO);
 
 /// The flags of subcommands that followers send on behalf of their clients. MONITOR and SLOWLOG
 /// skip them, because no client sent them.
@@ -193,6 +194,7 @@ const SCRIPT: Command<ServerHandler> = command("script", script)
     .flags(INTERNAL.with(Flags::ALLOW_BUSY).with(Flags::ADMIN))
     .flags(ANYTIME.with(Flags::NO_MULTI))
     .flags(Flags::KEEPS_CACHING_CHOICE.with(Flags::REPORTS_STATUS))
+    .added_at(FormatLevel::FIVE)
     .doc(
         "0.4.0",
         "O(N) in the length of the script",
@@ -206,6 +208,7 @@ const SESSION: Command<ServerHandler> = command("session", update_session)
     .flags(INTERNAL.with(Flags::ALLOW_BUSY).with(Flags::ADMIN))
     .flags(ANYTIME.with(Flags::NO_MULTI))
     .flags(Flags::KEEPS_CACHING_CHOICE.with(Flags::REPORTS_STATUS))
+    .added_at(FormatLevel::SIX)
     .doc(
         "0.5.0",
         "O(N) in the watched keys, the subscriptions and the missed messages",

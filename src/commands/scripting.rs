@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use holdfast_engine::command::Arity::{self, AtLeast, Exactly};
 use holdfast_engine::command::{Argument, Command, Databases, Flags, Group, KeySpec};
+use holdfast_engine::level::FormatLevel;
 use holdfast_engine::scripts::ScriptSha;
 use holdfast_engine::{Args, CommandError, number};
 use holdfast_lua::{Dialect, Job, Kind, Vm};
@@ -202,6 +203,7 @@ const SHOW: Command<ServerHandler> = of_script(
 )
 .flags(Flags::CHANGES_NOTHING)
 .flags(Flags::NAMES_SCRIPT)
+.added_at(FormatLevel::THREE)
 .doc(
     "8.0.0",
     "O(1)",

@@ -254,8 +254,9 @@ pub(crate) fn replace_all(
 /// A rule needs a higher format level.
 pub(crate) fn check_format_level(core: &Core, rules: &[u8]) -> Result<(), CommandError> {
     let level = core.group.keyspace().format_level();
-    let rules = stored_form(core.execution.registry(), rules, level);
-    let Some((rule, needed)) = first_newer_rule(&rules, level) else {
+    let registry = core.execution.registry();
+    let rules = stored_form(registry, rules, level);
+    let Some((rule, needed)) = first_newer_rule(registry, &rules, level) else {
         return Ok(());
     };
     let older = match needed {

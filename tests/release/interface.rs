@@ -3,6 +3,8 @@
 use std::collections::BTreeSet;
 use std::process::{Command, Output};
 
+use holdfast_engine::level::FormatLevel;
+
 use crate::client::Client;
 use crate::fixtures::{
     FIRST_RELEASE, LATER_RELEASES, NEWEST_RELEASE, RELEASES, json_lines, lines, words,
@@ -14,8 +16,10 @@ const UNKNOWN_OPTION: &str = "no-such-option";
 const RELEASED_CATEGORIES: &str = "keyspace read write set sortedset list hash string bitmap \
     hyperloglog geo stream pubsub admin fast slow blocking dangerous connection transaction scripting";
 
-/// The commands that format level 2 added, besides ONCE. Every later one needs level 3, except
-/// ATOMIC and ASSERT.
+/// The newest format level of each release.
+const RELEASE_LEVELS: [u32; RELEASES.len()] = [1, 3, 4, 5];
+
+/// The commands that format level 2 added, besides ONCE. The others of release 0.2.0 need level 3.
 const LEVEL_TWO_COMMANDS: &str = "cluster|cancelslotmigrations cluster|getslotmigrations \
     cluster|migrateslots cluster|migration cluster|slot-stats config|set-local config|unset \
     holdfast|history raft|upgrade sentinel|failover sentinel|flushconfig sentinel|monitor \
@@ -47,12 +51,16 @@ fn every_command_and_subcommand_exists() {
 fn acl_rules_name_newer_commands_only_after_the_upgrade() {
     let mut nodes = Nodes::single(FIRST_RELEASE);
     let client = &mut nodes.clients()[0];
-    let (released, list) = (
-        lines(&format!("{FIRST_RELEASE}/commands.txt")),
-        client.ask(&["COMMAND", "LIST"]),
-    );
-    let mut newer = words(&list);
-    newer.retain(|name| !released.iter().any(|known| known == name));
+    let released = RELEASES.map(|release| lines(&format!("{release}/commands.txt")));
+    let first_release = |name: &str| {
+        released
+            .iter()
+            .position(|all| all.iter().any(|it| it == name))
+    };
+    let list = client.ask(&["COMMAND", "LIST"]);
+    let (older, newer): (Vec<&str>, Vec<&str>) = words(&list)
+        .into_iter()
+        .partition(|name| first_release(name) == Some(0));
     assert!(newer.contains(&"once"), "{newer:?}");
     let mut rules: Vec<_> = newer.iter().map(|name| format!("+{name}")).collect();
     rules.extend(["(+@all -ONCE)", "+once|key", "(~k +get +once)"].map(String::from));
@@ -63,29 +71,30 @@ fn acl_rules_name_newer_commands_only_after_the_upgrade() {
     rules.extend(["db=1", "(resetdbs)"].map(String::from));
     for rule in &rules {
         let reply = client.ask(&["ACL", "SETUSER", "new", rule]).to_string();
-        assert!(reply.contains("RAFT UPGRADE"), "{rule}: {reply}");
+        let name = &rule[1..];
         let is_level_two = rule.to_lowercase().contains("once")
-            || LEVEL_TWO_COMMANDS.split(' ').any(|name| *name == rule[1..]);
-        let is_level_five = [
-            "+ft.aggregate",
-            "+ft.alter",
-            "+ft.tagvals",
-            "+hincrbydecimal",
-            "+incrbydecimal",
-            "+raft|script",
-        ]
-        .contains(&&rule[..]);
-        let is_level_four = !is_level_five
-            && ["+atomic", "+assert", "+changes", "+ft."]
-                .iter()
-                .any(|it| rule.starts_with(it));
-        let is_level_six = ["+holdfast|restore", "+raft|session"].contains(&&rule[..]);
-        let is_level_three = !is_level_two && !is_level_four && !is_level_five && !is_level_six;
-        assert_eq!(reply.contains("level 3"), is_level_three, "{rule}: {reply}");
-        assert_eq!(reply.contains("level 4"), is_level_four, "{rule}: {reply}");
-        assert_eq!(reply.contains("level 5"), is_level_five, "{rule}: {reply}");
-        assert_eq!(reply.contains("level 6"), is_level_six, "{rule}: {reply}");
+            || LEVEL_TWO_COMMANDS.split(' ').any(|known| known == name);
+        let level = if is_level_two {
+            2
+        } else if newer.contains(&name) {
+            first_release(name).map_or(FormatLevel::NEWEST.0, |at| RELEASE_LEVELS[at])
+        } else {
+            3
+        };
+        let node = match level {
+            2 => "release 0.1.0".to_owned(),
+            _ => format!("format level {level}"),
+        };
+        assert!(
+            reply.contains(&node) && reply.contains("RAFT UPGRADE"),
+            "{rule} needs format level {level}, but got {reply}. A command declares that with \
+             `.added_at(…)`, and a category in src/client/acl/level.rs"
+        );
     }
+    let older: Vec<_> = older.iter().map(|name| format!("+{name}")).collect();
+    let mut line = vec!["ACL", "SETUSER", "older"];
+    line.extend(older.iter().map(String::as_str));
+    assert_eq!(client.ask(&line), "OK");
     assert_eq!(
         client.ask(&["ACL", "SETUSER", "old", "~once", "+get"]),
         "OK"

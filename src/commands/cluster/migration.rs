@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use holdfast_engine::command::Arity::{AtLeast, Exactly};
 use holdfast_engine::command::{Argument, Command, Databases, Flags, Group};
 use holdfast_engine::error::ClusterError;
+use holdfast_engine::level::FormatLevel;
 use holdfast_engine::slots::plan::{Plan, PlanKind, PlanState, Step};
 use holdfast_engine::slots::{LAST_SLOT, SlotMap};
 use holdfast_engine::{Args, CommandError};
@@ -50,6 +51,7 @@ const GROUP: &[Argument] = &[
 pub(super) const MIGRATION: Command<ServerHandler> = command("migration", migration)
     .arity(AtLeast(4))
     .databases(Databases::All)
+    .added_at(FormatLevel::TWO)
     .doc(
         "8.4.0",
         "O(N) in the slots",
@@ -60,6 +62,7 @@ pub(super) const MIGRATION: Command<ServerHandler> = command("migration", migrat
 pub(super) const MIGRATESLOTS: Command<ServerHandler> = command("migrateslots", migrate)
     .arity(AtLeast(4))
     .databases(Databases::All)
+    .added_at(FormatLevel::TWO)
     .doc(
         "9.0.0",
         "O(N) in the slots",
@@ -67,8 +70,10 @@ pub(super) const MIGRATESLOTS: Command<ServerHandler> = command("migrateslots", 
         &[Argument::block("migration", GROUP).multiple()],
     );
 
-pub(super) const GETSLOTMIGRATIONS: Command<ServerHandler> =
-    command("getslotmigrations", list).arity(Exactly(2)).doc(
+pub(super) const GETSLOTMIGRATIONS: Command<ServerHandler> = command("getslotmigrations", list)
+    .arity(Exactly(2))
+    .added_at(FormatLevel::TWO)
+    .doc(
         "9.0.0",
         "O(N) in the shards",
         "Lists the latest moves of slots to and from this shard.",
@@ -79,6 +84,7 @@ pub(super) const CANCELSLOTMIGRATIONS: Command<ServerHandler> =
     command("cancelslotmigrations", cancel)
         .arity(Exactly(2))
         .databases(Databases::All)
+        .added_at(FormatLevel::TWO)
         .doc(
             "9.0.0",
             "O(1)",

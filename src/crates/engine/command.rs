@@ -193,6 +193,11 @@ impl<R: Copy + 'static> Command<R> {
         self.flags(Flags::LOGS_ARGUMENTS)
     }
 
+    /// Promises that its effect keeps its meaning on any value. See [`Flags::ACCUMULATES`].
+    pub(crate) const fn accumulates(self) -> Self {
+        self.flags(Flags::ACCUMULATES)
+    }
+
     /// Adds ACL categories.
     pub const fn categories(mut self, categories: Categories) -> Self {
         self.spec.categories = self.spec.categories.with(categories);
@@ -269,6 +274,12 @@ impl<R: Copy + 'static> Command<R> {
 }
 
 impl Spec {
+    /// Whether only Holdfast has it. Its documentation then names a release of Holdfast, and Redis has
+    /// no version 0.
+    pub fn is_own(&self) -> bool {
+        self.docs.since.starts_with("0.")
+    }
+
     /// Whether the positions of its keys depend on the arguments (`movablekeys` in `COMMAND INFO`).
     pub fn keys_are_movable(&self) -> bool {
         self.keys.iter().any(KeySpec::is_movable)

@@ -5,7 +5,7 @@
 pub struct Docs {
     /// One line on what it does.
     pub summary: &'static str,
-    /// The Redis version that introduced it.
+    /// The version that introduced it: of Redis, or of Holdfast for its own commands.
     pub since: &'static str,
     /// Its time complexity.
     pub complexity: &'static str,

@@ -118,6 +118,9 @@ impl Flags {
     pub const LOGGED: Self = Self::bit(50);
     /// Its effects are about as large as its arguments, so it needs no savepoint on a tight disk.
     pub const LOGS_ARGUMENTS: Self = Self::bit(51);
+    /// Its effect adds to or takes from whatever value is there, and never stands for a result that
+    /// was computed from that value. The doctor may replay it on the value from before a flush.
+    pub const ACCUMULATES: Self = Self::bit(43);
     /// A server command that leaves nothing for a rollback to undo, or for a ONCE record to repeat.
     pub const CHANGES_NOTHING: Self = Self::bit(52);
     /// Makes its transaction or script roll back at an error.

@@ -160,6 +160,7 @@ const PERSIST: Command<Handler> = Command::write("persist", Group::Generic, pers
     .keys(&[KeySpec::CHANGE])
     .fast()
     .logs_arguments()
+    .accumulates()
     .doc(
         "2.2.0",
         "O(1)",

@@ -74,6 +74,7 @@ const fn reader(
     Command::read(name, Group::Module, run)
         .categories(Categories::JSON)
         .keys(&[KeySpec::READ])
+        .added_at(FormatLevel::THREE)
 }
 
 /// A write needs read permission too, because filters and most replies reveal contents.
@@ -84,6 +85,7 @@ const fn writer(
     Command::write(name, Group::Module, run)
         .categories(Categories::JSON)
         .keys(&[KeySpec::UPDATE])
+        .added_at(FormatLevel::THREE)
 }
 
 #[cfg(test)]

@@ -3,6 +3,7 @@
 //! command of the engine must succeed repeatedly. A failure prints its seed.
 
 mod mirror;
+mod readers;
 mod rollback;
 mod search;
 mod templates;
@@ -146,7 +147,10 @@ fn every_write_command_is_executed_at_random() {
     let templates = GROUPS.iter().flat_map(|group| group.iter());
     let executed: BTreeSet<String> = templates.map(|it| name_of(it)).collect();
     for name in write_commands() {
-        assert!(executed.contains(&name), "{name} is not executed");
+        assert!(
+            executed.contains(&name),
+            "{name} needs a line in templates.rs"
+        );
     }
 }
 

@@ -19,6 +19,7 @@ pub(super) const SETBIT: Command<Handler> = Command::write("setbit", Group::Bitm
     .flags(Flags::DENY_OOM)
     .keys(&[KeySpec::UPDATE])
     .logs_arguments()
+    .accumulates()
     .doc(
         "2.2.0",
         "O(1)",

@@ -166,6 +166,7 @@ pub(super) const HPERSIST: Command<Handler> = Command::write("hpersist", Group::
     .keys(&[KeySpec::CHANGE])
     .fast()
     .logs_arguments()
+    .accumulates()
     .doc(
         "7.4.0",
         COMPLEXITY,

@@ -11,6 +11,7 @@ use crate::context::WriteContext;
 use crate::error::CommandError;
 use crate::execute::Handler;
 use crate::keyspace::{Entry, Key};
+use crate::level::FormatLevel;
 use crate::number::{Amount, LongDouble, parse_i64};
 use crate::value::Collection;
 use crate::values::hash::{HashValue, SetField};
@@ -76,6 +77,7 @@ pub(super) const HINCRBY: Command<Handler> = Command::write("hincrby", Group::Ha
     .keys(&[KeySpec::UPDATE])
     .fast()
     .logs_arguments()
+    .accumulates()
     .doc(
         "2.0.0",
         "O(1)",
@@ -112,6 +114,8 @@ pub(super) const HINCRBYDECIMAL: Command<Handler> =
         .keys(&[KeySpec::UPDATE])
         .fast()
         .logs_arguments()
+        .added_at(FormatLevel::FIVE)
+        .accumulates()
         .doc(
             "0.4.0",
             "O(1)",

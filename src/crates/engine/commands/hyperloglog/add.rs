@@ -18,6 +18,7 @@ pub(super) const PFADD: Command<Handler> = Command::write("pfadd", Group::HyperL
     .keys(&[KeySpec::INSERT])
     .fast()
     .logs_arguments()
+    .accumulates()
     .doc(
         "2.8.9",
         "O(1) for each element",

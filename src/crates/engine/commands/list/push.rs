@@ -22,6 +22,7 @@ pub(super) const LPUSH: Command<Handler> = Command::write("lpush", Group::List, 
     .keys(&[KeySpec::INSERT])
     .fast()
     .logs_arguments()
+    .accumulates()
     .doc(
         "1.0.0",
         COST,
@@ -35,6 +36,7 @@ pub(super) const RPUSH: Command<Handler> = Command::write("rpush", Group::List, 
     .keys(&[KeySpec::INSERT])
     .fast()
     .logs_arguments()
+    .accumulates()
     .doc(
         "1.0.0",
         COST,
@@ -48,6 +50,7 @@ pub(super) const LPUSHX: Command<Handler> = Command::write("lpushx", Group::List
     .keys(&[KeySpec::INSERT])
     .fast()
     .logs_arguments()
+    .accumulates()
     .doc(
         "2.2.0",
         COST,
@@ -61,6 +64,7 @@ pub(super) const RPUSHX: Command<Handler> = Command::write("rpushx", Group::List
     .keys(&[KeySpec::INSERT])
     .fast()
     .logs_arguments()
+    .accumulates()
     .doc(
         "2.2.0",
         COST,

@@ -69,6 +69,7 @@ pub(super) const ALTER: Command<Handler> = command("ft.alter", Handler::Write(al
     .flags(Flags::DENY_OOM)
     .categories(Categories::DANGEROUS)
     .arity(AtLeast(6))
+    .added_at(FormatLevel::FIVE)
     .doc(
         "1.0.0",
         "O(N) where N is the number of fields; the index is built again in the background",

@@ -19,6 +19,7 @@ pub(super) const SADD: Command<Handler> = Command::write("sadd", Group::Set, sad
     .keys(&[KeySpec::INSERT])
     .fast()
     .logs_arguments()
+    .accumulates()
     .doc(
         "1.0.0",
         "O(1) for each member",
@@ -31,6 +32,7 @@ pub(super) const SREM: Command<Handler> = Command::write("srem", Group::Set, sre
     .keys(&[KeySpec::DELETE])
     .fast()
     .logs_arguments()
+    .accumulates()
     .doc(
         "1.0.0",
         "O(N) in the members to remove",

@@ -51,6 +51,7 @@ pub(super) const ZINCRBY: Command<Handler> = Command::write("zincrby", Group::So
     .keys(&[KeySpec::UPDATE])
     .fast()
     .logs_arguments()
+    .accumulates()
     .doc(
         "1.2.0",
         "O(log(N))",

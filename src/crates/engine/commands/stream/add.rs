@@ -29,6 +29,7 @@ pub(super) const XADD: Command<Handler> = Command::write("xadd", Group::Stream, 
     .flags(Flags::DENY_OOM)
     .keys(&[KeySpec::CHANGE])
     .fast()
+    .accumulates()
     .doc(
         "5.0.0",
         "O(1), O(N) with N entries trimmed",

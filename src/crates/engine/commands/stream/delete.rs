@@ -24,6 +24,7 @@ pub(super) const XDELEX: Command<Handler> =
         .keys(&[KeySpec::DELETE])
         .fast()
         .flags(Flags::ALLOW_CHANGE_STREAM)
+        .added_at(FormatLevel::THREE)
         .doc(
             "8.2.0",
             "O(1) for each entry",
@@ -37,6 +38,7 @@ pub(super) const XACKDEL: Command<Handler> =
         .keys(&[KeySpec::CHANGE_AND_DELETE])
         .fast()
         .flags(Flags::ALLOW_CHANGE_STREAM)
+        .added_at(FormatLevel::THREE)
         .doc(
             "8.2.0",
             "O(1) for each entry",

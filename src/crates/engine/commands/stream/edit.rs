@@ -19,6 +19,7 @@ pub(super) const XDEL: Command<Handler> = Command::write("xdel", Group::Stream, 
     .keys(&[KeySpec::DELETE])
     .fast()
     .flags(Flags::ALLOW_CHANGE_STREAM)
+    .accumulates()
     .doc(
         "5.0.0",
         "O(1) for each entry",

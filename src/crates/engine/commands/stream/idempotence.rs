@@ -41,6 +41,7 @@ pub(super) const XCFGSET: Command<Handler> =
         .arity(AtLeast(2))
         .keys(&[KeySpec::CHANGE])
         .fast()
+        .added_at(FormatLevel::THREE)
         .doc(
             "8.6.0",
             "O(1)",
@@ -62,6 +63,7 @@ pub(super) const XIDMPRECORD: Command<Handler> =
         .flags(Flags::DENY_OOM)
         .keys(&[KeySpec::CHANGE])
         .fast()
+        .added_at(FormatLevel::THREE)
         .doc(
             "8.6.2",
             "O(1)",

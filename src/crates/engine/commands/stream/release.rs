@@ -20,6 +20,7 @@ pub(super) const XNACK: Command<Handler> = Command::write("xnack", Group::Stream
     .keys(&[KeySpec::CHANGE])
     .fast()
     .flags(Flags::ALLOW_CHANGE_STREAM)
+    .added_at(FormatLevel::THREE)
     .doc(
         "8.8.0",
         "O(1) for each entry",

@@ -9,6 +9,7 @@ use crate::context::WriteContext;
 use crate::error::CommandError;
 use crate::execute::Handler;
 use crate::keyspace::{Expiry, Key};
+use crate::level::FormatLevel;
 use crate::notify::NotifyClasses;
 use crate::number::{Amount, LongDouble};
 use crate::value::Value;
@@ -20,6 +21,7 @@ pub(super) const INCR: Command<Handler> = Command::write("incr", Group::String, 
     .keys(&[KeySpec::UPDATE])
     .fast()
     .logs_arguments()
+    .accumulates()
     .doc(
         "1.0.0",
         "O(1)",
@@ -33,6 +35,7 @@ pub(super) const DECR: Command<Handler> = Command::write("decr", Group::String, 
     .keys(&[KeySpec::UPDATE])
     .fast()
     .logs_arguments()
+    .accumulates()
     .doc(
         "1.0.0",
         "O(1)",
@@ -46,6 +49,7 @@ pub(super) const INCRBY: Command<Handler> = Command::write("incrby", Group::Stri
     .keys(&[KeySpec::UPDATE])
     .fast()
     .logs_arguments()
+    .accumulates()
     .doc(
         "1.0.0",
         "O(1)",
@@ -59,6 +63,7 @@ pub(super) const DECRBY: Command<Handler> = Command::write("decrby", Group::Stri
     .keys(&[KeySpec::UPDATE])
     .fast()
     .logs_arguments()
+    .accumulates()
     .doc(
         "1.0.0",
         "O(1)",
@@ -87,6 +92,8 @@ pub(super) const INCRBYDECIMAL: Command<Handler> =
         .keys(&[KeySpec::UPDATE])
         .fast()
         .logs_arguments()
+        .added_at(FormatLevel::FIVE)
+        .accumulates()
         .doc(
             "0.4.0",
             "O(1)",

@@ -53,6 +53,7 @@ pub(super) const APPEND: Command<Handler> = Command::write("append", Group::Stri
     .keys(&[KeySpec::INSERT])
     .fast()
     .logs_arguments()
+    .accumulates()
     .doc(
         "2.0.0",
         "O(1) on average, as room is reserved ahead",

@@ -1,9 +1,9 @@
-//! The commands in append-only files that the engine does not execute, and the server version that
-//! introduced each.
+//! What the doctor knows about the commands in append-only files and logs: which server has each, and
+//! which keys it uses. The names here are those of Redis and Valkey; our own commands declare the rest.
 
 use std::sync::LazyLock;
 
-use holdfast_engine::command::{KeySpec, Spec};
+use holdfast_engine::command::{Flags, KeySpec, Spec};
 use holdfast_engine::commands::CommandTable;
 use holdfast_engine::control::is_restored;
 use holdfast_engine::origin::{is_script_call, is_search_command};
@@ -15,8 +15,8 @@ use crate::base::target::Target;
 /// The server version that introduced a command, or `None` if the server lacks it.
 type FirstVersion = Option<(u8, u8)>;
 
-/// Commands that the engine does not execute: name, first Redis version, first Valkey version.
-/// Valkey forked from Redis 7.2.
+/// Commands that the engine does not execute, and writes that are newer than Redis 7.2, from which
+/// Valkey forked: name, first Redis version, first Valkey version.
 const OTHERS: &[(&str, FirstVersion, FirstVersion)] = &[
     ("ardel", Some((8, 8)), None),
     ("ardelrange", Some((8, 8)), None),
@@ -39,12 +39,10 @@ const OTHERS: &[(&str, FirstVersion, FirstVersion)] = &[
     ("hexpireat", Some((7, 4)), Some((9, 0))),
     ("hgetdel", Some((8, 0)), Some((9, 1))),
     ("hgetex", Some((8, 0)), Some((9, 0))),
-    ("hincrbydecimal", None, None),
     ("hpersist", Some((7, 4)), Some((9, 0))),
     ("hpexpire", Some((7, 4)), Some((9, 0))),
     ("hpexpireat", Some((7, 4)), Some((9, 0))),
     ("hsetex", Some((8, 0)), Some((9, 0))),
-    ("incrbydecimal", None, None),
     ("increx", Some((8, 8)), None),
     ("msetex", Some((8, 4)), Some((9, 1))),
     ("multi", Some((1, 2)), Some((7, 2))),
@@ -107,6 +105,7 @@ pub(super) fn is_known_to(target: Target, name: &[u8]) -> bool {
         // The documented Redis version also serves for Valkey, which has all commands of Redis 7.2.
         None => TABLE
             .command(name)
+            .filter(|command| !command.spec.is_own())
             .and_then(|command| version_of(command.spec.docs.since)),
     };
     since.is_some_and(|since| since <= version(target))
@@ -190,6 +189,13 @@ pub(super) fn replaces(words: &[&[u8]]) -> bool {
         );
     }
     is(&"restore") && has_option(4, &["replace"]) || NAMES.iter().any(is)
+}
+
+/// Whether a command's effect keeps its meaning on any value of its key.
+#[must_use]
+pub(crate) fn accumulates(name: &[u8]) -> bool {
+    let command = TABLE.command(name);
+    command.is_some_and(|command| command.spec.flags.has(Flags::ACCUMULATES))
 }
 
 /// The destination database of MOVE or COPY, and whether the command is MOVE, whose one key is both
@@ -469,7 +475,57 @@ fn version_of(since: &str) -> FirstVersion {
 
 #[cfg(test)]
 mod tests {
+    use holdfast_engine::command::{Databases, Reach, UnnamedKeys};
+    use holdfast_engine::commands::FAMILIES;
+    use holdfast_engine::level::FormatLevel;
+
     use super::*;
+
+    fn writes() -> impl Iterator<Item = &'static Spec> {
+        let commands = FAMILIES.iter().flat_map(|family| family.iter());
+        let specs = commands.map(|command| &command.spec);
+        specs.filter(|spec| spec.flags.has(Flags::WRITE))
+    }
+
+    #[test]
+    fn each_newer_write_says_which_servers_have_it() {
+        for spec in writes().filter(|spec| !is_of_module(spec.name.as_bytes())) {
+            let name = spec.name;
+            let is_newer =
+                spec.rules().level > FormatLevel::ONE || version_of(spec.docs.since) > Some((7, 2));
+            assert!(
+                !is_newer || spec.is_own() || other(name.as_bytes()).is_some(),
+                "add {name} to `OTHERS`, or if it is our own, give its `.doc(…)` our release"
+            );
+        }
+    }
+
+    #[test]
+    fn each_write_that_reaches_beyond_its_keys_is_known() {
+        for spec in writes() {
+            let (name, rules) = (spec.name.as_bytes(), spec.rules());
+            let check = |is_known: bool, function: &str| {
+                assert!(is_known, "add {} to {function}", spec.name);
+            };
+            if rules.reach == Reach::Database {
+                check(is_for_all(name), "`is_for_all`");
+            }
+            if matches!(rules.databases, Some(Databases::Moves | Databases::Copies)) {
+                let words: [&[u8]; 5] = [name, b"key", b"1", b"DB", b"1"];
+                check(other_database(&words).is_some(), "`other_database`");
+            }
+            match spec.unnamed_keys {
+                UnnamedKeys::None => {}
+                UnnamedKeys::ReadsAny => check(reads_any_key(name), "`reads_any_key`"),
+                UnnamedKeys::Linked(_) => {
+                    check(
+                        renames(name) || is_of_series(&[name]),
+                        "`renames` or `is_of_series`",
+                    );
+                }
+            }
+        }
+    }
 
     #[test]
     fn each_server_knows_its_own_commands() {
@@ -478,6 +534,7 @@ mod tests {
             ("FUNCTION", [false, true, true, true, true, true]),
             ("hpexpireat", [false, false, false, true, false, true]),
             ("delifeq", [false, false, false, false, false, true]),
+            ("INCRBYDECIMAL", [false; 6]),
             ("BOGUS", [false; 6]),
         ] {
             let found = Target::ALL.map(|target| is_known_to(target, name.as_bytes()));

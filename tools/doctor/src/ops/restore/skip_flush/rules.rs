@@ -1,11 +1,14 @@
 //! Decides whether an effect that was logged on the flushed state keeps its meaning on the old value.
 //!
-//! An effect that is not listed here does not. The log has resolved results, so a SET may stand for
-//! an INCRBYFLOAT or a SETNX, and an HSET for an HINCRBYFLOAT.
+//! It does if its command declares that it accumulates, or under a condition that is listed here. The
+//! log has resolved results, so a SET may stand for an INCRBYFLOAT or a SETNX, and an HSET for an
+//! HINCRBYFLOAT.
 
 use std::ops::RangeInclusive;
 
 use holdfast_formats::parse_i64;
+
+use crate::inputs::aof::command_names::accumulates;
 
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Rule<'w> {
@@ -34,13 +37,7 @@ pub(super) fn rule<'w>(words: &[&'w [u8]]) -> Rule<'w> {
     match (name.to_ascii_lowercase().as_slice(), arguments) {
         // The log has the length that a trim left, not the rule that the client gave.
         (b"xadd", [b"MAXLEN", ..]) => Rule::Never,
-        (
-            b"incr" | b"incrby" | b"decr" | b"decrby" | b"hincrby" | b"incrbydecimal"
-            | b"hincrbydecimal" | b"zincrby" | b"append" | b"setbit" | b"pfadd" | b"lpush"
-            | b"lpushx" | b"rpush" | b"rpushx" | b"sadd" | b"srem" | b"xadd" | b"xdel" | b"persist"
-            | b"hpersist",
-            _,
-        ) => Rule::Always,
+        _ if accumulates(name) => Rule::Always,
         (b"zadd", [option, _, _]) if option.eq_ignore_ascii_case(b"incr") => Rule::Always,
         (b"pexpireat", [time]) => parse_i64(time).map_or(Rule::Never, Rule::IfExpiresBy),
         (b"ltrim", [start, stop]) if is_length_limit(start, stop) => Rule::Always,
