@@ -17,6 +17,7 @@ import sys
 import time
 
 from cluster.workers.packages import environment_with_packages
+from servers.children import spawned
 from servers.shards import WAIT_SECONDS_MAX, spread_tags, wait_for
 
 _PROGRAMS = pathlib.Path(__file__).resolve().parent / "programs"
@@ -53,8 +54,7 @@ class Libraries:
             trial = {**self._settings, "name": f"{self._name}:{library}", "keys": self._keys(library, TAGS)}
             environment = shared | {"TRIAL": json.dumps(trial)}
             pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE, "bufsize": 0}
-            self._processes[library] = self._stack.enter_context(subprocess.Popen(command, env=environment, **pipes))
-            self._stack.callback(self._processes[library].kill)
+            self._processes[library] = self._stack.enter_context(spawned(command, env=environment, **pipes))
         return self
 
     def __exit__(self, *_):

@@ -4,6 +4,7 @@ import contextlib
 import re
 import subprocess
 
+from servers.children import spawned
 from servers.shards import WAIT_SECONDS_MAX, wait_for
 
 
@@ -36,12 +37,9 @@ def benchmark(node, shards_count):
     """Runs `redis-benchmark --cluster`. Yields a function that tells whether it still runs."""
     command = ["redis-benchmark", "--cluster", "-h", "127.0.0.1", "-p", str(node.port), "--csv"]
     command += ["-c", "6", "-n", "3000", "-r", "1000", "-t", "set,get,incr,mset"]
-    with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True) as process:
-        try:
-            yield lambda: process.poll() is None
-            output, _ = process.communicate(timeout=WAIT_SECONDS_MAX)
-        finally:
-            process.kill()
+    with spawned(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True) as process:
+        yield lambda: process.poll() is None
+        output, _ = process.communicate(timeout=WAIT_SECONDS_MAX)
     assert process.returncode == 0, output
     assert f"Cluster has {shards_count} master nodes" in output, output
     assert re.findall(r'^"([A-Z]+)', output, re.MULTILINE) == ["SET", "GET", "INCR", "MSET"], output

@@ -4,12 +4,12 @@ import contextlib
 import enum
 import os
 import re
-import subprocess
 import time
 from collections.abc import Iterator
 
 import redis
 from servers import free_port, repository_root
+from servers.children import spawned
 from servers.group import Group, Node
 from servers.polling import wait_for
 
@@ -79,11 +79,8 @@ class Deployment(Group):
         command = ["haproxy", "-db", "-f", _HAPROXY_FILE]
         with (
             (self.directory / "haproxy.log").open("wb") as log,
-            subprocess.Popen(command, env=os.environ | addresses, stdout=log, stderr=log) as process,
+            spawned(command, env=os.environ | addresses, stdout=log, stderr=log),
         ):
-            try:
-                with redis.Redis("127.0.0.1", self._haproxy_port) as client:
-                    wait_for(client.ping, "HAProxy", tolerated=redis.ConnectionError)
-                yield
-            finally:
-                process.kill()
+            with redis.Redis("127.0.0.1", self._haproxy_port) as client:
+                wait_for(client.ping, "HAProxy", tolerated=redis.ConnectionError)
+            yield

@@ -1,12 +1,11 @@
 """The events, and which counts each of them must not produce."""
 
 import contextlib
-import os
-import signal
 import time
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 
+from servers.children import pause, resume
 from servers.group import Node
 
 from .deployment import Deployment, Route
@@ -57,13 +56,11 @@ def _pause(deployment: Deployment, workloads: list[Workload]) -> None:
         for workload in _exposed(workloads):
             stack.enter_context(workload.resting())
         time.sleep(_CALM_SECONDS)
-        os.kill(leader.pid, signal.SIGSTOP)
-        # Its other threads run on until one has taken the signal, which takes a while on a busy machine.
-        os.waitid(os.P_PID, leader.pid, os.WSTOPPED | os.WNOWAIT)
+        pause(leader.process)
     end = time.monotonic() + _PAUSE_SECONDS_MIN
     await_calm([it for it in workloads if it.route == Route.FOLLOWER])
     time.sleep(max(0, end - time.monotonic()))
-    os.kill(leader.pid, signal.SIGCONT)
+    resume(leader.process)
     deployment.followers()
     await_calm(workloads)
 

@@ -5,12 +5,11 @@ clients must be equal: on one node, in suspended scripts, during snapshots, thro
 """
 
 import contextlib
-import os
-import signal
 import time
 
 import pytest
 from servers import Server, flavour_of
+from servers.children import pause, resume
 from servers.references import REDIS_8
 from servers.shards import WAIT_SECONDS_MAX, slot_of_tag, wait_for
 
@@ -131,13 +130,12 @@ def pause_in_copy(source, target, done_count):
         assert time.monotonic() < deadline, f"no slot moves: {info}"
         if info["shard_moves_done"] != done_count:
             return False
-    target.process.send_signal(signal.SIGSTOP)
-    os.waitid(os.P_PID, target.pid, os.WSTOPPED)
+    pause(target.process)
     # A reply that the target has already sent may still end the copy.
     source.run([["WAIT", "1", "50"]])
     if source.info("cluster")["shard_move_stage"] == "copy":
         return True
-    target.process.send_signal(signal.SIGCONT)
+    resume(target.process)
     return False
 
 
@@ -146,13 +144,13 @@ def run_during_move(sides, target, comparison, is_last):
     comparison.run(*sides, _QUICK)
     assert ours.info("cluster")["shard_move_stage"] == "copy"
     if not is_last:
-        target.process.send_signal(signal.SIGCONT)
+        resume(target.process)
         return
     block = next(comparison.generator.blocks())
     request, error = KilledScript(comparison.generator.random).failing(block, len(block))
     ours.actor.send(request)
     await_suspension(ours)
-    target.process.send_signal(signal.SIGCONT)
+    resume(target.process)
     wait_for(lambda: target.call("PING"), "the target")
     kill_script(ours)
     expect_error(ours, request, error)

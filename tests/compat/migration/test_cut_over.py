@@ -8,6 +8,7 @@ import subprocess
 
 import pytest
 from servers import Server, flavour_of
+from servers.children import spawned
 from servers.polling import WAIT_SECONDS_MAX, wait_for
 from servers.resp3 import Client
 
@@ -31,9 +32,7 @@ def start(stack):
 def start_diff(doctor, stack):
     def start_diff(*words):
         command = [doctor, "diff", "--json", *map(str, words)]
-        process = stack.enter_context(subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True))
-        stack.callback(process.kill)
-        return process
+        return stack.enter_context(spawned(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True))
 
     return start_diff
 

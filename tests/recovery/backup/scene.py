@@ -2,7 +2,6 @@
 
 import itertools
 import json
-import os
 import random
 import re
 import signal
@@ -159,9 +158,3 @@ def write(node, count):
     """One log entry for each write."""
     for _ in range(count):
         node.client.rpush("list", random.randbytes(8))
-
-
-def pause(process):
-    """Returns once all of its threads have stopped."""
-    process.send_signal(signal.SIGSTOP)
-    os.waitid(os.P_PID, process.pid, os.WSTOPPED | os.WEXITED | os.WNOWAIT)

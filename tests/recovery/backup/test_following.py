@@ -5,13 +5,13 @@ import json
 import random
 import re
 import shutil
-import signal
 import urllib.request
 
+from servers.children import pause, resume
 from servers.clock import SteppingClock
 from servers.polling import WAIT_SECONDS_MAX, wait_for
 
-from .scene import Node, pause, write
+from .scene import Node, write
 from .seaweedfs import next_port
 
 OPENER = urllib.request.build_opener(urllib.request.ProxyHandler({}))
@@ -67,7 +67,7 @@ def copy_and_write(scene, node):
     """Copies the directory of the running node, as a snapshot of its volume would."""
     pause(node.process)
     shutil.copytree(node.directory, scene.directory / "older")
-    node.process.send_signal(signal.SIGCONT)
+    resume(node.process)
     write(node, 20)
 
 
@@ -78,7 +78,7 @@ def test_following_a_directory_that_is_replaced_between_two_rounds(scene):
     follower = scene.follow(node, "--interval", "1s")
     pause(follower)
     diverge(scene, node)
-    follower.send_signal(signal.SIGCONT)
+    resume(follower)
     wait_for(lambda: follower.poll() is not None, "the refusal")
     assert follower.returncode == 4 and "has diverged" in scene.log("follow-node.log"), "the older copy was accepted"
     scene.run("restore", scene.url, "--output", "restored.rdb")
@@ -93,7 +93,7 @@ def test_following_a_directory_that_is_replaced_after_the_last_upload(scene):
     copy_and_write(scene, node)
     diverge(scene, node)
     node.client.set("last", "the end")
-    follower.send_signal(signal.SIGCONT)
+    resume(follower)
     wait_for(lambda: "the end" in scene.run("history", scene.url, "last"), "the upload")
     scene.stop(follower)
     scene.expect_backup_equals(node)
@@ -149,7 +149,7 @@ def test_an_emptied_prefix_is_filled_again(scene, node):
     pause(follower)
     for key in scene.s3.keys(scene.prefix):
         scene.s3.request("DELETE", key)
-    follower.send_signal(signal.SIGCONT)
+    resume(follower)
     scene.wait_for_line("follow-node.log", "(?s)uploading what the node still has.*up to date")
     scene.stop(follower)
     scene.expect_backup_equals(node)

@@ -9,6 +9,7 @@ from pathlib import Path
 
 import pytest
 from recovery import doctor
+from servers.children import spawned
 from servers.clock import SteppingClock
 from servers.group import Group
 from servers.polling import wait_for
@@ -118,11 +119,8 @@ def check_status_page(cluster: SteppingCluster) -> None:
         return all(began_ms <= (time_ms or 0) <= time.time() * 1000 for time_ms in times_ms)
 
     command = [doctor.program(), "backup", node.directory, "--to", cluster.directory / "followed", "--follow"]
-    with subprocess.Popen(command, stderr=subprocess.DEVNULL) as uploader:
-        try:
-            wait_for(shows_now, "the true time on the status page")
-        finally:
-            uploader.kill()
+    with spawned(command, stderr=subprocess.DEVNULL):
+        wait_for(shows_now, "the true time on the status page")
 
 
 def check_is_ambiguous(source: Path, time_ms: int) -> None:

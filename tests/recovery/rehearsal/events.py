@@ -1,11 +1,11 @@
 """What a deployment goes through. Each event returns once all nodes have recovered from it."""
 
-import os
 import shutil
 import signal
 from pathlib import Path
 
 from recovery import doctor
+from servers.children import pause, resume
 from servers.resp3 import Client
 from servers.shards import SLOTS_COUNT, Deployment, Group, Node, wait_for
 
@@ -52,8 +52,7 @@ def depose_leader(deployment: Deployment) -> None:
     log_length = len(leader.log_path.read_text())
     with Client(leader.port) as client:
         for node in others:
-            node.process.send_signal(signal.SIGSTOP)
-            os.waitpid(node.pid, os.WUNTRACED)
+            pause(node.process)
         client.socket.sendall(b"SET uncommitted 1\r\n")
         assert (reply := client.stream.readline()).startswith(b"-UNKNOWN"), reply
     leader.process.send_signal(signal.SIGSTOP)
@@ -62,7 +61,7 @@ def depose_leader(deployment: Deployment) -> None:
     for node in others:
         node.start()
     wait_for(lambda: others[0].call("SET", "later", 1), "a new leader", WAIT_SECONDS)
-    leader.process.send_signal(signal.SIGCONT)
+    resume(leader.process)
     wait_for(lambda: "rolling back" in leader.log_path.read_text()[log_length:], "the rollback")
     await_current(group)
     with Client(leader.port) as client:
@@ -78,7 +77,7 @@ def replace_node(deployment: Deployment) -> None:
     wait_for(lambda: int(leader.info()["raft_purged_index"] or 0) > 0 or not slow_call(leader, "SAVE"), "a purge")
     node_id, node = next(pair for pair in enumerate(group.nodes, 1) if pair[1] is not leader)
     start_empty(node, "--rejoin")
-    slow_call(leader, "RAFT", "REPLACE", node_id, f"{node.address}:{node.peer_port}")
+    slow_call(leader, "RAFT", "REPLACE", node_id, node.member_address)
     await_current(group)
 
 

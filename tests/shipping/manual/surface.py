@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
+from servers.children import spawned
 from servers.polling import wait_for
 
 # These lines depend on what the server has been asked.
@@ -34,16 +35,13 @@ def surface_of(server: Path, *options: str) -> Surface:
     """Starts the server on a Unix socket, and asks it."""
     with tempfile.TemporaryDirectory() as directory:
         start = [str(server), "--port", "0", "--unixsocket", "socket", "--logfile", "log", *options]
-        with subprocess.Popen(start, cwd=directory) as process:
+        with spawned(start, cwd=directory) as process:
 
             def answers() -> Surface:
                 assert process.poll() is None, f"{server} has ended:\n{Path(directory, 'log').read_text()}"
                 return _ask_all(directory)
 
-            try:
-                return wait_for(answers, f"{server} answers", tolerated=subprocess.CalledProcessError)
-            finally:
-                process.kill()
+            return wait_for(answers, f"{server} answers", tolerated=subprocess.CalledProcessError)
 
 
 def _ask_all(directory: str) -> Surface:

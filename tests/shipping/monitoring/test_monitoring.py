@@ -16,6 +16,7 @@ from pathlib import Path
 import pytest
 import redis
 from servers import free_port, repository_root, target_directory
+from servers.children import spawned
 from servers.group import Group
 from servers.polling import wait_for
 
@@ -80,8 +81,7 @@ def start_prometheus(stack, folder, port, cluster):
     }
     (folder / "prometheus.yml").write_text(json.dumps(config))
     command = ["prometheus", "--config.file=prometheus.yml", "--storage.tsdb.path=tsdb", f"--web.listen-address=127.0.0.1:{port}"]
-    process = stack.enter_context(subprocess.Popen(command, cwd=folder, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL))
-    stack.callback(process.kill)
+    stack.enter_context(spawned(command, cwd=folder, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL))
 
     def query(expression):
         return json.loads(get(port, "/api/v1/query?" + urllib.parse.urlencode({"query": expression})))["data"]["result"]
