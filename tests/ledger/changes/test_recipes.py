@@ -9,12 +9,12 @@ import sys
 import tempfile
 import threading
 from collections.abc import Callable, Iterator
-from concurrent.futures import ThreadPoolExecutor
 from decimal import Decimal
 from pathlib import Path
 
 import psycopg
 from servers import postgres, repository_root
+from servers.background import in_background
 from servers.pinned import install_pinned
 from servers.shards import Deployment, wait_for
 
@@ -88,21 +88,15 @@ class _Run:
         self._steps_count = 0
         self._live_sessions: set[str] = set()
         self._no_accounts: set[str] = set()
-        self._stopping = threading.Event()
 
     def check(self) -> None:
         self._await(lambda: self._of_rules("groups") == [1, 1], "the consumers' groups")
         self._await(self._is_copied, "the first copy")
-        with ThreadPoolExecutor(1) as pool:
-            load = pool.submit(self._load)
-            try:
-                for kill in (self._kill_leader, self._kill_consumers, self._kill_leader):
-                    self._await_progress()
-                    kill()
+        with in_background(self._load):
+            for kill in (self._kill_leader, self._kill_consumers, self._kill_leader):
                 self._await_progress()
-            finally:
-                self._stopping.set()
-                load.result()
+                kill()
+            self._await_progress()
         self._audit()
         self._call("FLUSHALL")
         self._live_sessions.clear()
@@ -182,8 +176,8 @@ class _Run:
     def _has_row(self, account: str) -> bool:
         return bool(self._database.execute("SELECT 1 FROM accounts WHERE id = %s", [account]).fetchall())
 
-    def _load(self) -> None:
-        while not self._stopping.is_set():
+    def _load(self, stopped: threading.Event) -> None:
+        while not stopped.is_set():
             wait_for(lambda: self._call("XLEN", "account-changes") < _BACKLOG_MAX, "the mirror to keep up")
             self._step()
 

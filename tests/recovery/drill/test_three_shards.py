@@ -1,13 +1,12 @@
 """The recipes on three shards, with users, settings, a change consumer and a rebalance. Then the runbook for lost shards."""
 
 import contextlib
-import threading
 import time
-from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 from cluster.workers import packages
 from recovery import doctor
+from servers.background import in_background
 from servers.imports import importing_from
 from servers.shards import slot_of_tag, wait_for
 
@@ -34,15 +33,9 @@ class ShardsDrill:
 
     @contextlib.contextmanager
     def load(self):
-        stopped = threading.Event()
-        with ThreadPoolExecutor(1) as pool:
-            writer = pool.submit(self.application.run_until, stopped)
-            try:
-                self.application.await_steps()
-                yield
-            finally:
-                stopped.set()
-                writer.result()
+        with in_background(self.application.run_until):
+            self.application.await_steps()
+            yield
 
     def rebalance(self):
         self.deployment.shard("REBALANCE", "WEIGHT", self.victim, 4)

@@ -4,9 +4,8 @@ import collections
 import contextlib
 import random
 import threading
-from collections.abc import Iterator
-from concurrent.futures import ThreadPoolExecutor
 
+from servers.background import in_background
 from servers.resp3 import Client, ReplyError
 from servers.shards import Deployment, wait_for
 
@@ -36,23 +35,15 @@ class Ledger:
         self.transfers_count = 0
         self.port = deployment.nodes[0].port
 
-    @contextlib.contextmanager
-    def running(self) -> Iterator[None]:
+    def running(self) -> contextlib.AbstractContextManager:
         """Transfers until the end of the block, and at least once."""
-        ended = threading.Event()
 
-        def run() -> None:
+        def run(ended: threading.Event) -> None:
             self._transfer()
             while not ended.wait(PAUSE_SECONDS):
                 self._transfer()
 
-        with ThreadPoolExecutor(1) as pool:
-            load = pool.submit(run)
-            try:
-                yield
-            finally:
-                ended.set()
-            load.result()
+        return in_background(run)
 
     def _transfer(self) -> None:
         payer, payee, *others = map(account, random.sample(range(self.accounts_count), 2 + TOUCHED_COUNT))

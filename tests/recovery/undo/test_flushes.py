@@ -2,10 +2,9 @@
 
 import json
 import re
-import threading
-from concurrent.futures import ThreadPoolExecutor
 
 from recovery import doctor
+from servers.background import in_background
 from servers.polling import wait_for
 
 from .scene import SKIP, reasons, run_lines
@@ -137,23 +136,19 @@ def test_a_write_that_the_log_lacks_is_not_overwritten(scene, client, files):
 
 
 def test_no_increment_is_lost_or_doubled_during_a_repair(scene, client):
-    stop, names = threading.Event(), [f"acct:{number}" for number in range(20)]
+    names = [f"acct:{number}" for number in range(20)]
     client.mset(dict.fromkeys(names, 1_000_000))
     client.flushall()
 
-    def increment():
+    def increment(stop):
         count = 0
         while not stop.wait(0.001):
             client.incr(names[count % len(names)])
             count += 1
         return count
 
-    with ThreadPoolExecutor(1) as pool:
-        writing = pool.submit(increment)
-        try:
-            wait_for(lambda: client.dbsize() == len(names), "all keys")
-            scene.restore("now", *SKIP, status=(0, 1))
-        finally:
-            stop.set()
+    with in_background(increment) as writing:
+        wait_for(lambda: client.dbsize() == len(names), "all keys")
+        scene.restore("now", *SKIP, status=(0, 1))
     scene.predicted(*SKIP)
     assert sum(map(int, client.mget(names))) == 20_000_000 + writing.result()
