@@ -1,11 +1,10 @@
 """What an operator watches during a change: `/ready`, and the events of the status page."""
 
-import contextlib
-import http.client
 import json
 import os
 
 import pytest
+from servers import web
 from servers.shards import Deployment, Node, wait_for
 
 READY = "ready\n"
@@ -18,9 +17,7 @@ def with_http(deployment: Deployment) -> Deployment:
 
 
 def get(node: Node, path: str) -> str:
-    with contextlib.closing(http.client.HTTPConnection("127.0.0.1", node.http_port, timeout=60)) as connection:
-        connection.request("GET", path)
-        return connection.getresponse().read().decode()
+    return web.fetch(node.http_port, path).text
 
 
 def await_answer(node: Node, start: str, path: str = "/ready") -> None:

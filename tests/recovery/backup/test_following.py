@@ -5,16 +5,14 @@ import json
 import random
 import re
 import shutil
-import urllib.request
 
+from servers import web
 from servers.children import pause, resume
 from servers.clock import SteppingClock
 from servers.polling import WAIT_SECONDS_MAX, wait_for
 
 from .scene import Node, write
 from .seaweedfs import next_port
-
-OPENER = urllib.request.build_opener(urllib.request.ProxyHandler({}))
 
 
 def test_following_across_outages_and_restarts(scene, node):
@@ -216,8 +214,7 @@ def test_the_node_publishes_the_state_of_its_backup(scene):
     node = scene.node("--http-port", str(port))
 
     def get(path: str) -> str:
-        with OPENER.open(f"http://127.0.0.1:{port}/{path}", timeout=WAIT_SECONDS_MAX) as response:
-            return response.read().decode()
+        return web.get(port, f"/{path}", seconds=WAIT_SECONDS_MAX)
 
     def metrics() -> dict[str, float]:
         samples = re.findall(r"^holdfast_backup_(\w+) (\S+)", get("metrics"), re.MULTILINE)

@@ -1,7 +1,5 @@
 """Times mean wall time after the system clock has stepped. It needs Debian's libfaketime."""
 
-import contextlib
-import http.client
 import json
 import subprocess
 import time
@@ -9,6 +7,7 @@ from pathlib import Path
 
 import pytest
 from recovery import doctor
+from servers import web
 from servers.children import spawned
 from servers.clock import SteppingClock
 from servers.group import Group
@@ -111,9 +110,7 @@ def check_status_page(cluster: SteppingCluster) -> None:
     cluster.add_key("backed up")
 
     def shows_now() -> bool:
-        with contextlib.closing(http.client.HTTPConnection("127.0.0.1", node.http_port)) as connection:
-            connection.request("GET", "/status.json")
-            status = json.load(connection.getresponse())
+        status = json.loads(web.fetch(node.http_port, "/status.json").text)
         history, backup = status["report"]["history"], status["backup"] or {}
         times_ms = (history["earliest_ms"], history["gapless_from_ms"], backup.get("latest_ms"))
         return all(began_ms <= (time_ms or 0) <= time.time() * 1000 for time_ms in times_ms)

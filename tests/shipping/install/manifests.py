@@ -1,10 +1,10 @@
 """Reads compose.yaml and kubernetes.yaml, and does with them what compose and a kubelet would."""
 
-import http.client
 import re
 from pathlib import Path
 
 import yaml
+from servers import web
 
 from .engine import FILES, Container, Spec
 
@@ -126,12 +126,7 @@ class Kubernetes:
     def probe(self, pod, kind):
         """The HTTP status that a probe gets."""
         request = self._container[f"{kind}Probe"]["httpGet"]
-        connection = http.client.HTTPConnection(pod.address, self.ports[request["port"]], timeout=30)
-        try:
-            connection.request("GET", request["path"])
-            return connection.getresponse().status
-        finally:
-            connection.close()
+        return web.fetch(self.ports[request["port"]], request["path"], host=pod.address, seconds=30).status
 
 
 def container_spec(pod: dict, container: dict, mounts: dict[str, Path], links: dict[str, str]) -> Spec:

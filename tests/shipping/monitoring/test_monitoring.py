@@ -9,13 +9,12 @@ import tempfile
 import threading
 import time
 import urllib.parse
-import urllib.request
 from collections.abc import Callable
 from pathlib import Path
 
 import pytest
 import redis
-from servers import free_port, repository_root, target_directory
+from servers import free_port, repository_root, target_directory, web
 from servers.children import spawned
 from servers.group import Group
 from servers.polling import wait_for
@@ -27,14 +26,11 @@ TOOLS = ROOT / "tools" / "monitoring"
 PASSWORD = "private-password"
 KEY = "private-key"
 METRIC = re.compile(r"\b(?:holdfast|process)_[a-z_]+")
-OPENER = urllib.request.build_opener(urllib.request.ProxyHandler({}))
 
 
 def get(port, path):
     login = base64.b64encode(f"default:{PASSWORD}".encode()).decode()
-    request = urllib.request.Request(f"http://127.0.0.1:{port}{path}", headers={"Authorization": f"Basic {login}"})
-    with OPENER.open(request, timeout=60) as response:
-        return response.read().decode()
+    return web.get(port, path, Authorization=f"Basic {login}")
 
 
 class Cluster(Group):
