@@ -2,13 +2,12 @@
 
 import json
 import re
-import select
-import socket
 import subprocess
 
 import pytest
 from servers import Server, flavour_of
 from servers.children import spawned
+from servers.interceptor import intercepting
 from servers.polling import WAIT_SECONDS_MAX, wait_for
 from servers.resp3 import Client
 
@@ -101,19 +100,12 @@ def test_a_key_in_transit_is_read_again(server, start, start_diff):
     assert result(running, 0) == {"equal": 1}
 
 
-def test_a_key_that_differs_at_every_read_is_named_as_changing(server, start, start_diff):
+def test_a_key_that_differs_at_every_read_is_named_as_changing(server, start, diff):
     """The test relays the doctor's requests to Redis, and changes the key before each."""
     (redis, old), (holdfast, new) = start("redis-server"), start(server)
     new("SET", "late", 0)
-    with socket.create_server(("127.0.0.1", 0)) as listener:
-        listener.settimeout(WAIT_SECONDS_MAX)
-        running = start_diff(f"redis://127.0.0.1:{listener.getsockname()[1]}", url(holdfast), *QUICK)
-        with listener.accept()[0] as near, socket.create_connection(("127.0.0.1", redis.port)) as far:
-            while data := (ready := select.select([near, far], [], [])[0][0]).recv(65536):
-                if ready is near:
-                    old("INCR", "late")
-                (far if ready is near else near).sendall(data)
-    assert result(running, 1) == {"changing": ["0 late"]}
+    with intercepting(redis.port, lambda _: old("INCR", "late")) as relay:
+        assert diff(relay, url(holdfast), status=1) == {"changing": ["0 late"]}
 
 
 def test_a_server_without_pexpiretime_is_compared_by_its_ttls(server, start, diff):

@@ -3,9 +3,9 @@
 import json
 import re
 
+from servers.interceptor import intercepting
 from servers.shards import slot_of_tag
 
-from .interceptor import intercepting
 from .scene import SKIP, mark_time, reasons, run_lines
 
 # Ways to record that a transfer has been received.
@@ -43,9 +43,14 @@ def test_exact_fails_if_a_restored_key_changes_before_the_end(scene, client):
     run_lines(client, "MSET changed 100 deleted 100 same 100", "SET ttl 100 EX 5000", "SETRANGE large 3000000 x")
     moment = mark_time()
     client.set("surplus", 1)
-    writes = ("INCR changed", "DEL deleted", "PERSIST ttl", "SETRANGE large 0 y")
-    # The doctor deletes keys once it has written all others.
-    with intercepting(scene.server.port, b"UNLINK", lambda: run_lines(client, *writes)) as url:
+    writes = ["INCR changed", "DEL deleted", "PERSIST ttl", "SETRANGE large 0 y"]
+
+    def write_once(request):
+        # The doctor deletes keys once it has written all others.
+        while b"UNLINK" in request and writes:
+            run_lines(client, writes.pop(0))
+
+    with intercepting(scene.server.port, write_once) as url:
         report = json.loads(scene.restore(moment, "--exact", "--json", url=url, status=1).stdout)
     written = dict.fromkeys(["changed", "deleted", "ttl", "large"], "written-meanwhile")
     assert reasons(report) == written | {"surplus": "deleted"}

@@ -9,9 +9,8 @@ from collections.abc import Callable, Iterator
 
 
 @contextlib.contextmanager
-def intercepting(port: int, word: bytes, action: Callable[[], None]) -> Iterator[str]:
-    """Yields a URL for the node at `port`. `action` runs before the first request with `word` arrives there."""
-    actions = [action]
+def intercepting(port: int, before: Callable[[bytes], object]) -> Iterator[str]:
+    """Yields a URL for the node at `port`. `before` gets each request before it arrives there."""
 
     class Relay(socketserver.BaseRequestHandler):
         def handle(self) -> None:
@@ -20,8 +19,8 @@ def intercepting(port: int, word: bytes, action: Callable[[], None]) -> Iterator
                     source = select.select([self.request, node], [], [])[0][0]
                     if not (data := source.recv(1 << 20)):
                         return
-                    if source is self.request and word in data and actions:
-                        actions.pop()()
+                    if source is self.request:
+                        before(data)
                     (node if source is self.request else self.request).sendall(data)
 
     with socketserver.ThreadingTCPServer(("127.0.0.1", 0), Relay) as proxy:
