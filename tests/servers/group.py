@@ -2,6 +2,7 @@
 
 import contextlib
 import os
+import re
 import shutil
 import signal
 import time
@@ -13,6 +14,8 @@ from .resp3 import Client, ReplyError
 
 NODES_COUNT_MAX = 20
 HTTP_PORT_OFFSET = 3 * NODES_COUNT_MAX
+# For groups whose leader must outlast a stall of the machine.
+STABLE = ("--holdfast-election-timeout-ms", "3000")
 _FIRST_PORT = int(os.environ.get("HOLDFAST_PROOF_PORT", "7821")) + 100
 
 
@@ -65,6 +68,10 @@ class Node(Server):
         """Every INFO field, by name."""
         with Client(self.port) as client:
             return client.info()
+
+    def await_log(self, pattern):
+        """A thread of its own writes the server log, so a line can come later than a reply."""
+        wait_for(lambda: re.search(pattern, self.log_path.read_text()), f"{pattern!r} in the server log")
 
     def redis_py(self, **options):
         """A redis-py client that never repeats a command by itself."""

@@ -66,6 +66,17 @@ class Deployment:
         self.await_plans()
         return ids
 
+    def join_all(self):
+        """Makes all groups strict shards with equal shares of the slots, and waits until their nodes see each other."""
+        self.set_mode("strict")
+        self.add(self.groups[1:])
+        self.await_no_failed_node(self.groups)
+
+    def move_slot(self, tag, shard):
+        """Moves the slot of this hash tag, and waits for the end of the move."""
+        self.shard("MOVE", slot_of_tag(tag), slot_of_tag(tag), shard)
+        self.await_plans()
+
     def await_plans(self):
         """Waits until no plan runs, and checks that all have succeeded. Returns SHARD STATUS."""
 

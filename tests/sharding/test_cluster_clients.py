@@ -7,6 +7,7 @@ lost, and each client must find a new owner by itself. redis-cli and redis-bench
 import itertools
 import time
 
+from servers.group import STABLE
 from servers.imports import importing_from
 from servers.shards import SLOTS_COUNT, WAIT_SECONDS_MAX, Deployment, slot_of_tag
 
@@ -17,7 +18,7 @@ with importing_from("compat/skipped"):
     from secured import Certificates
 
 # No leader is killed, so a busy machine should not cause elections either.
-STEADY = ("--wal-segment-bytes", "4mb", "--holdfast-election-timeout-ms", "3000", "--holdfast-heartbeat-interval-ms", "300")
+STEADY = ("--wal-segment-bytes", "4mb", *STABLE, "--holdfast-heartbeat-interval-ms", "300")
 CHANNEL = f"news:{{{TAGS[-1]}}}"
 
 
@@ -86,9 +87,8 @@ def grow(deployment):
         libraries.await_progress()
         check_messages(deployment, libraries, deployment.groups, "after")
         for target in (*ids, 1):
-            for slot in map(slot_of_tag, TAGS[1::2]):
-                deployment.shard("MOVE", slot, slot, target)
-                deployment.await_plans()
+            for tag in TAGS[1::2]:
+                deployment.move_slot(tag, target)
             assert {owners(deployment)[tag] for tag in TAGS[1::2]} == {target}
             libraries.await_progress()
         check_messages(deployment, libraries, deployment.groups, "back")
@@ -119,8 +119,7 @@ def lose_a_shard(deployment, group, shard):
     assert 0 < len(surviving) < len(TAGS)
     with Libraries(deployment, "a shard lost") as libraries:
         libraries.await_progress()
-        for node in group.nodes:
-            node.kill()
+        group.kill()
         await_cli(deployment.nodes[0], ("CLUSTER", "NODES"), "master,fail")
         await_cli(deployment.nodes[0], ("CLUSTER", "INFO"), "cluster_state:ok")
         libraries.await_progress(surviving)
@@ -141,8 +140,7 @@ def shrink(deployment, shard):
         assert shard not in owners(deployment).values()
         libraries.await_progress()
         finish_without_faults(deployment, libraries, before)
-    for node in deployment.groups[-1].nodes:
-        node.kill()
+    deployment.groups[-1].kill()
     await_cluster_check(deployment.nodes[0], 2)
     with Libraries(deployment, "two shards") as libraries:
         libraries.await_progress()

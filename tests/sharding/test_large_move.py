@@ -61,7 +61,7 @@ def give_up_on_a_slow_target(deployment: Deployment) -> None:
     wait_for(lambda: source.info().get("shard_move_stage") == "copy", "the copy")
     for target in targets:
         os.kill(target.pid, signal.SIGSTOP)
-    wait_for(lambda: "gave up" in source.log_path.read_text(), "the reason in the server log")
+    source.await_log("gave up")
     for target in targets:
         os.kill(target.pid, signal.SIGCONT)
     plan = source.call("SHARD", "STATUS")["plans"][-1]

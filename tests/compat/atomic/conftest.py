@@ -1,6 +1,7 @@
 import random
 
 import pytest
+from servers.group import STABLE
 from servers.polling import WAIT_SECONDS_MAX
 
 
@@ -15,6 +16,6 @@ def options():
     """A busy machine must cause neither an election nor the end of a move."""
     return (
         *("--notify-keyspace-events", "EAn", "--holdfast-compatibility", "8", "--wal-segment-bytes", "4mb"),
-        *("--holdfast-election-timeout-ms", "3000", "--holdfast-heartbeat-interval-ms", "300"),
+        *(*STABLE, "--holdfast-heartbeat-interval-ms", "300"),
         *("--holdfast-shard-link-timeout-ms", str(WAIT_SECONDS_MAX * 1000)),
     )

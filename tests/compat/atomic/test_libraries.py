@@ -35,9 +35,7 @@ def test_transfer_through_a_follower(start_group, options):
 
 def test_transfer_on_two_shards(start_deployment, options):
     deployment = start_deployment(2, *options, size=1)
-    deployment.set_mode("strict")
-    deployment.add(deployment.groups[1:])
-    deployment.await_no_failed_node(deployment.groups)
+    deployment.join_all()
     _run_programs("cluster", deployment.nodes[0].port, spread_tags(2))
 
 

@@ -7,6 +7,7 @@ import subprocess
 import pytest
 from servers import Server, flavour_of
 from servers.children import spawned
+from servers.group import STABLE
 from servers.interceptor import intercepting
 from servers.polling import WAIT_SECONDS_MAX, wait_for
 from servers.resp3 import Client
@@ -136,12 +137,10 @@ def test_a_partial_comparison_is_no_success(server, start, diff):
 def test_all_shards_are_compared_through_any_node(server, start, start_deployment, diff):
     source, old = start(server)
     # An election would make the comparison incomplete.
-    deployment = start_deployment(2, "--holdfast-election-timeout-ms", 3000)
+    deployment = start_deployment(2, *STABLE)
     old(*FILL)
     deployment.call_by_key(*FILL)
-    deployment.set_mode("strict")
-    deployment.add(deployment.groups[1:])
-    deployment.await_no_failed_node(deployment.groups)
+    deployment.join_all()
     for key in "ab":
         deployment.call_by_key("SET", key, 1)
     for node in deployment.nodes[:3]:

@@ -10,7 +10,7 @@ import random
 
 import pytest
 from servers import Server, flavour_of
-from servers.group import Group
+from servers.group import STABLE, Group
 
 from .steps import ClusterRound
 
@@ -19,7 +19,7 @@ _OPTIONS = (
     # One PFDEBUG GETREG exceeds the default, and the writes behind it would then rightly get UNKNOWN in a kill.
     *("--holdfast-receipt-bytes-max", "16mb"),
     # A busy machine must cause neither an election that the round has not planned nor a CLUSTERDOWN.
-    *("--holdfast-election-timeout-ms", "3000", "--holdfast-leader-wait-ms", "60000"),
+    *(*STABLE, "--holdfast-leader-wait-ms", "60000"),
 )
 
 

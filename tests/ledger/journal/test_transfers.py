@@ -8,7 +8,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 from servers.polling import WAIT_SECONDS_MAX, wait_for
-from servers.shards import slot_of_tag, spread_tags
+from servers.shards import spread_tags
 
 from .archives import Archive, Place, only, places
 
@@ -119,8 +119,7 @@ class Bank:
     def move_slot(self):
         tag = self.random.choice(TAGS)
         target = 1 - self.owner(tag)
-        self.deployment.shard("MOVE", slot_of_tag(tag), slot_of_tag(tag), target + 1)
-        self.deployment.await_plans()
+        self.deployment.move_slot(tag, target + 1)
         self.wait(lambda: self.owner(tag) == target, "the bank at the other shard")
 
     def suffer(self, rounds_count):
@@ -159,9 +158,7 @@ def test_each_transfer_is_archived_once_in_eight_rounds(scene, place, start_depl
 
 
 def archive_under_faults(archive, deployment, seed, rounds_count):
-    deployment.set_mode("strict")
-    deployment.add(deployment.groups[1:])
-    deployment.await_no_failed_node(deployment.groups)
+    deployment.join_all()
     bank = Bank(archive, deployment, seed)
     for tag in TAGS:
         bank.transfer(tag)

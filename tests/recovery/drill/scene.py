@@ -7,9 +7,6 @@ from datetime import datetime
 from recovery import doctor
 from servers.polling import wait_for
 
-# For groups whose leader must outlast a stall.
-STABLE = ("--holdfast-election-timeout-ms", 3000)
-
 
 class Drill:
     def __init__(self, deployment, ledger, chance):

@@ -4,9 +4,10 @@ import json
 
 import pytest
 from recovery import doctor
+from servers.group import STABLE
 
 from .ledger import ACCOUNTS, BANKS
-from .scene import STABLE, destroy, end_ms_of, start
+from .scene import destroy, end_ms_of, start
 
 pytestmark = pytest.mark.long
 

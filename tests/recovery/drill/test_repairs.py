@@ -6,10 +6,11 @@ import hashlib
 import shutil
 
 import pytest
+from servers.group import STABLE
 from servers.polling import wait_for
 from servers.resp3 import ReplyError
 
-from .scene import STABLE, destroy, start
+from .scene import destroy, start
 
 pytestmark = pytest.mark.long
 
@@ -114,7 +115,7 @@ def test_dead_node_with_wrong_disk_and_id(repair):
     own = repair.victim.extra
     listed = f"{repair.bystander.id}={repair.victim.member_address} {repair.third.id}={repair.third.member_address}"
     start(repair.victim, "--node-id", str(repair.bystander.id), "--cluster", listed)
-    await_log(repair.victim, "a member with its `node-id` still answers")
+    repair.victim.await_log("a member with its `node-id` still answers")
     destroy([repair.victim])
     repair.victim.extra = own
     repair.victim.start()
@@ -163,7 +164,7 @@ def test_damaged_disk_and_wrong_node_emptied(repair):
     own = repair.bystander.extra
     start(repair.bystander, "--rejoin")
     repair.victim.launch()
-    await_log(repair.victim, "has asked to be replaced")
+    repair.victim.await_log("has asked to be replaced")
     wait_for(lambda: repair.third.info()["raft_quorum"] == "0", "the survivor refuses commands")
     assert contents(repair.victim.directory / "wal") == before
     repair.bystander.kill()
@@ -210,7 +211,3 @@ def refusal(node):
     logged_bytes = node.log_path.stat().st_size
     assert node.launch().process.wait() == 1, node.log_tail()
     return node.log_path.read_bytes()[logged_bytes:].decode()
-
-
-def await_log(node, text):
-    wait_for(lambda: text in node.log_path.read_text(), text)

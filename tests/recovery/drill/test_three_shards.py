@@ -7,11 +7,12 @@ import pytest
 from cluster.workers import packages
 from recovery import doctor
 from servers.background import in_background
+from servers.group import STABLE
 from servers.imports import importing_from
 from servers.shards import slot_of_tag, wait_for
 
 from .application import BANKS, LOGIN, OPENING_BALANCE, Application, Mirror
-from .scene import STABLE, destroy, start
+from .scene import destroy, start
 
 pytestmark = pytest.mark.long
 

@@ -3,6 +3,7 @@
 
 from recovery import doctor
 from servers.background import in_background
+from servers.group import STABLE
 from servers.polling import wait_for
 
 from .snapshots import save
@@ -12,7 +13,7 @@ SNAPSHOTS_COUNT = 10
 
 
 def test_one_command_undoes_a_flushall_under_load(start_group):
-    cluster = start_group("--holdfast-election-timeout-ms", 3000)
+    cluster = start_group(*STABLE)
     client, writer = cluster.leader().redis_py(), cluster.nodes[0].redis_py()
     events = []
 

@@ -1,7 +1,6 @@
 """What the tests share: groups that end with the test, and a directory for files."""
 
 import itertools
-import re
 import shutil
 
 from recovery import doctor
@@ -50,11 +49,6 @@ def run_job(node, job, *words):
     info = node.info()
     assert info[f"{job}_last_status"] == "ok"
     return info
-
-
-def await_log(node, pattern):
-    """A thread of its own writes the server log, so a line can come later than a reply."""
-    wait_for(lambda: re.search(pattern, node.log_path.read_text()), f"{pattern!r} in the server log")
 
 
 def left_behind(node):

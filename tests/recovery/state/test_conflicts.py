@@ -10,13 +10,13 @@ from servers.polling import WAIT_SECONDS_MAX, wait_for
 from servers.resp3 import Client, ReplyError
 
 from .kinds import INDEXES, LIBRARIES, RULES, SETTINGS, USERS, define, library, silent_primary, state_of
-from .scene import await_log, hand_over, left_behind, run_job
+from .scene import hand_over, left_behind, run_job
 
 
 def single_node(scene, *options):
     node = scene.stack.enter_context(Node(scene.binary, next(scene.numbers), tuple(map(str, options))))
     wait_for(lambda: node.call("DBSIZE") >= 0, "the import")
-    await_log(node, "imported.*keys")
+    node.await_log("imported.*keys")
     return node
 
 
@@ -50,7 +50,7 @@ def test_a_client_that_connects_during_a_recovery_needs_the_recovered_password(s
     stand_in.chmod(0o755)
     with Node(copy, next(scene.numbers), ("--import", str(backup))) as node, Client(node.port) as early:
         gate.write_text("")
-        await_log(node, "imported.*keys")
+        node.await_log("imported.*keys")
         with pytest.raises(ReplyError, match="NOAUTH"):
             early("DBSIZE")
 
@@ -80,7 +80,7 @@ def test_restored_settings_beat_the_configuration_but_not_import_setting(scene):
     node = scene.node(*options, "--import-setting", "maxmemory", "1gb")
     assert state_of(node)[SETTINGS] == [f"maxmemory 1 {1 << 30}", "maxmemory-policy 1 noeviction"]
     assert node.info()["maxmemory_policy"] == "noeviction"
-    await_log(node, "restored a setting.*maxmemory-policy noeviction")
+    node.await_log("restored a setting.*maxmemory-policy noeviction")
     assert "maxmemory 1, maxmemory-policy noeviction" in left_behind(single_node(scene, *options))
 
 

@@ -5,12 +5,13 @@ import shutil
 import pytest
 from recovery import doctor
 from servers.clock import SteppingClock
+from servers.group import STABLE
 from servers.polling import wait_for
 from servers.resp3 import ReplyError
 
 from . import kinds
 from .kinds import DIGESTS, INDEXES, LIBRARIES, PORTABLE, RULES, SCRIPTS, SETTINGS, USERS, define, state_of
-from .scene import await_log, hand_over, left_behind, run_job
+from .scene import hand_over, left_behind, run_job
 
 
 @pytest.fixture
@@ -57,7 +58,7 @@ def test_every_declared_kind_has_a_sample():
 
 
 def test_replication_snapshot_install_and_restart(scene, clock):
-    group = start_on_clock(scene, clock, "--holdfast-election-timeout-ms", 3000, size=3)
+    group = start_on_clock(scene, clock, *STABLE, size=3)
     follower, late = group.followers()
     late.kill()
     leader = group.leader()
@@ -68,7 +69,7 @@ def test_replication_snapshot_install_and_restart(scene, clock):
     for node in (late, follower):
         hand_over(node)
         check_member(state, node)
-    await_log(late, "loading the snapshot")
+    late.await_log("loading the snapshot")
     group.kill()
     for node in group.nodes:
         node.launch()
@@ -95,7 +96,7 @@ def test_a_failed_index_is_remembered_but_not_imported(scene):
     node = scene.node("--maxmemory", "32mb")
     node.call("EVAL", "for n = 1, 4000 do redis.call('HSET', n, 'f', string.rep('x', 500)) end", 0)
     node.call("FT.CREATE", "large", "SCHEMA", *(word for n in range(40) for word in ("f", "AS", f"f{n}", "TAG")))
-    await_log(node, "its build failed")
+    node.await_log("its build failed")
     assert "FAILED" in state_of(node)[kinds.BUILDS][0]
     copy = scene.node("--maxmemory", "32mb", "--import", scene.snapshot(node, "in.rdb"))
     assert (copy.call("DBSIZE"), state_of(copy)[INDEXES], state_of(copy)[kinds.BUILDS]) == (4000, [], [])

@@ -8,8 +8,6 @@ from recovery import doctor
 from servers import Server, flavour_of
 
 SKIP = ("--skip-flush", "--pattern", "*")
-# For groups whose leader must outlast a stall.
-STABLE = ("--holdfast-election-timeout-ms", 3000)
 
 
 def run_lines(client, *lines):

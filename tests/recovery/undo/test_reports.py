@@ -8,9 +8,10 @@ import subprocess
 from datetime import datetime
 
 from recovery import doctor
+from servers.group import STABLE
 from servers.polling import wait_for
 
-from .scene import STABLE, mark_time, reasons, run_lines
+from .scene import mark_time, reasons, run_lines
 
 
 def test_kept_keys_that_differ_are_named_with_a_command_that_works(scene, client):

@@ -6,9 +6,10 @@ import subprocess
 
 from recovery import doctor
 from servers import free_port
+from servers.group import STABLE
 from servers.polling import wait_for
 
-from .scene import STABLE, mark_time
+from .scene import mark_time
 
 EVERY_TYPE = [
     "SET string value",

@@ -4,7 +4,6 @@ import json
 import re
 
 from servers.interceptor import intercepting
-from servers.shards import slot_of_tag
 
 from .scene import SKIP, mark_time, reasons, run_lines
 
@@ -86,8 +85,7 @@ def test_other_shards_are_named_and_left_alone(scene, start_deployment):
     two.call("DEL", "scratch")
     alone = mark_time()
     deployment.add(deployment.groups[1:], "NOREBALANCE")
-    deployment.shard("MOVE", slot_of_tag("theirs"), slot_of_tag("theirs"), 2)
-    deployment.await_plans()
+    deployment.move_slot("theirs", 2)
     moment = mark_time()
     one.call("SET", "mine", 1)
     two.call("SET", "theirs", 1)

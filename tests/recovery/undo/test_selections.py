@@ -5,7 +5,6 @@ import json
 import re
 
 from recovery import doctor
-from servers.shards import slot_of_tag
 
 from .scene import mark_time, run_lines
 
@@ -67,8 +66,7 @@ def test_keys_return_to_their_shards_from_a_log_with_moves(scene, start_deployme
         one.call("SET", key, 100)
     before = mark_time()
     for key, shard in (("leaves", 2), ("returns", 2), ("returns", 1)):
-        deployment.shard("MOVE", slot_of_tag(key), slot_of_tag(key), shard)
-        deployment.await_plans()
+        deployment.move_slot(key, shard)
     scene.directory = one.directory
     report = functools.partial(doctor.report, "restore", scene.directory)
     spilled = report("--memory", "16M")

@@ -16,7 +16,7 @@ import pytest
 import redis
 from servers import free_port, repository_root, target_directory, web
 from servers.children import spawned
-from servers.group import Group
+from servers.group import STABLE, Group
 from servers.polling import wait_for
 
 from .browser import Browser
@@ -37,7 +37,7 @@ class Cluster(Group):
     def __init__(self, server):
         secrets = ("--requirepass", PASSWORD, "--cluster-secret", f"{PASSWORD}-of-the-cluster")
         # The node that is watched must stay the leader through a stall.
-        super().__init__(server, options=("--cluster-enabled", "yes", "--holdfast-election-timeout-ms", "3000", *secrets))
+        super().__init__(server, options=("--cluster-enabled", "yes", *STABLE, *secrets))
 
     def __enter__(self):
         for node in self.nodes:
