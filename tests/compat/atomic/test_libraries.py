@@ -1,12 +1,11 @@
 """Runs a transfer with redis-py and ioredis at default settings: plain through a follower, and on two shards."""
 
 import json
-import os
 import pathlib
 import subprocess
 import sys
 
-from cluster.workers.packages import install
+from cluster.workers.packages import environment_with_packages
 from servers.shards import WAIT_SECONDS_MAX, spread_tags, wait_for
 
 _PROGRAMS = pathlib.Path(__file__).resolve().parent / "programs"
@@ -40,8 +39,7 @@ def test_transfer_on_two_shards(start_deployment, options):
 
 
 def _run_programs(mode, port, tags):
-    packages = install()
-    environment = {**os.environ, "PYTHONPATH": str(packages / "python"), "NODE_PATH": str(packages / "node_modules")}
+    environment = environment_with_packages()
     for library, command in _COMMANDS.items():
         for tag in tags:
             line = [*command, mode, str(port), f"{{{tag}}}{library}:"]

@@ -136,23 +136,20 @@ class Archive:
 
     def text(self, number):
         """A file's lines, read with the standard tools."""
-        return self._filter(self._age("--decrypt", self.get(self.name(number))), "zstd", "--decompress")
+        return self.scene.tool("zstd", "--decompress", given=self._age("--decrypt", self.get(self.name(number))))
 
     def header(self, number):
         return json.loads(self.text(number).splitlines()[0])["file"]
 
     def encode(self, text):
-        return self._age("--encrypt", self._filter(text, "zstd"))
+        return self._age("--encrypt", self.scene.tool("zstd", given=text))
 
     def _suffix(self):
         return ".age" if KEY_FILE in self.scene.environment else ""
 
     def _age(self, direction, content):
         key_file = self.scene.environment.get(KEY_FILE)
-        return self._filter(content, "age", direction, "--identity", key_file) if key_file else content
-
-    def _filter(self, content, *command):
-        return subprocess.run(command, input=content, cwd=self.scene.directory, capture_output=True, check=True).stdout
+        return self.scene.tool("age", direction, "--identity", key_file, given=content) if key_file else content
 
 
 def times_of(lines):

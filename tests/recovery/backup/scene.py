@@ -128,6 +128,14 @@ class Scene:
         assert SECRET not in output, f"{arguments} printed the secret"
         return output
 
+    def tool(self, *command, given=b""):
+        """Runs another program, and returns its output."""
+        return subprocess.run(command, cwd=self.directory, input=given, capture_output=True, check=True).stdout
+
+    def latest(self, location):
+        """The latest restorable moment of a backup."""
+        return re.findall(r"latest restorable moment: (\S+)", self.run("check", location))[0]
+
     def backup(self, node, *options, variables=None):
         return json.loads(self.run("backup", node.name, "--to", self.url, "--json", *options, variables=variables))
 

@@ -14,10 +14,6 @@ pytestmark = pytest.mark.parametrize("encryption", ["own-keys"])
 AGE_BLOCK_BYTES = (64 << 10) + 16
 
 
-def tool(scene: Scene, *command: str | Path, given: bytes = b"") -> bytes:
-    return subprocess.run(command, cwd=scene.directory, input=given, capture_output=True, check=True).stdout
-
-
 def with_base_and_chunk(scene: Scene, *options: str, value_bytes: int = 200_000) -> tuple[Node, Path, Path]:
     """Makes a backup in a directory, whose newest state needs both objects."""
     node, scene.url = scene.node(), "backup"
@@ -31,15 +27,15 @@ def with_base_and_chunk(scene: Scene, *options: str, value_bytes: int = 200_000)
 
 def test_age_and_the_doctor_read_each_others_files(scene):
     scene.encrypt()
-    tool(scene, "age-keygen", "-o", "recovery.key")
-    recovery = tool(scene, "age-keygen", "-y", "recovery.key").decode().strip()
+    scene.tool("age-keygen", "-o", "recovery.key")
+    recovery = scene.tool("age-keygen", "-y", "recovery.key").decode().strip()
     node, base, chunk = with_base_and_chunk(scene, "--recipient", recovery)
     for key in ("backup.key", "recovery.key"):
-        snapshot = tool(scene, "zstd", "-d", given=tool(scene, "age", "-d", "-i", key, base))
+        snapshot = scene.tool("zstd", "-d", given=scene.tool("age", "-d", "-i", key, base))
         assert snapshot == (node.directory / "dump.rdb").read_bytes(), f"{key} does not give the snapshot"
     assert "age -d" in scene.run("check", base, status=3), "a single object gets no advice"
     for path in (base, chunk):
-        path.write_bytes(tool(scene, "age", "-r", recovery, given=tool(scene, "age", "-d", "-i", "backup.key", path)))
+        path.write_bytes(scene.tool("age", "-r", recovery, given=scene.tool("age", "-d", "-i", "backup.key", path)))
     scene.environment[KEY_FILE] = "recovery.key"
     scene.expect_backup_equals(node)
 
@@ -133,8 +129,8 @@ def test_an_object_of_another_key_is_kept_and_stays_reported(scene):
     node, _, chunk = with_base_and_chunk(scene)
     write(node, 40)
     scene.backup(node, "--chunk-bytes", "1")
-    plaintext = tool(scene, "age", "-d", "-i", "backup.key", chunk)
-    chunk.write_bytes(tool(scene, "age", "-r", scene.keygen("other.key"), given=plaintext))
+    plaintext = scene.tool("age", "-d", "-i", "backup.key", chunk)
+    chunk.write_bytes(scene.tool("age", "-r", scene.keygen("other.key"), given=plaintext))
     follower = scene.follow(node, "--interval", "50ms")
     scene.wait_for_line("follow-node.log", "(?s)no given key.*up to date")
     scene.stop(follower)

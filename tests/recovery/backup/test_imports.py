@@ -1,7 +1,6 @@
 """Nodes that start on empty disks: they return from the backup, and from nothing older."""
 
 import random
-import re
 import shutil
 import threading
 import time
@@ -135,7 +134,7 @@ def test_a_leftover_import_does_not_beat_a_newer_backup(scene):
         expect_refused_import(scene, Node(scene, f"old{number}", [*location, "--import", source]).launch(), f"is newer than {source}")
     expect_refused_import(scene, Node(scene, "old0", location).launch(), "has a backup")
     scene.run("restore", "first", "--output", "fresh.rdb")
-    end = re.findall(r"latest restorable moment: (\S+)", scene.run("check", "first"))[0]
+    end = scene.latest("first")
     for name, flags, balance in [
         ("old0", [f"{scene.url}/"], b"250"),
         ("timed", ["first", "--import-time", end], b"100"),

@@ -16,10 +16,6 @@ from .scene import KEY_FILE, Node
 from .shards import Shards
 
 
-def latest(scene, location):
-    return re.findall(r"latest restorable moment: (\S+)", scene.run("check", location))[0]
-
-
 def restored_digest(scene, location, *options):
     return re.search(r'"digest": "(\w+)"', scene.run("restore", location, "--json", *options))[1]
 
@@ -45,7 +41,7 @@ def test_one_command_restores_a_cluster_and_takes_its_backup_over(scene):
     scene.encrypt()
     old = database(scene, "old", 100)
     scene.backup(old, "--keep", "30d")
-    early = latest(scene, scene.url)
+    early = scene.latest(scene.url)
     old.client.set("balance", 150)
     old.client.execute_command("ACL", "SETUSER", "default", ">restored")
     scene.backup(old)
@@ -64,7 +60,7 @@ def test_one_command_restores_a_cluster_and_takes_its_backup_over(scene):
     await_restore_advice(nodes[2])
     old.client.set("balance", 150)
     scene.backup(old)
-    while_waiting = latest(scene, scene.url)
+    while_waiting = scene.latest(scene.url)
 
     # The restored password ends the login of a client that has sent one, but only after the reply.
     with Client(nodes[2].port, timeout=WAIT_SECONDS_MAX) as client:
@@ -91,7 +87,7 @@ def test_one_command_restores_a_cluster_and_takes_its_backup_over(scene):
 def test_a_copy_for_tests_leaves_the_backup_alone(scene):
     old = database(scene, "old", 100)
     scene.backup(old)
-    early = latest(scene, scene.url)
+    early = scene.latest(scene.url)
     # With this interval, the uploader gets 20 s to answer.
     scene.follow(old, "--interval", "1500ms")
     wait_for(lambda: '"follow_ms":1500' in read(scene, "holdfast-manifest"), "the interval in the manifest")
@@ -155,7 +151,7 @@ def test_an_interrupted_takeover_loses_nothing_and_the_earlier_backups_expire(sc
 
 def test_a_superseded_backup_is_restored_only_with_a_time(scene):
     scene.backup(database(scene, "old", 100))
-    end = latest(scene, scene.url)
+    end = scene.latest(scene.url)
     scene.run("backup", database(scene, "recovered", 150).name, "--to", scene.url, "--take-over")
     node = waiting_cluster(scene, "new")[0]
     assert "another database has taken this location over" in restore(node)

@@ -7,9 +7,10 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 from recovery import doctor
+from recovery.backup.restoring import ask, may_have_restored, restore
 from servers.group import Node
 from servers.polling import WAIT_SECONDS_MAX, wait_for
-from servers.resp3 import Client, ReplyError
+from servers.resp3 import Client
 
 from .scene import destroy, end_ms_of, start
 
@@ -66,19 +67,6 @@ def backup(drill):
     backup = Backup(drill)
     yield backup
     backup.close()
-
-
-def ask(node, *words):
-    """The reply, or the text of the error."""
-    with Client(node.port, timeout=WAIT_SECONDS_MAX) as client:
-        try:
-            return client(*words)
-        except ReplyError as error:
-            return str(error)
-
-
-def restore(node, *words):
-    return wait_for(lambda: "has no quorum" not in (reply := ask(node, "HOLDFAST", "RESTORE", *words)) and reply, "an answer")
 
 
 def await_wait_for_restore(nodes):
@@ -185,6 +173,6 @@ def test_a_lost_quorum_lacks_only_the_transfers_that_the_survivor_lacked(drill, 
     assert survivor.process.wait(WAIT_SECONDS_MAX) != 0, "a leftover flag has made an empty database"
     survivor.extra = tuple(it for it in survivor.extra if it != "--force-new-cluster")
     drill.group.start()
-    assert (reply := restore(wiped)) == "OK" or "from this restore or another" in reply, reply
+    assert may_have_restored(reply := restore(wiped)), reply
     assert drill.deployment.call_by_key("GET", "mark") == "after"
     assert drill.ledger.audit() == (lost, set())
