@@ -43,8 +43,7 @@ class Client:
 
     def info(self):
         """Every INFO field, by name."""
-        lines = self("INFO", "everything").splitlines()
-        return dict(line.split(":", 1) for line in lines if ":" in line)
+        return parse_info(self("INFO", "everything"))
 
     def _read(self):
         line = self.stream.readline().decode("latin-1")
@@ -72,6 +71,11 @@ class Client:
             case "%":
                 return {str(self._read()): self._read() for _ in range(int(rest))}
         raise ValueError(f"not RESP3: {line!r}")
+
+
+def parse_info(text):
+    """The fields of a reply to INFO, by name."""
+    return dict(line.split(":", 1) for line in text.splitlines() if ":" in line)
 
 
 def _set_order(member):

@@ -16,6 +16,7 @@ def options():
     """A busy machine must cause neither an election nor the end of a move."""
     return (
         *("--notify-keyspace-events", "EAn", "--holdfast-compatibility", "8", "--wal-segment-bytes", "4mb"),
-        *(*STABLE, "--holdfast-heartbeat-interval-ms", "300"),
+        *STABLE,
+        *("--holdfast-heartbeat-interval-ms", "300"),
         *("--holdfast-shard-link-timeout-ms", str(WAIT_SECONDS_MAX * 1000)),
     )

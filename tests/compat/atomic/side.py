@@ -2,6 +2,7 @@
 
 from servers.imports import importing_from
 from servers.polling import WAIT_SECONDS_MAX, wait_for
+from servers.resp3 import parse_info
 
 from .blocks import ALL_KEYS, CHANNEL, KEYS, TAG
 
@@ -90,8 +91,7 @@ class Side:
         return replies
 
     def info(self, section):
-        lines = self.admin.ask(["INFO", section])[1].splitlines()
-        return dict(line.split(":", 1) for line in lines if ":" in line)
+        return parse_info(self.admin.ask(["INFO", section])[1])
 
 
 def _connect(port):

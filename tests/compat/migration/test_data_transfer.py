@@ -12,7 +12,8 @@ import pytest
 from servers import Server, flavour_of
 from servers.polling import wait_for
 from servers.references import REDIS_8, VALKEY_9, Reference
-from servers.resp3 import Client, ReplyError
+from servers.resp3 import Client
+from servers.saving import save
 
 from . import contents, workloads
 from .contents import assert_same
@@ -45,18 +46,6 @@ def rewrite_aof(client: Client) -> None:
     client("BGREWRITEAOF")
     fields = ("aof_rewrite_in_progress", "aof_rewrite_scheduled")
     wait_for(lambda: all(client.info()[field] == "0" for field in fields), "the AOF rewrite", tolerated=())
-
-
-def save(client: Client) -> None:
-    def has_saved() -> bool:
-        try:
-            return client("SAVE") == "OK"
-        except ReplyError as error:
-            if "already in progress" not in str(error):
-                raise
-            return False
-
-    wait_for(has_saved, "a snapshot", tolerated=())
 
 
 def catch_up(primary: Client, replica: Server) -> None:
@@ -125,7 +114,7 @@ def test_replicaof_and_restarts_keep_the_data(server, doctor, stack, case, sourc
     replica.kill()
     with Client(replica.start().port) as link:
         assert_same(expected, contents.read(link), REPLAYED)
-        save(link)
+        save(replica)
     replica.kill()
     with Client(replica.start().port) as link:
         assert_same(expected, contents.read(link), REPLAYED)
@@ -135,7 +124,7 @@ def test_replicaof_and_restarts_keep_the_data(server, doctor, stack, case, sourc
 
 def test_an_rdb_file_is_imported(server, doctor, case, source, client):
     workloads.run(client, case.workload, REPLAYED)
-    save(client)
+    save(source)
     rdb = source.directory / "dump.rdb"
     assert_same(contents.read(client), imported(server, rdb))
     subprocess.run([doctor, "check", rdb], check=True)

@@ -19,7 +19,8 @@ _OPTIONS = (
     # One PFDEBUG GETREG exceeds the default, and the writes behind it would then rightly get UNKNOWN in a kill.
     *("--holdfast-receipt-bytes-max", "16mb"),
     # A busy machine must cause neither an election that the round has not planned nor a CLUSTERDOWN.
-    *(*STABLE, "--holdfast-leader-wait-ms", "60000"),
+    *STABLE,
+    *("--holdfast-leader-wait-ms", "60000"),
 )
 
 

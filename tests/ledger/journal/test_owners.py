@@ -15,12 +15,7 @@ from .archives import KEY, Archive, Place, only
 
 
 def group_id(node):
-    return raft_field(node, "raft_group_id")
-
-
-def raft_field(node, name):
-    """redis-py would turn some ids into numbers."""
-    return node.call("INFO", "raft").partition(f"{name}:")[2].partition("\r")[0]
+    return node.info()["raft_group_id"]
 
 
 def manifest(archive):
@@ -50,7 +45,7 @@ def test_a_recovery_with_the_backup_continues(archive, scene):
     scene.run("backup", "recovered", "--to", "backup", "--take-over")
     report = json.loads((archive.node.directory / "backup-takeover").read_text())
     assert report == {"id": group_id(archive.node), "continues": [group_id(old)]}
-    wait_for(lambda: raft_field(archive.node, "raft_earlier_ids") == group_id(old), "the node to learn of it")
+    wait_for(lambda: archive.node.info().get("raft_earlier_ids", "") == group_id(old), "the node to learn of it")
     archive.run()
     assert (archive.times(), archive.client.xlen(KEY)) == ([1, 2], 0)
     owner = manifest(archive)["owner"]
@@ -69,7 +64,7 @@ def test_every_node_of_a_restored_cluster_continues(archive, scene):
     nodes = restoring.waiting_cluster(scene, "new")
     assert restoring.may_have_restored(restoring.restore(nodes[0], "TAKEOVER"))
     archive.use(nodes[1].wait_until_serving())
-    wait_for(lambda: old_id in raft_field(archive.node, "raft_earlier_ids"), "another node to learn of it")
+    wait_for(lambda: old_id in archive.node.info().get("raft_earlier_ids", ""), "another node to learn of it")
     archive.run()
     assert archive.times() == [1, 2]
 

@@ -12,8 +12,7 @@ from servers.children import spawned
 from servers.clock import SteppingClock
 from servers.group import Group
 from servers.polling import wait_for
-
-from .snapshots import save
+from servers.saving import save
 
 STEP_SECONDS = 500
 # More than the error that a clock record may have.

@@ -5,8 +5,7 @@ from recovery import doctor
 from servers.background import in_background
 from servers.group import STABLE
 from servers.polling import wait_for
-
-from .snapshots import save
+from servers.saving import save
 
 ACCOUNTS = {f"acct:{number}": str(number * 7) for number in range(2000)}
 SNAPSHOTS_COUNT = 10

@@ -14,9 +14,9 @@ import redis
 from recovery import doctor
 from servers import Server, flavour_of
 from servers.group import Group, Node
+from servers.saving import save
 
 from .ledger import Ledger, arguments_of
-from .snapshots import save
 
 MOMENTS = 100
 ATTEMPTS_MAX = 20

@@ -11,8 +11,7 @@ import redis
 from recovery import doctor
 from servers import Server, flavour_of
 from servers.polling import wait_for
-
-from .snapshots import save
+from servers.saving import save
 
 pytestmark = pytest.mark.root
 

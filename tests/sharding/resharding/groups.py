@@ -5,7 +5,7 @@ import time
 
 from servers.imports import importing_from
 from servers.polling import TimedOut, wait_for
-from servers.resp3 import Client
+from servers.resp3 import Client, parse_info
 
 with importing_from("faults"):
     from cluster import PORT, Cluster
@@ -93,10 +93,9 @@ def _leads(node):
 def _cluster_info(node):
     """The fields of INFO cluster; none if the node does not answer."""
     try:
-        lines = node.call("INFO", "cluster").decode().splitlines()
+        return parse_info(node.call("INFO", "cluster").decode())
     except (LinkBroken, Refused):
         return {}
-    return dict(line.split(":", 1) for line in lines if ":" in line)
 
 
 def ask(node, *words):

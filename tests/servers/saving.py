@@ -1,7 +1,7 @@
 """Taking a snapshot beside those that a node takes by itself."""
 
-from servers.polling import wait_for
-from servers.resp3 import Client, ReplyError
+from .polling import wait_for
+from .resp3 import Client, ReplyError
 
 
 def save(node):
@@ -11,7 +11,7 @@ def save(node):
         try:
             return client("SAVE")
         except ReplyError as error:
-            assert "in progress" in str(error), error
+            assert "already in progress" in str(error), error
             return False
 
     with Client(node.port) as client:
