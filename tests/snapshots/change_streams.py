@@ -1,11 +1,11 @@
 """Change streams in a snapshot that Redis loads, and in the doctor's restores. Caller: `__main__.py`."""
 
 import random
-import subprocess
 
 import redis
 from checks import client, expect, redis_reads, snapshots, started
-from servers import Server, doctor_program
+from recovery import doctor
+from servers import Server
 from servers.flavour import Flavour
 
 
@@ -35,7 +35,7 @@ def restored_change_streams(flavour: Flavour, _dice: random.Random) -> None:
 
 def _restore_to_file(flavour: Flavour, server: Server, memory: str) -> None:
     path = server.directory / f"restored-{memory}"
-    _restore(server, "--memory", memory, "--output", str(path))
+    doctor.said("restore", server.directory, "--memory", memory, "--output", str(path))
     with started(flavour, "--import", str(path)) as copy:
         link = client(copy)
         link.incr("a")
@@ -48,19 +48,13 @@ def _undo_flushes(server: Server) -> None:
     # The second flush removes only the streams, so the first is the one to undo.
     link.flushall()
     link.flushall()
-    report = _restore(server, "--before-flush", "--replace", "--into", url, status=1)
+    report = doctor.said("restore", server.directory, "--before-flush", "--replace", "--into", url, status=1)
     expect("LOST unread or pending changes: group" in report, True, f"the group that had not read its stream: {report}")
     expect(_values(link, "logged"), [b"flush", b"11"], "the entries after --before-flush")
     link.flushall()
     link.incr("a")
-    _restore(server, "--skip-flush", "--pattern", "*", "--into", url)
+    doctor.said("restore", server.directory, "--skip-flush", "--pattern", "*", "--into", url)
     expect(_values(link, "logged"), [b"flush", b"1", b"12"], "the entries after --skip-flush")
-
-
-def _restore(server: Server, *options: str, status: int = 0) -> str:
-    done = subprocess.run([doctor_program(), "restore", server.directory, *options], capture_output=True, text=True, check=False)
-    expect(done.returncode, status, f"the status of {options}: {done.stdout}{done.stderr}")
-    return done.stdout + done.stderr
 
 
 def _values(link: redis.Redis, stream: str) -> list[bytes]:

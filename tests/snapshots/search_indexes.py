@@ -1,11 +1,10 @@
 """Search indexes in a snapshot that Redis loads, and in the doctor's restores. Caller: `__main__.py`."""
 
 import random
-import subprocess
 
 import redis
 from checks import client, expect, redis_reads, snapshots, started
-from servers import Server, doctor_program
+from recovery import doctor
 from servers.flavour import Flavour
 
 
@@ -30,12 +29,12 @@ def restored_search_indexes(flavour: Flavour, _dice: random.Random) -> None:
         link.delete(*link.keys("filler:*"))
         for memory in ("1G", "16M"):
             path = server.directory / f"restored-{memory}"
-            _restore(server, "--memory", memory, "--output", str(path))
+            doctor.said("restore", server.directory, "--memory", memory, "--output", str(path))
             with started(flavour, "--import", str(path)) as copy:
                 expect(_found(client(copy)), {b"logged": 1, b"saved": 1}, f"the indexes restored with {memory}")
         link.flushall()
         _create(link, "new")
-        _restore(server, "--skip-flush", "--pattern", "s:*", "--into", f"redis://127.0.0.1:{server.port}")
+        doctor.said("restore", server.directory, "--skip-flush", "--pattern", "s:*", "--into", f"redis://127.0.0.1:{server.port}")
         expect(_found(link), {b"logged": 1, b"new": 1, b"saved": 1}, "the indexes after --skip-flush")
 
 
@@ -45,9 +44,3 @@ def _create(link: redis.Redis, name: str) -> None:
 
 def _found(link: redis.Redis) -> dict[bytes, int]:
     return {name: link.ft(name).search("@user:{ann}").total for name in link.execute_command("FT._LIST")}
-
-
-def _restore(server: Server, *options: str) -> None:
-    command = [doctor_program(), "restore", server.directory, *options]
-    done = subprocess.run(command, capture_output=True, text=True, check=False)
-    expect(done.returncode, 0, f"the status of {options}: {done.stdout}{done.stderr}")
