@@ -7,7 +7,7 @@ import time
 from pathlib import Path
 
 from servers.resp3 import ReplyError
-from shipping.upgrade.record_fixture import NEWER_CONTINUATION, NEWER_WRITES
+from shipping.upgrade.record_fixture import NEWER_CONTINUATION, NEWER_WRITES, replicated_part
 from shipping.upgrade.record_fixture import commands as level_commands
 
 PREFIXES = ("snapshot_", "both_", "log_")
@@ -163,13 +163,7 @@ def first_reads_after_recovery(client, stream, group):
 
 
 def _ask(client, commands):
-    return [[command, _stored(client(*command))] for command in commands]
-
-
-def _stored(reply):
-    if isinstance(reply, dict):
-        return {name: _stored(value) for name, value in reply.items() if name not in DERIVED_FIELDS}
-    return [_stored(item) for item in reply] if isinstance(reply, list) else reply
+    return [[command, replicated_part(client(*command), DERIVED_FIELDS)] for command in commands]
 
 
 def _text(name):

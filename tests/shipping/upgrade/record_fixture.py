@@ -12,6 +12,7 @@ import subprocess
 import sys
 import tempfile
 import time
+from collections.abc import Container
 from pathlib import Path
 
 from .members import IDS, Cluster
@@ -123,11 +124,11 @@ def commands(lines: str, prefix: str) -> list[list[str]]:
     return [re.sub(r"(?<= )@", prefix, line).split() for line in lines.strip().splitlines()]
 
 
-def replicated_part(reply: object) -> object:
-    """A reply without the fields that may differ between nodes or versions."""
+def replicated_part(reply: object, local: Container[str]) -> object:
+    """A reply without the `local` fields, which may differ between nodes or versions."""
     if isinstance(reply, dict):
-        return {name: replicated_part(value) for name, value in reply.items() if name not in LOCAL_FIELDS}
-    return [replicated_part(item) for item in reply] if isinstance(reply, list) else reply
+        return {name: replicated_part(value, local) for name, value in reply.items() if name not in local}
+    return [replicated_part(item, local) for item in reply] if isinstance(reply, list) else reply
 
 
 def write(cluster, server):
@@ -214,7 +215,7 @@ def main():
             write(cluster, server)
             client = cluster.client(2)
             asked = [words for prefix in PREFIXES for words in commands(NEWER_READS, prefix)]
-            reads = [(words, replicated_part(client(*words))) for words in asked]
+            reads = [(words, replicated_part(client(*words), LOCAL_FIELDS)) for words in asked]
             reads.append((["RAFT", "STATUS"], {"level": int(client.info()["raft_format_level_max"])}))
         for node in IDS:
             for path, content in cluster.files(node).items():
