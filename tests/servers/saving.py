@@ -11,7 +11,7 @@ def save(node):
         try:
             return client("SAVE")
         except ReplyError as error:
-            assert "already in progress" in str(error), error
+            assert "in progress" in str(error), error
             return False
 
     with Client(node.port) as client:

@@ -15,6 +15,7 @@ from .archives import KEY, Archive, Place, only
 
 
 def group_id(node):
+    """Not through redis-py, which would turn some ids into numbers."""
     return node.info()["raft_group_id"]
 
 

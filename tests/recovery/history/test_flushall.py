@@ -1,6 +1,5 @@
 """At the history's default settings, every key comes back after a FLUSHALL and ten more snapshots."""
 
-
 from recovery import doctor
 from servers.background import in_background
 from servers.group import STABLE
