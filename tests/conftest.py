@@ -17,6 +17,7 @@ pytest.register_assert_rewrite("cluster", "compat", "ledger", "recovery", "serve
 
 from servers import doctor_program, repository_root, target_directory, temporary_directory
 from servers.group import Group
+from servers.network import online
 from servers.shards import Deployment
 
 pytest_plugins = ["servers.logs", "servers.scheduling"]
@@ -43,7 +44,8 @@ def server(pytestconfig):
 @pytest.fixture(scope="session")
 def doctor():
     """The path of holdfast-doctor: the one in HOLDFAST_DOCTOR, or a debug build."""
-    return doctor_program()
+    with online():
+        return doctor_program()
 
 
 @pytest.fixture

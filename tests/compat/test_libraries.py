@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 from servers.network import online
-from servers.pinned import install_pinned
+from servers.pinned import fill_npm_cache
 
 from .redis_py.package import fetch
 
@@ -17,6 +17,5 @@ def test_redis_py(suite, size):
 
 
 def test_bullmq_and_redlock(suite):
-    # This fills npm's cache, from which the suite installs.
-    install_pinned("bullmq", Path(__file__).with_name("bullmq"))
+    fill_npm_cache(Path(__file__).with_name("bullmq"))
     suite("compat/bullmq --short", npm_config_offline="true")

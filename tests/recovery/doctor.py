@@ -6,11 +6,17 @@ import os
 import subprocess
 
 from servers import doctor_program
+from servers.network import online
 
 # Only catches a hang in a thread, which the timeout of a test does not end.
 _SECONDS_MAX = 1800
 
-program = functools.cache(doctor_program)
+
+@functools.cache
+def program():
+    """Its path. Building it may download crates."""
+    with online():
+        return doctor_program()
 
 
 def search_path():

@@ -4,6 +4,7 @@ import hashlib
 import shutil
 import subprocess
 import sys
+import tempfile
 from pathlib import Path
 
 from .locks import locked
@@ -12,6 +13,7 @@ from .process import target_directory
 
 _LISTS = ("requirements.txt", "package.json", "package-lock.json")
 _INSTALL_SECONDS_MAX = 600
+_NPM_INSTALL = ["npm", "ci", "--prefer-offline", "--ignore-scripts", "--no-audit", "--no-fund", "--loglevel=error"]
 
 
 def install_pinned(name: str, folder: Path) -> Path:
@@ -25,6 +27,14 @@ def install_pinned(name: str, folder: Path) -> Path:
     return place
 
 
+def fill_npm_cache(folder: Path) -> None:
+    """For a suite that installs the packages of `folder` itself, but cannot download."""
+    with tempfile.TemporaryDirectory() as scratch, online():
+        for name in ("package.json", "package-lock.json"):
+            shutil.copy(folder / name, scratch)
+        subprocess.run(_NPM_INSTALL, cwd=scratch, check=True, timeout=_INSTALL_SECONDS_MAX)
+
+
 def _install(lists: list[Path], place: Path) -> None:
     shutil.rmtree(place, ignore_errors=True)
     place.mkdir(parents=True)
@@ -35,7 +45,7 @@ def _install(lists: list[Path], place: Path) -> None:
     if (place / "requirements.txt").exists():
         commands.append([*pip, "--target", "python", "--requirement", "requirements.txt"])
     if (place / "package.json").exists():
-        commands.append(["npm", "ci", "--ignore-scripts", "--no-audit", "--no-fund", "--loglevel=error"])
+        commands.append(_NPM_INSTALL)
     for command in commands:
         subprocess.run(command, cwd=place, check=True, timeout=_INSTALL_SECONDS_MAX)
     (place / "complete").touch()

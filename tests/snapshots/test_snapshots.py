@@ -2,6 +2,9 @@
 
 import pytest
 
+# The checks would otherwise build it, without a network.
+pytestmark = pytest.mark.usefixtures("doctor")
+
 
 def test_point_in_time_restore(suite):
     suite("snapshots --only restored")

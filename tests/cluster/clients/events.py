@@ -13,6 +13,8 @@ from .workload import Counts, Workload, start_all
 
 # Clients run at least this long between two disturbances.
 _CALM_SECONDS = 0.5
+# The most nodes that one event stops.
+_STOPS_COUNT = 3
 # Longer than an election, and than the 3 s after which go-redis gives up a connection.
 _PAUSE_SECONDS_MIN = 3.5
 # A stopping node closes a connection in a pause of its client. That must be longer than the client may wait for a core.
@@ -124,9 +126,11 @@ class Event:
         may_double = self.kills or self.pauses or (self.closes and library.repeats_at_close)
         if counts.doubled and not (is_exposed and may_double):
             yield f"{counts.doubled} doubled"
-        yield from (f"{count} x {error}" for error, count in counts.errors.items() if not self._allows(workload, error))
+        for error, count in counts.errors.items():
+            if not self._allows(workload, error, count):
+                yield f"{count} x {error}"
 
-    def _allows(self, workload: Workload, error: str) -> bool:
+    def _allows(self, workload: Workload, error: str, count: int) -> bool:
         library, is_exposed = workload.library, workload.route != Route.FOLLOWER
         if library.subscribes and error == "missed a message":
             return self.kills or self.pauses or (self.closes and is_exposed)
@@ -134,7 +138,7 @@ class Event:
             return False
         # A stopping node rightly takes a client that stalls in the middle of a request for an idle one.
         if error == "Error: cut off in a stall":
-            return self.closes or self.kills
+            return (self.closes or self.kills) and count <= _STOPS_COUNT
         # In a pause a client may give up, but the leader must not leave a write in doubt.
         return self.kills or (self.pauses and "UNKNOWN" not in error) or (self.closes and library.fails_at_close)
 

@@ -29,15 +29,16 @@ def play(server):
     with Server(flavour_of("redis-server"), "volatile") as peer, Group(server, options=_OPTIONS) as cluster:
 
         def play(seed):
-            # A round that has failed may have left a node down.
-            cluster.start()
             with contextlib.closing(ClusterRound(cluster, peer.port, random.Random(seed))) as this:
                 try:
                     this.play()
                 except Exception:
                     cluster.is_kept = True
                     print(*this.trace[-_STEPS_SHOWN:], sep="\n")
+                    # For the next round.
+                    cluster.start()
                     raise
+            assert all(node.alive() for node in cluster.nodes)
             print(dict(this.counts))
 
         yield play

@@ -68,5 +68,6 @@ def test_a_mutant_is_caught(open_scene, stack, sources, correct_doctor, test, fi
     stack.callback(path.write_text, original)
     path.write_text(original.replace(right, wrong))
     archive = archive_with(build(sources))
-    with pytest.raises(AssertionError):
+    with pytest.raises(AssertionError) as caught:
         test(archive)
+    print(f"caught by: {caught.value}")

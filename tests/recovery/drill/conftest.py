@@ -8,8 +8,13 @@ from .scene import Drill
 
 
 @pytest.fixture(params=range(3), ids="round{}".format)
-def chance(seed):
+def seed(seed, request):
     """Each drill runs three times. The seed picks the number of shards, the victims, the transfers and the pauses."""
+    return seed + request.param
+
+
+@pytest.fixture
+def chance(seed):
     return random.Random(seed)
 
 
