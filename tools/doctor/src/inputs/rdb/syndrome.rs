@@ -150,15 +150,7 @@ fn adjacent(steps: &CrcTables, summed_bytes: u64, syndrome: u64, count_max: usiz
 
 /// Finds two flipped bits anywhere, as pairs of single-bit syndromes that XOR to `syndrome`.
 fn two_bits(steps: &CrcTables, summed_bytes: u64, syndrome: u64) -> Vec<Patch> {
-    let mut single: Vec<(u64, u32)> = Vec::new();
-    for bit in 0..8u32 {
-        let mut sum = 1u64 << bit;
-        for distance in 1..=summed_bytes {
-            sum = steps.forwards(sum);
-            let place = u32::try_from(distance * 8).unwrap_or(u32::MAX) + bit;
-            single.push((sum, place));
-        }
-    }
+    let mut single = candidates(steps, summed_bytes, syndrome);
     single.sort_unstable();
     let mut patches = Vec::new();
     for (sum, place) in &single {
@@ -176,6 +168,36 @@ fn two_bits(steps: &CrcTables, summed_bytes: u64, syndrome: u64) -> Vec<Patch> {
         }
     }
     patches
+}
+
+/// The single-bit syndromes that may have a partner, with their places. Sorting all of them would take most of the
+/// time of a repair, so a Bloom filter with one hash function drops about 97 %.
+fn candidates(steps: &CrcTables, summed_bytes: u64, syndrome: u64) -> Vec<(u64, u32)> {
+    let words_count = (summed_bytes * 8).next_power_of_two();
+    let mut filter = vec![0u32; words_count as usize];
+    let word_of = |sum: u64| ((sum / 32) & (words_count - 1)) as usize;
+    for_each_bit(steps, summed_bytes, |sum, _| {
+        filter[word_of(sum)] |= 1 << (sum % 32);
+    });
+    let mut found = Vec::new();
+    for_each_bit(steps, summed_bytes, |sum, place| {
+        let other = sum ^ syndrome;
+        if filter[word_of(other)] & (1 << (other % 32)) != 0 {
+            found.push((sum, u32::try_from(place).unwrap_or(u32::MAX)));
+        }
+    });
+    found
+}
+
+/// Visits the syndrome of each bit, and its place: eight times its byte's distance from the end, plus its number.
+fn for_each_bit(steps: &CrcTables, summed_bytes: u64, mut visit: impl FnMut(u64, u64)) {
+    for bit in 0..8 {
+        let mut sum = 1 << bit;
+        for distance in 0..summed_bytes {
+            sum = steps.forwards(sum);
+            visit(sum, (distance + 1) * 8 + bit);
+        }
+    }
 }
 
 #[cfg(test)]
