@@ -1,5 +1,6 @@
 //! Simulates a power failure before each disk operation in turn.
 
+use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 
@@ -57,14 +58,23 @@ pub(super) fn moments(
     (moments, run.model)
 }
 
-/// Recovers from a crash and checks what is there.
-fn check(moment: &Moment, crash: Crash, model: &Model, context: &str) {
-    let context = format!("{context}, {crash:?}, {} steps reported", moment.reported);
-    let disk = moment.disk.after_crash(crash);
-    let (wal, _) = open_to_read(&disk).unwrap_or_else(|error| panic!("{context}: {error}"));
-    model
-        .matching(&wal, moment.reported)
-        .unwrap_or_else(|e| panic!("{context}: {e}"));
+/// Recovers from each crash and checks what is there. Many crashes leave the same files, which are checked once.
+fn check(moment: &Moment, crashes: impl IntoIterator<Item = Crash>, model: &Model, context: &str) {
+    let mut checked = BTreeSet::new();
+    for crash in crashes {
+        let disk = moment.disk.after_crash(crash);
+        let files = disk.files().into_iter();
+        if !checked.insert(Vec::from_iter(
+            files.map(|(name, _)| (disk.bytes(&name), name)),
+        )) {
+            continue;
+        }
+        let context = format!("{context}, {crash:?}, {} steps reported", moment.reported);
+        let (wal, _) = open_to_read(&disk).unwrap_or_else(|error| panic!("{context}: {error}"));
+        model
+            .matching(&wal, moment.reported)
+            .unwrap_or_else(|e| panic!("{context}: {e}"));
+    }
 }
 
 /// Recovers and checks, then writes more and checks again after a second crash.
@@ -96,15 +106,11 @@ fn durable_steps_survive_a_crash_before_each_operation() {
             assert!(moments.len() > 50, "{} operations", moments.len());
             for (number, moment) in moments.iter().enumerate() {
                 let context = format!("{method}, waiting every {wait_every}, operation {number}");
-                for crash in [Crash::LosesAll, Crash::KeepsAll] {
-                    check(moment, crash, &model, &context);
-                }
-                for seed in 0..6 {
-                    let seed = 1000 * seed + u64::try_from(number).expect("few");
-                    check(moment, Crash::Random(seed), &model, &context);
-                }
+                let seed = u64::try_from(number).expect("few");
+                let random = (0..6).map(|round| Crash::Random(1000 * round + seed));
+                let crashes = [Crash::LosesAll, Crash::KeepsAll].into_iter().chain(random);
+                check(moment, crashes, &model, &context);
                 if number % 20 == 0 {
-                    let seed = u64::try_from(number).expect("few");
                     check_twice(moment, Crash::Random(seed), &model, &context);
                 }
             }
@@ -125,13 +131,8 @@ fn a_write_may_be_torn_at_every_byte() {
     let (moments, model) = moments(&disk, Model::new(), &steps, 1);
     for (number, moment) in moments.iter().enumerate() {
         let interesting = (0..500).chain((500..4096).step_by(97)).chain([4095, 4096]);
-        for at in interesting {
-            let context = format!("operation {number} torn at {at}");
-            let disk = moment.disk.after_crash(Crash::TearsLastWriteAt(at));
-            let (wal, _) = open_to_read(&disk).unwrap_or_else(|error| panic!("{context}: {error}"));
-            let found = model.matching(&wal, moment.reported);
-            found.unwrap_or_else(|e| panic!("{context}: {e}"));
-        }
+        let crashes = interesting.map(Crash::TearsLastWriteAt);
+        check(moment, crashes, &model, &format!("operation {number}"));
     }
 }
 
@@ -150,10 +151,9 @@ fn recovery_itself_may_crash_at_each_operation() {
         };
         let (second, longer) = moments(&crashed, model.cut_to(steps), &[(0, Step::Append(70))], 1);
         for (operation, moment) in second.iter().enumerate() {
-            for crash in [Crash::LosesAll, Crash::KeepsAll, Crash::Random(seed + 9)] {
-                let context = format!("crash {number}, operation {operation} of its recovery");
-                check(moment, crash, &longer, &context);
-            }
+            let crashes = [Crash::LosesAll, Crash::KeepsAll, Crash::Random(seed + 9)];
+            let context = format!("crash {number}, operation {operation} of its recovery");
+            check(moment, crashes, &longer, &context);
         }
     }
 }
@@ -188,7 +188,7 @@ proptest! {
         for (number, moment) in moments.iter().enumerate().step_by(3) {
             let seed = seed.wrapping_add(u64::try_from(number).expect("few"));
             let context = format!("operation {number}");
-            check(moment, Crash::Random(seed), &model, &context);
+            check(moment, [Crash::Random(seed)], &model, &context);
             if number % 15 == 0 {
                 check_twice(moment, Crash::Random(seed), &model, &context);
             }
