@@ -1,6 +1,7 @@
 //! Some seeds in every test run. `cargo simulate --seeds N` runs any number.
 //!
 //! The ignored tests take minutes without optimization, so CI runs them beside its other steps.
+//! The others have fewer runs without optimization; `cargo xtask long` has them all.
 
 use holdfast_simulation::{Report, Run, Scenario, run};
 use holdfast_wal::mutants::{Mutant, Regression};
@@ -31,10 +32,20 @@ fn of_seed(seed: u64, mutant: Option<Mutant>) -> Run {
     }
 }
 
+/// All runs with optimization, and only the first without.
+fn affordable(runs: &[Run]) -> &[Run] {
+    if cfg!(debug_assertions) {
+        &runs[..1]
+    } else {
+        runs
+    }
+}
+
 #[test]
 fn random_faults_violate_no_invariant() {
-    let runs = [101, 102, 103, 104].map(|seed| of_seed(seed, None));
-    for report in run_all(&runs) {
+    // The first has overlapping frames.
+    let runs = [103, 101, 102, 104].map(|seed| of_seed(seed, None));
+    for report in run_all(affordable(&runs)) {
         let (seed, end) = (report.seed, report.last_lines.join("\n"));
         assert_eq!(
             report.violations,
@@ -79,15 +90,12 @@ fn a_subscriber_gets_every_message_or_is_closed() {
 }
 
 #[test]
-fn a_watch_on_an_untouched_key_outlasts_its_leader() {
-    let regression = Regression::WatchEndsWithTerm;
-    assert_guarded(Scenario::WatchesMove, regression, "for a kept key");
-}
-
-#[test]
-fn the_next_leader_fails_a_watch_on_a_changed_key() {
-    let regression = Regression::WatchSkipsGap;
-    assert_guarded(Scenario::WatchesMove, regression, "for a changed key");
+fn a_watch_outlasts_its_leader_and_fails_only_for_a_changed_key() {
+    let regressions = [
+        (Regression::WatchEndsWithTerm, "for a kept key"),
+        (Regression::WatchSkipsGap, "for a changed key"),
+    ];
+    assert_guarded_from_all(Scenario::WatchesMove, &regressions);
 }
 
 #[test]
@@ -134,39 +142,21 @@ fn an_endless_script_ends_with_its_leader() {
 }
 
 #[test]
-fn no_member_stops_at_a_database_that_it_lacks() {
-    assert_guarded(
-        Scenario::OptionsDiffer,
-        Regression::MemberLacksDatabase,
-        "cannot go on",
-    );
+fn a_database_that_a_member_lacks_neither_stops_it_nor_redirects_a_write() {
+    let regressions = [
+        (Regression::MemberLacksDatabase, "cannot go on"),
+        (Regression::ForwardedSelectFails, "a write to database 8"),
+    ];
+    assert_guarded_from_all(Scenario::OptionsDiffer, &regressions);
 }
 
 #[test]
-fn a_forwarded_write_stays_in_its_database_at_a_leader_that_lacks_it() {
-    assert_guarded(
-        Scenario::OptionsDiffer,
-        Regression::ForwardedSelectFails,
-        "a write to database 8",
-    );
-}
-
-#[test]
-fn a_setting_without_a_quorum_is_completed_or_dropped() {
-    assert_guarded(
-        Scenario::SettingsWithoutQuorum,
-        Regression::PendingSettingForgotten,
-        "expected: ",
-    );
-}
-
-#[test]
-fn a_pending_setting_is_logged_once_and_only_over_the_state_that_its_node_saw() {
-    assert_guarded(
-        Scenario::SettingsWithoutQuorum,
-        Regression::PendingSettingUnchecked,
-        "the log has",
-    );
+fn a_setting_without_a_quorum_is_dropped_or_logged_once_over_the_state_that_its_node_saw() {
+    let regressions = [
+        (Regression::PendingSettingForgotten, "expected: "),
+        (Regression::PendingSettingUnchecked, "the log has"),
+    ];
+    assert_guarded_from_all(Scenario::SettingsWithoutQuorum, &regressions);
 }
 
 #[test]
@@ -204,7 +194,7 @@ fn absolute_expiry_times_follow_the_clock_after_a_start_with_one_far_ahead() {
 
 #[test]
 fn no_node_inherits_the_distance_of_a_wrong_clock() {
-    let reports = run_all(&staged(Scenario::OneClockWrong, None));
+    let reports = run_all(affordable(&staged(Scenario::OneClockWrong, None)));
     assert_eq!(violations(&reports), Vec::<&String>::new());
 }
 
@@ -268,19 +258,23 @@ fn connections_see_one_server_under_random_faults_and_the_old_faults_are_detecte
     }
 }
 
-/// Asserts that each run of the scenario passes, and fails with this symptom without its fix.
 fn assert_guarded(scenario: Scenario, regression: Regression, symptom: &str) {
-    let mut runs = staged(scenario, None);
+    assert_guarded_from_all(scenario, &[(regression, symptom)]);
+}
+
+/// Asserts that each run of the scenario passes, and fails with each regression's symptom without its fix.
+fn assert_guarded_from_all(scenario: Scenario, regressions: &[(Regression, &str)]) {
+    let mut runs = affordable(&staged(scenario, None)).to_vec();
     assert_eq!(violations(&run_all(&runs)), Vec::<&String>::new());
-    for run in &mut runs {
-        run.regression = Some(regression);
-    }
-    for Report {
-        seed, violations, ..
-    } in run_all(&runs)
-    {
-        let has_symptom = violations.first().is_some_and(|it| it.contains(symptom));
-        assert!(has_symptom, "seed {seed}: {violations:?}");
+    for &(regression, symptom) in regressions {
+        for run in &mut runs {
+            run.regression = Some(regression);
+        }
+        for report in run_all(&runs) {
+            let (seed, found) = (report.seed, report.violations);
+            let has_symptom = found.first().is_some_and(|it| it.contains(symptom));
+            assert!(has_symptom, "{regression:?}, seed {seed}: {found:?}");
+        }
     }
 }
 
