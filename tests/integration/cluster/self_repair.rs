@@ -5,13 +5,16 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::path::PathBuf;
 
 use crate::harness::{
-    Host, cluster, eventually, files_with, flip, free_ports, hand_over, names_in, position_in,
+    Host, await_service, eventually, files_with, flip, free_ports, hand_over, names_in, position_in,
 };
 
 /// Three nodes that all have the key `balance`, the leader first.
 fn repairing_cluster(options: &[&str]) -> [Host; 3] {
     let own = ["--holdfast-self-repair", "yes", "--logfile", "server.log"];
-    let hosts = cluster(&[&own, options].concat());
+    let patient = ["--holdfast-leader-wait-ms", "50000"];
+    // A node that waited for RAFT ADD would ask for a repair.
+    let hosts = Host::bootstrap(&[&own[..], &patient, options].concat());
+    await_service(&hosts);
     write(&hosts[0], "SET balance one-hundred");
     hosts.iter().for_each(|it| await_value(it, "one-hundred"));
     hosts

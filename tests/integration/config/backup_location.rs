@@ -62,7 +62,7 @@ fn a_start_with_rejoin_does_not_end_the_search_for_a_backup() {
 
 #[test]
 fn nodes_that_have_all_set_their_data_aside_form_no_empty_database() {
-    let mut hosts = Host::cluster("true", &LOGGED);
+    let mut hosts = Host::bootstrap(&LOGGED);
     eventually("it serves", || hosts[0].client().ask("SET k v") == "OK");
     start_all(&mut hosts, &["--rejoin"]);
     start_all(&mut hosts, &[]);

@@ -2,6 +2,7 @@
 
 use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process, waitid};
 
+use super::formation::form;
 use super::{Host, Node, eventually, free_ports};
 
 /// A cluster whose nodes all serve, the leader first. No election is too slow for its clients.
@@ -22,23 +23,20 @@ pub(crate) fn steady_cluster(options: &[&str]) -> [Host; 3] {
         "0",
     ];
     let mut hosts = Host::members("true", &[&own, options].concat());
-    // Node 1 bootstraps after two of its own election timeouts, so it keeps the default and goes
-    // last. The other two refuse it their votes.
-    hosts.rotate_left(1);
-    for host in &mut hosts[..2] {
+    // Node 1 keeps the default, and goes last. The other two refuse it their votes.
+    for host in &mut hosts[1..] {
         let patient = ["--holdfast-election-timeout-ms", "8000"];
         host.options.extend(patient.map(String::from));
     }
-    for host in &mut hosts {
-        host.spawn(&[]);
-    }
+    form(&mut hosts);
+    hosts.rotate_left(1);
     await_service(&hosts);
     hand_over(&hosts[0]);
     await_service(&hosts);
     hosts
 }
 
-fn await_service(hosts: &[Host]) {
+pub(crate) fn await_service(hosts: &[Host]) {
     for host in hosts {
         eventually("it serves", || host.client().ask("DEL ready") == "0");
     }

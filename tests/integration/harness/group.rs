@@ -1,7 +1,8 @@
 //! Small Raft groups for the tests of several shards. Clients use their Unix sockets; the client
 //! ports that they are listed with only tell the nodes apart.
 
-use super::{Client, Host, eventually, free_ports};
+use super::formation::form;
+use super::{Client, Host, await_service, eventually, free_ports};
 
 /// One Raft group. Node `n` of group `g` is listed with client port `10 * g + n`.
 pub(crate) struct Group {
@@ -31,7 +32,7 @@ impl Group {
             .zip(1..)
             .map(|(it, id)| format!("{id}={it}"));
         let listed = listed.collect::<Vec<_>>().join(" ");
-        let start = |(mut host, id): (Host, usize)| {
+        let configure = |(mut host, id): (Host, usize)| {
             let id = id.to_string();
             let own = ["--node-id", &id, "--cluster", &listed];
             let common = "--bind 127.0.0.1 --holdfast-leader-wait-ms 50000 \
@@ -39,20 +40,22 @@ impl Group {
             let words = own.into_iter().chain(common.split(' '));
             host.options
                 .extend(words.chain(options.iter().copied()).map(String::from));
-            host.spawn(&[]);
             host
         };
-        let hosts: Vec<_> = hosts.into_iter().zip(1..).map(start).collect();
-        if size < 3 {
+        let mut hosts: Vec<_> = hosts.into_iter().zip(1..).map(configure).collect();
+        if size >= 3 {
+            form(&mut hosts);
+        } else {
+            for host in &mut hosts {
+                host.spawn(&[]);
+            }
             // Fewer than three nodes do not bootstrap without RAFT INIT.
             eventually("it forms a cluster", || {
                 let mut client = hosts[0].client();
                 client.ask("RAFT INIT") == "OK" || client.ask("PING") == "PONG"
             });
         }
-        for host in &hosts {
-            eventually("it serves", || host.client().ask("DEL ready") == "0");
-        }
+        await_service(&hosts);
         Self { hosts, addresses }
     }
 

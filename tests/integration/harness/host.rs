@@ -9,6 +9,7 @@ use std::process::{Child, Command, Stdio};
 use rustix::process::{Pid, Signal, kill_process};
 use tempfile::TempDir;
 
+use super::formation::form;
 use super::{Client, eventually, free_ports};
 
 const NOBODY: u32 = 65534;
@@ -85,9 +86,20 @@ impl Host {
     /// Three started members of a new cluster, the leader first.
     pub(crate) fn cluster(prelude: &'static str, options: &[&str]) -> [Self; 3] {
         let mut hosts = Self::members(prelude, options);
+        form(&mut hosts);
+        Self::leader_first(hosts)
+    }
+
+    /// Like [`Self::cluster`], but slower: the members bootstrap by themselves.
+    pub(crate) fn bootstrap(options: &[&str]) -> [Self; 3] {
+        let mut hosts = Self::members("true", options);
         for host in &mut hosts {
             host.spawn(&[]);
         }
+        Self::leader_first(hosts)
+    }
+
+    fn leader_first(mut hosts: [Self; 3]) -> [Self; 3] {
         eventually("a node leads", || {
             let leader = hosts.iter().position(|host| {
                 let client = Client::connect(&host.path("socket"));

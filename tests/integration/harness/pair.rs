@@ -2,8 +2,7 @@
 
 use super::{Host, eventually, free_ports};
 
-/// Two nodes that serve, the leader first. No stall lasts as long as their election timeout. Three
-/// nodes would wait twice that long before they bootstrap, but RAFT INIT does not.
+/// Two nodes that serve, the leader first. No stall lasts as long as their election timeout.
 pub(crate) fn leader_and_follower(options: &[&str]) -> [Host; 2] {
     let [one, two] = free_ports();
     let members = format!("1=127.0.0.1:1:{one} 2=127.0.0.1:2:{two}");

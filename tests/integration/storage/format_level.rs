@@ -37,9 +37,7 @@ fn a_new_single_node_is_at_the_newest_level_also_after_a_reload_and_a_restart() 
 
 #[test]
 fn a_new_cluster_is_at_the_newest_level_on_every_node() {
-    Host::cluster("true", &[])
-        .iter()
-        .for_each(expect_newest_level);
+    Host::bootstrap(&[]).iter().for_each(expect_newest_level);
 }
 
 #[test]
