@@ -1,8 +1,15 @@
 //! A rollback leaves no trace in the log, in a running snapshot or on another node.
 
 use super::{FAIL, WRITES, contents, fail_at_every_position, set_up, transact};
-use crate::harness::{Host, Node, eventually, expect, expect_silence, start_cluster};
+use crate::harness::{Host, Node, cluster, eventually, expect, expect_silence};
 
+/// With the default timeout, a short stall ends the lease and fails the replies that the leader holds.
+const OPTIONS: [&str; 4] = [
+    "--holdfast-election-timeout-ms",
+    "2000",
+    "--enable-debug-command",
+    "yes",
+];
 const ENDLESS: &str = "EVAL \"redis.call('ATOMIC') redis.call('INCR', 'string') redis.call('RPUSH', 'jobs', 'x') while true do end\" 0";
 
 #[test]
@@ -57,11 +64,11 @@ fn a_snapshot_that_runs_during_rollbacks_has_the_old_contents() {
 
 #[test]
 fn a_follower_forwards_blocks_and_never_sees_a_failed_one() {
-    let [follower, other, leader] = start_cluster();
+    let [leader, follower, other] = cluster(&OPTIONS);
     let [mut client, mut subscriber] = [follower.client(), other.client()];
     set_up(&mut client);
     let before = contents(&mut leader.client());
-    subscriber.ask("SUBSCRIBE news");
+    expect(&mut subscriber, &[("SUBSCRIBE news", "[subscribe news 1]")]);
     fail_at_every_position(&mut client);
     assert_eq!(contents(&mut leader.client()), before);
     expect_silence(&mut subscriber);
@@ -91,12 +98,7 @@ fn a_follower_forwards_blocks_and_never_sees_a_failed_one() {
 
 #[test]
 fn a_leader_that_steps_down_during_an_atomic_script_keeps_nothing_of_it() {
-    let options = [
-        "--busy-reply-threshold",
-        "1",
-        "--enable-debug-command",
-        "yes",
-    ];
+    let options = [&OPTIONS[..], &["--busy-reply-threshold", "1"]].concat();
     let [leader, mut second, mut third] = Host::cluster("true", &options);
     let mut client = leader.client();
     eventually("it serves", || client.ask("SET string 10") == "OK");

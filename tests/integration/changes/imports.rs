@@ -39,7 +39,9 @@ fn await_info(client: &mut Client, text: &str) {
 
 #[test]
 fn an_initial_import_restores_the_rules_and_adds_entries_only_for_overdue_keys() {
-    for mut hosts in [vec![Host::new("true")], Host::members("true", &[]).into()] {
+    // An election would leave the outcome of INCR unknown.
+    let members = Host::members("true", &["--holdfast-election-timeout-ms", "2000"]);
+    for mut hosts in [vec![Host::new("true")], members.into()] {
         give_snapshot(&hosts);
         for host in &mut hosts {
             host.spawn(&["--import", "files/in.rdb"]);

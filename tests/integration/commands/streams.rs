@@ -1,7 +1,9 @@
 //! Idempotent ids, released entries and active times through restarts and failovers, and reads that wait
 //! for an entry to become idle.
 
-use crate::harness::{Client, Host, await_blocked, cluster, eventually, expect, hand_over};
+use crate::harness::{
+    Client, Host, await_blocked, cluster, eventually, expect, hand_over, steady_cluster,
+};
 
 /// Gives a stream every kind of state that format level 3 added. Returns the id of its last entry.
 pub(crate) fn fill(client: &mut Client, key: &str) -> String {
@@ -99,7 +101,7 @@ fn a_blocked_claim_gets_an_entry_that_is_released_or_becomes_idle() {
 
 #[test]
 fn xreadgroup_with_a_new_consumer_stays_blocked_through_a_failover() {
-    let hosts = cluster(&[]);
+    let hosts = steady_cluster(&[]);
     let mut client = hosts[2].client();
     expect(&mut client, &[("XGROUP CREATE s g 0 MKSTREAM", "OK")]);
     let waiters = [("c", ""), ("d", "ONCE record 1000000 ")].map(|(name, prefix)| {

@@ -3,7 +3,7 @@
 use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process, waitid};
 
 use super::formation::form;
-use super::{Host, Node, eventually, free_ports};
+use super::{Host, eventually};
 
 /// A cluster whose nodes all serve, the leader first. No election is too slow for its clients.
 pub(crate) fn cluster(options: &[&str]) -> [Host; 3] {
@@ -66,27 +66,4 @@ pub(crate) fn hand_over(host: &Host) {
 pub(crate) fn await_blocked(host: &Host, count: usize) {
     let mut client = host.client();
     eventually("they block", || client.info("blocked_clients") == count);
-}
-
-/// Three nodes, a follower first.
-pub(crate) fn start_cluster() -> [Node; 3] {
-    let ports = free_ports::<6>();
-    let member = |id: usize| format!("{id}=127.0.0.1:{}:{}", ports[id - 1], ports[id + 2]);
-    let members = [1, 2, 3].map(member).join(" ");
-    let start = |id: usize| {
-        let (port, id) = (ports[id - 1].to_string(), id.to_string());
-        let address = ["--bind", "127.0.0.1", "--port", &port];
-        let cluster = ["--node-id", &id, "--cluster", &members];
-        let patient = ["--holdfast-leader-wait-ms", "50000"];
-        Node::start_with(&[&address[..], &cluster, &patient].concat())
-    };
-    let mut nodes = std::thread::scope(|scope| {
-        let starting = [1, 2, 3].map(|id| scope.spawn(move || start(id)));
-        starting.map(|thread| thread.join().expect("the node starts"))
-    });
-    for node in &nodes {
-        eventually("writes succeed", || node.client().ask("FLUSHALL") == "OK");
-    }
-    nodes.sort_by_cached_key(|node| node.client().ask("ROLE").starts_with("[master"));
-    nodes
 }

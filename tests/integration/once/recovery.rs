@@ -1,7 +1,7 @@
 //! Records survive restarts and failovers, and ONCE works through a follower.
 
 use super::{block, transact};
-use crate::harness::{Client, Node, eventually, expect, start_cluster, steady_cluster};
+use crate::harness::{Client, Node, cluster, eventually, expect, steady_cluster};
 
 const INCR: &str = "ONCE a 600000 INCR n";
 
@@ -61,7 +61,7 @@ fn eviction_spares_a_record_that_is_new_or_from_the_log_or_from_a_snapshot() {
 
 #[test]
 fn a_retry_at_a_survivor_gets_the_reply_of_the_dead_leader() {
-    let [follower, _other, leader] = start_cluster();
+    let [leader, follower, _other] = cluster(&[]);
     let mut client = follower.client();
     expect(&mut leader.client(), &[(INCR, "1")]);
     expect(&mut client, &[(INCR, "1")]);
