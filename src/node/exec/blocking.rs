@@ -316,7 +316,7 @@ pub(crate) fn time_out(core: &mut Core, session: &mut Session) {
     record_blocked_call(core, session, &blocked, None, reply_bytes);
     // A timeout asserts that the keys stayed empty, so it depends on every executed write.
     let required_seq = core.group.keyspace().dirty.need_of_all();
-    let required_seq = dispatch::refuse_if_stale(core, session, reply_start, required_seq);
+    let required_seq = dispatch::hold_if_stale(core, session, reply_start, required_seq);
     session.apply_reply_mode(reply_start);
     completion::end_command(core, session, required_seq);
 }

@@ -21,7 +21,7 @@ use crate::node::routing::{reloading, route, send};
 use crate::node::sharding::strangers::{self, Objection};
 use crate::node::sharding::{self, moves, strict};
 use crate::node::waiting;
-use crate::raft_group::replication::Phase;
+use crate::raft_group::replication::{Phase, receipts};
 use crate::raft_group::{RaftGroup, loading, watch};
 
 /// What the connection does after a command.
@@ -263,7 +263,7 @@ pub(crate) fn run_here(
     }
     call::record(core, session, command, arguments, &executed);
     let required_seq = if is_stale {
-        refuse_if_stale(core, session, reply_start, executed.required_seq)
+        hold_if_stale(core, session, reply_start, executed.required_seq)
     } else if core.group.phase() == Phase::Frozen {
         refuse_if_uncommitted(core, session, reply_start, executed.required_seq)
     } else {
@@ -302,19 +302,27 @@ pub(super) fn is_repeatable(group: &RaftGroup, command: &Registered) -> bool {
         && (matches!(command.run, Run::Engine(_)) || command.has(Flags::REPEATABLE))
 }
 
-/// Replaces the reply with an error if it waits for no batch and the lease has expired. The lease
-/// is checked after the execution, since it may expire during it. Returns the batch to wait for.
-pub(crate) fn refuse_if_stale(
+/// Gives a reply a batch to wait for if it has none and the lease has expired during the execution.
+/// An error could not stand in for it: the command may have changed the session, or published. If
+/// no batch can be logged, the session ends after the error. Returns the batch to wait for.
+pub(crate) fn hold_if_stale(
     core: &mut Core,
     session: &mut Session,
     reply_start: usize,
     required_seq: u64,
 ) -> u64 {
-    if required_seq > core.group.committed() || !core.group.replication().awaits_lease() {
+    let replication = core.group.replication();
+    if required_seq > core.group.committed() || !replication.awaits_lease() {
         return required_seq;
+    }
+    let has_space = !replication.is_reserve_spent() && !replication.is_quorum_out_of_space();
+    if has_space && !core.is_quiesced() {
+        receipts::open_batch(core.group.engine());
+        return core.group.keyspace().dirty.filling();
     }
     session.out.reply.truncate(reply_start);
     write_refusal(core, session, &Refusal::NoLeader);
+    session.close_after_replies();
     0
 }
 

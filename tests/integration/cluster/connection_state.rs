@@ -1,5 +1,7 @@
 //! What a library has set up on a connection outlasts a leader change, or the connection ends.
 
+use std::time::Duration;
+
 use rustix::process::Signal;
 
 use crate::harness::{
@@ -199,4 +201,32 @@ fn reset_at_a_follower_outlasts_a_leader_that_hangs() {
             ("PUBLISH news late", "0"),
         ],
     );
+}
+
+/// The pauses aim the stall at the transaction. The check holds wherever it falls.
+#[test]
+fn a_subscription_is_not_refused_when_the_lease_ends_during_its_command() {
+    for at in [0, 1] {
+        let hosts = steady_cluster(&["--enable-debug-command", "yes"]);
+        let mut client = hosts[at].client();
+        expect(
+            &mut client,
+            &[
+                ("MULTI", "OK"),
+                ("SUBSCRIBE news", "QUEUED"),
+                ("DEBUG SLEEP 0.5", "QUEUED"),
+            ],
+        );
+        client.tell("EXEC");
+        std::thread::sleep(Duration::from_millis(200));
+        signal(&hosts[0], Signal::STOP);
+        std::thread::sleep(Duration::from_millis(600));
+        signal(&hosts[0], Signal::CONT);
+        let reply = client.next();
+        if reply.starts_with("UNKNOWN") {
+            assert_eq!(client.rest(), b"");
+        } else {
+            assert_eq!(reply, "[[subscribe news 1] OK]");
+        }
+    }
 }

@@ -161,7 +161,7 @@ fn end_suspended(core: &mut Core, suspended: Suspended) {
         required_seq = required_seq.max(once::complete(core, &session, attempt, reply_start));
     }
     if is_present {
-        let required_seq = dispatch::refuse_if_stale(core, &mut session, reply_start, required_seq);
+        let required_seq = dispatch::hold_if_stale(core, &mut session, reply_start, required_seq);
         dispatch::finish(core, &mut session, reply_start, required_seq);
         session.wake();
         core.clients.sessions_mut().put_back(session);
