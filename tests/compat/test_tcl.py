@@ -17,7 +17,7 @@ def test_fast_units(suite):
 
 
 def test_with_io_threads(suite):
-    units = "protocol introspection multi pause pubsub querybuf tracking type/string".split()
+    units = ["protocol", "introspection", "multi", "pause", "pubsub", "querybuf", "tracking", "type/string"]
     # The suite expects commands on different connections to run in the order of sending, so it gets one I/O thread.
     suite("compat/tcl --units " + " ".join(f"unit/{unit}" for unit in units), HOLDFAST_IO_THREADS="2")
 

@@ -42,5 +42,5 @@ def test_simulation(run, commits_count, offset, arguments):
 def test_properties(run, commits_count, number):
     seed = f"{number}{commits_count}"
     print(f"PROPTEST_RNG_SEED={seed}")
-    targets = "--lib --test suite --test queries --test random_input".split()
+    targets = ["--lib", "--test", "suite", "--test", "queries", "--test", "random_input"]
     run("cargo", "test", "--workspace", "--exclude", "holdfast-simulation", *targets, PROPTEST_RNG_SEED=seed)
