@@ -58,5 +58,11 @@ def pytest_runtest_setup(item):
         pytest.fail('this test needs root; -m "ci and not root" leaves it out', pytrace=False)
 
 
+def pytest_terminal_summary(terminalreporter, exitstatus):
+    deselected = terminalreporter.stats.get("deselected", [])
+    if exitstatus == pytest.ExitCode.NO_TESTS_COLLECTED and any(item.get_closest_marker("long") for item in deselected):
+        terminalreporter.write_line("Long tests run only with -m long.")
+
+
 def pytest_sessionfinish():
     _place.close()
