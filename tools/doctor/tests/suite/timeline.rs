@@ -90,11 +90,18 @@ fn index_of(snapshot: &Path) -> u64 {
     digits.parse().expect("an index")
 }
 
-fn flip_byte(path: &Path, percent: usize) {
-    let mut bytes = fs::read(path).expect("a file");
-    let at = (bytes.len() - 1) * percent / 100;
-    bytes[at] ^= 0x10;
-    fs::write(path, bytes).expect("written");
+/// Flips a bit at or before this point. It passes over the few bits of a zstd frame that do not change its contents.
+fn damaged(intact: &[u8], percent: usize) -> Vec<u8> {
+    let contents = zstd::decode_all(intact).ok();
+    let flipped = |at: usize| {
+        let mut bytes = intact.to_vec();
+        bytes[at] ^= 0x10;
+        bytes
+    };
+    let differs =
+        |bytes: &Vec<u8>| contents.is_none() || zstd::decode_all(&bytes[..]).ok() != contents;
+    let last = (intact.len() - 1) * percent / 100;
+    (0..=last).rev().map(flipped).find(differs).expect("a bit")
 }
 
 #[test]
@@ -155,11 +162,12 @@ fn check_finds_damage_in_bases_and_archived_segments() {
     let (_, base) = node.make_bases().remove(0);
     let segment = node.segments().remove(0).1;
     for (file, percent) in [(&base, 50), (&segment, 50), (&segment, 100)] {
-        flip_byte(file, percent);
+        let intact = fs::read(file).expect("a file");
+        fs::write(file, damaged(&intact, percent)).expect("written");
         let (status, text, _) = node.run("check data");
         assert_eq!(status, 1, "{text}");
         assert!(text.contains(name_of(file)), "{text}");
-        flip_byte(file, percent);
+        fs::write(file, intact).expect("written");
     }
     assert_eq!(node.run("check data").0, 0);
 }
