@@ -228,6 +228,19 @@ pub(crate) fn is_step(one: ClockRecord, other: ClockRecord, log_ms: i64) -> bool
     one.wall_ms_at(log_ms).abs_diff(other.wall_ms_at(log_ms)) > STEP_ALARM_MS
 }
 
+/// Whether the other nodes' wall clocks side with the log's time against this leader's.
+pub(crate) fn is_outvoted(group: &RaftGroup) -> bool {
+    let (record, log_ms) = (group.keyspace.wall_clock, group.keyspace.now_ms());
+    let peers_ms = || group.clock.estimate.peers_wall_ms();
+    record.differs_at(log_ms) && side_with_log(&peers_ms(), log_ms, record.wall_ms_at(log_ms))
+}
+
+/// Each clock counts for the time that it is nearer to, and the log's time wins a tie.
+fn side_with_log(peers_ms: &[i64], log_ms: i64, own_ms: i64) -> bool {
+    let is_for_log = |ms: &&i64| ms.abs_diff(log_ms) < ms.abs_diff(own_ms);
+    peers_ms.iter().filter(is_for_log).count() * 2 > peers_ms.len()
+}
+
 /// How far this node's wall clock is ahead of the log's time. Negative if it is behind.
 pub(crate) fn distance_ms(group: &RaftGroup) -> i64 {
     let now = Reading::now();
@@ -323,6 +336,21 @@ mod tests {
         // A stall between the two readings in `start` leaves a clock behind, but that is rare.
         let behind_count = (0..200).filter(is_behind).count();
         assert!(behind_count < 50, "{behind_count} of 200");
+    }
+
+    #[test]
+    fn a_leaders_clock_is_outvoted_by_half_of_all_clocks() {
+        for (peers_ms, want) in [
+            (&[][..], false),
+            (&[1], true),
+            (&[99], false),
+            (&[1, -50], true),
+            (&[1, 99], false),
+            (&[1, 1, 1, 99], true),
+            (&[1, 1, 99, 99], false),
+        ] {
+            assert_eq!(side_with_log(peers_ms, 0, 100), want, "{peers_ms:?}");
+        }
     }
 
     #[test]

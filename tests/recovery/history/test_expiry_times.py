@@ -11,7 +11,7 @@ import pytest
 from recovery import doctor
 from servers.clock import SteppingClock
 from servers.flavour import flavour_of
-from servers.group import Node
+from servers.group import Group, Node
 from servers.polling import wait_for
 from servers.process import Server
 from servers.references import REDIS_8
@@ -74,6 +74,43 @@ def test_a_copy_that_was_made_by_a_wrong_clock_gets_the_times_of_its_primary(ser
         expect(node, "copied", at_ms)
 
 
+def test_a_leader_whose_clock_is_outvoted_imports_the_true_times(server, clock):
+    at_ms = (int(time.time()) + TTL_SECONDS) * 1000
+    group = Group(server)
+    wrong, right = group.nodes[1], group.nodes[2]
+
+    def make_leader(node):
+        def leads():
+            if (leader := group.leader()) is not node:
+                leader.call("RAFT", "TRANSFER", node.id)
+            return leader is node
+
+        wait_for(leads, "the transfer")
+
+    def expect_at_right_node(*prefixes):
+        make_leader(right)
+        for prefix in prefixes:
+            # The log's time has approached the wrong clock while that node led.
+            expect(right, prefix, at_ms, margin_ms=60_000)
+
+    with redis_with() as redis, Client(redis.port) as client:
+        write(redis, "saved", at_ms)
+        client("CONFIG", "SET", "repl-diskless-sync-delay", 0)
+        client("SAVE")
+        wrong.environment |= clock.environment()
+        wrong.extra += ("--import", str(redis.directory / "dump.rdb"))
+        with group:
+            expect_at_right_node("saved")
+            wait_for(lambda: right.call("FLUSHALL"), "the flush")
+            make_leader(wrong)
+            wait_for(lambda: wrong.call("REPLICAOF", "127.0.0.1", redis.port), "REPLICAOF")
+            wait_for(lambda: wrong.info()["master_link_status"] == "up", "the full sync")
+            write(redis, "streamed", at_ms)
+            client("SET", "end", 1)
+            wait_for(lambda: wrong.call("EXISTS", "end") and wrong.call("REPLICAOF", "NO", "ONE"), "the cut-over")
+            expect_at_right_node("saved", "streamed")
+
+
 def write(server: Server, prefix: str, at_ms: int) -> None:
     """Writes a key, a field and a large hash that expire at this time."""
     with Client(server.port) as client:
@@ -88,13 +125,13 @@ def write(server: Server, prefix: str, at_ms: int) -> None:
         client("PEXPIREAT", f"{prefix}:large", at_ms)
 
 
-def expect(server: Server, prefix: str, at_ms: int) -> None:
+def expect(server: Server, prefix: str, at_ms: int, margin_ms: int = MARGIN_MS) -> None:
     """Everything that `write` has written expires at this time."""
     with Client(server.port) as client:
         found = {name: client("PEXPIRETIME", f"{prefix}:{name}") for name in ("key", "later", "copy", "large")}
         for name in ("hash", "copy", "large"):
             found[f"field of {name}"] = client("HPEXPIRETIME", f"{prefix}:{name}", "FIELDS", 1, "0")[0]
-    wrong = {name: ms - at_ms for name, ms in found.items() if abs(ms - at_ms) > MARGIN_MS}
+    wrong = {name: ms - at_ms for name, ms in found.items() if abs(ms - at_ms) > margin_ms}
     assert not wrong, f"{server.flavour.name}: these are off by so many ms: {wrong}"
 
 
