@@ -45,6 +45,10 @@ class Refused(Exception):
     """The call has moved no money. After any other error, repeat it to find out."""
 
 
+class UnknownPayer(Exception):
+    """The payer's account does not exist. A flush may have removed it, along with the record of an earlier attempt."""
+
+
 class Undelivered(Exception):
     """The payer has paid, but the payee's bank refuses the money. It waits in the outbox."""
 
@@ -130,6 +134,11 @@ KEYS = ("accounts", "journal", "ids", "holds", "outbox")
 PRELUDE = """
 local accounts, journal, ids, holds, outbox = unpack(KEYS)
 local function refuse(reason) error({err = 'REFUSED ' .. reason}) end
+local function require_payer(name)
+  if redis.call('HEXISTS', accounts, name) == 0 or redis.call('EXISTS', 'account:' .. name) == 0 then
+    error({err = 'NOPAYER ' .. name .. ' was never opened, or its keys are gone'})
+  end
+end
 local function open(name, currency, kind)
   local terms, opened = currency .. ' ' .. kind, redis.call('HGET', accounts, name)
   if opened and opened ~= terms then refuse(name .. ' has another currency or kind') end
@@ -170,6 +179,7 @@ end
 for _, entry in ipairs(cjson.decode(ARGV[1])) do
   local it, recorded = entry.fields, redis.call('HGET', ids, entry.id)
   if not recorded then
+    if it.step ~= 'receive' then require_payer(it.payer) end
     add(it.debit, '-' .. it.amount, it.currency)
     add(it.credit, it.amount, it.currency)
     redis.call('HSET', ids, entry.id, entry.digest)
@@ -181,6 +191,22 @@ for _, entry in ipairs(cjson.decode(ARGV[1])) do
   elseif recorded ~= entry.digest then
     refuse(recorded:match('^refused: (.*)') or 'id ' .. it.id .. ' has been used differently')
   end
+end
+"""
+
+RECORD_REFUSAL = """
+local payer, id, reason = unpack(ARGV)
+if redis.call('HEXISTS', ids, id) == 0 then
+  require_payer(payer)
+  redis.call('HSET', ids, id, 'refused: ' .. reason)
+end
+"""
+
+FIND_HOLD = """
+local payer, id, digest = unpack(ARGV)
+if redis.call('HGET', ids, id) ~= digest then
+  require_payer(payer)
+  refuse('there is no such hold')
 end
 """
 
@@ -293,12 +319,12 @@ class Ledger:
             self._post(entry)
         except Refused as refusal:
             # Make the refusal final, or a delayed attempt could still pay. If one has just paid, this call succeeds.
-            self.client.hsetnx(f"{entry.bank}ids", entry.id, f"refused: {refusal}")
+            self.run(RECORD_REFUSAL, entry.bank, it.payer, entry.id, str(refusal))
             self._post(entry)
 
     def _end(self, hold: Transfer, *entries: Entry) -> None:
-        if not self.has(Entry("hold", hold)):
-            raise Refused("there is no such hold")
+        held = Entry("hold", hold)
+        self.run(FIND_HOLD, held.bank, hold.payer, held.id, held.digest)
         self._post(*entries)
 
     def _deliver(self, transfer: Transfer) -> None:
@@ -322,8 +348,9 @@ class Ledger:
         try:
             return self.client.eval(PRELUDE + script, len(KEYS), *(bank + key for key in KEYS), *arguments)
         except redis.ResponseError as error:
-            if str(error).startswith("REFUSED "):
-                raise Refused(str(error).removeprefix("REFUSED ").partition(" script: ")[0]) from None
+            code, _, reason = str(error).partition(" ")
+            if kind := {"REFUSED": Refused, "NOPAYER": UnknownPayer}.get(code):
+                raise kind(reason.partition(" script: ")[0]) from None
             raise
 
     def field(self, key: str, name: str) -> str | None:

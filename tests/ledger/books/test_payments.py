@@ -54,6 +54,30 @@ def test_refusals_are_final(books):
     books.expect([east, west])
 
 
+def test_a_flushed_bank_refuses_nothing_and_records_nothing(books):
+    east, west, ledger = books.bank(1), books.bank(2), books.ledger
+    local, remote, hold = (books.transfer(number, f"{east}ann", f"{bank}bob", "10") for number, bank in enumerate([east, west, east]))
+    calls = [(ledger.pay, local), (ledger.pay, remote), (ledger.hold, hold), (ledger.capture, hold)]
+    for call, transfer in calls:
+        call(transfer)
+    names = [east + key for key in books.program.KEYS] + [f"account:{name}" for name in ledger.scan(f"{east}accounts")]
+    names = [name for name in names if books.call("EXISTS", name)]
+    saved = {name: books.program.retried(books.client.dump)(name) for name in names}
+    books.call("DEL", *names)
+    for _ in "an empty bank", "one that has opened another account":
+        for call, transfer in [*calls, (ledger.void, hold), (ledger.pay, replace(local, id="new"))]:
+            fails(books.program.UnknownPayer, f"{east}ann was never opened, or its keys are gone", call, transfer)
+        assert {name for name in names if books.call("EXISTS", name)} <= {f"{east}accounts"}
+        ledger.open(f"{east}eve", "EUR")
+    books.call("DEL", f"account:{east}eve")
+    for name, payload in saved.items():
+        books.program.retried(books.client.restore)(name, 0, payload, replace=True)
+    for call, transfer in calls:
+        call(transfer)
+    assert books.balances(east, west) == [70, 20, 100, 10]
+    books.expect([east, west])
+
+
 def test_holds_end_once(books):
     east, west, ledger, refused = books.bank(1), books.bank(2), books.ledger, books.program.Refused
     first, second = (books.transfer(number, f"{east}ann", f"{west}bob", "50") for number in (1, 2))
@@ -169,8 +193,9 @@ def test_a_hand_made_account_is_no_account(books):
     books.call("HSET", f"account:{zed}", "currency", "EUR", "kind", "customer", "balance", "1000")
     fails(refused, unopened, ledger.open, zed, "EUR")
     fails(KeyError, zed, ledger.balance, zed)
-    for number, (payer, payee) in enumerate([(zed, f"{east}bob"), (f"{east}ann", zed), (f"{west}ann", zed)]):
-        fails(refused, f"{zed} is no account in EUR", ledger.pay, books.transfer(number, payer, payee, "1"))
+    fails(books.program.UnknownPayer, zed, ledger.pay, books.transfer(1, zed, f"{east}bob", "1"))
+    for payer in f"{east}ann", f"{west}ann":
+        fails(refused, f"{zed} is no account in EUR", ledger.pay, books.transfer(2, payer, zed, "1"))
     books.expect([east, west], f"{east}: {unopened}", f"{east}: {zed} has 1000, but its entries add up to 0")
     books.call("DEL", f"account:{zed}")
     books.expect([east, west])
