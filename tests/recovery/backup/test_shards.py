@@ -23,17 +23,22 @@ def test_shards_return_at_one_moment_although_one_is_idle_and_one_backup_lags(sc
     late = shards.recover(*shards.backups, "--to-time", "0s ago", status=1)
     assert late["moment_ms"] == report["moment_ms"] and "backup1 ends first" in late["warnings"][0], late
     for words, error in [
-        (["backup1", "backup2"], "shard 3 had slots"),
+        (["backup1", "backup2"], "shard 3 had slots, but its backup is not among the inputs; add that shard's backup"),
         (["shard2", *shards.backups], "both belong to shard 2"),
         ([*shards.backups, "--to-time", "1d ago"], "no moment in common"),
         ([*shards.backups, "--shard", "4"], "no shard 4"),
     ]:
         output = scene.run("recover", *words, "--output", "refused", status=4)
         assert error in output and not (scene.directory / "refused").exists(), output
+    for flags in [], ["--take-over"]:
+        assert "is the backup of shard 1" in scene.run("backup", "shard2", "--to", "backup1", *flags, status=4)
     shards.restart_from(report)
     shards.expect_values(1, b="100")
     shards.expect_values(2, a="0")
     assert shards.status()["warnings"] == [], "there are warnings"
+    # All groups have new ids now.
+    assert "is the backup of shard 1" in scene.run("backup", "shard2", "--to", "backup1", "--take-over", status=4)
+    assert "now belongs" in scene.run("backup", "shard1", "--to", "backup1", "--take-over")
 
 
 def test_shards_are_not_stable_while_one_is_left_out_of_their_recovery(scene):

@@ -112,8 +112,10 @@ def edit_manifest(folder, **fields):
 
 def test_an_interrupted_takeover_loses_nothing_and_the_earlier_backups_expire(scene):
     store = scene.directory / "store"
-    first, second, third = (database(scene, name, name) for name in ("first", "second", "third"))
+    first = database(scene, "first", "first")
     scene.run("backup", "first", "--to", "store")
+    end = scene.latest("store")
+    second, third = (database(scene, name, name) for name in ("second", "third"))
     digest = restored_digest(scene, "store")
     # What a crash leaves after the claim, and just before the new generation's root object.
     edit_manifest(store, claim="0123")
@@ -127,6 +129,8 @@ def test_an_interrupted_takeover_loses_nothing_and_the_earlier_backups_expire(sc
     assert "WARNING: another database has taken" in scene.run("restore", "store")
 
     scene.run("backup", "second", "--to", "store")
+    said = scene.run("restore", "store", "--to-time", end, "--replace", "--dry-run", "--into", f"redis://{third.address}")
+    assert "that time is in store/generations/1" in said and "history store/generations/1 " in said, said
     assert restored_digest(scene, "store") != digest, "the earlier backup counts as the newest"
     edit_manifest(store / "generations/2", is_catching_up=True)
     assert restored_digest(scene, "store") == digest, "an unfinished first upload counts as the newest"
@@ -188,11 +192,13 @@ def test_a_node_that_has_lost_writes_takes_its_own_backup_over(scene):
     node.kill()
     assert "only behind" in scene.run("backup", "older", "--to", scene.url, "--take-over", status=4)
     older = database(scene, "older", 120)
+    assert "has diverged" in scene.run("trial", scene.url, "--node", older.name, status=1)
     assert "--take-over" in scene.run("backup", older.name, "--to", scene.url, status=4)
     for reply in "lacks the end of the earlier backup", "already belongs":
         assert reply in scene.run("backup", older.name, "--to", scene.url, "--take-over")
         scene.backup(older)
     scene.expect_backup_equals(older)
+    scene.run("trial", scene.url, "--node", older.name)
 
 
 def test_a_failed_import_is_not_backed_up_and_can_be_repeated(scene):

@@ -1,8 +1,10 @@
 """What a restore finds besides its own keys: newer keys, ONCE records, doubtful transactions, indexes and shards."""
 
+import functools
 import json
 import re
 
+from recovery import doctor
 from servers.interceptor import intercepting
 
 from .scene import SKIP, mark_time, reasons, run_lines
@@ -30,8 +32,8 @@ def test_newer_keys_are_named_and_deleted_on_request(scene, client):
     other.rpush("list", 1)
     newer = ["acct:b", "transfer", "unrelated", "visits", "list"]
     assert reasons(scene.predicted(*then, "--replace")) == {"acct:a": "replaced"} | dict.fromkeys(newer, "created-since")
-    assert reasons(scene.predicted(*then, "--replace", "--type", "list", "--db", 2)) == {"list": "created-since"}
-    assert reasons(scene.predicted(*then, "--exact", "--pattern", "acct:*")) == {"acct:b": "deleted", "transfer": "undone-once"}
+    assert reasons(scene.predicted(*then, "--replace", "--type", "list", "--db", 2, status=1)) == {"list": "created-since"}
+    assert reasons(scene.predicted(*then, "--exact", "--pattern", "acct:*", status=1)) == {"acct:b": "deleted", "transfer": "undone-once"}
     assert reasons(scene.predicted(*then, "--exact")) == dict.fromkeys(newer[1:], "deleted")
     assert (sorted(client.keys()), other.keys()) == ([b"acct:a", b"feed"], [])
     pipe(scene, *transfer)
@@ -96,6 +98,66 @@ def test_other_shards_are_named_and_left_alone(scene, start_deployment):
     assert "the keys of shard 2 are not restored" in scene.restore("now", "--before-flush").stdout
     assert reasons(scene.predicted("--to-time", moment, "--exact")) == {"mine": "deleted"}
     assert two.call("KEYS", "*") == ["theirs"]
+    assert "the keys of shard 2 are not restored" in scene.restore(moment, "--pattern", "theirs", status=1).stdout
+
+
+def test_the_advice_for_another_shard_names_the_same_moment(scene, start_deployment):
+    deployment = start_deployment(2, size=1)
+    one, two = deployment.nodes
+    deployment.add(deployment.groups[1:], "NOREBALANCE")
+    deployment.move_slot("theirs", 2)
+    one.call("SET", "mine", 1)
+    mark_time()
+    two.call("SET", "theirs", 2)
+    mark_time()
+    one.call("SET", "mine", "wrong")
+    two.call("SET", "theirs", "wrong")
+    changes = doctor.run("history", one.directory, "mine").stdout
+    index = int(re.search(r"(?m)^(\d+) .* wrong$", changes)[1]) - 1
+    options = ("--exact", "--into", f"redis://{one.address}")
+    said = doctor.run("restore", one.directory, "--to-index", index, *options).stdout
+    doctor.run("restore", two.directory, "--to-time", re.search(r"own indexes; use --to-time (\S+),", said)[1], *options)
+    assert (one.call("GET", "mine"), two.call("GET", "theirs")) == ("1", "2")
+
+
+def test_a_source_of_another_database_is_named_if_it_destroys_keys(scene, client):
+    client.set("acct:test", 1)
+    staging, production = scene.directory, scene.start()
+    restore = functools.partial(doctor.run, "restore", staging, "--into", scene.url)
+    assert "WARNING" not in restore("--exact").stdout
+    production.set("acct:test", 2)
+    assert "ANOTHER DATABASE" in restore("--replace").stdout
+    production.mset({"acct:test": 3, "acct:ann": 100})
+    mark_time()
+    assert "2 of the server's keys would be" in restore("--exact", "--dry-run", status=1).stdout
+    before = re.search(r"ANOTHER DATABASE.* --exact --to-time (\S+)", restore("--exact", status=1).stdout)[1]
+    assert "WARNING" not in scene.restore(before, "--exact").stdout
+    assert production.mget("acct:test", "acct:ann") == [b"3", b"100"]
+
+
+def test_a_restore_that_undoes_nothing_does_not_pass(scene, client):
+    client.set("a", 100)
+    moment = mark_time()
+    client.set("a", 0)
+    for options in [], ["--replace"], ["--exact"]:
+        assert "undoes NO mistake" in scene.predicted(*options, status=1)["warnings"][0]
+    assert "1 of them DIFFER" in scene.restore(moment, status=1).stdout
+    assert "names another database" in scene.restore(moment, url=f"{scene.url}/5", status=1).stdout
+    doctor.run("restore", scene.directory, "--db", 0, "--into", f"{scene.url}/5")
+    for options in ["--replace"], ["--replace"], []:
+        scene.restore(moment, *options)
+    assert client.get("a") == b"100"
+
+
+def test_a_flushed_change_stream_is_saved_to_a_file(scene, client, files):
+    run_lines(client, "CHANGES CREATE feed PREFIX acct:", "SET acct:a 100", "FLUSHALL")
+    assert "--output FILE saves" in scene.restore("now", "--skip-flush", "--pattern", "feed", status=4).stderr
+    doctor.run("restore", scene.directory, "--before-flush", "--pattern", "feed", "--output", files / "feed.rdb")
+    assert "acct:a" in doctor.run("inspect", files / "feed.rdb", "--key", "feed").stdout
+    mark_time()
+    client.flushall()
+    last_flush = ("--before-flush", "--flush-lookback", "0s")
+    assert "look for an earlier one" in doctor.run("restore", scene.directory, *last_flush, status=4).stderr
 
 
 def test_a_repeated_transaction_is_in_doubt_but_not_its_neighbors(scene, client):

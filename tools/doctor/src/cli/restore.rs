@@ -203,6 +203,20 @@ impl RestoreArguments {
         ))
     }
 
+    /// How to name the same target for another shard. An index, or a time like `10m ago`, would be another moment.
+    fn target_on_other_shards(&self, moment: &Moment) -> String {
+        let rule = "Do NOT repeat --to-index, because each shard has its own indexes";
+        match (self.to_index, self.to_time, moment.last_ms) {
+            (Some(_), _, Some(last_ms)) if !self.undoes_flush() => format!(
+                ". {rule}; use --to-time {}, unless `history` shows that the mistake reached that shard earlier",
+                utc_text(last_ms)
+            ),
+            (Some(_), ..) => format!(". {rule}; find that shard's with `history`"),
+            (None, Some(time_ms), _) => format!(", and --to-time {}", utc_text(time_ms)),
+            (None, None, _) => String::new(),
+        }
+    }
+
     /// Refuses flags that do not go together, and a server that cannot be used, before the long work.
     fn check(&self, endpoint: Option<&Endpoint>) -> Result<(), DoctorError> {
         let Some(endpoint) = endpoint else {
@@ -298,7 +312,7 @@ impl<'r> Run<'r> {
     fn restore_into(&self, endpoint: &Endpoint) -> Result<Done<'r>, DoctorError> {
         let arguments = self.arguments;
         let named = Named::new(
-            &arguments.input,
+            self.timeline.generation().unwrap_or(&arguments.input),
             &[
                 ("--archive", arguments.archive.as_deref()),
                 ("--key-file", arguments.key_file.given()),
@@ -323,6 +337,7 @@ impl<'r> Run<'r> {
             changes_database: !arguments.selection.databases.is_empty(),
             allows_eviction: arguments.allow_eviction,
             on_surplus: arguments.on_surplus(),
+            is_newest_state: self.until == Until::End && !arguments.undoes_flush(),
             is_dry_run: arguments.dry_run,
             interrupt: self.interrupt,
         };
@@ -330,11 +345,12 @@ impl<'r> Run<'r> {
         tally.undoes_flush = arguments.undoes_flush();
         state.warnings.append(&mut tally.warnings);
         state.restored.missing.append(&mut tally.missing);
-        if arguments.undoes_flush() || plan.on_surplus.is_some() {
+        if arguments.undoes_flush() || plan.on_surplus.is_some() || tally.has_undone_nothing() {
+            let target = arguments.target_on_other_shards(&moment);
             for shard in state.other_shards(&selection) {
                 state.warnings.push(format!(
                     "the keys of shard {shard} are not restored; if that shard is affected too, repeat this command with \
-                     its data directory or backup"
+                     its data directory or backup{target}"
                 ));
             }
         }

@@ -21,7 +21,6 @@ use crate::inputs::backup::manifest::ROOT_NAME;
 use crate::inputs::backup::reader::Backup;
 use crate::inputs::backup::span::Span;
 use crate::inputs::backup::{store, trial};
-use crate::inputs::timeline::Timeline as _;
 use crate::ops::backup::node;
 use crate::ops::restore::{OnDamage, RestoreOptions, Target, Until, output};
 use crate::ops::selection::Selection;
@@ -107,7 +106,7 @@ pub(super) fn run(
     state.restored.output = None;
     print(&state.restored.to_text())?;
     if let Some(path) = &arguments.node
-        && let Some(why) = node::staleness(path, (&*store, &backup.data_set_id()), interrupt)?
+        && let Some(why) = node::staleness(path, (&*store, &backup), interrupt)?
     {
         print(&format!("{} is stale: {why}\n", shown_path(location)))?;
         return Ok(Outcome::Damaged);

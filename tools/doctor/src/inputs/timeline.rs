@@ -47,7 +47,8 @@ pub(crate) fn open(
     if is_backup(location) {
         let choice = Choice::at(location, time_ms, access)?;
         choice.note_others();
-        let backup = Backup::open(choice.store)?;
+        let mut backup = Backup::open(choice.store)?;
+        backup.generation = choice.earlier;
         Backup::refuse_additions(location, archive, snapshots)?;
         return Ok(Box::new(backup));
     }
@@ -58,6 +59,11 @@ pub(crate) fn open(
 pub(crate) trait Timeline {
     /// The path or URL, for messages.
     fn location(&self) -> &Path;
+
+    /// The path that names it, if it is a generation of a backup, but not the newest.
+    fn generation(&self) -> Option<&Path> {
+        None
+    }
 
     /// The id of the log in hexadecimal, for reports.
     fn log_id(&self) -> String;

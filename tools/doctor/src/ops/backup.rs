@@ -14,6 +14,7 @@
 //! | `node` | finds the local node's directory, and compares a backup with it |
 //! | `first_import` | keeps a backup from beginning during the node's import |
 //! | `takeover`, `predecessor` | give the location to a recovered database; expire the earlier backup |
+//! | `sibling` | refuses the backup of another shard |
 //! | `report` | what a run has done |
 //! | `status` | tells the node how the run is doing |
 
@@ -27,6 +28,7 @@ mod plan;
 mod predecessor;
 pub(super) mod recipients;
 mod report;
+mod sibling;
 mod status;
 mod takeover;
 mod upkeep;

@@ -110,6 +110,16 @@ pub(crate) fn recover(
     Ok(report)
 }
 
+/// The state of cluster mode at the end of a timeline. `None` if it has none, or cannot be read.
+pub(crate) fn last_slot_map(
+    timeline: &dyn Timeline,
+    interrupt: &Interrupt,
+) -> Result<Option<SlotMap>, DoctorError> {
+    let read = Ownership::read(timeline, i64::MAX, interrupt);
+    interrupt.check()?;
+    Ok(read.ok().map(|it| it.last().map.clone()))
+}
+
 fn check_belong_together(shards: &[Ownership<'_>]) -> Result<(), DoctorError> {
     for (one, next) in shards.iter().zip(shards.iter().skip(1)) {
         let other = shown_path(one.timeline.location());

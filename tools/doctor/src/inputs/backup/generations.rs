@@ -111,6 +111,8 @@ impl std::fmt::Display for Generation {
 /// What a reader gets from a location.
 pub(crate) struct Choice {
     pub(crate) store: Arc<dyn Store>,
+    /// Its path, if a time has chosen a generation before the newest.
+    pub(crate) earlier: Option<PathBuf>,
     pub(crate) others: Vec<Generation>,
     /// Set if the newest state was asked for, and the newest generation cannot give it.
     pub(crate) warning: Option<String>,
@@ -166,6 +168,7 @@ impl Choice {
         });
         Ok(Self {
             store: chosen.store,
+            earlier: (time_ms.is_some() && chosen.number != newest).then_some(chosen.path),
             others: all,
             warning,
         })
@@ -176,6 +179,11 @@ impl Choice {
         for other in &self.others {
             note(&format!("another generation is not read: {other}"));
         }
+        if let Some(path) = self.earlier.as_deref().map(shown_path) {
+            note(&format!(
+                "that time is in {path}; name that path to use --to-index, because each generation has its own indexes"
+            ));
+        }
         if let Some(warning) = &self.warning {
             note(&format!("WARNING: {warning}"));
         }
@@ -184,6 +192,7 @@ impl Choice {
     fn only(store: Arc<dyn Store>) -> Self {
         Self {
             store,
+            earlier: None,
             others: Vec::new(),
             warning: None,
         }

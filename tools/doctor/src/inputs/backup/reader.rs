@@ -29,6 +29,8 @@ pub(crate) struct Backup {
     pub(super) log_id: String,
     /// What is wrong with the root object, if the log id had to come from a chunk.
     pub(super) root_damage: Option<BackupError>,
+    /// See `Timeline::generation`.
+    pub(crate) generation: Option<PathBuf>,
     catalog: RefCell<Catalog>,
     /// Damage found in bases so far.
     notes: RefCell<Vec<String>>,
@@ -80,6 +82,7 @@ impl Backup {
             store,
             log_id,
             root_damage,
+            generation: None,
             catalog: RefCell::new(catalog),
             notes: RefCell::default(),
             wall_clock: wall_clock::Cache::new(),
@@ -116,6 +119,10 @@ pub(crate) fn stored(base: &Base) -> archive::Base {
 impl Timeline for Backup {
     fn location(&self) -> &Path {
         self.store.location()
+    }
+
+    fn generation(&self) -> Option<&Path> {
+        self.generation.as_deref()
     }
 
     fn log_id(&self) -> String {

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use holdfast_files::BackupStatus;
 
 use super::status::STALE_MARGIN;
+use super::takeover::entry_at;
 use crate::base::clock::now_ms;
 use crate::base::error::DoctorError;
 use crate::base::progress::Interrupt;
@@ -14,6 +15,7 @@ use crate::base::stdio::note;
 use crate::inputs::backup::catalog::Catalog;
 use crate::inputs::backup::chunk::batch_time_ms;
 use crate::inputs::backup::generations;
+use crate::inputs::backup::manifest::Manifest;
 use crate::inputs::backup::store::Store;
 use crate::inputs::log::Origin;
 use crate::inputs::timeline::wall_clock::WallClock;
@@ -51,10 +53,10 @@ pub(super) fn moved_directory(node: &Path, old: &Path) -> Option<PathBuf> {
     (named != old && is_used(&named) && !is_used(old)).then_some(named)
 }
 
-/// Why the backup of the data set `log_id` is stale, if this node shows that it is.
+/// Why the backup is stale, if this node shows that it is.
 pub(crate) fn staleness(
     node: &Path,
-    (store, log_id): (&dyn Store, &str),
+    (store, backup): (&dyn Store, &dyn Timeline),
     interrupt: &Interrupt,
 ) -> Result<Option<String>, DoctorError> {
     // The trial may run on a machine without a node.
@@ -71,12 +73,18 @@ pub(crate) fn staleness(
         return not_compared(format!("{shown} has no data"));
     }
     let source = Origin::open(&directory, None, &[])?;
-    if source.data_set_id() != log_id {
+    if source.data_set_id() != backup.data_set_id() {
         return Ok(Some(format!("{shown} holds another database")));
     }
     let wanted = source.horizon(interrupt)?;
     let reached = Catalog::load(store)?.ranges().pop();
     let reached = reached.map_or(0, |range| range.latest.index);
+    if has_diverged(&source, (store, backup), reached.min(wanted), interrupt)? {
+        return Ok(Some(format!(
+            "the log in {shown} has diverged from it, as after --accept-data-loss or a start from an older copy, \
+             so no uploader can continue it. If that node has the right data, run `backup --take-over`"
+        )));
+    }
     let status = BackupStatus::read(&directory).ok().flatten();
     let status = status.filter(|it| generations::is_at(store, it.destination.as_ref()));
     let is_late = || match status {
@@ -94,6 +102,21 @@ pub(crate) fn staleness(
     } else {
         None
     })
+}
+
+/// Compares the two logs at `index`. If either lacks that entry, an uploader may have compared them earlier.
+fn has_diverged(
+    source: &dyn Timeline,
+    (store, backup): (&dyn Store, &dyn Timeline),
+    index: u64,
+    interrupt: &Interrupt,
+) -> Result<bool, DoctorError> {
+    let own = entry_at(source, index.max(1), interrupt)?;
+    if let Some((own, stored)) = own.zip(entry_at(backup, index.max(1), interrupt)?) {
+        return Ok(!own.agrees_with(stored));
+    }
+    let manifest = Manifest::read(store)?.0;
+    Ok(manifest.is_some_and(|it| it.diverged.contains(&source.log_id())))
 }
 
 /// Whether it is absent, or as empty as a new file system.

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use super::destination::Destination;
 use super::predecessor::Predecessor;
+use super::sibling::{self, Depth};
 use super::{Run, first_import, takeover};
 use crate::base::progress::Interrupt;
 use crate::inputs::backup::error::BackupError;
@@ -56,20 +57,30 @@ impl<'o> Run<'o> {
         }
     }
 
-    /// Replaces a refusal, which may advise a takeover, if the source has lost the location to one.
+    /// Replaces a refusal, which may advise a takeover, if the source cannot take the location over.
     pub(super) fn explained(&self, error: BackupError, interrupt: &Interrupt) -> BackupError {
-        if self.generation > FIRST
-            && matches!(
-                error,
-                BackupError::Refused { .. } | BackupError::WrongKey { .. }
-            )
-            && let Ok(source) = self.options.reopen_source()
-            && let Err(lost @ BackupError::Refused { .. }) =
-                takeover::refuse_predecessor(&self.top, &*source, self.options, interrupt)
+        if matches!(
+            error,
+            BackupError::Refused { .. } | BackupError::WrongKey { .. }
+        ) && let Ok(source) = self.options.reopen_source()
+            && let Err(reason @ BackupError::Refused { .. }) =
+                self.check_may_take_over(&*source, interrupt)
         {
-            return lost;
+            return reason;
         }
         error
+    }
+
+    fn check_may_take_over(
+        &self,
+        source: &dyn Timeline,
+        interrupt: &Interrupt,
+    ) -> Result<(), BackupError> {
+        sibling::refuse(&self.store, source, Depth::Root, interrupt)?;
+        match self.generation {
+            FIRST => Ok(()),
+            _ => takeover::refuse_predecessor(&self.top, source, self.options, interrupt),
+        }
     }
 
     fn open_newest(

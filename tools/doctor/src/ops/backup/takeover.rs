@@ -18,6 +18,7 @@ use holdfast_files::Takeover;
 
 use super::agreement::Agreement;
 use super::destination::Destination;
+use super::sibling::{self, Depth};
 use super::{BackupOptions, IDLE_ROUNDS_MAX, agreement, status};
 use crate::base::clock::{now_ms, utc_text};
 use crate::base::error::DoctorError;
@@ -73,6 +74,9 @@ pub(crate) fn take_over(
     if found == Some(Agreement::Continues) {
         tell_node(&top, &own_id, options)?;
         return Ok(format!("{shown} already belongs to this database\n"));
+    }
+    if root.log_id != own_id {
+        sibling::refuse(&store, &*source, Depth::Contents, interrupt)?;
     }
     refuse_predecessor(&top, &*source, options, interrupt)?;
     if found == Some(Agreement::Behind) {
@@ -170,7 +174,7 @@ fn lacked_until_ms(
     Ok(Span::of(store)?.filter(|_| is_lacking).map(|it| it.last_ms))
 }
 
-fn entry_at(
+pub(super) fn entry_at(
     source: &dyn Timeline,
     index: u64,
     interrupt: &Interrupt,

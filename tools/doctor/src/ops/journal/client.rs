@@ -1,6 +1,6 @@
 //! `Client`: requests to one database. All of them are safe to repeat, so they outlast a failover.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
@@ -9,7 +9,7 @@ use holdfast_resp::ReplyError;
 use super::error::JournalError;
 use crate::base::progress::Interrupt;
 use crate::inputs::journal::owner::Group;
-use crate::ops::live::layout;
+use crate::ops::live::layout::{self, group_of};
 use crate::ops::live::nodes::{ENTRY_NODE, NodeId, Nodes, Request, TEMPORARY_ERRORS, code_of};
 use crate::ops::live::server::Endpoint;
 
@@ -172,17 +172,6 @@ impl<'e> Client<'e> {
             self.interrupt.sleep(RETRY_PAUSE)?;
         }
     }
-}
-
-fn group_of(info: &HashMap<String, String>) -> Option<Group> {
-    let id = info.get("raft_group_id")?;
-    let earlier_ids = info.get("raft_earlier_ids")?.split_terminator(',');
-    Some(Group {
-        deployment: info.get("shard_deployment").unwrap_or(id).clone(),
-        shard: info.get("shard_id").map_or(Some(1), |it| it.parse().ok())?,
-        id: id.clone(),
-        earlier_ids: earlier_ids.map(str::to_owned).collect(),
-    })
 }
 
 fn scan_node(

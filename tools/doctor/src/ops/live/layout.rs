@@ -1,8 +1,9 @@
 //! `Layout`: which nodes of a server hold keys, and in which databases.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use super::nodes::{ENTRY_NODE, NodeId, Nodes};
+use crate::inputs::journal::owner::Group;
 
 #[derive(Debug)]
 pub(crate) struct Layout {
@@ -35,6 +36,18 @@ impl Layout {
         }
         Ok(layout)
     }
+}
+
+/// The Raft group that a node names in its INFO. Redis and releases up to 0.4.0 name none.
+pub(crate) fn group_of(info: &HashMap<String, String>) -> Option<Group> {
+    let id = info.get("raft_group_id")?;
+    let earlier_ids = info.get("raft_earlier_ids")?.split_terminator(',');
+    Some(Group {
+        deployment: info.get("shard_deployment").unwrap_or(id).clone(),
+        shard: info.get("shard_id").map_or(Some(1), |it| it.parse().ok())?,
+        id: id.clone(),
+        earlier_ids: earlier_ids.map(str::to_owned).collect(),
+    })
 }
 
 /// Each primary, with its slots.

@@ -20,7 +20,7 @@ use crate::inputs::timeline::batches::Chain;
 
 /// Healthy backups and slot moves cost seconds. To go back further gets a warning.
 const USUAL_LOSS_MS_MAX: i64 = 120_000;
-const ALTERNATIVE: &str = "to keep all writes, --import each backup separately, which restores the shards to different times";
+const ALTERNATIVE: &str = "to keep all writes, --import each backup separately, which restores the shards to different times and can split a transfer between them";
 
 pub(super) fn plan<'t>(
     shards: &mut [Ownership<'t>],
@@ -149,8 +149,14 @@ fn choose(
             }
         }
     }
-    let what =
-        format!("this input has no moment in common with all other shards: {why}; {ALTERNATIVE}");
+    let what = match obstacle {
+        Obstacle::NotGiven(_) => format!(
+            "{why}; add that shard's backup or data directory to the command. If it has none, recover each of the others with --shard"
+        ),
+        _ => format!(
+            "this input has no moment in common with all other shards: {why}; {ALTERNATIVE}"
+        ),
+    };
     Err(DoctorError::NothingDone { path, what })
 }
 

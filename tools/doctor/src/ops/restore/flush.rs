@@ -66,23 +66,36 @@ pub(crate) fn before_flush<'t>(
         let what = "the history has no such FLUSHALL or FLUSHDB; run `history` to see what changed";
         return Err(failed(target, what.to_owned()));
     };
-    if otherwise == IfNothingRemoved::TakeLast {
-        let mut state = target.rebuild_within(&last.before)?;
-        if state.has_any(|key| selection.wants_stored(key))? {
-            describe(&mut state, &flushes[..1], 0);
-            state
-                .warnings
-                .push(format!("{last} removed no selected key"));
-            return Ok((state, flushes.swap_remove(0)));
-        }
-    }
     let earlier = first.before.index.saturating_sub(1);
-    Err(failed(
-        target,
-        format!(
-            "no selected key was removed by {first}, or by a later flush; add `--to-index {earlier}` to look for an earlier one"
-        ),
-    ))
+    let hint = format!("add `--to-index {earlier}` to look for an earlier one");
+    let mut state = target.rebuild_within(&last.before)?;
+    // Without a pattern the user means other keys, and a change stream is back after each flush.
+    let is_of_streams = selection.pattern.as_ref().is_some_and(|it| it != "*")
+        && state.has_change_stream(&last.removed_of(selection))?;
+    let only_streams = format!("of the selected keys, {last} removed only change streams");
+    let (described, warning) = match otherwise {
+        IfNothingRemoved::TakeLast if is_of_streams => {
+            (&flushes[..], format!("{only_streams}; {hint}"))
+        }
+        IfNothingRemoved::TakeLast if state.has_any(|key| selection.wants_stored(key))? => {
+            (&flushes[..1], format!("{last} removed no selected key"))
+        }
+        _ if is_of_streams => {
+            let what = format!(
+                "{only_streams}, which cannot be put back. --before-flush --output FILE saves their entries; \
+                 if you mean another flush, {hint}"
+            );
+            return Err(failed(target, what));
+        }
+        _ => {
+            let what =
+                format!("no selected key was removed by {first}, or by a later flush; {hint}");
+            return Err(failed(target, what));
+        }
+    };
+    describe(&mut state, described, 0);
+    state.warnings.push(warning);
+    Ok((state, flushes.swap_remove(0)))
 }
 
 /// Tells the report which of the flushes was chosen.

@@ -8,6 +8,7 @@
 //! | `restorer` | decides about each key, and writes it |
 //! | `memory` | keeps a restore from evicting keys |
 //! | `surplus`, `undone` | find the keys that only the server has; the ONCE records of undone requests |
+//! | `source` | warns of a source that is probably the wrong one |
 //! | `others` | brings search indexes back, and names what else is still gone |
 //! | `tally`, `named` | count what became of each key; list those that need attention |
 
@@ -15,11 +16,13 @@ mod memory;
 mod named;
 mod others;
 mod restorer;
+mod source;
 mod surplus;
 mod tally;
 mod undone;
 
 use super::target::Rebuilt;
+use crate::base::clock::now_ms;
 use crate::base::error::DoctorError;
 use crate::base::progress::Progress;
 use crate::inputs::timeline::wall_clock::WallClock;
@@ -58,11 +61,12 @@ pub(crate) fn restore(
             return nothing;
         }
     }
-    let mut restorer = Restorer::new(plan, named);
+    let (mut restorer, untouched_ms) = (Restorer::new(plan, named), now_ms() - 1);
     let result = surplus::check_can_delete(state, selection, &mut restorer)
         .and_then(|()| keys(state, &mut restorer))
         .and_then(|()| check_result(state, selection, &mut restorer))
-        .and_then(|()| verify(state, selection, &mut restorer));
+        .and_then(|()| verify(state, selection, &mut restorer))
+        .map(|()| source::warn(state, &mut restorer, untouched_ms));
     restorer.finish(result)
 }
 

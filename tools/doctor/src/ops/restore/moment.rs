@@ -24,6 +24,9 @@ pub(crate) struct Moment {
     /// As `history` prints them.
     last_change_before: Option<String>,
     first_change_after: Option<String>,
+    /// The last wall time before that change.
+    #[serde(skip)]
+    pub(crate) last_ms: Option<i64>,
 }
 
 impl Moment {
@@ -77,6 +80,7 @@ impl Moment {
             {
                 if (batch.index, position) >= boundary {
                     self.first_change_after = Some(line);
+                    self.last_ms = Some(clock.wall_ms(batch.time_ms) - 1);
                     return batches.check_is_complete();
                 }
                 self.last_change_before = Some(line);

@@ -241,6 +241,18 @@ impl<'t> Rebuilt<'t> {
         }
     }
 
+    pub(super) fn has_change_stream(&mut self, selection: &Selection) -> Result<bool, DoctorError> {
+        let mut is_found = false;
+        self.for_each_part(&mut |part, _| {
+            for (database, name) in part.keyspace().change_rules.streams() {
+                let stream = part.key(database.0.into(), name);
+                is_found |= stream.is_some_and(|it| selection.wants_stored(&it));
+            }
+            Ok(())
+        })?;
+        Ok(is_found)
+    }
+
     /// Names the selected slots whose keys were on other shards.
     pub(crate) fn warn_of_foreign_slots(&mut self, selection: &Selection) {
         let (Some(map), Some((first, last))) = (&self.slots, selection.slots) else {

@@ -39,6 +39,8 @@ pub(crate) struct Plan<'p> {
     pub(crate) allows_eviction: bool,
     /// `None` if the restore only adds keys.
     pub(crate) on_surplus: Option<OnSurplus>,
+    /// Whether no flag has chosen a moment.
+    pub(crate) is_newest_state: bool,
     pub(crate) is_dry_run: bool,
     pub(crate) interrupt: &'p Interrupt,
 }

@@ -76,6 +76,12 @@ pub(crate) struct Tally {
     /// Whether a flush is undone. A kept key that differs has then lost its old value.
     #[serde(skip)]
     pub(crate) undoes_flush: bool,
+    /// How many keys had another value before they were overwritten, or may have.
+    #[serde(skip)]
+    pub(crate) overwritten: u64,
+    /// Whether a warning says that the source was probably the wrong one.
+    #[serde(skip)]
+    pub(crate) is_doubtful: bool,
     #[serde(skip)]
     pub(crate) warnings: Vec<String>,
 }
@@ -88,8 +94,14 @@ impl Tally {
                 self.kept += 1;
                 self.differing += 1;
             }
-            Reason::WrittenUnread(_) => self.restored += 1,
-            Reason::Replaced => self.replaced += 1,
+            Reason::WrittenUnread(_) => {
+                self.restored += 1;
+                self.overwritten += 1;
+            }
+            Reason::Replaced => {
+                self.replaced += 1;
+                self.overwritten += 1;
+            }
             Reason::CreatedSince => self.surplus.kept += 1,
             Reason::WrittenMeanwhile => self.written_meanwhile += 1,
             Reason::Deleted => self.surplus.deleted += 1,
@@ -120,12 +132,23 @@ impl Tally {
         self.stopped = self.stopped.take().or(why);
     }
 
+    /// How many of the server's values are gone.
+    pub(super) const fn destroyed_count(&self) -> u64 {
+        self.overwritten + self.surplus.deleted
+    }
+
+    /// Whether nothing was written, although the server is not known to be right as it is.
+    pub(crate) const fn has_undone_nothing(&self) -> bool {
+        let is_right = self.differing == 0 && self.kept + self.expired > 0;
+        self.restored + self.replaced + self.surplus.deleted == 0 && !is_right
+    }
+
     pub(crate) const fn outcome(&self) -> Outcome {
         let lost = if self.undoes_flush { self.differing } else { 0 };
         let wrong = self.refused + self.unrepaired + self.written_meanwhile + self.lost_groups;
-        match (&self.stopped, wrong + lost) {
+        match (&self.stopped, wrong + lost + self.surplus.once_records) {
             (Some(_), _) => Outcome::NothingDone,
-            (None, 0) => Outcome::Good,
+            (None, 0) if !self.is_doubtful && !self.has_undone_nothing() => Outcome::Good,
             (None, _) => Outcome::Damaged,
         }
     }
