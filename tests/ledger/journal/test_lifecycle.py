@@ -83,6 +83,23 @@ def test_an_awaited_group_keeps_its_changes(archive, client):
     assert client.xlen("journal") == 0
 
 
+@pytest.mark.parametrize(("denied", "group"), [((), "the awaited group mirror"), (("-changes",), "an awaited group")])
+def test_trimming_what_an_awaited_group_needs_is_reported(archive, client, denied, group):
+    client.execute_command("ACL", "SETUSER", "journal", "on", ">secret", "~*", "+@all", *denied)
+    archive.url = archive.url.replace("//", "//journal:secret@")
+    wait_for(lambda: archive.node.call("CHANGES", "CREATE", "journal", "PREFIX", "account:"), "the rule")
+    client.xgroup_create("journal", "mirror", 0)
+    client.flushall()
+    client.set("account:1", 30)
+    output = archive.run("--older-than", "0s", "--trim-unread", status=1)
+    assert group in output, output
+    assert len(archive.read("--after", output.partition("--after ")[2].partition("`")[0], key="journal")) == 2
+    client.xgroup_destroy("journal", "mirror")
+    client.set("account:1", 40)
+    archive.run("--older-than", "0s", "--trim-unread")
+    assert client.xlen("journal") == 0
+
+
 def test_entries_that_others_remove_are_counted(archive, client):
     archive.add([1, 2])
     archive.run()

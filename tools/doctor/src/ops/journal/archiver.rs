@@ -44,7 +44,7 @@ pub(super) struct Archiver<'a, 'e> {
     /// The last file that this run has verified.
     verified: Option<Summary>,
     /// The groups that were reported as overtaken.
-    overtaken: BTreeSet<Vec<u8>>,
+    overtaken: BTreeSet<String>,
 }
 
 enum Step {
@@ -466,10 +466,9 @@ impl<'a, 'e> Archiver<'a, 'e> {
         }
         .run(self.client, self.key)?;
         self.tally.trimmed_count += moved.trimmed_count;
-        for (group, after) in &moved.overtaken {
+        for (group, after) in lagging::overtaken(self.client, self.key, &moved)? {
             if self.overtaken.insert(group.clone()) {
-                let group = printable(group);
-                self.report_loss(&format!("trimmed entries that the group {group} has not read or acknowledged; `journal read --after {after}` has them"));
+                self.report_loss(&format!("trimmed entries that {group} has not read or acknowledged; `journal read --after {after}` has them"));
             }
         }
         Ok(moved)

@@ -23,7 +23,8 @@ pub(super) fn remedy(key: &[u8]) -> String {
     format!(
         "After DEL or a flush, bring it back with `holdfast-doctor restore DIRECTORY --skip-flush --pattern '{}' --into URL` \
          while the node's history has it. Repair first, because --accept-gap and --rewind can make that impossible. \
-         To give the unarchived entries up, use --accept-gap",
+         To give the unarchived entries up, use --accept-gap. \
+         A change stream cannot be brought back: save its entries with `restore DIRECTORY --before-flush --output FILE`, and use --accept-gap",
         printable(key)
     )
 }

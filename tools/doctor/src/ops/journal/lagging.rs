@@ -1,8 +1,10 @@
-//! Names the consumer groups that keep archived entries in a stream.
+//! Names the consumer groups that keep archived entries in a stream, or that have lost them to a trim.
+
+use holdfast_formats::rdb::StreamId;
 
 use super::client::Client;
 use super::error::JournalError;
-use super::mark::GROUP;
+use super::mark::{GROUP, Moved};
 use super::reply::Nested;
 use super::state::State;
 use crate::base::report::printable;
@@ -32,18 +34,48 @@ pub(super) fn warn(client: &mut Client<'_>, key: &[u8], state: &State) -> Result
     if is_explained {
         return Ok(());
     }
-    match client.ask(key, &[&[b"CHANGES", b"LIST"]], usize::MAX) {
-        // The archiver's user does not need this permission.
-        Err(JournalError::Refused(_)) => {
-            warn("its change stream may await a group; see CHANGES LIST");
-        }
-        rules => {
-            for group in awaited(Nested(&rules?), client.database, key).unwrap_or_default() {
+    match awaited_groups(client, key)? {
+        None => warn("its change stream may await a group; see CHANGES LIST"),
+        Some(groups) => {
+            for group in groups {
                 warn(&format!("its change stream awaits the group {group}"));
             }
         }
     }
     Ok(())
+}
+
+/// The groups that have lost entries to a trim, in words, each with the id to resume after.
+pub(super) fn overtaken(
+    client: &mut Client<'_>,
+    key: &[u8],
+    moved: &Moved,
+) -> Result<Vec<(String, StreamId)>, JournalError> {
+    let named = |(group, after): &(Vec<u8>, _)| (format!("the group {}", printable(group)), *after);
+    let mut groups: Vec<_> = moved.overtaken.iter().map(named).collect();
+    let Some(first) = moved.first_needed else {
+        return Ok(groups);
+    };
+    let after = first.previous().unwrap_or(StreamId::MIN);
+    let awaited = awaited_groups(client, key)?.into_iter().flatten();
+    groups.extend(awaited.map(|group| (format!("the awaited group {group}"), after)));
+    if groups.is_empty() {
+        groups.push(("an awaited group (see CHANGES LIST)".to_owned(), after));
+    }
+    Ok(groups)
+}
+
+/// `None` if the server does not tell. The archiver's user does not need this permission.
+fn awaited_groups(
+    client: &mut Client<'_>,
+    key: &[u8],
+) -> Result<Option<Vec<String>>, JournalError> {
+    match client.ask(key, &[&[b"CHANGES", b"LIST"]], usize::MAX) {
+        Err(JournalError::Refused(_)) => Ok(None),
+        rules => Ok(Some(
+            awaited(Nested(&rules?), client.database, key).unwrap_or_default(),
+        )),
+    }
 }
 
 fn awaited(rules: Nested<'_>, database: u64, key: &[u8]) -> Option<Vec<String>> {

@@ -52,7 +52,7 @@ if moves then
   if current ~= '' then call('XGROUP', 'DELCONSUMER', key, mark, current) end
   if name ~= '' then call('XGROUP', 'CREATECONSUMER', key, mark, name) end
 end
-local reply = {moves and 1 or 0, 0}
+local reply = {moves and 1 or 0, 0, false}
 if trim == 'nothing' then return reply end
 
 local first_kept
@@ -78,11 +78,11 @@ end
 local function trim_before(bound, ...)
   reply[2] = reply[2] + call('XTRIM', key, bound and 'MINID' or 'MAXLEN', bound or 0, ...)
 end
-if trim == 'acknowledged' then
-  -- Only ACKED knows of the groups that a change stream awaits. It visits each entry, so it gets just the first.
-  local second = call('XRANGE', key, '-', '+', 'COUNT', 2)[2]
-  trim_before(lower(first_kept, second and second[1]), 'ACKED')
-  if reply[2] == 0 then return reply end
-end
+-- Only ACKED knows of the groups that a change stream awaits. It visits each entry, so it gets just the first.
+local first, second = unpack(call('XRANGE', key, '-', '+', 'COUNT', 2))
+trim_before(lower(first_kept, second and second[1]), 'ACKED')
+local is_needed = reply[2] == 0
+if is_needed and trim == 'acknowledged' then return reply end
 trim_before(first_kept)
+if is_needed and reply[2] > 0 then reply[3] = first[1] end
 return reply

@@ -96,6 +96,8 @@ pub(super) struct Moved {
     /// Whether this call has moved the mark.
     pub(super) is_first: bool,
     pub(super) trimmed_count: u64,
+    /// The first entry that `Trim::All` has trimmed, if an existing or awaited group still needed it.
+    pub(super) first_needed: Option<StreamId>,
     /// The groups that `Trim::All` has overtaken, each with the id up to which it had finished.
     pub(super) overtaken: Vec<(Vec<u8>, StreamId)>,
 }
@@ -136,6 +138,7 @@ impl Moved {
         Some(Self {
             is_first: items.next()?.count()? == 1,
             trimmed_count: items.next()?.count()?,
+            first_needed: items.next()?.id(),
             overtaken: items.map(overtaken).collect::<Option<_>>()?,
         })
     }
