@@ -32,7 +32,7 @@ def test_newer_keys_are_named_and_deleted_on_request(scene, client):
     other.rpush("list", 1)
     newer = ["acct:b", "transfer", "unrelated", "visits", "list"]
     assert reasons(scene.predicted(*then, "--replace")) == {"acct:a": "replaced"} | dict.fromkeys(newer, "created-since")
-    assert reasons(scene.predicted(*then, "--replace", "--type", "list", "--db", 2, status=1)) == {"list": "created-since"}
+    assert reasons(scene.predicted(*then, "--replace", "--type", "list", "--db", 2)) == {"list": "created-since"}
     assert reasons(scene.predicted(*then, "--exact", "--pattern", "acct:*", status=1)) == {"acct:b": "deleted", "transfer": "undone-once"}
     assert reasons(scene.predicted(*then, "--exact")) == dict.fromkeys(newer[1:], "deleted")
     assert (sorted(client.keys()), other.keys()) == ([b"acct:a", b"feed"], [])
@@ -98,7 +98,7 @@ def test_other_shards_are_named_and_left_alone(scene, start_deployment):
     assert "the keys of shard 2 are not restored" in scene.restore("now", "--before-flush").stdout
     assert reasons(scene.predicted("--to-time", moment, "--exact")) == {"mine": "deleted"}
     assert two.call("KEYS", "*") == ["theirs"]
-    assert "the keys of shard 2 are not restored" in scene.restore(moment, "--pattern", "theirs", status=1).stdout
+    assert "the keys of shard 2 are not restored" in scene.restore(moment, "--pattern", "theirs").stdout
 
 
 def test_the_advice_for_another_shard_names_the_same_moment(scene, start_deployment):
@@ -129,20 +129,20 @@ def test_a_source_of_another_database_is_named_if_it_destroys_keys(scene, client
     assert "ANOTHER DATABASE" in restore("--replace").stdout
     production.mset({"acct:test": 3, "acct:ann": 100})
     mark_time()
-    assert "2 of the server's keys would be" in restore("--exact", "--dry-run", status=1).stdout
-    before = re.search(r"ANOTHER DATABASE.* --exact --to-time (\S+)", restore("--exact", status=1).stdout)[1]
+    assert "2 of the server's keys would be" in restore("--exact", "--dry-run").stdout
+    before = re.search(r"ANOTHER DATABASE.* --exact --to-time (\S+)", restore("--exact").stdout)[1]
     assert "WARNING" not in scene.restore(before, "--exact").stdout
     assert production.mget("acct:test", "acct:ann") == [b"3", b"100"]
 
 
-def test_a_restore_that_undoes_nothing_does_not_pass(scene, client):
+def test_a_restore_that_undoes_nothing_says_so(scene, client):
     client.set("a", 100)
     moment = mark_time()
     client.set("a", 0)
     for options in [], ["--replace"], ["--exact"]:
         assert "undoes NO mistake" in scene.predicted(*options, status=1)["warnings"][0]
-    assert "1 of them DIFFER" in scene.restore(moment, status=1).stdout
-    assert "names another database" in scene.restore(moment, url=f"{scene.url}/5", status=1).stdout
+    assert "1 of them DIFFER" in scene.restore(moment).stdout
+    assert "names another database" in scene.restore(moment, url=f"{scene.url}/5").stdout
     doctor.run("restore", scene.directory, "--db", 0, "--into", f"{scene.url}/5")
     for options in ["--replace"], ["--replace"], []:
         scene.restore(moment, *options)

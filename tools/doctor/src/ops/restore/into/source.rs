@@ -1,12 +1,12 @@
 //! Warns if a restore has probably read the wrong source: another database, or the server's own
 //! newest state.
 //!
-//! Neither is refused. Keys are also copied between databases on purpose, and a server that was
-//! restored from the source cannot always tell.
+//! Another database is no error: keys are also copied between databases on purpose, and a server
+//! that was restored from the source cannot always tell.
 
 use holdfast_engine::slots::SlotMap;
 
-use super::restorer::{OnSurplus, Restorer};
+use super::restorer::Restorer;
 use crate::base::clock::utc_text;
 use crate::base::report::shown_path;
 use crate::inputs::journal::owner::Group;
@@ -31,8 +31,8 @@ pub(super) fn warn(state: &Rebuilt<'_>, restorer: &mut Restorer<'_>, untouched_m
     } = restorer;
     let destroyed = tally.destroyed_count();
     let is_in_place = plan.endpoint.address().database.is_none() || !plan.changes_database;
-    let may_be_current = plan.is_newest_state
-        && (tally.restored + destroyed == 0 || is_in_place && state.timeline.is_live());
+    let is_current = is_in_place && state.timeline.is_live();
+    let may_be_current = plan.is_newest_state && (tally.restored + destroyed == 0 || is_current);
     if tally.stopped.is_some() || (destroyed == 0 && !may_be_current) {
         return;
     }
@@ -54,15 +54,13 @@ pub(super) fn warn(state: &Rebuilt<'_>, restorer: &mut Restorer<'_>, untouched_m
                 "{source} is from ANOTHER DATABASE than {server}, unless that server was restored from it; \
                  {destroyed} of the server's keys {outcome}"
             ));
-            // `--replace` is also the way to copy keys from another database.
-            tally.is_doubtful |= plan.on_surplus == Some(OnSurplus::Delete);
         }
         Relation::Own if may_be_current => {
             tally.warnings.push(format!(
                 "this undoes NO mistake, because it restores the newest state of {source}, which is that of {server} itself; \
                  choose a moment with --to-time, --to-index or --before-flush"
             ));
-            tally.is_doubtful = true;
+            tally.is_pointless = is_current;
         }
         _ => {}
     }

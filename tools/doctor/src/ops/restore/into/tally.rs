@@ -79,9 +79,9 @@ pub(crate) struct Tally {
     /// How many keys had another value before they were overwritten, or may have.
     #[serde(skip)]
     pub(crate) overwritten: u64,
-    /// Whether a warning says that the source was probably the wrong one.
+    /// Whether a server has got its own current state.
     #[serde(skip)]
-    pub(crate) is_doubtful: bool,
+    pub(crate) is_pointless: bool,
     #[serde(skip)]
     pub(crate) warnings: Vec<String>,
 }
@@ -148,7 +148,7 @@ impl Tally {
         let wrong = self.refused + self.unrepaired + self.written_meanwhile + self.lost_groups;
         match (&self.stopped, wrong + lost + self.surplus.once_records) {
             (Some(_), _) => Outcome::NothingDone,
-            (None, 0) if !self.is_doubtful && !self.has_undone_nothing() => Outcome::Good,
+            (None, 0) if !self.is_pointless => Outcome::Good,
             (None, _) => Outcome::Damaged,
         }
     }
