@@ -5,13 +5,16 @@
 //! | file | what |
 //! |---|---|
 //! | `reader` | commands and timestamps of one file, and how it ends |
+//! | `cut` | tells a truncated last argument from a damaged length |
 //! | `writer` | writes commands and timestamps |
 //! | `manifest` | the file list of a multi-part AOF (Redis 7.0 and later) |
 
+mod cut;
 mod manifest;
 mod reader;
 mod writer;
 
+pub use cut::commands_after_cut;
 pub use manifest::{Manifest, ManifestError, ManifestFile};
 pub use reader::{AofReader, AofStart, AofStep, AofTail, open};
 pub use writer::AofWriter;

@@ -541,8 +541,9 @@ impl Reader<'_> {
                 AofStep::Timestamp(_) | AofStep::Annotation => {}
                 AofStep::End(AofTail::Clean) => return Ok(()),
                 AofStep::End(AofTail::Torn) if position == Position::Last => {
-                    let valid_bytes = commands.valid_through();
-                    warn!(path = %path.display(), valid_bytes, "import file is truncated; ignoring its incomplete tail");
+                    let (valid_bytes, ignored_bytes) =
+                        (commands.valid_through(), commands.torn_bytes());
+                    warn!(path = %path.display(), valid_bytes, ignored_bytes, "import file is truncated; ignoring its incomplete tail");
                     return Ok(());
                 }
                 AofStep::End(AofTail::Torn) => return Err(SourceError::Torn(path.to_owned())),

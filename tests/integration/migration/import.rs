@@ -153,6 +153,15 @@ fn flush_erases_nothing_for_a_source_that_cannot_be_loaded() {
             ]),
             "without its EXEC",
         ),
+        (
+            [
+                &aof(&["SET a 1"])[..],
+                b"*3\r\n$3\r\nSET\r\n$1\r\nb\r\n$90\r\n0123456789\r\n",
+                &aof(&["SET c 1"]),
+            ]
+            .concat(),
+            "over later commands",
+        ),
         (rdb(&[b"\x30\x01k\x00"]), "newer server"),
         (rdb(&[KEY, KEY]), "BUSYKEY"),
         (rdb(&[KEY, ARRAY]), "an array"),

@@ -6,6 +6,7 @@
 
 use std::io::Read;
 
+use super::cut::commands_after_cut;
 use crate::error::FormatError;
 use crate::integer::parse_i64;
 use crate::rdb::{Input, RdbReader};
@@ -16,6 +17,7 @@ const HEADER_BYTES_MAX: usize = 24;
 const ANNOTATION_BYTES_MAX: usize = 1024;
 /// A server that crashes inside a transaction may leave its MULTI, and append behind it.
 const HIDDEN_WRITES: &str = "later writes follow a transaction without its EXEC";
+const DAMAGED_LENGTH: &str = "a length that points past the end of the file, over later commands";
 
 /// How a file begins.
 #[derive(Debug)]
@@ -78,6 +80,8 @@ pub struct AofReader<R> {
     /// a start.
     restarted_after: Option<u64>,
     valid_through: u64,
+    /// The length of the file, once it has ended inside a command or a transaction.
+    torn_at: u64,
 }
 
 impl<R: Read> AofReader<R> {
@@ -104,6 +108,7 @@ impl<R: Read> AofReader<R> {
             queued: None,
             selected: None,
             restarted_after: None,
+            torn_at: 0,
         }
     }
 
@@ -115,7 +120,7 @@ impl<R: Read> AofReader<R> {
         if self.input.at_end()? {
             return match (self.queued, self.restarted_after) {
                 (None, _) => Ok(AofStep::End(AofTail::Clean)),
-                (_, None) => Ok(AofStep::End(AofTail::Torn)),
+                (_, None) => Ok(self.end_torn(self.input.position())),
                 (_, Some(_)) => Err(self.input.corrupt(HIDDEN_WRITES)),
             };
         }
@@ -129,7 +134,7 @@ impl<R: Read> AofReader<R> {
                 Err(self.input.corrupt(HIDDEN_WRITES))
             }
             // EOF inside a command is a torn write, not corruption: any crash can cause it.
-            Err(FormatError::Truncated { .. }) => Ok(AofStep::End(AofTail::Torn)),
+            Err(FormatError::Truncated { at }) => Ok(self.end_torn(at)),
             Err(error) => Err(error),
             Ok(step) => {
                 if step == AofStep::Command {
@@ -171,6 +176,17 @@ impl<R: Read> AofReader<R> {
         self.valid_through
     }
 
+    /// The size of the incomplete command or transaction, after [`AofTail::Torn`].
+    #[must_use]
+    pub fn torn_bytes(&self) -> u64 {
+        self.torn_at.saturating_sub(self.valid_through)
+    }
+
+    fn end_torn(&mut self, at: u64) -> AofStep {
+        self.torn_at = at;
+        AofStep::End(AofTail::Torn)
+    }
+
     fn read_command(&mut self) -> Result<AofStep, FormatError> {
         self.text.clear();
         self.ends.clear();
@@ -183,7 +199,7 @@ impl<R: Read> AofReader<R> {
                 return Err(self.input.corrupt("an argument without its length"));
             }
             let length = self.read_number("a bad length of an argument")?;
-            self.input.append(length, &mut self.text)?;
+            self.read_argument(length)?;
             if self.input.array()? != *b"\r\n" {
                 return Err(self
                     .input
@@ -192,6 +208,18 @@ impl<R: Read> AofReader<R> {
             self.ends.push(self.text.len());
         }
         Ok(AofStep::Command)
+    }
+
+    fn read_argument(&mut self, length: u64) -> Result<(), FormatError> {
+        let (at, start) = (self.input.position(), self.text.len());
+        let read = self.input.append(length, &mut self.text);
+        if let Err(FormatError::Truncated { .. }) = read
+            && commands_after_cut(self.text.get(start..).unwrap_or_default(), length).is_some()
+        {
+            let what = DAMAGED_LENGTH;
+            return Err(FormatError::Corrupt { at, what });
+        }
+        read
     }
 
     fn read_annotation(&mut self) -> Result<AofStep, FormatError> {
@@ -235,6 +263,10 @@ impl<R: Read> AofReader<R> {
             name.eq_ignore_ascii_case(b"multi"),
             name.eq_ignore_ascii_case(b"exec"),
         );
+        // Otherwise all later commands would pass for the rest of a torn transaction.
+        if self.queued.is_some() && self.ends.len() == 1 && is_damaged_exec(name) {
+            return Err(self.input.corrupt("a damaged EXEC"));
+        }
         if name.eq_ignore_ascii_case(b"select") {
             let database = self.arguments().nth(1).and_then(parse_i64);
             if std::mem::replace(&mut self.selected, database) == database {
@@ -250,4 +282,10 @@ impl<R: Read> AofReader<R> {
         }
         Ok(())
     }
+}
+
+fn is_damaged_exec(name: &[u8]) -> bool {
+    let pairs = name.iter().zip(b"exec");
+    let wrong = pairs.filter(|(one, other)| !one.eq_ignore_ascii_case(other));
+    name.len() == b"exec".len() && wrong.count() == 1
 }

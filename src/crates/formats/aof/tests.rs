@@ -117,6 +117,18 @@ fn the_valid_prefix_of_a_truncated_file_has_only_whole_commands_and_transactions
 }
 
 #[test]
+fn the_bytes_of_a_torn_tail_are_counted() {
+    let file = b"*1\r\n$4\r\nPING\r\n*1\r\n$5\r\nMULTI\r\n*2\r\n$3\r\nDEL\r\n$2\r\nab\r\n";
+    for cut in 14..=file.len() {
+        let Ok(AofStart::Commands(mut reader)) = open(&file[..cut], None) else {
+            panic!("no preamble");
+        };
+        while reader.next_step().expect("a cut is no damage") == AofStep::Command {}
+        assert_eq!(usize::try_from(reader.torn_bytes()), Ok(cut - 14));
+    }
+}
+
+#[test]
 fn malformed_commands_are_reported_as_corrupt() {
     for bytes in [
         &b"PING\r\n"[..],
@@ -132,6 +144,8 @@ fn malformed_commands_are_reported_as_corrupt() {
         b"*1\r\n$4\r\nEXEC\r\n",
         b"*1\r\n$5\r\nMULTI\r\n*1\r\n$5\r\nmulti\r\n",
         b"\0\0\0\0",
+        b"*1\r\n$5\r\nMULTI\r\n*1\r\n$4\r\nEXEX\r\n*1\r\n$4\r\nPING\r\n",
+        b"*2\r\n$3\r\nDEL\r\n$90\r\n0123456789\r\n*1\r\n$4\r\nPING\r\n",
     ] {
         let (_, end, _) = read_all(bytes);
         assert!(

@@ -6,6 +6,7 @@
 
 use std::ops::Range;
 
+use holdfast_formats::aof::commands_after_cut;
 use memchr::memchr_iter;
 
 use super::command_names;
@@ -13,9 +14,6 @@ use super::item::{Fault, FaultKind, Item, count_at, item_at, word_header_at};
 
 /// The number of consecutive valid commands needed to resume after damage.
 const CHAIN_COMMANDS: usize = 2;
-/// The number needed if the damaged command extends past the end of the file. That is usually a
-/// real truncation, and the remaining bytes are a value that may resemble a few commands.
-const CHAIN_COMMANDS_AFTER_CUT: usize = 64;
 
 /// A contiguous range of a file.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -91,7 +89,10 @@ impl<'a> Scan<'a> {
             }
             Err(fault) => {
                 let words = std::mem::take(&mut self.words);
-                self.at = self.behind(start, fault);
+                self.at = match fault.kind {
+                    FaultKind::Cut => self.behind_cut(start, &words),
+                    _ => self.behind(start),
+                };
                 Some(Piece::Damage(Damage {
                     range: start..self.at,
                     fault,
@@ -102,12 +103,8 @@ impl<'a> Scan<'a> {
     }
 
     /// The offset at which to resume after damage that begins at `start`.
-    fn behind(&mut self, start: usize, fault: Fault) -> usize {
-        let (wanted, wanted_by_frame) = match fault.kind {
-            FaultKind::Cut => (CHAIN_COMMANDS_AFTER_CUT, CHAIN_COMMANDS_AFTER_CUT),
-            _ => (CHAIN_COMMANDS, 1),
-        };
-        if let Some(end) = self.end_by_frame(start, wanted_by_frame) {
+    fn behind(&self, start: usize) -> usize {
+        if let Some(end) = self.end_by_frame(start) {
             return end;
         }
         let from = start.saturating_add(1);
@@ -115,8 +112,20 @@ impl<'a> Scan<'a> {
         let mut candidates = memchr_iter(b'*', rest).map(|offset| from.saturating_add(offset));
         let mut words = Vec::new();
         candidates
-            .find(|&at| self.is_chain(at, wanted, &mut words))
+            .find(|&at| self.is_chain(at, CHAIN_COMMANDS, &mut words))
             .unwrap_or(self.bytes.len())
+    }
+
+    /// Like `behind`, if the file ends within the command at `start`, after its arguments `words`.
+    fn behind_cut(&self, start: usize, words: &[Range<usize>]) -> usize {
+        let later = || {
+            let (_, first) = count_at(self.bytes, start).ok()?;
+            let header = words.last().map_or(first, |it| it.end.saturating_add(2));
+            let word = word_header_at(self.bytes, header).ok()?;
+            let offset = commands_after_cut(self.bytes.get(word.start..)?, word.len() as u64)?;
+            Some(word.start.saturating_add(offset))
+        };
+        later().unwrap_or(self.bytes.len())
     }
 
     /// Whether a run of valid commands begins anywhere.
@@ -152,9 +161,9 @@ impl<'a> Scan<'a> {
     }
 
     /// Finds the end of a command with a single fault: in its first byte, or in one argument's
-    /// header, length or terminator. The rest of its framing must be valid, and `wanted` known
-    /// commands or the end of the file must follow.
-    fn end_by_frame(&self, start: usize, wanted: usize) -> Option<usize> {
+    /// header, length or terminator. The rest of its framing must be valid, and a known
+    /// command or the end of the file must follow.
+    fn end_by_frame(&self, start: usize) -> Option<usize> {
         let (count, mut at) = count_at(self.bytes, start).ok()?;
         let mut faults = usize::from(self.bytes.get(start) != Some(&b'*'));
         for left in (0..count).rev() {
@@ -177,7 +186,7 @@ impl<'a> Scan<'a> {
             };
         }
         let mut words = Vec::new();
-        (at == self.bytes.len() || self.is_chain(at, wanted, &mut words)).then_some(at)
+        (at == self.bytes.len() || self.is_chain(at, 1, &mut words)).then_some(at)
     }
 
     /// Finds the next header after a CR LF: an argument header if `left` is nonzero, otherwise a
@@ -282,6 +291,27 @@ mod tests {
         let (commands, lost) = pieces(cut);
         assert_eq!(commands.first().map(String::as_str), Some("SET b 2"));
         assert_eq!(lost.len(), 1, "{commands:?}");
+    }
+
+    #[test]
+    fn the_scan_and_an_import_agree_on_what_is_a_torn_tail() {
+        use holdfast_formats::aof::{AofStart, AofStep, open};
+        let set = command(&["SET", "b", "2"]);
+        let text = command(&["SET", "a", &"x".repeat(1000)]).replacen("$1000", "$9000", 1);
+        let protocol = command(&["SET", "a", &set.repeat(100)]);
+        let mixed = command(&["SET", "a", &format!("text {}", set.repeat(70))]);
+        for file in [text + &set.repeat(3), protocol, mixed] {
+            for bytes in (1..file.len()).map(|cut| &file.as_bytes()[..cut]) {
+                let Some(Piece::Damage(damage)) = Scan::new(bytes, 0).next_piece() else {
+                    panic!("the first command is incomplete");
+                };
+                let Ok(AofStart::Commands(mut reader)) = open(bytes, None) else {
+                    panic!("no preamble");
+                };
+                let is_imported = matches!(reader.next_step(), Ok(AofStep::End(_)));
+                assert_eq!(damage.is_cut_tail(bytes), is_imported, "{}", bytes.len());
+            }
+        }
     }
 
     #[test]
