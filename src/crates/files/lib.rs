@@ -31,7 +31,7 @@ pub use backup_status::BackupStatus;
 pub use cause::Cause;
 pub use dumps::{dumps_in, for_each_leading_field, is_shard_file, leading_fields, shard_file_name};
 pub use error::FilesError;
-pub use locate::{Located, locate};
+pub use locate::{Located, has_data, locate};
 pub use mounts::refuse_unmounted;
 pub use only_part::OnlyPart;
 pub use open::{Decoding, Opened, has_valid_checksum, open};

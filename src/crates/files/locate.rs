@@ -201,7 +201,8 @@ fn doubt(data: &DataSet, rival: &Path) -> Result<Option<String>, FilesError> {
 }
 
 /// Whether a file has a key, a library or a command, or cannot be read far enough to tell.
-pub(crate) fn has_data(path: &Path) -> bool {
+#[must_use]
+pub fn has_data(path: &Path) -> bool {
     Beginning::of(path).has_data()
 }
 

@@ -48,6 +48,19 @@ def test_a_repair_after_a_torn_transfer_starts_with_the_later_writes(files, peer
             assert connect(server).mget("a", "b", "later") == [b"99", b"1", b"yes"]
 
 
+@each_peer
+def test_a_server_starts_although_a_library_uses_valkeys_names(files, peer):
+    code = b"#!lua name=l\nserver.register_function('f',function()end)"
+    dump = files / "dump.rdb"
+    dump.write_bytes(with_checksum(b"REDIS0011\xf5" + bytes([len(code)]) + code + b"\x00\x01a\x011\xff"))
+    is_kept = peer.name.startswith("valkey")
+    for verb in ("convert", "repair"):
+        doctor.run(verb, dump, "--for", peer.name, "--output", files / verb, status=0 if is_kept else 1)
+        with peer.server(directory=files / verb, mode="durable") as server:
+            assert connect(server).get("a") == b"1"
+            assert len(connect(server).function_list()) == is_kept
+
+
 def test_hash_templates_are_imported(server, files):
     file = files / "newer.aof"
     file.write_bytes(NEWER_IMAGE + NEWER_COMMAND)

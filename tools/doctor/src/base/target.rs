@@ -43,6 +43,10 @@ impl Target {
         Self::Valkey9,
     ];
 
+    pub(crate) const fn is_redis(self) -> bool {
+        !matches!(self, Self::Valkey8 | Self::Valkey9 | Self::Holdfast)
+    }
+
     /// Its name.
     #[must_use]
     pub fn name(self) -> &'static str {

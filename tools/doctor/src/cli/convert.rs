@@ -16,7 +16,7 @@ use crate::base::stdio::{note, print};
 use crate::base::text_options::TextOptions;
 use crate::encode::format::Form;
 use crate::encode::loss_text;
-use crate::ops::convert::{Conversion, Converted, TtlChange};
+use crate::ops::convert::{Changes, Conversion, Converted, TtlChange};
 use crate::ops::selection::{Selection, is_standard_output};
 
 const EXAMPLES: &str = "\
@@ -70,13 +70,21 @@ pub(crate) fn run(
         bound: arguments.bound,
         interrupt,
     };
-    let convert = |output: &Path| write(conversion, arguments.text, arguments.ttls, output);
+    let changes = Changes {
+        ttls: arguments.ttls,
+        target: arguments.server.map(Server::target),
+    };
+    let convert = |output: &Path| write(conversion, arguments.text, changes, output);
     let Some(server) = arguments.server else {
         return convert(&arguments.output);
     };
     let outcome = server.write_folder(&arguments.output, interrupt, convert)?;
     if OnlyPart::of(&arguments.input).is_none() {
-        print(&next_step::start(server, &arguments.output))?;
+        print(&next_step::start(
+            server,
+            &arguments.input,
+            &arguments.output,
+        ))?;
     }
     Ok(outcome)
 }
@@ -85,15 +93,15 @@ pub(crate) fn run(
 pub(super) fn write(
     conversion: Conversion<'_>,
     text: TextOptions,
-    ttls: TtlChange,
+    changes: Changes,
     output: &Path,
 ) -> Result<Outcome, DoctorError> {
     let converted = if is_standard_output(output) {
         let stream = BufWriter::new(io::stdout().lock());
         let name = Path::new("standard output");
-        conversion.to_stream_with(text, ttls, stream, name)?.1
+        conversion.to_stream_with(text, changes, stream, name)?.1
     } else {
-        conversion.to_file_with(text, ttls, output)?
+        conversion.to_file_with(text, changes, output)?
     };
     Ok(say(&converted))
 }

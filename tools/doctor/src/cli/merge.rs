@@ -13,7 +13,7 @@ use crate::base::report::shown_path;
 use crate::base::stdio::note;
 use crate::base::text_options::TextOptions;
 use crate::encode::format::Form;
-use crate::ops::convert::{Conversion, Division, TtlChange};
+use crate::ops::convert::{Changes, Conversion, Division};
 use crate::ops::selection::Selection;
 
 const MERGE_EXAMPLES: &str = "\
@@ -103,7 +103,7 @@ pub(crate) fn merge(
     write(
         conversion,
         arguments.text,
-        TtlChange::default(),
+        Changes::default(),
         &arguments.output,
     )
 }

@@ -8,11 +8,11 @@ use clap::ValueEnum as _;
 use holdfast_files::OnlyPart;
 use holdfast_formats::parse_i64;
 
-use super::server_folder::Server;
+use super::server_folder::{AOF, Server};
 use crate::base::clock::now_ms;
 use crate::base::error::DoctorError;
 use crate::base::os_memory::FileBytes;
-use crate::base::report::{KeyCounts, Report, Severity, shown_path};
+use crate::base::report::{KeyCounts, Report, Severity, printable, shown_path};
 use crate::base::shell::quoted;
 use crate::base::target::{Action, Verdict};
 use crate::encode::format::Form;
@@ -32,12 +32,39 @@ pub(super) fn after_rebuild(output: &Path) -> String {
     )
 }
 
-/// The command that starts a server on the directory that was written for it.
-pub(super) fn start(server: Server, folder: &Path) -> String {
+/// The command that starts a server on the directory that was written for it from `input`.
+pub(super) fn start(server: Server, input: &Path, folder: &Path) -> String {
     let (program, folder) = (server.program(), quoted(folder, ""));
+    let layout = Layout::of(input).ok().filter(Layout::is_multi_part);
+    let own = match layout.filter(|it| it.prefix != AOF.as_bytes()) {
+        Some(layout) => format!(", such as the input's `{}`", printable(&layout.prefix)),
+        None => String::new(),
+    };
     format!(
-        "to start the server, as the directory's owner:\n{RUN}{program} --dir {folder} --appendonly yes\n"
+        "the files have the default names, so a server starts empty with another dbfilename, \
+         appenddirname or appendfilename{own}\n\
+         to start the server, as the directory's owner:\n{RUN}{program} --dir {folder} --appendonly yes\n"
     )
+}
+
+/// What to do if it is a guess which append-only files of `place` belong together.
+pub(super) fn after_guess(place: &Path, omitted: &[PathBuf]) -> String {
+    let mut text =
+        "it is not certain which of these files belong together, so writes may be missing or \
+                    applied twice; check the keys before you use the output, and keep the input\n"
+            .to_owned();
+    if !omitted.is_empty() {
+        let files: Vec<String> = omitted.iter().map(|file| quoted(file, "")).collect();
+        let [other, repaired] = [".other", ".other.repaired"].map(|it| quoted(&named(place), it));
+        text += &format!(
+            "a server that starts without its manifest begins a second history. To recover the files \
+             that are left out, for `diff` or `merge` with the output:\n  \
+             mkdir {other} && cp -p {} {other}\n  \
+             holdfast-doctor repair {other} --output {repaired} --past-damage\n",
+            files.join(" ")
+        );
+    }
+    text
 }
 
 /// The optional command that gets a server running on an intact RDB file or append-only file.

@@ -24,6 +24,7 @@ use crate::inputs::log::Origin;
 use crate::inputs::open::Input;
 use crate::inputs::payload::Undone;
 use crate::inputs::rdb::{self, Method, RepairPaths, RepairReport};
+use crate::ops::convert::Changes;
 use crate::ops::restore::{self, OnDamage, Until};
 use serde::Serialize;
 
@@ -115,7 +116,7 @@ fn repair_for(
     })?;
     let next = match output.exists() {
         true if part.is_some() => String::new(),
-        true => next_step::start(server, output),
+        true => next_step::start(server, &arguments.input, output),
         false => "no key is good, so no directory was written; --keep-suspects includes the suspect ones\n".to_owned(),
     };
     let lacks_writes = part.is_some_and(|part| part.folder.is_some());
@@ -175,7 +176,13 @@ fn repair(
     let (repaired, next) =
         repair(&input, arguments, &paths, interrupt).map_err(|error| input.rename(error))?;
     let converted = match staged {
-        Some(staged) => staged.finish(arguments.bound, interrupt)?,
+        Some(staged) => {
+            let changes = Changes {
+                target: arguments.server.map(Server::target),
+                ..Changes::default()
+            };
+            staged.finish(changes, arguments.bound, interrupt)?
+        }
         None => Outcome::Good,
     };
     let outcome = match repaired {
@@ -325,21 +332,29 @@ fn repair_aof(
         write_report(path, &repair)?;
     }
     print(&repair.to_text())?;
-    let next = match &paths.output {
-        Some(output)
-            if is_replaced(input, arguments) && repair.outcome() != Outcome::Unsupported =>
-        {
-            match repair.has_loss() {
-                true => next_step::after_loss(
-                    &place,
-                    output,
-                    repair.report.keys,
-                    repair.usable_keys(&place),
-                )?,
-                false => next_step::put_in_place(&place, output),
-            }
+    if repair.is_guess {
+        // Printed here, because `--for` replaces the next step.
+        print(&next_step::after_guess(&place, &repair.omitted_files))?;
+        return Ok((repair.outcome(), String::new()));
+    }
+    let is_usable = is_replaced(input, arguments) && repair.outcome() != Outcome::Unsupported;
+    let KeyCounts { good, suspect, .. } = repair.report.keys;
+    let next = match paths.output.as_ref().filter(|_| is_usable) {
+        None => String::new(),
+        Some(_) if repair.missed_end.is_some() => {
+            "the output is not the requested state, so do not replace the input with it\n"
+                .to_owned()
         }
-        _ => String::new(),
+        Some(output) if repair.has_loss() => next_step::after_loss(
+            &place,
+            output,
+            repair.report.keys,
+            repair.usable_keys(&place),
+        )?,
+        Some(_) if good + suspect == 0 && repair.commands_left_out > 0 => {
+            "the output has no keys, so do not replace the input with it\n".to_owned()
+        }
+        Some(output) => next_step::put_in_place(&place, output),
     };
     Ok((repair.outcome(), next))
 }

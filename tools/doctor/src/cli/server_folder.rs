@@ -23,7 +23,7 @@ use crate::ops::selection::is_standard_output;
 
 /// The default names of the servers.
 const AOF_FOLDER: &str = "appendonlydir";
-const AOF: &str = "appendonly.aof";
+pub(super) const AOF: &str = "appendonly.aof";
 
 /// A server to write a directory for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -81,6 +81,17 @@ impl Server {
         }
     }
 
+    pub(super) const fn target(self) -> Target {
+        match self {
+            Self::Redis6_2 => Target::Redis6_2,
+            Self::Redis7_0 => Target::Redis7_0,
+            Self::Redis7_2 => Target::Redis7_2,
+            Self::Redis7_4 | Self::Redis8_8 => Target::Redis8,
+            Self::Valkey8 => Target::Valkey8,
+            Self::Valkey9 => Target::Valkey9,
+        }
+    }
+
     pub(super) const fn program(self) -> &'static str {
         match self {
             Self::Valkey8 | Self::Valkey9 => "valkey-server",
@@ -116,14 +127,7 @@ impl Server {
     }
 
     fn warn_if_refused(self, dump: &Path, interrupt: &Interrupt) -> Result<(), DoctorError> {
-        let target = match self {
-            Self::Redis6_2 => Target::Redis6_2,
-            Self::Redis7_0 => Target::Redis7_0,
-            Self::Redis7_2 => Target::Redis7_2,
-            Self::Redis7_4 | Self::Redis8_8 => Target::Redis8,
-            Self::Valkey8 => Target::Valkey8,
-            Self::Valkey9 => Target::Valkey9,
-        };
+        let target = self.target();
         for verdict in rdb::check(dump, interrupt)?.verdicts {
             if let (true, Action::Refuses { reason }) = (verdict.target == target, verdict.action) {
                 note(&format!(

@@ -16,7 +16,7 @@ use crate::base::progress::Interrupt;
 use crate::base::text_options::TextOptions;
 use crate::encode::format::Form;
 use crate::inputs::rdb::RepairPaths;
-use crate::ops::convert::{Conversion, TtlChange};
+use crate::ops::convert::{Changes, Conversion};
 use crate::ops::selection::Selection;
 
 /// Repaired files that are to be converted.
@@ -70,6 +70,7 @@ impl Staged {
     /// If something cannot be read or written.
     pub(super) fn finish(
         self,
+        changes: Changes,
         bound: MemoryBound,
         interrupt: &Interrupt,
     ) -> Result<Outcome, DoctorError> {
@@ -94,8 +95,7 @@ impl Staged {
                 bound,
                 interrupt,
             };
-            if write(conversion, TextOptions::default(), TtlChange::default(), to)? != Outcome::Good
-            {
+            if write(conversion, TextOptions::default(), changes, to)? != Outcome::Good {
                 outcome = Outcome::Damaged;
             }
         }

@@ -17,6 +17,7 @@ use serde::Serialize;
 use super::commands::{commands_of, has_pending_beyond_end};
 use super::rdb_value::Loss;
 use super::{csv, json, rdb_value};
+use crate::base::clock::now_ms;
 use crate::base::report::printable;
 use crate::base::stdio::note;
 use crate::base::text_options::TextOptions;
@@ -154,8 +155,9 @@ impl<W: Write> FormWriter<W> {
         let stream = match (form.version(), form) {
             (Some(version), _) => {
                 let mut writer = RdbWriter::for_version(stream, Compression::Lzf, version)?;
-                // Informational only.
+                // An import asks how old its source is, and a copy has a new modification time.
                 writer.aux(b"created-by", b"holdfast-doctor")?;
+                writer.aux(b"ctime", (now_ms() / 1000).to_string().as_bytes())?;
                 Stream::Rdb(writer, version)
             }
             (None, Form::Aof | Form::Resp) => Stream::Commands(AofWriter::new(stream)),

@@ -3,6 +3,7 @@
 //! | file | job |
 //! |---|---|
 //! | `layout` | finds the files that make up the data set |
+//! | `choice` | chooses those that belong together, where the manifest does not say |
 //! | `sections` | decides where a file's image ends and its commands begin |
 //! | `line_ends`, `mend` | restore converted line ends, and repair a damaged image |
 //! | `item`, `scan` | parse a file into commands and damaged ranges |
@@ -14,15 +15,18 @@
 //! | `defrag` | keeps a replay's resident memory near the size of its keys |
 //! | `loader`, `server_behavior` | predict what each server would load |
 //! | `file`, `plan`, `suspect_keys`, `salvage` | decide what to keep, and track which keys the damage affects |
+//! | `ends` | finds where damage, `--before-flush` or `--until` ends the output |
 //! | `gaps` | infers what lost commands may have done |
 //! | `torn` | finds the writes behind a torn transaction |
 //! | `check`, `inspect`, `show`, `repair` | the subcommands |
 
 pub mod build;
 mod check;
+mod choice;
 mod command_filter;
 pub(crate) mod command_names;
 mod defrag;
+mod ends;
 mod file;
 mod gaps;
 mod inspect;

@@ -57,7 +57,7 @@ pub use contents::contents;
 pub(crate) use digest::{FirstBytes, Hashes, hash_of};
 pub use inspect::{Summary, list_keys, summarise};
 pub(crate) use key_names::for_each_name;
-pub(crate) use library::checked_record;
+pub(crate) use library::{VALKEY_LIBRARY, checked_record, needs_valkey};
 pub(crate) use name_hashes::{HASHES_BYTES_MAX, NameHashes};
 pub(crate) use output::read_back_and_finish;
 pub(crate) use repair::repair_in;

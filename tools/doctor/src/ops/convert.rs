@@ -17,6 +17,8 @@ use crate::base::error::DoctorError;
 use crate::base::memory_bound::MemoryBound;
 use crate::base::output_file::OutputFile;
 use crate::base::progress::{Interrupt, Progress};
+use crate::base::report::printable;
+use crate::base::target::Target;
 use crate::base::text_options::{JsonOptions, TextOptions};
 use crate::encode::format::{Form, FormWriter, Losses};
 use crate::encode::{json, time_series};
@@ -46,6 +48,30 @@ pub struct Converted {
     pub losses: Losses,
 }
 
+/// What a conversion changes besides the format.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Changes {
+    pub(crate) ttls: TtlChange,
+    /// The server that must start from the output. Libraries that it cannot load are left out.
+    pub(crate) target: Option<Target>,
+}
+
+impl Changes {
+    /// Replaces a library that the target cannot load by a note of its loss.
+    fn loadable(self, item: Item) -> Item {
+        match item {
+            Item::Function(source)
+                if self.target.is_some_and(Target::is_redis) && rdb::needs_valkey(&source) =>
+            {
+                let header = source.split(|byte| *byte == b'\n').next();
+                let header = printable(header.unwrap_or_default());
+                Item::Note(format!("`{header}`, {}", rdb::VALKEY_LIBRARY))
+            }
+            item => item,
+        }
+    }
+}
+
 /// The inputs and options of a conversion, independent of its destination.
 #[derive(Clone, Copy, Debug)]
 pub struct Conversion<'c> {
@@ -67,17 +93,17 @@ impl Conversion<'_> {
     /// # Errors
     /// If an input is damaged or cannot be read, or the output cannot be written.
     pub fn to_file(&self, output: &Path) -> Result<Converted, DoctorError> {
-        self.to_file_with(TextOptions::default(), TtlChange::default(), output)
+        self.to_file_with(TextOptions::default(), Changes::default(), output)
     }
 
     pub(crate) fn to_file_with(
         self,
         text: TextOptions,
-        ttls: TtlChange,
+        changes: Changes,
         output: &Path,
     ) -> Result<Converted, DoctorError> {
         let write = |note: KeyObserver<'_>| {
-            self.write(text, ttls, OutputFile::create(output)?, output, note)
+            self.write(text, changes, OutputFile::create(output)?, output, note)
         };
         let written = match self.inputs {
             _ if self.is_built()? => Some(write(&mut |_| Ok(Occurrence::New))?),
@@ -105,13 +131,13 @@ impl Conversion<'_> {
         stream: W,
         name: &Path,
     ) -> Result<(W, Converted), DoctorError> {
-        self.to_stream_with(TextOptions::default(), TtlChange::default(), stream, name)
+        self.to_stream_with(TextOptions::default(), Changes::default(), stream, name)
     }
 
     pub(crate) fn to_stream_with<W: Write>(
         self,
         text: TextOptions,
-        ttls: TtlChange,
+        changes: Changes,
         stream: W,
         name: &Path,
     ) -> Result<(W, Converted), DoctorError> {
@@ -120,7 +146,7 @@ impl Conversion<'_> {
             true => &mut |_| Ok(Occurrence::New),
             false => &mut |key| names.note(key),
         };
-        self.write(text, ttls, stream, name, note)
+        self.write(text, changes, stream, name, note)
     }
 
     /// Whether a cheap check shows that no key occurs twice.
@@ -145,7 +171,7 @@ impl Conversion<'_> {
     fn write<W: Write>(
         &self,
         text: TextOptions,
-        ttls: TtlChange,
+        changes: Changes,
         stream: W,
         name: &Path,
         note: KeyObserver<'_>,
@@ -164,11 +190,14 @@ impl Conversion<'_> {
                         Item::Key(key) if !self.selection.wants(key) => return Ok(()),
                         Item::Key(key) => note(key)?,
                         _ => {
-                            return state.merge(item).write(&mut writer).map_err(failed());
+                            return state
+                                .merge(changes.loadable(item))
+                                .write(&mut writer)
+                                .map_err(failed());
                         }
                     };
                     time_series::for_redis(&mut item);
-                    ttls.apply(&mut item);
+                    changes.ttls.apply(&mut item);
                     occurrence.write(&item, &mut writer).map_err(failed())
                 })?;
         }

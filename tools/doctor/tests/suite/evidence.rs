@@ -548,3 +548,40 @@ fn the_verdict_names_the_releases_of_redis_8_that_load_a_version() {
         }
     }
 }
+
+#[test]
+fn a_key_whose_type_byte_may_be_damaged_is_not_good() {
+    let intset = [&[2, 0, 0, 0, 3, 0, 0, 0][..], &[1, 0, 2, 0, 3, 0]].concat();
+    let set = |it| [vec![11], string(format!("set:{it}")), string(&intset)].concat();
+    let records = [database(0, KEYS), (0..KEYS).flat_map(set).collect()];
+    let whole = image("REDIS0010", &records.concat());
+    let name_at = memchr::memmem::find(&whole, b"\x07set:500").expect("a key");
+    let noise = [&pages()[4][..39], &[0]].concat();
+    for damage in [vec![0; 40], vec![0; 14], vec![0; 5], noise] {
+        let at = name_at - damage.len();
+        let folder = folder_of(&[("in", &overwritten(&whole, at, &damage))]);
+        let (_, said) = run(folder.path(), "repair in --output out");
+        let keys = keys_of(folder.path(), "out");
+        assert!(keys.len() > KEYS - 6, "{said}");
+        assert!(keys.values().all(|key| key["type"] == "set"), "{said}");
+    }
+}
+
+#[test]
+fn every_rdb_output_records_its_time() {
+    let whole = wallets("REDIS0010", b"\xfa\x05ctime\x011", 0);
+    let headless = overwritten(&whole, 9, &[0; 64]);
+    let folder = folder_of(&[("in", &whole), ("cut", &whole[..PAGE]), ("bad", &headless)]);
+    let lines = [
+        "convert in",
+        "merge in in",
+        "repair cut",
+        "repair bad --keep-suspects",
+    ];
+    for (number, line) in lines.iter().enumerate() {
+        let (_, said) = run(folder.path(), &format!("{line} --output {number}"));
+        let output = folder.path().join(number.to_string());
+        let [time] = holdfast_files::leading_fields(&output, [b"ctime"]);
+        assert!(time.is_some(), "{line}: {said}");
+    }
+}

@@ -29,6 +29,7 @@ mod hostile_aof;
 mod large_keys;
 mod loadable;
 mod log;
+mod manifests;
 mod newest;
 mod output;
 mod rdb_samples;

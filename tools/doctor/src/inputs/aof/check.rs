@@ -3,6 +3,7 @@
 
 use std::path::Path;
 
+use super::choice::Choice;
 use super::layout::{Layout, ManifestState};
 use super::loader::{Started, start};
 use super::plan::{Dropped, Plan, Reason, UnknownCommands};
@@ -134,26 +135,25 @@ fn import(layout: &Layout, salvage: &Salvage, gaps: &Gaps, keys: u64) -> Action 
     }
 }
 
-/// Findings about the manifest and about missing, empty or unlisted files.
+/// Findings about the manifest, and about missing, empty, unlisted or omitted files.
 pub(super) fn layout_findings(layout: &Layout) -> Vec<Finding> {
+    [defects(layout), Choice::of(layout).findings()].concat()
+}
+
+/// Why the files that the manifest lists are not the whole data set.
+fn defects(layout: &Layout) -> Vec<Finding> {
     let manifest = layout.manifest_path();
     let mut findings = Vec::new();
-    let mut add = |file: &Path, severity, expected: &str, found: String| {
-        findings.push(Finding::damage(file, 0, expected, found).rated(severity));
+    let mut add = |file: &Path, expected: &str, found: String| {
+        findings.push(Finding::damage(file, 0, expected, found));
     };
     match &layout.manifest {
         ManifestState::Missing => add(
             &manifest,
-            Severity::Damage,
             "a manifest",
             "none: servers would start empty".to_owned(),
         ),
-        ManifestState::Damaged(error) => add(
-            &manifest,
-            Severity::Damage,
-            "a valid manifest",
-            error.to_string(),
-        ),
+        ManifestState::Damaged(error) => add(&manifest, "a valid manifest", error.to_string()),
         ManifestState::None | ManifestState::Whole => {}
     }
     for part in &layout.parts {
@@ -162,13 +162,11 @@ pub(super) fn layout_findings(layout: &Layout) -> Vec<Finding> {
         match part.bytes {
             None => add(
                 &path,
-                Severity::Damage,
                 "the file that the manifest lists",
                 "no file; the number of lost keys is unknown".to_owned(),
             ),
             _ if layout.is_emptied(part) && is_believed => add(
                 &path,
-                Severity::Damage,
                 "the base file",
                 "an empty file, which servers load as an empty base; the number of lost keys is unknown"
                     .to_owned(),
@@ -176,17 +174,10 @@ pub(super) fn layout_findings(layout: &Layout) -> Vec<Finding> {
             Some(_) if layout.is_left_out(part) && layout.manifest == ManifestState::Whole => {
                 add(
                     &path,
-                    Severity::Damage,
                     "an entry for this file in the manifest",
                     "none: servers would not read it".to_owned(),
                 );
             }
-            Some(bytes) if !is_believed => add(
-                &path,
-                Severity::Note,
-                "a file that the manifest lists",
-                format!("an unlisted file of {bytes} bytes, which is older than the listed files"),
-            ),
             _ => {}
         }
     }
@@ -217,8 +208,7 @@ pub(super) fn file_findings(layout: &Layout, file: &Salvaged) -> Vec<Finding> {
 /// The first damage to the manifest or file set. Such damage can make servers silently load only
 /// part of the data.
 pub(crate) fn first_layout_damage(layout: &Layout) -> Option<Finding> {
-    let mut findings = layout_findings(layout).into_iter();
-    findings.find(|finding| finding.severity == Severity::Damage)
+    defects(layout).into_iter().next()
 }
 
 /// Findings for a plan's dropped ranges and flush commands.

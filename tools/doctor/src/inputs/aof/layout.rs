@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use holdfast_files::{DataSet, FilesError, Names, locate};
 pub use holdfast_files::{ManifestState, Part, Role};
 
+use super::choice::{Choice, Fate};
 use super::sections::Expected;
 use crate::base::error::DoctorError;
 
@@ -115,24 +116,10 @@ impl Layout {
         self.manifest != ManifestState::Whole && self.parts.iter().all(|it| it.role != Role::Base)
     }
 
-    /// The parts to load: those that the manifest lists or wrongly omits. Without a manifest, the
-    /// newest non-empty base and all incremental files.
+    /// The parts to load: those that the manifest lists, and those that it should list.
     #[must_use]
     pub fn believed(&self) -> Vec<&Part> {
-        let bases = self.parts.iter().filter(|part| part.role == Role::Base);
-        let is_believed = |part: &&Part| part.is_named || self.is_left_out(part);
-        let base = bases
-            .clone()
-            .filter(|part| part.bytes > Some(0))
-            .filter(is_believed)
-            .max_by_key(|part| part.sequence);
-        let base = base.or_else(|| bases.filter(is_believed).max_by_key(|part| part.sequence));
-        let increments = self
-            .parts
-            .iter()
-            .filter(|part| part.role == Role::Incremental)
-            .filter(is_believed);
-        base.into_iter().chain(increments).collect()
+        Choice::of(self).with(&[Fate::Used, Fate::UsedInDoubt])
     }
 }
 

@@ -12,7 +12,7 @@ use holdfast_formats::rdb::{Content, RdbReader, Record};
 
 use super::build::{Build, Built};
 use super::command_names;
-use super::layout::{Layout, ManifestState, Part};
+use super::layout::{Layout, ManifestState, Part, Role};
 use super::scan::{Piece, Scan};
 use super::server_behavior::{Answers, Question, version_question};
 use super::torn::Restart;
@@ -21,7 +21,7 @@ use crate::base::memory_bound::MemoryBound;
 use crate::base::os_memory::FileBytes;
 use crate::base::progress::Interrupt;
 use crate::base::target::{Action, Target};
-use crate::inputs::rdb::{checked_record, has_magic};
+use crate::inputs::rdb::{VALKEY_LIBRARY, checked_record, has_magic, needs_valkey};
 use crate::model::{Item, Key, ValueBuilder};
 
 /// The longest line that servers read at once.
@@ -199,30 +199,21 @@ impl Loader {
         Ok(Ok(()))
     }
 
-    /// Without a manifest, servers start empty and create files with sequence number 1. Each
-    /// rewrite uses the next number, so existing files get overwritten.
+    /// Without a manifest, servers start empty with files of sequence number 1: they replace such a
+    /// base, and append to such an incremental file. Each rewrite uses the next number.
     fn begin_anew(&mut self, layout: &Layout) {
-        let filled = layout.parts.iter().filter(|part| part.bytes > Some(0));
-        let (at_once, later): (Vec<&Part>, Vec<&Part>) =
-            filled.partition(|part| part.sequence == 1);
-        let names = |parts: &[&Part]| {
-            let names = parts.iter().map(|part| String::from_utf8_lossy(&part.name));
-            names.collect::<Vec<_>>().join(", ")
+        let fate = |part: &Part| match (part.sequence, part.role) {
+            (1, Role::Base) => "it overwrites",
+            (1, Role::Incremental) => "it appends to, and its next AOF rewrite deletes,",
+            _ => "later AOF rewrites will overwrite",
         };
-        if at_once.is_empty() && later.is_empty() {
+        let filled = layout.parts.iter().filter(|part| part.bytes > Some(0));
+        let changes =
+            filled.map(|part| format!("{} {}", fate(part), String::from_utf8_lossy(&part.name)));
+        self.destroyed.extend(changes);
+        if self.destroyed.is_empty() {
             self.missing
                 .push("everything: without a manifest it starts empty".into());
-        }
-        if !at_once.is_empty() {
-            let names = names(&at_once);
-            self.destroyed
-                .push(format!("it starts empty and overwrites {names}"));
-        }
-        if !later.is_empty() {
-            let names = names(&later);
-            self.destroyed.push(format!(
-                "it starts empty, and AOF rewrites will overwrite {names}"
-            ));
         }
     }
 
@@ -347,6 +338,9 @@ impl Loader {
                 Some(Record::Function(source)) => {
                     if !self.answers.takes(Question::Function) {
                         return Err("it does not support functions".to_owned().into());
+                    }
+                    if needs_valkey(&source) && !self.answers.knows_valkey_names() {
+                        return Err(VALKEY_LIBRARY.to_owned().into());
                     }
                     self.build.put_item(Item::Function(source))?;
                 }

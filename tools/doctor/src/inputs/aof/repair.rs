@@ -8,16 +8,20 @@ use std::collections::BTreeSet;
 use std::ffi::OsStr;
 use std::io::Write as _;
 use std::os::unix::ffi::OsStrExt;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use holdfast_formats::aof::{AofWriter, Manifest, ManifestFile};
+use holdfast_formats::parse_i64;
 use serde::Serialize;
 
 use super::check::{add_skipped, file_findings, layout_findings};
+use super::choice::{Choice, Fate};
+use super::ends::Ends;
+use super::file::Reader;
 use super::gaps::has_gap;
 use super::layout::{Layout, Role};
 use super::plan::UnknownCommands;
-use super::salvage::{Salvage, SalvageOptions, Salvaged, Summary, salvage_with};
+use super::salvage::{Salvage, SalvageOptions, Salvaged, Summary, salvage_with, salvage_with_ends};
 use crate::base::error::DoctorError;
 use crate::base::memory_bound::MemoryBound;
 use crate::base::outcome::Outcome;
@@ -53,6 +57,15 @@ pub struct AofRepair {
     /// Whether whole commands may be missing before those that are kept.
     #[serde(skip)]
     has_gap: bool,
+    /// Whether it is a guess which files belong together.
+    #[serde(skip)]
+    pub(crate) is_guess: bool,
+    /// The files that are left out, although they may have other writes.
+    #[serde(skip)]
+    pub(crate) omitted_files: Vec<PathBuf>,
+    /// Why `--before-flush` or `--until` does not give the requested state.
+    #[serde(skip)]
+    pub(crate) missed_end: Option<String>,
 }
 
 impl AofRepair {
@@ -105,6 +118,9 @@ impl AofRepair {
             );
         }
         text.push('\n');
+        if let Some(why) = &self.missed_end {
+            text += &format!("{why}\n");
+        }
         text
     }
 }
@@ -127,7 +143,12 @@ pub fn repair(
         true => UnknownCommands::Dropped,
         false => UnknownCommands::Kept,
     };
-    let salvage = salvage_with(unknown, &layout, options, bound, interrupt)?;
+    let reader = Reader {
+        unknown,
+        layout: &layout,
+        interrupt,
+    };
+    let (salvage, ends) = salvage_with_ends(&reader, options, bound)?;
     let Some(first) = salvage.files.first() else {
         return Err(DoctorError::NothingDone {
             path: input.to_path_buf(),
@@ -137,7 +158,9 @@ pub fn repair(
     // The output inherits the ownership of the first input file.
     let model = &layout.path(&first.part);
     let (mut want, gaps) = salvage.summary_and_gaps()?;
-    let mut repair = report(input, &layout, &salvage, &want, options);
+    let mut repair = report(input, &layout, &salvage, &want, ends);
+    let [made] = holdfast_files::leading_fields(model, [b"ctime"]);
+    repair.missed_end = ends.miss(options, made.and_then(|it| parse_i64(&it)));
     add_skipped(&mut repair.report, &gaps, Severity::Unsupported);
     let staying = gaps.opaque_suspects.len() as u64;
     let mut deletions = Vec::new();
@@ -243,13 +266,13 @@ fn report(
     layout: &Layout,
     salvage: &Salvage,
     summary: &Summary,
-    options: SalvageOptions,
+    ends: Ends,
 ) -> AofRepair {
     let mut report = Report::new(input, "append-only files");
     for finding in layout_findings(layout) {
         report.add(finding);
     }
-    let is_wished = options.before_flush || options.until_seconds.is_some();
+    let is_wished = ends.is_requested();
     for file in &salvage.files {
         for mut finding in file_findings(layout, file) {
             // A requested truncation is not damage.
@@ -262,6 +285,8 @@ fn report(
         }
     }
     report.keys = summary.counts;
+    let choice = Choice::of(layout);
+    let omitted = choice.with(&[Fate::Omitted]);
     AofRepair {
         report,
         commands_kept: salvage.files.iter().map(|file| file.plan.commands).sum(),
@@ -272,6 +297,9 @@ fn report(
         may_lack_more: salvage.lost_keys(layout),
         is_cut_as_wished: is_wished,
         has_gap: has_gap(&salvage.files),
+        is_guess: choice.is_guess(),
+        omitted_files: omitted.into_iter().map(|part| layout.path(part)).collect(),
+        missed_end: None,
     }
 }
 

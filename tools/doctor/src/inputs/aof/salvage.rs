@@ -9,6 +9,8 @@ use holdfast_engine::digest::Digest;
 use holdfast_formats::rdb::RdbReader;
 
 use super::build::{Build, Built};
+use super::choice::Choice;
+use super::ends::Ends;
 pub use super::file::Salvaged;
 use super::file::{Kept, Reader};
 use super::gaps::Habits;
@@ -96,7 +98,10 @@ impl Salvage {
                     .is_none_or(|image| image.may_lack_more)
             }) || !file.plan.dropped.is_empty()
         };
-        (lacks_file || layout.may_lack_base() || self.files.iter().any(is_uncounted)).into()
+        let choice = Choice::of(layout);
+        let may_lack_file =
+            layout.may_lack_base() || choice.may_lack_increment() || choice.is_guess();
+        (lacks_file || may_lack_file || self.files.iter().any(is_uncounted)).into()
     }
 
     /// Computes the summary in one pass over all keys.
@@ -187,14 +192,20 @@ pub(super) fn salvage_with(
     bound: MemoryBound,
     interrupt: &Interrupt,
 ) -> Result<Salvage, DoctorError> {
-    let mut files = Vec::new();
-    let mut doubt = SuspectKeys::default();
     let reader = Reader {
         unknown,
         layout,
         interrupt,
     };
-    if layout.may_lack_base() {
+    salvage_with_ends(&reader, options, bound).map(|(salvage, _)| salvage)
+}
+
+/// Reads and plans the files to load. Also returns the keys that are in doubt at their end.
+fn read_files(reader: &Reader<'_>) -> Result<(Vec<Salvaged>, SuspectKeys), DoctorError> {
+    let (layout, interrupt) = (reader.layout, reader.interrupt);
+    let mut files = Vec::new();
+    let mut doubt = SuspectKeys::default();
+    if layout.may_lack_base() || Choice::of(layout).is_guess() {
         doubt.lose_unnamed(Hashes::default());
     }
     for part in layout.believed() {
@@ -215,6 +226,17 @@ pub(super) fn salvage_with(
             files.push(file);
         }
     }
+    Ok((files, doubt))
+}
+
+/// Like `salvage_with`, and tells what has ended the recovery.
+pub(super) fn salvage_with_ends(
+    reader: &Reader<'_>,
+    options: SalvageOptions,
+    bound: MemoryBound,
+) -> Result<(Salvage, Ends), DoctorError> {
+    let (layout, interrupt) = (reader.layout, reader.interrupt);
+    let (mut files, mut doubt) = read_files(reader)?;
     let has_times = || files.iter().any(|file| !file.plan.timestamps.is_empty());
     if options.until_seconds.is_some() && !has_times() {
         return Err(DoctorError::Unsupported {
@@ -224,7 +246,8 @@ pub(super) fn salvage_with(
         });
     }
     let mut commands_behind = 0;
-    if let Some((number, at)) = end_of(&files, options) {
+    let ends = Ends::of(&files, options);
+    if let Some((number, at)) = ends.first() {
         commands_behind = reader.cut(&mut files, number, at)?;
         let last = files.last().map(|file| file.plan.doubt.clone());
         doubt = last.unwrap_or_default();
@@ -246,41 +269,13 @@ pub(super) fn salvage_with(
             })
         })?;
     }
-    Ok(Salvage {
+    let salvage = Salvage {
         files,
         state,
         suspects,
         commands_behind,
-    })
-}
-
-/// The file index and offset at which `options` end the recovery, if any.
-fn end_of(files: &[Salvaged], options: SalvageOptions) -> Option<(usize, usize)> {
-    let numbered = || files.iter().enumerate();
-    let damage = numbered().find_map(|(number, file)| {
-        let mut dropped = file.plan.dropped.iter();
-        let first = dropped.find(|one| !one.reason.is_of_crash())?;
-        Some((number, first.range.start))
-    });
-    let flush = numbered().rev().find_map(|(number, file)| {
-        let last = file.plan.flushes.last()?;
-        Some((number, *last))
-    });
-    let later = options.until_seconds.and_then(|until| {
-        numbered().find_map(|(number, file)| {
-            let mut stamps = file.plan.timestamps.iter();
-            let (_, at) = stamps.find(|(seconds, _)| *seconds > until)?;
-            Some((number, *at))
-        })
-    });
-    [
-        damage.filter(|_| !options.past_damage),
-        flush.filter(|_| options.before_flush),
-        later,
-    ]
-    .into_iter()
-    .flatten()
-    .min()
+    };
+    Ok((salvage, ends))
 }
 
 fn execute(file: &Salvaged, build: &mut Build, interrupt: &Interrupt) -> Result<(), DoctorError> {

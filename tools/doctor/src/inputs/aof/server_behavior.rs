@@ -80,6 +80,8 @@ pub fn version_question(dialect: Dialect, version: u32) -> Question {
 pub struct Answers {
     target: Target,
     given: BTreeMap<Question, bool>,
+    /// The answer about Valkey's Lua names, if it was asked for.
+    knows_valkey_names: Option<bool>,
 }
 
 impl Answers {
@@ -89,6 +91,7 @@ impl Answers {
         Self {
             target,
             given: BTreeMap::new(),
+            knows_valkey_names: None,
         }
     }
 
@@ -101,11 +104,17 @@ impl Answers {
             .or_insert_with_key(|question| takes(target, question))
     }
 
+    /// Whether the server's Lua has Valkey's names.
+    pub(super) fn knows_valkey_names(&mut self) -> bool {
+        *self.knows_valkey_names.insert(!self.target.is_redis())
+    }
+
     /// Whether another server would have answered the same to all that was asked.
     #[must_use]
     pub fn are_those_of(&self, other: Target) -> bool {
         self.given
             .iter()
             .all(|(question, answer)| takes(other, question) == *answer)
+            && self.knows_valkey_names != Some(other.is_redis())
     }
 }

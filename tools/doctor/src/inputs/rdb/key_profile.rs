@@ -34,6 +34,8 @@ pub(crate) struct Profile {
     printable: u64,
     length_max: usize,
     shapes: HashMap<u64, TtlCounts>,
+    /// Those shapes, each with the type codes of its keys.
+    typed_shapes: HashSet<(u64, u8)>,
     /// The number of keys whose shape was new.
     novel: u64,
     /// How many names were long enough to be compared by their alphabets.
@@ -77,11 +79,13 @@ impl Profile {
         let shape = shape(&key.key);
         self.ttls.add(key);
         if let Some(ttls) = self.shapes.get_mut(&shape) {
+            self.typed_shapes.insert((shape, key.type_code));
             return ttls.add(key);
         }
         self.novel += 1;
         if self.shapes.len() < SHAPES_MAX {
             self.shapes.entry(shape).or_default().add(key);
+            self.typed_shapes.insert((shape, key.type_code));
             self.alphabets.insert(alphabet(&key.key));
         }
     }
@@ -92,6 +96,14 @@ impl Profile {
         similar
             .filter(|it| it.with + it.without >= KEYS_KNOWN_MIN)
             .unwrap_or(self.ttls)
+    }
+
+    /// Whether there are several keys with a similar name, and none has this key's type code.
+    pub(crate) fn has_unusual_type(&self, key: &KeyRecord) -> bool {
+        let shape = shape(&key.key);
+        let similar = self.shapes.get(&shape);
+        similar.is_some_and(|it| it.with + it.without >= KEYS_KNOWN_MIN)
+            && !self.typed_shapes.contains(&(shape, key.type_code))
     }
 
     /// Whether other keys have this key's type code, and module metadata if it has any.

@@ -16,6 +16,12 @@ use holdfast_lua::{Dialect, Job, Kind, Limits, Outcome, Vm};
 /// The error text for such a library.
 pub(super) const BAD_LIBRARY: &str = "a function library that no server loads";
 
+/// The text for a library that [`needs_valkey`].
+pub(crate) const VALKEY_LIBRARY: &str =
+    "a function library that uses Valkey's Lua names; Redis has `redis` for `server`";
+/// The Lua names that only Valkey has.
+const VALKEY_NAMES: [&str; 3] = ["server", "SERVER_NAME", "VALKEY_VERSION"];
+
 const LIMITS: Limits = Limits {
     memory_bytes_max: 256 << 20,
     steps_max: 0,
@@ -73,6 +79,20 @@ impl Library {
     }
 }
 
+/// Whether a library reads a name of Valkey's while it loads, so that Redis does not start with it.
+pub(crate) fn needs_valkey(source: &[u8]) -> bool {
+    // Renaming them everywhere hides the server's, and changes nothing for the library's own.
+    let mut renamed = source.to_vec();
+    for name in VALKEY_NAMES {
+        for at in memchr::memmem::find_iter(source, name) {
+            renamed[at + 1] = b'_';
+        }
+    }
+    renamed != source
+        && Library::of(&renamed) == Library::Fails
+        && Library::of(source) == Library::Valid
+}
+
 /// The dialect in which a library may read the most names while it loads.
 fn newest_dialect() -> Dialect {
     let mut keyspace = Keyspace::new(1, Encodings::default(), 1);
@@ -107,5 +127,31 @@ mod tests {
         assert_eq!(reading("SERVER_NAME"), Library::Valid);
         assert_eq!(reading("VALKEY_VERSION"), Library::Valid);
         assert_eq!(reading("UNKNOWN"), Library::Fails);
+    }
+
+    #[test]
+    fn only_a_library_that_reads_valkeys_names_while_it_loads_needs_valkey() {
+        for (code, want) in [
+            ("server.register_function('f', function() end)", true),
+            (
+                "(server or redis).register_function('f', function() end)",
+                true,
+            ),
+            (
+                "redis.register_function(redis.SERVER_NAME, function() end)",
+                true,
+            ),
+            (
+                "local server = redis server.register_function('server', function() end)",
+                false,
+            ),
+            (
+                "redis.register_function('f', function() return server.call('ping') end)",
+                false,
+            ),
+        ] {
+            let source = format!("#!lua name=server\n{code}");
+            assert_eq!(needs_valkey(source.as_bytes()), want, "{code}");
+        }
     }
 }

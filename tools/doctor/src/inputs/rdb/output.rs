@@ -2,6 +2,7 @@
 
 use std::io::Write as _;
 use std::ops::Range;
+use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 
 use holdfast_formats::crc64;
@@ -17,6 +18,9 @@ use crate::base::output_file::OutputFile;
 use crate::base::progress::Progress;
 use crate::base::report::Trust;
 
+/// Older RDB versions have no auxiliary fields.
+const VERSION_WITH_FIELDS: u32 = 7;
+const AUX: u8 = 250;
 const END_MARK: u8 = 255;
 const SELECT_DB: u8 = 254;
 
@@ -43,13 +47,15 @@ pub(super) fn write_outputs(
     progress: &Progress,
 ) -> Result<(), DoctorError> {
     let templates = findings.templates.iter().cloned().map(Segment::Copied);
-    let templates = Piece {
+    let time =
+        lost_time_field(source.path, findings).filter(|_| header.version >= VERSION_WITH_FIELDS);
+    let beginning = Piece {
         start: 0,
         end: 0,
         database: 0,
         keys: 0,
         trust: Trust::Good,
-        replacement: Some(templates.collect()),
+        replacement: Some(time.into_iter().chain(templates).collect()),
     };
     for (output, trust) in [
         (&paths.output, Trust::Good),
@@ -57,7 +63,7 @@ pub(super) fn write_outputs(
     ] {
         let is_wanted =
             |piece: &&Piece| piece.trust == trust || (trust == Trust::Good && paths.keeps_suspects);
-        let mut pieces = vec![&templates];
+        let mut pieces = vec![&beginning];
         pieces.extend(findings.pieces.iter().filter(is_wanted));
         // Write no empty file, which could be mistaken for a usable result.
         if let Some(output) = output
@@ -111,6 +117,23 @@ fn write_pieces(
         put(&mut file, &mut crc, &trailer)?;
     }
     read_back_and_finish(file, output, keys, progress)
+}
+
+/// A `ctime` field with the input's modification time, if damage before the keys has taken its own.
+/// An import asks how old its source is, and a copy of the output has a new modification time.
+fn lost_time_field(input: &Path, findings: &Findings) -> Option<Segment> {
+    let first_key = findings.pieces.iter().find(|piece| piece.keys > 0)?;
+    let [own] = holdfast_files::leading_fields(input, [b"ctime"]);
+    if own.is_some() || findings.damages.first()?.start >= first_key.start {
+        return None;
+    }
+    let metadata = input.metadata().ok()?;
+    let mut field = vec![AUX];
+    for text in ["ctime", &metadata.mtime().to_string()] {
+        put_length(&mut field, text.len() as u64);
+        field.extend(text.bytes());
+    }
+    Some(Segment::New(field))
 }
 
 /// Verifies an output with the strict reader, and gives it its final name if it has exactly `keys`

@@ -21,7 +21,7 @@ use holdfast_formats::{BackLength, FormatError};
 
 use super::duplicates::DuplicateCheck;
 use super::header::{HEADER_BYTES, Header};
-use super::library::{BAD_LIBRARY, Library};
+use super::library::{BAD_LIBRARY, Library, needs_valkey};
 use super::name_hashes::{NameHashes, TOLD_APART_MAX};
 use super::stream;
 use super::walk::{KEY_TWICE, stream_error};
@@ -69,6 +69,8 @@ pub(crate) struct Survey {
     pub(crate) functions: u64,
     /// Whether one of those libraries fails when it runs.
     pub(crate) has_failing_library: bool,
+    /// Whether one of them loads only with Valkey's Lua names.
+    pub(crate) has_valkey_library: bool,
     /// Names of modules with values or fields.
     pub(crate) modules: BTreeSet<String>,
     /// The first thing in it that Holdfast cannot hold.
@@ -104,6 +106,7 @@ impl Survey {
             aux: Vec::new(),
             functions: 0,
             has_failing_library: false,
+            has_valkey_library: false,
             modules: BTreeSet::new(),
             foreign: None,
             inside: Vec::new(),
@@ -418,6 +421,7 @@ impl Survey {
             Record::SlotInfo { .. } => 244,
             Record::Function(source) => {
                 self.has_failing_library |= Library::of(&source) == Library::Fails;
+                self.has_valkey_library |= needs_valkey(&source);
                 self.functions += 1;
                 245
             }

@@ -3,6 +3,7 @@
 use holdfast_formats::rdb::{BAD_SIZE, BAD_ZIPLIST, BAD_ZIPMAP, Dialect};
 use holdfast_formats::{BackLength, FormatError};
 
+use super::library::VALKEY_LIBRARY;
 use super::survey::{OWN_SERIES, Survey, SurveyError, TYPE_MODULE};
 use crate::base::target::{Action, Target, Verdict};
 
@@ -60,7 +61,10 @@ fn action(target: Target, survey: &Survey) -> Action {
             .or_else(|| refused_database(survey))
             .or_else(|| refused_module(target, survey))
             .or_else(|| survey.stops_servers.map(str::to_owned))
-            .or_else(|| refused_value(target, survey)),
+            .or_else(|| refused_value(target, survey))
+            .or_else(|| {
+                (survey.has_valkey_library && target.is_redis()).then(|| VALKEY_LIBRARY.to_owned())
+            }),
     };
     let library = survey
         .has_failing_library

@@ -416,7 +416,10 @@ impl<'a, R: Read + Seek> Walk<'a, R> {
             pending.database_before = self.database;
             pending.hash = hash_of(&(self.database, &key.key));
         }
-        if self.doubts_database || self.may_have_lost_ttl(at, &key)? {
+        if self.doubts_database
+            || self.may_have_lost_ttl(at, &key)?
+            || self.may_have_wrong_type(at, &key)?
+        {
             pending.piece.trust = Trust::Suspect;
         }
         self.needs(key.type_code);

@@ -17,7 +17,6 @@ use holdfast_formats::rdb::{RdbReader, Refused};
 
 use super::report::Restored;
 use super::target::Rebuilt;
-use crate::base::clock::now_ms;
 use crate::base::error::DoctorError;
 use crate::base::output_file::OutputFile;
 use crate::base::progress::{Interrupt, Progress};
@@ -108,10 +107,6 @@ fn encode<'e>(
         written: KeysDigest::default(),
         has_others: false,
     };
-    if form.version().is_some() {
-        // The server asks how old a source is, and a copy of the file has a new modification time.
-        encoder.add_field(b"ctime", &(now_ms() / 1000))?;
-    }
     fill(&mut encoder)?;
     let (stream, _, losses) = encoder.writer.finish().map_err(failed)?;
     stream.flush().map_err(failed)?;

@@ -16,6 +16,8 @@ use crate::inputs::rdb::resync::other_points;
 
 /// The size of an expiry time in milliseconds.
 const TTL_BYTES: usize = 8;
+/// This many equal bytes that end with a record's first one count as overwritten.
+const FILLER_BYTES: usize = 4;
 
 impl<R: Read + Seek> Walk<'_, R> {
     /// Why a record other than a key is damage.
@@ -71,6 +73,30 @@ impl<R: Read + Seek> Walk<'_, R> {
             .scanner
             .window(at.saturating_sub(TTL_BYTES as u64), TTL_BYTES)?;
         Ok(!is_end_of_value(before))
+    }
+
+    /// Whether the damage before the key at `at` may include its first byte, the type. A value can
+    /// parse as another type: any packed collection is a valid string.
+    pub(super) fn may_have_wrong_type(
+        &mut self,
+        at: u64,
+        key: &KeyRecord,
+    ) -> Result<bool, DoctorError> {
+        let follows_damage =
+            self.doubted_keys > 0 || self.findings.damages.last().is_some_and(|it| it.end == at);
+        if self.is_as_written || key.expires_at_ms.is_some() {
+            return Ok(false);
+        }
+        // Zeros may end the value before it without a trace, and are the type code of a string.
+        let is_unusual =
+            (follows_damage || key.type_code == 0) && self.profile.has_unusual_type(key);
+        // One of these two signs alone counts only if a filler reaches the type.
+        if follows_damage == is_unusual {
+            return Ok(is_unusual);
+        }
+        let start = (at + 1).saturating_sub(FILLER_BYTES as u64);
+        let bytes = self.scanner.window(start, FILLER_BYTES)?;
+        Ok(bytes.windows(2).all(|pair| pair[0] == pair[1]))
     }
 }
 
