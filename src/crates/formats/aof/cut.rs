@@ -13,54 +13,64 @@ const NUMBER_BYTES_MAX: usize = 24;
 /// The offset at which later commands begin in `rest`, the bytes from the start of an argument of
 /// `stated_bytes` to the end of the file. `None` if the argument is merely truncated.
 ///
-/// A value may hold protocol text, so not every run of commands counts. One at the very start does
-/// not, because no CRLF ends a value before it. A later one counts if it is long, if it ends with
-/// the file, or if it is the last and one wrong digit in the length explains its position.
+/// A value may hold protocol text, so a run of commands counts only after a CRLF that could end the
+/// value, and only if it is long, if it ends with the file, or if it is the last and one wrong digit
+/// in the length explains its position.
 #[must_use]
 pub fn commands_after_cut(rest: &[u8], stated_bytes: u64) -> Option<usize> {
     if u64::try_from(rest.len()).is_ok_and(|bytes| bytes >= stated_bytes) {
         return None;
     }
-    let (_, mut at) = run_at(rest, 0);
-    let mut last = None;
-    while at < rest.len() {
-        let (commands, end) = run_at(rest, at);
-        if commands == 0 {
-            at = end.max(at.saturating_add(1));
-        } else if commands >= LONG_RUN_COMMANDS || end == rest.len() {
-            return Some(at);
-        } else {
-            (last, at) = (Some(at), end);
+    let (mut at, mut last) = (0, None);
+    while let Some((before, from)) = rest.split_at_checked(at) {
+        let run = Run::at_start_of(from);
+        if let Some(value) = before.strip_suffix(b"\r\n").filter(|_| run.commands > 0) {
+            if run.commands >= LONG_RUN_COMMANDS || run.ends_with_file {
+                return Some(at);
+            }
+            last = is_one_digit_off(value.len(), stated_bytes).then_some(at);
         }
+        at = at.saturating_add(run.parsed_bytes.max(1));
     }
-    last.filter(|at| {
-        let value = rest.get(..*at).and_then(|it| it.strip_suffix(b"\r\n"));
-        value.is_some_and(|value| is_one_digit_off(value.len(), stated_bytes))
-    })
+    last
 }
 
-/// The number of consecutive commands from `at` on, and the offset at which they end.
-fn run_at(bytes: &[u8], at: usize) -> (usize, usize) {
-    let (mut rest, mut commands) = (bytes.get(at..).unwrap_or_default(), 0usize);
-    loop {
-        if let Some(after) = after_command(rest) {
-            (rest, commands) = (after, commands.saturating_add(1));
-        } else if let Some((_, after)) = number(rest, b"#TS:") {
-            rest = after;
-        } else {
-            return (commands, bytes.len().saturating_sub(rest.len()));
+/// Consecutive commands.
+struct Run {
+    commands: usize,
+    ends_with_file: bool,
+    /// Includes the arguments of an incomplete command, so that the search stays linear.
+    parsed_bytes: usize,
+}
+
+impl Run {
+    fn at_start_of(bytes: &[u8]) -> Self {
+        let (mut rest, mut commands) = (bytes, 0usize);
+        loop {
+            match (after_command(rest), number(rest, b"#TS:")) {
+                (Ok(after), _) => (rest, commands) = (after, commands.saturating_add(1)),
+                (_, Some((_, after))) => rest = after,
+                (Err(unparsed), None) => {
+                    return Self {
+                        commands,
+                        ends_with_file: rest.is_empty(),
+                        parsed_bytes: bytes.len().saturating_sub(unparsed.len()),
+                    };
+                }
+            }
         }
     }
 }
 
-fn after_command(bytes: &[u8]) -> Option<&[u8]> {
-    let (count, rest) = number(bytes, b"*")?;
-    let (name, rest) = argument(rest).filter(|_| count > 0)?;
+/// What follows a command, or else what follows its last complete argument.
+fn after_command(bytes: &[u8]) -> Result<&[u8], &[u8]> {
+    let (count, rest) = number(bytes, b"*").ok_or(bytes)?;
+    let (name, rest) = argument(rest).filter(|_| count > 0).ok_or(bytes)?;
     let is_of_name = |byte: &u8| byte.is_ascii_alphanumeric() || b"._-".contains(byte);
-    if !name.first()?.is_ascii_alphabetic() || !name.iter().all(is_of_name) {
-        return None;
+    if !name.first().is_some_and(u8::is_ascii_alphabetic) || !name.iter().all(is_of_name) {
+        return Err(bytes);
     }
-    (1..count).try_fold(rest, |rest, _| Some(argument(rest)?.1))
+    (1..count).try_fold(rest, |rest, _| Ok(argument(rest).ok_or(rest)?.1))
 }
 
 fn argument(bytes: &[u8]) -> Option<(&[u8], &[u8])> {
@@ -110,12 +120,20 @@ mod tests {
 
     #[test]
     fn a_value_of_protocol_text_may_be_cut_anywhere() {
-        let value = SET.repeat(70);
-        for cut in 0..=value.len() {
-            let found = commands_after_cut(&value.as_bytes()[..cut], value.len() as u64);
-            assert_eq!(found, None, "cut at {cut}");
+        for value in [SET.repeat(70), format!("batch 7\n{}", SET.repeat(70))] {
+            for cut in 0..=value.len() {
+                let found = commands_after_cut(&value.as_bytes()[..cut], value.len() as u64);
+                assert_eq!(found, None, "cut at {cut}");
+            }
         }
         let dialogue = format!("{SET}+OK\r\n").repeat(100);
         assert_eq!(commands_after_cut(dialogue.as_bytes(), 77_777), None);
+    }
+
+    #[test]
+    fn the_arguments_of_an_incomplete_command_are_parsed_once() {
+        let value = "*9999999\r\n$1\r\na\r\n$8\r\n".repeat(1000);
+        let run = Run::at_start_of(value.as_bytes());
+        assert_eq!(run.parsed_bytes, value.len() - "$8\r\n".len());
     }
 }

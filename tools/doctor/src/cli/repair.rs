@@ -342,7 +342,7 @@ fn repair_aof(
     let next = match paths.output.as_ref().filter(|_| is_usable) {
         None => String::new(),
         Some(_) if repair.missed_end.is_some() => {
-            "the output is not the requested state, so do not replace the input with it\n"
+            "the output may not be the state that you meant, so do not replace the input unchecked\n"
                 .to_owned()
         }
         Some(output) if repair.has_loss() => next_step::after_loss(
