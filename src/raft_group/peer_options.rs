@@ -170,10 +170,7 @@ pub(crate) fn is_applicant(config: &Config) -> bool {
 pub(crate) fn check(config: &Config, id: Option<u64>) -> Result<(), String> {
     if let Some(id) = id {
         peer_port_of(config, id)?;
-        check_announced(
-            config,
-            &announced(config, &own_entry(config, id)?.client_address),
-        );
+        warn_of_wrong_port(config, id);
     }
     check_secrets(config)
 }
@@ -249,16 +246,37 @@ pub fn check_payload(payload: &Bytes) -> io::Result<()> {
     check_entry(&TABLE, payload).map_err(io::Error::other)
 }
 
-/// Warns if this node does not listen on the port that is announced to clients.
-fn check_announced(config: &Config, address: &str) {
-    let port = Address::parse(address, Port::Plain).port;
+/// Warns if clients that ask for this member's address would get a port that does not serve them.
+pub(crate) fn warn_of_wrong_port(config: &Config, id: u64) {
+    let Ok(own) = own_entry(config, id) else {
+        return;
+    };
+    let address = announced(config, &own.client_address);
+    let port = Address::parse(&address, Port::Plain).port;
     if config.announced.port == 0 && ![config.port, config.tls.port].contains(&port) {
         warn!(
             port = config.port,
             "this node announces {address} to clients but does not listen there; correct `cluster`, \
              or set `announce-port` if that port is forwarded"
         );
+    } else if let Some(kind) = misdirected_port(config, &address) {
+        warn!(
+            "this node announces {address}, so Sentinel and cluster clients do not find its `{}` {}; write its entry \
+             in `cluster` as id=host:port/tls-port, or set the `announce-` option of a port that is forwarded",
+            kind.option(),
+            config.port_number(kind)
+        );
     }
+}
+
+/// The open port for which `address` has another number, although no `announce-*` option says so.
+fn misdirected_port(config: &Config, address: &str) -> Option<Port> {
+    [Port::Tls, Port::Plain].into_iter().find(|&kind| {
+        // With `tls-replication`, nobody is told the plain port.
+        (kind == Port::Tls || !config.tls.secures_replication)
+            && config.advertised_port(kind, 0) == 0
+            && ![0, Address::parse(address, kind).port].contains(&config.port_number(kind))
+    })
 }
 
 /// The address that is announced to clients. The `announce-*` options override the entry in
@@ -350,5 +368,26 @@ mod tests {
         // A node that serves only TLS announces one port.
         (config.port, config.announced.tls_port) = (0, 0);
         assert_eq!(announced(&config, "a:6380"), "b:16379");
+    }
+
+    #[test]
+    fn an_entry_that_sends_clients_to_the_wrong_port_is_noticed() {
+        let mut config = Config::default();
+        for (ports, address, expected) in [
+            ((1, 0), "a:1", None),
+            ((0, 2), "a:2", None),
+            ((1, 2), "a:1/2", None),
+            ((1, 2), "a:1", Some(Port::Tls)),
+            ((1, 2), "a:1/3", Some(Port::Tls)),
+            ((1, 2), "a:2/1", Some(Port::Tls)),
+            ((1, 2), "a:2", Some(Port::Plain)),
+        ] {
+            (config.port, config.tls.port) = ports;
+            assert_eq!(misdirected_port(&config, address), expected, "{address}");
+        }
+        config.tls.secures_replication = true;
+        assert_eq!(misdirected_port(&config, "a:2"), None);
+        config.announced.tls_port = 3;
+        assert_eq!(misdirected_port(&config, "a:1/3"), None);
     }
 }

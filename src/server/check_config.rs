@@ -20,9 +20,18 @@ use crate::storage::links;
 /// `holdfast.service` creates these when it starts.
 const SERVICE_FOLDERS: [&str; 2] = ["/run/holdfast", "/var/log/holdfast"];
 
-/// Why a node would not start with this configuration. Warnings go to the server log.
+/// Why a node would not start with this configuration, or could not connect to the other nodes.
+/// Warnings go to the server log.
 #[must_use]
 pub fn errors(config: &Config) -> Vec<String> {
+    let mut errors = start_errors(config);
+    let fault = validation::peer_fault(config);
+    let fault = fault.filter(|it| it.is_certain() && config.cluster.len() > 1);
+    errors.extend(fault.map(|it| format!("TLS: {it}")));
+    errors
+}
+
+fn start_errors(config: &Config) -> Vec<String> {
     let mut shared = validation::all_errors(config);
     shared.extend(data_source::check_import_path(config).err());
     let mut errors: Vec<String> = shared.iter().map(ToString::to_string).collect();
@@ -68,11 +77,11 @@ pub fn errors(config: &Config) -> Vec<String> {
     errors
 }
 
-/// CONFIG REWRITE: replaces the file only with one that passes this check.
+/// CONFIG REWRITE: replaces the file only with one that would start the node.
 pub(super) fn rewrite(path: &Path, settings: &Settings, added: Added) -> io::Result<()> {
     let program = command_line::program(None);
     rewrite::rewrite_checked(path, settings, added, &program, |next| match next {
-        Ok(config) => errors(&config),
+        Ok(config) => start_errors(&config),
         Err(error) => vec![error.to_string()],
     })
 }

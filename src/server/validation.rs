@@ -6,6 +6,7 @@ use std::io;
 use std::time::UNIX_EPOCH;
 
 use holdfast_config::Config;
+use holdfast_net::tls::PeerFault;
 use tracing::warn;
 
 use super::{ServerError, data_source};
@@ -57,7 +58,17 @@ fn load_certificates(config: &Config) -> Result<(), ServerError> {
             warn!("the {role} certificate has expired; whoever verifies it will refuse to connect");
         }
     }
+    // A start goes on: the node can still serve local reads, and take other files without a restart.
+    if let Some(fault) = peer_fault(config) {
+        warn!("{fault}");
+    }
     Ok(())
+}
+
+/// What would keep this member's loaded certificates from working between nodes.
+pub(super) fn peer_fault(config: &Config) -> Option<PeerFault> {
+    config.cluster.first()?;
+    config.tls.credentials.peer_fault()
 }
 
 fn warn_of_unknown_id(config: &Config) {

@@ -4,7 +4,7 @@ use std::cell::Cell;
 use std::path::Path;
 use std::time::Duration;
 
-use rcgen::{BasicConstraints, CertificateParams, IsCa, Issuer, KeyPair};
+use rcgen::{BasicConstraints, CertificateParams, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair};
 use tempfile::TempDir;
 
 /// The serial number of every issued certificate. Its first bit is set, so DER pads it.
@@ -56,10 +56,21 @@ impl Authority {
 
     /// It becomes valid at `start`, since the Unix epoch.
     pub(crate) fn sign_between(&self, name: &str, start: Duration, year: i32) -> Signed {
-        let key = KeyPair::generate().expect("a key");
         let mut parameters = CertificateParams::new([name.to_owned()]).expect("a name");
         parameters.not_before = rcgen::date_time_ymd(1970, 1, 1) + start;
         parameters.not_after = rcgen::date_time_ymd(year, 1, 1);
+        self.issue(parameters)
+    }
+
+    /// Its `extendedKeyUsage` allows only this.
+    pub(crate) fn sign_for(&self, purpose: ExtendedKeyUsagePurpose) -> Signed {
+        let mut parameters = CertificateParams::new(["node".to_owned()]).expect("a name");
+        parameters.extended_key_usages = vec![purpose];
+        self.issue(parameters)
+    }
+
+    fn issue(&self, mut parameters: CertificateParams) -> Signed {
+        let key = KeyPair::generate().expect("a key");
         parameters.serial_number = Some(SERIAL.to_vec().into());
         let certificate = parameters.signed_by(&key, &self.issuer);
         let certificate = certificate.expect("a certificate").pem();

@@ -1,6 +1,7 @@
 //! Tests of TLS against the server binary. `authority`, `client` and `node` are the harness.
 
 mod authority;
+mod between_nodes;
 mod client;
 mod connections;
 mod node;

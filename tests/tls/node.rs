@@ -14,6 +14,7 @@ use tempfile::TempDir;
 use crate::authority::Authority;
 
 const PATIENCE: Duration = Duration::from_secs(60);
+const REPORT: &str = "reload-report";
 
 /// A running server.
 pub(crate) struct Node {
@@ -106,6 +107,7 @@ impl Node {
             .arg("--dir")
             .arg(folder.path().join("data"))
             .args(&options)
+            .env("HOLDFAST_RELOAD_REPORT", folder.path().join(REPORT))
             .stdin(Stdio::null())
             .stdout(log.try_clone().expect("a log"))
             .stderr(log)
@@ -142,6 +144,16 @@ impl Node {
     /// Sends it SIGHUP.
     pub(crate) fn hang_up(&self) {
         kill_process(Pid::from_child(&self.process), Signal::HUP).expect("it runs");
+    }
+
+    /// Sends it SIGHUP, and returns the line that it reports to the systemd unit.
+    pub(crate) fn reload(&self) -> String {
+        let path = self.folder.path().join(REPORT);
+        std::fs::write(&path, "").expect("emptied");
+        self.hang_up();
+        let read = || std::fs::read_to_string(&path).expect("a report");
+        eventually("the report", || !read().is_empty());
+        read()
     }
 
     /// What it has logged.

@@ -4,6 +4,7 @@ use std::fs;
 use std::os::unix::fs::symlink;
 use std::time::{Duration, UNIX_EPOCH};
 
+use rcgen::ExtendedKeyUsagePurpose::ServerAuth;
 use tempfile::TempDir;
 
 use crate::authority::{Authority, Signed};
@@ -78,7 +79,11 @@ fn sighup_reloads_the_certificates_unless_they_are_unusable() {
         (new.sign_until("node", 2001), "has expired"),
     ] {
         secret.swap(&signed, &new);
-        node.hang_up();
+        let report = node.reload();
+        assert!(
+            report.starts_with("refused: ") && report.contains(reason),
+            "{report}"
+        );
         let says_why = |line: &str| line.contains(KEPT) && line.contains(reason);
         eventually(reason, || node.log().lines().any(says_why));
         assert!(is_served(&node, &old));
@@ -108,13 +113,48 @@ fn a_cluster_notices_a_swapped_secret_and_uses_it_between_nodes() {
     for node in &nodes {
         eventually("the reload", || node.log().contains(RELOADED));
         assert!(is_served(node, &new));
+        assert!(node.log().contains("previous certificates"));
     }
     // It starts with the new files only, and cannot write without its peers.
     nodes[1].end();
     nodes[1] = nodes[1].again(&[] as &[&str]);
+    await_write(&nodes[1], &new);
+}
+
+fn await_write(node: &Node, authority: &Authority) {
     eventually("a write", || {
-        let client = Client::connect(&nodes[1], &new, Some("client"));
+        let client = Client::connect(node, authority, Some("client"));
         let reply = client.and_then(|mut client| client.0.call(&["SET", "key", "value"]));
         reply.is_ok_and(|reply| reply == b"+OK\r\n")
     });
+}
+
+#[test]
+fn members_keep_their_certificates_if_the_new_ones_cannot_work_between_nodes() {
+    let (old, new) = (Authority::new(), Authority::new());
+    let secret = Secret::new(&old);
+    let options = secret.options();
+    let options: Vec<_> = options.iter().map(String::as_str).collect();
+    let mut nodes = Node::cluster(&old, 3, &options);
+    let good = old.sign("node");
+    for (signed, reason) in [
+        (old.sign_for(ServerAuth), "wrong key usage"),
+        (new.sign("node"), "no trusted authority has signed"),
+        (old.sign_until("node", 2001), "has expired"),
+    ] {
+        secret.swap(&signed, &old);
+        for node in &nodes {
+            let report = node.reload();
+            assert!(report.contains(reason), "{report}");
+            let mut client = Client::connect(node, &old, Some("client")).expect("a connection");
+            let reply = client.ask(&["CONFIG", "SET", "tls-auth-clients", "yes"]);
+            assert!(String::from_utf8_lossy(&reply).contains("Unable to update TLS"));
+        }
+    }
+    secret.swap(&good, &old);
+    assert_eq!(nodes[0].reload(), "ok\n");
+    // The others have not reloaded since, and must still accept it.
+    nodes[0].end();
+    nodes[0] = nodes[0].again(&[] as &[&str]);
+    await_write(&nodes[0], &old);
 }

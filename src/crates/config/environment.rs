@@ -28,6 +28,7 @@ const NOT_OPTIONS: &[&str] = &[
     "LUA_LIST_INTO",
     "MUTANT",
     "PROOF_PORT",
+    "RELOAD_REPORT",
     "S3_RETRY_TIME",
     "SAMPLES",
     "SEED",

@@ -10,6 +10,7 @@
 //! - `algorithms`, `p521`, `pss`  signature algorithms, including those that `ring` lacks
 //! - `stream`, `peers`      a non-blocking TLS connection; connections between nodes
 //! - `renewal`              notices replaced files
+//! - `self_test`            checks that the files would work between nodes
 //! - `failure`              explains and logs failed handshakes
 
 mod algorithms;
@@ -23,6 +24,7 @@ mod peers;
 mod pem;
 mod pss;
 mod renewal;
+mod self_test;
 mod settings;
 pub(crate) mod stream;
 mod trust;
@@ -43,6 +45,7 @@ use stream::TlsStream;
 pub use context::{CertificateInUse, TlsContext, client_config};
 pub use peers::{HandshakeThread, TlsAccept, TlsDial};
 pub use renewal::FilesDigest;
+pub use self_test::PeerFault;
 pub use settings::{ClientAuth, Settings};
 
 /// Why the TLS options cannot be used.

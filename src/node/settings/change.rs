@@ -25,6 +25,7 @@ use crate::node::files::inputs;
 use crate::node::listeners;
 use crate::node::log_space;
 use crate::node::users;
+use crate::raft_group::peer_options;
 use crate::raft_group::replication::Phase;
 
 /// An option's name and value.
@@ -402,6 +403,9 @@ pub(crate) fn install(
     password::on_install(core, pairs);
     let before = std::mem::replace(&mut core.config, changed);
     core.config.warn_of_unfollowed();
+    if (before.port, before.tls.port) != (core.config.port, core.config.tls.port) {
+        peer_options::warn_of_wrong_port(&core.config, core.group.raft().id());
+    }
     refresh(core, before.maxmemory);
     Ok(())
 }

@@ -44,6 +44,7 @@ pub(super) fn first_tls_option<'a>(pairs: &[Pair<'a>]) -> Option<&'a [u8]> {
 /// The certificates and keys that a configuration names.
 pub(super) struct Certificates {
     tls: Tls,
+    is_member: bool,
     /// The values of the TLS options.
     options: Vec<Box<[u8]>>,
 }
@@ -54,8 +55,22 @@ impl Certificates {
         let options = options.filter(|(option, _)| option.name.starts_with("tls-"));
         Self {
             tls: config.tls.clone(),
+            is_member: !config.cluster.is_empty(),
             options: options.map(|(_, value)| value.text.clone()).collect(),
         }
+    }
+
+    /// Loads files that were replaced without a command. It may block.
+    pub(super) fn load_renewed(&self) -> Result<Option<TlsContext>, TlsError> {
+        self.checked(self.tls.load_renewed()?)
+    }
+
+    /// A single node has no peers: its `tls-replication` and `tls-cluster` are for REPLICAOF and MIGRATE.
+    fn checked(&self, loaded: Option<TlsContext>) -> Result<Option<TlsContext>, TlsError> {
+        if let Some(next) = loaded.as_ref().filter(|_| self.is_member) {
+            self.tls.credentials.check_replacement(next)?;
+        }
+        Ok(loaded)
     }
 }
 
@@ -75,7 +90,8 @@ impl Input for Certificates {
     type Value = Result<Option<Arc<TlsContext>>, Arc<TlsError>>;
 
     fn fetch(&self) -> Self::Value {
-        Ok(self.tls.load().map_err(Arc::new)?.map(Arc::new))
+        let loaded = self.tls.load().and_then(|it| self.checked(it));
+        Ok(loaded.map_err(Arc::new)?.map(Arc::new))
     }
 }
 

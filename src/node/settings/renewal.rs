@@ -14,6 +14,9 @@ use crate::node::files;
 /// The unit of the interval, which CONFIG SET may change at any time.
 const TICK: Duration = Duration::from_secs(1);
 
+/// Set by `holdfast.service`: the file that gets the outcome of each SIGHUP, because a signal has no reply.
+const REPORT_VARIABLE: &str = "HOLDFAST_RELOAD_REPORT";
+
 /// Catches SIGHUP at once, so that closing a terminal does not stop the server, and returns the task.
 pub(crate) fn start(shared: Shared) -> impl Future<Output = ()> {
     let hangups = signal(SignalKind::hangup());
@@ -37,6 +40,9 @@ async fn run(shared: Shared, mut hangups: Option<Signal>) {
         checked_at = Instant::now();
         let tls = shared.borrow().config.tls.clone();
         let Some(in_use) = tls.credentials.files_digest() else {
+            if is_asked {
+                report(&shared, None).await;
+            }
             continue;
         };
         let found = files::run(&shared, move || FilesDigest::of(&tls.settings)).await;
@@ -49,8 +55,11 @@ async fn run(shared: Shared, mut hangups: Option<Signal>) {
             let error = reload(&shared).await.err();
             is_waiting = error.as_ref().is_some_and(TlsError::is_early);
             refused = error.is_some().then_some(found);
-            if let Some(error) = error.filter(|_| is_new) {
+            if let Some(error) = error.as_ref().filter(|_| is_new) {
                 warn!(%error, "cannot reload the TLS certificates; keeping the old ones");
+            }
+            if is_asked {
+                report(&shared, error).await;
             }
         }
     }
@@ -58,13 +67,22 @@ async fn run(shared: Shared, mut hangups: Option<Signal>) {
 
 async fn reload(shared: &Shared) -> Result<(), TlsError> {
     let options = Certificates::of(&shared.borrow().config);
-    let tls = shared.borrow().config.tls.clone();
-    let loaded = files::run(shared, move || tls.load_renewed()).await?;
+    let (loaded, options) = files::run(shared, move || (options.load_renewed(), options)).await;
     let core = shared.borrow();
     // Otherwise CONFIG SET has loaded other files meanwhile.
-    if let Some(context) = loaded.filter(|_| options == Certificates::of(&core.config)) {
+    if let Some(context) = loaded?.filter(|_| options == Certificates::of(&core.config)) {
         core.config.tls.credentials.replace(context);
         info!("reloaded the TLS certificates");
     }
     Ok(())
+}
+
+async fn report(shared: &Shared, error: Option<TlsError>) {
+    let Some(path) = std::env::var_os(REPORT_VARIABLE) else {
+        return;
+    };
+    let line = error.map_or_else(|| "ok\n".to_owned(), |it| format!("refused: {it}\n"));
+    if let Err(error) = files::run(shared, move || std::fs::write(path, line)).await {
+        warn!(%error, "cannot write the file that {REPORT_VARIABLE} names");
+    }
 }

@@ -115,6 +115,10 @@ def _reload_replaces_the_certificate(machine: Machine) -> None:
     assert machine.attempt("systemctl reload holdfast").returncode != 0
     _await_line(machine, "holdfast", "keeping the old ones")
     assert presents("second")
+    issue("expired")
+    machine.run("cd /etc/holdfast; openssl x509 -in db.crt -key db.key -days -1 -out expired.crt; cp expired.crt db.crt")
+    assert machine.attempt("systemctl reload holdfast").returncode != 0
+    assert presents("second")
     issue("third")
     machine.run(f"kill -HUP {pid}")
     wait_for(lambda: presents("third"), "the third certificate")

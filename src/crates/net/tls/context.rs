@@ -8,6 +8,7 @@ use rustls::client::danger::ServerCertVerifier;
 use rustls::client::{Resumption, WebPkiServerVerifier};
 use rustls::crypto::CryptoProvider;
 use rustls::crypto::ring::{self, kx_group};
+use rustls::pki_types::CertificateDer;
 use rustls::server::{NoServerSessionStorage, ServerConfig};
 use rustls::sign::SingleCertAndKey;
 use rustls::{ClientConfig, RootCertStore, SupportedProtocolVersion};
@@ -59,6 +60,10 @@ impl CertificateInUse {
 pub(super) struct PeerConfigs {
     pub(super) accept: Arc<ServerConfig>,
     pub(super) dial: Arc<ClientConfig>,
+    pub(super) verifier: Arc<Verifier>,
+    /// What `dial` presents, and the option that names it.
+    pub(super) client_chain: Vec<CertificateDer<'static>>,
+    pub(super) client_option: &'static str,
 }
 
 impl TlsContext {
@@ -203,9 +208,13 @@ impl<'s> ConfigBuilder<'s> {
         accept.send_tls13_tickets = 0;
         let mut dial = self.client(self.verifier(ClientAuth::Required)?)?;
         dial.resumption = Resumption::disabled();
+        let client = IdentityFiles::of_client(self.settings);
         Ok(PeerConfigs {
             accept: Arc::new(accept),
             dial: Arc::new(dial),
+            verifier: self.verifier(ClientAuth::Required)?,
+            client_chain: client.load(&self.trust)?.cert,
+            client_option: client.option(),
         })
     }
 

@@ -114,7 +114,7 @@ pub(super) fn describe(error: &Error) -> String {
     }
 }
 
-fn describe_certificate(error: &CertificateError) -> String {
+pub(super) fn describe_certificate(error: &CertificateError) -> String {
     match error {
         CertificateError::UnknownIssuer => "no trusted authority has signed".to_owned(),
         // The usual cause is another CA with the same name.

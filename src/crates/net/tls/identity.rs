@@ -37,6 +37,11 @@ impl<'s> IdentityFiles<'s> {
         }
     }
 
+    /// The option that names the chain.
+    pub(super) const fn option(&self) -> &'static str {
+        self.chain.option
+    }
+
     /// Reads both files. Intermediate certificates that the chain lacks are taken from `trust`.
     pub(super) fn load(&self, trust: &TrustStore) -> Result<CertifiedKey, TlsError> {
         let mut chain = self.chain.certificates()?;

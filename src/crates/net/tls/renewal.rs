@@ -8,7 +8,7 @@ use std::time::UNIX_EPOCH;
 
 use super::{Credentials, Settings, Tls, TlsContext, TlsError, trust};
 
-const EARLY: &str = "the certificate is not valid yet";
+pub(super) const EARLY: &str = "the certificate is not valid yet";
 
 /// A hash of all certificate, key and CA files that the options name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
