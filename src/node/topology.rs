@@ -86,6 +86,15 @@ pub(crate) struct DiskChecks {
     /// How often a file was found damaged.
     pub(crate) damaged_count: u64,
     pub(crate) last_damage: Option<String>,
+    /// The damaged files that a start may need, and that no snapshot has replaced yet.
+    pub(crate) unreplaced_count: u64,
+}
+
+impl DiskChecks {
+    /// Whether a shutdown should wait for a snapshot.
+    pub(crate) const fn is_repairing(&self) -> bool {
+        self.unreplaced_count > 0
+    }
 }
 
 /// Which port of a node is reported to a client. It is the TLS port if the client uses TLS, as in

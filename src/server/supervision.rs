@@ -40,7 +40,8 @@ pub(super) fn report_stopping(shared: Shared, systemd: Rc<Systemd>) {
         loop {
             tokio::time::sleep(TICK).await;
             let core = shared.borrow();
-            let is_saving = core.process.is_exiting() && core.group.snapshots().is_busy();
+            let is_saving = core.process.is_exiting() && core.group.snapshots().is_busy()
+                || core.process.topology().disk_checks.is_repairing();
             match (std::mem::replace(&mut was_saving, is_saving), is_saving) {
                 (false, true) => systemd.report(Stage::Saving, "Saving a snapshot"),
                 (true, false) => systemd.report(Stage::Stopping, "Stopping"),

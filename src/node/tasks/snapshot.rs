@@ -64,6 +64,7 @@ pub(crate) async fn run_results(shared: Shared) {
 
 /// Reserves disk space for the next snapshot, and requests one if it is due. Called by the cron task.
 pub(crate) fn plan(core: &mut Core) {
+    capture::set_rate(&core.group, core.config.snapshot_rate_bytes_max);
     let data = data_size(core);
     disk_space::reserve(&mut core.group, &core.config.dir, data);
     let room_bytes = log_space::measure(core);

@@ -240,8 +240,17 @@ pub(crate) fn backlog_bytes(group: &RaftGroup) -> usize {
     group.keyspace.captured_bytes() + group.keyspace.uncaptured_pieces_bytes() + sent
 }
 
+/// Changes the writer's rate limit. It may have much left to write after the last [`step`].
+pub(crate) fn set_rate(group: &RaftGroup, rate_bytes_max: u64) {
+    if let Some(capture) = &group.snapshots.capture {
+        let rate = &capture.progress.rate_bytes_max;
+        rate.store(rate_bytes_max, Ordering::Relaxed);
+    }
+}
+
 /// Captures some keys and sends them to the writer, which writes at most `rate_bytes_max` a second.
 pub(crate) fn step(group: &mut RaftGroup, rate_bytes_max: u64) -> Step {
+    set_rate(group, rate_bytes_max);
     let Some(capture) = &mut group.snapshots.capture else {
         return Step::Stopped;
     };
@@ -249,9 +258,6 @@ pub(crate) fn step(group: &mut RaftGroup, rate_bytes_max: u64) -> Step {
         return Step::Stopped;
     };
     let (keyspace, progress) = (&mut group.keyspace, &capture.progress);
-    progress
-        .rate_bytes_max
-        .store(rate_bytes_max, Ordering::Relaxed);
     let backlog_bytes = progress.backlog_bytes.load(Ordering::Acquire);
     let mut walk = Walk::Underway;
     if simulation::is_running() {

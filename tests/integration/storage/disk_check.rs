@@ -211,6 +211,65 @@ fn a_start_does_not_need_the_damaged_segment_that_was_being_written() {
     );
 }
 
+/// Returns once the node has found damage, and writes a snapshot that would take hours.
+fn begin_slow_repair(host: &mut Host, damage: fn(&Host)) -> Client {
+    let mut client = host.start(&[LOGGED, ["--holdfast-snapshot-generations", "1"]].concat());
+    for number in 0..20 {
+        let line = format!("SET filler{number} {}", "x".repeat(10_000));
+        assert_eq!(client.ask(&line), "OK");
+    }
+    expect(
+        &mut client,
+        &[
+            ("SAVE", "OK"),
+            ("SET a to-be-damaged", "OK"),
+            ("SET b 1", "OK"),
+        ],
+    );
+    damage(host);
+    let line = "CONFIG SET holdfast-snapshot-rate-limit 1 holdfast-disk-check-seconds 1";
+    expect(&mut client, &[(line, "OK")]);
+    host.await_log("ALARM");
+    host.terminate();
+    host.await_log("waiting for the snapshot that replaces");
+    client
+}
+
+fn damage_log(host: &Host) {
+    flip(&host.path("data/wal/0000000000000001.seg"), |bytes| {
+        position_in(bytes, "to-be-damaged").expect("logged")
+    });
+}
+
+#[test]
+fn a_shutdown_waits_until_the_damaged_file_is_replaced() {
+    for damage in [damage_log, |host: &Host| {
+        flip_middle(&newest_snapshot(host))
+    }] {
+        let mut host = Host::new("true");
+        begin_slow_repair(&mut host, damage).tell("CONFIG SET holdfast-snapshot-rate-limit 0");
+        host.await_exit();
+        assert!(!host.log().contains("exiting before"), "{}", host.log());
+        expect(
+            &mut host.start(&LOGGED),
+            &[("MGET a b", "[to-be-damaged 1]")],
+        );
+    }
+}
+
+#[test]
+fn a_second_signal_ends_the_wait_for_a_repair() {
+    let mut host = Host::new("true");
+    begin_slow_repair(&mut host, damage_log);
+    host.terminate();
+    host.await_exit();
+    assert!(
+        host.log().contains("ALARM: exiting before"),
+        "{}",
+        host.log()
+    );
+}
+
 #[test]
 fn damage_in_the_history_is_a_gap_that_outlasts_a_restart() {
     for part in [".seg.zst", "base-"] {

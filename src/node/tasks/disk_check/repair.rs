@@ -3,6 +3,7 @@
 //! Nothing is purged or removed before an intact snapshot covers it, or an intact one and the log after it.
 
 use std::io;
+use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -12,6 +13,7 @@ use tracing::{error, info};
 use crate::node::core::{Core, Shared};
 use crate::platform::thread;
 use crate::raft_group::snapshots::{self, Purpose};
+use crate::storage::data_files::LOG_DIRECTORY;
 use crate::storage::history::{History, Part};
 use crate::storage::snapshot::files;
 
@@ -36,9 +38,10 @@ pub(super) async fn log(shared: &Shared, damage: &Damage) {
     let error = &damage.error;
     let text = format!(
         "the log is damaged: {error}; the data in memory is intact, and a snapshot is taken to \
-         replace that part; do not restart this node before it is saved; check the disk"
+         replace that part; do not kill this node before that is done; check the disk"
     );
     report(&mut shared.borrow_mut(), &text);
+    delay_shutdown(&mut shared.borrow_mut());
     let end = shared.borrow().group.raft().log_end();
     let last_index = damage.last_index.unwrap_or(end.saturating_sub(1));
     note_in_history(shared, Part::Log(last_index), error.to_string()).await;
@@ -58,6 +61,22 @@ pub(super) async fn log(shared: &Shared, damage: &Damage) {
     .await;
     save(shared).await;
     purge_log(&mut shared.borrow_mut());
+    // A failing `log-archive-dir` keeps the segment, and must not stop the checks too.
+    tokio::task::spawn_local(await_removal(Rc::clone(shared), damage.sequence));
+}
+
+/// A start reads the segment with the snapshot's last entry as long as its file exists.
+async fn await_removal(shared: Shared, sequence: u64) {
+    let log = shared.borrow().config.dir.join(LOG_DIRECTORY);
+    let segment = log.join(format!("{sequence:016x}.seg"));
+    loop {
+        let segment = segment.clone();
+        if crate::node::files::run(&shared, move || !segment.exists()).await {
+            break;
+        }
+        tokio::time::sleep(POLL_INTERVAL).await;
+    }
+    allow_shutdown(&mut shared.borrow_mut());
     info!("a snapshot has replaced the damaged part of the log");
 }
 
@@ -69,6 +88,7 @@ pub(super) async fn snapshot(shared: &Shared, index: u64, fault: &str) {
     );
     let text = format!("{damage}; no data is lost, and another snapshot is taken; check the disk");
     report(&mut shared.borrow_mut(), &text);
+    delay_shutdown(&mut shared.borrow_mut());
     shared.borrow_mut().group.snapshots_mut().note_damage(index);
     note_in_history(shared, Part::Snapshot(index), damage).await;
     if !try_save(shared).await {
@@ -83,6 +103,7 @@ pub(super) async fn snapshot(shared: &Shared, index: u64, fault: &str) {
         Ok(()) => thread::run("disk-check", noting).await,
         failed => failed,
     };
+    allow_shutdown(&mut shared.borrow_mut());
     match replaced {
         Ok(()) => info!(index, "the damaged snapshot was replaced"),
         Err(error) => error!(index, %error, "cannot remove the damaged snapshot"),
@@ -146,6 +167,14 @@ fn report(core: &mut Core, text: &str) {
     topology.journal.keep_warning(&text);
     topology.disk_checks.damaged_count += 1;
     topology.disk_checks.last_damage = Some(text);
+}
+
+fn delay_shutdown(core: &mut Core) {
+    core.process.topology_mut().disk_checks.unreplaced_count += 1;
+}
+
+fn allow_shutdown(core: &mut Core) {
+    core.process.topology_mut().disk_checks.unreplaced_count -= 1;
 }
 
 async fn note_in_history(shared: &Shared, part: Part, damage: String) {
