@@ -57,6 +57,7 @@ pub(crate) async fn run(shared: Shared) {
         http.set_catalog(catalog::build(shared.borrow().group.keyspace()));
         http.set_option_states(settings::build(&shared.borrow()));
         http.set_repairs(crate::node::repair::report(&shared.borrow()));
+        http.set_disk_faults(report::disk_faults(&shared.borrow()));
         http.set_fragmentation(report::fragmentation(&shared.borrow()));
         http.set_history_forecast(report::history_forecast(&shared.borrow().group));
         http.set_clock_distance_ms(clock::distance_ms(&shared.borrow().group));

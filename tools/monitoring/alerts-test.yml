@@ -277,6 +277,27 @@ tests:
               description: "The log grows until one succeeds. INFO persistence has the error."
   - interval: 1m
     input_series:
+      - {series: 'holdfast_log_archive_failing{job="holdfast", instance="bad"}', values: "1x60"}
+      - {series: 'holdfast_log_archive_failing{job="holdfast", instance="good"}', values: "0x28 1x2 0x30"}
+      - {series: 'holdfast_disk_damaged_files_total{job="holdfast", instance="bad"}', values: "0x10 1x50"}
+      - {series: 'holdfast_disk_damaged_files_total{job="holdfast", instance="good"}', values: "0x60"}
+    alert_rule_test:
+      - eval_time: 30m
+        alertname: HoldfastLogArchiveFailing
+        exp_alerts:
+          - exp_labels: {job: "holdfast", instance: "bad", severity: "warning"}
+            exp_annotations:
+              summary: "bad cannot write to log-archive-dir"
+              description: "The log grows until the data disk is full. log_archive_last_error in INFO has the error."
+      - eval_time: 30m
+        alertname: HoldfastDiskDamagesFiles
+        exp_alerts:
+          - exp_labels: {job: "holdfast", instance: "bad", severity: "warning"}
+            exp_annotations:
+              summary: "bad has found a damaged file"
+              description: "The server log names it. Replace the disk: docs/server.md#the-background-check."
+  - interval: 1m
+    input_series:
       - {series: 'holdfast_history_state{job="holdfast", instance="bad", state="no-space"}', values: "1x60"}
       - {series: 'holdfast_history_state{job="holdfast", instance="good", state="no-space"}', values: "0x60"}
     alert_rule_test:

@@ -122,6 +122,20 @@ groups:
         annotations:
           summary: "Snapshots fail on {{ $labels.instance }}"
           description: "The log grows until one succeeds. INFO persistence has the error."
+      - alert: HoldfastLogArchiveFailing
+        expr: holdfast_log_archive_failing == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} cannot write to log-archive-dir"
+          description: "The log grows until the data disk is full. log_archive_last_error in INFO has the error."
+      - alert: HoldfastDiskDamagesFiles
+        expr: increase(holdfast_disk_damaged_files_total[1d]) > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has found a damaged file"
+          description: "The server log names it. Replace the disk: docs/server.md#the-background-check."
       - alert: HoldfastHistorySuspended
         expr: holdfast_history_state{state=~"no-space|too-large"} == 1
         for: 10m

@@ -11,8 +11,8 @@ use holdfast_files::BackupStatus;
 
 use crate::backup::Backup;
 use crate::report::{
-    Catalog, ChangeStreams, Fragmentation, HistoryForecast, NotReady, OptionStates, Repairs,
-    Report, Resources,
+    Catalog, ChangeStreams, DiskFaults, Fragmentation, HistoryForecast, NotReady, OptionStates,
+    Repairs, Report, Resources,
 };
 use crate::series::{Point, Series};
 
@@ -30,6 +30,7 @@ pub(crate) struct Board {
     fragmentation: Mutex<Fragmentation>,
     option_states: Mutex<OptionStates>,
     repairs: Mutex<Repairs>,
+    disk_faults: Mutex<DiskFaults>,
     clock_distance_ms: Mutex<i64>,
     data_directory: Mutex<Option<PathBuf>>,
     /// As it was read, with its range in the log's time.
@@ -56,6 +57,7 @@ pub(crate) struct View {
     pub(crate) fragmentation: Fragmentation,
     pub(crate) option_states: OptionStates,
     pub(crate) repairs: Repairs,
+    pub(crate) disk_faults: DiskFaults,
     pub(crate) clock_distance_ms: i64,
     pub(crate) backup: Option<Backup>,
     pub(crate) started_ms: i64,
@@ -77,6 +79,7 @@ impl Board {
             fragmentation: Mutex::default(),
             option_states: Mutex::default(),
             repairs: Mutex::default(),
+            disk_faults: Mutex::default(),
             clock_distance_ms: Mutex::default(),
             data_directory: Mutex::default(),
             backup_file: Mutex::default(),
@@ -112,6 +115,10 @@ impl Board {
 
     pub(crate) fn set_repairs(&self, repairs: Repairs) {
         *lock(&self.repairs) = repairs;
+    }
+
+    pub(crate) fn set_disk_faults(&self, faults: DiskFaults) {
+        *lock(&self.disk_faults) = faults;
     }
 
     pub(crate) fn set_option_states(&self, states: OptionStates) {
@@ -183,6 +190,7 @@ impl Board {
             catalog: Arc::clone(&lock(&self.catalog)),
             fragmentation: *lock(&self.fragmentation),
             repairs: *lock(&self.repairs),
+            disk_faults: *lock(&self.disk_faults),
             option_states: lock(&self.option_states).clone(),
             clock_distance_ms: *lock(&self.clock_distance_ms),
             backup: backup.map(|status| Backup::new(status, wall_ms())),

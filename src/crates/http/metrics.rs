@@ -14,8 +14,8 @@ use prometheus_client::registry::Registry;
 
 use crate::board::View;
 use crate::report::{
-    ChangeStreams, Clients, Data, Fragmentation, History, HistoryForecast, OptionStates, RaftState,
-    Repairs, Report, Role, Sharding, Storage,
+    ChangeStreams, Clients, Data, DiskFaults, Fragmentation, History, HistoryForecast,
+    OptionStates, RaftState, Repairs, Report, Role, Sharding, Storage,
 };
 use writer::Writer;
 
@@ -64,6 +64,7 @@ impl Collector for Scrape {
         peers(out, &report.raft)?;
         writes(out, report)?;
         storage(out, &report.storage)?;
+        disk_faults(out, self.view.disk_faults)?;
         history(out, &report.history, self.view.now_ms)?;
         history_forecast(out, &self.view.history_forecast)?;
         backup(out, &self.view)?;
@@ -340,6 +341,19 @@ fn storage(out: &mut Writer<'_>, storage: &Storage) -> fmt::Result {
         "Time to write and verify the last snapshot.",
     )
     .is(last.map(|it| it.seconds))
+}
+
+fn disk_faults(out: &mut Writer<'_>, faults: DiskFaults) -> fmt::Result {
+    out.gauge(
+        "holdfast_log_archive_failing",
+        "Whether the last attempt to write to log-archive-dir failed.",
+    )
+    .is(faults.is_archive_failing)?;
+    out.counter(
+        "holdfast_disk_damaged_files",
+        "Damaged files that the background check has found.",
+    )
+    .is(faults.damaged_count)
 }
 
 fn history(out: &mut Writer<'_>, history: &History, now_ms: i64) -> fmt::Result {

@@ -349,6 +349,16 @@ pub struct Repairs {
     pub halted_count: u64,
 }
 
+/// Faults of this node's files that do not stop it at once.
+#[derive(Clone, Copy, Debug, Default)]
+#[non_exhaustive]
+pub struct DiskFaults {
+    /// Whether the last attempt to archive the log has failed. `None` without `log-archive-dir`.
+    pub is_archive_failing: Option<bool>,
+    /// How often the background check has found a damaged file.
+    pub damaged_count: u64,
+}
+
 /// The options that need attention. It has their names, but not their values.
 #[derive(Clone, Debug, Default, Serialize)]
 #[non_exhaustive]

@@ -27,8 +27,8 @@ use tracing::{debug, info, warn};
 use crate::access::{Access, Peer};
 use crate::board::Board;
 use crate::report::{
-    Catalog, ChangeStreams, Fragmentation, HistoryForecast, OptionStates, Repairs, Report,
-    Resources,
+    Catalog, ChangeStreams, DiskFaults, Fragmentation, HistoryForecast, OptionStates, Repairs,
+    Report, Resources,
 };
 use crate::{routes, series};
 
@@ -147,6 +147,11 @@ impl HttpServer {
     /// Updates the figures on self-repairs.
     pub fn set_repairs(&self, repairs: Repairs) {
         self.board.set_repairs(repairs);
+    }
+
+    /// Updates the faults of the node's files.
+    pub fn set_disk_faults(&self, faults: DiskFaults) {
+        self.board.set_disk_faults(faults);
     }
 
     /// Updates the figures on fragmentation.

@@ -7,8 +7,8 @@ use holdfast_engine::changes::Backlog;
 use holdfast_engine::command::Flags;
 use holdfast_engine::keyspace::EvictionPolicy;
 use holdfast_http::report::{
-    Calls, ChangeStreams, Clients, Data, Fragmentation, Histogram, History, HistoryForecast,
-    Report, Snapshot, Storage, WriteTimes,
+    Calls, ChangeStreams, Clients, Data, DiskFaults, Fragmentation, Histogram, History,
+    HistoryForecast, Report, Snapshot, Storage, WriteTimes,
 };
 use holdfast_raft::Status;
 use holdfast_wal::Durations;
@@ -178,6 +178,14 @@ pub(super) fn fragmentation(core: &Core) -> Fragmentation {
     fragmentation.bytes = allocator::Footprint::measure().waste_bytes as u64;
     fragmentation.defrag_time = core.process.defrag().total_time();
     fragmentation
+}
+
+pub(super) fn disk_faults(core: &Core) -> DiskFaults {
+    let archive = core.group.raft().wal().stats().archive;
+    let mut faults = DiskFaults::default();
+    faults.is_archive_failing = archive.map(|it| it.error.is_some());
+    faults.damaged_count = core.process.topology().disk_checks.damaged_count;
+    faults
 }
 
 pub(super) fn history_forecast(group: &RaftGroup) -> HistoryForecast {

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use rustls::{ClientConfig, ClientConnection, RootCertStore, StreamOwned};
 
-use crate::harness::{Node, eventually, expect, free_ports};
+use crate::harness::{Node, eventually, expect, free_ports, write_megabytes};
 
 /// A node and its HTTP port.
 struct Server {
@@ -107,6 +107,36 @@ fn metrics_count_commands_and_show_nothing_that_a_client_wrote() {
         let (status, body) = server.get(path);
         assert_eq!((status, body.contains("PRIVATE")), (200, false), "{path}");
     }
+}
+
+#[test]
+fn a_failing_log_archive_is_a_metric() {
+    const FAILING: &str = "holdfast_log_archive_failing";
+    let folder = tempfile::tempdir().expect("a folder");
+    let (archive, aside) = (folder.path().join("archive"), folder.path().join("aside"));
+    let server = Server::start(&[
+        "--log-archive-dir",
+        archive.to_str().expect("UTF-8"),
+        "--wal-segment-bytes",
+        "1mb",
+        "--holdfast-snapshot-generations",
+        "1",
+    ]);
+    eventually("it works", || server.metric(FAILING) == Some(0.0));
+    assert_eq!(
+        server.metric("holdfast_disk_damaged_files_total"),
+        Some(0.0)
+    );
+    std::fs::rename(&archive, &aside).expect("moved");
+    // The archiver may have created the directory again.
+    eventually("a file is in its place", || {
+        drop(std::fs::remove_dir_all(&archive));
+        std::fs::write(&archive, "").is_ok()
+    });
+    let mut client = server.node.client();
+    write_megabytes(&mut client, 3);
+    expect(&mut client, &[("SAVE", "OK")]);
+    eventually("it fails", || server.metric(FAILING) == Some(1.0));
 }
 
 #[test]
