@@ -10,6 +10,7 @@ use std::path::Path;
 use holdfast_config::Config;
 use holdfast_engine::level::FormatLevel;
 use holdfast_raft::{FormatLevels, InitialImport, PeerOptions};
+use tracing::warn;
 
 use super::start_flags::{self, GivenFlags};
 use super::{ServerError, backup_guard, data_source, force_guard, rejoin};
@@ -109,6 +110,20 @@ impl Claim {
             flags,
             _lock: lock,
         })
+    }
+}
+
+/// For a directory that no node has used. A mistyped `dir`, or a relative one in another working
+/// directory, would otherwise look like a database that has lost its data.
+pub(super) fn warn_of_new_database(config: &Config) {
+    let gets_data = !config.cluster.is_empty()
+        || config.once.import.is_some()
+        || config.redis_replication.primary.is_some();
+    if !gets_data {
+        warn!(
+            dir = %config.dir.display(),
+            "starting a new, empty database; if you expected data, stop the node, and check `dir` and the working directory"
+        );
     }
 }
 

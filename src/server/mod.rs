@@ -12,6 +12,7 @@
 //! | `self_repair` | asks the cluster to replace a member that cannot start |
 //! | `startup` | opens the log and builds the node's state |
 //! | `file_system` | warns if the log is on a copy-on-write file system |
+//! | `memory_limit` | warns if `maxmemory` cannot prevent a kill for lack of memory |
 //! | `tasks`, `timed`, `cron` | spawn and time the background tasks; periodic work |
 //! | `listeners`, `admission`, `runtime_files` | accept clients; the pidfile and the Unix socket |
 //! | `shutdown` | handles signals and drains the clients |
@@ -31,6 +32,7 @@ mod errors;
 mod file_system;
 mod force_guard;
 mod listeners;
+mod memory_limit;
 pub mod mistakes;
 mod permissions;
 mod recovery;
@@ -68,6 +70,7 @@ use crate::node::tasks::timed;
 use crate::node::{log_space, monitoring, settings};
 use crate::platform::systemd::{Stage, Systemd};
 use crate::raft_group::peer_options;
+use crate::storage::identity::Identity;
 use crate::storage::snapshot::files;
 use directory::Claim;
 use listeners::listen_unix;
@@ -107,7 +110,12 @@ fn run_with(mut config: Config, systemd: Option<&Rc<Systemd>>) -> Result<i32, Se
     startup::disable_huge_pages();
     let users = validation::run(&config)?;
     let umasks = Umasks::install(config.file_mode);
+    memory_limit::warn_if_unprotected(&config);
+    let is_unused = !Identity::exists(&config.dir);
     let claim = Claim::acquire(&mut config, peer_options::open_peer_port)?;
+    if is_unused {
+        directory::warn_of_new_database(&config);
+    }
     // Before the log is opened, which can take longer than a liveness probe waits.
     let http = monitoring::start(&config)?;
     let (identity, peers) = (&claim.identity, &claim.peers);

@@ -91,6 +91,11 @@ fn check_cluster(config: &Config) -> Result<(), ServerError> {
     if config.cluster.is_empty() {
         return Ok(());
     }
+    if config.busy_reply_threshold_ms == 0 {
+        warn!(
+            "with `busy-reply-threshold 0`, an endless script cannot be killed, and blocks each new leader in turn; remove the option"
+        );
+    }
     let id = node_id(config);
     if let Some(stored) = id.filter(|id| *id != config.node_id.unwrap_or(DEFAULT_NODE_ID))
         && config.once.rejoin

@@ -105,6 +105,15 @@ fn the_check_and_a_start_refuse_alike_before_the_directory_exists() {
 }
 
 #[test]
+fn a_member_warns_if_scripts_never_count_as_busy() {
+    let host = Host::new("true");
+    for (cluster, warns) in [("", false), ("1=127.0.0.1:1", true)] {
+        let (status, text) = check(&host, &["--lua-time-limit", "0", "--cluster", cluster]);
+        assert_eq!((status, text.contains("endless script")), (Some(0), warns));
+    }
+}
+
+#[test]
 fn independent_errors_are_listed_together() {
     let mut host = host_with_files();
     host.options.clear();

@@ -58,3 +58,14 @@ fn a_start_that_fails_has_named_its_client_and_peer_addresses() {
         &[" node_id=2 ", " clients=\"127.0.0.1:21300\" ", &peers],
     );
 }
+
+#[test]
+fn only_the_start_that_creates_a_database_says_that_it_is_new() {
+    let mut host = Host::new("true");
+    for _ in 0..2 {
+        host.start(&["--logfile", "server.log"]);
+        host.terminate();
+        host.await_exit();
+        assert_eq!(host.log().matches("a new, empty database").count(), 1);
+    }
+}
