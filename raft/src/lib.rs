@@ -33,7 +33,7 @@ pub use node::restart_delay::is_election_timeout_record;
 pub use state::lease::Lease;
 pub use state::read_leases::{HolderId, ReadLeases};
 pub use state::status::{NodeState, PeerStatus, Status};
-pub use transport::repair::{Applicant, Condition, RepairRequest, Verdict};
+pub use transport::repair::{Applicant, Condition, RepairRequest, Survivor, Verdict};
 pub use transport::starting::StartNotice;
 pub use transport::{
     Accept, ClientLink, Dial, Dialing, Incoming, Listed, LogTime, PeerClocks, PeerOptions,

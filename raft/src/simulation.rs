@@ -96,11 +96,12 @@ pub struct Started {
 /// As [`Raft::start`].
 pub async fn start(options: Options, disk: SimulatedDisk) -> Result<Started, RaftError> {
     let (mut opened, covered) = (None, options.covered());
-    let (prepared, handle_parts) = start::prepare(options, |options| {
+    let open = |options| {
         let (wal, recovery, stepper) = Wal::open_stepped_skipping(options, disk, covered)?;
         opened = Some((wal.clone(), stepper, promise_of(&wal)));
         Ok((wal, recovery))
-    })?;
+    };
+    let (prepared, handle_parts) = start::prepare(options, open, |_| Ok(()))?;
     let (wal, stepper, recovered) =
         opened.ok_or(RaftError::Fatal("the log was not opened".to_owned()))?;
     let (openraft, running) = prepared.build().await?;

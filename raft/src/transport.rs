@@ -14,6 +14,7 @@
 //! | `client` | outgoing Raft requests |
 //! | `server` | incoming Raft requests |
 //! | `admission`, `position_check` | which peers and requests are accepted |
+//! | `divergence` | keeps committed entries from a leader that lacks them |
 //! | `vote_gate` | when this node stays out of elections |
 //! | `refusal_log` | rate-limited logging of refusals |
 //! | `snapshot` | snapshot transfer |
@@ -30,6 +31,7 @@ pub(crate) mod admission;
 pub(crate) mod announced;
 pub(crate) mod client;
 mod clocks;
+mod divergence;
 pub(crate) mod forwarding;
 pub(crate) mod frame;
 pub(crate) mod handshake;

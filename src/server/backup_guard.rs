@@ -5,7 +5,6 @@
 //! cluster, which must not depend on the backup's store. Only a bootstrap needs the answer, and it
 //! needs that of every founder. A directory stays new until it has joined a cluster or served alone.
 
-use std::io;
 use std::path::Path;
 use std::time::Duration;
 
@@ -26,9 +25,6 @@ const RETRY_INTERVAL: Duration = Duration::from_secs(5);
 pub(super) fn check(config: &Config) -> Result<ImportExpectation, ServerError> {
     let (dir, marker) = (&config.dir, Marker::UNUSED);
     if !is_new(dir)? {
-        if marker.is_set(dir) {
-            marker.remove(dir).map_err(ServerError::Directory)?;
-        }
         return Ok(ImportExpectation::None);
     }
     let has_source = config.once.import.is_some()
@@ -57,13 +53,14 @@ pub(super) fn check(config: &Config) -> Result<ImportExpectation, ServerError> {
 }
 
 /// Called before a node serves. A single node without a source then has data of its own.
-pub(super) fn record_start(config: &Config) -> io::Result<()> {
+pub(super) fn record_start(config: &Config) -> Result<(), ServerError> {
     let is_on_its_own = config.cluster.is_empty()
         && config.once.import.is_none()
         && config.once.export.is_none()
         && config.redis_replication.primary.is_none();
-    match is_on_its_own && Marker::UNUSED.is_set(&config.dir) {
-        true => Marker::UNUSED.remove(&config.dir),
+    let (dir, marker) = (&config.dir, Marker::UNUSED);
+    match marker.is_set(dir) && (is_on_its_own || !is_new(dir)?) {
+        true => marker.remove(dir).map_err(ServerError::Directory),
         false => Ok(()),
     }
 }
@@ -139,8 +136,8 @@ fn set_aside_data(dir: &Path) -> Option<String> {
         .filter(|it| it.join(LOG_DIRECTORY).is_dir() && !is_new(it).unwrap_or(false))
         .max()?;
     Some(format!(
-        "the data directory is new, but --rejoin has left this node's earlier data in {}; start on those files, \
-         restore a backup with --import, or delete that folder to create an empty database",
+        "the data directory is new, but --rejoin has left this node's earlier data in {}; to go back to it, stop the \
+         node and replace the data directory with that folder; otherwise restore a backup with --import, or delete that folder to create an empty database",
         folder.display()
     ))
 }

@@ -1,8 +1,7 @@
-//! Claims the data directory before the log is opened: takes the lock, and carries out `--rejoin`
-//! and `--force-new-cluster`.
+//! Claims the data directory before the log is opened: takes the lock, and carries out `--rejoin`,
+//! and plans `--force-new-cluster`.
 //!
-//! Nothing in the directory changes without the lock. `--force-new-cluster` acts only after
-//! the options have been validated and the peer port is open.
+//! Nothing in the directory changes without the lock.
 
 use std::fs::{File, TryLockError};
 use std::path::Path;
@@ -12,12 +11,12 @@ use holdfast_engine::level::FormatLevel;
 use holdfast_raft::{FormatLevels, InitialImport, PeerOptions};
 use tracing::warn;
 
+use super::force::Force;
 use super::start_flags::{self, GivenFlags};
-use super::{ServerError, backup_guard, data_source, force_guard, rejoin};
+use super::{ServerError, backup_guard, data_source, rejoin};
 use crate::raft_group::peer_options::{self, Transport};
 use crate::storage::data_files::LOG_DIRECTORY;
 use crate::storage::identity::{self, Identity, IdentityError};
-use crate::storage::marker::Marker;
 use crate::storage::newer;
 
 /// Exclusive use of a data directory, until this value is dropped.
@@ -29,6 +28,8 @@ pub(super) struct Claim {
     pub(super) format_levels: FormatLevels,
     pub(super) initial_import: InitialImport,
     pub(super) flags: GivenFlags,
+    /// If this start forces a new cluster. `identity` has left the old one then, but not yet on the disk.
+    pub(super) force: Option<Force>,
     _lock: File,
 }
 
@@ -70,7 +71,6 @@ impl Claim {
             identity::refuse_foreign_data(&config.dir)?;
         }
         start_flags::ignore_force_without_data(config)?;
-        force_guard::check(config)?;
         let expectation = backup_guard::check(config)?;
         // A new member gets its level from its cluster.
         let level = if config.cluster.is_empty() {
@@ -81,9 +81,10 @@ impl Claim {
         let mut identity = Identity::load_or_create_at(&config.dir, config.node_id, level)?;
         let format_levels = format_levels(&config.dir)?;
         start_flags::ignore_repeated_force(config, &identity);
-        if config.once.force_new_cluster {
-            identity.leave_cluster();
-        }
+        let force = match config.once.force_new_cluster {
+            true => Some(Force::plan(config, &mut identity)?),
+            false => None,
+        };
         let initial_import = data_source::initial_import(config);
         backup_guard::apply(config, expectation, &initial_import)?;
         let peers = peer_options::peers(
@@ -98,16 +99,13 @@ impl Claim {
             data_source::refuse_export_of_member(config)?;
         }
         data_source::refuse_unfinished_import(config)?;
-        if config.once.force_new_cluster {
-            mark_forced(config).map_err(ServerError::Directory)?;
-            identity.store(&config.dir)?;
-        }
         Ok(Self {
             identity,
             peers,
             format_levels,
             initial_import,
             flags,
+            force,
             _lock: lock,
         })
     }
@@ -125,14 +123,6 @@ pub(super) fn warn_of_new_database(config: &Config) {
             "starting a new, empty database; if you expected data, stop the node, and check `dir` and the working directory"
         );
     }
-}
-
-/// Records what the node must log when it first leads, which may be after another start.
-fn mark_forced(config: &Config) -> std::io::Result<()> {
-    if config.repairs_itself {
-        Marker::INVITATION_DUE.set(&config.dir)?;
-    }
-    Marker::REWOUND.set(&config.dir)
 }
 
 fn format_levels(dir: &Path) -> Result<FormatLevels, IdentityError> {

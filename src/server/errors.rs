@@ -22,7 +22,7 @@ pub enum ServerError {
     #[error(transparent)]
     Raft(#[from] RaftError),
     /// The log is damaged.
-    #[error("{source}; nothing was changed; look at it with `holdfast-doctor check {}`; restore the data directory from a backup, or abandon the damaged part: with --accept-data-loss on a single node, or with --rejoin in a cluster", path.display())]
+    #[error("{source}; nothing was changed; look at it with `holdfast-doctor check {}`; restore the data directory from a backup, or abandon the damaged part: with --accept-data-loss on a single node, or with --rejoin if the other nodes have a quorum; the last survivor of a cluster needs --force-new-cluster --accept-data-loss (docs/runbooks/lost-quorum.md)", path.display())]
     Log {
         /// The log's directory.
         path: PathBuf,
@@ -67,7 +67,7 @@ pub enum ServerError {
         source: io::Error,
     },
     /// The snapshot cannot be used.
-    #[error("{}: {source}; nothing was changed; look at it with `holdfast-doctor check {}`, or restore the data directory from a backup", path.display(), path.display())]
+    #[error("{}: {source}; nothing was changed; look at it with `holdfast-doctor check {}`, or restore the data directory from a backup (docs/runbooks/damaged-disk.md)", path.display(), path.display())]
     Snapshot {
         /// The snapshot's file.
         path: PathBuf,

@@ -7,10 +7,12 @@ use holdfast_config::Config;
 use holdfast_config::start::StartError;
 use holdfast_net::bind;
 use holdfast_net::tls::TlsError;
+use holdfast_raft::RaftError;
 
 use super::{ServerError, validation};
 use crate::client::acl::configured::UserConfigError;
 use crate::storage::identity::IdentityError;
+use crate::storage::marker::Marker;
 
 /// In the messages about an unreadable file, a secret's file that is not filled yet, and
 /// `node-id-from-hostname`. A list of several errors keeps only their text.
@@ -34,6 +36,8 @@ pub fn is_cause_of(error: &ServerError, config: &Config) -> bool {
         | ServerError::Users(_)
         | ServerError::TooFewDatabases(_)
         | ServerError::Nowhere => true,
+        // Only a flag starts it.
+        ServerError::Raft(RaftError::Gap(_)) => Marker::DIVERGED.is_set(&config.dir),
         ServerError::Cluster(_) | ServerError::Listen { .. } => {
             config.bind.iter().any(|address| is_malformed(address)) || has_conflict(config)
         }

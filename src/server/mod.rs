@@ -6,7 +6,7 @@
 //! | `validation`, `check_config` | check the options together, for a start and for `--check-config` |
 //! | `directory`, `rejoin`, `permissions` | claim and prepare the data directory |
 //! | `start_flags` | ignores a flag that is left over from the previous start |
-//! | `force_guard` | refuses `--force-new-cluster` while the cluster has a quorum |
+//! | `force` | checks and carries out `--force-new-cluster` |
 //! | `data_source`, `backup_guard` | check `--import` and `replicaof`; look for a backup of a new directory |
 //! | `recovery` | falls back to older data if a snapshot or the log is damaged |
 //! | `self_repair` | asks the cluster to replace a member that cannot start |
@@ -30,7 +30,7 @@ mod data_source;
 mod directory;
 mod errors;
 mod file_system;
-mod force_guard;
+mod force;
 mod listeners;
 mod memory_limit;
 pub mod mistakes;
@@ -118,7 +118,7 @@ fn run_with(mut config: Config, systemd: Option<&Rc<Systemd>>) -> Result<i32, Se
     }
     // Before the log is opened, which can take longer than a liveness probe waits.
     let http = monitoring::start(&config)?;
-    let (identity, peers) = (&claim.identity, &claim.peers);
+    let identity = &claim.identity;
     let failed = |source| ServerError::Snapshots {
         path: config.dir.clone(),
         source,
@@ -145,8 +145,7 @@ fn run_with(mut config: Config, systemd: Option<&Rc<Systemd>>) -> Result<i32, Se
     };
     let result = match result {
         Err(error) if config.once.accept_data_loss && error.is_damage() => {
-            let is_single_node = peers.is_none() && identity.cluster_id.is_none();
-            recovery::accept_loss(error, &config, is_single_node, &generations, &start)
+            recovery::accept_loss(error, &config, &claim, &generations, &start)
         }
         result => result,
     };
@@ -178,7 +177,7 @@ fn run_from(
     let (clients, forwarded) = unbounded_channel();
     options.clients = Some(clients);
     let (keyspace, mut load) = startup::begin_load(config, identity, &start_point);
-    let (raft, events) = startup::start_raft(config, options).inspect_err(|_| {
+    let (raft, events) = startup::start_raft(config, claim, options).inspect_err(|_| {
         let may_start_again = config.once.accept_data_loss || start_point.fallback_reason.is_some();
         if let Some(load) = load.take_if(|_| may_start_again) {
             load.discard();
@@ -252,7 +251,7 @@ async fn serve(
     flags
         .record_start(&config)
         .map_err(ServerError::Directory)?;
-    backup_guard::record_start(&config).map_err(ServerError::Directory)?;
+    backup_guard::record_start(&config)?;
     if config.redis_replication.primary.is_none() && config.once.export.is_none() {
         primary::promote_at_startup(&shared.borrow()).map_err(ServerError::Directory)?;
     }

@@ -10,6 +10,7 @@ use holdfast_wal::WalError;
 use tracing::error;
 
 use super::ServerError;
+use super::directory::Claim;
 use super::startup::StartPoint;
 use crate::storage::marker::Marker;
 use crate::storage::snapshot::files::{self, Generation};
@@ -43,21 +44,26 @@ pub(super) fn try_older(
     result
 }
 
-/// Starts a single node from its newest intact snapshot, and the entries that continue it. First
+/// Starts a single or forced node from its newest intact snapshot, and the entries that continue it. First
 /// truncates the log at the corruption. If that fails, abandons the log. Without an intact snapshot,
 /// the truncated log must suffice.
 pub(super) fn accept_loss(
     error: ServerError,
     config: &Config,
-    is_single_node: bool,
+    claim: &Claim,
     generations: &[Generation],
     start: &impl Fn(StartPoint) -> Result<i32, ServerError>,
 ) -> Result<i32, ServerError> {
-    if !is_single_node {
-        let reason = format!(
-            "{error}; --accept-data-loss is for a single node: in a cluster, --rejoin fetches the \
-             data from the other nodes, and --force-new-cluster continues without them"
-        );
+    if let Some(force) = &claim.force {
+        force.check_loss(config)?;
+    } else if claim.peers.is_some() || claim.identity.cluster_id.is_some() {
+        let advice = match config.once.names_force {
+            true => {
+                "--force-new-cluster was ignored because the previous start also had it: start once without it, then with it"
+            }
+            false => "a member needs --force-new-cluster too, and only if the quorum is lost",
+        };
+        let reason = format!("{error}; --accept-data-loss is for a single node; {advice}");
         return Err(ServerError::Cluster(reason));
     }
     let is_log_damage = matches!(error, ServerError::Log { .. });

@@ -19,7 +19,7 @@ use super::ServerError;
 use super::directory::Claim;
 use super::shutdown::Signals;
 use crate::node::repair::RESTART_CODE;
-use crate::node::repair::applicant::{ASK_INTERVAL, Answers};
+use crate::node::repair::applicant::{ASK_INTERVAL, Answers, DIVERGED};
 use crate::platform::logging;
 use crate::raft_group::peer_options::is_applicant;
 use crate::storage::marker::Marker;
@@ -33,14 +33,17 @@ pub(super) fn applicant(config: &Config, claim: &Claim) -> Option<Applicant> {
     Some(Applicant::new(id, dir_id, peers, config.election_timeout))
 }
 
-/// Keeps a directory that a leader has found outdated from voting. Only an operator can overrule that.
-pub(super) fn refuse_outdated(config: &Config) -> Result<(), ServerError> {
-    let (marker, dir) = (Marker::OUTDATED, &config.dir);
-    if !marker.is_set(dir) {
+/// Keeps a directory out of its cluster if it is outdated, or has diverged. Only an operator can overrule that.
+pub(super) fn refuse_marked(config: &Config) -> Result<(), ServerError> {
+    let dir = &config.dir;
+    if config.once.force_new_cluster {
         return Ok(());
     }
-    if config.once.force_new_cluster {
-        return marker.remove(dir).map_err(ServerError::Directory);
+    if Marker::DIVERGED.is_set(dir) {
+        return Err(ServerError::Raft(RaftError::Gap(DIVERGED.to_owned())));
+    }
+    if !Marker::OUTDATED.is_set(dir) {
+        return Ok(());
     }
     Err(ServerError::Raft(RaftError::Gap(format!(
         "{} lacks entries that this node has acknowledged: it is an older copy, or the disk lost \
@@ -57,7 +60,9 @@ pub(super) fn after_failure(
 ) -> Option<Applicant> {
     let is_unusable =
         error.is_damage() || is_bad_sector(error) || Marker::OUTDATED.is_set(&config.dir);
-    applicant(config, claim).filter(|_| is_unusable && claim.identity.cluster_id.is_some())
+    let is_expendable =
+        claim.identity.cluster_id.is_some() && !Marker::DIVERGED.is_set(&config.dir);
+    applicant(config, claim).filter(|_| is_unusable && is_expendable)
 }
 
 fn is_bad_sector(error: &ServerError) -> bool {

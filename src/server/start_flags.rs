@@ -1,7 +1,7 @@
 //! Makes a flag that was left in a service file harmless: it does not act if the previous start had
 //! it too. A start without the flag arms it again.
 //!
-//! An export is no start, and changes none of these records. `rejoin` and the import set their own
+//! An export is no start, and changes none of these records. `rejoin`, `force` and the import set their own
 //! markers, each at the point from which it must not be repeated.
 
 use std::io;
@@ -66,9 +66,10 @@ impl GivenFlags {
     /// enough to arm them.
     pub(super) fn record_failure(self, config: &Config, error: ServerError) -> ServerError {
         let is_unusable = error.is_damage() || matches!(error, ServerError::Raft(_));
-        let has_repair_flag =
-            self.has_accept_data_loss && config.cluster.is_empty() || config.once.rejoin;
+        let is_alone = config.cluster.is_empty() || config.once.force_new_cluster;
+        let has_repair_flag = self.has_accept_data_loss && is_alone || config.once.rejoin;
         let armed = [
+            (Marker::FORCED, is_unusable && !config.once.names_force),
             (Marker::REJOINED, is_unusable && !config.once.rejoin),
             (
                 Marker::LOSS_ACCEPTED,

@@ -12,6 +12,7 @@ use tracing::warn;
 
 use super::ServerError;
 use super::directory::Claim;
+use super::force::Force;
 use crate::client::acl::configured::ConfiguredUsers;
 use crate::commands;
 use crate::node::core::Core;
@@ -24,6 +25,7 @@ use crate::storage::history::{self, History, records};
 use crate::storage::identity::Identity;
 use crate::storage::marker::Marker;
 use crate::storage::snapshot::files::{self, Generation};
+use crate::storage::snapshot::reader;
 use crate::storage::{data_files, first_log};
 
 /// The stored data that a node starts from.
@@ -48,15 +50,32 @@ impl StartPoint {
 }
 
 /// Opens the log and starts Raft. A missing log is recreated only if its loss was accepted.
-pub(super) fn start_raft(config: &Config, options: Options) -> Result<(Raft, Events), ServerError> {
-    let covered = options.covered();
+pub(super) fn start_raft(
+    config: &Config,
+    claim: &Claim,
+    options: Options,
+) -> Result<(Raft, Events), ServerError> {
+    let (covered, loss, force) = (options.covered(), options.loss, claim.force.as_ref());
+    if let Some(force) = force.filter(|_| loss != Loss::Nothing) {
+        force.begin_loss(config)?;
+    }
     let _notice = options.peers.as_ref().and_then(StartNotice::post);
-    let open = |wal| history::open_log(config, wal, covered);
-    let started = match options.loss {
-        Loss::Nothing => Raft::start_with(options, |wal| first_log::open(&config.dir, wal, open)),
-        _ => Raft::start_with(options, open),
+    let open_log = |wal| history::open_log(config, wal, covered);
+    let open = |wal| match loss {
+        Loss::Nothing => first_log::open(&config.dir, wal, open_log),
+        _ => open_log(wal),
     };
-    started.map_err(|source| error_of(config, source))
+    let mut refusal = None;
+    let consent = |last| {
+        let begun = force.map_or(Ok(()), |it| it.begin(config, last));
+        begun.map_err(|error| RaftError::Options(refusal.insert(error).to_string()))
+    };
+    let started = Raft::start_with_consent(options, open, consent);
+    let started = started.map_err(|source| refusal.unwrap_or_else(|| error_of(config, source)))?;
+    if force.is_some() {
+        Force::finish(config).map_err(ServerError::Directory)?;
+    }
+    Ok(started)
 }
 
 /// The error for a Raft node that has not started.
@@ -76,11 +95,12 @@ pub(super) fn raft_options(
     peers: Option<&PeerOptions>,
     start_point: &StartPoint,
 ) -> Result<Options, ServerError> {
-    super::self_repair::refuse_outdated(config)?;
+    super::self_repair::refuse_marked(config)?;
     let loss = start_point.loss;
+    let is_alone = peers.is_none() || config.once.force_new_cluster;
     assert!(
-        loss == Loss::Nothing || config.once.accept_data_loss && peers.is_none(),
-        "only a single node with --accept-data-loss may abandon a part of its log"
+        loss == Loss::Nothing || config.once.accept_data_loss && is_alone,
+        "only a single or forced node with --accept-data-loss may abandon a part of its log"
     );
     let mut options = Options::new(identity.node_id, config.dir.clone(), identity.log_id);
     options.peers = peers.cloned();
@@ -101,10 +121,15 @@ pub(super) fn raft_options(
         bytes_max: None,
     });
     if let Some(generation) = &start_point.generation {
-        let stored = files::position_of(generation).map_err(|source| ServerError::Snapshot {
+        let damaged = |source| ServerError::Snapshot {
             path: generation.path.clone(),
             source,
-        })?;
+        };
+        let stored = files::position_of(generation).map_err(damaged)?;
+        // The load would find damage only after the log has been forced.
+        if options.force_alone && loss == Loss::Nothing {
+            reader::check(&generation.path, reader::ReadMode::Start).map_err(damaged)?;
+        }
         options.snapshot = Some(stored.position);
     }
     Ok(options)

@@ -44,8 +44,10 @@ impl Marker {
     pub(crate) const COMPATIBILITY_8: Self = Self("compatibility-8");
     /// A CONFIG SET is pending. Its note names the options.
     pub(crate) const CONFIG_PENDING: Self = Self("config-pending");
-    /// A leader has found that the log lacks entries which this node had acknowledged.
+    /// The log lacks entries which this node had acknowledged.
     pub(crate) const OUTDATED: Self = Self("outdated");
+    /// A leader lacks committed entries of this log, which may be their only copy.
+    pub(crate) const DIVERGED: Self = Self("diverged");
     /// The directory was new when its cluster already existed, so it must not found an empty one.
     pub(crate) const REPLACEMENT: Self = Self("replacement");
     /// `--force-new-cluster` has dropped members, and the log does not record yet that they may return.
@@ -54,7 +56,8 @@ impl Marker {
     pub(crate) const REPLACED: Self = Self("replaced");
 
     /// Every marker of the data directory. `--rejoin` leaves behind a file that is not listed here.
-    const ALL: [Self; 18] = [
+    const ALL: [Self; 19] = [
+        Self::DIVERGED,
         Self::INVITATION_DUE,
         Self::OUTDATED,
         Self::REPLACEMENT,

@@ -6,6 +6,7 @@ mod connection_state;
 mod degraded_status;
 mod failover;
 mod follower_reads;
+mod forced_recovery;
 mod forwarding;
 mod graceful_shutdown;
 mod info;

@@ -30,6 +30,7 @@ def test_pinned_seeds_and_scenarios(run):
         (0, "--seeds 20 --staged RemovedNodeAsks"),
         (0, "--seeds 20 --staged AllDisksFail"),
         (0, "--seeds 20 --staged DiskKeepsFailing"),
+        (0, "--seeds 24 --staged OldCopiesElect"),
         (_FIRST_SEED_WITH_READ_LEASES, "--seeds 300"),
         (_FIRST_SEED_WITH_READ_LEASES, "--seeds 40 --shards 3"),
     ],

@@ -104,7 +104,28 @@ impl Raft {
         options: Options,
         open: impl FnOnce(WalOptions) -> Result<(Wal, Recovery), WalError>,
     ) -> Result<(Self, Events), RaftError> {
-        start::start(options, open)
+        Self::start_with_consent(options, open, |_| Ok(()))
+    }
+
+    /// Like [`Raft::start_with`]. With [`Options::force_alone`], `consent` is called once the log is
+    /// known to be usable, and before it is forced. It gets the term and the index of the last entry.
+    ///
+    /// # Errors
+    /// As for [`Raft::start`], or that of `consent`.
+    pub fn start_with_consent(
+        options: Options,
+        open: impl FnOnce(WalOptions) -> Result<(Wal, Recovery), WalError>,
+        consent: impl FnOnce((u64, u64)) -> Result<(), RaftError>,
+    ) -> Result<(Self, Events), RaftError> {
+        start::start(options, open, consent)
+    }
+
+    /// The term and the index of the last entry that this node has and knows to be committed. It may
+    /// have learned that before its start.
+    #[must_use]
+    pub fn last_committed(&self) -> Option<(u64, u64)> {
+        let committed = self.shared.store.knowledge().committed?;
+        Some((committed.leader_id.term, committed.index))
     }
 
     /// Proposes one entry. Entries are appended in call order. Never waits.

@@ -42,12 +42,13 @@ use crate::types::queue::{self, EventQueue, Events};
 use crate::types::{ElectionTimeout, LogId};
 use crate::{Loss, Node, Options, Raft, RaftError};
 
-/// See [`Raft::start`]. `open` is [`Wal::open`], or opens a log on a simulated disk.
+/// See [`Raft::start_with_consent`]. `open` is [`Wal::open`], or opens a log on a simulated disk.
 pub(crate) fn start(
     options: Options,
     open: impl FnOnce(WalOptions) -> Result<(Wal, Recovery), WalError>,
+    consent: impl FnOnce((u64, u64)) -> Result<(), RaftError>,
 ) -> Result<(Raft, Events), RaftError> {
-    let (prepared, handle_parts) = prepare(options, open)?;
+    let (prepared, handle_parts) = prepare(options, open, consent)?;
     let (built, is_built) = sync_channel(1);
     let thread = std::thread::Builder::new()
         .name("raft".to_owned())
@@ -149,6 +150,7 @@ impl Prepared {
 pub(crate) fn prepare(
     mut options: Options,
     open: impl FnOnce(WalOptions) -> Result<(Wal, Recovery), WalError>,
+    consent: impl FnOnce((u64, u64)) -> Result<(), RaftError>,
 ) -> Result<(Prepared, HandleParts), RaftError> {
     if options.node_id == 0 {
         return Err(RaftError::Options("node ids start at 1".to_owned()));
@@ -176,9 +178,8 @@ pub(crate) fn prepare(
 
     let store = LogStore::new(wal.clone(), Arc::clone(&leadership))?;
     snapshot_boundary::catch_up(&store, options.snapshot.as_ref())?;
-    force(&store, &options, recovery.cut.as_ref())?;
+    check_and_force(&store, &options, recovery.cut.as_ref(), consent)?;
     let delivered = Delivered::from_snapshot(options.snapshot.as_ref())?;
-    snapshot_boundary::check(&store, options.snapshot.as_ref())?;
     let machine = StateMachine::new(store.clone(), delivered.clone(), queue.clone());
     let leader_contact = LeaderContact::new();
     let proposals = Proposals::new(queue.clone());
@@ -224,11 +225,22 @@ pub(crate) fn prepare(
     Ok((prepared, handle_parts))
 }
 
-/// Applies [`Options::loss`] and [`Options::force_alone`] to the opened log.
-fn force(store: &LogStore, options: &Options, cut: Option<&Cut>) -> Result<(), RaftError> {
+/// Applies [`Options::loss`] and [`Options::force_alone`] to the opened log. A log that does not
+/// continue the snapshot is refused before it is forced.
+fn check_and_force(
+    store: &LogStore,
+    options: &Options,
+    cut: Option<&Cut>,
+    consent: impl FnOnce((u64, u64)) -> Result<(), RaftError>,
+) -> Result<(), RaftError> {
     let may_lose = options.loss != Loss::Nothing;
     if may_lose {
         accept_loss(store, options, cut)?;
+    }
+    snapshot_boundary::check(store, options.snapshot.as_ref())?;
+    if options.force_alone && !store.is_uninitialized() {
+        let (last, _) = store.ends();
+        consent(last.map_or((0, 0), |last| (last.leader_id.term, last.index)))?;
     }
     if options.force_alone || may_lose && !store.is_uninitialized() {
         force_alone(store, options)?;
@@ -301,6 +313,7 @@ fn local_node_of(
         address_book: AddressBook::default(),
         id: options.node_id,
         dir_id: options.wal.log_id,
+        started_ms: peers.clocks.own_ms(),
         options: peers,
         queue: queue.clone(),
         membership_status: MembershipStatus::default(),

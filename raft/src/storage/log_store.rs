@@ -14,7 +14,7 @@ use std::ops::{Bound, RangeBounds};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use bytes::{BufMut as _, Bytes, BytesMut};
+use bytes::Bytes;
 use holdfast_wal::mutants::{Mutant, has};
 use holdfast_wal::{EntryKind, GroupId, LogPosition, Synced, Wal};
 use openraft::storage::{IOFlushed, LogState, RaftLogStorage};
@@ -30,12 +30,14 @@ use crate::{Membership, Node, RaftError};
 
 mod catch_up;
 mod early_append;
+mod knowledge;
 mod reader;
 mod stubs;
 mod truncation;
 
 pub(crate) use catch_up::Retention;
 use early_append::EarlyAppends;
+pub(crate) use knowledge::{Knowledge, LeaderProcess};
 use stubs::Stubs;
 
 /// This crate's Raft group in the log. Other ids are reserved for shards.
@@ -76,6 +78,7 @@ struct State {
     committed_at: Option<Instant>,
     /// One past the commit index, once it is known.
     committed_end: Option<u64>,
+    leader: Option<LeaderProcess>,
 }
 
 /// The purpose of a multi-entry read.
@@ -114,6 +117,7 @@ impl LogStore {
             unsynced: None,
             committed_at: None,
             committed_end: None,
+            leader: (bounds.committed_hint).and_then(|it| Knowledge::decode(it).leader),
         };
         Ok(Self {
             wal,
@@ -320,14 +324,11 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         Ok(())
     }
 
-    // Only a hint for tools and for recovery. A sole voter commits its whole log, and other nodes
+    // Only a hint: for tools, recovery and `Knowledge`. A sole voter commits its whole log, and other nodes
     // learn the commit index from the leader.
     async fn save_committed(&mut self, committed: Option<LogId>) -> Result<(), io::Error> {
         if let Some(committed) = committed {
-            let mut hint = BytesMut::with_capacity(16);
-            hint.put_u64_le(committed.leader_id.term);
-            hint.put_u64_le(committed.index);
-            self.wal.hint_committed(GROUP, hint.freeze());
+            self.hint_committed(committed);
             let earlier_end = {
                 let mut state = self.lock();
                 state.committed_at = Some(Instant::now());

@@ -8,9 +8,10 @@ use openraft::async_runtime::watch::WatchReceiver as _;
 use openraft::raft::{AppendEntriesRequest, VoteRequest};
 
 use crate::RaftError;
-use crate::storage::log_store::LogStore;
+use crate::storage::log_store::{LeaderProcess, LogStore};
 use crate::storage::state_machine::OpenRaft;
 use crate::transport::announced::Announced;
+use crate::transport::divergence::DivergenceCheck;
 use crate::transport::frame::malformed;
 use crate::transport::handshake::Caller;
 use crate::transport::membership_status::MembershipAt;
@@ -23,13 +24,15 @@ use crate::types::{EntryPayload, LogId, Payload, TypeConfig, Vote};
 pub(crate) struct Admission {
     local: LocalNode,
     raft: OpenRaft,
-    store: LogStore,
+    pub(super) store: LogStore,
     position_check: Arc<Mutex<PositionCheck>>,
+    pub(super) divergence: DivergenceCheck,
 }
 
 impl Admission {
     pub(crate) fn new(local: LocalNode, raft: OpenRaft, store: LogStore) -> Self {
         Self {
+            divergence: DivergenceCheck::new(raft.clone(), store.clone()),
             local,
             raft,
             store,
@@ -44,6 +47,22 @@ impl Admission {
             return Err(malformed(format!("it claims to be node {named}")));
         }
         message::check_leap(self.store.current_term(), vote)
+    }
+
+    /// Like [`Self::check_vote`], for a caller that says that it leads.
+    pub(crate) fn check_leader(
+        &self,
+        caller: &Caller,
+        announced: &Announced,
+        vote: &Vote,
+    ) -> io::Result<LeaderProcess> {
+        self.check_vote(caller, vote)?;
+        let leader = LeaderProcess {
+            term: vote.leader_id.term,
+            node: caller.id,
+            started_ms: announced.started_ms.unwrap_or_default(),
+        };
+        self.divergence.check_leader(leader).map(|()| leader)
     }
 
     /// Whether the vote's term is at least this node's current term.
@@ -61,9 +80,10 @@ impl Admission {
     pub(crate) async fn check_append(
         &self,
         caller: &Caller,
+        announced: &Announced,
         request: &mut AppendEntriesRequest<TypeConfig>,
     ) -> io::Result<()> {
-        self.check_vote(caller, &request.vote)?;
+        let leader = self.check_leader(caller, announced, &request.vote)?;
         for entry in &request.entries {
             if let EntryPayload::Normal(Payload(payload)) = &entry.payload {
                 let checked = (self.local.options.check_payload)(payload);
@@ -74,7 +94,9 @@ impl Admission {
         let entries = request.entries.iter().map(|entry| entry.log_id);
         let positions = request.prev_log_id.into_iter().chain(entries);
         let positions = positions.chain(request.leader_commit);
-        if !self.check_positions(&request.vote, positions).await? {
+        if self.check_positions(&request.vote, positions).await? {
+            self.store.note_leader(leader);
+        } else {
             // openraft tells a stale leader about the newer term, but would still trust its commit
             // index.
             request.leader_commit = None;
@@ -87,7 +109,7 @@ impl Admission {
     pub(crate) async fn check_positions(
         &self,
         vote: &Vote,
-        positions: impl Iterator<Item = LogId>,
+        positions: impl Iterator<Item = LogId> + Clone,
     ) -> io::Result<bool> {
         let is_new = vote.leader_id.term > self.position_check().term();
         let committed = if is_new {
@@ -99,10 +121,13 @@ impl Admission {
         if vote.leader_id.term < position_check.term().max(self.store.current_term()) {
             return Ok(false);
         }
+        let (leader, divergence) = (vote.leader_id.voted_for, &self.divergence);
+        divergence.check_positions(leader, positions.clone())?;
         let logged = |index| self.store.term_at(index);
-        let positions = committed.into_iter().chain(positions);
+        let all = committed.into_iter().chain(positions.clone());
         position_check
-            .check(vote.leader_id, positions, logged)
+            .check(vote.leader_id, all, logged)
+            .inspect_err(|_| divergence.note_refusal(leader, positions))
             .map(|()| true)
     }
 

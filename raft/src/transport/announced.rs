@@ -38,6 +38,9 @@ pub(crate) struct Announced {
     /// Why a node that is in no cluster objects to an empty one.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) expectation: Option<ImportExpectation>,
+    /// In HELLO: the caller's wall clock at its start, which tells its processes apart.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) started_ms: Option<i64>,
 }
 
 impl Announced {
@@ -84,6 +87,7 @@ impl Default for Announced {
             source: None,
             initial_import: false,
             expectation: None,
+            started_ms: None,
         }
     }
 }

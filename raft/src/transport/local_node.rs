@@ -36,6 +36,8 @@ const INITIAL_IMPORT_LEVEL: u32 = 2;
 pub(crate) struct LocalNode {
     pub(crate) id: u64,
     pub(crate) dir_id: [u8; 16],
+    /// The wall clock at its start.
+    pub(crate) started_ms: i64,
     pub(crate) options: PeerOptions,
     pub(crate) queue: EventQueue,
     pub(crate) membership_status: MembershipStatus,
@@ -107,6 +109,7 @@ impl LocalNode {
             election_timeout_ms: Some(self.election_timeout.as_millis()),
             sentinel_ports: self.sentinel_ports.get().copied(),
             starting: false,
+            started_ms: None,
         }
     }
 
@@ -232,7 +235,11 @@ impl LocalNode {
         let connecting = async {
             let mut link = Link::new(self.options.dial.dial(address).await?);
             let secrets = self.secrets();
-            let own = (self.announced(), self.info(expected_dir_id));
+            let announced = Announced {
+                started_ms: Some(self.started_ms),
+                ..self.announced()
+            };
+            let own = (announced, self.info(expected_dir_id));
             let answerer = handshake::call(&mut link, secrets, (self.id, to), purpose, own).await?;
             if expected_dir_id.is_some_and(|expected| expected != answerer.dir_id) {
                 let reason =

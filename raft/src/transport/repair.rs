@@ -4,6 +4,8 @@
 //! This module finds out who answers at which address. The leader's server decides; see
 //! "Self-repair" in `docs/internals/invariants.md`.
 
+mod survey;
+
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,6 +20,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use tokio::sync::{Mutex, mpsc, oneshot};
 
+use crate::storage::log_store::LogStore;
 use crate::storage::state_machine::OpenRaft;
 use crate::transport::announced::Announced;
 use crate::transport::frame::{Link, malformed};
@@ -27,6 +30,8 @@ use crate::transport::secrets::Secrets;
 use crate::transport::{CONNECT_MAX, LocalNode, PeerOptions, Purpose, probe};
 use crate::types::ElectionTimeout;
 use crate::{ClusterId, FORMAT_LEVEL_MAX, Node};
+
+pub use survey::Survivor;
 
 /// How long an answer may take. The leader first tries each address of the member.
 const ANSWER_MAX: Duration = Duration::from_secs(20);
@@ -45,6 +50,13 @@ pub enum Condition {
     Running,
     /// It is damaged, or an older copy of itself. The node answers no peer.
     Unusable,
+}
+
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+enum Request {
+    /// With the term and the index of an entry that the caller has, and knows to be committed.
+    Repair(Condition, Option<(u64, u64)>),
+    Survey,
 }
 
 /// The cluster's answer. Later variants say more.
@@ -75,6 +87,7 @@ pub struct Applicant {
     dir_id: [u8; 16],
     peers: PeerOptions,
     election_timeout: ElectionTimeout,
+    committed: Option<(u64, u64)>,
 }
 
 impl Applicant {
@@ -87,7 +100,14 @@ impl Applicant {
             dir_id,
             peers,
             election_timeout: ElectionTimeout::from_millis(timeout_ms),
+            committed: None,
         }
+    }
+
+    /// Passes [`Raft::last_committed`](crate::Raft::last_committed) on. A leader without that entry
+    /// does not replace this node.
+    pub const fn set_committed(&mut self, committed: Option<(u64, u64)>) {
+        self.committed = committed;
     }
 
     /// Asks all listed nodes, and the leader if it is not listed. Returns the answer that says most.
@@ -170,7 +190,7 @@ impl Applicant {
             if own.is_some() && cluster != own && self.peers.belonging.cluster().is_none() {
                 return Ok((Verdict::Unanswered, cluster));
             }
-            send(&mut link, &condition).await?;
+            send(&mut link, &Request::Repair(condition, self.committed)).await?;
             let limit = self.election_timeout.scale(ANSWER_MAX);
             let verdict: Verdict = tokio::time::timeout(limit, receive(&mut link)).await??;
             io::Result::Ok((verdict, cluster))
@@ -274,20 +294,29 @@ impl RepairQueue {
 pub(super) async fn answer(
     local: &LocalNode,
     raft: &OpenRaft,
+    store: &LogStore,
     mut link: Link,
     caller: &Caller,
 ) -> io::Result<()> {
     let limit = local.election_timeout.scale(CONNECT_MAX);
-    let condition = tokio::time::timeout(limit, receive(&mut link)).await??;
-    let verdict = examine(local, raft, caller, condition).await;
-    send(&mut link, &verdict).await
+    match tokio::time::timeout(limit, receive(&mut link)).await?? {
+        Request::Repair(condition, committed) => {
+            let verdict = examine(local, (raft, store), caller, condition, committed).await;
+            send(&mut link, &verdict).await
+        }
+        Request::Survey => {
+            let own = survey::answer(raft, store, caller).filter(|_| caller.to == local.id);
+            send(&mut link, &own).await
+        }
+    }
 }
 
 async fn examine(
     local: &LocalNode,
-    raft: &OpenRaft,
+    (raft, store): (&OpenRaft, &LogStore),
     caller: &Caller,
     condition: Condition,
+    committed: Option<(u64, u64)>,
 ) -> Verdict {
     let (stored, leader) = {
         let metrics = raft.server_metrics();
@@ -313,6 +342,14 @@ async fn examine(
         return Verdict::Refused(format!(
             "this directory belongs to cluster {theirs}, and the leader to cluster {cluster}; \
              if its data is not needed, start this node with --rejoin"
+        ));
+    }
+    if let Some((term, index)) = committed
+        && (index >= store.end() || store.term_at(index).is_some_and(|own| own != term))
+    {
+        return Verdict::Refused(format!(
+            "the leader lacks the committed entry {index}, so this directory may have the only copy of \
+             acknowledged writes; see \"Old copies\" in docs/runbooks/dead-node.md"
         ));
     }
     if let Some(verdict) = obstacle(local, caller, member, condition).await {

@@ -116,7 +116,10 @@ impl Service {
             Purpose::Snapshot => self.serve_snapshot(link, &caller).await,
             Purpose::Client => self.take_client(link, caller.id).await,
             Purpose::Shard => self.take_client(link, ClientLink::OTHER_SHARD).await,
-            Purpose::Repair => super::repair::answer(&self.local, &self.raft, link, &caller).await,
+            Purpose::Repair => {
+                let store = &self.admission.store;
+                super::repair::answer(&self.local, &self.raft, store, link, &caller).await
+            }
             Purpose::Probe => super::probe::answer(&self.local, link).await,
         }
     }
@@ -288,7 +291,11 @@ impl Service {
                 if !request.entries.is_empty() && self.wal.has_drawn_on_reserve() {
                     return Err(full(link, frame.seq).await);
                 }
-                if let Err(error) = self.admission.check_append(caller, &mut request).await {
+                let announced = link.announced();
+                let checked = self
+                    .admission
+                    .check_append(caller, &announced, &mut request);
+                if let Err(error) = checked.await {
                     return Err(unavailable(link, frame.seq, &error.to_string()).await);
                 }
                 // Record the contact now: the response waits for the disk, and clients should not.

@@ -313,7 +313,8 @@ pub(crate) async fn receive(
     leadership: &Leadership,
 ) -> io::Result<()> {
     let offer = parse_offer(&offered)?;
-    admission.check_vote(caller, &offer.vote())?;
+    admission.check_leader(caller, &link.announced(), &offer.vote())?;
+    admission.divergence.check_snapshot(caller.id)?;
     offer.check()?;
     let name = offer.file_name(&caller.info.dir_id);
     let (dir, size) = (local.options.dir.clone(), offer.size);

@@ -104,6 +104,21 @@ impl RaftError {
             _ => false,
         }
     }
+
+    /// Whether the node has stopped because its leader lacks committed entries that it has.
+    pub fn is_divergence(&self) -> bool {
+        matches!(self, Self::Log { source, .. } if source.is::<Diverged>())
+    }
+}
+
+/// See [`RaftError::is_divergence`].
+#[derive(Clone, Copy, Debug, Error)]
+#[error(
+    "node {leader} leads without committed entries that this node has: a majority runs on old copies \
+     of its directories, or its disks lost synced writes"
+)]
+pub(crate) struct Diverged {
+    pub(crate) leader: u64,
 }
 
 /// Why a proposal was not accepted. Nothing was appended, and no event follows for its token.

@@ -26,6 +26,12 @@ const SILENCE_MAX: Duration = Duration::from_secs(3);
 /// How many different answers are remembered as logged.
 const LOGGED_COUNT_MAX: usize = 16;
 
+/// Why a directory with [`Marker::DIVERGED`] does not start.
+pub(crate) const DIVERGED: &str = "ALARM: this node has committed entries that its cluster's leader lacks, because a majority \
+    runs on old copies of its directories; this directory may have the only copy of acknowledged writes; to keep them, stop the \
+    other nodes and start this one with --force-new-cluster; to give them up, start it with --rejoin (\"Old copies\" in \
+    docs/runbooks/dead-node.md)";
+
 /// Logs each answer once, although a node asks again and again.
 #[derive(Debug, Default)]
 pub(crate) struct Answers(Vec<String>);
@@ -59,7 +65,7 @@ impl Answers {
 }
 
 /// Runs until the process exits, or another one turns out to be this member.
-pub(crate) async fn run(shared: Shared, applicant: Applicant) {
+pub(crate) async fn run(shared: Shared, mut applicant: Applicant) {
     let dir = shared.borrow().config.dir.clone();
     let (mut answers, mut has_marker, mut may_have_old_files) = (Answers::default(), false, true);
     let cluster_id = || shared.borrow().group.replication().owner().cluster_id;
@@ -73,6 +79,7 @@ pub(crate) async fn run(shared: Shared, applicant: Applicant) {
         if !must_ask(&shared.borrow()) {
             continue;
         }
+        applicant.set_committed(shared.borrow().group.raft().last_committed());
         let verdict = applicant.ask(Condition::Running).await;
         answers.log(&verdict);
         if verdict == Verdict::SetAside {
@@ -98,8 +105,15 @@ pub(crate) async fn run(shared: Shared, applicant: Applicant) {
 }
 
 /// Handles the failure of a node that lacks entries which it has acknowledged. Its next start asks
-/// for a repair in place of opening the log.
+/// for a repair in place of opening the log. A node that has more than its leader waits for an operator.
 pub(crate) async fn on_failure(shared: &Shared, error: &ReplicationError) {
+    if matches!(error, ReplicationError::Raft(error) if error.is_divergence()) {
+        error!("{DIVERGED}");
+        let dir = shared.borrow().config.dir.clone();
+        if let Err(error) = files::run(shared, move || Marker::DIVERGED.set(&dir)).await {
+            error!(%error, "ALARM: cannot record that; do not start this node again without a flag");
+        }
+    }
     let is_outdated = matches!(error, ReplicationError::Raft(RaftError::Forgotten { .. }));
     if is_outdated && is_applicant(&shared.borrow().config) {
         restart_after(shared, |dir| Marker::OUTDATED.set(dir)).await;

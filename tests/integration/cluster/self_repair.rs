@@ -4,12 +4,10 @@ use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::PathBuf;
 
-use crate::harness::{
-    Host, await_service, eventually, files_with, flip, free_ports, hand_over, names_in, position_in,
-};
+use crate::harness::{Host, await_service, eventually, files_with, flip, free_ports, position_in};
 
 /// Three nodes that all have the key `balance`, the leader first.
-fn repairing_cluster(options: &[&str]) -> [Host; 3] {
+pub(super) fn repairing_cluster(options: &[&str]) -> [Host; 3] {
     let own = ["--holdfast-self-repair", "yes", "--logfile", "server.log"];
     let patient = ["--holdfast-leader-wait-ms", "50000"];
     // A node that waited for RAFT ADD would ask for a repair.
@@ -21,14 +19,14 @@ fn repairing_cluster(options: &[&str]) -> [Host; 3] {
 }
 
 /// Writes, and waits until all three nodes have synced that.
-fn write(host: &Host, line: &str) {
+pub(super) fn write(host: &Host, line: &str) {
     eventually(line, || {
         let mut client = host.client();
         client.ask(line) == "OK" && client.ask("WAIT 2 1000") == "2"
     });
 }
 
-fn await_value(host: &Host, value: &str) {
+pub(super) fn await_value(host: &Host, value: &str) {
     eventually("the node has the data itself", || {
         let mut client = host.client();
         client.ask("READONLY");
@@ -36,7 +34,7 @@ fn await_value(host: &Host, value: &str) {
     });
 }
 
-fn await_field(host: &Host, line: &str) {
+pub(super) fn await_field(host: &Host, line: &str) {
     let wanted = format!("\n{line}\r");
     eventually(line, || host.client().ask("INFO raft").contains(&wanted));
 }
@@ -76,7 +74,7 @@ fn await_repair(host: &Host, old: Option<&str>, value: &str) {
 }
 
 /// Stops the node, and damages the write of `balance` in its log. Returns that file.
-fn damage(host: &mut Host) -> PathBuf {
+pub(super) fn damage(host: &mut Host) -> PathBuf {
     host.kill();
     let segment = files_with(&host.path("data/wal"), ".seg").swap_remove(0);
     flip(&segment, |bytes| {
@@ -85,11 +83,11 @@ fn damage(host: &mut Host) -> PathBuf {
     segment
 }
 
-fn id_of(host: &Host) -> String {
+pub(super) fn id_of(host: &Host) -> String {
     host.options[option_at(host, "--node-id")].clone()
 }
 
-fn wipe(host: &mut Host) {
+pub(super) fn wipe(host: &mut Host) {
     host.kill();
     fs::remove_dir_all(host.path("data")).expect("removed");
     host.put("server.log", "");
@@ -247,31 +245,6 @@ fn after_a_forced_start_a_learner_stays_one_and_a_removed_node_stays_out() {
     learner.put("data/outdated", "");
     repair(&mut learner, &[], "one-hundred");
     await_field(&survivor, &voters);
-}
-
-#[test]
-fn a_forced_start_is_refused_while_the_others_have_a_quorum() {
-    let [mut forced, two, mut three] = repairing_cluster(&[]);
-    forced.kill();
-    let state = |host: &Host| {
-        let identity = fs::read(host.path("data/identity")).expect("an identity");
-        (identity, names_in(&host.path("data")))
-    };
-    let before = state(&forced);
-    // The long timeout makes it wait for the answer of a stalled node.
-    let patient = ["--holdfast-election-timeout-ms", "12000"];
-    let refusal = forced.refusal(&[&patient[..], &["--force-new-cluster"]].concat());
-    assert!(refusal.contains("has a quorum without it"), "{refusal}");
-    assert_eq!(state(&forced), before);
-    forced.spawn(&[]);
-    write(&two, "SET balance two-hundred");
-
-    // One running node is no quorum, even if it has led.
-    hand_over(&two);
-    three.kill();
-    forced.spawn(&["--force-new-cluster"]);
-    await_field(&forced, &format!("raft_voters:{}", id_of(&forced)));
-    await_value(&forced, "two-hundred");
 }
 
 #[test]

@@ -85,7 +85,8 @@ impl Kept {
         while let Step::Frame(frame) = cursor.next_step().expect("readable") {
             for record in frame.records() {
                 if let (_, Record::CommittedHint(hint)) = record.expect("intact") {
-                    index = u64::from_le_bytes(hint[8..].try_into().expect("a term and an index"));
+                    index =
+                        u64::from_le_bytes(hint[8..16].try_into().expect("a term and an index"));
                 }
             }
         }

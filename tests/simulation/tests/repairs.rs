@@ -51,6 +51,14 @@ fn a_dying_disk_ends_in_an_alarm() {
 }
 
 #[test]
+fn a_majority_on_old_copies_leaves_the_last_good_one_alone() {
+    for seed in [0, 3, 4] {
+        let found = violations(Mishap::OldCopiesElect, seed, None);
+        assert_eq!(found, Vec::<String>::new(), "seed {seed}");
+    }
+}
+
+#[test]
 #[cfg_attr(debug_assertions, ignore = "slow; cargo xtask long runs it")]
 fn a_missing_guard_is_detected() {
     use Regression::*;

@@ -141,6 +141,33 @@ fn invalid_appends_are_refused_and_the_cluster_continues() {
 }
 
 #[test]
+fn a_leader_without_a_committed_entry_gets_no_snapshot_in_and_stops_the_next_start() {
+    let (mut cluster, last) = left_alone();
+    let term = last.leader_id.term + 5;
+    let append = append_of(Vote::new_committed(term, 2), at(term, last.index), b"text");
+    let answer = Forger::of(&cluster, 1).append(&cluster, &append);
+    assert!(answer.contains("cannot be in the log"), "{answer}");
+
+    let mut position = applied_at(&cluster.nodes[&1]);
+    (position.term, position.index) = (term, position.index + 100);
+    let offer = serde_json::json!({
+        "term": term, "leader": 2, "position": position, "size": 1000, "written_ns": 0,
+    });
+    let mut sender = Forger {
+        purpose: Purpose::Snapshot,
+        ..Forger::of(&cluster, 1)
+    };
+    let put = |out: &mut BytesMut| out.extend_from_slice(offer.to_string().as_bytes());
+    let answer = sender.say(&cluster, kind::SNAPSHOT_OFFER, put);
+    assert_eq!(answer.map(|it| it.kind), Some(kind::UNAVAILABLE));
+
+    cluster.stop(1);
+    cluster.start(1);
+    Forger::of(&cluster, 1).append(&cluster, &append);
+    assert!(cluster.failure_of(1).is_divergence());
+}
+
+#[test]
 fn a_dead_snapshot_sender_does_not_block_the_next() {
     let (cluster, last) = left_alone();
     let offer = serde_json::json!({

@@ -184,7 +184,7 @@ impl Cluster {
     }
 
     /// Waits for a node to fail.
-    fn failure_of(&mut self, id: u64) -> RaftError {
+    pub(super) fn failure_of(&mut self, id: u64) -> RaftError {
         let began = Instant::now();
         let node = self.nodes.get_mut(&id).expect("it runs");
         loop {

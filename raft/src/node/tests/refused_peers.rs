@@ -95,6 +95,7 @@ impl FakePeer {
         LocalNode {
             id: self.id,
             dir_id: self.dir_id,
+            started_ms: 0,
             options,
             queue,
             membership_status: self.membership_status.clone(),

@@ -3,7 +3,6 @@
 
 use std::io;
 
-use bytes::Buf as _;
 use holdfast_wal::LogPosition;
 
 use super::{GROUP, LogStore, after};
@@ -36,13 +35,6 @@ impl LogStore {
         let (_, purged) = self.ends();
         self.truncate_suffix(committed.max(purged))?;
         self.purge_through(last)
-    }
-
-    /// The last commit hint saved before this start, if the log has that entry.
-    fn hinted_commit(&self) -> Option<LogId> {
-        let mut hint = self.wal.bounds(GROUP).committed_hint?;
-        let (term, index) = (hint.try_get_u64_le().ok()?, hint.try_get_u64_le().ok()?);
-        (self.term_at(index) == Some(term)).then(|| LogId::new(term.into(), index))
     }
 
     /// The term of an entry, if the log has it.

@@ -61,7 +61,7 @@ impl Machine {
         disk
     }
 
-    /// A copy of its disk. It must be off.
+    /// A copy of its disk, as if its process were killed now.
     pub(crate) fn copy_disk(&self) -> Disk {
         let dir = directory();
         let entries = self.dir.path().read_dir().expect("its directory exists");

@@ -20,6 +20,8 @@ pub(super) struct Observer {
     pub(super) installs_count: u64,
     /// Set while the nodes run on other disks, whose log is not the one that the oracle follows.
     pub(super) is_blind: bool,
+    /// While it is set, it gets the reasons of exits, which are then no violations.
+    pub(super) expected_endings: Option<Vec<String>>,
 }
 
 impl Observer {
@@ -39,6 +41,7 @@ impl Observer {
             succession: Succession::default(),
             installs_count: 0,
             is_blind: false,
+            expected_endings: None,
         }
     }
 
@@ -135,6 +138,9 @@ impl Witness for Observer {
     }
 
     fn ended(&mut self, node: u64, why: String) {
-        self.endings.push((node, why));
+        match &mut self.expected_endings {
+            Some(reasons) => reasons.push(why),
+            None => self.endings.push((node, why)),
+        }
     }
 }

@@ -27,6 +27,8 @@ pub enum Mishap {
     AllDisksFail,
     /// A node comes back on an older copy of its disk, and then loses it again and again.
     DiskKeepsFailing,
+    /// Two nodes of three elect a leader on older copies of their disks, and then the third starts.
+    OldCopiesElect,
 }
 
 impl Mishap {
@@ -67,6 +69,7 @@ impl World {
             Mishap::RemovedNodeAsks => self.removed_node_asks(follower, late_ms),
             Mishap::AllDisksFail => self.all_disks_fail(leader, late_ms),
             Mishap::DiskKeepsFailing => self.disk_keeps_failing(leader, follower),
+            Mishap::OldCopiesElect => self.old_copies_elect(leader),
         }
         self.await_whole();
     }

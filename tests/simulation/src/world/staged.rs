@@ -125,6 +125,7 @@ impl Scenario {
         Self::Repairs(Mishap::RemovedNodeAsks),
         Self::Repairs(Mishap::AllDisksFail),
         Self::Repairs(Mishap::DiskKeepsFailing),
+        Self::Repairs(Mishap::OldCopiesElect),
         Self::Moves(Hazard::SourceDies),
         Self::Moves(Hazard::TargetDies),
         Self::Moves(Hazard::WritesDuringMove),

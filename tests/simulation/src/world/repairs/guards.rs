@@ -131,6 +131,92 @@ impl World {
         self.await_checked("end of the alarm", |world| halted_at(world, &[]));
     }
 
+    /// With an odd seed the cluster has had an election since the copies, so two leaders get one term.
+    /// With some even ones the survivor has been replaced since, so the copies do not know its directory.
+    pub(super) fn old_copies_elect(&mut self, leader: u64) {
+        let survivor = (leader + self.run.seed / 2) % FOUNDERS_COUNT + 1;
+        let others: Vec<u64> = (1..=FOUNDERS_COUNT).filter(|it| *it != survivor).collect();
+        let mut disks = Vec::new();
+        for &node in &others {
+            disks.push((node, self.machines[&node].copy_disk()));
+        }
+        if self.run.seed % 2 == 1 {
+            self.restart_leader();
+        }
+        let is_replaced = self.run.seed % 6 == 4;
+        if is_replaced {
+            self.restart_on(survivor, Disk::empty());
+            self.await_whole();
+        }
+        self.write(0, survivor, "newer than the copies");
+        self.pass(1000);
+        self.await_checked("catching up", Self::are_together);
+        self.pass(500);
+        for node in self.nodes() {
+            self.stop(node, Parting::Machine);
+        }
+        let (before, intact) = (
+            self.machines[&survivor].synced(),
+            self.machines[&survivor].copy_disk(),
+        );
+
+        self.observer.is_blind = true;
+        disks = (disks.into_iter())
+            .map(|(node, copy)| (node, self.restart_on(node, copy)))
+            .collect();
+        self.await_leader_from(before.term);
+        self.pass(self.run.seed % 3 * 3000);
+        if is_replaced {
+            // It asks for a repair, and must not set its files aside.
+            self.restart(survivor);
+            self.watch(2 * WATCH_MS, |_| None);
+        } else {
+            self.expect_ending(survivor, "replication failed");
+            self.expect_ending(survivor, "may have the only copy");
+        }
+        if self.machines[&survivor].synced().end != before.end {
+            let what = "the only copy of committed entries has changed";
+            self.observer.oracle.violated(what.to_owned());
+        }
+
+        for node in self.nodes() {
+            self.stop(node, Parting::Machine);
+        }
+        self.observer.is_blind = false;
+        for (node, disk) in disks.into_iter().chain([(survivor, intact)]) {
+            self.restart_on(node, disk);
+        }
+        let spares = self.nodes().into_iter().filter(|it| *it > FOUNDERS_COUNT);
+        spares.for_each(|it| self.restart(it));
+    }
+
+    /// Restarts leaders until one has at least this term, so that no higher one deposes it.
+    fn await_leader_from(&mut self, term: u64) {
+        self.wait_for("leader on the copies", REPAIRS_MS_MAX, |world| {
+            let Some(leader) = world.leader_of(0) else {
+                return false;
+            };
+            let is_current = world.machines[&leader].synced().term >= term;
+            if !is_current {
+                world.stop(leader, Parting::Machine);
+                world.restart(leader);
+            }
+            is_current
+        });
+    }
+
+    /// Starts the node, which must exit for this reason.
+    fn expect_ending(&mut self, node: u64, reason: &str) {
+        self.observer.expected_endings = Some(Vec::new());
+        self.restart(node);
+        self.wait_for(&format!("exit with \"{reason}\""), WATCH_MS, |world| {
+            let mut reasons = world.observer.expected_endings.iter().flatten();
+            reasons.any(|it| it.contains(reason))
+        });
+        self.stop(node, Parting::Exit);
+        self.observer.expected_endings = None;
+    }
+
     /// Returns the disk that the node had.
     fn restart_on(&mut self, node: u64, disk: Disk) -> Disk {
         self.stop(node, Parting::Machine);

@@ -1,0 +1,71 @@
+//! How a node that is about to force a new cluster finds out which others still run, and how much
+//! they have. The question changes nothing on any node.
+
+use std::io;
+
+use futures_util::future::join_all;
+use openraft::async_runtime::watch::WatchReceiver as _;
+use serde::{Deserialize, Serialize};
+
+use super::{Applicant, Request, receive, send};
+use crate::storage::log_store::LogStore;
+use crate::storage::state_machine::OpenRaft;
+use crate::transport::handshake::Caller;
+use crate::transport::{CONNECT_MAX, starting};
+
+/// What runs at a listed address.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum Survivor {
+    /// A node that still reads its log.
+    Starting,
+    /// A node of another cluster.
+    Foreign,
+    /// A node of this cluster.
+    Running {
+        /// Whether its membership names the directory of the node that asks.
+        knows_caller: bool,
+        /// The term and the index of its last entry.
+        last_entry: (u64, u64),
+    },
+}
+
+impl Applicant {
+    /// The other listed nodes that run with a cluster's data, by id. Releases up to 0.4.0 do not answer.
+    pub async fn survey(&self) -> Vec<(u64, Survivor)> {
+        let ask = |(id, address): (u64, String)| async move {
+            match self.survey_one(id, &address).await {
+                Ok(found) => Some((id, found?)),
+                Err(error) => {
+                    (error.kind() == starting::ERROR_KIND).then_some((id, Survivor::Starting))
+                }
+            }
+        };
+        let answers = join_all(self.others().map(ask)).await;
+        let mut found: Vec<_> = answers.into_iter().flatten().collect();
+        found.sort_unstable_by_key(|(id, _)| *id);
+        found
+    }
+
+    async fn survey_one(&self, id: u64, address: &str) -> io::Result<Option<Survivor>> {
+        let (mut link, cluster) = self.connect(id, address).await?;
+        if cluster != self.peers.belonging.cluster() {
+            return Ok(cluster.map(|_| Survivor::Foreign));
+        }
+        send(&mut link, &Request::Survey).await?;
+        let limit = self.election_timeout.scale(CONNECT_MAX);
+        tokio::time::timeout(limit, receive(&mut link)).await?
+    }
+}
+
+/// This node's answer. It has none while its log is empty.
+pub(super) fn answer(raft: &OpenRaft, store: &LogStore, caller: &Caller) -> Option<Survivor> {
+    let last = store.ends().0?;
+    let metrics = raft.server_metrics();
+    let stored = metrics.borrow_watched().membership_config.clone();
+    let member = stored.membership().get_node(&caller.id);
+    Some(Survivor::Running {
+        knows_caller: member.is_some_and(|it| it.dir_id == caller.info.dir_id),
+        last_entry: (last.leader_id.term, last.index),
+    })
+}
