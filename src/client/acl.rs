@@ -13,6 +13,7 @@
 //! - `users`: the user table that sessions share
 //! - `accounts`: a copy of it for the HTTP thread
 //! - `configured`: users defined in configuration files
+//! - `edits`: what an edit of those files changes
 //! - `shared_password`: the `requirepass` that the nodes of a cluster share
 //! - `level`: the rules that older nodes do not understand
 //! - `log`: the ACL LOG
@@ -26,6 +27,7 @@ pub(crate) mod check;
 mod claims;
 pub(crate) mod configured;
 mod databases;
+pub(crate) mod edits;
 pub(crate) mod level;
 pub(crate) mod log;
 pub(crate) mod permissions;

@@ -17,6 +17,8 @@ use holdfast_engine::{Args, CommandError};
 use tracing::warn;
 
 use super::{ANYTIME, ServerHandler, no_subcommand, write_help};
+use crate::client::acl::configured::ConfiguredUsers;
+use crate::client::acl::edits::Edits;
 use crate::client::acl::permissions::{Permissions, merge_selectors};
 use crate::client::acl::rule::is_one_word;
 use crate::client::acl::{DEFAULT_USER, configured};
@@ -25,6 +27,7 @@ use crate::node::core::Core;
 use crate::node::files::inputs::{self, Contents};
 use crate::node::files::outputs;
 use crate::node::users;
+use crate::storage::users_file;
 
 /// The commands of this module.
 pub const COMMANDS: &[Command<ServerHandler>] = &[ACL];
@@ -195,7 +198,7 @@ fn load(core: &mut Core, session: &mut Session, _args: &mut Args<'_>) -> Result<
     for definition in &definitions {
         users::check_format_level(core, &definition.rules)?;
     }
-    users::replace_all(core, &definitions, &configured::digest_of_file(&text))?;
+    users::replace_all(core, ConfiguredUsers::of_file(&text, definitions))?;
     users::refresh_users(core, Some(session));
     session.out.reply.ok();
     Ok(())
@@ -208,15 +211,19 @@ fn save(core: &mut Core, session: &mut Session, _args: &mut Args<'_>) -> Result<
         .file
         .clone()
         .ok_or(CommandError::NoAclFile)?;
-    let text: Arc<[u8]> = configured::file_text(core.clients.users()).into();
+    let (text, file) = configured::to_file(core.clients.users());
+    let (text, reading) = (Arc::<[u8]>::from(text), file.reading());
     // Otherwise the next start would treat the file as edited and undo the changes made since this
     // save. It is logged first, because this node may no longer lead when the file is written.
-    users::record_config_digest(core, &configured::digest_of_file(&text))?;
+    users::edits::replace(core, Edits::of_saved(file))?;
     inputs::note_written(core, session, path.clone(), &text);
+    let dir = core.config.dir.clone();
     let write = move || {
         replace_private_file(&path, &text).inspect_err(|error| {
             warn!(path = %path.display(), %error, "cannot save the ACL file; the old file is unchanged");
-        })
+        })?;
+        users_file::write(&dir, &reading.encode());
+        Ok(())
     };
     outputs::write(core, session, "acl|save", write, |_, written| {
         written.map_err(|_| CommandError::AclNotSaved)

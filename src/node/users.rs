@@ -1,6 +1,7 @@
 //! Keeps the user table in step with the Raft log, writes changes of users to that log, and records
 //! denials in the ACL LOG. The rules are in `client::acl`.
 
+pub(crate) mod edits;
 pub(crate) mod marker;
 
 use std::rc::Rc;
@@ -10,9 +11,9 @@ use holdfast_engine::command::Flags;
 use holdfast_engine::level::FormatLevel;
 use tracing::{error, warn};
 
-use crate::client::acl::DEFAULT_USER;
 use crate::client::acl::check::Denied;
-use crate::client::acl::configured::{ConfiguredUsers, UserDefinition};
+use crate::client::acl::configured::ConfiguredUsers;
+use crate::client::acl::edits::Edits;
 use crate::client::acl::level::{first_newer_rule, stored_form};
 use crate::client::acl::log::{Denial, DenialContext};
 use crate::client::acl::permissions::split_rules;
@@ -188,64 +189,26 @@ fn add_denial(core: &mut Core, session: &Session, denial: Denial) {
         .add(denial, client, now_ms, length_max);
 }
 
-/// Writes the configured users that are not in the Raft log yet to it.
+/// Replaces all users with those of an ACL file, and records the change in the Raft log.
 ///
 /// # Errors
 /// The engine rejects a change.
-pub(crate) fn record_configured_users(core: &mut Core) -> Result<(), CommandError> {
-    let configured = std::mem::take(&mut core.clients.users_mut().configured);
-    let result = record_new_definitions(core, &configured);
-    core.clients.users_mut().configured = configured;
-    result
-}
-
-fn record_new_definitions(
-    core: &mut Core,
-    configured: &ConfiguredUsers,
-) -> Result<(), CommandError> {
-    if let Some((digest, definitions)) = &configured.file
-        && !core.group.keyspace().users.has_seeded(digest.as_bytes())
-    {
-        replace_all(core, definitions, digest)?;
-    }
-    for (digest, definition) in &configured.lines {
-        if !core.group.keyspace().users.has_seeded(digest.as_bytes()) {
-            record_user(core, &definition.name, &definition.rules)?;
-            record_config_digest(core, digest)?;
-        }
-    }
-    Ok(())
-}
-
-/// Replaces all users with these and records the change in the Raft log.
-///
-/// # Errors
-/// The engine rejects a change.
-pub(crate) fn replace_all(
-    core: &mut Core,
-    definitions: &[UserDefinition],
-    digest: &str,
-) -> Result<(), CommandError> {
-    let is_defined = |name: &[u8]| definitions.iter().any(|known| *known.name == *name);
+pub(crate) fn replace_all(core: &mut Core, file: ConfiguredUsers) -> Result<(), CommandError> {
     let deleted: Vec<Box<[u8]>> = core
         .group
         .keyspace()
         .users
         .iter()
-        .filter(|(name, _)| !is_defined(name))
+        .filter(|(name, _)| !file.names().any(|known| known == *name))
         .map(|(name, _)| name.into())
         .collect();
     for name in deleted {
         record_removal(core, &name)?;
     }
-    for definition in definitions {
-        record_user(core, &definition.name, &definition.rules)?;
+    for (_, user) in file.definitions() {
+        record_user(core, &user.name, &user.rules)?;
     }
-    if !is_defined(DEFAULT_USER) {
-        // As in Redis, a file without a default user gives it all permissions and no password.
-        record_user(core, DEFAULT_USER, b"on nopass ~* &* +@all")?;
-    }
-    record_config_digest(core, digest)
+    edits::replace(core, Edits::of_loaded(file))
 }
 
 /// Checks that every member of the cluster would understand a user's rules.
@@ -292,12 +255,4 @@ pub(crate) fn record_user(core: &mut Core, name: &[u8], rules: &[u8]) -> Result<
 /// The engine rejects the change.
 pub(crate) fn record_removal(core: &mut Core, name: &[u8]) -> Result<(), CommandError> {
     internal::record(&mut core.group, &[b"ACL", b"DELUSER", name]).map(|_| ())
-}
-
-/// Records in the Raft log that the configured users with this digest have been applied.
-///
-/// # Errors
-/// The engine rejects the change.
-pub(crate) fn record_config_digest(core: &mut Core, digest: &str) -> Result<(), CommandError> {
-    internal::record(&mut core.group, &[b"ACL", b"SEEDED", digest.as_bytes()]).map(|_| ())
 }

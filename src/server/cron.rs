@@ -11,7 +11,7 @@ use crate::node::push::{replicas, tracking};
 use crate::node::routing::trunk::resolve;
 use crate::node::routing::{retry, step_down};
 use crate::node::tasks::{defrag, events, eviction, expiry, history, indexing, snapshot, timed};
-use crate::node::{changes, log_space, repair, settings, sharding, source, uploads};
+use crate::node::{changes, log_space, repair, settings, sharding, source, uploads, users};
 use crate::platform::allocator::Trimmer;
 use crate::platform::clock;
 use crate::raft_group::replication::Phase;
@@ -80,6 +80,7 @@ fn run_once(core: &mut Core, last_idle_check: &mut Instant) {
     uploads::drop_abandoned(core);
     eviction::check_limit(core);
     settings::compare_with_leader(core);
+    users::edits::submit(core);
     source::lead(core);
     sharding::log_if_due(core);
     record_clock(core);

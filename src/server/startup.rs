@@ -13,7 +13,8 @@ use tracing::warn;
 use super::ServerError;
 use super::directory::Claim;
 use super::force::Force;
-use crate::client::acl::configured::ConfiguredUsers;
+use crate::client::acl::configured::{ConfiguredUsers, Reading};
+use crate::client::acl::edits::Edits;
 use crate::commands;
 use crate::node::core::Core;
 use crate::node::execution::Execution;
@@ -26,6 +27,7 @@ use crate::storage::identity::Identity;
 use crate::storage::marker::Marker;
 use crate::storage::snapshot::files::{self, Generation};
 use crate::storage::snapshot::reader;
+use crate::storage::users_file;
 use crate::storage::{data_files, first_log};
 
 /// The stored data that a node starts from.
@@ -174,7 +176,8 @@ pub(super) fn build_core(
     core.process.topology_mut().is_rewound = Marker::REWOUND.is_set(&config.dir);
     core.process.topology_mut().repair_work.must_invite =
         Marker::INVITATION_DUE.is_set(&config.dir);
-    core.clients.users_mut().configured = users;
+    let previous = users_file::read(&config.dir).and_then(|text| Reading::decode(&text));
+    core.clients.users_mut().edits = Edits::new(users, previous);
     reconfigure::apply(&mut core);
     core
 }

@@ -91,6 +91,7 @@ fn is_own_name(name: &str) -> bool {
     identity::is_own_name(name)
         || records::is_own_name(name)
         || clock_file::is_own_name(name)
+        || super::users_file::is_own_name(name)
         || Marker::is_own_name(name)
         || files::is_own_name(name)
         || holdfast_raft::is_incoming_snapshot(name)

@@ -2,6 +2,7 @@
 
 mod alarms;
 mod balancer_port;
+mod configured_users;
 mod connection_state;
 mod degraded_status;
 mod failover;

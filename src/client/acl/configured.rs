@@ -1,33 +1,74 @@
 //! Users defined in the configuration, by `user` lines or by `aclfile`.
 //!
-//! The Raft log is the source of truth for users. A definition is written to it once, when a node
-//! that has the definition first becomes leader, and is then recognized by its digest. Later ACL
-//! SETUSER and DELUSER commands therefore survive a restart, and an edited definition takes effect
-//! at the next start.
+//! The Raft log is the source of truth for users. `edits` decides which definitions go into it.
 
-use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 
 use holdfast_config::file::{self, Line};
 use holdfast_config::{ChannelDefault, Config};
-use holdfast_engine::users::UserStore;
+use holdfast_engine::users::{UserStore, split_field};
 use thiserror::Error;
 use tracing::warn;
 
 use super::DEFAULT_USER;
 use super::permissions::{Permissions, merge_selectors};
 use super::rule::{RuleError, digest_of, is_one_word};
-use super::users::Users;
+use super::users::{RulesByUser, Users};
 use crate::client::registry::Registry;
+
+/// As in Redis, an ACL file without a default user gives it all permissions and no password.
+const OPEN_RULES: &[u8] = b"on nopass ~* &* +@all";
 
 /// The users defined in this node's configuration.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct ConfiguredUsers {
-    /// The digest and users of `aclfile`. They replace all other users.
-    pub(crate) file: Option<(String, Vec<UserDefinition>)>,
-    /// The `user` lines with their digests. They leave other users alone.
-    pub(crate) lines: Vec<(String, UserDefinition)>,
+    source: Source,
+    /// Each with the digest of its line, or of the whole file.
+    definitions: Vec<(String, UserDefinition)>,
+    /// Whether `aclfile` leaves out the default user.
+    lacks_default: bool,
+}
+
+/// Where a configuration defines its users.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum Source {
+    #[default]
+    Lines,
+    AclFile,
+}
+
+/// The configured users as a node remembers them for its next start.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Reading {
+    pub(super) source: Source,
+    pub(super) rules: RulesByUser,
+}
+
+impl Reading {
+    /// A line that names the source, and then one with each user's name and rules.
+    pub(crate) fn encode(&self) -> Vec<u8> {
+        let mut text = match self.source {
+            Source::Lines => b"lines\n".to_vec(),
+            Source::AclFile => b"aclfile\n".to_vec(),
+        };
+        for (name, rules) in &self.rules {
+            text.extend([name, b" ".as_slice(), rules, b"\n"].concat());
+        }
+        text
+    }
+
+    pub(crate) fn decode(text: &[u8]) -> Option<Self> {
+        let mut lines = text.strip_suffix(b"\n")?.split(|&byte| byte == b'\n');
+        let source = match lines.next()? {
+            b"lines" => Source::Lines,
+            b"aclfile" => Source::AclFile,
+            _ => return None,
+        };
+        let user = |line| split_field(line).map(|(name, rules)| (name.into(), rules.into()));
+        let rules = lines.map(user).collect::<Option<_>>()?;
+        Some(Self { source, rules })
+    }
 }
 
 /// A user name with its normalized rule string.
@@ -35,6 +76,13 @@ pub(crate) struct ConfiguredUsers {
 pub(crate) struct UserDefinition {
     pub(crate) name: Box<[u8]>,
     pub(crate) rules: Arc<[u8]>,
+}
+
+impl UserDefinition {
+    /// Identifies it in the Raft log, however its line is written.
+    pub(super) fn digest(&self) -> String {
+        digest_of(&[&*self.name, &*self.rules].join(&b'\n'))
+    }
 }
 
 /// Why the configured users are invalid.
@@ -67,16 +115,13 @@ impl ConfiguredUsers {
         if config.acl.file.is_some() && !config.acl.user_lines.is_empty() {
             return Err(UserConfigError::Both);
         }
-        let file = match &config.acl.file {
-            None => None,
-            Some(path) => {
-                let text = std::fs::read(path).map_err(|error| unreadable(path, &error));
-                let text = text.map_err(UserConfigError::File)?;
-                let definitions = parse_file(path, &text, registry, config.acl.channel_default)
-                    .map_err(UserConfigError::File)?;
-                Some((digest_of(&text), definitions))
-            }
-        };
+        if let Some(path) = &config.acl.file {
+            let text = std::fs::read(path).map_err(|error| unreadable(path, &error));
+            let text = text.map_err(UserConfigError::File)?;
+            let definitions = parse_file(path, &text, registry, config.acl.channel_default)
+                .map_err(UserConfigError::File)?;
+            return Ok(Self::of_file(&text, definitions));
+        }
         let mut lines: Vec<(String, UserDefinition)> = Vec::new();
         let mut errors = Vec::new();
         for line in &config.acl.user_lines {
@@ -92,20 +137,42 @@ impl ConfiguredUsers {
             let texts: Vec<String> = errors.iter().map(ToString::to_string).collect();
             return Err(UserConfigError::File(texts.join("; ")));
         }
-        errors.pop().map_or(Ok(Self { file, lines }), Err)
+        errors.pop().map_or(Ok(Self::of_lines(lines)), Err)
+    }
+
+    /// The users of `user` lines, each with the digest of its line.
+    pub(super) const fn of_lines(definitions: Vec<(String, UserDefinition)>) -> Self {
+        Self {
+            source: Source::Lines,
+            definitions,
+            lacks_default: false,
+        }
+    }
+
+    /// The users of an ACL file with this text.
+    pub(crate) fn of_file(text: &[u8], mut users: Vec<UserDefinition>) -> Self {
+        let lacks_default = !users.iter().any(|user| *user.name == *DEFAULT_USER);
+        if lacks_default {
+            let (name, rules) = (DEFAULT_USER.into(), OPEN_RULES.into());
+            users.push(UserDefinition { name, rules });
+        }
+        let digest = digest_of(text);
+        Self {
+            source: Source::AclFile,
+            definitions: users.into_iter().map(|it| (digest.clone(), it)).collect(),
+            lacks_default,
+        }
     }
 
     /// Warns if the definitions leave the default user without a password, which the configuration
     /// probably does not intend. As in Redis, they win over `requirepass`.
     pub(crate) fn warn_if_open(&self, config: &Config, registry: &Registry) {
-        let in_file = self.file.iter().flat_map(|(_, users)| users);
-        let mut all = in_file.chain(self.lines.iter().map(|(_, user)| user));
         let has_password = !config.passwords.is_empty();
-        match all.find(|user| *user.name == *DEFAULT_USER) {
-            None if self.file.is_some() => warn!(
+        match self.named(DEFAULT_USER) {
+            _ if self.lacks_default => warn!(
                 "`aclfile` does not define the default user, so that user needs no password, whatever `requirepass` says"
             ),
-            Some(user)
+            Some((_, user))
                 if has_password
                     && Permissions::parse(registry, &user.rules)
                         .is_ok_and(|it| it.is_enabled && it.is_nopass) =>
@@ -116,47 +183,43 @@ impl ConfiguredUsers {
         }
     }
 
-    /// The digest of the line or file that defines a user.
-    pub(crate) fn digest_for(&self, name: &[u8]) -> Option<&str> {
-        let is_it = |user: &UserDefinition| *user.name == *name;
-        let file = self.file.iter().find(|(_, users)| users.iter().any(is_it));
-        let line = self.lines.iter().find(|(_, user)| is_it(user));
-        file.map(|it| &*it.0).or(line.map(|it| &*it.0))
+    pub(super) const fn source(&self) -> Source {
+        self.source
     }
 
-    /// Whether the Raft log lacks any of the definitions.
-    pub(super) fn has_unlogged(&self, store: &UserStore) -> bool {
-        let of_file = self.file.iter().map(|(digest, _)| digest);
-        let mut digests = of_file.chain(self.lines.iter().map(|(digest, _)| digest));
-        digests.any(|digest| !store.has_seeded(digest.as_bytes()))
+    /// The users, each with the digest of its line or file.
+    pub(crate) fn definitions(&self) -> impl Iterator<Item = (&str, &UserDefinition)> {
+        self.definitions.iter().map(|(of, it)| (of.as_str(), it))
     }
 
-    /// Overrides the stored rules with the definitions that are not in the Raft log yet.
-    pub(super) fn apply(
-        &self,
-        store: &UserStore,
-        rules_by_user: &mut BTreeMap<Box<[u8]>, Arc<[u8]>>,
-    ) {
-        let is_new = |digest: &str| !store.has_seeded(digest.as_bytes());
-        if let Some((digest, definitions)) = &self.file
-            && is_new(digest)
-        {
-            rules_by_user.clear();
-            for definition in definitions {
-                rules_by_user.insert(definition.name.clone(), Arc::clone(&definition.rules));
-            }
+    pub(crate) fn names(&self) -> impl Iterator<Item = &[u8]> {
+        self.definitions().map(|(_, user)| &*user.name)
+    }
+
+    fn named(&self, name: &[u8]) -> Option<(&str, &UserDefinition)> {
+        self.definitions().find(|(_, user)| *user.name == *name)
+    }
+
+    /// The digests by which a log may know a user's definition. Releases up to 0.4.0 log only the
+    /// second.
+    pub(crate) fn digests_for(&self, name: &[u8]) -> Option<[String; 2]> {
+        let (source_digest, user) = self.named(name)?;
+        Some([user.digest(), source_digest.to_owned()])
+    }
+
+    /// Whether any node has read this user's definition before.
+    pub(super) fn is_known(&self, name: &[u8], store: &UserStore) -> bool {
+        let mut digests = self.digests_for(name).into_iter().flatten();
+        digests.any(|digest| store.has_seeded(digest.as_bytes()))
+    }
+
+    pub(crate) fn reading(&self) -> Reading {
+        let users = self.definitions().map(|(_, user)| user.clone());
+        Reading {
+            source: self.source,
+            rules: users.map(|user| (user.name, user.rules)).collect(),
         }
-        for (digest, definition) in &self.lines {
-            if is_new(digest) {
-                rules_by_user.insert(definition.name.clone(), Arc::clone(&definition.rules));
-            }
-        }
     }
-}
-
-/// The digest that identifies the contents of an ACL file in the Raft log.
-pub(crate) fn digest_of_file(text: &[u8]) -> String {
-    digest_of(text)
 }
 
 /// The problem of an ACL file that cannot be read.
@@ -319,15 +382,15 @@ fn parse_definition(
     })
 }
 
-/// All users as the text of an ACL file.
-pub(crate) fn file_text(users: &Users) -> Vec<u8> {
-    let mut text = Vec::new();
+/// All users as an ACL file: its text, and what that defines.
+pub(crate) fn to_file(users: &Users) -> (Vec<u8>, ConfiguredUsers) {
+    let (mut text, mut definitions) = (Vec::new(), Vec::new());
     for user in users.iter() {
-        text.extend_from_slice(b"user ");
-        text.extend_from_slice(&user.name);
-        text.push(b' ');
-        text.extend_from_slice(&user.permissions().text());
-        text.push(b'\n');
+        let (name, rules) = (user.name.clone(), user.permissions().text());
+        text.extend([b"user ".as_slice(), &name, b" ", &rules, b"\n"].concat());
+        let rules = rules.into();
+        definitions.push(UserDefinition { name, rules });
     }
-    text
+    let configured = ConfiguredUsers::of_file(&text, definitions);
+    (text, configured)
 }

@@ -13,7 +13,7 @@ use holdfast_engine::users::UserStore;
 use tracing::error;
 
 use super::check::Denied;
-use super::configured::ConfiguredUsers;
+use super::edits::Edits;
 use super::log::AclLog;
 use super::permissions::Permissions;
 use super::shared_password::{self, SharedPassword};
@@ -134,14 +134,14 @@ pub struct Users {
     pub(crate) shared_password: SharedPassword,
     /// Whether the data directory says that users exist, or is about to.
     pub(crate) has_marker_file: bool,
-    /// The users defined in configuration files.
-    pub(crate) configured: ConfiguredUsers,
+    /// The users defined in configuration files, and their edits.
+    pub(crate) edits: Edits,
     /// The ACL LOG.
     pub(crate) log: AclLog,
 }
 
 /// Rule strings by user name.
-type RulesByUser = BTreeMap<Box<[u8]>, Arc<[u8]>>;
+pub(super) type RulesByUser = BTreeMap<Box<[u8]>, Arc<[u8]>>;
 
 impl Users {
     /// Creates a table with only the default user.
@@ -159,7 +159,7 @@ impl Users {
             has_unlogged_definitions: false,
             shared_password: SharedPassword::default(),
             has_marker_file: false,
-            configured: ConfiguredUsers::default(),
+            edits: Edits::default(),
             log: AclLog::default(),
         }
     }
@@ -199,8 +199,7 @@ impl Users {
         let is_replay = was_read_ahead || self.is_read_ahead;
         let has_skipped = is_replay || store.replaced_at() > synced_at;
         let logged = unreplayed.as_ref().unwrap_or(store);
-        self.has_unlogged_definitions = self.configured.has_unlogged(logged);
-        let rules_by_user = self.effective_rules(logged, config);
+        let rules_by_user = self.effective_rules(logged, registry, config);
         let mut changed = Vec::new();
         self.by_name.retain(|name, user| {
             let is_recreated = user.is_logged.get()
@@ -233,9 +232,14 @@ impl Users {
         changed
     }
 
-    /// The stored rules, overridden by configured users that the Raft log does not have yet. Adds
+    /// The stored rules, overridden by the edits that the Raft log does not have yet. Adds
     /// the default user if neither defines it.
-    fn effective_rules(&mut self, store: &UserStore, config: &Config) -> RulesByUser {
+    fn effective_rules(
+        &mut self,
+        store: &UserStore,
+        registry: &Registry,
+        config: &Config,
+    ) -> RulesByUser {
         if self.is_loading {
             return RulesByUser::from([(DEFAULT_USER.into(), b"off -@all".as_slice().into())]);
         }
@@ -244,7 +248,8 @@ impl Users {
             .filter(|(name, text)| !shared_password::is_shared(name, text))
             .map(|(name, text)| (name.into(), Arc::clone(text)))
             .collect();
-        self.configured.apply(store, &mut rules_by_user);
+        self.edits.begin(store);
+        self.has_unlogged_definitions = self.edits.apply(store, registry, &mut rules_by_user);
         rules_by_user
             .entry(DEFAULT_USER.into())
             .or_insert_with(|| self.shared_password.default_rules(store, config));

@@ -23,6 +23,7 @@ use super::read_rounds::{ReadGrant, ReadRounds};
 use super::receipt::{Receipt, Undelivered};
 use super::survey::{Found, Survey};
 use super::user_checks::{UserAnswer, UserChecks};
+use crate::client::acl::edits::UserChanges;
 
 /// How often each end of a trunk sends a keep-alive.
 pub(crate) const KEEP_ALIVE_INTERVAL: Duration = Duration::from_millis(100);
@@ -80,6 +81,8 @@ pub(crate) enum Message {
     RecallLease,
     /// From the follower: it uses no lease that it has asked for so far.
     ReturnLease,
+    /// From the follower: the edits of its configured users, after a digest of the users that they change.
+    EditUsers(String, UserChanges),
 }
 
 /// One user's pending changes of options, with the state by which their node has judged them.

@@ -129,8 +129,10 @@ fn remove_revoked_users(
     // The other users of a new cluster come from the configuration of an earlier leader.
     let are_others_revoked = route == Route::Recovery && stored.seeded().any(is_applied);
     let is_revoked = |name: &Vec<u8>| {
-        let digest = core.clients.users().configured.digest_for(name);
-        digest.map_or(are_others_revoked, |it| is_applied(it.as_bytes()))
+        let digests = core.clients.users().edits.configured.digests_for(name);
+        digests.map_or(are_others_revoked, |all| {
+            all.iter().any(|it| is_applied(it.as_bytes()))
+        })
     };
     let (revoked, kept): (Vec<_>, Vec<_>) = stored
         .iter()

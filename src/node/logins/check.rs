@@ -222,7 +222,7 @@ fn election_wait(core: &Core) -> Duration {
 }
 
 /// The trunk to the leader, if that answers these questions.
-pub(super) fn answering_trunk(core: &Core) -> Option<Rc<Trunk>> {
+pub(crate) fn answering_trunk(core: &Core) -> Option<Rc<Trunk>> {
     match route(core)? {
         Route::Trunk(trunk) if trunk.user_checks.is_supported() => Some(trunk),
         Route::Trunk(_) | Route::Dedicated => None,

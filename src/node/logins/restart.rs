@@ -67,7 +67,9 @@ async fn await_catch_up(shared: &Shared) {
     while !has_caught_up(&shared.borrow(), &mut ticket) {
         tokio::time::sleep(POLL_INTERVAL).await;
     }
-    note_caught_up(&mut shared.borrow_mut());
+    let core = &mut *shared.borrow_mut();
+    note_caught_up(core);
+    users::edits::submit(core);
 }
 
 /// This node has the current default user, so it keeps the shared password from now on.

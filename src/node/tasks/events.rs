@@ -136,6 +136,7 @@ fn apply(core: &mut Core, events: impl IntoIterator<Item = Event>) -> Result<(),
     resolve::announce_receipts_if_due(core);
     source::sync(core);
     settings::sync(core);
+    users::edits::settle(core);
     read_index::wake_caught_up(&mut core.group, |id| core.clients.wake(id));
     completion::release_committed(core);
     if !core.group.keyspace().discarded.is_empty() {
@@ -210,9 +211,7 @@ fn start_leading(core: &mut Core) {
     changes::log_recovery(core);
     eviction::on_limit_changed(core);
     let keys = core.group.keyspace().keys_count();
-    if let Err(error) = users::record_configured_users(core) {
-        error!(%error, "ALARM: cannot import the users from the configuration");
-    }
+    users::edits::start_leading(core);
     source::sync(core);
     source::lead(core);
     resolve::advance(core);

@@ -242,6 +242,7 @@ fn on_message(core: &mut Core, trunk: &Trunk, watchdog: &mut Watchdog, json: &[u
             | Message::ReturnLease
             | Message::CheckUser(..)
             | Message::Submit(_)
+            | Message::EditUsers(..)
             | Message::Transferring
             | Message::NoListeners,
         )

@@ -24,6 +24,7 @@ use crate::node::logins::check;
 use crate::node::routing::accept::{self, ClientIdentity};
 use crate::node::routing::follower_reads;
 use crate::node::settings::pending;
+use crate::node::users::edits;
 use crate::raft_group::peer_options::is_responsive;
 use crate::raft_group::replication::Phase;
 use crate::raft_group::replication::holders::Holder;
@@ -169,6 +170,7 @@ fn on_message(core: &mut Core, grantor: &mut Grantor, json: &[u8]) {
             Message::UserChecked(check::answer(core, &name, digest.as_deref())).send(&origin.1);
         }
         Some(Message::Submit(submission)) => pending::log_if_current(core, &submission),
+        Some(Message::EditUsers(basis, changes)) => edits::log_if_current(core, &basis, &changes),
         Some(Message::NoListeners) => core.clients.trunks_mut().note_no_listeners(origin.0),
         Some(
             Message::Accepted

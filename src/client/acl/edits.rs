@@ -1,0 +1,326 @@
+//! Decides what an edit of `user` lines or of `aclfile` does to the users in the Raft log.
+//!
+//! An *edit* is a user whose definition differs from the one that this node read last time. Other
+//! users are never touched. An edit is ignored if the log changes its user after the node's start.
+//!
+//! The same edit reaches the nodes one after another, and an ACL command may come in between. So the
+//! log keeps a digest of each definition that any node has read. Such a *known* definition applies
+//! again only to a user that is as this node's previous definition left it, which is how an edit is
+//! taken back. A node without a previous reading, such as a new one, applies no known definition.
+
+use std::sync::Arc;
+
+use holdfast_engine::level::FormatLevel;
+use holdfast_engine::users::UserStore;
+use serde::{Deserialize, Serialize};
+use tracing::{info, warn};
+
+use super::DEFAULT_USER;
+use super::configured::{ConfiguredUsers, Reading, Source};
+use super::level::stored_form;
+use super::rule::digest_of;
+use super::users::RulesByUser;
+use crate::client::registry::Registry;
+
+/// A node logs the digests of this many definitions, so that they fit among those that the log keeps.
+const NOTED_COUNT_MAX: usize = 1 << 10;
+
+/// This node's configured users, and what the Raft log still lacks of them.
+#[derive(Debug, Default)]
+pub(crate) struct Edits {
+    pub(crate) configured: ConfiguredUsers,
+    previous: Option<Reading>,
+    stage: Stage,
+    /// Whether the committed log has the digests of the definitions.
+    is_noted: bool,
+}
+
+#[derive(Debug, Default)]
+enum Stage {
+    /// The users at the node's start are not known yet.
+    #[default]
+    Loading,
+    Waiting(Vec<Edit>),
+    /// Each edit is committed or ignored.
+    Settled,
+}
+
+#[derive(Debug)]
+struct Edit {
+    name: Box<[u8]>,
+    old: Option<Arc<[u8]>>,
+    /// `None` if the definition was removed.
+    new: Option<Arc<[u8]>>,
+    /// The user's logged rules at the node's start.
+    at_start: Option<Arc<[u8]>>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Verdict {
+    Due,
+    InForce,
+    Ignored(&'static str),
+}
+
+const CHANGED_MEANWHILE: &str = "the user was changed after this node last had the log";
+const APPLIED_BEFORE: &str = "it was applied before, and the user has been changed since";
+const DEFAULT_STAYS: &str = "the default user cannot be removed";
+
+/// What the leader has to log, in this order.
+#[derive(Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct UserChanges {
+    /// Names with their new rules, or with `None` for a removal.
+    pub(crate) users: Vec<(Vec<u8>, Option<Vec<u8>>)>,
+    pub(crate) digests: Vec<String>,
+}
+
+impl UserChanges {
+    pub(crate) fn is_empty(&self) -> bool {
+        self.users.is_empty() && self.digests.is_empty()
+    }
+}
+
+impl Edits {
+    /// The edits of a start.
+    pub(crate) fn new(configured: ConfiguredUsers, previous: Option<Reading>) -> Self {
+        Self {
+            configured,
+            previous,
+            ..Self::default()
+        }
+    }
+
+    /// No edits: ACL LOAD has just applied this file.
+    pub(crate) fn of_loaded(configured: ConfiguredUsers) -> Self {
+        Self {
+            stage: Stage::Waiting(Vec::new()),
+            ..Self::new(configured, None)
+        }
+    }
+
+    /// No edits: ACL SAVE is writing this file, and records its reading.
+    pub(crate) fn of_saved(configured: ConfiguredUsers) -> Self {
+        Self {
+            stage: Stage::Settled,
+            ..Self::new(configured, None)
+        }
+    }
+
+    /// Finds the edits, the first time that it is given the users at the end of the node's log.
+    pub(super) fn begin(&mut self, store: &UserStore) {
+        if !matches!(self.stage, Stage::Loading) {
+            return;
+        }
+        let (old, new) = (self.previous_rules(store), self.configured.reading().rules);
+        let removed = old.keys().filter(|name| !new.contains_key(*name));
+        let edited = new.keys().filter(|name| old.get(*name) != new.get(*name));
+        let edit = |name: &[u8]| Edit {
+            name: name.into(),
+            old: old.get(name).cloned(),
+            new: new.get(name).cloned(),
+            at_start: store.rules(name).cloned(),
+        };
+        self.stage = Stage::Waiting(removed.chain(edited).map(|name| edit(name)).collect());
+    }
+
+    /// Makes [`Self::begin`] look at the users again.
+    pub(crate) fn begin_again(&mut self) {
+        if self.is_waiting() {
+            self.stage = Stage::Loading;
+        }
+    }
+
+    /// The definitions with which the present ones are compared.
+    fn previous_rules(&self, store: &UserStore) -> RulesByUser {
+        let previous = self.previous.as_ref();
+        let is_new = |name: &[u8]| !self.configured.is_known(name, store);
+        match (previous.map(|it| it.source), self.configured.source()) {
+            // A node that is started without its file says nothing about the users in it.
+            (Some(Source::AclFile), Source::Lines) => RulesByUser::new(),
+            // The first ACL file replaces all users.
+            (None | Some(Source::Lines), Source::AclFile)
+                if self.configured.names().all(is_new) =>
+            {
+                let users = store.iter();
+                users.map(|(it, of)| (it.into(), Arc::clone(of))).collect()
+            }
+            _ => previous.map(|it| it.rules.clone()).unwrap_or_default(),
+        }
+    }
+
+    /// Whether the outcome of the edits has yet to be committed.
+    pub(crate) const fn is_waiting(&self) -> bool {
+        matches!(self.stage, Stage::Waiting(_))
+    }
+
+    /// Whether nothing is left to log.
+    pub(crate) const fn is_complete(&self) -> bool {
+        self.is_noted
+    }
+
+    fn waiting(&self) -> &[Edit] {
+        match &self.stage {
+            Stage::Waiting(edits) => edits,
+            Stage::Loading | Stage::Settled => &[],
+        }
+    }
+
+    fn due(&self, store: &UserStore, registry: &Registry) -> Vec<&Edit> {
+        let is_due = |edit: &&Edit| self.judge(edit, store, registry) == Verdict::Due;
+        self.waiting().iter().filter(is_due).collect()
+    }
+
+    fn judge(&self, edit: &Edit, store: &UserStore, registry: &Registry) -> Verdict {
+        let stored = store.rules(&edit.name);
+        if is_stored_as(registry, edit.new.as_ref(), stored) {
+            return Verdict::InForce;
+        }
+        if stored != edit.at_start.as_ref() {
+            return Verdict::Ignored(CHANGED_MEANWHILE);
+        }
+        let is_as_left = is_stored_as(registry, edit.old.as_ref(), stored);
+        let is_removed = || Removals::of(&edit.name, store).is_removed();
+        let applies = match (&edit.old, &edit.new) {
+            (_, None) if *edit.name == *DEFAULT_USER => return Verdict::Ignored(DEFAULT_STAYS),
+            (_, None) => is_as_left || !is_removed(),
+            _ if !self.configured.is_known(&edit.name, store) => true,
+            (Some(_), Some(_)) => is_as_left,
+            (None, Some(_)) => is_as_left && self.previous.is_some() && is_removed(),
+        };
+        match applies {
+            true => Verdict::Due,
+            false => Verdict::Ignored(APPLIED_BEFORE),
+        }
+    }
+
+    /// Overrides the stored rules with the edits that are due. Returns whether there are any.
+    pub(super) fn apply(
+        &self,
+        store: &UserStore,
+        registry: &Registry,
+        rules_by_user: &mut RulesByUser,
+    ) -> bool {
+        let due = self.due(store, registry);
+        for edit in &due {
+            match &edit.new {
+                Some(rules) => rules_by_user.insert(edit.name.clone(), Arc::clone(rules)),
+                None => rules_by_user.remove(&edit.name),
+            };
+        }
+        !due.is_empty()
+    }
+
+    /// What a log with these users lacks.
+    pub(crate) fn changes(&self, store: &UserStore, registry: &Registry) -> UserChanges {
+        let mut changes = UserChanges::default();
+        if self.is_noted || matches!(self.stage, Stage::Loading) {
+            return changes;
+        }
+        let due = self.due(store, registry);
+        for edit in &due {
+            let rules = edit.new.as_deref().map(Vec::from);
+            changes.users.push((edit.name.to_vec(), rules));
+            if let (Some(old), None) = (&edit.old, &edit.new)
+                && is_stored_as(registry, Some(old), store.rules(&edit.name))
+                && let removals = Removals::of(&edit.name, store)
+                && !removals.is_removed()
+            {
+                changes.digests.push(removals.next_digest);
+            }
+        }
+        for (source_digest, user) in self.configured.definitions().take(NOTED_COUNT_MAX) {
+            let removals = Removals::of(&user.name, store);
+            if removals.is_removed()
+                && (due.iter().any(|edit| edit.name == user.name)
+                    || is_stored_as(registry, Some(&user.rules), store.rules(&user.name)))
+            {
+                changes.digests.push(removals.next_digest);
+            }
+            for digest in [user.digest(), source_digest.to_owned()] {
+                if !store.has_seeded(digest.as_bytes()) && !changes.digests.contains(&digest) {
+                    changes.digests.push(digest);
+                }
+            }
+        }
+        changes
+    }
+
+    /// Notes that the committed log lacks nothing.
+    pub(crate) const fn note_complete(&mut self) {
+        self.is_noted = matches!(self.stage, Stage::Settled);
+    }
+
+    /// Ends the edits, of which none is due in the committed `store`, and logs their outcome.
+    /// Returns the reading that the next start has to compare with, if that is a new one.
+    pub(crate) fn settle(&mut self, store: &UserStore, registry: &Registry) -> Option<Reading> {
+        for edit in self.waiting() {
+            self.report(edit, store, registry);
+        }
+        self.stage = Stage::Settled;
+        let (previous, reading) = (self.previous.take(), self.configured.reading());
+        let is_news = previous.map_or(!reading.rules.is_empty(), |it| it != reading);
+        is_news.then_some(reading)
+    }
+
+    fn report(&self, edit: &Edit, store: &UserStore, registry: &Registry) {
+        let (user, at_start) = (edit.name.escape_ascii(), edit.at_start.as_ref());
+        let was = |rules: &Option<_>| is_stored_as(registry, rules.as_ref(), at_start);
+        let was_as_left = self.previous.is_some() && was(&edit.old);
+        match self.judge(edit, store, registry) {
+            Verdict::Ignored(reason) => warn!(
+                %user,
+                reason,
+                "ignored what this node's configuration says about a user; use ACL SETUSER or ACL DELUSER, or give its line a new password"
+            ),
+            _ if was(&edit.new) => {}
+            _ if edit.new.is_none() => {
+                warn!(%user, "removed a user, because this node's configuration does not define it");
+            }
+            _ if at_start.is_some() && !was_as_left => warn!(
+                %user,
+                "this node's configuration has replaced a user, including any changes by ACL commands"
+            ),
+            _ => info!(%user, "a user of this node's configuration is in force"),
+        }
+    }
+}
+
+/// Whether `stored` is what a leader at some format level logs for `rules`.
+fn is_stored_as(
+    registry: &Registry,
+    rules: Option<&Arc<[u8]>>,
+    stored: Option<&Arc<[u8]>>,
+) -> bool {
+    rules == stored
+        || rules.zip(stored).is_some_and(|(rules, stored)| {
+            let mut levels = (1..FormatLevel::NEWEST.0).map(FormatLevel);
+            levels.any(|level| *stored_form(registry, rules, level) == **stored)
+        })
+}
+
+/// Tells a user that an edit has removed from one that ACL DELUSER has. The log cannot forget a
+/// digest, so each such removal and each return adds a numbered one.
+struct Removals {
+    count: usize,
+    next_digest: String,
+}
+
+impl Removals {
+    fn of(name: &[u8], store: &UserStore) -> Self {
+        let mut count = 0;
+        loop {
+            let next_digest = digest_of(&[count.to_string().as_bytes(), name].join(&b'\n'));
+            if !store.has_seeded(next_digest.as_bytes()) {
+                return Self { count, next_digest };
+            }
+            count += 1;
+        }
+    }
+
+    const fn is_removed(&self) -> bool {
+        self.count % 2 == 1
+    }
+}
+
+#[cfg(test)]
+mod tests;

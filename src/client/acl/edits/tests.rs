@@ -1,0 +1,233 @@
+//! Edits on several nodes, with ACL commands between them.
+
+use std::path::Path;
+
+use holdfast_config::ChannelDefault;
+
+use super::*;
+use crate::client::acl::configured::parse_file;
+
+/// The users of a Raft log, and what each node has read last. A user is written as `name:password`.
+struct Cluster {
+    registry: Registry,
+    source: Source,
+    store: UserStore,
+    readings: [Option<Reading>; 4],
+}
+
+impl Cluster {
+    /// Nodes 0 to 2 have started with `users`.
+    fn new(source: Source, users: &str) -> Self {
+        let mut cluster = Self {
+            registry: Registry::new(),
+            source,
+            store: UserStore::default(),
+            readings: Default::default(),
+        };
+        (0..3).for_each(|node| cluster.restart(node, users));
+        cluster
+    }
+
+    fn configured(&self, users: &str) -> ConfiguredUsers {
+        let line = |user: &str| format!("user {}\n", user.replace(':', " on ~"));
+        let text: String = users.split_whitespace().map(line).collect();
+        let channels = ChannelDefault::None;
+        let parsed = parse_file(Path::new(""), text.as_bytes(), &self.registry, channels);
+        let parsed = parsed.expect("valid users").into_iter();
+        match self.source {
+            Source::AclFile => ConfiguredUsers::of_file(users.as_bytes(), parsed.collect()),
+            Source::Lines => ConfiguredUsers::of_lines(
+                parsed
+                    .map(|it| (format!("line {}", it.digest()), it))
+                    .collect(),
+            ),
+        }
+    }
+
+    fn start(&self, node: usize, users: &str) -> Edits {
+        let mut edits = Edits::new(self.configured(users), self.readings[node].clone());
+        edits.begin(&self.store);
+        edits
+    }
+
+    fn reach_leader(&mut self, node: usize, mut edits: Edits) {
+        let changes = edits.changes(&self.store, &self.registry);
+        for (name, rules) in &changes.users {
+            match rules {
+                Some(rules) => drop(self.store.set(name, rules)),
+                None => self.store.apply_effect(&[b"ACL", b"DELUSER", name]),
+            }
+        }
+        for digest in &changes.digests {
+            assert!(self.store.note_seeded(digest.as_bytes()));
+        }
+        let left = edits.changes(&self.store, &self.registry);
+        assert_eq!(left, UserChanges::default());
+        if let Some(reading) = edits.settle(&self.store, &self.registry) {
+            self.readings[node] = Reading::decode(&reading.encode());
+            assert_eq!(self.readings[node], Some(reading));
+        }
+    }
+
+    fn restart(&mut self, node: usize, users: &str) {
+        self.reach_leader(node, self.start(node, users));
+    }
+
+    /// ACL SETUSER, or ACL DELUSER for a name alone.
+    fn command(&mut self, user: &str) {
+        match user.split_once(':') {
+            None => self
+                .store
+                .apply_effect(&[b"ACL", b"DELUSER", user.as_bytes()]),
+            Some((name, _)) => {
+                let rules = self.configured(user).reading().rules;
+                self.store.set(name.as_bytes(), &rules[name.as_bytes()]);
+            }
+        }
+    }
+
+    #[track_caller]
+    fn expect(&self, users: &str) {
+        let shown = |(name, rules): (&[u8], &Arc<[u8]>)| {
+            let rules = String::from_utf8_lossy(rules);
+            let word = rules.split(' ').find_map(|it| it.strip_prefix('~'));
+            format!("{}:{}", name.escape_ascii(), word.expect("a pattern"))
+        };
+        let stored = self.store.iter().filter(|(name, _)| *name != DEFAULT_USER);
+        let stored = Vec::from_iter(stored.map(shown)).join(" ");
+        assert_eq!(stored, users, "{:?}", self.source);
+    }
+}
+
+fn clusters(users: &str) -> [Cluster; 2] {
+    [Source::Lines, Source::AclFile].map(|source| Cluster::new(source, users))
+}
+
+#[test]
+fn an_edit_applies_once_however_many_nodes_get_it() {
+    for (command, left) in [("app:3", "app:3"), ("app", "")] {
+        for mut cluster in clusters("app:1") {
+            cluster.restart(0, "app:2");
+            cluster.expect("app:2");
+            cluster.restart(1, "app:1");
+            cluster.expect("app:2");
+            cluster.command(command);
+            for node in 0..4 {
+                cluster.restart(node, "app:2");
+                cluster.expect(left);
+            }
+        }
+    }
+}
+
+#[test]
+fn a_command_beats_an_edit_that_was_read_before_it() {
+    for edited in ["app:2", ""] {
+        for (command, left) in [("app:3", "app:3"), ("app", "")] {
+            for mut cluster in clusters("app:1") {
+                let waiting = cluster.start(0, edited);
+                cluster.command(command);
+                let mut overridden = RulesByUser::new();
+                assert!(!waiting.apply(&cluster.store, &cluster.registry, &mut overridden));
+                cluster.reach_leader(0, waiting);
+                cluster.restart(0, edited);
+                cluster.restart(3, edited);
+                cluster.expect(left);
+            }
+        }
+    }
+}
+
+#[test]
+fn an_edit_of_an_outdated_file_leaves_the_other_users_alone() {
+    for mut cluster in clusters("app:1 intern:1") {
+        for command in ["intern", "app:2", "worker:1"] {
+            cluster.command(command);
+        }
+        for node in [3, 0] {
+            cluster.restart(node, " app:1 intern:1 ");
+            cluster.expect("app:2 worker:1");
+        }
+        cluster.restart(1, "app:1 intern:1 report:1");
+        cluster.expect("app:2 report:1 worker:1");
+    }
+}
+
+#[test]
+fn edits_and_removals_can_be_taken_back_again_and_again() {
+    for mut cluster in clusters("app:1") {
+        for users in ["app:2", "app:1", "", "app:1", "app:2", "", "app:1", ""] {
+            for node in 0..3 {
+                cluster.restart(node, users);
+                cluster.expect(users);
+            }
+        }
+        cluster.restart(3, "app:1");
+        cluster.expect("");
+    }
+}
+
+#[test]
+fn a_line_that_returns_does_not_undo_a_revocation() {
+    for command in ["app", "app:2"] {
+        for mut cluster in clusters("app:1") {
+            cluster.command(command);
+            for users in ["", "app:1"] {
+                cluster.restart(0, users);
+                cluster.expect("");
+            }
+        }
+    }
+}
+
+#[test]
+fn a_removal_applies_once_however_many_nodes_get_it() {
+    for mut cluster in clusters("app:1") {
+        cluster.restart(0, "");
+        cluster.command("app:2");
+        cluster.restart(1, "");
+        cluster.expect("app:2");
+    }
+}
+
+#[test]
+fn a_new_definition_replaces_a_lost_password() {
+    for mut cluster in clusters("admin:1") {
+        cluster.command("admin:lost");
+        cluster.restart(2, "admin:2");
+        cluster.expect("admin:2");
+    }
+}
+
+#[test]
+fn the_first_acl_file_replaces_all_users_and_a_start_without_it_none() {
+    let mut cluster = Cluster::new(Source::Lines, "");
+    cluster.command("worker:1");
+    cluster.source = Source::AclFile;
+    cluster.restart(0, "app:1");
+    cluster.expect("app:1");
+    cluster.source = Source::Lines;
+    cluster.restart(0, "");
+    cluster.expect("app:1");
+}
+
+#[test]
+fn the_default_user_outlives_its_line() {
+    let mut cluster = Cluster::new(Source::Lines, "default:1");
+    cluster.restart(0, "");
+    assert!(cluster.store.rules(DEFAULT_USER).is_some());
+}
+
+#[test]
+fn a_file_that_an_older_release_has_applied_is_no_edit() {
+    let mut cluster = Cluster::new(Source::Lines, "");
+    cluster.command("app:2");
+    cluster
+        .store
+        .note_seeded(digest_of(b"app:1 x:1").as_bytes());
+    cluster.source = Source::AclFile;
+    for (node, users) in [(0, "app:1 x:1"), (1, " app:1 x:1")] {
+        cluster.restart(node, users);
+        cluster.expect("app:2");
+    }
+}

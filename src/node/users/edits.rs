@@ -1,0 +1,132 @@
+//! Takes the edits of this node's configured users to the Raft log, as soon as there is a leader.
+//! `client::acl::edits` decides which of them apply.
+//!
+//! A follower judges them by its own users, and submits the result with a digest of those. The leader
+//! logs it only if its users are the same, so a submission may be stale, late or repeated. Nothing
+//! answers it: the follower sees the outcome in the log.
+
+use std::rc::Rc;
+
+use holdfast_engine::CommandError;
+use holdfast_engine::users::UserStore;
+use tracing::error;
+
+use super::{record_removal, record_user, refresh_users, sync_users};
+use crate::client::acl::edits::{Edits, UserChanges};
+use crate::client::acl::rule::digest_of;
+use crate::client::forwarding::trunk::Message;
+use crate::node::core::Core;
+use crate::node::exec::{completion, internal};
+use crate::node::files;
+use crate::node::logins::{check, restart};
+use crate::raft_group::replication::Phase;
+use crate::storage::users_file;
+
+/// Logs the edits before a new leader executes a command.
+pub(crate) fn start_leading(core: &mut Core) {
+    // Nothing can have changed the users of a single node since its start.
+    if core.config.cluster.is_empty() {
+        core.clients.users_mut().edits.begin_again();
+        refresh_users(core, None);
+    }
+    record_or_report(core, &own_changes(core));
+}
+
+/// Submits what the log lacks. Called once the node has caught up, and on each cron tick.
+pub(crate) fn submit(core: &mut Core) {
+    if core.clients.users().edits.is_complete() || !has_committed_users(core) {
+        return;
+    }
+    sync_users(core);
+    settle(core);
+    let changes = own_changes(core);
+    if changes.is_empty() {
+        return core.clients.users_mut().edits.note_complete();
+    }
+    let basis = digest_of_users(&core.group.keyspace().users);
+    // A leader of release 0.4.0 or older has no such trunk, so the edits wait for a newer one.
+    match check::answering_trunk(core) {
+        Some(trunk) => Message::EditUsers(basis, changes).send(&trunk.multiplexer),
+        None => log_if_current(core, &basis, &changes),
+    }
+}
+
+/// On the leader, logs changes if they were judged by its current users.
+pub(crate) fn log_if_current(core: &mut Core, basis: &str, changes: &UserChanges) {
+    let replication = core.group.replication();
+    let may_log = replication.may_serve()
+        && !replication.is_log_full()
+        && !replication.is_quorum_out_of_space()
+        && !core.is_quiesced()
+        && !core.jobs.is_loading_import();
+    if may_log && basis == digest_of_users(&core.group.keyspace().users) {
+        record_or_report(core, changes);
+        sync_users(core);
+        completion::propagate(core);
+    }
+}
+
+/// Once the outcome of the edits is committed, saves the definitions for the next start.
+pub(crate) fn settle(core: &mut Core) {
+    let (table, store) = (core.clients.users(), &core.group.keyspace().users);
+    if !table.edits.is_waiting()
+        || table.has_unlogged_definitions()
+        || !table.is_current(store)
+        || !has_committed_users(core)
+    {
+        return;
+    }
+    let registry = Rc::clone(core.execution.registry());
+    if let Some(reading) = core.clients.users_mut().edits.settle(store, &registry) {
+        let dir = core.config.dir.clone();
+        files::thread(core).spawn(move || users_file::write(&dir, &reading.encode()));
+    }
+}
+
+/// Makes the file of ACL LOAD or ACL SAVE this node's configured users, and logs its digests.
+///
+/// # Errors
+/// The engine rejects the change.
+pub(crate) fn replace(core: &mut Core, edits: Edits) -> Result<(), CommandError> {
+    core.clients.users_mut().edits = edits;
+    record(core, &own_changes(core))
+}
+
+fn has_committed_users(core: &Core) -> bool {
+    let (replication, table) = (core.group.replication(), core.clients.users());
+    let is_committed = match core.group.phase() {
+        Phase::Leading => core.group.keyspace().dirty.need_of_users() <= replication.committed(),
+        Phase::Following => replication.reload().is_none(),
+        Phase::Loading | Phase::Frozen => false,
+    };
+    is_committed && restart::has_replayed(core) && !table.is_loading && table.unreplayed.is_none()
+}
+
+fn own_changes(core: &Core) -> UserChanges {
+    let edits = &core.clients.users().edits;
+    edits.changes(&core.group.keyspace().users, core.execution.registry())
+}
+
+fn digest_of_users(store: &UserStore) -> String {
+    let users = store.iter().flat_map(|(name, rules)| [name, &**rules]);
+    digest_of(&Vec::from_iter(users.chain(store.seeded())).join(&b'\n'))
+}
+
+fn record_or_report(core: &mut Core, changes: &UserChanges) {
+    if let Err(error) = record(core, changes) {
+        error!(%error, "ALARM: cannot import the users from the configuration");
+    }
+}
+
+fn record(core: &mut Core, changes: &UserChanges) -> Result<(), CommandError> {
+    for (name, rules) in &changes.users {
+        match rules {
+            Some(rules) => record_user(core, name, rules)?,
+            None => record_removal(core, name)?,
+        }
+    }
+    for digest in &changes.digests {
+        internal::record(&mut core.group, &[b"ACL", b"SEEDED", digest.as_bytes()])?;
+    }
+    Ok(())
+}
