@@ -2,11 +2,12 @@
 //! where it differs from the leader's. `holdfast_config::layers` defines the precedence, and
 //! `change` implements CONFIG SET. `pending` completes one that had no quorum, `members` compares the
 //! options that must agree, and `compatibility` notices a start in another mode. `renewal` reloads
-//! the certificates.
+//! the certificates, and `access` reports a password that is not in force.
 //!
 //! A single node neither logs settings nor uses logged ones: as with Redis, its file and command
 //! line decide at each start.
 
+pub(crate) mod access;
 pub(crate) mod change;
 mod compatibility;
 pub(crate) mod inputs;
@@ -46,6 +47,7 @@ const RISK: &str = "a failover would change how commands behave; CONFIG SET sets
 pub(crate) struct Settings {
     pub(crate) layers: Layers,
     pub(crate) pending: PendingChanges,
+    access: access::Findings,
     replay: Replay,
     /// What this node announces while it leads.
     leader_values: Values,
@@ -64,6 +66,7 @@ impl Settings {
         let layers = Layers::new(config);
         Self {
             pending: PendingChanges::start(&config.dir),
+            access: access::Findings::default(),
             replay: Replay::Running,
             differences: Vec::new(),
             leader_values: layers.leader_values(),
@@ -212,6 +215,7 @@ pub(crate) fn compare_with_leader(core: &mut Core) {
         completion::propagate(core);
     }
     report_differences(core);
+    access::report(core);
 }
 
 fn report_differences(core: &mut Core) {

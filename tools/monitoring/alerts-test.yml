@@ -38,6 +38,8 @@ tests:
     input_series:
       - {series: 'holdfast_config_differing_options{job="holdfast", instance="bad"}', values: "1x60"}
       - {series: 'holdfast_config_differing_options{job="holdfast", instance="good"}', values: "0x27 1 0x30"}
+      - {series: 'holdfast_config_password_bypasses{job="holdfast", instance="bad"}', values: "1x60"}
+      - {series: 'holdfast_config_password_bypasses{job="holdfast", instance="good"}', values: "0x27 1 0x30"}
       - {series: 'holdfast_config_pending_options{job="holdfast", instance="bad"}', values: "1x60"}
       - {series: 'holdfast_config_pending_options{job="holdfast", instance="good"}', values: "0x27 1 0x30"}
       - {series: 'holdfast_config_dropped_options{job="holdfast", instance="bad"}', values: "1x60"}
@@ -50,6 +52,13 @@ tests:
             exp_annotations:
               summary: "bad sees nodes whose options differ"
               description: "config_differs_between_nodes in INFO names them: docs/cluster.md#settings."
+      - eval_time: 30m
+        alertname: HoldfastPasswordBypassed
+        exp_alerts:
+          - exp_labels: {job: "holdfast", instance: "bad", severity: "critical"}
+            exp_annotations:
+              summary: "bad sees a way to get in without the password"
+              description: "An ALARM in its server log says what is open, and how to close it: docs/security.md."
       - eval_time: 30m
         alertname: HoldfastOptionPending
         exp_alerts:

@@ -207,6 +207,13 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} sees nodes whose options differ"
           description: "config_differs_between_nodes in INFO names them: docs/cluster.md#settings."
+      - alert: HoldfastPasswordBypassed
+        expr: holdfast_config_password_bypasses > 0
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} sees a way to get in without the password"
+          description: "An ALARM in its server log says what is open, and how to close it: docs/security.md."
       - alert: HoldfastOptionPending
         expr: holdfast_config_pending_options > 0
         for: 5m

@@ -15,7 +15,7 @@ use crate::client::registry::{Registered, Registry};
 /// The parsed rules of one user.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Permissions {
-    pub(super) is_enabled: bool,
+    pub(crate) is_enabled: bool,
     /// Any password is accepted.
     pub(super) is_nopass: bool,
     /// The `sanitize-payload` flag. It is only stored and shown: RESTORE always validates its

@@ -369,6 +369,8 @@ pub struct OptionStates {
     pub pending: Vec<&'static str>,
     /// The pending changes that were given up.
     pub dropped: Vec<DroppedChange>,
+    /// The ways to get in without the password that is set.
+    pub password_bypasses_count: u64,
 }
 
 /// A change of an option that was accepted, but not logged.

@@ -3,11 +3,12 @@
 use holdfast_http::report::{DroppedChange, OptionStates};
 
 use crate::node::core::Core;
-use crate::node::settings::members;
+use crate::node::settings::{access, members};
 
 pub(super) fn build(core: &Core) -> OptionStates {
     let (pending, mut states) = (&core.process.settings().pending, OptionStates::default());
     states.differing = members::differences(core);
+    states.password_bypasses_count = access::bypasses_count(core) as u64;
     states.pending = pending.names();
     for (option, reason) in pending.dropped() {
         let mut dropped = DroppedChange::default();

@@ -6,6 +6,7 @@ use std::net::TcpStream;
 use crate::harness::{Group, Host, cluster, eventually, expect, free_ports, hand_over};
 
 const OUT_OF_RANGE: &str = "ERR DB index is out of range";
+const ONE_BYPASS: &str = "\nholdfast_config_password_bypasses 1\n";
 
 fn restart(host: &mut Host, options: &[&str]) {
     host.kill();
@@ -20,8 +21,13 @@ fn await_info(host: &Host, line: &str) {
 }
 
 fn get(port: u16, path: &str) -> String {
+    get_with(port, path, "")
+}
+
+fn get_with(port: u16, path: &str, headers: &str) -> String {
     let mut stream = TcpStream::connect(("127.0.0.1", port)).expect("it listens");
-    let request = format!("GET {path} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n");
+    let request =
+        format!("GET {path} HTTP/1.1\r\nHost: localhost\r\n{headers}Connection: close\r\n\r\n");
     stream.write_all(request.as_bytes()).expect("sent");
     let mut response = String::new();
     stream.read_to_string(&mut response).expect("a response");
@@ -129,4 +135,57 @@ fn values_move_to_a_shard_with_lower_limits() {
             &[("STRLEN {a}string", "3000001"), ("PFCOUNT {a}counter", "2")],
         );
     }
+}
+
+#[test]
+fn a_member_without_the_password_raises_an_alarm_on_every_node() {
+    let mut hosts = cluster(&["--cluster-secret", "the-secret", "--logfile", "server.log"]);
+    for host in &mut hosts[..2] {
+        host.spawn(&["--requirepass", "word"]);
+    }
+    let [port] = free_ports();
+    hosts[2].spawn(&["--http-port", &port.to_string()]);
+    let open = format!("nodes=[{}]", hosts[2].node_id());
+    for host in &hosts {
+        let is_alarm = |line: &str| line.contains("ALARM: these nodes") && line.ends_with(&open);
+        eventually("it names the node", || host.log().lines().any(is_alarm));
+    }
+    await_bypass(&hosts[2], port);
+    hosts[2].spawn(&["--requirepass", "other"]);
+    hosts[2].await_log("the nodes accept different passwords");
+}
+
+#[test]
+fn a_requirepass_that_is_not_in_force_is_reported() {
+    let (mut hosts, ports) = ([(); 2].map(|()| Host::new("true")), free_ports::<2>());
+    for (at, users) in ["", "user default on >other"].into_iter().enumerate() {
+        hosts[at].put("users.acl", users);
+        let options = format!(
+            "--aclfile users.acl --requirepass word --logfile server.log --http-port {}",
+            ports[at]
+        );
+        hosts[at].spawn(&Vec::from_iter(options.split(' ')));
+    }
+    hosts[0].await_log("ALARM: anyone can log in despite `requirepass`");
+    await_bypass(&hosts[0], ports[0]);
+    hosts[1].await_log("`requirepass` is not the password in force");
+}
+
+#[test]
+fn a_password_beside_an_open_peer_port_counts_as_a_bypass() {
+    let mut hosts = cluster(&[]);
+    let [port] = free_ports();
+    restart(&mut hosts[1], &["--http-port", &port.to_string()]);
+    let mut client = hosts[1].client();
+    let change = "ACL SETUSER default >word";
+    expect(&mut client, &[(change, "OK")]);
+    let login = "Authorization: Basic ZGVmYXVsdDp3b3Jk\r\n";
+    eventually("the metric shows it", || {
+        get_with(port, "/metrics", login).contains(ONE_BYPASS)
+    });
+}
+
+fn await_bypass(host: &Host, port: u16) {
+    eventually("it serves", || host.client().ask("DEL ready") == "0");
+    eventually(ONE_BYPASS, || get(port, "/metrics").contains(ONE_BYPASS));
 }

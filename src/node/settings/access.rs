@@ -1,0 +1,121 @@
+//! Reports where the password that an operator has set does not decide who gets in. A node does not
+//! refuse to run like this, because each of these states also occurs during a rolling change.
+
+use std::time::Instant;
+
+use tracing::{error, info, warn};
+
+use super::{REPORT_DELAY, password};
+use crate::node::core::Core;
+use crate::node::logins::restart;
+use crate::platform::clock;
+use crate::raft_group::peer_options;
+
+/// What has been found, and what the server log last said.
+#[derive(Debug, Default)]
+pub(crate) struct Findings {
+    seen: Option<(Vec<Finding>, Instant)>,
+    reported: Vec<Finding>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+enum Finding {
+    /// These members need no login, and others do.
+    OpenMembers(Vec<u64>),
+    /// `requirepass` is set, and the default user needs no password.
+    OpenDefaultUser,
+    /// The members have different passwords.
+    Differing,
+    /// `requirepass` is not a password of the default user.
+    Overruled,
+}
+
+impl Finding {
+    const fn is_bypass(&self) -> bool {
+        matches!(self, Self::OpenMembers(_) | Self::OpenDefaultUser)
+    }
+
+    fn log(&self) {
+        match self {
+            Self::OpenMembers(nodes) => error!(
+                ?nodes,
+                "ALARM: these nodes have no password, so their clients can read and change all data and users without a login; set `requirepass` on each, with CONFIG SET and in its configuration"
+            ),
+            Self::OpenDefaultUser => error!(
+                "ALARM: anyone can log in despite `requirepass`, because the default user has `nopass` or is missing from `aclfile`; run ACL SETUSER default resetpass >PASSWORD, and correct the file"
+            ),
+            Self::Differing => warn!(
+                "the nodes accept different passwords, so an old one may still work; set the same `requirepass` on each, with CONFIG SET and in its configuration"
+            ),
+            Self::Overruled => warn!(
+                "`requirepass` is not the password in force, although CONFIG GET shows it, because ACL rules define the default user; change that with ACL SETUSER default resetpass >PASSWORD"
+            ),
+        }
+    }
+}
+
+/// The number of ways to get in without the password. Each has been logged as an alarm.
+pub(crate) fn bypasses_count(core: &Core) -> usize {
+    let reported = core.process.settings().access.reported.iter();
+    let is_peer_port_open = peer_options::is_open_to_peers(&core.config)
+        && !core.clients.users().is_loading
+        && !core.clients.users().default_user().is_passwordless();
+    reported.filter(|it| it.is_bypass()).count() + usize::from(is_peer_port_open)
+}
+
+/// Logs the findings that have lasted a moment. Called on each cron tick.
+pub(super) fn report(core: &mut Core) {
+    if core.clients.users().is_loading || !restart::has_replayed(core) {
+        return;
+    }
+    let found = find(core);
+    let own = &mut core.process.settings_mut().access;
+    own.seen.take_if(|(seen, _)| *seen != found);
+    let (seen, since) = own.seen.get_or_insert_with(|| (found, clock::now()));
+    if *seen == own.reported || clock::elapsed(*since) < REPORT_DELAY {
+        return;
+    }
+    let news = seen.iter().filter(|it| !own.reported.contains(it));
+    news.for_each(Finding::log);
+    if own.reported.iter().any(Finding::is_bypass) && !seen.iter().any(Finding::is_bypass) {
+        info!("the alarm about a missing password has ended");
+    }
+    own.reported.clone_from(seen);
+}
+
+fn find(core: &Core) -> Vec<Finding> {
+    let (mut found, default) = (Vec::new(), core.clients.users().default_user());
+    let (permissions, passwords) = (default.permissions(), &core.config.passwords);
+    if default.is_passwordless() && !passwords.is_empty() {
+        found.push(Finding::OpenDefaultUser);
+    } else if permissions.is_enabled && passwords.iter().any(|it| !permissions.accepts(it)) {
+        found.push(Finding::Overruled);
+    }
+    let differences = &core.process.settings().differences;
+    if differences
+        .iter()
+        .any(|it| password::is_named(it.as_bytes()))
+    {
+        let open = open_members(core);
+        found.push(match open.is_empty() {
+            true => Finding::Differing,
+            false => Finding::OpenMembers(open),
+        });
+    }
+    found
+}
+
+/// The members that need no login, by their last answers.
+fn open_members(core: &Core) -> Vec<u64> {
+    let probes = &core.process.topology().probes;
+    let is_open = |id: &u64| {
+        let description = probes.description(*id);
+        description.is_some_and(|it| it.needs_login == Some(false))
+    };
+    let mut open = Vec::from_iter(probes.options().map(|(id, _)| id).filter(is_open));
+    if core.clients.users().default_user().is_passwordless() {
+        open.push(core.group.raft().status().id);
+    }
+    open.sort_unstable();
+    open
+}
