@@ -213,6 +213,12 @@ impl ConfiguredUsers {
         digests.any(|digest| store.has_seeded(digest.as_bytes()))
     }
 
+    /// Whether this is an ACL file that any node has read or written before.
+    pub(super) fn is_known_file(&self, store: &UserStore) -> bool {
+        let is_known = |(digest, _): &(String, _)| store.has_seeded(digest.as_bytes());
+        self.source == Source::AclFile && self.definitions.first().is_some_and(is_known)
+    }
+
     pub(crate) fn reading(&self) -> Reading {
         let users = self.definitions().map(|(_, user)| user.clone());
         Reading {

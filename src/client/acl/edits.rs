@@ -4,9 +4,11 @@
 //! users are never touched. An edit is ignored if the log changes its user after the node's start.
 //!
 //! The same edit reaches the nodes one after another, and an ACL command may come in between. So the
-//! log keeps a digest of each definition that any node has read. Such a *known* definition applies
-//! again only to a user that is as this node's previous definition left it, which is how an edit is
-//! taken back. A node without a previous reading, such as a new one, applies no known definition.
+//! log keeps a digest of each definition, removal and ACL file that any node has read. An edit to such a
+//! *known* state applies only if it takes back earlier edits: it continues the user's `history`, and no
+//! ACL command has had a part since that state. A node without a previous reading takes nothing back.
+
+mod history;
 
 use std::sync::Arc;
 
@@ -15,15 +17,17 @@ use holdfast_engine::users::UserStore;
 use serde::{Deserialize, Serialize};
 use tracing::{info, warn};
 
+use self::history::{History, known_digest};
 use super::DEFAULT_USER;
 use super::configured::{ConfiguredUsers, Reading, Source};
 use super::level::stored_form;
-use super::rule::digest_of;
 use super::users::RulesByUser;
 use crate::client::registry::Registry;
 
 /// A node logs the digests of this many definitions, so that they fit among those that the log keeps.
 const NOTED_COUNT_MAX: usize = 1 << 10;
+/// Likewise, it adds this many edits at a time to the histories of their users.
+const STEP_COUNT_MAX: usize = NOTED_COUNT_MAX / 2;
 
 /// This node's configured users, and what the Raft log still lacks of them.
 #[derive(Debug, Default)]
@@ -63,7 +67,7 @@ enum Verdict {
 }
 
 const CHANGED_MEANWHILE: &str = "the user was changed after this node last had the log";
-const APPLIED_BEFORE: &str = "it was applied before, and the user has been changed since";
+const APPLIED_BEFORE: &str = "it was read before, and the user has been changed since";
 const DEFAULT_STAYS: &str = "the default user cannot be removed";
 
 /// What the leader has to log, in this order.
@@ -77,6 +81,14 @@ pub(crate) struct UserChanges {
 impl UserChanges {
     pub(crate) fn is_empty(&self) -> bool {
         self.users.is_empty() && self.digests.is_empty()
+    }
+
+    fn note(&mut self, digests: impl IntoIterator<Item = String>, store: &UserStore) {
+        for digest in digests {
+            if !store.has_seeded(digest.as_bytes()) && !self.digests.contains(&digest) {
+                self.digests.push(digest);
+            }
+        }
     }
 }
 
@@ -106,21 +118,31 @@ impl Edits {
         }
     }
 
+    /// The breaks to log before ACL LOAD or ACL SAVE makes `file` this node's configuration. Other
+    /// nodes may get that file too, and must not apply it again.
+    pub(crate) fn breaks_for(&self, file: &ConfiguredUsers, store: &UserStore) -> UserChanges {
+        let (old, new) = (self.configured.reading().rules, file.reading().rules);
+        let mut changes = UserChanges::default();
+        for name in differing(&old, &new).take(STEP_COUNT_MAX) {
+            let known = known_digest(name, new.get(name).map(|it| &**it));
+            changes.note([known, History::of(name, store).break_step()], store);
+        }
+        changes
+    }
+
     /// Finds the edits, the first time that it is given the users at the end of the node's log.
     pub(super) fn begin(&mut self, store: &UserStore) {
         if !matches!(self.stage, Stage::Loading) {
             return;
         }
         let (old, new) = (self.previous_rules(store), self.configured.reading().rules);
-        let removed = old.keys().filter(|name| !new.contains_key(*name));
-        let edited = new.keys().filter(|name| old.get(*name) != new.get(*name));
         let edit = |name: &[u8]| Edit {
             name: name.into(),
             old: old.get(name).cloned(),
             new: new.get(name).cloned(),
             at_start: store.rules(name).cloned(),
         };
-        self.stage = Stage::Waiting(removed.chain(edited).map(|name| edit(name)).collect());
+        self.stage = Stage::Waiting(differing(&old, &new).map(edit).collect());
     }
 
     /// Makes [`Self::begin`] look at the users again.
@@ -135,7 +157,8 @@ impl Edits {
         let previous = self.previous.as_ref();
         let is_new = |name: &[u8]| !self.configured.is_known(name, store);
         match (previous.map(|it| it.source), self.configured.source()) {
-            // A node that is started without its file says nothing about the users in it.
+            // A node that is started without its file or all its lines says nothing about their users.
+            _ if self.configured.names().next().is_none() => RulesByUser::new(),
             (Some(Source::AclFile), Source::Lines) => RulesByUser::new(),
             // The first ACL file replaces all users.
             (None | Some(Source::Lines), Source::AclFile)
@@ -178,19 +201,51 @@ impl Edits {
         if stored != edit.at_start.as_ref() {
             return Verdict::Ignored(CHANGED_MEANWHILE);
         }
-        let is_as_left = is_stored_as(registry, edit.old.as_ref(), stored);
-        let is_removed = || Removals::of(&edit.name, store).is_removed();
-        let applies = match (&edit.old, &edit.new) {
-            (_, None) if *edit.name == *DEFAULT_USER => return Verdict::Ignored(DEFAULT_STAYS),
-            (_, None) => is_as_left || !is_removed(),
-            _ if !self.configured.is_known(&edit.name, store) => true,
-            (Some(_), Some(_)) => is_as_left,
-            (None, Some(_)) => is_as_left && self.previous.is_some() && is_removed(),
+        if edit.new.is_none() && *edit.name == *DEFAULT_USER {
+            return Verdict::Ignored(DEFAULT_STAYS);
+        }
+        let takes_back = || {
+            self.continues_history(edit, store)
+                && is_stored_as(registry, edit.old.as_ref(), stored)
+                && History::of(&edit.name, store).may_return_to(edit.new.as_deref())
         };
-        match applies {
+        match !self.is_known(edit, store) || takes_back() {
             true => Verdict::Due,
             false => Verdict::Ignored(APPLIED_BEFORE),
         }
+    }
+
+    /// Whether any node has read the outcome of an edit before.
+    fn is_known(&self, edit: &Edit, store: &UserStore) -> bool {
+        match edit.new {
+            Some(_) => self.configured.is_known(&edit.name, store),
+            None => {
+                self.configured.is_known_file(store)
+                    || store.has_seeded(known_digest(&edit.name, None).as_bytes())
+            }
+        }
+    }
+
+    /// Whether an edit starts where the last edit of its user, on any node, has ended.
+    fn continues_history(&self, edit: &Edit, store: &UserStore) -> bool {
+        self.previous.is_some() && History::of(&edit.name, store).ends_with(edit.old.as_deref())
+    }
+
+    /// The digests that add an edit to its user's history, whether or not it applies. There are none
+    /// if a node has added it already.
+    fn step(&self, edit: &Edit, store: &UserStore, registry: &Registry) -> Vec<String> {
+        if self.is_known(edit, store) && !self.continues_history(edit, store) {
+            return Vec::new();
+        }
+        let (history, new) = (History::of(&edit.name, store), edit.new.as_deref());
+        let is_exact = self.judge(edit, store, registry) == Verdict::Due
+            && is_stored_as(registry, edit.old.as_ref(), store.rules(&edit.name));
+        let mut digests = match is_exact {
+            true => history.exact_step(edit.old.as_deref(), new),
+            false => vec![history.break_step()],
+        };
+        digests.push(known_digest(&edit.name, new));
+        digests
     }
 
     /// Overrides the stored rules with the edits that are due. Returns whether there are any.
@@ -216,31 +271,15 @@ impl Edits {
         if self.is_noted || matches!(self.stage, Stage::Loading) {
             return changes;
         }
-        let due = self.due(store, registry);
-        for edit in &due {
+        for edit in self.due(store, registry) {
             let rules = edit.new.as_deref().map(Vec::from);
             changes.users.push((edit.name.to_vec(), rules));
-            if let (Some(old), None) = (&edit.old, &edit.new)
-                && is_stored_as(registry, Some(old), store.rules(&edit.name))
-                && let removals = Removals::of(&edit.name, store)
-                && !removals.is_removed()
-            {
-                changes.digests.push(removals.next_digest);
-            }
+        }
+        for edit in self.waiting().iter().take(STEP_COUNT_MAX) {
+            changes.note(self.step(edit, store, registry), store);
         }
         for (source_digest, user) in self.configured.definitions().take(NOTED_COUNT_MAX) {
-            let removals = Removals::of(&user.name, store);
-            if removals.is_removed()
-                && (due.iter().any(|edit| edit.name == user.name)
-                    || is_stored_as(registry, Some(&user.rules), store.rules(&user.name)))
-            {
-                changes.digests.push(removals.next_digest);
-            }
-            for digest in [user.digest(), source_digest.to_owned()] {
-                if !store.has_seeded(digest.as_bytes()) && !changes.digests.contains(&digest) {
-                    changes.digests.push(digest);
-                }
-            }
+            changes.note([user.digest(), source_digest.to_owned()], store);
         }
         changes
     }
@@ -258,8 +297,11 @@ impl Edits {
         }
         self.stage = Stage::Settled;
         let (previous, reading) = (self.previous.take(), self.configured.reading());
-        let is_news = previous.map_or(!reading.rules.is_empty(), |it| it != reading);
-        is_news.then_some(reading)
+        if reading.rules.is_empty() {
+            warn_of_kept_users(&previous?, store);
+            return None;
+        }
+        (previous.as_ref() != Some(&reading)).then_some(reading)
     }
 
     fn report(&self, edit: &Edit, store: &UserStore, registry: &Registry) {
@@ -285,6 +327,25 @@ impl Edits {
     }
 }
 
+/// The users that only one of two readings has, or that they define differently.
+fn differing<'a>(old: &'a RulesByUser, new: &'a RulesByUser) -> impl Iterator<Item = &'a [u8]> {
+    let removed = old.keys().filter(|name| !new.contains_key(*name));
+    let edited = new.keys().filter(|name| old.get(*name) != new.get(*name));
+    removed.chain(edited).map(|name| &**name)
+}
+
+fn warn_of_kept_users(previous: &Reading, store: &UserStore) {
+    let names = previous.rules.keys().map(|name| &**name);
+    let kept = names.filter(|name| *name != DEFAULT_USER && store.rules(name).is_some());
+    let users = Vec::from_iter(kept.map(|name| name.escape_ascii().to_string())).join(" ");
+    if !users.is_empty() {
+        warn!(
+            users,
+            "this node's configuration no longer defines any users, so these stay; ACL DELUSER removes them"
+        );
+    }
+}
+
 /// Whether `stored` is what a leader at some format level logs for `rules`.
 fn is_stored_as(
     registry: &Registry,
@@ -296,30 +357,6 @@ fn is_stored_as(
             let mut levels = (1..FormatLevel::NEWEST.0).map(FormatLevel);
             levels.any(|level| *stored_form(registry, rules, level) == **stored)
         })
-}
-
-/// Tells a user that an edit has removed from one that ACL DELUSER has. The log cannot forget a
-/// digest, so each such removal and each return adds a numbered one.
-struct Removals {
-    count: usize,
-    next_digest: String,
-}
-
-impl Removals {
-    fn of(name: &[u8], store: &UserStore) -> Self {
-        let mut count = 0;
-        loop {
-            let next_digest = digest_of(&[count.to_string().as_bytes(), name].join(&b'\n'));
-            if !store.has_seeded(next_digest.as_bytes()) {
-                return Self { count, next_digest };
-            }
-            count += 1;
-        }
-    }
-
-    const fn is_removed(&self) -> bool {
-        self.count % 2 == 1
-    }
 }
 
 #[cfg(test)]

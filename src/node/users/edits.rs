@@ -88,6 +88,13 @@ pub(crate) fn settle(core: &mut Core) {
 /// # Errors
 /// The engine rejects the change.
 pub(crate) fn replace(core: &mut Core, edits: Edits) -> Result<(), CommandError> {
+    let store = &core.group.keyspace().users;
+    let breaks = core
+        .clients
+        .users()
+        .edits
+        .breaks_for(&edits.configured, store);
+    record(core, &breaks)?;
     core.clients.users_mut().edits = edits;
     record(core, &own_changes(core))
 }

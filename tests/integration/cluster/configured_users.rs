@@ -95,3 +95,29 @@ fn a_file_that_was_saved_or_loaded_is_what_the_next_start_compares_with() {
     host.put("users.acl", OPEN);
     assert_eq!(start(&mut host).ask("ACL USERS"), "[default]");
 }
+
+#[test]
+fn neither_the_original_file_nor_a_start_without_users_undoes_a_save() {
+    let mut host = Host::new("true");
+    let start = |host: &mut Host| host.start(&["--aclfile", "users.acl"]);
+    let original = format!("{OPEN}user app on >v1\n");
+    host.put("users.acl", &original);
+    let lines = [
+        "ACL SETUSER app resetpass >v2",
+        "ACL SETUSER worker on >word",
+        "ACL SAVE",
+    ];
+    expect(&mut start(&mut host), &lines.map(|line| (line, "OK")));
+    host.start(&["--logfile", "server.log"]);
+    host.await_log("ACL DELUSER removes them");
+    await_reading(&host, |text| text.contains("worker"));
+    for text in [
+        &format!("{OPEN}user app on >v1\nuser worker on >word\n"),
+        &original,
+    ] {
+        host.put("users.acl", text);
+        start(&mut host);
+        let accepted = ["app v1", "app v2", "worker word"].map(|it| accepts(&host, it));
+        assert_eq!(accepted, [false, true, true]);
+    }
+}

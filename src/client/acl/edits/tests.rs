@@ -6,6 +6,10 @@ use holdfast_config::ChannelDefault;
 
 use super::*;
 use crate::client::acl::configured::parse_file;
+use crate::client::acl::rule::digest_of;
+
+/// A configuration that has a line, but none for the users that the tests look at.
+const OTHER: &str = "default:1";
 
 /// The users of a Raft log, and what each node has read last. A user is written as `name:password`.
 struct Cluster {
@@ -73,6 +77,17 @@ impl Cluster {
         self.reach_leader(node, self.start(node, users));
     }
 
+    /// Sets `users` by commands, and makes them node 0's file as ACL SAVE or ACL LOAD does.
+    fn replace_file(&mut self, before: &str, users: &str) {
+        users.split_whitespace().for_each(|it| self.command(it));
+        let file = self.configured(users);
+        let breaks = self.start(0, before).breaks_for(&file, &self.store);
+        for digest in breaks.digests {
+            assert!(self.store.note_seeded(digest.as_bytes()));
+        }
+        self.reach_leader(0, Edits::of_loaded(file));
+    }
+
     /// ACL SETUSER, or ACL DELUSER for a name alone.
     fn command(&mut self, user: &str) {
         match user.split_once(':') {
@@ -122,9 +137,9 @@ fn an_edit_applies_once_however_many_nodes_get_it() {
 
 #[test]
 fn a_command_beats_an_edit_that_was_read_before_it() {
-    for edited in ["app:2", ""] {
+    for edited in [&format!("{OTHER} app:2"), OTHER] {
         for (command, left) in [("app:3", "app:3"), ("app", "")] {
-            for mut cluster in clusters("app:1") {
+            for mut cluster in clusters(&format!("{OTHER} app:1")) {
                 let waiting = cluster.start(0, edited);
                 cluster.command(command);
                 let mut overridden = RulesByUser::new();
@@ -158,7 +173,7 @@ fn edits_and_removals_can_be_taken_back_again_and_again() {
     for mut cluster in clusters("app:1") {
         for users in ["app:2", "app:1", "", "app:1", "app:2", "", "app:1", ""] {
             for node in 0..3 {
-                cluster.restart(node, users);
+                cluster.restart(node, &format!("{OTHER} {users}"));
                 cluster.expect(users);
             }
         }
@@ -172,7 +187,7 @@ fn a_line_that_returns_does_not_undo_a_revocation() {
     for command in ["app", "app:2"] {
         for mut cluster in clusters("app:1") {
             cluster.command(command);
-            for users in ["", "app:1"] {
+            for users in [OTHER, "app:1"] {
                 cluster.restart(0, users);
                 cluster.expect("");
             }
@@ -183,11 +198,94 @@ fn a_line_that_returns_does_not_undo_a_revocation() {
 #[test]
 fn a_removal_applies_once_however_many_nodes_get_it() {
     for mut cluster in clusters("app:1") {
-        cluster.restart(0, "");
+        cluster.restart(0, OTHER);
         cluster.command("app:2");
-        cluster.restart(1, "");
+        cluster.restart(1, OTHER);
         cluster.expect("app:2");
     }
+}
+
+#[test]
+fn a_removal_of_a_changed_user_applies_once() {
+    for (change, again) in [("app:2", "app:3"), ("app:2", "app:1"), ("app", "app:1")] {
+        for mut cluster in clusters("app:1") {
+            cluster.command(change);
+            cluster.restart(0, OTHER);
+            cluster.expect("");
+            cluster.command(again);
+            cluster.restart(1, OTHER);
+            cluster.restart(2, &format!("{OTHER} report:1"));
+            cluster.expect(&format!("{again} report:1"));
+        }
+    }
+}
+
+#[test]
+fn a_command_that_reverses_an_edit_outlasts_the_rollout() {
+    for before in ["app:1", "app:2", "app:3"] {
+        for mut cluster in clusters("app:1") {
+            cluster.command(before);
+            cluster.restart(0, "app:2");
+            cluster.expect("app:2");
+            cluster.command("app:1");
+            for node in 0..4 {
+                cluster.restart(node, "app:2");
+                cluster.expect("app:1");
+            }
+        }
+    }
+}
+
+#[test]
+fn a_command_that_reverses_a_loaded_file_outlasts_the_next_starts() {
+    let mut cluster = Cluster::new(Source::AclFile, "app:1 intern:1");
+    cluster.command("intern");
+    cluster.replace_file("app:1 intern:1", "app:2");
+    cluster.command("app:1");
+    cluster.command("intern:2");
+    cluster.restart(1, "app:2");
+    cluster.restart(2, "app:2 report:1");
+    cluster.expect("app:1 intern:2 report:1");
+}
+
+#[test]
+fn the_original_file_does_not_undo_a_saved_one() {
+    let mut cluster = Cluster::new(Source::AclFile, "app:1 intern:1");
+    cluster.command("intern");
+    cluster.replace_file("app:1 intern:1", "app:2 worker:1");
+    cluster.restart(0, "app:1 intern:1");
+    cluster.expect("app:2 worker:1");
+    cluster.restart(0, "app:1 intern:1 report:1");
+    cluster.expect("app:2 report:1 worker:1");
+}
+
+#[test]
+fn an_edit_of_a_saved_file_applies_and_opens_no_way_back() {
+    let mut cluster = Cluster::new(Source::AclFile, "app:1");
+    cluster.replace_file("app:1", "app:2 worker:1");
+    for users in ["app:3", "app:1"] {
+        cluster.restart(0, users);
+        cluster.expect("app:3");
+    }
+}
+
+#[test]
+fn a_start_without_any_lines_removes_nobody_and_keeps_the_reading() {
+    let mut cluster = Cluster::new(Source::Lines, "app:1 intern:1");
+    cluster.restart(1, "");
+    cluster.expect("app:1 intern:1");
+    assert_eq!(cluster.readings[1], cluster.readings[0]);
+    cluster.restart(1, "app:1");
+    cluster.expect("app:1");
+}
+
+#[test]
+fn the_digests_of_very_many_users_fit_into_the_log() {
+    let users = (0..NOTED_COUNT_MAX + 100).map(|number| format!("u{number:04}:1"));
+    let users = Vec::from_iter(users).join(" ");
+    let mut cluster = Cluster::new(Source::Lines, "");
+    cluster.restart(0, &users);
+    cluster.expect(&users);
 }
 
 #[test]
@@ -214,7 +312,7 @@ fn the_first_acl_file_replaces_all_users_and_a_start_without_it_none() {
 #[test]
 fn the_default_user_outlives_its_line() {
     let mut cluster = Cluster::new(Source::Lines, "default:1");
-    cluster.restart(0, "");
+    cluster.restart(0, "app:1");
     assert!(cluster.store.rules(DEFAULT_USER).is_some());
 }
 
