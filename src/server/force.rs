@@ -41,7 +41,9 @@ impl Force {
                     members.extend(knows_caller.then(|| id.to_string()));
                 }
                 Survivor::Starting => {
-                    let reason = format!("node {id} is starting, and may have more; wait for it");
+                    let reason = format!(
+                        "node {id} is starting, and may have more; wait for it, or stop it if it cannot start"
+                    );
                     return Err(refuse(config, &reason));
                 }
                 _ => warn!(
@@ -152,6 +154,10 @@ fn survey(config: &Config, identity: &Identity) -> Result<Vec<(u64, Survivor)>, 
 
 /// Disarms the flag. Otherwise it would act at whichever retry finds the other nodes restarting.
 fn refuse(config: &Config, reason: &str) -> ServerError {
+    let refusal = format!("--force-new-cluster is refused because {reason}");
+    if config.once.export.is_some() {
+        return ServerError::Cluster(refusal);
+    }
     let marker = Marker::FORCED;
     let advice = match marker.set(&config.dir) {
         Ok(()) => format!(
@@ -163,7 +169,5 @@ fn refuse(config: &Config, reason: &str) -> ServerError {
             format!("remove the flag now, because this refusal cannot be recorded ({error})")
         }
     };
-    ServerError::Cluster(format!(
-        "--force-new-cluster is refused because {reason}; {advice}"
-    ))
+    ServerError::Cluster(format!("{refusal}; {advice}"))
 }

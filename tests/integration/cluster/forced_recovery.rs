@@ -28,6 +28,12 @@ fn await_alone(host: &Host, value: &str) {
     await_value(host, value);
 }
 
+/// A leader can acknowledge a write before its own disk has it, so a kill would not do.
+fn stop_with_whole_log(host: &mut Host) {
+    host.terminate();
+    host.await_exit();
+}
+
 /// Writes with two nodes running, which then both have it.
 fn write_on_two(host: &Host, line: &str) {
     eventually(line, || host.client().ask(line) == "OK");
@@ -79,7 +85,7 @@ fn a_damaged_survivor_is_left_alone_until_the_loss_is_accepted_too() {
     let [mut survivor, mut two, mut three] = repairing_cluster(&[]);
     write(&survivor, "SET balance to-be-damaged");
     write(&survivor, "SET after the-damage");
-    survivor.kill();
+    stop_with_whole_log(&mut survivor);
     wipe(&mut three);
     let segment = files_with(&survivor.path("data/wal"), ".seg").swap_remove(0);
     flip(&segment, |bytes| {
@@ -109,6 +115,7 @@ fn a_forced_survivor_keeps_the_snapshot_that_covers_its_damage() {
     eventually("it saves", || survivor.client().ask("SAVE") == "OK");
     write(&survivor, "SET balance two-hundred");
     write(&survivor, "SET after the-damage");
+    stop_with_whole_log(&mut survivor);
     damage(&mut survivor);
     wipe(&mut two);
     wipe(&mut three);
