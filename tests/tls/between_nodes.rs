@@ -7,6 +7,8 @@ use holdfast_net::tls::{Settings, Tls, TlsError};
 use rcgen::ExtendedKeyUsagePurpose::{ClientAuth, ServerAuth};
 
 use crate::authority::{Authority, Signed};
+use crate::client::Client;
+use crate::node::Node;
 
 fn settings(own: &Signed, trusted: &str) -> Settings {
     Settings {
@@ -25,17 +27,76 @@ fn with_client(settings: &Settings, client: Signed) -> Settings {
     }
 }
 
+/// It becomes valid in this many seconds.
+fn sign_early(ca: &Authority, seconds: u64) -> Signed {
+    let now = UNIX_EPOCH.elapsed().expect("a time");
+    ca.sign_between("node", now + Duration::from_secs(seconds), 3000)
+}
+
+/// The certificates keep their paths, as at a reload.
 fn replace(in_use: &Settings, next: &Settings) -> Result<(), TlsError> {
+    let folder = tempfile::tempdir().expect("a folder");
+    switch([in_use, next].into_iter().map(|settings| {
+        let mut copy = settings.clone();
+        if copy.client_cert_file.is_empty() {
+            copy.client_cert_file.clone_from(&settings.cert_file);
+            copy.client_key_file.clone_from(&settings.key_file);
+        }
+        for (name, path) in [
+            ("server", &mut copy.cert_file),
+            ("client", &mut copy.client_cert_file),
+            ("ca", &mut copy.ca_cert_file),
+        ] {
+            let fixed = folder.path().join(name);
+            std::fs::copy(&*path, &fixed).expect("copied");
+            *path = fixed.display().to_string();
+        }
+        copy
+    }))
+}
+
+/// Loads each of the settings in turn, if it is accepted.
+fn switch(steps: impl IntoIterator<Item = Settings>) -> Result<(), TlsError> {
     let mut tls = Tls {
         secures_cluster: true,
         ..Tls::default()
     };
-    let [in_use, next] = [in_use, next].map(|settings| {
-        tls.settings = settings.clone();
-        tls.load().expect("readable files").expect("TLS is enabled")
-    });
-    tls.credentials.replace(in_use);
-    tls.credentials.check_replacement(&next)
+    for settings in steps {
+        tls.settings = settings;
+        let next = tls.load().expect("readable files").expect("TLS is enabled");
+        tls.credentials.check_replacement(&next)?;
+        tls.credentials.replace(next);
+    }
+    Ok(())
+}
+
+#[test]
+fn the_ca_can_be_changed_one_option_at_a_time() {
+    let (old, new) = (Authority::new(), Authority::new());
+    let of =
+        |issuer: &Authority, trusted: &Authority| settings(&issuer.sign("node"), &trusted.file);
+    for halfway in [of(&old, &new), of(&new, &old)] {
+        switch([of(&old, &old), halfway, of(&new, &new)]).expect("only an alarm");
+    }
+    let unusable = settings(&old.sign_for(ServerAuth), &old.file);
+    switch([of(&old, &old), unusable]).expect_err("nobody accepts it");
+}
+
+#[test]
+fn the_only_member_needs_no_client_certificate() {
+    let ca = Authority::new();
+    let nodes = Node::cluster(&ca, 1, &[]);
+    let Signed { certificate, key } = ca.sign_for(ServerAuth);
+    let mut client = Client::connect(&nodes[0], &ca, Some("client")).expect("a connection");
+    let reply = client.ask(&[
+        "CONFIG",
+        "SET",
+        "tls-cert-file",
+        &certificate,
+        "tls-key-file",
+        &key,
+    ]);
+    assert_eq!(reply, b"+OK\r\n");
 }
 
 #[test]
@@ -43,8 +104,8 @@ fn working_files_are_replaced_only_by_working_ones() {
     let (ca, other) = (Authority::new(), Authority::new());
     let of = |signed| settings(&signed, &ca.file);
     let good = of(ca.sign("node"));
-    let tomorrow = UNIX_EPOCH.elapsed().expect("a time") + Duration::from_secs(86_400);
-    let early = of(ca.sign_between("node", tomorrow, 3000));
+    let early = of(sign_early(&ca, 86_400));
+    replace(&good, &of(sign_early(&ca, 280))).expect("it is valid soon");
     let rsa_only = Settings {
         protocols: "TLSv1.2".to_owned(),
         ciphers: "ECDHE-RSA-AES128-GCM-SHA256".to_owned(),
@@ -97,6 +158,8 @@ fn the_check_fails_only_for_a_certificate_that_no_node_can_accept() {
         (ca.sign("node"), TWO, 0, ""),
         (ca.sign_for(ServerAuth), TWO, 1, "wrong key usage"),
         (ca.sign_until("node", 2001), TWO, 1, "has expired"),
+        (sign_early(&ca, 280), TWO, 0, "within minutes"),
+        (sign_early(&ca, 86_400), TWO, 1, "not valid yet"),
         (other.sign("node"), TWO, 0, "no trusted authority"),
         (
             ca.sign_for(ServerAuth),

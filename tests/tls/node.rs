@@ -72,6 +72,9 @@ impl Node {
             Self::run(folder, options, port, tls_port)
         };
         let nodes: Vec<_> = ports.iter().zip(1..).map(start).collect();
+        if count < 3 {
+            eventually("RAFT INIT", || nodes[0].replies("RAFT INIT", b'+'));
+        }
         nodes.iter().for_each(Self::await_service);
         nodes
     }
@@ -124,14 +127,17 @@ impl Node {
 
     /// PING would not do: a new member answers it before it has a leader, and then loads.
     fn await_service(&self) {
-        eventually("the node serves", || {
-            let mut answer = [0; 1];
-            let asked = TcpStream::connect(("127.0.0.1", self.port)).and_then(|mut stream| {
-                stream.write_all(b"DBSIZE\r\n")?;
-                stream.read_exact(&mut answer)
-            });
-            asked.is_ok() && answer == *b":"
+        eventually("the node serves", || self.replies("DBSIZE", b':'));
+    }
+
+    /// Whether the reply to this command starts with `kind`.
+    fn replies(&self, command: &str, kind: u8) -> bool {
+        let mut answer = [0; 1];
+        let asked = TcpStream::connect(("127.0.0.1", self.port)).and_then(|mut stream| {
+            stream.write_all(format!("{command}\r\n").as_bytes())?;
+            stream.read_exact(&mut answer)
         });
+        asked.is_ok() && answer == [kind]
     }
 
     /// Kills it.

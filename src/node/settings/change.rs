@@ -420,7 +420,7 @@ fn reload_certificates(
     let Some(name) = first_tls_option(pairs) else {
         return Ok(None);
     };
-    inputs::value(core, session, &Certificates::of(changed)).map_err(|error| {
+    inputs::value(core, session, &Certificates::of(core, changed)).map_err(|error| {
         warn!(%error, "cannot load the new TLS configuration; keeping the old one");
         refused(
             name,

@@ -10,6 +10,7 @@ use holdfast_net::tls::{Tls, TlsContext, TlsError};
 
 use super::are_replicated;
 use super::change::Pair;
+use crate::node::core::Core;
 use crate::node::files::inputs::{Input, Plan};
 use crate::node::listeners;
 
@@ -27,7 +28,10 @@ pub(crate) fn declare(plan: &mut Plan<'_>, pairs: &[Pair<'_>]) {
     }
     let addresses = Addresses::of(&changed, now);
     let has_failed = first_tls_option(pairs).is_some()
-        && matches!(plan.add(Certificates::of(&changed)), Some(Err(_)))
+        && matches!(
+            plan.add(Certificates::of(plan.core, &changed)),
+            Some(Err(_))
+        )
         || addresses.is_some_and(|it| matches!(plan.add(it), Some(Err(_))));
     if !has_failed {
         plan.config = Some(changed);
@@ -44,18 +48,22 @@ pub(super) fn first_tls_option<'a>(pairs: &[Pair<'a>]) -> Option<&'a [u8]> {
 /// The certificates and keys that a configuration names.
 pub(super) struct Certificates {
     tls: Tls,
-    is_member: bool,
+    has_peers: bool,
     /// The values of the TLS options.
     options: Vec<Box<[u8]>>,
 }
 
 impl Certificates {
-    pub(super) fn of(config: &Config) -> Self {
+    pub(super) fn of(core: &Core, config: &Config) -> Self {
         let options = config.settings.iter();
         let options = options.filter(|(option, _)| option.name.starts_with("tls-"));
         Self {
             tls: config.tls.clone(),
-            is_member: !config.cluster.is_empty(),
+            has_peers: match core.group.raft().membership().nodes.len() {
+                // It has not joined yet.
+                0 => config.cluster.len() > 1,
+                count => count > 1,
+            },
             options: options.map(|(_, value)| value.text.clone()).collect(),
         }
     }
@@ -65,9 +73,9 @@ impl Certificates {
         self.checked(self.tls.load_renewed()?)
     }
 
-    /// A single node has no peers: its `tls-replication` and `tls-cluster` are for REPLICAOF and MIGRATE.
+    /// Without other members, `tls-replication` and `tls-cluster` are for REPLICAOF and MIGRATE.
     fn checked(&self, loaded: Option<TlsContext>) -> Result<Option<TlsContext>, TlsError> {
-        if let Some(next) = loaded.as_ref().filter(|_| self.is_member) {
+        if let Some(next) = loaded.as_ref().filter(|_| self.has_peers) {
             self.tls.credentials.check_replacement(next)?;
         }
         Ok(loaded)

@@ -66,11 +66,11 @@ async fn run(shared: Shared, mut hangups: Option<Signal>) {
 }
 
 async fn reload(shared: &Shared) -> Result<(), TlsError> {
-    let options = Certificates::of(&shared.borrow().config);
+    let options = Certificates::of(&shared.borrow(), &shared.borrow().config);
     let (loaded, options) = files::run(shared, move || (options.load_renewed(), options)).await;
     let core = shared.borrow();
     // Otherwise CONFIG SET has loaded other files meanwhile.
-    if let Some(context) = loaded?.filter(|_| options == Certificates::of(&core.config)) {
+    if let Some(context) = loaded?.filter(|_| options == Certificates::of(&core, &core.config)) {
         core.config.tls.credentials.replace(context);
         info!("reloaded the TLS certificates");
     }

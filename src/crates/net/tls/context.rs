@@ -64,6 +64,8 @@ pub(super) struct PeerConfigs {
     /// What `dial` presents, and the option that names it.
     pub(super) client_chain: Vec<CertificateDer<'static>>,
     pub(super) client_option: &'static str,
+    /// The values of the options that name certificates.
+    pub(super) paths: [String; 4],
 }
 
 impl TlsContext {
@@ -215,6 +217,12 @@ impl<'s> ConfigBuilder<'s> {
             verifier: self.verifier(ClientAuth::Required)?,
             client_chain: client.load(&self.trust)?.cert,
             client_option: client.option(),
+            paths: [
+                self.settings.cert_file.clone(),
+                self.settings.client_cert_file.clone(),
+                self.settings.ca_cert_file.clone(),
+                self.settings.ca_cert_dir.clone(),
+            ],
         })
     }
 

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use rustls::pki_types::{ServerName, UnixTime};
 use rustls::server::danger::ClientCertVerifier as _;
 use rustls::{CertificateError, ClientConnection, Connection, Error, ServerConnection};
-use tracing::warn;
+use tracing::{error, warn};
 
 use super::context::PeerConfigs;
 use super::failure::{describe, describe_certificate};
@@ -17,6 +17,8 @@ use super::renewal::EARLY;
 use super::{Credentials, TlsContext, TlsError};
 
 const SERVER_OPTION: &str = "tls-cert-file";
+/// How far this node's clock may be behind that of a CA which has just issued a certificate.
+const CLOCK_LAG_SECONDS_MAX: u64 = 300;
 
 /// Why a node with the same files and options would not connect to this one.
 #[derive(Debug)]
@@ -27,9 +29,21 @@ pub struct PeerFault {
 }
 
 impl PeerFault {
-    /// Whether no other node can accept it. Otherwise the fault depends on the CA certificates, and theirs may differ.
-    pub const fn is_certain(&self) -> bool {
-        !matches!(
+    /// Whether no other node can accept it. Otherwise the fault passes soon, or depends on the CA certificates, and theirs may differ.
+    pub fn is_certain(&self) -> bool {
+        !self.passes_soon() && !self.depends_on_trust()
+    }
+
+    fn passes_soon(&self) -> bool {
+        matches!(
+            self.error,
+            Error::InvalidCertificate(CertificateError::NotValidYetContext { time, not_before })
+                if not_before.as_secs().saturating_sub(time.as_secs()) <= CLOCK_LAG_SECONDS_MAX
+        )
+    }
+
+    const fn depends_on_trust(&self) -> bool {
+        matches!(
             self.error,
             Error::InvalidCertificate(
                 CertificateError::UnknownIssuer
@@ -47,12 +61,14 @@ impl PeerFault {
             }
             other => format!("with these options, a node {}", describe(other)),
         };
-        match self.is_certain() {
-            true => format!("{cause}; TLS between nodes cannot work"),
-            false => format!(
-                "{cause}; TLS between nodes needs its CA in the other nodes' tls-ca-cert-file, so add that CA on every node first"
-            ),
-        }
+        let consequence = if self.passes_soon() {
+            "will work once it is, within minutes"
+        } else if self.depends_on_trust() {
+            "needs its CA in the other nodes' tls-ca-cert-file, so add that CA on every node first"
+        } else {
+            "cannot work"
+        };
+        format!("{cause}; TLS between nodes {consequence}")
     }
 
     fn into_refusal(self) -> TlsError {
@@ -80,7 +96,8 @@ impl Credentials {
     }
 
     /// Decides whether a member of a cluster may switch to `next`. Files that are no worse than those in use only get a
-    /// warning: each node may trust only the others' CAs, and must still be able to renew its certificate.
+    /// warning: each node may trust only the others' CAs, and must still be able to renew its certificate. So does an
+    /// unknown CA if an option names another file, because a change of the CA may take several commands.
     ///
     /// # Errors
     /// `next` would break the connections between nodes.
@@ -91,6 +108,10 @@ impl Credentials {
             return Ok(());
         };
         match (own_fault(in_use), own_fault(next)) {
+            (_, Some(new)) if new.passes_soon() => warn!("{new}"),
+            (_, Some(new)) if new.depends_on_trust() && in_use.paths != next.paths => {
+                error!("ALARM: {new}");
+            }
             (Some(old), Some(new)) if old.is_certain() || !new.is_certain() => warn!("{new}"),
             (_, Some(new)) => return Err(new.into_refusal()),
             (None, None)
