@@ -290,6 +290,10 @@ fn shutdown(
     if now {
         core.process.skip_grace();
     }
+    // NOSAVE, or FORCE without SAVE.
+    if !save.unwrap_or(!force) {
+        core.process.skip_repair();
+    }
     core.process.request_clean_shutdown(snapshot, "SHUTDOWN");
     session.closing = Closing::AfterReplies;
     Ok(())

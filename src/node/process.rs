@@ -43,6 +43,7 @@ pub(crate) struct Process {
     shutdown: Option<Shutdown>,
     saves_at_exit: bool,
     skips_grace: bool,
+    skips_repair: bool,
     is_exiting: bool,
 }
 
@@ -83,6 +84,7 @@ impl Process {
             shutdown: None,
             saves_at_exit: false,
             skips_grace: false,
+            skips_repair: false,
             is_exiting: false,
             memory_peak: (0, 0),
             startup_bytes: allocator::used_bytes(),
@@ -155,6 +157,15 @@ impl Process {
 
     pub(crate) const fn skips_grace(&self) -> bool {
         self.skips_grace
+    }
+
+    /// Keeps the shutdown from waiting for the repair of a damaged file.
+    pub(crate) const fn skip_repair(&mut self) {
+        self.skips_repair = true;
+    }
+
+    pub(crate) const fn skips_repair(&self) -> bool {
+        self.skips_repair || self.skips_grace
     }
 
     /// Stops executing commands, so that all executed ones can be answered before the exit.

@@ -1,5 +1,5 @@
-//! Graceful shutdown: waits for the request and for the `repair` of damaged files, transfers leadership,
-//! waits for load balancers, lets the clients leave (`grace`), takes the final snapshot, and delivers
+//! Graceful shutdown: waits for the request, transfers leadership, waits for the `repair` of damaged files
+//! and for load balancers, lets the clients leave (`grace`), takes the final snapshot, and delivers
 //! the pending replies.
 
 mod follow_up;
@@ -86,8 +86,12 @@ pub(super) async fn wait_for_request(shared: &Shared) -> Shutdown {
 /// accepts on the Unix socket.
 pub(super) async fn run(shared: &Shared, unix_acceptor: Option<JoinHandle<()>>) {
     leased_reads::give_all_back(&shared.borrow());
-    repair::wait(shared).await;
     let mut was_leader = give_up_leadership(shared).await;
+    if repair::is_pending(shared) {
+        repair::wait(shared).await;
+        // This node may have been elected meanwhile.
+        was_leader |= give_up_leadership(shared).await;
+    }
     drain(shared, |core| core.group.phase() == Phase::Leading).await;
     // Another stopping node may have chosen this one as its successor. It passes leadership on only
     // once, because all nodes may be stopping.

@@ -33,7 +33,7 @@ pub(crate) async fn run_capture(shared: Shared) {
     loop {
         started.notified().await;
         loop {
-            let rate_bytes_max = shared.borrow().config.snapshot_rate_bytes_max;
+            let rate_bytes_max = rate_limit(&shared.borrow());
             let step = capture::step(&mut shared.borrow_mut().group, rate_bytes_max);
             match step {
                 Step::Continue => tokio::task::yield_now().await,
@@ -42,6 +42,14 @@ pub(crate) async fn run_capture(shared: Shared) {
                 Step::Stopped => break,
             }
         }
+    }
+}
+
+/// The writer's bytes per second. There is no limit while a shutdown waits for the repair of a damaged file.
+fn rate_limit(core: &Core) -> u64 {
+    match core.process.shutdown().is_some() && core.process.topology().disk_checks.is_repairing() {
+        true => 0,
+        false => core.config.snapshot_rate_bytes_max,
     }
 }
 
@@ -64,7 +72,7 @@ pub(crate) async fn run_results(shared: Shared) {
 
 /// Reserves disk space for the next snapshot, and requests one if it is due. Called by the cron task.
 pub(crate) fn plan(core: &mut Core) {
-    capture::set_rate(&core.group, core.config.snapshot_rate_bytes_max);
+    capture::set_rate(&core.group, rate_limit(core));
     let data = data_size(core);
     disk_space::reserve(&mut core.group, &core.config.dir, data);
     let room_bytes = log_space::measure(core);

@@ -9,6 +9,9 @@ use crate::harness::{
 };
 
 const LOGGED: [&str; 2] = ["--logfile", "server.log"];
+const ARCHIVED: [&str; 4] = ["--logfile", "server.log", "--log-archive-dir", "kept"];
+const WAITING: &str = "waiting for the snapshot that replaces";
+const SKIPPED: &str = "the damaged file, because the wait was skipped";
 const REPLACED: &str = "the damaged snapshot was replaced";
 
 /// Once the file `bad` exists, one sector of the log's first segment cannot be read. With `ONLY_IN_COPY`, that is so only
@@ -212,7 +215,7 @@ fn a_start_does_not_need_the_damaged_segment_that_was_being_written() {
 }
 
 /// Returns once the node has found damage, and writes a snapshot that would take hours.
-fn begin_slow_repair(host: &mut Host, damage: fn(&Host)) -> Client {
+fn begin_slow_repair(host: &mut Host, damage: fn(&Host)) {
     let mut client = host.start(&[LOGGED, ["--holdfast-snapshot-generations", "1"]].concat());
     for number in 0..20 {
         let line = format!("SET filler{number} {}", "x".repeat(10_000));
@@ -230,9 +233,6 @@ fn begin_slow_repair(host: &mut Host, damage: fn(&Host)) -> Client {
     let line = "CONFIG SET holdfast-snapshot-rate-limit 1 holdfast-disk-check-seconds 1";
     expect(&mut client, &[(line, "OK")]);
     host.await_log("ALARM");
-    host.terminate();
-    host.await_log("waiting for the snapshot that replaces");
-    client
 }
 
 fn damage_log(host: &Host) {
@@ -247,7 +247,8 @@ fn a_shutdown_waits_until_the_damaged_file_is_replaced() {
         flip_middle(&newest_snapshot(host))
     }] {
         let mut host = Host::new("true");
-        begin_slow_repair(&mut host, damage).tell("CONFIG SET holdfast-snapshot-rate-limit 0");
+        begin_slow_repair(&mut host, damage);
+        host.terminate();
         host.await_exit();
         assert!(!host.log().contains("exiting before"), "{}", host.log());
         expect(
@@ -257,17 +258,44 @@ fn a_shutdown_waits_until_the_damaged_file_is_replaced() {
     }
 }
 
-#[test]
-fn a_second_signal_ends_the_wait_for_a_repair() {
-    let mut host = Host::new("true");
-    begin_slow_repair(&mut host, damage_log);
-    host.terminate();
-    host.await_exit();
-    assert!(
-        host.log().contains("ALARM: exiting before"),
-        "{}",
-        host.log()
+/// Returns once the node has found damage in a segment that it must keep, because its archive fails.
+fn begin_endless_repair(host: &Host) {
+    let client = &mut host.client();
+    fs::rename(host.path("data/kept"), host.path("data/moved")).expect("moved");
+    host.put("data/kept", "no directory");
+    expect(client, &[("SET a to-be-damaged", "OK"), ("SET b 1", "OK")]);
+    damage_log(host);
+    expect(
+        client,
+        &[("CONFIG SET holdfast-disk-check-seconds 1", "OK")],
     );
+    host.await_log("the log is damaged");
+}
+
+#[test]
+fn an_urgent_shutdown_does_not_wait_for_a_repair() {
+    for flag in ["NOW", "FORCE", "NOSAVE"] {
+        let mut host = Host::new("true");
+        let mut client = host.start(&ARCHIVED);
+        begin_endless_repair(&host);
+        client.tell(&format!("SHUTDOWN {flag}"));
+        host.await_exit();
+        assert!(host.log().contains(SKIPPED), "{}", host.log());
+    }
+}
+
+#[test]
+fn a_leader_hands_over_before_it_waits_for_a_repair_until_a_second_signal() {
+    let mut hosts = Host::cluster("true", &ARCHIVED);
+    let leader = &mut hosts[0];
+    begin_endless_repair(leader);
+    leader.terminate();
+    leader.await_log(WAITING);
+    assert!(leader.log().contains("leadership was transferred"));
+    leader.await_log("snapshot saved and verified");
+    leader.terminate();
+    leader.await_exit();
+    assert!(leader.log().contains(SKIPPED), "{}", leader.log());
 }
 
 #[test]
