@@ -244,7 +244,7 @@ fn damage_log(host: &Host) {
 #[test]
 fn a_shutdown_waits_until_the_damaged_file_is_replaced() {
     for damage in [damage_log, |host: &Host| {
-        flip_middle(&newest_snapshot(host))
+        flip_middle(&newest_snapshot(host));
     }] {
         let mut host = Host::new("true");
         begin_slow_repair(&mut host, damage);

@@ -121,8 +121,8 @@ impl Credentials {
             {
                 warn!(
                     "nodes that still have the previous certificates and TLS options cannot connect to this one; \
-                 give them the new ones now, because a restart or an election meanwhile can stop the cluster"
-                )
+                     give them the new ones now, because a restart or an election meanwhile can stop the cluster"
+                );
             }
             (_, None) => {}
         }
