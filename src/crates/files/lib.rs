@@ -5,6 +5,7 @@
 //! |---|---|
 //! | `scan` | lists the data sets in a directory |
 //! | `locate` | chooses one of them, or refuses with the candidates |
+//! | `rivals` | finds those that may hold more than the chosen one |
 //! | `dumps` | directories with one RDB file for each shard |
 //! | `parts` | the files of a multi-part AOF, by its manifest and by their names |
 //! | `only_part` | tells that a file is only one of them |
@@ -23,6 +24,7 @@ mod mounts;
 mod only_part;
 mod open;
 mod parts;
+mod rivals;
 mod scan;
 mod tail;
 mod takeover;
@@ -36,6 +38,7 @@ pub use mounts::refuse_unmounted;
 pub use only_part::OnlyPart;
 pub use open::{Decoding, Opened, has_valid_checksum, open};
 pub use parts::{ManifestState, MultiPart, Part, Role};
+pub use rivals::Rival;
 pub use scan::{APPEND_DIR_NAME, DataSet, Names, RDB_NAME};
 pub use tail::{Tail, has_commands_after_rdb};
 pub use takeover::Takeover;

@@ -18,7 +18,7 @@ use crate::scan::{DataSet, Found, Names, entries_of, scan, without_compression};
 
 /// Redis writes its RDB file at shutdown, after its append-only file. One that is at most this much
 /// newer is taken to hold the same data.
-const RDB_LATER_MAX: Duration = Duration::from_mins(1);
+pub(crate) const RDB_LATER_MAX: Duration = Duration::from_mins(1);
 /// Words in the names that people, the doctor and Holdfast give to copies.
 const COPY_WORDS: [&str; 13] = [
     "backup", "bak", "copy", "damaged", "fixed", "old", "orig", "repaired", "saved", "snapshot",

@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use holdfast_config::Config;
-use holdfast_files::{DataSet, FilesError, ManifestState, Names, OnlyPart, locate};
+use holdfast_files::{DataSet, FilesError, ManifestState, Names, OnlyPart, Rival, locate};
 use tracing::{info, warn};
 
 use super::source::SourceError;
@@ -56,6 +56,9 @@ pub(super) fn files_of(path: &Path, names: &Names) -> Result<Vec<PathBuf>, Sourc
     }
     for other in &located.others {
         info!(path = %other.display(), "not importing this other data set of the directory");
+    }
+    for rival in Rival::all_in(path, names) {
+        warn!("{rival}");
     }
     Ok(located.data.files())
 }

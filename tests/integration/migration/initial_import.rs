@@ -239,3 +239,17 @@ fn an_import_above_maxmemory_names_the_flag_with_which_it_fits() {
         assert_eq!(first_answer(&mut client, "DBSIZE"), "121");
     }
 }
+
+#[test]
+fn an_import_warns_of_a_fuller_dump_beside_the_append_only_file() {
+    let dump = snapshot_after(&["DEBUG POPULATE 100"]);
+    let mut host = Host::new("true");
+    host.put("redis/dump.rdb", "");
+    fs::write(host.path("redis/dump.rdb"), dump).expect("written");
+    let set = "*3\r\n$3\r\nSET\r\n$1\r\na\r\n$1\r\n1\r\n";
+    host.put("redis/appendonly.aof", set);
+    let log = host.path("server.log").display().to_string();
+    host.spawn(&["--import", "redis", "--logfile", &log]);
+    host.await_log("dump.rdb is not used, but has about 100 keys");
+    assert_eq!(first_answer(&mut host.client(), "DBSIZE"), "1");
+}

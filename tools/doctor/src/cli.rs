@@ -124,9 +124,15 @@ fn arguments_of<T: FromArgMatches>(matches: &ArgMatches) -> Result<T, DoctorErro
 /// # Errors
 /// If it could not do its work at all.
 pub fn run(cli: &Cli) -> Result<Outcome, DoctorError> {
+    let mut last_words = String::new();
+    for input in data_sets_of(&cli.command) {
+        last_words.extend(next_step::with_whole(input));
+        // A look at one key should not read every data set.
+        if !matches!(cli.command, Command::Inspect(_)) {
+            last_words += &next_step::with_rivals(input);
+        }
+    }
     let interrupt = Interrupt::install()?;
-    let inputs = data_sets_of(&cli.command).into_iter();
-    let last_words: String = inputs.filter_map(|it| next_step::with_whole(it)).collect();
     let outcome = match &cli.command {
         Command::Check(arguments) => check::run(arguments, &interrupt),
         Command::Inspect(arguments) => inspect::run(arguments, &interrupt),
@@ -153,7 +159,7 @@ pub fn run(cli: &Cli) -> Result<Outcome, DoctorError> {
     Ok(outcome)
 }
 
-/// The inputs that may be one file of an append-only directory.
+/// The inputs that may be one file of an append-only directory, or a directory with several data sets.
 fn data_sets_of(command: &Command) -> Vec<&PathBuf> {
     match command {
         Command::Check(arguments) => vec![&arguments.input],

@@ -5,19 +5,19 @@
 use std::path::{Path, PathBuf};
 
 use clap::ValueEnum as _;
-use holdfast_files::OnlyPart;
+use holdfast_files::{Names, OnlyPart, Rival};
 use holdfast_formats::parse_i64;
 
 use super::server_folder::{AOF, Server};
 use crate::base::clock::now_ms;
 use crate::base::error::DoctorError;
 use crate::base::os_memory::FileBytes;
-use crate::base::report::{KeyCounts, Report, Severity, printable, shown_path};
+use crate::base::report::{KeyCounts, Report, Severity, printable, shown_path, without_controls};
 use crate::base::shell::quoted;
 use crate::base::target::{Action, Verdict};
 use crate::encode::format::Form;
 use crate::inputs::aof::layout::Layout;
-use crate::inputs::detect::InputKind;
+use crate::inputs::detect::{InputKind, recognise};
 use crate::inputs::open::Input;
 use crate::inputs::{aof, rdb};
 
@@ -120,6 +120,22 @@ pub(super) fn with_whole(input: &Path) -> Option<String> {
              values may be wrong. For the whole directory that it came from:\n  holdfast-doctor check DIRECTORY\n"
         ),
     })
+}
+
+/// A warning for each unused data set of a server's directory that may be the better one.
+pub(super) fn with_rivals(input: &Path) -> String {
+    if !input.is_dir() || !recognise(input).is_ok_and(|kind| !kind.is_of_log()) {
+        return String::new();
+    }
+    let warning = |rival: &Rival| {
+        format!(
+            "warning: {}. To look at it:\n  holdfast-doctor check {}\n",
+            without_controls(&rival.to_string()),
+            quoted(rival.path(), "")
+        )
+    };
+    let rivals = Rival::all_in(input, &Names::default());
+    rivals.iter().map(warning).collect()
 }
 
 /// The same place by a path that ends in its name, which can take a suffix and can be moved.

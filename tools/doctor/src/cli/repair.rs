@@ -341,7 +341,7 @@ fn repair_aof(
     let KeyCounts { good, suspect, .. } = repair.report.keys;
     let next = match paths.output.as_ref().filter(|_| is_usable) {
         None => String::new(),
-        Some(_) if repair.missed_end.is_some() => {
+        Some(_) if repair.missed_end.is_some() || repair.withheld_count > 0 => {
             "the output may not be the state that you meant, so do not replace the input unchecked\n"
                 .to_owned()
         }

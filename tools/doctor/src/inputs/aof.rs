@@ -17,6 +17,7 @@
 //! | `file`, `plan`, `suspect_keys`, `salvage` | decide what to keep, and track which keys the damage affects |
 //! | `ends` | finds where damage, `--before-flush` or `--until` ends the output |
 //! | `gaps` | infers what lost commands may have done |
+//! | `unplaced` | handles the commands whose SELECT may be lost |
 //! | `torn` | finds the writes behind a torn transaction |
 //! | `check`, `inspect`, `show`, `repair` | the subcommands |
 
@@ -48,6 +49,7 @@ mod skipped;
 mod spill;
 pub mod suspect_keys;
 mod torn;
+mod unplaced;
 
 pub use check::check;
 pub(crate) use check::{assess, first_layout_damage};

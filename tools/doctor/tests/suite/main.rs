@@ -25,6 +25,7 @@ mod damage;
 mod damage_told;
 mod documents;
 mod evidence;
+mod guesses;
 mod hostile_aof;
 mod large_keys;
 mod loadable;

@@ -202,6 +202,20 @@ pub(super) fn file_findings(layout: &Layout, file: &Salvaged) -> Vec<Finding> {
         findings.push(Finding::damage(&path, file.at as u64, "a SELECT", found));
     }
     findings.extend(plan_findings(&path, &file.bytes, &file.plan));
+    for (range, keys) in &file.unplaced.withheld {
+        let name = if keys.is_empty() {
+            "FLUSHDB"
+        } else {
+            "deletion"
+        };
+        let found = format!("a {name} whose database is unknown; `repair` omits it");
+        let expected = "a SELECT between the damage and this command";
+        findings.push(Finding {
+            end: Some(range.end as u64),
+            keys: keys.clone(),
+            ..Finding::damage(&path, range.start as u64, expected, found)
+        });
+    }
     findings
 }
 

@@ -3,6 +3,7 @@
 
 use std::fs::File;
 use std::io::{self, BufWriter, Write as _};
+use std::ops::Range;
 
 use super::command_names;
 use super::gaps::{self, Likeness};
@@ -14,6 +15,7 @@ use super::plan::{Dropped, Plan, Reason, UnknownCommands, cut_fault};
 use super::scan::{Piece, Scan};
 use super::sections::{Expected, Sections, begins_with_commands};
 use super::suspect_keys::SuspectKeys;
+use super::unplaced::Unplaced;
 use crate::base::error::DoctorError;
 use crate::base::os_memory::FileBytes;
 use crate::base::progress::{Interrupt, Progress};
@@ -39,6 +41,8 @@ pub struct Salvaged {
     doubt_before: SuspectKeys,
     /// What to do with its commands.
     pub plan: Plan,
+    /// What became of the commands whose SELECT may be lost.
+    pub(super) unplaced: Unplaced,
 }
 
 /// A step through the plan of a file.
@@ -46,6 +50,8 @@ pub(super) enum Kept<'k> {
     Command {
         database: u64,
         words: &'k [&'k [u8]],
+        /// Where it is in the file. A restored SELECT or EXEC begins at zero.
+        range: Range<usize>,
     },
     Dropped(&'k Dropped),
 }
@@ -82,14 +88,24 @@ impl Salvaged {
         each: &mut dyn FnMut(Kept<'_>) -> Result<(), DoctorError>,
     ) -> Result<(), DoctorError> {
         let (select, mut database) = (self.select(), 0);
+        let withheld = &self.unplaced.withheld;
         let mut visit = |bytes: &[u8], at: usize, dropped: Option<&Dropped>| {
             let mut scan = Scan::new(bytes, at);
             while let Some(piece) = scan.next_piece() {
-                if let Piece::Item(Item::Command, range) = piece {
+                if let Piece::Item(Item::Command, range) = piece
+                    && withheld
+                        .binary_search_by_key(&range.start, |(it, _)| it.start)
+                        .is_err()
+                {
                     let words = &scan.words().collect::<Vec<_>>();
                     database = command_names::selected(words).unwrap_or(database);
-                    each(Kept::Command { database, words })?;
-                    self.bytes.passed(range.end);
+                    let end = range.end;
+                    each(Kept::Command {
+                        database,
+                        words,
+                        range,
+                    })?;
+                    self.bytes.passed(end);
                 }
             }
             dropped.map_or(Ok(()), |dropped| each(Kept::Dropped(dropped)))
@@ -108,7 +124,10 @@ impl Salvaged {
     pub(super) fn for_each_name(&self, each: &mut dyn FnMut(KeyName)) -> Result<(), DoctorError> {
         rdb::for_each_name(self.image(), each);
         self.for_each_kept(&mut |kept| {
-            if let Kept::Command { database, words } = kept {
+            if let Kept::Command {
+                database, words, ..
+            } = kept
+            {
                 for key in command_names::keys(words) {
                     let key = key.to_vec();
                     each(KeyName { database, key });
@@ -236,6 +255,7 @@ impl Reader<'_> {
             database: 0,
             doubt_before: doubt,
             plan: Plan::default(),
+            unplaced: Unplaced::default(),
         };
         let keys = gaps::keys_without_select(&file.bytes, at);
         if !keys.is_empty() {

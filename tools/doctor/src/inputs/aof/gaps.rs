@@ -3,7 +3,7 @@
 //! A gap is damage that may hide whole commands. They can have written any key, but applications have
 //! habits: keys of a family that is never written twice are taken to be untouched.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use super::command_names;
 use super::file::{Kept, Salvaged};
@@ -28,11 +28,8 @@ pub(super) struct Habits {
     seen: Hashes,
     /// The families in which a key is written more than once.
     updated: Hashes,
-    databases: BTreeSet<u64>,
     /// The keys that were overwritten since the last gap.
     overwritten: Hashes,
-    /// The keys that were written between a gap and the next SELECT.
-    unplaced: Hashes,
 }
 
 impl Habits {
@@ -46,27 +43,21 @@ impl Habits {
             rdb::for_each_name(file.image(), &mut |name| {
                 habits.note(name.database, &name.key);
             });
-            let mut is_placed = true;
             file.for_each_kept(&mut |kept| {
                 match kept {
                     Kept::Dropped(dropped) if is_gap(files, number, dropped) => {
-                        (is_affected, is_placed) = (true, false);
+                        is_affected = true;
                         habits.overwritten.clear();
                     }
                     Kept::Dropped(_) => {}
-                    Kept::Command { database, words } => {
-                        is_placed |= command_names::selected(words).is_some();
+                    Kept::Command {
+                        database, words, ..
+                    } => {
                         is_affected &= !words[0].eq_ignore_ascii_case(b"flushall");
                         for key in command_names::written_keys(words) {
                             habits.note(database, key);
-                            let hash = hash_of(&(database, key));
-                            if !is_placed {
-                                habits.unplaced.insert(hash);
-                            } else if command_names::replaces(words) {
-                                habits.unplaced.remove(&hash);
-                            }
                             if command_names::replaces(words) {
-                                habits.overwritten.insert(hash);
+                                habits.overwritten.insert(hash_of(&(database, key)));
                             }
                         }
                     }
@@ -78,17 +69,15 @@ impl Habits {
     }
 
     fn note(&mut self, database: u64, key: &[u8]) {
-        self.databases.insert(database);
         if !self.seen.insert(hash_of(&(database, key))) {
             self.updated.insert(family(key));
         }
     }
 
-    /// Whether a gap may have held a write to the key, or the SELECT for one.
+    /// Whether a gap may have held a write to the key.
     pub(super) fn doubts(&self, database: u64, key: &[u8]) -> bool {
         let hash = hash_of(&(database, key));
         self.updated.contains(&family(key)) && !self.overwritten.contains(&hash)
-            || self.databases.len() > 1 && self.unplaced.contains(&hash)
     }
 }
 
@@ -96,6 +85,20 @@ impl Habits {
 pub(super) fn has_gap(files: &[Salvaged]) -> bool {
     let mut numbered = files.iter().enumerate();
     numbered.any(|(number, file)| file.plan.dropped.iter().any(|it| is_gap(files, number, it)))
+}
+
+/// Whether a dropped range of file `number` is a gap, or a SELECT with a changed byte.
+pub(super) fn may_hide_select(files: &[Salvaged], number: usize, dropped: &Dropped) -> bool {
+    let is_select = match &dropped.reason {
+        Reason::Unknown(name) => command_names::one_byte_from(name).any(|it| it == "select"),
+        Reason::Damaged(_) => {
+            let words = files[number].bytes[dropped.range.clone()].windows(b"select".len());
+            let mut words = words.take(LINE_BYTES_MAX);
+            words.any(|it| it.eq_ignore_ascii_case(b"select"))
+        }
+        Reason::Cut(_) | Reason::HalfTransaction | Reason::LoneExec => false,
+    };
+    is_select || is_gap(files, number, dropped)
 }
 
 /// What is lost at the very end leaves an earlier state, in which nothing is wrong. So does what is

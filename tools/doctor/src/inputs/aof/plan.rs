@@ -171,15 +171,30 @@ impl Plan {
 
     /// The kept bytes from `at` on, including any restored EXEC.
     pub fn kept<'a>(&'a self, bytes: &'a [u8], at: usize) -> impl Iterator<Item = &'a [u8]> {
-        let starts = std::iter::once(at).chain(self.dropped.iter().map(|one| one.range.end));
-        let ends = self.dropped.iter();
-        let ends = ends.map(|one| (one.range.start, one.replacement()));
-        let ends = ends.chain([(bytes.len(), &[][..])]);
-        starts
-            .zip(ends)
-            .flat_map(move |(start, (end, replacement))| {
-                [bytes.get(start..end).unwrap_or_default(), replacement]
-            })
+        self.kept_except(bytes, at, Vec::new())
+    }
+
+    /// Like `kept`, without the commands in the `withheld` ranges.
+    pub(super) fn kept_except<'a>(
+        &'a self,
+        bytes: &'a [u8],
+        mut at: usize,
+        withheld: Vec<Range<usize>>,
+    ) -> impl Iterator<Item = &'a [u8]> {
+        let dropped = self.dropped.iter();
+        let mut cuts = Vec::from_iter(dropped.map(|one| (one.range.clone(), one.replacement())));
+        let others = withheld
+            .into_iter()
+            .chain(std::iter::once(bytes.len()..bytes.len()));
+        cuts.extend(others.map(|range| (range, &[][..])));
+        cuts.sort_by_key(|(range, _)| range.start);
+        cuts.into_iter().flat_map(move |(range, replacement)| {
+            let start = std::mem::replace(&mut at, range.end);
+            [
+                bytes.get(start..range.start).unwrap_or_default(),
+                replacement,
+            ]
+        })
     }
 
     /// Whether the last dropped range is a torn command or transaction, so an unknown amount may be

@@ -57,6 +57,15 @@ pub struct AofRepair {
     /// Whether whole commands may be missing before those that are kept.
     #[serde(skip)]
     has_gap: bool,
+    /// Whether commands have run whose SELECT may be lost.
+    #[serde(skip)]
+    has_unplaced: bool,
+    /// The database that the last FLUSHDB among them has emptied.
+    #[serde(skip)]
+    flushed_by_guess: Option<u64>,
+    /// How many deletions are omitted because their database is unknown.
+    #[serde(skip)]
+    pub(crate) withheld_count: usize,
     /// Whether it is a guess which files belong together.
     #[serde(skip)]
     pub(crate) is_guess: bool,
@@ -107,6 +116,21 @@ impl AofRepair {
         };
         if self.has_gap {
             text += "the damage may hide whole commands, so even a good key may have an older value or have been deleted\n";
+        }
+        if self.has_unplaced {
+            text += "the damage may hide a SELECT, so if the server used several databases, later writes may be in the wrong one\n";
+        }
+        if let Some(database) = self.flushed_by_guess {
+            text += &format!(
+                "warning: a FLUSHDB after the damage has emptied database {database}. If the server also used \
+                 another database, it may have been for that one: then do not use this output, and repair with --before-flush\n"
+            );
+        }
+        if let count @ 1.. = self.withheld_count {
+            text += &format!(
+                "warning: {count} FLUSHDB or DEL commands are omitted, because the damage may hide their SELECT. \
+                 The keys that they may have deleted are suspect; delete those that should be gone\n"
+            );
         }
         text += &format!("commands: {} kept", self.commands_kept);
         if self.commands_left_out > 0 && self.is_cut_as_wished {
@@ -252,7 +276,15 @@ impl Kept {
         let last = self.files.len().saturating_sub(1);
         self.files.iter().enumerate().map(move |(index, file)| {
             let mut pieces = vec![file.image(), &self.selects[index]];
-            pieces.extend(file.plan.kept(&file.bytes, file.at));
+            let withheld = file
+                .unplaced
+                .withheld
+                .iter()
+                .map(|(range, _)| range.clone());
+            pieces.extend(
+                file.plan
+                    .kept_except(&file.bytes, file.at, withheld.collect()),
+            );
             if index == last {
                 pieces.push(&self.deletions);
             }
@@ -287,6 +319,7 @@ fn report(
     report.keys = summary.counts;
     let choice = Choice::of(layout);
     let omitted = choice.with(&[Fate::Omitted]);
+    let unplaced = || salvage.files.iter().map(|file| &file.unplaced);
     AofRepair {
         report,
         commands_kept: salvage.files.iter().map(|file| file.plan.commands).sum(),
@@ -297,6 +330,9 @@ fn report(
         may_lack_more: salvage.lost_keys(layout),
         is_cut_as_wished: is_wished,
         has_gap: has_gap(&salvage.files),
+        has_unplaced: unplaced().any(|it| it.has_run),
+        flushed_by_guess: unplaced().rev().find_map(|it| it.flushed),
+        withheld_count: unplaced().map(|it| it.withheld.len()).sum(),
         is_guess: choice.is_guess(),
         omitted_files: omitted.into_iter().map(|part| layout.path(part)).collect(),
         missed_end: None,

@@ -19,6 +19,7 @@ pub use super::mend::{ImageDamage, Mended};
 use super::plan::UnknownCommands;
 use super::skipped::Skipped;
 use super::suspect_keys::SuspectKeys;
+use super::unplaced::{Doubts, Placed};
 use crate::base::error::DoctorError;
 use crate::base::memory_bound::MemoryBound;
 use crate::base::progress::{Interrupt, Progress};
@@ -245,6 +246,8 @@ pub(super) fn salvage_with_ends(
                 .to_owned(),
         });
     }
+    // Commands after the end also show which databases the server used.
+    let placed = Placed::of(&files)?;
     let mut commands_behind = 0;
     let ends = Ends::of(&files, options);
     if let Some((number, at)) = ends.first() {
@@ -252,16 +255,24 @@ pub(super) fn salvage_with_ends(
         let last = files.last().map(|file| file.plan.doubt.clone());
         doubt = last.unwrap_or_default();
     }
+    let unplaced = match placed {
+        Some(placed) => Doubts::settle(&mut files, &placed)?,
+        None => Doubts::default(),
+    };
     let mut build = Build::new(bound, interrupt);
     for file in &files {
         execute(file, &mut build, interrupt)?;
     }
     let (state, mut suspects) = (build.finish()?, doubt.suspects);
-    if let Some(habits) = Habits::of(&files)? {
+    suspects.extend(unplaced.deleted());
+    let habits = Habits::of(&files)?;
+    if habits.is_some() || !unplaced.is_empty() {
         state.for_each_part(&mut |part| {
             part.for_each_stored(&mut |stored| {
                 let (database, key) = (stored.database(), stored.name());
-                if habits.doubts(database, key) {
+                if unplaced.has(database, key)
+                    || habits.as_ref().is_some_and(|it| it.doubts(database, key))
+                {
                     let key = key.to_vec();
                     suspects.insert(KeyName { database, key });
                 }
