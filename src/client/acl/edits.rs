@@ -1,7 +1,8 @@
 //! Decides what an edit of `user` lines or of `aclfile` does to the users in the Raft log.
 //!
 //! An *edit* is a user whose definition differs from the one that this node read last time. Other
-//! users are never touched. An edit is ignored if the log changes its user after the node's start.
+//! users are never touched. An edit is ignored if the log changes its user after the node has first
+//! caught up. Until then the node cannot tell a new change from one that it has missed.
 //!
 //! The same edit reaches the nodes one after another, and an ACL command may come in between. So the
 //! log keeps a digest of each definition, removal and ACL file that any node has read. An edit to such a
@@ -35,6 +36,8 @@ pub(crate) struct Edits {
     pub(crate) configured: ConfiguredUsers,
     previous: Option<Reading>,
     stage: Stage,
+    /// Whether the node has had the cluster's current users since its start.
+    has_caught_up: bool,
     /// Whether the committed log has the digests of the definitions.
     is_noted: bool,
 }
@@ -55,7 +58,7 @@ struct Edit {
     old: Option<Arc<[u8]>>,
     /// `None` if the definition was removed.
     new: Option<Arc<[u8]>>,
-    /// The user's logged rules at the node's start.
+    /// The user's logged rules at the node's start, and then those with which it has caught up.
     at_start: Option<Arc<[u8]>>,
 }
 
@@ -66,7 +69,7 @@ enum Verdict {
     Ignored(&'static str),
 }
 
-const CHANGED_MEANWHILE: &str = "the user was changed after this node last had the log";
+const CHANGED_MEANWHILE: &str = "the user was changed after this node's start";
 const APPLIED_BEFORE: &str = "it was read before, and the user has been changed since";
 const DEFAULT_STAYS: &str = "the default user cannot be removed";
 
@@ -106,6 +109,7 @@ impl Edits {
     pub(crate) fn of_loaded(configured: ConfiguredUsers) -> Self {
         Self {
             stage: Stage::Waiting(Vec::new()),
+            has_caught_up: true,
             ..Self::new(configured, None)
         }
     }
@@ -114,6 +118,7 @@ impl Edits {
     pub(crate) fn of_saved(configured: ConfiguredUsers) -> Self {
         Self {
             stage: Stage::Settled,
+            has_caught_up: true,
             ..Self::new(configured, None)
         }
     }
@@ -132,9 +137,24 @@ impl Edits {
 
     /// Finds the edits, the first time that it is given the users at the end of the node's log.
     pub(super) fn begin(&mut self, store: &UserStore) {
-        if !matches!(self.stage, Stage::Loading) {
+        if matches!(self.stage, Stage::Loading) {
+            self.stage = Stage::Waiting(self.find(store));
+        }
+    }
+
+    /// Finds the edits again, the first time that it is given the cluster's current users.
+    pub(crate) fn catch_up(&mut self, store: &UserStore) {
+        if std::mem::replace(&mut self.has_caught_up, true) {
             return;
         }
+        // To a new directory, an edited ACL file may look like the first one, which removes users.
+        let was_found = |edit: &Edit| self.waiting().iter().any(|it| it.name == edit.name);
+        let mut edits = self.find(store);
+        edits.retain(|edit| edit.new.is_some() || was_found(edit));
+        self.stage = Stage::Waiting(edits);
+    }
+
+    fn find(&self, store: &UserStore) -> Vec<Edit> {
         let (old, new) = (self.previous_rules(store), self.configured.reading().rules);
         let edit = |name: &[u8]| Edit {
             name: name.into(),
@@ -142,7 +162,7 @@ impl Edits {
             new: new.get(name).cloned(),
             at_start: store.rules(name).cloned(),
         };
-        self.stage = Stage::Waiting(differing(&old, &new).map(edit).collect());
+        differing(&old, &new).map(edit).collect()
     }
 
     /// Makes [`Self::begin`] look at the users again.
@@ -169,6 +189,11 @@ impl Edits {
             }
             _ => previous.map(|it| it.rules.clone()).unwrap_or_default(),
         }
+    }
+
+    /// Whether the edits may be logged or given up.
+    pub(crate) const fn has_caught_up(&self) -> bool {
+        self.has_caught_up
     }
 
     /// Whether the outcome of the edits has yet to be committed.
@@ -238,10 +263,16 @@ impl Edits {
             return Vec::new();
         }
         let (history, new) = (History::of(&edit.name, store), edit.new.as_deref());
+        let stored = store.rules(&edit.name);
+        // A node without a previous reading starts where the last edit has ended.
+        let old = match self.previous {
+            None if history.ends_with(stored.map(|it| &**it)) => stored,
+            _ => edit.old.as_ref(),
+        };
         let is_exact = self.judge(edit, store, registry) == Verdict::Due
-            && is_stored_as(registry, edit.old.as_ref(), store.rules(&edit.name));
+            && is_stored_as(registry, old, stored);
         let mut digests = match is_exact {
-            true => history.exact_step(edit.old.as_deref(), new),
+            true => history.exact_step(old.map(|it| &**it), new),
             false => vec![history.break_step()],
         };
         digests.push(known_digest(&edit.name, new));
@@ -298,8 +329,19 @@ impl Edits {
         self.stage = Stage::Settled;
         let (previous, reading) = (self.previous.take(), self.configured.reading());
         if reading.rules.is_empty() {
-            warn_of_kept_users(&previous?, store);
+            let previous = previous?;
+            let names = previous.rules.keys().map(|name| &**name);
+            let kept = names.filter(|name| store.rules(name).is_some());
+            warn_of_kept_users(kept, "no longer defines any users");
             return None;
+        }
+        if previous.is_none() {
+            let names = store.iter().map(|(name, _)| name);
+            let kept = names.filter(|name| !reading.rules.contains_key(*name));
+            warn_of_kept_users(
+                kept,
+                "lacks some users, but the node has no earlier one to compare with",
+            );
         }
         (previous.as_ref() != Some(&reading)).then_some(reading)
     }
@@ -334,14 +376,13 @@ fn differing<'a>(old: &'a RulesByUser, new: &'a RulesByUser) -> impl Iterator<It
     removed.chain(edited).map(|name| &**name)
 }
 
-fn warn_of_kept_users(previous: &Reading, store: &UserStore) {
-    let names = previous.rules.keys().map(|name| &**name);
-    let kept = names.filter(|name| *name != DEFAULT_USER && store.rules(name).is_some());
+fn warn_of_kept_users<'a>(names: impl Iterator<Item = &'a [u8]>, cause: &str) {
+    let kept = names.filter(|name| *name != DEFAULT_USER);
     let users = Vec::from_iter(kept.map(|name| name.escape_ascii().to_string())).join(" ");
     if !users.is_empty() {
         warn!(
             users,
-            "this node's configuration no longer defines any users, so these stay; ACL DELUSER removes them"
+            "this node's configuration {cause}, so these stay; ACL DELUSER removes them"
         );
     }
 }

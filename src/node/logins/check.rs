@@ -240,18 +240,20 @@ fn is_comparable(core: &Core, name: &[u8]) -> bool {
     name.len() <= NAME_BYTES_MAX && !core.clients.users().has_unlogged_definitions()
 }
 
-pub(super) fn ask(
-    core: &Core,
-    trunk: &Trunk,
-    name: &[u8],
-    session: Option<SessionId>,
-) -> Option<Ticket> {
+fn ask(core: &Core, trunk: &Trunk, name: &[u8], session: Option<SessionId>) -> Option<Ticket> {
+    if !is_comparable(core, name) {
+        return ask_read_index(trunk, session);
+    }
     let ticket = trunk.user_checks.add(session)?;
-    let message = match is_comparable(core, name) {
-        true => Message::CheckUser(name.into(), Some(rules_digest(&logged_rules(core, name)))),
-        false => Message::CheckUser(Vec::new(), None),
-    };
-    message.send(&trunk.multiplexer);
+    let digest = rules_digest(&logged_rules(core, name));
+    Message::CheckUser(name.into(), Some(digest)).send(&trunk.multiplexer);
+    Some(ticket)
+}
+
+/// Asks without a digest, so the answer is never [`UserAnswer::Same`].
+pub(super) fn ask_read_index(trunk: &Trunk, session: Option<SessionId>) -> Option<Ticket> {
+    let ticket = trunk.user_checks.add(session)?;
+    Message::CheckUser(Vec::new(), None).send(&trunk.multiplexer);
     Some(ticket)
 }
 

@@ -8,7 +8,6 @@ use std::time::Duration;
 use tracing::warn;
 
 use super::check;
-use crate::client::acl::DEFAULT_USER;
 use crate::client::forwarding::user_checks::{Ticket, UserAnswer};
 use crate::node::core::{Core, Shared};
 use crate::node::users;
@@ -61,7 +60,7 @@ async fn read_ahead(shared: &Shared, mut scan: UserScan) {
     }
 }
 
-/// Finds out when the node has the current default user, even if no client logs in.
+/// Finds out when the node has the current users, even if no client logs in.
 async fn await_catch_up(shared: &Shared) {
     let mut ticket = None;
     while !has_caught_up(&shared.borrow(), &mut ticket) {
@@ -69,6 +68,7 @@ async fn await_catch_up(shared: &Shared) {
     }
     let core = &mut *shared.borrow_mut();
     note_caught_up(core);
+    users::edits::catch_up(core);
     users::edits::submit(core);
 }
 
@@ -85,15 +85,15 @@ fn has_caught_up(core: &Core, ticket: &mut Option<Ticket>) -> bool {
     }
     match ticket.as_ref().map(Ticket::answer) {
         _ if core.group.replication().may_serve() => true,
-        Some(Some(UserAnswer::Same)) => true,
         Some(Some(UserAnswer::At(end))) => check::has_applied(core, end),
         Some(None) => false,
-        Some(Some(UserAnswer::Declined)) | None => {
+        Some(Some(UserAnswer::Same | UserAnswer::Declined)) | None => {
             let Some(trunk) = check::answering_trunk(core) else {
                 // An older leader does not answer.
-                return check::route(core).is_some();
+                return check::route(core).is_some()
+                    && core.group.replication().has_regained_data();
             };
-            *ticket = check::ask(core, &trunk, DEFAULT_USER, None);
+            *ticket = check::ask_read_index(&trunk, None);
             false
         }
     }

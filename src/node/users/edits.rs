@@ -29,7 +29,19 @@ pub(crate) fn start_leading(core: &mut Core) {
         core.clients.users_mut().edits.begin_again();
         refresh_users(core, None);
     }
+    catch_up(core);
     record_or_report(core, &own_changes(core));
+}
+
+/// This node has the cluster's current users, so it judges its edits by those.
+pub(crate) fn catch_up(core: &mut Core) {
+    if core.clients.users().edits.has_caught_up() {
+        return;
+    }
+    sync_users(core);
+    let store = &core.group.keyspace().users;
+    core.clients.users_mut().edits.catch_up(store);
+    refresh_users(core, None);
 }
 
 /// Submits what the log lacks. Called once the node has caught up, and on each cron tick.
@@ -106,7 +118,11 @@ fn has_committed_users(core: &Core) -> bool {
         Phase::Following => replication.reload().is_none(),
         Phase::Loading | Phase::Frozen => false,
     };
-    is_committed && restart::has_replayed(core) && !table.is_loading && table.unreplayed.is_none()
+    is_committed
+        && table.edits.has_caught_up()
+        && restart::has_replayed(core)
+        && !table.is_loading
+        && table.unreplayed.is_none()
 }
 
 fn own_changes(core: &Core) -> UserChanges {

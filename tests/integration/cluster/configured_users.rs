@@ -76,6 +76,42 @@ fn an_edit_of_an_outdated_acl_file_changes_only_the_edited_user() {
 }
 
 #[test]
+fn a_replaced_node_applies_a_new_password_and_names_the_users_that_its_file_lacks() {
+    let mut hosts = cluster(&[&OPTIONS[..], &["--holdfast-self-repair", "yes"]].concat());
+    let users = format!("{OPEN}user app on >v1\nuser intern on >word\n");
+    hosts[2].put("users.acl", &users);
+    restart(&mut hosts[2], "aclfile users.acl\n");
+    await_reading(&hosts[2], |text| text.contains("intern"));
+    hosts[2].kill();
+    std::fs::remove_dir_all(hosts[2].path("data")).expect("removed");
+    hosts[2].put("users.acl", &format!("{OPEN}user app on >v2\n"));
+    hosts[2].spawn(&["node.conf"]);
+    await_reading(&hosts[2], |text| text.contains("app"));
+    for host in &hosts {
+        let accepted = ["app v1", "app v2", "intern word"].map(|it| accepts(host, it));
+        assert_eq!(accepted, [false, true, true]);
+    }
+    hosts[2].await_log("these stay; ACL DELUSER removes them users=\"intern\"");
+}
+
+#[test]
+fn an_edit_applies_although_its_node_has_missed_a_change_of_the_user() {
+    let mut hosts = cluster(&OPTIONS);
+    restart(&mut hosts[2], "user app on >v1\n");
+    await_reading(&hosts[2], |text| text.contains("app"));
+    hosts[2].kill();
+    eventually("the change", || {
+        hosts[0].client().ask("ACL SETUSER app resetpass >v2") == "OK"
+    });
+    restart(&mut hosts[2], "user app on >v3 ~edited\n");
+    await_reading(&hosts[2], |text| text.contains("edited"));
+    for host in &hosts {
+        let accepted = ["app v1", "app v2", "app v3"].map(|it| accepts(host, it));
+        assert_eq!(accepted, [false, false, true]);
+    }
+}
+
+#[test]
 fn a_file_that_was_saved_or_loaded_is_what_the_next_start_compares_with() {
     let mut host = Host::new("true");
     let start = |host: &mut Host| host.start(&["--aclfile", "users.acl"]);

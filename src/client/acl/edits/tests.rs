@@ -49,9 +49,22 @@ impl Cluster {
     }
 
     fn start(&self, node: usize, users: &str) -> Edits {
+        self.start_with_log(node, users, &self.store)
+    }
+
+    /// Starts a node whose own log has the users `own`, and lets it catch up.
+    fn start_with_log(&self, node: usize, users: &str, own: &UserStore) -> Edits {
         let mut edits = Edits::new(self.configured(users), self.readings[node].clone());
-        edits.begin(&self.store);
+        edits.begin(own);
+        edits.catch_up(&self.store);
         edits
+    }
+
+    /// Starts a node with an empty directory.
+    fn replace_node(&mut self, node: usize, users: &str) {
+        self.readings[node] = None;
+        let edits = self.start_with_log(node, users, &UserStore::default());
+        self.reach_leader(node, edits);
     }
 
     fn reach_leader(&mut self, node: usize, mut edits: Edits) {
@@ -140,8 +153,9 @@ fn a_command_beats_an_edit_that_was_read_before_it() {
     for edited in [&format!("{OTHER} app:2"), OTHER] {
         for (command, left) in [("app:3", "app:3"), ("app", "")] {
             for mut cluster in clusters(&format!("{OTHER} app:1")) {
-                let waiting = cluster.start(0, edited);
+                let mut waiting = cluster.start(0, edited);
                 cluster.command(command);
+                waiting.catch_up(&cluster.store);
                 let mut overridden = RulesByUser::new();
                 assert!(!waiting.apply(&cluster.store, &cluster.registry, &mut overridden));
                 cluster.reach_leader(0, waiting);
@@ -150,6 +164,60 @@ fn a_command_beats_an_edit_that_was_read_before_it() {
                 cluster.expect(left);
             }
         }
+    }
+}
+
+#[test]
+fn an_edit_that_a_new_node_reads_first_applies_and_can_be_taken_back() {
+    for mut cluster in clusters("app:1 old:1") {
+        cluster.replace_node(2, "app:2 fresh:1");
+        cluster.expect("app:2 fresh:1 old:1");
+        for users in ["app:2 fresh:1", "app:1 old:1"] {
+            for node in 0..3 {
+                cluster.restart(node, users);
+                cluster.expect(users);
+            }
+        }
+    }
+}
+
+#[test]
+fn a_new_node_removes_nobody_even_if_its_whole_file_is_new() {
+    for mut cluster in clusters("default:1 app:1") {
+        cluster.command("worker:1");
+        cluster.replace_node(2, "default:2 app:2");
+        cluster.expect("app:2 worker:1");
+    }
+}
+
+#[test]
+fn the_outdated_file_of_a_new_node_changes_nothing() {
+    for mut cluster in clusters("app:1 intern:1 web:1") {
+        cluster.restart(0, "app:2 intern:1 web:1");
+        cluster.command("intern");
+        cluster.command("web:2");
+        cluster.replace_node(2, "app:1 intern:1 web:1");
+        cluster.expect("app:2 web:2");
+    }
+}
+
+#[test]
+fn a_new_node_opens_no_way_back_behind_a_command() {
+    for mut cluster in clusters("app:1") {
+        cluster.command("app:2");
+        cluster.replace_node(2, "app:3");
+        cluster.restart(2, "app:1");
+        cluster.expect("app:3");
+    }
+}
+
+#[test]
+fn a_node_that_was_behind_applies_its_edits_like_any_other() {
+    for mut cluster in clusters("app:1 old:1") {
+        let own = Cluster::new(cluster.source, "app:1 old:1").store;
+        cluster.restart(0, "app:2 old:2");
+        cluster.reach_leader(2, cluster.start_with_log(2, "app:3", &own));
+        cluster.expect("app:3");
     }
 }
 
