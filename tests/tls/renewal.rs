@@ -1,6 +1,7 @@
 //! Certificates that are replaced without a command: with SIGHUP, or by the files alone.
 
 use std::fs;
+use std::io::{Read as _, Write as _};
 use std::os::unix::fs::symlink;
 use std::time::{Duration, UNIX_EPOCH};
 
@@ -9,7 +10,7 @@ use tempfile::TempDir;
 
 use crate::authority::{Authority, Signed};
 use crate::client::{Client, Outcome};
-use crate::node::{Node, eventually};
+use crate::node::{Node, eventually, free_port};
 
 const RELOADED: &str = "reloaded the TLS certificates";
 const KEPT: &str = "keeping the old ones";
@@ -113,12 +114,53 @@ fn a_cluster_notices_a_swapped_secret_and_uses_it_between_nodes() {
     for node in &nodes {
         eventually("the reload", || node.log().contains(RELOADED));
         assert!(is_served(node, &new));
-        assert!(node.log().contains("previous certificates"));
+        let alarm = "ALARM: nodes that still have the previous certificates";
+        assert!(node.log().contains(alarm));
     }
     // It starts with the new files only, and cannot write without its peers.
     nodes[1].end();
     nodes[1] = nodes[1].again(&[] as &[&str]);
     await_write(&nodes[1], &new);
+}
+
+#[test]
+fn a_leader_whose_new_files_no_other_node_accepts_reports_a_peer_as_down() {
+    let (old, new) = (Authority::new(), Authority::new());
+    let secret = Secret::new(&old);
+    let options = secret.options();
+    let options: Vec<_> = options.iter().map(String::as_str).collect();
+    let mut nodes = Node::cluster(&old, 3, &options);
+    let ports = [(); 3].map(|()| free_port());
+    for (node, port) in nodes.iter_mut().zip(ports) {
+        node.end();
+        *node = node.again(&["--http-tls", "no", "--http-port", &port.to_string()]);
+    }
+    nodes.iter().for_each(|node| await_write(node, &old));
+    let leads = |node: &Node| {
+        let mut client = Client::connect(node, &old, Some("client")).expect("a connection");
+        String::from_utf8_lossy(&client.ask(&["INFO", "raft"])).contains("raft_role:leader")
+    };
+    let mut found = None;
+    eventually("a leader", || {
+        found = nodes.iter().zip(ports).find(|(node, _)| leads(node));
+        found.is_some()
+    });
+    let (leader, port) = found.expect("it was found");
+    let peers_with = |value: &str| {
+        let (mut socket, mut text) = (leader.tcp(port), String::new());
+        let request = b"GET /metrics HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n";
+        socket.write_all(request).expect("sent");
+        socket.read_to_string(&mut text).expect("a response");
+        let peers = text
+            .lines()
+            .filter(|it| it.starts_with("holdfast_peer_up{"));
+        peers.filter(|it| it.ends_with(value)).count()
+    };
+    eventually("both peers are up", || peers_with(" 1") == 2);
+    secret.swap(&new.sign("node"), &new);
+    assert_eq!(leader.reload(), "ok\n");
+    // If it has become a follower meanwhile, it counts its leader as up.
+    eventually("a peer is down", || peers_with(" 0") > 0);
 }
 
 fn await_write(node: &Node, authority: &Authority) {

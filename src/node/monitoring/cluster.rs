@@ -60,7 +60,8 @@ fn other_members(core: &Core, status: &Status, leader: Option<u64>) -> Vec<Membe
             _ if status.voters.contains(&id) => Role::Follower,
             _ => Role::Learner,
         },
-        is_up: Some(!probes.is_down(core, status, id)),
+        // Heartbeats use an open connection, so only a probe finds that a new one would fail.
+        is_up: Some(!probes.is_down(core, status, id) && !probes.has_failed(id)),
         lag_entries: lag_entries(core, status, leader, id),
     };
     let others = topology::other_members(core, Port::Plain);

@@ -97,7 +97,8 @@ impl Credentials {
 
     /// Decides whether a member of a cluster may switch to `next`. Files that are no worse than those in use only get a
     /// warning: each node may trust only the others' CAs, and must still be able to renew its certificate. So does an
-    /// unknown CA if an option names another file, because a change of the CA may take several commands.
+    /// unknown CA if an option names another file, because a change of the CA may take several commands. Files that
+    /// work only with themselves raise an alarm, because all nodes may be about to get them.
     ///
     /// # Errors
     /// `next` would break the connections between nodes.
@@ -119,8 +120,8 @@ impl Credentials {
                     .and(handshake(next, in_use))
                     .is_err() =>
             {
-                warn!(
-                    "nodes that still have the previous certificates and TLS options cannot connect to this one; \
+                error!(
+                    "ALARM: nodes that still have the previous certificates and TLS options cannot connect to this one; \
                      give them the new ones now, because a restart or an election meanwhile can stop the cluster"
                 );
             }
