@@ -72,3 +72,26 @@ fn a_lower_log_limit_applies_with_the_next_new_entry() {
         );
     }
 }
+
+#[test]
+fn the_manuals_user_may_subscribe_to_sentinel_events_but_not_to_other_channels() {
+    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/docs/security.md");
+    let page = std::fs::read_to_string(path).expect("the page");
+    let (_, rest) = page.split_once("acl setuser app ").expect("the example");
+    let (rules, _) = rest.split_once("\nOK").expect("its reply");
+    let rules = rules.replace(['\'', '\\'], "");
+    let mut host = Host::new("true");
+    let mut client = host.start(&[]);
+    let rules = Vec::from_iter(rules.split_whitespace()).join(" ");
+    assert_eq!(client.ask(&format!("ACL SETUSER app {rules}")), "OK");
+    let node_redis = "switch-master [-+]sdown +slave +sentinel [-+]odown +slave-reconf-done";
+    for (command, is_allowed) in [
+        ("SUBSCRIBE +switch-master -sdown", true),
+        (&format!("PSUBSCRIBE {node_redis}"), true),
+        ("PSUBSCRIBE *", false),
+        ("PUBLISH +slave text", false),
+    ] {
+        let reply = client.ask(&format!("ACL DRYRUN app {command}"));
+        assert_eq!(reply == "OK", is_allowed, "{command}: {reply}");
+    }
+}
