@@ -1,5 +1,5 @@
-//! `--force-new-cluster`: refuses it while the nodes that still run have a quorum or a newer log, and
-//! otherwise takes the directory out of its cluster.
+//! `--force-new-cluster`: refuses it while the nodes that still run have a quorum or a newer log, or
+//! have been forced already, and otherwise takes the directory out of its cluster.
 //!
 //! The directory leaves only once its data is known to be usable, and before its log changes. A
 //! refusal counts as a start with the flag, so that a service manager's next attempt ignores it.
@@ -46,9 +46,18 @@ impl Force {
                     );
                     return Err(refuse(config, &reason));
                 }
+                // An export serves nothing, and is how the writes that only this node has are saved.
+                Survivor::RelatedLeader if config.once.export.is_none() => {
+                    let reason = format!(
+                        "this database has been forced before, and node {id} leads it under another cluster id; \
+                         this node would serve as a second database; to join node {id}, start this node with \
+                         --rejoin in place of this flag"
+                    );
+                    return Err(refuse(config, &reason));
+                }
                 _ => warn!(
-                    "node {id} runs in another cluster, which is a second database; if it should join this one, \
-                     start it with --rejoin"
+                    "node {id} runs in another cluster, which is a second database; find out which of the two has \
+                     the writes that you need before you give either up"
                 ),
             }
         }

@@ -305,7 +305,8 @@ pub(super) async fn answer(
             send(&mut link, &verdict).await
         }
         Request::Survey => {
-            let own = survey::answer(raft, store, caller).filter(|_| caller.to == local.id);
+            let own =
+                survey::answer(local, (raft, store), caller).filter(|_| caller.to == local.id);
             send(&mut link, &own).await
         }
     }

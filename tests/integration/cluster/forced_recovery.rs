@@ -81,6 +81,31 @@ fn of_two_running_survivors_only_the_one_with_the_newer_log_is_forced() {
 }
 
 #[test]
+fn a_second_survivor_is_not_forced_while_the_first_one_leads() {
+    let [mut first, mut second, mut lost] = repairing_cluster(&[]);
+    second.kill();
+    lost.kill();
+    first.spawn(&FORCE);
+    await_alone(&first, "one-hundred");
+    write_on_two(&first, "SET balance two-hundred");
+    let (identity, _) = state(&second);
+    expect_refusal(&mut second, &FORCE, "has been forced before");
+    assert_eq!(state(&second).0, identity);
+
+    // A former member that still runs is no obstacle to a later recovery.
+    second.spawn(&[]);
+    second.await_log("this directory belongs to cluster");
+    first.spawn(&[]);
+    await_alone(&first, "two-hundred");
+    first.spawn(&FORCE);
+    first.await_log("runs in another cluster");
+    await_alone(&first, "two-hundred");
+
+    second.spawn(&["--rejoin"]);
+    await_value(&second, "two-hundred");
+}
+
+#[test]
 fn a_damaged_survivor_is_left_alone_until_the_loss_is_accepted_too() {
     let [mut survivor, mut two, mut three] = repairing_cluster(&[]);
     write(&survivor, "SET balance to-be-damaged");

@@ -11,7 +11,7 @@ use super::{Applicant, Request, receive, send};
 use crate::storage::log_store::LogStore;
 use crate::storage::state_machine::OpenRaft;
 use crate::transport::handshake::Caller;
-use crate::transport::{CONNECT_MAX, starting};
+use crate::transport::{CONNECT_MAX, LocalNode, starting};
 
 /// What runs at a listed address.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -21,6 +21,8 @@ pub enum Survivor {
     Starting,
     /// A node of another cluster.
     Foreign,
+    /// The leader of another cluster, which a forced start has split from this one.
+    RelatedLeader,
     /// A node of this cluster.
     Running {
         /// Whether its membership names the directory of the node that asks.
@@ -49,7 +51,8 @@ impl Applicant {
 
     async fn survey_one(&self, id: u64, address: &str) -> io::Result<Option<Survivor>> {
         let (mut link, cluster) = self.connect(id, address).await?;
-        if cluster != self.peers.belonging.cluster() {
+        // A forced start changes the id of a cluster, but not its random seed.
+        if cluster.map(|it| it.seed) != self.peers.belonging.cluster().map(|it| it.seed) {
             return Ok(cluster.map(|_| Survivor::Foreign));
         }
         send(&mut link, &Request::Survey).await?;
@@ -59,7 +62,18 @@ impl Applicant {
 }
 
 /// This node's answer. It has none while its log is empty.
-pub(super) fn answer(raft: &OpenRaft, store: &LogStore, caller: &Caller) -> Option<Survivor> {
+pub(super) fn answer(
+    local: &LocalNode,
+    (raft, store): (&OpenRaft, &LogStore),
+    caller: &Caller,
+) -> Option<Survivor> {
+    if caller.info.cluster != local.options.belonging.cluster() {
+        // One that does not lead may be a former member that waits for `--rejoin`.
+        return Some(match raft.is_leader() {
+            true => Survivor::RelatedLeader,
+            false => Survivor::Foreign,
+        });
+    }
     let last = store.ends().0?;
     let metrics = raft.server_metrics();
     let stored = metrics.borrow_watched().membership_config.clone();
