@@ -125,7 +125,8 @@ def test_an_interrupted_takeover_loses_nothing_and_the_earlier_backups_expire(sc
     assert restored_digest(scene, "store") == digest, "the backup is lost"
     assert "has taken this backup over" in scene.run("backup", "first", "--to", "store", status=4)
     assert "now belongs" in scene.run("backup", "second", "--to", "store", "--take-over")
-    assert "already belongs" in scene.run("backup", "second", "--to", "store", "--take-over")
+    said = scene.run("backup", "second", "--to", "store", "--take-over")
+    assert re.search(r"already belongs to this database \([0-9a-f]{32}, in second\), so nothing was changed", said), said
     assert "WARNING: another database has taken" in scene.run("restore", "store")
 
     scene.run("backup", "second", "--to", "store")

@@ -73,7 +73,11 @@ pub(crate) fn take_over(
     }
     if found == Some(Agreement::Continues) {
         tell_node(&top, &own_id, options)?;
-        return Ok(format!("{shown} already belongs to this database\n"));
+        return Ok(format!(
+            "{shown} already belongs to this database ({own_id}, in {}), so nothing was changed. If you have \
+             recovered a database, run this beside one of its nodes\n",
+            shown_path(&options.source)
+        ));
     }
     if root.log_id != own_id {
         sibling::refuse(&store, &*source, Depth::Contents, interrupt)?;
