@@ -12,7 +12,7 @@ use std::path::{Path, PathBuf};
 
 use holdfast_config::Config;
 use holdfast_wal::durable::sync_directory;
-use tracing::warn;
+use tracing::{error, warn};
 
 use super::ServerError;
 use crate::storage::data_files;
@@ -71,7 +71,16 @@ pub(super) fn continue_repair(config: &mut Config) -> Result<(), ServerError> {
     let marked = Marker::REPLACEMENT.set(dir);
     marked.map_err(ServerError::Directory)?;
     let aside = set_aside(dir, &files_to_move(config)?)?;
-    warn!(aside = %aside.display(), "this node's files were set aside, and are deleted once it is repaired");
+    if Marker::INTACT.is_set(&aside) {
+        error!(
+            aside = %aside.display(),
+            "ALARM: this node's files were set aside because the cluster does not know this directory; they are \
+             intact, and are kept; if other nodes were started on old copies, these files may have the only copy of \
+             acknowledged writes (\"Old copies\" in docs/runbooks/dead-node.md); otherwise delete that folder"
+        );
+    } else {
+        warn!(aside = %aside.display(), "this node's files were set aside, and are deleted once it is repaired");
+    }
     if config.once.import.take().is_some() {
         warn!("--import is ignored because this node gets its data from its cluster");
         config.import_time = None;

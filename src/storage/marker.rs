@@ -54,6 +54,8 @@ impl Marker {
     pub(crate) const INVITATION_DUE: Self = Self("invitation-due");
     /// In a folder of files that are set aside: a self-repair has removed them from the cluster.
     pub(crate) const REPLACED: Self = Self("replaced");
+    /// In place of [`Self::REPLACED`]: the node ran on these files, so they may have writes that the cluster lacks.
+    pub(crate) const INTACT: Self = Self("intact");
 
     /// Every marker of the data directory. `--rejoin` leaves behind a file that is not listed here.
     const ALL: [Self; 19] = [

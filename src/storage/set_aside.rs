@@ -1,5 +1,5 @@
-//! The folders to which `--rejoin` and a self-repair move a node's files. Only those of a self-repair
-//! are ever deleted, and a marker inside tells them apart.
+//! The folders to which `--rejoin` and a self-repair move a node's files. Only the unusable files of a
+//! self-repair are ever deleted, and a marker inside tells them apart.
 
 use std::fs;
 use std::io;
@@ -17,17 +17,28 @@ pub(crate) fn staging_folder(dir: &Path) -> PathBuf {
 
 /// Makes the next start set the files aside. The cluster must have removed this directory.
 pub(crate) fn order(dir: &Path) -> io::Result<()> {
+    stage(dir, Marker::REPLACED)
+}
+
+/// Like [`order`], but the files are never deleted. A leader on old copies can have other entries with
+/// the same terms and indexes, so its order does not prove that the cluster has their writes.
+pub(crate) fn order_intact(dir: &Path) -> io::Result<()> {
+    stage(dir, Marker::INTACT)
+}
+
+fn stage(dir: &Path, marker: Marker) -> io::Result<()> {
     let staging = staging_folder(dir);
     holdfast_wal::create_directory(&staging)?;
-    Marker::REPLACED.set(&staging)
+    marker.set(&staging)
 }
 
 /// Whether a start has yet to carry out an [`order`], or to finish that.
 pub(crate) fn is_ordered(dir: &Path) -> bool {
-    Marker::REPLACED.is_set(&staging_folder(dir))
+    let staging = staging_folder(dir);
+    Marker::REPLACED.is_set(&staging) || Marker::INTACT.is_set(&staging)
 }
 
-/// Deletes what self-repairs in this cluster have set aside. Returns the number of folders.
+/// Deletes what each [`order`] in this cluster has set aside. Returns the number of folders.
 ///
 /// Those of a former cluster may be newer than the backup or the survivor that this one began with.
 pub(crate) fn delete_replaced(dir: &Path, cluster_id: Option<[u8; 16]>) -> io::Result<usize> {

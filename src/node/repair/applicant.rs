@@ -83,7 +83,7 @@ pub(crate) async fn run(shared: Shared, mut applicant: Applicant) {
         let verdict = applicant.ask(Condition::Running).await;
         answers.log(&verdict);
         if verdict == Verdict::SetAside {
-            return restart_after(&shared, set_aside::order).await;
+            return restart_after(&shared, set_aside::order_intact).await;
         }
         let is_empty = cluster_id().is_none();
         if verdict > Verdict::Member && is_empty && !std::mem::replace(&mut has_marker, true) {

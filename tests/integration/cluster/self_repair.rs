@@ -52,6 +52,8 @@ fn repair(host: &mut Host, flags: &[&str], value: &str) {
     let old = log_id(host);
     host.spawn(flags);
     await_repair(host, old.as_deref(), value);
+    let has_old_files = || !files_with(&host.path("data"), "set-aside-").is_empty();
+    eventually("the old files are gone", || !has_old_files());
 }
 
 fn await_repair(host: &Host, old: Option<&str>, value: &str) {
@@ -69,8 +71,6 @@ fn await_repair(host: &Host, old: Option<&str>, value: &str) {
         !is_refused
     });
     await_field(host, "self_repair_running:");
-    let has_old_files = || !files_with(&host.path("data"), "set-aside-").is_empty();
-    eventually("the old files are gone", || !has_old_files());
 }
 
 /// Stops the node, and damages the write of `balance` in its log. Returns that file.
@@ -130,6 +130,9 @@ fn an_empty_node_returns_at_a_new_address_and_its_old_disk_meets_the_rate_limit(
     assert!(!lost.log().contains("update this node's `cluster` option"));
     await_field(&lost, "raft_voters:1,2,3");
     await_field(&two, "self_repair_halted:");
+    lost.await_log("they are intact, and are kept");
+    let kept = files_with(&lost.path("data"), "set-aside-").swap_remove(0);
+    assert!(kept.join("intact").exists() && !kept.join("replaced").exists());
 }
 
 #[test]

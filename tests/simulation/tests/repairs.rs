@@ -52,7 +52,7 @@ fn a_dying_disk_ends_in_an_alarm() {
 
 #[test]
 fn a_majority_on_old_copies_leaves_the_last_good_one_alone() {
-    for seed in [0, 3, 4] {
+    for seed in [0, 3, 4, 5] {
         let found = violations(Mishap::OldCopiesElect, seed, None);
         assert_eq!(found, Vec::<String>::new(), "seed {seed}");
     }

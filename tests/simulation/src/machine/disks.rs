@@ -114,4 +114,10 @@ impl Machine {
         let folders = folders.filter(|it| is_set_aside(&it.file_name().to_string_lossy()));
         folders.map(|it| it.path()).collect()
     }
+
+    /// How many of those folders have intact files, which a repair does not delete.
+    pub(crate) fn kept_folders_count(&self) -> usize {
+        let folders = self.set_aside_folders().into_iter();
+        folders.filter(|it| it.join("intact").exists()).count()
+    }
 }

@@ -193,7 +193,10 @@ impl World {
 
     fn await_whole(&mut self) {
         self.await_checked("complete repair", |world| {
-            let is_tidy = |id: &u64| world.machines[id].set_aside_folders().is_empty();
+            let is_tidy = |id: &u64| {
+                let machine = &world.machines[id];
+                machine.set_aside_folders().len() == machine.kept_folders_count()
+            };
             world.is_whole() && world.repairs.wanted.iter().all(is_tidy)
         });
     }
@@ -252,7 +255,8 @@ impl World {
         let restarting = self.machines.values().filter(|it| it.wants_restart());
         for node in restarting.map(|it| it.id).collect::<Vec<u64>>() {
             let machine = &self.machines[&node];
-            if machine.will_set_aside() && self.observer.dir_id_of(node) == Some(machine.dir_id()) {
+            let is_member = self.observer.dir_id_of(node) == Some(machine.dir_id());
+            if machine.will_set_aside() && is_member && !self.observer.is_blind {
                 let what = format!("node {node} sets its files aside while it is a member");
                 self.observer.oracle.violated(what);
             }

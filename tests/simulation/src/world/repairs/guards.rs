@@ -132,7 +132,8 @@ impl World {
     }
 
     /// With an odd seed the cluster has had an election since the copies, so two leaders get one term.
-    /// With some even ones the survivor has been replaced since, so the copies do not know its directory.
+    /// With some seeds the survivor has been replaced since, so the copies do not know its directory.
+    /// With both, the new leader's log also passes the survivor's, so terms and indexes agree.
     pub(super) fn old_copies_elect(&mut self, leader: u64) {
         let survivor = (leader + self.run.seed / 2) % FOUNDERS_COUNT + 1;
         let others: Vec<u64> = (1..=FOUNDERS_COUNT).filter(|it| *it != survivor).collect();
@@ -143,7 +144,7 @@ impl World {
         if self.run.seed % 2 == 1 {
             self.restart_leader();
         }
-        let is_replaced = self.run.seed % 6 == 4;
+        let is_replaced = self.run.seed % 6 >= 4;
         if is_replaced {
             self.restart_on(survivor, Disk::empty());
             self.await_whole();
@@ -167,14 +168,22 @@ impl World {
         self.await_leader_from(before.term);
         self.pass(self.run.seed % 3 * 3000);
         if is_replaced {
-            // It asks for a repair, and must not set its files aside.
+            // It asks for a repair. If it gets one, it must keep its files.
+            while self.run.seed % 2 == 1
+                && self.is_well()
+                && self.machines[&others[0]].synced().end <= before.end
+            {
+                self.order(0, "SET filler x");
+            }
             self.restart(survivor);
             self.watch(2 * WATCH_MS, |_| None);
         } else {
             self.expect_ending(survivor, "replication failed");
             self.expect_ending(survivor, "may have the only copy");
         }
-        if self.machines[&survivor].synced().end != before.end {
+        let machine = &self.machines[&survivor];
+        let is_set_aside = self.run.seed % 6 == 5 && machine.kept_folders_count() == 1;
+        if machine.synced().end != before.end && !is_set_aside {
             let what = "the only copy of committed entries has changed";
             self.observer.oracle.violated(what.to_owned());
         }
