@@ -18,7 +18,7 @@ use super::ServerError;
 use crate::storage::data_files;
 use crate::storage::identity::{self, Identity, IdentityError, SET_ASIDE_PREFIX, failed};
 use crate::storage::marker::Marker;
-use crate::storage::set_aside::{is_ordered, staging_folder};
+use crate::storage::set_aside::{is_kept, is_ordered, staging_folder};
 
 /// Sets the node's files aside, unless the previous start did so.
 ///
@@ -71,11 +71,11 @@ pub(super) fn continue_repair(config: &mut Config) -> Result<(), ServerError> {
     let marked = Marker::REPLACEMENT.set(dir);
     marked.map_err(ServerError::Directory)?;
     let aside = set_aside(dir, &files_to_move(config)?)?;
-    if Marker::INTACT.is_set(&aside) {
+    if is_kept(&aside) {
         error!(
             aside = %aside.display(),
-            "ALARM: this node's files were set aside because the cluster does not know this directory; they are \
-             intact, and are kept; if other nodes were started on old copies, these files may have the only copy of \
+            "ALARM: this node's files were set aside because they do not match its cluster; they are \
+             intact, and are kept; if nodes were started on old copies, these files may have the only copy of \
              acknowledged writes (\"Old copies\" in docs/runbooks/dead-node.md); otherwise delete that folder"
         );
     } else {

@@ -16,7 +16,15 @@ pub(crate) fn staging_folder(dir: &Path) -> PathBuf {
 }
 
 /// Makes the next start set the files aside. The cluster must have removed this directory.
+///
+/// An outdated directory is kept, because the leader may know only an old copy of it that has gone
+/// another way. It takes the place of the one before it, or a disk that loses writes would fill up.
 pub(crate) fn order(dir: &Path) -> io::Result<()> {
+    if Marker::OUTDATED.is_set(dir) {
+        for folder in replaced_folders(dir)? {
+            Marker::OUTDATED.remove(&folder)?;
+        }
+    }
     stage(dir, Marker::REPLACED)
 }
 
@@ -43,24 +51,37 @@ pub(crate) fn is_ordered(dir: &Path) -> bool {
 /// Those of a former cluster may be newer than the backup or the survivor that this one began with.
 pub(crate) fn delete_replaced(dir: &Path, cluster_id: Option<[u8; 16]>) -> io::Result<usize> {
     let mut count = 0;
-    for entry in dir.read_dir()? {
-        let entry = entry?;
-        let (name, folder) = (entry.file_name(), entry.path());
-        let is_set_aside = name.to_string_lossy().starts_with(SET_ASIDE_PREFIX)
-            && entry.file_type()?.is_dir()
-            && folder != staging_folder(dir);
+    for folder in replaced_folders(dir)? {
         // An interrupted deletion may have taken the identity.
         let is_own = |found: Option<Identity>| found.is_none_or(|it| it.cluster_id == cluster_id);
-        if is_set_aside
-            && Marker::REPLACED.is_set(&folder)
-            && Identity::load(&folder, None).is_ok_and(is_own)
-        {
+        if !is_kept(&folder) && Identity::load(&folder, None).is_ok_and(is_own) {
             delete(&folder)?;
             sync_directory(dir)?;
             count += 1;
         }
     }
     Ok(count)
+}
+
+/// Whether a folder has readable files, which stay after the repair.
+pub(crate) fn is_kept(folder: &Path) -> bool {
+    Marker::INTACT.is_set(folder) || Marker::OUTDATED.is_set(folder)
+}
+
+fn replaced_folders(dir: &Path) -> io::Result<Vec<PathBuf>> {
+    let mut folders = Vec::new();
+    for entry in dir.read_dir()? {
+        let entry = entry?;
+        let (name, folder) = (entry.file_name(), entry.path());
+        if name.to_string_lossy().starts_with(SET_ASIDE_PREFIX)
+            && entry.file_type()?.is_dir()
+            && folder != staging_folder(dir)
+            && Marker::REPLACED.is_set(&folder)
+        {
+            folders.push(folder);
+        }
+    }
+    Ok(folders)
 }
 
 /// The marker goes last, so that a later attempt finishes an interrupted one.

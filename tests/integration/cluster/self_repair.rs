@@ -243,10 +243,20 @@ fn after_a_forced_start_a_learner_stays_one_and_a_removed_node_stays_out() {
     repair(&mut learner, &[], "one-hundred");
     await_field(&survivor, &voters);
 
-    // A learner deletes its old files too.
+    // A learner deletes old files too: all but those of its latest outdated directory.
     learner.kill();
-    learner.put("data/outdated", "");
-    repair(&mut learner, &[], "one-hundred");
+    let (old, earlier) = (log_id(&learner), learner.path("data/set-aside-1"));
+    fs::create_dir(&earlier).expect("created");
+    for marker in ["set-aside-1/replaced", "set-aside-1/outdated", "outdated"] {
+        learner.put(&format!("data/{marker}"), "");
+    }
+    learner.spawn(&[]);
+    await_repair(&learner, old.as_deref(), "one-hundred");
+    learner.await_log("has deleted the files that it had set aside");
+    assert!(!earlier.exists());
+    let kept = files_with(&learner.path("data"), "set-aside-");
+    assert_eq!(kept.len(), 1);
+    assert!(kept[0].join("wal").exists());
     await_field(&survivor, &voters);
 }
 

@@ -118,6 +118,7 @@ impl Machine {
     /// How many of those folders have intact files, which a repair does not delete.
     pub(crate) fn kept_folders_count(&self) -> usize {
         let folders = self.set_aside_folders().into_iter();
-        folders.filter(|it| it.join("intact").exists()).count()
+        let is_kept = |it: &PathBuf| it.join("intact").exists() || it.join("outdated").exists();
+        folders.filter(is_kept).count()
     }
 }

@@ -102,6 +102,10 @@ impl World {
         self.await_checked("outdated node", |it| it.machines[&node].is_waiting());
         self.await_checked("new directory", |it| it.machines[&node].dir_id() != dir_id);
         self.await_whole();
+        if self.machines[&node].kept_folders_count() != 1 {
+            let what = "the files of an outdated directory are deleted";
+            self.observer.oracle.violated(what.to_owned());
+        }
         self.restart_leader();
         self.restart_on(node, Disk::empty());
         self.await_whole();
