@@ -21,7 +21,7 @@ use crate::node::sharding::{self, background};
 use crate::node::users;
 
 pub(super) const EACH: Command<ServerHandler> = command("each", each)
-    .arity(AtLeast(4))
+    .arity(AtLeast(3))
     .flags(ASKS_OTHERS)
     .databases(Databases::None)
     .doc(
@@ -30,7 +30,7 @@ pub(super) const EACH: Command<ServerHandler> = command("each", each)
         "Runs an ACL, FUNCTION, SCRIPT, CONFIG or CHANGES command on the leader of every shard.",
         &[
             Argument::string("command"),
-            Argument::string("argument").multiple(),
+            Argument::string("argument").optional().multiple(),
         ],
     );
 

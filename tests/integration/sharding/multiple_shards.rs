@@ -314,7 +314,10 @@ fn publish_and_shard_each_reach_all_shards() {
     expect(&mut two.client(), &[(&load, "one")]);
     let failure = client.ask(&format!("SHARD EACH {load}"));
     assert!(failure.starts_with("ERR failed on 1 of 2 shards: shard 2: "));
-    assert!(client.ask("SHARD EACH FLUSHALL SYNC").contains("runs only"));
+    for other in ["FLUSHALL SYNC", "FLUSHALL", "ACL"] {
+        let refusal = client.ask(&format!("SHARD EACH {other}"));
+        assert!(refusal.contains("runs only"), "{refusal}");
+    }
     expect(&mut client, &[("FCALL one 0", "1"), ("AUTH ann any", "OK")]);
     assert!(client.ask(each).starts_with("NOPERM "));
 }
