@@ -71,6 +71,17 @@ def test_groups_keep_what_they_need(archive, client):
     assert "warning" not in archive.run("--trim-unread")
 
 
+def test_a_flushed_change_stream_gets_only_advice_that_works(archive, client):
+    wait_for(lambda: archive.node.call("CHANGES", "CREATE", "journal", "PREFIX", "account:"), "the rule")
+    client.set("account:1", 30)
+    wait_for(lambda: "archived 1 entries" in archive.run("--older-than", "0s"), "the first file")
+    client.flushall()
+    read = archive.scene.run("journal", "read", archive.path, "journal", "--live", archive.url, status=4)
+    for said in archive.run("--older-than", "0s", status=4), read:
+        assert "--before-flush --output FILE" in said and "--skip-flush" not in said, said
+    archive.run("--older-than", "0s", "--accept-gap")
+
+
 def test_an_awaited_group_keeps_its_changes(archive, client):
     wait_for(lambda: archive.node.call("CHANGES", "CREATE", "journal", "PREFIX", "account:"), "the rule")
     client.xgroup_create("journal", "mirror", 0)

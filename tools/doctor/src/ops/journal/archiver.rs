@@ -363,13 +363,13 @@ impl<'a, 'e> Archiver<'a, 'e> {
         }
     }
 
-    fn mismatch(&self, number: u64) -> JournalError {
+    fn mismatch(&mut self, number: u64) -> JournalError {
         let advice = match number {
             1 => format!(
                 "The stream has no mark (the consumer group that records the archive position). {}. \
                  After a restore from before the first run, use --rewind. \
                  After XGROUP DESTROY, create the mark again as the manual's page on journal archives shows",
-                gone::remedy(self.key)
+                gone::remedy(self.client, self.key)
             ),
             _ => "After a restore to an earlier moment, or if entries of that file were deleted from the stream, use --rewind".to_owned(),
         };

@@ -7,7 +7,9 @@ use super::archive::Options;
 use super::client::Client;
 use super::cursor::Cursor;
 use super::error::JournalError;
+use super::lagging;
 use super::listing::Listed;
+use super::reply::Nested;
 use super::state::State;
 use crate::base::report::printable;
 use crate::base::stdio::note;
@@ -18,13 +20,33 @@ use crate::inputs::journal::seen::Seen;
 /// The bytes that have a meaning in a pattern.
 const WILDCARDS: &[u8] = br"*?[\";
 
-/// What to do about a stream that was deleted.
-pub(super) fn remedy(key: &[u8]) -> String {
+const CHANGE_STREAM_REMEDY: &str = "A change stream cannot be brought back after a flush: save its entries with \
+     `holdfast-doctor restore DIRECTORY --before-flush --output FILE`, and use --accept-gap";
+
+/// What to do about a stream that was deleted, and exists again.
+pub(super) fn remedy(client: &mut Client<'_>, key: &[u8]) -> String {
+    let Ok(rules) = client.ask(key, &[&[b"CHANGES", b"LIST"]], usize::MAX) else {
+        return remedy_of_any(key);
+    };
+    match lagging::rule_of(Nested(&rules), client.database, key) {
+        Some(_) => CHANGE_STREAM_REMEDY.to_owned(),
+        None => format!("After DEL or a flush, {}", repair(key)),
+    }
+}
+
+/// For a stream that may have been a change stream.
+fn remedy_of_any(key: &[u8]) -> String {
     format!(
-        "After DEL or a flush, bring it back with `holdfast-doctor restore DIRECTORY --skip-flush --pattern '{}' --into URL` \
+        "{CHANGE_STREAM_REMEDY}. For any other stream, or after DEL, {}",
+        repair(key)
+    )
+}
+
+fn repair(key: &[u8]) -> String {
+    format!(
+        "bring it back with `holdfast-doctor restore DIRECTORY --skip-flush --pattern '{}' --into URL` \
          while the node's history has it. Repair first, because --accept-gap and --rewind can make that impossible. \
-         To give the unarchived entries up, use --accept-gap. \
-         A change stream cannot be brought back: save its entries with `restore DIRECTORY --before-flush --output FILE`, and use --accept-gap",
+         To give the unarchived entries up, use --accept-gap",
         printable(key)
     )
 }
@@ -33,7 +55,7 @@ pub(super) fn text(key: &[u8]) -> String {
     format!(
         "{}: the stream is gone, with any entries that were not archived. {}",
         printable(key),
-        remedy(key)
+        remedy_of_any(key)
     )
 }
 
@@ -105,7 +127,7 @@ pub(super) fn verify_seen(
         true => Err(JournalError::Refused(format!(
             "the stream that an earlier run has seen is gone, and none of its entries was archived. {}. \
              After a restore from before that run, use --rewind",
-            remedy(key)
+            remedy(client, key)
         ))),
     }
 }

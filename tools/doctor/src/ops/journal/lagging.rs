@@ -78,11 +78,16 @@ fn awaited_groups(
     }
 }
 
-fn awaited(rules: Nested<'_>, database: u64, key: &[u8]) -> Option<Vec<String>> {
-    let rule = rules.items()?.find(|rule| {
+/// The rule that fills a key, from the reply to CHANGES LIST.
+pub(super) fn rule_of<'r>(rules: Nested<'r>, database: u64, key: &[u8]) -> Option<Nested<'r>> {
+    rules.items()?.find(|rule| {
         rule.field("key").and_then(Nested::bytes) == Some(key)
             && rule.field("db").and_then(Nested::count) == Some(database)
-    })?;
+    })
+}
+
+fn awaited(rules: Nested<'_>, database: u64, key: &[u8]) -> Option<Vec<String>> {
+    let rule = rule_of(rules, database, key)?;
     let groups = rule.field("awaited-groups")?.items()?;
     groups.map(|it| it.bytes().map(printable)).collect()
 }

@@ -194,12 +194,15 @@ impl Reader<'_> {
         if let Some(first) = page.entries.first() {
             first.write_line(self.range.key, &mut line);
         }
-        match page.state.mark.number > 0 || (!line.is_empty() && self.chain.load(1)?.lines().starts_with(&line)) {
+        match page.state.mark.number > 0
+            || (!line.is_empty() && self.chain.load(1)?.lines().starts_with(&line))
+        {
             true => Ok(()),
-            false => Err(JournalError::Refused(
-                "the stream has lost its mark (the consumer group that records the archive position), as after DEL or \
-                 a flush; first try `restore --skip-flush`, and only then `journal archive --accept-gap`. Without --live, the files can be read".to_owned(),
-            )),
+            false => Err(JournalError::Refused(format!(
+                "the stream has lost its mark (the consumer group that records the archive position). \
+                 {} in a run of `journal archive`. Without --live, the files can be read",
+                gone::remedy(client, self.range.key)
+            ))),
         }
     }
 
