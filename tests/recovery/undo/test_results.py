@@ -4,6 +4,7 @@ import functools
 import json
 import re
 
+import pytest
 from recovery import doctor
 from servers.interceptor import intercepting
 
@@ -92,13 +93,68 @@ def test_other_shards_are_named_and_left_alone(scene, start_deployment):
     one.call("SET", "mine", 1)
     two.call("SET", "theirs", 1)
     scene.directory, scene.url = two.directory, f"redis://{two.address}"
-    assert "keys of all shards" in scene.restore(alone, "--exact", status=4).stdout
+    assert "had not joined" in scene.restore(alone, "--exact", status=4).stdout
     scene.directory = one.directory
     one.call("FLUSHALL")
     assert "the keys of shard 2 are not restored" in scene.restore("now", "--before-flush").stdout
     assert reasons(scene.predicted("--to-time", moment, "--exact")) == {"mine": "deleted"}
     assert two.call("KEYS", "*") == ["theirs"]
     assert "the keys of shard 2 are not restored" in scene.restore(moment, "--pattern", "theirs").stdout
+
+
+@pytest.mark.parametrize("first_command", ["PING", "SHARD INIT"])
+def test_exact_deletes_only_in_slots_that_its_source_owned(scene, start_deployment, first_command):
+    deployment = start_deployment(2, size=1)
+    one, two = deployment.nodes
+    deployment.set_mode("strict")
+    two.call(*first_command.split())
+    two.call("SET", "scratch", 1)
+    one.call("SET", "theirs", 1)
+    alone = mark_time()
+    two.call("DEL", "scratch")
+    deployment.add(deployment.groups[1:], "NOREBALANCE")
+    joined = mark_time()
+    deployment.move_slot("theirs", 2)
+    two.call("SET", "{theirs}new", 1)
+    scene.directory, scene.url = two.directory, f"redis://{one.address}"
+    selections = [(), ("--slots", "0-16383"), ("--pattern", "*theirs*")]
+
+    def check_that_nothing_is_deleted():
+        for selection in selections:
+            said = scene.restore(alone, "--exact", *selection, status=4).stdout
+            assert "had not joined" in said and "nothing was changed" in said and "command again" not in said
+            assert "shard 1 are not restored" in scene.restore(joined, "--exact", *selection).stdout
+        said = scene.restore(alone, "--replace", "--pattern", "*theirs*").stdout
+        assert "had not joined" in said and "--exact deletes" not in said
+        assert deployment.call_by_key("EXISTS", "theirs", "{theirs}new") == 2
+
+    check_that_nothing_is_deleted()
+    deployment.shard("REMOVE", 2)
+    deployment.await_plans()
+    check_that_nothing_is_deleted()
+    scene.directory = one.directory
+    assert reasons(scene.predicted("--to-time", alone, "--exact")) == {"{theirs}new": "deleted"}
+
+
+def test_exact_keeps_the_change_stream_of_a_removed_shard(scene, start_deployment):
+    deployment = start_deployment(2, size=1)
+    one, two = deployment.nodes
+    deployment.set_mode("strict")
+    one.call("CHANGES", "CREATE", "feed", "PREFIX", "theirs")
+    moment = mark_time()
+    deployment.add(deployment.groups[1:], "NOREBALANCE")
+    deployment.move_slot("theirs", 2)
+    two.call("SET", "theirs", 1)
+    [stream] = two.call("KEYS", "feed*")
+    deployment.shard("REMOVE", 2)
+    deployment.await_plans()
+    one.call("XADD", "feed:{app}", "*", "op", "put")
+    one.call("SET", "feed:{text}", 1)
+    scene.directory, scene.url = one.directory, f"redis://{one.address}"
+    report = scene.predicted("--to-time", moment, "--exact")
+    assert reasons(report) == dict.fromkeys(["theirs", "feed:{app}", "feed:{text}"], "deleted")
+    assert any(it.startswith(f"{stream} (db 0) is not deleted") for it in report["warnings"])
+    assert one.call("XLEN", stream) == 1
 
 
 def test_the_advice_for_another_shard_names_the_same_moment(scene, start_deployment):

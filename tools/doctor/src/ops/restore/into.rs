@@ -8,10 +8,13 @@
 //! | `restorer` | decides about each key, and writes it |
 //! | `memory` | keeps a restore from evicting keys |
 //! | `surplus`, `undone` | find the keys that only the server has; the ONCE records of undone requests |
+//! | `join`, `change_streams` | keep `--exact` from deleting keys that the state knows nothing about |
 //! | `source` | warns of a source that is probably the wrong one |
 //! | `others` | brings search indexes back, and names what else is still gone |
 //! | `tally`, `named` | count what became of each key; list those that need attention |
 
+mod change_streams;
+mod join;
 mod memory;
 mod named;
 mod others;
@@ -57,12 +60,14 @@ pub(crate) fn restore(
         let result = keys(state, &mut trial);
         if let Some(why) = trial.finish(result).stopped {
             let mut nothing = Restorer::new(plan, named).finish(Ok(()));
-            nothing.stopped = Some(why);
+            (nothing.stopped, nothing.is_refused) = (Some(why), true);
             return nothing;
         }
     }
     let (mut restorer, untouched_ms) = (Restorer::new(plan, named), now_ms() - 1);
-    let result = surplus::check_can_delete(state, selection, &mut restorer)
+    let checked = surplus::check_can_delete(state, selection, &mut restorer);
+    restorer.tally.is_refused = checked.is_err();
+    let result = checked
         .and_then(|()| keys(state, &mut restorer))
         .and_then(|()| check_result(state, selection, &mut restorer))
         .and_then(|()| verify(state, selection, &mut restorer))

@@ -67,7 +67,7 @@ pub(super) fn warn(state: &Rebuilt<'_>, restorer: &mut Restorer<'_>, untouched_m
 }
 
 /// The server's shards that have slots. `None` if any does not tell, like Redis or release 0.4.0.
-fn groups(nodes: &mut Nodes<'_>) -> Option<Vec<Group>> {
+pub(super) fn groups(nodes: &mut Nodes<'_>) -> Option<Vec<Group>> {
     let primaries = primaries(nodes).ok()?.into_keys();
     primaries
         .map(|node| group_of(&nodes.info(node).ok()?))

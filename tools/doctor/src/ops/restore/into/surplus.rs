@@ -3,20 +3,21 @@
 //! The server's names go to a temporary file, and each part of the state strikes out its own. A
 //! shard's state says nothing about the slots of other shards.
 
-use std::collections::BTreeSet;
-
 use clap::ValueEnum as _;
 use holdfast_formats::parse_i64;
 
+use super::change_streams::ChangeStreams;
+use super::join;
 use super::named::Reason;
 use super::restorer::{OnSurplus, Restorer};
 use crate::base::clock::now_ms;
 use crate::base::error::DoctorError;
 use crate::base::name_list::NameList;
+use crate::base::report::printable;
 use crate::inputs::timeline::wall_clock::WallClock;
 use crate::ops::live::keys;
 use crate::ops::live::layout::Layout;
-use crate::ops::live::nodes::{ENTRY_NODE, NodeId, Nodes};
+use crate::ops::live::nodes::ENTRY_NODE;
 use crate::ops::restore::target::Rebuilt;
 use crate::ops::selection::{Selection, Type};
 
@@ -32,19 +33,24 @@ pub(super) fn check_can_delete(
     if plan.on_surplus != Some(OnSurplus::Delete) {
         return Ok(());
     }
-    let failed = |what| plan.endpoint.failed(what);
+    let endpoint = plan.endpoint;
+    let failed = |what| endpoint.failed(what);
     let layout = Layout::read(nodes).map_err(failed)?;
     nodes
         .list(ENTRY_NODE, 0, &[b"SCAN", b"0"])
         .map_err(failed)?;
-    // Until a group is added as a shard, it is empty and has all slots.
+    if join::is_ahead(state, restorer)? {
+        return Err(failed(join::NOT_JOINED.to_owned()));
+    }
+    // Neither the log nor the server may tell of the join, as with an old backup of a removed shard.
     if layout.primaries.len() > 1
         && selection.slots.is_none()
         && state.other_shards(selection).is_empty()
         && !state.has_any(|key| selection.wants_stored(key))?
     {
         return Err(failed("the restored state has no selected key and lists no other shard, so --exact would delete the keys of \
-         all shards; limit it with --slots".to_owned()));
+         all shards; use the source of a shard that existed at that moment, or if this was the only one, \
+         confirm that with --slots 0-16383".to_owned()));
     }
     Ok(())
 }
@@ -55,6 +61,10 @@ pub(super) fn settle(
     selection: &Selection,
     restorer: &mut Restorer<'_>,
 ) -> Result<(), DoctorError> {
+    if restorer.plan.on_surplus == Some(OnSurplus::Name) && join::is_ahead(state, restorer)? {
+        restorer.tally.warnings.push(join::NOT_JOINED.to_owned());
+        return Ok(());
+    }
     let began_ms = WallClock::of(state.timeline, state.interrupt)?.later_log_ms(now_ms());
     let endpoint = restorer.plan.endpoint;
     let mut names = scan(state, selection, restorer)?;
@@ -73,7 +83,9 @@ fn scan(
     selection: &Selection,
     restorer: &mut Restorer<'_>,
 ) -> Result<NameList, DoctorError> {
-    let Restorer { plan, nodes, .. } = restorer;
+    let Restorer {
+        plan, nodes, tally, ..
+    } = restorer;
     let failed = |what| plan.endpoint.failed(what);
     let (layout, mut names) = (Layout::read(nodes).map_err(failed)?, NameList::new());
     let pattern = selection.pattern.as_deref().unwrap_or("*").as_bytes();
@@ -84,7 +96,7 @@ fn scan(
         let Some(source) = sources.find(is_source) else {
             continue;
         };
-        let streams = change_streams(nodes, node, database);
+        let streams = ChangeStreams::read(nodes, node, database);
         let mut cursor = Some(b"0".to_vec());
         while let Some(at) = cursor {
             plan.interrupt.check()?;
@@ -95,11 +107,19 @@ fn scan(
             );
             let mut words = reply.map_err(failed)?.into_iter();
             cursor = words.next().filter(|next| next != b"0");
-            words
-                .filter(|name| {
-                    selection.wants_name(name) && state.owns(name) && !streams.contains(name)
-                })
-                .try_for_each(|name| names.push(source, &name))?;
+            for name in words.filter(|name| {
+                selection.wants_name(name) && state.owns(name) && !streams.is_filled(name)
+            }) {
+                if !streams.was_filled(nodes, &name) {
+                    names.push(source, &name)?;
+                } else if plan.on_surplus == Some(OnSurplus::Delete) {
+                    tally.warnings.push(format!(
+                        "{} (db {database}) is not deleted, because it is a change stream of an earlier shard; \
+                         read it to its end, and then delete it",
+                        printable(&name)
+                    ));
+                }
+            }
         }
     }
     let now = Layout::read(nodes).map_err(failed)?;
@@ -109,25 +129,6 @@ fn scan(
             "its slots or primaries changed during the scan".to_owned(),
         )),
     }
-}
-
-/// The keys that a node fills itself. If it does not tell, it still refuses to delete them.
-fn change_streams(nodes: &mut Nodes<'_>, node: NodeId, database: u64) -> BTreeSet<Vec<u8>> {
-    let words = nodes
-        .list(node, database, &[b"CHANGES", b"LIST"])
-        .unwrap_or_default();
-    let words: Vec<&[u8]> = words.iter().map(Vec::as_slice).collect();
-    let (mut streams, mut last) = (BTreeSet::new(), None);
-    for fields in words.windows(3) {
-        match fields {
-            [b"key", key, b"ops"] => last = Some(key.to_vec()),
-            [b"db", number, b"maxlen"] if parse_i64(number) == database.try_into().ok() => {
-                streams.extend(last.take());
-            }
-            _ => {}
-        }
-    }
-    streams
 }
 
 fn settle_group(

@@ -70,6 +70,9 @@ pub(crate) struct Tally {
     pub(crate) named: Named,
     /// Why the restore ended early.
     pub(crate) stopped: Option<String>,
+    /// Whether it ended before the first write.
+    #[serde(skip)]
+    pub(crate) is_refused: bool,
     /// How many of the kept keys differ from the restored ones, or may.
     #[serde(skip)]
     pub(crate) differing: u64,
@@ -212,7 +215,10 @@ impl Tally {
         text += &self.named.to_text();
         if let Some(why) = &self.stopped {
             let _ = writeln!(text, "STOPPED before the last key: {why}");
-            text.push_str("to restore the rest, run the command again, with an absolute time in place of one like '10m ago'\n");
+            text.push_str(match self.is_refused {
+                true => "nothing was changed\n",
+                false => "to restore the rest, remove the cause and run the command again, with an absolute time in place of one like '10m ago'\n",
+            });
         }
         text
     }
