@@ -45,8 +45,12 @@ class Refused(Exception):
     """The call has moved no money. After any other error, repeat it to find out."""
 
 
-class UnknownPayer(Exception):
-    """The payer's account does not exist. A flush may have removed it, along with the record of an earlier attempt."""
+class UnknownAccount(Exception):
+    """The payer or the payee does not exist. This is not final, because a flush or a rewind may have removed it."""
+
+
+class NotReplayed(Exception):
+    """A transfer that a rewind has lost cannot be booked yet. Repeat the calls that came before it, and then this one."""
 
 
 class Undelivered(Exception):
@@ -134,9 +138,9 @@ KEYS = ("accounts", "journal", "ids", "holds", "outbox")
 PRELUDE = """
 local accounts, journal, ids, holds, outbox = unpack(KEYS)
 local function refuse(reason) error({err = 'REFUSED ' .. reason}) end
-local function require_payer(name)
+local function require_account(name)
   if redis.call('HEXISTS', accounts, name) == 0 or redis.call('EXISTS', 'account:' .. name) == 0 then
-    error({err = 'NOPAYER ' .. name .. ' was never opened, or its keys are gone'})
+    error({err = 'NOACCOUNT ' .. name .. ' was never opened, or its keys are gone'})
   end
 end
 local function open(name, currency, kind)
@@ -179,7 +183,7 @@ end
 for _, entry in ipairs(cjson.decode(ARGV[1])) do
   local it, recorded = entry.fields, redis.call('HGET', ids, entry.id)
   if not recorded then
-    if it.step ~= 'receive' then require_payer(it.payer) end
+    if it.step ~= 'receive' then require_account(it.payer) end
     add(it.debit, '-' .. it.amount, it.currency)
     add(it.credit, it.amount, it.currency)
     redis.call('HSET', ids, entry.id, entry.digest)
@@ -197,7 +201,7 @@ end
 RECORD_REFUSAL = """
 local payer, id, reason = unpack(ARGV)
 if redis.call('HEXISTS', ids, id) == 0 then
-  require_payer(payer)
+  require_account(payer)
   redis.call('HSET', ids, id, 'refused: ' .. reason)
 end
 """
@@ -205,7 +209,7 @@ end
 FIND_HOLD = """
 local payer, id, digest = unpack(ARGV)
 if redis.call('HGET', ids, id) ~= digest then
-  require_payer(payer)
+  require_account(payer)
   refuse('there is no such hold')
 end
 """
@@ -315,12 +319,25 @@ class Ledger:
         it = entry.transfer
         try:
             # Checked before the money leaves, because the payee may be on another shard.
-            self.run("kind_of(unpack(ARGV))", bank_of(it.payee), it.payee, it.currency)
+            self.run("require_account(ARGV[1]) kind_of(unpack(ARGV))", bank_of(it.payee), it.payee, it.currency)
+            self._post(entry)
+        except UnknownAccount:
+            if not self._is_decided(entry):
+                raise
             self._post(entry)
         except Refused as refusal:
+            if self._was_accepted(it) and not self._is_decided(entry):
+                raise NotReplayed(f"{it}: {refusal}") from None
             # Make the refusal final, or a delayed attempt could still pay. If one has just paid, this call succeeds.
             self.run(RECORD_REFUSAL, entry.bank, it.payer, entry.id, str(refusal))
             self._post(entry)
+
+    def _is_decided(self, entry: Entry) -> bool:
+        return self.field(f"{entry.bank}ids", entry.id) is not None
+
+    def _was_accepted(self, transfer: Transfer) -> bool:
+        """The payee's bank remembers it, even if the payer's has been rewound."""
+        return self._is_decided(Entry("receive", transfer))
 
     def _end(self, hold: Transfer, *entries: Entry) -> None:
         held = Entry("hold", hold)
@@ -349,7 +366,7 @@ class Ledger:
             return self.client.eval(PRELUDE + script, len(KEYS), *(bank + key for key in KEYS), *arguments)
         except redis.ResponseError as error:
             code, _, reason = str(error).partition(" ")
-            if kind := {"REFUSED": Refused, "NOPAYER": UnknownPayer}.get(code):
+            if kind := {"REFUSED": Refused, "NOACCOUNT": UnknownAccount}.get(code):
                 raise kind(reason.partition(" script: ")[0]) from None
             raise
 
@@ -360,6 +377,13 @@ class Ledger:
     @retried
     def scan(self, key: str) -> dict[str, str]:
         return {text(name): text(value) for name, value in self.client.hscan_iter(key, count=1000)}
+
+
+class Replay(Ledger):
+    """Repeats the calls that had succeeded before a rewind. It records no refusal, so a wrong order does no harm."""
+
+    def _was_accepted(self, transfer: Transfer) -> bool:
+        return True
 
 
 def text(reply: bytes | str) -> str:

@@ -37,7 +37,6 @@ def test_refusals_are_final(books):
     fails(refused, "another currency", ledger.open, f"{west}usd", "EUR")
     reasons = {
         books.transfer(1, f"{east}ann", f"{east}bob", "100.000000000000000001"): f"{east}ann lacks the funds",
-        books.transfer(2, f"{east}ann", f"{west}eve", "1"): f"{west}eve is no account in EUR",
         books.transfer(3, f"{east}ann", f"{west}usd", "1"): f"{west}usd is no account in EUR",
         books.transfer(4, f"{west}usd", f"{west}bob", "1"): f"{west}usd is no account in EUR",
         books.transfer("deposit", f"{east}ann", f"{west}bob", "1"): "has been used differently",
@@ -45,12 +44,57 @@ def test_refusals_are_final(books):
     for transfer, reason in reasons.items():
         fails(refused, reason, ledger.pay, transfer)
     ledger.pay(books.transfer(5, f"{east}cash", f"{east}ann", "1"))
-    ledger.open(f"{west}eve", "EUR")
     for transfer, reason in reasons.items():
         fails(refused, reason, ledger.pay, transfer)
     # A retry may write the amount differently.
     ledger.pay(books.transfer(5, f"{east}cash", f"{east}ann", "1.00"))
     assert books.balances(east, west) == [101, 0, 100, 0]
+    books.expect([east, west])
+
+
+def save(books, bank):
+    names = [bank + key for key in books.program.KEYS] + [f"account:{name}" for name in books.ledger.scan(f"{bank}accounts")]
+    return {name: books.program.retried(books.client.dump)(name) for name in names if books.call("EXISTS", name)}
+
+
+def put_back(books, saved):
+    for name, payload in saved.items():
+        books.program.retried(books.client.restore)(name, 0, payload, replace=True)
+
+
+def test_a_flushed_payee_causes_no_refusal(books):
+    east, west, ledger = books.bank(1), books.bank(2), books.ledger
+    calls = [(call, books.transfer(number, f"{east}ann", f"{west}bob", "10")) for number, call in enumerate([ledger.pay, ledger.hold])]
+    saved = save(books, west)
+    books.call("DEL", *saved)
+    for call, transfer in calls:
+        fails(books.program.UnknownAccount, f"{west}bob was never opened", call, transfer)
+    put_back(books, saved)
+    for call, transfer in calls:
+        call(transfer)
+    assert books.balances(east, west) == [80, 0, 100, 10]
+    books.expect([east, west])
+
+
+def test_a_replay_in_the_wrong_order_can_be_repeated(books):
+    east, west, ledger, program = books.bank(1), books.bank(2), books.ledger, books.program
+    saved, replay = save(books, east), program.Replay(books.client)
+    ledger.open(f"{east}new", "EUR")
+    steps = [("cash", f"{east}new", "50"), ("new", f"{east}bob", "50"), ("bob", f"{east}ann", "50"), ("ann", f"{west}bob", "120")]
+    transfers = [books.transfer(number, east + payer, *rest) for number, (payer, *rest) in enumerate(steps)]
+    for transfer in transfers:
+        ledger.pay(transfer)
+    books.call("DEL", *save(books, east))
+    put_back(books, saved)
+    for transfer in transfers[:2]:
+        fails(program.UnknownAccount, f"{east}new", ledger.pay, transfer)
+    fails(program.NotReplayed, "lacks the funds", replay.pay, transfers[2])
+    # The payee's bank shows that this one was paid.
+    fails(program.NotReplayed, "lacks the funds", ledger.pay, transfers[3])
+    replay.open(f"{east}new", "EUR")
+    for transfer in transfers * 2:
+        replay.pay(transfer)
+    assert books.balances(east, west) == [30, 0, 100, 120]
     books.expect([east, west])
 
 
@@ -60,18 +104,15 @@ def test_a_flushed_bank_refuses_nothing_and_records_nothing(books):
     calls = [(ledger.pay, local), (ledger.pay, remote), (ledger.hold, hold), (ledger.capture, hold)]
     for call, transfer in calls:
         call(transfer)
-    names = [east + key for key in books.program.KEYS] + [f"account:{name}" for name in ledger.scan(f"{east}accounts")]
-    names = [name for name in names if books.call("EXISTS", name)]
-    saved = {name: books.program.retried(books.client.dump)(name) for name in names}
-    books.call("DEL", *names)
+    saved = save(books, east)
+    books.call("DEL", *saved)
     for _ in "an empty bank", "one that has opened another account":
         for call, transfer in [*calls, (ledger.void, hold), (ledger.pay, replace(local, id="new"))]:
-            fails(books.program.UnknownPayer, f"{east}ann was never opened, or its keys are gone", call, transfer)
-        assert {name for name in names if books.call("EXISTS", name)} <= {f"{east}accounts"}
+            fails(books.program.UnknownAccount, "was never opened, or its keys are gone", call, transfer)
+        assert {name for name in saved if books.call("EXISTS", name)} <= {f"{east}accounts"}
         ledger.open(f"{east}eve", "EUR")
     books.call("DEL", f"account:{east}eve")
-    for name, payload in saved.items():
-        books.program.retried(books.client.restore)(name, 0, payload, replace=True)
+    put_back(books, saved)
     for call, transfer in calls:
         call(transfer)
     assert books.balances(east, west) == [70, 20, 100, 10]
@@ -193,9 +234,9 @@ def test_a_hand_made_account_is_no_account(books):
     books.call("HSET", f"account:{zed}", "currency", "EUR", "kind", "customer", "balance", "1000")
     fails(refused, unopened, ledger.open, zed, "EUR")
     fails(KeyError, zed, ledger.balance, zed)
-    fails(books.program.UnknownPayer, zed, ledger.pay, books.transfer(1, zed, f"{east}bob", "1"))
+    fails(books.program.UnknownAccount, zed, ledger.pay, books.transfer(1, zed, f"{east}bob", "1"))
     for payer in f"{east}ann", f"{west}ann":
-        fails(refused, f"{zed} is no account in EUR", ledger.pay, books.transfer(2, payer, zed, "1"))
+        fails(books.program.UnknownAccount, zed, ledger.pay, books.transfer(2, payer, zed, "1"))
     books.expect([east, west], f"{east}: {unopened}", f"{east}: {zed} has 1000, but its entries add up to 0")
     books.call("DEL", f"account:{zed}")
     books.expect([east, west])
