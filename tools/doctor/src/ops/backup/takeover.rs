@@ -112,16 +112,21 @@ pub(crate) fn take_over(
         created => drop(created?),
     }
     tell_node(&top, &own_id, options)?;
-    if let Some(end) = lacked_until_ms.map(utc_text) {
-        note(&format!(
-            "WARNING: this node lacks the end of the earlier backup, which has writes until {end}. \
-             To get them, run `holdfast-doctor restore {earlier} --output FILE`; to go back to that state, \
-             restore the cluster with that time (docs/runbooks/lost-cluster.md)"
-        ));
+    if let Some(end_ms) = lacked_until_ms {
+        warn_of_lacked_writes(&earlier, end_ms);
     }
     Ok(format!(
         "{shown} now belongs to this database; the earlier backup stays at {earlier} until it expires\n"
     ))
+}
+
+fn warn_of_lacked_writes(earlier: &str, end_ms: i64) {
+    note(&format!(
+        "WARNING: this node lacks the end of the earlier backup, which has writes until {}. \
+         To get them, run `holdfast-doctor restore {earlier} --output FILE`; to go back to that state, \
+         restore the cluster with that time (docs/runbooks/lost-cluster.md)",
+        utc_text(end_ms)
+    ));
 }
 
 /// Leaves the ids of the earlier databases with the node, so that it may continue their journal archives.
