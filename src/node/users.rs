@@ -50,7 +50,7 @@ fn is_open(core: &Core) -> bool {
     core.clients.users().default_user().is_passwordless()
 }
 
-/// Makes the clients that connected before the imported users arrived authenticate like any other.
+/// Makes the clients that connected before the imported or current users arrived authenticate like any other.
 fn log_out_anonymous(core: &mut Core) {
     let default = Rc::clone(core.clients.users().default_user());
     for session in core.clients.sessions_mut().iter_mut() {

@@ -177,7 +177,9 @@ pub(super) fn build_core(
     core.process.topology_mut().repair_work.must_invite =
         Marker::INVITATION_DUE.is_set(&config.dir);
     let previous = users_file::read(&config.dir).and_then(|text| Reading::decode(&text));
-    core.clients.users_mut().edits = Edits::new(users, previous);
+    let mut edits = Edits::new(users, previous);
+    edits.standing = crate::node::users::edits::standing_at_start(&core);
+    core.clients.users_mut().edits = edits;
     reconfigure::apply(&mut core);
     core
 }

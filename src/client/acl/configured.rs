@@ -167,20 +167,24 @@ impl ConfiguredUsers {
     /// Warns if the definitions leave the default user without a password, which the configuration
     /// probably does not intend. As in Redis, they win over `requirepass`.
     pub(crate) fn warn_if_open(&self, config: &Config, registry: &Registry) {
-        let has_password = !config.passwords.is_empty();
-        match self.named(DEFAULT_USER) {
-            _ if self.lacks_default => warn!(
-                "`aclfile` does not define the default user, so that user needs no password, whatever `requirepass` says"
-            ),
-            Some((_, user))
-                if has_password
-                    && Permissions::parse(registry, &user.rules)
-                        .is_ok_and(|it| it.is_enabled && it.is_nopass) =>
-            {
-                warn!("the default user is defined with `nopass`, so `requirepass` has no effect");
-            }
-            _ => {}
+        if self.lacks_default {
+            warn!(
+                "`aclfile` does not define the default user, so that user needs no password on a single node, in a new cluster and after ACL LOAD, whatever `requirepass` says"
+            );
+        } else if !config.passwords.is_empty() && self.is_open(registry) {
+            warn!("the default user is defined with `nopass`, so `requirepass` has no effect");
         }
+    }
+
+    /// Whether the definitions let clients in without a password.
+    pub(super) fn is_open(&self, registry: &Registry) -> bool {
+        self.named(DEFAULT_USER).is_some_and(|(_, user)| {
+            Permissions::parse(registry, &user.rules).is_ok_and(|it| it.is_enabled && it.is_nopass)
+        })
+    }
+
+    pub(super) const fn lacks_default(&self) -> bool {
+        self.lacks_default
     }
 
     pub(super) const fn source(&self) -> Source {

@@ -35,11 +35,24 @@ const STEP_COUNT_MAX: usize = NOTED_COUNT_MAX / 2;
 pub(crate) struct Edits {
     pub(crate) configured: ConfiguredUsers,
     previous: Option<Reading>,
+    pub(crate) standing: Standing,
     stage: Stage,
     /// Whether the node has had the cluster's current users since its start.
     has_caught_up: bool,
     /// Whether the committed log has the digests of the definitions.
     is_noted: bool,
+}
+
+/// How a node came to its cluster. That decides whether its file may remove the password of all nodes.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum Standing {
+    /// A single node, or one of a cluster that has logged nothing yet. Its file counts as in Redis.
+    Founder,
+    /// It has started with a log. Only a line with `nopass` counts.
+    #[default]
+    Member,
+    /// It has started without one.
+    Newcomer,
 }
 
 #[derive(Debug, Default)]
@@ -72,6 +85,8 @@ enum Verdict {
 const CHANGED_MEANWHILE: &str = "the user was changed after this node's start";
 const APPLIED_BEFORE: &str = "it was read before, and the user has been changed since";
 const DEFAULT_STAYS: &str = "the default user cannot be removed";
+const OPENS_CLUSTER: &str =
+    "neither a missing line nor a new node may leave the cluster's default user without a password";
 
 /// What the leader has to log, in this order.
 #[derive(Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -229,6 +244,9 @@ impl Edits {
         if edit.new.is_none() && *edit.name == *DEFAULT_USER {
             return Verdict::Ignored(DEFAULT_STAYS);
         }
+        if *edit.name == *DEFAULT_USER && self.opens_cluster(registry) {
+            return Verdict::Ignored(OPENS_CLUSTER);
+        }
         let takes_back = || {
             self.continues_history(edit, store)
                 && is_stored_as(registry, edit.old.as_ref(), stored)
@@ -237,6 +255,17 @@ impl Edits {
         match !self.is_known(edit, store) || takes_back() {
             true => Verdict::Due,
             false => Verdict::Ignored(APPLIED_BEFORE),
+        }
+    }
+
+    /// Whether this node's default user needs no password, and must not become that of the others.
+    fn opens_cluster(&self, registry: &Registry) -> bool {
+        match self.standing {
+            Standing::Founder => false,
+            _ if self.configured.lacks_default() => true,
+            Standing::Member => false,
+            // Until then its line applies here, because it may allow less than no line would.
+            Standing::Newcomer => self.has_caught_up && self.configured.is_open(registry),
         }
     }
 

@@ -11,8 +11,8 @@ use holdfast_engine::CommandError;
 use holdfast_engine::users::UserStore;
 use tracing::error;
 
-use super::{record_removal, record_user, refresh_users, sync_users};
-use crate::client::acl::edits::{Edits, UserChanges};
+use super::{is_open, log_out_anonymous, record_removal, record_user, refresh_users, sync_users};
+use crate::client::acl::edits::{Edits, Standing, UserChanges};
 use crate::client::acl::rule::digest_of;
 use crate::client::forwarding::trunk::Message;
 use crate::node::core::Core;
@@ -39,9 +39,37 @@ pub(crate) fn catch_up(core: &mut Core) {
         return;
     }
     sync_users(core);
-    let store = &core.group.keyspace().users;
-    core.clients.users_mut().edits.catch_up(store);
+    let was_open = is_open(core);
+    let standing = match core.group.replication().has_batches() {
+        true => standing_in_existing_cluster(core),
+        false => Standing::Founder,
+    };
+    let edits = &mut core.clients.users_mut().edits;
+    edits.standing = standing;
+    edits.catch_up(&core.group.keyspace().users);
     refresh_users(core, None);
+    if was_open && !is_open(core) {
+        log_out_anonymous(core);
+    }
+}
+
+/// The standing that a node assumes until it has caught up.
+pub(crate) fn standing_at_start(core: &Core) -> Standing {
+    match standing_in_existing_cluster(core) {
+        // It waits for RAFT INIT.
+        Standing::Newcomer if core.config.cluster.len() == 1 => Standing::Founder,
+        standing => standing,
+    }
+}
+
+fn standing_in_existing_cluster(core: &Core) -> Standing {
+    if core.config.cluster.is_empty() {
+        Standing::Founder
+    } else if core.group.replication().started_with_log() {
+        Standing::Member
+    } else {
+        Standing::Newcomer
+    }
 }
 
 /// Submits what the log lacks. Called once the node has caught up, and on each cron tick.

@@ -11,12 +11,15 @@ use crate::client::acl::rule::digest_of;
 /// A configuration that has a line, but none for the users that the tests look at.
 const OTHER: &str = "default:1";
 
-/// The users of a Raft log, and what each node has read last. A user is written as `name:password`.
+/// The users of a Raft log, and what each node has read last. A user is written as `name:password`,
+/// with any further rules after commas.
 struct Cluster {
     registry: Registry,
     source: Source,
     store: UserStore,
     readings: [Option<Reading>; 4],
+    /// That of the nodes which start.
+    standing: Standing,
 }
 
 impl Cluster {
@@ -27,13 +30,16 @@ impl Cluster {
             source,
             store: UserStore::default(),
             readings: Default::default(),
+            standing: Standing::Founder,
         };
         (0..3).for_each(|node| cluster.restart(node, users));
+        cluster.standing = Standing::Member;
         cluster
     }
 
     fn configured(&self, users: &str) -> ConfiguredUsers {
-        let line = |user: &str| format!("user {}\n", user.replace(':', " on ~"));
+        let rules = |user: &str| user.replace(':', " on ~").replace(',', " ");
+        let line = |user: &str| format!("user {}\n", rules(user));
         let text: String = users.split_whitespace().map(line).collect();
         let channels = ChannelDefault::None;
         let parsed = parse_file(Path::new(""), text.as_bytes(), &self.registry, channels);
@@ -55,6 +61,7 @@ impl Cluster {
     /// Starts a node whose own log has the users `own`, and lets it catch up.
     fn start_with_log(&self, node: usize, users: &str, own: &UserStore) -> Edits {
         let mut edits = Edits::new(self.configured(users), self.readings[node].clone());
+        edits.standing = self.standing;
         edits.begin(own);
         edits.catch_up(&self.store);
         edits
@@ -63,7 +70,9 @@ impl Cluster {
     /// Starts a node with an empty directory.
     fn replace_node(&mut self, node: usize, users: &str) {
         self.readings[node] = None;
+        self.standing = Standing::Newcomer;
         let edits = self.start_with_log(node, users, &UserStore::default());
+        self.standing = Standing::Member;
         self.reach_leader(node, edits);
     }
 
@@ -112,6 +121,12 @@ impl Cluster {
                 self.store.set(name.as_bytes(), &rules[name.as_bytes()]);
             }
         }
+    }
+
+    /// Whether the log lets clients in without a password.
+    fn is_open(&self) -> bool {
+        let rules = self.store.rules(DEFAULT_USER);
+        rules.is_some_and(|it| String::from_utf8_lossy(it).contains("nopass"))
     }
 
     #[track_caller]
@@ -382,6 +397,43 @@ fn the_default_user_outlives_its_line() {
     let mut cluster = Cluster::new(Source::Lines, "default:1");
     cluster.restart(0, "app:1");
     assert!(cluster.store.rules(DEFAULT_USER).is_some());
+}
+
+#[test]
+fn a_new_node_never_opens_its_cluster() {
+    // Without a line, the cluster's password is `requirepass`.
+    for before in ["default:1", ""] {
+        for (users, left) in [("", ""), ("app:1", "app:1"), ("default:1,nopass", "")] {
+            let mut cluster = Cluster::new(Source::Lines, before);
+            cluster.source = Source::AclFile;
+            cluster.replace_node(2, users);
+            assert!(!cluster.is_open(), "{before} to {users}");
+            cluster.restart(2, users);
+            assert!(!cluster.is_open(), "{before} to {users}, restarted");
+            cluster.expect(left);
+        }
+    }
+}
+
+#[test]
+fn a_member_opens_its_cluster_only_with_nopass() {
+    for (users, is_open) in [("", false), ("app:1", false), ("default:1,nopass", true)] {
+        let edited = Cluster::new(Source::AclFile, "default:1");
+        for mut cluster in [edited, Cluster::new(Source::Lines, "")] {
+            cluster.source = Source::AclFile;
+            cluster.restart(0, users);
+            assert_eq!(cluster.is_open(), is_open, "{users}");
+        }
+    }
+}
+
+#[test]
+fn a_file_without_the_default_user_opens_a_new_cluster_or_a_single_node() {
+    assert!(Cluster::new(Source::AclFile, "app:1").is_open());
+    let mut single = Cluster::new(Source::AclFile, "default:1");
+    single.standing = Standing::Founder;
+    single.restart(0, "app:1");
+    assert!(single.is_open());
 }
 
 #[test]
