@@ -76,13 +76,21 @@ class SeaweedFS:
             self.process = subprocess.Popen(command, cwd=directory, env=credentials, stdout=log, stderr=log)
 
     def wait_until_ready(self):
-        def put(*key_and_body):
-            wait_for(lambda: self.request("PUT", *key_and_body) is not None, "S3", tolerated=(OSError, AssertionError))
+        def put(key, body):
+            wait_for(lambda: self.request("PUT", key, body) is not None, "S3", tolerated=(OSError, AssertionError))
 
-        put()
+        wait_for(self._create_bucket, "the bucket")
         put("ready", b"yes")
         # It holds later writes back until its master has led for 15 s, which would use up a test's time limits.
         put("volumes", bytes(100_000))
+
+    def _create_bucket(self):
+        """Whether it exists now. A request that failed during the start may have created it."""
+        try:
+            self.request("PUT")
+        except AssertionError as refusal:
+            return "BucketAlready" in str(refusal)
+        return True
 
     def kill(self):
         self.process.kill()

@@ -16,6 +16,8 @@ _LOG_LINES_SHOWN = 12
 
 # What a client hears while a node starts or a leader is elected. A reader would try again.
 _NOT_READY = re.compile(r"Could not connect|Connection refused|Server closed|\b(LOADING|CLUSTERDOWN|UNKNOWN)\b")
+# The journal archiver adds such a line when a run is slow.
+_PROGRESS = re.compile(r"(?m)^so far archived .*\n")
 _ASKS_TO_REPEAT = re.compile(r"# repeat until")
 _STARTS_JOB = re.compile(r" &(\s|$)")
 # `wait` passes on the status of a process that was killed on purpose.
@@ -79,7 +81,7 @@ def _matches(expected: list[str], output: str) -> bool:
     pattern = "".join(
         r"(?:.*\n)*" if line == "..." else ".*".join(map(re.escape, line.split("..."))) + r"\n" for line in expected
     )
-    lines = "".join(f"{line.rstrip()}\n" for line in output.rstrip().splitlines())
+    lines = "".join(f"{line.rstrip()}\n" for line in _PROGRESS.sub("", output).rstrip().splitlines())
     return re.fullmatch(pattern, lines) is not None
 
 
