@@ -1,9 +1,10 @@
 //! Runs CLIENT LIST and CLIENT KILL on this node and on the others. A node that does not answer in
-//! time is left out, so that these commands work while the cluster does not.
+//! time is left out, so that these commands work while the cluster does not. It gets a kill later.
 
 use holdfast_net::mux::Multiplexer;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
+use tracing::{info, warn};
 
 use crate::client::describe::describe;
 use crate::client::forwarding::frame::FrameKind;
@@ -13,12 +14,15 @@ use crate::client::forwarding::trunks::Route;
 use crate::client::session::Session;
 use crate::node::core::{Core, Shared};
 use crate::node::exec::blocking;
+use crate::platform::clock;
 use crate::raft_group::replication::Phase;
 
 /// The answers that other nodes have yet to give.
 #[derive(Debug)]
 pub(crate) struct Answers {
-    awaited: Vec<oneshot::Receiver<Vec<Found>>>,
+    survey: Survey,
+    /// Each with its node.
+    awaited: Vec<(u64, oneshot::Receiver<Vec<Found>>)>,
     deadline: Instant,
 }
 
@@ -29,9 +33,14 @@ impl Answers {
 
     /// Adds the answers that arrive in time to `found`.
     pub(crate) async fn add_to(self, mut found: Vec<Found>) -> Vec<Found> {
-        for answer in self.awaited {
+        for (node, answer) in self.awaited {
             if let Ok(Ok(more)) = tokio::time::timeout_at(self.deadline, answer).await {
                 found.extend(more);
+            } else if self.survey.kills_on(node) {
+                warn!(
+                    node,
+                    "a node has not answered CLIENT KILL; check with CLIENT LIST when it is back"
+                );
             }
         }
         found
@@ -86,23 +95,48 @@ fn kill(core: &mut Core, session: &mut Session) {
 /// Sends a survey on: from a follower to the leader, and from the leader to each follower but
 /// `origin`.
 pub(crate) fn ask_others(core: &mut Core, survey: &Survey, origin: u64) -> Answers {
-    let (trunks, replication) = (core.clients.trunks(), core.group.replication());
-    let hop = replication.raft().leader_timeout();
-    let (others, wait): (Vec<Multiplexer>, _) = if replication.phase() == Phase::Leading {
-        let followers = trunks.accepted().iter();
-        let others = followers.filter(|one| one.follower != origin && !one.multiplexer.is_broken());
-        (others.map(|one| one.multiplexer.clone()).collect(), hop)
-    } else {
-        let route = (replication.live_leader()).and_then(|(leader, _)| trunks.route_to(*leader));
-        match route {
-            Some(Route::Trunk(trunk)) => (vec![trunk.multiplexer.clone()], hop * 2),
-            Some(Route::Dedicated) | None => (Vec::new(), hop),
+    let (trunks, replication) = (core.clients.trunks_mut(), core.group.replication());
+    let (mut wait, mut awaited) = (replication.raft().leader_timeout(), Vec::new());
+    if replication.phase() == Phase::Leading {
+        let (own_id, members) = (replication.raft().id(), replication.raft().membership());
+        for &node in members.nodes.keys() {
+            if node == own_id || node == origin {
+                continue;
+            }
+            let mut accepted = trunks.accepted().iter();
+            let trunk = accepted.find(|it| it.follower == node && !it.multiplexer.is_broken());
+            let trunk = trunk.map(|it| it.multiplexer.clone());
+            let answer = (trunks.surveys).send_to_follower(survey, node, trunk.as_ref());
+            awaited.push((node, answer));
         }
-    };
-    let surveys = &mut core.clients.trunks_mut().surveys;
+    } else if let Some((leader, _)) = replication.live_leader()
+        && let Some(Route::Trunk(trunk)) = trunks.route_to(*leader)
+    {
+        awaited.push((
+            *leader,
+            trunks.surveys.send(survey, Some(&trunk.multiplexer)),
+        ));
+        wait *= 2;
+    }
     Answers {
-        awaited: others.iter().map(|to| surveys.send(survey, to)).collect(),
+        survey: survey.clone(),
+        awaited,
         deadline: Instant::now() + wait,
+    }
+}
+
+/// Sends a follower's new trunk the kills that the node has not answered.
+pub(crate) fn repeat_kills(core: &Core, node: u64, trunk: &Multiplexer) {
+    let missed = core.clients.trunks().surveys.missed_by(node, clock::now());
+    if !missed.is_empty() {
+        let count = missed.len();
+        info!(
+            node,
+            count, "repeating CLIENT KILL on a node that had not answered"
+        );
+    }
+    for kill in missed {
+        kill.send(trunk);
     }
 }
 

@@ -173,6 +173,20 @@ fn client_list_and_kill_reach_the_clients_of_all_nodes() {
 }
 
 #[test]
+fn a_kill_reaches_a_stalled_follower_when_it_continues() {
+    let [leader, _other, follower] = steady_cluster(&["--logfile", "server.log"]);
+    let mut client = follower.client();
+    expect(&mut client, &[("GET k", "nil")]);
+    let kill = format!("CLIENT KILL ID {}", client.ask("CLIENT ID"));
+    signal(&follower, Signal::STOP);
+    leader.await_log("a follower is silent");
+    leader.client().ask(&kill);
+    leader.await_log("a node has not answered CLIENT KILL");
+    signal(&follower, Signal::CONT);
+    assert_eq!(client.rest(), b"");
+}
+
+#[test]
 fn a_login_in_a_transaction_leaves_later_replies_in_step() {
     let [_leader, follower, _other] = cluster(&[]);
     let mut client = follower.client();

@@ -47,6 +47,7 @@ pub(in crate::node::routing) async fn serve(
     Message::GrantsReads.send(&multiplexer);
     Message::ChecksUsers.send(&multiplexer);
     resolve::announce_receipts_on_trunk(&mut shared.borrow_mut(), &multiplexer);
+    survey::repeat_kills(&shared.borrow(), follower, &multiplexer);
     let mut grantor = Grantor::new(Holder {
         id: HolderId(id.0),
         node: follower,
