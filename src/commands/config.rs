@@ -13,6 +13,7 @@ use super::{ANYTIME, ServerHandler, no_subcommand, write_help};
 use crate::client::session::Session;
 use crate::node::core::Core;
 use crate::node::files::outputs;
+use crate::node::logins;
 use crate::node::settings::{self, change};
 
 /// The commands of this module.
@@ -117,6 +118,21 @@ const HELP: Command<ServerHandler> = command("help", help)
 
 fn get(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<(), CommandError> {
     let patterns = args.take_rest();
+    let is_unchecked = logins::is_unchecked(core, session);
+    let is_withheld = |definition: &Definition, text: &[u8]| {
+        is_unchecked && definition.is_secret() && !text.is_empty()
+    };
+    // A pattern leaves such an option out, so that the others can be read.
+    let is_named = |name: &str| {
+        patterns
+            .iter()
+            .any(|it| it.eq_ignore_ascii_case(name.as_bytes()))
+    };
+    let mut options = core.config.settings.iter();
+    if options.any(|(it, value)| is_withheld(it, &value.text) && it.names().any(is_named)) {
+        let reason = "this node shows no secret until it has joined its cluster, because it cannot check the login; ask another node";
+        return Err(CommandError::Raft(reason.into()));
+    }
     // An option that is requested by its exact name is returned in the client's spelling.
     let shown_as = |definition: &Definition, name: &'static str| {
         let name = name.as_bytes();
@@ -130,6 +146,9 @@ fn get(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<()
     session.out.reply.map_of(|reply| {
         let mut count = 0;
         for (definition, value) in core.config.settings.iter() {
+            if is_withheld(definition, &value.text) {
+                continue;
+            }
             for name in definition
                 .names()
                 .filter_map(|name| shown_as(definition, name))

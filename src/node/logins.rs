@@ -152,6 +152,14 @@ fn opens_transaction(core: &Core, line: &[&[u8]]) -> bool {
     matches!(found, Found::Command(command) if command.rules.routing == Routing::OpensQueue)
 }
 
+/// Whether only this node's configuration has accepted a session's login, because the node has
+/// never had its cluster's users. The password may have been revoked long ago.
+pub(crate) fn is_unchecked(core: &Core, session: &Session) -> bool {
+    !session.login.is_confirmed()
+        && !core.group.replication().started_with_log()
+        && !core.clients.users().edits.has_caught_up()
+}
+
 /// Whether this node's users include every acknowledged change, without anyone having to say so.
 fn has_authority(core: &Core) -> bool {
     core.config.cluster.is_empty()

@@ -145,6 +145,25 @@ fn a_first_password_closes_every_node_and_only_its_hash_is_stored() {
 }
 
 #[test]
+fn a_new_node_shows_no_secret_to_a_login_that_it_cannot_check() {
+    let options = [&OPTIONS[..], &["--requirepass", "word"]].concat();
+    let mut hosts = Host::members("true", &options);
+    hosts[0].spawn(&[]);
+    let mut client = logged_in(&hosts[0], "word");
+    let refusal = client.ask("CONFIG GET Cluster-Secret");
+    assert!(refusal.contains("shows no secret"), "{refusal}");
+    let all = client.ask("CONFIG GET *");
+    assert!(
+        all.contains("server.log") && !all.contains("the-secret"),
+        "{all}"
+    );
+    hosts[1..].iter_mut().for_each(|host| host.spawn(&[]));
+    eventually("a leader has confirmed the login", || {
+        client.ask("CONFIG GET cluster-secret") == "[cluster-secret the-secret]"
+    });
+}
+
+#[test]
 fn a_password_is_set_changed_and_removed_node_by_node() {
     let hosts = cluster(&OPTIONS);
     for host in &hosts {
