@@ -199,6 +199,12 @@ fn load(core: &mut Core, session: &mut Session, _args: &mut Args<'_>) -> Result<
         users::check_format_level(core, &definition.rules)?;
     }
     users::replace_all(core, ConfiguredUsers::of_file(&text, definitions))?;
+    if session.is_forwarded() {
+        warn!(
+            path = %path.display(),
+            "ACL LOAD was sent to another node, but has loaded this leader's file; if you edited the other one, copy it here and repeat the command"
+        );
+    }
     users::refresh_users(core, Some(session));
     session.out.reply.ok();
     Ok(())

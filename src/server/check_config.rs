@@ -13,17 +13,27 @@ use rustix::fs::{Access, access};
 use tracing::warn;
 
 use super::{command_line, data_source, validation};
+use crate::node::tasks::eviction;
 use crate::storage::data_files::LOG_DIRECTORY;
 use crate::storage::identity::Identity;
 use crate::storage::links;
 
 /// `holdfast.service` creates these when it starts.
 const SERVICE_FOLDERS: [&str; 2] = ["/run/holdfast", "/var/log/holdfast"];
+/// No empty node uses less memory. A start measures its own use.
+const EMPTY_NODE_BYTES_MIN: usize = 7_000_000;
 
 /// Why a node would not start with this configuration, or could not connect to the other nodes.
 /// Warnings go to the server log.
 #[must_use]
 pub fn errors(config: &Config) -> Vec<String> {
+    if (1..EMPTY_NODE_BYTES_MIN).contains(&config.maxmemory) {
+        warn!(
+            maxmemory = config.maxmemory,
+            "{}",
+            eviction::BELOW_EMPTY_NODE
+        );
+    }
     let mut errors = start_errors(config);
     let fault = validation::peer_fault(config);
     let fault = fault.filter(|it| it.is_certain() && config.cluster.len() > 1);

@@ -28,6 +28,10 @@ use crate::raft_group::replication::Phase;
 use crate::raft_group::snapshots::capture;
 use crate::storage::marker::Marker;
 
+/// The warning about a `maxmemory` that probably lacks its unit.
+pub(crate) const BELOW_EMPTY_NODE: &str =
+    "maxmemory is below the memory use of an empty node, so no key can be stored";
+
 /// How long eviction runs before clients are served again. Equal to a connection's time slice.
 const SLICE: Duration = Duration::from_micros(200);
 /// How long eviction pauses when the log cannot keep up with its DELs.
@@ -135,7 +139,7 @@ pub(crate) fn on_limit_changed(core: &mut Core) {
     if (1..core.process.startup_bytes()).contains(&core.config.maxmemory) {
         tracing::warn!(
             empty_bytes = core.process.startup_bytes(),
-            "maxmemory is below the memory use of an empty node, so no key can be stored"
+            "{BELOW_EMPTY_NODE}"
         );
         interim_bytes_max = 0;
     }

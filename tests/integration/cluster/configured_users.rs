@@ -1,6 +1,6 @@
 //! Edits of `user` lines and of `aclfile`, and passwords that are not in force.
 
-use crate::harness::{Host, cluster, eventually, expect, hand_over};
+use crate::harness::{Host, cluster, eventually, expect, hand_over, steady_cluster};
 
 const OPTIONS: [&str; 4] = ["--cluster-secret", "the-secret", "--logfile", "server.log"];
 const OPEN: &str = "user default on nopass ~* &* +@all\n";
@@ -109,6 +109,16 @@ fn an_edit_applies_although_its_node_has_missed_a_change_of_the_user() {
         let accepted = ["app v1", "app v2", "app v3"].map(|it| accepts(host, it));
         assert_eq!(accepted, [false, false, true]);
     }
+}
+
+#[test]
+fn acl_load_through_a_follower_says_whose_file_it_has_loaded() {
+    let files = Host::new("true");
+    files.put("users.acl", OPEN);
+    let path = files.path("users.acl").display().to_string();
+    let hosts = steady_cluster(&[&OPTIONS[..], &["--aclfile", &path]].concat());
+    expect(&mut hosts[1].client(), &[("ACL LOAD", "OK")]);
+    hosts[0].await_log("has loaded this leader's file");
 }
 
 #[test]

@@ -44,6 +44,20 @@ fn a_valid_configuration_creates_no_file_and_needs_no_port() {
 }
 
 #[test]
+fn a_maxmemory_without_its_unit_gets_a_warning() {
+    let host = Host::new("true");
+    for (limit, is_too_low) in [("4", true), ("4mb", true), ("64mb", false), ("0", false)] {
+        let (status, text) = check(&host, &["--maxmemory", limit]);
+        let has_warned = text.contains("below the memory use of an empty node");
+        assert_eq!(
+            (status, has_warned),
+            (Some(0), is_too_low),
+            "{limit}: {text}"
+        );
+    }
+}
+
+#[test]
 fn a_running_node_is_not_disturbed() {
     let mut host = Host::new("true");
     let options = ["--pidfile", "pid", "--logfile", "server.log"];
