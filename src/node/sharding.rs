@@ -35,12 +35,12 @@ use holdfast_engine::slots::members::ShardState;
 use holdfast_engine::slots::{self, SlotMap, SlotMode, SlotRange};
 use sha2::{Digest as _, Sha256};
 use tokio::task::LocalSet;
-use tracing::{error, info};
+use tracing::{error, info, warn};
 
 use crate::client::acl::level::compared_form;
 use crate::client::acl::shared_password;
 use crate::node::core::{Core, Shared};
-use crate::node::exec::completion;
+use crate::node::exec::{completion, internal};
 use crate::node::source;
 use crate::node::tasks::timed;
 use crate::raft_group::RaftGroup;
@@ -215,8 +215,28 @@ pub(crate) fn log(group: &mut RaftGroup, map: SlotMap) {
             mode = map.mode.name(),
             "logging the state of cluster mode"
         );
+        if !is_alone(&map) {
+            drop_indexes(group);
+        }
         let engine = group.engine();
         slots::log(engine.keyspace, engine.effects, map);
+    }
+}
+
+/// A search would miss the keys of other shards. Only a backup or a copy from before the first
+/// SHARD ADD can still have an index.
+fn drop_indexes(group: &mut RaftGroup) {
+    let definitions = group.keyspace().index_definitions();
+    for name in Vec::from_iter(definitions.map(|it| it.name().to_vec())) {
+        let index = name.escape_ascii();
+        match internal::record(group, &[b"FT.DROPINDEX", &name]) {
+            Ok(_) => {
+                warn!(%index, "dropped a search index, because the deployment has other shards")
+            }
+            Err(error) => {
+                error!(%index, %error, "this search index covers only one shard; drop it")
+            }
+        }
     }
 }
 

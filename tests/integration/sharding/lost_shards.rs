@@ -198,6 +198,35 @@ fn a_copy_from_before_the_first_add_takes_no_write_for_a_slot_that_has_moved() {
 }
 
 #[test]
+fn an_index_from_before_the_first_add_is_dropped_once_other_shards_are_known() {
+    let [mut one, two] = [1, 2].map(|number| Group::start(number, 1, &[]));
+    expect(
+        &mut one.client(),
+        &[
+            ("HSET b kind x", "1"),
+            ("FT.CREATE all SCHEMA kind TAG", "OK"),
+            ("SHARD INIT", "OK"),
+            ("SHARD MODE STRICT", "OK"),
+        ],
+    );
+    save(&one, &one.hosts[0]);
+    let add = format!("SHARD ADD {} NOREBALANCE", two.addresses[0]);
+    expect(
+        &mut one.client(),
+        &[("FT.DROPINDEX all", "OK"), (&add, "[2]")],
+    );
+    move_slot(&one, 15495, 2);
+    start_anew(&mut one, &IMPORT);
+    one.await_reply("GET a", "MOVED 15495 127.0.0.1:21");
+    one.await_reply("HGET b kind", "x");
+    expect(&mut one.client(), &[("FT._LIST", "[]")]);
+    one.hosts[0].kill();
+    one.hosts[0].start(&[]);
+    one.await_reply("HGET b kind", "x");
+    expect(&mut one.client(), &[("FT._LIST", "[]")]);
+}
+
+#[test]
 fn an_old_copy_of_a_shard_takes_no_write_for_a_slot_that_has_moved() {
     let [one, mut two] = two_shards();
     stop_and_copy(&mut two.hosts[0]);
