@@ -273,6 +273,7 @@ class Ledger:
 
     @retried
     def pay(self, transfer: Transfer) -> None:
+        self._check_receipt(Entry("pay", transfer))
         self._begin(Entry("pay", transfer))
         self._deliver(transfer)
 
@@ -341,8 +342,21 @@ class Ledger:
 
     def _end(self, hold: Transfer, *entries: Entry) -> None:
         held = Entry("hold", hold)
-        self.run(FIND_HOLD, held.bank, hold.payer, held.id, held.digest)
+        try:
+            self.run(FIND_HOLD, held.bank, hold.payer, held.id, held.digest)
+        except Refused as refusal:
+            if self._was_accepted(hold) and not self._is_decided(held):
+                raise NotReplayed(f"{hold}: {refusal}") from None
+            raise
+        self._check_receipt(entries[-1])
         self._post(*entries)
+
+    def _check_receipt(self, entry: Entry) -> None:
+        """A rewound bank must not end a transfer differently from what the payee's bank has received."""
+        receipt = Entry("receive", entry.transfer)
+        received = None if entry.transfer.is_local else self.field(f"{receipt.bank}ids", receipt.id)
+        if received and (entry.step == "void" or received != receipt.digest) and not self._is_decided(entry):
+            raise NotReplayed(f"{entry.transfer}: {receipt.bank} has already received a payment with this id")
 
     def _deliver(self, transfer: Transfer) -> None:
         if transfer.is_local:

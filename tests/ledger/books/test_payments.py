@@ -98,6 +98,27 @@ def test_a_replay_in_the_wrong_order_can_be_repeated(books):
     books.expect([east, west])
 
 
+def test_a_rewound_bank_does_not_contradict_what_the_other_has_received(books):
+    east, west, ledger, program = books.bank(1), books.bank(2), books.ledger, books.program
+    kept, lost, paid = (books.transfer(number, f"{east}ann", f"{west}bob", "20") for number in range(3))
+    ledger.hold(kept)
+    saved, replay = save(books, east), program.Replay(books.client)
+    calls = [("capture", kept, "15"), ("hold", lost), ("capture", lost), ("pay", paid)]
+    for name, *arguments in calls:
+        getattr(ledger, name)(*arguments)
+    contradictions = [("void", kept), ("capture", kept), ("void", lost), ("pay", replace(paid, amount="1"))]
+    books.call("DEL", *save(books, east))
+    put_back(books, saved)
+    for caller, (name, *arguments) in itertools.product([ledger, replay], [*contradictions, ("capture", lost)]):
+        fails(program.NotReplayed, "", getattr(caller, name), *arguments)
+    for name, *arguments in calls:
+        getattr(replay, name)(*arguments)
+    for name, *arguments in contradictions:
+        fails(program.Refused, "used differently", getattr(ledger, name), *arguments)
+    assert books.balances(east, west) == [45, 0, 100, 55]
+    books.expect([east, west])
+
+
 def test_a_flushed_bank_refuses_nothing_and_records_nothing(books):
     east, west, ledger = books.bank(1), books.bank(2), books.ledger
     local, remote, hold = (books.transfer(number, f"{east}ann", f"{bank}bob", "10") for number, bank in enumerate([east, west, east]))
