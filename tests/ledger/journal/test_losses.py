@@ -91,6 +91,29 @@ def test_a_rewound_stream_is_reported_at_once(archive, client):
     archive.run(*NOTHING_DUE)
 
 
+@in_ci(Place.ENCRYPTED)
+def test_a_stream_that_a_restore_has_removed_is_rewound_by_its_name(archive, client):
+    archive.add([1], key="other-journal")
+    for time, earlier_remedy in (2, None), (3, "--accept-gap"):
+        archive.add([time])
+        archive.run()
+        assert archive.times() == [time]
+        client.delete(KEY)
+        archive.refuse("use --rewind with its exact name", "--rewind")
+        if earlier_remedy:
+            archive.run(earlier_remedy, pattern=KEY)
+        assert f"1 entries from {time}-0 to {time}-0" in archive.run("--rewind", pattern=KEY, status=1)
+        archive.run()
+        # The next rewind may come within the same second, and so use the same folder.
+        [saved] = [name for name in archive.names() if name.startswith("set-aside-")]
+        archive.put(saved, None)
+    archive.add([4])
+    archive.run(*NOTHING_DUE)
+    client.delete(KEY)
+    archive.run("--rewind", pattern=KEY)
+    archive.run()
+
+
 def test_a_stream_may_end_and_begin_again(archive, client):
     for key in (KEY, "other-journal"):
         archive.add([1], key=key)

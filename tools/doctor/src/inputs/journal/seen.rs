@@ -46,6 +46,10 @@ impl Seen {
         chain.store.put(&name, &mut &*bytes, bytes.len() as u64)
     }
 
+    pub(crate) fn remove(chain: &Chain<'_>) -> Result<(), BackupError> {
+        chain.store.delete(&[name_of(chain)])
+    }
+
     fn parse(bytes: &[u8]) -> Option<Self> {
         let mut parts = bytes.splitn(2, |byte| *byte == b'\n');
         let first = std::str::from_utf8(parts.next()?).ok()?;

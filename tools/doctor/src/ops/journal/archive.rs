@@ -87,6 +87,7 @@ pub(crate) fn archive(endpoint: &Endpoint, options: &Options) -> Result<Outcome,
     run.update_manifest(&streams)?;
     for key in streams.gone.values() {
         match options.on_mismatch {
+            _ if run.rewinds_gone(key) => run.archiver(key).forget()?,
             OnMismatch::AcceptGap => note(&format!("{}: accepted that it is gone", printable(key))),
             _ => run.tally.report(Outcome::NothingDone, &gone::text(key)),
         }
@@ -154,8 +155,9 @@ impl<'r> Run<'r> {
         }
         streams.is_complete = true;
         for (folder, (chain, listed)) in &self.listing {
-            let is_known = streams.present.contains(folder) || self.manifest.ended.contains(folder);
-            if chain.database != database || is_known {
+            let has_ended =
+                self.manifest.ended.contains(folder) && !gone::is_rewound(chain, self.options);
+            if chain.database != database || has_ended || streams.present.contains(folder) {
                 continue;
             }
             let added =
@@ -246,6 +248,11 @@ impl<'r> Run<'r> {
                 _ => {}
             }
         }
+    }
+
+    fn rewinds_gone(&self, key: &[u8]) -> bool {
+        let chain = Chain::of(&*self.destination.store, self.client.database, key);
+        gone::is_rewound(&chain, self.options)
     }
 
     fn archiver<'a>(&'a mut self, key: &'a [u8]) -> Archiver<'a, 'r> {

@@ -348,19 +348,23 @@ impl<'a, 'e> Archiver<'a, 'e> {
                     self.report_loss("it is a new stream, so all its archived files are set aside and `journal read` no longer shows them; \
                      after DEL or a flush, --accept-gap would have kept them");
                 }
-                let contents = set_aside::contents(&self.chain, number)?;
-                let folder = self.destination.set_aside(&self.chain, number)?;
-                let command = set_aside::read_command(&folder, self.chain.database, self.key);
-                let (key, folder) = (printable(self.key), shown_path(&folder));
-                note(&format!(
-                    "{key}: moved file {number} and all later ones to {folder}. They hold {contents}, \
-                     and may be the only copy. Read them with: {command}"
-                ));
-                Ok(())
+                self.set_aside(number)
             }
             (OnMismatch::AcceptGap, 1) => self.accept_gap(mark),
             _ => Err(self.mismatch(number)),
         }
+    }
+
+    fn set_aside(&self, number: u64) -> Result<(), JournalError> {
+        let contents = set_aside::contents(&self.chain, number)?;
+        let folder = self.destination.set_aside(&self.chain, number)?;
+        let command = set_aside::read_command(&folder, self.chain.database, self.key);
+        let (key, folder) = (printable(self.key), shown_path(&folder));
+        note(&format!(
+            "{key}: moved file {number} and all later ones to {folder}. They hold {contents}, \
+                     and may be the only copy. Read them with: {command}"
+        ));
+        Ok(())
     }
 
     fn mismatch(&mut self, number: u64) -> JournalError {

@@ -3,7 +3,7 @@
 use holdfast_engine::pattern;
 use holdfast_formats::rdb::StreamId;
 
-use super::archive::Options;
+use super::archive::{OnMismatch, Options};
 use super::client::Client;
 use super::cursor::Cursor;
 use super::error::JournalError;
@@ -53,10 +53,17 @@ fn repair(key: &[u8]) -> String {
 
 pub(super) fn text(key: &[u8]) -> String {
     format!(
-        "{}: the stream is gone, with any entries that were not archived. {}",
+        "{}: the stream is gone, with any entries that were not archived. If a restore to a moment before \
+         its creation has removed it, use --rewind with its exact name as the pattern, and nothing else. {}",
         printable(key),
         remedy_of_any(key)
     )
+}
+
+/// Whether the run sets all files of a stream aside if that is gone. A wildcard could also select
+/// one that was deleted by mistake.
+pub(super) fn is_rewound(chain: &Chain<'_>, options: &Options) -> bool {
+    options.on_mismatch == OnMismatch::Rewind && options.patterns.iter().any(|it| chain.is_of(it))
 }
 
 /// The key of a stream that the scan has not found, if the run selects it.

@@ -40,6 +40,7 @@ impl Run<'_> {
         for key in streams.gone.values() {
             match options.on_mismatch {
                 OnMismatch::AcceptGap => found.has_repair = true,
+                _ if self.rewinds_gone(key) => found.has_repair = true,
                 _ => found.doubts.push(gone::text(key)),
             }
         }

@@ -21,7 +21,8 @@ impl Run<'_> {
     pub(super) fn verify_takeover(&mut self, streams: &Streams) -> Result<(), JournalError> {
         let mut refusals = Vec::new();
         if self.options.on_mismatch != OnMismatch::AcceptGap {
-            refusals.extend(streams.gone.values().map(|key| gone::text(key)));
+            let refused = streams.gone.values().filter(|key| !self.rewinds_gone(key));
+            refusals.extend(refused.map(|key| gone::text(key)));
         }
         for key in &streams.keys {
             match self.archiver(key).dry_run() {

@@ -51,6 +51,23 @@ impl Archiver<'_, '_> {
         }
     }
 
+    /// Rewinds the archive to before the creation of a stream that is gone.
+    pub(crate) fn forget(mut self) -> Result<(), JournalError> {
+        if !self.chain.numbers()?.is_empty() {
+            self.report_loss(
+                "it is gone, so all its archived files are set aside and `journal read` no longer shows them; \
+                 after DEL or a flush, copy them back and restore the stream",
+            );
+            self.set_aside(1)?;
+        }
+        Seen::remove(&self.chain)?;
+        let key = printable(self.key);
+        note(&format!(
+            "{key}: its archive begins again with the next stream of that name"
+        ));
+        Ok(())
+    }
+
     /// Whether no file follows the mark. The marked file is not read, since it may be in cold storage.
     pub(super) fn is_at_last_file(&self, mark: &Mark) -> Result<bool, JournalError> {
         if mark.number == 0 || !self.listed.has_folder {
