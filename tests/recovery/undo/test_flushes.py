@@ -2,9 +2,11 @@
 
 import json
 import re
+import shutil
 
 from recovery import doctor
 from servers.background import in_background
+from servers.group import Group
 from servers.polling import wait_for
 
 from .scene import SKIP, reasons, run_lines
@@ -152,3 +154,16 @@ def test_no_increment_is_lost_or_doubled_during_a_repair(scene, client):
         scene.restore("now", *SKIP, status=(0, 1))
     scene.predicted(*SKIP)
     assert sum(map(int, client.mget(names))) == 20_000_000 + writing.result()
+
+
+def test_a_deleted_stream_is_repaired_soon_after_the_import_of_a_cluster(scene, client, server, tmp_path):
+    client.xadd("journal", {"n": 1}, id=1)
+    client.save()
+    source = shutil.copy(scene.directory / "dump.rdb", tmp_path / "source.rdb")
+    with Group(server, range(1), ("--import", str(source))) as group:
+        node = group.leader()
+        wait_for(lambda: node.call("XLEN", "journal") == 1, "the import")
+        node.call("DEL", "journal")
+        node.call("XADD", "journal", 2, "n", 2)
+        doctor.run("restore", node.directory, "--skip-flush", "--pattern", "journal", "--into", f"redis://{node.address}")
+        assert [entry[0] for entry in node.call("XRANGE", "journal", "-", "+")] == ["1-0", "2-0"]

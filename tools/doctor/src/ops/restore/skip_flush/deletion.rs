@@ -11,6 +11,7 @@ use crate::base::error::DoctorError;
 use crate::inputs::aof::command_names::is_flush;
 use crate::ops::history::{self, Filter, Window};
 use crate::ops::restore::Until;
+use crate::ops::restore::replay::Tail;
 use crate::ops::restore::target::{Rebuilt, Target};
 use crate::ops::selection::{Selection, Type};
 
@@ -62,7 +63,12 @@ fn streams_before<'t>(
 ) -> Result<Option<(Rebuilt<'t>, DeletedStreams)>, DoctorError> {
     let mut before = target.clone();
     before.options.until = Until::Index(index.saturating_sub(1));
+    before.tail = Tail::Logged;
     let mut state = before.rebuild()?;
+    // The flush with which an import or a full sync begins is no mistake.
+    if state.is_partial {
+        return Ok(None);
+    }
     let any_stream = Selection {
         types: vec![Type::Stream],
         ..Selection::default()
