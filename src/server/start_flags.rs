@@ -32,8 +32,8 @@ impl GivenFlags {
         config.once.names_force = config.once.force_new_cluster;
         if import::is_repeated(config) {
             warn!(
-                "--import is ignored because this node has already imported that source; to import it \
-                 again, use an empty data directory"
+                "--import is ignored because this node has already imported from that path; to import \
+                 what is there now, use an empty data directory"
             );
             (config.once.import, config.import_time) = (None, None);
         }
