@@ -39,6 +39,8 @@ enum Lead {
     Keys(u64, u64),
     Bytes(u64, u64),
     Seconds(u64),
+    /// It has this many keys that the append-only files never name.
+    Unknown(u64),
 }
 
 impl Rival {
@@ -81,6 +83,10 @@ impl fmt::Display for Rival {
             Lead::Keys(own, its) => write!(out, "has about {own} keys, and {chosen} only {its}"),
             Lead::Bytes(own, its) => write!(out, "has {own} bytes, and {chosen} only {its}"),
             Lead::Seconds(later) => write!(out, "was saved {later} s after the data of {chosen}"),
+            Lead::Unknown(keys) => write!(
+                out,
+                "was saved later, with about {keys} keys that {chosen} lacks"
+            ),
         }?;
         out.write_str("; if it has the data that you want, give its path instead of the directory")
     }
@@ -111,11 +117,42 @@ struct Census {
     /// Whether the count includes all of it. Otherwise it ends at damage.
     is_complete: bool,
     has_commands: bool,
+    /// Whether it is a multi-part AOF, or has commands.
+    is_append_only: bool,
     /// When its RDB data was written, in Unix seconds.
     created: Option<i64>,
-    /// The database and the hash of each key whose hash ends in `sample_bits` zeros.
-    names: HashSet<(u64, u64)>,
-    sample_bits: u32,
+    names: Sample,
+    /// Each key of its RDB data and each argument of its commands, all as of database 0.
+    words: Sample,
+}
+
+/// The database and the hash of each name whose hash ends in `bits` zeros.
+#[derive(Default)]
+struct Sample {
+    hashes: HashSet<(u64, u64)>,
+    bits: u32,
+}
+
+impl Sample {
+    fn add(&mut self, database: u64, name: &[u8]) {
+        let hash = hash_of(name);
+        if hash.trailing_zeros() >= self.bits {
+            self.hashes.insert((database, hash));
+        }
+        if self.hashes.len() > NAMES_MAX && self.bits < u32::BITS {
+            self.bits += 1;
+            let bits = self.bits;
+            self.hashes
+                .retain(|(_, hash)| hash.trailing_zeros() >= bits);
+        }
+    }
+
+    /// About how many of these names `other` lacks.
+    fn count_missing_from(&self, other: &Self) -> u64 {
+        let bits = self.bits.max(other.bits);
+        let missing = self.hashes.difference(&other.hashes);
+        (missing.filter(|it| it.1.trailing_zeros() >= bits).count() as u64) << bits
+    }
 }
 
 impl Census {
@@ -130,6 +167,7 @@ impl Census {
         census.is_compressed = files.iter().any(is_compressed);
         census.is_complete = files.iter().all(|path| census.read(path).is_some())
             && !matches!(data, DataSet::MultiPart(files) if files.defect().is_some());
+        census.is_append_only = census.has_commands || matches!(data, DataSet::MultiPart(_));
         census
     }
 
@@ -148,13 +186,19 @@ impl Census {
         }
         // Unlike the times of the files, these survive a copy.
         let later = u64::try_from(self.created?.checked_sub(chosen.created?)?).ok()?;
-        let is_stale = chosen.is_complete && !chosen.has_commands;
-        (self.is_complete && is_stale && later > RDB_LATER_MAX.as_secs())
-            .then_some(Lead::Seconds(later))
+        if !self.is_complete || !chosen.is_complete {
+            return None;
+        }
+        if !chosen.has_commands && later > RDB_LATER_MAX.as_secs() {
+            return Some(Lead::Seconds(later));
+        }
+        // Append-only files that were in use at the save name each of its keys.
+        let unknown = self.words.count_missing_from(&chosen.words);
+        (chosen.is_append_only && later > 0 && unknown > 0).then_some(Lead::Unknown(unknown))
     }
 
     fn keys(&self) -> u64 {
-        (self.names.len() as u64) << self.sample_bits
+        (self.names.hashes.len() as u64) << self.names.bits
     }
 
     /// `None` at damage.
@@ -172,7 +216,10 @@ impl Census {
                             self.created = parse_i64(&value);
                         }
                         Record::SelectDb(number) => database = number,
-                        Record::Key(key) => self.add(database, &key.key),
+                        Record::Key(key) => {
+                            self.names.add(database, &key.key);
+                            self.words.add(0, &key.key);
+                        }
                         _ => {}
                     }
                 }
@@ -182,7 +229,12 @@ impl Census {
         database = 0;
         loop {
             match commands.next_step().ok()? {
-                AofStep::Command => self.command(&mut database, commands.arguments()),
+                AofStep::Command => {
+                    commands
+                        .arguments()
+                        .for_each(|word| self.words.add(0, word));
+                    self.command(&mut database, commands.arguments());
+                }
                 AofStep::End(_) => return Some(()),
                 AofStep::Timestamp(_) | AofStep::Annotation => {}
             }
@@ -199,27 +251,17 @@ impl Census {
             *database = number.map_or(*database, i64::unsigned_abs);
         } else if is("flushall") || is("flushdb") {
             let is_one = is("flushdb");
-            self.names.retain(|(of, _)| is_one && of != database);
+            self.names.hashes.retain(|(of, _)| is_one && of != database);
         } else if is("del") || is("unlink") {
             for key in words {
-                self.names.remove(&(*database, hash_of(key)));
+                self.names.hashes.remove(&(*database, hash_of(key)));
             }
         } else if is("mset") || is("msetnx") {
-            words.step_by(2).for_each(|key| self.add(*database, key));
+            words
+                .step_by(2)
+                .for_each(|key| self.names.add(*database, key));
         } else if let Some(key) = words.next() {
-            self.add(*database, key);
-        }
-    }
-
-    fn add(&mut self, database: u64, key: &[u8]) {
-        let hash = hash_of(key);
-        if hash.trailing_zeros() >= self.sample_bits {
-            self.names.insert((database, hash));
-        }
-        if self.names.len() > NAMES_MAX && self.sample_bits < u32::BITS {
-            self.sample_bits += 1;
-            let bits = self.sample_bits;
-            self.names.retain(|(_, hash)| hash.trailing_zeros() >= bits);
+            self.names.add(*database, key);
         }
     }
 }

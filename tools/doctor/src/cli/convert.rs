@@ -78,12 +78,13 @@ pub(crate) fn run(
     let Some(server) = arguments.server else {
         return convert(&arguments.output);
     };
-    let outcome = server.write_folder(&arguments.output, interrupt, convert)?;
+    let (outcome, last_database) = server.write_folder(&arguments.output, interrupt, convert)?;
     if OnlyPart::of(&arguments.input).is_none() {
         print(&next_step::start(
             server,
             &arguments.input,
             &arguments.output,
+            last_database,
         ))?;
     }
     Ok(outcome)

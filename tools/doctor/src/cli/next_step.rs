@@ -33,17 +33,21 @@ pub(super) fn after_rebuild(output: &Path) -> String {
 }
 
 /// The command that starts a server on the directory that was written for it from `input`.
-pub(super) fn start(server: Server, input: &Path, folder: &Path) -> String {
+pub(super) fn start(server: Server, input: &Path, folder: &Path, last_database: u64) -> String {
     let (program, folder) = (server.program(), quoted(folder, ""));
     let layout = Layout::of(input).ok().filter(Layout::is_multi_part);
     let own = match layout.filter(|it| it.prefix != AOF.as_bytes()) {
         Some(layout) => format!(", such as the input's `{}`", printable(&layout.prefix)),
         None => String::new(),
     };
+    let databases = match last_database < rdb::DATABASES {
+        true => String::new(),
+        false => format!(" --databases {}", last_database.saturating_add(1)),
+    };
     format!(
         "the files have the default names, so a server starts empty with another dbfilename, \
          appenddirname or appendfilename{own}\n\
-         to start the server, as the directory's owner:\n{RUN}{program} --dir {folder} --appendonly yes\n"
+         to start the server, as the directory's owner:\n{RUN}{program} --dir {folder} --appendonly yes{databases}\n"
     )
 }
 
@@ -101,7 +105,8 @@ pub(super) fn after_intact(input: &Input, report: &Report) -> Result<String, Doc
     }
     let (server, output) = (server.get_name(), quoted(&named(&input.shown), ".server"));
     Ok(format!(
-        "{text}to write a directory that the server can start from, with or without appendonly:\n  \
+        "{text}to write a directory that the server can start from, with or without appendonly \
+         (--for also takes other versions):\n  \
          holdfast-doctor convert {path} --for {server} --output {output}\n"
     ))
 }

@@ -103,7 +103,7 @@ fn repair_for(
     interrupt: &Interrupt,
 ) -> Result<(Outcome, String), DoctorError> {
     let part = OnlyPart::of(&arguments.input);
-    let (outcome, _) = server.write_folder(output, interrupt, |dump| {
+    let ((outcome, _), last_database) = server.write_folder(output, interrupt, |dump| {
         let (output, to) = (Some(dump.to_path_buf()), Some(server.form()));
         repair(
             &RepairArguments {
@@ -116,7 +116,7 @@ fn repair_for(
     })?;
     let next = match output.exists() {
         true if part.is_some() => String::new(),
-        true => next_step::start(server, &arguments.input, output),
+        true => next_step::start(server, &arguments.input, output, last_database),
         false => "no key is good, so no directory was written; --keep-suspects includes the suspect ones\n".to_owned(),
     };
     let lacks_writes = part.is_some_and(|part| part.folder.is_some());

@@ -15,7 +15,7 @@ use crate::base::output_file::OutputFile;
 use crate::base::output_folder::OutputFolder;
 use crate::base::progress::Interrupt;
 use crate::base::stdio::note;
-use crate::base::target::{Action, Target};
+use crate::base::target::{Action, Target, Verdict};
 use crate::encode::format::Form;
 use crate::inputs::detect::RDB_NAME;
 use crate::inputs::rdb;
@@ -100,12 +100,13 @@ impl Server {
     }
 
     /// Calls `write` with the path for the RDB file, and completes the directory if it creates one.
+    /// Also returns the highest database in it.
     pub(super) fn write_folder<T>(
         self,
         output: &Path,
         interrupt: &Interrupt,
         write: impl FnOnce(&Path) -> Result<T, DoctorError>,
-    ) -> Result<T, DoctorError> {
+    ) -> Result<(T, u64), DoctorError> {
         if is_standard_output(output) {
             return Err(DoctorError::Usage(
                 "--for writes a directory, so --output needs a path".into(),
@@ -114,8 +115,11 @@ impl Server {
         let folder = OutputFolder::create(output)?;
         let dump = folder.temporary_path().join(RDB_NAME);
         let written = write(&dump)?;
+        let mut last_database = 0;
         if dump.exists() {
-            self.warn_if_refused(&dump, interrupt)?;
+            let (verdicts, last) = rdb::verdicts_and_last_database(&dump, interrupt)?;
+            last_database = last;
+            self.warn_of(&verdicts);
             let base = File::open(&dump).map_err(DoctorError::io("open", &dump))?;
             match self {
                 Self::Redis6_2 => put(&dump.with_file_name(AOF), base)?,
@@ -123,19 +127,25 @@ impl Server {
             }
             folder.finish()?;
         }
-        Ok(written)
+        Ok((written, last_database))
     }
 
-    fn warn_if_refused(self, dump: &Path, interrupt: &Interrupt) -> Result<(), DoctorError> {
-        let target = self.target();
-        for verdict in rdb::check(dump, interrupt)?.verdicts {
-            if let (true, Action::Refuses { reason }) = (verdict.target == target, verdict.action) {
-                note(&format!(
-                    "warning: with default settings the server does not start: {reason}"
-                ));
-            }
+    fn warn_of(self, verdicts: &[Verdict]) {
+        let own = verdicts.iter().find(|it| it.target == self.target());
+        match own.map(|it| &it.action) {
+            Some(Action::Refuses { reason }) => note(&format!(
+                "warning: with default settings the server does not start: {reason}"
+            )),
+            Some(Action::Loads {
+                keys,
+                expired: expired @ 1..,
+                ..
+            }) => note(&format!(
+                "{expired} of the keys have expired, so the server keeps only {keys}; \
+                 `convert` with --shift-ttls or --drop-ttls keeps them all"
+            )),
+            _ => {}
         }
-        Ok(())
     }
 }
 

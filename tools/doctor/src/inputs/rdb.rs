@@ -51,8 +51,8 @@ mod unsupported;
 mod verdict;
 mod walk;
 
-pub(crate) use check::assess;
 pub use check::check;
+pub(crate) use check::{assess, verdicts_and_last_database};
 pub use contents::contents;
 pub(crate) use digest::{FirstBytes, Hashes, hash_of};
 pub use inspect::{Summary, list_keys, summarise};
@@ -70,3 +70,4 @@ pub(crate) use syndrome::{Patch, explain};
 pub(crate) use tail::second_image_at;
 pub(crate) use undo::undone;
 pub(crate) use unsupported::{newer_version, refuse_unsupported, version_note};
+pub(crate) use verdict::{DATABASES, database_refusal};

@@ -136,6 +136,15 @@ fn a_fuller_or_newer_data_set_beside_the_chosen_one_gets_a_warning() {
         ("dump.rdb", dump(4, 9000, "5"), "SET a 1", Some("has 36")),
         ("dump.rdb", dump(4, 1, "105"), "", Some("was saved 100 s")),
         ("dump.rdb", dump(4, 1, "105"), "SET key:1 2", None),
+        (
+            "dump.rdb",
+            dump(5, 1, "6"),
+            "SET a 1",
+            Some("was saved later, with about 1 keys"),
+        ),
+        ("dump.rdb", dump(5, 1, "6"), "RENAME key:0 key:4", None),
+        ("dump.rdb", dump(5, 1, "6"), "SET key:4 1, DEL key:4", None),
+        ("dump.rdb", dump(5, 1, "4"), "SET a 1", None),
         ("dump.rdb", dump(8, 1, "5"), "MSET a 1 b 2 c 3", None),
     ] {
         let folder = tempfile::tempdir().expect("a folder");

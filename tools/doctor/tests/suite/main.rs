@@ -21,6 +21,7 @@ mod cli;
 mod clock_steps;
 mod commands;
 mod convert_samples;
+mod crashes;
 mod damage;
 mod damage_told;
 mod documents;

@@ -21,7 +21,9 @@ use crate::base::memory_bound::MemoryBound;
 use crate::base::os_memory::FileBytes;
 use crate::base::progress::Interrupt;
 use crate::base::target::{Action, Target};
-use crate::inputs::rdb::{VALKEY_LIBRARY, checked_record, has_magic, needs_valkey};
+use crate::inputs::rdb::{
+    DATABASES, VALKEY_LIBRARY, checked_record, database_refusal, has_magic, needs_valkey,
+};
 use crate::model::{Item, Key, ValueBuilder};
 
 /// The longest line that servers read at once.
@@ -63,8 +65,15 @@ pub fn start(
         interrupt: interrupt.clone(),
         missing: Vec::new(),
         destroyed: Vec::new(),
+        last_database: 0,
     };
     let result = loader.load(layout)?;
+    if loader.last_database >= DATABASES {
+        loader.missing.push(format!(
+            "its databases from {DATABASES} on, whose writes fail or go to another database; {}",
+            database_refusal(loader.last_database)
+        ));
+    }
     let state = loader.build.finish()?;
     let mut keys = 0u64;
     if result.is_ok() {
@@ -119,6 +128,8 @@ struct Loader {
     missing: Vec<String>,
     /// Descriptions of the server's destructive changes to the files.
     destroyed: Vec<String>,
+    /// The highest database that a command has named.
+    last_database: u64,
 }
 
 /// The reason that a server refuses to start.
@@ -293,6 +304,13 @@ impl Loader {
             }
         }
         cut.selected = command_names::selected(&words).or(cut.selected);
+        let named = command_names::database(&words, u32::MAX).map(u64::from);
+        let named = command_names::selected(&words).or(named).unwrap_or(0);
+        self.last_database = self.last_database.max(named);
+        // With default settings the command fails, and servers go on in the selected database.
+        if named >= DATABASES {
+            return Ok(());
+        }
         Ok(self.build.execute(&words)?)
     }
 
@@ -334,6 +352,9 @@ impl Loader {
             bytes.passed(usize::try_from(reader.position()).unwrap_or(0));
             match checked_record(&mut reader).map_err(|error| error.to_string())? {
                 None => break,
+                Some(Record::SelectDb(number @ DATABASES..)) => {
+                    return Err(database_refusal(number).into());
+                }
                 Some(Record::SelectDb(number)) => database = number,
                 Some(Record::Function(source)) => {
                     if !self.answers.takes(Question::Function) {

@@ -205,6 +205,12 @@ impl Plan {
         last.is_some_and(|one| one.reason.is_of_crash())
     }
 
+    /// The keys of a dropped range that ends the file. They may have an earlier value.
+    pub(super) fn keys_at_end(&self, bytes: &[u8]) -> &[KeyName] {
+        let last = self.dropped.last().filter(|it| it.range.end == bytes.len());
+        last.map_or(&[], |it| &it.keys)
+    }
+
     /// Drops everything from `at` on. The offset must not be inside a transaction.
     pub fn cut_at(&mut self, at: usize, bytes: &[u8], reason: Reason) {
         self.dropped.retain(|one| one.range.end <= at);
@@ -386,12 +392,18 @@ impl Planner<'_> {
     }
 
     fn drop_one(&mut self, range: Range<usize>, reason: Reason, keys: Vec<KeyName>) {
-        self.plan.doubt.suspects.extend(keys.iter().cloned());
-        if let Some(open) = &mut self.open
-            && !matches!(reason, Reason::Cut(_))
-        {
-            open.damage = Some(self.plan.dropped.len());
-            self.plan.doubt.suspects.extend(open.keys.iter().cloned());
+        let suspects = &mut self.plan.doubt.suspects;
+        let is_zeros = |at| self.bytes.iter().skip(at).all(|byte| *byte == 0);
+        match (&mut self.open, &reason) {
+            (Some(open), Reason::Cut(_)) => open.keys.extend(keys.iter().cloned()),
+            (Some(open), _) => {
+                open.damage = Some(self.plan.dropped.len());
+                suspects.extend(open.keys.iter().chain(&keys).cloned());
+            }
+            // A lost end leaves an earlier state.
+            (None, Reason::Cut(_)) => {}
+            (None, Reason::Damaged(fault)) if is_zeros(fault.at) => {}
+            (None, _) => suspects.extend(keys.iter().cloned()),
         }
         self.plan.dropped.push(Dropped {
             range,

@@ -118,10 +118,14 @@ impl Salvage {
         let (mut keys, mut suspect) = (0u64, 0);
         let mut summary = Summary::default();
         let suspects = &self.suspects;
+        let last = self.files.iter().rfind(|file| !file.bytes.is_empty());
+        let torn = last.iter().flat_map(|it| it.plan.keys_at_end(&it.bytes));
+        let mut absent: BTreeSet<_> = torn.filter(|key| !suspects.contains(key)).collect();
         let mut is_first = true;
         self.state.for_each_part(&mut |replay| {
             let is_there = |key: &&KeyName| replay.has(key.database, &key.key);
             suspect += suspects.iter().filter(is_there).count();
+            absent.retain(|key| !is_there(key));
             let is_opaque = |key: &&KeyName| !replay.has_value(key.database, &key.key);
             let opaque = suspects.iter().filter(is_there).filter(is_opaque);
             gaps.opaque_suspects.extend(opaque.cloned());
@@ -151,6 +155,7 @@ impl Salvage {
             Ok(())
         })?;
         summary.counts = self.key_counts(keys, suspect);
+        summary.counts.lost = summary.counts.lost.saturating_add(absent.len() as u64);
         Ok((summary, gaps))
     }
 
@@ -209,15 +214,25 @@ fn read_files(reader: &Reader<'_>) -> Result<(Vec<Salvaged>, SuspectKeys), Docto
     if layout.may_lack_base() || Choice::of(layout).is_guess() {
         doubt.lose_unnamed(Hashes::default());
     }
+    // The lost end of a file leaves no earlier state if writes follow, or if it is that of a base.
+    let mut torn = Vec::new();
     for part in layout.believed() {
         interrupt.check()?;
+        if part.bytes > Some(0) {
+            doubt.suspects.extend(std::mem::take(&mut torn));
+        }
         if part.bytes.is_none() || layout.is_emptied(part) {
             doubt.lose_unnamed(Hashes::default());
         }
         if part.bytes.is_some() {
             let file = reader.read(part, &files, &doubt)?;
             doubt = file.plan.doubt.clone();
-            if part.role == Role::Base && layout.is_multi_part() && file.plan.is_cut() {
+            torn.extend_from_slice(file.plan.keys_at_end(&file.bytes));
+            let is_base = part.role == Role::Base && layout.is_multi_part();
+            if is_base {
+                doubt.suspects.extend(std::mem::take(&mut torn));
+            }
+            if is_base && file.plan.is_cut() {
                 let mut known = Hashes::default();
                 file.for_each_name(&mut |name| {
                     known.insert(hash_of(&(name.database, &name.key)));

@@ -12,6 +12,7 @@ use crate::base::clock::now_ms;
 use crate::base::error::DoctorError;
 use crate::base::progress::{Interrupt, Progress};
 use crate::base::report::{Finding, LostKeys, Report, Severity};
+use crate::base::target::Verdict;
 
 /// Checks every element of an RDB file.
 ///
@@ -52,6 +53,22 @@ pub(crate) fn assess(
         },
         Err(broken) => damaged(path, &broken, interrupt),
     }
+}
+
+/// What servers would do with a file that the doctor has written, and its highest database.
+pub(crate) fn verdicts_and_last_database(
+    path: &Path,
+    interrupt: &Interrupt,
+) -> Result<(Vec<Verdict>, u64), DoctorError> {
+    let progress = Progress::of_file("Checking", path, interrupt)?;
+    let surveyed = survey(path, Depth::Deep, now_ms(), &progress, |_| {})?;
+    Ok(match surveyed {
+        Ok(survey) => {
+            let last = survey.by_database.keys().next_back().copied();
+            (verdict::of_good(&survey), last.unwrap_or(0))
+        }
+        Err(broken) => (verdict::of_broken(&broken.error.to_string()), 0),
+    })
 }
 
 fn good(path: &Path, size: u64, survey: &Survey, tail: Option<Finding>) -> Report {

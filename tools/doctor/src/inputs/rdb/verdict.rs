@@ -8,7 +8,7 @@ use super::survey::{OWN_SERIES, Survey, SurveyError, TYPE_MODULE};
 use crate::base::target::{Action, Target, Verdict};
 
 /// The default number of databases in a server.
-pub(super) const DATABASES: u64 = 16;
+pub(crate) const DATABASES: u64 = 16;
 pub(super) const FAILING_LIBRARY: &str = "a function library that fails to load";
 /// Modules that are part of Redis 8.
 const BUILT_INTO_REDIS_8: &[&str] = &["vectorset"];
@@ -153,12 +153,13 @@ fn refused_code(target: Target, survey: &Survey) -> Option<String> {
 
 fn refused_database(survey: &Survey) -> Option<String> {
     let (last, _) = survey.by_database.last_key_value()?;
-    (*last >= DATABASES).then(|| {
-        format!(
-            "the file uses database {last}: set `databases {}` or more",
-            last + 1
-        )
-    })
+    (*last >= DATABASES).then(|| database_refusal(*last))
+}
+
+/// Why a server with default settings does not load a file whose highest database is `last`.
+pub(crate) fn database_refusal(last: u64) -> String {
+    let count = last.saturating_add(1);
+    format!("the file uses database {last}: set `databases {count}` or more")
 }
 
 /// On load, servers check only the size of a packed block, unless they convert it to a newer
