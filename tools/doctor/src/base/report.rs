@@ -408,14 +408,16 @@ fn put_finding(text: &mut String, finding: &Finding) {
     let end = finding
         .end
         .map_or_else(String::new, |end| format!("..{end}"));
-    let _ = writeln!(
-        text,
-        "{severity} at byte {}{end} of {}: expected {}, found {}",
-        finding.offset,
-        shown_path(&finding.file),
-        finding.expected,
-        finding.found
-    );
+    let (file, found) = (shown_path(&finding.file), &finding.found);
+    let _ = match finding.expected.as_str() {
+        // It is about the file as a whole, and nothing else should be there.
+        "" => writeln!(text, "{severity}: {file} is {found}"),
+        expected => writeln!(
+            text,
+            "{severity} at byte {}{end} of {file}: expected {expected}, found {found}",
+            finding.offset
+        ),
+    };
     for key in finding.keys.iter().take(NAMED_KEYS_MAX) {
         let _ = writeln!(
             text,
@@ -447,6 +449,22 @@ mod tests {
             text.starts_with("SET '' xx") && text.ends_with("…(100 bytes)"),
             "{text}"
         );
+    }
+
+    #[test]
+    fn a_finding_that_expects_nothing_else_does_not_read_like_damage() {
+        let finding = Finding {
+            file: "generations/1".into(),
+            offset: 0,
+            end: None,
+            severity: Severity::Note,
+            expected: String::new(),
+            found: "another generation".into(),
+            keys: Vec::new(),
+        };
+        let mut text = String::new();
+        put_finding(&mut text, &finding);
+        assert_eq!(text, "note: generations/1 is another generation\n");
     }
 
     #[test]

@@ -199,7 +199,7 @@ impl RestoreArguments {
     fn future_warning(&self) -> Option<String> {
         let time = utc_text(self.to_time.filter(|time_ms| *time_ms > now_ms())?);
         Some(format!(
-            "{time} is in the future, so --to-time excludes no write; a time without an offset is UTC"
+            "{time} is in the future by this machine's clock, so --to-time may exclude no write; a time without an offset is UTC"
         ))
     }
 

@@ -81,7 +81,7 @@ pub(crate) fn add_generation(
         offset: 0,
         end: None,
         severity,
-        expected: "one backup".to_owned(),
+        expected: String::new(),
         found,
         keys: Vec::new(),
     });

@@ -73,6 +73,9 @@ impl fmt::Display for Restorable {
         };
         writeln!(f, "earliest restorable moment: {earliest}")?;
         writeln!(f, "latest restorable moment: {latest}")?;
+        if latest.time_ms.is_some() && earliest.time_ms > latest.time_ms {
+            writeln!(f, "the leader's clock was set back between these moments")?;
+        }
         if self.ranges.len() > 1 {
             writeln!(f, "the history has gaps; these ranges can be restored:")?;
             for range in &self.ranges {
@@ -313,5 +316,28 @@ impl Serialize for Moment {
         moment.serialize_field("time_ms", &self.time_ms)?;
         moment.serialize_field("time", &self.time_ms.map(utc_text))?;
         moment.end()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_range_that_ends_before_it_begins_blames_the_clock() {
+        for (latest_ms, want) in [(Some(1), true), (Some(2), false), (None, false)] {
+            let range = Range {
+                earliest: Moment {
+                    index: 1,
+                    time_ms: Some(2),
+                },
+                latest: Moment {
+                    index: 9,
+                    time_ms: latest_ms,
+                },
+            };
+            let text = Restorable::from(vec![range]).to_string();
+            assert_eq!(text.contains("clock was set back"), want, "{text}");
+        }
     }
 }

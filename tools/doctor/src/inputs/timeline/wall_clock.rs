@@ -164,17 +164,22 @@ pub(crate) fn log_time(
         return Ok(clock.last_log_ms(wall_ms));
     };
     let mut found: Vec<(Candidate, Reading, i64)> = Vec::new();
+    let mut pruned_ms = None;
     for (reading, log_ms) in clock.readings(wall_ms) {
         match candidate_at(timeline, log_ms, interrupt)? {
             Candidate::BeforeCreation => {}
             // Otherwise a clock that was once a year ahead would cause refusals for a year.
-            Candidate::Pruned if reading != Reading::Corrected => {}
+            Candidate::Pruned if reading != Reading::Corrected => {
+                pruned_ms = pruned_ms.or(Some(log_ms))
+            }
             known if found.iter().any(|it| it.0 == known) => {}
             candidate => found.push((candidate, reading, log_ms)),
         }
     }
     match found[..] {
         [] => Ok(clock.last_log_ms(wall_ms)),
+        // Either is refused, and the refusal should name the time that was given.
+        [(Candidate::Pruned, _, log_ms)] => Ok(pruned_ms.unwrap_or(log_ms)),
         [(_, _, log_ms)] => Ok(log_ms),
         _ => {
             let choices: Vec<_> = found.iter().map(|it| describe(it.0, it.1)).collect();
