@@ -26,8 +26,7 @@ use crate::node::jobs::primary_link::LinkState;
 use crate::node::tasks::snapshot;
 use crate::node::topology;
 use crate::platform::clock;
-use crate::platform::clock::wall_us;
-use crate::raft_group::clock::correction_ms;
+use crate::raft_group::clock::leader_wall_us;
 use crate::raft_group::snapshots::AfterSave;
 use crate::raft_group::sync_waits;
 
@@ -138,7 +137,7 @@ const SHUTDOWN: Command<ServerHandler> = command("shutdown", shutdown)
     );
 
 fn time(core: &mut Core, session: &mut Session, _args: &mut Args<'_>) -> Result<(), CommandError> {
-    let mut now_us = wall_us().saturating_add(correction_ms(&core.group).saturating_mul(1000));
+    let mut now_us = leader_wall_us(&core.group);
     if core.compatibility().is_eight() {
         now_us = core.execution.frozen_time(now_us);
     }

@@ -17,8 +17,8 @@ use crate::node::jobs::RunningJobs;
 use crate::node::jobs::primary_link::LinkState;
 use crate::node::process::Process;
 use crate::node::sharding::Sharding;
+use crate::raft_group::RaftGroup;
 use crate::raft_group::replication::Phase;
-use crate::raft_group::{RaftGroup, clock};
 
 /// The core as the tasks of the command thread share it. No borrow is held across an `await`.
 pub type Shared = Rc<RefCell<Core>>;
@@ -74,14 +74,6 @@ impl Core {
         let result = run(self);
         self.group.keyspace_mut().wall_clock = clock;
         result
-    }
-
-    /// Runs another server's commands. Their expiry times must not be read by a clock that is wrong.
-    pub(crate) fn in_source_time<R>(&mut self, run: impl FnOnce(&mut Self) -> R) -> R {
-        match clock::is_outvoted(&self.group) {
-            true => self.in_log_time(run),
-            false => run(self),
-        }
     }
 
     /// Whether this node is a replica of a Redis server (REPLICAOF).

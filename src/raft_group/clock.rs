@@ -8,10 +8,12 @@
 //! - `estimate`: how other nodes keep up with it
 //! - `distance`: what a node remembers across a restart
 //! - `term`: where a new leader starts
+//! - `vote`: whether the leader's wall clock is its system clock, or that of the other nodes
 
 mod distance;
 mod estimate;
 pub(crate) mod term;
+mod vote;
 
 use std::path::Path;
 
@@ -22,6 +24,7 @@ use holdfast_wal::mutants::Regression;
 use tracing::warn;
 
 use self::estimate::{Estimate, Logged};
+use self::vote::Vote;
 use crate::platform::clock::{monotonic_us, wall_us};
 use crate::raft_group::RaftGroup;
 use crate::raft_group::replication::Phase;
@@ -39,6 +42,7 @@ const CHECK_INTERVAL_US: i64 = 1_000_000;
 /// The clock of a leader.
 #[derive(Debug)]
 pub struct LeaderClock {
+    /// Its wall clock is the one that has won the vote.
     anchor: Reading,
     /// The log's time at `anchor`, in microseconds. Truncating to milliseconds would leave this clock
     /// behind, and an expiry time that a client computes from its own clock would look too far away.
@@ -47,6 +51,7 @@ pub struct LeaderClock {
     record: Option<ClockRecord>,
     has_reported_step: bool,
     estimate: Estimate,
+    vote: Vote,
 }
 
 impl LeaderClock {
@@ -59,11 +64,13 @@ impl LeaderClock {
             record: None,
             has_reported_step: false,
             estimate: Estimate::new(anchor),
+            vote: Vote::default(),
         }
     }
 
     /// Sets the clocks of the other nodes, from which this one learns the log's time.
     pub fn set_peer_clocks(&mut self, peers: PeerClocks) {
+        self.vote.set_peers(peers.clone());
         self.estimate.set_peers(peers);
     }
 
@@ -81,7 +88,7 @@ impl LeaderClock {
 
     /// Advances the clock to `floor_ms`, the latest time in the log, if it is behind.
     pub fn advance_to(&mut self, floor_ms: i64) {
-        self.set_anchor(Reading::now());
+        self.read_clocks();
         self.anchor_us = self.anchor_us.max(floor_ms.saturating_mul(US_PER_MS));
         self.set_anchor(self.anchor);
     }
@@ -101,11 +108,23 @@ impl LeaderClock {
         let (wall_us, now_us) = (wall_us(), monotonic_us());
         let elapsed_us = now_us - self.anchor.monotonic_us;
         // The very next command must see a step, because it may carry a time that TIME has shown.
-        let step_us = wall_us - self.anchor.wall_us - elapsed_us;
+        let correction_us = self.vote.correction_us().unwrap_or(0);
+        let step_us = wall_us + correction_us - self.anchor.wall_us - elapsed_us;
         if elapsed_us >= CHECK_INTERVAL_US || step_us.abs() > RECORD_TOLERANCE_MS * US_PER_MS {
-            self.set_anchor(Reading::now());
+            self.read_clocks();
         }
         self.us_at(now_us)
+    }
+
+    /// Continues from the wall clock that wins the vote now. Only a leader holds one.
+    fn read_clocks(&mut self) {
+        if self.record.is_none() {
+            return self.set_anchor(Reading::now());
+        }
+        let clocks = self.vote.read();
+        let used_us = self.anchor.wall_us_at(clocks.system.monotonic_us);
+        let now = self.vote.count(&clocks, used_us);
+        self.set_anchor(now);
     }
 
     /// The time at a reading of the monotonic clock. It approaches the wall clock at the steady rate
@@ -166,6 +185,11 @@ impl Reading {
     const fn wall_ms(self) -> i64 {
         self.wall_us / US_PER_MS
     }
+
+    /// The wall clock at a later time, if it does not step.
+    const fn wall_us_at(self, monotonic_us: i64) -> i64 {
+        self.wall_us + (monotonic_us - self.monotonic_us)
+    }
 }
 
 fn logged(group: &RaftGroup) -> Logged {
@@ -201,12 +225,18 @@ pub(crate) fn keep_up(group: &mut RaftGroup) {
     let (now, logged) = (Reading::now(), logged(group));
     if group.phase() == Phase::Following {
         group.clock.record = None;
+        group.clock.vote.end();
     }
     let clock = &mut group.clock;
     // Without its lease, a leader may have a successor whose time counts.
     if group.replication.may_serve() && clock.record.is_some() {
-        clock.set_anchor(now);
-        clock.estimate.lead(now, clock.anchor_us / US_PER_MS);
+        let raft = group.replication.raft();
+        clock.vote.update_voters(raft);
+        clock.read_clocks();
+        clock.vote.confirm(raft, now.monotonic_us);
+        clock
+            .estimate
+            .lead(clock.anchor, clock.anchor_us / US_PER_MS);
     } else {
         clock.estimate.follow(now, logged);
     }
@@ -228,28 +258,28 @@ pub(crate) fn is_step(one: ClockRecord, other: ClockRecord, log_ms: i64) -> bool
     one.wall_ms_at(log_ms).abs_diff(other.wall_ms_at(log_ms)) > STEP_ALARM_MS
 }
 
-/// Whether the other nodes' wall clocks side with the log's time against this leader's.
-pub(crate) fn is_outvoted(group: &RaftGroup) -> bool {
-    let (record, log_ms) = (group.keyspace.wall_clock, group.keyspace.now_ms());
-    let peers_ms = || group.clock.estimate.peers_wall_ms();
-    record.differs_at(log_ms) && side_with_log(&peers_ms(), log_ms, record.wall_ms_at(log_ms))
-}
-
-/// Each clock counts for the time that it is nearer to, and the log's time wins a tie.
-fn side_with_log(peers_ms: &[i64], log_ms: i64, own_ms: i64) -> bool {
-    let is_for_log = |ms: &&i64| ms.abs_diff(log_ms) < ms.abs_diff(own_ms);
-    peers_ms.iter().filter(is_for_log).count() * 2 > peers_ms.len()
-}
-
-/// How far this node's wall clock is ahead of the log's time. Negative if it is behind.
+/// How far this node's system clock is ahead of the log's time. Negative if it is behind.
 pub(crate) fn distance_ms(group: &RaftGroup) -> i64 {
     let now = Reading::now();
     now.wall_ms() - group.clock.estimate.own(now, logged(group)).ms
 }
 
-/// What to add to this node's wall clock to get the leader's, which absolute expiry times mean. It
-/// is 0 unless the two certainly differ.
-pub(crate) fn correction_ms(group: &RaftGroup) -> i64 {
+/// The leader's wall clock, which absolute expiry times mean, in Unix microseconds.
+pub(crate) fn leader_wall_us(group: &RaftGroup) -> i64 {
+    match group.clock.vote.correction_us() {
+        Some(_) => group.clock.anchor.wall_us_at(monotonic_us()),
+        None => wall_us().saturating_add(correction_ms(group).saturating_mul(US_PER_MS)),
+    }
+}
+
+/// The same in milliseconds.
+pub(crate) fn leader_wall_ms(group: &RaftGroup) -> i64 {
+    leader_wall_us(group) / US_PER_MS
+}
+
+/// What a follower adds to its system clock to get the leader's wall clock. It is 0 unless the two
+/// certainly differ.
+fn correction_ms(group: &RaftGroup) -> i64 {
     if group.phase() != Phase::Following || group.keyspace.format_level() < FormatLevel::FOUR {
         return 0;
     }
@@ -336,21 +366,6 @@ mod tests {
         // A stall between the two readings in `start` leaves a clock behind, but that is rare.
         let behind_count = (0..200).filter(is_behind).count();
         assert!(behind_count < 50, "{behind_count} of 200");
-    }
-
-    #[test]
-    fn a_leaders_clock_is_outvoted_by_half_of_all_clocks() {
-        for (peers_ms, want) in [
-            (&[][..], false),
-            (&[1], true),
-            (&[99], false),
-            (&[1, -50], true),
-            (&[1, 99], false),
-            (&[1, 1, 1, 99], true),
-            (&[1, 1, 99, 99], false),
-        ] {
-            assert_eq!(side_with_log(peers_ms, 0, 100), want, "{peers_ms:?}");
-        }
     }
 
     #[test]

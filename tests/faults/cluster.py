@@ -136,9 +136,9 @@ class Node:
         # If the log is idle, the history may be the first to meet a failing sync.
         if self.had_failing_syncs:
             expected.append(re.compile("ALARM: cannot maintain the history .*Input/output error"))
-        # A node that becomes the leader while its clock is wrong must say so.
+        # A leader whose clock differs from the others must say so. If only two nodes run, it may be the right one.
         if self.had_wrong_clock:
-            expected.append(re.compile("ALARM: the system clock is far from the log's time"))
+            expected.append(re.compile("ALARM: the system clock is (far from the log's time|outvoted)"))
         return [line for line in lines if _DEADLY.search(line) and not any(it.search(line) for it in expected)]
 
 

@@ -239,14 +239,15 @@ class SlowSync(Fault):
 
 
 class ClockJump(Fault):
-    """The wall clock of a node jumps by an hour, and back. Some jumps are of a minute, which nodes believe: those are not counted."""
+    """The wall clock of a node jumps by an hour, and back. Some jumps are of a minute: those are not counted."""
 
     name = "clock jump"
     seconds = (0.5, 3.0)
 
     def begin(self):
         self.before = self.victim.control.count("clocks_shifted")
-        self.victim.had_wrong_clock = True
+        for node in self.cluster.nodes:
+            node.had_wrong_clock = True
         self.jump_ns = _HOUR_NS if self.random.random() < 0.75 else _HOUR_NS // 60
         self.victim.control.order(clock_offset_ns=self.random.choice((-1, 1)) * self.jump_ns)
 

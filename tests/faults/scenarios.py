@@ -180,7 +180,7 @@ def a_leader_whose_clock_is_a_year_ahead_expires_nothing(cluster):
     _transfer_to(cluster, wrong)
     left = Link(wrong.host, PORT, 1.0).call("TTL", "session")
     assert 0 < left <= 3600, f"{left} seconds are left to a session of an hour"
-    assert wrong.count_lines("no other node's clock agrees") == 1, wrong.log_tail()
+    wait_until(lambda: wrong.count_lines("ALARM: the system clock is"), "the wrong clock raises no alarm")
     time.sleep(1)  # two rounds of the history's thread
     require(all(path.exists() for path in archived), "the history is pruned by the wrong clock")
     wrong.control.order(clock_offset_ns=0)
@@ -189,13 +189,15 @@ def a_leader_whose_clock_is_a_year_ahead_expires_nothing(cluster):
 
 
 def a_clock_that_is_corrected_on_a_follower_expires_nothing_early(cluster: Cluster) -> None:
-    """The leader's clock steps ahead. An operator moves the leadership away, corrects the clock, and moves it back."""
+    """All clocks step ahead. An operator moves the leadership away, corrects them, and moves it back."""
     node = cluster.leader(SECONDS_MAX)
     began = time.monotonic()
-    node.control.order(clock_offset_ns=_SKEW_NS)
+    for each in cluster.nodes:
+        each.control.order(clock_offset_ns=_SKEW_NS)
     wait_until(lambda: node.count_lines("the system clock stepped"), "the step is not noticed")
     _transfer_to(cluster, next(other for other in cluster.nodes if other is not node))
-    node.control.order(clock_offset_ns=0)
+    for each in cluster.nodes:
+        each.control.order(clock_offset_ns=0)
     # The log's time slews back for as long as it slewed ahead. The follower gains 0.2 s in the 4 s after that.
     time.sleep(time.monotonic() - began + 4)
     _transfer_to(cluster, node)

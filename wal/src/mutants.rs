@@ -181,6 +181,8 @@ pub enum Regression {
     TermStartsAtWallClock,
     /// `deadlines-in-log-time`: absolute expiry times are taken to be in the log's time.
     DeadlinesInLogTime,
+    /// `leader-keeps-own-clock`: a leader uses its system clock although the others outvote it.
+    LeaderKeepsOwnClock,
     /// `abandoned-command-runs`: a command that has waited across a leader change starts although its client has gone.
     AbandonedCommandRuns,
     /// `write-without-lease`: a leader executes plain writes after its lease has expired.
@@ -288,6 +290,7 @@ impl Regression {
             "pending-setting-unchecked" => Some(Self::PendingSettingUnchecked),
             "term-starts-at-wall-clock" => Some(Self::TermStartsAtWallClock),
             "deadlines-in-log-time" => Some(Self::DeadlinesInLogTime),
+            "leader-keeps-own-clock" => Some(Self::LeaderKeepsOwnClock),
             "abandoned-command-runs" => Some(Self::AbandonedCommandRuns),
             "write-without-lease" => Some(Self::WriteWithoutLease),
             "repair-displaces-member" => Some(Self::RepairDisplacesMember),

@@ -4,6 +4,7 @@
 //! `docs/internals/invariants.md`.
 
 use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -13,6 +14,10 @@ use crate::state::lease::Clock;
 
 /// The error of a [`LogTime`] grows by the time that passes, divided by this.
 const DRIFT_DIVISOR: u64 = 20;
+/// A handshake that takes longer measures no clock.
+const MEASUREMENT_MAX: Duration = Duration::from_secs(1);
+/// A time and its age are each rounded down to milliseconds.
+const ROUNDING: Duration = Duration::from_millis(2);
 
 /// What a node takes the log's time to be.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -51,6 +56,15 @@ pub struct PeerClocks {
 struct Readings {
     own: Option<(LogTime, Duration)>,
     peers: BTreeMap<u64, Reading>,
+    measured: BTreeMap<u64, Measurement>,
+}
+
+/// A peer's wall clock showed `wall_ms` at some time between `asked` and `answered`.
+#[derive(Clone, Copy, Debug)]
+struct Measurement {
+    wall_ms: i64,
+    asked: Duration,
+    answered: Duration,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -76,6 +90,17 @@ impl PeerClocks {
     pub fn others_ms(&self) -> Vec<i64> {
         let now_of = |it: &Reading| it.wall_ms.saturating_add_unsigned(millis(self.age(it.at)));
         self.lock().peers.values().map(now_of).collect()
+    }
+
+    /// The earliest and the latest time that the wall clock of node `id` shows now, unless it has
+    /// stepped since this node last called it. `None` if it has never answered promptly.
+    #[must_use]
+    pub fn measured_ms(&self, id: u64) -> Option<RangeInclusive<i64>> {
+        let (it, now) = (*self.lock().measured.get(&id)?, self.clock.now());
+        let after = |age| it.wall_ms.saturating_add_unsigned(millis(age));
+        Some(
+            after(now.saturating_sub(it.answered))..=after(now.saturating_sub(it.asked) + ROUNDING),
+        )
     }
 
     /// What each peer takes the log's time to be now.
@@ -116,6 +141,24 @@ impl PeerClocks {
             at: self.clock.now(),
         };
         self.lock().peers.insert(id, reading);
+    }
+
+    /// The monotonic clock, for [`Self::measure`].
+    pub(crate) fn now(&self) -> Duration {
+        self.clock.now()
+    }
+
+    /// Records the wall clock in the answer of node `id` to a call that began at `asked`.
+    pub(crate) fn measure(&self, id: u64, wall_ms: i64, asked: Duration) {
+        let answered = self.clock.now();
+        if answered.saturating_sub(asked) <= MEASUREMENT_MAX {
+            let measurement = Measurement {
+                wall_ms,
+                asked,
+                answered,
+            };
+            self.lock().measured.insert(id, measurement);
+        }
     }
 
     fn age(&self, at: Duration) -> Duration {

@@ -240,6 +240,7 @@ impl LocalNode {
                 ..self.announced()
             };
             let own = (announced, self.info(expected_dir_id));
+            let asked = self.options.clocks.now();
             let answerer = handshake::call(&mut link, secrets, (self.id, to), purpose, own).await?;
             if expected_dir_id.is_some_and(|expected| expected != answerer.dir_id) {
                 let reason =
@@ -247,6 +248,7 @@ impl LocalNode {
                 return Err(io::Error::new(io::ErrorKind::ConnectionRefused, reason));
             }
             self.note_peer(to, &answerer);
+            self.options.clocks.measure(to, answerer.wall_ms, asked);
             self.note_announced(to, &link.announced());
             Ok((link, answerer))
         };

@@ -259,10 +259,8 @@ fn execute_item(
             if scripts::is_call(&command) {
                 scripts::run(core, replayer.origin(), DatabaseIndex(*database), &command)?;
             } else {
-                core.in_source_time(|core| {
-                    let (mut engine, table) = core.group.engine_with_replay_table();
-                    replayer.replay(&mut engine, table, DatabaseIndex(*database), &command)
-                })?;
+                let (mut engine, table) = core.group.engine_with_replay_table();
+                replayer.replay(&mut engine, table, DatabaseIndex(*database), &command)?;
             }
         }
         Item::Library(code) => {

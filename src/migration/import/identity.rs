@@ -18,7 +18,7 @@ use crate::node::core::{Core, Shared};
 use crate::node::sharding::link::wire::Destination;
 use crate::node::sharding::peers::maps;
 use crate::node::sharding::{self, link, strangers};
-use crate::platform::clock;
+use crate::raft_group::clock::leader_wall_ms;
 
 /// The map of the shard that this group becomes by importing `path`, if any.
 ///
@@ -32,7 +32,8 @@ pub(super) async fn to_adopt(shared: &Shared, path: &Path) -> Result<Option<Slot
     // Data from before the first SHARD ADD names no address, so only a poll can tell.
     wait_until(shared, |core| !strangers::awaits_polls(core)).await;
     let (source, names) = (path.to_owned(), files::names(&shared.borrow().config));
-    let found = in_background(move || map_in(&source, &names)).await?;
+    let now_ms = leader_wall_ms(&shared.borrow().group);
+    let found = in_background(move || map_in(&source, &names, now_ms)).await?;
     let chosen = choose(&shared.borrow(), found);
     let Some(map) = chosen.map_err(refused)? else {
         return Ok(None);
@@ -83,7 +84,7 @@ fn choose(core: &Core, found: Option<SlotMap>) -> Result<Option<SlotMap>, String
 }
 
 /// The map in the source, if that is one shard's data. The import itself reports a bad source.
-fn map_in(path: &Path, names: &Names) -> Option<SlotMap> {
+fn map_in(path: &Path, names: &Names, now_ms: i64) -> Option<SlotMap> {
     if shards::dumps(path, None).ok()?.is_some() {
         return None;
     }
@@ -91,15 +92,15 @@ fn map_in(path: &Path, names: &Names) -> Option<SlotMap> {
     let file = files.first()?;
     let [of_snapshot, restored] = leading_fields(file, [slots::FIELD, slots::RESTORED_FIELD]);
     let map = SlotMap::parse(&of_snapshot.or(restored)?)?;
-    (!sharding::is_retired(&map)).then(|| map.with_recovery(recovery_from(file)))
+    (!sharding::is_retired(&map)).then(|| map.with_recovery(recovery_from(file, now_ms)))
 }
 
-fn recovery_from(file: &Path) -> Option<Recovery> {
+fn recovery_from(file: &Path, imported_ms: i64) -> Option<Recovery> {
     let [moment, log_time, cut] =
         leading_fields(file, [MOMENT_FIELD, b"hf-log-time", backup::FIELD]);
     Some(Recovery {
         moment_ms: parse_i64(&moment.or(log_time)?)?,
-        imported_ms: clock::wall_ms(),
+        imported_ms,
         cut: cut.map_or(0, |cut| sharding::digest([&*cut])),
     })
 }

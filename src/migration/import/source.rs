@@ -39,8 +39,7 @@ use super::modules::{ModulePolicy, Omissions, Unsupported};
 use super::shards;
 use crate::node::core::Core;
 use crate::node::jobs::queue::Counts;
-use crate::platform::clock::wall_ms;
-use crate::raft_group::clock::is_outvoted;
+use crate::raft_group::clock::leader_wall_ms;
 
 /// The approximate size of a batch of items.
 const BATCH_BYTES: usize = 256 << 10;
@@ -84,15 +83,11 @@ impl Settings {
     pub(super) fn new(core: &Core, path: &Path, commands: Commands, route: Route) -> Self {
         let slots = core.group.keyspace().slots.clone();
         let slots = slots.filter(|map| map.mode == SlotMode::Strict);
-        let (wall_ms, clock) = match is_outvoted(&core.group) {
-            true => (core.group.keyspace().now_ms(), ClockRecord::default()),
-            false => (wall_ms(), core.group.keyspace().wall_clock),
-        };
         Self {
             path: path.to_owned(),
             names: files::names(&core.config),
-            wall_ms,
-            clock,
+            wall_ms: leader_wall_ms(&core.group),
+            clock: core.group.keyspace().wall_clock,
             encodings: core.group.keyspace().encodings,
             databases_count: core.group.keyspace().usable_databases_count(),
             format_level: core.group.keyspace().format_level(),

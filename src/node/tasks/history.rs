@@ -21,7 +21,8 @@ use tracing::{error, warn};
 use crate::client::session::SessionId;
 use crate::node::core::{Core, Shared};
 use crate::node::exec::{blocking, completion};
-use crate::platform::{clock, thread};
+use crate::platform::thread;
+use crate::raft_group::clock::leader_wall_ms;
 use crate::raft_group::purges;
 use crate::raft_group::replication::Phase;
 use crate::raft_group::snapshots::{self, Purpose};
@@ -125,8 +126,9 @@ async fn log_purge(shared: &Shared) -> Result<(), PurgeError> {
     if core.group.phase() != Phase::Leading || core.group.replication().is_quorum_out_of_space() {
         return Err(PurgeError::NoQuorum);
     }
+    let now_ms = leader_wall_ms(&core.group);
     let engine = core.group.engine();
-    control::log_purge(engine.keyspace, engine.effects, clock::wall_ms());
+    control::log_purge(engine.keyspace, engine.effects, now_ms);
     completion::propagate(core);
     Ok(())
 }

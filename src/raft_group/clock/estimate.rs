@@ -144,10 +144,21 @@ impl Estimate {
         }
     }
 
-    /// The time at which this node's term starts.
-    pub(super) fn for_term(&mut self, now: Reading, logged: Logged, guessers: Guessers) -> LogTime {
+    /// This node's time, once it has taken over any better one.
+    pub(super) fn best(&mut self, now: Reading, logged: Logged) -> LogTime {
         self.follow(now, logged);
-        let own = self.own(now, logged);
+        self.own(now, logged)
+    }
+
+    /// The time at which this node's term starts. `own` is its best time, and `now` has the wall
+    /// clock that it will use.
+    pub(super) fn for_term(
+        &self,
+        own: LogTime,
+        now: Reading,
+        logged: Logged,
+        guessers: Guessers,
+    ) -> LogTime {
         // Clocks that agree need no new record, and so every expiry time reads back unchanged.
         let by_record_ms = logged.record.log_ms_at(now.wall_ms());
         let (ms, below_ms, above_ms) = match (own.error_ms, guessers) {
@@ -238,13 +249,20 @@ mod tests {
         Logged { time_ms, record }
     }
 
+    impl Estimate {
+        fn start(&mut self, now: Reading, logged: Logged, guessers: Guessers) -> LogTime {
+            let own = self.best(now, logged);
+            self.for_term(own, now, logged, guessers)
+        }
+    }
+
     #[test]
     fn a_known_time_continues_whatever_the_wall_clock_does() {
         for step_ms in [-HOUR_MS, -500, 500, HOUR_MS] {
             let mut estimate = Estimate::new(at(0, T));
             estimate.lead(at(0, T), T);
             let now = at(2000, T + 2000 + step_ms);
-            let start = estimate.for_term(now, logged(T, 0), Guessers::WallClock);
+            let start = estimate.start(now, logged(T, 0), Guessers::WallClock);
             assert_eq!(start.ms, T + 2000, "{step_ms}");
         }
     }
@@ -254,7 +272,7 @@ mod tests {
         let mut estimate = Estimate::new(at(0, T));
         estimate.lead(at(0, T), T);
         let now = at(HOUR_MS, T + HOUR_MS + 3000);
-        let start = estimate.for_term(now, logged(T, 0), Guessers::Cluster);
+        let start = estimate.start(now, logged(T, 0), Guessers::Cluster);
         assert_eq!(start.ms, T + HOUR_MS);
     }
 
@@ -262,7 +280,7 @@ mod tests {
     fn a_slew_that_an_older_release_began_is_continued_by_clocks_like_its_own() {
         for (wall_ms, want) in [(T + HOUR_MS + 2000, T + 2100), (T + 2000, T + 2000)] {
             let (now, logged) = (at(0, wall_ms), logged(T, HOUR_MS));
-            let start = Estimate::new(now).for_term(now, logged, Guessers::OlderCluster);
+            let start = Estimate::new(now).start(now, logged, Guessers::OlderCluster);
             assert_eq!(start.ms, want);
         }
     }
@@ -280,7 +298,7 @@ mod tests {
         for leaders_distance_ms in [-HOUR_MS, HOUR_MS] {
             let now = at(0, T + 5000);
             let logged = logged(T, leaders_distance_ms);
-            let start = Estimate::new(now).for_term(now, logged, Guessers::Cluster);
+            let start = Estimate::new(now).start(now, logged, Guessers::Cluster);
             assert_eq!(start.ms, T + 5000);
         }
     }
@@ -288,9 +306,9 @@ mod tests {
     #[test]
     fn a_single_node_that_has_not_saved_a_step_finds_it_in_its_log() {
         let now = at(0, T + HOUR_MS + 2000);
-        let start = Estimate::new(now).for_term(now, logged(T, HOUR_MS), Guessers::SingleNode);
+        let start = Estimate::new(now).start(now, logged(T, HOUR_MS), Guessers::SingleNode);
         assert_eq!(start.ms, T + 2100);
-        let start = Estimate::new(now).for_term(now, logged(T, HOUR_MS), Guessers::WallClock);
+        let start = Estimate::new(now).start(now, logged(T, HOUR_MS), Guessers::WallClock);
         assert_eq!(start.ms, now.wall_ms());
     }
 

@@ -7,7 +7,7 @@ use holdfast_wal::mutants::Regression;
 use tracing::{error, info, warn};
 
 use super::estimate::{Guessers, are_near};
-use super::{Reading, logged};
+use super::{US_PER_MS, logged};
 use crate::raft_group::RaftGroup;
 
 /// A start that skips more of the log's time than this says what expires.
@@ -22,7 +22,11 @@ pub(crate) struct ClockTooFarAhead;
 /// # Errors
 /// The clock of a single node is more than `ahead_max` ahead of the log, and keys would expire.
 pub(crate) fn start(group: &mut RaftGroup, ahead_max: Duration) -> Result<(), ClockTooFarAhead> {
-    let (now, logged) = (Reading::now(), logged(group));
+    group.clock.vote.update_voters(group.replication.raft());
+    let (clocks, logged) = (group.clock.vote.read(), logged(group));
+    let logged_wall_us = |log_ms| logged.record.wall_ms_at(log_ms).saturating_mul(US_PER_MS);
+    let own = group.clock.estimate.best(clocks.system, logged);
+    let now = group.clock.vote.count(&clocks, logged_wall_us(own.ms));
     // This leader's clock record must not apply to the last batch of the previous one. If that was
     // this node, its commands may have seen a later time than the log has.
     let first_ms = logged
@@ -35,9 +39,9 @@ pub(crate) fn start(group: &mut RaftGroup, ahead_max: Duration) -> Result<(), Cl
         true => Guessers::Cluster,
         false => Guessers::SingleNode,
     };
-    let mut time = group.clock.estimate.for_term(now, logged, guessers);
+    let mut time = group.clock.estimate.for_term(own, now, logged, guessers);
     if Regression::TermStartsAtWallClock.is_enabled() {
-        time.ms = now.wall_ms();
+        time.ms = clocks.system.wall_ms();
     }
     let mut start_ms = time.ms.max(first_ms);
     let peers_wall_ms = group.clock.estimate.peers_wall_ms();
@@ -55,6 +59,8 @@ pub(crate) fn start(group: &mut RaftGroup, ahead_max: Duration) -> Result<(), Cl
     } else if may_harm && gap > LONG_GAP {
         report_gap(gap, group.keyspace.overdue_count(start_ms));
     }
+    // If the time was a guess, the start may break a tie that the guess did not.
+    let now = group.clock.vote.count(&clocks, logged_wall_us(start_ms));
     group.clock.start_term(now, start_ms, logged.record);
     let is_near = |ms: i64| are_near(ms, now.wall_ms());
     if matches!(guessers, Guessers::Cluster | Guessers::OlderCluster)

@@ -74,7 +74,7 @@ def test_a_copy_that_was_made_by_a_wrong_clock_gets_the_times_of_its_primary(ser
         expect(node, "copied", at_ms)
 
 
-def test_a_leader_whose_clock_is_outvoted_imports_the_true_times(server, clock):
+def test_a_leader_whose_clock_is_outvoted_imports_and_backs_up_the_true_times(server, files, clock, offset_seconds):
     at_ms = (int(time.time()) + TTL_SECONDS) * 1000
     group = Group(server)
     wrong, right = group.nodes[1], group.nodes[2]
@@ -90,8 +90,7 @@ def test_a_leader_whose_clock_is_outvoted_imports_the_true_times(server, clock):
     def expect_at_right_node(*prefixes):
         make_leader(right)
         for prefix in prefixes:
-            # The log's time has approached the wrong clock while that node led.
-            expect(right, prefix, at_ms, margin_ms=60_000)
+            expect(right, prefix, at_ms)
 
     with redis_with() as redis, Client(redis.port) as client:
         write(redis, "saved", at_ms)
@@ -101,6 +100,8 @@ def test_a_leader_whose_clock_is_outvoted_imports_the_true_times(server, clock):
         wrong.extra += ("--import", str(redis.directory / "dump.rdb"))
         with group:
             expect_at_right_node("saved")
+            for node, seconds in ((right, 0), (wrong, offset_seconds)):
+                assert abs(int(node.info()["clock_distance_ms"]) / 1000 - seconds) < 60
             wait_for(lambda: right.call("FLUSHALL"), "the flush")
             make_leader(wrong)
             wait_for(lambda: wrong.call("REPLICAOF", "127.0.0.1", redis.port), "REPLICAOF")
@@ -109,6 +110,20 @@ def test_a_leader_whose_clock_is_outvoted_imports_the_true_times(server, clock):
             client("SET", "end", 1)
             wait_for(lambda: wrong.call("EXISTS", "end") and wrong.call("REPLICAOF", "NO", "ONE"), "the cut-over")
             expect_at_right_node("saved", "streamed")
+            make_leader(wrong)
+            wrong.await_log("ALARM: the system clock is outvoted")
+            write(wrong, "last", at_ms)
+
+            def is_backed_up():
+                doctor.run("backup", wrong.directory, "--to", files / "backup")
+                return doctor.history(files / "backup", "last:end")
+
+            wait_for(lambda: wrong.call("SET", "last:end", 1), "the last write")
+            wait_for(is_backed_up, "the backup")
+    with Node(server, 3, ("--import", str(files / "backup"))) as restored:
+        wait_for(lambda: restored.call("EXISTS", "last:end"), "the restore")
+        for prefix in ("saved", "streamed", "last"):
+            expect(restored, prefix, at_ms)
 
 
 def write(server: Server, prefix: str, at_ms: int) -> None:
@@ -125,13 +140,13 @@ def write(server: Server, prefix: str, at_ms: int) -> None:
         client("PEXPIREAT", f"{prefix}:large", at_ms)
 
 
-def expect(server: Server, prefix: str, at_ms: int, margin_ms: int = MARGIN_MS) -> None:
+def expect(server: Server, prefix: str, at_ms: int) -> None:
     """Everything that `write` has written expires at this time."""
     with Client(server.port) as client:
         found = {name: client("PEXPIRETIME", f"{prefix}:{name}") for name in ("key", "later", "copy", "large")}
         for name in ("hash", "copy", "large"):
             found[f"field of {name}"] = client("HPEXPIRETIME", f"{prefix}:{name}", "FIELDS", 1, "0")[0]
-    wrong = {name: ms - at_ms for name, ms in found.items() if abs(ms - at_ms) > margin_ms}
+    wrong = {name: ms - at_ms for name, ms in found.items() if abs(ms - at_ms) > MARGIN_MS}
     assert not wrong, f"{server.flavour.name}: these are off by so many ms: {wrong}"
 
 

@@ -30,7 +30,7 @@ pub(crate) use disks::Disk;
 use disks::Waiter;
 
 /// The time at which all clocks begin, in milliseconds since 1970.
-const EPOCH_MS: i64 = 1_700_000_000_000;
+pub(crate) const EPOCH_MS: i64 = 1_700_000_000_000;
 /// An idle log is sealed after this.
 const SEAL_AFTER_MS: u64 = 30;
 

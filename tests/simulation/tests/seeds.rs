@@ -193,6 +193,15 @@ fn absolute_expiry_times_follow_the_clock_after_a_start_with_one_far_ahead() {
 }
 
 #[test]
+fn a_leader_whose_clock_is_outvoted_uses_the_time_of_the_others() {
+    assert_guarded(
+        Scenario::LeaderOutvoted,
+        Regression::LeaderKeepsOwnClock,
+        "by the clock of most nodes",
+    );
+}
+
+#[test]
 fn no_node_inherits_the_distance_of_a_wrong_clock() {
     let reports = run_all(affordable(&staged(Scenario::OneClockWrong, None)));
     assert_eq!(violations(&reports), Vec::<&String>::new());
@@ -333,7 +342,7 @@ fn staged(scenario: Scenario, mutant: Option<Mutant>) -> Vec<Run> {
         Scenario::OptionsDiffer | Scenario::SettingsWithoutQuorum => 250,
         Scenario::ClocksCorrected | Scenario::OneClockWrong | Scenario::StartedAhead => 250,
         Scenario::ClientsLeavePausedLeader | Scenario::ClientsLeaveInTransfer => 250,
-        Scenario::ClientsLeaveFollower => 250,
+        Scenario::ClientsLeaveFollower | Scenario::LeaderOutvoted => 250,
         _ => 20,
     };
     let moments = (0..500).step_by(step_ms);

@@ -488,7 +488,7 @@ fn execute_command(
     }
     session.out.reply.truncate(0);
     core.group.keyspace_mut().pause_expiry();
-    core.in_source_time(|core| call::call(core, session, command, arguments, Caller::default()));
+    call::call(core, session, command, arguments, Caller::default());
     core.group.keyspace_mut().resume_expiry();
     match session.out.reply.joined() {
         [b'-', text @ ..] => Err(ImportError::Diverged {

@@ -190,6 +190,69 @@ impl World {
         self.with_locks(|world| world.restart_all(|_| {}));
     }
 
+    /// The leader's clock is wrong, and clients compute expiry times from a right one.
+    pub(super) fn leader_outvoted(&mut self, leader: u64, late_ms: u64) {
+        let wrong_ms = if late_ms % 500 < 250 {
+            -HOUR_MS
+        } else {
+            HOUR_MS
+        };
+        let (next, third) = (
+            leader % FOUNDERS_COUNT + 1,
+            (leader + 1) % FOUNDERS_COUNT + 1,
+        );
+        self.set_wall_clock(leader, wrong_ms);
+        self.expect_wall_time(0);
+        // The correction must not count as a step.
+        self.set_wall_clock(leader, 0);
+        self.expect_wall_time(0);
+        self.set_wall_clock(next, wrong_ms);
+        self.pass(SAVING_MS);
+        self.transfer_to(next);
+        self.expect_wall_time(0);
+        self.stop(third, Parting::Machine);
+        self.pass(SAVING_MS);
+        self.expect_wall_time(0);
+        self.restart_all(|_| {});
+        self.pass(SAVING_MS);
+        self.transfer_to(next);
+        self.expect_wall_time(0);
+        // The leader's readings of the other clocks are from before this step.
+        self.set_wall_clocks(15 * MINUTE_MS);
+        self.pass(SAVING_MS);
+        self.expect_wall_time(15 * MINUTE_MS);
+    }
+
+    /// At each node, TIME and an expiry time mean the world's time plus this offset.
+    fn expect_wall_time(&mut self, offset_ms: i64) {
+        let (ttl_ms, key) = (
+            TTL_MS.cast_signed(),
+            format!("{}-absolute", crate::sessions::PREFIX),
+        );
+        for node in self.up().into_iter().filter(|it| *it <= FOUNDERS_COUNT) {
+            let now_ms = crate::machine::EPOCH_MS + self.now_ms.cast_signed() + offset_ms;
+            let seconds = self.seconds_at(node);
+            self.reply_of(node, &format!("SET {key} alive PXAT {}", now_ms + ttl_ms));
+            let left = self.reply_of(node, &format!("PTTL {key}"));
+            if seconds.abs_diff(now_ms / 1000) > 1
+                || !matches!(left, Reply::Number(ms) if ms.abs_diff(ttl_ms) < 1000)
+            {
+                self.observer.oracle.violated(format!(
+                    "at {now_ms} by the clock of most nodes, n{node} has TIME {seconds} and PTTL {left:?}"
+                ));
+            }
+        }
+    }
+
+    /// The seconds of TIME.
+    fn seconds_at(&mut self, node: u64) -> i64 {
+        let time = self.reply_of(node, "TIME").to_string();
+        let mut numbers = time
+            .trim_start_matches('[')
+            .split(|it: char| !it.is_ascii_digit());
+        numbers.next().and_then(|it| it.parse().ok()).unwrap_or(0)
+    }
+
     /// Takes a lock and a ONCE record, runs `fault`, and tries them until they must have expired.
     fn with_locks(&mut self, fault: impl FnOnce(&mut Self)) {
         let expiries_count = self.clocks.locks.expiries_count();
@@ -243,12 +306,8 @@ impl World {
             format!("{}-absolute", crate::sessions::PREFIX),
         );
         for node in 1..=FOUNDERS_COUNT {
-            let time = self.reply_of(node, "TIME").to_string();
-            let seconds = time
-                .trim_start_matches('[')
-                .split(|it: char| !it.is_ascii_digit())
-                .next();
-            let at = seconds.and_then(|it| it.parse::<i64>().ok()).unwrap_or(0) + ttl_ms / 1000;
+            let time = self.seconds_at(node);
+            let at = time + ttl_ms / 1000;
             self.reply_of(node, &format!("SET {key} alive EXAT {at}"));
             let found =
                 ["PTTL", "EXPIRETIME"].map(|name| self.reply_of(node, &format!("{name} {key}")));

@@ -81,6 +81,8 @@ pub enum Scenario {
     OneClockWrong,
     /// All nodes start once with their wall clocks hours ahead.
     StartedAhead,
+    /// The leader's wall clock is hours off, after a step, a transfer and a restart. Then all clocks step.
+    LeaderOutvoted,
     /// Clients send writes to a paused leader. Some stay, and others resend to the next one.
     ClientsLeavePausedLeader,
     /// Sentinel clients close and resend when they hear of a transfer.
@@ -117,6 +119,7 @@ impl Scenario {
         Self::ClocksCorrected,
         Self::OneClockWrong,
         Self::StartedAhead,
+        Self::LeaderOutvoted,
         Self::ClientsLeavePausedLeader,
         Self::ClientsLeaveInTransfer,
         Self::ClientsLeaveFollower,
@@ -198,6 +201,7 @@ impl World {
             Scenario::ClocksCorrected => self.clocks_corrected(leader, late_ms),
             Scenario::OneClockWrong => self.one_clock_wrong(leader, late_ms),
             Scenario::StartedAhead => self.started_ahead(late_ms),
+            Scenario::LeaderOutvoted => self.leader_outvoted(leader, late_ms),
             Scenario::ClientsLeavePausedLeader => self.clients_leave_paused_leader(leader, late_ms),
             Scenario::ClientsLeaveInTransfer => self.clients_leave_in_transfer(leader, late_ms),
             Scenario::ClientsLeaveFollower => self.clients_leave_follower(leader, late_ms),
