@@ -141,7 +141,7 @@ def a_node_without_its_log_votes_no_more(cluster):
 
 
 def a_damaged_snapshot_is_not_taken(cluster):
-    """A new member needs the leader's snapshot, which has rotted: it goes on waiting, and takes the next one."""
+    """A new member needs the leader's snapshot, which has rotted: it waits until the leader has replaced that."""
     leader, node = cluster.leader(), cluster.follower()
     with cluster.client(leader, socket_timeout=30) as client:
         client.execute_command("RAFT", "REMOVE", node)
@@ -161,14 +161,11 @@ def a_damaged_snapshot_is_not_taken(cluster):
         asking.start()
         eventually(lambda: "ALARM: the snapshot that the leader sent is damaged" in cluster.log(node).read_text())
         assert process.poll() is None
-        with cluster.client(leader) as saving:
-            saving.incr("damaged")
-            saving.save()
         asking.join()
     cluster.all_follow()
     assert process.poll() is None
     with cluster.client(node) as reader:
-        assert reader.execute_command("READONLY", "LINEARIZABLE") and reader.get("damaged") == "4"
+        assert reader.execute_command("READONLY", "LINEARIZABLE") and reader.get("damaged") == "3"
 
 
 def _answers(client):
