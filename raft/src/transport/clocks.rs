@@ -16,6 +16,8 @@ use crate::state::lease::Clock;
 const DRIFT_DIVISOR: u64 = 20;
 /// A handshake that takes longer measures no clock.
 const MEASUREMENT_MAX: Duration = Duration::from_secs(1);
+/// An older measurement no longer counts, because the clock of a stopped node may have been corrected.
+const MEASUREMENT_AGE_MAX: Duration = Duration::from_mins(1);
 /// A time and its age are each rounded down to milliseconds.
 const ROUNDING: Duration = Duration::from_millis(2);
 
@@ -67,6 +69,15 @@ struct Measurement {
     answered: Duration,
 }
 
+impl Measurement {
+    fn ms_at(self, now: Duration) -> Option<RangeInclusive<i64>> {
+        let after = |age| self.wall_ms.saturating_add_unsigned(millis(age));
+        let age = now.saturating_sub(self.answered);
+        (age <= MEASUREMENT_AGE_MAX)
+            .then(|| after(age)..=after(now.saturating_sub(self.asked) + ROUNDING))
+    }
+}
+
 #[derive(Clone, Copy, Debug)]
 struct Reading {
     wall_ms: i64,
@@ -93,14 +104,10 @@ impl PeerClocks {
     }
 
     /// The earliest and the latest time that the wall clock of node `id` shows now, unless it has
-    /// stepped since this node last called it. `None` if it has never answered promptly.
+    /// stepped since this node last called it. `None` unless it has answered promptly in the last minute.
     #[must_use]
     pub fn measured_ms(&self, id: u64) -> Option<RangeInclusive<i64>> {
-        let (it, now) = (*self.lock().measured.get(&id)?, self.clock.now());
-        let after = |age| it.wall_ms.saturating_add_unsigned(millis(age));
-        Some(
-            after(now.saturating_sub(it.answered))..=after(now.saturating_sub(it.asked) + ROUNDING),
-        )
+        self.lock().measured.get(&id)?.ms_at(self.clock.now())
     }
 
     /// What each peer takes the log's time to be now.
@@ -180,4 +187,21 @@ pub(super) fn received(time: LogTime, delay: Duration) -> LogTime {
 
 fn millis(duration: Duration) -> u64 {
     u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_old_measurement_no_longer_counts() {
+        let measurement = Measurement {
+            wall_ms: 5000,
+            asked: Duration::ZERO,
+            answered: Duration::from_secs(1),
+        };
+        let at = |seconds| measurement.ms_at(Duration::from_secs(seconds));
+        assert_eq!(at(61), Some(65_000..=66_002));
+        assert_eq!(at(62), None);
+    }
 }

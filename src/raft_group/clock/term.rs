@@ -39,6 +39,11 @@ pub(crate) fn start(group: &mut RaftGroup, ahead_max: Duration) -> Result<(), Cl
         true => Guessers::Cluster,
         false => Guessers::SingleNode,
     };
+    // The operator vouches for this node's clock, and not for later ones that outvote it.
+    let now = match guessers {
+        Guessers::WallClock if clocks.system.wall_us < now.wall_us => clocks.system,
+        _ => now,
+    };
     let mut time = group.clock.estimate.for_term(own, now, logged, guessers);
     if Regression::TermStartsAtWallClock.is_enabled() {
         time.ms = clocks.system.wall_ms();

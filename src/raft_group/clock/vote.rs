@@ -3,6 +3,7 @@
 //! Their readings come from handshakes that this node began, so the delay of each is known. They
 //! are carried on the monotonic clock, and so a wrong step of the system clock never reaches the log.
 
+use std::cmp::Reverse;
 use std::ops::RangeInclusive;
 
 use holdfast_raft::{PeerClocks, Raft};
@@ -134,7 +135,7 @@ impl Vote {
 }
 
 /// The time of the largest group of agreeing clocks, unless the system clock is within `apart_ms` of
-/// as many. The time in use breaks a tie, and changes no more than it must.
+/// as many. In a tie the one nearer to the time in use wins, and that changes no more than it must.
 fn outvoting_ms(peers: &[PeerMs], system_ms: i64, used_ms: i64, apart_ms: u64) -> Option<i64> {
     let (near, far): (Vec<_>, Vec<_>) = peers
         .iter()
@@ -146,12 +147,13 @@ fn outvoting_ms(peers: &[PeerMs], system_ms: i64, used_ms: i64, apart_ms: u64) -
             count += 1;
             span = *span.start().min(peer.start())..=*span.end().max(peer.end());
         }
-        let is_used = gap_ms(&span, used_ms) <= AGREEMENT_MS;
-        ((count, is_used), used_ms.clamp(*span.start(), *span.end()))
+        let change_ms = gap_ms(&span, used_ms).saturating_sub(AGREEMENT_MS);
+        let ms = used_ms.clamp(*span.start(), *span.end());
+        ((count, Reverse(change_ms)), ms)
     };
     let (votes, ms) = far.iter().map(group_around).max()?;
-    let own_votes = (near.len() + 1, system_ms.abs_diff(used_ms) <= apart_ms);
-    (votes > own_votes).then_some(ms)
+    let change_ms = system_ms.abs_diff(used_ms).saturating_sub(apart_ms);
+    (votes > (near.len() + 1, Reverse(change_ms))).then_some(ms)
 }
 
 fn gap_ms(peer: &PeerMs, ms: i64) -> u64 {
@@ -177,7 +179,8 @@ mod tests {
             (&[0, -FAR], FAR, 0, Some(0)),
             (&[0], FAR, 0, Some(0)),
             (&[0], FAR, FAR, None),
-            (&[0], FAR, -FAR, None),
+            (&[0], FAR, -FAR, Some(0)),
+            (&[0], FAR, 2 * FAR, None),
             (&[0, 0, 0, FAR], FAR, FAR, Some(0)),
             (&[0, 0, FAR, FAR], FAR, 0, None),
         ] {

@@ -25,19 +25,16 @@ pub struct OutputFile {
     writer: BufWriter<File>,
     temporary: TempPath,
     path: PathBuf,
-    /// The file whose modification time is copied.
-    model: Option<PathBuf>,
 }
 
 impl OutputFile {
-    /// Like `create`, with the owner, permissions and modification time of `model`, so that this
-    /// file can take its place.
+    /// Like `create`, with the owner and permissions of `model`, so that the server that used
+    /// `model` can use this file too.
     ///
     /// # Errors
     /// See `create`.
     pub fn create_like(path: &Path, model: &Path) -> Result<Self, DoctorError> {
-        let mut output = Self::create(path)?;
-        output.model = Some(model.to_path_buf());
+        let output = Self::create(path)?;
         give_owner_of(model, output.writer.get_ref()).map_err(DoctorError::io("create", path))?;
         Ok(output)
     }
@@ -73,7 +70,6 @@ impl OutputFile {
             writer: BufWriter::with_capacity(BUFFER_BYTES, file),
             temporary,
             path: path.to_path_buf(),
-            model: None,
         })
     }
 
@@ -93,9 +89,6 @@ impl OutputFile {
             .flush()
             .map_err(DoctorError::io("write", path))?;
         let file = self.writer.get_ref();
-        if let Some(model) = &self.model {
-            give_time_of(model, file);
-        }
         file.sync_all().map_err(DoctorError::io("sync", path))?;
         self.temporary
             .persist_noclobber(path)
@@ -134,13 +127,6 @@ pub(crate) fn give_owner_of(model: &Path, file: &File) -> io::Result<()> {
         _ => {}
     }
     file.set_permissions(Permissions::from_mode(model.mode() & 0o777 | 0o200))
-}
-
-/// Copies the modification time of `model`, which tells whether append-only files or the RDB file
-/// beside them are stale. A file system that refuses this must not prevent a repair.
-pub(super) fn give_time_of(model: &Path, file: &File) {
-    let modified = model.metadata().and_then(|it| it.modified());
-    let _ = modified.and_then(|time| file.set_modified(time));
 }
 
 /// Checks that `path` does not exist.

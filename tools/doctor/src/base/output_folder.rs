@@ -11,7 +11,7 @@ use std::path::{Path, PathBuf};
 use tempfile::TempDir;
 
 use super::error::DoctorError;
-use super::output_file::{folder_of, give_owner_of, give_time_of, refuse_existing, sync_folder};
+use super::output_file::{folder_of, give_owner_of, refuse_existing, sync_folder};
 
 /// An output directory that is still being written.
 #[derive(Debug)]
@@ -58,7 +58,7 @@ impl OutputFolder {
         self.temporary.path()
     }
 
-    /// Writes a file of the folder, piece by piece, with the owner, permissions and modification time of `model`, and syncs it.
+    /// Writes a file of the folder, piece by piece, with the owner and the permissions of `model`, and syncs it.
     ///
     /// # Errors
     /// If the file cannot be created, written or synced.
@@ -75,7 +75,6 @@ impl OutputFolder {
             file.write_all(piece)
                 .map_err(DoctorError::io("write", &path))?;
         }
-        give_time_of(model, &file);
         file.sync_all().map_err(DoctorError::io("sync", &path))
     }
 
