@@ -5,13 +5,14 @@
 use std::path::{Path, PathBuf};
 
 use clap::ValueEnum as _;
-use holdfast_files::{Names, OnlyPart, Rival};
+use holdfast_files::{FilesError, Names, OnlyPart, RDB_NAME, Rival, locate};
 use holdfast_formats::parse_i64;
 
 use super::server_folder::{AOF, Server};
 use crate::base::clock::now_ms;
 use crate::base::error::DoctorError;
 use crate::base::os_memory::FileBytes;
+use crate::base::output_file::folder_of;
 use crate::base::report::{KeyCounts, Report, Severity, printable, shown_path, without_controls};
 use crate::base::shell::quoted;
 use crate::base::target::{Action, Verdict};
@@ -49,6 +50,21 @@ pub(super) fn start(server: Server, input: &Path, folder: &Path, last_database: 
          appenddirname or appendfilename{own}\n\
          to start the server, as the directory's owner:\n{RUN}{program} --dir {folder} --appendonly yes{databases}\n"
     )
+}
+
+/// A warning if the dump beside the append-only files at `place` may be the current data. Their repair is
+/// newer than the dump, and would win without a doubt.
+pub(super) fn about_rival_dump(place: &Path) -> String {
+    let folder = folder_of(place);
+    let dump = folder.join(RDB_NAME);
+    match dump.exists().then(|| locate(folder, &Names::default())) {
+        Some(Err(FilesError::Ambiguous { reason, .. })) => format!(
+            "warning: {} may have the data that you want, so check it too; in its directory, {}\n",
+            shown_path(&dump),
+            without_controls(&reason)
+        ),
+        _ => String::new(),
+    }
 }
 
 /// What to do if it is a guess which append-only files of `place` belong together.

@@ -326,12 +326,13 @@ fn repair_aof(
     let path = &input.path;
     // Locate the input first: an output written beside it would make that ambiguous.
     let place = aof::place_of(path)?;
+    let rival = next_step::about_rival_dump(&place);
     let mut repair = aof::repair(path, paths, options, arguments.bound, interrupt)?;
     input.complete(&mut repair.report);
     if let Some(path) = &arguments.report {
         write_report(path, &repair)?;
     }
-    print(&repair.to_text())?;
+    print(&(repair.to_text() + &rival))?;
     if repair.is_guess {
         // Printed here, because `--for` replaces the next step.
         print(&next_step::after_guess(&place, &repair.omitted_files))?;

@@ -49,6 +49,16 @@ fn a_torn_end_leaves_good_keys() {
 }
 
 #[test]
+fn a_length_that_points_past_later_commands_is_no_torn_end() {
+    let long = format!("RPUSH jobs {}", "x".repeat(100));
+    let file = commands(&["SELECT 0", &long, "RPUSH jobs 2", "RPUSH jobs 3"]);
+    let file = String::from_utf8_lossy(&file).replace("$100", "$900");
+    let folder = folder_of(&[("a.aof", file.as_bytes())]);
+    let (_, said) = run(folder.path(), "repair a.aof --past-damage");
+    assert!(said.contains("0 good, 1 suspect"), "{said}");
+}
+
+#[test]
 fn a_torn_end_leaves_suspect_keys_if_a_later_file_has_writes() {
     let first = torn(&["MULTI", "INCR n", "RPUSH jobs torn"]);
     for (later, count) in [(&[][..], 0), (&["SELECT 0", "INCR n"], 2)] {
@@ -63,7 +73,7 @@ fn a_torn_end_leaves_suspect_keys_if_a_later_file_has_writes() {
 }
 
 #[test]
-fn stale_append_only_files_are_still_stale_after_a_repair() {
+fn a_repair_of_stale_append_only_files_names_the_newer_dump() {
     let manifest = b"file appendonly.aof.1.incr.aof seq 1 type i\n";
     for (place, log) in [
         ("appendonlydir", "appendonlydir/appendonly.aof.1.incr.aof"),
@@ -79,12 +89,13 @@ fn stale_append_only_files_are_still_stale_after_a_repair() {
         let file = File::open(dir.join(log)).expect("a file");
         let earlier = SystemTime::now() - Duration::from_hours(1);
         file.set_modified(earlier).expect("it is ours");
-        run(dir, &format!("repair {place} --output repaired"));
+        let (_, said) = run(dir, &format!("repair {place} --output repaired"));
+        assert!(said.contains("dump.rdb may have the data"), "{said}");
+        assert!(said.contains("s after the append-only files"), "{said}");
         fs::rename(dir.join(place), dir.join(format!("{place}.damaged"))).expect("renamed");
         fs::rename(dir.join("repaired"), dir.join(place)).expect("renamed");
         let (status, said) = run(dir, "check .");
-        assert_eq!(status, 3, "{said}");
-        assert!(said.contains("s after the append-only files"), "{said}");
+        assert_eq!(status, 0, "{said}");
     }
 }
 

@@ -393,6 +393,7 @@ impl Planner<'_> {
 
     fn drop_one(&mut self, range: Range<usize>, reason: Reason, keys: Vec<KeyName>) {
         let suspects = &mut self.plan.doubt.suspects;
+        let is_last = range.end == self.bytes.len();
         let is_zeros = |at| self.bytes.iter().skip(at).all(|byte| *byte == 0);
         match (&mut self.open, &reason) {
             (Some(open), Reason::Cut(_)) => open.keys.extend(keys.iter().cloned()),
@@ -402,7 +403,7 @@ impl Planner<'_> {
             }
             // A lost end leaves an earlier state.
             (None, Reason::Cut(_)) => {}
-            (None, Reason::Damaged(fault)) if is_zeros(fault.at) => {}
+            (None, Reason::Damaged(fault)) if is_last && is_zeros(fault.at) => {}
             (None, _) => suspects.extend(keys.iter().cloned()),
         }
         self.plan.dropped.push(Dropped {
