@@ -231,10 +231,10 @@ fn drop_indexes(group: &mut RaftGroup) {
         let index = name.escape_ascii();
         match internal::record(group, &[b"FT.DROPINDEX", &name]) {
             Ok(_) => {
-                warn!(%index, "dropped a search index, because the deployment has other shards")
+                warn!(%index, "dropped a search index, because the deployment has other shards");
             }
             Err(error) => {
-                error!(%index, %error, "this search index covers only one shard; drop it")
+                error!(%index, %error, "this search index covers only one shard; drop it");
             }
         }
     }

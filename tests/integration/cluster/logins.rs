@@ -146,8 +146,8 @@ fn a_first_password_closes_every_node_and_only_its_hash_is_stored() {
 
 #[test]
 fn a_new_node_shows_no_secret_to_a_login_that_it_cannot_check() {
-    let options = [&OPTIONS[..], &["--requirepass", "word"]].concat();
-    let mut hosts = Host::members("true", &options);
+    let own = ["--requirepass", "word", "--holdfast-self-repair", "yes"];
+    let mut hosts = Host::members("true", &[&OPTIONS[..], &own].concat());
     hosts[0].spawn(&[]);
     let mut client = logged_in(&hosts[0], "word");
     let refusal = client.ask("CONFIG GET Cluster-Secret");
