@@ -170,7 +170,7 @@ pub(crate) fn log_time(
             Candidate::BeforeCreation => {}
             // Otherwise a clock that was once a year ahead would cause refusals for a year.
             Candidate::Pruned if reading != Reading::Corrected => {
-                pruned_ms = pruned_ms.or(Some(log_ms))
+                pruned_ms = pruned_ms.or(Some(log_ms));
             }
             known if found.iter().any(|it| it.0 == known) => {}
             candidate => found.push((candidate, reading, log_ms)),
