@@ -203,7 +203,9 @@ def damage(node):
 
 
 def contents(folder):
-    return {path: hashlib.sha256(path.read_bytes()).digest() for path in folder.rglob("*") if path.is_file()}
+    """A kill can leave a segment that was still being prepared. It has no records, and a start deletes it."""
+    paths = (path for path in folder.rglob("*") if path.is_file() and not path.match("wal/*.tmp"))
+    return {path: hashlib.sha256(path.read_bytes()).digest() for path in paths}
 
 
 def refusal(node):
