@@ -337,7 +337,8 @@ async fn examine(
     }
     if !raft.is_leader() {
         let address = |id| Some((id, members.get_node(&id)?.address.clone()));
-        return Verdict::Undecided(leader.filter(|id| *id != caller.id).and_then(address));
+        // Also if the leader has the caller's id: only it can tell a second process to stop asking.
+        return Verdict::Undecided(leader.and_then(address));
     }
     if let Some(theirs) = info.cluster.filter(|theirs| *theirs != cluster) {
         return Verdict::Refused(format!(

@@ -36,6 +36,11 @@ fn a_member_that_answers_keeps_its_place() {
 }
 
 #[test]
+fn a_leader_that_answers_keeps_its_place() {
+    assert_eq!(violations(Mishap::TwinAsks, 2, None), Vec::<String>::new());
+}
+
+#[test]
 fn a_removed_node_stays_out() {
     assert_passes(Mishap::RemovedNodeAsks);
 }

@@ -65,6 +65,7 @@ impl World {
         let follower = leader % FOUNDERS_COUNT + 1;
         match mishap {
             Mishap::DisksFail => self.disks_fail(),
+            Mishap::TwinAsks if self.run.seed.is_multiple_of(2) => self.twin_asks(leader),
             Mishap::TwinAsks => self.twin_asks(follower),
             Mishap::RemovedNodeAsks => self.removed_node_asks(follower, late_ms),
             Mishap::AllDisksFail => self.all_disks_fail(leader, late_ms),
