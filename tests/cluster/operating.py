@@ -281,6 +281,8 @@ def a_read_waits_for_no_entries_of_a_leader_that_has_gone(binary):
     with _follower_behind_the_log(binary) as (cluster, follower):
         others = cluster.ports.keys() - {follower}
         cluster.start(follower)
+        # The peer port opens first.
+        eventually(lambda: _answer(cluster.ports[follower], ["READONLY"]))
         eventually(lambda: "receiving a snapshot" in cluster.log(follower).read_text(), _SECONDS_MAX)
         with socket.create_connection(("127.0.0.1", cluster.ports[follower]), _SECONDS_MAX) as link, link.makefile("rb") as replies:
             link.sendall(b"READONLY LINEARIZABLE\r\nEXISTS value0\r\n")
