@@ -101,7 +101,7 @@ fn every_case_passes_at_every_point_of_a_renewal() {
 #[cfg_attr(debug_assertions, ignore = "slow; cargo xtask long runs it")]
 fn random_faults_leave_reads_linearizable_and_a_commit_that_does_not_wait_is_detected() {
     // One seed for each workload, with and without a learner.
-    let numbers = [1, 22, 45, 64, 81];
+    let numbers = [1, 22, 47, 64, 81];
     for (number, shards) in numbers.map(|it| (it, 1)).into_iter().chain([(2, 3)]) {
         let sound = report(number, None, None, shards);
         assert_passes(&sound, shards);
