@@ -151,12 +151,15 @@ pub(super) fn close_earlier_session(core: &mut Core, identity: &ClientIdentity) 
 }
 
 /// Counts a new client. Returns the frame that refuses it, if it exceeds `maxclients`, or if its
-/// user may have been deleted and created again. The follower tries again, and knows once it has
-/// caught up.
+/// user may have been deleted. The follower tries again, and knows once it has caught up.
 pub(super) fn refusal(core: &mut Core, identity: &ClientIdentity) -> Option<Vec<u8>> {
-    if let Some(theirs) = &identity.passwords
-        && passwords_digest(core, &identity.user).is_some_and(|own| own != *theirs)
-    {
+    let users = core.clients.users();
+    let would_run_as_default =
+        users.named(&identity.user).is_none() && users.default_user().is_passwordless();
+    let is_another_user = identity.passwords.as_ref().is_some_and(|theirs| {
+        passwords_digest(core, &identity.user).is_some_and(|own| own != *theirs)
+    });
+    if would_run_as_default || is_another_user {
         return Some(head(FrameKind::Moved, 0).to_vec());
     }
     core.process.stats_mut().connections += 1;

@@ -84,6 +84,12 @@ fn logins_see_every_acknowledged_change_of_their_user() {
 }
 
 #[test]
+fn a_deleted_user_does_not_write_as_the_default_user_through_a_slow_follower() {
+    let reports = run_all(&[of_seed(1_639_082, None)]);
+    assert_eq!(reports[0].violations, Vec::<String>::new());
+}
+
+#[test]
 fn a_subscriber_gets_every_message_or_is_closed() {
     let regression = Regression::SubscriberSkipsGap;
     assert_guarded(Scenario::SubscribersMove, regression, "misses message");
