@@ -120,7 +120,9 @@ def test_a_leader_whose_clock_is_outvoted_imports_and_backs_up_the_true_times(se
 
             wait_for(lambda: wrong.call("SET", "last:end", 1), "the last write")
             wait_for(is_backed_up, "the backup")
-    with Node(server, 3, ("--import", str(files / "backup"))) as restored:
+    # The server runs the doctor to read a backup.
+    environment = {"PATH": doctor.search_path()}
+    with Node(server, 3, ("--import", str(files / "backup")), environment=environment) as restored:
         wait_for(lambda: restored.call("EXISTS", "last:end"), "the restore")
         for prefix in ("saved", "streamed", "last"):
             expect(restored, prefix, at_ms)
