@@ -358,13 +358,41 @@ fn buffered_bytes(group: &RaftGroup) -> usize {
         + keyspace.unshared_bytes()
 }
 
-/// The log's memory. A batch in flight shares its bytes with the cached tail once it is synced.
-/// Until then the tail holds only earlier batches, which may be just as large.
+/// The log's memory.
 fn log_bytes(group: &RaftGroup) -> usize {
     let replication = group.replication();
-    let in_flight = replication.in_flight_bytes();
-    let tail = replication.raft().log_tail_bytes();
-    let shared = in_flight.min(tail).min(SHARED_LOG_BYTES_MAX);
-    let frames = replication.raft().wal().overlapping_bytes();
-    replication.effects.transient_bytes() + frames + in_flight + tail - shared
+    let raft = replication.raft();
+    replication.effects.transient_bytes()
+        + raft.wal().overlapping_bytes()
+        + entry_bytes(replication.in_flight_bytes(), raft.log_tail_bytes())
+}
+
+/// An upper bound on the memory of the batches in flight and the log's cached tail.
+///
+/// A batch shares its bytes with the tail once it is synced. Until then the tail holds only earlier
+/// batches, which may be just as large. A batch that leaves the tail before it is applied is read
+/// back from disk, and is then in memory twice.
+fn entry_bytes(in_flight: usize, tail: usize) -> usize {
+    in_flight + tail.max(in_flight) - in_flight.min(SHARED_LOG_BYTES_MAX)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_large_batch_is_exempt_twice_and_a_small_one_once() {
+        const MIB: usize = 1 << 20;
+        for (in_flight, tail, want) in [
+            (0, 8 * MIB, 8 * MIB),
+            (100, 0, 100),
+            (100, 8 * MIB, 8 * MIB),
+            (24 * MIB, 32 * MIB, 55 * MIB),
+            // Part of the batch, or all of it, has been read back.
+            (24 * MIB, 8 * MIB, 47 * MIB),
+            (24 * MIB, 0, 47 * MIB),
+        ] {
+            assert_eq!(entry_bytes(in_flight, tail), want, "{in_flight}, {tail}");
+        }
+    }
 }
