@@ -456,7 +456,7 @@ fn purge(group: &RaftGroup, dir: &Path, index: u64, purge_through: Option<u64>) 
 }
 
 /// Purges the log through the newest snapshot, even what followers still need. The caller deletes
-/// the older snapshots.
+/// the older snapshots. Must not be called during a reload, when the newest may not be applied yet.
 pub(crate) fn purge_through_newest(group: &mut RaftGroup) {
     let generations = &mut group.snapshots.generations;
     generations.drain(..generations.len().saturating_sub(1));

@@ -107,7 +107,8 @@ async fn purge(
     until(shared, |_| scrub.advance() != ScrubStage::Rotating).await?;
     let index = take_snapshot(shared).await?;
     // A rollback may have undone the purge, or a snapshot from the leader may be loading.
-    if shared.borrow().group.keyspace().last_purge_ms < time_ms {
+    let is_reloading = shared.borrow().group.replication().reload().is_some();
+    if is_reloading || shared.borrow().group.keyspace().last_purge_ms < time_ms {
         return Err(PurgeError::NoQuorum);
     }
     snapshots::purge_through_newest(&mut shared.borrow_mut().group);

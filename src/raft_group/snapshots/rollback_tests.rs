@@ -15,7 +15,9 @@ use holdfast_formats::rdb::Compression;
 use holdfast_raft::{Events, Options, Raft};
 use holdfast_resp::{Protocol, Reply};
 
+use super::disk_space;
 use crate::raft_group::replication::{Phase, Replication};
+use crate::raft_group::{RaftGroup, loading};
 use crate::storage::identity::Owner;
 use crate::storage::snapshot::aux_fields::AuxFields;
 use crate::storage::snapshot::position::Summary;
@@ -40,18 +42,19 @@ struct Node {
     runtime: tokio::runtime::Runtime,
 }
 
+fn start_replication(dir: &Path) -> (Replication, Events) {
+    let mut options = Options::new(1, dir.to_owned(), LOG_ID);
+    options.wal.segment_bytes = 1 << 20;
+    let (raft, events) = Raft::start(options).expect("a new log");
+    let limits = ReplicationLimits::default();
+    let replication = Replication::new(raft, limits, dir.to_owned(), OWNER);
+    (replication, events)
+}
+
 impl Node {
     fn start() -> Self {
         let dir = tempfile::tempdir().expect("a directory");
-        let mut options = Options::new(1, dir.path().to_owned(), LOG_ID);
-        options.wal.segment_bytes = 1 << 20;
-        let (raft, events) = Raft::start(options).expect("a new log");
-        let replication = Replication::new(
-            raft,
-            ReplicationLimits::default(),
-            dir.path().to_owned(),
-            OWNER,
-        );
+        let (replication, events) = start_replication(dir.path());
         let mut node = Self {
             dir,
             events,
@@ -216,6 +219,33 @@ fn a_damaged_snapshot_is_skipped_while_the_log_reaches_further_back() {
         std::fs::write(path, bytes).expect("a file");
         assert_eq!(node.roll_back(), committed, "without {}", path.display());
     }
+}
+
+#[test]
+fn a_full_disk_deletes_nothing_until_the_leaders_snapshot_has_loaded() {
+    let mut leader = Node::start();
+    let dir = tempfile::tempdir().expect("a directory");
+    let (replication, _events) = start_replication(dir.path());
+    let keyspace = Keyspace::new(2, Encodings::default(), 1);
+    let mut group = RaftGroup::new(keyspace, replication);
+    let mut committed = Digest::default();
+    for numbers in [0..10, 10..20] {
+        committed = leader.commit(numbers);
+        let sent = leader.snapshot().generation;
+        let position = files::position_of(&sent).expect("a snapshot");
+        let (index, path) = (sent.index, files::path_of(dir.path(), sent.index));
+        std::fs::copy(sent.path, &path).expect("a good disk");
+        loading::begin_install(&mut group, &position, files::Generation { index, path }, 0);
+    }
+    disk_space::keep_newest_only(&mut group, dir.path());
+    assert_eq!(group.snapshots.generations.len(), 2);
+
+    let reloaded = group.replication.reload_now(&mut group.keyspace);
+    reloaded.expect("the snapshot is there");
+    assert_eq!(digest::of_keyspace(&group.keyspace), committed);
+    disk_space::keep_newest_only(&mut group, dir.path());
+    assert_eq!(group.snapshots.generations.len(), 1);
+    group.raft().shutdown();
 }
 
 #[test]

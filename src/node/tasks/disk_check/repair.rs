@@ -30,7 +30,7 @@ pub(super) async fn skipped_log(shared: &Shared, damage: &WalError) {
     );
     report(&mut shared.borrow_mut(), &text);
     let newest = shared.borrow().group.snapshots().newest_index();
-    purge_log(&mut shared.borrow_mut());
+    purge_log(shared).await;
     note_in_history(shared, Part::Log(newest.unwrap_or(0)), damage.to_string()).await;
 }
 
@@ -60,7 +60,7 @@ pub(super) async fn log(shared: &Shared, damage: &Damage) {
     })
     .await;
     save(shared).await;
-    purge_log(&mut shared.borrow_mut());
+    purge_log(shared).await;
     // A failing `log-archive-dir` keeps the segment, and must not stop the checks too.
     tokio::task::spawn_local(await_removal(Rc::clone(shared), damage.sequence));
 }
@@ -190,9 +190,11 @@ async fn note_in_history(shared: &Shared, part: Part, damage: String) {
 }
 
 /// Purges the log through the newest snapshot, and requests another, so that there is a fallback again.
-fn purge_log(core: &mut Core) {
-    snapshots::purge_through_newest(&mut core.group);
-    snapshots::request(&mut core.group, Purpose::Save);
+async fn purge_log(shared: &Shared) {
+    until(shared, |core| core.group.replication().reload().is_none()).await;
+    let group = &mut shared.borrow_mut().group;
+    snapshots::purge_through_newest(group);
+    snapshots::request(group, Purpose::Save);
 }
 
 /// Takes snapshots until one has succeeded.
