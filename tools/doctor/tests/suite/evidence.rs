@@ -127,6 +127,28 @@ fn a_changed_header_costs_nothing_of_a_base_or_preamble() {
 }
 
 #[test]
+fn a_number_that_ends_like_an_opcode_stays_a_number() {
+    // SELECTDB, IDLE and FREQ.
+    for opcode in [0xfe, 0xf8, 0xf9] {
+        let counter = [&[0][..], &string("wallet:300"), &[0xc1, opcode, 4]].concat();
+        let [before, after] = [0..300, 301..KEYS].map(|it| strings("wallet", it, "1000"));
+        let records = [database(0, KEYS), before, counter, after].concat();
+        // This length hides three keys, so that every value is searched for records.
+        let damaged = replaced(&image("REDIS0009", &records), b":800\x04", b":800\x37");
+        // The checksum could correct a single byte.
+        let damaged = overwritten(&damaged, damaged.len() - 8, b"12345678");
+        let folder = folder_of(&[("in", &damaged)]);
+        let (status, said) = run(folder.path(), "repair in --output out --keep-suspects");
+        assert_eq!(status, 1, "{said}");
+        let keys = keys_of(folder.path(), "out");
+        let number = i16::from_le_bytes([opcode, 4]).to_string();
+        assert_eq!(keys["wallet:300"]["value"], number, "{said}");
+        assert_eq!(keys["wallet:802"]["value"], "1000", "{said}");
+        assert!(keys.values().all(|key| key["db"] == 0), "{said}");
+    }
+}
+
+#[test]
 fn a_lost_page_at_any_boundary_costs_only_its_keys() {
     let (base, log) = (wallets("REDIS0009", PREAMBLE, 3), payments(3));
     let whole = [&base[..], &log].concat();

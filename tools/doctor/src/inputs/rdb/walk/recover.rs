@@ -23,6 +23,8 @@ const UNKNOWN_BYTES_MAX: u64 = 256;
 /// A file that ends at most this many bytes into a record counts as truncated, whatever those bytes
 /// are.
 const SHORT_BYTES_MAX: u64 = 256;
+/// The size of a SELECTDB, IDLE or FREQ opcode with a small number.
+const SHORT_OPCODE_BYTES_MAX: u64 = 3;
 
 impl<R: Read + Seek> Walk<'_, R> {
     /// Finds the offset at which to resume after the record at `at` failed to parse.
@@ -221,8 +223,18 @@ impl<R: Read + Seek> Walk<'_, R> {
             let hash = hash_of(&(database, key));
             keys.contains(&hash) || last == Some(hash) || key == own.key
         };
-        self.scanner
-            .find_certain(at + 1..end, self.database, &self.profile, &known)
+        let mut find = |places| {
+            self.scanner
+                .find_certain(places, self.database, &self.profile, &known)
+        };
+        match find(at + 1..end)? {
+            // The last bytes of an intact value can read as an opcode before the next key: the
+            // number 1278 ends like SELECTDB 4.
+            Some(next) if end - next <= SHORT_OPCODE_BYTES_MAX && find(end..end + 1)?.is_some() => {
+                Ok(None)
+            }
+            found => Ok(found),
+        }
     }
 
     /// Settles the record before damage. A key is suspect, because no following record confirms its
