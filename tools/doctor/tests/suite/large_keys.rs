@@ -87,6 +87,22 @@ fn a_bad_sector_costs_only_the_elements_around_it() {
 }
 
 #[test]
+fn the_end_of_another_set_in_a_misplaced_sector_is_not_the_end_of_this_one() {
+    let members = (COUNT..COUNT + 30).map(|it| format!("\x10{}", token(it)));
+    let keys = (50..70).map(|it| format!("\0\x07user:{it}\x03ann"));
+    let sector: String = members.chain(keys).collect();
+    let (mut bytes, all) = (file("set"), elements(&large("set")));
+    bytes[9000..9020].fill(0xff);
+    bytes[9020..][..sector.len()].copy_from_slice(sector.as_bytes());
+    let folder = folder_of(&[("in", &bytes)]);
+    let (status, said) = run(folder.path(), "repair in --output good --suspects suspect");
+    assert_eq!(status, 1, "{said}");
+    let saved = elements(&keys_of(folder.path(), "suspect")["large"]["value"]);
+    // The damage covers 47 members.
+    assert!(all.difference(&saved).count() <= 52, "{said}");
+}
+
+#[test]
 fn the_report_names_the_ids_that_a_stream_lacks() {
     let mut bytes = file("stream");
     let master_id = (501u128 << 64).to_be_bytes();

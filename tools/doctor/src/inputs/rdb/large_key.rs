@@ -257,9 +257,9 @@ impl<R: Read + Seek> Salvage<'_, R> {
 
     /// How many bytes the remaining items may take, if they are like those of `run` or the first run.
     fn reach(&self, run: &Run) -> u64 {
-        let mean = |run: &Run| (run.bytes.end - run.bytes.start).div_ceil(run.items.max(1));
         // The first or the last node of a queue may be nearly empty.
-        self.left.saturating_mul(mean(&self.runs[0]).max(mean(run)))
+        let item_bytes = self.runs[0].mean_bytes().max(run.mean_bytes());
+        self.left.saturating_mul(item_bytes)
     }
 
     /// Whether the next key starts at `at`.

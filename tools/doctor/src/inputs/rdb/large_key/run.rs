@@ -10,6 +10,7 @@ use super::{Salvage, ZEROS};
 use crate::base::error::DoctorError;
 use crate::inputs::rdb::digest::{Hashes, hash_of};
 use crate::inputs::rdb::name_hashes::TOLD_APART_MAX;
+use crate::inputs::rdb::suspect_keys::PAGE_BYTES;
 use crate::model::Kind;
 
 /// How many plain elements must parse behind a gap, and how many of them may be unusual.
@@ -38,6 +39,10 @@ impl Run {
             search_from,
             ..Self::default()
         }
+    }
+
+    pub(super) fn mean_bytes(&self) -> u64 {
+        (self.bytes.end - self.bytes.start).div_ceil(self.items.max(1))
     }
 
     fn push(&mut self, item: &Item) {
@@ -91,7 +96,9 @@ impl<R: Read + Seek> Salvage<'_, R> {
             let item =
                 item.filter(|it| it.member.is_none_or(|it| is_full || run.members.insert(it)));
             if item.as_ref().is_none_or(Item::may_be_record) && !self.extent.is_cut {
-                run.is_last = self.kind != Kind::Stream && self.has_records_at(at)?;
+                run.is_last = self.kind != Kind::Stream
+                    && self.has_records_at(at)?
+                    && !self.is_foreign_end(at, &run)?;
             }
             let Some(item) = item.filter(|_| !run.is_last) else {
                 break;
@@ -117,6 +124,15 @@ impl<R: Read + Seek> Salvage<'_, R> {
             run.search_from = at;
         }
         Ok(run)
+    }
+
+    /// Whether the keys at `at` are in a page from elsewhere, where another collection has ended: they
+    /// break off within that page, and the stated items need much more room.
+    fn is_foreign_end(&mut self, at: u64, run: &Run) -> Result<bool, DoctorError> {
+        let item_bytes = self.runs.first().unwrap_or(run).mean_bytes();
+        let bytes = item_bytes.saturating_mul(self.extent.collection.count);
+        let is_early = at - self.extent.items.start + 2 * PAGE_BYTES < bytes;
+        Ok(is_early && self.scanner.last_before_damage(at, PAGE_BYTES)?.is_some())
     }
 
     /// If items resume at `at`, returns the start of the first one that can be trusted.
