@@ -149,6 +149,26 @@ fn a_number_that_ends_like_an_opcode_stays_a_number() {
 }
 
 #[test]
+fn the_end_of_a_lost_number_selects_no_database() {
+    let [before, after] = [0..300, 301..KEYS].map(|it| strings("wallet", it, "1000"));
+    let lost = [&[0][..], &string("wallet:300"), &[0xc1]].concat();
+    let records = [
+        database(0, KEYS),
+        before,
+        lost.clone(),
+        vec![0xfe, 4],
+        after,
+    ]
+    .concat();
+    let damaged = replaced(&image("REDIS0009", &records), &lost, &[0; 13]);
+    let folder = folder_of(&[("in", &damaged)]);
+    let (status, said) = run(folder.path(), "repair in --output out --keep-suspects");
+    let keys = keys_of(folder.path(), "out");
+    assert_eq!((status, keys.len()), (1, KEYS - 1), "{said}");
+    assert!(keys.values().all(|key| key["db"] == 0), "{said}");
+}
+
+#[test]
 fn a_lost_page_at_any_boundary_costs_only_its_keys() {
     let (base, log) = (wallets("REDIS0009", PREAMBLE, 3), payments(3));
     let whole = [&base[..], &log].concat();

@@ -94,12 +94,67 @@ fn the_end_of_another_set_in_a_misplaced_sector_is_not_the_end_of_this_one() {
     let (mut bytes, all) = (file("set"), elements(&large("set")));
     bytes[9000..9020].fill(0xff);
     bytes[9020..][..sector.len()].copy_from_slice(sector.as_bytes());
-    let folder = folder_of(&[("in", &bytes)]);
-    let (status, said) = run(folder.path(), "repair in --output good --suspects suspect");
-    assert_eq!(status, 1, "{said}");
-    let saved = elements(&keys_of(folder.path(), "suspect")["large"]["value"]);
+    let (saved, said) = salvage(&bytes);
     // The damage covers 47 members.
     assert!(all.difference(&saved).count() <= 52, "{said}");
+}
+
+/// What a repair saves of the large key, and its report.
+fn salvage(bytes: &[u8]) -> (BTreeSet<String>, String) {
+    let folder = folder_of(&[("in", bytes)]);
+    let (status, said) = run(folder.path(), "repair in --output good --suspects suspect");
+    assert_eq!(status, 1, "{said}");
+    let keys = keys_of(folder.path(), "suspect");
+    (elements(&keys.get("large").expect(&said)["value"]), said)
+}
+
+/// Overwrites `bytes` with noise and 20 other keys, and then with `end`.
+fn misplace_keys(bytes: &mut [u8], end: &[u8]) {
+    let keys: String = (50..70)
+        .map(|it| format!("\0\x07user:{it}\x03ann"))
+        .collect();
+    let sector = [&[0xff; 40], keys.as_bytes(), end].concat();
+    bytes[..sector.len()].copy_from_slice(&sector);
+}
+
+fn start_of(bytes: &[u8], name: &[u8]) -> usize {
+    memchr::memmem::find(bytes, name).expect("the key") - 2
+}
+
+#[test]
+fn other_keys_in_the_first_node_cost_only_that_node() {
+    let mut bytes = file("stream");
+    let at = start_of(&bytes, b"large") + 100;
+    misplace_keys(&mut bytes[at..], &[0xff; 8]);
+    let (saved, said) = salvage(&bytes);
+    assert_eq!(saved.len(), 1900, "{said}");
+}
+
+#[test]
+fn a_cut_key_in_a_misplaced_sector_hides_no_elements() {
+    for kind in ["set", "zset"] {
+        let (mut bytes, all) = (file(kind), elements(&large(kind)));
+        // Its value seems to have 16,383 bytes.
+        misplace_keys(&mut bytes[9000..], b"\0\x07user:70\x7f\xff");
+        let (saved, said) = salvage(&bytes);
+        assert!(all.difference(&saved).count() <= 24, "{kind}: {said}");
+    }
+}
+
+#[test]
+fn a_whole_key_replaces_an_earlier_copy_of_its_start() {
+    for kind in ["list", "set", "hash", "zset", "stream"] {
+        let bytes = file(kind);
+        let (before, rest) = bytes.split_at(start_of(&bytes, b"large"));
+        let page = [&rest[..4000], &[0xff; 96]].concat();
+        let keys = (100..2000).flat_map(|it| format!("\0\x09user:{it:04}\x03ann").into_bytes());
+        let keys: Vec<u8> = keys.collect();
+        for duplicates in [&[], &keys[..15 * 5]] {
+            let (saved, said) = salvage(&[before, &page, &keys, duplicates, rest].concat());
+            assert!(saved == elements(&large(kind)), "{kind}: {said}");
+            assert!(!said.contains("saved without"), "{kind}: {said}");
+        }
+    }
 }
 
 #[test]

@@ -156,6 +156,11 @@ impl Profile {
         self.knows_keys() && length > self.length_max.saturating_mul(8)
     }
 
+    /// Whether `key` is so unlikely that it is taken for stray bytes.
+    pub(crate) fn excludes(&self, key: &KeyRecord) -> bool {
+        self.plausibility(key) < -1
+    }
+
     /// Scores how likely `key` is to be a real record. Negative means unlikely.
     pub(crate) fn plausibility(&self, key: &KeyRecord) -> i32 {
         if key.key.is_empty() {

@@ -37,6 +37,8 @@ const ELEMENTS_MIN: u64 = 32;
 const GAP_OFFSETS_MAX: u64 = 4 << 20;
 /// The most bytes of other keys that are skipped inside a collection.
 const FOREIGN_BYTES_MAX: u64 = 4 * PAGE_BYTES;
+/// The assumed size of a node, if the first one is damaged.
+const NODE_BYTES: u64 = 4096;
 /// No item starts with this many zeros.
 const ZEROS: [u8; 8] = [0; 8];
 /// The type code of plain hashes.
@@ -209,7 +211,10 @@ impl<R: Read + Seek> Salvage<'_, R> {
             if self.has_records_at(at)? {
                 // Keys that break off again, long before this one can end, are from elsewhere.
                 let is_early = (at - from + PAGE_BYTES) < self.reach(&self.runs[0]);
-                match self.scanner.last_before_damage(at, FOREIGN_BYTES_MAX)? {
+                match self
+                    .scanner
+                    .last_before_damage(at, FOREIGN_BYTES_MAX, self.profile)?
+                {
                     Some(last) if is_early && at - from < FOREIGN_BYTES_MAX => foreign_end = last,
                     _ => break,
                 }
@@ -258,7 +263,10 @@ impl<R: Read + Seek> Salvage<'_, R> {
     /// How many bytes the remaining items may take, if they are like those of `run` or the first run.
     fn reach(&self, run: &Run) -> u64 {
         // The first or the last node of a queue may be nearly empty.
-        let item_bytes = self.runs[0].mean_bytes().max(run.mean_bytes());
+        let item_bytes = match self.runs[0].mean_bytes().max(run.mean_bytes()) {
+            0 if self.has_nodes() => NODE_BYTES,
+            mean => mean,
+        };
         self.left.saturating_mul(item_bytes)
     }
 

@@ -335,18 +335,21 @@ impl<R: Read + Seek> Scanner<R> {
         &mut self,
         at: u64,
         bytes_max: u64,
+        profile: &Profile,
     ) -> Result<Option<u64>, DoctorError> {
         self.bound.set(self.size);
         self.reader.seek(at).map_err(stream_error)?;
         let (mut last, mut start) = (at, at);
-        while start - at < bytes_max && start < self.size {
+        while start < self.size {
             match self.reader.next_record() {
-                Ok(Some(Record::Key(key))) if key.key.is_empty() => return Ok(Some(last)),
+                Ok(Some(Record::Key(key))) if profile.excludes(&key) => return Ok(Some(last)),
                 Ok(Some(Record::Key(_)))
                     if self.reader.read_value(&mut Digest::default()).is_err() =>
                 {
                     return Ok(Some(last));
                 }
+                // A damaged length can reach past the limit, so a record must start there.
+                Ok(Some(_)) if start - at >= bytes_max => break,
                 Ok(Some(_)) => (last, start) = (start, self.reader.position()),
                 Ok(None) if self.end_points() > 0 => break,
                 Ok(None) | Err(_) => return Ok(Some(last)),

@@ -5,7 +5,7 @@
 //! truncation is not trusted, because its own length may be corrupt. Memory is bounded: adjacent
 //! pieces are merged, and values are streamed.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::{Read, Seek};
 use std::ops::Range;
 
@@ -14,6 +14,7 @@ use holdfast_formats::FormatError;
 use holdfast_formats::rdb::{BlockMark, Content, HASH_TEMPLATE, KeyRecord, RdbReader, Record};
 
 mod evidence;
+mod fragment;
 mod recover;
 mod salvage;
 
@@ -30,6 +31,7 @@ use super::verdict::DATABASES;
 use crate::base::error::DoctorError;
 use crate::base::progress::Progress;
 use crate::base::report::Trust;
+use fragment::Fragment;
 
 /// The number of zero bytes that indicates a zeroed range. A real empty key with an empty value and
 /// the start of the next record have fewer.
@@ -175,6 +177,8 @@ pub(crate) struct Walk<'a, R> {
     /// The profile of the suspect keys, used if too few keys are good.
     suspects_profile: Profile,
     keys: Keys<'a>,
+    /// The fragments in the current database, by the hashes of their keys.
+    fragments: BTreeMap<u64, Fragment>,
     database: u64,
     pending: Option<Pending>,
     /// The offset of the auxiliary fields that belong to the next key.
@@ -221,6 +225,7 @@ impl<'a, R: Read + Seek> Walk<'a, R> {
                 others: &stretch.others.keys,
                 own: Hashes::default(),
             },
+            fragments: BTreeMap::new(),
             database: stretch.database,
             pending: None,
             prefix_at: None,
@@ -407,7 +412,9 @@ impl<'a, R: Read + Seek> Walk<'a, R> {
         let last = self.pending.as_ref().filter(|last| last.key.is_some());
         let is_first = std::mem::take(&mut self.is_selected_again);
         let is_twice = last.is_some_and(|last| last.hash == pending.hash);
-        if is_twice || self.keys.contains(&pending.hash) {
+        if self.replace_fragment(pending.hash, self.reader.position() - at) {
+            pending.piece.trust = Trust::Suspect;
+        } else if is_twice || self.keys.contains(&pending.hash) {
             if !is_first || self.is_as_written {
                 return corrupt(at, KEY_TWICE, Some(key));
             }
@@ -512,7 +519,8 @@ impl<'a, R: Read + Seek> Walk<'a, R> {
         if is_first && self.findings.damages.is_empty() {
             self.has_sizes &= is_followed;
         }
-        let is_rising = is_first || database > self.database;
+        // Where reading resumes, the end of a damaged value can pass for a SELECTDB.
+        let is_rising = is_first || (database > self.database && self.doubted_keys == 0);
         let is_usual = database < DATABASES;
         let needs_no_size = !self.has_sizes && (is_usual || self.doubted_keys == 0);
         Ok(self.is_as_written || needs_no_size || is_followed || (is_rising && is_usual))
@@ -558,6 +566,7 @@ impl<'a, R: Read + Seek> Walk<'a, R> {
     /// Makes the keys suspect that may belong to another database or file.
     fn end_database(&mut self, next: Option<u64>) {
         let sized = std::mem::take(&mut self.sized);
+        self.fragments.clear();
         if self.has_sizes && (next.is_some() || self.findings.has_end_mark) {
             self.foreign_from = self
                 .foreign_from

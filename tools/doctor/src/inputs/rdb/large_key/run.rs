@@ -132,7 +132,13 @@ impl<R: Read + Seek> Salvage<'_, R> {
         let item_bytes = self.runs.first().unwrap_or(run).mean_bytes();
         let bytes = item_bytes.saturating_mul(self.extent.collection.count);
         let is_early = at - self.extent.items.start + 2 * PAGE_BYTES < bytes;
-        Ok(is_early && self.scanner.last_before_damage(at, PAGE_BYTES)?.is_some())
+        if !is_early {
+            return Ok(false);
+        }
+        let last = self
+            .scanner
+            .last_before_damage(at, PAGE_BYTES, self.profile)?;
+        Ok(last.is_some())
     }
 
     /// If items resume at `at`, returns the start of the first one that can be trusted.

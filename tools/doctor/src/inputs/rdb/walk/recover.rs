@@ -83,7 +83,7 @@ impl<R: Read + Seek> Walk<'_, R> {
                 }
             }
         }
-        let is_named = |key: &KeyRecord| self.profile.plausibility(key) >= -1;
+        let is_named = |key: &KeyRecord| !self.profile.excludes(key);
         Ok(failure.key.as_ref().is_some_and(is_named))
     }
 
@@ -108,7 +108,7 @@ impl<R: Read + Seek> Walk<'_, R> {
         );
         let known = |database: u64, key: &[u8]| {
             let hash = hash_of(&(database, key));
-            keys.contains(&hash) && last != Some(hash)
+            keys.contains(&hash) && last != Some(hash) && !self.fragments.contains_key(&hash)
         };
         let found = self.scanner.find(
             Search {
@@ -297,9 +297,7 @@ impl<R: Read + Seek> Walk<'_, R> {
             } else {
                 let trust = self.rebuild(start, end, &key, certainty)?;
                 if trust != Trust::Lost {
-                    self.keys.insert(hash);
-                    self.findings.found += 1;
-                    self.sized.found += 1;
+                    self.count_damaged_key(hash, start..end);
                 }
                 damage.key = Some((name, trust));
             }

@@ -66,7 +66,7 @@ impl<R: Read + Seek> Walk<'_, R> {
         let is_twice = self.keys.contains(&hash) || last.is_some_and(|last| last.hash == hash);
         let is_foreign =
             self.has_header && !self.header.has_code(key.type_code) || !key.metadata.is_empty();
-        let is_real = !is_foreign && !is_twice && self.profile.plausibility(&key) >= -1;
+        let is_real = !is_foreign && !is_twice && !self.profile.excludes(&key);
         let Some(collection) = self.reader.begin_collection().filter(|_| is_real) else {
             return Ok(None);
         };
@@ -131,10 +131,8 @@ impl<R: Read + Seek> Walk<'_, R> {
         let Remains { start, key, value } = remains;
         let (database, end) = (self.database, value.end);
         self.settle(Trust::Good);
-        self.keys.insert(hash_of(&(database, &key.key)));
+        self.count_damaged_key(hash_of(&(database, &key.key)), start..end);
         self.needs(key.type_code);
-        self.findings.found += 1;
-        self.sized.found += 1;
         self.findings.is_damaged_early |= self.profile.is_young();
         self.findings.damages.push(Damage {
             start: value.damaged.start,
