@@ -6,6 +6,7 @@ use std::io::{Read, Seek};
 use std::ops::Range;
 
 use super::Walk;
+use crate::base::report::Trust;
 use crate::inputs::rdb::suspect_keys::PAGE_BYTES;
 
 /// One page, and the element that its end cuts. A longer part may be newer than the whole key.
@@ -19,11 +20,12 @@ pub(super) struct Fragment {
 
 impl<R: Read + Seek> Walk<'_, R> {
     /// Counts the key that is rebuilt from `bytes`. The next damage in the findings must be its own.
-    pub(super) fn count_damaged_key(&mut self, hash: u64, bytes: Range<u64>) {
+    pub(super) fn count_damaged_key(&mut self, hash: u64, bytes: Range<u64>, trust: Trust) {
         self.keys.insert(hash);
         self.findings.found += 1;
         self.sized.found += 1;
-        if bytes.end - bytes.start <= FRAGMENT_BYTES_MAX && !self.is_as_written {
+        let is_short = bytes.end - bytes.start <= FRAGMENT_BYTES_MAX;
+        if is_short && trust == Trust::Suspect && !self.is_as_written {
             let damage_index = self.findings.damages.len();
             self.fragments.insert(
                 hash,
@@ -43,11 +45,12 @@ impl<R: Read + Seek> Walk<'_, R> {
         };
         let start = fragment.bytes.start;
         self.findings.pieces.retain(|piece| piece.start != start);
+        self.keys.own.remove(&hash);
         self.findings.found -= 1;
         self.sized.found -= 1;
         let damage = &mut self.findings.damages[fragment.damage_index];
         damage.start = start;
-        damage.found = "a part of a key that is saved whole from later in the file".into();
+        damage.found = "a part of a key, left out because a longer copy follows".into();
         true
     }
 }

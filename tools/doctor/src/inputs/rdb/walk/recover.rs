@@ -297,7 +297,7 @@ impl<R: Read + Seek> Walk<'_, R> {
             } else {
                 let trust = self.rebuild(start, end, &key, certainty)?;
                 if trust != Trust::Lost {
-                    self.count_damaged_key(hash, start..end);
+                    self.count_damaged_key(hash, start..end, trust);
                 }
                 damage.key = Some((name, trust));
             }

@@ -131,7 +131,7 @@ impl<R: Read + Seek> Walk<'_, R> {
         let Remains { start, key, value } = remains;
         let (database, end) = (self.database, value.end);
         self.settle(Trust::Good);
-        self.count_damaged_key(hash_of(&(database, &key.key)), start..end);
+        self.count_damaged_key(hash_of(&(database, &key.key)), start..end, Trust::Suspect);
         self.needs(key.type_code);
         self.findings.is_damaged_early |= self.profile.is_young();
         self.findings.damages.push(Damage {
