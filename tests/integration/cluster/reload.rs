@@ -2,6 +2,7 @@
 
 use std::fs;
 use std::process::Command;
+use std::time::{Duration, Instant};
 
 use rustix::process::Signal;
 
@@ -104,6 +105,31 @@ fn the_first_write_of_a_client_at_a_reloading_node_survives_the_leader() {
     assert_eq!(client.ask("ECHO read\r\nINCR n"), "read");
     leader.kill();
     assert_eq!(client.next(), "3");
+    release(&deposed, &third);
+}
+
+#[test]
+fn a_write_that_arrives_together_with_a_new_trunk_does_not_wait_for_the_reload() {
+    let [deposed, leader, third] = deposed_after("INCRBY n 100");
+    let [mut sleeper, mut operator] = [third.client(), leader.client()];
+    expect(&mut sleeper, &[("GET n", "1")]);
+    // The next leader accepts the trunk late, and its follower reads that together with the write.
+    sleeper.tell("DEBUG SLEEP 2");
+    let almost_awake = Instant::now() + Duration::from_millis(1850);
+    let next = third.node_id();
+    eventually("the next leader is known", || {
+        operator.tell(&format!("RAFT TRANSFER {next}"));
+        deposed.log().contains(&format!("leader={next}"))
+    });
+    let mut client = deposed.client();
+    // After a longer stop, the follower would first have to hear from the leader again.
+    std::thread::sleep(almost_awake.saturating_duration_since(Instant::now()));
+    signal(&deposed, Signal::STOP);
+    assert_eq!(sleeper.next(), "OK");
+    expect(&mut sleeper, &[("INCR other", "1"), ("INCR other", "2")]);
+    client.tell("INCR n");
+    signal(&deposed, Signal::CONT);
+    assert_eq!(client.next(), "2");
     release(&deposed, &third);
 }
 

@@ -122,13 +122,35 @@ async fn open(shared: &Shared, leader: u64) -> io::Result<Route> {
         return Ok(Route::Dedicated);
     };
     let mut driver = Driver::new(Stream::of_peer(stream)?, BytesMut::new());
-    match driver.next().await? {
-        Event::Message(json) if Message::parse(&json) == Some(Message::Accepted) => {}
-        _ => return Err(io::Error::other("the node has not accepted the connection")),
+    if Message::parse(&next_message(&mut driver).await?) != Some(Message::Accepted) {
+        return Err(io::Error::other("the node has not accepted the connection"));
     }
     let trunk = Rc::new(Trunk::new(id, leader, driver.multiplexer().clone()));
-    tokio::task::spawn_local(drive(Rc::clone(shared), Rc::clone(&trunk), driver));
+    // The same write says what the leader supports. A client that found the route before those
+    // messages are read would take the leader for an older release.
+    let mut watchdog = Watchdog::default();
+    while let Some(json) = received_message(&mut driver).await? {
+        on_message(&mut shared.borrow_mut(), &trunk, &mut watchdog, &json);
+    }
+    let driving = drive(Rc::clone(shared), Rc::clone(&trunk), driver, watchdog);
+    tokio::task::spawn_local(driving);
     Ok(Route::Trunk(trunk))
+}
+
+async fn next_message(driver: &mut Driver) -> io::Result<Vec<u8>> {
+    match driver.next().await? {
+        Event::Message(json) => Ok(json),
+        Event::Opened(..) => Err(io::Error::other("the leader has opened a channel")),
+    }
+}
+
+/// The next message, if it has arrived already.
+async fn received_message(driver: &mut Driver) -> io::Result<Option<Vec<u8>>> {
+    tokio::select! {
+        biased;
+        message = next_message(driver) => message.map(Some),
+        () = std::future::ready(()) => Ok(None),
+    }
 }
 
 fn start_using(core: &mut Core, leader: u64, route: Route) {
@@ -138,19 +160,15 @@ fn start_using(core: &mut Core, leader: u64, route: Route) {
 }
 
 /// Moves a trunk's frames until it breaks or is no longer needed.
-async fn drive(shared: Shared, trunk: Rc<Trunk>, mut driver: Driver) {
+async fn drive(shared: Shared, trunk: Rc<Trunk>, mut driver: Driver, mut watchdog: Watchdog) {
     let changed = shared.borrow().clients.trunks().changed();
     let mut keep_alive = keep_alive_timer();
     let requests = tokio::task::spawn_local(request_read_rounds(Rc::clone(&trunk)));
-    let mut watchdog = Watchdog::default();
     let reason = loop {
         tokio::select! {
             biased;
-            event = driver.next() => match event {
-                Ok(Event::Message(json)) => {
-                    on_message(&mut shared.borrow_mut(), &trunk, &mut watchdog, &json);
-                }
-                Ok(Event::Opened(..)) => break "the leader has opened a channel".to_owned(),
+            message = next_message(&mut driver) => match message {
+                Ok(json) => on_message(&mut shared.borrow_mut(), &trunk, &mut watchdog, &json),
                 Err(error) => break error.to_string(),
             },
             _ = keep_alive.tick() => {

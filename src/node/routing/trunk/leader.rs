@@ -43,6 +43,7 @@ pub(in crate::node::routing) async fn serve(
         return;
     };
     let multiplexer = driver.multiplexer().clone();
+    // These leave in one write, so the follower has them all before it sends a command.
     Message::Accepted.send(&multiplexer);
     Message::GrantsReads.send(&multiplexer);
     Message::ChecksUsers.send(&multiplexer);
