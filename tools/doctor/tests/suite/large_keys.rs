@@ -5,7 +5,7 @@ use std::fs;
 
 use serde_json::{Map, Value, json};
 
-use crate::inputs::{folder_of, keys_of, run};
+use crate::inputs::{folder_of, image, keys_of, run};
 
 const COUNT: u64 = 2000;
 
@@ -139,6 +139,63 @@ fn a_cut_key_in_a_misplaced_sector_hides_no_elements() {
         let (saved, said) = salvage(&bytes);
         assert!(all.difference(&saved).count() <= 24, "{kind}: {said}");
     }
+}
+
+#[test]
+fn a_page_that_passes_for_members_costs_only_that_page() {
+    let (mut bytes, all) = (file("set"), elements(&large("set")));
+    let token_bytes = 17;
+    let first = memchr::memmem::find(&bytes, token(0).as_bytes()).expect("a member") - 1;
+    let from = 8192 + (first + token_bytes * 1000 - 8192) % token_bytes;
+    let others: String = (1000..2000).map(|it| format!("\x06a:{it}")).collect();
+    bytes[from..12288].copy_from_slice(&others.as_bytes()[..12288 - from]);
+    let (saved, said) = salvage(&bytes);
+    assert!(saved.is_subset(&all), "{said}");
+    // The page covers 242 members.
+    assert!(all.len() - saved.len() <= 246, "{said}");
+}
+
+#[test]
+fn an_older_copy_of_a_streams_end_hides_no_entries() {
+    let intact = file("stream");
+    let node =
+        |id: u128| memchr::memmem::find(&intact, &(id << 64).to_be_bytes()).expect("a node") - 1;
+    let end = start_of(&intact, b"user:21");
+    // With its last node, and with only the counters behind it.
+    for from in [node(1901), end - 16] {
+        let mut bytes = intact.clone();
+        let copy = [&[0xff; 40], &intact[from..end + 100], &[0xff; 8]].concat();
+        assert!(node(501) + 20 + copy.len() < node(701));
+        bytes[node(501) + 20..][..copy.len()].copy_from_slice(&copy);
+        let (saved, said) = salvage(&bytes);
+        assert!(saved.len() >= 1800, "{said}");
+    }
+}
+
+#[test]
+fn stray_bytes_between_packed_nodes_are_no_list_elements() {
+    const NODE_BYTES: usize = 1810;
+    let node = |number: u64| {
+        let tokens = (0..100).map(move |it| token(number * 100 + it));
+        let entries = tokens.flat_map(|it| [b"\x90", it.as_bytes(), b"\x11"].concat());
+        // Its container, its length as a string and as a listpack, and its count.
+        let head = b"\x02\x47\x0f\x0f\x07\0\0\x64\0".iter().copied();
+        head.chain(entries).chain([0xff])
+    };
+    let mut nodes: Vec<u8> = (0..20).flat_map(node).collect();
+    // Two plain nodes, of which the second one ends with the next real node.
+    let stray = b"\xff\x01\x03abc\x01\x47\x12";
+    nodes[4 * NODE_BYTES - stray.len()..][..stray.len()].copy_from_slice(stray);
+    let keys: String = (0..40)
+        .map(|it| format!("\0\x07user:{it:02}\x03ann"))
+        .collect();
+    let records = [b"\xfe\0\x12\x05large\x14", &nodes[..], keys.as_bytes()].concat();
+    let mut bytes = image("REDIS0011", &records);
+    let checksum_at = bytes.len() - 8;
+    bytes[checksum_at..].fill(1);
+    let (saved, said) = salvage(&bytes);
+    assert!(saved.is_subset(&elements(&large("list"))), "{said}");
+    assert_eq!(saved.len(), 1900, "{said}");
 }
 
 #[test]

@@ -6,10 +6,12 @@
 //!
 //! | file | job |
 //! |---|---|
+//! | `misplaced` | sees through a page from elsewhere |
 //! | `run` | reads adjacent items |
 //! | `shape` | what the elements look like |
 //! | `stream` | the counters and groups behind a stream's nodes |
 
+mod misplaced;
 mod run;
 mod shape;
 mod stream;
@@ -158,35 +160,15 @@ impl<R: Read + Seek> Salvage<'_, R> {
             }
             run = match self.search_past_page(from, end)? {
                 Behind::Items(next) if self.is_own(&next, end) => next,
+                Behind::Items(next)
+                    if let Some(run) = self.run_after_false_elements(next.bytes.start)? =>
+                {
+                    run
+                }
                 Behind::StreamEnd(at) => return Ok(Some(at)),
                 Behind::Items(_) | Behind::Nothing => return Ok(None),
             };
         }
-    }
-
-    /// Like `search`, but omits the items in a page from elsewhere. They are stale or another key's,
-    /// and would make the real ones seem too many or out of order.
-    fn search_past_page(&mut self, from: u64, gap_start: u64) -> Result<Behind, DoctorError> {
-        let is_short = |run: &Run| !run.is_last && run.bytes.end - run.bytes.start <= PAGE_BYTES;
-        let first = match self.search(from)? {
-            Behind::Items(run) if is_short(&run) => run,
-            other => return Ok(other),
-        };
-        let mut from = first.search_from;
-        while let Behind::Items(next) = self.search(from)? {
-            if next.bytes.start >= gap_start + PAGE_BYTES && !is_short(&next) {
-                return Ok(Behind::Items(if self.is_own(&next, gap_start) {
-                    next
-                } else {
-                    first
-                }));
-            }
-            if next.bytes.end > first.bytes.start + PAGE_BYTES {
-                break;
-            }
-            from = next.search_from;
-        }
-        Ok(Behind::Items(first))
     }
 
     fn search(&mut self, from: u64) -> Result<Behind, DoctorError> {

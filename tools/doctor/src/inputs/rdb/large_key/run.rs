@@ -16,6 +16,8 @@ use crate::model::Kind;
 /// How many plain elements must parse behind a gap, and how many of them may be unusual.
 const CHAIN_ITEMS: usize = 12;
 const CHAIN_UNUSUAL_MAX: usize = 3;
+/// A writer that packs a list's nodes gives no shorter element a node of its own.
+const PLAIN_NODE_BYTES_MIN: usize = 4096;
 
 #[derive(Debug, Default)]
 pub(super) struct Run {
@@ -27,6 +29,8 @@ pub(super) struct Run {
     /// The first and the last id in a stream.
     pub(super) ids: Option<(StreamId, StreamId)>,
     pub(super) members: Hashes,
+    /// Where it ended, and its number of items, before it entered each of its last two pages.
+    pub(super) page_entries: [Option<(u64, u64)>; 2],
     /// Whether the value's items end with it. If not, the next run starts from `search_from` on.
     pub(super) is_last: bool,
     pub(super) search_from: u64,
@@ -46,6 +50,9 @@ impl Run {
     }
 
     fn push(&mut self, item: &Item) {
+        if item.end / PAGE_BYTES > self.bytes.end / PAGE_BYTES {
+            self.page_entries = [Some((self.bytes.end, self.items)), self.page_entries[0]];
+        }
         self.bytes.end = item.end;
         self.items += 1;
         self.elements += item.elements;
@@ -98,7 +105,7 @@ impl<R: Read + Seek> Salvage<'_, R> {
             if item.as_ref().is_none_or(Item::may_be_record) && !self.extent.is_cut {
                 run.is_last = self.kind != Kind::Stream
                     && self.has_records_at(at)?
-                    && !self.is_foreign_end(at, &run)?;
+                    && !self.is_foreign_end(at, self.runs.first().unwrap_or(&run).mean_bytes())?;
             }
             let Some(item) = item.filter(|_| !run.is_last) else {
                 break;
@@ -124,21 +131,6 @@ impl<R: Read + Seek> Salvage<'_, R> {
             run.search_from = at;
         }
         Ok(run)
-    }
-
-    /// Whether the keys at `at` are in a page from elsewhere, where another collection has ended: they
-    /// break off within that page, and the stated items need much more room.
-    fn is_foreign_end(&mut self, at: u64, run: &Run) -> Result<bool, DoctorError> {
-        let item_bytes = self.runs.first().unwrap_or(run).mean_bytes();
-        let bytes = item_bytes.saturating_mul(self.extent.collection.count);
-        let is_early = at - self.extent.items.start + 2 * PAGE_BYTES < bytes;
-        if !is_early {
-            return Ok(false);
-        }
-        let last = self
-            .scanner
-            .last_before_damage(at, PAGE_BYTES, self.profile)?;
-        Ok(last.is_some())
     }
 
     /// If items resume at `at`, returns the start of the first one that can be trusted.
@@ -178,7 +170,7 @@ impl<R: Read + Seek> Salvage<'_, R> {
             ..Item::default()
         };
         let (kind, has_nodes) = (self.kind, self.has_nodes());
-        let mut is_empty = false;
+        let mut name_bytes = 0;
         let mut reader = self
             .scanner
             .items_at(at, bytes_max, self.extent.collection)?;
@@ -190,7 +182,7 @@ impl<R: Read + Seek> Salvage<'_, R> {
                 if let Part::ListPacked(node) = &part {
                     item.elements = node.len() as u64;
                 } else if let Some(strings @ [name, _]) = strings_of(&part) {
-                    is_empty = name.is_empty();
+                    name_bytes = name.len();
                     item.shapes = Some(strings.map(Shape::of));
                     item.member = (kind != Kind::List).then(|| hash_of(name));
                 }
@@ -204,14 +196,21 @@ impl<R: Read + Seek> Salvage<'_, R> {
         else {
             return Ok(read.map(|()| item));
         };
-        item.is_usual = !is_empty
+        item.is_usual = name_bytes > 0
             && (has_nodes || self.shapes[0].includes(name) && self.shapes[1].includes(value));
-        let is_damage = is_empty && (has_nodes || self.scanner.window(at, ZEROS.len())? == ZEROS)
+        let is_damage = self.has_only_packed_nodes() && name_bytes < PLAIN_NODE_BYTES_MIN
+            || name_bytes == 0 && (has_nodes || self.scanner.window(at, ZEROS.len())? == ZEROS)
             || self.shapes[0].excludes(name)
             || item
                 .member
                 .is_some_and(|member| self.members.contains(&member));
         Ok((!is_damage).then_some(item))
+    }
+
+    /// Whether there are nodes before the first gap, and none of them is a plain element.
+    fn has_only_packed_nodes(&self) -> bool {
+        let has_items = self.runs.first().is_some_and(|run| run.items > 0);
+        self.has_nodes() && has_items && self.shapes[0].is_empty()
     }
 }
 

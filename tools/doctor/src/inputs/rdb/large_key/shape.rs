@@ -44,6 +44,10 @@ impl Shape {
         self.count += one.count;
     }
 
+    pub(super) const fn is_empty(&self) -> bool {
+        self.count == 0
+    }
+
     pub(super) const fn has_binary(&self) -> bool {
         self.binary_count > 0
     }
