@@ -123,7 +123,7 @@ fn enqueue_with(core: &mut Core, session: &mut Session, write: impl FnOnce(&mut 
     }
     let dirty = &core.group.keyspace().dirty;
     let required_seq = match core.group.phase() {
-        Phase::Following => 0,
+        _ if core.group.replication().only_replays() => 0,
         // The transaction or script may still write.
         Phase::Leading if core.execution.is_atomic_block_open() => dirty.filling(),
         _ => dirty.need_of_all(),

@@ -193,6 +193,17 @@ impl Replication {
         self.phase
     }
 
+    /// Whether this node follows or starts, and so has executed only committed entries. It must
+    /// hold no reply, because only a leader releases them.
+    pub(crate) const fn only_replays(&self) -> bool {
+        match self.phase {
+            Phase::Following => true,
+            // A rollback still has to fail the replies that depend on its batches.
+            Phase::Loading => self.reload.is_none(),
+            Phase::Leading | Phase::Frozen => false,
+        }
+    }
+
     /// Whether this node is the leader and holds a valid lease.
     pub fn may_serve(&self) -> bool {
         self.phase == Phase::Leading && self.lease.is_valid_in(self.term)

@@ -32,8 +32,7 @@ fn hold_reply(core: &mut Core, session: &mut Session, required_seq: u64) {
     let required_seq = match core.group.phase() {
         // Any reply reveals what its user may do, so it also depends on the last ACL change.
         Phase::Leading => required_seq.max(core.group.keyspace().dirty.need_of_users()),
-        // A follower executes committed entries only.
-        Phase::Following => 0,
+        _ if core.group.replication().only_replays() => 0,
         _ => required_seq,
     };
     let committed = core.group.committed();

@@ -89,3 +89,33 @@ fn an_error_code_from_a_script_makes_one_field() {
         "# Errorstats\r\nerrorstat_A_B:count=4\r\n"
     );
 }
+
+#[test]
+fn a_node_that_replays_its_log_answers_although_another_one_will_lead() {
+    let [mut replaying, mut second, mut ready] = cluster(&[]);
+    let mut client = replaying.client();
+    client.ask("SCRIPT LOAD return");
+    // Short in the log, and slow to replay.
+    client.ask("SETBIT bits 100000000 1");
+    for _ in 0..150 {
+        client.ask("BITOP NOT bits bits");
+    }
+    expect(&mut ready.client(), &[("DEL bits", "1")]);
+    eventually("it has applied everything", || {
+        ready.client().ask("INFO keyspace").trim_end() == "# Keyspace"
+    });
+    expect(&mut ready.client(), &[("SAVE", "OK")]);
+    ready.kill();
+    client.ask("INCR n");
+    for host in [&mut replaying, &mut second] {
+        host.kill();
+    }
+    // The longer log wins the election, and its node then transfers leadership.
+    for host in [&mut replaying, &mut ready] {
+        host.spawn(&[]);
+    }
+    let mut client = replaying.client();
+    eventually("it has loaded", || {
+        client.ask("INFO").contains("\nloading:0")
+    });
+}
