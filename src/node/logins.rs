@@ -123,7 +123,6 @@ pub(crate) fn prepare(core: &mut Core, session: &mut Session, line: &[&[u8]]) ->
 fn update_rules(core: &mut Core, session: &mut Session, line: &[&[u8]]) -> Result<(), Stop> {
     if session.is_forwarded()
         || session.origin.is_internal()
-        || session.progress.is_retrying()
         || core.clients.users().is_loading
         || session.login.is_confirmed() && has_authority(core)
     {

@@ -130,10 +130,10 @@ impl Upstream {
         !self.pending.is_empty() || !self.retries.is_empty()
     }
 
-    /// Whether a login's question to an older leader is all that is pending.
-    pub(crate) fn awaits_only_user_check(&self) -> bool {
+    /// Whether any reply is pending besides those to a login's questions to an older leader.
+    pub(crate) fn awaits_more_than_user_checks(&self) -> bool {
         let is_check = |it: &Pending| matches!(it.request, Request::UserCheck(_));
-        !self.pending.is_empty() && self.pending.iter().all(is_check) && self.retries.is_empty()
+        !self.pending.iter().all(is_check)
     }
 
     /// Ends the current command. A read index or counters that were requested for it must not be

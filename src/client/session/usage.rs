@@ -29,6 +29,7 @@ impl Usage {
     #[inline]
     pub(crate) fn note_slice(&mut self, consumed_bytes: usize, commands_count: usize) {
         self.consumed_bytes += consumed_bytes as u64;
+        self.command_end_in_slice = self.command_end_in_slice.saturating_sub(consumed_bytes);
         self.pipelines_count += u64::from(commands_count > 0);
         self.pipelined_count += commands_count as u64;
     }
@@ -39,7 +40,8 @@ impl Usage {
         self.command_end_in_slice = end_in_slice;
     }
 
-    /// Where the current command ends in all input of the connection.
+    /// Where the current command ends in all input of the connection. Between time slices, and so
+    /// during a retry, that is the command which was dispatched last.
     pub(crate) const fn command_end(&self) -> u64 {
         self.consumed_bytes + self.command_end_in_slice as u64
     }

@@ -13,7 +13,7 @@ use crate::client::acl::DEFAULT_USER;
 use crate::client::acl::rule::digest_of;
 use crate::client::forwarding::trunk::{Message, Trunk};
 use crate::client::forwarding::trunks::Route;
-use crate::client::forwarding::upstream::{Request, Upstream, disconnect};
+use crate::client::forwarding::upstream::{Request, disconnect};
 use crate::client::forwarding::user_checks::{self, Ticket, UserAnswer};
 use crate::client::session::login::{Check, LoggedRules};
 use crate::client::session::{Session, SessionId};
@@ -104,8 +104,7 @@ pub(super) fn advance(core: &mut Core, session: &mut Session, need: Need<'_>) ->
         return Outcome::Pending;
     }
     // The earlier commands may change the user. Their replies wake the session.
-    let upstream = session.upstream.as_deref();
-    if upstream.is_some_and(|it| it.has_pending() && !it.awaits_only_user_check()) {
+    if follows_unanswered_commands(session) {
         return Outcome::Pending;
     }
     let mut check = take_check(session, need);
@@ -117,10 +116,18 @@ pub(super) fn advance(core: &mut Core, session: &mut Session, need: Need<'_>) ->
     session.login.check = Some(check);
     // An older leader that is paused does not answer, and the command must not wait for that.
     let upstream = session.upstream.as_deref();
-    if outcome == Outcome::Unknown && upstream.is_some_and(Upstream::awaits_only_user_check) {
+    if outcome == Outcome::Unknown && upstream.is_some_and(|it| !it.has_no_pending_replies()) {
         disconnect::leave(core, session);
     }
     outcome
+}
+
+fn follows_unanswered_commands(session: &Session) -> bool {
+    session.upstream.as_deref().is_some_and(|upstream| {
+        // The other retries come after a retried command.
+        let follows_retries = !upstream.retries.is_empty() && !session.progress.is_retrying();
+        follows_retries || upstream.awaits_more_than_user_checks()
+    })
 }
 
 /// The check for the next command. A question counts only if it was sent after the command had

@@ -90,6 +90,12 @@ fn a_deleted_user_does_not_write_as_the_default_user_through_a_slow_follower() {
 }
 
 #[test]
+fn a_slow_follower_does_not_deny_a_retried_write_by_outdated_rules() {
+    let reports = run_all(&[of_seed(1_657_294, None)]);
+    assert_eq!(reports[0].violations, Vec::<String>::new());
+}
+
+#[test]
 fn a_subscriber_gets_every_message_or_is_closed() {
     let regression = Regression::SubscriberSkipsGap;
     assert_guarded(Scenario::SubscribersMove, regression, "misses message");
