@@ -51,6 +51,8 @@ enum Content {
     WriteReply,
     /// The reply of a read-only command.
     ReadReply,
+    /// The reply of any other command that depends on no batch, and only waits for earlier output.
+    FinalReply,
     /// A push message, or the partial output of a blocked command.
     Message,
 }
@@ -153,7 +155,11 @@ impl ReplyQueue {
     /// batch.
     #[inline]
     pub fn finish(&mut self, required_seq: u64, committed: u64) -> bool {
-        let (end, content) = (self.end(), std::mem::take(&mut self.content));
+        let end = self.end();
+        let content = match std::mem::take(&mut self.content) {
+            Content::WriteReply if required_seq <= committed => Content::FinalReply,
+            content => content,
+        };
         let (previous_seq, start) = match self.held.back_mut() {
             None if required_seq <= committed => {
                 self.released = end;
@@ -283,15 +289,13 @@ impl ReplyQueue {
     }
 
     /// Fails all held output, because this node will not learn whether its batches commit. Writes
-    /// get `-UNKNOWN`, reads get a definite error, and push messages are dropped. See "Unknown
-    /// outcomes" in `docs/internals/invariants.md`.
+    /// get `-UNKNOWN`, reads get a definite error, and push messages are dropped. Other commands
+    /// keep their replies. See "Unknown outcomes" in `docs/internals/invariants.md`.
     pub fn fail_held(&mut self) {
         if self.held.is_empty() {
             return;
         }
-        let keep = usize::try_from(self.released - self.sent).unwrap_or(0);
-        self.reply.truncate(keep);
-        let all_held = std::mem::take(&mut self.held);
+        let newest_first = Vec::from_iter(std::iter::from_fn(|| self.pop_held()));
         if self.framed.is_some() {
             // The follower sees the link end, and answers each pending command itself. The journal
             // keeps the dropped frames, since their batches may still commit.
@@ -299,15 +303,30 @@ impl ReplyQueue {
             return self.frame();
         }
         let refusal = Refusal::NoLeader.to_string();
-        for held in all_held {
+        for (held, final_replies) in newest_first.into_iter().rev() {
+            self.reply.raw(&final_replies);
             let text = match held.content {
                 Content::WriteReply => UNKNOWN_OUTCOME,
                 Content::ReadReply => &refusal,
-                Content::Message => continue,
+                Content::FinalReply | Content::Message => continue,
             };
             (0..held.replies_count).for_each(|_| self.reply.error(text));
         }
         self.release_all();
+    }
+
+    /// Removes the newest held output. Returns it, with its bytes if they are final replies.
+    fn pop_held(&mut self) -> Option<(Held, Vec<u8>)> {
+        let held = self.held.pop_back()?;
+        let start = self.held.back().map_or(self.released, |it| it.end);
+        let [start, end] = [start, held.end].map(|at| usize::try_from(at - self.sent).unwrap_or(0));
+        self.reply.truncate(end);
+        let final_replies = match held.content {
+            Content::FinalReply => self.reply.bytes_from(start).into_owned(),
+            _ => Vec::new(),
+        };
+        self.reply.truncate(start);
+        Some((held, final_replies))
     }
 
     /// Releases all output, such as a last message before the connection closes.
@@ -375,6 +394,25 @@ mod tests {
         assert_eq!(
             codes,
             ["+a", "-UNKNOWN", "-UNKNOWN", "-CLUSTERDOWN", "-UNKNOWN"]
+        );
+    }
+
+    #[test]
+    fn a_reply_that_only_waits_for_earlier_output_outlasts_its_failure() {
+        let mut out = ReplyQueue::new(Protocol::Resp2);
+        reply(&mut out, "sent", 0, 4);
+        out.advance(3);
+        out.reply.simple("invalidation");
+        out.finish_as(FrameKind::Push, 5, 4);
+        reply(&mut out, "OK", 0, 4);
+        reply(&mut out, "QUEUED", 4, 4);
+        reply(&mut out, "written", 5, 4);
+        reply(&mut out, "killed", 0, 4);
+        assert_eq!(out.sendable(), b"nt\r\n");
+        out.fail_held();
+        assert_eq!(
+            String::from_utf8_lossy(out.sendable()),
+            format!("nt\r\n+OK\r\n+QUEUED\r\n-{UNKNOWN_OUTCOME}\r\n+killed\r\n")
         );
     }
 

@@ -96,6 +96,12 @@ fn a_slow_follower_does_not_deny_a_retried_write_by_outdated_rules() {
 }
 
 #[test]
+fn a_paused_leader_answers_no_setup_command_with_unknown() {
+    let reports = run_all(&[of_seed(1_657_253, None)]);
+    assert_eq!(reports[0].violations, Vec::<String>::new());
+}
+
+#[test]
 fn a_subscriber_gets_every_message_or_is_closed() {
     let regression = Regression::SubscriberSkipsGap;
     assert_guarded(Scenario::SubscribersMove, regression, "misses message");
