@@ -26,6 +26,7 @@ def test_slots_in_cluster_mode(suite):
     suite("compat/tcl --units slots --cluster-mode")
 
 
+@pytest.mark.long
 def test_what_it_skips(suite):
     suite("compat/skipped")
 

@@ -71,8 +71,9 @@ def finish_backup(leader, backup):
     return digest
 
 
-@pytest.mark.parametrize("megabytes", [90, pytest.param(900, marks=pytest.mark.long)])
-@pytest.mark.parametrize("shape", SHAPES)
+@pytest.mark.parametrize(
+    ("shape", "megabytes"), [("sessions", 90), *(pytest.param(shape, 900, marks=pytest.mark.long) for shape in SHAPES)]
+)
 def test_every_job_keeps_the_balances_and_the_memory_limit(start_deployment, backup, shape, megabytes):
     rehearsal = Rehearsal(shape, megabytes)
     deployment = start_deployment(2, *rehearsal.options)

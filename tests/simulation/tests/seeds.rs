@@ -1,7 +1,7 @@
 //! Some seeds in every test run. `cargo simulate --seeds N` runs any number.
 //!
-//! The ignored tests take minutes without optimization, so CI runs them beside its other steps.
-//! The others have fewer runs without optimization; `cargo xtask long` has them all.
+//! Without optimization, the tests that would take minutes are ignored, and the others have fewer
+//! runs. `cargo xtask long` has them all.
 
 use holdfast_simulation::{Report, Run, Scenario, run};
 use holdfast_wal::mutants::{Mutant, Regression};
@@ -187,7 +187,7 @@ fn locks_outlast_restarts_after_the_clocks_were_corrected() {
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "slow; .ci/run runs it")]
+#[cfg_attr(debug_assertions, ignore = "slow; cargo xtask long runs it")]
 fn logins_survive_random_faults() {
     // In the last one, a leader dies after it has told a follower that its rules differ.
     let runs = [60, 61, 62, 63, 705_637_798].map(|seed| of_seed(seed, None));
@@ -195,7 +195,7 @@ fn logins_survive_random_faults() {
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "slow; .ci/run runs it")]
+#[cfg_attr(debug_assertions, ignore = "slow; cargo xtask long runs it")]
 fn nodes_with_different_options_violate_no_invariant() {
     let runs = [80, 81].map(|seed| of_seed(seed, None));
     assert_eq!(violations(&run_all(&runs)), Vec::<&String>::new());
@@ -226,7 +226,7 @@ fn no_node_inherits_the_distance_of_a_wrong_clock() {
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "slow; .ci/run runs it")]
+#[cfg_attr(debug_assertions, ignore = "slow; cargo xtask long runs it")]
 fn locks_last_under_random_clock_steps_and_a_term_at_the_wall_clock_is_detected() {
     let mut runs = [40, 41, 42, 43].map(|seed| of_seed(seed, None));
     assert_eq!(violations(&run_all(&runs)), Vec::<&String>::new());
@@ -262,7 +262,7 @@ fn a_resumed_leader_forwards_the_writes_of_clients_that_stay() {
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "slow; .ci/run runs it")]
+#[cfg_attr(debug_assertions, ignore = "slow; cargo xtask long runs it")]
 fn connections_see_one_server_under_random_faults_and_the_old_faults_are_detected() {
     let seeds = || (305..400).step_by(6).map(|seed| of_seed(seed, None));
     let sound = run_all(&Vec::from_iter(seeds().take(1)));
@@ -329,13 +329,13 @@ fn is_convicted(mutant: Mutant) -> bool {
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "slow; .ci/run runs it")]
+#[cfg_attr(debug_assertions, ignore = "slow; cargo xtask long runs it")]
 fn replies_before_the_commit_are_detected() {
     assert!(is_convicted(Mutant::AcknowledgedEarly));
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "slow; .ci/run runs it")]
+#[cfg_attr(debug_assertions, ignore = "slow; cargo xtask long runs it")]
 fn a_change_commits_with_its_stream_entry_and_a_late_entry_is_detected() {
     let runs = |mutant| [20, 21, 22, 23, 24, 25].map(|seed| of_seed(seed, mutant));
     assert_eq!(violations(&run_all(&runs(None))), Vec::<&String>::new());
@@ -382,7 +382,7 @@ fn has_stale_read(reports: &[Report]) -> bool {
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "slow; .ci/run runs it")]
+#[cfg_attr(debug_assertions, ignore = "slow; cargo xtask long runs it")]
 fn a_batch_after_a_gap_is_stale_and_applying_it_is_detected() {
     let sound = run_all(&staged(Scenario::GapInAnEpoch, None));
     assert_eq!(violations(&sound), Vec::<&String>::new());
@@ -401,7 +401,7 @@ fn assert_convicted(scenario: Scenario, mutant: Mutant, by: fn(&[Report]) -> boo
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "slow; .ci/run runs it")]
+#[cfg_attr(debug_assertions, ignore = "slow; cargo xtask long runs it")]
 fn a_vote_right_after_a_restart_makes_reads_stale_and_is_detected() {
     assert_convicted(
         Scenario::LeaseAfterRestart,
@@ -411,7 +411,7 @@ fn a_vote_right_after_a_restart_makes_reads_stale_and_is_detected() {
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "slow; .ci/run runs it")]
+#[cfg_attr(debug_assertions, ignore = "slow; cargo xtask long runs it")]
 fn a_leader_that_gave_its_leadership_away_answers_no_reads() {
     assert_convicted(
         Scenario::ReadsAfterHandOver,
@@ -421,7 +421,7 @@ fn a_leader_that_gave_its_leadership_away_answers_no_reads() {
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "slow; .ci/run runs it")]
+#[cfg_attr(debug_assertions, ignore = "slow; cargo xtask long runs it")]
 fn a_leader_that_wakes_up_answers_no_reads_and_one_without_a_lease_is_detected() {
     assert_convicted(
         Scenario::ReadsAfterPause,
@@ -431,7 +431,7 @@ fn a_leader_that_wakes_up_answers_no_reads_and_one_without_a_lease_is_detected()
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "slow; .ci/run runs it")]
+#[cfg_attr(debug_assertions, ignore = "slow; cargo xtask long runs it")]
 fn a_read_index_covers_what_another_follower_has_shown_and_a_lower_one_is_detected() {
     assert_convicted(
         Scenario::FollowerAppliesFirst,
@@ -441,7 +441,7 @@ fn a_read_index_covers_what_another_follower_has_shown_and_a_lower_one_is_detect
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "slow; .ci/run runs it")]
+#[cfg_attr(debug_assertions, ignore = "slow; cargo xtask long runs it")]
 fn sessions_expire_on_time_and_for_good_and_followers_that_decide_alone_are_detected() {
     let sound = run_all(&staged(Scenario::SessionsExpire, None));
     assert_eq!(violations(&sound), Vec::<&String>::new());
@@ -462,7 +462,7 @@ fn has_double(reports: &[Report]) -> bool {
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "slow; .ci/run runs it")]
+#[cfg_attr(debug_assertions, ignore = "slow; cargo xtask long runs it")]
 fn clients_of_followers_survive_a_kill_of_the_leader_and_a_late_receipt_is_detected() {
     assert_convicted(
         Scenario::LeaderKilled,
@@ -472,20 +472,20 @@ fn clients_of_followers_survive_a_kill_of_the_leader_and_a_late_receipt_is_detec
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "slow; .ci/run runs it")]
+#[cfg_attr(debug_assertions, ignore = "slow; cargo xtask long runs it")]
 fn clients_of_followers_survive_a_leader_that_loses_power() {
     let reports = run_all(&staged(Scenario::LeaderLosesPower, None));
     assert_eq!(violations(&reports), Vec::<&String>::new());
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "slow; .ci/run runs it")]
+#[cfg_attr(debug_assertions, ignore = "slow; cargo xtask long runs it")]
 fn clients_survive_a_broken_trunk_and_a_retry_without_the_end_mark_is_detected() {
     assert_convicted(Scenario::ConnectionsBreak, Mutant::NoEndMark, has_double);
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "slow; .ci/run runs it")]
+#[cfg_attr(debug_assertions, ignore = "slow; cargo xtask long runs it")]
 fn a_trunk_executes_nothing_in_a_later_term_and_one_that_does_is_detected() {
     assert_convicted(
         Scenario::LeaderReturns,

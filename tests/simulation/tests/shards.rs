@@ -45,7 +45,7 @@ fn slots_move_under_random_faults() {
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "slow; .ci/run runs it")]
+#[cfg_attr(debug_assertions, ignore = "slow; cargo xtask long runs it")]
 fn no_redirect_lacks_an_address_while_members_change() {
     passes(300_004, None);
     passes(400_002, None);
@@ -59,7 +59,7 @@ fn one_seed_twice_gives_the_same_trace() {
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "slow; .ci/run runs it")]
+#[cfg_attr(debug_assertions, ignore = "slow; cargo xtask long runs it")]
 fn a_move_ends_when_the_leader_of_its_source_dies_at_any_step() {
     let (_, moves) = passes(0, Some(Hazard::SourceDies));
     assert!(moves.taken_count >= 10, "{moves:?}");
@@ -67,7 +67,7 @@ fn a_move_ends_when_the_leader_of_its_source_dies_at_any_step() {
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "slow; .ci/run runs it")]
+#[cfg_attr(debug_assertions, ignore = "slow; cargo xtask long runs it")]
 fn a_move_ends_when_the_leader_of_its_target_dies_at_any_step() {
     let (_, moves) = passes(1, Some(Hazard::TargetDies));
     assert!(moves.taken_count >= 10, "{moves:?}");
