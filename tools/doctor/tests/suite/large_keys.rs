@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::fs;
+use std::ops::Range;
 
 use serde_json::{Map, Value, json};
 
@@ -47,8 +48,12 @@ fn elements(value: &Value) -> BTreeSet<String> {
 
 /// An RDB file with the large key between 40 strings.
 fn file(kind: &str) -> Vec<u8> {
+    file_with(kind, &large(kind))
+}
+
+fn file_with(kind: &str, value: &Value) -> Vec<u8> {
     let line = |number| match number {
-        20 => json!({"db": 0, "key": "large", "type": kind, "value": large(kind)}),
+        20 => json!({"db": 0, "key": "large", "type": kind, "value": value}),
         _ => json!({"db": 0, "key": format!("user:{number}"), "type": "string", "value": "ann"}),
     };
     let lines: Vec<_> = (0..=40).map(|number| line(number).to_string()).collect();
@@ -153,6 +158,92 @@ fn a_page_that_passes_for_members_costs_only_that_page() {
     assert!(saved.is_subset(&all), "{said}");
     // The page covers 242 members.
     assert!(all.len() - saved.len() <= 246, "{said}");
+}
+
+const PAGE_BYTES: usize = 4096;
+
+/// A key whose names have 38 to 41 bytes, so that their lengths are printable characters.
+fn printable(kind: &str) -> Value {
+    let name = |it| format!("m:{it}:{}{}", token(it), token(it + COUNT));
+    let pairs = |value: &dyn Fn(u64) -> String| -> Map<_, _> {
+        (0..COUNT).map(|it| (name(it), value(it).into())).collect()
+    };
+    match kind {
+        "hash" => pairs(&|it| name(it + 2 * COUNT).to_uppercase()).into(),
+        "zset" => pairs(&|it| it.to_string()).into(),
+        _ => (0..COUNT).map(name).collect(),
+    }
+}
+
+/// Overwrites `pages` with those from `source` on. Checks that a repair loses little more, invents
+/// nothing, and counts the loss. Returns the range that it reports.
+fn repair_copy(kind: &str, value: &Value, pages: Range<usize>, source: usize) -> Range<usize> {
+    let (mut bytes, all) = (file_with(kind, value), elements(value));
+    let (from, copied) = (source * PAGE_BYTES, pages.len() * PAGE_BYTES);
+    bytes.copy_within(from..from + copied, pages.start * PAGE_BYTES);
+    let checksum_at = bytes.len() - 8;
+    bytes[checksum_at..].fill(0);
+    let (saved, said) = salvage(&bytes);
+    let case = format!("{kind}, pages {pages:?} from {source}: {said}");
+    assert!(saved.is_subset(&all), "{case}");
+    let lost = all.len() - saved.len();
+    assert!(lost <= all.len() * copied / bytes.len() + 20, "{case}");
+    assert!(said.contains(&format!("without {lost} of its")), "{case}");
+    assert!(said.contains(" suspect, 0 lost"), "{case}");
+    let [range] = damaged_ranges(&said).try_into().expect(&case);
+    range
+}
+
+fn damaged_ranges(said: &str) -> Vec<Range<usize>> {
+    let range = |line: &str| {
+        let (range, _) = line.strip_prefix("damage at byte ")?.split_once(' ')?;
+        let (start, end) = range.split_once("..")?;
+        Some(start.parse().ok()?..end.parse().ok()?)
+    };
+    said.lines().filter_map(range).collect()
+}
+
+fn assert_is_around(range: &Range<usize>, pages: &Range<usize>) {
+    let (start, end) = (pages.start * PAGE_BYTES, pages.end * PAGE_BYTES);
+    assert!((start - 256..=start).contains(&range.start), "{range:?}");
+    assert!((end..=end + 256).contains(&range.end), "{range:?}");
+}
+
+#[test]
+fn pages_of_the_same_key_cost_only_the_pages_that_they_overwrite() {
+    for kind in ["set", "hash", "zset"] {
+        let value = printable(kind);
+        for (pages, source) in [(5..6, 12), (12..13, 5), (3..6, 11)] {
+            assert_is_around(&repair_copy(kind, &value, pages.clone(), source), &pages);
+        }
+    }
+}
+
+#[test]
+fn a_copy_that_fits_between_its_neighbors_invents_no_member() {
+    // With its length, each member has 32 bytes, so every page is cut at the same place.
+    let name = |it| format!("{}{}", token(it), &token(it + COUNT)[1..]);
+    let value = (0..COUNT).map(name).collect();
+    for (page, source) in [(3, 9), (9, 3)] {
+        // Nothing shows which of the two is the copy.
+        assert_is_around(
+            &repair_copy("set", &value, page..page + 1, source),
+            &(3..10),
+        );
+    }
+}
+
+#[test]
+fn swapped_pages_of_one_key_invent_no_member() {
+    for kind in ["set", "hash", "zset"] {
+        let value = printable(kind);
+        let (mut bytes, all) = (file_with(kind, &value), elements(&value));
+        let (before, rest) = bytes.split_at_mut(12 * PAGE_BYTES);
+        before[5 * PAGE_BYTES..][..PAGE_BYTES].swap_with_slice(&mut rest[..PAGE_BYTES]);
+        let (saved, said) = salvage(&bytes);
+        assert!(saved.is_subset(&all), "{kind}: {said}");
+        assert!(all.len() - saved.len() <= 220, "{kind}: {said}");
+    }
 }
 
 #[test]

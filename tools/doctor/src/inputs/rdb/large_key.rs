@@ -6,11 +6,13 @@
 //!
 //! | file | job |
 //! |---|---|
+//! | `copies` | finds pages that the collection holds twice |
 //! | `misplaced` | sees through a page from elsewhere |
 //! | `run` | reads adjacent items |
 //! | `shape` | what the elements look like |
 //! | `stream` | the counters and groups behind a stream's nodes |
 
+mod copies;
 mod misplaced;
 mod run;
 mod shape;
@@ -30,6 +32,7 @@ use super::walk::TYPE_HASH_WITH_TTLS;
 use crate::base::error::DoctorError;
 use crate::base::progress::Progress;
 use crate::model::{Kind, kind};
+use copies::Copies;
 use run::Run;
 use shape::Shape;
 
@@ -85,11 +88,17 @@ pub(super) fn rebuild<R: Read + Seek>(
         members: Hashes::default(),
         last_id: None,
         runs: Vec::new(),
+        copies: Copies::default(),
     };
     if salvage.left < salvage.items_min() {
         return Ok(None);
     }
-    let end = salvage.find_runs()?;
+    let mut end = salvage.find_runs()?;
+    if salvage.find_copies()? {
+        salvage.forget_runs();
+        salvage.shapes = Default::default();
+        end = salvage.find_runs()?;
+    }
     let kept = salvage.kept();
     if kept < salvage.items_min() {
         return Ok(None);
@@ -110,6 +119,7 @@ pub(super) fn rebuild<R: Read + Seek>(
         end: end.unwrap_or(last.bytes.end),
         is_end_known: end.is_some(),
     };
+    salvage.copies.widen(&mut rebuilt.damaged, rebuilt.end);
     match salvage.kind {
         Kind::Stream => salvage.end_stream(&mut rebuilt)?,
         _ => rebuilt.missing.extend(salvage.missing_elements()),
@@ -135,6 +145,7 @@ struct Salvage<'s, R> {
     runs: Vec<Run>,
     /// How many of the stated items are in no run.
     left: u64,
+    copies: Copies,
 }
 
 /// What follows a gap.
@@ -171,10 +182,19 @@ impl<R: Read + Seek> Salvage<'_, R> {
         }
     }
 
+    fn forget_runs(&mut self) {
+        self.runs.clear();
+        self.members.clear();
+        self.left = self.extent.collection.count;
+    }
+
     fn search(&mut self, from: u64) -> Result<Behind, DoctorError> {
         let (mut tried, mut foreign_end) = (0, from);
         for at in from..self.extent.items.end {
-            if at < foreign_end || self.scanner.window(at, ZEROS.len())? == ZEROS {
+            if at < foreign_end
+                || self.copies.touch(&(at..at + 1))
+                || self.scanner.window(at, ZEROS.len())? == ZEROS
+            {
                 continue;
             }
             tried += 1;

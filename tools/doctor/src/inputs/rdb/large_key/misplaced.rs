@@ -25,7 +25,10 @@ impl<R: Read + Seek> Salvage<'_, R> {
         let first = self.search(from)?;
         // The real items start behind the page, or behind the other keys in it.
         let (start, mut from, mut real_from) = match &first {
-            Behind::Items(run) if is_short(run) => {
+            // A gap that a copy explains is no sign of another page.
+            Behind::Items(run)
+                if is_short(run) && !self.copies.touch(&(gap_start..run.bytes.start + 1)) =>
+            {
                 (run.bytes.start, run.search_from, gap_start + PAGE_BYTES)
             }
             Behind::StreamEnd(at) if self.is_foreign_stream_end(*at)? => (*at, at + 1, *at),

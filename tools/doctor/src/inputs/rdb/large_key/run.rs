@@ -16,6 +16,10 @@ use crate::model::Kind;
 /// How many plain elements must parse behind a gap, and how many of them may be unusual.
 const CHAIN_ITEMS: usize = 12;
 const CHAIN_UNUSUAL_MAX: usize = 3;
+/// How many items confirm one that crosses into another page.
+const CONFIRMING_ITEMS: usize = 3;
+/// How far into an unusual item real ones are looked for.
+const SPANNED_OFFSETS_MAX: u64 = 1024;
 /// A writer that packs a list's nodes gives no shorter element a node of its own.
 const PLAIN_NODE_BYTES_MIN: usize = 4096;
 
@@ -50,7 +54,7 @@ impl Run {
     }
 
     fn push(&mut self, item: &Item) {
-        if item.end / PAGE_BYTES > self.bytes.end / PAGE_BYTES {
+        if item.enters_page() {
             self.page_entries = [Some((self.bytes.end, self.items)), self.page_entries[0]];
         }
         self.bytes.end = item.end;
@@ -66,6 +70,7 @@ impl Run {
 /// An element or a node.
 #[derive(Default)]
 struct Item {
+    start: u64,
     end: u64,
     elements: u64,
     ids: Option<(StreamId, StreamId)>,
@@ -77,25 +82,63 @@ struct Item {
 }
 
 impl Item {
+    const fn enters_page(&self) -> bool {
+        self.end / PAGE_BYTES > self.start / PAGE_BYTES
+    }
+
     /// Whether it may be the start of the next key, whose type code then passes for a length.
     fn may_be_record(&self) -> bool {
         !self.is_usual || self.shapes.is_some_and(|[name, _]| name.has_binary())
     }
 }
 
+/// The last items read. Damage may begin inside an item, so it joins a run only once a usual one follows.
+#[derive(Default)]
+struct Held {
+    items: Vec<Item>,
+    /// How many of the last items were unusual. After many, the elements have changed their shape.
+    unusual_count: usize,
+}
+
+impl Held {
+    /// Whether the next item may be read from the wrong offset, because another page has begun.
+    fn doubts(&self, next: &Item) -> bool {
+        !next.is_usual
+            && self.unusual_count < CHAIN_ITEMS
+            && self.items.iter().chain([next]).any(Item::enters_page)
+    }
+
+    /// Returns the items that `next` confirms.
+    fn push(&mut self, next: Item) -> impl Iterator<Item = Item> {
+        self.unusual_count = if next.is_usual {
+            0
+        } else {
+            self.unusual_count + 1
+        };
+        let count = self.items.len();
+        let mut recent = count.saturating_sub(CONFIRMING_ITEMS - 1)..count;
+        let confirmed_count = match self.unusual_count {
+            1..=CHAIN_ITEMS => 0,
+            _ => recent
+                .find(|index| self.items[*index].enters_page())
+                .unwrap_or(count),
+        };
+        self.items.push(next);
+        self.items.drain(..confirmed_count)
+    }
+}
+
 impl<R: Read + Seek> Salvage<'_, R> {
     pub(super) fn run_at(&mut self, start: u64) -> Result<Run, DoctorError> {
-        let is_first = self.runs.is_empty();
         let (mut run, mut at) = (Run::empty(start, start + 1), start);
-        // An item joins the run once the next one parses, because damage may begin inside it.
-        let mut held: Option<Item> = None;
+        let mut held = Held::default();
         let mut last_id = self.last_id;
         for count in 0.. {
             if count % 4096 == 4095 {
                 self.progress.at(at)?;
             }
             if count == self.left {
-                run.is_last = is_first;
+                run.is_last = self.runs.is_empty();
                 break;
             }
             let item = self.item_at(at, u64::MAX, last_id)?;
@@ -110,27 +153,55 @@ impl<R: Read + Seek> Salvage<'_, R> {
             let Some(item) = item.filter(|_| !run.is_last) else {
                 break;
             };
-            (run.search_from, at) = (at + 1, item.end);
-            last_id = item.ids.map(|(_, last)| last);
-            if let Some(before) = held.replace(item) {
-                run.push(&before);
-                for (shape, one) in self
-                    .shapes
-                    .iter_mut()
-                    .zip(before.shapes.into_iter().flatten())
-                {
-                    if is_first {
-                        shape.add(one);
-                    }
-                }
+            if held.doubts(&item) && self.spans_items(&item)? {
+                break;
+            }
+            (at, last_id) = (item.end, item.ids.map(|(_, last)| last));
+            for confirmed in held.push(item) {
+                self.join(&mut run, &confirmed);
             }
         }
-        let is_sure = run.is_last || self.extent.is_cut || run.items + 1 == self.left;
-        if let Some(item) = held.filter(|item| is_sure || item.shapes.is_none()) {
-            run.push(&item);
-            run.search_from = at;
+        let is_complete = run.items + held.items.len() as u64 == self.left;
+        let is_sure = run.is_last || self.extent.is_cut || is_complete;
+        let last_node = held.items.iter().rposition(|item| item.shapes.is_none());
+        for (index, item) in held.items.iter().enumerate() {
+            if !is_sure && Some(index) > last_node {
+                run.search_from = item.start + 1;
+                break;
+            }
+            self.join(&mut run, item);
+            run.search_from = item.end;
         }
         Ok(run)
+    }
+
+    /// Adds an item to a run. Those of the first run show what the elements look like.
+    fn join(&mut self, run: &mut Run, item: &Item) {
+        run.push(item);
+        if let Some([name, value]) = item.shapes.filter(|_| self.runs.is_empty()) {
+            self.shapes[0].add(name);
+            self.shapes[1].add(value);
+        }
+    }
+
+    /// Whether real items start inside this one. Where a page does not continue the one before it, a
+    /// character is read as a length. If the real lengths are characters too, the result is text.
+    fn spans_items(&mut self, item: &Item) -> Result<bool, DoctorError> {
+        let end = item.end.min(item.start + SPANNED_OFFSETS_MAX);
+        Ok(self.first_run_start(item.start + 1..end)?.is_some())
+    }
+
+    /// Like `run_start_at`, for the first of these offsets at which items resume.
+    pub(super) fn first_run_start(
+        &mut self,
+        offsets: Range<u64>,
+    ) -> Result<Option<u64>, DoctorError> {
+        for at in offsets {
+            if let Some(start) = self.run_start_at(at)? {
+                return Ok(Some(start));
+            }
+        }
+        Ok(None)
     }
 
     /// If items resume at `at`, returns the start of the first one that can be trusted.
@@ -157,6 +228,27 @@ impl<R: Read + Seek> Salvage<'_, R> {
         Ok(Some(start))
     }
 
+    /// Whether usual items lead from the page before `boundary` into the next one.
+    pub(super) fn is_continued_at(&mut self, boundary: u64) -> Result<bool, DoctorError> {
+        let from = boundary.saturating_sub(PAGE_BYTES);
+        let start = match from <= self.extent.items.start {
+            true => Some(self.extent.items.start),
+            false => self.first_run_start(from..boundary)?,
+        };
+        let Some(mut at) = start else {
+            return Ok(false);
+        };
+        let mut behind_count = 0;
+        while behind_count <= CONFIRMING_ITEMS {
+            match self.item_at(at, self.scanner.probed_bytes_max(), None)? {
+                Some(item) if item.is_usual || item.end <= boundary => at = item.end,
+                _ => return Ok(false),
+            }
+            behind_count += usize::from(at > boundary);
+        }
+        Ok(true)
+    }
+
     /// `None` if the bytes cannot be a further item of this collection.
     fn item_at(
         &mut self,
@@ -165,6 +257,7 @@ impl<R: Read + Seek> Salvage<'_, R> {
         last_id: Option<StreamId>,
     ) -> Result<Option<Item>, DoctorError> {
         let mut item = Item {
+            start: at,
             elements: 1,
             is_usual: true,
             ..Item::default()
@@ -201,6 +294,7 @@ impl<R: Read + Seek> Salvage<'_, R> {
         let is_damage = self.has_only_packed_nodes() && name_bytes < PLAIN_NODE_BYTES_MIN
             || name_bytes == 0 && (has_nodes || self.scanner.window(at, ZEROS.len())? == ZEROS)
             || self.shapes[0].excludes(name)
+            || self.copies.touch(&(at..item.end))
             || item
                 .member
                 .is_some_and(|member| self.members.contains(&member));

@@ -14,6 +14,8 @@ pub(super) struct Shape {
     length_max: usize,
     /// A bit for each ASCII character that occurs. All digits count as `0`.
     characters: u128,
+    /// How many of the last strings brought no new character.
+    settled_count: u64,
 }
 
 impl Shape {
@@ -30,6 +32,7 @@ impl Shape {
             length_min: bytes.len(),
             length_max: bytes.len(),
             characters: bytes.iter().map(bit).fold(0, |all, bit| all | bit),
+            settled_count: 0,
         }
     }
 
@@ -39,6 +42,10 @@ impl Shape {
             _ => self.length_min.min(one.length_min),
         };
         self.length_max = self.length_max.max(one.length_max);
+        self.settled_count = match one.characters & !self.characters {
+            0 => self.settled_count + 1,
+            _ => 0,
+        };
         self.characters |= one.characters;
         self.binary_count += one.binary_count;
         self.count += one.count;
@@ -54,13 +61,16 @@ impl Shape {
 
     /// Whether a string is like these.
     pub(super) const fn includes(&self, one: Self) -> bool {
+        let has_characters = one.characters & !self.characters == 0;
         if self.count < KNOWN_MIN {
-            return self.binary_count > 0 || one.binary_count == 0;
+            let is_like_text =
+                one.binary_count == 0 && (has_characters || self.settled_count < GUESSED_MIN);
+            return self.binary_count > 0 || is_like_text;
         }
         // Numbers in sorted elements gain or lose a digit.
         let has_length =
             one.length_min + 1 >= self.length_min && one.length_max <= self.length_max + 1;
-        has_length && one.characters & !self.characters == 0
+        has_length && has_characters
     }
 
     /// Whether a string is so unlike these that it is taken for damage.
