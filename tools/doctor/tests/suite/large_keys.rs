@@ -247,6 +247,20 @@ fn swapped_pages_of_one_key_invent_no_member() {
 }
 
 #[test]
+fn a_lost_end_is_one_damaged_range_that_names_its_key() {
+    let mut bytes = file("set");
+    let end = start_of(&bytes, b"user:21");
+    bytes[end - 500..end].fill(0);
+    bytes[end..end + 3].fill(0xff);
+    let (_, said) = salvage(&bytes);
+    let [range] = damaged_ranges(&said).try_into().expect(&said);
+    assert!((end - 540..=end - 500).contains(&range.start), "{said}");
+    assert_eq!(range.end, start_of(&bytes, b"user:22"), "{said}");
+    let text = "its end was not found, so this range may hide other keys\n    key large ";
+    assert!(said.contains(text), "{said}");
+}
+
+#[test]
 fn an_older_copy_of_a_streams_end_hides_no_entries() {
     let intact = file("stream");
     let node =

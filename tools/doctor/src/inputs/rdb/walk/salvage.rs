@@ -167,17 +167,23 @@ impl<R: Read + Seek> Walk<'_, R> {
             self.reader.seek(end).map_err(stream_error)?;
             return Ok(Some(end));
         }
-        let error = FormatError::Corrupt {
-            at: end,
-            what: "the end of that value is lost",
+        self.resume_behind_lost_end(end)
+    }
+
+    /// Searches for the next record, and extends the damage of the key just kept up to it.
+    fn resume_behind_lost_end(&mut self, at: u64) -> Result<Option<u64>, DoctorError> {
+        let failure = Failure {
+            error: FormatError::Truncated { at },
+            key: None,
+            goes_on_at: None,
         };
-        self.resume_by_search(
-            end,
-            Failure {
-                error,
-                key: None,
-                goes_on_at: None,
-            },
-        )
+        let next = self.resume_by_search(at, failure)?;
+        if let Some(skipped) = self.findings.damages.pop()
+            && let Some(damage) = self.findings.damages.last_mut()
+        {
+            damage.end = skipped.end;
+            damage.found += "; its end was not found, so this range may hide other keys";
+        }
+        Ok(next)
     }
 }
