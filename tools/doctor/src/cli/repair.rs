@@ -12,9 +12,9 @@ use super::staging::Staged;
 use crate::base::error::DoctorError;
 use crate::base::memory_bound::MemoryBound;
 use crate::base::outcome::Outcome;
-use crate::base::output_file::{OutputFile, refuse_existing};
+use crate::base::output_file::{OutputFile, folder_of, refuse_existing};
 use crate::base::progress::Interrupt;
-use crate::base::report::{KeyCounts, suspects_text};
+use crate::base::report::{KeyCounts, shown_path, suspects_text};
 use crate::base::stdio::print;
 use crate::encode::format::Form;
 use crate::inputs::aof;
@@ -294,7 +294,17 @@ fn repair_rdb(
             (Some(_), None) => "nothing was written\n",
             (None, None) => "",
         };
-        written.to_owned() + &next_step::with_suspects(&input.shown, output, arguments.to)
+        let missing = output.map(folder_of).filter(|folder| !folder.is_dir());
+        let warning = missing.map_or_else(String::new, |folder| {
+            format!(
+                "the directory {} of --output does not exist\n",
+                shown_path(folder)
+            )
+        });
+        let output = output.filter(|_| missing.is_none());
+        written.to_owned()
+            + &warning
+            + &next_step::with_suspects(&input.shown, output, arguments.to)
     } else if let Some(output) = output
         && report.method != Method::Copied
         && good + suspect > 0

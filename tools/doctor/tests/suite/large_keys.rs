@@ -261,6 +261,25 @@ fn a_lost_end_is_one_damaged_range_that_names_its_key() {
 }
 
 #[test]
+fn the_advice_for_suspect_keys_names_a_missing_directory() {
+    let mut bytes = file("set");
+    for name in [b"user:10", b"user:30"] {
+        let at = start_of(&bytes, name);
+        bytes[at..at + 8].fill(0xee);
+    }
+    let folder = folder_of(&[("in", &bytes)]);
+    let (status, said) = run(folder.path(), "repair in --output no/x.rdb");
+    assert_eq!(status, 1, "{said}");
+    for text in [
+        "damage in at least 2 separate places",
+        "the directory no of --output does not exist",
+        "repair in --output in.repaired --keep-suspects",
+    ] {
+        assert!(said.contains(text), "{said}");
+    }
+}
+
+#[test]
 fn an_older_copy_of_a_streams_end_hides_no_entries() {
     let intact = file("stream");
     let node =

@@ -60,7 +60,7 @@ pub(crate) fn spread(findings: &mut Findings, file: &[u8], is_sum_wrong: bool) -
     if places >= PLACES_MIN && places.saturating_mul(KEYS_PER_WRONG_KEY_MIN) > keys {
         suspect_all(findings);
         return Some(format!(
-            "{places} damaged ranges among {keys} keys, so more damage may be undetected"
+            "damage in at least {places} separate places among {keys} keys, so more may be undetected"
         ));
     }
     for piece in adjacent.into_iter().map(|(piece, _)| piece).chain(strays) {
