@@ -109,6 +109,15 @@ impl Registered {
             || self.spec.categories.has(Categories::SEARCH) && self.has(Flags::READONLY)
     }
 
+    /// Whether it is a command for the connection, none of whose changes outlives its own session.
+    pub(crate) const fn changes_only_session(&self) -> bool {
+        match self.spec.group {
+            Group::Connection => !self.has(Flags::ADMIN),
+            Group::Transactions => !self.has(Flags::RUNS_TRANSACTION),
+            _ => self.has(Flags::CHANGES_SUBSCRIPTIONS),
+        }
+    }
+
     /// The databases that it uses.
     pub(crate) fn databases(&self) -> Databases {
         let is_about_data = || {
@@ -392,6 +401,9 @@ mod tests {
             for flag in [Flags::READONLY, Flags::CHANGES_NOTHING, Flags::REPEATABLE] {
                 assert!(!(logs && command.has(flag)), "{name}");
             }
+            let runs_others = command.has(Flags::WRAPS_COMMAND) || command.has(Flags::RUNS_SCRIPT);
+            let may_act = logs || runs_others || command.has(Flags::ACTS_OUTSIDE_LOG);
+            assert!(!(may_act && command.changes_only_session()), "{name}");
             let uses_channels = command.has(Flags::CHANGES_SUBSCRIPTIONS)
                 || command.has(Flags::PUBSUB.with(Flags::MAY_REPLICATE));
             assert_eq!(command.rules.channels.is_some(), uses_channels, "{name}");

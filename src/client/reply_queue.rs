@@ -51,8 +51,8 @@ enum Content {
     WriteReply,
     /// The reply of a read-only command.
     ReadReply,
-    /// The reply of any other command that depends on no batch, and only waits for earlier output.
-    FinalReply,
+    /// The reply of a command that has changed nothing but its session, which a failure ends.
+    SessionReply,
     /// A push message, or the partial output of a blocked command.
     Message,
 }
@@ -150,16 +150,27 @@ impl ReplyQueue {
         self.content = Content::ReadReply;
     }
 
+    /// Marks the next finished reply as that of a command which has changed only its session.
+    pub(crate) const fn note_session_change(&mut self) {
+        self.content = Content::SessionReply;
+    }
+
+    /// Makes the replies to MULTI and the queued commands share the outcome of their EXEC, which has
+    /// run. Some clients retry a transaction by its first error.
+    pub(crate) fn note_exec(&mut self) {
+        let newest_first = self.held.iter_mut().rev();
+        newest_first
+            .filter(|held| held.content != Content::Message)
+            .take_while(|held| held.content == Content::SessionReply)
+            .for_each(|held| held.content = Content::WriteReply);
+    }
+
     /// Ends a reply. It is released once batch `required_seq` has committed and all earlier output
     /// has been released. Returns whether this is the session's first output that waits for that
     /// batch.
     #[inline]
     pub fn finish(&mut self, required_seq: u64, committed: u64) -> bool {
-        let end = self.end();
-        let content = match std::mem::take(&mut self.content) {
-            Content::WriteReply if required_seq <= committed => Content::FinalReply,
-            content => content,
-        };
+        let (end, content) = (self.end(), std::mem::take(&mut self.content));
         let (previous_seq, start) = match self.held.back_mut() {
             None if required_seq <= committed => {
                 self.released = end;
@@ -289,13 +300,15 @@ impl ReplyQueue {
     }
 
     /// Fails all held output, because this node will not learn whether its batches commit. Writes
-    /// get `-UNKNOWN`, reads get a definite error, and push messages are dropped. Other commands
-    /// keep their replies. See "Unknown outcomes" in `docs/internals/invariants.md`.
+    /// get `-UNKNOWN`, reads and changes of the session get a definite error, and push messages are
+    /// dropped. See "Unknown outcomes" in `docs/internals/invariants.md`.
     pub fn fail_held(&mut self) {
         if self.held.is_empty() {
             return;
         }
-        let newest_first = Vec::from_iter(std::iter::from_fn(|| self.pop_held()));
+        let keep = usize::try_from(self.released - self.sent).unwrap_or(0);
+        self.reply.truncate(keep);
+        let all_held = std::mem::take(&mut self.held);
         if self.framed.is_some() {
             // The follower sees the link end, and answers each pending command itself. The journal
             // keeps the dropped frames, since their batches may still commit.
@@ -303,30 +316,15 @@ impl ReplyQueue {
             return self.frame();
         }
         let refusal = Refusal::NoLeader.to_string();
-        for (held, final_replies) in newest_first.into_iter().rev() {
-            self.reply.raw(&final_replies);
+        for held in all_held {
             let text = match held.content {
                 Content::WriteReply => UNKNOWN_OUTCOME,
-                Content::ReadReply => &refusal,
-                Content::FinalReply | Content::Message => continue,
+                Content::ReadReply | Content::SessionReply => &refusal,
+                Content::Message => continue,
             };
             (0..held.replies_count).for_each(|_| self.reply.error(text));
         }
         self.release_all();
-    }
-
-    /// Removes the newest held output. Returns it, with its bytes if they are final replies.
-    fn pop_held(&mut self) -> Option<(Held, Vec<u8>)> {
-        let held = self.held.pop_back()?;
-        let start = self.held.back().map_or(self.released, |it| it.end);
-        let [start, end] = [start, held.end].map(|at| usize::try_from(at - self.sent).unwrap_or(0));
-        self.reply.truncate(end);
-        let final_replies = match held.content {
-            Content::FinalReply => self.reply.bytes_from(start).into_owned(),
-            _ => Vec::new(),
-        };
-        self.reply.truncate(start);
-        Some((held, final_replies))
     }
 
     /// Releases all output, such as a last message before the connection closes.
@@ -385,35 +383,36 @@ mod tests {
         out.note_read();
         reply(&mut out, "d", 0, 0);
         reply(&mut out, "e", 2, 0);
-        out.fail_held();
-        let text = String::from_utf8_lossy(out.sendable());
-        let codes: Vec<_> = text
-            .lines()
-            .filter_map(|line| line.split(' ').next())
-            .collect();
         assert_eq!(
-            codes,
+            codes_after_failure(out),
             ["+a", "-UNKNOWN", "-UNKNOWN", "-CLUSTERDOWN", "-UNKNOWN"]
         );
     }
 
-    #[test]
-    fn a_reply_that_only_waits_for_earlier_output_outlasts_its_failure() {
-        let mut out = ReplyQueue::new(Protocol::Resp2);
-        reply(&mut out, "sent", 0, 4);
-        out.advance(3);
-        out.reply.simple("invalidation");
-        out.finish_as(FrameKind::Push, 5, 4);
-        reply(&mut out, "OK", 0, 4);
-        reply(&mut out, "QUEUED", 4, 4);
-        reply(&mut out, "written", 5, 4);
-        reply(&mut out, "killed", 0, 4);
-        assert_eq!(out.sendable(), b"nt\r\n");
+    fn codes_after_failure(mut out: ReplyQueue) -> Vec<String> {
         out.fail_held();
-        assert_eq!(
-            String::from_utf8_lossy(out.sendable()),
-            format!("nt\r\n+OK\r\n+QUEUED\r\n-{UNKNOWN_OUTCOME}\r\n+killed\r\n")
-        );
+        let text = String::from_utf8_lossy(out.sendable());
+        let codes = text.lines().filter_map(|line| line.split(' ').next());
+        codes.map(str::to_owned).collect()
+    }
+
+    #[test]
+    fn an_open_transaction_fails_for_certain_and_an_executed_one_is_unknown_in_every_reply() {
+        let queued = || {
+            let mut out = ReplyQueue::new(Protocol::Resp3);
+            for text in ["OK", "QUEUED"] {
+                out.reply.simple("invalidation");
+                out.finish_as(FrameKind::Push, 1, 0);
+                out.note_session_change();
+                reply(&mut out, text, 0, 0);
+            }
+            out
+        };
+        assert_eq!(codes_after_failure(queued()), ["-CLUSTERDOWN"; 2]);
+        let mut out = queued();
+        out.note_exec();
+        reply(&mut out, "executed", 1, 0);
+        assert_eq!(codes_after_failure(out), ["-UNKNOWN"; 3]);
     }
 
     #[test]

@@ -243,6 +243,7 @@ pub(crate) fn run_here(
     // 4. Inside MULTI, only queue it.
     if session.transaction.is_some() && !command.has(Flags::NEVER_QUEUED) {
         transaction::queue(core, session, command, arguments);
+        session.out.note_session_change();
         return finish(core, session, reply_start, 0);
     }
 
@@ -362,6 +363,10 @@ fn finish_executed(
     }
     if command.has(Flags::READONLY) || command.has(Flags::REPORTS_STATUS) {
         session.out.note_read();
+    } else if command.has(Flags::RUNS_TRANSACTION) {
+        session.out.note_exec();
+    } else if command.changes_only_session() {
+        session.out.note_session_change();
     }
     finish(core, session, silenced_from, required_seq)
 }
@@ -425,6 +430,7 @@ pub(crate) fn is_http(arguments: &[&[u8]]) -> bool {
 pub(crate) fn refuse(core: &mut Core, session: &mut Session, refusal: &Refusal) -> Flow {
     let reply_start = session.out.reply.len();
     write_refusal(core, session, refusal);
+    session.out.note_session_change();
     finish(core, session, reply_start, 0)
 }
 

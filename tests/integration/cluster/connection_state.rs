@@ -230,3 +230,30 @@ fn a_subscription_is_not_refused_when_the_lease_ends_during_its_command() {
         }
     }
 }
+
+#[test]
+fn a_leader_without_a_quorum_calls_only_its_writes_unknown() {
+    let [leader, second, third] = steady_cluster(&[]);
+    let mut client = leader.client();
+    expect(&mut client, &[("INCR n", "1")]);
+    for host in [&second, &third] {
+        signal(host, Signal::KILL);
+    }
+    let pipeline = [
+        ("INCR n", "UNKNOWN"),
+        ("SELECT 1", "CLUSTERDOWN"),
+        ("NO-SUCH-COMMAND", "CLUSTERDOWN"),
+        ("PING", "CLUSTERDOWN"),
+        ("MULTI", "UNKNOWN"),
+        ("INCR executed", "UNKNOWN"),
+        ("EXEC", "UNKNOWN"),
+        ("MULTI", "CLUSTERDOWN"),
+        ("INCR queued", "CLUSTERDOWN"),
+    ];
+    client.tell(&pipeline.map(|(line, _)| line).join("\r\n"));
+    for (line, code) in pipeline {
+        let reply = client.next();
+        assert!(reply.starts_with(code), "{line}: {reply}");
+    }
+    assert_eq!(client.rest(), b"");
+}
