@@ -46,7 +46,7 @@ pub struct ReplyQueue {
 /// The kind of held output. It decides what the client gets if the batch's outcome stays unknown.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 enum Content {
-    /// The reply of a command that may have written.
+    /// The reply of a command that may have written, or that precedes one.
     #[default]
     WriteReply,
     /// The reply of a read-only command.
@@ -155,13 +155,14 @@ impl ReplyQueue {
         self.content = Content::SessionReply;
     }
 
-    /// Makes the replies to MULTI and the queued commands share the outcome of their EXEC, which has
-    /// run. Some clients retry a transaction by its first error.
-    pub(crate) fn note_exec(&mut self) {
+    /// Makes all held replies share the outcome of a command that has run and may have written. Some
+    /// clients report only the first error of a pipeline or transaction, and retry all of it.
+    #[inline]
+    pub(crate) fn note_write(&mut self) {
         let newest_first = self.held.iter_mut().rev();
         newest_first
             .filter(|held| held.content != Content::Message)
-            .take_while(|held| held.content == Content::SessionReply)
+            .take_while(|held| held.content != Content::WriteReply)
             .for_each(|held| held.content = Content::WriteReply);
     }
 
@@ -410,7 +411,7 @@ mod tests {
         };
         assert_eq!(codes_after_failure(queued()), ["-CLUSTERDOWN"; 2]);
         let mut out = queued();
-        out.note_exec();
+        out.note_write();
         reply(&mut out, "executed", 1, 0);
         assert_eq!(codes_after_failure(out), ["-UNKNOWN"; 3]);
     }

@@ -363,10 +363,10 @@ fn finish_executed(
     }
     if command.has(Flags::READONLY) || command.has(Flags::REPORTS_STATUS) {
         session.out.note_read();
-    } else if command.has(Flags::RUNS_TRANSACTION) {
-        session.out.note_exec();
     } else if command.changes_only_session() {
         session.out.note_session_change();
+    } else {
+        session.out.note_write();
     }
     finish(core, session, silenced_from, required_seq)
 }

@@ -232,7 +232,7 @@ fn a_subscription_is_not_refused_when_the_lease_ends_during_its_command() {
 }
 
 #[test]
-fn a_leader_without_a_quorum_calls_only_its_writes_unknown() {
+fn a_leader_without_a_quorum_calls_a_pipeline_unknown_up_to_its_last_write() {
     let [leader, second, third] = steady_cluster(&[]);
     let mut client = leader.client();
     expect(&mut client, &[("INCR n", "1")]);
@@ -241,12 +241,14 @@ fn a_leader_without_a_quorum_calls_only_its_writes_unknown() {
     }
     let pipeline = [
         ("INCR n", "UNKNOWN"),
-        ("SELECT 1", "CLUSTERDOWN"),
-        ("NO-SUCH-COMMAND", "CLUSTERDOWN"),
-        ("PING", "CLUSTERDOWN"),
+        ("GET n", "UNKNOWN"),
+        ("SELECT 1", "UNKNOWN"),
         ("MULTI", "UNKNOWN"),
         ("INCR executed", "UNKNOWN"),
         ("EXEC", "UNKNOWN"),
+        ("SELECT 0", "CLUSTERDOWN"),
+        ("GET n", "CLUSTERDOWN"),
+        ("NO-SUCH-COMMAND", "CLUSTERDOWN"),
         ("MULTI", "CLUSTERDOWN"),
         ("INCR queued", "CLUSTERDOWN"),
     ];
@@ -254,6 +256,22 @@ fn a_leader_without_a_quorum_calls_only_its_writes_unknown() {
     for (line, code) in pipeline {
         let reply = client.next();
         assert!(reply.starts_with(code), "{line}: {reply}");
+    }
+    assert_eq!(client.rest(), b"");
+}
+
+#[test]
+fn a_follower_without_a_leader_calls_a_pipeline_unknown_up_to_its_last_write() {
+    let [leader, follower, third] = cluster(&[]);
+    let mut client = follower.client();
+    // After WATCH, its reads go to the leader too.
+    expect(&mut client, &[("INCR n", "1"), ("WATCH other", "OK")]);
+    signal(&third, Signal::KILL);
+    signal(&leader, Signal::STOP);
+    client.tell("GET n\r\nINCR n\r\nGET n");
+    for code in ["UNKNOWN", "UNKNOWN", "CLUSTERDOWN"] {
+        let reply = client.next();
+        assert!(reply.starts_with(code), "{reply}");
     }
     assert_eq!(client.rest(), b"");
 }

@@ -159,20 +159,33 @@ impl Upstream {
         self.reset_link(host, session);
     }
 
-    /// Closes the link, and fails its commands. A write that was sent has an unknown outcome.
-    pub(super) fn abort(&mut self, host: &mut impl Host, session: &mut Session) {
-        let mut end = 0;
-        // The leader may have closed a subscriber on purpose, so it is not moved.
-        let mut must_close = self.is_subscribed && !session.subscriptions.is_empty();
-        for pending in std::mem::take(&mut self.pending) {
+    /// The position of the last pending write that was sent whole.
+    fn last_sent_write(&self) -> Option<usize> {
+        let (mut end, mut last) = (0, None);
+        for (at, pending) in self.pending.iter().enumerate() {
             end += pending.bytes;
+            let is_write =
+                matches!(&pending.request, Request::Command(it) if it.effect != Effect::None);
+            if is_write && end <= self.sent {
+                last = Some(at);
+            }
+        }
+        last
+    }
+
+    /// Closes the link, and fails its commands. A write that was sent has an unknown outcome, and so
+    /// do the commands before it: a client may report only the first error of a pipeline.
+    pub(super) fn abort(&mut self, host: &mut impl Host, session: &mut Session) {
+        let last_write = self.last_sent_write();
+        // The leader may have closed a subscriber on purpose, so it is not moved.
+        let must_close =
+            last_write.is_some() || self.is_subscribed && !session.subscriptions.is_empty();
+        for (at, pending) in std::mem::take(&mut self.pending).into_iter().enumerate() {
             let Request::Command(forwarded) = pending.request else {
                 send_to_client(session, &own_reply(pending.request).unwrap_or_default());
                 continue;
             };
-            let may_have_run = end <= self.sent && forwarded.effect != Effect::None;
-            must_close |= may_have_run;
-            let text = if may_have_run {
+            let text = if Some(at) <= last_write {
                 UNKNOWN_OUTCOME.to_owned()
             } else {
                 Refusal::NoLeader.to_string()
