@@ -216,6 +216,7 @@ fn retry_command(core: &mut Core, session: &mut Session, blocked: Blocked, key: 
         executed.reply_bytes,
     );
     session.apply_reply_mode(reply_start);
+    session.out.note_write();
     completion::end_command(core, session, executed.required_seq);
     session.wake();
     Retried::Answered

@@ -365,7 +365,7 @@ fn finish_executed(
         session.out.note_read();
     } else if command.changes_only_session() {
         session.out.note_session_change();
-    } else {
+    } else if !session.waits_for_keys() {
         session.out.note_write();
     }
     finish(core, session, silenced_from, required_seq)
