@@ -261,6 +261,22 @@ fn a_leader_without_a_quorum_calls_a_pipeline_unknown_up_to_its_last_write() {
 }
 
 #[test]
+fn a_blocked_command_that_is_served_counts_as_a_write_of_its_pipeline() {
+    let [leader, second, third] = steady_cluster(&[]);
+    let [mut popping, mut pushing] = [leader.client(), leader.client()];
+    expect(&mut popping, &[("INCR n", "1")]);
+    for host in [&second, &third] {
+        signal(host, Signal::KILL);
+    }
+    popping.tell("INCR n\r\nGET n\r\nBLPOP jobs 0");
+    pushing.tell("LPUSH jobs job");
+    for line in ["INCR", "GET", "BLPOP"] {
+        let reply = popping.next();
+        assert!(reply.starts_with("UNKNOWN"), "{line}: {reply}");
+    }
+}
+
+#[test]
 fn a_follower_without_a_leader_calls_a_pipeline_unknown_up_to_its_last_write() {
     let [leader, follower, third] = cluster(&[]);
     let mut client = follower.client();
