@@ -16,6 +16,7 @@ use crate::client::session::{ReplyMode, Session};
 use crate::node::core::Core;
 use crate::node::exec::dispatch::Flow;
 use crate::node::listeners::Listening;
+use crate::platform::rare::Rare;
 use crate::raft_group::read_index;
 
 /// Makes the session's current command wait.
@@ -24,6 +25,11 @@ pub(crate) fn park(core: &mut Core, session: &mut Session, wait: Wait) -> Flow {
     session.waiting.reason = Some(wait);
     // For a Sentinel client, the leader changes only when it hears of that.
     if matches!(wait, Wait::SentinelHold(_)) {
+        assert!(
+            !session.is_forwarded(),
+            "only a client's own node holds it for Sentinel"
+        );
+        Rare::SentinelHold.note();
         overtake(session);
     }
     wake_after(core, session, wait);
@@ -194,6 +200,7 @@ fn abandon(session: &mut Session, reason: Option<Wait>) -> Flow {
         upstream.retries.clear();
     }
     if session.waiting.overtaken_end.is_some() {
+        Rare::AbandonedCommandDropped.note();
         info!(
             id = session.id.0,
             waited_for = ?reason,

@@ -5,6 +5,7 @@
 //! | `allocator`, `lazy_free` | count allocated bytes; free large values in the background |
 //! | `clock`, `random` | the clocks; random identifiers |
 //! | `thread`, `simulation` | helper threads; what the deterministic simulation replaces |
+//! | `rare` | counts rare states for the simulation |
 //! | `file_thread` | the file I/O of the command thread |
 //! | `logging` | the server log |
 //! | `latency`, `rates`, `process_info` | measurements for INFO and LATENCY |
@@ -21,6 +22,10 @@ pub mod logging;
 pub(crate) mod mailbox;
 pub(crate) mod process_info;
 pub(crate) mod random;
+#[cfg(feature = "simulation")]
+pub mod rare;
+#[cfg(not(feature = "simulation"))]
+pub(crate) mod rare;
 pub mod rates;
 pub(crate) mod simulation;
 pub(crate) mod systemd;

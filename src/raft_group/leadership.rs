@@ -10,6 +10,7 @@ use tracing::warn;
 use crate::client::session::SessionId;
 use crate::platform::clock;
 use crate::platform::mailbox::Mailbox;
+use crate::platform::rare::Rare;
 use crate::raft_group::RaftGroup;
 use crate::raft_group::peer_options::healthy_voters;
 use crate::raft_group::replication::{Phase, Replication};
@@ -169,6 +170,7 @@ pub(crate) fn transfer_if_disk_is_bad(group: &mut RaftGroup, sync_max: Duration)
         return;
     }
     if let Some(problem) = disk_problem(&group.replication, sync_max) {
+        Rare::TransferForBadDisk.note();
         warn!("{problem}: transferring leadership");
         group.leadership.disk_attempt_at = Some(clock::now());
         request_transfer(group, TransferRequest::default());

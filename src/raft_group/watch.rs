@@ -8,6 +8,7 @@ use holdfast_wal::mutants::Regression;
 
 use crate::client::forwarding::handback::WatchedKeys;
 use crate::client::session::{Session, SessionId, Watched};
+use crate::platform::rare::Rare;
 use crate::raft_group::RaftGroup;
 
 type QualifiedKey = (DatabaseIndex, Box<[u8]>);
@@ -79,6 +80,7 @@ pub(crate) fn resume(group: &mut RaftGroup, session: &mut Session, key: Qualifie
     if !is_unchanged && !Regression::WatchSkipsGap.is_enabled() {
         group.watches.fail(session.id);
     }
+    Rare::WatchResumed.note();
     add_since(group, session, (database, &*key.1), since);
 }
 

@@ -15,6 +15,7 @@ use crate::node::routing::busy;
 use crate::node::tasks::eviction::{self, Headroom};
 use crate::node::users;
 use crate::node::{log_space, logins, probes, source, topology};
+use crate::platform::rare::Rare;
 use crate::raft_group::loading;
 use crate::raft_group::replication::Phase;
 
@@ -167,7 +168,12 @@ fn check_availability(
     needs: Requirements,
 ) -> Result<(), Refusal> {
     if needs.writing {
-        topology::check_writable(core).map_err(Refusal::NotWritable)?;
+        topology::check_writable(core).map_err(|text| {
+            if log_space::check_can_grow(core) == Err(text) {
+                Rare::WriteRefusedForFullDisk.note();
+            }
+            Refusal::NotWritable(text)
+        })?;
     }
     if needs.fresh_data && core.hides_stale_data() {
         return Err(Refusal::PrimaryDown);

@@ -13,6 +13,7 @@ use crate::client::session::Session;
 use crate::node::changes;
 use crate::node::core::Core;
 use crate::node::push::publish::{self, Publication};
+use crate::platform::rare::Rare;
 use crate::raft_group::replication::Phase;
 use crate::raft_group::savepoint::Savepoint;
 
@@ -78,6 +79,10 @@ pub(crate) fn commit(core: &mut Core, scope: Scope) {
         outer.delivery_bytes += block.delivery_bytes;
         return outer.publications.extend(block.publications);
     }
+    assert!(
+        !core.group.keyspace().has_undo_log(),
+        "{scope:?} publishes while its changes can still be rolled back"
+    );
     for publication in block.publications {
         publish::send(core, publication);
     }
@@ -93,7 +98,12 @@ pub(crate) fn roll_back(core: &mut Core, scope: Scope) {
         // It may have applied the next leader's entries since, which must not be undone.
         return block.savepoint.release(core.group.keyspace_mut());
     }
+    Rare::AtomicRollback.note();
     changes::bounding_expiry(core, |core| block.savepoint.roll_back(core.group.engine()));
+    assert!(
+        core.execution.outer_scope().is_some() || !core.group.keyspace().has_undo_log(),
+        "an undo log outlasts the rollback of {scope:?}"
+    );
     // Keys may have expired again.
     publish::notifications(core);
 }

@@ -141,6 +141,11 @@ enum Retried {
 
 /// Retries a blocked session's command because `key` has changed.
 fn retry(core: &mut Core, id: SessionId, key: &[u8]) -> Retried {
+    assert_eq!(
+        core.group.phase(),
+        Phase::Leading,
+        "only a leader serves blocked commands"
+    );
     let Some(mut session) = core.clients.sessions_mut().take(id) else {
         return Retried::Skipped;
     };

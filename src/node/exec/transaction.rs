@@ -222,6 +222,10 @@ fn run_remaining(
             return roll_back(core, session, &progress, reply_start, &error);
         }
     }
+    assert_eq!(
+        progress.queued_bytes, 0,
+        "a transaction ends before all its commands have run"
+    );
     atomic::commit(core, progress.scope());
     log_space::end_transaction(core);
     session.need = progress.required_seq;
@@ -239,6 +243,10 @@ fn roll_back(
     reply_start: usize,
     error: &[u8],
 ) -> Ending {
+    assert!(
+        core.execution.outer_scope().is_some(),
+        "a transaction reports a rollback without a savepoint"
+    );
     atomic::roll_back(core, progress.scope());
     log_space::end_transaction(core);
     session.database = progress.database;

@@ -18,6 +18,7 @@ use crate::node::exec::completion;
 use crate::node::files;
 use crate::node::tasks::admin::change;
 use crate::platform::clock;
+use crate::platform::rare::Rare;
 use crate::raft_group::peer_options::is_responsive;
 use crate::storage::marker::Marker;
 
@@ -72,6 +73,11 @@ async fn decide(
     }
     let member = silent_member(&shared.borrow(), request, memory)?;
     let repair = admit(&mut shared.borrow_mut(), id, member)?;
+    assert_eq!(
+        repair.stage,
+        Stage::Running,
+        "node {id} is replaced without a running repair"
+    );
     // This also commits the membership that the verdict rests on, and proves that a majority of all
     // voters answers without the node.
     commit(shared, repair).await.ok_or(LATER)?;
@@ -153,6 +159,7 @@ fn admit(core: &mut Core, id: u64, member: Option<(u128, Role)>) -> Result<Repai
     let reason = match rules::admit(&keyspace.repairs, case) {
         Ok(repair) => {
             if known.as_ref() != Some(&repair) {
+                Rare::RepairBegun.note();
                 let text = format!("node {id} has no usable data, and is being replaced");
                 core.process.topology_mut().journal.warn(text);
             }
@@ -170,6 +177,7 @@ fn admit(core: &mut Core, id: u64, member: Option<(u128, Role)>) -> Result<Repai
                  ({per_day_max}); replace its disk, and follow the runbook \"Dead node\""
             );
             if known.is_none_or(|it| it.stage != Stage::Halted) {
+                Rare::RepairHalted.note();
                 error!("ALARM: {text}");
                 core.process.topology_mut().journal.keep_warning(&text);
                 log(core, repair);
@@ -292,6 +300,7 @@ async fn complete(shared: &Shared, memory: &mut Memory) {
         let core = &mut *shared.borrow_mut();
         if may_log(core) {
             log(core, repair);
+            Rare::RepairFinished.note();
             let text = format!("node {id} is a full member again");
             core.process.topology_mut().journal.info(text);
         }
@@ -325,6 +334,10 @@ async fn commit(shared: &Shared, repair: Repair) -> Option<()> {
 
 /// Returns the batch that has the record.
 fn log(core: &mut Core, repair: Repair) -> u64 {
+    assert!(
+        core.group.may_log_control(),
+        "{repair:?} is recorded while this node may not log"
+    );
     let engine = core.group.engine();
     repairs::log(engine.keyspace, engine.effects, repair);
     let seq = core.group.keyspace().dirty.need_of_all();

@@ -17,6 +17,7 @@ use crate::client::session::{Reads, Session};
 use crate::node::core::Core;
 use crate::node::exec::dispatch::Flow;
 use crate::platform::clock;
+use crate::platform::rare::Rare;
 use crate::raft_group::replication::Phase;
 
 /// Runs a read under the lease, or else routes it as without leases. Returns `None` if dispatch
@@ -42,6 +43,9 @@ pub(super) fn route(
     };
     // A parked read comes here again.
     if flow != Some(Flow::Park) {
+        if time_ms.is_some() {
+            Rare::ReadUnderLease.note();
+        }
         let activity = &mut core.process.stats_mut().activity;
         activity.leased_reads += u64::from(time_ms.is_some());
         activity.unleased_reads += u64::from(time_ms.is_none());

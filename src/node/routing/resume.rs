@@ -22,6 +22,7 @@ use crate::node::core::Core;
 use crate::node::push::{self, sentinel, tracking};
 use crate::node::sharding::moves::clients::{end_foreign_subscriptions, foreign_slot};
 use crate::node::waiting;
+use crate::platform::rare::Rare;
 use crate::raft_group::replication::Phase;
 use crate::raft_group::watch;
 
@@ -58,6 +59,11 @@ pub(super) fn send_handback(session: &mut Session) {
 
 /// Makes this node's own clients ready for the next leader, after their held output has failed.
 pub(crate) fn detach_own(core: &mut Core) {
+    // The script could publish after the position that is handed back.
+    assert!(
+        !core.execution.scripts().is_busy(),
+        "sessions are handed back while a script runs"
+    );
     let (position, targets) = (end_of_messages(core), redirect_targets(core));
     core.clients.backlog_mut().close();
     for id in core.clients.sessions().ids() {
@@ -158,6 +164,10 @@ pub(super) fn move_to_leader(core: &mut Core, session: &mut Session) {
             }
         }
     }
+    assert!(
+        session.upstream.is_none(),
+        "a session got a second upstream while it moved"
+    );
     session.upstream = Some(upstream);
 }
 
@@ -237,10 +247,14 @@ fn resume(core: &mut Core, session: &mut Session, state: Resumption) -> Result<(
             Some(handback) => core.clients.backlog().since(handback.position, &wanted),
             None => Some(Vec::new()),
         };
-        let missed = missed.ok_or_else(|| refused("the session may have missed a message"))?;
+        let Some(missed) = missed else {
+            Rare::SubscriberRefused.note();
+            return Err(refused("the session may have missed a message"));
+        };
         core.clients.pubsub_mut().register(session.id, &wanted);
         session.subscriptions = wanted;
         for message in missed {
+            Rare::MessageFromBacklog.note();
             push::deliver(core, session.id, message);
         }
     }

@@ -61,6 +61,10 @@ fn retry(
     session: &mut Session,
     mut retried: RetriedCommand,
 ) -> Option<RetriedCommand> {
+    assert!(
+        session.blocked.is_none(),
+        "a retry overtakes a blocked command"
+    );
     let open = std::mem::replace(&mut session.transaction, retried.transaction.take());
     let mode = session.reply_mode;
     session.reply_mode = if retried.is_silent {
@@ -76,6 +80,10 @@ fn retry(
     let command = reduced.as_ref().unwrap_or(&retried.command);
     let arguments: Vec<&[u8]> = command.iter().map(AsRef::as_ref).collect();
     let flow = dispatch::dispatch(core, session, &arguments);
+    assert!(
+        flow != Flow::Park || session.waiting.reason.is_some(),
+        "a retry is parked without a reason"
+    );
     session.reply_mode = match mode {
         // The command now blocks on this node, and its reply must still be suppressed.
         ReplyMode::On if retried.is_silent && session.blocked.is_some() => ReplyMode::Skip,

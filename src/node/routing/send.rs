@@ -232,6 +232,11 @@ pub(crate) fn open_link(
     session: &Session,
     upstream: &mut Upstream,
 ) -> Result<(), Option<Duration>> {
+    // The replies on the new link would be taken for those of the old one.
+    assert!(
+        !upstream.is_connected(),
+        "a session opens a second link to a leader"
+    );
     let leader = core.group.replication().live_leader().ok_or(None)?.0;
     let route = core.clients.trunks().route_to(leader).ok_or(None)?;
     if let Some(backoff) = upstream.backoff_for(leader) {

@@ -19,6 +19,11 @@ const UNBLOCKED: &str = "UNBLOCKED this node is no longer the leader; the comman
 /// Sends the clients on trunks back to their followers. It must precede anything that answers or
 /// fails a command, since the log, and not this node, has the last word on theirs.
 pub(crate) fn return_forwarded(core: &mut Core) {
+    assert_eq!(
+        core.group.leading_term(),
+        None,
+        "a serving leader retires its trunks"
+    );
     resume::note_end_of_forwarded(core);
     for trunk in core.clients.trunks().accepted() {
         Message::Retired.send(&trunk.multiplexer);

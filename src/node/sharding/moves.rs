@@ -30,6 +30,7 @@ use crate::node::core::{Core, Shared};
 use crate::node::exec::completion;
 use crate::node::log_space;
 use crate::node::topology;
+use crate::platform::rare::Rare;
 use crate::platform::{clock, random};
 use crate::raft_group::replication::Phase;
 use clients::Pause;
@@ -237,6 +238,7 @@ pub(crate) const fn release(core: &mut Core) {
 /// Continues the move in the log. Called when this node starts to lead, before it serves.
 pub(crate) fn start_leading(core: &mut Core) {
     if let Some(open) = open_move(core).filter(|open| open.side == Side::Giving) {
+        Rare::SlotMoveResumed.note();
         clients::pause(core, open);
     }
     core.sharding.moves.work.notify_one();
@@ -345,6 +347,11 @@ fn is_overtaken(core: &Core, open: OpenMove, epoch_min: u64) -> bool {
 
 /// Executes and logs a step.
 fn log(core: &mut Core, step: Step, open: OpenMove) {
+    assert_eq!(
+        matches!(step, Step::Give | Step::Done),
+        open.side == Side::Giving,
+        "{step:?} is logged on the wrong side of move {open}"
+    );
     let engine = core.group.engine();
     moves::log(engine.keyspace, engine.effects, step, open);
     if matches!(step, Step::Give | Step::Take) {

@@ -12,6 +12,7 @@ use tracing::{info, warn};
 use super::admin;
 use crate::node::core::Shared;
 use crate::node::sharding::members::Description;
+use crate::platform::rare::Rare;
 use crate::raft_group::loading;
 
 /// A leader that loads for less than this keeps its leadership.
@@ -28,6 +29,9 @@ pub(crate) async fn run(shared: Shared) {
         let is_loading = loading::is_underway(&shared.borrow().group);
         raft.set_loading(is_loading);
         let is_blocking = is_loading && raft.status().state == NodeState::Leader;
+        if is_blocking && !was_blocking {
+            Rare::LoadingNodeLeads.note();
+        }
         if is_blocking && was_blocking {
             transfer(&shared, &raft).await;
         }

@@ -50,6 +50,10 @@ pub(crate) fn seal(core: &mut Core) {
         !core.execution.is_inside_command(),
         "a batch is sealed only between commands"
     );
+    assert!(
+        !core.execution.scripts().is_busy() || core.group.replication().is_held_open(),
+        "the batch of a suspended script is not held open"
+    );
     core.group.group_commit_mut().unschedule();
     changes::append(core);
     replicas::feed(core);

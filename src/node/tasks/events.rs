@@ -99,6 +99,11 @@ async fn complete_reloads(
 }
 
 fn apply(core: &mut Core, events: impl IntoIterator<Item = Event>) -> Result<(), ReplicationError> {
+    // No write would ever commit again.
+    assert!(
+        !core.group.replication().is_held_open() || core.execution.scripts().is_busy(),
+        "the batch is held open without a suspended script"
+    );
     resolve::listen(&mut core.group, core.clients.trunks());
     for event in events {
         // The term may have ended during a load. Its first batch would then force a rollback.

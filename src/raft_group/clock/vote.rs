@@ -12,6 +12,7 @@ use tracing::{error, info};
 
 use super::{READING_US_MAX, READINGS_MAX, Reading, US_PER_MS};
 use crate::platform::clock::monotonic_us;
+use crate::platform::rare::Rare;
 
 /// Clocks that are this close agree. An outvoted clock counts again once it is as close.
 const AGREEMENT_MS: u64 = 1_000;
@@ -99,6 +100,9 @@ impl Vote {
             }
             return system;
         };
+        if self.outvote.is_none() {
+            Rare::ClockOutvoted.note();
+        }
         let wall_us = ms.saturating_mul(US_PER_MS) + used_us % US_PER_MS;
         let outvote = self.outvote.get_or_insert(Outvote {
             correction_us: 0,

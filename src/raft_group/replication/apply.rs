@@ -12,6 +12,7 @@ use holdfast_raft::{Entry, EntryKind};
 use holdfast_wal::mutants::{Mutant, has};
 
 use super::{Change, Phase, Replication, ReplicationError};
+use crate::platform::rare::Rare;
 
 /// A valid batch from the committed log.
 struct ValidBatch {
@@ -70,7 +71,11 @@ impl Replication {
                         self.lineage.join_received();
                         None
                     }
-                    Verdict::Incomplete | Verdict::Void(_) => None,
+                    Verdict::Incomplete => None,
+                    Verdict::Void(_) => {
+                        Rare::StaleBatch.note();
+                        None
+                    }
                 }
             }
             EntryKind::Blank { .. } if term > self.term && self.has_uncommitted() => {

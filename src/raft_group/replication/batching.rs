@@ -7,6 +7,7 @@ use holdfast_wal::mutants::{Mutant, has};
 use tracing::warn;
 
 use super::{InFlight, Phase, Replication};
+use crate::platform::rare::Rare;
 
 /// The low bits of a proposal's token hold the batch's sequence number. The others hold the
 /// attempt.
@@ -170,6 +171,9 @@ impl Replication {
     pub fn propose_again(&mut self) {
         if self.must_propose_again && self.may_serve() {
             self.must_propose_again = false;
+            if !self.in_flight.is_empty() {
+                Rare::BatchesProposedAgain.note();
+            }
             self.attempt += 1;
             self.propose_from(0);
         }

@@ -8,6 +8,7 @@ use holdfast_raft::{Event, Node};
 use tracing::{info, warn};
 
 use super::{Change, Phase, Replication, ReplicationError};
+use crate::platform::rare::Rare;
 
 impl Replication {
     /// Applies one Raft event. A rollback blocks the caller until the keyspace is rebuilt.
@@ -36,6 +37,7 @@ impl Replication {
             Event::Committed(entry) => self.on_committed(entry, keyspace, table),
             Event::Decided { payload } => Ok(self.on_local_commit(&payload)),
             Event::LeaderStarted { term } if let Some(reload) = &mut self.reload => {
+                Rare::ElectedDuringReload.note();
                 reload.elected_in = Some(term);
                 Ok(None)
             }

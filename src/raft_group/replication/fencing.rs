@@ -7,6 +7,7 @@ use tokio::time::Instant;
 use tracing::{info, warn};
 
 use super::{Change, Phase, Replication};
+use crate::platform::rare::Rare;
 use crate::raft_group::peer_options::healthy_voters;
 
 /// How long after its lease has expired a leader is fenced, as a share of the election timeout. The
@@ -76,6 +77,7 @@ impl Replication {
             batch = keyspace.dirty.filling(),
             "a quorum answers again: this node resumes serving"
         );
+        Rare::FencedLeaderResumed.note();
         self.phase = Phase::Leading;
         if !self.in_flight.is_empty() {
             self.schedule_retry();

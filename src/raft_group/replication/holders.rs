@@ -16,6 +16,7 @@ use tokio::time::Instant;
 use super::Replication;
 use crate::client::forwarding::read_lease::{LeaseGrant, Notice};
 use crate::client::forwarding::trunk::Message;
+use crate::platform::rare::Rare;
 
 /// How long a node that has delayed writes gets no lease.
 const SUSPENSION: Duration = Duration::from_secs(10);
@@ -104,6 +105,7 @@ impl Replication {
     pub(crate) fn recall_read_leases(&mut self) -> bool {
         self.forget_former_holders();
         for (holder, _) in &self.holders.floors {
+            Rare::ReadLeaseRecalled.note();
             Message::RecallLease.send(&holder.multiplexer);
         }
         !self.holders.floors.is_empty()
@@ -112,6 +114,7 @@ impl Replication {
     /// Grants a node no lease for a while, on any trunk.
     pub(crate) fn suspend_holder(&mut self, node: u64) {
         if !Regression::SlowHolderRenewed.is_enabled() {
+            Rare::ReadLeaseSuspended.note();
             let until = Instant::now() + SUSPENSION;
             self.holders.suspended_until.insert(node, until);
             self.holders.suspensions_count += 1;

@@ -12,12 +12,14 @@ use holdfast_engine::control::{MOVE, SLOTS};
 use holdfast_engine::effects::next_piece;
 use holdfast_engine::level::FormatLevel;
 use holdfast_engine::lineage::Lineage;
+use holdfast_engine::repairs::Stage;
 use holdfast_raft::Event;
 use tokio::sync::Notify;
 use tracing::{info, warn};
 
 use super::rebuild::{Backlog, Rebuild};
 use super::{Change, Phase, Replication, ReplicationError};
+use crate::platform::rare::Rare;
 use crate::storage::snapshot::position::LogPosition;
 use crate::storage::snapshot::reader::{LoadProgress, ReadMode};
 
@@ -92,6 +94,7 @@ impl Replication {
             batches = self.in_flight.len(),
             "rolling back by replay: this node's uncommitted batches were superseded"
         );
+        Rare::ReloadAfterSupersededBatches.note();
         self.begin_reload(keyspace, through, ReadMode::Start);
         Change::RolledBack
     }
@@ -106,6 +109,7 @@ impl Replication {
             self.phase != Phase::Leading,
             "a leader must not install a snapshot"
         );
+        Rare::SnapshotInstall.note();
         self.begin_reload(keyspace, snapshot.position.index, ReadMode::Transfer);
         self.resume_from(snapshot);
     }
@@ -120,6 +124,9 @@ impl Replication {
             is_admission_stale: self.applied_index.is_none(),
         };
         if let Some(earlier) = &self.reload {
+            if matches!(mode, ReadMode::Transfer) {
+                Rare::InstallDuringReload.note();
+            }
             earlier.backlog.is_superseded.store(true, Ordering::Release);
             reload.is_admission_stale = earlier.is_admission_stale;
         }
@@ -180,6 +187,12 @@ impl Replication {
         );
         keyspace.changes_count += rebuild.data.keyspace().changes_count;
         keyspace.install(rebuild.data);
+        if matches!(reload.mode, ReadMode::Transfer)
+            && let Some(repair) = keyspace.repairs.get(&self.raft.id())
+            && repair.stage == Stage::Running
+        {
+            Rare::InstallDuringRepair.note();
+        }
         keyspace.set_now_ms(self.log_time_ms);
         self.tip = self.lineage.last();
         self.phase = Phase::Following;

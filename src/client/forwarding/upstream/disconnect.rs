@@ -15,6 +15,7 @@ use crate::client::forwarding::trunk::Recovery;
 use crate::client::refusal::{Refusal, UNKNOWN_OUTCOME};
 use crate::client::registry::{Found, Registry};
 use crate::client::session::{OwnedCommand, Session, Transaction};
+use crate::platform::rare::Rare;
 
 /// Closes a session's link to the leader, because the client's identity changes. The client awaits
 /// no reply, since routing parks local commands until all have arrived.
@@ -75,11 +76,20 @@ impl Upstream {
             }
             Recovery::Impossible => Err(Disconnect::Closed),
             Recovery::Frames { bytes, is_complete } => {
+                if !bytes.is_empty() {
+                    Rare::ReplyFromReceipt.note();
+                }
+                if !is_complete {
+                    Rare::ReceiptGap.note();
+                }
                 self.input.extend_from_slice(&bytes);
                 self.process_input(host, session)?;
                 Err(match self.possible_effect() {
                     Effect::None => Disconnect::NotExecuted,
-                    Effect::Logged if is_complete => Disconnect::NotExecuted,
+                    Effect::Logged if is_complete => {
+                        Rare::RetryAfterReceipt.note();
+                        Disconnect::NotExecuted
+                    }
                     Effect::Logged | Effect::Unlogged => Disconnect::Closed,
                 })
             }
@@ -119,6 +129,7 @@ impl Upstream {
                     if let Some(busy) = &busy
                         && commands.iter().any(|line| busy.is_called_by(line))
                     {
+                        Rare::BusyScriptAbandoned.note();
                         host.count_error(ABANDONED);
                         (self.blocked_since, self.rewritten) = (None, None);
                         if forwarded.exec.is_some_and(|exec| exec.is_watched) {

@@ -8,6 +8,7 @@ use crate::client::registry::{Found, Registered};
 use crate::client::session::{OwnedCommand, Session, SessionId};
 use crate::node::core::Core;
 use crate::platform::clock;
+use crate::platform::rare::Rare;
 
 /// The blocked sessions whose commands belong on the next leader. Local commands, scripts and
 /// migrations keep waiting here.
@@ -42,6 +43,7 @@ pub(crate) fn take_for_retry(core: &mut Core, session: &mut Session) -> Option<O
         let remaining = deadline.saturating_duration_since(clock::now());
         blocked_timeout::set(&mut command, remaining);
     }
+    Rare::BlockedCommandMoved.note();
     forget_blocked(core, session);
     Some(command)
 }

@@ -19,6 +19,7 @@ use crate::node::core::{Core, Shared};
 use crate::node::exec::transaction::{self, Ending, Progress};
 use crate::node::exec::{blocking, completion, dispatch, once};
 use crate::node::routing::busy;
+use crate::platform::rare::Rare;
 use crate::platform::simulation;
 
 /// How long a suspended script runs before the sockets are served again.
@@ -177,6 +178,7 @@ fn end_suspended(core: &mut Core, suspended: Suspended) {
 /// Kills the suspended script, because the keyspace it ran on was replaced.
 pub(crate) fn discard(core: &mut Core) {
     while let Some(suspended) = &core.execution.scripts().suspended {
+        Rare::BusyScriptDiscarded.note();
         suspended.kill();
         run_slice(core);
     }

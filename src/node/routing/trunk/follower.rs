@@ -22,6 +22,7 @@ use crate::node::push::sentinel;
 use crate::node::routing::accept::Introduction;
 use crate::node::routing::leased_reads;
 use crate::platform::random::random_u64;
+use crate::platform::rare::Rare;
 
 /// The pause after a failed attempt. It starts short because a node that has just been elected is
 /// about to serve, and doubles with each attempt.
@@ -178,6 +179,7 @@ async fn drive(shared: Shared, trunk: Rc<Trunk>, mut driver: Driver, mut watchdo
                     && !Regression::SilentTrunkKept.is_enabled()
                 {
                     warn!(leader = trunk.leader, "replacing a silent connection to the leader");
+                    Rare::SilentTrunkReplaced.note();
                     break "it carries nothing".to_owned();
                 }
             }

@@ -15,6 +15,7 @@ use crate::client::forwarding::trunks::{Route, Trunks};
 use crate::client::session::Session;
 use crate::node::core::Core;
 use crate::node::exec::completion;
+use crate::platform::rare::Rare;
 use crate::raft_group::RaftGroup;
 use crate::raft_group::replication::Phase;
 use crate::raft_group::replication::receipts::{self, Logged};
@@ -27,8 +28,13 @@ pub(crate) fn advance(core: &mut Core) {
         let Resolution::Awaited { since, asked } = trunk.resolution() else {
             continue;
         };
+        assert!(
+            !trunk.is_usable(),
+            "a trunk takes new channels while it awaits its end mark"
+        );
         let wait = core.config.forwarding.leader_wait;
         if since.elapsed() >= wait || core.group.has_lacked_leader_for(wait) {
+            Rare::EndMarkOverdue.note();
             trunk.end_resolution(Resolution::Failed);
         } else {
             ask(core, &trunk, asked);
@@ -76,7 +82,13 @@ fn log_end_marks(core: &mut Core) {
     if must_wait || core.clients.trunks().marks_due.is_empty() {
         return;
     }
+    // The receipt of a running command could follow the mark.
+    assert!(
+        !core.execution.is_inside_command(),
+        "an end mark is logged only between commands"
+    );
     for id in std::mem::take(&mut core.clients.trunks_mut().marks_due) {
+        Rare::EndMarkLogged.note();
         receipts::log_end_mark(core.group.engine(), id);
     }
     completion::propagate(core);

@@ -22,6 +22,7 @@ use crate::node::changes;
 use crate::node::core::{Core, Shared};
 use crate::node::sharding::{self, link};
 use crate::platform::allocator::Exemption;
+use crate::platform::rare::Rare;
 
 /// Writes pause once the target lacks no more than this.
 const FREEZE_BYTES_MAX: usize = 32 << 10;
@@ -79,6 +80,7 @@ pub(super) fn abort(core: &mut Core, id: u64, error: MoveError) {
         "offer" => error.to_string(),
         _ => format!("{error} ({ABORTED_AT} {stage})"),
     });
+    Rare::SlotMoveAborted.note();
     moves.counts.aborted += 1;
     // The error is left out, because it may quote a key.
     core.process.topology_mut().journal.keep_warning(&format!(
@@ -129,6 +131,10 @@ async fn step<T>(
         return Err(MoveError::LeaderChanged);
     }
     let core = &mut *shared.borrow_mut();
+    assert!(
+        !core.execution.scripts().is_busy(),
+        "stage {stage} of move {open} runs in the middle of a script"
+    );
     running(core, open)?.stage = stage;
     check_target_level(core, open)?;
     core.tick();
@@ -228,6 +234,10 @@ async fn copy(shared: &Shared, open: OpenMove) -> Result<(), MoveError> {
     step(shared, open, "copy", |core| {
         let bytes_max = core.config.sharding.moves.backlog_bytes_max;
         let engine = core.group.engine();
+        assert!(
+            engine.effects.tap().is_err(),
+            "move {open} finds the tap of an earlier attempt"
+        );
         engine.effects.start_tap(open.slots(), bytes_max);
         core.sharding.moves.keys = (0, engine.keyspace.begin_slot_copy(open.slots()));
         Ok(())
@@ -278,6 +288,10 @@ async fn send(shared: &Shared, open: OpenMove, piece: &Piece) -> Result<(), Move
     let number = {
         let core = &mut *shared.borrow_mut();
         let attempt = running(core, open)?;
+        assert!(
+            attempt.target_level.is_some(),
+            "move {open} sends keys before its offer is accepted"
+        );
         attempt.pieces_count += 1;
         attempt.sent_bytes += piece.body.len() as u64;
         (attempt.pieces_count - 1).to_string()
@@ -328,6 +342,10 @@ fn check_groups(core: &Core, open: OpenMove, offered: &Rules) -> Result<(), Move
 
 /// Logs GIVE, unless the slots have changed since the freeze.
 fn give(core: &mut Core, open: OpenMove) -> Result<(), MoveError> {
+    assert!(
+        super::is_frozen(core) || has(Mutant::MoveWithoutFreeze),
+        "move {open} is decided without a freeze"
+    );
     let has_changed = core.group.engine().effects.tap()?.bytes() > 0;
     // MIGRATE deletes its keys later, and could not reach them at the target.
     if has_changed && !has(Mutant::MoveWithoutFreeze) || !core.jobs.migrations().is_idle() {
@@ -354,6 +372,11 @@ fn give(core: &mut Core, open: OpenMove) -> Result<(), MoveError> {
     clients::on_give(core, open.slots());
     let time_ms = core.group.keyspace().now_ms();
     log(core, Step::Give, OpenMove { time_ms, ..open });
+    // Otherwise the target would be told to drop the only copy of the keys.
+    assert!(
+        open_as(core, Side::Giving, open.id).is_some(),
+        "move {open} is not open after its GIVE"
+    );
     core.clients.wake_pending();
     Ok(())
 }

@@ -18,6 +18,7 @@ use crate::node::log_space;
 use crate::node::sharding;
 use crate::node::sharding::link::Answer;
 use crate::node::tasks::eviction;
+use crate::platform::rare::Rare;
 use crate::raft_group::snapshots::capture;
 
 /// How often the source is asked for the outcome.
@@ -130,6 +131,7 @@ pub(crate) fn take(core: &mut Core, id: u64, time_ms: i64) {
     core.group.clock_mut().advance_to(time_ms);
     core.group.update_time();
     core.sharding.moves.incoming = None;
+    Rare::SlotMoveTaken.note();
     log(core, Step::Take, OpenMove { time_ms, ..open });
 }
 
@@ -137,6 +139,7 @@ pub(crate) fn take(core: &mut Core, id: u64, time_ms: i64) {
 pub(crate) fn discard(core: &mut Core, id: u64) {
     if let Some(open) = open_as(core, Side::Expecting, id) {
         core.sharding.moves.incoming = None;
+        Rare::SlotMoveDropped.note();
         log(core, Step::Drop, open);
     }
 }
