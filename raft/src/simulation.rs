@@ -5,8 +5,7 @@
 //! Given the same seed and the same calls in the same order, all nodes on a thread behave
 //! identically.
 
-use holdfast_wal::storage::SimulatedDisk;
-use holdfast_wal::{Stepper, Wal};
+use holdfast_wal::{Recovery, Stepper, Wal, WalError, WalOptions};
 use rand::Rng as _;
 
 use crate::node::start;
@@ -14,12 +13,18 @@ use crate::storage::log_store::GROUP;
 use crate::types::codec;
 use crate::types::queue::{self, EventQueue};
 pub use crate::types::runtime::seeded::{Chance, is_running, seed};
+use crate::types::runtime::seeded::{FOUNDING_LEVEL, STARTING_LOG};
 use crate::{Event, Events, Options, Raft, RaftError};
 
 /// The next number of this thread's seeded generator.
 #[must_use]
 pub fn random_u64() -> u64 {
     Chance.next_u64()
+}
+
+/// Makes this thread's new clusters begin at this format level, as those of an older release did.
+pub fn found_at_level(level: u32) {
+    FOUNDING_LEVEL.set(level);
 }
 
 /// Makes a voter campaign without a pre-vote. The node's runtime must be the current one.
@@ -90,20 +95,27 @@ pub struct Started {
     pub recovered: Promise,
 }
 
-/// Starts a node as tasks of the current runtime, with its log on a simulated disk.
+/// Starts a node as tasks of the current runtime. `open` opens its log on a simulated disk.
 ///
 /// # Errors
-/// As [`Raft::start`].
-pub async fn start(options: Options, disk: SimulatedDisk) -> Result<Started, RaftError> {
-    let (mut opened, covered) = (None, options.covered());
+/// As [`Raft::start_with_consent`].
+pub async fn start(
+    options: Options,
+    open: impl FnOnce(WalOptions) -> Result<(Wal, Recovery, Stepper), WalError>,
+    consent: impl FnOnce((u64, u64)) -> Result<(), RaftError>,
+) -> Result<Started, RaftError> {
+    let mut opened = None;
     let open = |options| {
-        let (wal, recovery, stepper) = Wal::open_stepped_skipping(options, disk, covered)?;
-        opened = Some((wal.clone(), stepper, promise_of(&wal)));
+        let (wal, recovery, stepper) = open(options)?;
+        opened = Some((wal.clone(), promise_of(&wal)));
+        STARTING_LOG.set(Some(stepper));
         Ok((wal, recovery))
     };
-    let (prepared, handle_parts) = start::prepare(options, open, |_| Ok(()))?;
-    let (wal, stepper, recovered) =
-        opened.ok_or(RaftError::Fatal("the log was not opened".to_owned()))?;
+    let (prepared, stepper) = (start::prepare(options, open, consent), STARTING_LOG.take());
+    let (prepared, handle_parts) = prepared?;
+    let ((wal, recovered), stepper) = opened
+        .zip(stepper)
+        .ok_or(RaftError::Fatal("the log was not opened".to_owned()))?;
     let (openraft, running) = prepared.build().await?;
     let closing = wal.clone();
     tokio::spawn(async move {

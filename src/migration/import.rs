@@ -333,7 +333,7 @@ async fn in_directory<T: Send + 'static>(
 async fn in_background<T: Send + 'static>(
     work: impl FnOnce() -> T + Send + 'static,
 ) -> Result<T, SourceError> {
-    let finished = tokio::task::spawn_blocking(|| allocator::exempt(work)).await;
+    let finished = crate::platform::thread::spawn_blocking(|| allocator::exempt(work)).await;
     finished.map_err(|_| SourceError::Died)
 }
 

@@ -8,7 +8,6 @@ macro_rules! rare_states {
     ($($variant:ident => $name:literal,)*) => {
         /// A state that a node seldom reaches.
         #[derive(Clone, Copy, Debug)]
-        #[allow(dead_code, reason = "a state that nothing notes has a count of zero")]
         pub(crate) enum Rare {
             $($variant,)*
         }

@@ -4,6 +4,9 @@
 #[cfg(feature = "simulation")]
 pub(crate) use holdfast_raft::simulation::{is_running, random_u64};
 
+/// What each key counts against `maxmemory`, because all simulated nodes share one allocator.
+pub(crate) const KEY_BYTES: usize = 1 << 20;
+
 /// Whether a simulation runs on this thread.
 #[cfg(not(feature = "simulation"))]
 pub(crate) const fn is_running() -> bool {

@@ -37,3 +37,16 @@ pub(crate) async fn run<T: Send + 'static>(
     }
     result.await.map_err(io::Error::other)
 }
+
+/// Like tokio's function of this name. A simulation waits for `work` at once, so it must end without help there.
+pub(crate) fn spawn_blocking<T: Send + 'static>(
+    work: impl FnOnce() -> T + Send + 'static,
+) -> tokio::task::JoinHandle<T> {
+    if simulation::is_running() {
+        // Tokio allows no blocking call on this thread.
+        let result = std::thread::spawn(work).join();
+        let result = result.unwrap_or_else(|panic| std::panic::resume_unwind(panic));
+        return tokio::spawn(std::future::ready(result));
+    }
+    tokio::task::spawn_blocking(work)
+}

@@ -11,7 +11,7 @@ use holdfast_engine::level::FormatLevel;
 use holdfast_raft::{FormatLevels, InitialImport, PeerOptions};
 use tracing::warn;
 
-use super::force::Force;
+use super::force::{Force, Survey};
 use super::start_flags::{self, GivenFlags};
 use super::{ServerError, backup_guard, data_source, rejoin};
 use crate::raft_group::peer_options::{self, Transport};
@@ -41,6 +41,7 @@ impl Claim {
     pub(super) fn acquire(
         config: &mut Config,
         open_peer_port: impl FnOnce(&Config, u16) -> Result<Transport, String>,
+        survey: impl FnOnce(&Config, &Identity) -> Result<Survey, ServerError>,
     ) -> Result<Self, ServerError> {
         if config.once.export.is_some() && !Identity::exists(&config.dir) {
             return Err(ServerError::NothingToExport(config.dir.clone()));
@@ -82,7 +83,11 @@ impl Claim {
         let format_levels = format_levels(&config.dir)?;
         start_flags::ignore_repeated_force(config, &identity);
         let force = match config.once.force_new_cluster {
-            true => Some(Force::plan(config, &mut identity)?),
+            true => Some(Force::plan(
+                config,
+                survey(config, &identity)?,
+                &mut identity,
+            )?),
             false => None,
         };
         let initial_import = data_source::initial_import(config);

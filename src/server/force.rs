@@ -11,9 +11,13 @@ use holdfast_raft::{Applicant, FormatLevels, InitialImport, Survivor};
 use tracing::warn;
 
 use super::ServerError;
-use crate::raft_group::peer_options::{self, open_peer_port};
+use crate::platform::rare::Rare;
+use crate::raft_group::peer_options::{self, Transport, open_peer_port};
 use crate::storage::identity::Identity;
 use crate::storage::marker::Marker;
+
+/// What the listed nodes that run have answered, by their ids.
+pub(super) type Survey = Vec<(u64, Survivor)>;
 
 /// A start that forces a new cluster.
 #[derive(Debug)]
@@ -26,12 +30,16 @@ pub(super) struct Force {
 }
 
 impl Force {
-    /// Asks the listed nodes, and takes `identity` out of its cluster, in memory only.
+    /// Judges the survey, and takes `identity` out of its cluster, in memory only.
     ///
     /// A majority counts even without a leader: it is about to elect one if this node has just led.
-    pub(super) fn plan(config: &Config, identity: &mut Identity) -> Result<Self, ServerError> {
+    pub(super) fn plan(
+        config: &Config,
+        survey: Survey,
+        identity: &mut Identity,
+    ) -> Result<Self, ServerError> {
         let (mut survivors, mut members) = (Vec::new(), Vec::new());
-        for (id, survivor) in survey(config, identity)? {
+        for (id, survivor) in survey {
             match survivor {
                 Survivor::Running {
                     knows_caller,
@@ -127,6 +135,7 @@ impl Force {
 
     /// Records that the log is forced. A start that fails after this is not forced a second time.
     pub(super) fn finish(config: &Config) -> std::io::Result<()> {
+        Rare::ClusterForced.note();
         let dir = &config.dir;
         for marker in [Marker::OUTDATED, Marker::DIVERGED] {
             if marker.is_set(dir) {
@@ -140,25 +149,40 @@ impl Force {
     }
 }
 
-fn survey(config: &Config, identity: &Identity) -> Result<Vec<(u64, Survivor)>, ServerError> {
-    if identity.cluster_id.is_none() {
-        return Ok(Vec::new());
-    }
-    let (levels, import) = (FormatLevels::default(), InitialImport::default());
-    let peers = peer_options::peers(config, identity, &levels, &import, open_peer_port);
-    let Some(mut peers) = peers.map_err(ServerError::Cluster)? else {
+/// Asks the listed nodes.
+pub(super) fn survey(config: &Config, identity: &Identity) -> Result<Survey, ServerError> {
+    let Some(applicant) = surveyor(config, identity, open_peer_port)? else {
         return Ok(Vec::new());
     };
-    // Nothing would answer there, and the other nodes would wait.
-    peers.accept = None;
-    let (id, dir_id) = (identity.node_id, identity.log_id);
-    let applicant = Applicant::new(id, dir_id, peers, config.election_timeout);
     let mut runtime = tokio::runtime::Builder::new_current_thread();
     let runtime = runtime.enable_all().build().map_err(ServerError::Runtime)?;
     let found = runtime.block_on(applicant.survey());
     // The lookup of a lost node's name may still hang.
     runtime.shutdown_background();
     Ok(found)
+}
+
+/// The node as it asks the others, if it has a cluster to ask.
+pub(super) fn surveyor(
+    config: &Config,
+    identity: &Identity,
+    open_port: impl FnOnce(&Config, u16) -> Result<Transport, String>,
+) -> Result<Option<Applicant>, ServerError> {
+    if identity.cluster_id.is_none() {
+        return Ok(None);
+    }
+    let (levels, import) = (FormatLevels::default(), InitialImport::default());
+    let peers = peer_options::peers(config, identity, &levels, &import, open_port);
+    Ok(peers.map_err(ServerError::Cluster)?.map(|mut peers| {
+        // Nothing would answer there, and the other nodes would wait.
+        peers.accept = None;
+        Applicant::new(
+            identity.node_id,
+            identity.log_id,
+            peers,
+            config.election_timeout,
+        )
+    }))
 }
 
 /// Disarms the flag. Otherwise it would act at whichever retry finds the other nodes restarting.

@@ -54,13 +54,12 @@ use std::rc::Rc;
 
 use holdfast_config::Config;
 use holdfast_http::HttpServer;
-use holdfast_raft::{Events, Loss};
+use holdfast_raft::Events;
 use tokio::sync::mpsc::unbounded_channel;
 use tracing::info;
 
 use crate::client::acl::configured::ConfiguredUsers;
 use crate::client::io_threads::IoThreads;
-use crate::migration::import::primary;
 use crate::node::core::Shared;
 use crate::node::listeners::listen_all;
 use crate::node::process::Shutdown;
@@ -71,7 +70,6 @@ use crate::node::{log_space, monitoring, settings};
 use crate::platform::systemd::{Stage, Systemd};
 use crate::raft_group::peer_options;
 use crate::storage::identity::Identity;
-use crate::storage::snapshot::files;
 use directory::Claim;
 use listeners::listen_unix;
 use permissions::Umasks;
@@ -112,20 +110,13 @@ fn run_with(mut config: Config, systemd: Option<&Rc<Systemd>>) -> Result<i32, Se
     let umasks = Umasks::install(config.file_mode);
     memory_limit::warn_if_unprotected(&config);
     let is_unused = !Identity::exists(&config.dir);
-    let claim = Claim::acquire(&mut config, peer_options::open_peer_port)?;
+    let claim = Claim::acquire(&mut config, peer_options::open_peer_port, force::survey)?;
     if is_unused {
         directory::warn_of_new_database(&config);
     }
     // Before the log is opened, which can take longer than a liveness probe waits.
     let http = monitoring::start(&config)?;
-    let identity = &claim.identity;
-    let failed = |source| ServerError::Snapshots {
-        path: config.dir.clone(),
-        source,
-    };
-    files::remove_temporaries(&config.dir).map_err(failed)?;
-    files::restore_from_dump(&config.dir, &config.dump_file, identity.owner()).map_err(failed)?;
-    let generations = files::list(&config.dir).map_err(failed)?;
+    let generations = recovery::list_snapshots(&config, &claim.identity)?;
     let start = |point: StartPoint| {
         run_from(
             &config,
@@ -137,19 +128,7 @@ fn run_with(mut config: Config, systemd: Option<&Rc<Systemd>>) -> Result<i32, Se
             point,
         )
     };
-    let result = start(StartPoint::with(generations.first(), Loss::Nothing));
-    let result = match result {
-        // The log is retained from the older snapshot on for exactly this case.
-        Err(ServerError::Snapshot { .. }) => recovery::try_older(result, &generations, &start),
-        result => result,
-    };
-    let result = match result {
-        Err(error) if config.once.accept_data_loss && error.is_damage() => {
-            recovery::accept_loss(error, &config, &claim, &generations, &start)
-        }
-        result => result,
-    };
-    result.or_else(|error| {
+    recovery::start(&config, &claim, &generations, &start).or_else(|error| {
         let applicant = self_repair::after_failure(&config, &claim, &error);
         let error = claim.flags.record_failure(&config, error);
         let Some(applicant) = applicant else {
@@ -248,13 +227,7 @@ async fn serve(
         return Err(ServerError::Nowhere);
     }
     runtime_files.claim(&config);
-    flags
-        .record_start(&config)
-        .map_err(ServerError::Directory)?;
-    backup_guard::record_start(&config)?;
-    if config.redis_replication.primary.is_none() && config.once.export.is_none() {
-        primary::promote_at_startup(&shared.borrow()).map_err(ServerError::Directory)?;
-    }
+    startup::record_start(&shared.borrow(), flags)?;
     let path = load.as_ref().map(|load| load.generation.path.clone());
     let event_task = tasks::spawn_node_tasks(shared, &config, events, load);
     let unix_acceptor = listeners::spawn(shared, tcp_listeners, unix_listener);

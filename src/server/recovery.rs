@@ -12,16 +12,54 @@ use tracing::error;
 use super::ServerError;
 use super::directory::Claim;
 use super::startup::StartPoint;
+use crate::platform::rare::Rare;
+use crate::storage::identity::Identity;
 use crate::storage::marker::Marker;
 use crate::storage::snapshot::files::{self, Generation};
 use crate::storage::snapshot::reader;
 
-/// Tries the older snapshots, newest first, until the node starts.
-pub(super) fn try_older(
-    mut result: Result<i32, ServerError>,
+/// Removes what a crash has left of unfinished snapshots, and lists the others, newest first.
+pub(super) fn list_snapshots(
+    config: &Config,
+    identity: &Identity,
+) -> Result<Vec<Generation>, ServerError> {
+    let failed = |source| ServerError::Snapshots {
+        path: config.dir.clone(),
+        source,
+    };
+    files::remove_temporaries(&config.dir).map_err(failed)?;
+    files::restore_from_dump(&config.dir, &config.dump_file, identity.owner()).map_err(failed)?;
+    files::list(&config.dir).map_err(failed)
+}
+
+/// Starts from the newest snapshot, and falls back as far as the options allow.
+pub(super) fn start<T>(
+    config: &Config,
+    claim: &Claim,
     generations: &[Generation],
-    start: &impl Fn(StartPoint) -> Result<i32, ServerError>,
-) -> Result<i32, ServerError> {
+    start: &impl Fn(StartPoint) -> Result<T, ServerError>,
+) -> Result<T, ServerError> {
+    let result = start(StartPoint::with(generations.first(), Loss::Nothing));
+    let result = match result {
+        // The log is retained from the older snapshot on for exactly this case.
+        Err(ServerError::Snapshot { .. }) => try_older(result, generations, start),
+        result => result,
+    };
+    match result {
+        Err(error) if config.once.accept_data_loss && error.is_damage() => {
+            accept_loss(error, config, claim, generations, start)
+        }
+        result => result,
+    }
+}
+
+/// Tries the older snapshots, newest first, until the node starts.
+fn try_older<T>(
+    mut result: Result<T, ServerError>,
+    generations: &[Generation],
+    start: &impl Fn(StartPoint) -> Result<T, ServerError>,
+) -> Result<T, ServerError> {
+    Rare::OlderSnapshotUsed.note();
     // The last attempt uses no snapshot, which works if the log has never been purged.
     for generation in generations.iter().skip(1).map(Some).chain([None]) {
         if let Err(error) = &result {
@@ -47,13 +85,13 @@ pub(super) fn try_older(
 /// Starts a single or forced node from its newest intact snapshot, and the entries that continue it. First
 /// truncates the log at the corruption. If that fails, abandons the log. Without an intact snapshot,
 /// the truncated log must suffice.
-pub(super) fn accept_loss(
+fn accept_loss<T>(
     error: ServerError,
     config: &Config,
     claim: &Claim,
     generations: &[Generation],
-    start: &impl Fn(StartPoint) -> Result<i32, ServerError>,
-) -> Result<i32, ServerError> {
+    start: &impl Fn(StartPoint) -> Result<T, ServerError>,
+) -> Result<T, ServerError> {
     if let Some(force) = &claim.force {
         force.check_loss(config)?;
     } else if claim.peers.is_some() || claim.identity.cluster_id.is_some() {
@@ -122,6 +160,7 @@ pub(super) fn record_loss(config: &Config, start_point: &StartPoint) -> std::io:
     if start_point.loss == Loss::Nothing {
         return Ok(());
     }
+    Rare::LossAccepted.note();
     Marker::REWOUND.set(&config.dir)?;
     if start_point.generation.is_none() && !files::list(&config.dir)?.is_empty() {
         files::set_aside_newer(&config.dir, 0, &config.dump_file)?;

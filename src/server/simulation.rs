@@ -4,45 +4,30 @@
 //! thread with Raft, on a runtime whose clock advances only inside [`Node::run`]. The simulation
 //! supplies the disk of the log and all streams; `platform::simulation` has the rest.
 
-use std::cell::{Cell, RefCell};
-use std::collections::BTreeSet;
-use std::error::Error;
-use std::path::{Path, PathBuf};
+mod start;
+
+use std::cell::Cell;
 use std::rc::Rc;
-use std::sync::Arc;
-use std::time::Duration;
 
 use bytes::Bytes;
-use holdfast_config::kind::Origin;
-use holdfast_config::{Config, LastSnapshot};
-use holdfast_engine::digest::{self, Digest};
-use holdfast_engine::hashing::hash_slot;
-use holdfast_engine::keyspace::DatabaseIndex;
-use holdfast_engine::level::FormatLevel;
+use holdfast_config::LastSnapshot;
+use holdfast_engine::Keyspace;
 use holdfast_engine::repairs::Stage;
-use holdfast_engine::slots::SlotMap;
 use holdfast_net::Stream;
-use holdfast_raft::simulation::{Relay, Started};
-use holdfast_raft::{Accept, Dial, Event, HolderId, Loss, Options};
-use holdfast_wal::storage::SimulatedDisk;
+use holdfast_raft::simulation::Relay;
+use holdfast_raft::{Event, HolderId};
 use tokio::runtime::{EnterGuard, Runtime};
-use tokio::sync::mpsc::unbounded_channel;
-use tokio::task::{AbortHandle, JoinHandle, LocalSet};
+use tokio::task::{AbortHandle, LocalSet};
 
-use super::directory::Claim;
-use super::startup::{self, StartPoint};
-use super::{ServerError, listeners, self_repair, shutdown, tasks};
-use crate::client::acl::configured::ConfiguredUsers;
+use super::{listeners, shutdown};
 use crate::node::core::{Core, Shared};
 use crate::node::repair::{self, RESTART_CODE};
 use crate::node::routing::leased_reads;
 use crate::node::sharding::{link, moves};
 use crate::platform::simulation::WallClock;
-use crate::raft_group::leadership::{self, TransferRequest};
 use crate::raft_group::replication::Phase;
 use crate::raft_group::snapshots::{self, Purpose};
-use crate::storage::identity::{Identity, IdentityError};
-use crate::storage::snapshot::files;
+pub use start::{Progress, Setup, Waiting, check_arguments, create_identity, identity_of};
 
 /// One log entry of a batch.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -70,94 +55,16 @@ pub fn batch_of(payload: &Bytes) -> Option<Batch> {
     })
 }
 
-/// The identity of node `id`'s data directory. An empty directory gets a new one.
-///
-/// # Errors
-/// The identity file cannot be read or written.
-pub fn identity_of(dir: &Path, id: u64) -> Result<Identity, IdentityError> {
-    Identity::load_or_create_at(dir, Some(id), FormatLevel::ONE)
-}
-
-/// Whether the next start sets the directory's files aside. The simulation then replaces the log's disk.
-#[must_use]
-pub fn will_set_aside(dir: &Path) -> bool {
-    crate::storage::set_aside::is_ordered(dir)
-}
-
-/// A process that could not use its directory, and waits to be replaced. [`Node::start`] returns it
-/// as its error.
-#[derive(Debug, thiserror::Error)]
-#[error("it waits to be replaced: {cause}")]
-pub struct Waiting {
-    cause: ServerError,
-    task: JoinHandle<std::io::Result<()>>,
-    runtime: Runtime,
-}
-
-impl Waiting {
-    /// Lets this much of its time pass. Returns whether it wants to be started again.
-    pub fn run(&self, time: Duration) -> bool {
-        self.runtime
-            .block_on(async { tokio::time::sleep(time).await });
-        self.task.is_finished()
-    }
-
-    /// The error of a failed start.
-    fn after(cause: ServerError, config: &Config, claim: &Claim) -> Box<dyn Error> {
-        let applicant = self_repair::after_failure(config, claim, &cause);
-        let (Some(applicant), Ok(runtime)) = (applicant, paused_runtime()) else {
-            return cause.into();
-        };
-        let dir = config.dir.clone();
-        let task = runtime.spawn(async move { self_repair::await_removal(&applicant, &dir).await });
-        Box::new(Self {
-            cause,
-            task,
-            runtime,
-        })
-    }
-}
-
-/// What a node is started with.
-pub struct Setup {
-    /// The node's id.
-    pub id: u64,
-    /// A real directory, for the identity file and the snapshots.
-    pub dir: PathBuf,
-    /// The disk of the log.
-    pub disk: SimulatedDisk,
-    /// The words of the `cluster` option.
-    pub members: Vec<String>,
-    /// Further options. With any, the node also probes the other members to compare them.
-    pub options: Vec<(&'static str, &'static str)>,
-    /// The peer port.
-    pub accept: Arc<dyn Accept>,
-    /// Opens connections to peers.
-    pub dial: Arc<dyn Dial>,
-    /// The wall clock at the start, in milliseconds since the Unix epoch.
-    pub wall_ms: i64,
-}
-
-impl Setup {
-    fn config(&self) -> Result<Config, Box<dyn Error>> {
-        let mut config = Config::default();
-        config.node_id = Some(self.id);
-        config.dir.clone_from(&self.dir);
-        let members: Vec<&[u8]> = self.members.iter().map(String::as_bytes).collect();
-        config.set(b"cluster", &members, Origin::First)?;
-        config.cluster_secret = "simulated".to_owned();
-        // The second one holds the keys of an incoming move.
-        config.databases_count = 2;
-        // Short enough for many faults to outlast it.
-        config.sharding.link_timeout = Duration::from_millis(1500);
-        // The snapshot writer and the log measure real time.
-        config.snapshot_rate_bytes_max = 0;
-        config.laggards.leader_sync_max = Duration::ZERO;
-        for (name, value) in &self.options {
-            config.set(name.as_bytes(), &[value.as_bytes()], Origin::First)?;
-        }
-        Ok(config)
-    }
+/// How a process has ended by itself.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Exit {
+    /// It was asked to.
+    Clean,
+    /// It starts itself again, as a step of its repair.
+    Restart,
+    /// It cannot start or go on, for this reason.
+    Failed(String),
 }
 
 /// A simulated server process. Dropping it is a `kill -9`.
@@ -167,6 +74,7 @@ pub struct Node {
     relay: Relay,
     wall_clock: WallClock,
     stopping: Option<Stopping>,
+    has_accepted_loss: bool,
     runtime: Runtime,
 }
 
@@ -179,57 +87,6 @@ struct Stopping {
 }
 
 impl Node {
-    /// Starts a node as `server::run` does. `adjust` has the last word on Raft's options. The
-    /// caller must step the returned log, and [`pass`](Self::pass) the returned events on.
-    ///
-    /// # Errors
-    /// The log or the data directory cannot be opened.
-    pub fn start(
-        setup: Setup,
-        adjust: impl FnOnce(&mut Options),
-    ) -> Result<(Self, Started), Box<dyn Error>> {
-        let runtime = paused_runtime()?;
-        let entered = runtime.enter();
-        let wall_clock = WallClock::starting_at(setup.wall_ms);
-        wall_clock.select();
-        let mut config = setup.config()?;
-        let claim = Claim::acquire(&mut config, |_, _| Ok((setup.accept, setup.dial)))?;
-        let (identity, peers) = (&claim.identity, claim.peers.as_ref());
-        files::remove_temporaries(&config.dir)?;
-        let start_point = StartPoint::with(files::list(&config.dir)?.first(), Loss::Nothing);
-        let failed = |error| Waiting::after(error, &config, &claim);
-        let mut options =
-            startup::raft_options(&config, identity, peers, &start_point).map_err(failed)?;
-        let (clients, forwarded) = unbounded_channel();
-        options.clients = Some(clients);
-        adjust(&mut options);
-        let (keyspace, load) = startup::begin_load(&config, identity, &start_point);
-        let started = runtime.block_on(holdfast_raft::simulation::start(options, setup.disk));
-        let started = started.map_err(|source| failed(startup::error_of(&config, source)))?;
-        let users = ConfiguredUsers::default();
-        let core = startup::build_core(&config, users, &claim, &started.raft, keyspace);
-        let shared = Rc::new(RefCell::new(core));
-        let (relay, events) = Relay::open();
-        let tasks = LocalSet::new();
-        tasks::spawn_cluster_tasks(&tasks, &shared, forwarded);
-        tasks::spawn_repair_tasks(&tasks, &shared, &claim);
-        let spawning = tasks.enter();
-        tasks::spawn_node_tasks(&shared, &config, events, load);
-        if !setup.options.is_empty() {
-            tasks.spawn_local(crate::node::probes::run(Rc::clone(&shared)));
-        }
-        drop((spawning, entered));
-        let node = Self {
-            tasks,
-            shared,
-            relay,
-            wall_clock,
-            stopping: None,
-            runtime,
-        };
-        Ok((node, started))
-    }
-
     /// Runs the node's tasks until `future` is done. Its clock advances whenever they all wait.
     pub fn run<T>(&self, future: impl Future<Output = T>) -> T {
         self.wall_clock.select();
@@ -258,15 +115,32 @@ impl Node {
         listeners::open_session(&self.shared, stream);
     }
 
-    /// Begins a graceful shutdown without a snapshot, unless one has begun.
-    pub fn shut_down(&mut self) {
-        if self.is_stopping() {
-            return;
-        }
+    /// Asks for a graceful shutdown without a snapshot.
+    pub fn shut_down(&self) {
         self.with_core(|core| {
             core.process
                 .request_clean_shutdown(LastSnapshot::None, "SIGTERM");
         });
+    }
+
+    /// Carries out a shutdown that was asked for, also by the node itself. Returns its result once it is complete.
+    pub fn poll_exit(&mut self) -> Option<Exit> {
+        let shutdown = self.shared.borrow().process.shutdown()?.clone();
+        let Some(stopping) = &self.stopping else {
+            self.begin_shutdown();
+            return None;
+        };
+        stopping
+            .is_complete
+            .get()
+            .then_some(match shutdown.exit_code {
+                0 => Exit::Clean,
+                RESTART_CODE => Exit::Restart,
+                _ => Exit::Failed(shutdown.reason),
+            })
+    }
+
+    fn begin_shutdown(&mut self) {
         let _entered = self.runtime.enter();
         let (shared, accepting) = (Rc::clone(&self.shared), std::future::pending());
         let accepting = self.tasks.spawn_local(accepting);
@@ -282,10 +156,16 @@ impl Node {
         });
     }
 
-    /// Whether a graceful shutdown has begun.
+    /// Whether a shutdown has been asked for.
     #[must_use]
-    pub const fn is_stopping(&self) -> bool {
-        self.stopping.is_some()
+    pub fn is_stopping(&self) -> bool {
+        self.shared.borrow().process.shutdown().is_some()
+    }
+
+    /// Whether its start has given up a part of the log.
+    #[must_use]
+    pub const fn has_accepted_loss(&self) -> bool {
+        self.has_accepted_loss
     }
 
     /// Whether clients can still connect.
@@ -293,13 +173,6 @@ impl Node {
     pub fn is_listening(&self) -> bool {
         let stopping = self.stopping.as_ref();
         stopping.is_none_or(|it| !it.acceptor.is_finished())
-    }
-
-    /// Whether the graceful shutdown is complete.
-    #[must_use]
-    pub fn has_exited(&self) -> bool {
-        let stopping = self.stopping.as_ref();
-        stopping.is_some_and(|it| it.is_complete.get())
     }
 
     /// Whether it has given up waiting for a leader, so that its own users decide logins.
@@ -322,15 +195,6 @@ impl Node {
         self.with_core(|core| snapshots::request(&mut core.group, Purpose::Save));
     }
 
-    /// Starts a leadership transfer, as FAILOVER does.
-    pub fn request_transfer(&self, to: u64) {
-        let request = TransferRequest {
-            to: Some(to),
-            ..TransferRequest::default()
-        };
-        self.with_core(|core| leadership::request_transfer(&mut core.group, request));
-    }
-
     /// Sends `SHARD PEER` with these arguments to another shard, and ignores the reply.
     pub fn call_shard(&self, shard: u32, arguments: Vec<Vec<u8>>) {
         let shared = Rc::clone(&self.shared);
@@ -341,23 +205,10 @@ impl Node {
         });
     }
 
-    /// The state of cluster mode, if one is logged.
-    #[must_use]
-    pub fn slot_map(&self) -> Option<SlotMap> {
-        self.shared.borrow().group.keyspace().slots.clone()
-    }
-
     /// The stage of the slot move that this node takes part in, as in `INFO cluster`.
     #[must_use]
     pub fn move_stage(&self) -> Option<&'static str> {
         self.with_core(|core| moves::stage(core))
-    }
-
-    /// The number of keys in databases 0 and 1.
-    #[must_use]
-    pub fn key_counts(&self) -> [usize; 2] {
-        let group = &self.shared.borrow().group;
-        [0, 1].map(|index| group.keyspace().len(DatabaseIndex(index)))
     }
 
     /// This node's role in the group.
@@ -385,12 +236,6 @@ impl Node {
         self.with_core(|core| core.group.raft().read_leases().is_held_by(holder))
     }
 
-    /// How many reads this process has answered under a read lease.
-    #[must_use]
-    pub fn leased_reads_count(&self) -> u64 {
-        self.shared.borrow().process.stats().activity.leased_reads
-    }
-
     /// The index of the last applied entry.
     #[must_use]
     pub fn applied_index(&self) -> Option<u64> {
@@ -405,22 +250,6 @@ impl Node {
         published.map(|published| published.generation.index)
     }
 
-    /// Why the process wants to exit, unless it was asked to.
-    #[must_use]
-    pub fn exit_reason(&self) -> Option<String> {
-        let core = self.shared.borrow();
-        let shutdown = core.process.shutdown().filter(|_| !self.is_stopping());
-        shutdown.map(|it| it.reason.clone())
-    }
-
-    /// Whether the process wants to be started again, as a step of its repair.
-    #[must_use]
-    pub fn wants_restart(&self) -> bool {
-        let core = self.shared.borrow();
-        let shutdown = core.process.shutdown();
-        shutdown.is_some_and(|it| it.exit_code == RESTART_CODE)
-    }
-
     /// The nodes whose repair is at this stage.
     #[must_use]
     pub fn repairs_at(&self, stage: Stage) -> Vec<u64> {
@@ -433,38 +262,12 @@ impl Node {
         crate::node::source::awaits_import(&self.shared.borrow().group)
     }
 
-    /// The digest of all keys in all databases.
-    #[must_use]
-    pub fn whole_digest(&self) -> String {
-        digest::of_keyspace(self.shared.borrow().group.keyspace()).to_string()
-    }
-
-    /// The digest of these keys' slots, the key counts and the state of cluster mode, if the
-    /// keyspace holds only committed data.
-    #[must_use]
-    pub fn committed_digest(&self, keys: &[&[u8]]) -> Option<String> {
+    /// Looks at the keyspace, if that holds exactly the applied entries.
+    pub fn inspect<T>(&self, look: impl FnOnce(&Keyspace) -> T) -> Option<T> {
         let group = &self.shared.borrow().group;
-        if group.replication().uncommitted_bytes() > 0 || group.phase() == Phase::Loading {
-            return None;
-        }
-        let keyspace = group.keyspace();
-        let slots: BTreeSet<u16> = keys.iter().map(|key| hash_slot(key)).collect();
-        let [owned, staged] = [0, 1].map(|index| {
-            let of_slot = |slot: &u16| digest::of_slot(keyspace, DatabaseIndex(index), *slot);
-            let digests = slots.iter().map(of_slot);
-            digests.fold(Digest::default(), Digest::plus)
-        });
-        let counts = self.key_counts();
-        let map = keyspace.slots.as_ref().map(SlotMap::to_string);
-        Some(format!("{owned} and {staged} of {counts:?} keys, {map:?}"))
+        let is_committed = group.replication().uncommitted_bytes() == 0
+            && group.replication().reload().is_none()
+            && group.phase() != Phase::Loading;
+        is_committed.then(|| look(group.keyspace()))
     }
-}
-
-fn paused_runtime() -> std::io::Result<Runtime> {
-    tokio::runtime::Builder::new_current_thread()
-        .enable_time()
-        .start_paused(true)
-        .event_interval(super::TASKS_PER_POLL)
-        .global_queue_interval(super::TASKS_PER_POLL)
-        .build()
 }

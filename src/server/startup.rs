@@ -10,12 +10,14 @@ use holdfast_raft::{
 use holdfast_wal::mutants::Regression;
 use tracing::warn;
 
-use super::ServerError;
 use super::directory::Claim;
 use super::force::Force;
+use super::start_flags::GivenFlags;
+use super::{ServerError, backup_guard};
 use crate::client::acl::configured::{ConfiguredUsers, Reading};
 use crate::client::acl::edits::Edits;
 use crate::commands;
+use crate::migration::import::primary;
 use crate::node::core::Core;
 use crate::node::execution::Execution;
 use crate::node::tasks::load::StartupLoad;
@@ -57,22 +59,37 @@ pub(super) fn start_raft(
     claim: &Claim,
     options: Options,
 ) -> Result<(Raft, Events), ServerError> {
-    let (covered, loss, force) = (options.covered(), options.loss, claim.force.as_ref());
-    if let Some(force) = force.filter(|_| loss != Loss::Nothing) {
-        force.begin_loss(config)?;
-    }
-    let _notice = options.peers.as_ref().and_then(StartNotice::post);
+    let (covered, loss) = (options.covered(), options.loss);
     let open_log = |wal| history::open_log(config, wal, covered);
     let open = |wal| match loss {
         Loss::Nothing => first_log::open(&config.dir, wal, open_log),
         _ => open_log(wal),
     };
+    with_force(config, claim, loss, |consent| {
+        let _notice = options.peers.as_ref().and_then(StartNotice::post);
+        Raft::start_with_consent(options, open, consent)
+    })
+}
+
+/// Decides whether a log that ends with this term and index may be forced.
+type Consent<'a> = &'a mut dyn FnMut((u64, u64)) -> Result<(), RaftError>;
+
+/// Starts Raft with `start`, between the steps of `--force-new-cluster` if that was given.
+pub(super) fn with_force<T>(
+    config: &Config,
+    claim: &Claim,
+    loss: Loss,
+    start: impl FnOnce(Consent<'_>) -> Result<T, RaftError>,
+) -> Result<T, ServerError> {
+    let force = claim.force.as_ref();
+    if let Some(force) = force.filter(|_| loss != Loss::Nothing) {
+        force.begin_loss(config)?;
+    }
     let mut refusal = None;
-    let consent = |last| {
+    let started = start(&mut |last| {
         let begun = force.map_or(Ok(()), |it| it.begin(config, last));
         begun.map_err(|error| RaftError::Options(refusal.insert(error).to_string()))
-    };
-    let started = Raft::start_with_consent(options, open, consent);
+    });
     let started = started.map_err(|source| refusal.unwrap_or_else(|| error_of(config, source)))?;
     if force.is_some() {
         Force::finish(config).map_err(ServerError::Directory)?;
@@ -81,7 +98,7 @@ pub(super) fn start_raft(
 }
 
 /// The error for a Raft node that has not started.
-pub(super) fn error_of(config: &Config, source: RaftError) -> ServerError {
+fn error_of(config: &Config, source: RaftError) -> ServerError {
     if source.is_damage() {
         let path = config.dir.join(data_files::LOG_DIRECTORY);
         ServerError::Log { path, source }
@@ -182,6 +199,17 @@ pub(super) fn build_core(
     core.clients.users_mut().edits = edits;
     reconfigure::apply(&mut core);
     core
+}
+
+/// Records in the directory that the node has opened its log and its listeners.
+pub(super) fn record_start(core: &Core, flags: GivenFlags) -> Result<(), ServerError> {
+    let config = &core.config;
+    flags.record_start(config).map_err(ServerError::Directory)?;
+    backup_guard::record_start(config)?;
+    if config.redis_replication.primary.is_none() && config.once.export.is_none() {
+        primary::promote_at_startup(core).map_err(ServerError::Directory)?;
+    }
+    Ok(())
 }
 
 /// Gives the node the history of its log.

@@ -69,7 +69,7 @@ impl<'a> Staged<'a> {
     ) -> Result<Self, WriteError> {
         let mut file = File::create(path).map_err(failed("create", path))?;
         fill(&mut file).map_err(failed("write", path))?;
-        file.sync_all().map_err(failed("sync", path))?;
+        sync(&file).map_err(failed("sync", path))?;
         Ok(Self(path))
     }
 
@@ -89,7 +89,34 @@ impl<'a> Staged<'a> {
 /// # Errors
 /// The directory cannot be opened or synced.
 pub fn sync_directory(directory: &Path) -> io::Result<()> {
-    File::open(directory)?.sync_all()
+    sync(&File::open(directory)?)
+}
+
+/// Syncs an open file or directory. A simulated disk keeps only what has passed through here.
+///
+/// # Errors
+/// The sync failed.
+pub fn sync(file: &File) -> io::Result<()> {
+    #[cfg(feature = "simulated-disk")]
+    if let Some(simulated) = SIMULATED_SYNC.with_borrow(Clone::clone) {
+        return simulated(file);
+    }
+    file.sync_all()
+}
+
+/// What a simulated disk does in place of [`sync`].
+#[cfg(feature = "simulated-disk")]
+pub type SimulatedSync = std::rc::Rc<dyn Fn(&File) -> io::Result<()>>;
+
+#[cfg(feature = "simulated-disk")]
+thread_local! {
+    static SIMULATED_SYNC: std::cell::RefCell<Option<SimulatedSync>> = const { std::cell::RefCell::new(None) };
+}
+
+/// Replaces [`sync`] on this thread.
+#[cfg(feature = "simulated-disk")]
+pub fn simulate_syncs(sync: SimulatedSync) {
+    SIMULATED_SYNC.set(Some(sync));
 }
 
 /// The directory that contains `path`, which is `.` for a bare name.

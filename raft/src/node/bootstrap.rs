@@ -327,6 +327,8 @@ async fn initialize(
     let levels = local.format_levels();
     let others = members.keys().filter(|id| **id != local.id);
     let supported = others.map(|id| levels.of_peer(*id).unwrap_or(1));
+    #[cfg(feature = "simulation")]
+    let supported = supported.chain([crate::types::runtime::seeded::FOUNDING_LEVEL.get()]);
     let raised = levels.raise(supported.fold(FORMAT_LEVEL_MAX, u32::min));
     raised.map_err(|error| RaftError::Directory(error.into()))?;
     if local.options.belonging.cluster().is_none() {

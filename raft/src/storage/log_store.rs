@@ -216,6 +216,8 @@ impl LogStore {
         });
         let appended = self.wal.append(GROUP, vec![record_of_entry], on_synced);
         appended.map_err(|error| failed(io::Error::other(error)))?;
+        #[cfg(feature = "simulation")]
+        crate::types::runtime::seeded::sync_starting_log();
         is_synced
             .recv()
             .map_err(|_| failed(io::Error::other("the log failed before the sync")))

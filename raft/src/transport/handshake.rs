@@ -207,7 +207,7 @@ const OF_WELCOME: &[u8] = b"welcome";
 
 fn nonce() -> io::Result<Nonce> {
     let mut nonce = Nonce::default();
-    getrandom::fill(&mut nonce).map_err(io::Error::other)?;
+    crate::types::runtime::fill_random(&mut nonce)?;
     Ok(nonce)
 }
 

@@ -166,7 +166,7 @@ impl LocalNode {
             return Ok(cluster);
         }
         let mut id = [0; 16];
-        let made = getrandom::fill(&mut id).map_err(io::Error::other);
+        let made = crate::types::runtime::fill_random(&mut id);
         let seed = self.options.seed;
         let cluster = ClusterId { id, seed };
         made.and_then(|()| self.adopt(cluster))

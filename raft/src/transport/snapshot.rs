@@ -14,7 +14,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use bytes::{BufMut as _, Bytes};
-use holdfast_wal::uncached;
+use holdfast_wal::{durable, uncached};
 use openraft::alias::SnapshotOf;
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
@@ -264,7 +264,7 @@ impl Incoming {
     }
 
     fn finish(self) -> io::Result<PathBuf> {
-        self.file.sync_all()?;
+        durable::sync(&self.file)?;
         Ok(self.path)
     }
 }

@@ -157,6 +157,16 @@ impl AsyncRuntime for RaftRuntime {
     }
 }
 
+/// Fills `bytes` from the operating system's random source.
+pub(crate) fn fill_random(bytes: &mut [u8]) -> io::Result<()> {
+    #[cfg(feature = "simulation")]
+    if seeded::is_running() {
+        rand::Rng::fill_bytes(&mut seeded::Chance, bytes);
+        return Ok(());
+    }
+    getrandom::fill(bytes).map_err(io::Error::other)
+}
+
 /// Runs blocking work, such as disk I/O, off the raft thread.
 pub(crate) async fn run_blocking<T: Send + 'static>(
     work: impl FnOnce() -> io::Result<T> + Send + 'static,

@@ -30,6 +30,7 @@ use crate::node::exec::{blocking, completion};
 use crate::node::jobs::queue::{Counts, Present};
 use crate::node::tasks::eviction;
 use crate::platform::allocator::{self, Exemption};
+use crate::platform::{clock, thread};
 use crate::raft_group::replication::Phase;
 
 /// How long items are executed before other tasks can run.
@@ -69,7 +70,7 @@ pub(super) async fn read_and_execute(
     let uploader = Uploader::new(&settings, present);
     let (sender, receiver) = mpsc::channel(BATCHES_WAITING_MAX);
     let read = move || source::read(&settings, &sender);
-    let reader = tokio::task::spawn_blocking(|| allocator::with_exemption(read));
+    let reader = thread::spawn_blocking(|| allocator::with_exemption(read));
     // The reader's exemption grows with each batch, and this one shrinks as they are freed.
     let mut freed = Exemption::default();
     shared.borrow_mut().jobs.queue_mut().script = None;
@@ -173,9 +174,9 @@ async fn execute_items(
             if core.group.phase() != Phase::Leading {
                 return Err(ImportError::Stopped);
             }
-            let slice_start = Instant::now();
+            let slice_start = clock::now();
             while can_write(&core)
-                && slice_start.elapsed() < TIME_SLICE_MAX
+                && clock::elapsed(slice_start) < TIME_SLICE_MAX
                 && let Some(item) = items.next()
             {
                 core.tick();

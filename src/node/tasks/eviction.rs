@@ -22,7 +22,8 @@ use crate::node::exec::{blocking, completion};
 use crate::node::files;
 use crate::node::push::tracking;
 use crate::platform::latency::Event;
-use crate::platform::{allocator, clock};
+use crate::platform::rare::Rare;
+use crate::platform::{allocator, clock, simulation};
 use crate::raft_group::RaftGroup;
 use crate::raft_group::replication::Phase;
 use crate::raft_group::snapshots::capture;
@@ -323,6 +324,9 @@ fn evict_one(core: &mut Core) -> Option<Headroom> {
     let Engine { keyspace, effects } = core.group.engine();
     let is_oversized = search::fail_oversized(keyspace, effects, memory);
     let has_evicted = !is_oversized && keyspace.evict_one(effects, policy, samples).is_some();
+    if has_evicted {
+        Rare::Eviction.note();
+    }
     let has_failed = is_oversized || (!has_evicted && search::fail_pending(keyspace, effects));
     core.process.eviction_mut().failed_builds_count += u64::from(has_failed);
     completion::propagate(core);
@@ -333,7 +337,7 @@ fn evict_one(core: &mut Core) -> Option<Headroom> {
 
 fn is_above(core: &Core, bytes_max: usize) -> bool {
     // The first test is the cheaper one.
-    allocator::used_bytes() > bytes_max && {
+    (allocator::used_bytes() > bytes_max || simulation::is_running()) && {
         let sampled = search::sampled_bytes(core.group.keyspace(), core.config.maxmemory);
         counted_bytes(&core.group).saturating_sub(sampled) > bytes_max
     }
@@ -343,6 +347,9 @@ fn is_above(core: &Core, bytes_max: usize) -> bool {
 /// copies of recent entries, held push messages, replica streams, and the copies of keys that
 /// background jobs make (Redis does not count a fork's either).
 pub(crate) fn counted_bytes(group: &RaftGroup) -> usize {
+    if simulation::is_running() {
+        return group.keyspace().keys_count() as usize * simulation::KEY_BYTES;
+    }
     // Read this first. In the other order, memory that the log frees in between would count as data
     // and cause evictions.
     let buffered = buffered_bytes(group);

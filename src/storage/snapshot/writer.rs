@@ -18,7 +18,7 @@ use holdfast_engine::keyspace::DatabaseIndex;
 use holdfast_engine::saved::Beyond;
 use holdfast_engine::values::encodings::Encodings;
 use holdfast_formats::rdb::{Compression, KeyAttributes, RdbWriter};
-use holdfast_wal::uncached;
+use holdfast_wal::{durable, uncached};
 use thiserror::Error;
 use tracing::{info, warn};
 
@@ -195,7 +195,7 @@ pub(crate) fn write_and_publish(
     let throttled = encoder.finish(&summary).map_err(failed("write"))?;
     let bytes = throttled.written;
     let file = throttled.file;
-    file.sync_all().map_err(failed("sync"))?;
+    durable::sync(&file).map_err(failed("sync"))?;
     let wrote_in = started.elapsed();
 
     // Verify what is on the disk, not what is in the page cache.

@@ -22,12 +22,14 @@ use crate::machine::Machine;
 use crate::network::Stream;
 pub(crate) use console::Console;
 pub(crate) use replies::Reply;
+pub(crate) use workload::Request;
 use workload::Workload;
-pub use workload::{KEYS, Request};
 pub(crate) use workload::{RECORD_TTL_MS, TAGS};
 
 /// How long a client waits for a reply: longer than a command waits for a leader and then blocks.
 pub(crate) const PATIENCE_MS: u64 = 5000;
+/// The format level that has ONCE.
+pub(crate) const ONCE_LEVEL: u32 = 2;
 /// The probability per request that a roaming client switches nodes unprompted.
 const MOVES_PERCENT: u64 = 3;
 /// How long a client waits before it follows a MOVED, at most.
@@ -35,7 +37,7 @@ const REDIRECT_PAUSE_MS: u64 = 10;
 
 /// How a client behaves.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Habit {
+pub(crate) enum Habit {
     /// It reads and writes, and moves to another node when it is refused.
     Roams,
     /// It stays at one node and mostly reads, which is where a stale reply would show.
@@ -62,7 +64,7 @@ struct Pending {
 
 /// One client.
 #[derive(Debug)]
-pub struct Client {
+pub(crate) struct Client {
     number: usize,
     habit: Habit,
     node: u64,
@@ -87,8 +89,7 @@ pub struct Client {
 
 impl Client {
     /// A client at this node.
-    #[must_use]
-    pub fn new(
+    pub(crate) fn new(
         number: usize,
         habit: Habit,
         node: u64,
@@ -120,41 +121,32 @@ impl Client {
     }
 
     /// The node that it uses.
-    #[must_use]
-    pub const fn node(&self) -> u64 {
+    pub(crate) const fn node(&self) -> u64 {
         self.node
     }
 
     /// How it behaves.
-    #[must_use]
-    pub const fn habit(&self) -> Habit {
+    pub(crate) const fn habit(&self) -> Habit {
         self.habit
     }
 
     /// Whether it has no request pending or to retry.
-    #[must_use]
-    pub fn rests(&self) -> bool {
+    pub(crate) fn rests(&self) -> bool {
         self.pending.is_empty() && self.retry.is_none()
     }
 
+    /// The numbers of the operations whose replies it waits for.
+    pub(crate) fn awaited(&self) -> impl Iterator<Item = usize> {
+        self.pending.iter().flat_map(|it| it.operations.clone())
+    }
+
     /// Whether it has something to send now.
-    #[must_use]
-    pub fn is_due(&self, now_ms: u64) -> bool {
+    pub(crate) fn is_due(&self, now_ms: u64) -> bool {
         self.pending.is_empty() && now_ms >= self.next_ms
     }
 
-    /// Pauses the client until this time.
-    pub fn rest_until(&mut self, until_ms: u64) {
-        self.next_ms = self.next_ms.max(until_ms);
-    }
-
-    /// Sets the range of pauses between requests.
-    pub fn set_pace(&mut self, pause_ms: (u64, u64)) {
-        (self.next_ms, self.pause_ms) = (0, pause_ms);
-    }
-
     /// Moves to one of these nodes, if it has a reason to and its habit allows it.
-    pub fn consider(&mut self, nodes: &[u64]) {
+    pub(crate) fn consider(&mut self, nodes: &[u64]) {
         if let Some(node) = self.redirect {
             return self.follow(node, nodes);
         }
@@ -177,13 +169,18 @@ impl Client {
     }
 
     /// Moves to this node.
-    pub fn go_to(&mut self, node: u64) {
+    pub(crate) fn go_to(&mut self, node: u64) {
         self.hang_up();
         (self.node, self.should_move, self.redirect) = (node, false, None);
     }
 
     /// Sends its next requests to its node's machine, and adds them to the history.
-    pub fn send(&mut self, now_ms: u64, machine: &mut Machine, history: &mut Vec<Operation>) {
+    pub(crate) fn send(
+        &mut self,
+        now_ms: u64,
+        machine: &mut Machine,
+        history: &mut Vec<Operation>,
+    ) {
         self.next_ms = now_ms + self.chance.between(self.pause_ms.0, self.pause_ms.1);
         if !self.connect(machine) {
             self.should_move = true;
@@ -199,7 +196,7 @@ impl Client {
     }
 
     /// Sends these requests as one pipeline, and adds them to the history.
-    pub fn ask(
+    pub(crate) fn ask(
         &mut self,
         now_ms: u64,
         requests: Vec<Request>,
@@ -266,7 +263,7 @@ impl Client {
     ///
     /// # Errors
     /// The server sent an invalid reply.
-    pub fn receive(
+    pub(crate) fn receive(
         &mut self,
         now_ms: u64,
         history: &mut [Operation],
@@ -330,7 +327,7 @@ impl Client {
     }
 
     /// Closes the connection. What is not answered stays unknown, unless it can be retried.
-    pub fn hang_up(&mut self) {
+    pub(crate) fn hang_up(&mut self) {
         self.stream = None;
         self.awaits_greeting = false;
         self.input.clear();

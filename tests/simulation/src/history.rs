@@ -18,7 +18,7 @@ use crate::oracle::{Oracle, Position};
 
 /// What a command does.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Act {
+pub(crate) enum Act {
     /// Sets one or several keys to a unique value.
     Write {
         /// The keys.
@@ -66,7 +66,7 @@ pub enum Act {
 
 /// A reply.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Answer {
+pub(crate) enum Answer {
     /// A status.
     Ok,
     /// A number.
@@ -81,23 +81,23 @@ pub enum Answer {
 
 /// One command.
 #[derive(Clone)]
-pub struct Operation {
+pub(crate) struct Operation {
     /// The client that sent it.
-    pub client: usize,
+    pub(crate) client: usize,
     /// The node that it was sent to.
-    pub node: u64,
+    pub(crate) node: u64,
     /// The command.
-    pub act: Act,
+    pub(crate) act: Act,
     /// The number of the first operation of its transaction, if it is in one.
-    pub transaction: Option<usize>,
+    pub(crate) transaction: Option<usize>,
     /// Whether it was sent more than once, under ONCE.
-    pub is_repeated: bool,
+    pub(crate) is_repeated: bool,
     /// When it was first sent.
-    pub began_ms: u64,
+    pub(crate) began_ms: u64,
     /// When it was answered.
-    pub ended_ms: u64,
+    pub(crate) ended_ms: u64,
     /// The reply, or `Unknown` until it arrives.
-    pub answer: Answer,
+    pub(crate) answer: Answer,
 }
 
 /// A key or a value, without its padding.
@@ -152,8 +152,7 @@ impl fmt::Debug for Operation {
 type Span = (Position, Option<Position>);
 
 /// Checks a history against the log, and returns the violations.
-#[must_use]
-pub fn check(operations: &[Operation], oracle: &Oracle) -> Vec<String> {
+pub(crate) fn check(operations: &[Operation], oracle: &Oracle) -> Vec<String> {
     let mut wrong = Vec::new();
     let mut ended: Vec<&Operation> = Vec::new();
     for operation in operations {

@@ -21,3 +21,14 @@ pub(crate) const fn group_of(host: u64) -> Group {
 pub(crate) const fn member_of(host: u64) -> u64 {
     host % HOSTS_PER_GROUP
 }
+
+/// A group's machines have the numbers from 1 to this one.
+pub(crate) const MACHINES_COUNT: u64 = 5;
+/// The machine of a group that runs a second process with the id of another.
+pub(crate) const TWIN: u64 = 9;
+/// What is added to the number of a machine for that of its copy.
+pub(crate) const COPIES_FROM: u64 = 10_000;
+
+pub(crate) const fn is_copy(host: u64) -> bool {
+    host >= COPIES_FROM
+}

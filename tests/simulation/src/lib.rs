@@ -1,45 +1,39 @@
-//! Deterministic simulation of Holdfast clusters, with simulated clocks, disks and networks.
+//! Deterministic simulation of Holdfast deployments, with simulated clocks, disks and networks.
 //!
-//! One thread runs all nodes, tick by tick. Every random choice derives from one seed, so a run can
-//! be repeated exactly. `simulate --seeds N` runs many seeds, and `tests/seeds.rs` runs a few in
-//! every test run.
+//! A run carries out a [`Plan`]. One thread runs all nodes, tick by tick, so a plan replays exactly.
+//! `docs/internals/simulation.md` describes plans, rules and campaigns.
 //!
 //! | modules | job |
 //! |---|---|
-//! | `world` | one run, from the first tick to the final checks |
-//! | `faults` | the fault schedule |
-//! | `machine`, `hosts` | a node with its process, disk and clock, and how nodes are numbered |
-//! | `network` | the connections of nodes and clients |
-//! | `clients` | the client workload |
-//! | `bank` | transfers that must roll back, and their audit |
-//! | `sessions` | keys and fields that expire while all nodes read them |
-//! | `logins` | a user that changes while its clients log in at all nodes |
-//! | `locks` | locks and ONCE records that must last their TTL |
-//! | `connections` | scripts, watches, subscriptions and caches, which must see one server |
-//! | `members` | membership changes |
-//! | `oracle`, `history` | the correctness checks |
+//! | `plan`, `generator` | the text of a plan; the plan of a seed |
+//! | `campaign`, `shrink`, `runner` | many plans; a smaller failing plan; a process for each run |
+//! | `world` | one run: its steps, what it promises, and its end |
+//! | `machine`, `disk`, `network`, `hosts` | what the nodes run on, and how they are numbered |
+//! | `workloads`, `clients` | what clients send, and what they may get |
+//! | `oracle`, `history`, `rules` | the checks, and the names of their violations |
 //! | `trace`, `chance` | the event trace, and the seeded random choices |
 
 #![cfg(feature = "enabled")]
 
-mod bank;
-pub mod chance;
-pub mod clients;
-mod connections;
-pub mod faults;
-pub mod history;
+pub mod campaign;
+mod chance;
+mod clients;
+mod disk;
+pub mod generator;
+mod history;
 mod hosts;
-mod locks;
-mod logins;
-pub mod machine;
-mod members;
-pub mod network;
-pub mod oracle;
-mod sessions;
-pub mod trace;
-pub mod world;
+mod machine;
+mod network;
+mod oracle;
+pub mod plan;
+pub mod rules;
+pub mod runner;
+pub mod shrink;
+mod trace;
+mod workloads;
+mod world;
 
-pub use world::{
-    Hazard, LEASE_SEEDS_FROM, LeaseCase, Mishap, Report, Run, Scenario, TopologyTraffic,
-    measure_topology, run, run_sharded,
-};
+pub use network::Sent;
+pub use plan::Plan;
+pub use trace::Trace;
+pub use world::{Report, TopologyTraffic, measure_topology, run};

@@ -1,305 +1,215 @@
-//! `simulate`: runs many seeds, and prints the failing ones and the fault statistics.
+//! `simulate`: the command line of the simulation.
 
+use std::error::Error;
+use std::num::NonZero;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
-use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Mutex, PoisonError};
-use std::time::Instant;
+use std::sync::atomic::{AtomicUsize, Ordering};
 
 use clap::Parser;
-use holdfast::platform::allocator::Counting;
-use holdfast_simulation::faults::{self, Counts};
-use holdfast_simulation::oracle::MoveCounts;
-use holdfast_simulation::{
-    LEASE_SEEDS_FROM, LeaseCase, Report, Run, Scenario, measure_topology, run_sharded,
-};
-use holdfast_wal::mutants;
+use holdfast_simulation::campaign::Campaign;
+use holdfast_simulation::generator::{Bias, generate};
+use holdfast_simulation::runner::{self, Runner};
+use holdfast_simulation::{Plan, Trace, measure_topology, plan, shrink};
 
+/// Not the server's allocator, whose count of all nodes' memory would make runs differ.
 #[global_allocator]
-static ALLOCATOR: Counting = Counting;
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
-/// Runs simulated clusters.
+/// Whether all went as it should, or why the command could not be carried out.
+type Outcome = Result<bool, Box<dyn Error + Send + Sync>>;
+
+/// Runs simulated deployments; see docs/internals/simulation.md. Exits with 1 after a violation, and with 2 after
+/// bad input.
 #[derive(Debug, Parser)]
-struct Arguments {
-    /// How many seeds.
-    #[arg(long, default_value_t = 100)]
-    seeds: u64,
-    /// The first of them. From 10000000000 on, the nodes use read leases.
-    #[arg(long, default_value_t = 1)]
-    from: u64,
-    /// How many Raft groups a run has. Several become shards, whose slots move all the time.
-    #[arg(long, default_value_t = 1)]
-    shards: usize,
-    /// Prints the traffic between idle shards, for these numbers of shards, and runs no seeds.
-    #[arg(long, value_delimiter = ',')]
-    topology: Vec<usize>,
-    /// What the nodes do wrongly: a name of `wal/src/mutants.rs`.
-    #[arg(long)]
-    mutant: Option<String>,
-    /// A fixed bug to bring back: a name of the same file.
-    #[arg(long)]
-    regression: Option<String>,
-    /// The only kind of fault, in its worst form.
-    #[arg(long)]
-    only: Option<String>,
-    /// Faults in a fixed order instead of chance: a name of `world/staged.rs` or `world/moves.rs`. The seeds are the moments, in milliseconds.
-    #[arg(long)]
-    staged: Option<String>,
-    /// How many run at a time.
-    #[arg(long, default_value_t = 2)]
-    threads: u64,
-    /// Prints the whole trace.
-    #[arg(long)]
-    loud: bool,
-    /// Prints what the nodes log, too: lines of this level and above, such as `info` or `debug`.
-    #[arg(long)]
-    logs: Option<tracing::Level>,
-    /// Ends with the first seed that shows a fault.
-    #[arg(long)]
-    first: bool,
-}
-
-/// The limit for listing fault pairs that never overlapped. More only means too few seeds.
-const PAIRS_TOLD_MAX: usize = 20;
-
-#[derive(Debug, Default)]
-struct Total {
-    counts: Counts,
-    moves: MoveCounts,
-    runs_count: u64,
-    bad: Vec<u64>,
-    operations_count: usize,
-    answered_count: usize,
-    unknown_count: usize,
-    compared_count: u64,
-    void_count: u64,
-    end_marks_count: u64,
-    jobs_count: usize,
-    leaders_count: usize,
-    installs_count: u64,
-    followers_reads_count: u64,
-    leased_reads_count: u64,
-    simulated_ms: u64,
-    operations_least: Option<usize>,
-}
-
-impl Total {
-    fn add(&mut self, report: &Report, moves: MoveCounts) {
-        self.moves.taken_count += moves.taken_count;
-        self.moves.dropped_count += moves.dropped_count;
-        self.moves.keys_count += moves.keys_count;
-        self.counts.add(&report.counts);
-        self.runs_count += 1;
-        self.operations_count += report.operations_count;
-        self.answered_count += report.answered_count;
-        self.unknown_count += report.unknown_count;
-        self.compared_count += report.compared_count;
-        self.void_count += report.void_count;
-        self.end_marks_count += report.end_marks_count;
-        self.jobs_count += report.jobs_count;
-        self.leaders_count += report.leaders_count;
-        self.installs_count += report.installs_count;
-        self.followers_reads_count += report.followers_reads_count;
-        self.leased_reads_count += report.leased_reads_count;
-        self.simulated_ms += report.simulated_ms;
-        let least = self.operations_least.get_or_insert(usize::MAX);
-        *least = report.operations_count.min(*least);
-        if !report.violations.is_empty() {
-            self.bad.push(report.seed);
-        }
-    }
-
-    fn print(&self) {
-        println!(
-            "{} runs, {} s simulated, {} operations (at least {} a run), {} answered, {} unknown",
-            self.runs_count,
-            self.simulated_ms / 1000,
-            self.operations_count,
-            self.operations_least.unwrap_or(0),
-            self.answered_count,
-            self.unknown_count,
-        );
-        println!(
-            "{} leaderships, {} snapshots installed, {} void batches, {} digests compared, {} reads by nodes that followed",
-            self.leaders_count,
-            self.installs_count,
-            self.void_count,
-            self.compared_count,
-            self.followers_reads_count
-        );
-        println!(
-            "{} trunks resolved from the log, {} jobs taken, {} reads under a lease",
-            self.end_marks_count, self.jobs_count, self.leased_reads_count
-        );
-        if self.moves != MoveCounts::default() {
-            println!(
-                "{} slot moves with {} keys, {} aborted",
-                self.moves.taken_count, self.moves.keys_count, self.moves.dropped_count
-            );
-        }
-        for kind in faults::ALL {
-            let count = self.counts.kinds.get(kind).copied().unwrap_or(0);
-            println!("{:12} {count}", format!("{kind:?}"));
-        }
-        let pairs_count = faults::ALL.len() * (faults::ALL.len() - 1) / 2;
-        let different = self.counts.pairs.keys().filter(|(one, other)| one != other);
-        println!(
-            "{} of {pairs_count} pairs of kinds came together",
-            different.count()
-        );
-        let missing = faults::ALL.iter().enumerate().flat_map(|(number, one)| {
-            let others = faults::ALL.iter().skip(number + 1);
-            others.map(move |other| (*one.min(other), *one.max(other)))
-        });
-        let missing: Vec<_> = missing
-            .filter(|pair| !self.counts.pairs.contains_key(pair))
-            .collect();
-        if missing.len() < PAIRS_TOLD_MAX {
-            println!("never together: {missing:?}");
-        }
-    }
+enum Command {
+    /// Runs random plans, and shrinks and saves those that fail.
+    Campaign(Campaign),
+    /// Prints the plan of a seed.
+    Plan {
+        seed: u64,
+        #[command(flatten)]
+        bias: Bias,
+    },
+    /// Runs one plan.
+    Run {
+        file: PathBuf,
+        /// Gives the nodes a mutant or regression of wal/src/mutants.rs.
+        #[arg(long)]
+        bug: Option<String>,
+        /// Runs the same steps with another seed.
+        #[arg(long)]
+        seed: Option<u64>,
+        /// Prints the steps, commits and replies to the standard error.
+        #[arg(long)]
+        trace: bool,
+        /// Prints the nodes' server logs there, from this level on: warn, info or debug.
+        #[arg(long)]
+        logs: Option<tracing::Level>,
+    },
+    /// Prints a smaller plan with the same violation.
+    Shrink {
+        file: PathBuf,
+        /// How many runs it may take.
+        #[arg(long, default_value_t = shrink::RUNS_COUNT)]
+        runs: usize,
+    },
+    /// Checks that plans pass, or fail as their `fails` and `catches` lines say.
+    Check {
+        /// Files or folders. By default, the project's plans.
+        paths: Vec<PathBuf>,
+        /// Leaves out the plans that are marked `long`.
+        #[arg(long)]
+        short: bool,
+        /// How many plans run at a time. By default, one for each core.
+        #[arg(long)]
+        jobs: Option<NonZero<usize>>,
+    },
+    /// Prints the traffic between idle shards, for these numbers of shards.
+    Topology {
+        #[arg(required = true)]
+        sizes: Vec<u64>,
+    },
+    #[command(name = runner::WORKER, hide = true)]
+    Worker,
 }
 
 fn main() -> ExitCode {
-    let arguments = Arguments::parse();
-    if !arguments.loud {
-        // Panic messages are reported as violations.
-        std::panic::set_hook(Box::new(|_| {}));
-    }
-    if let Some(level) = arguments.logs {
-        tracing_subscriber::fmt()
-            .with_max_level(level)
-            .with_writer(std::io::stderr)
-            .without_time()
-            .init();
-    }
-    if arguments.topology.is_empty() {
-        run_seeds(&arguments)
-    } else {
-        print_topology(&arguments.topology)
+    let command = Command::parse();
+    let thread = runner::spawn(|| command.run()).expect("the machine has room for a thread");
+    match thread.join().expect("a run catches its panics") {
+        Ok(true) => ExitCode::SUCCESS,
+        Ok(false) => ExitCode::FAILURE,
+        Err(error) => {
+            eprintln!("{error}");
+            ExitCode::from(2)
+        }
     }
 }
 
-fn print_topology(sizes: &[usize]) -> ExitCode {
+impl Command {
+    fn run(self) -> Outcome {
+        // Unlike the program's path, this one outlasts a new build.
+        let runner = Runner("/proc/self/exe".into());
+        match self {
+            Self::Campaign(campaign) => return Ok(campaign.run(&runner)?),
+            Self::Plan { seed, bias } => print!("{}", generate(seed, &bias)),
+            Self::Run {
+                file,
+                bug,
+                seed,
+                trace,
+                logs,
+            } => {
+                if let Some(level) = logs {
+                    tracing_subscriber::fmt()
+                        .with_max_level(level)
+                        .with_writer(std::io::stderr)
+                        .without_time()
+                        .init();
+                }
+                let plan = seed
+                    .into_iter()
+                    .fold(Plan::read(&file)?, |plan, seed| plan.with_seed(seed));
+                let plan = bug
+                    .into_iter()
+                    .try_fold(plan, |plan, bug| plan.with_bug(&bug))?;
+                return Ok(run_one(
+                    &plan,
+                    if trace {
+                        Trace::printed()
+                    } else {
+                        Trace::default()
+                    },
+                ));
+            }
+            Self::Shrink { file, runs } => return print_shrunk(&runner, &file, runs),
+            Self::Check {
+                mut paths,
+                short,
+                jobs,
+            } => {
+                paths.extend(paths.is_empty().then(plan::folder));
+                let mut plans = paths
+                    .iter()
+                    .map(|it| plan::read_all(it))
+                    .collect::<Result<Vec<_>, _>>()?
+                    .concat();
+                plans.retain(|it| !(short && it.1.is_long));
+                return check(&runner, &plans, jobs);
+            }
+            Self::Topology { sizes } => print_topology(&sizes)?,
+            Self::Worker => runner::work()?,
+        }
+        Ok(true)
+    }
+}
+
+fn run_one(plan: &Plan, trace: Trace) -> bool {
+    let report = holdfast_simulation::run(plan, trace);
+    let reached = report
+        .counts
+        .iter()
+        .filter(|it| *it.1 > 0)
+        .map(|it| format!("{} {}", it.0, it.1));
+    println!(
+        "{} ms simulated, trace {:08x}",
+        report.simulated_ms, report.trace
+    );
+    println!("reached: {}", Vec::from_iter(reached).join(", "));
+    if !report.waived.is_empty() {
+        println!(
+            "waived: {}",
+            Vec::from_iter(report.waived.iter().map(ToString::to_string)).join(", ")
+        );
+    }
+    match &report.violation {
+        Some(violation) => println!("it violates {violation}"),
+        None => println!("it passes"),
+    }
+    report.violation.is_none()
+}
+
+fn print_shrunk(runner: &Runner, file: &Path, runs_count: usize) -> Outcome {
+    let plan = Plan::read(file)?;
+    let report = runner.run(&plan)?;
+    if report.violation.is_none() {
+        return Err(format!("{} passes, so there is nothing to shrink", file.display()).into());
+    }
+    print!(
+        "{}",
+        shrink::shrink(&plan, &report, runs_count, |it| runner.run(it))?.0
+    );
+    Ok(true)
+}
+
+fn check(runner: &Runner, plans: &[(PathBuf, Plan)], jobs: Option<NonZero<usize>>) -> Outcome {
+    let (next, right_count) = (AtomicUsize::new(0), AtomicUsize::new(0));
+    runner::in_parallel(jobs, || {
+        while let Some((path, plan)) = plans.get(next.fetch_add(1, Ordering::Relaxed)) {
+            let wrong = runner.check(plan)?;
+            wrong
+                .iter()
+                .for_each(|it| println!("{}: {it}", path.display()));
+            right_count.fetch_add(usize::from(wrong.is_empty()), Ordering::Relaxed);
+        }
+        Ok(())
+    })?;
+    let right_count = right_count.into_inner();
+    println!("{right_count} of {} plans end as they say", plans.len());
+    Ok(right_count == plans.len() && right_count > 0)
+}
+
+fn print_topology(sizes: &[u64]) -> Result<(), String> {
     println!("sent to other shards per second, by the mean node and by the busiest one");
     println!("shards    bytes messages    bytes messages");
     for size in sizes {
-        match measure_topology(*size) {
-            Ok(traffic) => {
-                let (mean, busiest) = (traffic.mean, traffic.busiest);
-                println!(
-                    "{size:6} {:8} {:8} {:8} {:8}",
-                    mean.bytes, mean.messages_count, busiest.bytes, busiest.messages_count
-                );
-            }
-            Err(violations) => {
-                println!("{size} shards: {}", violations.join("\n"));
-                return ExitCode::FAILURE;
-            }
-        }
+        let traffic = measure_topology(*size)?;
+        let (mean, busiest) = (traffic.mean, traffic.busiest);
+        println!(
+            "{size:6} {:8} {:8} {:8} {:8}",
+            mean.bytes, mean.messages_count, busiest.bytes, busiest.messages_count
+        );
     }
-    ExitCode::SUCCESS
-}
-
-fn run_seeds(arguments: &Arguments) -> ExitCode {
-    let (wanted, scenario) = arguments.wanted();
-    let next = AtomicU64::new(arguments.from);
-    let end = arguments.from.saturating_add(arguments.seeds);
-    let total = Mutex::new(Total::default());
-    let began = Instant::now();
-    let work = || {
-        loop {
-            let seed = next.fetch_add(1, Ordering::SeqCst);
-            if seed >= end {
-                return;
-            }
-            let run = Run {
-                seed,
-                staged: scenario.map(|scenario| (scenario, seed % LEASE_SEEDS_FROM)),
-                ..wanted
-            };
-            let (report, moves) = run_sharded(run, arguments.shards);
-            let mut total = total.lock().unwrap_or_else(PoisonError::into_inner);
-            total.add(&report, moves);
-            if !report.violations.is_empty() {
-                tell(&report);
-                if arguments.first {
-                    next.store(end, Ordering::SeqCst);
-                }
-            }
-            if total.runs_count.is_multiple_of(100) {
-                eprintln!(
-                    "{} runs in {:?}, {} bad",
-                    total.runs_count,
-                    began.elapsed(),
-                    total.bad.len()
-                );
-            }
-        }
-    };
-    std::thread::scope(|scope| {
-        for _ in 0..arguments.threads.max(1) {
-            // Runs need a large stack, because openraft's futures are large without optimisation.
-            let started = std::thread::Builder::new()
-                .stack_size(16 << 20)
-                .spawn_scoped(scope, work);
-            started.expect("the real machine has room for a thread");
-        }
-    });
-    let total = total.into_inner().unwrap_or_else(PoisonError::into_inner);
-    total.print();
-    println!(
-        "{:?}; {} bad seeds: {:?}",
-        began.elapsed(),
-        total.bad.len(),
-        total.bad
-    );
-    if total.bad.is_empty() {
-        ExitCode::SUCCESS
-    } else {
-        ExitCode::FAILURE
-    }
-}
-
-impl Arguments {
-    /// What every seed has in common, and the scenario.
-    fn wanted(&self) -> (Run, Option<Scenario>) {
-        let scenario = named(self.staged.as_deref(), |name| {
-            let leases = LeaseCase::ALL.map(Scenario::Leases);
-            let mut all = Scenario::ALL.iter().copied().chain(leases);
-            all.find(|one| one.name() == name)
-        });
-        let wanted = Run {
-            seed: self.from,
-            mutant: named(self.mutant.as_deref(), mutants::named),
-            regression: named(self.regression.as_deref(), mutants::Regression::named),
-            only: named(self.only.as_deref(), |name| {
-                let mut kinds = faults::ALL.iter().copied();
-                kinds.find(|kind| format!("{kind:?}") == name)
-            }),
-            staged: None,
-            is_loud: self.loud,
-        };
-        (wanted, scenario)
-    }
-}
-
-/// Resolves a name from the command line. Exits if it is unknown.
-fn named<T>(name: Option<&str>, find: impl Fn(&str) -> Option<T>) -> Option<T> {
-    let name = name?;
-    let found = find(name);
-    if found.is_none() {
-        eprintln!("{name} is not known");
-        std::process::exit(2);
-    }
-    found
-}
-
-fn tell(report: &Report) {
-    println!(
-        "seed {}, trace {:08x} of {} lines:",
-        report.seed, report.trace.0, report.trace.1
-    );
-    for violation in report.violations.iter().take(5) {
-        println!("  {violation}");
-    }
+    Ok(())
 }

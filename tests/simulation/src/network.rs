@@ -7,16 +7,16 @@
 
 mod stream;
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::Waker;
 
 use crate::chance::Chance;
 use crate::hosts::group_of;
-pub use stream::{SimulatedAccept, SimulatedDial, Stream};
+pub(crate) use stream::{SimulatedAccept, SimulatedDial, Stream};
 
 /// The host of all clients. Its links have no delay and are never cut.
-pub const CLIENTS: u64 = 0;
+pub(crate) const CLIENTS: u64 = 0;
 /// The limit on bytes in flight in one direction of a connection.
 const WINDOW_BYTES: usize = 256 << 10;
 /// The initial retransmission timeout.
@@ -26,19 +26,36 @@ const HELD_BACK: u64 = u64::MAX;
 
 /// The state of a one-way link between two nodes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Link {
+pub(crate) struct Link {
     /// The minimum and maximum latency.
-    pub delay_ms: (u64, u64),
+    pub(crate) delay_ms: (u64, u64),
     /// The packet loss rate.
-    pub loss_percent: u64,
+    pub(crate) loss_percent: u64,
     /// Nothing gets through.
-    pub is_cut: bool,
+    pub(crate) is_cut: bool,
+}
+
+impl Link {
+    pub(crate) const CUT: Self = Self {
+        delay_ms: (1, 3),
+        loss_percent: 0,
+        is_cut: true,
+    };
+
+    /// The link under two faults at once.
+    pub(crate) fn and(self, other: Self) -> Self {
+        Self {
+            delay_ms: self.delay_ms.max(other.delay_ms),
+            loss_percent: self.loss_percent.max(other.loss_percent),
+            is_cut: self.is_cut || other.is_cut,
+        }
+    }
 }
 
 impl Default for Link {
     fn default() -> Self {
         Self {
-            delay_ms: (1, 3),
+            delay_ms: Self::CUT.delay_ms,
             loss_percent: 0,
             is_cut: false,
         }
@@ -117,8 +134,12 @@ struct State {
     sent: BTreeMap<u64, Sent>,
     /// The writes to other groups, while they are recorded.
     recorded: Option<Vec<Vec<u8>>>,
-    /// The node whose name look-ups fail.
-    unresolvable: Option<u64>,
+    /// The nodes whose name look-ups fail.
+    unresolvable: BTreeSet<u64>,
+    /// How often each node has changed its address.
+    moves_counts: BTreeMap<u64, u64>,
+    /// A node of the deployment that has called a copy, and that copy.
+    called_copy: Option<(u64, u64)>,
 }
 
 /// An amount of traffic.
@@ -132,11 +153,11 @@ pub struct Sent {
 
 /// A shared handle to the network.
 #[derive(Clone, Debug)]
-pub struct Network(Arc<Mutex<State>>);
+pub(crate) struct Network(Arc<Mutex<State>>);
 
 /// How a node ends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Parting {
+pub(crate) enum Parting {
     /// The process exits, and its peers read its last bytes and then the end of the stream.
     Exit,
     /// The process is killed, and its peers get a connection reset.
@@ -145,36 +166,27 @@ pub enum Parting {
     Machine,
 }
 
-/// The directions in which a connection carries nothing, as its caller sees them.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Muted {
+/// The directions of a connection, as its caller sees them.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
+pub(crate) enum Direction {
     Requests,
     Replies,
     Both,
 }
 
-/// One direction of a connection, as its caller sees it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Direction {
-    Requests,
-    Replies,
-}
-
-/// The address of a node.
-#[must_use]
-pub fn address_of(node: u64) -> String {
-    format!("node-{node}:1")
-}
-
+/// The node that has or had an address.
 pub(crate) fn node_of(address: &str) -> Option<u64> {
-    let name = address.strip_prefix("node-")?;
-    name.strip_suffix(":1")?.parse().ok()
+    address
+        .strip_prefix("node-")?
+        .split(['.', ':'])
+        .next()?
+        .parse()
+        .ok()
 }
 
 impl Network {
     /// Creates a network without faults.
-    #[must_use]
-    pub fn new(chance: Chance) -> Self {
+    pub(crate) fn new(chance: Chance) -> Self {
         Self(Arc::new(Mutex::new(State {
             now_ms: 0,
             chance,
@@ -184,7 +196,9 @@ impl Network {
             listeners: BTreeMap::new(),
             sent: BTreeMap::new(),
             recorded: None,
-            unresolvable: None,
+            unresolvable: BTreeSet::new(),
+            moves_counts: BTreeMap::new(),
+            called_copy: None,
         })))
     }
 
@@ -192,20 +206,36 @@ impl Network {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Changes one direction between two nodes.
-    pub fn change(&self, from: u64, to: u64, change: impl FnOnce(&mut Link)) {
+    /// The address of a node, for clients and for peers.
+    pub(crate) fn address_of(&self, node: u64) -> String {
+        match self.lock().moves_counts.get(&node) {
+            Some(count) => format!("node-{node}.moved-{count}:1"),
+            None => format!("node-{node}:1"),
+        }
+    }
+
+    /// Gives a node a new address. The old one no longer resolves.
+    pub(crate) fn change_address(&self, node: u64) {
+        *self.lock().moves_counts.entry(node).or_default() += 1;
+    }
+
+    /// A node of the deployment that has called a copy, and that copy.
+    pub(crate) fn called_copy(&self) -> Option<(u64, u64)> {
+        self.lock().called_copy
+    }
+
+    /// Sets the links that have faults, and heals all others.
+    pub(crate) fn set_links(&self, links: BTreeMap<(u64, u64), Link>) {
         let mut state = self.lock();
-        let link = state.links.entry((from, to)).or_default();
-        let was_cut = link.is_cut;
-        change(link);
-        if was_cut && !link.is_cut {
-            state.let_through(from, to);
+        for (pair, before) in std::mem::replace(&mut state.links, links) {
+            if before.is_cut && !state.links.get(&pair).is_some_and(|it| it.is_cut) {
+                state.let_through(pair.0, pair.1);
+            }
         }
     }
 
     /// Connects a client to a node at once. Returns the client's end and the node's.
-    #[must_use]
-    pub fn connect_client(&self, node: u64) -> (Stream, Stream) {
+    pub(crate) fn connect_client(&self, node: u64) -> (Stream, Stream) {
         let id = self.lock().add([CLIENTS, node], [End::Open; 2]);
         (self.stream(id, 0), self.stream(id, 1))
     }
@@ -230,16 +260,8 @@ impl Network {
         self.lock().recorded.take().unwrap_or_default()
     }
 
-    /// Clears the faults of all links.
-    pub fn heal(&self) {
-        let pairs: Vec<_> = self.lock().links.keys().copied().collect();
-        for (from, to) in pairs {
-            self.change(from, to, |link| *link = Link::default());
-        }
-    }
-
     /// Resets the connections between two nodes, and drops the data in flight.
-    pub fn reset(&self, one: u64, other: u64) {
+    pub(crate) fn reset(&self, one: u64, other: u64) {
         let mut state = self.lock();
         for connection in state.connections.values_mut() {
             if connection.nodes == [one, other] || connection.nodes == [other, one] {
@@ -248,17 +270,26 @@ impl Network {
         }
     }
 
-    /// Delays what `caller` sends from now on over the connections that it has opened to `callee`.
-    pub fn slow_down(&self, caller: u64, callee: u64, extra_ms: u64) {
-        self.delay(caller, callee, Direction::Requests, extra_ms);
+    /// Delays what is sent from now on over the connections that `caller` has opened to `callee`.
+    pub(crate) fn delay(&self, caller: u64, callee: u64, direction: Direction, extra_ms: u64) {
+        self.change_pipes([caller, callee], direction, |pipe| pipe.extra_ms = extra_ms);
     }
 
-    /// Like [`Self::slow_down`], in either direction.
-    pub(crate) fn delay(&self, caller: u64, callee: u64, direction: Direction, extra_ms: u64) {
-        let mut state = self.lock();
-        let connections = state.connections.values_mut();
-        for connection in connections.filter(|it| it.nodes == [caller, callee]) {
-            connection.pipes[usize::from(direction == Direction::Replies)].extra_ms = extra_ms;
+    fn change_pipes(&self, nodes: [u64; 2], direction: Direction, change: impl Fn(&mut Pipe)) {
+        let senders = match direction {
+            Direction::Requests => 0..1,
+            Direction::Replies => 1..2,
+            Direction::Both => 0..2,
+        };
+        for connection in self
+            .lock()
+            .connections
+            .values_mut()
+            .filter(|it| it.nodes == nodes)
+        {
+            connection.pipes[senders.clone()]
+                .iter_mut()
+                .for_each(&change);
         }
     }
 
@@ -273,26 +304,21 @@ impl Network {
             state.send(id, 0, Piece::Reset);
         }
         drop(state);
-        self.mute(caller, callee, Muted::Both);
+        self.mute(caller, callee, Direction::Both);
     }
 
     /// Makes the connections that `caller` has opened to `callee` swallow their data. New ones work.
-    pub(crate) fn mute(&self, caller: u64, callee: u64, muted: Muted) {
-        let mut state = self.lock();
-        let connections = state.connections.values_mut();
-        for connection in connections.filter(|it| it.nodes == [caller, callee]) {
-            connection.pipes[0].is_muted |= muted != Muted::Replies;
-            connection.pipes[1].is_muted |= muted != Muted::Requests;
-        }
+    pub(crate) fn mute(&self, caller: u64, callee: u64, direction: Direction) {
+        self.change_pipes([caller, callee], direction, |pipe| pipe.is_muted = true);
     }
 
-    /// Keeps one node from opening connections. It still accepts them.
-    pub(crate) fn set_unresolvable(&self, node: Option<u64>) {
-        self.lock().unresolvable = node;
+    /// Keeps these nodes from opening connections. They still accept them.
+    pub(crate) fn set_unresolvable(&self, nodes: BTreeSet<u64>) {
+        self.lock().unresolvable = nodes;
     }
 
     /// Disconnects a crashed node. Call this before dropping its tasks.
-    pub fn part(&self, node: u64, parting: Parting) {
+    pub(crate) fn part(&self, node: u64, parting: Parting) {
         let mut state = self.lock();
         let listener = state.listeners.entry(node).or_default();
         listener.is_up = false;
@@ -326,13 +352,22 @@ impl Network {
         drop(waiting);
     }
 
+    /// Whether no packet is on its way.
+    pub(crate) fn is_idle(&self) -> bool {
+        !self
+            .lock()
+            .connections
+            .values()
+            .any(Connection::carries_any)
+    }
+
     /// Lets a node accept connections.
-    pub fn listen(&self, node: u64) {
+    pub(crate) fn listen(&self, node: u64) {
         self.lock().listeners.entry(node).or_default().is_up = true;
     }
 
     /// Delivers all packets that are due by `now_ms`.
-    pub fn advance(&self, now_ms: u64) {
+    pub(crate) fn advance(&self, now_ms: u64) {
         let mut state = self.lock();
         state.now_ms = now_ms;
         let busy = state
@@ -399,8 +434,7 @@ impl Network {
     }
 
     /// The dialer of node `from`.
-    #[must_use]
-    pub fn dial_of(&self, from: u64) -> SimulatedDial {
+    pub(crate) fn dial_of(&self, from: u64) -> SimulatedDial {
         SimulatedDial {
             network: self.clone(),
             from,

@@ -1,56 +1,38 @@
-//! The event trace of a run: a checksum of all lines, and the text of the last ones.
+//! The event trace of a run, and its checksum.
 //!
-//! Two runs of one seed must have the same checksum, so lines must not contain times, addresses or
-//! other values from the real machine.
+//! Two runs of one plan must have the same checksum, so lines must not contain times, paths or other
+//! values from the real machine.
 
-use std::collections::VecDeque;
-use std::fmt;
+use std::fmt::{self, Write as _};
 
-/// Lines that are kept for a report.
-const LINES_KEPT: usize = 400;
-
-/// The event trace of a run.
+/// The event trace of a run. By default it is not printed.
 #[derive(Debug, Default)]
 pub struct Trace {
     checksum: crc32fast::Hasher,
-    lines: VecDeque<String>,
-    count: u64,
-    is_loud: bool,
+    line: String,
+    is_printed: bool,
 }
 
 impl Trace {
-    /// Creates an empty trace. With `is_loud`, each line is also printed.
+    /// A trace that prints each line to the standard error.
     #[must_use]
-    pub fn new(is_loud: bool) -> Self {
+    pub fn printed() -> Self {
         Self {
-            is_loud,
+            is_printed: true,
             ..Self::default()
         }
     }
 
-    /// Adds a line.
-    pub fn add(&mut self, now_ms: u64, what: fmt::Arguments<'_>) {
-        let line = format!("{now_ms:>6} {what}");
-        self.checksum.update(line.as_bytes());
-        self.count += 1;
-        if self.is_loud {
-            eprintln!("{line}");
+    pub(crate) fn add(&mut self, now_ms: u64, what: fmt::Arguments<'_>) {
+        self.line.clear();
+        write!(self.line, "{now_ms:>6} {what}").expect("a string takes any text");
+        self.checksum.update(self.line.as_bytes());
+        if self.is_printed {
+            eprintln!("{}", self.line);
         }
-        if self.lines.len() == LINES_KEPT {
-            self.lines.pop_front();
-        }
-        self.lines.push_back(line);
     }
 
-    /// The checksum of all lines, and how many there were.
-    #[must_use]
-    pub fn sum(&self) -> (u32, u64) {
-        (self.checksum.clone().finalize(), self.count)
-    }
-
-    /// The last lines.
-    #[must_use]
-    pub fn end(&self) -> Vec<String> {
-        self.lines.iter().cloned().collect()
+    pub(crate) fn checksum(&self) -> u32 {
+        self.checksum.clone().finalize()
     }
 }

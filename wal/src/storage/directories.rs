@@ -41,7 +41,7 @@ fn sync_parent(directory: &Path) -> io::Result<()> {
         return Ok(());
     };
     match File::open(parent) {
-        Ok(parent) => parent.sync_all(),
+        Ok(parent) => crate::durable::sync(&parent),
         // A parent that is writable but not readable cannot be opened. Sync its whole file system instead.
         Err(error) if error.kind() == ErrorKind::PermissionDenied => {
             rustix::fs::access(parent, rustix::fs::Access::WRITE_OK)?;

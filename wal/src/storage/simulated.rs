@@ -308,8 +308,10 @@ impl Content {
     }
 
     fn sync(&mut self) {
-        self.unsynced.clear();
-        self.synced = Arc::clone(&self.now);
+        // Sharing the bytes of `now` would make each next write copy the whole file.
+        for (offset, bytes) in self.unsynced.drain(..) {
+            put(Arc::make_mut(&mut self.synced), offset, &bytes);
+        }
     }
 }
 

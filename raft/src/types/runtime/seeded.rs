@@ -1,13 +1,29 @@
 //! The per-thread simulation switch and its seeded random number generator.
 
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
 use std::convert::Infallible;
 
+use holdfast_wal::{Seal, Stepper};
 use rand::TryRng;
 
 thread_local! {
     /// The state of the generator, while a simulation runs on this thread.
     static STATE: Cell<Option<u64>> = const { Cell::new(None) };
+    /// The highest format level at which a cluster is bootstrapped.
+    pub(crate) static FOUNDING_LEVEL: Cell<u32> = const { Cell::new(u32::MAX) };
+    /// The log of the node that is starting.
+    pub(crate) static STARTING_LOG: RefCell<Option<Stepper>> = const { RefCell::new(None) };
+}
+
+/// Does the work of the log's threads, for a start that is about to block on them.
+pub(crate) fn sync_starting_log() {
+    STARTING_LOG.with_borrow_mut(|log| {
+        while let Some(log) = log.as_mut().filter(|it| it.has_work(Seal::NotYet)) {
+            log.keep();
+            log.write();
+            log.sync();
+        }
+    });
 }
 
 /// Starts a simulation on this thread with the given seed. `None` ends it.

@@ -1,4 +1,4 @@
-//! A connection for one command of an operator, one transaction of the bank or one use of a session.
+//! A connection that sends commands as lines of text.
 
 use bytes::BytesMut;
 use holdfast_net::VirtualStream as _;
@@ -17,6 +17,11 @@ pub(crate) struct Console {
 }
 
 impl Console {
+    /// Opens a connection that waits for its replies as long as it takes.
+    pub(crate) fn open(machine: &mut Machine) -> Self {
+        Self::send_all(machine, &[""; 0], u64::MAX)
+    }
+
     /// Sends a command, whose words are separated by spaces.
     pub(crate) fn send(machine: &mut Machine, command: &str, gives_up_ms: u64) -> Self {
         Self::send_all(machine, &[command], gives_up_ms)

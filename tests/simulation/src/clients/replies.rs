@@ -10,7 +10,17 @@ use crate::history::{Act, Answer};
 use crate::network::node_of;
 
 /// The error codes which promise that a command was not executed.
-const DEFINITE_ERRORS: &[&str] = &["CLUSTERDOWN", "LOADING", "UNBLOCKED", "EXECABORT", "MOVED"];
+const DEFINITE_ERRORS: &[&str] = &[
+    "CLUSTERDOWN",
+    "LOADING",
+    "UNBLOCKED",
+    "EXECABORT",
+    "MOVED",
+    "MISCONF",
+    "OOM",
+];
+/// So does this error, under an eviction policy.
+const ONCE_REFUSED: &str = "ERR ONCE is not allowed while its records can be evicted";
 /// Stands for the reply on a connection that has ended or timed out.
 const LOST: &str = "UNKNOWN no reply";
 /// The deepest nesting of a reply.
@@ -85,14 +95,23 @@ impl Reply {
         })
     }
 
+    /// The first word of an error. It is empty for any other reply.
+    pub(crate) fn code(&self) -> &str {
+        match self {
+            Self::Error(text) => text.split(' ').next().unwrap_or_default(),
+            _ => "",
+        }
+    }
+
     /// The answer, if this is an error that faults may cause.
     pub(crate) fn failure(&self) -> Option<Answer> {
-        let Self::Error(text) = self else {
-            return None;
-        };
-        match text.split(' ').next()? {
+        match self.code() {
             "UNKNOWN" => Some(Answer::Unknown),
-            code if DEFINITE_ERRORS.contains(&code) => Some(Answer::Refused(text.clone())),
+            code if DEFINITE_ERRORS.contains(&code)
+                || matches!(self, Self::Error(text) if text.starts_with(ONCE_REFUSED)) =>
+            {
+                Some(Answer::Refused(self.to_string()))
+            }
             _ => None,
         }
     }

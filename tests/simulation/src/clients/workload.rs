@@ -9,24 +9,6 @@ use super::Habit;
 use crate::chance::Chance;
 use crate::history::Act;
 
-/// A key of each slot that clients use.
-pub const KEYS: &[&[u8]] = &[
-    b"register0",
-    b"register1",
-    b"register2",
-    b"register3",
-    b"list0",
-    b"list1",
-    b"pair0",
-    b"pair1",
-    b"count0",
-    b"count1",
-    b"count2",
-    b"jobs",
-    b"{once}",
-    b"last",
-];
-
 /// The hash tags of a run with shards. Each has its own copy of all keys.
 pub(crate) const TAGS: &[&[u8]] = &[b"{a}", b"{b}", b"{c}", b"{d}"];
 
@@ -39,7 +21,7 @@ pub(crate) const RECORD_TTL_MS: &str = "600000";
 
 /// A command or transaction with a single outcome.
 #[derive(Clone, Debug)]
-pub enum Request {
+pub(crate) enum Request {
     /// One command.
     Plain(Act),
     /// Commands between MULTI and EXEC.

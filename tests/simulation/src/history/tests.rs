@@ -1,13 +1,18 @@
 //! Tests that the checker accepts valid histories and rejects invalid ones.
 
 use bytes::{BufMut as _, Bytes, BytesMut};
-use holdfast_raft::{Entry, EntryKind, Event};
+use holdfast_engine::Keyspace;
+use holdfast_engine::replay::replay;
+use holdfast_raft::{Entry, EntryKind};
 
 use super::*;
+use crate::machine::Seen;
+use crate::rules::Rule;
 
 /// The log of one leader: each batch with its effects.
 fn oracle(batches: &[&[&[&str]]]) -> Oracle {
     let mut oracle = Oracle::default();
+    let database = oracle.add_database(0);
     for (number, effects) in (0_u64..).zip(batches) {
         let mut payload = BytesMut::new();
         payload.put_slice(&[1, 0, 0, 0]);
@@ -30,9 +35,9 @@ fn oracle(batches: &[&[&[&str]]]) -> Oracle {
             index: number,
             kind: EntryKind::Normal(Bytes::from(payload)),
         };
-        oracle.sees(1, &Event::Committed(entry));
+        oracle.sees(database, (1, 1), &Seen::Committed(entry));
     }
-    assert_eq!(oracle.violations(), &[] as &[String]);
+    assert_eq!(oracle.violation, None);
     oracle
 }
 
@@ -211,11 +216,20 @@ fn diverging_logs_or_digests_and_a_missing_blank_entry_are_detected() {
         index: 1,
         kind: EntryKind::Blank { leader: 2 },
     };
-    log.sees(2, &Event::Committed(other));
-    assert_eq!(log.violations().len(), 1, "{:?}", log.violations());
-    log.digest(1, 1, "x".to_owned());
-    log.digest(2, 1, "y".to_owned());
-    assert_eq!(log.violations().len(), 2);
-    log.sees(3, &Event::LeaderStarted { term: 9 });
-    assert_eq!(log.violations().len(), 3, "no blank entry came before");
+    let broken = |log: &mut Oracle| log.violation.take().map(|it| it.rule);
+    log.sees(0, (2, 2), &Seen::Committed(other));
+    assert_eq!(broken(&mut log), Some(Rule::Log));
+    let mut keyspace = Keyspace::new(1, Default::default(), 1);
+    log.inspect(0, 1, 1, &keyspace);
+    assert_eq!(broken(&mut log), None);
+    let effect = Bytes::from("*2\r\n$4\r\nINCR\r\n$1\r\na\r\n");
+    replay(&mut keyspace, &Default::default(), &effect, 0).unwrap();
+    log.inspect(0, 2, 1, &keyspace);
+    assert_eq!(broken(&mut log), Some(Rule::Digest));
+    log.sees(0, (3, 3), &Seen::Leads { term: 9 });
+    assert_eq!(
+        broken(&mut log),
+        Some(Rule::Log),
+        "no blank entry came before"
+    );
 }

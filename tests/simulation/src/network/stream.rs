@@ -12,10 +12,11 @@ use holdfast_raft::{Accept, Dial, Dialing, Incoming, PeerStream};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 use super::{End, Network, Piece, Pipe, WINDOW_BYTES, node_of};
+use crate::hosts::is_copy;
 
 /// An end of a connection.
 #[derive(Debug)]
-pub struct Stream {
+pub(crate) struct Stream {
     pub(super) network: Network,
     pub(super) id: u64,
     pub(super) end: usize,
@@ -23,8 +24,7 @@ pub struct Stream {
 
 impl Stream {
     /// Converts to a socket for the server to accept.
-    #[must_use]
-    pub fn into_socket(self) -> holdfast_net::Stream {
+    pub(crate) fn into_socket(self) -> holdfast_net::Stream {
         holdfast_net::Stream::Virtual(Arc::new(self))
     }
 
@@ -35,14 +35,13 @@ impl Stream {
     }
 
     /// Whether both ends are open, as far as this one knows.
-    #[must_use]
-    pub fn is_open(&self) -> bool {
+    pub(crate) fn is_open(&self) -> bool {
         let has_ended = self.with_pipe(1 - self.end, |pipe| pipe.has_ended);
         matches!(has_ended, Ok(false))
     }
 
     /// Sends bytes, ignoring the window. A broken connection drops them.
-    pub fn send(&self, bytes: &[u8]) {
+    pub(crate) fn send(&self, bytes: &[u8]) {
         if !self.is_closed() {
             let piece = Piece::Bytes(bytes.to_vec());
             self.network.lock().send(self.id, self.end, piece);
@@ -191,16 +190,16 @@ impl AsyncWrite for Stream {
 
 /// Makes connections from one node.
 #[derive(Clone, Debug)]
-pub struct SimulatedDial {
+pub(crate) struct SimulatedDial {
     pub(super) network: Network,
     pub(super) from: u64,
 }
 
 impl Dial for SimulatedDial {
     fn dial(&self, address: &str) -> Dialing {
-        let resolves = self.network.lock().unresolvable != Some(self.from);
+        let resolves = !self.network.lock().unresolvable.contains(&self.from);
         let stream = node_of(address)
-            .filter(|_| resolves)
+            .filter(|to| resolves && self.network.address_of(*to) == address)
             .map(|to| self.call(to));
         Box::pin(async move {
             let stream = stream.ok_or(io::ErrorKind::AddrNotAvailable)?;
@@ -213,6 +212,9 @@ impl Dial for SimulatedDial {
 impl SimulatedDial {
     fn call(&self, to: u64) -> Stream {
         let mut state = self.network.lock();
+        if is_copy(to) && !is_copy(self.from) {
+            state.called_copy = Some((self.from, to));
+        }
         let id = state.add([self.from, to], [End::Calling, End::Uncalled]);
         state.send(id, 0, Piece::Call);
         self.network.stream(id, 0)
@@ -238,11 +240,11 @@ impl Stream {
 
 /// Accepts connections to one node.
 #[derive(Clone, Debug)]
-pub struct SimulatedAccept {
+pub(crate) struct SimulatedAccept {
     /// The network.
-    pub network: Network,
+    pub(crate) network: Network,
     /// The listening node.
-    pub node: u64,
+    pub(crate) node: u64,
 }
 
 impl Accept for SimulatedAccept {

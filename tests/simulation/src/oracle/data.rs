@@ -7,27 +7,27 @@ use holdfast_formats::rdb::{self, Part, Refused, ValueSink};
 
 /// A value of a key, and the position at which it was written.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Version {
+pub(crate) struct Version {
     /// The effect that made it.
-    pub from: Position,
+    pub(crate) from: Position,
     /// What the key held from then on.
-    pub value: Option<Vec<u8>>,
+    pub(crate) value: Option<Vec<u8>>,
 }
 
 /// The position of an effect: its entry's number among the committed entries of all groups, and its
 /// number within the entry. With one group, the former is the log index. (0, 0) precedes all
 /// effects.
-pub type Position = (u64, u32);
+pub(crate) type Position = (u64, u32);
 
 /// A job that has left its queue.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct TakenJob {
+pub(crate) struct TakenJob {
     /// The job.
-    pub job: Vec<u8>,
+    pub(crate) job: Vec<u8>,
     /// The effect that took it.
-    pub position: Position,
+    pub(crate) position: Position,
     /// When that effect was first seen committed.
-    pub at_ms: u64,
+    pub(crate) at_ms: u64,
 }
 
 /// The keys that exist, each with its string or the jobs of its queue.
@@ -100,8 +100,6 @@ impl Data {
     ) -> Result<(), String> {
         let name = words.first().copied().unwrap_or_default();
         match (name.to_ascii_uppercase().as_slice(), words) {
-            // Sessions have an audit of their own.
-            (_, [_, key, ..]) if key.starts_with(crate::sessions::PREFIX.as_bytes()) => {}
             (b"SET", [_, key, value]) => {
                 self.made.entry(value.to_vec()).or_default().push(at);
                 self.put(at, key, Some(value.to_vec()));

@@ -1,4 +1,4 @@
-//! Checks the Raft log of one group, and extracts the effects of valid batches.
+//! Checks the Raft log of one database, and extracts the effects of valid batches.
 //!
 //! It records each committed entry as the first node to apply it reported it, and computes
 //! independently which batches take effect. It shares only the batch header parser with the server.
@@ -7,16 +7,20 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use holdfast::server::simulation::{Batch, batch_of};
-use holdfast_raft::{EntryKind, Event};
+use holdfast_raft::{Entry, EntryKind, Membership};
 use holdfast_resp::read_command;
 
-use crate::hosts::member_of;
+use crate::hosts::Group;
+use crate::machine::Seen;
+use crate::rules::{Rule, Violation};
 
 /// A committed entry, which must be the same on all nodes.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Debug)]
 struct Known {
     term: u64,
     kind: EntryKind,
+    /// When a node first saw it committed.
+    seen_ms: u64,
 }
 
 /// One effect of a batch.
@@ -26,19 +30,23 @@ pub(super) struct Effect {
     pub(super) words: Vec<Vec<u8>>,
 }
 
-/// The log of one group.
+/// The log of one database.
 #[derive(Debug, Default)]
-pub(super) struct Log {
-    log: Vec<Known>,
+pub(crate) struct Log {
+    pub(crate) group: Group,
+    /// Whether it has taken the place of another. Its beginning may be unknown then, and its batches are not read.
+    pub(crate) is_fork: bool,
+    entries: BTreeMap<u64, Known>,
+    /// The newest committed membership, and its index.
+    pub(crate) members: Membership,
+    pub(crate) members_index: u64,
     last_valid: (u64, u32, u64),
     parts: Option<(Batch, Vec<u8>)>,
     digests: BTreeMap<u64, (String, u64)>,
     /// The leader of each term.
     leaders: BTreeMap<u64, u64>,
-    /// Per node: the next index that it must apply, if known.
-    next: BTreeMap<u64, Option<u64>>,
-    /// Per node: the term of its last applied entry, if that was its own blank entry.
-    own_blank: BTreeMap<u64, u64>,
+    /// Per node: the next index that it must apply.
+    next: BTreeMap<u64, u64>,
     /// The results that the oracle has not collected yet.
     pub(super) news: News,
 }
@@ -46,118 +54,131 @@ pub(super) struct Log {
 /// The results of checking events and digests.
 #[derive(Debug, Default)]
 pub(super) struct News {
+    pub(super) has_entry: bool,
     /// The effects of a newly committed batch.
     pub(super) effects: Vec<Effect>,
-    pub(super) void_count: u64,
-    pub(super) compared_count: u64,
-    pub(super) violations: Vec<String>,
+    pub(super) violations: Vec<Violation>,
 }
 
 impl Log {
-    fn violated(&mut self, what: String) {
-        self.news.violations.push(what);
-    }
-
-    pub(super) const fn entries_count(&self) -> usize {
-        self.log.len()
-    }
-
-    pub(super) fn restarted(&mut self, node: u64) {
-        self.next.insert(node, None);
-        self.own_blank.remove(&node);
-    }
-
-    /// Records and checks a node's Raft event.
-    pub(super) fn sees(&mut self, node: u64, event: &Event) {
-        match event {
-            Event::Committed(entry) => {
-                self.check_order(node, entry.index);
-                let is_own =
-                    matches!(entry.kind, EntryKind::Blank { leader } if leader == member_of(node));
-                if is_own {
-                    self.own_blank.insert(node, entry.term);
-                } else {
-                    self.own_blank.remove(&node);
-                }
-                let known = Known {
-                    term: entry.term,
-                    kind: entry.kind.clone(),
-                };
-                self.learn(node, entry.index, known);
-            }
-            Event::LeaderStarted { term } => self.begins_to_lead(node, *term),
-            Event::Install { position, .. } => {
-                self.next.insert(node, Some(position.index + 1));
-                self.own_blank.remove(&node);
-                let term = self.term_of(position.index);
-                if term.is_some_and(|term| term != position.term) {
-                    let what = format!(
-                        "node {node} is sent a snapshot at {} of term {}, where the log has term {term:?}",
-                        position.index, position.term
-                    );
-                    self.violated(what);
-                }
-            }
-            _ => {}
+    pub(super) fn new(group: Group, earlier: Option<&Self>) -> Self {
+        Self {
+            group,
+            is_fork: earlier.is_some(),
+            ..Self::default()
         }
     }
 
-    fn term_of(&self, index: u64) -> Option<u64> {
-        let index = usize::try_from(index).ok()?;
-        self.log.get(index).map(|known| known.term)
+    pub(crate) fn last_index(&self) -> Option<u64> {
+        self.entries.keys().next_back().copied()
     }
 
-    /// Checks that a node applies every entry once, in order.
-    fn check_order(&mut self, node: u64, index: u64) {
-        let next = self.next.entry(node).or_default();
-        let expected = *next;
-        *next = Some(index + 1);
-        if expected.is_some_and(|expected| expected != index) {
-            self.violated(format!(
-                "node {node} learned entry {index}, where {expected:?} was due"
-            ));
+    /// When an entry was first seen committed.
+    pub(crate) fn seen_ms(&self, index: u64) -> Option<u64> {
+        self.entries.get(&index).map(|it| it.seen_ms)
+    }
+
+    /// The host that has led the latest term.
+    pub(crate) fn leader(&self) -> Option<u64> {
+        self.leaders.values().next_back().copied()
+    }
+
+    pub(super) fn leaders_count(&self) -> usize {
+        self.leaders.len()
+    }
+
+    pub(crate) fn is_voter(&self, id: u64) -> bool {
+        self.members
+            .voters
+            .iter()
+            .any(|voters| voters.contains(&id))
+    }
+
+    fn violated(&mut self, what: String) {
+        self.news.violations.push(Rule::Log.broken(what));
+    }
+
+    pub(super) fn restarted(&mut self, node: u64) {
+        self.next.remove(&node);
+    }
+
+    /// Records and checks what the node with this id, on the host `node`, is told.
+    pub(super) fn sees(&mut self, (node, id): (u64, u64), seen: &Seen, now_ms: u64) {
+        match *seen {
+            Seen::Committed(ref entry) => {
+                let (index, due) = (entry.index, self.next.insert(node, entry.index + 1));
+                if due.is_some_and(|due| due != index) {
+                    self.violated(format!(
+                        "n{node} learned entry {index}, where {due:?} was due"
+                    ));
+                }
+                self.learn(node, entry, now_ms);
+            }
+            Seen::Decided(ref entry) => self.learn(node, entry, now_ms),
+            Seen::Leads { term } => self.begins_to_lead((node, id), term),
+            Seen::Snapshot { term, index } => {
+                self.next.insert(node, index + 1);
+                if self.entries.get(&index).is_some_and(|it| it.term != term) {
+                    self.violated(format!("n{node} is sent a snapshot at {index} of term {term}, which the log contradicts"));
+                }
+            }
+            Seen::KnowsLeader { .. } => {}
         }
     }
 
     /// Checks that a term has at most one leader, which starts only after its own blank entry.
-    fn begins_to_lead(&mut self, node: u64, term: u64) {
+    fn begins_to_lead(&mut self, (node, id): (u64, u64), term: u64) {
         let leader = *self.leaders.entry(term).or_insert(node);
         if leader != node {
-            self.violated(format!("nodes {leader} and {node} both led in term {term}"));
+            self.violated(format!("n{leader} and n{node} both led in term {term}"));
         }
-        if self.own_blank.get(&node) != Some(&term) {
+        let last = self
+            .next
+            .get(&node)
+            .and_then(|next| self.entries.get(&(next - 1)));
+        if !last.is_some_and(|it| it.term == term && it.kind == EntryKind::Blank { leader: id }) {
             self.violated(format!(
-                "node {node} began to lead in term {term}, and not behind its own blank entry"
+                "n{node} began to lead in term {term}, and not behind its own blank entry"
             ));
         }
     }
 
     /// Records a committed entry, and checks that all nodes agree on it.
-    fn learn(&mut self, node: u64, index: u64, entry: Known) {
-        let at = usize::try_from(index).unwrap_or(usize::MAX);
-        match self.log.get(at) {
-            Some(known) if *known == entry => {}
-            Some(known) => {
-                let what = format!(
-                    "node {node} learned at {index} term {} {}, where another node learned term {} {}",
-                    entry.term,
+    fn learn(&mut self, node: u64, entry: &Entry, seen_ms: u64) {
+        let (index, term) = (entry.index, entry.term);
+        if let Some(known) = self.entries.get(&index) {
+            if (known.term, &known.kind) != (term, &entry.kind) {
+                self.violated(format!(
+                    "n{node} learned at {index} term {term} {}, where another node learned term {} {}",
                     words_of(&entry.kind),
                     known.term,
                     words_of(&known.kind)
-                );
-                self.violated(what);
+                ));
             }
-            None if at == self.log.len() => {
-                if let EntryKind::Normal(payload) = &entry.kind {
-                    self.judge(index, payload);
-                }
-                self.log.push(entry);
-            }
-            None => self.violated(format!(
-                "node {node} learned entry {index}, and nobody has learned those from {} on",
-                self.log.len()
-            )),
+            return;
         }
+        match &entry.kind {
+            _ if !self.is_fork && index != self.entries.len() as u64 => {
+                self.violated(format!(
+                    "n{node} learned entry {index}, and nobody has learned the one before it"
+                ));
+            }
+            EntryKind::Normal(payload) if !self.is_fork => self.judge(index, payload),
+            EntryKind::Membership(members) if index >= self.members_index => {
+                (self.members, self.members_index) = (members.clone(), index);
+            }
+            _ => {}
+        }
+        self.news.has_entry = true;
+        let kind = entry.kind.clone();
+        self.entries.insert(
+            index,
+            Known {
+                term,
+                kind,
+                seen_ms,
+            },
+        );
     }
 
     /// Accepts a batch only on top of the last valid one. See "Batch chain" in
@@ -168,7 +189,7 @@ impl Log {
         };
         if batch.before != self.last_valid || batch.id <= self.last_valid {
             self.parts = None;
-            self.news.void_count += 1;
+
             return;
         }
         let (part, parts) = batch.part;
@@ -206,17 +227,12 @@ impl Log {
     /// Checks that nodes at the same log index have the same data. See "Deterministic effects" and
     /// "Logical digest" in `docs/internals/invariants.md`.
     pub(super) fn digest(&mut self, node: u64, index: u64, digest: String) {
-        match self.digests.get(&index) {
-            None => {
-                self.digests.insert(index, (digest, node));
-            }
-            Some((known, _)) if *known == digest => self.news.compared_count += 1,
-            Some((known, other)) => {
-                let what = format!(
-                    "at entry {index} node {node} has the digest {digest}, node {other} had {known}"
-                );
-                self.violated(what);
-            }
+        let (known, other) = self.digests.entry(index).or_insert((digest.clone(), node));
+        if *known != digest {
+            let what = format!(
+                "at entry {index} n{node} has the digest {digest}, and n{other} had {known}"
+            );
+            self.news.violations.push(Rule::Digest.broken(what));
         }
     }
 }

@@ -15,8 +15,8 @@ pub(crate) struct OptionLog {
 }
 
 impl OptionLog {
-    /// Records an effect. Returns whether it concerns no other check.
-    pub(super) fn takes(&mut self, effect: &Effect) -> bool {
+    /// Records an effect.
+    pub(super) fn note(&mut self, effect: &Effect) {
         let words: Vec<&[u8]> = effect.words.iter().map(Vec::as_slice).collect();
         let is_far = |word: &&[u8]| word.starts_with(FAR.as_bytes());
         match &words[..] {
@@ -26,10 +26,8 @@ impl OptionLog {
                 self.settings.extend(owned);
             }
             [b"SET", key, ..] if is_far(key) => self.writes.push((key.to_vec(), effect.database)),
-            [b"SWAPDB", ..] => {}
-            _ => return words.iter().take(3).any(is_far),
+            _ => {}
         }
-        true
     }
 
     /// How often the log has given an option this value.

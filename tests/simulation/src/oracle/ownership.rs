@@ -16,17 +16,6 @@ use crate::hosts::Group;
 
 const SLOTS_COUNT: usize = LAST_SLOT as usize + 1;
 
-/// Statistics of the logged slot moves.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct MoveCounts {
-    /// Moves that ended with TAKE.
-    pub taken_count: u64,
-    /// Moves that ended with DROP.
-    pub dropped_count: u64,
-    /// Keys that changed their shard.
-    pub keys_count: u64,
-}
-
 /// The true state of a slot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Token {
@@ -69,7 +58,7 @@ pub(crate) struct Ownership {
     /// Empty before INIT.
     tokens: Vec<Token>,
     shards: BTreeMap<Group, Shard>,
-    pub(crate) counts: MoveCounts,
+    pub(crate) takes_count: usize,
 }
 
 impl Ownership {
@@ -113,7 +102,7 @@ impl Ownership {
         })
     }
 
-    /// How many keys a shard must have in databases 0 and 1.
+    /// How many modelled keys a shard must have in databases 0 and 1.
     pub(super) fn key_counts(&self, group: Group, data: &Data) -> Option<[usize; 2]> {
         let staged = self.shards.get(&group)?.staged.contents(|_| true);
         let owned = data.contents(|key| self.owner_of(hash_slot(key)) == Some(group));
@@ -147,7 +136,10 @@ impl Ownership {
                 "S3: group {group} stages {key}, which it does not expect"
             ));
         }
-        shard.staged.apply(at, 0, words)
+        match super::is_modelled(words) {
+            true => shard.staged.apply(at, 0, words),
+            false => Ok(()),
+        }
     }
 
     /// Checks a slot map that a group has logged.
@@ -251,12 +243,12 @@ impl Ownership {
         for token in tokens {
             token.is_taken = true;
         }
+        self.takes_count += 1;
         let shard = self.shard(group)?;
-        let keys_count = shard.check_staged(it, data)?;
+        shard.check_staged(it, data)?;
         shard.epochs[it.slots.clone()].fill(it.epoch);
         (shard.expected, shard.staged) = (None, Data::default());
-        self.counts.taken_count += 1;
-        self.counts.keys_count += keys_count as u64;
+
         Ok(())
     }
 
@@ -266,7 +258,7 @@ impl Ownership {
         require(!is_given, "S1: the only copy of given slots is dropped")?;
         let shard = self.shard(group)?;
         (shard.expected, shard.staged) = (None, Data::default());
-        self.counts.dropped_count += 1;
+
         Ok(())
     }
 
@@ -314,8 +306,8 @@ impl Shard {
         Ok(())
     }
 
-    /// Checks that this target has committed all data of a move. Returns the number of keys.
-    fn check_staged(&self, it: &Move, data: &Data) -> Result<usize, String> {
+    /// Checks that this target has committed all data of a move.
+    fn check_staged(&self, it: &Move, data: &Data) -> Result<(), String> {
         let is_same = |expected: &Move| (&expected.id, &expected.slots) == (&it.id, &it.slots);
         let is_expected = self.expected.as_ref().is_some_and(is_same);
         require(is_expected, "S1: the target does not expect this move")?;
@@ -329,7 +321,7 @@ impl Shard {
                 "S1: the target lacks the last write to {}",
                 key.escape_ascii()
             )),
-            None => Ok(staged.len()),
+            None => Ok(()),
         }
     }
 }

@@ -1,146 +1,228 @@
-//! Collects the events of all nodes during a run.
+//! Passes what the nodes are told to the oracle, and checks their state between ticks.
 
-use super::*;
+use std::collections::BTreeMap;
 
-/// Passes node events to the oracle and the trace.
+use holdfast::storage::identity::Identity;
+use holdfast_raft::EntryKind;
+
+use super::World;
+use crate::hosts::{group_of, is_copy};
+use crate::machine::{DirId, Machine, Seen};
+use crate::oracle::Database;
+use crate::rules::Rule;
+use crate::workloads::Succession;
+
+/// A node's data is checked at the indexes that are multiples of this, and at the end.
+const INSPECTION_INTERVAL: u64 = 16;
+/// No read lease lasts this long.
+const LEASE_OVER_MS: u64 = 500;
+
+#[derive(Debug, Default)]
 pub(super) struct Observer {
-    pub(super) now_ms: u64,
-    pub(super) oracle: Oracle,
-    pub(super) trace: Trace,
-    /// The nodes that have exited, with the reasons.
-    pub(super) endings: Vec<(u64, String)>,
-    /// Per group: the newest membership that is committed, and its index.
-    members: Vec<(Membership, u64)>,
-    /// A key of each slot that the digests cover.
-    keys: &'static [&'static [u8]],
-    /// Each node's applied index at its last digest.
-    pub(super) rested: BTreeMap<u64, u64>,
-    pub(super) leaders: BTreeSet<(Group, u64)>,
+    databases: BTreeMap<Name, Database>,
+    /// That of group 0.
     pub(super) succession: Succession,
-    pub(super) installs_count: u64,
-    /// Set while the nodes run on other disks, whose log is not the one that the oracle follows.
-    pub(super) is_blind: bool,
-    /// While it is set, it gets the reasons of exits, which are then no violations.
-    pub(super) expected_endings: Option<Vec<String>>,
 }
 
-impl Observer {
-    pub(super) fn new(groups_count: usize, trace: Trace) -> Self {
-        Self {
-            now_ms: 0,
-            oracle: Oracle::default(),
-            trace,
-            endings: Vec::new(),
-            members: vec![Default::default(); groups_count],
-            keys: match groups_count {
-                1 => clients::KEYS,
-                _ => clients::TAGS,
-            },
-            rested: BTreeMap::new(),
-            leaders: BTreeSet::new(),
-            succession: Succession::default(),
-            installs_count: 0,
-            is_blind: false,
-            expected_endings: None,
-        }
-    }
+/// How a directory names its database.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Name {
+    Cluster(DirId),
+    /// A directory in no cluster, and the cluster that it has left.
+    Single(DirId, Option<DirId>),
+}
 
-    pub(super) fn members(&self, group: Group) -> &Membership {
-        &self.members[group].0
-    }
-
-    /// The hosts of a group's members.
-    pub(super) fn member_hosts(&self, group: Group) -> Vec<u64> {
-        let ids = self.members(group).nodes.keys();
-        ids.map(|id| host_of(group, *id)).collect()
-    }
-
-    /// The disk that the membership expects on a host, if its node is a member.
-    pub(super) fn dir_id_of(&self, host: u64) -> Option<[u8; 16]> {
-        let node = self.members(group_of(host)).nodes.get(&member_of(host));
-        node.map(|node| node.dir_id)
+impl Name {
+    const fn of_single(identity: &Identity) -> Self {
+        Self::Single(identity.log_id, identity.former_cluster_id)
     }
 }
 
-impl Witness for Observer {
-    fn sees(&mut self, node: u64, event: &Event) {
-        if self.is_blind {
+impl World<'_> {
+    /// Takes what a node was told in this tick.
+    pub(super) fn observe(&mut self, host: u64, events: &[Seen]) {
+        if is_copy(host) {
             return;
         }
-        self.oracle.now_ms = self.now_ms;
-        self.oracle.sees(node, event);
-        let now_ms = self.now_ms;
-        match event {
-            Event::Committed(entry) => {
-                self.trace.add(
-                    now_ms,
-                    format_args!("n{node} learns {} of term {}", entry.index, entry.term),
-                );
-                if let EntryKind::Membership(members) = &entry.kind
-                    && entry.index >= self.members[group_of(node)].1
-                {
-                    self.members[group_of(node)] = (members.clone(), entry.index);
-                }
+        for seen in events {
+            self.record(host, seen);
+            if !matches!(seen, Seen::KnowsLeader { .. })
+                && let Some(database) = self.database_of(host)
+            {
+                self.check_event(host, database, seen);
+                self.oracle
+                    .sees(database, (host, self.machines[&host].node_id), seen);
             }
-            Event::LeaderKnown {
-                term,
-                leader: Some((leader, _)),
-            } => self.succession.note_known(node, (*term, *leader)),
-            Event::LeaderStarted { term } => {
-                self.succession.note_leader(node, *term);
-                self.leaders.insert((group_of(node), *term));
-                self.trace
-                    .add(now_ms, format_args!("n{node} leads in term {term}"));
-            }
-            Event::LeaderStopped { term } => self.trace.add(
-                now_ms,
-                format_args!("n{node} leads no longer in term {term}"),
-            ),
-            Event::Install { position, .. } => {
-                self.installs_count += 1;
-                self.rested.remove(&node);
-                self.trace.add(
-                    now_ms,
-                    format_args!("n{node} installs the snapshot at {}", position.index),
-                );
-            }
-            Event::Rejected { token, reason } => self.trace.add(
-                now_ms,
-                format_args!("n{node} may not propose {token}: {reason:?}"),
-            ),
-            _ => {}
         }
-    }
-
-    fn rests(&mut self, node: u64, core: &Node) {
-        let Some(index) = core.applied_index().filter(|_| !self.is_blind) else {
+        let (machine, database) = (&self.machines[&host], self.hosts[&host].database);
+        let Some((index, database)) = machine.applied_index().zip(database) else {
             return;
         };
-        if self.rested.get(&node) == Some(&index) {
-            return;
+        if self.oracle.newest(group_of(host)) == Some(database)
+            && machine.has_synced_all()
+            && machine.synced().end > index
+        {
+            let next_ms = self.oracle.log(database).seen_ms(index + 1);
+            self.host(host).directory.complete_ms = next_ms.unwrap_or(self.now_ms);
         }
-        if let Some(digest) = core.committed_digest(self.keys) {
-            self.rested.insert(node, index);
-            self.oracle.digest(node, index, digest);
-            self.oracle.key_counts(node, index, core.key_counts());
+        if index.is_multiple_of(INSPECTION_INTERVAL) {
+            self.inspect(host);
         }
     }
 
-    fn published(&mut self, node: u64, index: u64) {
-        self.trace.add(
-            self.now_ms,
-            format_args!("n{node} has the snapshot at {index}"),
+    fn record(&mut self, host: u64, seen: &Seen) {
+        match *seen {
+            Seen::Committed(ref entry) => self.note(format_args!(
+                "n{host} learns {} of term {}",
+                entry.index, entry.term
+            )),
+            Seen::Decided(_) => {}
+            Seen::Snapshot { index, .. } => {
+                self.note(format_args!("n{host} installs the snapshot at {index}"))
+            }
+            Seen::KnowsLeader { term, leader } => {
+                self.observer.succession.note_known(host, (term, leader))
+            }
+            Seen::Leads { term } => {
+                self.note(format_args!("n{host} leads in term {term}"));
+                if group_of(host) == 0 {
+                    self.observer.succession.note_leader(host, term);
+                }
+            }
+        }
+    }
+
+    fn check_event(&mut self, host: u64, database: Database, seen: &Seen) {
+        if let Seen::Committed(entry) = seen
+            && let EntryKind::Membership(members) = &entry.kind
+            && entry.index > self.oracle.log(database).members_index
+        {
+            self.note(format_args!(
+                "the voters are {:?} of {:?}",
+                members.voters,
+                members.nodes.keys()
+            ));
+            self.check_members(database, members);
+        }
+        self.check_identity(host);
+    }
+
+    fn check_identity(&mut self, host: u64) {
+        let machine = &self.machines[&host];
+        if let Some(raft) = machine.raft()
+            && raft.leads_in(machine.synced().term)
+            && let Some(entry) = raft.membership().nodes.get(&machine.node_id)
+            && Some(entry.dir_id) != machine.dir_id()
+        {
+            let what =
+                format!("n{host} leads by a membership that names another directory for its id");
+            self.oracle.violated(Rule::LeaderIdentity, what);
+        }
+    }
+
+    /// The database of a node that has committed an entry.
+    fn database_of(&mut self, host: u64) -> Option<Database> {
+        let (identity, names) = (
+            self.machines[&host].identity()?,
+            &mut self.observer.databases,
         );
+        let name = identity
+            .cluster_id
+            .map_or(Name::of_single(identity), Name::Cluster);
+        // A single node keeps its database when it becomes a cluster.
+        let known = names
+            .get(&name)
+            .copied()
+            .or_else(|| names.remove(&Name::of_single(identity)));
+        let database = known.unwrap_or_else(|| {
+            if self.oracle.newest(group_of(host)).is_some() {
+                self.note(format_args!("n{host} begins a new database"));
+                self.judge_fork(host);
+            }
+            self.oracle.add_database(group_of(host))
+        });
+        self.observer.databases.insert(name, database);
+        Some(*self.host(host).database.insert(database))
     }
 
-    fn broken_promise(&mut self, node: u64, what: String) {
-        self.oracle.violated(format!("node {node}: {what}"));
-    }
-
-    fn ended(&mut self, node: u64, why: String) {
-        match &mut self.expected_endings {
-            Some(reasons) => reasons.push(why),
-            None => self.endings.push((node, why)),
+    /// Notes that a node has given up a part of its log. A single one keeps its name all the same.
+    pub(super) fn forget_database_of(&mut self, host: u64) {
+        if let Some(identity) = self.machines[&host].identity() {
+            self.observer.databases.remove(&Name::of_single(identity));
         }
+    }
+
+    /// Compares a node's data with the log, and with that of the others at the same entry.
+    pub(super) fn inspect(&mut self, host: u64) -> Option<()> {
+        let (core, state) = (self.machines[&host].core()?, self.hosts.get_mut(&host)?);
+        let (index, database) = (core.applied_index()?, state.database?);
+        if state.inspected_index != Some(index) {
+            core.inspect(|keyspace| self.oracle.inspect(database, host, index, keyspace))?;
+            state.inspected_index = Some(index);
+        }
+        Some(())
+    }
+
+    /// Called in every tick.
+    pub(super) fn check_nodes(&mut self) {
+        if let Some((caller, copy)) = self.network.called_copy() {
+            self.oracle.violated(
+                Rule::Copies,
+                format!("n{caller} takes the copy n{copy} for a peer"),
+            );
+        }
+        let serving = self.machines.values().filter(|it| it.may_serve());
+        let serving = BTreeMap::from_iter(
+            serving.filter_map(|it| Some((it.id, self.hosts[&it.id].database?))),
+        );
+        for (&host, &database) in &serving {
+            if self.oracle.newest(group_of(host)) != Some(database) {
+                self.note_return_of_lost_quorum();
+            }
+            if let Some((other, _)) = serving.range(..host).find(|it| *it.1 == database) {
+                self.oracle.violated(
+                    Rule::OneDatabase,
+                    format!("n{other} and n{host} both hold the leader's lease"),
+                );
+            }
+        }
+        let wrong = self
+            .machines
+            .values()
+            .find_map(|it| self.wrong_lease_of(it, &serving));
+        self.oracle.judge(Rule::Lease.forbid(wrong));
+        self.check_deletions();
+    }
+
+    /// Finds the causes of stale reads under a lease, which are far more frequent than those reads.
+    fn wrong_lease_of(
+        &self,
+        holder: &Machine,
+        serving: &BTreeMap<u64, Database>,
+    ) -> Option<String> {
+        let (id, lease) = holder
+            .core()
+            .filter(|_| !holder.is_paused())?
+            .read_lease()?;
+        let (node, database) = (holder.id, self.hosts[&holder.id].database?);
+        if let Some((other, _)) = serving
+            .iter()
+            .find(|it| *it.1 == database && self.machines[it.0].node_id != id)
+        {
+            return Some(format!(
+                "n{other} leads while n{node} uses a read lease of node {id}"
+            ));
+        }
+        let may_have_granted = |it: &Machine| {
+            let has_just_ended = self.hosts[&it.id]
+                .ended_ms
+                .is_some_and(|ms| self.now_ms < ms + LEASE_OVER_MS);
+            has_just_ended || it.core().is_some_and(|core| core.has_granted(lease))
+        };
+        let is_known = self
+            .machines_of(group_of(node))
+            .filter(|it| it.node_id == id)
+            .any(may_have_granted);
+        (!is_known).then(|| format!("n{node} uses a read lease that has ended at node {id}"))
     }
 }

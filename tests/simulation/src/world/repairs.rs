@@ -1,269 +1,188 @@
-//! Self-repair. No operator acts in these scenarios, and each tick checks the rules of "Self-repair" in
-//! `docs/internals/invariants.md`. `guards` has the cases in which a repair must not happen.
+//! Checks the changes of members that no operator has asked for, by the rules of "Self-repair" in
+//! `docs/internals/invariants.md`.
 
-mod guards;
-
-use std::path::PathBuf;
+use std::collections::{BTreeMap, BTreeSet};
 
 use holdfast_engine::repairs::Stage;
+use holdfast_raft::Membership;
 
-use super::*;
-use crate::machine::Disk;
+use super::World;
+use crate::hosts::{Group, TWIN, group_of, host_of};
+use crate::machine::{DirId, Machine};
+use crate::oracle::Database;
+use crate::plan::Change;
+use crate::rules::Rule;
 
-/// The limit for all repairs that are due, once the faults have ended.
-const REPAIRS_MS_MAX: u64 = 60_000;
+/// After this time without a fault, no leader can take a running member for lost.
+const UNDISTURBED_MS: u64 = 2000;
+/// The format level that has self-repair.
+const LEVEL: u32 = 6;
 
-/// A scenario in which all nodes have `holdfast-self-repair`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Mishap {
-    /// Amid random faults, disks are lost, damaged or taken out, and come back. Each step of a repair
-    /// may meet a crash or another loss. Five voters lose two disks at once.
-    DisksFail,
-    /// A second process starts with a member's id, and a node that was never added asks too.
-    TwinAsks,
-    /// Nodes are removed on purpose, one of them during its repair.
-    RemovedNodeAsks,
-    /// Two disks of three fail, and then the third. Later they all come back.
-    AllDisksFail,
-    /// A node comes back on an older copy of its disk, and then loses it again and again.
-    DiskKeepsFailing,
-    /// Two nodes of three elect a leader on older copies of their disks, and then the third starts.
-    OldCopiesElect,
-}
+type Member = (Group, u64);
 
-impl Mishap {
-    pub(super) fn options(self) -> Vec<(&'static str, &'static str)> {
-        let per_day = match self {
-            Self::DiskKeepsFailing => "2",
-            _ => "1000",
-        };
-        vec![
-            ("holdfast-self-repair", "yes"),
-            ("holdfast-self-repairs-per-day", per_day),
-        ]
-    }
-}
-
-/// What the checks remember.
-#[derive(Default)]
+#[derive(Debug, Default)]
 pub(super) struct Repairs {
-    /// The nodes that are meant to be voters.
-    wanted: BTreeSet<u64>,
-    /// The directories that have had a vote.
-    promoted: BTreeSet<[u8; 16]>,
-    /// Per node: its directory and what was set aside in it, at the previous tick.
-    set_aside: BTreeMap<u64, ([u8; 16], Vec<PathBuf>)>,
-    /// The nodes that have lost a disk since the cluster was last whole.
-    hurt: BTreeSet<u64>,
-    /// The disks that were taken out, and may come back.
-    shelf: BTreeMap<u64, Disk>,
+    /// The ids that an operator has removed or replaced, or has tried to.
+    managed: BTreeSet<Member>,
+    /// Those that an operator has tried to add, and those that were members and have not been removed on purpose.
+    welcome: BTreeSet<Member>,
+    /// The voters that a repair has removed, and not promoted yet. Each has the number of its set-aside folders.
+    under_way: BTreeMap<Member, Option<(DirId, usize)>>,
+    /// When an operator has last tried to add each.
+    invited_ms: BTreeMap<Member, u64>,
 }
 
-impl World {
-    pub(super) fn stage_repairs(&mut self, mishap: Mishap, leader: u64, late_ms: u64) {
-        self.repairs.wanted = (1..=FOUNDERS_COUNT).collect();
-        let follower = leader % FOUNDERS_COUNT + 1;
-        match mishap {
-            Mishap::DisksFail => self.disks_fail(),
-            Mishap::TwinAsks if self.run.seed.is_multiple_of(2) => self.twin_asks(leader),
-            Mishap::TwinAsks => self.twin_asks(follower),
-            Mishap::RemovedNodeAsks => self.removed_node_asks(follower, late_ms),
-            Mishap::AllDisksFail => self.all_disks_fail(leader, late_ms),
-            Mishap::DiskKeepsFailing => self.disk_keeps_failing(leader, follower),
-            Mishap::OldCopiesElect => self.old_copies_elect(leader),
-        }
-        self.await_whole();
+impl Repairs {
+    pub(super) fn is_under_way(&self, machine: &Machine) -> bool {
+        self.under_way.contains_key(&member(machine))
     }
 
-    fn disks_fail(&mut self) {
-        if self.run.seed % 2 == 1 {
-            self.add_all_spares();
+    pub(super) fn note_order(&mut self, change: Change, machine: &Machine, now_ms: u64) {
+        if matches!(change, Change::Add | Change::Replace) {
+            self.welcome.insert(member(machine));
+            self.invited_ms.insert(member(machine), now_ms);
         }
-        let operators = [Kind::LostDisk, Kind::Membership];
-        self.kinds.retain(|kind| !operators.contains(kind));
-        self.fault_pause_ms *= 2;
-        self.set_pace((60, 600));
-        let until_ms = self.now_ms + FAULTS_MS;
-        let (mut loss_ms, mut strike_ms, mut seen) = (self.now_ms, None, self.repair_step());
-        while self.now_ms < until_ms && self.is_well() {
-            self.change_faults();
-            if self.is_whole() {
-                self.repairs.hurt.clear();
-            }
-            if self.now_ms >= loss_ms {
-                loss_ms = self.now_ms + self.chance.between(1, 20_000);
-                for _ in 0..self.chance.between(1, 2) {
-                    let victim = self.victim().unwrap_or(1);
-                    self.fail_disk(victim);
-                }
-            }
-            let step = self.repair_step();
-            if std::mem::replace(&mut seen, step) != seen && self.chance.percent(25) {
-                strike_ms = Some(self.now_ms + self.chance.below(30));
-            }
-            if strike_ms.take_if(|at_ms| *at_ms <= self.now_ms).is_some() {
-                self.strike_repair();
-            }
-            self.send(|_| true);
-            self.checked_tick();
+        if matches!(change, Change::Add | Change::Remove | Change::Replace) {
+            self.under_way.remove(&member(machine));
         }
-        for machine in self.machines.values_mut() {
-            machine.paused_until_ms = machine.paused_until_ms.min(self.now_ms);
+        if matches!(change, Change::Remove | Change::Replace) {
+            self.managed.insert(member(machine));
         }
     }
 
-    fn add_all_spares(&mut self) {
-        let all = self.nodes();
-        for &id in &all {
-            self.machine(id).list.clone_from(&all);
-            if self.repairs.wanted.insert(id) {
-                self.order(0, &format!("RAFT ADD {id} {}:1", address_of(id)));
-                self.order(0, &format!("RAFT PROMOTE {id}"));
-            }
+    /// Notes that RAFT REMOVE has succeeded. An addition after `quiet_ms` may still follow it.
+    pub(super) fn note_removal(&mut self, machine: &Machine, quiet_ms: u64) {
+        if self
+            .invited_ms
+            .get(&member(machine))
+            .is_none_or(|ms| *ms < quiet_ms)
+        {
+            self.welcome.remove(&member(machine));
         }
     }
+}
 
-    /// Changes whenever a repair has taken a step.
-    fn repair_step(&self) -> (Membership, Vec<u64>) {
-        let mut members = self.machines.values().filter(|it| it.leads());
-        let leader = members.next().and_then(|it| Some((it.raft()?, it.core()?)));
-        leader.map_or_else(Default::default, |(raft, core)| {
-            (raft.membership(), core.repairs_at(Stage::Running))
-        })
-    }
-
-    /// Hits the leader or a node that is being repaired.
-    fn strike_repair(&mut self) {
-        let hurt: Vec<u64> = self.repairs.hurt.iter().copied().collect();
-        let Some(patient) = self.chance.one_of(&hurt) else {
-            return;
-        };
-        let node = match (self.chance.below(4), self.leader_of(0)) {
-            (0, _) => return self.fail_disk(patient),
-            (1, Some(leader)) => return self.fail_disk(leader),
-            (2, Some(leader)) => leader,
-            _ => patient,
-        };
-        self.crash_briefly(node, Kind::PowerLoss);
-    }
-
-    /// Takes a node's data, unless no majority would keep its disks.
-    fn fail_disk(&mut self, node: u64) {
-        let Repairs { wanted, hurt, .. } = &mut self.repairs;
-        let may_be_hurt = hurt.contains(&node) || hurt.len() < (wanted.len() - 1) / 2;
-        if !wanted.contains(&node) || !may_be_hurt {
-            return;
+impl World<'_> {
+    /// Checks a newly committed membership against the one before it.
+    pub(super) fn check_members(&mut self, database: Database, now: &Membership) {
+        let log = self.oracle.log(database);
+        let (group, before) = (log.group, &log.members);
+        // A forced start drops members, and invites them back.
+        if log.is_fork {
+            return self.repairs.under_way.clear();
         }
-        hurt.insert(node);
-        self.crash_briefly(node, Kind::LostDisk);
-        let choice = self.chance.below(4);
-        // A directory without a cluster is not repaired.
-        if choice == 0 && self.machines[&node].has_cluster() {
-            self.note(format_args!("the log of n{node} is damaged"));
-            return self.machine(node).damage();
-        }
-        let old = (choice > 1).then(|| self.repairs.shelf.remove(&node));
-        let old = old.flatten();
-        self.note(format_args!("n{node} gets an old disk: {}", old.is_some()));
-        let taken = self
-            .machine(node)
-            .swap_disk(old.unwrap_or_else(Disk::empty));
-        self.repairs.shelf.insert(node, taken);
-    }
-
-    fn crash_briefly(&mut self, node: u64, kind: Kind) {
-        self.stop(node, Parting::Machine);
-        let until_ms = self.now_ms + self.chance.between(1, 2000);
-        self.add(kind, until_ms, Some(node), Vec::new());
-    }
-
-    /// Whether exactly the wanted nodes vote, all on their own disks, and all know that.
-    fn is_whole(&self) -> bool {
-        let (members, wanted) = (self.observer.members(0), &self.repairs.wanted);
-        let is_sound = |id: &u64| {
-            let machine = &self.machines[id];
-            self.observer.dir_id_of(*id) == Some(machine.dir_id())
-                && machine.raft().is_some_and(|it| it.membership() == *members)
-                && (machine.core()).is_some_and(|it| it.repairs_at(Stage::Running).is_empty())
-        };
-        members.voters == [wanted.clone()]
-            && members.nodes.len() == wanted.len()
-            && self.leader_of(0).is_some()
-            && wanted.iter().all(is_sound)
-    }
-
-    fn await_whole(&mut self) {
-        self.await_checked("complete repair", |world| {
-            let is_tidy = |id: &u64| {
-                let machine = &world.machines[id];
-                machine.set_aside_folders().len() == machine.kept_folders_count()
-            };
-            world.is_whole() && world.repairs.wanted.iter().all(is_tidy)
-        });
-    }
-
-    /// Ends all faults, also those that follow from earlier ones, and waits for a condition.
-    fn await_checked(&mut self, what: &str, holds: impl Fn(&Self) -> bool) {
-        self.wait_for(what, REPAIRS_MS_MAX, |world| {
-            world.heal();
-            world.send(|client| !client.rests());
-            world.check_repairs();
-            holds(world)
-        });
-    }
-
-    fn checked_tick(&mut self) {
-        self.tick();
-        self.check_repairs();
-    }
-
-    fn check_repairs(&mut self) {
-        let (members, repairs) = (self.observer.members(0), &mut self.repairs);
         let mut wrong = Vec::new();
-        if let [voters] = &members.voters[..] {
-            let dirs = voters.iter().map(|id| members.nodes[id].dir_id);
-            repairs.promoted.extend(dirs);
-            if repairs.wanted.difference(voters).count() > 1 {
-                wrong.push(format!("only {voters:?} vote: two repairs run at once"));
+        for (&id, node) in &before.nodes {
+            let (key, votes) = ((group, id), now.voters.iter().any(|it| it.contains(&id)));
+            if votes {
+                self.repairs.under_way.remove(&key);
             }
-        }
-        for (id, machine) in &self.machines {
-            if members.nodes.contains_key(id) && !repairs.wanted.contains(id) {
-                wrong.push(format!("node {id} has become a member by itself"));
+            if log.members_index == 0 {
+                self.repairs.welcome.insert(key);
             }
-            // A folder appears only together with a new directory id, and reading directories is slow.
-            let before = repairs.set_aside.remove(id).unwrap_or_default();
-            let dir_id = machine.dir_id();
-            let folders = match before.0 == dir_id && before.1.is_empty() {
-                true => Vec::new(),
-                false => machine.set_aside_folders(),
+            if !log.is_voter(id) || votes || self.repairs.managed.contains(&key) {
+                continue;
+            }
+            self.repairs.under_way.insert(key, None);
+            let answers = |it: &Machine| {
+                it.is_up()
+                    && it.dir_id() == Some(node.dir_id)
+                    && self.hosts[&it.id].directory.tampered.is_none()
             };
-            let has_deleted = before.0 == dir_id && before.1.len() > folders.len();
-            if has_deleted && !repairs.promoted.contains(&dir_id) {
-                wrong.push(format!(
-                    "node {id} deletes its old files before its promotion"
-                ));
+            if self.now_ms > self.promises.disturbed_ms + UNDISTURBED_MS
+                && self.machines_of(group).any(answers)
+            {
+                wrong.push(format!("node {id} answers, and is displaced"));
             }
-            repairs.set_aside.insert(*id, (dir_id, folders));
         }
-        for what in wrong {
-            self.observer.oracle.violated(what);
+        let is_stranger = |id: &&u64| {
+            !before.nodes.contains_key(id) && !self.repairs.welcome.contains(&(group, **id))
+        };
+        wrong.extend(
+            now.nodes
+                .keys()
+                .filter(is_stranger)
+                .map(|id| format!("node {id} has become a member by itself")),
+        );
+        if self
+            .repairs
+            .under_way
+            .keys()
+            .filter(|it| it.0 == group)
+            .count()
+            > 1
+        {
+            wrong.push(format!(
+                "only {:?} vote: two repairs run at once",
+                now.voters
+            ));
+        }
+        self.oracle.judge(Rule::Repair.forbid(wrong));
+    }
+
+    /// Checks that a node has not set aside a member's directory by itself.
+    pub(super) fn check_set_aside(&mut self, host: u64, former: Option<DirId>) {
+        let log = self.oracle.log_of(group_of(host));
+        if log.is_some_and(|it| {
+            it.members
+                .nodes
+                .values()
+                .any(|node| Some(node.dir_id) == former)
+        }) {
+            self.oracle.violated(
+                Rule::Repair,
+                format!("n{host} sets its files aside while it is a member"),
+            );
         }
     }
 
-    /// Starts the nodes again that have asked for that. Called in every tick.
-    pub(super) fn restart_repairing(&mut self) {
-        let restarting = self.machines.values().filter(|it| it.wants_restart());
-        for node in restarting.map(|it| it.id).collect::<Vec<u64>>() {
-            let machine = &self.machines[&node];
-            let is_member = self.observer.dir_id_of(node) == Some(machine.dir_id());
-            if machine.will_set_aside() && is_member && !self.observer.is_blind {
-                let what = format!("node {node} sets its files aside while it is a member");
-                self.observer.oracle.violated(what);
+    /// Checks that no node deletes its old files before its promotion.
+    pub(super) fn check_deletions(&mut self) {
+        for (&(group, id), seen) in &mut self.repairs.under_way {
+            let machine = &self.machines[&host_of(group, id)];
+            let now = machine
+                .dir_id()
+                .filter(|_| machine.is_up())
+                .map(|it| (it, machine.disk.set_aside_count()));
+            if std::mem::replace(seen, now)
+                .zip(now)
+                .is_some_and(|(then, now)| then.0 == now.0 && then.1 > now.1)
+            {
+                self.oracle.violated(
+                    Rule::Repair,
+                    format!("node {id} deletes its old files before its promotion"),
+                );
             }
-            self.note(format_args!("n{node} restarts itself"));
-            self.stop(node, Parting::Exit);
-            self.restart(node);
         }
     }
+
+    /// A node of the group that self-repair must still bring back. The manual leaves the other cases to an operator.
+    pub(super) fn unrepaired(&self, group: Group) -> Option<u64> {
+        let leader = &self.machines[&self.leader_of(group)?];
+        let cluster_of = |it: &Machine| it.identity().and_then(|it| it.cluster_id);
+        let can_ask = |it: &Machine| {
+            it.was_given("holdfast-self-repair")
+                && !it.is_off()
+                && it.id != host_of(group, TWIN)
+                && [None, cluster_of(leader)].contains(&cluster_of(it))
+        };
+        let used = Vec::from_iter(
+            self.machines_of(group)
+                .filter(|it| self.hosts[&it.id].is_in_use()),
+        );
+        if self.oracle.level() < LEVEL
+            || !used.iter().copied().all(can_ask)
+            || !leader.core()?.repairs_at(Stage::Halted).is_empty()
+        {
+            return None;
+        }
+        let is_lost = |it: &Machine| self.has_members_id(it) && !(it.is_up() && self.is_member(it));
+        used.into_iter()
+            .find(|it| is_lost(it) || self.repairs.is_under_way(it))
+            .map(|it| it.id)
+    }
+}
+
+const fn member(machine: &Machine) -> Member {
+    (group_of(machine.id), machine.node_id)
 }

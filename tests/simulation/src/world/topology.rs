@@ -1,7 +1,9 @@
 //! Measures what the nodes of a deployment send to other shards in order to know its topology.
 
-use super::*;
+use super::World;
 use crate::network::Sent;
+use crate::plan::Plan;
+use crate::trace::Trace;
 
 /// How long the traffic is counted.
 const MEASURED_SECONDS: u64 = 2;
@@ -22,34 +24,27 @@ pub struct TopologyTraffic {
 /// Builds a balanced deployment of this many shards of three nodes, and counts its traffic.
 ///
 /// # Errors
-/// The violations of the run.
-pub fn measure_topology(shards_count: usize) -> Result<TopologyTraffic, Vec<String>> {
-    let run = Run {
-        seed: 1,
-        mutant: None,
-        regression: None,
-        only: None,
-        staged: None,
-        is_loud: false,
-    };
-    let mut traffic = TopologyTraffic::default();
-    let (report, _) = in_world(run, shards_count.max(2), 0, |world| {
-        traffic = world.measure_traffic();
-    });
-    match report.violations.is_empty() {
-        true => Ok(traffic),
-        false => Err(report.violations),
-    }
+/// The violation of the run.
+pub fn measure_topology(shards_count: u64) -> Result<TopologyTraffic, String> {
+    let plan: Plan =
+        format!("shards {}\ntick {TICK_MS}\n+0 set-up", shards_count.max(2)).parse()?;
+    let mut world = World::new(&plan, Trace::default());
+    let traffic = world.measure_traffic();
+    world
+        .oracle
+        .violation
+        .map_or(Ok(traffic), |it| Err(it.to_string()))
 }
 
-impl World {
+impl World<'_> {
     fn measure_traffic(&mut self) -> TopologyTraffic {
-        self.quieten();
-        (self.tick_ms, self.has_skew) = (TICK_MS, false);
-        self.start();
-        self.deploy(self.groups().end - 1, "");
-        let limit_ms = CALM_MS + SETTLING_MS * self.groups().len() as u64;
-        self.wait_for("end of the rebalance", limit_ms, Self::settle_shards);
+        self.boot();
+        self.set_up();
+        self.insist(0, "SHARD REBALANCE");
+        self.wait(SETTLING_MS * self.plan.shards_count, |it| {
+            it.unsettled_slots().is_none()
+        });
+        self.recover(Self::unsettled_slots);
         self.pass(SETTLING_MS);
         self.network.take_sent();
         self.pass(MEASURED_SECONDS * 1000);
@@ -58,7 +53,7 @@ impl World {
             sent.bytes /= MEASURED_SECONDS;
             sent.messages_count /= MEASURED_SECONDS;
         }
-        let nodes_count = self.machines.len() as u64;
+        let nodes_count = self.plan.nodes_count * self.plan.shards_count;
         let mean = |of: fn(&Sent) -> u64| sent.values().map(of).sum::<u64>() / nodes_count;
         let busiest = sent.values().max_by_key(|sent| sent.bytes);
         TopologyTraffic {

@@ -1,0 +1,246 @@
+//! Writes the plan of a seed. Each plan has a random set of the `features`, each with a random weight, so
+//! that every few of them meet often in some plans (swarm testing).
+
+mod features;
+
+use holdfast_engine::hashing::hash_slot;
+use holdfast_engine::slots::LAST_SLOT;
+
+use crate::chance::Chance;
+use crate::clients::TAGS;
+use crate::plan::Plan;
+use features::{FEATURES, Feature, GROWTH, MACROS, Part};
+
+/// How many templates make up the steps of most plans, and of the long ones.
+const SHORT_COUNT: (u64, u64) = (5, 12);
+const LONG_COUNT: (u64, u64) = (30, 60);
+const LONG_PERCENT: u64 = 2;
+/// The longest delay between two steps is one of these.
+const DELAYS_MS_MAX: [u64; 5] = [60, 200, 400, 600, 1200];
+const WEIGHT_MAX: u64 = 6;
+/// The roles that get the number of a shard.
+const ROLES: [&str; 7] = [
+    "leader",
+    "follower",
+    "other",
+    "followers",
+    "learner",
+    "spare",
+    "group",
+];
+
+/// The features that are not left to chance.
+#[derive(Clone, Debug, Default, clap::Args)]
+pub struct Bias {
+    /// Features that every plan has, at the highest weight.
+    #[arg(long, value_delimiter = ',', value_name = "FEATURE", value_parser = feature_names())]
+    with: Vec<String>,
+    /// Features that no plan has.
+    #[arg(long, value_delimiter = ',', value_name = "FEATURE", value_parser = feature_names(), hide_possible_values = true)]
+    without: Vec<String>,
+}
+
+fn feature_names() -> Vec<&'static str> {
+    FEATURES.iter().map(|it| it.name).collect()
+}
+
+/// The plan of a seed. It depends on this module alone, and not on the server.
+#[must_use]
+pub fn generate(seed: u64, bias: &Bias) -> Plan {
+    let mut chance = Chance::named(seed, "generator");
+    let mut writer = Writer {
+        lines: vec![
+            format!("seed {seed}"),
+            format!("tick {}", chance.between(2, 5)),
+        ],
+        features: choose(&mut chance, bias),
+        delay_ms_max: chance.any(&DELAYS_MS_MAX),
+        chance,
+    };
+    writer.write_settings();
+    writer.write_steps();
+    writer
+        .lines
+        .join("\n")
+        .parse()
+        .expect("the templates are valid")
+}
+
+/// The features of a plan. Each is listed as often as its weight says.
+fn choose(chance: &mut Chance, bias: &Bias) -> Vec<&'static Feature> {
+    let (step_percent, mut chosen) = (chance.any(&[8, 15, 30, 60]), Vec::new());
+    for feature in FEATURES {
+        let has_shards = chosen.iter().any(|it: &&Feature| it.name == "shards");
+        let percent = match feature.part {
+            Part::Setting(percent) => percent,
+            Part::Bootstrap => 6,
+            Part::Planned => 20,
+            Part::Step => step_percent,
+            Part::Drastic => step_percent / 3,
+            Part::Resharding => 100 * u64::from(has_shards),
+        };
+        let drawn = u64::from(chance.percent(percent)) * chance.between(1, WEIGHT_MAX);
+        let weight =
+            match [&bias.without, &bias.with].map(|it| it.iter().any(|it| it == feature.name)) {
+                // Only an empty group can become a shard.
+                _ if has_shards && feature.name == "import" => 0,
+                [true, _] => 0,
+                [_, true] => WEIGHT_MAX,
+                _ => drawn,
+            };
+        chosen.extend((0..weight).map(|_| feature));
+    }
+    chosen
+}
+
+struct Writer {
+    lines: Vec<String>,
+    features: Vec<&'static Feature>,
+    delay_ms_max: u64,
+    chance: Chance,
+}
+
+impl Writer {
+    fn has(&self, name: &str) -> bool {
+        self.features.iter().any(|it| it.name == name)
+    }
+
+    fn write_settings(&mut self) {
+        for feature in FEATURES {
+            if matches!(feature.part, Part::Setting(_)) && self.has(feature.name) {
+                let template = self.chance.any(feature.templates);
+                let lines = self.fill(template);
+                self.lines.extend(lines);
+            }
+        }
+        self.lines.push(String::new());
+    }
+
+    fn write_steps(&mut self) {
+        if self.has("bootstrap") {
+            (0..self.chance.between(1, 3)).for_each(|_| self.write_one_of(&[Part::Bootstrap]));
+            self.write("+[100..1500] set-up");
+        }
+        if self.has("planned") && !self.has("single-node") {
+            (0..self.chance.between(1, 3)).for_each(|_| self.write_one_of(&[Part::Planned]));
+            self.write("+[100..500] heal");
+        }
+        let (least, most) = if self.chance.percent(LONG_PERCENT) {
+            LONG_COUNT
+        } else {
+            SHORT_COUNT
+        };
+        let (count, growth) = (
+            self.chance.between(least, most),
+            self.chance.below(2 * least),
+        );
+        for number in 0..count {
+            if number == growth / 2 && growth > 1 && self.has("single-node") {
+                self.write(GROWTH);
+            }
+            if self.chance.percent(50) {
+                self.write_one_of(&[Part::Resharding]);
+            }
+            self.write_one_of(&[Part::Step, Part::Drastic]);
+        }
+        // The load goes on for a part of the recovery.
+        self.write("+[0..1000] heal\n+0 when serves leader for [0|1500]\n+[0..200] heal");
+    }
+
+    fn write_one_of(&mut self, parts: &[Part]) {
+        let features = Vec::from_iter(
+            self.features
+                .iter()
+                .copied()
+                .filter(|it| parts.contains(&it.part)),
+        );
+        if let Some(feature) = self.chance.one_of(&features) {
+            let template = self.chance.any(feature.templates);
+            self.write(template);
+        }
+    }
+
+    /// Adds the steps of a template, all for one group.
+    fn write(&mut self, template: &str) {
+        let suffix = if self.has("shards") {
+            self.chance.any(&["", "/1"])
+        } else {
+            ""
+        };
+        for line in self.fill(template) {
+            let in_group = |part: &str| {
+                let (word, end) = part.split_at(part.trim_end_matches([' ', ',']).len());
+                [word, if ROLES.contains(&word) { suffix } else { "" }, end].concat()
+            };
+            let line = String::from_iter(line.split_inclusive([' ', ',']).map(in_group));
+            self.lines.push(match line.starts_with('+') {
+                true => line,
+                false => format!("+{} {line}", self.chance.below(self.delay_ms_max)),
+            });
+        }
+    }
+
+    /// The lines that a template gives this time.
+    fn fill(&mut self, template: &str) -> Vec<String> {
+        let text = MACROS
+            .iter()
+            .fold(template.to_owned(), |text, it| text.replace(it.0, it.1));
+        let mut text = text.replace("SLOTS", &self.slots());
+        // The last bracket that opens is an innermost one.
+        while let Some((before, rest)) = text.rsplit_once('[') {
+            let (inside, after) = rest.split_once(']').expect("brackets are balanced");
+            let chosen = match inside
+                .split_once("..")
+                .map(|it| (it.0.parse(), it.1.parse()))
+            {
+                Some((Ok(least), Ok(most))) => self.chance.between(least, most).to_string(),
+                _ => self
+                    .chance
+                    .any(&Vec::from_iter(inside.split('|')))
+                    .to_owned(),
+            };
+            text = [before, &chosen, after].concat();
+        }
+        let lines = text
+            .lines()
+            .map(|it| Vec::from_iter(it.split_whitespace()).join(" "));
+        lines.filter(|it| !it.is_empty()).collect()
+    }
+
+    fn slots(&mut self) -> String {
+        let (slot, reach) = (
+            u64::from(hash_slot(self.chance.any(TAGS))),
+            self.chance.any(&[1, 100, 6000]),
+        );
+        let first = slot.saturating_sub(self.chance.below(reach));
+        format!(
+            "{first} {}",
+            (slot + self.chance.below(reach)).min(LAST_SLOT.into())
+        )
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_feature_gives_valid_plans_and_the_median_one_has_ten_events() {
+        let mut counts = Vec::new();
+        for (number, feature) in (0..).zip(FEATURES) {
+            let bias = Bias {
+                with: vec![feature.name.to_owned()],
+                without: Vec::new(),
+            };
+            counts.extend((0..5).map(|it| {
+                generate(5 * number + it, &bias)
+                    .steps
+                    .iter()
+                    .filter(|it| !it.action.is_harmless())
+                    .count()
+            }));
+        }
+        counts.sort_unstable();
+        assert!(counts[counts.len() / 2] >= 10, "{counts:?}");
+    }
+}

@@ -1,0 +1,358 @@
+//! What a random plan can contain. A template is lines of a plan, in which the generator fills these in:
+//!
+//! | text | becomes |
+//! |---|---|
+//! | `[a\|b]`, `[1..9]` | one of the choices; a number |
+//! | `NODE`, `TIME`, `SHORT` | a role; a duration up to seconds; one up to a second |
+//! | `SLOTS` | a range of slots that has keys |
+//! | `WHOLE` | mostly a wait for the repair, because few plans should lose their majority |
+//!
+//! A step without a delay gets a random one. Several steps make up an operator's procedure, or faults that
+//! chance would seldom bring close enough together.
+
+/// Something that each plan turns on or off, independently of all else.
+pub(super) struct Feature {
+    pub(super) name: &'static str,
+    pub(super) part: Part,
+    /// Each use takes one.
+    pub(super) templates: &'static [&'static str],
+}
+
+/// Where in a plan a feature appears.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Part {
+    /// Once among the settings, in this percentage of all plans.
+    Setting(u64),
+    /// Before `set-up`.
+    Bootstrap,
+    /// Before the first fault, while clients may notice nothing.
+    Planned,
+    Step,
+    /// A step that tends to waive rules or to end a run, so fewer plans have it.
+    Drastic,
+    /// A step of all plans with shards.
+    Resharding,
+}
+
+const fn feature(name: &'static str, part: Part, templates: &'static [&'static str]) -> Feature {
+    Feature {
+        name,
+        part,
+        templates,
+    }
+}
+
+const fn step(name: &'static str, templates: &'static [&'static str]) -> Feature {
+    feature(name, Part::Step, templates)
+}
+
+const fn setting(name: &'static str, percent: u64, templates: &'static [&'static str]) -> Feature {
+    feature(name, Part::Setting(percent), templates)
+}
+
+/// The options in which nodes may differ.
+const OPTIONS: &[&str] = &[
+    "option [all|n1|n2|n3] hash-max-listpack-entries [0|512]",
+    "option [all|n1|n2|n3] hll-sparse-max-bytes [0|3000]",
+    "option [all|n1|n2|n3] holdfast-compatibility [7|8]",
+    "option [all|n1|n2|n3] holdfast-json-depth-max [1|127]",
+    "option [all|n1|n2|n3] list-max-listpack-size [1|-2]",
+    "option [all|n1|n2|n3] set-max-intset-entries [0|512]",
+    "option [all|n1|n2|n3] stream-idmp-maxsize [1|100]",
+    "option [all|n1|n2|n3] stream-node-max-entries [1|100]",
+    "option [all|n1|n2|n3] zset-max-listpack-entries [0|128]",
+    "option [all|n1|n2|n3] holdfast-batch-bytes-target 1kb",
+    "option [all|n1|n2|n3] holdfast-batches-in-flight-max [1|16]",
+    "option [all|n1|n2|n3] holdfast-held-bytes-max 1kb",
+    "option [all|n1|n2|n3] holdfast-receipt-bytes-max [0|100]",
+    "option [all|n1|n2|n3] holdfast-election-timeout-ms [400|800]",
+];
+
+pub(super) const FEATURES: &[Feature] = &[
+    setting("five-nodes", 8, &["nodes [4|5|5]"]),
+    setting("single-node", 14, &["nodes 1"]),
+    setting("shards", 15, &["shards 2", "shards 2\nspare-shards [0|1]"]),
+    setting("old-level", 10, &["level [2..5]"]),
+    setting("import", 8, &["option [n1|all] import"]),
+    setting(
+        "read-leases",
+        35,
+        &["option all holdfast-read-leases yes\nworkload readers [40|150|400]"],
+    ),
+    setting(
+        "self-repair",
+        45,
+        &["option all holdfast-self-repair yes\n[|option all holdfast-self-repairs-per-day 1|]"],
+    ),
+    setting(
+        "short-log",
+        50,
+        &[
+            "option all holdfast-lagging-log-bytes-max [16|256]kb\noption all holdfast-snapshot-generations [1|2]",
+        ],
+    ),
+    setting(
+        "frequent-snapshots",
+        25,
+        &["option all holdfast-snapshot-log-seconds [1|2]"],
+    ),
+    setting(
+        "databases",
+        15,
+        &["option all databases 8\noption [n2|n3|n4] databases [1|4|16]"],
+    ),
+    setting("option", 40, OPTIONS),
+    setting("second-option", 40, OPTIONS),
+    setting(
+        "small-buffers",
+        50,
+        &["log-cache [4096|65536]\nevent-queue [4096|65536]"],
+    ),
+    setting("busy", 50, &["busy [1..40]"]),
+    setting("overlap", 25, &["overlap"]),
+    setting("canaries", 100, &["workload canaries [100|300|600]"]),
+    setting("keys", 60, &["workload keys [100|400|900|900|1500]"]),
+    setting("bank", 25, &["workload [bank|changes] [300..900]"]),
+    setting("sessions", 25, &["workload sessions [330|730|1530]"]),
+    setting("locks", 20, &["workload locks [500..1700]"]),
+    setting("logins", 20, &["workload logins [400..1200]"]),
+    setting("types", 25, &["workload types [60..300]"]),
+    setting("resenders", 20, &["workload resenders [150..500]"]),
+    setting("watchers", 20, &["workload watchers [400..1200]"]),
+    setting("caches", 20, &["workload caches [300..900]"]),
+    setting("subscribers", 25, &["workload subscribers [100..700]"]),
+    setting("counters", 5, &["workload counters [10..200]"]),
+    setting("sentinel", 15, &["workload sentinel 3000"]),
+    feature(
+        "bootstrap",
+        Part::Bootstrap,
+        &[
+            "+0 tear [n1|n2|n3] [1..14]",
+            "+[0..1400] [kill|power-cut|pause] [n1|n2|n3|all] for SHORT",
+            "+0 when elected n1\n+[0..40] [kill|power-cut] [n1|n2|all] for SHORT",
+        ],
+    ),
+    feature(
+        "planned",
+        Part::Planned,
+        &[
+            "+[320..500] lead [follower|other]",
+            "+[320..500] lead [follower|other]",
+            "+[320..500] stop [leader|follower] for 1\n+0 await ready it",
+            "+[320..500] pause leader for [1300..2000]\n+2100 heal",
+        ],
+    ),
+    step(
+        "partition",
+        &[
+            "cut NODE [group|all] for TIME",
+            "cut leader,[follower|learner] all for TIME",
+            "cut leader all for [560..680]",
+        ],
+    ),
+    step(
+        "one-way",
+        &[
+            "block NODE all for TIME",
+            "block followers leader for TIME",
+            "block leader,other follower for TIME",
+        ],
+    ),
+    step(
+        "pair-cut",
+        &[
+            "cut NODE NODE for TIME",
+            "cut leader follower for 3000\n+[900..1700] cut other leader for [800..1500]\n+0 kill it for [1..60]",
+        ],
+    ),
+    step("loss", &["lose NODE all [2..40] for TIME"]),
+    step("delay", &["delay NODE all [1..40] [40..200] for TIME"]),
+    step(
+        "reset",
+        &["reset NODE [all|leader|clients]", "half-reset NODE leader"],
+    ),
+    step(
+        "silence",
+        &[
+            "mute NODE [leader|all] [requests|replies|both]",
+            "no-dial NODE for TIME\n+0 reset it leader",
+        ],
+    ),
+    step(
+        "slow-trunk",
+        &[
+            "slow [follower|followers|learner] leader [requests|replies] [1..400] for TIME",
+            "slow [follower|other|learner] leader replies [20..400] for SHORT\n+0 lag it for SHORT",
+        ],
+    ),
+    step("lag", &["lag [NODE|leader,follower] for TIME"]),
+    step("pause", &["pause NODE for TIME"]),
+    step("kill", &["kill NODE for TIME"]),
+    step("power-cut", &["[power-cut|hard-cut] NODE for TIME"]),
+    step(
+        "blackout",
+        &["[power-cut|hard-cut] [all|group|followers] for SHORT"],
+    ),
+    step("shutdown", &["stop NODE for TIME"]),
+    step(
+        "tear",
+        &[
+            "tear NODE [1..6]\n+0 [save|save|start] it",
+            "tear NODE [1..12]",
+        ],
+    ),
+    step(
+        "higher-term",
+        &[
+            "campaign followers",
+            "cut follower all for [1350..1500]\n+1340 campaign it\n+[1..300] campaign it",
+        ],
+    ),
+    step(
+        "transfer",
+        &[
+            "transfer [follower|other]",
+            "transfer [follower|other]",
+            "transfer follower\n+0 when candidate it for 200\n+[0..6] cut leader all for TIME\n+0 reset it follower",
+        ],
+    ),
+    step(
+        "slow-disk",
+        &[
+            "slow-disk [NODE|group] [20..100] for TIME",
+            "slow-disk NODE [100..2500] for TIME\n[|+[30..900] power-cut it for [1..60]]",
+        ],
+    ),
+    step("disk-error", &["fail-sync NODE"]),
+    step(
+        "full-disk",
+        &["fill-disk [NODE|followers|group] for [500..4000]"],
+    ),
+    step(
+        "snapshot",
+        &[
+            "save [NODE|group|group]",
+            "[kill|pause] follower for [600..1500]\n+200 save group\n+200 save group",
+        ],
+    ),
+    step("large-write", &["write NODE [20|40|300|1100]"]),
+    step("drift", &["clock-rate NODE [850|1190|[850..1190]]"]),
+    step(
+        "clock-step",
+        &["clock [NODE|NODE|group] [0|7000|-7000|900000|-900000|28800000|-28800000]"],
+    ),
+    step(
+        "eviction",
+        &["limit-memory NODE [0|[5..40]] [volatile-ttl|volatile-lru|volatile-random|noeviction]"],
+    ),
+    step(
+        "client-kill",
+        &["tell NODE CLIENT KILL [TYPE normal|TYPE pubsub|USER guest]"],
+    ),
+    step(
+        "client-pause",
+        &["tell NODE CLIENT PAUSE [1..600] [WRITE|ALL]"],
+    ),
+    step(
+        "users",
+        &[
+            "tell NODE [ACL DELUSER guest ;|] ACL SETUSER guest on >secret >spare[1..9] ~* &* +@all",
+            "option NODE user guest on >secret >spare[1..9] ~* &* +@all\n+0 start it",
+        ],
+    ),
+    step(
+        "settings",
+        &["tell NODE CONFIG SET [holdfast-read-leases [yes|no]|lfu-log-factor [1..99]]"],
+    ),
+    step("edited-options", OPTIONS),
+    step("upgrade", &["tell NODE RAFT UPGRADE"]),
+    step(
+        "grow",
+        &[
+            "add spare\n[promote it|promote it|]",
+            "start spare rejoin\nadd it\npromote it",
+            "promote learner",
+        ],
+    ),
+    step("shrink", &["remove [NODE|learner]"]),
+    step("address-change", &["move [NODE|NODE|group] for SHORT"]),
+    step(
+        "lost-disk",
+        &[
+            "[wipe NODE|damage NODE [log|segment|snapshot]] for SHORT\n+0 when state repair-begun for [0|7000]\nREPLACE\nWHOLE",
+            "start NODE rejoin\n+0 replace it\n+0 when behind it for 500\n+[0..20] [power-cut it|cut it all|kill leader] for TIME\nWHOLE",
+        ],
+    ),
+    step(
+        "leftover-flag",
+        &[
+            "option NODE rejoin\n+0 start it\nreplace it\nWHOLE\nstart it",
+            "option NODE accept-data-loss\n+0 start it",
+        ],
+    ),
+    feature(
+        "damage",
+        Part::Drastic,
+        &[
+            "save NODE\nsave it\ndamage it snapshot for SHORT",
+            "damage NODE identity for SHORT\nREPLACE\nWHOLE",
+            "damage NODE [segment|log]\n+0 start it accept-data-loss",
+        ],
+    ),
+    feature(
+        "rollback",
+        Part::Drastic,
+        &[
+            "keep NODE\n+[100..1500] restore it for [200..900]\n+1200 when whole for 0\n[REPLACE|]\nWHOLE",
+        ],
+    ),
+    feature(
+        "force",
+        Part::Drastic,
+        &[
+            "wipe leader,other for SHORT\nFORCE\n+0 when serves it\nadd spare\npromote it",
+            "kill leader,other\n[|damage follower segment|]\nFORCE\n+0 when serves it\nstart spare rejoin\nadd it\npromote it",
+            "start NODE force-new-cluster",
+        ],
+    ),
+    feature("copies", Part::Drastic, &["clone [all|NODE]"]),
+    feature(
+        "twin",
+        Part::Drastic,
+        &["twin NODE\n+0 when state repair-begun for [0|6000]"],
+    ),
+    feature(
+        "slot-moves",
+        Part::Resharding,
+        &[
+            "tell NODE SHARD MOVE SLOTS [1|2|2]",
+            "tell NODE SHARD MOVE SLOTS [1|2|2]\n+0 when stage leader [offer|expect|copy|receive|check|give|finish|take] for 300\n+0 STRIKE",
+            "tell NODE SHARD [REBALANCE WEIGHT [1|2] [0..3]|REBALANCE|CANCEL|REMOVE 2]",
+            "[add-shard n21|cut group all for TIME]",
+        ],
+    ),
+];
+
+/// Words that stand for a template.
+pub(super) const MACROS: [(&str, &str); 7] = [
+    ("REPLACE", "start it rejoin\nreplace it"),
+    (
+        "FORCE",
+        "[start follower force-new-cluster [|accept-data-loss]|option follower force-new-cluster\n+0 start it]",
+    ),
+    ("WHOLE", "+0 when whole for [0|1500|1500|1500]"),
+    (
+        "STRIKE",
+        "[[kill leader|power-cut leader|cut leader group|slow-disk group 300] for TIME|cut group all for [1000..6000]]",
+    ),
+    ("NODE", "[leader|leader|leader|follower|follower|other]"),
+    (
+        "TIME",
+        "[[1..300]|[1..300]|[300..1200]|[300..1200]|[1200..2500]|[1200..5000]]",
+    ),
+    ("SHORT", "[[1..60]|[60..1000]]"),
+];
+
+/// How a single node, which may have much data, becomes a cluster of three.
+pub(super) const GROWTH: &str =
+    "[write n1 [20|300]|]\ngrow n1\nadd n2\npromote n2\nadd n3\npromote n3";

@@ -1,0 +1,131 @@
+//! What the steps `when`, `await` and `check` look for.
+
+use clap::ValueEnum;
+use holdfast_engine::slots::LAST_SLOT;
+
+use super::step::DAY_MS;
+use super::{Nodes, choice, number};
+
+#[derive(Clone, Debug)]
+pub(crate) enum Condition {
+    Not(Box<Condition>),
+    Any(Vec<Condition>),
+    /// All of these nodes, and at least one, are in this state.
+    Nodes(NodeState, Nodes),
+    /// Every member runs on its own directory, and has applied all committed entries.
+    Together,
+    /// Every member runs on its own directory and votes, and no order or repair is under way.
+    Whole,
+    /// Any node has reached this rare state since the previous step began.
+    Rare(String),
+    /// The run has reached this rare state, or judged a workload's results, at least this often.
+    Reached(String, u64),
+    /// A slot move has begun in a committed log, and has not ended in both.
+    Moving,
+    /// A node's shard owns this slot.
+    Owns(Nodes, u16),
+    /// The log has given an option this value exactly this often.
+    Logged(String, String, usize),
+    /// A node's directory has this many set-aside folders.
+    SetAside(Nodes, usize),
+    /// TIME and absolute expiry times at a node are this far ahead of the true time.
+    Time(Nodes, i64),
+    /// A node is at this stage of a slot move, as in `INFO cluster`.
+    Stage(Nodes, String),
+    /// The reason why a node is not ready, has exited or cannot start contains this text.
+    Says(Nodes, String),
+    /// The last reply to these commands, on a new connection, contains this text.
+    Reply(Nodes, Vec<String>, String),
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub(crate) enum NodeState {
+    /// Its process runs with an open log.
+    Up,
+    Ready,
+    /// The committed membership names its directory.
+    Member,
+    Voter,
+    Candidate,
+    /// It has won an election, and need not have committed anything.
+    Elected,
+    /// It leads and has its lease.
+    Serves,
+    /// It may use a read lease.
+    Leased,
+    /// Its log has synced some of the committed entries, and lacks others.
+    Behind,
+    /// Its log has synced entries that no command thread knows to be committed.
+    Ahead,
+    /// Its log has synced that the group's highest term has a leader.
+    Follows,
+    /// Its process has saved a snapshot of all that it has applied.
+    Saved,
+    /// No client of the `keys` workload has had an error there.
+    Unnoticed,
+}
+
+impl Condition {
+    pub(super) fn parse(words: &[&str]) -> Result<Self, String> {
+        Ok(match *words {
+            _ if words.contains(&"|") => {
+                let parts = words.split(|it| *it == "|").map(Self::parse);
+                Self::Any(parts.collect::<Result<_, _>>()?)
+            }
+            ["not", ref rest @ ..] => Self::Not(Box::new(Self::parse(rest)?)),
+            ["together"] => Self::Together,
+            ["whole"] => Self::Whole,
+            ["state", name] => Self::Rare(rare_state(name)?),
+            ["reached", name, count] => Self::Reached(counter(name)?, number(count, 1..=u64::MAX)?),
+            ["moving"] => Self::Moving,
+            ["owns", nodes, slot] => Self::Owns(Nodes::parse(nodes)?, number(slot, 0..=LAST_SLOT)?),
+            ["logged", name, value, count] => {
+                Self::Logged(name.to_owned(), value.to_owned(), number(count, 0..=1000)?)
+            }
+            ["set-aside", nodes, count] => {
+                Self::SetAside(Nodes::parse(nodes)?, number(count, 0..=1000)?)
+            }
+            ["time", nodes, ms] => Self::Time(Nodes::parse(nodes)?, number(ms, -DAY_MS..=DAY_MS)?),
+            ["stage", nodes, name] => Self::Stage(Nodes::parse(nodes)?, name.to_owned()),
+            ["says", nodes, ref text @ ..] => Self::Says(Nodes::parse(nodes)?, text.join(" ")),
+            ["reply", nodes, ref rest @ ..] => {
+                let (sent, wanted) = dialogue(rest)?;
+                Self::Reply(Nodes::parse(nodes)?, sent, wanted)
+            }
+            [state, nodes] => Self::Nodes(choice(state)?, Nodes::parse(nodes)?),
+            _ => return Err("no condition has these words".to_owned()),
+        })
+    }
+}
+
+/// The two sides of `COMMANDS => TEXT`.
+pub(super) fn dialogue(words: &[&str]) -> Result<(Vec<String>, String), String> {
+    let arrow = words.iter().position(|it| *it == "=>");
+    let (sent, wanted) = words.split_at(arrow.ok_or("`=>` must precede the reply")?);
+    Ok((commands(sent), wanted[1..].join(" ")))
+}
+
+/// The commands of a pipeline, which `;` separates. `""` is an empty argument.
+pub(super) fn commands(words: &[&str]) -> Vec<String> {
+    let commands = words.split(|it| *it == ";").filter(|it| !it.is_empty());
+    commands
+        .map(|it| it.join(" ").replace("\"\"", ""))
+        .collect()
+}
+
+fn counter(name: &str) -> Result<String, String> {
+    match name.starts_with("results-of-") {
+        true => Ok(name.to_owned()),
+        false => rare_state(name),
+    }
+}
+
+fn rare_state(name: &str) -> Result<String, String> {
+    match holdfast::platform::rare::counts()
+        .iter()
+        .any(|it| it.0 == name)
+    {
+        true => Ok(name.to_owned()),
+        false => Err(format!("{name:?} is no rare state of src/platform/rare.rs")),
+    }
+}

@@ -1,0 +1,205 @@
+//! What the clients of a run do. Each workload judges its own replies, and any set of them can run together.
+
+mod bank;
+pub(crate) mod canaries;
+mod connections;
+mod keys;
+mod locks;
+pub(crate) mod logins;
+pub(crate) mod sessions;
+mod types;
+
+use holdfast_engine::hashing::hash_slot;
+
+use crate::chance::Chance;
+use crate::hosts::{Group, group_of};
+use crate::machine::Machines;
+use crate::oracle::Oracle;
+use crate::plan::Plan;
+use crate::rules::Violation;
+use crate::trace::Trace;
+use canaries::Canaries;
+pub(crate) use connections::Succession;
+use keys::Keys;
+
+/// A workload's name in a plan.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, clap::ValueEnum)]
+pub(crate) enum Kind {
+    Canaries,
+    Keys,
+    Readers,
+    Bank,
+    /// The bank, with a change stream.
+    Changes,
+    Sessions,
+    Locks,
+    Logins,
+    Types,
+    Resenders,
+    Watchers,
+    Caches,
+    Subscribers,
+    Counters,
+    Sentinel,
+}
+
+/// What has been done to the deployment, which decides what its clients may notice.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Period {
+    /// Only transfers and graceful restarts, one at a time.
+    Planned { stopping: Option<u64> },
+    /// The only fault is that this leader was paused for longer than its lease.
+    LeaderPaused { node: u64, since_ms: u64 },
+    /// Any faults.
+    Faults,
+}
+
+/// The state of the world at one tick.
+#[derive(Clone, Copy)]
+pub(crate) struct Scene<'a> {
+    pub(crate) now_ms: u64,
+    pub(crate) period: Period,
+    pub(crate) oracle: &'a Oracle,
+    pub(crate) succession: &'a Succession,
+    /// The running nodes that have the id of a member, in the groups that clients may use.
+    pub(crate) members: &'a [u64],
+    pub(crate) is_sharded: bool,
+    /// How often time may have passed that no node could measure.
+    pub(crate) gaps_count: u64,
+}
+
+pub(crate) trait Workload {
+    /// The commands that each group needs before the first client connects.
+    fn set_up(&self) -> Vec<String> {
+        Vec::new()
+    }
+
+    /// Sends what is due.
+    fn send(&mut self, scene: Scene<'_>, machines: &mut Machines);
+
+    /// In place of `send`, once the deployment has recovered: completes what it has begun. Returns what is still open.
+    fn finish(&mut self, _: Scene<'_>, _: &mut Machines) -> Option<String> {
+        None
+    }
+
+    /// Reads and judges what has arrived.
+    fn receive(
+        &mut self,
+        scene: Scene<'_>,
+        machines: &Machines,
+        trace: &mut Trace,
+    ) -> Result<(), Violation>;
+
+    /// A node's process has ended, which a power cut does not show its clients.
+    fn disconnect(&mut self, _node: u64) {}
+
+    /// Judges all that has happened so far.
+    fn audit(&self, _: &Oracle) -> Result<(), Violation> {
+        Ok(())
+    }
+
+    /// How many results it has had to judge.
+    fn results_count(&self) -> usize;
+}
+
+/// The workloads of a run. The first two also make its last reads, so they always exist.
+pub(crate) struct Workloads {
+    pub(crate) canaries: Canaries,
+    pub(crate) keys: Keys,
+    others: Vec<(&'static str, Box<dyn Workload>)>,
+}
+
+impl Workloads {
+    pub(crate) fn new(plan: &Plan) -> Self {
+        let pause = |kind| plan.workloads.get(&kind).copied();
+        let chance = |name| Chance::named(plan.seed, name);
+        let bank = pause(Kind::Changes).or(pause(Kind::Bank)).map(|ms| {
+            let mut bank = bank::Bank::new(ms, chance("bank"));
+            bank.has_change_stream = pause(Kind::Changes).is_some()
+                && plan.groups_count() == 1
+                && plan.level >= bank::LEVEL;
+            bank
+        });
+        let others = [
+            named("bank", bank),
+            named(
+                "sessions",
+                pause(Kind::Sessions).map(|ms| sessions::Sessions::new(ms, chance("sessions"))),
+            ),
+            named(
+                "locks",
+                pause(Kind::Locks).map(|ms| locks::Locks::new(ms, chance("locks"))),
+            ),
+            named(
+                "logins",
+                pause(Kind::Logins).map(|ms| logins::Logins::new(ms, chance("logins"))),
+            ),
+            named(
+                "types",
+                pause(Kind::Types).map(|ms| types::Types::new(ms, chance("types"))),
+            ),
+            named(
+                "connections",
+                connections::Connections::new(&plan.workloads, plan.seed),
+            ),
+        ];
+        Self {
+            canaries: Canaries::new(pause(Kind::Canaries), chance("canaries")),
+            keys: Keys::new(plan),
+            others: others.into_iter().flatten().collect(),
+        }
+    }
+
+    pub(crate) fn with_names(&mut self) -> impl Iterator<Item = (&'static str, &mut dyn Workload)> {
+        let always: [(_, &mut dyn Workload); 2] =
+            [("canaries", &mut self.canaries), ("keys", &mut self.keys)];
+        always
+            .into_iter()
+            .chain(self.others.iter_mut().map(|it| (it.0, it.1.as_mut() as _)))
+    }
+
+    pub(crate) fn all(&mut self) -> impl Iterator<Item = &mut dyn Workload> {
+        self.with_names().map(|it| it.1)
+    }
+}
+
+fn named(
+    name: &'static str,
+    workload: Option<impl Workload + 'static>,
+) -> Option<(&'static str, Box<dyn Workload>)> {
+    Some((name, Box::new(workload?)))
+}
+
+impl Scene<'_> {
+    fn member_of(&self, group: Group, chance: &mut Chance) -> Option<u64> {
+        let members = self.members.iter().copied();
+        chance.one_of(&Vec::from_iter(members.filter(|it| group_of(*it) == group)))
+    }
+
+    /// Any node of the shard that has a key.
+    fn reader_of(&self, key: &str, chance: &mut Chance) -> Option<u64> {
+        self.member_of(
+            self.oracle.ownership.owner_of(hash_slot(key.as_bytes()))?,
+            chance,
+        )
+    }
+
+    /// A node that takes writes to a key. With shards, only a leader does.
+    fn writer_of(&self, key: &str, chance: &mut Chance) -> Option<u64> {
+        match self.is_sharded {
+            true => self.leader_of(key.as_bytes()),
+            false => chance.one_of(self.members),
+        }
+    }
+
+    fn leader_of(&self, key: &[u8]) -> Option<u64> {
+        self.oracle
+            .log_of(self.oracle.ownership.owner_of(hash_slot(key))?)?
+            .leader()
+    }
+
+    /// Whether clients know of a host. A group that has not joined would take any write, and then could not join.
+    pub(crate) fn is_deployed(&self, host: u64) -> bool {
+        group_of(host) == 0 || self.oracle.ownership.shard_of(group_of(host)).is_some()
+    }
+}

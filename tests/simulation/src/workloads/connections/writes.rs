@@ -1,0 +1,92 @@
+//! The writes of the connection workload, and their audit against the log. Each sets a key to a value
+//! of its own, so the log shows whether and where it ran.
+
+use super::Outcome;
+use crate::oracle::{Oracle, Position};
+use crate::rules::{Rule, Violation};
+
+/// One attempt to write.
+#[derive(Debug)]
+pub(super) struct Write {
+    pub(super) client: usize,
+    pub(super) node: u64,
+    pub(super) sent_ms: u64,
+    /// The key that its transaction watches, and the version that the client has read.
+    pub(super) watched: Option<(String, Position)>,
+    pub(super) outcome: Outcome,
+    /// Its client left for a new leader that its node had not heard of.
+    pub(super) is_abandoned: bool,
+}
+
+/// In the order in which they were sent.
+#[derive(Debug, Default)]
+pub(super) struct Writes(pub(super) Vec<Write>);
+
+impl Writes {
+    /// The value that a write sets.
+    pub(super) fn value_of(number: usize) -> String {
+        format!("write{number}")
+    }
+
+    pub(super) fn audit(&self, oracle: &Oracle) -> Result<(), Violation> {
+        for (number, write) in self.0.iter().enumerate() {
+            let (rule, what) = match (runs(number, oracle), write.outcome) {
+                ([], Outcome::Done) => (
+                    Rule::History,
+                    Some("is acknowledged, but not in the log".to_owned()),
+                ),
+                ([], _) => continue,
+                ([at], Outcome::NotRun) => (
+                    Rule::History,
+                    Some(format!("must not run, but did at {at:?}")),
+                ),
+                ([at], _) => (Rule::Order, self.disorder(number, *at, oracle)),
+                (all, _) => (
+                    Rule::History,
+                    Some(format!("was executed more than once: at {all:?}")),
+                ),
+            };
+            let (client, node, sent_ms) = (write.client, write.node, write.sent_ms);
+            rule.forbid(what.map(|it| {
+                format!("write{number} of client {client}, sent to n{node} at {sent_ms}, {it}")
+            }))?;
+        }
+        Ok(())
+    }
+
+    /// Why a write should not have run as late as `at`.
+    fn disorder(&self, number: usize, at: Position, oracle: &Oracle) -> Option<String> {
+        let write = &self.0[number];
+        if let Some((key, read)) = &write.watched
+            && let Some(change) = change_between(oracle, key, *read, at)
+        {
+            return Some(format!(
+                "ran at {at:?}, after its watched key {key} had changed at {change:?}"
+            ));
+        }
+        if !write.is_abandoned {
+            return None;
+        }
+        let mut later = self.0.iter().enumerate().skip(number + 1);
+        let (resend, _) =
+            later.find(|(_, it)| it.client == write.client && it.outcome == Outcome::Done)?;
+        let is_late = runs(resend, oracle).iter().any(|it| *it < at);
+        is_late.then(|| format!("was abandoned, and ran at {at:?}, after its resend write{resend}"))
+    }
+}
+
+fn runs(number: usize, oracle: &Oracle) -> &[Position] {
+    oracle.made(Writes::value_of(number).as_bytes())
+}
+
+/// The first change of a key strictly between two positions.
+pub(super) fn change_between(
+    oracle: &Oracle,
+    key: &str,
+    after: Position,
+    before: Position,
+) -> Option<Position> {
+    let versions = oracle.versions(key.as_bytes());
+    let next = versions.get(versions.partition_point(|it| it.from <= after))?;
+    (next.from < before).then_some(next.from)
+}

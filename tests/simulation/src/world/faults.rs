@@ -1,0 +1,92 @@
+//! The faults that last for a while. They may overlap, so the state of each link and machine is computed
+//! from all of them whenever one begins or ends.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::World;
+use crate::machine::Trouble;
+use crate::network::{Direction, Link};
+
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Fault {
+    pub(super) host: u64,
+    pub(super) effect: Effect,
+    pub(super) until_ms: u64,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Effect {
+    /// Of the link to this host.
+    Link(u64, Link),
+    /// Of the connections that were open to this host.
+    Slow(u64, Direction),
+    NoDial,
+    Down,
+    Pause,
+    Lag,
+    SlowDisk(u64),
+    FullDisk,
+}
+
+impl World<'_> {
+    /// Without a duration, the fault lasts until `heal`.
+    pub(super) fn add_fault(&mut self, host: u64, effect: Effect, lasts_ms: Option<u64>) {
+        let until_ms = lasts_ms.map_or(u64::MAX, |ms| self.now_ms + ms);
+        self.faults.push(Fault {
+            host,
+            effect,
+            until_ms,
+        });
+        self.apply_faults();
+    }
+
+    /// `ends` gets each fault and the time.
+    pub(super) fn end_faults(&mut self, ends: impl Fn(&Fault, u64) -> bool) {
+        let ended = Vec::from_iter(self.faults.extract_if(.., |it| ends(it, self.now_ms)));
+        for fault in &ended {
+            if let Effect::Slow(to, direction) = fault.effect {
+                self.network.delay(fault.host, to, direction, 0);
+            }
+        }
+        if let Some(Fault { host, effect, .. }) = ended.first() {
+            self.note(format_args!(
+                "{} faults end, such as {effect:?} at n{host}",
+                ended.len()
+            ));
+            self.apply_faults();
+        }
+    }
+
+    pub(super) fn heal(&mut self) {
+        self.end_faults(|_, _| true);
+        self.machines.values().for_each(|it| it.disk.cancel_tear());
+    }
+
+    fn apply_faults(&mut self) {
+        let (mut links, mut unresolvable) = (BTreeMap::new(), BTreeSet::new());
+        for machine in self.machines.values_mut() {
+            let mut trouble = Trouble::default();
+            for fault in self.faults.iter().filter(|it| it.host == machine.id) {
+                match fault.effect {
+                    Effect::Link(to, link) => {
+                        _ = links
+                            .entry((machine.id, to))
+                            .and_modify(|it| *it = link.and(*it))
+                            .or_insert(link)
+                    }
+                    Effect::Slow(..) => {}
+                    Effect::NoDial => _ = unresolvable.insert(machine.id),
+                    Effect::Down => trouble.is_kept_down = true,
+                    Effect::Pause => trouble.is_paused = true,
+                    Effect::Lag => trouble.is_lagging = true,
+                    Effect::SlowDisk(ms) => trouble.slow_sync_ms = Some(ms),
+                    Effect::FullDisk => trouble.is_disk_full = true,
+                }
+            }
+            machine.trouble = trouble;
+            machine.disk.set_full(trouble.is_disk_full);
+        }
+        self.network.set_links(links);
+        self.network.set_unresolvable(unresolvable);
+    }
+}
