@@ -180,9 +180,9 @@ impl Clients {
         self.parked.push(id);
     }
 
-    /// Records that a term has a leader. Returns whether it follows the leader of an earlier term.
+    /// Records that a term has a leader. Returns whether that is news to this process.
     pub(crate) fn note_led_term(&mut self, term: u64) -> bool {
-        let is_change = self.led_term.is_some_and(|last| last < term);
+        let is_change = self.led_term < Some(term);
         self.led_term = self.led_term.max(Some(term));
         is_change
     }

@@ -69,9 +69,10 @@ pub(crate) fn wake_after(core: &mut Core, session: &Session, wait: Wait) {
 }
 
 /// Notes that a term has a leader. If it is a new one, every command that has reached this host and
-/// has not started has now waited across a leader change.
+/// has not started has now waited across a leader change. That includes the first leader after a start,
+/// to which clients may have gone while this node knew none.
 pub(crate) fn on_leader(core: &mut Core, term: u64) {
-    if core.clients.note_led_term(term) {
+    if core.clients.note_led_term(term) && !core.config.cluster.is_empty() {
         core.clients.sessions_mut().iter_mut().for_each(overtake);
         if let Some(listening) = core.process.listening_mut() {
             listening.note_backlog();
