@@ -18,10 +18,20 @@ def old(request):
 
 @pytest.fixture(scope="module")
 def old_level(old):
-    """The format level at which that release starts a cluster."""
+    return level_of(old)
+
+
+@pytest.fixture(scope="module")
+def new_level(server):
+    """It equals that of the last release until a format changes."""
+    return level_of(server)
+
+
+def level_of(program):
+    """The format level at which a program starts a cluster."""
     folder = temporary_directory("upgrade")
     with Cluster(folder) as cluster:
-        cluster.start_all([old] * len(IDS))
+        cluster.start_all([program] * len(IDS))
         level = int(cluster.identity(1).split()[1])
     shutil.rmtree(folder)
     return level

@@ -1,4 +1,4 @@
-"""A rolling upgrade that turns read leases on. Only new nodes ask for them, and only a new leader grants them."""
+"""A rolling upgrade that turns read leases on. Only upgraded nodes have the option, so only they ask for leases or grant them."""
 
 import pytest
 from servers.polling import wait_for

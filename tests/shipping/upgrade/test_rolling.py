@@ -40,9 +40,7 @@ def expect_level(cluster, level):
         assert cluster.identity(node) == f"holdfast-identity {level}"
 
 
-def rolling_upgrade(cluster, load, old, new, old_level):
-    """Returns the new format level."""
-
+def rolling_upgrade(cluster, load, old, new, old_level, new_level):
     def replace(node, program):
         # The next program must read this one's snapshot and its log.
         cluster.client(node)("SAVE")
@@ -56,12 +54,18 @@ def rolling_upgrade(cluster, load, old, new, old_level):
         check_forwarding(cluster)
         load.wait_for_progress()
 
+    def expect_no_upgrade(node, *reasons):
+        if old_level < new_level:
+            expect_refusal(cluster.client(node), ["RAFT", "UPGRADE"], *reasons)
+        else:
+            assert answer(cluster.client(node), ["RAFT", "UPGRADE"]) == "OK"
+
     step("one new node: an old leader, then a new one")
     replace(3, new)
     lead(1)
-    expect_refusal(cluster.client(3), ["RAFT", "UPGRADE"], f"node 1 supports only level {old_level}")
+    expect_no_upgrade(3, f"node 1 supports only level {old_level}")
     lead(3)
-    expect_refusal(cluster.client(3), ["RAFT", "UPGRADE"], "node 1 supports only", "node 2 supports only")
+    expect_no_upgrade(3, "node 1 supports only", "node 2 supports only")
 
     step("two new nodes; the old leader is killed")
     replace(2, new)
@@ -75,13 +79,13 @@ def rolling_upgrade(cluster, load, old, new, old_level):
     replace(2, old)
     lead(2)
     lead(1)
-    expect_refusal(cluster.client(3), ["RAFT", "UPGRADE"], f"node 2 supports only level {old_level}")
+    expect_no_upgrade(3, f"node 2 supports only level {old_level}")
     replace(2, new)
 
     step("a member is down")
     cluster.transfer(1)
     cluster.stop(3)
-    expect_refusal(cluster.client(2), ["RAFT", "UPGRADE"], "node 3 does not answer")
+    expect_no_upgrade(2, "node 3 does not answer")
     cluster.start(3, new)
     expect_level(cluster, old_level)
 
@@ -89,11 +93,15 @@ def rolling_upgrade(cluster, load, old, new, old_level):
     cluster.transfer(1)
     for node in (2, 1):
         assert answer(cluster.client(node), ["RAFT", "UPGRADE"]) == "OK"
-    new_level = int(cluster.client(1).info()["raft_format_level_max"])
+    assert int(cluster.client(1).info()["raft_format_level_max"]) == new_level
     expect_level(cluster, new_level)
     lead(3)
     replace(3, new)
-    return new_level
+
+    if old_level == new_level:
+        step("the level has not changed, so the old version still runs")
+        replace(3, old)
+        lead(3)
 
 
 def old_version_is_refused(cluster, old, new, new_level):
@@ -115,11 +123,12 @@ def old_version_is_refused(cluster, old, new, new_level):
     cluster.kill(NEWCOMER)
 
 
-def test_a_rolling_upgrade_loses_no_write(cluster, old, old_level, server):
+def test_a_rolling_upgrade_loses_no_write(cluster, old, old_level, new_level, server):
     cluster.start_all([old] * len(IDS))
     with Load(cluster) as load:
-        new_level = rolling_upgrade(cluster, load, old, server, old_level)
-        old_version_is_refused(cluster, old, server, new_level)
+        rolling_upgrade(cluster, load, old, server, old_level, new_level)
+        if old_level < new_level:
+            old_version_is_refused(cluster, old, server, new_level)
     step("every node has every acknowledged write, also after all are killed")
     load.check()
     for node in IDS:
