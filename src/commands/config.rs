@@ -13,7 +13,7 @@ use super::{ANYTIME, ServerHandler, no_subcommand, write_help};
 use crate::client::session::Session;
 use crate::node::core::Core;
 use crate::node::files::outputs;
-use crate::node::logins;
+use crate::node::logins::{self, provisional};
 use crate::node::settings::{self, change};
 
 /// The commands of this module.
@@ -204,13 +204,18 @@ pub(super) fn rewrite_with(
     let path = path.ok_or(CommandError::ConfigWithoutFile)?;
     let (rewrite, settings) = (core.process.files().rewrite, core.config.settings.clone());
     let saved = settings.clone();
-    let write = move || rewrite(&path, &settings, added);
+    let undo_log = provisional::saved::begin_rewrite(core);
+    let write = move || {
+        provisional::saved::write(&path, &undo_log)?;
+        rewrite(&path, &settings, added)
+    };
     let name = match added {
         Added::Changed => "config|rewrite",
         Added::All => "debug",
     };
     outputs::write(core, session, name, write, move |core, written| {
         written.map_err(|error| CommandError::ConfigRewrite(error.to_string().into()))?;
+        let saved = provisional::saved::in_file(core, saved);
         settings::note_saved(core, &saved);
         Ok(())
     })

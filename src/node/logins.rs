@@ -6,9 +6,11 @@
 //! or after the leader has vouched for them (`check`). Without a quorum, the node's own rules
 //! decide, and the login stays unconfirmed. `restart` provides those rules after a start.
 //!
-//! Invariant: no command of an unconfirmed login is logged or sent to another node.
+//! Invariant: no command of an unconfirmed login is logged or sent to another node. What it changes
+//! on this node is `provisional`.
 
 pub(crate) mod check;
+pub(crate) mod provisional;
 pub(crate) mod restart;
 
 use std::rc::Rc;
@@ -128,7 +130,10 @@ fn update_rules(core: &mut Core, session: &mut Session, line: &[&[u8]]) -> Resul
     {
         return Ok(());
     }
-    if session.login.was_current(&session.user) {
+    // The leader vouches for logged rules, not for a password that was set on this node.
+    if session.login.was_current(&session.user)
+        && !core.process.settings().provisional.has(password::NAME)
+    {
         session.login.unconfirmed = None;
     }
     let Some(need) = need_of(core, session, line) else {

@@ -2,7 +2,8 @@
 //! where it differs from the leader's. `holdfast_config::layers` defines the precedence, and
 //! `change` implements CONFIG SET. `pending` completes one that had no quorum, `members` compares the
 //! options that must agree, and `compatibility` notices a start in another mode. `renewal` reloads
-//! the certificates, and `access` reports a password that is not in force.
+//! the certificates, and `access` reports a password that is not in force. `network` switches
+//! sockets and certificates for `change`, and for `undo`, which takes a change back.
 //!
 //! A single node neither logs settings nor uses logged ones: as with Redis, its file and command
 //! line decide at each start.
@@ -12,9 +13,11 @@ pub(crate) mod change;
 mod compatibility;
 pub(crate) mod inputs;
 pub(crate) mod members;
+mod network;
 pub(crate) mod password;
 pub(crate) mod pending;
 pub(crate) mod renewal;
+pub(crate) mod undo;
 
 use std::time::{Duration, Instant};
 
@@ -28,6 +31,7 @@ use tracing::{info, warn};
 
 use crate::node::core::Core;
 use crate::node::exec::completion;
+use crate::node::logins::provisional::{self, UndoLog};
 use crate::node::push::tracking;
 use crate::node::reconfigure;
 use crate::node::sharding::members::leader_id;
@@ -47,6 +51,7 @@ const RISK: &str = "a failover would change how commands behave; CONFIG SET sets
 pub(crate) struct Settings {
     pub(crate) layers: Layers,
     pub(crate) pending: PendingChanges,
+    pub(crate) provisional: UndoLog,
     access: access::Findings,
     replay: Replay,
     /// What this node announces while it leads.
@@ -66,6 +71,7 @@ impl Settings {
         let layers = Layers::new(config);
         Self {
             pending: PendingChanges::start(&config.dir),
+            provisional: UndoLog::start(config),
             access: access::Findings::default(),
             replay: Replay::Running,
             differences: Vec::new(),
@@ -210,6 +216,7 @@ pub(crate) fn compare_with_leader(core: &mut Core) {
         return;
     }
     sync(core);
+    provisional::advance(core);
     pending::advance(core);
     if are_replicated(core) && core.may_write_in_background() && announce(core) {
         completion::propagate(core);

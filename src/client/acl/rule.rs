@@ -37,7 +37,7 @@ pub(crate) enum RuleError {
 }
 
 /// The SHA-256 of a password. The password itself is never stored.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub(crate) struct PasswordHash([u8; 32]);
 
 impl PasswordHash {

@@ -53,7 +53,7 @@ pub(crate) fn is_overruled(store: &UserStore) -> bool {
 }
 
 /// This node's use of the shared password.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct SharedPassword {
     /// Until the node has caught up once, a password that it replays may be long out of use.
     has_caught_up: bool,
@@ -73,6 +73,14 @@ impl SharedPassword {
     /// `requirepass` was set on this node. The log may not show that yet.
     pub(crate) fn drop_current(&mut self, store: &UserStore) {
         (self.kept, self.dropped) = (None, identify(store));
+    }
+
+    /// The changes of `requirepass` since `earlier` are undone.
+    pub(crate) fn return_to(&mut self, earlier: Self) {
+        *self = Self {
+            has_caught_up: self.has_caught_up,
+            ..earlier
+        };
     }
 
     /// The default user's rules, unless ACL rules define it.

@@ -131,6 +131,8 @@ pub struct Users {
     /// Whether the table was built from `unreplayed`.
     is_read_ahead: bool,
     has_unlogged_definitions: bool,
+    /// Whether `requirepass` or the shared password defines the default user, and no ACL rules do.
+    uses_requirepass: bool,
     pub(crate) shared_password: SharedPassword,
     /// Whether the data directory says that users exist, or is about to.
     pub(crate) has_marker_file: bool,
@@ -157,6 +159,7 @@ impl Users {
             unreplayed: None,
             is_read_ahead: false,
             has_unlogged_definitions: false,
+            uses_requirepass: true,
             shared_password: SharedPassword::default(),
             has_marker_file: false,
             edits: Edits::default(),
@@ -250,10 +253,26 @@ impl Users {
             .collect();
         self.edits.begin(store);
         self.has_unlogged_definitions = self.edits.apply(store, registry, &mut rules_by_user);
+        self.uses_requirepass = !rules_by_user.contains_key(DEFAULT_USER);
         rules_by_user
             .entry(DEFAULT_USER.into())
             .or_insert_with(|| self.shared_password.default_rules(store, config));
         rules_by_user
+    }
+
+    /// What the default user would be with another `requirepass` and use of the shared password.
+    pub(crate) fn default_with(
+        &self,
+        replayed: &UserStore,
+        registry: &Registry,
+        config: &Config,
+        mut shared: SharedPassword,
+    ) -> Rc<Permissions> {
+        if !self.uses_requirepass {
+            return self.default.permissions();
+        }
+        let text = shared.default_rules(self.logged(replayed), config);
+        Rc::new(parse_or_deny_all(registry, DEFAULT_USER, &text))
     }
 
     /// The users in this node's log, given those of its keyspace.

@@ -14,6 +14,7 @@ use crate::commands::ServerHandler;
 use crate::node::core::Core;
 use crate::node::exec::hiding;
 use crate::node::exec::pause;
+use crate::node::logins::provisional;
 use crate::platform::clock;
 
 pub(super) const PAUSE: Command<ServerHandler> = command("pause", pause)
@@ -69,9 +70,9 @@ fn pause(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<
         .is_some();
     let until = clock::now().checked_add(Duration::from_millis(ms));
     let until = until.filter(|_| is_possible);
-    core.clients
-        .pause_mut()
-        .start(scope, until.ok_or(CommandError::TimeoutOutOfRange)?);
+    let until = until.ok_or(CommandError::TimeoutOutOfRange)?;
+    provisional::add_pause(core, session)?;
+    core.clients.pause_mut().start(scope, until);
     hiding::update(core);
     if scope == PauseScope::All {
         pause::end_read_leases(core, session);

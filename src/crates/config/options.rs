@@ -250,6 +250,13 @@ impl Settings {
         self.given[place].then(|| &*self.at(place).text)
     }
 
+    /// Whether this is a secret from the environment or from its own file, which is never saved elsewhere.
+    pub fn is_external_secret(&self, text: &[u8]) -> bool {
+        let mut options = all().zip(&self.external);
+        options
+            .any(|(it, value)| it.is_secret() && value.as_ref().is_some_and(|it| *it.text == *text))
+    }
+
     /// The value that the option at this index got from the environment or from a secret's file.
     pub(super) fn external(&self, place: usize) -> Option<&Value> {
         self.external[place].as_ref()

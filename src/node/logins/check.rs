@@ -8,6 +8,7 @@
 use std::rc::Rc;
 use std::time::Duration;
 
+use super::provisional::{self, Known};
 use super::{has_authority, logged_rules, restart};
 use crate::client::acl::DEFAULT_USER;
 use crate::client::acl::rule::digest_of;
@@ -110,6 +111,9 @@ pub(super) fn advance(core: &mut Core, session: &mut Session, need: Need<'_>) ->
     let mut check = take_check(session, need);
     let outcome = poll(core, session, &mut check, need);
     check.has_passed = outcome == Outcome::Current;
+    if check.has_passed {
+        provisional::settle(core, Known::User(&check.user), check.began, Some(session));
+    }
     if check.has_passed && *check.user == *DEFAULT_USER {
         restart::note_caught_up(core);
     }

@@ -79,7 +79,8 @@ pub(super) fn note_caught_up(core: &mut Core) {
     }
 }
 
-fn has_caught_up(core: &Core, ticket: &mut Option<Ticket>) -> bool {
+/// Whether this node has applied a read index that it has asked for with `ticket`. Call it until then.
+pub(super) fn has_caught_up(core: &Core, ticket: &mut Option<Ticket>) -> bool {
     if !has_replayed(core) {
         return false;
     }

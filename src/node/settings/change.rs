@@ -4,7 +4,6 @@
 //! and the leader logs the replicated ones. All values are validated before either part applies.
 
 use std::collections::HashSet;
-use std::sync::Arc;
 
 use holdfast_config::kind::Origin;
 use holdfast_config::options::{self, Changes};
@@ -12,18 +11,16 @@ use holdfast_config::{Config, SetError, descriptors};
 use holdfast_engine::CommandError;
 use holdfast_engine::level::FormatLevel;
 use holdfast_engine::settings::{Change, Values};
-use holdfast_net::bind::BindError;
-use holdfast_net::tls::TlsContext;
 use tracing::warn;
 
-use super::inputs::{Addresses, Certificates, first_tls_option};
+use super::network::{self, addresses, bind_failed, reload_certificates};
 use super::password::{self, PasswordChange};
 use super::{announce, are_replicated, log, pending, refresh};
 use crate::client::session::Session;
 use crate::node::core::Core;
-use crate::node::files::inputs;
 use crate::node::listeners;
 use crate::node::log_space;
+use crate::node::logins::provisional;
 use crate::node::users;
 use crate::raft_group::peer_options;
 use crate::raft_group::replication::Phase;
@@ -142,7 +139,7 @@ pub(crate) fn set_local(
     let changed = validate_local(core, session, pairs)?;
     install(core, session, pairs, changed)?;
     for [name, _] in pairs {
-        pending::replace(core, name);
+        pending::drop_for(core, name, pending::Reason::Replaced);
     }
     users::refresh_users(core, Some(session));
     Ok(())
@@ -169,10 +166,12 @@ pub(crate) fn unset(
         log_for_all_nodes(core, Change::Unset(main_names));
         return Ok(());
     }
+    let changes = provisional::prepare(core, session, names())?;
     for name in names() {
         core.process.settings_mut().layers.keep_configured(name);
     }
     refresh(core, core.config.maxmemory);
+    provisional::add(core, changes);
     defer(core, session, names().map(|name| (name, None)));
     Ok(())
 }
@@ -372,8 +371,8 @@ pub(crate) fn check_installable(
     pairs: &[Pair<'_>],
     changed: &Config,
 ) -> Result<(), CommandError> {
-    reload_certificates(core, session, pairs, changed)?;
-    let addresses = addresses(core, session, changed)?;
+    reload_certificates(core, Some(session), pairs, changed)?;
+    let addresses = addresses(core, Some(session), changed)?;
     listeners::check_rebind(changed, &core.config, &addresses)
         .map_err(|(option, error)| bind_failed(option, &error))
 }
@@ -389,11 +388,8 @@ pub(crate) fn install(
     pairs: &[Pair<'_>],
     changed: Config,
 ) -> Result<(), CommandError> {
-    let loaded = reload_certificates(core, session, pairs, &changed)?;
-    rebind(core, session, &changed)?;
-    if let Some(loaded) = loaded {
-        changed.tls.credentials.replace_shared(loaded);
-    }
+    let changes = provisional::prepare(core, session, pairs.iter().map(|[name, _]| *name))?;
+    network::switch(core, Some(session), pairs, &changed)?;
     for [name, _] in pairs {
         core.process
             .settings_mut()
@@ -401,63 +397,18 @@ pub(crate) fn install(
             .keep_local(name, &changed);
     }
     password::on_install(core, pairs);
+    replace_config(core, changed);
+    provisional::add(core, changes);
+    Ok(())
+}
+
+pub(super) fn replace_config(core: &mut Core, changed: Config) {
     let before = std::mem::replace(&mut core.config, changed);
     core.config.warn_of_unfollowed();
     if (before.port, before.tls.port) != (core.config.port, core.config.tls.port) {
         peer_options::warn_of_wrong_port(&core.config, core.group.raft().id());
     }
     refresh(core, before.maxmemory);
-    Ok(())
-}
-
-/// The certificates for new connections, if a TLS option is named.
-fn reload_certificates(
-    core: &Core,
-    session: &Session,
-    pairs: &[Pair<'_>],
-    changed: &Config,
-) -> Result<Option<Arc<TlsContext>>, CommandError> {
-    let Some(name) = first_tls_option(pairs) else {
-        return Ok(None);
-    };
-    inputs::value(core, session, &Certificates::of(core, changed)).map_err(|error| {
-        warn!(%error, "cannot load the new TLS configuration; keeping the old one");
-        refused(
-            name,
-            "Unable to update TLS configuration. Check server logs.",
-        )
-    })
-}
-
-/// Rebinds the client listeners if their addresses or ports have changed.
-fn rebind(core: &mut Core, session: &Session, changed: &Config) -> Result<(), CommandError> {
-    let addresses = addresses(core, session, changed)?;
-    let Some(listening) = core.process.listening_mut() else {
-        return Ok(());
-    };
-    let result = listening.rebind(changed, &core.config, &addresses);
-    result.map_err(|(option, error)| bind_failed(option, &error))
-}
-
-/// The addresses for new sockets.
-fn addresses(
-    core: &Core,
-    session: &Session,
-    changed: &Config,
-) -> Result<Vec<String>, CommandError> {
-    match Addresses::of(changed, &core.config) {
-        Some(names) => inputs::value(core, session, &names).map_err(|it| bind_failed("bind", &it)),
-        None => Ok(changed.bind.clone()),
-    }
-}
-
-fn bind_failed(option: &str, BindError { address, source }: &BindError) -> CommandError {
-    warn!(address, error = %source, "cannot listen on the new address; keeping the old one");
-    let reason = match option {
-        "bind" => "Failed to bind to specified addresses.",
-        _ => "Unable to listen on this port. Check server logs.",
-    };
-    refused(option.as_bytes(), reason)
 }
 
 pub(super) fn refused(name: &[u8], reason: &str) -> CommandError {

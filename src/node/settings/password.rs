@@ -21,7 +21,7 @@ use crate::node::core::Core;
 use crate::node::{sharding, users};
 use crate::raft_group::replication::Phase;
 
-const NAME: &str = "requirepass";
+pub(crate) const NAME: &str = "requirepass";
 
 /// A change of the default user that the leader has to log.
 #[derive(Debug)]
@@ -73,8 +73,7 @@ fn may_share(core: &Core) -> bool {
     !core.config.cluster.is_empty() && level >= FormatLevel::SIX
 }
 
-/// A user who may have been turned off must not get hold of the default user, whose login on this
-/// node would later be confirmed.
+/// A user who may have been turned off must not get hold of the default user, or lock it out.
 ///
 /// # Errors
 /// `pairs` would replace the password, and the login is another user's and unconfirmed.

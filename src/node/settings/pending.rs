@@ -166,12 +166,12 @@ pub(super) fn add(core: &mut Core, session: &Session, values: &[(&'static str, O
     own.record.await_saved();
 }
 
-/// Drops the pending change of an option that has been given another local value.
-pub(super) fn replace(core: &mut Core, name: &[u8]) {
+/// Drops the pending change of an option whose local value has been replaced or undone.
+pub(crate) fn drop_for(core: &mut Core, name: &[u8], reason: Reason) {
     if let Some((_, option)) = options::find(name)
         && own(core).waiting.contains_key(option.name)
     {
-        end(core, option.name, &Verdict::Dropped(Reason::Replaced));
+        end(core, option.name, &Verdict::Dropped(reason));
     }
 }
 
@@ -219,7 +219,8 @@ pub(super) fn advance(core: &mut Core) {
     }
 }
 
-/// Whether the settings and users of this node are committed ones, and a leader serves.
+/// Whether the settings and users of this node are committed ones, a leader serves, and the logins
+/// that made the changes have been checked.
 fn may_judge(core: &Core) -> bool {
     let (replication, own) = (core.group.replication(), core.process.settings());
     let has_leader = match core.group.phase() {
@@ -231,6 +232,7 @@ fn may_judge(core: &Core) -> bool {
         && own.replay == Replay::Done
         && replication.has_batches()
         && own.pending.before_uncommitted.is_empty()
+        && !own.pending.waiting.keys().any(|it| own.provisional.has(it))
 }
 
 fn judge(core: &Core, name: &str, pending: &Pending) -> Verdict {

@@ -18,11 +18,13 @@ use crate::client::forwarding::trunk::Message;
 use crate::node::core::Core;
 use crate::node::exec::{completion, internal};
 use crate::node::files;
+use crate::node::logins::provisional::{self, Known};
 use crate::node::logins::{check, restart};
+use crate::platform::clock;
 use crate::raft_group::replication::Phase;
 use crate::storage::users_file;
 
-/// Logs the edits before a new leader executes a command.
+/// Logs the edits, and judges the provisional changes, before a new leader executes a command.
 pub(crate) fn start_leading(core: &mut Core) {
     // Nothing can have changed the users of a single node since its start.
     if core.config.cluster.is_empty() {
@@ -31,6 +33,7 @@ pub(crate) fn start_leading(core: &mut Core) {
     }
     catch_up(core);
     record_or_report(core, &own_changes(core));
+    provisional::settle(core, Known::All, clock::now(), None);
 }
 
 /// This node has the cluster's current users, so it judges its edits by those.

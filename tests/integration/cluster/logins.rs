@@ -1,5 +1,7 @@
 //! Logins at followers and without a quorum, and `requirepass` in a cluster.
 
+mod provisional;
+
 use rustix::process::Signal;
 
 use crate::harness::{
