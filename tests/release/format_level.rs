@@ -38,6 +38,11 @@ fn a_cluster_of_level_five_is_upgraded_on_request() {
     check_upgrade(Nodes::cluster("release-0.4.0"), 5);
 }
 
+#[test]
+fn a_cluster_of_level_six_accepts_the_request() {
+    check_upgrade(Nodes::cluster("release-0.5.0"), 6);
+}
+
 fn check_upgrade(mut nodes: Nodes, old_level: u8) {
     check_level(&mut nodes, old_level);
     for _ in 0..2 {

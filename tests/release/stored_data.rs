@@ -32,8 +32,15 @@ fn two_shards_open_with_the_slots_and_keys_that_their_moves_left_them() {
 
 #[test]
 fn a_recovered_shard_opens_and_tells_its_consumers_of_the_recovery() {
-    let fixture = "release-0.4.0/recovered";
-    check_fixture(Nodes::shard(fixture), fixture);
+    for fixture in ["release-0.4.0/recovered", "release-0.5.0/recovered"] {
+        check_fixture(Nodes::shard(fixture), fixture);
+    }
+}
+
+#[test]
+fn a_repaired_cluster_opens_with_its_users_and_its_decisions_on_index_builds() {
+    let fixture = "release-0.5.0/repaired";
+    check_fixture(Nodes::open(fixture, 3), fixture);
 }
 
 #[test]

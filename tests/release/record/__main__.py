@@ -18,7 +18,7 @@ from servers.clock import SteppingClock
 from servers.polling import wait_for
 from servers.resp3 import Client
 
-from . import interface, workload
+from . import interface, repairs, workload
 from .nodes import Nodes
 from .uploads import Uploads
 
@@ -88,6 +88,7 @@ def record_cluster(arguments, scratch):
     assert logged.count("HOLDFAST.DIGEST") > DIGESTS_MIN
     assert any(b"HOLDFAST.CLOCK" in segment.read_bytes() for segment in directories[0].glob("wal/*.seg"))
     assert b"hf-clock" in (directories[0] / "dump.rdb").read_bytes()
+    assert (directories[0] / "clock").exists()
     record_directories(arguments, "cluster", directories, reads)
 
 
@@ -106,6 +107,26 @@ def record_directories(arguments, name, directories, reads):
             record_keys(arguments, leader, directories[0], folder)
         write_json(folder / "reads.jsonl.zst", reads)
         write_json(folder / "continuation.jsonl.zst", workload.continuation(leader))
+
+
+def record_repairs(arguments, scratch):
+    """Three nodes with the state that format level 6 added."""
+    folder, directories = arguments.output / "repaired", [scratch / f"node-{number}" for number in (1, 2, 3)]
+    with Nodes(arguments.server, arguments.port, directories, options=repairs.OPTIONS) as nodes:
+        repairs.write(nodes)
+        leader = nodes.clients()[0]
+        reads, leaders = repairs.reads(leader), scratch / f"node-{leader.info()['raft_node_id']}"
+    snapshot, log = (leaders / "dump.rdb").read_bytes(), b"".join(it.read_bytes() for it in leaders.glob("wal/*.seg"))
+    assert all(field in snapshot for field in (b"hf-repair", b"hf-index-build", b"hf-acl-seeded"))
+    assert all(word in log for word in (b"HOLDFAST.REPAIR", b"PENDING", b"ACCEPTED", b"FAILED", b"REVERTED"))
+    assert (leaders / "configured-users").exists()
+    for directory in directories:
+        pack(directory, folder / directory.name)
+    with Nodes(arguments.server, arguments.port, directories) as nodes:
+        leader = nodes.clients()[0]
+        assert repairs.reads(leader) == reads, "a restart changed the contents"
+        write_json(folder / "reads.jsonl.zst", reads)
+        write_json(folder / "continuation.jsonl.zst", repairs.continuation(leader))
 
 
 def record_shards(arguments, scratch):
@@ -208,7 +229,7 @@ def shard_reads(client):
 
 
 def record_history(arguments, scratch):
-    """A node whose history alone holds the workload, before a FLUSHALL; and two backups of that node."""
+    """A node whose history alone holds the workload, before a FLUSHALL; two backups of it, and one that was taken over."""
     folder, directory, backup = arguments.output / "history", scratch / "node-1", scratch / "backup"
     with Nodes(arguments.server, arguments.port, [directory]) as nodes:
         [client] = nodes.clients()
@@ -218,6 +239,7 @@ def record_history(arguments, scratch):
     with Nodes(arguments.server, arguments.port, [directory]) as nodes:
         [client] = nodes.clients()
         record_keys(arguments, client, directory, folder)
+        shutil.copy(directory / "dump.rdb", scratch / "before-flush.rdb")
         client("FLUSHALL")
         flush_index = int(client.info()["log_last_index"])
 
@@ -234,7 +256,13 @@ def record_history(arguments, scratch):
         doctor(arguments, "trial", backup)
         doctor(arguments, "keygen", "--output", scratch / "backup.key")
         doctor(arguments, "backup", directory, "--to", scratch / "encrypted", "--key-file", scratch / "backup.key")
-    for name in ("node-1", "backup", "encrypted", "backup.key"):
+    shutil.copytree(backup, scratch / "taken-over")
+    successor = scratch / "successor"
+    with Nodes(arguments.server, arguments.port, [successor], options=("--import", scratch / "before-flush.rdb")) as nodes:
+        wait_for(lambda: nodes.clients()[0]("SAVE"), "the import")
+        doctor(arguments, "backup", successor, "--to", scratch / "taken-over", "--take-over")
+        doctor(arguments, "backup", successor, "--to", scratch / "taken-over")
+    for name in ("node-1", "backup", "taken-over", "successor", "encrypted", "backup.key"):
         pack(scratch / name, folder / name)
 
 
@@ -311,7 +339,7 @@ def main():
     if not shutil.which("zstd"):
         parser.error("the zstd program is missing")
     write_json(arguments.output / "doctor-flags.jsonl", interface.doctor_flags(arguments.doctor))
-    for record in (record_single, record_history, record_journal, record_shards, record_cluster):
+    for record in (record_single, record_history, record_journal, record_shards, record_cluster, record_repairs):
         with tempfile.TemporaryDirectory() as scratch:
             record(arguments, Path(scratch))
 

@@ -50,6 +50,7 @@ fn an_archive_with_a_base_restores_by_itself() {
 fn a_journal_archive_returns_its_entries_and_names_its_gaps() {
     check_journal("journal-1");
     check_journal("release-0.4.0/journal");
+    check_journal("release-0.5.0/journal");
 }
 
 /// An archive is compressed already, so these fixtures are read in place.
@@ -91,20 +92,50 @@ fn a_backup_restores_all_that_a_flush_has_removed() {
         check_restore(&format!("{release}/history"), &["backup", "--before-flush"]);
     }
     let encrypted = ["encrypted", "--key-file", "backup.key", "--before-flush"];
-    for release in ["release-0.3.0", "release-0.4.0"] {
+    for release in ["release-0.3.0", "release-0.4.0", "release-0.5.0"] {
         check_restore(&format!("{release}/history"), &encrypted);
     }
 }
 
 #[test]
-fn two_shards_are_recovered_to_what_the_released_doctor_wrote() {
+fn a_backup_that_was_taken_over_restores_both_generations() {
+    let fixture = "release-0.5.0/history";
+    check_restore(fixture, &["taken-over"]);
+    check_restore(fixture, &["taken-over/generations/1", "--before-flush"]);
+}
+
+#[test]
+fn the_files_of_a_takeover_and_of_self_repairs_are_intact() {
     let scratch = tempfile::tempdir().expect("a temporary folder");
-    unpack("release-0.4.0/recovered", &scratch.path().join("released"));
+    for name in ["history", "repaired"] {
+        unpack(format!("release-0.5.0/{name}"), &scratch.path().join(name));
+    }
+    for input in [
+        "history/taken-over",
+        "history/successor",
+        "repaired/node-1",
+        "repaired/node-2",
+        "repaired/node-3",
+    ] {
+        let checked = doctor(&["check", input], scratch.path());
+        assert!(checked.status.success(), "{input}: {checked:?}");
+    }
+}
+
+#[test]
+fn two_shards_are_recovered_to_what_the_released_doctor_wrote() {
+    check_recovery("release-0.4.0");
+    check_recovery("release-0.5.0");
+}
+
+fn check_recovery(release: &str) {
+    let scratch = tempfile::tempdir().expect("a temporary folder");
+    unpack(
+        format!("{release}/recovered"),
+        &scratch.path().join("released"),
+    );
     for shard in ["shard-1", "shard-2"] {
-        unpack(
-            format!("release-0.4.0/{shard}"),
-            &scratch.path().join(shard),
-        );
+        unpack(format!("{release}/{shard}"), &scratch.path().join(shard));
     }
     for line in [
         &[
