@@ -254,7 +254,8 @@ impl Service {
                     };
                     let seq = pending.pop_front().unwrap_or_default();
                     let is_full = self.wal.is_exhausted();
-                    if reported_full.replace(is_full) != Some(is_full) {
+                    // Each heartbeat repeats it, because another connection may have reported a state that has passed.
+                    if reported_full.replace(is_full) != Some(is_full) || caller.purpose == Purpose::Control {
                         link.push(if is_full { kind::DISK_FULL } else { kind::DISK_OK }, 0, |_| {})?;
                     }
                     answer_append(&mut link, seq, &result)?;
