@@ -12,11 +12,14 @@ use crate::plan::Plan;
 use features::{FEATURES, Feature, GROWTH, MACROS, Part};
 
 /// How many templates make up the steps of most plans, and of the long ones.
-const SHORT_COUNT: (u64, u64) = (5, 12);
+const SHORT_COUNT: (u64, u64) = (6, 14);
 const LONG_COUNT: (u64, u64) = (30, 60);
 const LONG_PERCENT: u64 = 2;
 /// The longest delay between two steps is one of these.
 const DELAYS_MS_MAX: [u64; 5] = [60, 200, 400, 600, 1200];
+/// This share of the steps follow the previous one within a few round trips.
+const BURST_PERCENT: u64 = 25;
+const BURST_MS: u64 = 20;
 const WEIGHT_MAX: u64 = 6;
 /// The roles that get the number of a shard.
 const ROLES: [&str; 7] = [
@@ -175,6 +178,9 @@ impl Writer {
             let line = String::from_iter(line.split_inclusive([' ', ',']).map(in_group));
             self.lines.push(match line.starts_with('+') {
                 true => line,
+                false if self.chance.percent(BURST_PERCENT) => {
+                    format!("+{} {line}", self.chance.below(BURST_MS))
+                }
                 false => format!("+{} {line}", self.chance.below(self.delay_ms_max)),
             });
         }

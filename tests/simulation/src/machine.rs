@@ -276,6 +276,11 @@ impl Machine {
         }
     }
 
+    /// Whether its wall clock is a minute or more from the true time.
+    pub(crate) const fn is_clock_far_off(&self) -> bool {
+        self.wall_offset_ms.abs() >= 60_000
+    }
+
     /// Opens a client connection, if the node listens.
     pub(crate) fn connect(&mut self) -> Option<Stream> {
         let State::Running(process) = &mut self.state else {

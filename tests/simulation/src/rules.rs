@@ -37,7 +37,7 @@ pub enum Rule {
     Liveness,
     /// Members change only by an operator's order, or by the rules of self-repair.
     Repair,
-    /// A read lease is on its leader's record, and no other node leads meanwhile.
+    /// A read lease is on its leader's record, and neither the leader nor the voters change meanwhile.
     Lease,
     /// A slot has one owner, and moves with all of its keys.
     Slots,

@@ -5,12 +5,13 @@
 //! | `steps`, `conditions`, `roles` | carry out a step, wait for a state, find the nodes that a step names |
 //! | `faults`, `supervisor`, `operator` | the faults that last; the processes; the operator's commands |
 //! | `promises` | which rules still hold after what the plan has done |
-//! | `observer`, `repairs` | what is checked while the nodes run |
+//! | `observer`, `leases`, `repairs` | what is checked while the nodes run |
 //! | `ending` | the recovery, and the last checks |
 
 mod conditions;
 mod ending;
 mod faults;
+mod leases;
 mod observer;
 mod operator;
 mod promises;
@@ -109,6 +110,7 @@ struct World<'p> {
     oracle: Oracle,
     observer: observer::Observer,
     promises: promises::Promises,
+    leases: leases::Leases,
     repairs: repairs::Repairs,
     cursor: steps::Cursor,
     trace: Trace,
@@ -134,6 +136,7 @@ impl<'p> World<'p> {
             oracle: Oracle::default(),
             observer: observer::Observer::default(),
             promises: promises::Promises::new(plan),
+            leases: leases::Leases::default(),
             repairs: repairs::Repairs::default(),
             cursor: steps::Cursor::default(),
             trace,

@@ -82,7 +82,7 @@ pub(super) const FEATURES: &[Feature] = &[
     setting(
         "self-repair",
         45,
-        &["option all holdfast-self-repair yes\n[|option all holdfast-self-repairs-per-day 1|]"],
+        &["option all holdfast-self-repair yes\n[|option all holdfast-self-repairs-per-day 1]"],
     ),
     setting(
         "short-log",
@@ -148,6 +148,7 @@ pub(super) const FEATURES: &[Feature] = &[
             "cut NODE [group|all] for TIME",
             "cut leader,[follower|learner] all for TIME",
             "cut leader all for [560..680]",
+            "add spare\n+300 cut leader,learner all for TIME",
         ],
     ),
     step(
@@ -212,7 +213,7 @@ pub(super) const FEATURES: &[Feature] = &[
         "transfer",
         &[
             "transfer [follower|other]",
-            "transfer [follower|other]",
+            "[cut other leader|lag other|pause other] for TIME\n+[0..50] transfer follower",
             "transfer follower\n+0 when candidate it for 200\n+[0..6] cut leader all for TIME\n+0 reset it follower",
         ],
     ),
@@ -232,7 +233,7 @@ pub(super) const FEATURES: &[Feature] = &[
         "snapshot",
         &[
             "save [NODE|group|group]",
-            "[kill|pause] follower for [600..1500]\n+200 save group\n+200 save group",
+            "[kill follower|pause follower|cut leader all] for [600..2000]\n+[200..1000] save group\n+200 save group",
         ],
     ),
     step("large-write", &["write NODE [20|40|300|1100]"]),
@@ -243,7 +244,9 @@ pub(super) const FEATURES: &[Feature] = &[
     ),
     step(
         "eviction",
-        &["limit-memory NODE [0|[5..40]] [volatile-ttl|volatile-lru|volatile-random|noeviction]"],
+        &[
+            "tell NODE SET {c}far-cached 1 PX 60000\nlimit-memory NODE [0|[1..8]|[8..30]] [volatile-ttl|volatile-lru|volatile-random|noeviction]",
+        ],
     ),
     step(
         "client-kill",
@@ -280,7 +283,8 @@ pub(super) const FEATURES: &[Feature] = &[
         "lost-disk",
         &[
             "[wipe NODE|damage NODE [log|segment|snapshot]] for SHORT\n+0 when state repair-begun for [0|7000]\nREPLACE\nWHOLE",
-            "start NODE rejoin\n+0 replace it\n+0 when behind it for 500\n+[0..20] [power-cut it|cut it all|kill leader] for TIME\nWHOLE",
+            "[wipe NODE|damage NODE log] for SHORT\n+0 when [state repair-begun|member it|behind it] for 6500\n+[0..30] [wipe it|kill leader|power-cut it|save group\n+0 pause followers] for SHORT\nWHOLE",
+            "start NODE rejoin\n[+0 slow-disk it 50 for 2000|]\n+0 replace it\n+0 when behind it for 2000\n+[0|[0..60]] [power-cut it|cut it all|kill leader] for TIME\nWHOLE",
         ],
     ),
     step(
@@ -296,7 +300,7 @@ pub(super) const FEATURES: &[Feature] = &[
         &[
             "save NODE\nsave it\ndamage it snapshot for SHORT",
             "damage NODE identity for SHORT\nREPLACE\nWHOLE",
-            "damage NODE [segment|log]\n+0 start it accept-data-loss",
+            "[save group|]\ndamage NODE [segment|log]\n+0 start it accept-data-loss",
         ],
     ),
     feature(
@@ -312,6 +316,7 @@ pub(super) const FEATURES: &[Feature] = &[
         &[
             "wipe leader,other for SHORT\nFORCE\n+0 when serves it\nadd spare\npromote it",
             "kill leader,other\n[|damage follower segment|]\nFORCE\n+0 when serves it\nstart spare rejoin\nadd it\npromote it",
+            "[save group|]\nwipe leader,other for SHORT\n+0 damage follower segment\n+0 start it force-new-cluster accept-data-loss",
             "start NODE force-new-cluster",
         ],
     ),
@@ -328,6 +333,8 @@ pub(super) const FEATURES: &[Feature] = &[
             "tell NODE SHARD MOVE SLOTS [1|2|2]",
             "tell NODE SHARD MOVE SLOTS [1|2|2]\n+0 when stage leader [offer|expect|copy|receive|check|give|finish|take] for 300\n+0 STRIKE",
             "tell NODE SHARD [REBALANCE WEIGHT [1|2] [0..3]|REBALANCE|CANCEL|REMOVE 2]",
+            "repeat-offer [leader/0 leader/1|leader/1 leader/0]",
+            "tell leader/0 SHARD MOVE SLOTS 2\n+0 when stage leader/0 [copy|check|give|finish] for 300\n+0 STRIKE",
             "[add-shard n21|cut group all for TIME]",
         ],
     ),
@@ -343,7 +350,7 @@ pub(super) const MACROS: [(&str, &str); 7] = [
     ("WHOLE", "+0 when whole for [0|1500|1500|1500]"),
     (
         "STRIKE",
-        "[[kill leader|power-cut leader|cut leader group|slow-disk group 300] for TIME|cut group all for [1000..6000]]",
+        "[[kill leader|power-cut leader|cut leader group for 1500\n+0 reset it group\n+0 when not serves it|slow-disk group 300] for TIME|cut group all for [1000..6000]]",
     ),
     ("NODE", "[leader|leader|leader|follower|follower|other]"),
     (

@@ -107,7 +107,14 @@ impl Log {
         let mut position = 0;
         for written in &mut self.written {
             if written.sync_due_ms.take_if(|due| *due <= now_ms).is_some() {
+                let durable_end = || (position > 0).then(|| self.wal.stats().durable_through);
+                let before = durable_end();
                 self.stepper.sync_nth(position);
+                assert_eq!(
+                    durable_end(),
+                    before,
+                    "a frame is durable before an earlier one"
+                );
             }
             position += usize::from(written.sync_due_ms.is_some());
         }

@@ -69,7 +69,7 @@ impl World<'_> {
         }
     }
 
-    fn has_time(&mut self, host: u64, offset_ms: i64) -> bool {
+    pub(super) fn has_time(&mut self, host: u64, offset_ms: i64) -> bool {
         let now_ms = EPOCH_MS + self.now_ms.cast_signed() + offset_ms;
         let at = (now_ms + TTL_MS) / 1000;
         let commands = [

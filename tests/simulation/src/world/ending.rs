@@ -26,6 +26,7 @@ impl World<'_> {
         self.heal();
         if self.recover(Self::obstacle)
             && self.recover(Self::memory_limit)
+            && self.recover(Self::wrong_time)
             && self.recover(Self::unsettled_slots)
         {
             self.traffic = Traffic::Finishing(Some(String::new()));
@@ -136,6 +137,27 @@ impl World<'_> {
         replies
             .find(|it| !it.code().is_empty())
             .map(|it| format!("CONFIG SET fails: {it}"))
+    }
+
+    /// Most voters outvote a wrong clock.
+    fn wrong_time(&mut self) -> Option<String> {
+        let wrong = &self.promises.wrong_clocks;
+        let right = self
+            .sound_members(0)
+            .filter(|it| self.has_voters_id(it) && !wrong.contains(&it.id));
+        let is_outvoted = 2 * right.count() > self.oracle.log_of(0)?.members.voters.first()?.len();
+        let leader = self
+            .leader_of(0)
+            .filter(|it| self.machines[it].is_clock_far_off())?;
+        let is_judged = is_outvoted
+            && !self.is_sharded()
+            && self.oracle.level() == holdfast_raft::FORMAT_LEVEL_MAX;
+        (is_judged && !self.has_time(leader, 0)).then(|| {
+            format!(
+                "the leader keeps its wrong time; {:?}",
+                self.cursor.last_reply
+            )
+        })
     }
 
     /// All plans of the shards must end, and every member must know the owner of every slot.

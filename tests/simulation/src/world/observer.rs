@@ -7,15 +7,13 @@ use holdfast_raft::EntryKind;
 
 use super::World;
 use crate::hosts::{group_of, is_copy};
-use crate::machine::{DirId, Machine, Seen};
+use crate::machine::{DirId, Seen};
 use crate::oracle::Database;
 use crate::rules::Rule;
 use crate::workloads::Succession;
 
 /// A node's data is checked at the indexes that are multiples of this, and at the end.
 const INSPECTION_INTERVAL: u64 = 16;
-/// No read lease lasts this long.
-const LEASE_OVER_MS: u64 = 500;
 
 #[derive(Debug, Default)]
 pub(super) struct Observer {
@@ -186,43 +184,7 @@ impl World<'_> {
                 );
             }
         }
-        let wrong = self
-            .machines
-            .values()
-            .find_map(|it| self.wrong_lease_of(it, &serving));
-        self.oracle.judge(Rule::Lease.forbid(wrong));
+        self.check_leases(&serving);
         self.check_deletions();
-    }
-
-    /// Finds the causes of stale reads under a lease, which are far more frequent than those reads.
-    fn wrong_lease_of(
-        &self,
-        holder: &Machine,
-        serving: &BTreeMap<u64, Database>,
-    ) -> Option<String> {
-        let (id, lease) = holder
-            .core()
-            .filter(|_| !holder.is_paused())?
-            .read_lease()?;
-        let (node, database) = (holder.id, self.hosts[&holder.id].database?);
-        if let Some((other, _)) = serving
-            .iter()
-            .find(|it| *it.1 == database && self.machines[it.0].node_id != id)
-        {
-            return Some(format!(
-                "n{other} leads while n{node} uses a read lease of node {id}"
-            ));
-        }
-        let may_have_granted = |it: &Machine| {
-            let has_just_ended = self.hosts[&it.id]
-                .ended_ms
-                .is_some_and(|ms| self.now_ms < ms + LEASE_OVER_MS);
-            has_just_ended || it.core().is_some_and(|core| core.has_granted(lease))
-        };
-        let is_known = self
-            .machines_of(group_of(node))
-            .filter(|it| it.node_id == id)
-            .any(may_have_granted);
-        (!is_known).then(|| format!("n{node} uses a read lease that has ended at node {id}"))
     }
 }

@@ -106,6 +106,11 @@ impl World<'_> {
             _ => Period::Faults,
         };
         self.promises.busy_ms = now_ms;
+        self.note_killed_holders(if matches!(step.action, Action::At(_, Kill | Start(_))) {
+            hosts
+        } else {
+            &[]
+        });
         if !matches!(self.promises.period, Period::Planned { .. }) {
             self.waive(&[Rule::ShardMessages]);
         }
@@ -283,7 +288,7 @@ impl World<'_> {
         let (machine, state) = (&self.machines[&host], &self.hosts[&host]);
         let cannot_rejoin = machine.list.len() < 2 || machine.was_given("import");
         let lacks_data = self.oracle.newest(group_of(host)).is_some()
-            && machine.synced().end == 0
+            && machine.applied_index().is_none() && state.directory.complete_ms == 0
             && !(self.is_member(machine) && self.has_voters_id(machine));
         let has_cause = is_copy(host)
             || lacks_data

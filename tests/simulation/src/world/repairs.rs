@@ -24,7 +24,7 @@ type Member = (Group, u64);
 pub(super) struct Repairs {
     /// The ids that an operator has removed or replaced, or has tried to.
     managed: BTreeSet<Member>,
-    /// Those that an operator has tried to add, and those that were members and have not been removed on purpose.
+    /// The founders, and those that an operator has tried to add, unless they were then removed on purpose.
     welcome: BTreeSet<Member>,
     /// The voters that a repair has removed, and not promoted yet. Each has the number of its set-aside folders.
     under_way: BTreeMap<Member, Option<(DirId, usize)>>,
@@ -33,6 +33,10 @@ pub(super) struct Repairs {
 }
 
 impl Repairs {
+    pub(super) fn note_founder(&mut self, machine: &Machine) {
+        self.welcome.insert(member(machine));
+    }
+
     pub(super) fn is_under_way(&self, machine: &Machine) -> bool {
         self.under_way.contains_key(&member(machine))
     }
@@ -77,9 +81,7 @@ impl World<'_> {
             if votes {
                 self.repairs.under_way.remove(&key);
             }
-            if log.members_index == 0 {
-                self.repairs.welcome.insert(key);
-            }
+
             if !log.is_voter(id) || votes || self.repairs.managed.contains(&key) {
                 continue;
             }

@@ -64,6 +64,7 @@ impl World<'_> {
             let founders = Vec::from_iter((1..=self.plan.nodes_count).map(|id| host_of(group, id)));
             for &host in &founders {
                 self.host(host).start_ms = Some(0);
+                self.repairs.note_founder(&self.machines[&host]);
                 if founders.len() > 1 {
                     self.machine(host).list = self.list_of(&founders);
                 } else if self.plan.level < holdfast_raft::FORMAT_LEVEL_MAX {
