@@ -256,12 +256,6 @@ impl Node {
         repair::nodes_at(&self.shared.borrow(), stage).collect()
     }
 
-    /// Whether clients are kept out until data has been imported.
-    #[must_use]
-    pub fn awaits_import(&self) -> bool {
-        crate::node::source::awaits_import(&self.shared.borrow().group)
-    }
-
     /// Looks at the keyspace, if that holds exactly the applied entries.
     pub fn inspect<T>(&self, look: impl FnOnce(&Keyspace) -> T) -> Option<T> {
         let group = &self.shared.borrow().group;

@@ -77,7 +77,7 @@ fn choose(chance: &mut Chance, bias: &Bias) -> Vec<&'static Feature> {
         let percent = match feature.part {
             Part::Setting(percent) => percent,
             Part::Bootstrap => 6,
-            Part::Planned => 20,
+            Part::Planned | Part::Skew => 20,
             Part::Step => step_percent,
             Part::Drastic => step_percent / 3,
             Part::Resharding => 100 * u64::from(has_shards),
@@ -128,6 +128,7 @@ impl Writer {
             (0..self.chance.between(1, 3)).for_each(|_| self.write_one_of(&[Part::Planned]));
             self.write("+[100..500] heal");
         }
+        self.write_one_of(&[Part::Skew]);
         let (least, most) = if self.chance.percent(LONG_PERCENT) {
             LONG_COUNT
         } else {

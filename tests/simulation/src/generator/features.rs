@@ -27,6 +27,8 @@ pub(super) enum Part {
     Bootstrap,
     /// Before the first fault, while clients may notice nothing.
     Planned,
+    /// Before the other faults, so that it meets all of them.
+    Skew,
     Step,
     /// A step that tends to waive rules or to end a run, so fewer plans have it.
     Drastic,
@@ -130,6 +132,14 @@ pub(super) const FEATURES: &[Feature] = &[
             "+0 tear [n1|n2|n3] [1..14]",
             "+[0..1400] [kill|power-cut|pause] [n1|n2|n3|all] for SHORT",
             "+0 when elected n1\n+[0..40] [kill|power-cut] [n1|n2|all] for SHORT",
+        ],
+    ),
+    feature(
+        "skew",
+        Part::Skew,
+        &[
+            "+0 clock-rate group 1190\n+0 clock-rate [leader|leader,follower] 850",
+            "+0 clock-rate followers 850",
         ],
     ),
     feature(

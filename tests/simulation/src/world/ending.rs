@@ -139,22 +139,20 @@ impl World<'_> {
             .map(|it| format!("CONFIG SET fails: {it}"))
     }
 
-    /// Most voters outvote a wrong clock.
+    /// A voter with a wrong clock must lead with the time of the majority.
     fn wrong_time(&mut self) -> Option<String> {
-        let wrong = &self.promises.wrong_clocks;
-        let right = self
-            .sound_members(0)
-            .filter(|it| self.has_voters_id(it) && !wrong.contains(&it.id));
-        let is_outvoted = 2 * right.count() > self.oracle.log_of(0)?.members.voters.first()?.len();
-        let leader = self
-            .leader_of(0)
-            .filter(|it| self.machines[it].is_clock_far_off())?;
-        let is_judged = is_outvoted
+        let voters = || self.sound_members(0).filter(|it| self.has_voters_id(it));
+        let host = voters().find(|it| it.is_clock_far_off())?.id;
+        let right_count = voters()
+            .filter(|it| !self.promises.wrong_clocks.contains(&it.id))
+            .count();
+        let is_judged = 2 * right_count > self.oracle.log_of(0)?.members.voters.first()?.len()
             && !self.is_sharded()
             && self.oracle.level() == holdfast_raft::FORMAT_LEVEL_MAX;
-        (is_judged && !self.has_time(leader, 0)).then(|| {
+        let is_wrong = is_judged && !(self.make_leader(host) && self.has_time(host, 0));
+        is_wrong.then(|| {
             format!(
-                "the leader keeps its wrong time; {:?}",
+                "a wrong clock is not outvoted; {:?}",
                 self.cursor.last_reply
             )
         })

@@ -6,8 +6,8 @@ use holdfast::storage::identity::Identity;
 use holdfast_raft::EntryKind;
 
 use super::World;
-use crate::hosts::{group_of, is_copy};
-use crate::machine::{DirId, Seen};
+use crate::hosts::{COPIES_FROM, group_of, is_copy};
+use crate::machine::{DirId, Machine, Seen};
 use crate::oracle::Database;
 use crate::rules::Rule;
 use crate::workloads::Succession;
@@ -161,14 +161,28 @@ impl World<'_> {
         Some(())
     }
 
+    /// How the deployment has let a copy take part in it.
+    fn part_of_copy(&self) -> Option<String> {
+        if let Some((caller, copy)) = self.network.called_copy() {
+            return Some(format!("n{caller} takes the copy n{copy} for a peer"));
+        }
+        self.machines.range(COPIES_FROM..).find_map(|(host, copy)| {
+            let (original, vote_of) = (&self.machines[&(host - COPIES_FROM)], |it: &Machine| {
+                (it.synced().term, it.synced().voted_for)
+            });
+            let candidacy = (copy.synced().term, copy.node_id);
+            let voter = self
+                .machines_of(group_of(original.id))
+                .find(|it| vote_of(it) == candidacy)?;
+            let is_unused =
+                original.dir_id() == copy.dir_id() && original.synced().term < candidacy.0;
+            is_unused.then(|| format!("n{} votes for the copy n{host}", voter.id))
+        })
+    }
+
     /// Called in every tick.
     pub(super) fn check_nodes(&mut self) {
-        if let Some((caller, copy)) = self.network.called_copy() {
-            self.oracle.violated(
-                Rule::Copies,
-                format!("n{caller} takes the copy n{copy} for a peer"),
-            );
-        }
+        self.oracle.judge(Rule::Copies.forbid(self.part_of_copy()));
         let serving = self.machines.values().filter(|it| it.may_serve());
         let serving = BTreeMap::from_iter(
             serving.filter_map(|it| Some((it.id, self.hosts[&it.id].database?))),

@@ -288,7 +288,8 @@ impl World<'_> {
         let (machine, state) = (&self.machines[&host], &self.hosts[&host]);
         let cannot_rejoin = machine.list.len() < 2 || machine.was_given("import");
         let lacks_data = self.oracle.newest(group_of(host)).is_some()
-            && machine.applied_index().is_none() && state.directory.complete_ms == 0
+            && machine.applied_index().is_none()
+            && state.directory.complete_ms == 0
             && !(self.is_member(machine) && self.has_voters_id(machine));
         let has_cause = is_copy(host)
             || lacks_data

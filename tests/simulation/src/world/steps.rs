@@ -277,7 +277,7 @@ impl World<'_> {
         self.replace_directory(host, &image, directory);
     }
 
-    fn make_leader(&mut self, host: u64) -> bool {
+    pub(super) fn make_leader(&mut self, host: u64) -> bool {
         self.wait(STEP_MS_MAX, |world| {
             // The reply to a transfer can come before the successor's command thread leads.
             let is_elected = world.is_in(NodeState::Elected, &world.machines[&host]);
