@@ -124,13 +124,17 @@ impl World<'_> {
 
     /// Checks that a node has not set aside a member's directory by itself.
     pub(super) fn check_set_aside(&mut self, host: u64, former: Option<DirId>) {
-        let log = self.oracle.log_of(group_of(host));
-        if log.is_some_and(|it| {
-            it.members
-                .nodes
-                .values()
-                .any(|node| Some(node.dir_id) == former)
-        }) {
+        let names_it = |it: &Membership| it.nodes.values().any(|node| Some(node.dir_id) == former);
+        // Raft may have committed the removal before any command thread has seen that.
+        if self
+            .oracle
+            .log_of(group_of(host))
+            .is_some_and(|it| names_it(&it.members))
+            && self
+                .sound_members(group_of(host))
+                .filter_map(Machine::raft)
+                .all(|it| names_it(&it.membership()))
+        {
             self.oracle.violated(
                 Rule::Repair,
                 format!("n{host} sets its files aside while it is a member"),
