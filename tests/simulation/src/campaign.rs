@@ -90,6 +90,9 @@ impl Campaign {
         })?;
         let summary = search.summary();
         print!("\n{summary}");
+        if let Some(bug) = self.bug.as_ref().filter(|_| summary.new_count() == 0) {
+            println!("no plan has caught {bug}");
+        }
         Ok(summary.new_count() == 0)
     }
 }
@@ -127,8 +130,9 @@ impl Search<'_> {
             println!("{count} plans in {} s", self.began.elapsed().as_secs());
         }
         match &report.violation {
-            Some(_)
+            Some(found)
                 if faulty.is_some()
+                    && !self.known.contains(&found.rule)
                     && let Some(violation) = self.runner.run(&sound)?.violation =>
             {
                 println!("even without the bug, seed {seed} violates {violation}");

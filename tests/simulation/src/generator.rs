@@ -38,7 +38,7 @@ pub struct Bias {
     /// Features that every plan has, at the highest weight.
     #[arg(long, value_delimiter = ',', value_name = "FEATURE", value_parser = feature_names())]
     with: Vec<String>,
-    /// Features that no plan has.
+    /// Features that no plan has, even if --with names them.
     #[arg(long, value_delimiter = ',', value_name = "FEATURE", value_parser = feature_names(), hide_possible_values = true)]
     without: Vec<String>,
 }
@@ -87,6 +87,7 @@ fn choose(chance: &mut Chance, bias: &Bias) -> Vec<&'static Feature> {
             match [&bias.without, &bias.with].map(|it| it.iter().any(|it| it == feature.name)) {
                 // Only an empty group can become a shard.
                 _ if has_shards && feature.name == "import" => 0,
+                _ if !has_shards && feature.part == Part::Resharding => 0,
                 [true, _] => 0,
                 [_, true] => WEIGHT_MAX,
                 _ => drawn,
@@ -113,6 +114,10 @@ impl Writer {
             if matches!(feature.part, Part::Setting(_)) && self.has(feature.name) {
                 let template = self.chance.any(feature.templates);
                 let lines = self.fill(template);
+                // Of two numbers of nodes, the later counts.
+                if template.starts_with("nodes") {
+                    self.lines.retain(|it| !it.starts_with("nodes"));
+                }
                 self.lines.extend(lines);
             }
         }
@@ -171,7 +176,9 @@ impl Writer {
         } else {
             ""
         };
-        for line in self.fill(template) {
+        let has_spare_shard = self.lines.iter().any(|it| it == "spare-shards 1");
+        let lines = self.fill(template).into_iter();
+        for line in lines.filter(|it| has_spare_shard || !it.starts_with("add-shard")) {
             let in_group = |part: &str| {
                 let (word, end) = part.split_at(part.trim_end_matches([' ', ',']).len());
                 [word, if ROLES.contains(&word) { suffix } else { "" }, end].concat()

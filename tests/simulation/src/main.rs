@@ -56,7 +56,7 @@ enum Command {
     },
     /// Checks that plans pass, or fail as their `fails` and `catches` lines say.
     Check {
-        /// Files or folders. By default, the project's plans.
+        /// Files, or folders without their subfolders. By default, the project's plans.
         paths: Vec<PathBuf>,
         /// Leaves out the plans that are marked `long`.
         #[arg(long)]
@@ -157,6 +157,9 @@ fn run_one(plan: &Plan, trace: Trace) -> bool {
         report.simulated_ms, report.trace
     );
     println!("reached: {}", Vec::from_iter(reached).join(", "));
+    for step in &report.skipped {
+        println!("no node to act on: {step}");
+    }
     if !report.waived.is_empty() {
         println!(
             "waived: {}",
@@ -184,6 +187,9 @@ fn print_shrunk(runner: &Runner, file: &Path, runs_count: usize) -> Outcome {
 }
 
 fn check(runner: &Runner, plans: &[(PathBuf, Plan)], jobs: Option<NonZero<usize>>) -> Outcome {
+    if plans.is_empty() {
+        return Err("all of these plans are long".into());
+    }
     let (next, right_count) = (AtomicUsize::new(0), AtomicUsize::new(0));
     runner::in_parallel(jobs, || {
         while let Some((path, plan)) = plans.get(next.fetch_add(1, Ordering::Relaxed)) {
@@ -197,7 +203,7 @@ fn check(runner: &Runner, plans: &[(PathBuf, Plan)], jobs: Option<NonZero<usize>
     })?;
     let right_count = right_count.into_inner();
     println!("{right_count} of {} plans end as they say", plans.len());
-    Ok(right_count == plans.len() && right_count > 0)
+    Ok(right_count == plans.len())
 }
 
 fn print_topology(sizes: &[u64]) -> Result<(), String> {

@@ -211,7 +211,7 @@ impl Oracle {
         match words[..] {
             [b"HOLDFAST.SLOTS", text] => of_slots(self.ownership.claim(group, text))?,
             [b"HOLDFAST.MOVE", step, text] => {
-                of_slots(self.ownership.step(group, step, text, &self.data))?
+                of_slots(self.ownership.step(group, step, text, &self.data))?;
             }
             [b"HOLDFAST.LEVEL", level] => {
                 self.levels

@@ -7,7 +7,7 @@ mod condition;
 mod nodes;
 mod step;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
@@ -104,12 +104,27 @@ impl Plan {
         (self.shards_count + self.spare_shards_count) as usize
     }
 
+    fn check_groups(&self, words: &[&str]) -> Result<(), String> {
+        let mut roles = words
+            .iter()
+            .filter_map(|it| Nodes::parse(it).ok())
+            .flat_map(|it| it.0);
+        match roles.find(|it| it.1 >= self.groups_count()) {
+            Some((_, group)) => Err(format!("there is no group {group}; groups count from 0")),
+            None => Ok(()),
+        }
+    }
+
     fn add_line(&mut self, words: &[&str]) -> Result<(), String> {
         let bytes = |word| number(word, 1024..=1 << 30);
         match *words {
-            [] => {}
-            [first, ..] if first.starts_with('#') => {}
             [first, ..] if first.starts_with('+') => self.steps.push(Step::parse(words)?),
+            [first, ..] if first != "bug" && !self.steps.is_empty() => {
+                return Err(
+                    "settings precede the steps, and a step begins with a delay, such as +100"
+                        .to_owned(),
+                );
+            }
             ["option", ..] => self.options.push(Step::parse(&[&["+0"], words].concat())?),
             ["seed", seed] => self.seed = number(seed, 0..=u64::MAX)?,
             ["nodes", "2"] => return Err("two nodes form no cluster by themselves".to_owned()),
@@ -132,7 +147,7 @@ impl Plan {
             ["long"] => self.is_long = true,
             _ => {
                 return Err(
-                    "no setting has these words; a step begins with a delay, such as +100"
+                    "no setting has this name and this many values, and a step begins with a delay, such as +100"
                         .to_owned(),
                 );
             }
@@ -156,10 +171,19 @@ impl FromStr for Plan {
             tick_ms: 2,
             ..Self::default()
         };
-        for (number, line) in (1..).zip(text.lines()) {
-            let added = plan.add_line(&Vec::from_iter(line.split_whitespace()));
-            added.map_err(|error| format!("line {number}, {:?}: {error}", line.trim()))?;
-        }
+        let mut given = BTreeSet::new();
+        for_each_line(&text, |words| {
+            let name = match words {
+                ["workload", name, ..] => Some(name),
+                ["option" | "catches" | "bug", ..] => None,
+                _ => words.first().filter(|it| !it.starts_with('+')),
+            };
+            match name.filter(|it| !given.insert((**it).to_owned())) {
+                Some(name) => Err(format!("an earlier line has {name} too")),
+                None => plan.add_line(words),
+            }
+        })?;
+        for_each_line(&text, |words| plan.check_groups(words))?;
         if plan.steps.is_empty() && plan.workloads.is_empty() {
             return Err("a plan needs a step or a workload".to_owned());
         }
@@ -205,6 +229,23 @@ pub fn read_all(path: &Path) -> Result<Vec<(PathBuf, Plan)>, String> {
         .collect()
 }
 
+/// Calls `read` with the words of each line that has any before its comment.
+fn for_each_line(
+    text: &str,
+    mut read: impl FnMut(&[&str]) -> Result<(), String>,
+) -> Result<(), String> {
+    for (number, line) in (1..).zip(text.lines()) {
+        let words = Vec::from_iter(
+            line.split_whitespace()
+                .take_while(|it| !it.starts_with('#')),
+        );
+        if !words.is_empty() {
+            read(&words).map_err(|error| format!("line {number}, {:?}: {error}", line.trim()))?;
+        }
+    }
+    Ok(())
+}
+
 fn number<T: FromStr + PartialOrd + fmt::Display>(
     word: &str,
     range: RangeInclusive<T>,
@@ -220,7 +261,7 @@ fn number<T: FromStr + PartialOrd + fmt::Display>(
 }
 
 fn time_ms(word: &str) -> Result<u64, String> {
-    number(word, 0..=TIME_MS_MAX)
+    number(word, 0..=TIME_MS_MAX).map_err(|error| format!("{error} (milliseconds)"))
 }
 
 fn choice<T: ValueEnum>(word: &str) -> Result<T, String> {
@@ -247,6 +288,12 @@ mod tests {
         for (line, cause) in [
             ("kill n1", "begins with a delay"),
             ("+1 kil n1", "no step"),
+            ("seed 2", "an earlier line"),
+            ("+1 check up n1,n11", "no group 1"),
+            ("+1 check reply n1 PING => # PONG", "is missing"),
+            ("+1 check not stage n1 cpy", "is none of"),
+            ("+1 check not reached results-of-lock 1", "is none of"),
+            ("+1 delay n1 all 9 1", "no number"),
             ("+1 kill n7", "names no node"),
             ("+1 kill n1 for 2s", "no number"),
             ("+1 save n1 for 5", "takes no `for`"),

@@ -9,6 +9,9 @@ use serde::{Deserialize, Serialize};
 /// How many words of a message tell violations of one rule apart.
 const KIND_WORDS_COUNT: usize = 7;
 
+/// What precedes the reply in the text of a failed expectation.
+pub(crate) const FOUND_REPLY: &str = "the reply is ";
+
 /// What must hold.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, ValueEnum, Serialize, Deserialize)]
 #[non_exhaustive]

@@ -94,7 +94,7 @@ pub fn work() -> io::Result<()> {
         .parse()
         .map_err(io::Error::other)?;
     let (sender, result) = channel();
-    spawn(move || sender.send(crate::run(&plan, Trace::default())))?;
+    spawn(move || drop(sender.send(crate::run(&plan, Trace::default()))))?;
     let mut used_ms = 0;
     loop {
         match result.recv_timeout(BLOCKED) {

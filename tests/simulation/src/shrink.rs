@@ -100,7 +100,7 @@ fn without(text: &str, is_chosen: fn(&str) -> bool, range: &Range<usize>, time: 
             (Some((ms, _)), true) if time == Time::Kept => carried_ms += ms,
             (_, true) => {}
             (Some((ms, rest)), false) => {
-                kept.push(format!("+{} {rest}", ms + std::mem::take(&mut carried_ms)))
+                kept.push(format!("+{} {rest}", ms + std::mem::take(&mut carried_ms)));
             }
             (None, false) => kept.push(line.to_owned()),
         }
@@ -109,7 +109,14 @@ fn without(text: &str, is_chosen: fn(&str) -> bool, range: &Range<usize>, time: 
 }
 
 fn kind_of(report: &Report) -> Option<String> {
-    report.violation.as_ref().map(crate::rules::Violation::kind)
+    let violation = report.violation.as_ref()?;
+    // Without the steps that lead up to it, a check fails too, but with another reply.
+    let reply = violation
+        .text
+        .split_once(crate::rules::FOUND_REPLY)
+        .unwrap_or_default()
+        .1;
+    Some(violation.kind() + reply)
 }
 
 fn split_step(line: &str) -> Option<(u64, &str)> {

@@ -22,6 +22,18 @@ use canaries::Canaries;
 pub(crate) use connections::Succession;
 use keys::Keys;
 
+/// The names under which a report counts results.
+pub(crate) const NAMES: [&str; 8] = [
+    "canaries",
+    "keys",
+    "bank",
+    "sessions",
+    "locks",
+    "logins",
+    "types",
+    "connections",
+];
+
 /// A workload's name in a plan.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, clap::ValueEnum)]
 pub(crate) enum Kind {

@@ -43,6 +43,9 @@ pub use topology::{TopologyTraffic, measure_topology};
 /// The length of a tick while nothing is under way. Timers still fire on time, and what they send leaves at its end.
 const IDLE_TICK_MS: u64 = 20;
 
+/// Workloads run for this long even if the steps take no time.
+const LOAD_MS_MIN: u64 = 500;
+
 /// The first panic of this process. Tokio would hide that of a task.
 static PANIC: OnceLock<String> = OnceLock::new();
 
@@ -57,6 +60,8 @@ pub struct Report {
     pub simulated_ms: u64,
     /// How many faults and operator's steps have had a node to act on.
     pub events_count: usize,
+    /// The steps that have had none.
+    pub skipped: Vec<String>,
     /// How many steps were not reached.
     pub steps_left: usize,
     /// The rules that the plan has waived.
@@ -158,7 +163,11 @@ impl<'p> World<'p> {
         {
             self.set_up();
         }
+        let began_ms = self.now_ms;
         self.take_steps();
+        if !self.plan.workloads.is_empty() {
+            self.pass((began_ms + LOAD_MS_MIN).saturating_sub(self.now_ms));
+        }
         self.end();
     }
 
@@ -237,7 +246,7 @@ impl<'p> World<'p> {
             match self.traffic {
                 Traffic::Full => workload.send(scene, &mut self.machines),
                 Traffic::Finishing(_) if number < finishing_count => {
-                    open = open.or(workload.finish(scene, &mut self.machines))
+                    open = open.or(workload.finish(scene, &mut self.machines));
                 }
                 _ => {}
             }
@@ -309,6 +318,7 @@ impl<'p> World<'p> {
             trace: self.trace.checksum(),
             simulated_ms: self.now_ms,
             events_count: self.cursor.events_count,
+            skipped: self.cursor.skipped.clone(),
             steps_left: self.plan.steps.len() - self.cursor.begun_count,
             waived: self.oracle.waived.iter().copied().collect(),
             counts: states.chain(results).chain([torn]).collect(),

@@ -159,7 +159,12 @@ impl Data {
                 let captured = self.captured.entry(key.to_vec()).or_default();
                 captured.push(Version { from: at, value });
             }
-            _ => return Err(format!("the effect {words:?} is unknown to the oracle")),
+            _ => {
+                return Err(format!(
+                    "the oracle does not know the effect {}; a plan's own keys begin with `far`",
+                    words.join(&b' ').escape_ascii()
+                ));
+            }
         }
         Ok(())
     }

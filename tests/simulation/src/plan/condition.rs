@@ -6,6 +6,11 @@ use holdfast_engine::slots::LAST_SLOT;
 use super::step::DAY_MS;
 use super::{Nodes, choice, number};
 
+/// The stages of a slot move at its source, and then at its target.
+const STAGES: [&str; 9] = [
+    "offer", "copy", "catch-up", "check", "give", "finish", "expect", "receive", "take",
+];
+
 #[derive(Clone, Debug)]
 pub(crate) enum Condition {
     Not(Box<Condition>),
@@ -86,8 +91,8 @@ impl Condition {
                 Self::SetAside(Nodes::parse(nodes)?, number(count, 0..=1000)?)
             }
             ["time", nodes, ms] => Self::Time(Nodes::parse(nodes)?, number(ms, -DAY_MS..=DAY_MS)?),
-            ["stage", nodes, name] => Self::Stage(Nodes::parse(nodes)?, name.to_owned()),
-            ["says", nodes, ref text @ ..] => Self::Says(Nodes::parse(nodes)?, text.join(" ")),
+            ["stage", nodes, name] => Self::Stage(Nodes::parse(nodes)?, one_of(name, &STAGES)?),
+            ["says", nodes, ref text @ ..] => Self::Says(Nodes::parse(nodes)?, expected(text)?),
             ["reply", nodes, ref rest @ ..] => {
                 let (sent, wanted) = dialogue(rest)?;
                 Self::Reply(Nodes::parse(nodes)?, sent, wanted)
@@ -102,7 +107,7 @@ impl Condition {
 pub(super) fn dialogue(words: &[&str]) -> Result<(Vec<String>, String), String> {
     let arrow = words.iter().position(|it| *it == "=>");
     let (sent, wanted) = words.split_at(arrow.ok_or("`=>` must precede the reply")?);
-    Ok((commands(sent), wanted[1..].join(" ")))
+    Ok((commands(sent), expected(&wanted[1..])?))
 }
 
 /// The commands of a pipeline, which `;` separates. `""` is an empty argument.
@@ -113,10 +118,25 @@ pub(super) fn commands(words: &[&str]) -> Vec<String> {
         .collect()
 }
 
+/// An empty text would match anything.
+pub(super) fn expected(words: &[&str]) -> Result<String, String> {
+    match words {
+        [] => Err("the expected text is missing".to_owned()),
+        _ => Ok(words.join(" ")),
+    }
+}
+
 fn counter(name: &str) -> Result<String, String> {
-    match name.starts_with("results-of-") {
+    match name.strip_prefix("results-of-") {
+        Some(workload) => one_of(workload, &crate::workloads::NAMES).map(|_| name.to_owned()),
+        None => rare_state(name),
+    }
+}
+
+fn one_of(name: &str, names: &[&str]) -> Result<String, String> {
+    match names.contains(&name) {
         true => Ok(name.to_owned()),
-        false => rare_state(name),
+        false => Err(format!("{name:?} is none of {}", names.join(", "))),
     }
 }
 

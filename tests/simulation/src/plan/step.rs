@@ -2,13 +2,14 @@
 
 use holdfast::server::simulation::check_arguments;
 
-use super::condition::{commands, dialogue};
+use super::condition::{commands, dialogue, expected};
 use super::{Condition, Nodes, choice, number, time_ms};
 use crate::disk::Damage;
 use crate::machine::arguments_of;
 use crate::network::{Direction, Link};
 
-const UNKNOWN: &str = "no step has these words; docs/internals/simulation.md lists the steps";
+const UNKNOWN: &str =
+    "no step has this name and this many arguments; docs/internals/simulation.md lists the steps";
 /// The clock rates that the leases allow for, in the world's milliseconds per 1,000 of the node's.
 const RATES_PERMILLE: std::ops::RangeInclusive<u64> = 850..=1190;
 pub(super) const DAY_MS: i64 = 86_400_000;
@@ -154,7 +155,7 @@ impl Action {
             ["send", name, node, ref rest @ ..] => {
                 Self::Send(name.to_owned(), Nodes::parse(node)?, commands(rest))
             }
-            ["expect", name, ref text @ ..] => Self::Expect(name.to_owned(), text.join(" ")),
+            ["expect", name, ref text @ ..] => Self::Expect(name.to_owned(), expected(text)?),
             ["ask", name, node, ref rest @ ..] => {
                 let (sent, wanted) = dialogue(rest)?;
                 Self::Ask(name.to_owned(), Nodes::parse(node)?, sent, wanted)
@@ -218,7 +219,7 @@ impl LinkAction {
                 ..link
             }),
             ("delay", [least, most]) => Self::Both(Link {
-                delay_ms: (time_ms(least)?, time_ms(most)?),
+                delay_ms: (number(least, 0..=time_ms(most)?)?, time_ms(most)?),
                 ..link
             }),
             ("reset", []) => Self::Reset,

@@ -117,7 +117,7 @@ impl Workload for Types {
         {
             match connection.pending.take() {
                 Some(Request::Select(database)) if reply.code().is_empty() => {
-                    connection.database = database
+                    connection.database = database;
                 }
                 Some(Request::Set(number)) => self.sets[number].1 = reply.clone(),
                 _ => {}

@@ -72,7 +72,7 @@ impl World<'_> {
                         _ = links
                             .entry((machine.id, to))
                             .and_modify(|it| *it = link.and(*it))
-                            .or_insert(link)
+                            .or_insert(link);
                     }
                     Effect::Slow(..) => {}
                     Effect::NoDial => _ = unresolvable.insert(machine.id),

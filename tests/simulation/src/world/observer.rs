@@ -76,10 +76,10 @@ impl World<'_> {
             )),
             Seen::Decided(_) => {}
             Seen::Snapshot { index, .. } => {
-                self.note(format_args!("n{host} installs the snapshot at {index}"))
+                self.note(format_args!("n{host} installs the snapshot at {index}"));
             }
             Seen::KnowsLeader { term, leader } => {
-                self.observer.succession.note_known(host, (term, leader))
+                self.observer.succession.note_known(host, (term, leader));
             }
             Seen::Leads { term } => {
                 self.note(format_args!("n{host} leads in term {term}"));

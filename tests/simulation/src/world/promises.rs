@@ -112,7 +112,7 @@ impl World<'_> {
             &[]
         });
         if !matches!(self.promises.period, Period::Planned { .. }) {
-            self.waive(&[Rule::ShardMessages]);
+            self.waive(&[Rule::ShardMessages, Rule::SubscriberCount]);
         }
         match step.action {
             Action::At(_, Twin) => return,

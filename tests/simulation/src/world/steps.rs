@@ -16,7 +16,7 @@ use crate::hosts::group_of;
 use crate::network::{CLIENTS, Link, Parting};
 use crate::oracle::options::FAR;
 use crate::plan::{Action, Change, LinkAction, NodeAction, NodeState, Step};
-use crate::rules::Rule;
+use crate::rules::{FOUND_REPLY, Rule};
 
 /// How long `when` waits, unless the plan says otherwise.
 const WHEN_MS: u64 = 3000;
@@ -29,6 +29,8 @@ pub(super) struct Cursor {
     pub(super) begun_count: usize,
     /// How many of those steps have had a node to act on.
     pub(super) events_count: usize,
+    /// Those that have had none.
+    pub(super) skipped: Vec<String>,
     /// What `it` names.
     pub(super) last_nodes: Vec<u64>,
     /// The counts of the rare states when the previous step began.
@@ -50,7 +52,14 @@ impl World<'_> {
                 return;
             }
             self.cursor.begun_count += 1;
-            self.cursor.events_count += usize::from(!self.hosts_of(&step.action).is_empty());
+            if !self.hosts_of(&step.action).is_empty() {
+                self.cursor.events_count += 1;
+            } else if matches!(
+                step.action,
+                Action::At(..) | Action::Between(..) | Action::Clone(_)
+            ) {
+                self.cursor.skipped.push(step.text.clone());
+            }
             self.cursor.earlier_counts = std::mem::replace(&mut counts, rare::counts());
             self.carry_out(step);
         }
@@ -64,7 +73,7 @@ impl World<'_> {
         let reply = self.cursor.last_reply.take();
         if !is_met {
             let found =
-                reply.map_or_else(|| self.describe_nodes(), |it| format!("the reply is {it}"));
+                reply.map_or_else(|| self.describe_nodes(), |it| format!("{FOUND_REPLY}{it}"));
             let what = format!(
                 "{}; that is step {}, and {found}",
                 step.text, self.cursor.begun_count
@@ -89,6 +98,9 @@ impl World<'_> {
             _ => Vec::new(),
         };
         hosts.retain(|it| *it != CLIENTS);
+        if let Action::At(_, NodeAction::Restore(name)) = action {
+            hosts.retain(|it| self.hosts[it].kept.contains_key(name));
+        }
         hosts
     }
 
@@ -117,7 +129,7 @@ impl World<'_> {
             Action::Heal => self.heal(),
             Action::SetUp => self.set_up(),
             Action::When(condition) => {
-                _ = self.wait(lasts_ms.unwrap_or(WHEN_MS), |it| it.holds(condition))
+                _ = self.wait(lasts_ms.unwrap_or(WHEN_MS), |it| it.holds(condition));
             }
             Action::Await(condition) => return self.wait(limit_ms, |it| it.holds(condition)),
             Action::Check(condition) => {
@@ -226,7 +238,7 @@ impl World<'_> {
             Twin => self.start_twin(host),
             Grow => self.grow(host),
             Configure(ref name, Some(ref value)) => {
-                _ = machine.options.insert(name.clone(), value.clone())
+                _ = machine.options.insert(name.clone(), value.clone());
             }
             Configure(ref name, None) => _ = machine.options.remove(name),
             Member(change) => self.order(change, host),
@@ -252,7 +264,7 @@ impl World<'_> {
             NodeAction::HardCut => self.end_process(host, Parting::Machine, Crash::LosesAll),
             NodeAction::Stop if let Some(core) = self.machines[&host].core() => core.shut_down(),
             NodeAction::Wipe => {
-                self.replace_directory(host, &Image::default(), Directory::default())
+                self.replace_directory(host, &Image::default(), Directory::default());
             }
             NodeAction::Damage(damage) => self.damage(host, *damage),
             NodeAction::Restore(name)
