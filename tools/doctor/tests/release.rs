@@ -100,7 +100,8 @@ fn a_backup_restores_all_that_a_flush_has_removed() {
 #[test]
 fn a_backup_that_was_taken_over_restores_both_generations() {
     let fixture = "release-0.5.0/history";
-    check_restore(fixture, &["taken-over"]);
+    // The successor has imported the data, which records the groups of its change streams.
+    check_restore_against(fixture, &["taken-over"], "successor/dump.rdb");
     check_restore(fixture, &["taken-over/generations/1", "--before-flush"]);
 }
 
@@ -298,6 +299,11 @@ fn every_subcommand_flag_and_value_is_accepted() {
 /// Compares what `restore` writes with the released server's own snapshot of the same state, and
 /// with the keys that the released doctor read from that snapshot.
 fn check_restore(fixture: &str, inputs: &[&str]) {
+    check_restore_against(fixture, inputs, "expected.rdb");
+}
+
+/// Likewise, but the state other than keys must be that of `snapshot`.
+fn check_restore_against(fixture: &str, inputs: &[&str], snapshot: &str) {
     let scratch = tempfile::tempdir().expect("a temporary folder");
     let folder = scratch.path();
     unpack(fixture, folder);
@@ -325,7 +331,7 @@ fn check_restore(fixture: &str, inputs: &[&str]) {
     assert!(has_own_series("expected.rdb"));
     assert!(!has_own_series("restored.rdb"));
 
-    let expected = other_than_keys(&folder.join("expected.rdb"));
+    let expected = other_than_keys(&folder.join(snapshot));
     assert_eq!(expected.len(), others_count, "{expected:?}");
     assert_eq!(other_than_keys(&folder.join("restored.rdb")), expected);
 
