@@ -64,6 +64,8 @@ pub enum Rule {
     Cache,
     /// A subscriber hears each message of its shard once and in order, until it is closed.
     Messages,
+    /// A failover runs no PUBLISH a second time.
+    RepeatedMessages,
     /// Planned events neither lose nor reorder the messages between shards.
     ShardMessages,
     /// In planned events, PUBSUB NUMSUB counts every subscriber that stays connected.

@@ -100,7 +100,7 @@ fn a_backup_restores_all_that_a_flush_has_removed() {
 #[test]
 fn a_backup_that_was_taken_over_restores_both_generations() {
     let fixture = "release-0.5.0/history";
-    // The successor has imported the data, which records the groups of its change streams.
+    // The successor has imported the data, which marks its change rules as recovered.
     check_restore_against(fixture, &["taken-over"], "successor/dump.rdb");
     check_restore(fixture, &["taken-over/generations/1", "--before-flush"]);
 }

@@ -299,8 +299,18 @@ impl World<'_> {
             || machine.trouble.is_disk_full
             || machine.list.is_empty() && self.promises.unsure.contains_key(&host);
         if !has_cause {
+            // A copy that leads can tell the node that it has lost what its own copy acknowledged.
+            let has_leading_copy = self
+                .machines
+                .values()
+                .any(|it| is_copy(it.id) && it.leads());
+            let rule = if has_leading_copy {
+                Rule::Copies
+            } else {
+                Rule::Exit
+            };
             self.oracle
-                .violated(Rule::Exit, format!("{why}; n{host} cannot go on"));
+                .violated(rule, format!("{why}; n{host} cannot go on"));
         }
     }
 

@@ -201,7 +201,9 @@ impl Client {
                     true => ("SUBSCRIBE", self.chance.any(&CHANNELS)),
                     false => ("PSUBSCRIBE", "news*"),
                 };
-                let number = records.messages.subscribe(connection.node, name);
+                let number = records
+                    .messages
+                    .subscribe(connection.node, name, scene.now_ms);
                 let commands = [format!("{command} {name}")];
                 connection.send(scene, Request::Subscribe(*number), &commands);
                 connection.subscription = Some(number);

@@ -29,6 +29,7 @@ pub(super) struct Subscription {
     node: u64,
     /// A channel, or the start of a channel and `*`.
     name: &'static str,
+    asked_ms: u64,
     pub(super) confirmed_ms: Option<u64>,
     /// The leader has answered a command of the connection that was sent at this time.
     pub(super) probed_ms: u64,
@@ -63,11 +64,12 @@ impl Messages {
     }
 
     /// Returns the number of the subscription.
-    pub(super) fn subscribe(&mut self, node: u64, name: &'static str) -> Rc<usize> {
+    pub(super) fn subscribe(&mut self, node: u64, name: &'static str, asked_ms: u64) -> Rc<usize> {
         let number = Rc::new(self.subscriptions.len());
         self.subscriptions.push(Subscription {
             node,
             name,
+            asked_ms,
             confirmed_ms: None,
             probed_ms: 0,
             heard: Vec::new(),
@@ -107,6 +109,11 @@ impl Messages {
     }
 
     pub(super) fn audit(&self) -> Result<(), Violation> {
+        Rule::RepeatedMessages.forbid(
+            self.subscriptions
+                .iter()
+                .filter_map(|it| self.repetition(it)),
+        )?;
         let origins = BTreeSet::from_iter(self.sent.iter().map(|it| it.publisher.1));
         let pairs = self
             .subscriptions
@@ -137,6 +144,18 @@ impl Messages {
             )))
         });
         found.min_by_key(|it| it.rule).map_or(Ok(()), Err)
+    }
+
+    /// A message that was known before its subscriber came, so that its PUBLISH has run again.
+    fn repetition(&self, subscription: &Subscription) -> Option<String> {
+        let Subscription { node, asked_ms, .. } = *subscription;
+        let mut heard = subscription.heard.iter().map(|it| &self.sent[*it]);
+        let message = heard.find(|it| {
+            it.publisher.1 == group_of(node) && it.known_ms.is_some_and(|ms| ms < asked_ms)
+        })?;
+        Some(format!(
+            "a subscriber of n{node} since {asked_ms} hears the earlier {message:?}"
+        ))
     }
 
     /// How a subscription differs from one at a single server, and the message of `origin` that shows it.
@@ -206,6 +225,7 @@ mod tests {
             &Subscription {
                 node: 1,
                 name: "n*",
+                asked_ms: 0,
                 confirmed_ms: Some(10),
                 probed_ms,
                 heard: heard.to_vec(),
