@@ -36,9 +36,9 @@ pub use state::status::{NodeState, PeerStatus, Status};
 pub use transport::repair::{Applicant, Condition, RepairRequest, Survivor, Verdict};
 pub use transport::starting::StartNotice;
 pub use transport::{
-    Accept, ClientLink, Dial, Dialing, Incoming, Listed, LogTime, PeerClocks, PeerOptions,
-    PeerStream, ProbeAnswer, ProbeFailure, SentinelPorts, SnapshotFiles, TcpAccept, TcpDial,
-    is_incoming_snapshot,
+    Accept, ClientLink, Dial, Dialing, Incoming, Listed, LogTime, PeerCheck, PeerClocks,
+    PeerOptions, PeerStream, ProbeAnswer, ProbeFailure, SentinelPorts, SnapshotFiles, TcpAccept,
+    TcpDial, is_incoming_snapshot,
 };
 pub use types::cluster_identity::{Belonging, ClusterId};
 pub use types::error::{ProposeError, RaftError};
@@ -47,4 +47,15 @@ pub use types::event::{
 };
 pub use types::format_levels::{FORMAT_LEVEL_MAX, FormatLevels};
 pub use types::initial_import::{ImportExpectation, InitialImport, SourceKind};
+pub use types::process::Presence;
 pub use types::queue::Events;
+
+/// Whether this crate keeps a file of that name in the data directory, besides the log.
+#[must_use]
+pub fn is_own_file(name: &str) -> bool {
+    use transport::standing::{COPY_FILE, FORCED_OUT_FILE};
+    [COPY_FILE, FORCED_OUT_FILE].contains(&name)
+        || storage::term_history::FILES.contains(&name)
+        || is_incoming_snapshot(name)
+        || is_election_timeout_record(name)
+}

@@ -7,3 +7,4 @@
 
 pub(crate) mod log_store;
 pub(crate) mod state_machine;
+pub(crate) mod term_history;

@@ -15,6 +15,7 @@
 //! | `server` | incoming Raft requests |
 //! | `admission`, `position_check` | which peers and requests are accepted |
 //! | `divergence` | keeps committed entries from a leader that lacks them |
+//! | `peer_check`, `standing` | tell a move from a copy; whether this process may act as its member |
 //! | `vote_gate` | when this node stays out of elections |
 //! | `refusal_log` | rate-limited logging of refusals |
 //! | `snapshot` | snapshot transfer |
@@ -40,6 +41,7 @@ mod local_node;
 mod membership_status;
 pub(crate) mod message;
 mod options;
+pub(crate) mod peer_check;
 pub(crate) mod pending_handshakes;
 mod position_check;
 pub(crate) mod probe;
@@ -49,6 +51,7 @@ pub(crate) mod secrets;
 pub(crate) mod server;
 pub(crate) mod shards;
 mod snapshot;
+pub(crate) mod standing;
 pub(crate) mod starting;
 pub(crate) mod vote_gate;
 
@@ -60,6 +63,7 @@ pub use holdfast_net::peer::{
 pub(crate) use local_node::LocalNode;
 pub(crate) use membership_status::MembershipStatus;
 pub use options::{PeerOptions, SnapshotFiles};
+pub use peer_check::PeerCheck;
 pub use probe::{ProbeAnswer, ProbeFailure, SentinelPorts};
 pub use snapshot::is_incoming_snapshot;
 
@@ -89,6 +93,6 @@ pub(crate) enum Purpose {
     Probe,
     /// The requests of another shard. The caller is no member of this cluster.
     Shard,
-    /// A request to be replaced. Releases up to 0.4.0 close such a connection.
+    /// A request to be replaced, or only the question of `peer_check`. Releases up to 0.4.0 close such a connection.
     Repair,
 }

@@ -10,6 +10,7 @@
 //! | `event` | what the server learns from Raft |
 //! | `format_levels` | the format level of the data directory, and those that peers support |
 //! | `initial_import` | whether the cluster was bootstrapped for an import, and which nodes have a source |
+//! | `process` | what tells two processes with one data directory apart |
 //! | `proposal` | the outcome of a proposal |
 //! | `queue` | the event queue from the raft thread to the server |
 //! | `runtime` | the async runtime that openraft runs on |
@@ -22,6 +23,7 @@ pub(crate) mod error;
 pub(crate) mod event;
 pub(crate) mod format_levels;
 pub(crate) mod initial_import;
+pub(crate) mod process;
 pub(crate) mod proposal;
 pub(crate) mod queue;
 pub(crate) mod runtime;

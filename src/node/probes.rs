@@ -87,7 +87,7 @@ impl Probes {
     }
 
     /// Why the node at a member's address rejects this one, if it runs.
-    fn rejection(&self, id: u64) -> Option<&str> {
+    pub(crate) fn rejection(&self, id: u64) -> Option<&str> {
         self.members.get(&id)?.rejection.as_deref()
     }
 
@@ -252,7 +252,7 @@ fn report(core: &mut Core, status: &Status) {
 fn describe(core: &Core) {
     // Until it is a member, a node does not know the address that the cluster has for it.
     let raft = core.group.raft();
-    if raft.membership().nodes.contains_key(&raft.id()) {
+    if raft.is_member() {
         let peers = raft.status().peers;
         let mut description = Description::own(core);
         description.lags = peers.iter().map(|it| (it.id, it.lag_entries)).collect();

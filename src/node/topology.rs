@@ -183,17 +183,19 @@ pub(crate) fn leader_address(core: &Core, kind: Port) -> Option<Address> {
     if core.group.phase() == Phase::Leading {
         return Some(own_address(core, kind));
     }
-    let (_, node) = core.group.replication().live_leader()?;
+    let (id, node) = core.group.replication().live_leader()?;
     // A leader that this node's membership does not list has no address.
-    (!node.client_address.is_empty()).then(|| Address::parse(&node.client_address, kind))
+    let address = core.group.raft().client_address_of(*id, node)?;
+    Some(Address::parse(&address, kind))
 }
 
 /// The client address of this node.
 pub(crate) fn own_address(core: &Core, kind: Port) -> Address {
     let raft = core.group.raft();
-    match peer_options::addressed_members(&core.config, raft).get(&raft.id()) {
-        Some(node) if !node.client_address.is_empty() => Address::parse(&node.client_address, kind),
-        _ => configured_address(&core.config, kind),
+    let own = peer_options::addressed_members(&core.config, raft).remove(&raft.id());
+    match own.and_then(|node| raft.client_address_of(raft.id(), &node)) {
+        Some(address) => Address::parse(&address, kind),
+        None => configured_address(&core.config, kind),
     }
 }
 
@@ -215,14 +217,15 @@ fn configured_address(config: &Config, kind: Port) -> Address {
     }
 }
 
-/// The ids and client addresses of the other members.
+/// The ids and client addresses of the other members that clients may be told of.
 pub(crate) fn other_members(core: &Core, kind: Port) -> Vec<(u64, Address)> {
     let raft = core.group.raft();
     let nodes = raft.membership().nodes;
     nodes
         .iter()
         .filter(|(id, _)| **id != raft.id())
-        .map(|(id, node)| (*id, Address::parse(&node.client_address, kind)))
+        .filter_map(|(id, node)| Some((*id, raft.client_address_of(*id, node)?)))
+        .map(|(id, address)| (id, Address::parse(&address, kind)))
         .collect()
 }
 

@@ -76,13 +76,17 @@ pub(crate) fn addressed_members(config: &Config, raft: &Raft) -> BTreeMap<u64, N
     let mut nodes = raft.membership().nodes;
     if nodes.len() == 1
         && let Some(own) = nodes.get_mut(&raft.id())
-        && let Ok(list) = parse_members(config, peer_port_offset(config, raft.id()))
-        && let Some(listed) = list.into_iter().find(|listed| listed.id == raft.id())
+        && let Ok(listed) = own_entry(config, raft.id())
     {
         own.client_address = announced(config, &listed.client_address);
         own.address = listed.peer_address;
     }
     nodes
+}
+
+/// The entries of `cluster`, as node `own_id` reads them.
+pub(crate) fn listed(config: &Config, own_id: u64) -> Vec<Listed> {
+    parse_members(config, peer_port_offset(config, own_id)).unwrap_or_default()
 }
 
 fn listed_peer_port(listed: &Listed) -> Option<u16> {
@@ -134,14 +138,20 @@ pub(crate) fn peers(
     if let Some(own) = list.iter_mut().find(|listed| listed.id == identity.node_id) {
         own.client_address = announced(config, &own.client_address);
     }
-    let belonging = cluster_identity(&config.dir, identity)
+    let mut belonging = cluster_identity(&config.dir, identity)
+        .with_member(identity.node_id, identity.log_id)
         .with_format_levels(format_levels.clone())
         .with_initial_import(initial_import.clone())
         .with_previous_secret(config.previous_cluster_secret().map(String::into_bytes));
-    let belonging = match is_applicant(config) {
-        true => belonging.awaiting_repair(),
-        false => belonging,
-    };
+    if is_applicant(config) {
+        belonging = belonging.awaiting_repair();
+    }
+    if identity.former_cluster_id.is_some() {
+        belonging = belonging.after_forced_start();
+    }
+    if config.has_strict_addresses {
+        belonging = belonging.with_strict_addresses();
+    }
     Ok(Some(PeerOptions {
         list,
         may_form: !config.once.rejoin,

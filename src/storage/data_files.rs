@@ -94,8 +94,7 @@ fn is_own_name(name: &str) -> bool {
         || super::users_file::is_own_name(name)
         || Marker::is_own_name(name)
         || files::is_own_name(name)
-        || holdfast_raft::is_incoming_snapshot(name)
-        || holdfast_raft::is_election_timeout_record(name)
+        || holdfast_raft::is_own_file(name)
 }
 
 /// Unlike `Path::exists`, this counts a dangling symbolic link.

@@ -149,6 +149,12 @@ pub enum Regression {
     OvertakenLogKept,
     /// `learner-defends-log`: a learner with a newer log refuses its vote to the candidate that has promoted it.
     LearnerDefendsLog,
+    /// `campaigns-by-node-id`: a replacement campaigns by a membership that names its predecessor.
+    CampaignsByNodeId,
+    /// `copy-ignores-original`: a copy that finds its original running goes on as if it had moved.
+    CopyIgnoresOriginal,
+    /// `history-unchecked`: a node follows a leader whose committed terms contradict its own.
+    HistoryUnchecked,
     /// `zeros-erase-frame`: a frame starts while the zeros behind its predecessor are in flight.
     ZerosEraseFrame,
     /// `frames-complete-together`: when one write returns, all frames in flight count as durable.
@@ -274,6 +280,9 @@ impl Regression {
         match name {
             "overtaken-log-kept" => Some(Self::OvertakenLogKept),
             "learner-defends-log" => Some(Self::LearnerDefendsLog),
+            "campaigns-by-node-id" => Some(Self::CampaignsByNodeId),
+            "copy-ignores-original" => Some(Self::CopyIgnoresOriginal),
+            "history-unchecked" => Some(Self::HistoryUnchecked),
             "zeros-erase-frame" => Some(Self::ZerosEraseFrame),
             "frames-complete-together" => Some(Self::FramesCompleteTogether),
             "logins-unchecked" => Some(Self::LoginsUnchecked),

@@ -5,6 +5,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use openraft::ChangeMembers;
@@ -181,7 +182,9 @@ impl AddressChanges {
                 announced = (Some(known.clone()), 0);
             }
             let may_have_moved = own.differs_from(known) && announced.1 < ANNOUNCEMENTS_COUNT_MAX;
-            if nodes.len() < 2 || !is_lost && !may_have_moved {
+            // A copy of a shard finds its original by the logged address.
+            let has_peers = nodes.len() > 1 || self.local.is_shard.load(Ordering::Relaxed);
+            if !has_peers || !is_lost && !may_have_moved {
                 continue;
             }
             announced.1 += u32::from(!is_lost);

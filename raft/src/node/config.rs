@@ -33,7 +33,7 @@ pub(crate) fn config(options: &Options) -> Result<Arc<Config>, RaftError> {
         election_timeout_min: milliseconds(options.election_timeout_min),
         election_timeout_max,
         enable_pre_vote: Some(true),
-        // `start_campaigning` decides when a node may campaign, also for a former leader.
+        // `campaigning` decides when a node may campaign, also for a former leader.
         enable_elect: false,
         enable_leader_restore: Some(false),
         allow_log_reversion: None,

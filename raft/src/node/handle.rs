@@ -21,6 +21,7 @@ use crate::state::quorum_followers::QuorumFollowers;
 use crate::state::status;
 use crate::storage::log_store::LogStore;
 use crate::storage::state_machine::{self, Delivered, OpenRaft};
+use crate::transport::LocalNode;
 use crate::transport::forwarding;
 use crate::transport::repair::{RepairQueue, RepairRequest};
 use crate::transport::starting::StartingPeers;
@@ -50,6 +51,9 @@ pub(crate) struct Shared {
     pub(crate) quorum_followers: QuorumFollowers,
     pub(crate) announced_commit: AnnouncedCommit,
     pub(crate) peer_disks: PeerDisks,
+    pub(crate) dir_id: [u8; 16],
+    /// `None` for a node without peers.
+    pub(crate) local: Option<LocalNode>,
     pub(crate) starting_peers: StartingPeers,
     pub(crate) repair_queue: RepairQueue,
     /// Each change that still runs holds a clone.
@@ -200,6 +204,7 @@ impl Raft {
             .checked_sub(1);
         let known = status::status_of(
             &metrics.borrow_watched(),
+            self.shared.dir_id,
             applied,
             self.shared.wal.stats(),
             &self.shared.peer_disks,
@@ -591,5 +596,6 @@ impl Raft {
     }
 }
 
+mod identity;
 #[cfg(test)]
 mod tests;

@@ -3,10 +3,8 @@
 //! openraft runs on its own runtime, and only the delivery of committed entries waits for the
 //! server. A slow command therefore cannot delay a heartbeat.
 
-use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
-use std::time::Duration;
 
 use holdfast_wal::Wal;
 use openraft::Config;
@@ -14,17 +12,16 @@ use openraft::async_runtime::watch::WatchReceiver as _;
 use openraft::errors::{Fatal, RaftError as OpenRaftError};
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
-use tokio::time::Instant;
 
 use crate::node::address_changes::AddressChanges;
-use crate::node::bootstrap;
 use crate::node::change::{Change, Done};
 use crate::node::membership::{self, ChangeLock};
 use crate::node::outbox::Outbox;
 use crate::node::timers::Timers;
 use crate::node::watcher::watch;
+use crate::node::{campaigning, start_check};
 use crate::state::leader_contact::LeaderContact;
-use crate::state::leadership::{self, Leadership};
+use crate::state::leadership::Leadership;
 use crate::storage::log_store::{GROUP, LogStore};
 use crate::storage::state_machine::{Delivered, OpenRaft, StateMachine};
 use crate::transport::LocalNode;
@@ -36,8 +33,8 @@ use crate::transport::probe::{self, Probed, SentinelPorts};
 use crate::transport::server::Service;
 use crate::transport::shards;
 use crate::types::error::fatal;
-use crate::types::{ElectionTimeout, LogId, TypeConfig};
-use crate::{Node, Options, RaftError};
+use crate::types::{LogId, TypeConfig};
+use crate::{Options, RaftError};
 
 /// Requests to the raft thread other than proposals. The queue is unbounded because they are few:
 /// one per snapshot, probe, operator command or forwarded client, and one at shutdown.
@@ -79,19 +76,6 @@ pub(crate) struct Parts {
     pub(crate) control: mpsc::UnboundedReceiver<Control>,
 }
 
-impl Parts {
-    /// A clone of some state of the transport, or else its default.
-    pub(crate) fn shared<T: Clone + Default>(&self, of: impl Fn(&LocalNode) -> &T) -> T {
-        self.local.as_ref().map(of).cloned().unwrap_or_default()
-    }
-}
-
-/// How often a member checks the log's free space.
-const SPACE_INTERVAL: Duration = Duration::from_millis(200);
-
-/// How long a node with a full disk leaves the election to others.
-const FULL_CAMPAIGNS_AFTER: Duration = Duration::from_secs(3);
-
 /// Builds openraft on the current runtime; nothing runs yet.
 ///
 /// # Errors
@@ -131,11 +115,9 @@ pub(crate) async fn run(raft: OpenRaft, options: &Options, mut parts: Parts) {
     let announcing = address_changes(&raft, &parts)
         .map(|address_changes| tokio::spawn(address_changes.announce()));
     let timing = timers(&raft, &parts).map(|timers| tokio::spawn(timers.run()));
-    let mut joining = None;
-    match start_campaigning(&raft, options, &parts).await {
-        Ok(task) => joining = task,
-        Err(error) => parts.leadership.failed(error),
-    }
+    let checking = start_check::spawn(&raft, &parts);
+    let joining = campaigning::start(&raft, options, &parts).await;
+    let joining = (joining.map_err(|error| parts.leadership.failed(error))).unwrap_or_default();
     while let Some(control) = parts.control.recv().await {
         match control {
             Control::Change(change, done, running) => {
@@ -181,7 +163,10 @@ pub(crate) async fn run(raft: OpenRaft, options: &Options, mut parts: Parts) {
     parts.leadership.end();
     submitting.abort();
     parts.outbox.submit(&raft);
-    for task in [joining, serving, announcing, timing].into_iter().flatten() {
+    for task in [joining, checking, serving, announcing, timing]
+        .into_iter()
+        .flatten()
+    {
         task.abort();
     }
     if let Err(error) = raft.shutdown().await {
@@ -268,95 +253,6 @@ fn listen(raft: &OpenRaft, options: &Options, parts: &Parts) -> Option<JoinHandl
     }
 }
 
-/// Gives an uninitialized node its first membership, and enables elections. The returned task waits
-/// for a cluster or for the vote delay, and then runs until shutdown.
-async fn start_campaigning(
-    raft: &OpenRaft,
-    options: &Options,
-    parts: &Parts,
-) -> Result<Option<JoinHandle<()>>, RaftError> {
-    if parts.store.is_uninitialized() && parts.delivered.end() == 0 {
-        if let Some(local) = parts.local.clone() {
-            raft.runtime_config().elect(true);
-            let (raft, leadership) = (raft.clone(), Arc::clone(&parts.leadership));
-            let (wal, leader_contact) = (parts.wal.clone(), parts.leader_contact.clone());
-            let grace_period = options.election_timeout_max.saturating_mul(2);
-            let forming = async move {
-                match bootstrap::run(&local, &raft, grace_period).await {
-                    Ok(()) => campaign_while_fit(&raft, &wal, &leader_contact, &leadership).await,
-                    Err(error) => leadership.failed(error),
-                }
-            };
-            return Ok(Some(tokio::spawn(forming)));
-        }
-        let node = Node {
-            dir_id: options.wal.log_id,
-            ..Node::default()
-        };
-        let members = BTreeMap::from([(options.node_id, node)]);
-        raft.initialize(members)
-            .await
-            .map_err(|error| RaftError::Fatal(error.to_string()))?;
-    }
-    if let Some(local) = &parts.local {
-        local.own_or_new_cluster()?;
-    }
-    let stored = raft
-        .with_raft_state(|state| state.membership_state.effective().membership().clone())
-        .await;
-    let members = stored.map_err(fatal)?;
-    parts.leadership.members_changed(&members);
-    let members_count = members.nodes().count();
-    if parts.local.is_none() && members_count > 1 {
-        return Err(RaftError::Options(format!(
-            "this node is one of {members_count} members of a cluster: start it with --cluster and their addresses"
-        )));
-    }
-    if leadership::is_sole_voter(&members, options.node_id) {
-        // No other node can have been the leader, so there is no lease to wait for.
-        raft.trigger().elect(false).await.map_err(fatal)?;
-        raft.runtime_config().elect(true);
-        return Ok(None);
-    }
-    // After a restart openraft waits for the current election timeout, but an earlier run may have
-    // promised a longer one. The transport refuses vote requests for the same period.
-    let local = parts.local.as_ref();
-    let delay_ends = local.map_or_else(Instant::now, |local| local.vote_gate.restart_delay_ends());
-    let (raft, wal, leader_contact) = (
-        raft.clone(),
-        parts.wal.clone(),
-        parts.leader_contact.clone(),
-    );
-    let leadership = Arc::clone(&parts.leadership);
-    Ok(Some(tokio::spawn(async move {
-        tokio::time::sleep_until(delay_ends).await;
-        campaign_while_fit(&raft, &wal, &leader_contact, &leadership).await;
-    })))
-}
-
-/// Enables or disables campaigning according to disk space and the server's load of its data.
-///
-/// A leader with a full disk can serve only reads, so such a node campaigns only if no other does.
-/// Once it has used its reserve it never campaigns, because it could win and be unable to lead.
-async fn campaign_while_fit(
-    raft: &OpenRaft,
-    wal: &Wal,
-    leader_contact: &LeaderContact,
-    leadership: &Leadership,
-) {
-    let timeout = ElectionTimeout::of(raft.config());
-    let silence_min = timeout.scale(FULL_CAMPAIGNS_AFTER);
-    // A ready node campaigns within two timeouts.
-    let others_turn = timeout.duration() * 5 / 2;
-    loop {
-        let is_last_resort = !wal.has_drawn_on_reserve() && leader_contact.silence() >= silence_min;
-        let defers = leadership.is_loading() && leader_contact.silence() < others_turn;
-        raft.runtime_config()
-            .elect(!defers && (!wal.is_exhausted() || is_last_resort));
-        tokio::time::sleep(SPACE_INTERVAL).await;
-    }
-}
-
 /// The first index that some follower still needs. `None` if the log is too large to keep entries
 /// for followers.
 fn lagging_from(raft: &OpenRaft, options: &Options, parts: &Parts) -> Option<u64> {
@@ -384,6 +280,9 @@ async fn note_snapshot(raft: &OpenRaft, parts: &Parts, index: u64, purge_through
         return;
     };
     parts.delivered.set_snapshot(log_id);
+    if let Some(local) = &parts.local {
+        local.terms.save(index).await;
+    }
     if let Err(error) = register_snapshot(raft, log_id, purge_through).await {
         // openraft has stopped. The metrics watcher reports why.
         tracing::debug!("cannot purge the log: {error}");

@@ -29,10 +29,12 @@ use crate::state::peer_disks::PeerDisks;
 use crate::state::quorum_followers::QuorumFollowers;
 use crate::storage::log_store::LogStore;
 use crate::storage::state_machine::{Delivered, OpenRaft, StateMachine};
+use crate::storage::term_history::TermHistory;
 use crate::transport::address_book::AddressBook;
 use crate::transport::link_pool::LinkPool;
 use crate::transport::refusal_log::RefusalLog;
 use crate::transport::repair::RepairQueue;
+use crate::transport::standing::Standing;
 use crate::transport::starting::StartingPeers;
 use crate::transport::vote_gate::VoteGate;
 use crate::transport::{LocalNode, MembershipStatus};
@@ -81,9 +83,8 @@ pub(crate) struct HandleParts {
     quorum_followers: QuorumFollowers,
     announced_commit: AnnouncedCommit,
     peer_disks: PeerDisks,
-    starting_peers: StartingPeers,
-    repair_queue: RepairQueue,
-    snapshot_suspected: Arc<tokio::sync::Notify>,
+    dir_id: [u8; 16],
+    local: Option<LocalNode>,
     proposals_count_max: usize,
     lease: Lease,
     leader_contact: LeaderContact,
@@ -98,6 +99,7 @@ impl HandleParts {
         raft: OpenRaft,
         thread: Option<JoinHandle<()>>,
     ) -> (Raft, Events) {
+        let local = self.local.as_ref();
         let shared = Shared {
             raft,
             node_id: self.node_id,
@@ -109,10 +111,12 @@ impl HandleParts {
             quorum_followers: self.quorum_followers,
             announced_commit: self.announced_commit,
             peer_disks: self.peer_disks,
-            starting_peers: self.starting_peers,
-            repair_queue: self.repair_queue,
+            dir_id: self.dir_id,
+            starting_peers: shared(local, |it| &it.starting_peers),
+            repair_queue: shared(local, |it| &it.repair_queue),
             changes: Arc::default(),
-            snapshot_suspected: self.snapshot_suspected,
+            snapshot_suspected: shared(local, |it| &it.snapshot_suspected),
+            local: self.local,
             proposals_count_max: self.proposals_count_max,
             lease: self.lease,
             leader_contact: self.leader_contact,
@@ -123,6 +127,11 @@ impl HandleParts {
         };
         (Raft::new(shared), self.events)
     }
+}
+
+/// A clone of some state of the transport, or else its default.
+fn shared<T: Clone + Default>(local: Option<&LocalNode>, of: impl Fn(&LocalNode) -> &T) -> T {
+    local.map(of).cloned().unwrap_or_default()
 }
 
 impl Prepared {
@@ -207,9 +216,8 @@ pub(crate) fn prepare(
         quorum_followers: parts.leadership.quorum_followers.clone(),
         announced_commit: parts.leadership.announced_commit.clone(),
         peer_disks: parts.leadership.peer_disks.clone(),
-        starting_peers: parts.shared(|local| &local.starting_peers),
-        repair_queue: parts.shared(|local| &local.repair_queue),
-        snapshot_suspected: parts.shared(|local| &local.snapshot_suspected),
+        dir_id: options.wal.log_id,
+        local: parts.local.clone(),
         proposals_count_max: options.proposals_count_max,
         lease,
         leader_contact,
@@ -250,6 +258,8 @@ fn check_and_force(
 
 /// Logs the loss. If the log ends before the snapshot, continues it after the snapshot.
 fn accept_loss(store: &LogStore, options: &Options, cut: Option<&Cut>) -> Result<(), RaftError> {
+    let discarded = options.wal.directory.parent().map(TermHistory::discard);
+    (discarded.transpose()).map_err(|error| RaftError::Directory(Arc::new(error)))?;
     let (last, _) = store.ends();
     tracing::error!(
         last_index = last.map(|last| last.index),
@@ -309,7 +319,14 @@ fn local_node_of(
     if store.is_uninitialized() || has(Mutant::VotesAtOnce) {
         delay = Duration::ZERO;
     }
+    let snapshot_index = options.snapshot.as_ref().map(|it| it.index);
     Ok(Some(LocalNode {
+        standing: match store.is_uninitialized() {
+            true => Standing::default(),
+            false => Standing::checking(),
+        },
+        terms: TermHistory::open(store, &peers.dir, snapshot_index),
+        is_shard: Arc::default(),
         address_book: AddressBook::default(),
         id: options.node_id,
         dir_id: options.wal.log_id,

@@ -122,7 +122,8 @@ impl Timers {
                 .granted_since(disconnected_at)
                 .is_none()
             && self.leadership.has_yielded()
-            && members.voter_ids().any(|id| id == self.local.id);
+            && members.voter_ids().any(|id| id == self.local.id)
+            && (members.get_node(&self.local.id)).is_some_and(|it| it.dir_id == self.local.dir_id);
         let others = members
             .voter_ids()
             .filter(|id| ![lost, self.local.id].contains(id));

@@ -76,12 +76,16 @@ pub struct PeerStatus {
 /// Converts openraft's metrics.
 pub(crate) fn status_of(
     metrics: &RaftMetrics<TypeConfig>,
+    dir_id: [u8; 16],
     applied_index: Option<u64>,
     wal: WalStats,
     peer_disks: &PeerDisks,
 ) -> Status {
     let index = |log_id: Option<LogIdOf<TypeConfig>>| log_id.map(|log_id| log_id.index);
     let members = metrics.membership_config.membership();
+    // A replacement replays the memberships of its predecessor.
+    let is_predecessor =
+        |id: &u64| *id == metrics.id && members.get_node(id).is_some_and(|it| it.dir_id != dir_id);
     let replication = metrics.replication.iter().flatten();
     Status {
         id: metrics.id,
@@ -99,8 +103,11 @@ pub(crate) fn status_of(
         applied_index,
         snapshot_index: index(metrics.snapshot),
         purged_index: index(metrics.purged),
-        voters: members.voter_ids().collect(),
-        learners: members.non_write_voter_ids().collect(),
+        voters: (members.voter_ids().filter(|id| !is_predecessor(id))).collect(),
+        learners: (members
+            .non_write_voter_ids()
+            .filter(|id| !is_predecessor(id)))
+        .collect(),
         peers: replication
             .filter(|(id, _)| **id != metrics.id)
             .map(|(id, matched)| {

@@ -2,7 +2,8 @@
 //! connection, and as reported by peers.
 //!
 //! When several nodes move, any of these can be stale, so a node tries them in turn. A wrong
-//! address is harmless, because the handshake verifies who answers.
+//! address is harmless, because the handshake verifies who answers. Clients verify nothing, so they
+//! are told only of addresses that are *proven*.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -29,6 +30,16 @@ struct Known {
     member_at: String,
     /// Addresses that peers reported, newest first.
     reported: Vec<String>,
+    /// The last address that the member has called its own.
+    own: Option<String>,
+}
+
+impl Known {
+    /// The most likely first.
+    fn addresses(&self) -> impl Iterator<Item = &String> {
+        let reached = self.reached.iter();
+        reached.chain([&self.member_at]).chain(&self.reported)
+    }
 }
 
 impl AddressBook {
@@ -54,6 +65,28 @@ impl AddressBook {
         }
     }
 
+    /// Records that an accepted process has this directory and this address.
+    pub(crate) fn prove(&self, dir_id: &[u8; 16], address: &str) {
+        if let Some(known) = self.lock().get_mut(dir_id)
+            && known.own.as_ref() != Some(&known.member_at)
+        {
+            known.own = Some(address.to_owned());
+        }
+    }
+
+    /// Whether this process has met the member at the address of this record.
+    pub(crate) fn is_proven(&self, node: &Node) -> bool {
+        let is_there = |it: &Known| [&it.reached, &it.own].contains(&&Some(node.address.clone()));
+        self.lock().get(&node.dir_id).is_some_and(is_there)
+    }
+
+    /// Every address of the members for which `is_wanted` holds.
+    pub(crate) fn all(&self, is_wanted: impl Fn(&[u8; 16]) -> bool) -> Vec<String> {
+        let all = self.lock();
+        let wanted = all.iter().filter(|(dir_id, _)| is_wanted(dir_id));
+        wanted.flat_map(|(_, it)| it.addresses()).cloned().collect()
+    }
+
     /// Records an address that a peer reported for a member.
     pub(crate) fn reported(&self, dir_id: &[u8; 16], address: &str) {
         if let Some(known) = self.lock().get_mut(dir_id)
@@ -70,10 +103,7 @@ impl AddressBook {
     pub(crate) fn of(&self, node: &Node, listed: Option<&str>) -> Vec<String> {
         let all = self.lock();
         let known = all.get(&node.dir_id);
-        let of_known = known.into_iter().flat_map(|known| {
-            let reached = known.reached.iter();
-            reached.chain([&known.member_at]).chain(&known.reported)
-        });
+        let of_known = known.into_iter().flat_map(Known::addresses);
         let mut addresses: Vec<String> = Vec::new();
         for address in of_known
             .map(String::as_str)

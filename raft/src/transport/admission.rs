@@ -10,13 +10,14 @@ use openraft::raft::{AppendEntriesRequest, VoteRequest};
 use crate::RaftError;
 use crate::storage::log_store::{LeaderProcess, LogStore};
 use crate::storage::state_machine::OpenRaft;
+use crate::storage::term_history::Run;
 use crate::transport::announced::Announced;
 use crate::transport::divergence::DivergenceCheck;
 use crate::transport::frame::malformed;
 use crate::transport::handshake::Caller;
 use crate::transport::membership_status::MembershipAt;
 use crate::transport::position_check::PositionCheck;
-use crate::transport::{LocalNode, Purpose, message};
+use crate::transport::{LocalNode, Purpose, message, standing};
 use crate::types::{EntryPayload, LogId, Payload, TypeConfig, Vote};
 
 /// The checks on incoming connections and requests. Clones share their state.
@@ -32,7 +33,7 @@ pub(crate) struct Admission {
 impl Admission {
     pub(crate) fn new(local: LocalNode, raft: OpenRaft, store: LogStore) -> Self {
         Self {
-            divergence: DivergenceCheck::new(raft.clone(), store.clone()),
+            divergence: DivergenceCheck::new(raft.clone(), store.clone(), local.terms.clone()),
             local,
             raft,
             store,
@@ -65,6 +66,17 @@ impl Admission {
         self.divergence.check_leader(leader).map(|()| leader)
     }
 
+    /// Refuses a leader whose committed entries have other terms or contents than this node's. A
+    /// stale one is left to openraft.
+    pub(crate) fn check_history(&self, vote: &Vote, theirs: &[Run]) -> io::Result<()> {
+        match self.is_current(vote) {
+            true => self
+                .divergence
+                .check_history(vote.leader_id.voted_for, theirs),
+            false => Ok(()),
+        }
+    }
+
     /// Whether the vote's term is at least this node's current term.
     pub(crate) fn is_current(&self, vote: &Vote) -> bool {
         vote.leader_id.term >= self.store.current_term()
@@ -84,6 +96,9 @@ impl Admission {
         request: &mut AppendEntriesRequest<TypeConfig>,
     ) -> io::Result<()> {
         let leader = self.check_leader(caller, announced, &request.vote)?;
+        if leader.term > self.position_check().term() {
+            self.check_history(&request.vote, &caller.info.terms)?;
+        }
         for entry in &request.entries {
             if let EntryPayload::Normal(Payload(payload)) = &entry.payload {
                 let checked = (self.local.options.check_payload)(payload);
@@ -178,6 +193,22 @@ impl Admission {
         Ok(())
     }
 
+    /// The first check of a caller: neither process may be a copy of a member of the other's cluster.
+    /// The server checks other shards, and `repair` those requests that can change anything.
+    pub(crate) async fn check_process(&self, caller: &Caller) -> Result<(), String> {
+        let local = &self.local;
+        local.standing.allows(caller.purpose).await?;
+        if matches!(caller.purpose, Purpose::Shard | Purpose::Repair) {
+            return Ok(());
+        }
+        local.admit(&caller.info).await?;
+        let Some(peer) = &caller.info.presence else {
+            return Ok(());
+        };
+        let addresses = local.address_book.all(|it| *it == peer.dir_id);
+        local.check().call_back(peer, &addresses).await
+    }
+
     /// Admits a caller, or returns the reason for refusing it. An uninitialized node may join the
     /// caller's cluster here.
     pub(crate) fn admit(&self, caller: &Caller, announced: &Announced) -> Result<(), String> {
@@ -212,9 +243,12 @@ impl Admission {
             // A caller that names this exact directory has it in its membership, so this node
             // joins.
             (Some(theirs), None) if caller.info.expected_dir_id.is_some() => {
-                let noted = local
-                    .initial_import()
-                    .set_required(announced.initial_import);
+                let marked = match caller.info.presence().is_copy {
+                    true => standing::mark_as_copy(&local.options, &[]),
+                    false => Ok(()),
+                };
+                let import = local.initial_import();
+                let noted = marked.and_then(|()| import.set_required(announced.initial_import));
                 let adopted = noted.and_then(|()| local.adopt(theirs));
                 adopted.map_err(|error| error.to_string())
             }
@@ -285,7 +319,8 @@ impl Admission {
         let metrics = self.raft.metrics();
         let members = &metrics.borrow_watched().membership_config;
         let was_always_alone = members.log_id().is_some_and(|at| at.index == 0)
-            && members.membership().nodes().count() == 1;
+            && members.membership().nodes().count() == 1
+            && local.membership_status.named_at().is_some();
         let is_sought = caller.to == local.id
             && info.cluster.is_some()
             && info.expected_dir_id.is_some_and(|id| id != local.dir_id);

@@ -41,6 +41,9 @@ pub(crate) struct Announced {
     /// In HELLO: the caller's wall clock at its start, which tells its processes apart.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) started_ms: Option<i64>,
+    /// In HELLO: the caller only asks who runs here.
+    #[serde(rename = "question", skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_question: bool,
 }
 
 impl Announced {
@@ -88,6 +91,7 @@ impl Default for Announced {
             initial_import: false,
             expectation: None,
             started_ms: None,
+            is_question: false,
         }
     }
 }

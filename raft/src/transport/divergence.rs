@@ -8,8 +8,11 @@ use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use holdfast_wal::mutants::Regression;
+
 use crate::storage::log_store::{Knowledge, LeaderProcess, LogStore};
 use crate::storage::state_machine::OpenRaft;
+use crate::storage::term_history::{Run, TermHistory};
 use crate::types::LogId;
 use crate::types::error::{Diverged, log_failed};
 
@@ -18,16 +21,18 @@ use crate::types::error::{Diverged, log_failed};
 pub(super) struct DivergenceCheck {
     raft: OpenRaft,
     store: LogStore,
+    terms: TermHistory,
     at_start: Knowledge,
     has_alarmed: Arc<AtomicBool>,
 }
 
 impl DivergenceCheck {
-    pub(super) fn new(raft: OpenRaft, store: LogStore) -> Self {
+    pub(super) fn new(raft: OpenRaft, store: LogStore, terms: TermHistory) -> Self {
         Self {
             at_start: store.knowledge(),
             raft,
             store,
+            terms,
             has_alarmed: Arc::default(),
         }
     }
@@ -54,6 +59,17 @@ impl DivergenceCheck {
         match self.is_contradicted(&self.at_start, positions) {
             true => Err(self.stop(leader)),
             false => Ok(()),
+        }
+    }
+
+    /// Refuses a leader whose history does not contain this node's.
+    pub(super) fn check_history(&self, leader: u64, theirs: &[Run]) -> io::Result<()> {
+        let known_at_start = self.at_start.committed.map(|it| it.index);
+        match self.terms.first_contradiction(theirs) {
+            None => Ok(()),
+            Some(_) if Regression::HistoryUnchecked.is_enabled() => Ok(()),
+            Some(index) if Some(index) <= known_at_start => Err(self.stop(leader)),
+            Some(_) => Err(self.alarm(leader)),
         }
     }
 

@@ -22,7 +22,7 @@ use serde::{Deserialize, Serialize};
 use sha2::Sha256;
 use tokio::time::Instant;
 
-use crate::ClusterId;
+use crate::storage::term_history::Run;
 use crate::transport::announced::Announced;
 use crate::transport::clocks::{self, LogTime};
 use crate::transport::frame::{Frame, Link, malformed};
@@ -30,6 +30,13 @@ use crate::transport::membership_status::{Confirmed, MembershipAt};
 use crate::transport::message::kind;
 use crate::transport::secrets::Secrets;
 use crate::transport::{PROTOCOL_VERSION, Purpose, starting};
+use crate::{ClusterId, Presence};
+
+/// The format level whose nodes send a [`Presence`].
+const PRESENCE_LEVEL: u32 = 7;
+/// Why a copy stays away from older nodes.
+pub(super) const TOO_OLD_FOR_COPY: &str =
+    "a copy of a data directory does not talk to release 0.5.0 or older, which would let it in";
 
 type Proof = [u8; 32];
 type Nonce = [u8; 16];
@@ -72,15 +79,20 @@ struct Introduction {
     /// Outside `info`: an older node checks the proof against the fields that it knows.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     log_time: Option<LogTime>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    presence: Option<Presence>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    terms: Vec<Run>,
 }
 
 impl Introduction {
-    fn new(info: NodeInfo, proof: Proof) -> Self {
-        let log_time = info.log_time;
+    fn new(mut info: NodeInfo, proof: Proof) -> Self {
         Self {
-            info,
             proof,
-            log_time,
+            log_time: info.log_time,
+            presence: info.presence.take(),
+            terms: std::mem::take(&mut info.terms),
+            info,
         }
     }
 
@@ -90,13 +102,15 @@ impl Introduction {
             log_time: self
                 .log_time
                 .map(|it| clocks::received(it, asked.elapsed())),
+            presence: self.presence,
+            terms: self.terms,
             ..self.info
         }
     }
 }
 
 /// What a node tells an authenticated peer about itself.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct NodeInfo {
     /// Its data directory.
     pub(crate) dir_id: [u8; 16],
@@ -126,6 +140,26 @@ pub(crate) struct NodeInfo {
     /// What it takes the log's time to be. Releases before 0.5.0 do not tell.
     #[serde(skip)]
     pub(crate) log_time: Option<LogTime>,
+    /// Its process and its node list. Releases up to 0.5.0 do not tell.
+    #[serde(skip)]
+    pub(crate) presence: Option<Presence>,
+    /// From a node that may lead: the terms of its latest committed entries.
+    #[serde(skip)]
+    pub(crate) terms: Vec<Run>,
+}
+
+impl NodeInfo {
+    /// Its presence. The processes of an older release are told apart by their addresses.
+    pub(crate) fn presence(&self) -> Presence {
+        self.presence.clone().unwrap_or_else(|| Presence {
+            dir_id: self.dir_id,
+            cluster: self.cluster,
+            is_copy: false,
+            was_forced: false,
+            process: self.peer_address.clone(),
+            list: vec![self.peer_address.clone()],
+        })
+    }
 }
 
 /// An authenticated caller.
@@ -190,6 +224,11 @@ fn another_secret() -> io::Error {
     )
 }
 
+/// The error for a handshake that either side has refused.
+pub(super) fn refusal(reason: String) -> io::Error {
+    io::Error::new(io::ErrorKind::ConnectionRefused, Refusal(reason))
+}
+
 /// Whether a running node has refused the handshake, or has another secret. A closed port or a
 /// firewall gives the same kinds of error.
 pub(super) fn is_refusal(error: &io::Error) -> bool {
@@ -226,11 +265,7 @@ async fn receive<T: for<'de> Deserialize<'de>>(
 ) -> io::Result<(T, Frame)> {
     let frame = link.next().await?;
     if frame.kind == kind::REFUSED {
-        let reason = String::from_utf8_lossy(&frame.body).into_owned();
-        return Err(io::Error::new(
-            io::ErrorKind::ConnectionRefused,
-            Refusal(reason),
-        ));
+        return Err(refusal(String::from_utf8_lossy(&frame.body).into_owned()));
     }
     if frame.kind != expected {
         return Err(malformed(format!(
@@ -276,13 +311,17 @@ pub(crate) async fn call(
     ];
     let parts: [&[u8]; 2] = [&hello, &challenge.nonce];
     let mut transcript = Transcript::proven(secrets, &parts, OF_ANSWERER, &proofs)?;
-    if challenge.announced.starting {
+    if challenge.announced.starting && !announced.is_question {
         return Err(io::Error::new(starting::ERROR_KIND, starting::REASON));
     }
     if let Err(reason) = announced.check_peer(from, to, &challenge.announced) {
         // An older node does not check levels, and would join this cluster if it got the proof.
         send(link, kind::REFUSED, reason.as_bytes()).await?;
         return Err(io::Error::new(io::ErrorKind::ConnectionRefused, reason));
+    }
+    let is_copy = info.presence.as_ref().is_some_and(|it| it.is_copy);
+    if is_copy && challenge.announced.level < PRESENCE_LEVEL && !announced.is_question {
+        return Err(refusal(TOO_OLD_FOR_COPY.to_owned()));
     }
     link.set_announced(challenge.announced);
 

@@ -2,9 +2,11 @@
 
 use std::io;
 use std::path::PathBuf;
+use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use crate::storage::term_history::TermHistory;
 use crate::transport::address_book::AddressBook;
 use crate::transport::announced::Announced;
 use crate::transport::frame::Link;
@@ -13,10 +15,10 @@ use crate::transport::link_pool::LinkPool;
 use crate::transport::probe::{Description, SentinelPorts};
 use crate::transport::refusal_log::{RefusalLog, Side};
 use crate::transport::repair::RepairQueue;
-use crate::transport::secrets::Secrets;
+use crate::transport::standing::Standing;
 use crate::transport::starting::StartingPeers;
 use crate::transport::vote_gate::VoteGate;
-use crate::transport::{CONNECT_MAX, Listed, MembershipStatus, PeerOptions, Purpose};
+use crate::transport::{CONNECT_MAX, Listed, MembershipStatus, PeerCheck, PeerOptions, Purpose};
 use crate::types::ElectionTimeout;
 use crate::types::queue::EventQueue;
 use crate::{
@@ -27,6 +29,9 @@ use crate::{
 /// The pause after an authentication failure. Each retry costs both nodes a handshake, and possibly
 /// a TLS handshake too.
 const REFUSED_PAUSE: Duration = Duration::from_secs(1);
+
+/// How many terms a handshake describes, since its frames have a size limit.
+const SENT_TERMS_COUNT: usize = 4;
 
 /// The format level that has initial imports.
 const INITIAL_IMPORT_LEVEL: u32 = 2;
@@ -50,6 +55,10 @@ pub(crate) struct LocalNode {
     pub(crate) link_pool: LinkPool,
     pub(crate) starting_peers: StartingPeers,
     pub(crate) repair_queue: RepairQueue,
+    pub(crate) standing: Standing,
+    pub(crate) terms: TermHistory,
+    /// Whether it has called another shard.
+    pub(crate) is_shard: Arc<AtomicBool>,
     /// Notified when this node's snapshot could not be read, or was rejected by its receiver.
     pub(crate) snapshot_suspected: Arc<tokio::sync::Notify>,
 }
@@ -69,11 +78,27 @@ impl LocalNode {
         self.options.list.iter().find(|listed| listed.id == id)
     }
 
-    pub(crate) fn secrets(&self) -> Secrets<'_> {
-        Secrets {
-            current: &self.options.secret,
-            previous: self.options.belonging.previous_secret.as_deref(),
+    pub(crate) fn check(&self) -> PeerCheck {
+        PeerCheck {
+            id: self.id,
+            dir_id: self.dir_id,
+            peers: self.options.clone(),
+            election_timeout: self.election_timeout,
         }
+    }
+
+    /// Checks that a peer is no copy of a member, and that this node is none of the peer's cluster.
+    pub(super) async fn admit(&self, peer: &NodeInfo) -> Result<(), String> {
+        let known = self.address_book.all(|_| true);
+        self.check().admit(peer.presence.as_ref(), &known).await
+    }
+
+    /// Whether the addresses in a member's record are known to be in this node's cluster. In the
+    /// log of a copy they are those of the original.
+    pub(crate) fn is_proven(&self, id: u64, node: &Node) -> bool {
+        let listed = self.listed(id);
+        listed.is_some_and(|it| it.peer_address == node.address)
+            || self.address_book.is_proven(node)
     }
 
     pub(crate) fn format_levels(&self) -> &FormatLevels {
@@ -110,6 +135,7 @@ impl LocalNode {
             sentinel_ports: self.sentinel_ports.get().copied(),
             starting: false,
             started_ms: None,
+            is_question: false,
         }
     }
 
@@ -130,6 +156,8 @@ impl LocalNode {
             members_at: self.address_book.advertised(),
             wall_ms: self.options.clocks.own_ms(),
             log_time: self.options.clocks.own_log_time(),
+            presence: Some(self.check().presence()),
+            terms: Vec::new(),
         }
     }
 
@@ -191,6 +219,7 @@ impl LocalNode {
         self.options
             .clocks
             .heard_with(id, info.wall_ms, info.log_time);
+        self.address_book.prove(&info.dir_id, &info.peer_address);
         self.address_book.reported(&info.dir_id, &info.peer_address);
         for (dir_id, address) in &info.members_at {
             self.address_book.reported(dir_id, address);
@@ -232,16 +261,23 @@ impl LocalNode {
         expected_dir_id: Option<[u8; 16]>,
         purpose: Purpose,
     ) -> io::Result<(Link, NodeInfo)> {
+        let allowed = self.standing.allows(purpose).await;
+        allowed.map_err(handshake::refusal)?;
         let connecting = async {
             let mut link = Link::new(self.options.dial.dial(address).await?);
-            let secrets = self.secrets();
+            let secrets = self.options.secrets();
             let announced = Announced {
                 started_ms: Some(self.started_ms),
                 ..self.announced()
             };
-            let own = (announced, self.info(expected_dir_id));
+            let mut own = (announced, self.info(expected_dir_id));
+            if purpose == Purpose::Append || purpose == Purpose::Control {
+                let mut runs = self.terms.runs();
+                own.1.terms = runs.split_off(runs.len().saturating_sub(SENT_TERMS_COUNT));
+            }
             let asked = self.options.clocks.now();
             let answerer = handshake::call(&mut link, secrets, (self.id, to), purpose, own).await?;
+            self.admit(&answerer).await.map_err(handshake::refusal)?;
             if expected_dir_id.is_some_and(|expected| expected != answerer.dir_id) {
                 let reason =
                     "it runs on another data directory than the membership says".to_owned();

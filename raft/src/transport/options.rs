@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
+use crate::transport::secrets::Secrets;
 use crate::transport::{Accept, Dial, Listed, PeerClocks};
 use crate::{Belonging, ClusterId, SnapshotPosition};
 
@@ -49,6 +50,15 @@ pub struct SnapshotFiles {
     pub check: fn(&Path) -> io::Result<()>,
     /// Reads a file's header, and fails unless it names this cluster and this log position.
     pub check_place: fn(&Path, ClusterId, &SnapshotPosition) -> io::Result<()>,
+}
+
+impl PeerOptions {
+    pub(crate) fn secrets(&self) -> Secrets<'_> {
+        Secrets {
+            current: &self.secret,
+            previous: self.belonging.previous_secret.as_deref(),
+        }
+    }
 }
 
 impl std::fmt::Debug for PeerOptions {

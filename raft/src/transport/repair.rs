@@ -22,14 +22,14 @@ use tokio::sync::{Mutex, mpsc, oneshot};
 
 use crate::storage::log_store::LogStore;
 use crate::storage::state_machine::OpenRaft;
+use crate::storage::term_history::Run;
 use crate::transport::announced::Announced;
 use crate::transport::frame::{Link, malformed};
-use crate::transport::handshake::{self, Caller, NodeInfo};
+use crate::transport::handshake::{Caller, NodeInfo};
 use crate::transport::message::kind;
-use crate::transport::secrets::Secrets;
-use crate::transport::{CONNECT_MAX, LocalNode, PeerOptions, Purpose, probe};
+use crate::transport::{CONNECT_MAX, LocalNode, PeerCheck, PeerOptions, Purpose, probe};
 use crate::types::ElectionTimeout;
-use crate::{ClusterId, FORMAT_LEVEL_MAX, Node};
+use crate::{ClusterId, Node};
 
 pub use survey::Survivor;
 
@@ -83,10 +83,7 @@ pub enum Verdict {
 /// A node that asks.
 #[derive(Clone, Debug)]
 pub struct Applicant {
-    id: u64,
-    dir_id: [u8; 16],
-    peers: PeerOptions,
-    election_timeout: ElectionTimeout,
+    node: PeerCheck,
     committed: Option<(u64, u64)>,
 }
 
@@ -95,11 +92,14 @@ impl Applicant {
     #[must_use]
     pub fn new(id: u64, dir_id: [u8; 16], peers: PeerOptions, election_timeout: Duration) -> Self {
         let timeout_ms = u32::try_from(election_timeout.as_millis()).unwrap_or(u32::MAX);
-        Self {
+        let node = PeerCheck {
             id,
             dir_id,
             peers,
             election_timeout: ElectionTimeout::from_millis(timeout_ms),
+        };
+        Self {
+            node,
             committed: None,
         }
     }
@@ -113,7 +113,7 @@ impl Applicant {
     /// Asks all listed nodes, and the leader if it is not listed. Returns the answer that says most.
     /// That of another cluster counts only if this node's own gives none.
     pub async fn ask(&self, condition: Condition) -> Verdict {
-        let own = match self.peers.belonging.cluster() {
+        let own = match self.node.peers.belonging.cluster() {
             None => self.cluster_of_majority().await,
             own => own,
         };
@@ -145,19 +145,25 @@ impl Applicant {
     }
 
     fn others(&self) -> impl Iterator<Item = (u64, String)> {
-        let others = self.peers.list.iter().filter(|it| it.id != self.id);
+        let others = self
+            .node
+            .peers
+            .list
+            .iter()
+            .filter(|it| it.id != self.node.id);
         others.map(|it| (it.id, it.peer_address.clone()))
     }
 
     /// The cluster that most listed nodes are in. An empty node joins no other, such as one that was
     /// forced by mistake.
     async fn cluster_of_majority(&self) -> Option<ClusterId> {
-        let listed_count = self.peers.list.len();
+        let listed_count = self.node.peers.list.len();
         if listed_count < SPLIT_COUNT_MIN {
             return None;
         }
-        let look =
-            |(id, address): (u64, String)| async move { self.connect(id, &address).await.ok()?.1 };
+        let look = |(id, address): (u64, String)| async move {
+            self.connect(id, &address).await.ok()?.1.cluster
+        };
         let found = join_all(self.others().map(look)).await;
         let count = |cluster: ClusterId| found.iter().filter(|it| **it == Some(cluster)).count();
         let mut clusters = found.iter().flatten().copied();
@@ -166,7 +172,7 @@ impl Applicant {
 
     /// Closes every connection to the peer port, so that no peer waits for a node that cannot run.
     pub async fn turn_peers_away(&self) {
-        let incoming = self.peers.accept.as_ref().map(|it| it.incoming());
+        let incoming = self.node.peers.accept.as_ref().map(|it| it.incoming());
         if let Some(Ok(mut incoming)) = incoming {
             while let Some(stream) = incoming.next().await {
                 if stream.is_err() {
@@ -186,12 +192,17 @@ impl Applicant {
         own: Option<ClusterId>,
     ) -> (Verdict, Option<ClusterId>) {
         let asking = async {
-            let (mut link, cluster) = self.connect(to, &address).await?;
-            if own.is_some() && cluster != own && self.peers.belonging.cluster().is_none() {
+            let (mut link, found) = self.connect(to, &address).await?;
+            let cluster = found.cluster;
+            let known = std::slice::from_ref(&address);
+            if let Err(reason) = self.node.admit(found.presence.as_ref(), known).await {
+                return Ok((Verdict::Refused(reason), None));
+            }
+            if own.is_some() && cluster != own && self.node.peers.belonging.cluster().is_none() {
                 return Ok((Verdict::Unanswered, cluster));
             }
             send(&mut link, &Request::Repair(condition, self.committed)).await?;
-            let limit = self.election_timeout.scale(ANSWER_MAX);
+            let limit = self.node.election_timeout.scale(ANSWER_MAX);
             let verdict: Verdict = tokio::time::timeout(limit, receive(&mut link)).await??;
             io::Result::Ok((verdict, cluster))
         };
@@ -209,40 +220,10 @@ impl Applicant {
         }
     }
 
-    /// Returns the connection, and the cluster of the node that answers.
-    async fn connect(&self, to: u64, address: &str) -> io::Result<(Link, Option<ClusterId>)> {
-        let peers = &self.peers;
-        let secrets = Secrets {
-            current: &peers.secret,
-            previous: peers.belonging.previous_secret.as_deref(),
-        };
-        let announced = Announced {
-            level: FORMAT_LEVEL_MAX,
-            ..Announced::default()
-        };
-        let own = peers.list.iter().find(|it| it.id == self.id);
-        let info = NodeInfo {
-            dir_id: self.dir_id,
-            expected_dir_id: None,
-            confirmed: None,
-            cluster: peers.belonging.cluster(),
-            former_cluster: None,
-            rejoins: false,
-            named_at: None,
-            list: 0,
-            client_address: String::new(),
-            peer_address: own.map_or_else(String::new, |it| it.peer_address.clone()),
-            members_at: Vec::new(),
-            wall_ms: 0,
-            log_time: None,
-        };
-        let connecting = async {
-            let mut link = Link::new(peers.dial.dial(address).await?);
-            let (ids, own) = ((self.id, to), (announced, info));
-            let found = handshake::call(&mut link, secrets, ids, Purpose::Repair, own).await?;
-            io::Result::Ok((link, found.cluster))
-        };
-        tokio::time::timeout(self.election_timeout.scale(CONNECT_MAX), connecting).await?
+    /// Returns the connection, and what the node there says about itself.
+    async fn connect(&self, to: u64, address: &str) -> io::Result<(Link, NodeInfo)> {
+        let connecting = self.node.knock(to, address, Announced::default());
+        tokio::time::timeout(self.node.election_timeout.scale(CONNECT_MAX), connecting).await?
     }
 }
 
@@ -331,12 +312,16 @@ async fn examine(
     if caller.to != local.id || stored.log_id().is_none() {
         return Verdict::Unanswered;
     }
+    if let Err(reason) = local.admit(info).await {
+        return Verdict::Refused(reason);
+    }
     let member = members.get_node(&caller.id);
     if condition == Condition::Running && member.is_some_and(|it| it.dir_id == info.dir_id) {
         return Verdict::Member;
     }
     if !raft.is_leader() {
-        let address = |id| Some((id, members.get_node(&id)?.address.clone()));
+        let proven = |id| members.get_node(&id).filter(|it| local.is_proven(id, it));
+        let address = |id| Some((id, proven(id)?.address.clone()));
         // Also if the leader has the caller's id: only it can tell a second process to stop asking.
         return Verdict::Undecided(leader.and_then(address));
     }
@@ -347,7 +332,12 @@ async fn examine(
         ));
     }
     if let Some((term, index)) = committed
-        && (index >= store.end() || store.term_at(index).is_some_and(|own| own != term))
+        && (index >= store.end()
+            || store.term_at(index).is_some_and(|own| own != term)
+            || local
+                .terms
+                .first_contradiction(&[Run::of(term, index)])
+                .is_some())
     {
         return Verdict::Refused(format!(
             "the leader lacks the committed entry {index}, so this directory may have the only copy of \

@@ -135,8 +135,18 @@ impl Service {
 
     /// Authenticates and admits a caller. Returns `None` after sending and logging a refusal.
     async fn handshake(&self, link: &mut Link) -> io::Result<Option<Caller>> {
-        let (caller, answer) =
-            handshake::answer(link, self.local.secrets(), self.local.announced()).await?;
+        let secrets = self.local.options.secrets();
+        let (caller, answer) = handshake::answer(link, secrets, self.local.announced()).await?;
+        if link.announced().is_question {
+            return answer
+                .welcome(link, self.local.info(None))
+                .await
+                .map(|()| None);
+        }
+        if let Err(reason) = self.admission.check_process(&caller).await {
+            self.log_refusal(caller.id, &reason);
+            return answer.refuse(link, &reason).await.map(|()| None);
+        }
         if matches!(caller.purpose, Purpose::Shard | Purpose::Repair) {
             // Nothing that it says about itself may change this node's identity or membership.
             answer.welcome(link, self.local.info(None)).await?;

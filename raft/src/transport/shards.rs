@@ -2,9 +2,10 @@
 //!
 //! The handshake proves only the common secret. Node ids, directories, clocks and format levels of
 //! another group mean nothing here, so neither side records them. The stream then belongs to the
-//! two servers, which check the deployment.
+//! two servers, which check the deployment, and keep copies out of it.
 
 use std::io;
+use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
 
@@ -25,11 +26,14 @@ pub(crate) async fn call(
     introduction: &Bytes,
 ) -> io::Result<Box<dyn PeerStream>> {
     let local = local.ok_or(io::ErrorKind::Unsupported)?;
+    local.is_shard.store(true, Ordering::Relaxed);
+    let allowed = local.standing.allows(Purpose::Shard).await;
+    allowed.map_err(handshake::refusal)?;
     let connecting = async {
         let mut link = Link::new(local.options.dial.dial(address).await?);
         let ids = (ClientLink::OTHER_SHARD, ClientLink::OTHER_SHARD);
         let own = (local.announced(), local.info(None));
-        handshake::call(&mut link, local.secrets(), ids, Purpose::Shard, own).await?;
+        handshake::call(&mut link, local.options.secrets(), ids, Purpose::Shard, own).await?;
         forwarding::introduce(link, introduction).await
     };
     tokio::time::timeout(local.election_timeout.scale(CONNECT_MAX), connecting)

@@ -22,6 +22,7 @@ use tokio::time::Instant;
 use crate::SnapshotPosition;
 use crate::state::leadership::Leadership;
 use crate::storage::state_machine::{self, OpenRaft, SnapshotFile};
+use crate::storage::term_history::Run;
 use crate::transport::admission::Admission;
 use crate::transport::frame::{Frame, Link, malformed};
 use crate::transport::handshake::Caller;
@@ -59,6 +60,9 @@ struct Offer {
     /// The file's modification time, in Unix nanoseconds. Distinguishes files with the same
     /// position.
     written_ns: u64,
+    /// The terms of the sender's committed entries. Releases up to 0.5.0 neither send nor read them.
+    #[serde(default)]
+    terms: Vec<Run>,
 }
 
 impl Offer {
@@ -117,6 +121,7 @@ pub(crate) async fn send(
         position,
         size,
         written_ns,
+        terms: local.terms.runs(),
     };
     let text = serde_json::to_vec(&offer).map_err(io::Error::other)?;
     link.push(kind::SNAPSHOT_OFFER, 0, |out| out.put_slice(&text))?;
@@ -316,6 +321,7 @@ pub(crate) async fn receive(
     admission.check_leader(caller, &link.announced(), &offer.vote())?;
     admission.divergence.check_snapshot(caller.id)?;
     offer.check()?;
+    admission.check_history(&offer.vote(), &offer.terms)?;
     let name = offer.file_name(&caller.info.dir_id);
     let (dir, size) = (local.options.dir.clone(), offer.size);
     let mut incoming = run_blocking(move || Incoming::open(&dir, &name, size)).await?;
@@ -374,6 +380,9 @@ pub(crate) async fn receive(
         std::fs::remove_file(&path)?;
     }
     let vote = installed?;
+    if vote == offer.vote() {
+        local.terms.adopt(offer.terms, offer.position.index).await;
+    }
     link.push(kind::SNAPSHOT_INSTALLED, 0, |out| {
         message::put_vote_alone(out, &vote);
     })?;

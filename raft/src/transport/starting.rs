@@ -1,7 +1,8 @@
 //! Tells peers that this node is starting, while it reads its log. Without an answer they would
 //! take it for dead, and advise an operator to restart or replace it.
 //!
-//! CHALLENGE says so, and the handshake goes no further. An older caller is refused.
+//! CHALLENGE says so, and the handshake goes no further, unless it is the question of `peer_check`.
+//! An older caller is refused.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -16,8 +17,8 @@ use crate::FORMAT_LEVEL_MAX;
 use crate::transport::announced::Announced;
 use crate::transport::frame::Link;
 use crate::transport::pending_handshakes::PendingHandshakes;
-use crate::transport::secrets::Secrets;
-use crate::transport::{CONNECT_MAX, PeerOptions, PeerStream, handshake};
+use crate::transport::{CONNECT_MAX, PeerCheck, PeerOptions, PeerStream, handshake};
+use crate::types::ElectionTimeout;
 
 /// Most starts are over by then, and the connections that have waited are served as usual.
 const ANSWER_AFTER: Duration = Duration::from_millis(250);
@@ -100,18 +101,24 @@ async fn listen(options: &PeerOptions) -> io::Result<()> {
 }
 
 async fn answer(options: &PeerOptions, stream: Box<dyn PeerStream>) -> io::Result<()> {
-    let secrets = Secrets {
-        current: &options.secret,
-        previous: options.belonging.previous_secret.as_deref(),
-    };
     let announced = Announced {
         level: FORMAT_LEVEL_MAX,
         starting: true,
         ..Announced::default()
     };
     let mut link = Link::new(stream);
-    let (_, answer) = handshake::answer(&mut link, secrets, announced).await?;
-    answer.refuse(&mut link, REASON).await
+    let (_, answer) = handshake::answer(&mut link, options.secrets(), announced).await?;
+    let member = options.belonging.process.member;
+    let Some((id, dir_id)) = member.filter(|_| link.announced().is_question) else {
+        return answer.refuse(&mut link, REASON).await;
+    };
+    let check = PeerCheck {
+        id,
+        dir_id,
+        peers: options.clone(),
+        election_timeout: ElectionTimeout::DEFAULT,
+    };
+    answer.welcome(&mut link, check.info()).await
 }
 
 /// The peers that were starting at the last attempt to connect, and at which address. Clones share them.

@@ -6,6 +6,7 @@ use std::sync::{Mutex, PoisonError};
 
 use serde::{Deserialize, Serialize};
 
+use crate::types::process::Process;
 use crate::{FormatLevels, InitialImport};
 
 /// Identifies a cluster, and carries the seed that all its members share.
@@ -36,6 +37,7 @@ pub struct Belonging {
     pub(crate) initial_import: InitialImport,
     pub(crate) previous_secret: Option<Vec<u8>>,
     pub(crate) awaits_repair: bool,
+    pub(crate) process: Process,
 }
 
 impl std::fmt::Debug for Belonging {
@@ -58,6 +60,7 @@ impl Belonging {
             initial_import: InitialImport::default(),
             previous_secret: None,
             awaits_repair: false,
+            process: Process::default(),
         }
     }
 
@@ -95,6 +98,27 @@ impl Belonging {
             awaits_repair: true,
             ..self
         }
+    }
+
+    /// Names the node and its data directory, so that it can say who it is while it reads its log.
+    #[must_use]
+    pub const fn with_member(mut self, id: u64, dir_id: [u8; 16]) -> Self {
+        self.process.member = Some((id, dir_id));
+        self
+    }
+
+    /// Lets the members of the cluster that a forced start has left find that out.
+    #[must_use]
+    pub const fn after_forced_start(mut self) -> Self {
+        self.process.was_forced = true;
+        self
+    }
+
+    /// Refuses every peer whose addresses could be those of a copy, although it may only have moved.
+    #[must_use]
+    pub const fn with_strict_addresses(mut self) -> Self {
+        self.process.is_strict = true;
+        self
     }
 
     /// The cluster, if this node has ever been in one.

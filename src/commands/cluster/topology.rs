@@ -249,8 +249,10 @@ fn node_line(members: &Members, member: &Member) -> String {
         true => (",fail", "disconnected"),
         false => ("", "connected"),
     };
+    let is_unaddressed = member.port == 0 && !member.is_myself;
+    let no_address = if is_unaddressed { ",noaddr" } else { "" };
     let (name, term) = (&member.name, members.term);
-    format!("{name} {address} {myself}{role}{failed} {master} 0 0 {term} {link}")
+    format!("{name} {address} {myself}{role}{failed}{no_address} {master} 0 0 {term} {link}")
 }
 
 pub(super) fn my_id(

@@ -6,6 +6,8 @@
 //! 4. The group logs that it has joined. From then on it polls the others, which so learn of it.
 //! 5. The command waits for the first polls, which tell the nodes what the group announces.
 //!
+//! For a group that is a shard already, the command only records addresses that are wholly new.
+//!
 //! After a failure at any step, the same command continues with the same ids. The exception is a
 //! group that turns out to belong elsewhere: see [`ask_group`].
 
@@ -21,6 +23,7 @@ use holdfast_engine::slots::members::{ShardNode, ShardRecord, ShardState};
 use holdfast_engine::slots::{SlotMap, SlotMode};
 use holdfast_engine::{Args, CommandError};
 use holdfast_net::Stream;
+use holdfast_raft::Presence;
 
 use super::{ASKS_OTHERS, check_may_log, command, join};
 use crate::client::acl::shared_password;
@@ -160,10 +163,8 @@ async fn await_polls(shared: &Shared, ids: &[i64]) {
         let options = &shared.borrow().config.sharding;
         (options.poll_period, options.link_timeout)
     };
-    let is_known = |core: &Core, id: &i64| {
-        let view = u32::try_from(*id).ok().and_then(|id| peers::view(core, id));
-        view.is_some_and(|view| !view.nodes.is_empty())
-    };
+    let is_known =
+        |core: &Core, id: &i64| u32::try_from(*id).is_ok_and(|id| peers::has_answered(core, id));
     let began = clock::now();
     while clock::elapsed(began) < limit && !ids.iter().all(|id| is_known(&shared.borrow(), id)) {
         tokio::time::sleep(period).await;
@@ -172,14 +173,18 @@ async fn await_polls(shared: &Shared, ids: &[i64]) {
 }
 
 async fn inspect(shared: &Shared, deployment: u128, target: &Target) -> Result<Inspected, String> {
-    let peer_address = target.find_peer_port(shared).await?;
+    let (peer_address, presence) = target.find_peer_port(shared).await?;
     let deployment = deployment.to_string();
     let words: [&[u8]; 3] = [b"INSPECT", deployment.as_bytes(), b"WITHLEVEL"];
     let answer = ask_group(shared, &peer_address, &words).await;
     let answer = answer.map_err(|error| error.to_string())?;
     if let Some(id) = answer.integer() {
+        if let Some((shard, presence)) = u32::try_from(id).ok().zip(presence) {
+            record_move(shared, shard, &peer_address, &presence).await?;
+        }
         return Ok(Inspected::Member(id));
     }
+    check_no_original(&shared.borrow())?;
     let (record, level) = record_and_level(&answer).ok_or(MALFORMED)?;
     let ShardRecord { group, nodes, .. } = ShardRecord::parse(&record).ok_or(MALFORMED)?;
     if group == sharding::group_id(&shared.borrow().group) {
@@ -197,6 +202,54 @@ async fn inspect(shared: &Shared, deployment: u128, target: &Target) -> Result<I
         peer_address,
         record,
     })
+}
+
+/// Exchanges maps with a shard whose list names none of its known addresses, unless it runs there too.
+async fn record_move(
+    shared: &Shared,
+    shard: u32,
+    address: &str,
+    peer: &Presence,
+) -> Result<(), String> {
+    let (check, known, is_own) = {
+        let core = shared.borrow();
+        let map = core.group.keyspace().slots.as_ref();
+        let is_own = map.is_some_and(|it| it.shard == shard);
+        (
+            core.group.raft().peer_check(),
+            peers::addresses(&core, shard),
+            is_own,
+        )
+    };
+    let Some(check) = check.filter(|_| !is_own && !peer.lists_any(&known)) else {
+        return Ok(());
+    };
+    check.admit_move(peer, &known).await?;
+    let exchanging = async {
+        let map = maps::committed_map(shared).await?;
+        let text = map.common_part(map.shard).to_string();
+        let answer = link::call_group(shared, address, &[b"EXCHANGE", text.as_bytes()]).await?;
+        maps::merge_answer(shared, &answer)
+    };
+    exchanging.await.map_err(|error| error.to_string())?;
+    match peer.lists_any(&peers::addresses(&shared.borrow(), shard)) {
+        true => Ok(()),
+        false => Err(format!(
+            "it is shard {shard}, and has not logged its new addresses yet; repeat this command"
+        )),
+    }
+}
+
+/// A new shard is no copy, and would call the addresses that a copy's map still has.
+fn check_no_original(core: &Core) -> Result<(), String> {
+    let is_copy = (core.group.raft().peer_check()).is_some_and(|it| it.presence().is_copy);
+    let mut others = (core.group.keyspace().slots.iter()).flat_map(sharding::other_shards);
+    match others.find(|shard| is_copy && !peers::has_answered(core, *shard)) {
+        Some(shard) => Err(format!(
+            "this shard is a copy, and its map has the original's addresses of shard {shard}"
+        )),
+        None => Ok(()),
+    }
 }
 
 /// Refuses nodes that would serve this shard's keys without a password.
@@ -320,7 +373,7 @@ impl Target {
 
     /// The peer address of the node. A client port is asked for it. One that does not tell, because
     /// it needs a password or TLS, is assumed to have the usual one.
-    async fn find_peer_port(&self, shared: &Shared) -> Result<String, String> {
+    async fn find_peer_port(&self, shared: &Shared) -> Result<(String, Option<Presence>), String> {
         let limit = shared.borrow().config.sharding.link_timeout;
         let candidates = match &self.named {
             Some(named) => vec![named.clone()],
@@ -335,7 +388,7 @@ impl Target {
         let mut failures = Vec::new();
         for address in candidates {
             match link::knock(shared, &address).await {
-                Ok(()) => return Ok(address),
+                Ok(presence) => return Ok((address, presence)),
                 Err(error) => failures.push(format!("{address}: {error}")),
             }
         }

@@ -31,8 +31,12 @@ const VERBS: &[(&str, ServerHandler)] = &[
     ("outcome", moves::outcome),
 ];
 
-/// The requests of a deployment that wants to add this group.
-const JOIN_VERBS: &[(&str, ServerHandler)] = &[("inspect", join::inspect), ("join", join::join)];
+/// The requests of a deployment that wants to add this group, or to learn its new addresses.
+const JOIN_VERBS: &[(&str, ServerHandler)] = &[
+    ("inspect", join::inspect),
+    ("join", join::join),
+    ("exchange", exchange),
+];
 
 pub(super) const PEER: Command<ServerHandler> = command("peer", peer)
     .arity(AtLeast(3))

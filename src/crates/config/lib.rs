@@ -256,6 +256,8 @@ pub struct Config {
     pub uses_read_leases: bool,
     /// `holdfast-self-repair`.
     pub repairs_itself: bool,
+    /// `holdfast-strict-addresses`.
+    pub has_strict_addresses: bool,
     /// `holdfast-self-repairs-per-day`.
     pub repairs_per_day_max: usize,
     /// `dbfilename`.
@@ -417,6 +419,7 @@ impl Config {
             disk_check_period: Duration::ZERO,
             disk_check_rate_bytes_max: 0,
             repairs_itself: false,
+            has_strict_addresses: false,
             repairs_per_day_max: 0,
             uses_read_leases: false,
             dump_file: String::new(),

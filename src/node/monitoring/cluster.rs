@@ -64,8 +64,10 @@ fn other_members(core: &Core, status: &Status, leader: Option<u64>) -> Vec<Membe
         is_up: Some(!probes.is_down(core, status, id) && !probes.has_failed(id)),
         lag_entries: lag_entries(core, status, leader, id),
     };
-    let others = topology::other_members(core, Port::Plain);
-    others.into_iter().map(member).collect()
+    let nodes = core.group.raft().membership().nodes.into_iter();
+    let others = nodes.filter(|(id, _)| *id != status.id);
+    let addressed = others.map(|(id, it)| (id, Address::parse(&it.client_address, Port::Plain)));
+    addressed.map(member).collect()
 }
 
 /// Only the leader knows the lags. The others have them from its last answer to a probe.

@@ -86,6 +86,9 @@ fn check_replication(core: &Core, status: &Status, raft: &RaftState) -> Result<(
             format!("the snapshot is being loaded: {percent:.0}% done"),
         );
     }
+    if let Some(reason) = group.raft().why_barred() {
+        return fail("no-quorum", reason);
+    }
     let voters = || raft.members.iter().filter(|it| it.role != Role::Learner);
     let voters_count = voters().count();
     let up_count = voters().filter(|it| it.is_up != Some(false)).count();

@@ -146,7 +146,7 @@ fn must_ask(core: &Core) -> bool {
     let raft = core.group.raft();
     let is_lost = core.group.phase() != Phase::Leading
         && raft.leader_silence() > raft.scale_timeout(SILENCE_MAX);
-    is_lost || !raft.membership().nodes.contains_key(&raft.id())
+    is_lost || !raft.is_member()
 }
 
 /// Whether this node has applied its directory's promotion, or the end of its repair as a learner.

@@ -7,9 +7,11 @@
 //! - here: finding the leader, and the pool of connections
 //! - `wire`, `answer`: one connection, and the replies on it
 //! - `accept`: the other side
+//! - `copies`: how both sides keep copies out
 
 pub(crate) mod accept;
 mod answer;
+pub(crate) mod copies;
 pub(crate) mod wire;
 
 use std::collections::{BTreeMap, VecDeque};
@@ -18,6 +20,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use bytes::BytesMut;
+use holdfast_raft::Presence;
 use holdfast_resp::encode_command;
 use thiserror::Error;
 use tokio::sync::Notify;
@@ -27,12 +30,14 @@ use crate::node::core::{Core, Shared};
 use crate::platform::allocator::Exemption;
 use crate::platform::clock;
 pub(crate) use answer::Answer;
-use wire::{Destination, Introduction, Purpose, Wire};
+use wire::{Destination, Greeting, Introduction, Purpose, Wire};
 
 /// The error code of a node that does not lead. The command has not run.
 const NOT_LEADER: &str = "NOTLEADER";
 /// The greeting for polls, from the leader of another group than the wanted shard.
 pub(super) const STRANGER: &str = "STRANGER this node leads another group";
+/// The error code of a node that takes the caller for a copy, or that the caller takes for one.
+pub(super) const COPY: &str = "COPY";
 /// The greeting of a node without `requirepass`, if the caller needs one.
 const NO_PASSWORD: &str = "NOPASSWORD this node has no `requirepass`";
 /// The errors that replace the reply of a command that may have run.
@@ -131,28 +136,28 @@ pub(crate) async fn call_group(
 }
 
 /// Checks that a node with the same `cluster-secret` listens for peers at `address`.
-pub(crate) async fn knock(shared: &Shared, address: &str) -> io::Result<()> {
-    open(shared, address, None).await.map(drop)
+/// Returns its presence, unless it runs release 0.5.0 or older.
+pub(crate) async fn knock(shared: &Shared, address: &str) -> io::Result<Option<Presence>> {
+    let (_, greeting) = open(shared, address, None).await?;
+    Ok(greeting.presence)
 }
 
 /// Whether a node of this shard answers at a peer address.
 pub(crate) async fn belongs_to(shared: &Shared, address: &str, to: Destination) -> bool {
-    match open(shared, address, Some(to)).await {
-        Ok((_, Answer::Error(text))) => text.starts_with(NOT_LEADER),
+    let opened = open(shared, address, Some(to)).await;
+    match opened.map(|(_, greeting)| greeting.answer) {
+        Ok(Answer::Error(text)) => text.starts_with(NOT_LEADER) || text.starts_with(COPY),
         opened => opened.is_ok(),
     }
 }
 
 /// Whether the node at a peer address says that it has no `requirepass`.
 pub(crate) async fn lacks_password(shared: &Shared, address: &str) -> bool {
-    let introduction = Introduction {
-        purpose: Purpose::Commands,
-        to: None,
-        needs_password: true,
-    };
+    let mut introduction = Introduction::new(Purpose::Commands, None);
+    introduction.needs_password = true;
     let limit = timeout(&shared.borrow());
     let opened = Wire::open(shared, address, introduction, limit).await;
-    matches!(opened, Ok((_, Answer::Error(text))) if text == NO_PASSWORD)
+    opened.is_ok_and(|(_, it)| matches!(it.answer, Answer::Error(text) if text == NO_PASSWORD))
 }
 
 /// Waits until everything that this leader has executed so far is committed. Returns false if it
@@ -266,7 +271,8 @@ async fn find_leader(
         if tried.contains(&address) {
             continue;
         }
-        match open(shared, &address, to).await {
+        let opened = open(shared, &address, to).await;
+        match opened.map(|(wire, greeting)| (wire, greeting.answer)) {
             Ok((_, Answer::Error(text))) => match text.strip_prefix(NOT_LEADER).map(str::trim) {
                 Some("") if to.is_none() => {
                     failure = format!("{address} knows no leader; a new group may need RAFT INIT");
@@ -287,12 +293,8 @@ async fn open(
     shared: &Shared,
     address: &str,
     to: Option<Destination>,
-) -> io::Result<(Wire, Answer)> {
-    let introduction = Introduction {
-        purpose: Purpose::Commands,
-        to,
-        needs_password: false,
-    };
+) -> io::Result<(Wire, Greeting)> {
+    let introduction = Introduction::new(Purpose::Commands, to);
     let limit = timeout(&shared.borrow());
     Wire::open(shared, address, introduction, limit).await
 }

@@ -2,7 +2,8 @@
 //!
 //! Each node knows its own `cluster-announce-*` options, and the others learn them by probing it.
 //! Until a member has answered, its address is the one in the membership. The members of other
-//! shards come from polls, or until one is answered from the log.
+//! shards come from polls, and from the log once those fail. A member has no address unless it is
+//! known to be in this deployment, and none while something else answers in its place.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -139,10 +140,13 @@ impl Description {
 
     /// The description of a member of this group.
     pub(crate) fn of_member(core: &Core, id: u64, node: &Node) -> Self {
-        match core.process.topology().probes.description(id) {
-            _ if id == core.group.raft().id() => Self::own(core),
+        let (raft, probes) = (core.group.raft(), &core.process.topology().probes);
+        match probes.description(id) {
+            _ if id == raft.id() => Self::own(core),
+            _ if probes.has_failed(id) && probes.rejection(id).is_some() => Self::default(),
             Some(description) => description.clone(),
-            None => Self::listed(&node.client_address),
+            None => (raft.client_address_of(id, node))
+                .map_or_else(Self::default, |it| Self::listed(&it)),
         }
     }
 
@@ -179,7 +183,7 @@ impl Member {
     /// A member of any shard, for the client on `stream`.
     fn reported(core: &Core, stream: &Stream, node: &NodeReport) -> Self {
         let mut description = node.description.clone();
-        if description.bus_port == 0 {
+        if description.bus_port == 0 && !description.ip.is_empty() {
             description.bus_port = Address::parse(&node.peer_address, Port::Plain).port;
         }
         let local = stream.local().map(|address| address.ip().to_canonical());
@@ -288,10 +292,17 @@ impl Members {
         };
         let leader = view.and_then(|view| view.leader);
         let at = nodes.iter().position(|node| Some(node.id) == leader);
-        let members = nodes.iter().map(|it| Member::reported(core, stream, it));
-        let mut replicas: Vec<_> = members.collect();
+        let member = |node: &NodeReport| {
+            let mut node = node.clone();
+            let is_foreign = view.is_some_and(|it| it.foreign.contains(&node.peer_address));
+            if is_foreign || !peers::has_answered(core, shard) {
+                (node.description, node.is_down) = (Description::default(), true);
+            }
+            Member::reported(core, stream, &node)
+        };
+        let mut replicas: Vec<_> = nodes.iter().map(member).collect();
         let mut master = (!replicas.is_empty()).then(|| replicas.remove(at.unwrap_or(0)))?;
-        master.is_down = view.is_some_and(|view| view.is_down);
+        master.is_down = master.port == 0 || view.is_some_and(|view| view.is_down);
         Some(Self {
             term: view.map_or(0, |view| view.term),
             master,

@@ -9,7 +9,7 @@ pub(crate) mod maps;
 mod poll;
 pub(crate) mod report;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
 use holdfast_engine::slots::{SlotMap, SlotRange};
@@ -36,7 +36,9 @@ pub(crate) struct View {
     pub(crate) is_down: bool,
     /// The address at which another group has answered, since the shard itself last did.
     pub(crate) stranger: Option<String>,
-    /// Whether the server log has that.
+    /// The peer addresses at which something else has answered, since the shard's leader last did.
+    pub(super) foreign: BTreeSet<String>,
+    /// Whether the server log has that of the stranger.
     is_stranger_logged: bool,
     /// The slots that its leader knows to have no owner.
     pub(super) ownerless: Vec<SlotRange>,
@@ -64,6 +66,12 @@ struct Digests {
 /// The view of another shard, once it has been polled.
 pub(crate) fn view(core: &Core, shard: u32) -> Option<&View> {
     core.sharding.peers.views.get(&shard)
+}
+
+/// Whether a node of another shard has accepted a poll of this process. Until then its addresses in
+/// the map may be those of the deployment that this one was copied from.
+pub(crate) fn has_answered(core: &Core, shard: u32) -> bool {
+    view(core, shard).is_some_and(|view| !view.nodes.is_empty())
 }
 
 /// The views of all shards that have been polled.

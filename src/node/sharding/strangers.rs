@@ -5,7 +5,8 @@
 //! it wants. A node remembers this until it becomes a shard or restarts.
 //!
 //! Nor can a shard's log tell that it is an old copy, or has been replaced. So a new leader briefly
-//! holds commands until it has compared maps with the other shards once.
+//! holds commands until it has compared maps with the other shards once. Any node that starts holds
+//! them until its first polls are answered, because it names no shard to clients before that.
 
 use std::collections::BTreeSet;
 use std::time::Instant;
@@ -48,6 +49,10 @@ pub(crate) struct Evidence {
     compared: BTreeSet<u32>,
     /// When a new leader stops waiting for the remaining maps.
     compared_by: Option<Instant>,
+    /// The first polls of the other shards are still to be answered.
+    is_starting: bool,
+    /// When a node that starts stops waiting for that.
+    answered_by: Option<Instant>,
 }
 
 /// Why a command does not run now.
@@ -60,7 +65,10 @@ impl Evidence {
     /// Whether commands have to pass [`objection`].
     #[inline]
     pub(crate) const fn is_in_doubt(&self) -> bool {
-        self.expected.is_some() | self.polled_by.is_some() | self.compared_by.is_some()
+        self.expected.is_some()
+            | self.polled_by.is_some()
+            | self.compared_by.is_some()
+            | self.is_starting
     }
 
     pub(super) const fn is_replaced(&self) -> bool {
@@ -71,6 +79,7 @@ impl Evidence {
 /// Called when a node with a peer port starts, or has imported a shard.
 pub(super) fn start(core: &mut Core) {
     core.sharding.evidence.polled_by = Some(end_of_wait(core, 0));
+    core.sharding.evidence.is_starting = true;
 }
 
 /// Called when this node starts to lead.
@@ -117,6 +126,7 @@ pub(super) const fn note_replacement(core: &mut Core, map: &SlotMap) {
 
 /// Drops outdated evidence, and logs the rest. Called in each poll period.
 pub(super) fn review(core: &mut Core) {
+    review_start(core);
     let expected = unmet_expectation(core);
     // A node that loads, imports or catches up may yet turn out to be the shard.
     let is_certain = core.group.phase() == Phase::Leading && !core.jobs.is_loading_import();
@@ -130,6 +140,23 @@ pub(super) fn review(core: &mut Core) {
     {
         error!("ALARM: {}", explain(to));
     }
+}
+
+fn review_start(core: &mut Core) {
+    let (is_waiting, end) = (awaits_answers(core), end_of_wait(core, 0));
+    let has_loaded = core.group.phase() != Phase::Loading;
+    let evidence = &mut core.sharding.evidence;
+    if is_waiting {
+        evidence.is_starting = clock::now() < *evidence.answered_by.get_or_insert(end);
+    } else if has_loaded {
+        evidence.is_starting = false;
+    }
+}
+
+/// Whether this node has just started, and some shard has yet to answer its first poll.
+fn awaits_answers(core: &Core) -> bool {
+    let mut others = (core.group.keyspace().slots.iter()).flat_map(super::other_shards);
+    core.sharding.evidence.is_starting && others.any(|shard| !peers::has_answered(core, shard))
 }
 
 /// If this node is a stranger, the shard that clients may take it for.
@@ -197,7 +224,8 @@ pub(crate) fn objection(
         return None;
     }
     let Some(to) = mistaken_for(core) else {
-        return (awaits_polls(core) || awaits_maps(core)).then_some(Objection::Wait);
+        let waits = awaits_polls(core) || awaits_maps(core) || awaits_answers(core);
+        return waits.then_some(Objection::Wait);
     };
     let text = format!("CLUSTERDOWN {}", explain(to));
     Some(Objection::Refuse(ClusterError::Refused(text.into())))

@@ -117,6 +117,7 @@ securityContext:
 {{- $options := dict
   "maxmemory" (printf "%dmb" (div (include "holdfast.mebibytes" .) 2))
   "self-repair" "yes"
+  "strict-addresses" "yes"
   "shutdown-drain-ms" "3000" -}}
 {{- if .Values.readLeases -}}
   {{- $_ := set $options "read-leases" "yes" -}}

@@ -166,7 +166,7 @@ fn tarball(release: &Release, scratch: &Path) -> io::Result<PathBuf> {
     let sample = top.join("share/doc/holdfast/holdfast.conf");
     programs::put(
         &sample,
-        contents::configuration(release, contents::SELF_REPAIR_ON)?,
+        contents::configuration(release, contents::FIRST_INSTALL_ON)?,
     )?;
     programs::normalize(&top, release.time_seconds)?;
     let archive = scratch.join(format!("{name}.tar.gz"));

@@ -109,6 +109,9 @@ impl FakePeer {
             starting_peers: crate::transport::starting::StartingPeers::default(),
             repair_queue: crate::transport::repair::RepairQueue::default(),
             snapshot_suspected: Arc::default(),
+            standing: crate::transport::standing::Standing::default(),
+            terms: crate::storage::term_history::TermHistory::default(),
+            is_shard: Arc::default(),
         }
     }
 }

@@ -5,18 +5,7 @@ use super::*;
 fn info(dir: u8) -> NodeInfo {
     NodeInfo {
         dir_id: [dir; 16],
-        expected_dir_id: None,
-        confirmed: None,
-        cluster: None,
-        former_cluster: None,
-        rejoins: false,
-        named_at: None,
-        list: 0,
-        client_address: String::new(),
-        peer_address: String::new(),
-        members_at: Vec::new(),
-        wall_ms: 0,
-        log_time: None,
+        ..NodeInfo::default()
     }
 }
 

@@ -50,13 +50,14 @@ impl Applicant {
     }
 
     async fn survey_one(&self, id: u64, address: &str) -> io::Result<Option<Survivor>> {
-        let (mut link, cluster) = self.connect(id, address).await?;
+        let (mut link, found) = self.connect(id, address).await?;
+        let cluster = found.cluster;
         // A forced start changes the id of a cluster, but not its random seed.
-        if cluster.map(|it| it.seed) != self.peers.belonging.cluster().map(|it| it.seed) {
+        if cluster.map(|it| it.seed) != self.node.peers.belonging.cluster().map(|it| it.seed) {
             return Ok(cluster.map(|_| Survivor::Foreign));
         }
         send(&mut link, &Request::Survey).await?;
-        let limit = self.election_timeout.scale(CONNECT_MAX);
+        let limit = self.node.election_timeout.scale(CONNECT_MAX);
         tokio::time::timeout(limit, receive(&mut link)).await?
     }
 }

@@ -12,7 +12,7 @@ use holdfast_raft::ClientLink;
 use tracing::debug;
 
 use super::wire::{Destination, Introduction, Purpose, Wire};
-use super::{Answer, NO_PASSWORD, NOT_LEADER, STRANGER};
+use super::{Answer, COPY, NO_PASSWORD, NOT_LEADER, STRANGER, copies};
 use crate::client::acl::User;
 use crate::client::session::{Origin, Session, ShardLink};
 use crate::node::connection::Connection;
@@ -45,7 +45,20 @@ async fn serve(shared: &Shared, wire: Wire, introduction: Introduction) -> io::R
     if let (Purpose::Polls, Some(to)) = (introduction.purpose, introduction.to) {
         strangers::note_poll(&mut shared.borrow_mut(), to);
     }
-    let refusal = refusal(&shared.borrow(), introduction);
+    let check = shared.borrow().group.raft().peer_check();
+    if let Some(check) = check.filter(|_| introduction.presence.is_some()) {
+        let own = serde_json::to_vec(&check.presence())?;
+        wire.send_answer(&Answer::Bulk(own)).await?;
+    }
+    // The check may take a while, so the node's role is looked at after it.
+    if (introduction.to).is_some_and(|to| is_here(&shared.borrow(), to)) {
+        let peer = introduction.presence.as_ref();
+        if let Err(reason) = copies::admit(shared, introduction.from, peer).await {
+            let text = format!("{COPY} {reason}");
+            return wire.send_answer(&Answer::Error(text)).await;
+        }
+    }
+    let refusal = refusal(&shared.borrow(), &introduction);
     if let Some(text) = refusal {
         return wire.send_answer(&Answer::Error(text)).await;
     }
@@ -60,7 +73,7 @@ async fn serve(shared: &Shared, wire: Wire, introduction: Introduction) -> io::R
     }
 }
 
-fn refusal(core: &Core, introduction: Introduction) -> Option<String> {
+fn refusal(core: &Core, introduction: &Introduction) -> Option<String> {
     if let Some(to) = introduction.to.filter(|to| !is_here(core, *to)) {
         // Any other node may be a member of that shard that has yet to catch up.
         return Some(match (introduction.purpose, core.group.phase()) {

@@ -7,19 +7,20 @@ use std::time::Duration;
 use bytes::{Buf as _, BytesMut};
 use holdfast_engine::slots::SlotMap;
 use holdfast_net::Stream;
+use holdfast_raft::Presence;
 use holdfast_resp::{Reply, ReplyScanner};
 use serde::{Deserialize, Serialize};
 use tokio::sync::oneshot;
 use tokio::time::timeout;
 
-use super::Answer;
+use super::{Answer, COPY, copies};
 use crate::node::core::Shared;
 
 /// The least free capacity for one read.
 const READ_BYTES: usize = 4096;
 
 /// What a connection is for, sent as JSON when it opens.
-#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Introduction {
     pub(crate) purpose: Purpose,
     /// The shard that the caller wants to reach, or `None` for a group that it wants to add.
@@ -27,6 +28,33 @@ pub(crate) struct Introduction {
     /// Asks the node to refuse the connection unless it has `requirepass`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) needs_password: bool,
+    /// The caller's own shard, if it is in the deployment that it calls.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) from: Option<u32>,
+    /// A caller that sends its presence gets that of the node first, as JSON in a bulk string.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) presence: Option<Presence>,
+}
+
+impl Introduction {
+    pub(crate) const fn new(purpose: Purpose, to: Option<Destination>) -> Self {
+        Self {
+            purpose,
+            to,
+            needs_password: false,
+            from: None,
+            presence: None,
+        }
+    }
+}
+
+/// How a node answers an introduction.
+#[derive(Debug)]
+pub(crate) struct Greeting {
+    /// Releases up to 0.5.0 send none.
+    pub(crate) presence: Option<Presence>,
+    /// OK, or why this is not the node that the caller wants.
+    pub(crate) answer: Answer,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -64,16 +92,20 @@ pub(crate) struct Wire {
 }
 
 impl Wire {
-    /// Connects to a peer port. Returns the connection and the node's greeting.
+    /// Connects to a peer port. A node that may be a copy of the wanted shard counts as having refused.
     pub(crate) async fn open(
         shared: &Shared,
         address: &str,
-        introduction: Introduction,
+        mut introduction: Introduction,
         silence_max: Duration,
-    ) -> io::Result<(Self, Answer)> {
+    ) -> io::Result<(Self, Greeting)> {
+        let (raft, to) = (shared.borrow().group.raft().clone(), introduction.to);
+        let own = (shared.borrow().group.keyspace().slots.as_ref()).map(Destination::of);
+        let own = own.filter(|own| to.is_some_and(|to| to.deployment == own.deployment));
+        introduction.from = own.map(|it| it.shard);
+        introduction.presence = raft.peer_check().map(|it| it.presence());
         let (done, connecting) = oneshot::channel();
         let json = serde_json::to_vec(&introduction)?.into();
-        let raft = shared.borrow().group.raft().clone();
         raft.connect_shard(address.to_owned(), json, |result| drop(done.send(result)));
         let stream = timeout(silence_max, connecting).await?;
         let mut wire = Self {
@@ -81,8 +113,16 @@ impl Wire {
             input: BytesMut::new(),
             silence_max,
         };
-        let greeting = wire.receive().await?;
-        Ok((wire, greeting))
+        let (presence, mut answer) = match wire.receive().await? {
+            Answer::Bulk(json) => (Some(serde_json::from_slice(&json)?), wire.receive().await?),
+            answer => (None, answer),
+        };
+        if let (Some(to), Some(_), Answer::Status(_)) = (to, own, &answer)
+            && let Err(reason) = copies::admit(shared, Some(to.shard), presence.as_ref()).await
+        {
+            answer = Answer::Error(format!("{COPY} {reason}"));
+        }
+        Ok((wire, Greeting { presence, answer }))
     }
 
     /// Whether an unused connection is still open, as far as this node knows.

@@ -109,12 +109,21 @@ pub(crate) fn merge(core: &mut Core, theirs: &SlotMap) -> bool {
 
 /// A first record of this group.
 pub(crate) fn own_record(core: &Core, state: ShardState) -> ShardRecord {
-    let nodes = peer_options::addressed_members(&core.config, core.group.raft()).into_iter();
+    let (config, raft) = (&core.config, core.group.raft());
+    let mut nodes = peer_options::addressed_members(config, raft);
+    // The other shards compare the text, and the membership keeps an older spelling that works.
+    if config.has_strict_addresses {
+        for listed in peer_options::listed(config, raft.id()) {
+            let node = nodes.entry(listed.id);
+            node.and_modify(|it| it.address = listed.peer_address);
+        }
+    }
     ShardRecord {
         version: 1,
         state,
         group: sharding::group_id(&core.group),
         nodes: nodes
+            .into_iter()
             .map(|(id, node)| ShardNode {
                 id,
                 dir_id: u128::from_be_bytes(node.dir_id),

@@ -9,8 +9,9 @@ use tracing::{debug, error, info, warn};
 
 use super::report::Report;
 use crate::node::core::{Core, Shared};
-use crate::node::sharding::link::wire::{Destination, Introduction, Purpose, Wire};
-use crate::node::sharding::link::{Answer, STRANGER};
+use crate::node::sharding::link::copies::has_directory;
+use crate::node::sharding::link::wire::{Destination, Greeting, Introduction, Purpose, Wire};
+use crate::node::sharding::link::{Answer, COPY, STRANGER};
 use crate::node::sharding::strangers;
 use crate::platform::clock;
 
@@ -25,7 +26,7 @@ const DOWN_AFTER: Duration = Duration::from_secs(3);
 pub(super) async fn run(shared: Shared, to: Destination) {
     let mut heard_at = clock::now();
     // The addresses that have not led since the last round.
-    let mut tried = Vec::new();
+    let (mut tried, mut failure) = (Vec::new(), String::new());
     loop {
         let addresses = super::addresses(&shared.borrow(), to.shard);
         if addresses.iter().all(|address| tried.contains(address)) {
@@ -38,12 +39,13 @@ pub(super) async fn run(shared: Shared, to: Destination) {
             };
             if let Err(error) = poll_node(&shared, to, &address, &mut on_leader).await {
                 debug!(shard = to.shard, address, %error, "cannot poll another shard");
+                failure = format!("{address}: {error}");
             }
             tried.push(address);
         }
         let limit = shared.borrow().group.raft().scale_timeout(DOWN_AFTER);
         if clock::elapsed(heard_at) >= limit {
-            set_down(&mut shared.borrow_mut(), to.shard);
+            set_down(&mut shared.borrow_mut(), to.shard, &failure);
         }
         pause(&shared).await;
     }
@@ -56,17 +58,12 @@ async fn poll_node(
     address: &str,
     on_leader: &mut impl FnMut(),
 ) -> io::Result<()> {
-    let introduction = Introduction {
-        purpose: Purpose::Polls,
-        to: Some(to),
-        needs_password: false,
-    };
+    let introduction = Introduction::new(Purpose::Polls, Some(to));
     let limit = shared.borrow().group.raft().scale_timeout(SILENCE_MAX);
-    let (mut wire, greeting) = Wire::open(shared, address, introduction, limit).await?;
-    if let Answer::Error(text) = greeting {
-        if text == STRANGER {
-            set_stranger(&mut shared.borrow_mut(), to.shard, address);
-        }
+    let opened = Wire::open(shared, address, introduction, limit).await;
+    note_greeting(&mut shared.borrow_mut(), to.shard, address, &opened);
+    let (mut wire, greeting) = opened?;
+    if let Answer::Error(text) = greeting.answer {
         return Err(io::Error::other(text));
     }
     for count in (0..NODES_EVERY).cycle() {
@@ -83,6 +80,38 @@ async fn poll_node(
         pause(shared).await;
     }
     Ok(())
+}
+
+/// Records whether the shard is at this address. A closed port says nothing.
+fn note_greeting(
+    core: &mut Core,
+    shard: u32,
+    address: &str,
+    opened: &io::Result<(Wire, Greeting)>,
+) {
+    let is_foreign = match opened {
+        // It has another secret.
+        Err(error) if error.kind() == io::ErrorKind::PermissionDenied => true,
+        Err(_) => return,
+        Ok((_, Greeting { presence, answer })) => match answer {
+            Answer::Error(text) if text == STRANGER => {
+                set_stranger(core, shard, address);
+                true
+            }
+            // A member that still loads does not know its shard.
+            Answer::Error(text) => {
+                let map = core.group.keyspace().slots.as_ref();
+                let known = map
+                    .and_then(|it| it.shards.get(shard))
+                    .zip(presence.as_ref());
+                text.starts_with(COPY) || known.is_some_and(|(it, peer)| !has_directory(it, peer))
+            }
+            _ => false,
+        },
+    };
+    let foreign = &mut core.sharding.peers.views.entry(shard).or_default().foreign;
+    foreign.remove(address);
+    foreign.extend(is_foreign.then(|| address.to_owned()));
 }
 
 async fn pause(shared: &Shared) {
@@ -107,6 +136,7 @@ fn take_report(core: &mut Core, to: Destination, report: Report) {
         let ownerless = report.ownerless.iter();
         view.ownerless = ownerless.filter_map(|it| SlotRange::parse(it)).collect();
         (view.term, view.map) = (report.term, Some(report.map));
+        view.foreign.clear();
         view.written_ms = report.written_ms;
         view.definitions = Some(report.definitions);
         if std::mem::take(&mut view.is_down) {
@@ -129,9 +159,13 @@ fn set_stranger(core: &mut Core, shard: u32, address: &str) {
     }
 }
 
-fn set_down(core: &mut Core, shard: u32) {
+fn set_down(core: &mut Core, shard: u32, last_failure: &str) {
     let view = core.sharding.peers.views.entry(shard).or_default();
     if !std::mem::replace(&mut view.is_down, true) {
-        warn!(shard, "another shard has no reachable leader");
+        warn!(
+            shard,
+            ?last_failure,
+            "another shard has no reachable leader"
+        );
     }
 }

@@ -87,6 +87,11 @@ pub(super) const FEATURES: &[Feature] = &[
         &["option all holdfast-self-repair yes\n[|option all holdfast-self-repairs-per-day 1]"],
     ),
     setting(
+        "strict-addresses",
+        40,
+        &["option all holdfast-strict-addresses yes"],
+    ),
+    setting(
         "short-log",
         50,
         &[
@@ -330,7 +335,17 @@ pub(super) const FEATURES: &[Feature] = &[
             "start NODE force-new-cluster",
         ],
     ),
-    feature("copies", Part::Drastic, &["clone [all|NODE]"]),
+    feature(
+        "copies",
+        Part::Drastic,
+        &[
+            "clone [all|NODE]",
+            "clone [all|NODE]\n+[50..300] kill NODE for [TIME|7000]\n[|start copies]",
+            "clone [all|leader,follower]\n+[50..1500] stop follower for SHORT\nstop other for SHORT\nstop leader for SHORT",
+            "clone [all|NODE]\n+0 kill copies\n+0 kill NODE for TIME\n+0 start copies",
+            "clone all\n+[50..2000] wipe copies for SHORT",
+        ],
+    ),
     feature(
         "twin",
         Part::Drastic,

@@ -71,6 +71,22 @@ impl Stream {
     }
 }
 
+impl Stream {
+    /// Records that a node of the deployment begins a handshake with a copy. It may only ask who that is.
+    fn note_call(&self, bytes: &[u8]) {
+        let mut state = self.network.lock();
+        let has = |text: &str| bytes.windows(text.len()).any(|it| it == text.as_bytes());
+        if let Some(&[from, to]) = state.connections.get(&self.id).map(|it| &it.nodes)
+            && is_copy(to)
+            && !is_copy(from)
+            && has(r#""purpose":"#)
+            && !has(r#""question":true"#)
+        {
+            state.called_copy = Some((from, to));
+        }
+    }
+}
+
 impl Pipe {
     fn is_readable(&self) -> bool {
         !self.arrived.is_empty() || self.has_ended
@@ -95,6 +111,7 @@ impl VirtualStream for Stream {
         if !self.with_pipe(self.end, |pipe| pipe.is_writable())? {
             return Err(io::ErrorKind::WouldBlock.into());
         }
+        self.note_call(bytes);
         self.send(bytes);
         Ok(bytes.len())
     }
@@ -212,9 +229,6 @@ impl Dial for SimulatedDial {
 impl SimulatedDial {
     fn call(&self, to: u64) -> Stream {
         let mut state = self.network.lock();
-        if is_copy(to) && !is_copy(self.from) {
-            state.called_copy = Some((self.from, to));
-        }
         let id = state.add([self.from, to], [End::Calling, End::Uncalled]);
         state.send(id, 0, Piece::Call);
         self.network.stream(id, 0)

@@ -5,10 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use holdfast::server::simulation::Node;
 use holdfast_raft::FORMAT_LEVEL_MAX;
-use holdfast_raft::simulation::Promise;
+use holdfast_raft::simulation::{Promise, is_checking};
 
 use super::World;
-use crate::hosts::{Group, group_of, is_copy};
+use crate::hosts::{COPIES_FROM, Group, group_of, is_copy};
 use crate::machine::{DirId, Machine};
 use crate::plan::{Action, Change, NodeAction, Plan, Step};
 use crate::rules::Rule;
@@ -17,6 +17,7 @@ use crate::workloads::Period;
 /// The flags that act once, and then not until a start has lacked them.
 const FLAGS: [&str; 3] = [REJOIN, "force-new-cluster", "accept-data-loss"];
 const REJOIN: &str = "rejoin";
+const STRICT_ADDRESSES: &str = "holdfast-strict-addresses";
 /// The time that sessions need to reach their leader after a planned event.
 const REST_MS: u64 = 300;
 /// A pause that outlasts a lease.
@@ -79,6 +80,11 @@ impl Promises {
     }
 }
 
+fn is_strict(machine: &Machine) -> bool {
+    let value = machine.options.get(STRICT_ADDRESSES);
+    value.is_some_and(|it| it == "yes")
+}
+
 impl World<'_> {
     /// Takes back what a step at these hosts puts at risk.
     pub(super) fn before_step(&mut self, step: &Step, hosts: &[u64]) {
@@ -132,7 +138,7 @@ impl World<'_> {
         self.promises.disturbed_ms = now_ms;
     }
 
-    /// Two shards that both have only new addresses may not find each other.
+    /// Two shards that both have only new addresses may not find each other. With strict addresses, one is enough.
     fn note_moves(&mut self, hosts: &[u64]) {
         self.promises.moved.extend(hosts);
         let has_moved = |group: &Group| {
@@ -140,9 +146,22 @@ impl World<'_> {
                 .filter(|it| self.is_member(it))
                 .all(|it| self.promises.moved.contains(&it.id))
         };
-        if self.groups().filter(has_moved).count() > 1 {
+        let is_strict = self.is_sharded() && self.machines.values().any(is_strict);
+        if self.groups().filter(has_moved).count() > usize::from(!is_strict) {
             self.waive(&[Rule::Liveness, Rule::LostWrite]);
         }
+    }
+
+    /// Whether a copy has looked for its original in vain, while a fault may have hidden that. It then counts as a move.
+    fn has_copy_moved(&self) -> bool {
+        let has_moved = |(host, copy): (&u64, &Machine)| {
+            let is_hidden = self.promises.disturbed_ms > self.hosts[host].started_ms
+                || !self.machines[&(host - COPIES_FROM)].is_up();
+            let check = copy.raft().filter(|it| is_hidden && !is_checking(it));
+            let own = check.and_then(|it| Some(it.peer_check()?.presence()));
+            own.is_some_and(|it| it.cluster.is_some() && !it.is_copy)
+        };
+        self.machines.range(COPIES_FROM..).any(has_moved) && !self.machines.values().all(is_strict)
     }
 
     /// Called in every tick.
@@ -166,6 +185,9 @@ impl World<'_> {
             };
             *ready_ms < SAVING_MS
         });
+        if !self.oracle.waived.contains(&Rule::Copies) && self.has_copy_moved() {
+            self.waive(&Rule::Exit.and_later());
+        }
     }
 
     /// Notes that the plan has given a machine another directory.

@@ -24,6 +24,8 @@ const RETRY_MS: u64 = 1000;
 pub(super) struct Host {
     /// When it is started next, unless a fault keeps it down. A spare has no such time.
     start_ms: Option<u64>,
+    /// When its process has last started.
+    pub(super) started_ms: u64,
     /// When its process has last ended.
     pub(super) ended_ms: Option<u64>,
     /// Why it has last failed, or waits to be replaced.
@@ -99,6 +101,7 @@ impl World<'_> {
         }
         let now_ms = self.now_ms;
         self.host(host).start_ms = Some(now_ms);
+        self.host(host).started_ms = now_ms;
         self.note(format_args!("n{host} starts"));
         let news = self.machine(host).start(now_ms);
         self.note_start(host);

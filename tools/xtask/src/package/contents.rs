@@ -19,13 +19,22 @@ const CHANGED_LINES: [(&str, &str); 2] = [
 
 const SELF_REPAIR_LINE: &str = "\n#holdfast-self-repair no\n";
 /// For the tarball, whose sample only a first installation copies.
-pub(super) const SELF_REPAIR_ON: &str = "\nholdfast-self-repair yes\n";
-/// For the Debian package. An upgrade replaces an unedited file, and must not turn the option on.
-pub(super) const SELF_REPAIR_INCLUDED: &str = "
-# A first installation of the package turns it on in the included file. The line below overrides that.
+pub(super) const FIRST_INSTALL_ON: &[(&str, &str)] = &[
+    (SELF_REPAIR_LINE, "\nholdfast-self-repair yes\n"),
+    (
+        "\n#holdfast-strict-addresses no\n",
+        "\nholdfast-strict-addresses yes\n",
+    ),
+];
+/// For the Debian package. An upgrade replaces an unedited file, and must not turn these options on.
+pub(super) const FIRST_INSTALL_INCLUDED: &[(&str, &str)] = &[(
+    SELF_REPAIR_LINE,
+    "
+# A first installation of the package turns this and `holdfast-strict-addresses` on in the included file. Lines below override that.
 include /etc/holdfast/first-install*.conf
 #holdfast-self-repair no
-";
+",
+)];
 
 /// Writes the files into `top`. `prefix` is where they will be installed.
 pub(super) fn write(release: &Release, top: &Path, prefix: &str) -> io::Result<()> {
@@ -59,11 +68,11 @@ pub(super) fn write(release: &Release, top: &Path, prefix: &str) -> io::Result<(
 }
 
 /// The sample configuration, with the service's settings.
-pub(super) fn configuration(release: &Release, self_repair: &str) -> io::Result<String> {
+pub(super) fn configuration(release: &Release, first_install: &[(&str, &str)]) -> io::Result<String> {
     let mut sample = generated(release, "config")?;
     for (default, packaged) in CHANGED_LINES
         .into_iter()
-        .chain([(SELF_REPAIR_LINE, self_repair)])
+        .chain(first_install.iter().copied())
     {
         if !sample.contains(default) {
             let reason = format!("the sample configuration lacks the line {default:?}");

@@ -20,7 +20,7 @@ pub(super) fn package(release: &Release, scratch: &Path) -> io::Result<PathBuf> 
     let conffiles = [
         (
             "etc/holdfast/holdfast.conf",
-            contents::configuration(release, contents::SELF_REPAIR_INCLUDED)?,
+            contents::configuration(release, contents::FIRST_INSTALL_INCLUDED)?,
         ),
         (
             "etc/logrotate.d/holdfast",

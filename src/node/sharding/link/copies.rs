@@ -1,0 +1,73 @@
+//! Keeps a copy of a shard's disks out of the deployment. Both ends of a connection judge the other
+//! by its node list, against the slot map. See "Copies and moves" in `docs/internals/invariants.md`.
+
+use holdfast_engine::slots::members::ShardRecord;
+use holdfast_raft::Presence;
+
+use crate::node::core::{Core, Shared};
+use crate::node::sharding::{self, claims, peers};
+
+/// What the peer's list is checked against.
+enum Test {
+    None,
+    /// It must name one of these addresses, or be a move that the options allow.
+    Listed(Vec<String>),
+    /// The shard must not run at these addresses too.
+    Moved(Vec<String>),
+}
+
+/// Checks a node that says that it belongs to `shard`. Releases up to 0.5.0 have no presence.
+///
+/// # Errors
+/// The reason why it is refused.
+pub(super) async fn admit(
+    shared: &Shared,
+    shard: Option<u32>,
+    peer: Option<&Presence>,
+) -> Result<(), String> {
+    let Some(check) = shared.borrow().group.raft().peer_check() else {
+        return Ok(());
+    };
+    let Some((shard, peer)) = shard.zip(peer) else {
+        // A group without a shard only asks whether this one still runs.
+        return match peer {
+            Some(_) => Ok(()),
+            None => check.admit(None, &[]).await,
+        };
+    };
+    let test = choose_test(&shared.borrow(), shard, peer);
+    match test {
+        Test::None => Ok(()),
+        Test::Listed(known) => check.admit(Some(peer), &known).await,
+        Test::Moved(known) => check.admit_move(peer, &known).await,
+    }
+}
+
+fn choose_test(core: &Core, shard: u32, peer: &Presence) -> Test {
+    let map = core.group.keyspace().slots.as_ref();
+    let Some(map) = map.filter(|it| !sharding::is_alone(it)) else {
+        return Test::None;
+    };
+    let known = peers::addresses(core, shard);
+    let record = map.shards.get(shard);
+    if peer.lists_any(&known) {
+        Test::None
+    } else if record.is_some_and(|it| is_recovered(it, peer)) || claims::are_unverified(core) {
+        // The map of a backup is expected to be outdated, and so are the others' about that shard.
+        Test::Moved(known)
+    } else {
+        Test::Listed(known)
+    }
+}
+
+/// Whether the peer is another group than the recorded one, and has none of its directories.
+fn is_recovered(record: &ShardRecord, peer: &Presence) -> bool {
+    let group = peer.cluster.map(|it| u128::from_be_bytes(it.id));
+    group != Some(record.group) && !has_directory(record, peer)
+}
+
+/// Whether the peer runs on a directory of that shard.
+pub(crate) fn has_directory(record: &ShardRecord, peer: &Presence) -> bool {
+    let dir_id = u128::from_be_bytes(peer.dir_id);
+    record.nodes.iter().any(|it| it.dir_id == dir_id)
+}
