@@ -74,6 +74,12 @@ fn directories_of_format_level_six_open_with_all_their_contents_on_every_node() 
 }
 
 #[test]
+fn directories_of_format_level_seven_open_with_all_their_contents_on_every_node() {
+    let fixture = "level-7";
+    check_fixture(Nodes::open(fixture, 3), fixture);
+}
+
+#[test]
 fn a_reply_may_gain_map_fields_but_not_differ_otherwise() {
     let recorded = json!([{"a": [1, 2]}]);
     for (reply, is_accepted) in [

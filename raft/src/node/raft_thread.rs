@@ -281,7 +281,7 @@ async fn note_snapshot(raft: &OpenRaft, parts: &Parts, index: u64, purge_through
     };
     parts.delivered.set_snapshot(log_id);
     if let Some(local) = &parts.local {
-        local.terms.save(index).await;
+        local.terms.save(index);
     }
     if let Err(error) = register_snapshot(raft, log_id, purge_through).await {
         // openraft has stopped. The metrics watcher reports why.

@@ -156,12 +156,15 @@ async fn forced_member(
     if let Some(id) = marked.and_then(|it| it.trim().parse().ok()) {
         return Ok(Some(id));
     }
+    let known = [local.check().listed(), addresses_of(members)].concat();
     let has_left = |(id, node): &(&u64, &Node)| {
         let listed = local.listed(**id).map(|it| &it.peer_address);
         let mut there = answers.iter().filter(|(at, _)| Some(at) == listed);
         there.any(|(_, answer)| {
             let it = answer.presence();
-            it.dir_id == node.dir_id && it.was_forced && it.cluster != Some(cluster)
+            // A name may lead to an IP that a forced clone has taken.
+            let is_member = it.dir_id == node.dir_id && it.lists_any(&known);
+            is_member && it.was_forced && it.cluster != Some(cluster)
         })
     };
     let Some((&id, _)) = members.iter().find(has_left) else {

@@ -73,6 +73,8 @@ struct Source {
     /// Earlier entries are not read: they may lie in segments that the start has skipped.
     readable_from: u64,
     runs: Mutex<Vec<Run>>,
+    /// Held while the file is written.
+    saving: tokio::sync::Mutex<()>,
 }
 
 impl TermHistory {
@@ -93,6 +95,7 @@ impl TermHistory {
             dir: dir.to_owned(),
             readable_from: snapshot.map_or(0, |index| index.saturating_add(1)),
             runs: Mutex::new(runs),
+            saving: tokio::sync::Mutex::default(),
         })))
     }
 
@@ -120,23 +123,27 @@ impl TermHistory {
     }
 
     /// Continues with the history of a snapshot that ends at `index` and has been installed.
-    pub(crate) async fn adopt(&self, theirs: Vec<Run>, index: u64) {
+    pub(crate) fn adopt(&self, theirs: Vec<Run>, index: u64) {
         let Some(source) = self.0.as_ref().filter(|_| !theirs.is_empty()) else {
             return;
         };
         *source.runs.lock().unwrap_or_else(PoisonError::into_inner) = through(theirs, index);
-        self.save(index).await;
+        self.save(index);
     }
 
-    /// Stores the history of the snapshot that ends at `index`, before the log may purge those entries.
-    pub(crate) async fn save(&self, index: u64) {
-        let Some(source) = &self.0 else { return };
+    /// Takes the history of the snapshot that ends at `index`, before the log may purge those entries.
+    /// The file is written in the background, because a hanging disk must not hold up the caller.
+    pub(crate) fn save(&self, index: u64) {
+        let Some(source) = self.0.clone() else { return };
         let bytes = encode(&through(self.runs(), index));
         let [path, temporary] = FILES.map(|name| source.dir.join(name));
-        let saving = run_blocking(move || Ok(durable::replace(&path, &temporary, &bytes)?));
-        if let Err(error) = saving.await {
-            tracing::warn!(%error, "cannot write the file {}", FILES[0]);
-        }
+        tokio::spawn(async move {
+            let _turn = source.saving.lock().await;
+            let saving = run_blocking(move || Ok(durable::replace(&path, &temporary, &bytes)?));
+            if let Err(error) = saving.await {
+                tracing::warn!(%error, "cannot write the file {}", FILES[0]);
+            }
+        });
     }
 }
 

@@ -381,7 +381,7 @@ pub(crate) async fn receive(
     }
     let vote = installed?;
     if vote == offer.vote() {
-        local.terms.adopt(offer.terms, offer.position.index).await;
+        local.terms.adopt(offer.terms, offer.position.index);
     }
     link.push(kind::SNAPSHOT_INSTALLED, 0, |out| {
         message::put_vote_alone(out, &vote);

@@ -144,7 +144,8 @@ pub(super) fn review(core: &mut Core) {
 
 fn review_start(core: &mut Core) {
     let (is_waiting, end) = (awaits_answers(core), end_of_wait(core, 0));
-    let has_loaded = core.group.phase() != Phase::Loading;
+    let has_loaded =
+        core.group.phase() == Phase::Leading || core.group.replication().has_replayed_log();
     let evidence = &mut core.sharding.evidence;
     if is_waiting {
         evidence.is_starting = clock::now() < *evidence.answered_by.get_or_insert(end);

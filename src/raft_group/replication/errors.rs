@@ -10,7 +10,7 @@ use thiserror::Error;
 #[derive(Debug, Error)]
 pub enum ReplicationError {
     /// Raft or its log has failed.
-    #[error("the log failed: {0}")]
+    #[error("{0}")]
     Raft(#[from] RaftError),
     /// A log entry is not a valid batch.
     #[error("log entry {index} (term {term}) cannot be read: {source}")]

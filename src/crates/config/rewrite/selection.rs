@@ -23,10 +23,11 @@ const FOR_ONE_START: [&str; 10] = [
 ];
 
 /// Guards, each with the values that lift it. Only `CONFIG SET` gets such a value saved in place of the file's.
-const GUARDS: [(&str, &[&str]); 9] = [
+const GUARDS: [(&str, &[&str]); 10] = [
     ("aclfile", &[""]),
     ("cluster-secret", &[""]),
     ("holdfast-backup-location", &[""]),
+    ("holdfast-strict-addresses", &["no"]),
     ("http-tls", &["no"]),
     ("requirepass", &[""]),
     ("sentinel-requirepass", &[""]),

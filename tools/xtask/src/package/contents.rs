@@ -68,7 +68,10 @@ pub(super) fn write(release: &Release, top: &Path, prefix: &str) -> io::Result<(
 }
 
 /// The sample configuration, with the service's settings.
-pub(super) fn configuration(release: &Release, first_install: &[(&str, &str)]) -> io::Result<String> {
+pub(super) fn configuration(
+    release: &Release,
+    first_install: &[(&str, &str)],
+) -> io::Result<String> {
     let mut sample = generated(release, "config")?;
     for (default, packaged) in CHANGED_LINES
         .into_iter()
