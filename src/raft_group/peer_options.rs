@@ -13,7 +13,7 @@ use holdfast_engine::commands::CommandTable;
 use holdfast_engine::replay::check_entry;
 use holdfast_net::bind::{BindError, listen_on_all};
 use holdfast_net::tls::{HandshakeThread, TlsAccept, TlsDial};
-use holdfast_net::{Address, Port};
+use holdfast_net::{Address, Port, ResolvingDial};
 use holdfast_raft::{
     Accept, Belonging, ClusterId, Dial, FormatLevels, InitialImport, Listed, Node, PeerClocks,
     PeerOptions, PeerStatus, Raft, Status, TcpAccept, TcpDial,
@@ -240,9 +240,9 @@ pub(crate) fn open_peer_port(config: &Config, port: u16) -> Result<Transport, St
             credentials: config.tls.credentials.clone(),
             handshakes: start()?,
         };
-        Ok((Arc::new(accept), Arc::new(dial)))
+        Ok((Arc::new(accept), Arc::new(ResolvingDial::new(dial))))
     } else {
-        Ok((Arc::new(sockets), Arc::new(TcpDial)))
+        Ok((Arc::new(sockets), Arc::new(ResolvingDial::new(TcpDial))))
     }
 }
 

@@ -8,12 +8,14 @@
 //! - `readiness` what the kernel knows about a socket right now
 //! - `blocking`  blocking outgoing connections, for MIGRATE and REPLICAOF
 //! - `peer`      connections between the nodes of a cluster
+//! - `names`     the addresses of their host names
 //! - `tls`       certificates, verification and encrypted connections
 
 mod address;
 pub mod bind;
 pub mod blocking;
 pub mod mux;
+mod names;
 pub mod peer;
 pub mod readiness;
 mod shared_stream;
@@ -22,6 +24,7 @@ pub mod tls;
 mod virtual_stream;
 
 pub use address::{Address, Port};
+pub use names::ResolvingDial;
 pub use shared_stream::SharedStream;
 pub use stream::Stream;
 pub use tls::stream::TlsStream;

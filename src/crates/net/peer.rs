@@ -55,6 +55,10 @@ pub type Dialing = Pin<Box<dyn Future<Output = io::Result<Box<dyn PeerStream>>> 
 pub trait Dial: Send + Sync {
     /// Connects to `address`, a `host:port`.
     fn dial(&self, address: &str) -> Dialing;
+
+    /// Reports that the handshake on the last connection to `address` has failed. If that is a name,
+    /// another of its IP addresses may lead to the right node.
+    fn note_refusal(&self, _address: &str) {}
 }
 
 /// Opens plain TCP connections.
