@@ -25,8 +25,7 @@ pub(crate) fn of_group(core: &Core) -> BTreeSet<String> {
     told.chain(of_node(core)).collect()
 }
 
-/// The cluster before `--force-new-cluster`, and the earlier owners of the backup. The id of this
-/// node's log is among them, because it names a single node until that grows into a cluster.
+/// The earlier owners of the backup, and the earlier ids of this node's log.
 pub(crate) fn of_node(core: &Core) -> Vec<String> {
     let owner = core.group.replication().owner();
     // The file may be left from before the directory was emptied.
@@ -34,7 +33,15 @@ pub(crate) fn of_node(core: &Core) -> Vec<String> {
     let takeover = core.process.topology().takeover.iter().filter(is_own);
     let of_backup = takeover.flat_map(|it| it.continues.iter().take(Takeover::IDS_MAX));
     let ids = of_backup.filter_map(|id| parse_hex(id));
-    let ids = ids.chain(owner.former_cluster_id).chain([owner.log_id]);
+    let earlier = ids.filter(|id| *id != owner.name());
+    earlier.map(|id| hex(&id)).chain(of_log(core)).collect()
+}
+
+/// The cluster before `--force-new-cluster`, and the id of this node's log, which names a single
+/// node until that grows into a cluster.
+pub(crate) fn of_log(core: &Core) -> Vec<String> {
+    let owner = core.group.replication().owner();
+    let ids = owner.former_cluster_id.into_iter().chain([owner.log_id]);
     let earlier = ids.filter(|id| *id != owner.name());
     earlier.map(|id| hex(&id)).collect()
 }

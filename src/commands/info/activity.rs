@@ -288,6 +288,7 @@ pub(super) fn stats(core: &Core, session: &Session, text: &mut Text) {
     for name in ["sync_full", "sync_partial_ok", "sync_partial_err"] {
         text.line(name, 0);
     }
+    text.line("leader_run_id", &counts.leader_run_id);
     removals(core, &counts, text);
     text.line("keyspace_hits", hits);
     text.line("keyspace_misses", misses);

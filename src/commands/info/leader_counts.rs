@@ -13,9 +13,11 @@ use crate::node::core::Core;
 
 /// The leader's counters. Each field has the name of its INFO line. A leader of an older release
 /// does not send all of them.
-#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct LeaderCounts {
+    /// Names the process that has counted. It is empty unless that is a leader with a lease.
+    pub(crate) leader_run_id: String,
     pub(crate) expired_keys: u64,
     pub(crate) expired_subkeys: u64,
     pub(crate) expired_keys_active: u64,
@@ -47,7 +49,10 @@ impl LeaderCounts {
         let (keys, tracking) = (core.group.keyspace().stats, core.clients.tracking());
         let (activity, blocked) = (core.process.stats().activity, core.group.blocked());
         let pubsub = core.clients.pubsub();
+        let leads = core.group.replication().may_serve();
+        let run_id = leads.then(|| core.process.run_id().to_owned());
         Self {
+            leader_run_id: run_id.unwrap_or_default(),
             expired_keys: keys.expired,
             expired_subkeys: keys.expired_fields,
             expired_keys_active: activity.expired_keys,
@@ -69,7 +74,7 @@ impl LeaderCounts {
 
     /// Encodes the reply to RAFT COUNTS.
     pub(crate) fn line(&self) -> String {
-        serde_json::to_string(self).expect("integers always serialize")
+        serde_json::to_string(self).expect("integers and texts always serialize")
     }
 
     /// Parses the reply to RAFT COUNTS. Returns `None` for an error reply.

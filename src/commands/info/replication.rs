@@ -126,6 +126,7 @@ fn group_ids(core: &Core, text: &mut Text) {
     text.line("raft_group_id", format_args!("{id:032x}"));
     let earlier = Vec::from_iter(predecessors::of_group(core));
     text.line("raft_earlier_ids", earlier.join(","));
+    text.line("raft_former_ids", predecessors::of_log(core).join(","));
 }
 
 /// `# Raft`: this node's Raft state and write-ahead log statistics.

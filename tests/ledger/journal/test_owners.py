@@ -8,10 +8,11 @@ import pytest
 from recovery.backup import restoring
 from recovery.backup.scene import Node
 from servers import repository_root
+from servers.children import pause, resume
 from servers.polling import wait_for
 from servers.shards import spread_tags
 
-from .archives import KEY, Archive, Place, only
+from .archives import KEY, PERMISSIONS, Archive, Place, only
 
 
 def group_id(node):
@@ -84,6 +85,89 @@ def test_a_grown_or_forced_cluster_continues(archive):
         archive.run()
         ids.add(group_id(node))
     assert (archive.times(), len(ids)) == ([1, 2, 3], 3)
+
+
+def copy_directory(node, name, *options):
+    """A node on a snapshot of the other's volume. It is not started."""
+    pause(node.process)
+    shutil.copytree(node.directory, node.directory.parent / name)
+    resume(node.process)
+    return Node(node.scene, name, options)
+
+
+@only(Place.DIRECTORY)
+@pytest.mark.parametrize("options", [None, (), ("--force-new-cluster",)], ids=["single", "grown", "forced"])
+def test_a_copied_directory_is_refused_until_its_original_is_gone(archive, options):
+    original = archive.node
+    if options:
+        original.kill()
+        original.join([original])
+        original.launch().wait_until_serving()
+    archive.add([1])
+    archive.run()
+    recorded = manifest(archive)
+    assert recorded["owner"]["server"] == {"host": "127.0.0.1", "port": original.port, "ip": "127.0.0.1"}
+    copy = copy_directory(original, "copy", *(options or ()))
+    if options is not None:
+        copy.join([copy])
+    archive.use(copy.launch().wait_until_serving()).add([2])
+    archive.refuse(f"still serves at {original.address}")
+    assert manifest(archive) == recorded
+
+    # Its own server may have another name.
+    archive.use(original).url = f"redis://localhost:{original.port}"
+    archive.run()
+    archive.use(copy).refuse(f"still serves at localhost:{original.port} (127.0.0.1)")
+    original.kill()
+    assert "taken to have moved" in archive.run()
+    assert "moved" not in archive.run()
+    assert archive.times() == [1, 2]
+
+
+@only(Place.DIRECTORY)
+def test_an_original_takes_its_archive_back_from_a_copy(archive):
+    original = archive.node
+    archive.add([1])
+    archive.run()
+    copy = copy_directory(original, "copy")
+    original.kill()
+    archive.use(copy.launch().wait_until_serving()).add([2])
+    archive.run()
+    archive.use(original.launch().wait_until_serving()).add([3])
+    archive.refuse(f"still serves at {copy.address}")
+    archive.refuse("was not taken over", "--take-over")
+    assert "now belongs" in archive.run("--take-over", "--rewind")
+    assert archive.times() == [1, 3]
+    archive.use(copy).refuse(f"still serves at {original.address}")
+
+
+@only(Place.DIRECTORY)
+def test_any_node_of_the_cluster_continues_and_none_of_its_copy(scene, place):
+    nodes = scene.cluster("node")
+    nodes[0].insist("ACL", "SETUSER", "archiver", "on", ">password", "~*journal", *PERMISSIONS.split())
+    archive = Archive(scene, place)
+
+    def use(node):
+        archive.use(node).url = f"redis://archiver:password@{node.address}"
+
+    for time, node in enumerate([*nodes, nodes[0]], 1):
+        use(node)
+        archive.add([time])
+        assert "moved" not in archive.run()
+    for node in nodes:
+        node.kill()
+    copies = [Node(scene, f"copy{number}", ()) for number in (1, 2, 3)]
+    for node, copy in zip(nodes, copies, strict=True):
+        shutil.copytree(node.directory, copy.directory, dirs_exist_ok=True)
+        copy.join(copies)
+        copy.extra += ("--cluster-secret", "of-the-copy")
+    for node in nodes + copies:
+        node.launch()
+    for node in nodes + copies:
+        node.wait_until_serving()
+    for copy in copies:
+        use(copy)
+        archive.refuse(f"still serves at {nodes[0].address}")
 
 
 def test_an_older_archive_adopts_the_server_that_continues_it(archive):

@@ -8,6 +8,7 @@
 //! | `archive` | one run over all matching streams, and its report |
 //! | `listing` | the streams that the archive knows |
 //! | `admission` | refuses the server of another deployment |
+//! | `original` | tells a copy of the server from a move |
 //! | `gone`, `lagging` | streams that were deleted; groups that prevent a trim |
 //! | `archiver` | the steps that archive one stream |
 //! | `destination` | starts an archive, keeps its manifest, and sets files aside |
@@ -29,6 +30,7 @@ mod gone;
 mod lagging;
 mod listing;
 mod mark;
+mod original;
 pub(crate) mod read;
 mod reply;
 mod set_aside;

@@ -4,6 +4,8 @@
 //! change, so the archive records those.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+use std::net::IpAddr;
 
 use serde::{Deserialize, Serialize};
 
@@ -15,6 +17,27 @@ pub(crate) struct Owner {
     /// The groups that others have replaced. They cannot take the archive back by themselves.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     former: BTreeSet<String>,
+    /// Where the last run reached it. Release 0.5.0 does not record that.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) server: Option<ServerAddress>,
+}
+
+/// The host and the port of a run's URL, and the IP address that answered.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct ServerAddress {
+    pub(crate) host: String,
+    pub(crate) port: u16,
+    pub(crate) ip: IpAddr,
+}
+
+impl fmt::Display for ServerAddress {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(out, "{}:{}", self.host.escape_debug(), self.port)?;
+        match self.host == self.ip.to_string() {
+            true => Ok(()),
+            false => write!(out, " ({})", self.ip),
+        }
+    }
 }
 
 /// What a running Raft group says about itself. Without cluster mode it is shard 1 of a deployment
@@ -29,9 +52,13 @@ pub(crate) struct Group {
 }
 
 impl Owner {
+    pub(crate) fn has_group(&self, id: &str) -> bool {
+        self.shards.values().any(|known| known == id)
+    }
+
     /// Whether these groups, which are of one deployment, are the owner or continue it.
     pub(crate) fn admits(&self, groups: &[Group]) -> bool {
-        let is_known = |id: &String| self.shards.values().any(|known| known == id);
+        let is_known = |id: &String| self.has_group(id);
         let continues = |it: &Group| {
             is_known(&it.id) || !self.former.contains(&it.id) && it.earlier_ids.iter().any(is_known)
         };

@@ -82,3 +82,12 @@ pub(super) fn doubted(options: &Options) -> JournalError {
         shown_path(&options.to)
     ))
 }
+
+/// For a copy of a server that still answers at `original`.
+pub(super) fn copied(options: &Options, original: &str) -> JournalError {
+    JournalError::Refused(format!(
+        "{} belongs to the database that still serves at {original}, and this server runs on a copy of its data directory. \
+         A copy for tests needs an archive of its own. If the other one is the copy, stop it, or run once with --take-over",
+        shown_path(&options.to)
+    ))
+}

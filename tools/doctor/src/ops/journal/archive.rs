@@ -19,7 +19,7 @@ use super::error::JournalError;
 use super::listing::{self, Listing};
 pub(crate) use super::mark::Trim;
 use super::state::State;
-use super::{admission, gone};
+use super::{admission, gone, original};
 use crate::base::outcome::Outcome;
 use crate::base::report::printable;
 use crate::base::stdio::{note, print};
@@ -191,20 +191,30 @@ impl<'r> Run<'r> {
     fn update_manifest(&mut self, streams: &Streams) -> Result<(), JournalError> {
         let (options, owner) = (self.options, self.manifest.owner.as_ref());
         let groups = admission::admitted_groups(&mut self.client, owner, options)?;
+        let original = match owner {
+            Some(owner) => original::find(&mut self.client, owner, &options.access.interrupt)?,
+            None => None,
+        };
+        if let (Some(original), OnOtherOwner::Refuse) = (&original, options.on_other_owner) {
+            return Err(admission::copied(options, original));
+        }
+        let server = self.client.server_address()?;
         let owns = match owner.is_some() {
             _ if groups.is_empty() => false,
             // A shard without a leader does not say that it is fenced.
             true => streams.is_complete || options.on_other_owner == OnOtherOwner::TakeOver,
             false => self.is_adopted(streams)?,
         };
-        let takes_over = self.takes_over(&groups);
+        let takes_over = original.is_some() || self.takes_over(&groups);
         if takes_over {
             self.verify_takeover(streams)?;
         }
         self.destination.update_manifest(|manifest| {
             admission::check(manifest.owner.as_ref(), &groups, options)?;
             if owns {
-                manifest.owner.get_or_insert_default().record(&groups);
+                let owner = manifest.owner.get_or_insert_default();
+                owner.record(&groups);
+                owner.server = Some(server.clone());
             }
             manifest.ended.retain(|it| !streams.present.contains(it));
             if options.on_mismatch == OnMismatch::AcceptGap {

@@ -8,7 +8,7 @@ use holdfast_resp::ReplyError;
 
 use super::error::JournalError;
 use crate::base::progress::Interrupt;
-use crate::inputs::journal::owner::Group;
+use crate::inputs::journal::owner::{Group, ServerAddress};
 use crate::ops::live::layout::{self, group_of};
 use crate::ops::live::nodes::{ENTRY_NODE, NodeId, Nodes, Request, TEMPORARY_ERRORS, code_of};
 use crate::ops::live::server::Endpoint;
@@ -35,6 +35,15 @@ pub(super) struct Scan {
     pub(super) failure: Option<JournalError>,
 }
 
+/// The process that leads a Raft group.
+pub(super) struct Leader {
+    pub(super) group_id: String,
+    /// The ids that the answering node's log had before.
+    pub(super) former_ids: Vec<String>,
+    /// Empty if the answering node has just lost its leader.
+    pub(super) run_id: String,
+}
+
 impl<'e> Client<'e> {
     pub(super) fn new(endpoint: &'e Endpoint, database: u64, interrupt: &'e Interrupt) -> Self {
         let nodes = Nodes::new(endpoint, interrupt);
@@ -48,6 +57,19 @@ impl<'e> Client<'e> {
 
     pub(super) fn in_database(&self, database: u64) -> Self {
         Self::new(self.endpoint, database, self.interrupt)
+    }
+
+    pub(super) const fn endpoint(&self) -> &'e Endpoint {
+        self.endpoint
+    }
+
+    pub(super) fn server_address(&mut self) -> Result<ServerAddress, JournalError> {
+        let address = self.endpoint.address();
+        Ok(ServerAddress {
+            host: address.host.clone(),
+            port: address.port,
+            ip: self.retry(|nodes| nodes.ip(ENTRY_NODE))?,
+        })
     }
 
     /// Pipelines commands about a key, and returns their encoded replies.
@@ -98,6 +120,18 @@ impl<'e> Client<'e> {
                 groups.extend(group);
             }
             Ok(groups)
+        })
+    }
+
+    /// The leaders of the groups that serve. Fails if none does. Releases up to 0.5.0 name none.
+    pub(super) fn leaders(&mut self) -> Result<Vec<Leader>, JournalError> {
+        let database = self.database;
+        self.retry(|nodes| {
+            let primaries = layout::primaries(nodes)?.into_keys();
+            let answers = primaries.map(|node| leader_of(nodes, node, database));
+            let (served, failed): (Vec<_>, Vec<_>) = answers.partition(Result::is_ok);
+            let answers = if served.is_empty() { failed } else { served };
+            answers.into_iter().filter_map(Result::transpose).collect()
         })
     }
 
@@ -172,6 +206,21 @@ impl<'e> Client<'e> {
             self.interrupt.sleep(RETRY_PAUSE)?;
         }
     }
+}
+
+fn leader_of(nodes: &mut Nodes<'_>, node: NodeId, database: u64) -> Result<Option<Leader>, String> {
+    // This needs a quorum. And a follower's INFO asks the leader only after a forwarded command.
+    nodes.list(node, database, &[b"SCAN", b"0", b"COUNT", b"1"])?;
+    let mut info = nodes.info(node)?;
+    let mut leader = || {
+        let former_ids = info.remove("raft_former_ids")?;
+        Some(Leader {
+            group_id: info.remove("raft_group_id")?,
+            former_ids: former_ids.split_terminator(',').map(Into::into).collect(),
+            run_id: info.remove("leader_run_id")?,
+        })
+    };
+    Ok(leader())
 }
 
 fn scan_node(

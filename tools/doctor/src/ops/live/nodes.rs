@@ -1,6 +1,7 @@
 //! `Nodes`: sends pipelines of requests to the nodes that own their keys, and follows redirects.
 
 use std::collections::{BTreeMap, HashMap};
+use std::net::IpAddr;
 use std::time::{Duration, Instant};
 
 use bytes::BytesMut;
@@ -101,6 +102,11 @@ impl<'i> Nodes<'i> {
 
     pub(crate) fn name(&self, node: NodeId) -> String {
         self.nodes[node].endpoint.address().to_string()
+    }
+
+    /// The IP address at which a node answers.
+    pub(crate) fn ip(&mut self, node: NodeId) -> Result<IpAddr, String> {
+        Ok(self.nodes[node].connected()?.0.ip)
     }
 
     /// Closes the connection to a node. The next request opens another.

@@ -1,7 +1,7 @@
 //! The connection to one node of a server.
 
 use std::io::{self, BufRead as _, ErrorKind};
-use std::net::ToSocketAddrs as _;
+use std::net::{IpAddr, ToSocketAddrs as _};
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
@@ -60,6 +60,8 @@ pub(crate) type Reply = Result<Vec<u8>, String>;
 #[derive(Clone)]
 pub(crate) struct Endpoint {
     address: Address,
+    /// Where to connect, whatever the host's name resolves to.
+    ip: Option<IpAddr>,
     tls: Option<Arc<ClientConfig>>,
     pub(crate) timeout: Duration,
 }
@@ -79,6 +81,7 @@ impl Endpoint {
         let tls = is_tls.then(|| login.tls.config()).transpose();
         Ok(Self {
             address,
+            ip: None,
             tls: tls.map_err(invalid)?.map(Arc::new),
             timeout: Duration::from_secs(login.timeout),
         })
@@ -97,12 +100,18 @@ impl Endpoint {
     /// The node that a redirect names as `host:port`, with the same login. An empty host is this one.
     pub(super) fn redirected(&self, to: &str) -> Option<Self> {
         let (host, port) = to.rsplit_once(':')?;
+        let port = port.parse().ok()?;
+        Some(match host {
+            "" => self.at(&self.address.host, port, self.ip),
+            _ => self.at(host.trim_matches(['[', ']']), port, None),
+        })
+    }
+
+    /// Another server, with the same login. With `ip`, the host only names its certificate.
+    pub(crate) fn at(&self, host: &str, port: u16, ip: Option<IpAddr>) -> Self {
         let mut other = self.clone();
-        other.address.port = port.parse().ok()?;
-        if !host.is_empty() {
-            other.address.host = host.trim_matches(['[', ']']).to_owned();
-        }
-        Some(other)
+        (other.address.host, other.address.port, other.ip) = (host.to_owned(), port, ip);
+        other
     }
 
     /// Connects and logs in.
@@ -110,9 +119,11 @@ impl Endpoint {
     /// # Errors
     /// Why that failed.
     pub(crate) fn connect(&self) -> Result<Server, String> {
-        let connection = self.open();
+        let opened = self.open();
+        let (connection, ip) = opened.map_err(|error| format!("cannot connect: {error}"))?;
         let mut server = Server {
-            connection: connection.map_err(|error| format!("cannot connect: {error}"))?,
+            connection,
+            ip,
             output: BytesMut::new(),
         };
         let Address { user, password, .. } = &self.address;
@@ -129,10 +140,11 @@ impl Endpoint {
         }
     }
 
-    fn open(&self) -> io::Result<Connection> {
+    fn open(&self) -> io::Result<(Connection, IpAddr)> {
         let Address { host, port, .. } = &self.address;
         let mut socket = Err(ErrorKind::AddrNotAvailable.into());
-        for address in (host.as_str(), *port).to_socket_addrs()? {
+        let target = self.ip.map_or_else(|| host.clone(), |ip| ip.to_string());
+        for address in (target, *port).to_socket_addrs()? {
             socket = socket.or_else(|_| blocking::connect(address, None, self.timeout));
         }
         let name = || ServerName::try_from(host.clone()).map_err(io::Error::other);
@@ -140,13 +152,16 @@ impl Endpoint {
             Some(config) => Some((config, name()?)),
             None => None,
         };
-        blocking::over_named(socket?, self.timeout, tls)
+        let socket = socket?;
+        let ip = socket.peer_addr()?.ip();
+        Ok((blocking::over_named(socket, self.timeout, tls)?, ip))
     }
 }
 
 /// A connection that has logged in. Its errors say why the connection is of no further use.
 pub(crate) struct Server {
     connection: Connection,
+    pub(super) ip: IpAddr,
     output: BytesMut,
 }
 
