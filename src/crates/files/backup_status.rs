@@ -30,6 +30,11 @@ pub struct BackupStatus {
     pub errors_count: u64,
     /// The failure since the last success, or damage that the run has found.
     pub error: Option<String>,
+    /// The backup's last index, if the node's log ends before it.
+    pub lacked_index: Option<u64>,
+    /// Whether the node's log contradicts the backup.
+    #[serde(default)]
+    pub has_diverged: bool,
 }
 
 impl BackupStatus {

@@ -80,6 +80,7 @@ def test_one_command_restores_a_cluster_and_takes_its_backup_over(scene):
     assert restored_digest(scene, scene.url, "--to-time", while_waiting) == digests[1], "a time before the restore has another state"
     assert "generations/1" in scene.run("check", scene.url)
     assert "restores 1 keys" in scene.run("trial", scene.url)
+    old.stop()
     for flags in [], ["--follow"], ["--take-over"]:
         assert "has taken this backup over" in scene.run("backup", old.name, "--to", scene.url, *flags, status=4)
 
@@ -102,6 +103,24 @@ def test_a_copy_for_tests_leaves_the_backup_alone(scene):
     assert "another cluster" in scene.run("backup", "copy1", "--to", scene.url, status=4)
     old.client.set("balance", "last")
     wait_for(lambda: "balance last" in scene.run("history", scene.url, "balance"), "the old backup goes on")
+
+
+def test_a_living_database_takes_its_location_back(scene):
+    production = database(scene, "production", "real")
+    scene.backup(production, "--keep", "30d")
+    staging = database(scene, "staging", "made-up")
+    scene.run("backup", "staging", "--to", scene.url, "--take-over")
+    uploader = scene.follow(staging, "--interval", "100ms")
+    assert "run --take-over while this node is running" in scene.run("backup", "production", "--to", scene.url, status=4)
+    assert "is alive" in scene.run("backup", "production", "--to", scene.url, "--take-over", status=4)
+    scene.stop(uploader)
+    production.client.set("balance", "still real")
+    for reply in "had lost the location", "already belongs":
+        assert reply in scene.run("backup", "production", "--to", scene.url, "--take-over")
+        scene.backup(production)
+    scene.expect_backup_equals(production)
+    assert json.loads(read(scene, "generations/3/holdfast-manifest").splitlines()[0])["keep_ms"] == 30 * 86_400_000, "--keep is forgotten"
+    assert "has taken this backup over" in scene.run("backup", "staging", "--to", scene.url, status=4)
 
 
 def edit_manifest(folder, **fields):

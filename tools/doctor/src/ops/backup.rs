@@ -8,6 +8,7 @@
 //! | `destination` | the backup as a session knows it, and the order of writes to it |
 //! | `opening` | finds the generation to write |
 //! | `agreement` | refuses another cluster's log, or a diverged one |
+//! | `presence` | refuses a copy of a directory that another run follows |
 //! | `recipients` | refuses keys that do not fit the backup |
 //! | `copier` | uploads new entries, and the base after a gap |
 //! | `plan`, `upkeep` | choose and run further bases, merges and retention |
@@ -26,6 +27,7 @@ pub(crate) mod node;
 mod opening;
 mod plan;
 mod predecessor;
+mod presence;
 pub(super) mod recipients;
 mod report;
 mod sibling;
@@ -42,6 +44,7 @@ use std::time::{Duration, Instant};
 use self::agreement::Agreement;
 use self::copier::{Copier, Goal};
 use self::destination::{Destination, REST_MAX};
+use self::presence::Presence;
 pub(crate) use self::report::BackupReport;
 pub(crate) use self::takeover::take_over;
 use self::upkeep::Upkeep;
@@ -131,6 +134,7 @@ pub(crate) fn backup(
     let mut run = Run {
         options,
         upkeep: Upkeep::new(Arc::clone(&store), interrupt),
+        presence: Presence::new(Arc::clone(&store), options),
         top: Arc::clone(&store),
         generation: FIRST,
         store,
@@ -165,6 +169,9 @@ pub(crate) fn backup(
             what: "interrupted; the backup is valid, and the next run completes it".to_owned(),
         }),
         Err(error) => {
+            if matches!(error, BackupError::Diverged { .. }) {
+                run.report.publish_divergence();
+            }
             let error = run.explained(error, interrupt);
             run.report.publish_error(&error.to_string());
             Err(error.into())
@@ -180,6 +187,7 @@ struct Run<'o> {
     /// Of that generation.
     store: Arc<dyn Store>,
     upkeep: Upkeep,
+    presence: Presence<'o>,
     report: BackupReport,
     /// Sessions that have failed in a row.
     failures: u32,
@@ -220,6 +228,7 @@ impl<'o> Run<'o> {
             let wait = match error {
                 BackupError::Doctor(DoctorError::Interrupted) => break,
                 BackupError::Refused { .. }
+                | BackupError::Diverged { .. }
                 | BackupError::WrongKey { .. }
                 | BackupError::Doctor(DoctorError::Unsupported { .. }) => return Err(error),
                 BackupError::Importing { .. } => {
@@ -271,7 +280,7 @@ impl<'o> Run<'o> {
             .map_or_else(|| Goal::all(&*source, interrupt), Ok)?;
         self.goal = Some(goal);
         let uploaded = self.report.bytes_uploaded;
-        match agreement::compare(&*source, &mut destination, interrupt)? {
+        match self.admit(&*source, &mut destination, interrupt)? {
             Agreement::Behind => self.report.note_behind(),
             Agreement::Continues => {
                 let mut copier = Copier::new(&*source, self.options, &destination)?;
@@ -332,7 +341,7 @@ impl<'o> Run<'o> {
             let source = self.options.reopen_source()?;
             destination.check_source()?;
             self.report.note_source(&*source);
-            let agreement = agreement::compare(&*source, &mut destination, interrupt)?;
+            let agreement = self.admit(&*source, &mut destination, interrupt)?;
             destination.answer_claim(&self.report)?;
             if agreement == Agreement::Continues {
                 rounds_behind = 0;
@@ -371,7 +380,7 @@ impl<'o> Run<'o> {
         }
         let source = self.options.reopen_source()?;
         let mut destination = self.open_destination(&*source, interrupt)?;
-        agreement::compare(&*source, &mut destination, interrupt)?;
+        self.admit(&*source, &mut destination, interrupt)?;
         destination.answer_claim(&self.report)?;
         self.report.note_source(&*source);
         let catalog = destination.catalog();
@@ -408,7 +417,11 @@ impl<'o> Run<'o> {
             }
             let (began, chunks) = (Instant::now(), self.report.chunks_uploaded);
             let began_ms = now_ms();
+            // The node of a copy may have started since the last round.
+            self.presence.check(source, destination, interrupt)?;
             copier.copy(destination, Goal::READY, &mut self.report, interrupt)?;
+            // The upload may have begun a new backup, which has no record of this run yet.
+            self.presence.check(source, destination, interrupt)?;
             let context = (source, self.options);
             self.upkeep.step(context, destination, &mut self.report)?;
             if self.report.chunks_uploaded == chunks {

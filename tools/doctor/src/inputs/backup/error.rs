@@ -28,6 +28,9 @@ pub(crate) enum BackupError {
     /// The backup does not accept this log, these keys or these credentials. Trying again does not help.
     #[error("{}: {what}", shown_path(path))]
     Refused { path: PathBuf, what: String },
+    /// The log and the backup have different entries.
+    #[error("{}: {what}", shown_path(path))]
+    Diverged { path: PathBuf, what: String },
     /// The node has not finished its first import, and the backup has not begun.
     #[error("{}: {IMPORTING}", shown_path(path))]
     Importing { path: PathBuf },
@@ -89,7 +92,9 @@ impl From<BackupError> for DoctorError {
             BackupError::Damaged { path, what } => (path, format!("the object is damaged: {what}")),
             BackupError::Conflict { path } => (path, "another run keeps changing it".to_owned()),
             BackupError::WrongKey { path } => (path, WRONG_KEY.to_owned()),
-            BackupError::Refused { path, what } => (path, what),
+            BackupError::Refused { path, what } | BackupError::Diverged { path, what } => {
+                (path, what)
+            }
             BackupError::Importing { path } => (path, IMPORTING.to_owned()),
         };
         Self::NothingDone { path, what }

@@ -92,7 +92,7 @@ pub(super) fn replace_top_root(top: &dyn Store, later: &dyn Store) -> Result<(),
     top.swap(ROOT_NAME, None, text.as_bytes()).map(drop)
 }
 
-/// The end of the log that took the location over, if it has the log id of the generation before.
+/// The end of the log that took the location over, if an earlier generation has its log id.
 pub(crate) fn first_tip(store: &dyn Store) -> Result<Option<Tip>, BackupError> {
     Ok(intact_root(store)?.and_then(|root| root.tip))
 }

@@ -47,7 +47,7 @@ pub(super) fn confirm(
 }
 
 fn remember_refusal(error: &BackupError, source: &dyn Timeline, destination: &mut Destination<'_>) {
-    if matches!(error, BackupError::Refused { .. }) {
+    if matches!(error, BackupError::Diverged { .. }) {
         // The refusal matters more than a failure to record it.
         drop(destination.remember_diverged(source.log_id()));
     }
@@ -68,7 +68,7 @@ fn compare_with_tip(
     };
     // Copies of a single node can diverge within one term, so terms prove nothing after a gap.
     let without_overlap = || match was_refused {
-        true => Err(refusal(
+        true => Err(divergence(
             &*destination.store,
             "an earlier run found that this log has diverged from the backup",
         )),
@@ -106,7 +106,7 @@ pub(super) fn diverged(store: &dyn Store, stored: Tip, own: Tip) -> BackupError 
             stored.index, stored.term, own.index, own.term
         ),
     };
-    refusal(
+    divergence(
         store,
         &format!(
             "this log has diverged from the backup ({difference}), as after --accept-data-loss or a start from an older copy of the data directory"
@@ -128,9 +128,12 @@ pub(super) fn of_other_log(
     };
     check().err().unwrap_or_else(|| {
         let (stored_id, own_id) = (stored_id.escape_debug(), &destination.log_id);
-        refusal(&*destination.store, &format!(
-            "this is the backup of another cluster ({stored_id}, not {own_id}). A cluster gets a new id from --force-new-cluster, from an import of a backup, and when a single node becomes a cluster"
-        ))
+        BackupError::Refused {
+            path: destination.store.location().to_path_buf(),
+            what: format!(
+                "this is the backup of another cluster ({stored_id}, not {own_id}). A cluster gets a new id from --force-new-cluster, from an import of a backup, and when a single node becomes a cluster. {TAKEOVER_ADVICE}"
+            ),
+        }
     })
 }
 
@@ -160,8 +163,8 @@ pub(super) fn nothing_yet(source: &dyn Timeline) -> BackupError {
     })
 }
 
-fn refusal(store: &dyn Store, why: &str) -> BackupError {
-    BackupError::Refused {
+fn divergence(store: &dyn Store, why: &str) -> BackupError {
+    BackupError::Diverged {
         path: store.location().to_path_buf(),
         what: format!("{why}. {TAKEOVER_ADVICE}"),
     }

@@ -3,6 +3,7 @@
 use std::rc::Rc;
 use std::sync::Arc;
 
+use super::agreement::{self, Agreement};
 use super::destination::Destination;
 use super::predecessor::Predecessor;
 use super::sibling::{self, Depth};
@@ -50,6 +51,20 @@ impl<'o> Run<'o> {
         Err(BackupError::Importing { path })
     }
 
+    /// Refuses a copy, compares the source with the backup, and tells the node the result.
+    pub(super) fn admit(
+        &mut self,
+        source: &dyn Timeline,
+        destination: &mut Destination<'_>,
+        interrupt: &Interrupt,
+    ) -> Result<Agreement, BackupError> {
+        self.presence.check(source, destination, interrupt)?;
+        let agreement = agreement::compare(source, destination, interrupt)?;
+        let lacked = destination.tip().filter(|_| agreement == Agreement::Behind);
+        self.report.publish_agreement(lacked.map(|tip| tip.index));
+        Ok(agreement)
+    }
+
     pub(super) fn keep_top_root(&self) -> Result<(), BackupError> {
         match self.generation {
             FIRST => Ok(()),
@@ -57,11 +72,13 @@ impl<'o> Run<'o> {
         }
     }
 
-    /// Replaces a refusal, which may advise a takeover, if the source cannot take the location over.
+    /// Replaces a refusal, which may advise a takeover, if the location is another shard's or the source has lost it.
     pub(super) fn explained(&self, error: BackupError, interrupt: &Interrupt) -> BackupError {
         if matches!(
             error,
-            BackupError::Refused { .. } | BackupError::WrongKey { .. }
+            BackupError::Refused { .. }
+                | BackupError::Diverged { .. }
+                | BackupError::WrongKey { .. }
         ) && let Ok(source) = self.options.reopen_source()
             && let Err(reason @ BackupError::Refused { .. }) =
                 self.check_may_take_over(&*source, interrupt)
@@ -79,7 +96,10 @@ impl<'o> Run<'o> {
         sibling::refuse(&self.store, source, Depth::Root, interrupt)?;
         match self.generation {
             FIRST => Ok(()),
-            _ => takeover::refuse_predecessor(&self.top, source, self.options, interrupt),
+            _ => match takeover::is_predecessor(&self.top, source, self.options, interrupt)? {
+                true => Err(takeover::taken_over(&*self.top)),
+                false => Ok(()),
+            },
         }
     }
 

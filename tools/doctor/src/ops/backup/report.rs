@@ -162,6 +162,19 @@ impl BackupReport {
         }
     }
 
+    /// `lacked_index` is the backup's last index, if the source ends before it.
+    pub(super) fn publish_agreement(&mut self, lacked_index: Option<u64>) {
+        if let Some(file) = &mut self.status_file {
+            file.note_agreement(lacked_index);
+        }
+    }
+
+    pub(super) fn publish_divergence(&mut self) {
+        if let Some(file) = &mut self.status_file {
+            file.note_divergence();
+        }
+    }
+
     pub(super) fn publish_error(&mut self, what: &str) {
         if let Some(file) = &mut self.status_file {
             file.note_error(what);

@@ -69,6 +69,16 @@ impl StatusFile {
         self.publish();
     }
 
+    pub(super) fn note_agreement(&mut self, lacked_index: Option<u64>) {
+        (self.status.lacked_index, self.status.has_diverged) = (lacked_index, false);
+        self.publish();
+    }
+
+    pub(super) fn note_divergence(&mut self) {
+        self.status.has_diverged = true;
+        self.publish();
+    }
+
     pub(super) fn note_trial(&mut self, time_ms: Option<i64>) {
         self.status.trial_at_ms = time_ms;
         self.publish();

@@ -6,7 +6,8 @@
 //! 3. The manifest is closed, on condition that it still has the claim. All uploaders then stop.
 //! 4. The new generation's root object is created, on condition that it is absent.
 //!
-//! The backup restores after each step, and a second run completes an interrupted one.
+//! The backup restores after each step, and a second run completes an interrupted one. A database that
+//! has lost the location takes it back in the same way, but only from a running node.
 
 use std::fs::File;
 use std::io::Write as _;
@@ -36,10 +37,10 @@ use crate::inputs::timeline::{Next, Timeline};
 /// An idle uploader reads the manifest at least this often, whatever its interval.
 const CHECK_PERIOD_MAX: Duration = Duration::from_secs(15);
 /// The time that it gets for its answer.
-const ANSWER_TIME: Duration = Duration::from_secs(5);
+pub(super) const ANSWER_TIME: Duration = Duration::from_secs(5);
 /// For an uploader of an older release, which records no interval and stands by before it answers.
 const OLDER_ANSWER_TIME: Duration = Duration::from_secs(30);
-const POLL_INTERVAL: Duration = Duration::from_millis(250);
+pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Takes the location over for the source's database, and returns what to tell the user.
 pub(crate) fn take_over(
@@ -65,12 +66,10 @@ pub(crate) fn take_over(
             Some(_) => Err(agreement::without_root(&*store)),
         };
     };
-    let (mut tip, mut found) = (None, None);
-    if root.log_id == own_id {
-        // Only its entries tell this log from the one that loses the location.
-        tip = entry_at(&*source, horizon.max(1), interrupt)?;
-        found = compare(&store, &*source, options, interrupt)?;
-    }
+    let found = match root.log_id == own_id {
+        true => compare(&store, &*source, options, interrupt)?,
+        false => None,
+    };
     if found == Some(Agreement::Continues) {
         tell_node(&top, &own_id, options)?;
         return Ok(format!(
@@ -82,7 +81,15 @@ pub(crate) fn take_over(
     if root.log_id != own_id {
         sibling::refuse(&store, &*source, Depth::Contents, interrupt)?;
     }
-    refuse_predecessor(&top, &*source, options, interrupt)?;
+    let takes_back = is_predecessor(&top, &*source, options, interrupt)?;
+    if takes_back && !source.is_live() {
+        return Err(taken_over(&*top));
+    }
+    // Only its entries tell this log from others that have had the location under the same id.
+    let tip = match root.log_id == own_id || takes_back {
+        true => entry_at(&*source, horizon.max(1), interrupt)?,
+        false => None,
+    };
     if found == Some(Agreement::Behind) {
         return Err(BackupError::Doctor(DoctorError::NothingDone {
             path: options.to.clone(),
@@ -91,15 +98,7 @@ pub(crate) fn take_over(
                 .to_owned(),
         }));
     }
-    let stored = Manifest::read(&*store)?.0;
-    if !stored.is_some_and(|it| it.is_closed) {
-        claim(&*store, &own_id, interrupt).map_err(|error| match error {
-            BackupError::Conflict { .. } => still_in_use(&*store),
-            error => error,
-        })?;
-        manifest::allow_successors(&*top)?;
-        close(&*store, &own_id)?;
-    }
+    end_generation(&*top, &*store, &own_id, interrupt)?;
     let earlier = shown_path(&generations::path_of(&options.to, number));
     let lacked_until_ms = lacked_until_ms(&*store, &root, &*source, interrupt)?;
     let next = number.saturating_add(1);
@@ -115,9 +114,38 @@ pub(crate) fn take_over(
     if let Some(end_ms) = lacked_until_ms {
         warn_of_lacked_writes(&earlier, end_ms);
     }
+    if takes_back {
+        warn_of_second_database(&root.log_id);
+    }
     Ok(format!(
         "{shown} now belongs to this database; the earlier backup stays at {earlier} until it expires\n"
     ))
+}
+
+/// Steps 1 to 3, unless an earlier run has done them.
+fn end_generation(
+    top: &dyn Store,
+    store: &dyn Store,
+    own_id: &str,
+    interrupt: &Interrupt,
+) -> Result<(), BackupError> {
+    if Manifest::read(store)?.0.is_some_and(|it| it.is_closed) {
+        return Ok(());
+    }
+    claim(store, own_id, interrupt).map_err(|error| match error {
+        BackupError::Conflict { .. } => still_in_use(store),
+        error => error,
+    })?;
+    manifest::allow_successors(top)?;
+    close(store, own_id)
+}
+
+fn warn_of_second_database(id: &str) {
+    note(&format!(
+        "WARNING: this database had lost the location to another ({}), which is refused from now on. \
+         Only one of the two may serve your clients",
+        id.escape_debug()
+    ));
 }
 
 fn warn_of_lacked_writes(earlier: &str, end_ms: i64) {
@@ -194,35 +222,39 @@ pub(super) fn entry_at(
     })
 }
 
-/// Fails if the source's database once had the location, and has lost it.
-pub(super) fn refuse_predecessor(
+/// Whether the source's database once had the location, and has lost it.
+pub(super) fn is_predecessor(
     top: &Arc<dyn Store>,
     source: &dyn Timeline,
     options: &BackupOptions,
     interrupt: &Interrupt,
-) -> Result<(), BackupError> {
+) -> Result<bool, BackupError> {
     let own_id = Some(source.data_set_id());
     let mut earlier = generations::numbers(&**top)?;
     let newest = generations::open(top, earlier.pop().unwrap_or(FIRST), &options.access)?;
     let shares_id = manifest::log_id(&*newest)? == own_id;
+    if shares_id && has_tip_of(&*newest, source, interrupt)? {
+        return Ok(false);
+    }
     for number in earlier {
         let store = generations::open(top, number, &options.access)?;
         if manifest::log_id(&*store)? == own_id
             && (!shares_id || has_tip_of(&*store, source, interrupt)?)
         {
-            return Err(taken_over(&**top));
+            return Ok(true);
         }
     }
-    Ok(())
+    Ok(false)
 }
 
-/// Whether the source has the last entry of a closed generation.
+/// Whether the source has the last entry of a generation.
 fn has_tip_of(
     store: &dyn Store,
     source: &dyn Timeline,
     interrupt: &Interrupt,
 ) -> Result<bool, BackupError> {
-    let Some(tip) = Manifest::read(store)?.0.and_then(|it| it.tip) else {
+    let stored = Manifest::read(store)?.0.and_then(|it| it.tip);
+    let Some(tip) = stored.or(manifest::first_tip(store)?) else {
         return Ok(false);
     };
     Ok(entry_at(source, tip.index, interrupt)?.is_some_and(|own| own.agrees_with(tip)))
@@ -232,7 +264,8 @@ pub(super) fn taken_over(store: &dyn Store) -> BackupError {
     BackupError::Refused {
         path: store.location().to_path_buf(),
         what: "a recovered database has taken this backup over, or has begun to. This node may belong to the old one, \
-               which must not serve; to back it up regardless, give --to a new directory or prefix"
+               which must not serve; to back it up regardless, give --to a new directory or prefix. If the other \
+               database is only a copy, stop its uploaders, and run --take-over while this node is running"
             .to_owned(),
     }
 }
@@ -257,7 +290,7 @@ fn compare(
     };
     let mut destination = Destination::open(store, Rc::default(), &options, source, interrupt)?;
     match agreement::compare(source, &mut destination, interrupt) {
-        Err(BackupError::Refused { .. }) => Ok(None),
+        Err(BackupError::Diverged { .. }) => Ok(None),
         compared => compared.map(Some),
     }
 }
