@@ -7,7 +7,9 @@
 //! - `settings`: options that differ, and changes that are pending or were dropped
 //! - `readiness`: whether this node can serve
 //! - `lag`: whether it has caught up
+//! - `backup`: the alarm for a group that is behind its backup
 
+mod backup;
 pub(crate) mod catalog;
 mod cluster;
 mod lag;
@@ -45,8 +47,12 @@ pub(crate) fn start(config: &Config) -> Result<Option<HttpServer>, BindError> {
         .map(Some)
 }
 
-/// Publishes reports until the process exits.
+/// Publishes reports and watches the backup until the process exits.
 pub(crate) async fn run(shared: Shared) {
+    tokio::join!(backup::watch(shared.clone()), publish(shared));
+}
+
+async fn publish(shared: Shared) {
     let Some(http) = shared.borrow().process.http().cloned() else {
         return;
     };
@@ -56,7 +62,10 @@ pub(crate) async fn run(shared: Shared) {
         http.set_change_streams(report::change_streams(&shared.borrow().group));
         http.set_catalog(catalog::build(shared.borrow().group.keyspace()));
         http.set_option_states(settings::build(&shared.borrow()));
-        http.set_repairs(crate::node::repair::report(&shared.borrow()));
+        let mut repairs = crate::node::repair::report(&shared.borrow());
+        // A counter must not fall, so it has no sample while the node replays older records.
+        repairs.begun_count.take_if(|_| lag.is_starting());
+        http.set_repairs(repairs);
         http.set_disk_faults(report::disk_faults(&shared.borrow()));
         http.set_fragmentation(report::fragmentation(&shared.borrow()));
         http.set_history_forecast(report::history_forecast(&shared.borrow().group));

@@ -36,6 +36,18 @@ tests:
               description: "self_repair_running in INFO names the node. Read its server log: docs/runbooks/dead-node.md."
   - interval: 1m
     input_series:
+      - {series: 'holdfast_backup_ahead{job="holdfast", instance="bad"}', values: "1x60"}
+      - {series: 'holdfast_backup_ahead{job="holdfast", instance="good"}', values: "0x60"}
+    alert_rule_test:
+      - eval_time: 30m
+        alertname: HoldfastBackupAhead
+        exp_alerts:
+          - exp_labels: {job: "holdfast", instance: "bad", severity: "critical"}
+            exp_annotations:
+              summary: "The backup beside bad has writes that its database lacks"
+              description: "Stop the clients: docs/backup.md#behind-the-backup."
+  - interval: 1m
+    input_series:
       - {series: 'holdfast_config_differing_options{job="holdfast", instance="bad"}', values: "1x60"}
       - {series: 'holdfast_config_differing_options{job="holdfast", instance="good"}', values: "0x27 1 0x30"}
       - {series: 'holdfast_config_password_bypasses{job="holdfast", instance="bad"}', values: "1x60"}

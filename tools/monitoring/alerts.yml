@@ -171,6 +171,13 @@ groups:
         annotations:
           summary: "The backup of Raft group {{ $labels.group }} is stale"
           description: "Check that its uploader runs beside a ready node: docs/backup.md#monitor-the-backup."
+      - alert: HoldfastBackupAhead
+        expr: holdfast_backup_ahead == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "The backup beside {{ $labels.instance }} has writes that its database lacks"
+          description: "Stop the clients: docs/backup.md#behind-the-backup."
       # The counter also covers bases and retention, which can fail while new entries are uploaded.
       - alert: HoldfastBackupFailing
         expr: holdfast_backup_failing == 1 or increase(holdfast_backup_errors_total[5m]) > 0

@@ -1,5 +1,5 @@
 //! The replicated record of self-repairs. A node is no member between its removal and its return, so
-//! only this record tells a new leader that it is wanted. It also carries the count for the rate limit.
+//! only this record tells a new leader that it is wanted. It also counts them, for the rate limit and the metrics.
 //!
 //! Its text is `node stage role directory time ...`, with the directory in hexadecimal.
 
@@ -21,7 +21,7 @@ pub struct Repair {
     pub role: Role,
     /// The data directory that the latest repair removes; 0 if there was none.
     pub lost_dir_id: u128,
-    /// When the recent repairs began, in the log's time.
+    /// When its repairs began, in the log's time. A leader of release 0.5.0 keeps only a day of them.
     pub began_ms: Vec<i64>,
 }
 

@@ -12,6 +12,8 @@ pub(crate) struct Backup {
     /// not if the clients are idle. `None` before the first upload.
     pub(crate) lag_ms: Option<u64>,
     pub(crate) is_stale: bool,
+    /// It has writes that the whole group lacks.
+    pub(crate) is_ahead: bool,
 }
 
 impl Backup {
@@ -20,6 +22,7 @@ impl Backup {
         let lag_ms = status.current_at_ms.map(|at_ms| now_ms.abs_diff(at_ms));
         Self {
             is_stale: lag_ms.is_none_or(|lag_ms| lag_ms > status.lag_ms_max),
+            is_ahead: false,
             lag_ms,
             status,
         }

@@ -3,7 +3,7 @@
 //! Locks are held only to swap or copy a value, so neither thread can hold the other up.
 
 use std::path::PathBuf;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
@@ -36,6 +36,7 @@ pub(crate) struct Board {
     /// As it was read, with its range in the log's time.
     backup_file: Mutex<Option<BackupStatus>>,
     backup: Mutex<Option<BackupStatus>>,
+    is_behind_backup: AtomicBool,
     series: Mutex<Series>,
     login_failures_count: AtomicU64,
 }
@@ -84,6 +85,7 @@ impl Board {
             data_directory: Mutex::default(),
             backup_file: Mutex::default(),
             backup: Mutex::default(),
+            is_behind_backup: AtomicBool::new(false),
             series: Mutex::default(),
             login_failures_count: AtomicU64::new(0),
         }
@@ -150,6 +152,10 @@ impl Board {
         *lock(&self.backup) = status;
     }
 
+    pub(crate) fn set_behind_backup(&self, is_behind: bool) {
+        self.is_behind_backup.store(is_behind, Ordering::Relaxed);
+    }
+
     pub(crate) fn count_login_failure(&self) {
         self.login_failures_count.fetch_add(1, Ordering::Relaxed);
     }
@@ -193,7 +199,10 @@ impl Board {
             disk_faults: *lock(&self.disk_faults),
             option_states: lock(&self.option_states).clone(),
             clock_distance_ms: *lock(&self.clock_distance_ms),
-            backup: backup.map(|status| Backup::new(status, wall_ms())),
+            backup: backup.map(|status| Backup {
+                is_ahead: self.is_behind_backup.load(Ordering::Relaxed),
+                ..Backup::new(status, wall_ms())
+            }),
             started_ms: self.started_ms,
             now_ms: wall_ms(),
             login_failures_count: self.login_failures_count.load(Ordering::Relaxed),

@@ -208,6 +208,11 @@ fn options(out: &mut Writer<'_>, states: &OptionStates) -> fmt::Result {
 }
 
 fn repairs(out: &mut Writer<'_>, repairs: Repairs) -> fmt::Result {
+    out.counter(
+        "holdfast_self_repairs",
+        "Lost data directories that this group has begun to replace. A restart does not reset it.",
+    )
+    .is(repairs.begun_count)?;
     out.gauge(
         "holdfast_self_repair_running_nodes",
         "Nodes of this group that are being repaired.",
@@ -431,6 +436,11 @@ fn backup(out: &mut Writer<'_>, view: &View) -> fmt::Result {
         "Whether the last upload failed, or damage was found.",
     )
     .is(status.map(|it| it.error.is_some()))?;
+    out.gauge(
+        "holdfast_backup_ahead",
+        "Whether the backup has writes that this node's whole group lacks.",
+    )
+    .is(backup.map(|it| it.is_ahead))?;
     out.counter("holdfast_backup_errors", "Failures of the uploader.")
         .is(status.map(|it| it.errors_count))?;
     out.gauge(

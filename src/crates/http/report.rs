@@ -347,6 +347,8 @@ pub struct Repairs {
     pub running_count: u64,
     /// The nodes that the rate limit has refused.
     pub halted_count: u64,
+    /// The repairs that have ever begun. `None` until this node has caught up.
+    pub begun_count: Option<u64>,
 }
 
 /// Faults of this node's files that do not stop it at once.

@@ -164,6 +164,11 @@ impl HttpServer {
         self.board.set_clock_distance_ms(distance_ms);
     }
 
+    /// Updates whether the backup has writes that the whole group lacks.
+    pub fn set_behind_backup(&self, is_behind: bool) {
+        self.board.set_behind_backup(is_behind);
+    }
+
     /// Keeps reading the report that a backup leaves in this data directory.
     pub fn watch_backup(&self, data_directory: PathBuf) {
         self.board.set_data_directory(data_directory);

@@ -175,7 +175,7 @@ fn check_caught_up(core: &Core, status: &Status, lag: &Lag) -> Result<(), NotRea
 }
 
 /// `None` unless this node leads, or follows the log of a live leader.
-fn positions(group: &RaftGroup) -> Option<Positions> {
+pub(super) fn positions(group: &RaftGroup) -> Option<Positions> {
     let (raft, replication) = (group.raft(), group.replication());
     let applied_end = replication.applied_end();
     let committed_end = match group.phase() {

@@ -7,6 +7,8 @@ use holdfast_wal::mutants::Regression;
 
 /// The period of `holdfast-self-repairs-per-day`.
 const DAY_MS: i64 = 24 * 60 * 60 * 1000;
+/// The times that a node's record keeps, and so the highest count. The default limit needs nine years to get there.
+const TIMES_COUNT_MAX: usize = 10_000;
 
 /// A node that asks.
 #[derive(Clone, Copy, Debug)]
@@ -49,11 +51,13 @@ pub(super) fn admit(repairs: &BTreeMap<u64, Repair>, case: Case) -> Result<Repai
             repair.role = role;
         }
         repair.lost_dir_id = dir_id;
-        let is_recent = |began_ms: &i64| case.now_ms.saturating_sub(*began_ms) < DAY_MS;
-        repair.began_ms.retain(is_recent);
-        if repair.began_ms.len() >= case.per_day_max {
+        let is_recent = |began_ms: &&i64| case.now_ms.saturating_sub(**began_ms) < DAY_MS;
+        if repair.began_ms.iter().filter(is_recent).count() >= case.per_day_max {
             repair.stage = Stage::Halted;
             return Err(Objection::TooOften(repair));
+        }
+        if repair.began_ms.len() >= TIMES_COUNT_MAX {
+            repair.began_ms.remove(0);
         }
         repair.began_ms.push(case.now_ms);
     }
@@ -84,7 +88,7 @@ mod tests {
     }
 
     #[test]
-    fn each_lost_directory_counts_once_and_for_a_day() {
+    fn each_lost_directory_counts_once_and_limits_repairs_for_a_day() {
         let repairs = &mut BTreeMap::new();
         let (voter, learner) = (Some((1, Role::Voter)), |id| Some((id, Role::Learner)));
         assert_eq!(ask(repairs, (3, 0), None), Err(Objection::NoMember));
@@ -95,7 +99,17 @@ mod tests {
         assert_eq!(ask(repairs, (3, 4), learner(2)), Ok((Role::Voter, 2)));
         let halted = ask(repairs, (3, DAY_MS - 1), learner(3));
         assert!(matches!(halted, Err(Objection::TooOften(_))), "{halted:?}");
-        assert_eq!(ask(repairs, (3, DAY_MS), learner(3)), Ok((Role::Voter, 2)));
+        assert_eq!(ask(repairs, (3, DAY_MS), learner(3)), Ok((Role::Voter, 3)));
+    }
+
+    #[test]
+    fn a_record_stops_growing() {
+        let mut full = Repair::of(3);
+        full.began_ms = vec![0; TIMES_COUNT_MAX];
+        let repairs = &mut BTreeMap::from([(3, full)]);
+        let asked = ask(repairs, (3, DAY_MS), Some((1, Role::Voter)));
+        assert_eq!(asked, Ok((Role::Voter, TIMES_COUNT_MAX)));
+        assert_eq!(repairs[&3].began_ms.last(), Some(&DAY_MS));
     }
 
     #[test]

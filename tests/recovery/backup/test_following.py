@@ -6,6 +6,7 @@ import random
 import re
 import shutil
 
+import pytest
 from servers import web
 from servers.children import pause, resume
 from servers.clock import SteppingClock
@@ -187,6 +188,64 @@ def test_a_log_that_diverges_after_the_last_manifest_is_refused(scene, node):
     follower.kill()
     write(copy, 3)
     assert "diverged" in scene.run("backup", copy.name, "--to", scene.url, status=4), "the copy was accepted"
+
+
+def test_a_copy_of_an_idle_node_is_refused_until_its_original_stops(scene, node):
+    write(node, 1)
+    follower = scene.follow(node, "--interval", "100ms")
+    pause(node.process)
+    shutil.copytree(node.directory, scene.directory / "copy")
+    resume(node.process)
+    assert scene.backup(Node(scene, "copy", []))["bytes_uploaded"] == 0, "a volume's snapshot has added something"
+    copy = Node(scene, "copy", []).launch().wait_until_serving()
+    copy.client.set("side", "copy")
+    for flags in [], ["--follow"]:
+        assert "is a copy of a data directory" in scene.run("backup", copy.name, "--to", scene.url, *flags, status=4)
+    assert "moved" not in scene.run("backup", node.name, "--to", scene.url), "a second run beside the original waits"
+    scene.expect_backup_equals(node)
+
+    # Now it is a move, although the old uploader is left running.
+    node.kill()
+    assert "has moved" in scene.run("backup", copy.name, "--to", scene.url)
+    assert follower.poll() is None, "the old uploader has ended"
+    scene.expect_backup_equals(copy)
+
+
+@pytest.mark.parametrize("size", [1, 3])
+def test_nodes_that_are_all_behind_their_backup_raise_an_alarm(scene, size):
+    nodes = scene.cluster("node") if size == 3 else [scene.node()]
+    node, port = nodes[0], next_port()
+    node.extra += ("--http-port", str(port))
+
+    def restart(change):
+        for each in nodes:
+            each.kill()
+        for each in nodes:
+            change(each.directory, each.directory.with_suffix(".older"))
+            each.launch()
+        node.wait_until_serving()
+
+    def roll_back(directory, older):
+        shutil.rmtree(directory)
+        older.rename(directory)
+
+    def await_metric(value):
+        wait_for(lambda: f"holdfast_backup_ahead {value}\n" in web.get(port, "/metrics"), f"the metric to be {value}")
+
+    restart(shutil.copytree)
+    node.insist("SET", "balance", "lost")
+    wait_for(lambda: scene.backup(node) and "lost" in scene.run("history", scene.url, "balance", status=(0, 1)), "the upload")
+    restart(roll_back)
+    follower = scene.spawn(["backup", node.name, "--to", scene.url, "--follow"], "follow.log")
+    node.await_log("ALARM: the backup has writes that this database lacks")
+    await_metric(1)
+
+    node.insist("SET", "balance", "other")
+    assert follower.wait(WAIT_SECONDS_MAX) == 4, "the other history was accepted"
+    await_metric(1)
+    scene.run("backup", node.name, "--to", scene.url, "--take-over")
+    scene.follow(node)
+    await_metric(0)
 
 
 def test_the_uploader_follows_a_node_that_returns_or_moves(scene):
