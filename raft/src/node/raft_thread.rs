@@ -149,11 +149,9 @@ pub(crate) async fn run(raft: OpenRaft, options: &Options, mut parts: Parts) {
                 index,
                 purge_through,
             } => {
-                let kept_for_laggards = lagging_from(&raft, options, &parts);
-                let purge_through = purge_through.filter(|_| kept_for_laggards != Some(0));
-                let last_unneeded = kept_for_laggards.map(|first| first.saturating_sub(1));
-                let purge_through = purge_through
-                    .map(|through| last_unneeded.map_or(through, |last| last.min(through)));
+                let needed_from = lagging_from(&raft, options, &parts).unwrap_or(u64::MAX);
+                let last_unneeded = needed_from.checked_sub(1);
+                let purge_through = purge_through.min(last_unneeded);
                 note_snapshot(&raft, &parts, index, purge_through).await;
             }
             Control::Purge(index) => note_snapshot(&raft, &parts, index, Some(index)).await,

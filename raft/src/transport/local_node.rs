@@ -294,6 +294,7 @@ impl LocalNode {
         self.starting_peers
             .note(to, address, connected.as_ref().err());
         if let Err(error) = &connected {
+            self.options.dial.note_refusal(address);
             let is_refused =
                 error.kind() == io::ErrorKind::ConnectionRefused && error.raw_os_error().is_none();
             let is_unauthorized = error.kind() == io::ErrorKind::PermissionDenied;

@@ -169,8 +169,8 @@ impl PeerCheck {
         };
         let mut link = Link::new(self.peers.dial.dial(address).await?);
         let (secrets, own) = (self.peers.secrets(), (announced, self.info()));
-        let found =
-            handshake::call(&mut link, secrets, (self.id, to), Purpose::Repair, own).await?;
+        let called = handshake::call(&mut link, secrets, (self.id, to), Purpose::Repair, own).await;
+        let found = called.inspect_err(|_| self.peers.dial.note_refusal(address))?;
         Ok((link, found))
     }
 

@@ -39,4 +39,5 @@ pub(crate) async fn call(
     tokio::time::timeout(local.election_timeout.scale(CONNECT_MAX), connecting)
         .await
         .unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()))
+        .inspect_err(|_| local.options.dial.note_refusal(address))
 }
