@@ -130,20 +130,21 @@ pub(crate) fn exists(location: &Path) -> Result<bool, String> {
         };
         return found.map_err(|error| error.to_string());
     }
-    match inspection("--exists", location).output() {
+    match inspection(["--exists"], location).output() {
         Ok(output) if matches!(output.status.code(), Some(0 | 1)) => Ok(output.status.success()),
         Ok(output) => Err(last_lines(&String::from_utf8_lossy(&output.stderr))),
         Err(error) => Err(format!("cannot run {DOCTOR}: {error}")),
     }
 }
 
-/// What the backup at a location holds. This waits for the doctor.
-pub(super) fn look_at(location: &Path) -> Finding {
+/// What the backup at a location holds, up to `time`. This waits for the doctor.
+pub(super) fn look_at(location: &Path, time: Option<&str>) -> Finding {
     let read = || {
         if !is_url(location) && !exists(location)? {
             return Ok(None);
         }
-        let output = inspection("--span", location).output();
+        let until = time.iter().flat_map(|time| ["--to-time", time]);
+        let output = inspection(["--span"].into_iter().chain(until), location).output();
         let output = output.map_err(|error| format!("cannot run {DOCTOR}: {error}"))?;
         match output.status.success() {
             true => serde_json::from_slice(&output.stdout).map_err(|error| error.to_string()),
@@ -196,9 +197,9 @@ fn doctor() -> Command {
 
 /// A look at a backup, for which the key may come later than the node. A restore must not do without
 /// its key: it would accept a backup that is not encrypted.
-fn inspection(flag: &str, location: &Path) -> Command {
+fn inspection<'a>(flags: impl IntoIterator<Item = &'a str>, location: &Path) -> Command {
     let mut command = doctor();
-    command.args(["trial", flag, "--"]).arg(location);
+    command.arg("trial").args(flags).arg("--").arg(location);
     let key_file = std::env::var_os(KEY_FILE_VARIABLE).map(PathBuf::from);
     if key_file.is_some_and(|path| matches!(path.try_exists(), Ok(false))) {
         command.env_remove(KEY_FILE_VARIABLE);

@@ -1,8 +1,7 @@
-//! Refuses an `--import` whose source the group's backup has succeeded. Such a flag is usually left
-//! over from the import with which that database began.
+//! Holds an `--import` back unless its source is known to be no older than the group's backup. Such a
+//! flag is usually left over from the import with which that database began.
 //!
-//! Each member looks at its own `holdfast-backup-location`. A time asks for older data, and
-//! turns the refusal into a warning. So does a location that cannot be checked.
+//! Each member looks at its own `holdfast-backup-location`. See "Imports" in `docs/internals/start.md`.
 
 use std::path::Path;
 use std::time::{Duration, UNIX_EPOCH};
@@ -22,15 +21,15 @@ use crate::storage::identity::parse_hex;
 
 /// How often a member checks whether its cluster waits for an import.
 const WAIT_INTERVAL: Duration = Duration::from_millis(100);
-/// The pause before a member asks an unavailable store again.
+/// The pause before an unavailable store is asked again.
 const RETRY_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Where a source comes from.
 #[derive(Debug)]
 struct Origin {
     log_id: Option<String>,
-    /// Its last write, or when its file was made, in Unix milliseconds.
-    time_ms: i64,
+    /// The last write that is imported, or when the file was made, in Unix milliseconds. `None` if the file does not say.
+    time_ms: Option<i64>,
     /// The doctor wrote it, possibly from the backup itself and while that still grew.
     is_derived: bool,
 }
@@ -42,8 +41,14 @@ impl Origin {
             true => backup.first_ms,
             false => backup.last_ms,
         };
-        !is_same_log && self.time_ms < later_ms
+        !is_same_log && self.time_ms < Some(later_ms)
     }
+}
+
+/// What speaks against an import, in words.
+enum Doubt {
+    Older(String),
+    Unchecked(String),
 }
 
 /// The task of a member that looks at its location for whichever node imports.
@@ -70,106 +75,150 @@ pub(crate) async fn look_for_peers(shared: Shared) {
     }
 }
 
-/// Runs before an import changes anything.
+/// Runs before an import changes anything, and waits while a location cannot be checked.
 pub(super) async fn check(
     shared: &Shared,
     source: &Path,
     time: Option<&str>,
 ) -> Result<(), ImportError> {
-    let Some(reason) = objection(shared, source).await? else {
-        return Ok(());
-    };
-    if time.is_some() {
-        warn!("{reason}; importing regardless, because a time is given");
-        return Ok(());
+    // HOLDFAST RESTORE is never left over.
+    let is_command = shared.borrow().jobs.source().restores.is_running();
+    let is_member = !shared.borrow().config.cluster.is_empty();
+    // Another leader may import meanwhile.
+    while !(is_member && initial::is_settled(&shared.borrow())) {
+        match find_doubt(shared, source, time.filter(|_| !is_command)).await? {
+            None => break,
+            Some(Doubt::Older(reason)) if is_command && time.is_some() => {
+                warn!("{reason}; restoring regardless, because a time is given");
+                break;
+            }
+            Some(Doubt::Older(reason)) => {
+                let problem = format!(
+                    "{reason}; if --import or --import-time is left over from an earlier start, restore that backup instead; \
+                     to import this source on purpose, choose a new `holdfast-backup-location`, or start once without it"
+                );
+                let path = source.to_owned();
+                return Err(SourceError::Shards { path, problem }.into());
+            }
+            Some(Doubt::Unchecked(reason)) => warn!(
+                "the import waits, because {reason}; to import regardless, start that node once without \
+                 `holdfast-backup-location` (BACKUP_TO in the packages)"
+            ),
+        }
+        tokio::time::sleep(RETRY_INTERVAL).await;
     }
-    let problem = format!(
-        "{reason}; if --import is left over from an earlier start, restore that backup instead; to import this \
-         source on purpose, choose a new `holdfast-backup-location`, or give a time if the source is a backup"
-    );
-    let path = source.to_owned();
-    Err(SourceError::Shards { path, problem }.into())
+    Ok(())
 }
 
-async fn objection(shared: &Shared, source: &Path) -> Result<Option<String>, ImportError> {
-    let mut backups = Vec::new();
+async fn find_doubt(
+    shared: &Shared,
+    source: &Path,
+    time: Option<&str>,
+) -> Result<Option<Doubt>, ImportError> {
+    let is_source = |location: &Path| backup::normalized(location) == backup::normalized(source);
     let location = shared.borrow().config.backup_location.clone();
-    if let Some(location) =
-        location.filter(|it| backup::normalized(it) != backup::normalized(source))
-    {
-        let name = format!("the backup at {}", location.display());
-        match look_at(&location).await {
-            Finding::Backup(span) => backups.push((name, span)),
+    let restores_own = location.as_deref().is_some_and(is_source);
+    let mut findings = Vec::new();
+    // A time may lie in an earlier generation.
+    if let Some(location) = location.filter(|_| !restores_own || time.is_some()) {
+        findings.push(("this node".to_owned(), look_at(&location).await));
+    }
+    findings.extend(findings_of_peers(shared).await);
+
+    let own_id = shared.borrow().group.replication().owner().name();
+    let (mut backups, mut unchecked) = (Vec::new(), None);
+    for (node, finding) in findings {
+        match finding {
+            // A node that is already backed up loses nothing by an import into its empty keyspace.
+            Finding::Backup(span) if span.log_id.as_deref().and_then(parse_hex) == Some(own_id) => {
+            }
+            Finding::Backup(span)
+                if time.is_none()
+                    && backup::is_url(source)
+                    && is_source(span.location.as_ref()) => {}
+            Finding::Backup(span) => backups.push((node, span)),
+            // Only the node that restores the group's backup needs access to it.
+            Finding::Unavailable(why) if restores_own => {
+                warn!(why, "{node} cannot check for a newer backup");
+            }
             Finding::Unavailable(why) => {
-                warn!(
-                    why,
-                    "{name} may be newer than the source, and cannot be checked; importing regardless"
+                let reason = format!(
+                    "the backup location of {node} may have newer data, and cannot be checked: {why}"
                 );
+                unchecked = Some(Doubt::Unchecked(reason));
             }
             Finding::Nothing | Finding::Pending => {}
         }
     }
-    backups.extend(backups_of_peers(shared).await);
-    // A node that is already backed up loses nothing by an import into its empty keyspace.
-    let own_id = shared.borrow().group.replication().owner().name();
-    backups.retain(|(_, it)| it.log_id.as_deref().and_then(parse_hex) != Some(own_id));
-    let is_source =
-        |it: &Span| backup::normalized(it.location.as_ref()) == backup::normalized(source);
-    backups.retain(|(_, it)| !(backup::is_url(source) && is_source(it)));
+    Ok(compare(shared, source, time, &backups).await?.or(unchecked))
+}
+
+/// Looks for a successor of the source among the backups of these nodes.
+async fn compare(
+    shared: &Shared,
+    source: &Path,
+    time: Option<&str>,
+    backups: &[(String, Span)],
+) -> Result<Option<Doubt>, ImportError> {
     if backups.is_empty() {
         return Ok(None);
     }
     let (path, names) = (source.to_owned(), files::names(&shared.borrow().config));
-    let origin = thread::run("backup-guard", move || origin_of(&path, &names)).await;
+    let time = time.map(str::to_owned);
+    let origin = thread::run("backup-guard", move || {
+        origin_of(&path, time.as_deref(), &names)
+    })
+    .await;
     let origin = origin.map_err(ImportError::Session)?;
     let Some(origin) = origin.map_err(ImportError::Backup)? else {
         return Ok(None);
     };
     let newer = backups.iter().find(|(_, it)| origin.is_succeeded_by(it));
-    Ok(newer.map(|(name, _)| format!("{name} is newer than {}", source.display())))
+    Ok(newer.map(|(node, span)| {
+        let (backup, source) = (
+            format!("the backup at {} of {node}", span.location),
+            source.display(),
+        );
+        Doubt::Older(match origin.time_ms {
+            Some(_) => format!("{backup} is newer than {source}"),
+            None => format!(
+                "{backup} may be newer than {source}, which does not record when it was made"
+            ),
+        })
+    }))
 }
 
-async fn backups_of_peers(shared: &Shared) -> Vec<(String, Span)> {
+async fn findings_of_peers(shared: &Shared) -> Vec<(String, Finding)> {
     if shared.borrow().config.cluster.is_empty() {
         return Vec::new();
     }
     wait_until(shared, |core| finding::of_peers(core).is_some()).await;
-    let mut backups = Vec::new();
-    for (id, finding) in finding::of_peers(&shared.borrow()).unwrap_or_default() {
-        match finding {
-            Finding::Backup(span) => {
-                backups.push((
-                    format!("the backup at {} of node {id}", span.location),
-                    span,
-                ));
-            }
-            Finding::Unavailable(why) => {
-                warn!(node = id, why, "a member cannot check for a newer backup");
-            }
-            Finding::Nothing | Finding::Pending => {}
-        }
-    }
-    backups
+    let findings = finding::of_peers(&shared.borrow()).unwrap_or_default();
+    Vec::from_iter(
+        findings
+            .into_iter()
+            .map(|(id, it)| (format!("node {id}"), it)),
+    )
 }
 
 pub(super) async fn look_at(location: &Path) -> Finding {
     let location = location.to_owned();
-    let finding = thread::run("backup-guard", move || backup::look_at(&location)).await;
+    let finding = thread::run("backup-guard", move || backup::look_at(&location, None)).await;
     finding.unwrap_or_else(|error| Finding::Unavailable(error.to_string()))
 }
 
 /// `None` for a source without data, which the import itself reports.
-fn origin_of(source: &Path, names: &Names) -> Result<Option<Origin>, String> {
+fn origin_of(source: &Path, time: Option<&str>, names: &Names) -> Result<Option<Origin>, String> {
     if !backup::is_backup(source) {
         let located = || Some(locate(source, names).ok()?.data.files());
         let files = shards::dumps(source, None).ok().flatten().or_else(located);
         let origins = files.iter().flatten().filter_map(|it| origin_of_file(it));
         return Ok(origins.max_by_key(|it| it.time_ms));
     }
-    match backup::look_at(source) {
+    match backup::look_at(source, time) {
         Finding::Backup(span) => Ok(Some(Origin {
             log_id: span.log_id,
-            time_ms: span.last_ms,
+            time_ms: Some(span.last_ms),
             is_derived: false,
         })),
         Finding::Unavailable(why) => Err(why),
@@ -181,13 +230,17 @@ fn origin_of_file(file: &Path) -> Option<Origin> {
     let modified = file.metadata().ok()?.modified().ok()?;
     let modified_ms = i64::try_from(modified.duration_since(UNIX_EPOCH).ok()?.as_millis()).ok()?;
     let [log_id, created, writer] = leading_fields(file, [b"hf-log-id", b"ctime", b"created-by"]);
-    // A copy has a later modification time. An append-only file grows after its `ctime`.
-    let created = created.filter(|_| file.extension().is_none_or(|it| it != "aof"));
-    let seconds = created.and_then(|it| parse_i64(&it));
-    let created_by_ms = seconds.map(|it| it.saturating_add(1).saturating_mul(1000));
+    // Anyone can touch a file, so its modification time only tells the milliseconds of `ctime`.
+    let second_ms = created
+        .and_then(|it| parse_i64(&it))
+        .map(|it| it.saturating_mul(1000));
+    let refined = |at_ms: i64| match modified_ms < at_ms.saturating_add(1000) {
+        true => modified_ms,
+        false => at_ms,
+    };
     Some(Origin {
         log_id: log_id.and_then(|it| String::from_utf8(it).ok()),
-        time_ms: created_by_ms.map_or(modified_ms, |it| it.min(modified_ms)),
+        time_ms: second_ms.map(refined),
         is_derived: writer.is_some_and(|it| it == b"holdfast-doctor"),
     })
 }
@@ -205,13 +258,14 @@ mod tests {
             last_ms: 200,
         };
         for (log_id, time_ms, is_derived, want) in [
-            (Some("a"), 50, false, true),
-            (Some("a"), 150, false, true),
-            (None, 150, false, true),
-            (None, 50, true, true),
-            (Some("a"), 250, false, false),
-            (Some("b"), 50, false, false),
-            (None, 150, true, false),
+            (Some("a"), Some(50), false, true),
+            (Some("a"), Some(150), false, true),
+            (None, Some(150), false, true),
+            (None, Some(50), true, true),
+            (None, None, false, true),
+            (Some("a"), Some(250), false, false),
+            (Some("b"), Some(50), false, false),
+            (None, Some(150), true, false),
         ] {
             let origin = Origin {
                 log_id: log_id.map(str::to_owned),

@@ -130,23 +130,54 @@ def two_generations(scene: Scene) -> list[str]:
 def test_a_leftover_import_does_not_beat_a_newer_backup(scene):
     location = two_generations(scene)
     shutil.copy(scene.directory / "restored.rdb", scene.directory / "copied.rdb")
-    for number, source in enumerate(["first", "snapshot.rdb", "restored.rdb", "copied.rdb"]):
-        expect_refused_import(scene, Node(scene, f"old{number}", [*location, "--import", source]).launch(), f"is newer than {source}")
+    (scene.directory / "touched.aof").write_bytes(b"*3\r\n$3\r\nSET\r\n$7\r\nbalance\r\n$3\r\n100\r\n")
+    sources = [["first"], ["snapshot.rdb"], ["restored.rdb"], ["copied.rdb"], ["touched.aof"], ["first", "--import-time", scene.latest("first")]]
+    for number, source in enumerate(sources):
+        expect_refused_import(scene, Node(scene, f"old{number}", [*location, "--import", *source]).launch(), f"newer than {source[0]}")
     expect_refused_import(scene, Node(scene, "old0", location).launch(), "has a backup")
     scene.run("restore", "first", "--output", "fresh.rdb")
-    end = scene.latest("first")
     for name, flags, balance in [
         ("old0", [f"{scene.url}/"], b"250"),
-        ("timed", ["first", "--import-time", end], b"100"),
         ("fresh", ["fresh.rdb"], b"100"),
     ]:
         node = Node(scene, name, [*location, "--import", *flags]).launch().wait_until_serving()
         assert node.client.get("balance") == balance, f"{name} has another balance"
         node.kill()
+
+
+def test_an_import_waits_while_a_location_cannot_be_checked(scene):
+    location = two_generations(scene)
     scene.gateway.fault = lambda _: (403, "AccessDenied")
     scene.environment.update(scene.gateway.variables)
-    Node(scene, "unsure", [*location, "--import", "first"]).launch().wait_until_serving()
-    scene.wait_for_line("unsure.log", "cannot be checked; importing regardless")
+    single = Node(scene, "single", [*location, "--import", "first"]).launch()
+    nodes = [Node(scene, f"new{number}", options) for number, options in enumerate([["--import", "first"], [], location], 1)]
+    for node in nodes:
+        node.join(nodes)
+        node.launch()
+    scene.wait_for_line("single.log", "the import waits.*of this node.*AccessDenied.*once without `holdfast-backup-location`")
+    scene.wait_for_line("new1.log", "the import waits.*of node 3.*AccessDenied")
+
+    # The way on that the message names.
+    single.kill()
+    assert Node(scene, "single", ["--import", "first"]).launch().wait_until_serving().client.get("balance") == b"100"
+    scene.gateway.fault = lambda _: None
+    expect_refused_import(scene, nodes[0], "of node 3 is newer than first")
+
+
+def test_a_leftover_time_does_not_restore_an_earlier_generation(scene):
+    first = scene.node()
+    first.client.set("balance", 100)
+    scene.backup(first)
+    first.kill()
+    location = ["--holdfast-backup-location", scene.url, "--import", scene.url]
+    leftover = [*location, "--import-time", scene.latest(scene.url)]
+    second = Node(scene, "second", leftover).launch().wait_until_serving()
+    second.client.incrby("balance", 150)
+    scene.run("backup", second.name, "--to", scene.url, "--take-over")
+    scene.backup(second)
+    second.kill()
+    expect_refused_import(scene, Node(scene, "third", leftover).launch(), "is newer than")
+    assert Node(scene, "third", location).launch().wait_until_serving().client.get("balance") == b"250"
 
 
 def test_a_leftover_import_does_not_beat_the_backup_of_another_member(scene):

@@ -22,7 +22,7 @@ use crate::inputs::backup::reader::Backup;
 use crate::inputs::backup::span::Span;
 use crate::inputs::backup::{store, trial};
 use crate::ops::backup::node;
-use crate::ops::restore::{OnDamage, RestoreOptions, Target, Until, output};
+use crate::ops::restore::{OnDamage, RestoreOptions, Target, Until, output, parse_moment};
 use crate::ops::selection::Selection;
 
 pub(super) const NAME: &str = "trial";
@@ -50,6 +50,9 @@ pub(super) struct TrialArguments {
     /// For the server: only print the backup's log id and its first and last time, as JSON
     #[arg(long, hide = true, conflicts_with = "exists")]
     span: bool,
+    /// With --span: of the generation that has this time, and up to it
+    #[arg(long, hide = true, requires = "span", value_parser = parse_moment)]
+    to_time: Option<i64>,
     #[command(flatten)]
     key_file: KeyFile,
     #[command(flatten)]
@@ -77,10 +80,11 @@ pub(super) fn run(
             Outcome::Damaged
         });
     }
-    let choice = Choice::at(location, None, &access)?;
+    let choice = Choice::at(location, arguments.to_time, &access)?;
     let store = Arc::clone(&choice.store);
     if arguments.span {
-        let json = serde_json::to_string(&Span::of(&*store)?);
+        let span = Span::of(&*store)?.map(|it| it.until(arguments.to_time));
+        let json = serde_json::to_string(&span);
         print(&(json.expect("a span has no odd keys") + "\n"))?;
         return Ok(Outcome::Good);
     }

@@ -34,6 +34,12 @@ impl Span {
             last_ms,
         }))
     }
+
+    /// Without what follows this time.
+    pub(crate) fn until(self, time_ms: Option<i64>) -> Self {
+        let last_ms = self.last_ms.min(time_ms.unwrap_or(i64::MAX));
+        Self { last_ms, ..self }
+    }
 }
 
 /// The real name of each base and chunk, encrypted or not, with its first and last time.
