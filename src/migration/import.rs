@@ -59,8 +59,7 @@ use crate::node::exec::{completion, internal};
 use crate::node::jobs::queue::{Counts, Present};
 use crate::platform::allocator;
 use crate::raft_group::snapshots::{self, Purpose};
-use crate::storage::identity::Identity;
-use crate::storage::marker::Marker;
+use crate::storage::marker::{Marker, Markers};
 use backup::Input;
 use execute::{Tally, read_and_execute};
 use source::{Commands, SourceError};
@@ -179,16 +178,10 @@ pub fn is_unfinished(dir: &Path) -> bool {
     Marker::UNFINISHED.is_set(dir)
 }
 
-/// Whether a single node has already done the import that its flags ask for.
-pub(crate) fn is_repeated(config: &Config) -> bool {
-    let dir = &config.dir;
-    let (Some(asked), Ok(done)) = (note_of(config), std::fs::read(Marker::IMPORTED.path(dir)))
-    else {
-        return false;
-    };
+/// Whether the note of a finished import names the one that the flags ask for.
+pub(crate) fn is_named_by(note: &[u8], config: &Config) -> bool {
     // The note is empty if the disk was full. `--import-time` alone may have been removed since.
-    let is_same = done.is_empty() || done.starts_with(asked.as_bytes());
-    is_same && config.cluster.is_empty() && Identity::exists(dir) && !is_unfinished(dir)
+    note_of(config).is_some_and(|asked| note.is_empty() || note.starts_with(asked.as_bytes()))
 }
 
 /// The source of `--import` and any `--import-time`, a line each.
@@ -206,8 +199,8 @@ fn end_import(core: &mut Core) {
 }
 
 /// Runs `--import`, and exits the process if it fails.
-pub(crate) async fn run_at_startup(shared: Shared, path: PathBuf) {
-    match import_all(&shared, &path).await {
+pub(crate) async fn run_at_startup(shared: Shared, path: PathBuf, markers: Markers) {
+    match import_all(&shared, &path, markers).await {
         Ok(counts) => {
             log_success(&counts);
             end_import(&mut shared.borrow_mut());
@@ -232,9 +225,9 @@ fn exit_after(shared: &Shared, path: &Path, error: &ImportError) {
     process.request_shutdown(1, "the import failed");
 }
 
-async fn import_all(shared: &Shared, path: &Path) -> Result<Counts, ImportError> {
+async fn import_all(shared: &Shared, path: &Path, markers: Markers) -> Result<Counts, ImportError> {
     wait_until(shared, |core| core.group.replication().may_serve()).await;
-    if in_directory(shared, is_unfinished).await {
+    if markers.has(Marker::UNFINISHED) {
         info!("removing the keys of an unfinished import");
         let mut core = shared.borrow_mut();
         changes::replace(&mut core.group.engine(), &Rules::default());

@@ -70,7 +70,7 @@ impl Settings {
     pub(crate) fn new(config: &Config) -> Self {
         let layers = Layers::new(config);
         Self {
-            pending: PendingChanges::start(&config.dir),
+            pending: PendingChanges::new(&config.dir),
             provisional: UndoLog::start(config),
             access: access::Findings::default(),
             replay: Replay::Running,

@@ -4,17 +4,21 @@
 //! Work that takes long on a healthy disk, such as a snapshot, has a thread of its own.
 
 use std::ops::{Deref, DerefMut};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::mpsc::{self, Sender};
+use std::sync::mpsc::{self, RecvTimeoutError, Sender};
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
 
 use tokio::sync::oneshot;
 use tracing::warn;
 
+use super::anchor::Anchor;
 use super::simulation;
 
 /// With this many jobs waiting, commands add no more. Each task of the node has only a few.
 const JOBS_MAX: usize = 1024;
+/// How often an idle thread checks the path of the data directory.
+const WATCH_INTERVAL: Duration = Duration::from_millis(100);
 
 type Job = Box<dyn FnOnce() + Send>;
 
@@ -24,6 +28,7 @@ pub(crate) struct FileThread {
     /// Without a thread, each job runs at once.
     jobs: Option<Sender<Job>>,
     jobs_count: Arc<AtomicUsize>,
+    anchor: Arc<OnceLock<Anchor>>,
 }
 
 impl FileThread {
@@ -34,11 +39,18 @@ impl FileThread {
             return own;
         }
         let (sender, jobs) = mpsc::channel::<Job>();
-        let jobs_count = Arc::clone(&own.jobs_count);
+        let (jobs_count, anchor) = (Arc::clone(&own.jobs_count), Arc::clone(&own.anchor));
         let run = move || {
-            for job in jobs {
-                job();
-                jobs_count.fetch_sub(1, Ordering::Relaxed);
+            loop {
+                let job = match jobs.recv_timeout(WATCH_INTERVAL) {
+                    Err(RecvTimeoutError::Disconnected) => return,
+                    received => received.ok(),
+                };
+                anchor.get().into_iter().for_each(Anchor::stop_if_replaced);
+                if let Some(job) = job {
+                    job();
+                    jobs_count.fetch_sub(1, Ordering::Relaxed);
+                }
             }
         };
         match std::thread::Builder::new().name("files".into()).spawn(run) {
@@ -48,6 +60,11 @@ impl FileThread {
             }
         }
         own
+    }
+
+    /// Makes the thread check this directory before each job, and while it has none.
+    pub(crate) fn watch(&self, anchor: Anchor) {
+        self.anchor.get_or_init(|| anchor);
     }
 
     pub(crate) const fn is_running(&self) -> bool {

@@ -7,6 +7,7 @@
 //! | `thread`, `simulation` | helper threads; what the deterministic simulation replaces |
 //! | `rare` | counts rare states for the simulation |
 //! | `file_thread` | the file I/O of the command thread |
+//! | `anchor` | stops the process if the data directory's path leads elsewhere |
 //! | `logging` | the server log |
 //! | `latency`, `rates`, `process_info` | measurements for INFO and LATENCY |
 //! | `mailbox` | a queue to one task |
@@ -14,6 +15,7 @@
 //! | `version` | the versions and test features that this build reports |
 
 pub mod allocator;
+pub(crate) mod anchor;
 pub(crate) mod clock;
 pub(crate) mod file_thread;
 pub mod latency;

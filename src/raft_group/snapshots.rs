@@ -28,6 +28,7 @@ use tokio::sync::mpsc::UnboundedReceiver;
 use tracing::{error, info, warn};
 
 use crate::client::session::SessionId;
+use crate::platform::anchor::Anchor;
 use crate::platform::clock::{self, wall_ms};
 use crate::platform::mailbox::Mailbox;
 use crate::platform::thread;
@@ -117,6 +118,8 @@ pub struct Snapshots {
     log_start: Lsn,
     /// The simulation has none.
     history: Option<History>,
+    /// The data directory, which a thread checks before it writes there.
+    anchor: Option<Anchor>,
     started: Rc<Notify>,
     results: Mailbox<Result<Published, SaveError>>,
 }
@@ -152,6 +155,7 @@ impl Default for Snapshots {
             last_size: None,
             log_start: Lsn(0),
             history: None,
+            anchor: None,
             started: Rc::default(),
             results: Mailbox::default(),
         }
@@ -210,6 +214,10 @@ impl Snapshots {
 
     pub(crate) fn history_status(&self) -> history::Status {
         self.history().map(History::status).unwrap_or_default()
+    }
+
+    pub(crate) fn set_anchor(&mut self, anchor: Anchor) {
+        self.anchor = Some(anchor);
     }
 
     pub(crate) fn set_history(&mut self, history: History) {
@@ -440,11 +448,15 @@ fn purge(group: &RaftGroup, dir: &Path, index: u64, purge_through: Option<u64>) 
         return;
     };
     let dir = dir.to_owned();
-    let history = group.snapshots.history.clone();
+    let (history, anchor) = (
+        group.snapshots.history.clone(),
+        group.snapshots.anchor.clone(),
+    );
     // Deleting a large file is slow, and commands must not wait for the disk.
     let spawned = thread::spawn("old-snapshots", move || {
         // The history may need one of them as a base.
         history.iter().for_each(History::update);
+        anchor.iter().for_each(Anchor::stop_if_replaced);
         if let Err(error) = files::remove_before(&dir, oldest) {
             error!(%error, "cannot delete old snapshots");
         }

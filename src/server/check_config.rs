@@ -12,7 +12,7 @@ use holdfast_net::bind;
 use rustix::fs::{Access, access};
 use tracing::warn;
 
-use super::{command_line, data_source, validation};
+use super::{command_line, start, validation};
 use crate::node::tasks::eviction;
 use crate::storage::data_files::LOG_DIRECTORY;
 use crate::storage::identity::Identity;
@@ -43,7 +43,7 @@ pub fn errors(config: &Config) -> Vec<String> {
 
 fn start_errors(config: &Config) -> Vec<String> {
     let mut shared = validation::all_errors(config);
-    shared.extend(data_source::check_import_path(config).err());
+    shared.extend(start::check_source(config).err());
     let mut errors: Vec<String> = shared.iter().map(ToString::to_string).collect();
     for address in config.bind.iter().filter(|it| !it.starts_with('-')) {
         if let Err(error) = bind::resolve(address, 0) {

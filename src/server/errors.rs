@@ -6,8 +6,11 @@ use std::path::PathBuf;
 use holdfast_net::bind::BindError;
 use holdfast_net::tls::TlsError;
 use holdfast_raft::RaftError;
+use holdfast_wal::WalError;
+use rustix::io::Errno;
 use thiserror::Error;
 
+use super::start::Failure;
 use crate::client::acl::configured::UserConfigError;
 use crate::storage::identity::IdentityError;
 use crate::storage::snapshot::{InstallError, reader};
@@ -22,7 +25,7 @@ pub enum ServerError {
     #[error(transparent)]
     Raft(#[from] RaftError),
     /// The log is damaged.
-    #[error("{source}; nothing was changed; look at it with `holdfast-doctor check {}`; restore the data directory from a backup, or abandon the damaged part: with --accept-data-loss on a single node, or with --rejoin if the other nodes have a quorum; the last survivor of a cluster needs --force-new-cluster --accept-data-loss (docs/runbooks/lost-quorum.md)", path.display())]
+    #[error("{source}; nothing was changed; look at it with `holdfast-doctor check {}`; import a backup into a new directory, or abandon the damaged part: with --accept-data-loss on a single node, or with --rejoin if the other nodes have a quorum; the last survivor of a cluster needs --force-new-cluster --accept-data-loss (docs/runbooks/lost-quorum.md)", path.display())]
     Log {
         /// The log's directory.
         path: PathBuf,
@@ -67,7 +70,7 @@ pub enum ServerError {
         source: io::Error,
     },
     /// The snapshot cannot be used.
-    #[error("{}: {source}; nothing was changed; look at it with `holdfast-doctor check {}`, or restore the data directory from a backup (docs/runbooks/damaged-disk.md)", path.display(), path.display())]
+    #[error("{}: {source}; nothing was changed; look at it with `holdfast-doctor check {}`; on a single node, import a backup into a new directory; on a member of a cluster, use --rejoin (docs/runbooks/damaged-disk.md)", path.display(), path.display())]
     Snapshot {
         /// The snapshot's file.
         path: PathBuf,
@@ -113,4 +116,22 @@ impl ServerError {
     pub(super) const fn is_damage(&self) -> bool {
         matches!(self, Self::Log { .. } | Self::Snapshot { .. })
     }
+
+    /// What kind of failure this is for the next start.
+    pub(super) fn failure(&self) -> Failure {
+        match self {
+            _ if self.is_damage() => Failure::Damage,
+            Self::Raft(error) if is_bad_sector(error) => Failure::Damage,
+            Self::Raft(_) => Failure::UnusableLog,
+            _ => Failure::Other,
+        }
+    }
+}
+
+fn is_bad_sector(error: &RaftError) -> bool {
+    let RaftError::Log { source, .. } = error else {
+        return false;
+    };
+    let cause = source.downcast_ref::<WalError>();
+    matches!(cause, Some(WalError::Io { source, .. }) if Errno::from_io_error(source) == Some(Errno::IO))
 }

@@ -9,6 +9,7 @@ use holdfast_net::bind;
 use holdfast_net::tls::TlsError;
 use holdfast_raft::RaftError;
 
+use super::start::Directory;
 use super::{ServerError, validation};
 use crate::client::acl::configured::UserConfigError;
 use crate::storage::identity::IdentityError;
@@ -37,7 +38,9 @@ pub fn is_cause_of(error: &ServerError, config: &Config) -> bool {
         | ServerError::TooFewDatabases(_)
         | ServerError::Nowhere => true,
         // Only a flag starts it.
-        ServerError::Raft(RaftError::Gap(_)) => Marker::DIVERGED.is_set(&config.dir),
+        ServerError::Raft(RaftError::Gap(_)) => {
+            Directory::observe(config).is_ok_and(|it| it.markers.has(Marker::DIVERGED))
+        }
         ServerError::Cluster(_) | ServerError::Listen { .. } => {
             config.bind.iter().any(|address| is_malformed(address)) || has_conflict(config)
         }

@@ -4,10 +4,8 @@
 //! |---|---|
 //! | `command_line`, `banner` | parse the options; write the first log line |
 //! | `validation`, `check_config` | check the options together, for a start and for `--check-config` |
-//! | `directory`, `rejoin`, `permissions` | claim and prepare the data directory |
-//! | `start_flags` | ignores a flag that is left over from the previous start |
-//! | `force` | checks and carries out `--force-new-cluster` |
-//! | `data_source`, `backup_guard` | check `--import` and `replicaof`; look for a backup of a new directory |
+//! | `start` | claims the data directory, and makes every decision of a start |
+//! | `permissions` | keeps the data files private |
 //! | `recovery` | falls back to older data if a snapshot or the log is damaged |
 //! | `self_repair` | asks the cluster to replace a member that cannot start |
 //! | `startup` | opens the log and builds the node's state |
@@ -21,29 +19,24 @@
 //! | `simulation` | starts a node in the deterministic simulation |
 
 mod admission;
-mod backup_guard;
 pub mod banner;
 pub mod check_config;
 pub mod command_line;
 mod cron;
-mod data_source;
-mod directory;
 mod errors;
 mod file_system;
-mod force;
 mod listeners;
 mod memory_limit;
 pub mod mistakes;
 mod permissions;
 mod recovery;
-mod rejoin;
 mod runtime_files;
 mod self_repair;
 mod sentinel;
 mod shutdown;
 #[cfg(feature = "simulation")]
 pub mod simulation;
-mod start_flags;
+mod start;
 mod startup;
 mod supervision;
 mod tasks;
@@ -69,12 +62,10 @@ use crate::node::tasks::timed;
 use crate::node::{log_space, monitoring, settings};
 use crate::platform::systemd::{Stage, Systemd};
 use crate::raft_group::peer_options;
-use crate::storage::identity::Identity;
-use directory::Claim;
 use listeners::listen_unix;
 use permissions::Umasks;
 use runtime_files::RuntimeFiles;
-use start_flags::GivenFlags;
+use start::Claim;
 use startup::StartPoint;
 
 pub use errors::ServerError;
@@ -109,11 +100,7 @@ fn run_with(mut config: Config, systemd: Option<&Rc<Systemd>>) -> Result<i32, Se
     let users = validation::run(&config)?;
     let umasks = Umasks::install(config.file_mode);
     memory_limit::warn_if_unprotected(&config);
-    let is_unused = !Identity::exists(&config.dir);
-    let claim = Claim::acquire(&mut config, peer_options::open_peer_port, force::survey)?;
-    if is_unused {
-        directory::warn_of_new_database(&config);
-    }
+    let claim = Claim::acquire(&mut config, peer_options::open_peer_port, &start::survey)?;
     // Before the log is opened, which can take longer than a liveness probe waits.
     let http = monitoring::start(&config)?;
     let generations = recovery::list_snapshots(&config, &claim.identity)?;
@@ -129,15 +116,15 @@ fn run_with(mut config: Config, systemd: Option<&Rc<Systemd>>) -> Result<i32, Se
         )
     };
     recovery::start(&config, &claim, &generations, &start).or_else(|error| {
-        let applicant = self_repair::after_failure(&config, &claim, &error);
-        let error = claim.flags.record_failure(&config, error);
-        let Some(applicant) = applicant else {
+        let (error, asks_for_repair) = claim.fail(&config, error);
+        let Some(applicant) = self_repair::applicant(&config, &claim).filter(|_| asks_for_repair)
+        else {
             return Err(error);
         };
         if let Some(systemd) = systemd {
             systemd.report(Stage::Loading, &format!("Waiting to be replaced: {error}"));
         }
-        self_repair::run(&config, &applicant, &error)
+        self_repair::run(&claim, &applicant, &error)
     })
 }
 
@@ -151,8 +138,8 @@ fn run_from(
     http: Option<HttpServer>,
     start_point: StartPoint,
 ) -> Result<i32, ServerError> {
-    let (identity, peers) = (&claim.identity, claim.peers.as_ref());
-    let mut options = startup::raft_options(config, identity, peers, &start_point)?;
+    let identity = &claim.identity;
+    let mut options = startup::raft_options(config, claim, &start_point)?;
     let (clients, forwarded) = unbounded_channel();
     options.clients = Some(clients);
     let (keyspace, mut load) = startup::begin_load(config, identity, &start_point);
@@ -162,7 +149,7 @@ fn run_from(
             load.discard();
         }
     })?;
-    recovery::record_loss(config, &start_point).map_err(ServerError::Directory)?;
+    recovery::finish_loss(config, &start_point).map_err(ServerError::Directory)?;
     file_system::warn_if_copy_on_write(config);
     umasks.restrict_existing(config, &identity.log_id);
     let mut runtime = tokio::runtime::Builder::new_current_thread();
@@ -189,14 +176,7 @@ fn run_from(
     let result = io_threads.block_on(
         &runtime,
         &local,
-        serve(
-            &shared,
-            events,
-            load,
-            claim.flags,
-            systemd,
-            &mut runtime_files,
-        ),
+        serve(&shared, events, load, claim, systemd, &mut runtime_files),
     );
     raft.shutdown();
     // The tasks leave their temporary files to the file thread.
@@ -214,7 +194,7 @@ async fn serve(
     shared: &Shared,
     events: Events,
     load: Option<StartupLoad>,
-    flags: GivenFlags,
+    claim: &Claim,
     systemd: Option<&Rc<Systemd>>,
     runtime_files: &mut RuntimeFiles,
 ) -> Result<Shutdown, ServerError> {
@@ -227,9 +207,9 @@ async fn serve(
         return Err(ServerError::Nowhere);
     }
     runtime_files.claim(&config);
-    startup::record_start(&shared.borrow(), flags)?;
+    startup::record_start(&shared.borrow(), claim)?;
     let path = load.as_ref().map(|load| load.generation.path.clone());
-    let event_task = tasks::spawn_node_tasks(shared, &config, events, load);
+    let event_task = tasks::spawn_node_tasks(shared, &config, claim.markers(), events, load);
     let unix_acceptor = listeners::spawn(shared, tcp_listeners, unix_listener);
     sentinel::spawn(shared, sentinel_listeners);
     timed::spawn(shared, "monitoring", monitoring::run);

@@ -10,15 +10,15 @@ use holdfast_wal::WalError;
 use tracing::error;
 
 use super::ServerError;
-use super::directory::Claim;
+use super::start::{Claim, Stage};
 use super::startup::StartPoint;
 use crate::platform::rare::Rare;
 use crate::storage::identity::Identity;
-use crate::storage::marker::Marker;
+use crate::storage::set_aside::staging_folder;
 use crate::storage::snapshot::files::{self, Generation};
 use crate::storage::snapshot::reader;
 
-/// Removes what a crash has left of unfinished snapshots, and lists the others, newest first.
+/// Removes what a crash has left of unfinished work, and lists the snapshots, newest first.
 pub(super) fn list_snapshots(
     config: &Config,
     identity: &Identity,
@@ -27,6 +27,8 @@ pub(super) fn list_snapshots(
         path: config.dir.clone(),
         source,
     };
+    // It is missing, or empty and meaningless.
+    drop(std::fs::remove_dir(staging_folder(&config.dir)));
     files::remove_temporaries(&config.dir).map_err(failed)?;
     files::restore_from_dump(&config.dir, &config.dump_file, identity.owner()).map_err(failed)?;
     files::list(&config.dir).map_err(failed)
@@ -92,17 +94,8 @@ fn accept_loss<T>(
     generations: &[Generation],
     start: &impl Fn(StartPoint) -> Result<T, ServerError>,
 ) -> Result<T, ServerError> {
-    if let Some(force) = &claim.force {
-        force.check_loss(config)?;
-    } else if claim.peers.is_some() || claim.identity.cluster_id.is_some() {
-        let advice = match config.once.names_force {
-            true => {
-                "--force-new-cluster was ignored because the previous start also had it: start once without it, then with it"
-            }
-            false => "a member needs --force-new-cluster too, and only if the quorum is lost",
-        };
-        let reason = format!("{error}; --accept-data-loss is for a single node; {advice}");
-        return Err(ServerError::Cluster(reason));
+    if let Err(refusal) = claim.reach(config, Stage::Damaged) {
+        return Err(ServerError::Cluster(format!("{error}; {refusal}")));
     }
     let is_log_damage = matches!(error, ServerError::Log { .. });
     error!(%error, "ALARM: data loss is accepted");
@@ -154,14 +147,13 @@ fn is_corrupt_log(error: &ServerError) -> bool {
     )
 }
 
-/// Records an accepted loss once the log is open. A log that starts without a snapshot may contradict
+/// Completes an accepted loss once the log is open. A log that starts without a snapshot may contradict
 /// the damaged ones, so they are set aside.
-pub(super) fn record_loss(config: &Config, start_point: &StartPoint) -> std::io::Result<()> {
+pub(super) fn finish_loss(config: &Config, start_point: &StartPoint) -> std::io::Result<()> {
     if start_point.loss == Loss::Nothing {
         return Ok(());
     }
     Rare::LossAccepted.note();
-    Marker::REWOUND.set(&config.dir)?;
     if start_point.generation.is_none() && !files::list(&config.dir)?.is_empty() {
         files::set_aside_newer(&config.dir, 0, &config.dump_file)?;
     }

@@ -7,22 +7,21 @@ use std::path::Path;
 use std::process::Command;
 
 use holdfast_config::Config;
-use holdfast_raft::{Applicant, Condition, RaftError, Verdict};
-use holdfast_wal::WalError;
+use holdfast_raft::{Applicant, Condition, Verdict};
 use holdfast_wal::mutants::Regression;
 use rustix::fs::Mode;
-use rustix::io::Errno;
 use tokio::signal::unix::{SignalKind, signal};
 use tracing::{error, warn};
 
 use super::ServerError;
-use super::directory::Claim;
 use super::shutdown::Signals;
+use super::start::Claim;
 use crate::node::repair::RESTART_CODE;
-use crate::node::repair::applicant::{ASK_INTERVAL, Answers, DIVERGED};
+use crate::node::repair::applicant::{ASK_INTERVAL, Answers};
+use crate::platform::anchor::Anchor;
 use crate::platform::logging;
 use crate::raft_group::peer_options::is_applicant;
-use crate::storage::marker::Marker;
+use crate::storage::marker::Markers;
 use crate::storage::set_aside;
 
 /// The node as it asks for its repair, if it does.
@@ -33,49 +32,9 @@ pub(super) fn applicant(config: &Config, claim: &Claim) -> Option<Applicant> {
     Some(Applicant::new(id, dir_id, peers, config.election_timeout))
 }
 
-/// Keeps a directory out of its cluster if it is outdated, or has diverged. Only an operator can overrule that.
-pub(super) fn refuse_marked(config: &Config) -> Result<(), ServerError> {
-    let dir = &config.dir;
-    if config.once.force_new_cluster {
-        return Ok(());
-    }
-    if Marker::DIVERGED.is_set(dir) {
-        return Err(ServerError::Raft(RaftError::Gap(DIVERGED.to_owned())));
-    }
-    if !Marker::OUTDATED.is_set(dir) {
-        return Ok(());
-    }
-    Err(ServerError::Raft(RaftError::Gap(format!(
-        "{} lacks entries that this node has acknowledged: it is an older copy, or the disk lost \
-         synced writes; without `holdfast-self-repair`, start the node with --rejoin, then run RAFT REPLACE",
-        dir.display()
-    ))))
-}
-
-/// The applicant, if a start has failed in a way that a repair would mend.
-pub(super) fn after_failure(
-    config: &Config,
-    claim: &Claim,
-    error: &ServerError,
-) -> Option<Applicant> {
-    let is_unusable =
-        error.is_damage() || is_bad_sector(error) || Marker::OUTDATED.is_set(&config.dir);
-    let is_expendable =
-        claim.identity.cluster_id.is_some() && !Marker::DIVERGED.is_set(&config.dir);
-    applicant(config, claim).filter(|_| is_unusable && is_expendable)
-}
-
-fn is_bad_sector(error: &ServerError) -> bool {
-    let ServerError::Raft(RaftError::Log { source, .. }) = error else {
-        return false;
-    };
-    let cause = source.downcast_ref::<WalError>();
-    matches!(cause, Some(WalError::Io { source, .. }) if Errno::from_io_error(source) == Some(Errno::IO))
-}
-
 /// Waits for the removal, or for a signal. Returns the exit code.
 pub(super) fn run(
-    config: &Config,
+    claim: &Claim,
     applicant: &Applicant,
     cause: &ServerError,
 ) -> Result<i32, ServerError> {
@@ -93,7 +52,7 @@ pub(super) fn run(
         tokio::select! {
             biased;
             _ = signals.next() => Ok(0),
-            ordered = await_removal(applicant, &config.dir) => {
+            ordered = await_removal(applicant, &claim.anchor, claim.markers()) => {
                 ordered.map(|()| RESTART_CODE).map_err(ServerError::Directory)
             }
         }
@@ -101,7 +60,11 @@ pub(super) fn run(
 }
 
 /// Asks until the cluster has removed this directory, and makes the next start set it aside.
-pub(super) async fn await_removal(applicant: &Applicant, dir: &Path) -> io::Result<()> {
+pub(super) async fn await_removal(
+    applicant: &Applicant,
+    dir: &Anchor,
+    markers: Markers,
+) -> io::Result<()> {
     let asking = async {
         let mut answers = Answers::default();
         while !Regression::SetAsideBeforeRemoval.is_enabled() {
@@ -120,7 +83,7 @@ pub(super) async fn await_removal(applicant: &Applicant, dir: &Path) -> io::Resu
         () = asking => {}
         () = applicant.turn_peers_away() => {}
     }
-    set_aside::order(dir)
+    set_aside::order(dir.checked_path(), markers)
 }
 
 /// Replaces this process by a new start with the same arguments and `umask`, so that no thread or memory

@@ -4,24 +4,20 @@
 use holdfast_config::Config;
 use holdfast_engine::Keyspace;
 use holdfast_engine::values::encodings::Encodings;
-use holdfast_raft::{
-    ArchiveOptions, Events, Loss, Options, PeerOptions, Raft, RaftError, StartNotice,
-};
+use holdfast_raft::{ArchiveOptions, Events, Loss, Options, Raft, RaftError, StartNotice};
 use holdfast_wal::mutants::Regression;
 use tracing::warn;
 
-use super::directory::Claim;
-use super::force::Force;
-use super::start_flags::GivenFlags;
-use super::{ServerError, backup_guard};
+use super::ServerError;
+use super::start::{Claim, Stage};
 use crate::client::acl::configured::{ConfiguredUsers, Reading};
 use crate::client::acl::edits::Edits;
 use crate::commands;
-use crate::migration::import::primary;
 use crate::node::core::Core;
 use crate::node::execution::Execution;
 use crate::node::tasks::load::StartupLoad;
 use crate::node::{reconfigure, source};
+use crate::platform::rare::Rare;
 use crate::raft_group::RaftGroup;
 use crate::raft_group::replication::Replication;
 use crate::storage::history::{self, History, records};
@@ -62,10 +58,10 @@ pub(super) fn start_raft(
     let (covered, loss) = (options.covered(), options.loss);
     let open_log = |wal| history::open_log(config, wal, covered);
     let open = |wal| match loss {
-        Loss::Nothing => first_log::open(&config.dir, wal, open_log),
+        Loss::Nothing => first_log::open(&config.dir, claim.markers(), wal, open_log),
         _ => open_log(wal),
     };
-    with_force(config, claim, loss, |consent| {
+    with_consent(config, claim, |consent| {
         let _notice = options.peers.as_ref().and_then(StartNotice::post);
         Raft::start_with_consent(options, open, consent)
     })
@@ -74,26 +70,22 @@ pub(super) fn start_raft(
 /// Decides whether a log that ends with this term and index may be forced.
 type Consent<'a> = &'a mut dyn FnMut((u64, u64)) -> Result<(), RaftError>;
 
-/// Starts Raft with `start`, between the steps of `--force-new-cluster` if that was given.
-pub(super) fn with_force<T>(
+/// Starts Raft with `start`, which asks before it forces the log.
+pub(super) fn with_consent<T>(
     config: &Config,
     claim: &Claim,
-    loss: Loss,
     start: impl FnOnce(Consent<'_>) -> Result<T, RaftError>,
 ) -> Result<T, ServerError> {
-    let force = claim.force.as_ref();
-    if let Some(force) = force.filter(|_| loss != Loss::Nothing) {
-        force.begin_loss(config)?;
-    }
     let mut refusal = None;
     let started = start(&mut |last| {
-        let begun = force.map_or(Ok(()), |it| it.begin(config, last));
-        begun.map_err(|error| RaftError::Options(refusal.insert(error).to_string()))
+        let reached = claim.reach(config, Stage::Read(last)).map(drop);
+        reached.map_err(|error| RaftError::Options(refusal.insert(error).to_string()))
     });
     let started = started.map_err(|source| refusal.unwrap_or_else(|| error_of(config, source)))?;
-    if force.is_some() {
-        Force::finish(config).map_err(ServerError::Directory)?;
+    if config.once.force_new_cluster {
+        Rare::ClusterForced.note();
     }
+    claim.reach(config, Stage::Opened)?;
     Ok(started)
 }
 
@@ -107,20 +99,19 @@ fn error_of(config: &Config, source: RaftError) -> ServerError {
     }
 }
 
-/// The options of Raft and its log.
+/// Prepares the directory for this start point, and returns the options of Raft and its log.
 pub(super) fn raft_options(
     config: &Config,
-    identity: &Identity,
-    peers: Option<&PeerOptions>,
+    claim: &Claim,
     start_point: &StartPoint,
 ) -> Result<Options, ServerError> {
-    super::self_repair::refuse_marked(config)?;
-    let loss = start_point.loss;
+    let (identity, peers, loss) = (&claim.identity, claim.peers.as_ref(), start_point.loss);
     let is_alone = peers.is_none() || config.once.force_new_cluster;
     assert!(
         loss == Loss::Nothing || config.once.accept_data_loss && is_alone,
         "only a single or forced node with --accept-data-loss may abandon a part of its log"
     );
+    claim.reach(config, Stage::Opening(loss))?;
     let mut options = Options::new(identity.node_id, config.dir.clone(), identity.log_id);
     options.peers = peers.cloned();
     options.force_alone = config.once.force_new_cluster;
@@ -184,15 +175,20 @@ pub(super) fn build_core(
     core.group.set_format_levels(claim.format_levels.clone());
     core.group.set_initial_import(claim.initial_import.clone());
     source::start(&mut core);
+    core.group.snapshots_mut().set_anchor(claim.anchor.clone());
+    crate::node::files::thread(&core).watch(claim.anchor.clone());
     core.group
         .snapshots_mut()
         .set_log_start(raft.wal().first_lsn());
-    let has_users = Marker::USERS.is_set(&config.dir);
+    if let Some(note) = &claim.directory.borrow().pending_options {
+        core.process.settings_mut().pending.report_lost(note);
+    }
+    let markers = claim.markers();
+    let has_users = markers.has(Marker::USERS);
     core.clients.users_mut().is_loading = has_users;
     core.clients.users_mut().has_marker_file = has_users;
-    core.process.topology_mut().is_rewound = Marker::REWOUND.is_set(&config.dir);
-    core.process.topology_mut().repair_work.must_invite =
-        Marker::INVITATION_DUE.is_set(&config.dir);
+    core.process.topology_mut().is_rewound = markers.has(Marker::REWOUND);
+    core.process.topology_mut().repair_work.must_invite = markers.has(Marker::INVITATION_DUE);
     let previous = users_file::read(&config.dir).and_then(|text| Reading::decode(&text));
     let mut edits = Edits::new(users, previous);
     edits.standing = crate::node::users::edits::standing_at_start(&core);
@@ -202,12 +198,9 @@ pub(super) fn build_core(
 }
 
 /// Records in the directory that the node has opened its log and its listeners.
-pub(super) fn record_start(core: &Core, flags: GivenFlags) -> Result<(), ServerError> {
-    let config = &core.config;
-    flags.record_start(config).map_err(ServerError::Directory)?;
-    backup_guard::record_start(config)?;
-    if config.redis_replication.primary.is_none() && config.once.export.is_none() {
-        primary::promote_at_startup(core).map_err(ServerError::Directory)?;
+pub(super) fn record_start(core: &Core, claim: &Claim) -> Result<(), ServerError> {
+    if claim.reach(&core.config, Stage::Listening)?.protects_copy {
+        core.process.eviction().protect_copy();
     }
     Ok(())
 }

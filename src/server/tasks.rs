@@ -7,7 +7,7 @@ use holdfast_raft::{ClientLink, Events};
 use tokio::sync::mpsc::UnboundedReceiver;
 use tokio::task::{JoinHandle, LocalSet};
 
-use super::directory::Claim;
+use super::start::Claim;
 use super::{check_config, cron, self_repair};
 use crate::commands::file_inputs;
 use crate::migration::import::{self, primary};
@@ -21,6 +21,7 @@ use crate::node::tasks::{
     snapshot, timed, wait,
 };
 use crate::node::{files, repair, routing, sharding};
+use crate::storage::marker::{Marker, Markers};
 
 /// Spawns the tasks that serve other nodes, or wait for them.
 pub(super) fn spawn_cluster_tasks(
@@ -52,6 +53,7 @@ pub(super) fn spawn_repair_tasks(local: &LocalSet, shared: &Shared, claim: &Clai
 pub(super) fn spawn_node_tasks(
     shared: &Shared,
     config: &Config,
+    markers: Markers,
     events: Events,
     load: Option<StartupLoad>,
 ) -> JoinHandle<()> {
@@ -65,12 +67,14 @@ pub(super) fn spawn_node_tasks(
     timed::spawn(shared, "index-build", indexing::run);
     timed::spawn(shared, "active-defrag-cycle", defrag::run);
     let is_single_node = config.cluster.is_empty();
-    if is_single_node && (config.once.import.is_some() || import::is_unfinished(&config.dir)) {
+    if is_single_node && (config.once.import.is_some() || markers.has(Marker::UNFINISHED)) {
         shared.borrow_mut().jobs.set_loading_import(true);
     }
     if let Some(path) = config.once.import.clone() {
         match is_single_node {
-            true => tokio::task::spawn_local(import::run_at_startup(Rc::clone(shared), path)),
+            true => {
+                tokio::task::spawn_local(import::run_at_startup(Rc::clone(shared), path, markers))
+            }
             false => tokio::task::spawn_local(import::initial::run(Rc::clone(shared), path)),
         };
     }

@@ -9,9 +9,11 @@ use holdfast_config::Config;
 use holdfast_net::tls::PeerFault;
 use tracing::warn;
 
-use super::{ServerError, data_source};
+use super::ServerError;
+use super::start::{Directory, EXPORT_OF_MEMBER};
 use crate::client::acl::configured::ConfiguredUsers;
 use crate::client::registry::Registry;
+use crate::migration::import::backup;
 use crate::raft_group::peer_options;
 use crate::storage::identity::{DEFAULT_NODE_ID, Identity};
 use crate::storage::marker::Marker;
@@ -19,12 +21,7 @@ use crate::storage::marker::Marker;
 type Check = fn(&Config) -> Result<(), ServerError>;
 
 /// Of the options against each other.
-const CHECKS: [Check; 4] = [
-    data_source::check_options,
-    check_cluster,
-    check_timeouts,
-    check_ports,
-];
+const CHECKS: [Check; 4] = [check_sources, check_cluster, check_timeouts, check_ports];
 
 /// Validates the configuration of a start, loads its certificates, and returns its users.
 ///
@@ -86,6 +83,32 @@ fn read_users(config: &Config) -> Result<ConfiguredUsers, ServerError> {
     Ok(users)
 }
 
+/// Refuses flags and sources of data that do not go together.
+fn check_sources(config: &Config) -> Result<(), ServerError> {
+    let (once, source) = (&config.once, config.once.import.as_deref());
+    // A member may no longer have the backup.
+    let may_be_backup = |path| backup::is_backup(path) || !path.exists();
+    let reason = if once.rejoin && config.cluster.len() < 2 {
+        "--rejoin needs `cluster` to list the other nodes, which supply this node's data"
+    } else if once.rejoin && source.is_some() {
+        "--import is for a single node or a new cluster, but --rejoin fetches the data from the other nodes; \
+         start without --import"
+    } else if once.export.is_some() && !config.cluster.is_empty() {
+        EXPORT_OF_MEMBER
+    } else if config.import_time.is_some() && !source.is_some_and(may_be_backup) {
+        "--import-time needs --import with a backup of `holdfast-doctor backup`"
+    } else if !config.import_settings.is_empty() && source.is_none() {
+        "--import-setting needs --import"
+    } else if config.redis_replication.primary.is_some()
+        && (source.is_some() || once.export.is_some())
+    {
+        "`replicaof` cannot be combined with --import or --export"
+    } else {
+        return Ok(());
+    };
+    Err(ServerError::Cluster(reason.to_owned()))
+}
+
 fn check_cluster(config: &Config) -> Result<(), ServerError> {
     warn_of_unknown_id(config);
     if config.cluster.is_empty() {
@@ -99,7 +122,7 @@ fn check_cluster(config: &Config) -> Result<(), ServerError> {
     let id = node_id(config);
     if let Some(stored) = id.filter(|id| *id != config.node_id.unwrap_or(DEFAULT_NODE_ID))
         && config.once.rejoin
-        && !Marker::REJOINED.is_set(&config.dir)
+        && !Directory::observe(config).is_ok_and(|it| it.markers.has(Marker::REJOINED))
     {
         return Err(ServerError::Cluster(format!(
             "--rejoin needs `node-id {stored}`, because it sets the stored id aside"

@@ -11,18 +11,19 @@ use std::time::{Duration, Instant};
 
 use holdfast_wal::{Create, Recovery, Shortage, Wal, WalError, WalOptions};
 
-use crate::storage::marker::Marker;
+use crate::storage::marker::{Marker, Markers};
 
 /// A new log that has not synced by then is on a full or unresponsive disk.
 const FIRST_FRAME_TIMEOUT: Duration = Duration::from_secs(30);
 const POLL_INTERVAL: Duration = Duration::from_millis(1);
 
-/// Opens the log with `open_log`. Creates it only if this node has never had one.
+/// Opens the log with `open_log`. Creates it only if `markers` show that this node has never had one.
 ///
 /// # Errors
 /// The log is damaged, missing or cannot be created, or the marker file cannot be written.
 pub(crate) fn open(
     dir: &Path,
+    markers: Markers,
     options: WalOptions,
     open_log: impl FnOnce(WalOptions) -> Result<(Wal, Recovery), WalError>,
 ) -> Result<(Wal, Recovery), WalError> {
@@ -35,7 +36,7 @@ pub(crate) fn open(
             source: Arc::new(source),
         }
     };
-    if marker.try_exists().map_err(failed("check for"))? {
+    if markers.has(Marker::LOG_BEGUN) {
         let create = Create::Never;
         return open_log(WalOptions { create, ..options });
     }
@@ -69,8 +70,14 @@ mod tests {
         let dir = tempfile::tempdir().expect("a directory");
         let wal = dir.path().join("wal");
         let opened = || {
-            open(dir.path(), WalOptions::new(wal.clone(), [1; 16]), Wal::open)
-                .map(|(log, _)| drop(log))
+            let markers = Markers::read(dir.path()).expect("read");
+            open(
+                dir.path(),
+                markers,
+                WalOptions::new(wal.clone(), [1; 16]),
+                Wal::open,
+            )
+            .map(|(log, _)| drop(log))
         };
         opened().expect("made");
         opened().expect("nothing was appended, and it is there");

@@ -14,7 +14,6 @@ use thiserror::Error;
 
 use crate::platform::random::random_u64;
 use crate::storage::data_files::LOG_DIRECTORY;
-use crate::storage::marker::Marker;
 
 const FILE: &str = "identity";
 const TEMPORARY: &str = "identity.new";
@@ -23,6 +22,10 @@ const TEMPORARY: &str = "identity.new";
 pub(crate) const DEFAULT_NODE_ID: u64 = 1;
 /// The prefix of the folders that `--rejoin` moves the node's files to.
 pub(crate) const SET_ASIDE_PREFIX: &str = "set-aside-";
+
+/// What to do about an identity file that is damaged or missing.
+const REMEDY: &str = "on a single node, put back a copy of that file alone, or import a backup into a new directory; \
+    replace a member of a cluster: start it with --rejoin, then run RAFT REPLACE (docs/runbooks/damaged-disk.md)";
 
 /// The contents of the identity file.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -77,7 +80,7 @@ pub enum IdentityError {
         source: io::Error,
     },
     /// The identity file is corrupt.
-    #[error("{} is damaged: {expected} expected in line {line}, found {found:?}; restore the file or the whole directory from a backup", path.display())]
+    #[error("{} is damaged: {expected} expected in line {line}, found {found:?}; {REMEDY}", path.display())]
     Damaged {
         /// The file.
         path: PathBuf,
@@ -118,7 +121,7 @@ pub enum IdentityError {
         found: String,
     },
     /// The directory has a log but no identity file.
-    #[error("{} holds a log but no identity file: restore `{FILE}` from a backup", .0.display())]
+    #[error("{} holds a log but no identity file; {REMEDY}", .0.display())]
     Missing(PathBuf),
 }
 
@@ -150,15 +153,11 @@ pub(crate) fn is_own_name(name: &str) -> bool {
     [FILE, TEMPORARY].contains(&name)
 }
 
-/// Refuses a new data directory with files that Redis or Valkey would load, because the operator
-/// expects that data to be served. After `--rejoin` the directory has no identity but is not new.
+/// The name of a file or folder in a new data directory with data that Redis or Valkey would load.
 ///
 /// # Errors
-/// `Foreign`, or the directory cannot be read.
-pub(crate) fn refuse_foreign_data(dir: &Path) -> Result<(), IdentityError> {
-    if !dir.exists() || dir.join(FILE).exists() || Marker::REJOINED.is_set(dir) {
-        return Ok(());
-    }
+/// The directory cannot be read.
+pub(crate) fn foreign_data(dir: &Path) -> Result<Option<String>, IdentityError> {
     let is_data = |path: &Path| {
         let extension = path.extension().and_then(|extension| extension.to_str());
         matches!(extension, Some("rdb" | "aof" | "manifest"))
@@ -184,13 +183,10 @@ pub(crate) fn refuse_foreign_data(dir: &Path) -> Result<(), IdentityError> {
         };
         if holds_data {
             let found = path.file_name().unwrap_or_default();
-            return Err(IdentityError::Foreign {
-                dir: dir.to_owned(),
-                found: found.to_string_lossy().into_owned(),
-            });
+            return Ok(Some(found.to_string_lossy().into_owned()));
         }
     }
-    Ok(())
+    Ok(None)
 }
 
 impl Identity {
@@ -229,6 +225,11 @@ impl Identity {
         }
     }
 
+    /// Reads the identity of a directory that must have one.
+    pub(crate) fn load_existing(dir: &Path) -> Result<Self, IdentityError> {
+        Self::load(dir, None)?.ok_or_else(|| IdentityError::Missing(dir.to_owned()))
+    }
+
     /// Reads the directory's identity, if it has one.
     pub(crate) fn load(dir: &Path, node_id: Option<u64>) -> Result<Option<Self>, IdentityError> {
         let Some((identity, _)) = Self::read(dir)? else {
@@ -246,10 +247,10 @@ impl Identity {
 
     fn read(dir: &Path) -> Result<Option<(Self, FormatLevel)>, IdentityError> {
         let path = path(dir);
-        match fs::read_to_string(&path) {
-            Ok(text) => match newer_identity(text.as_bytes()) {
+        match fs::read(&path) {
+            Ok(bytes) => match newer_identity(&bytes) {
                 Some(source) => Err(IdentityError::Newer { path, source }),
-                None => Self::parse(&text, &path).map(Some),
+                None => Self::parse(&String::from_utf8_lossy(&bytes), &path).map(Some),
             },
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
             Err(error) => Err(failed("read", &path)(error)),
@@ -283,9 +284,17 @@ impl Identity {
     /// Replaces the identity file atomically and durably, and keeps its format level.
     ///
     /// # Errors
-    /// An I/O error. The file then holds either the old or the new identity.
+    /// An I/O error. The file then holds either the old or the new identity. That of another directory,
+    /// which has taken this one's path, is never replaced.
     pub(crate) fn store(&self, dir: &Path) -> Result<(), IdentityError> {
-        self.store_at(dir, format_level(dir)?)
+        match Self::read(dir)? {
+            Some((stored, level)) if stored.log_id == self.log_id => self.store_at(dir, level),
+            Some(_) => {
+                let cause = io::Error::other("it belongs to another data directory");
+                Err(failed("replace", &path(dir))(cause))
+            }
+            None => self.store_at(dir, FormatLevel::ONE),
+        }
     }
 
     fn store_at(&self, dir: &Path, level: FormatLevel) -> Result<(), IdentityError> {
@@ -399,7 +408,7 @@ mod tests {
     }
 
     #[test]
-    fn a_new_directory_with_another_servers_data_is_refused() {
+    fn another_servers_data_is_found() {
         for (name, is_data) in [
             ("dump.rdb", true),
             ("appendonly.aof", true),
@@ -413,14 +422,21 @@ mod tests {
             let path = dir.path().join(name);
             fs::create_dir_all(path.parent().expect("a parent")).expect("made");
             fs::write(&path, b"x").expect("written");
-            let is_refused = matches!(
-                refuse_foreign_data(dir.path()),
-                Err(IdentityError::Foreign { .. })
-            );
-            assert_eq!(is_refused, is_data, "{name}");
-            Identity::load_or_create(dir.path(), None).expect("made");
-            refuse_foreign_data(dir.path()).expect("a directory of ours");
+            let found = foreign_data(dir.path()).expect("read");
+            assert_eq!(found.is_some(), is_data, "{name}");
         }
+    }
+
+    #[test]
+    fn the_identity_of_another_directory_is_not_replaced() {
+        let dirs = [(); 2].map(|()| tempfile::tempdir().expect("a directory"));
+        let [own, other] =
+            (dirs.each_ref()).map(|it| Identity::load_or_create(it.path(), None).expect("made"));
+        own.store(dirs[1].path()).expect_err("refused");
+        assert_eq!(
+            Identity::load_existing(dirs[1].path()).expect("read"),
+            other
+        );
     }
 
     #[test]

@@ -7,58 +7,62 @@ use std::path::{Path, PathBuf};
 
 use holdfast_wal::durable;
 
-/// A marker file, identified by its name.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Marker(&'static str);
+/// A marker file: its name, and its bit in [`Markers`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Marker(&'static str, u32);
+
+/// The markers that a directory had at one moment.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
+pub(crate) struct Markers(u32);
 
 impl Marker {
     /// An import is incomplete, so the data must not be served.
-    pub(crate) const UNFINISHED: Self = Self("import-unfinished");
+    pub(crate) const UNFINISHED: Self = Self("import-unfinished", 0);
     /// All data came from a Redis primary and no client has written since, so a full
     /// resynchronization may replace it.
-    pub(crate) const COPY: Self = Self("copy-of-primary");
+    pub(crate) const COPY: Self = Self("copy-of-primary", 1);
     /// A promoted copy has not been seen to fit into `maxmemory`, so none of it may be evicted.
-    pub(crate) const PROMOTED: Self = Self("promoted-copy");
+    pub(crate) const PROMOTED: Self = Self("promoted-copy", 2);
     /// The cluster was bootstrapped for an import, so its empty log is not an empty data set.
-    pub(crate) const INITIAL_IMPORT: Self = Self("initial-import");
+    pub(crate) const INITIAL_IMPORT: Self = Self("initial-import", 3);
     /// The directory has neither joined a cluster nor served alone, so a backup may have its data.
-    pub(crate) const UNUSED: Self = Self("had-backup");
+    pub(crate) const UNUSED: Self = Self("had-backup", 4);
     /// ACL users exist. Their permissions are unknown until the log has been replayed, so no client
     /// is authenticated before then.
-    pub(crate) const USERS: Self = Self("users-defined");
+    pub(crate) const USERS: Self = Self("users-defined", 5);
     /// The last start had `--force-new-cluster`.
-    pub(crate) const FORCED: Self = Self("cluster-forced");
+    pub(crate) const FORCED: Self = Self("cluster-forced", 6);
     /// A start may have dropped acknowledged writes, and the change streams do not record that yet.
-    pub(crate) const REWOUND: Self = Self("rewound");
+    pub(crate) const REWOUND: Self = Self("rewound", 7);
     /// The last start had `--rejoin`.
-    pub(crate) const REJOINED: Self = Self("rejoined");
+    pub(crate) const REJOINED: Self = Self("rejoined", 8);
     /// The last start had `--accept-data-loss`.
-    pub(crate) const LOSS_ACCEPTED: Self = Self("loss-accepted");
+    pub(crate) const LOSS_ACCEPTED: Self = Self("loss-accepted", 9);
     /// A single node has imported, and every start since had `--import`. Its note names the source.
-    pub(crate) const IMPORTED: Self = Self("imported");
+    pub(crate) const IMPORTED: Self = Self("imported", 10);
     /// The log was created. If it is missing from now on, it was lost.
-    pub(crate) const LOG_BEGUN: Self = Self("log-begun");
+    pub(crate) const LOG_BEGUN: Self = Self("log-begun", 11);
     /// The node last ran with `holdfast-compatibility 7`.
-    pub(crate) const COMPATIBILITY_7: Self = Self("compatibility-7");
+    pub(crate) const COMPATIBILITY_7: Self = Self("compatibility-7", 12);
     /// The node last ran with `holdfast-compatibility 8`.
-    pub(crate) const COMPATIBILITY_8: Self = Self("compatibility-8");
+    pub(crate) const COMPATIBILITY_8: Self = Self("compatibility-8", 13);
     /// A CONFIG SET is pending. Its note names the options.
-    pub(crate) const CONFIG_PENDING: Self = Self("config-pending");
+    pub(crate) const CONFIG_PENDING: Self = Self("config-pending", 14);
     /// The log lacks entries which this node had acknowledged.
-    pub(crate) const OUTDATED: Self = Self("outdated");
+    pub(crate) const OUTDATED: Self = Self("outdated", 15);
     /// A leader lacks committed entries of this log, which may be their only copy.
-    pub(crate) const DIVERGED: Self = Self("diverged");
+    pub(crate) const DIVERGED: Self = Self("diverged", 16);
     /// The directory was new when its cluster already existed, so it must not found an empty one.
-    pub(crate) const REPLACEMENT: Self = Self("replacement");
+    pub(crate) const REPLACEMENT: Self = Self("replacement", 17);
     /// `--force-new-cluster` has dropped members, and the log does not record yet that they may return.
-    pub(crate) const INVITATION_DUE: Self = Self("invitation-due");
+    pub(crate) const INVITATION_DUE: Self = Self("invitation-due", 18);
     /// In a folder of files that are set aside: a self-repair has removed them from the cluster.
-    pub(crate) const REPLACED: Self = Self("replaced");
+    pub(crate) const REPLACED: Self = Self("replaced", 19);
     /// In place of [`Self::REPLACED`]: the node ran on these files, so they may have writes that the cluster lacks.
-    pub(crate) const INTACT: Self = Self("intact");
+    pub(crate) const INTACT: Self = Self("intact", 20);
 
     /// Every marker of the data directory. `--rejoin` leaves behind a file that is not listed here.
-    const ALL: [Self; 19] = [
+    pub(crate) const ALL: [Self; 19] = [
         Self::DIVERGED,
         Self::INVITATION_DUE,
         Self::OUTDATED,
@@ -109,5 +113,51 @@ impl Marker {
             // sync.
             _ => durable::sync_directory(dir),
         }
+    }
+}
+
+impl Markers {
+    /// Reads those of a data directory, or of a folder of files that are set aside.
+    pub(crate) fn read(dir: &Path) -> io::Result<Self> {
+        let mut markers = Self::default();
+        for marker in Marker::ALL
+            .into_iter()
+            .chain([Marker::REPLACED, Marker::INTACT])
+        {
+            if marker.path(dir).try_exists()? {
+                markers.insert(marker);
+            }
+        }
+        Ok(markers)
+    }
+
+    pub(crate) const fn has(self, marker: Marker) -> bool {
+        self.0 & 1 << marker.1 != 0
+    }
+
+    pub(crate) const fn insert(&mut self, marker: Marker) {
+        self.0 |= 1 << marker.1;
+    }
+
+    pub(crate) const fn remove(&mut self, marker: Marker) {
+        self.0 &= !(1 << marker.1);
+    }
+}
+
+impl FromIterator<Marker> for Markers {
+    fn from_iter<All: IntoIterator<Item = Marker>>(all: All) -> Self {
+        Self(all.into_iter().fold(0, |bits, marker| bits | 1 << marker.1))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_marker_has_a_bit_of_its_own() {
+        let all = [&Marker::ALL[..], &[Marker::REPLACED, Marker::INTACT]].concat();
+        let bits = Markers::from_iter(all.iter().copied()).0;
+        assert_eq!(bits.count_ones() as usize, all.len());
     }
 }

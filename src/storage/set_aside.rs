@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use holdfast_wal::durable::sync_directory;
 
 use crate::storage::identity::{Identity, SET_ASIDE_PREFIX};
-use crate::storage::marker::Marker;
+use crate::storage::marker::{Marker, Markers};
 
 /// Where the files are collected. It gets its final name when the move is complete.
 pub(crate) fn staging_folder(dir: &Path) -> PathBuf {
@@ -19,8 +19,8 @@ pub(crate) fn staging_folder(dir: &Path) -> PathBuf {
 ///
 /// An outdated directory is kept, because the leader may know only an old copy of it that has gone
 /// another way. It takes the place of the one before it, or a disk that loses writes would fill up.
-pub(crate) fn order(dir: &Path) -> io::Result<()> {
-    if Marker::OUTDATED.is_set(dir) {
+pub(crate) fn order(dir: &Path, markers: Markers) -> io::Result<()> {
+    if markers.has(Marker::OUTDATED) {
         for folder in replaced_folders(dir)? {
             Marker::OUTDATED.remove(&folder)?;
         }
@@ -40,12 +40,6 @@ fn stage(dir: &Path, marker: Marker) -> io::Result<()> {
     marker.set(&staging)
 }
 
-/// Whether a start has yet to carry out an [`order`], or to finish that.
-pub(crate) fn is_ordered(dir: &Path) -> bool {
-    let staging = staging_folder(dir);
-    Marker::REPLACED.is_set(&staging) || Marker::INTACT.is_set(&staging)
-}
-
 /// Deletes what each [`order`] in this cluster has set aside. Returns the number of folders.
 ///
 /// Those of a former cluster may be newer than the backup or the survivor that this one began with.
@@ -54,7 +48,7 @@ pub(crate) fn delete_replaced(dir: &Path, cluster_id: Option<[u8; 16]>) -> io::R
     for folder in replaced_folders(dir)? {
         // An interrupted deletion may have taken the identity.
         let is_own = |found: Option<Identity>| found.is_none_or(|it| it.cluster_id == cluster_id);
-        if !is_kept(&folder) && Identity::load(&folder, None).is_ok_and(is_own) {
+        if !is_kept(Markers::read(&folder)?) && Identity::load(&folder, None).is_ok_and(is_own) {
             delete(&folder)?;
             sync_directory(dir)?;
             count += 1;
@@ -63,9 +57,9 @@ pub(crate) fn delete_replaced(dir: &Path, cluster_id: Option<[u8; 16]>) -> io::R
     Ok(count)
 }
 
-/// Whether a folder has readable files, which stay after the repair.
-pub(crate) fn is_kept(folder: &Path) -> bool {
-    Marker::INTACT.is_set(folder) || Marker::OUTDATED.is_set(folder)
+/// Whether a folder with these markers has readable files, which stay after the repair.
+pub(crate) const fn is_kept(markers: Markers) -> bool {
+    markers.has(Marker::INTACT) || markers.has(Marker::OUTDATED)
 }
 
 fn replaced_folders(dir: &Path) -> io::Result<Vec<PathBuf>> {

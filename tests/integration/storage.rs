@@ -7,6 +7,7 @@ mod file_modes;
 mod file_system;
 mod format_level;
 mod history;
+mod late_mount;
 mod log_growth;
 mod shared_directory;
 mod skipped_log;

@@ -30,7 +30,7 @@ use crate::node::core::{Core, Shared};
 use crate::node::jobs::primary_link::LinkState;
 use crate::node::tasks::eviction;
 use crate::node::{settings, source};
-pub(crate) use promotion::{declare as declare_promotion, promote_at_startup};
+pub(crate) use promotion::declare as declare_promotion;
 
 /// Replicates the configured primary, if any, until the process exits.
 pub(crate) async fn run(shared: Shared) {

@@ -88,18 +88,21 @@ enum Verdict {
 }
 
 impl PendingChanges {
-    /// Reports what the previous process in this data directory has left pending.
-    pub(super) fn start(dir: &Path) -> Self {
-        let (record, lost) = Record::open(dir);
-        let reason = Reason::Restarted;
-        for option in &lost {
-            warn!(option, %reason, "{DROPPED}");
-        }
+    pub(super) fn new(dir: &Path) -> Self {
         Self {
             waiting: BTreeMap::new(),
-            dropped: lost.into_iter().map(|it| (it, (reason, None))).collect(),
+            dropped: BTreeMap::new(),
             before_uncommitted: Vec::new(),
-            record,
+            record: Record::new(dir),
+        }
+    }
+
+    /// Reports what the previous process in this data directory has left pending.
+    pub(crate) fn report_lost(&mut self, note: &[u8]) {
+        let reason = Reason::Restarted;
+        for option in self.record.take_names(note) {
+            warn!(option, %reason, "{DROPPED}");
+            self.dropped.insert(option, (reason, None));
         }
     }
 

@@ -21,6 +21,7 @@ use tracing::info;
 
 use super::disk_space::DataSize;
 use super::log_written_bytes;
+use crate::platform::anchor::Anchor;
 use crate::platform::{clock, simulation, thread};
 use crate::raft_group::RaftGroup;
 use crate::storage::history::History;
@@ -164,10 +165,14 @@ fn start_writer(group: &RaftGroup, job: Job, messages: Receiver<Message>) -> io:
         tokio::task::spawn_local(super::simulated::write(job, messages, results));
         return Ok(());
     }
-    let history = group.snapshots.history.clone();
+    let (history, anchor) = (
+        group.snapshots.history.clone(),
+        group.snapshots.anchor.clone(),
+    );
     // Nobody receives the result once the process is exiting.
     thread::spawn("snapshot", move || {
         history.iter().for_each(History::make_room);
+        anchor.iter().for_each(Anchor::stop_if_replaced);
         let result = writer::run(&job, &messages);
         if result.as_ref().is_err_and(SaveError::is_disk_full) {
             // Some file systems report a full disk only at a sync.

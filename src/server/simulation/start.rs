@@ -24,13 +24,12 @@ use crate::client::acl::configured::ConfiguredUsers;
 use crate::node::probes;
 use crate::platform::simulation::WallClock;
 use crate::raft_group::peer_options::Transport;
-use crate::server::directory::Claim;
-use crate::server::force::{self, Survey};
+use crate::server::start::{Claim, Survey, surveyor};
 use crate::server::startup::{self, StartPoint};
 use crate::server::{ServerError, TASKS_PER_POLL, recovery, self_repair, tasks, validation};
 use crate::storage::first_log;
 use crate::storage::identity::{Identity, IdentityError};
-use crate::storage::marker::Marker;
+use crate::storage::marker::{Marker, Markers};
 
 /// What a node is started with.
 pub struct Setup {
@@ -106,22 +105,26 @@ impl Setup {
         if config.once.force_new_cluster
             && survey.is_none()
             && let Some(identity) = identity_of(&config.dir)
-            && let Some(asker) = force::surveyor(&config, &identity, |_, _| Ok(self.transport()))?
+            && let Some(asker) = surveyor(&config, &identity, |_, _| Ok(self.transport()))?
         {
             return self.wait(None, async move { Ok(asker.survey().await) });
         }
         let survey = survey.unwrap_or_default();
-        let claim = Claim::acquire(&mut config, |_, _| Ok(self.transport()), |_, _| Ok(survey))?;
+        let claim = Claim::acquire(&mut config, |_, _| Ok(self.transport()), &|_| {
+            Ok(survey.clone())
+        })?;
         let generations = recovery::list_snapshots(&config, &claim.identity)?;
         let start = |point| self.start_from(&config, &users, &claim, &point);
         recovery::start(&config, &claim, &generations, &start).or_else(|error| {
-            let applicant = self_repair::after_failure(&config, &claim, &error);
-            let error = claim.flags.record_failure(&config, error);
-            let (Some(applicant), dir) = (applicant, config.dir.clone()) else {
+            let (error, asks_for_repair) = claim.fail(&config, error);
+            let Some(applicant) =
+                self_repair::applicant(&config, &claim).filter(|_| asks_for_repair)
+            else {
                 return Err(error);
             };
+            let (dir, markers) = (claim.anchor.clone(), claim.markers());
             self.wait(Some(error.to_string()), async move {
-                let ordered = self_repair::await_removal(&applicant, &dir).await;
+                let ordered = self_repair::await_removal(&applicant, &dir, markers).await;
                 Err(ordered.map_or_else(|it| Exit::Failed(it.to_string()), |()| Exit::Restart))
             })
         })
@@ -136,26 +139,25 @@ impl Setup {
     ) -> Result<Progress, ServerError> {
         let (runtime, wall_clock) = self.clocks()?;
         let entered = runtime.enter();
-        let mut options =
-            startup::raft_options(config, &claim.identity, claim.peers.as_ref(), point)?;
+        let mut options = startup::raft_options(config, claim, point)?;
         let (clients, forwarded) = unbounded_channel();
         options.clients = Some(clients);
         (self.adjust)(&mut options);
         let (keyspace, load) = startup::begin_load(config, &claim.identity, point);
         let covered = options.covered();
-        let open = |wal| self.open_log(&config.dir, wal, covered, point.loss);
-        let started = startup::with_force(config, claim, point.loss, |consent| {
+        let open = |wal| self.open_log(&config.dir, claim.markers(), wal, covered, point.loss);
+        let started = startup::with_consent(config, claim, |consent| {
             runtime.block_on(raft_node::start(options, open, consent))
         })?;
-        recovery::record_loss(config, point).map_err(ServerError::Directory)?;
+        recovery::finish_loss(config, point).map_err(ServerError::Directory)?;
         let core = startup::build_core(config, users.clone(), claim, &started.raft, keyspace);
         let shared = Rc::new(RefCell::new(core));
         let ((relay, events), tasks) = (Relay::open(), LocalSet::new());
         tasks::spawn_cluster_tasks(&tasks, &shared, forwarded);
         tasks::spawn_repair_tasks(&tasks, &shared, claim);
         let spawning = tasks.enter();
-        startup::record_start(&shared.borrow(), claim.flags)?;
-        tasks::spawn_node_tasks(&shared, config, events, load);
+        startup::record_start(&shared.borrow(), claim)?;
+        tasks::spawn_node_tasks(&shared, config, claim.markers(), events, load);
         if !config.cluster.is_empty() {
             tasks.spawn_local(probes::run(Rc::clone(&shared)));
         }
@@ -181,6 +183,7 @@ impl Setup {
     fn open_log(
         &self,
         dir: &Path,
+        markers: Markers,
         options: WalOptions,
         covered: Option<Covered>,
         loss: Loss,
@@ -190,7 +193,7 @@ impl Setup {
             let (wal, recovery, stepper) =
                 Wal::open_stepped_skipping(options, (self.mount_log)(), covered)?;
             let stepper = kept.insert(stepper);
-            if !Marker::LOG_BEGUN.is_set(dir) {
+            if !markers.has(Marker::LOG_BEGUN) {
                 // The start waits for this first frame.
                 stepper.keep();
                 stepper.write();
@@ -199,7 +202,7 @@ impl Setup {
             Ok((wal, recovery))
         };
         let (wal, recovery) = match loss {
-            Loss::Nothing => first_log::open(dir, options, open),
+            Loss::Nothing => first_log::open(dir, markers, options, open),
             _ => open(options),
         }?;
         Ok((wal, recovery, kept.expect("the log is open")))

@@ -204,10 +204,14 @@ impl Host {
     }
 
     pub(crate) fn await_exit(&mut self) {
+        self.await_status(0);
+    }
+
+    pub(crate) fn await_status(&mut self, status: i32) {
         let mut process = self.process.take().expect("it runs");
         assert_eq!(
             process.wait().expect("it is this one's child").code(),
-            Some(0)
+            Some(status)
         );
     }
 

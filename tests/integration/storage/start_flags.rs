@@ -103,3 +103,42 @@ fn a_refused_start_does_not_arm_a_leftover_rejoin() {
     let names = names_in(&host.path("data"));
     assert!(!names.iter().any(|it| it.starts_with("set-aside")));
 }
+
+#[test]
+fn a_refused_start_creates_no_directory() {
+    let mut host = Host::new("true");
+    host.put("backup/holdfast-backup", "");
+    for (flags, reason) in [
+        (
+            &["--holdfast-backup-location", "backup"][..],
+            "has a backup",
+        ),
+        (&IMPORT, "cannot read saved.rdb"),
+        (&["--force-new-cluster"], "the log is empty"),
+    ] {
+        let log = host.refusal(flags);
+        assert!(log.contains(reason), "{log}");
+        assert!(!host.path("data").exists(), "{flags:?}");
+    }
+}
+
+#[test]
+fn a_damaged_identity_names_the_remedies_of_the_runbook() {
+    let mut host = Host::new("true");
+    expect(&mut host.start(&[]), &[("SET k v", "OK"), ("SAVE", "OK")]);
+    host.kill();
+    let path = host.path("data/identity");
+    let copy = fs::read(&path).expect("read");
+    let mut expect_remedies = |problem: &str| {
+        let log = host.refusal(&[]);
+        for part in [problem, "a copy of that file alone", "--rejoin"] {
+            assert!(log.contains(part), "{log}");
+        }
+    };
+    fs::write(&path, [0xff; 100]).expect("written");
+    expect_remedies("identity is damaged");
+    fs::remove_file(&path).expect("removed");
+    expect_remedies("no identity file");
+    fs::write(&path, copy).expect("written");
+    expect(&mut host.start(&[]), &[("GET k", "v")]);
+}

@@ -68,14 +68,6 @@ impl Input for Promotion {
     }
 }
 
-/// A start without `replicaof` promotes the copy that the directory may hold.
-pub(crate) fn promote_at_startup(core: &Core) -> io::Result<()> {
-    if Marker::COPY.is_set(&core.config.dir) || Marker::PROMOTED.is_set(&core.config.dir) {
-        core.process.eviction().protect_copy();
-    }
-    Promotion::of(core).store().map(drop)
-}
-
 /// Declares the input of REPLICAOF NO ONE. During a full synchronization, that is refused.
 pub(crate) fn declare(plan: &mut Plan<'_>) {
     let core = plan.core;

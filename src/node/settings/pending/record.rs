@@ -31,25 +31,25 @@ struct State {
 }
 
 impl Record {
-    /// Returns the names that the previous process has left, and removes them from the directory.
-    pub(super) fn open(dir: &Path) -> (Self, Vec<&'static str>) {
-        let record = Self {
+    pub(super) fn new(dir: &Path) -> Self {
+        Self {
             dir: dir.to_owned(),
             state: Arc::default(),
             writer_ended: Arc::default(),
-        };
-        let Ok(text) = std::fs::read(Marker::CONFIG_PENDING.path(dir)) else {
-            return (record, Vec::new());
-        };
-        let found = text
+        }
+    }
+
+    /// Returns the names in the note that the previous process has left, and removes it from the directory.
+    pub(super) fn take_names(&self, note: &[u8]) -> Vec<&'static str> {
+        let found = note
             .split(u8::is_ascii_whitespace)
             .filter_map(options::find);
         let mut names: Vec<_> = found.map(|(_, option)| option.name).collect();
         if names.is_empty() {
             names.push(UNKNOWN);
         }
-        record.save(Vec::new());
-        (record, names)
+        self.save(Vec::new());
+        names
     }
 
     /// Replaces the names, in the background.
