@@ -88,6 +88,12 @@ pub(crate) struct DiskChecks {
     pub(crate) last_damage: Option<String>,
     /// The damaged files that a start may need, and that no snapshot has replaced yet.
     pub(crate) unreplaced_count: u64,
+    /// Held during a repair. It has the last log segment that was given up.
+    pub(crate) repair: std::rc::Rc<tokio::sync::Mutex<u64>>,
+    /// The device and the inode of the data directory at the start.
+    pub(crate) directory: Option<(u64, u64)>,
+    /// Why the last check of names could not give the node its files back.
+    pub(crate) lasting_loss: Option<String>,
 }
 
 impl DiskChecks {

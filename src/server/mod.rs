@@ -255,7 +255,8 @@ async fn serve(
             supervision::report_stopping(Rc::clone(shared), Rc::clone(systemd));
         }
     }
-    shutdown::run(shared, unix_acceptor).await;
+    let exit_code_min = shutdown::run(shared, unix_acceptor).await;
+    shutdown.exit_code = shutdown.exit_code.max(exit_code_min);
     event_task.abort();
     // A signal has arrived meanwhile. The next start continues the repair.
     if shutdown.exit_code == RESTART_CODE && shared.borrow().process.skips_grace() {

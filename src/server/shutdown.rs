@@ -83,15 +83,17 @@ pub(super) async fn wait_for_request(shared: &Shared) -> Shutdown {
 }
 
 /// Shuts down gracefully. Returns when the process may exit. `unix_acceptor` is the task that
-/// accepts on the Unix socket.
-pub(super) async fn run(shared: &Shared, unix_acceptor: Option<JoinHandle<()>>) {
+/// accepts on the Unix socket. The result is the lowest exit code: 1 if files stay damaged or lost.
+pub(super) async fn run(shared: &Shared, unix_acceptor: Option<JoinHandle<()>>) -> i32 {
     leased_reads::give_all_back(&shared.borrow());
     let mut was_leader = give_up_leadership(shared).await;
-    if repair::is_pending(shared) {
-        repair::wait(shared).await;
+    let check = repair::LastCheck::begin(shared).await;
+    if check.is_pending(shared) {
+        repair::wait(shared, &check).await;
         // This node may have been elected meanwhile.
         was_leader |= give_up_leadership(shared).await;
     }
+    let exit_code_min = i32::from(check.has_failed(shared));
     drain(shared, |core| core.group.phase() == Phase::Leading).await;
     // Another stopping node may have chosen this one as its successor. It passes leadership on only
     // once, because all nodes may be stopping.
@@ -120,6 +122,7 @@ pub(super) async fn run(shared: &Shared, unix_acceptor: Option<JoinHandle<()>>) 
     let deadline = clock::now() + DELIVERY_TIMEOUT;
     deliver_replies(shared, deadline).await;
     linger(shared, half_closed, deadline).await;
+    exit_code_min
 }
 
 /// Returns whether this node was the leader.

@@ -288,7 +288,7 @@ impl Identity {
         self.store_at(dir, format_level(dir)?)
     }
 
-    fn store_at(&self, dir: &Path, level: FormatLevel) -> Result<(), IdentityError> {
+    pub(crate) fn store_at(&self, dir: &Path, level: FormatLevel) -> Result<(), IdentityError> {
         let text = self.text(level);
         durable::replace(&dir.join(FILE), &dir.join(TEMPORARY), text.as_bytes())
             .map_err(|error| failed(error.doing, &error.path)(error.source))

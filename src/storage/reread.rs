@@ -13,6 +13,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
+use holdfast_engine::level::FormatLevel;
 use holdfast_wal::archive::verify_archived;
 use holdfast_wal::uncached::{self, ReadOnce};
 use holdfast_wal::{Damage, Wal, is_damage, is_media_error};
@@ -20,6 +21,7 @@ use tracing::warn;
 
 use crate::platform::allocator;
 use crate::storage::history::GROUP;
+use crate::storage::identity::{self, Identity, IdentityError};
 use crate::storage::snapshot::reader;
 
 /// The rate is kept, and the page cache is emptied, in steps of this size.
@@ -59,6 +61,30 @@ impl Rereader {
             let verified = allocator::exempt(|| verify_archived(path, &mut pace));
             uncache(&file, size);
             verified
+        })
+    }
+
+    /// What keeps the identity file of `dir` from being the `known` one, if anything does. A running node may have
+    /// joined a cluster or raised its level since.
+    pub(crate) fn identity(dir: &Path, known: &Identity, level: FormatLevel) -> Option<String> {
+        let path = identity::path(dir);
+        if matches!(path.try_exists(), Ok(false)) {
+            return Some("the file is missing".to_owned());
+        }
+        examine(&path, |_, _, _| {
+            let is_known = |found: Identity| {
+                let has_joined = known.cluster_id.is_none() && found.log_id == known.log_id;
+                found == *known || has_joined
+            };
+            let found =
+                Identity::load(dir, None).and_then(|it| Ok((it, identity::format_level(dir)?)));
+            match found {
+                Ok((found, stored)) if stored >= level && found.clone().is_some_and(is_known) => {
+                    Ok(())
+                }
+                Err(IdentityError::Io { source, .. }) => Err(source),
+                Ok(_) | Err(_) => Err(io::Error::other("its contents have changed")),
+            }
         })
     }
 

@@ -8,6 +8,7 @@ mod file_system;
 mod format_level;
 mod history;
 mod log_growth;
+mod lost_files;
 mod shared_directory;
 mod skipped_log;
 mod start_flags;

@@ -10,6 +10,7 @@
 //! in the writer.
 
 mod growth;
+mod lost;
 mod wiping;
 
 use std::collections::VecDeque;
@@ -70,6 +71,8 @@ struct Pool {
     clean_from: Option<u64>,
     /// The spare that is being wiped. The writer waits for it.
     wiping: Option<u64>,
+    /// Another process has deleted this spare. It and the later ones are being removed, and none may be taken.
+    lost_from: Option<u64>,
     listener: Option<Listener>,
     announced: Space,
 }
@@ -113,6 +116,7 @@ impl Preallocator {
             is_short_of_space: false,
             clean_from: None,
             wiping: None,
+            lost_from: None,
             listener: None,
             announced: Space::Plenty,
         };
@@ -160,6 +164,7 @@ impl Preallocator {
         loop {
             if self.may_take(&pool)
                 && !pool.is_front_being_wiped()
+                && pool.lost_from.is_none()
                 && let Some(spare) = pool.spares.pop_front()
             {
                 pool.is_awaited = false;
@@ -373,7 +378,8 @@ impl Preallocator {
     /// Whether a segment must be created, recycled or removed.
     fn has_work(&self, pool: &Pool) -> bool {
         let is_wanted = pool.spares.len() < self.spares_count + self.reserve_count;
-        is_wanted || !pool.retired.is_empty() || pool.spares.len() > self.kept_max(pool)
+        let has_surplus = pool.spares.len() > self.kept_max(pool) || pool.lost_from.is_some();
+        is_wanted || has_surplus || !pool.retired.is_empty()
     }
 
     /// The maximum number of spares.
@@ -393,7 +399,11 @@ impl Preallocator {
         mut pool: MutexGuard<'a, Pool>,
     ) -> Result<MutexGuard<'a, Pool>, WalError> {
         let kept_max = self.kept_max(&pool);
-        if pool.spares.len() > kept_max
+        if pool.end_removal_of_lost() {
+            self.changed.notify_all();
+            return Ok(pool);
+        }
+        if (pool.spares.len() > kept_max || pool.lost_from.is_some())
             && let Some(last) = pool.spares.pop_back()
         {
             // Remove the last one, so that the numbers stay consecutive.
@@ -409,7 +419,7 @@ impl Preallocator {
         drop(pool);
         let segment_bytes = self.next_segment_bytes();
         let mut result = match &retired {
-            Some(segment) if is_unwanted => self.storage.remove(&segment.name()).map(|()| None),
+            Some(segment) if is_unwanted => self.discard(&segment.name()).map(|()| None),
             Some(segment) => self.recycle(segment, sequence, segment_bytes),
             None => self.create_making_room(sequence, segment_bytes),
         };
@@ -473,7 +483,9 @@ impl Preallocator {
 
     /// Removes a surplus spare.
     fn remove(&self, spare: &Spare) -> Result<(), WalError> {
-        if let Err(error) = self.storage.remove(&file_name(spare.sequence)) {
+        // Such a file may have another name now.
+        let was_lost = spare.file.is_lost();
+        if let Err(error) = self.discard(&file_name(spare.sequence)) {
             warn!(%error, "cannot remove a spare log segment; the next new segment will overwrite it");
             return Ok(());
         }
@@ -481,6 +493,7 @@ impl Preallocator {
         self.sync_names()?;
         // Do not shrink a file that a reader still holds.
         if Arc::strong_count(&spare.file) == 1
+            && !was_lost
             && let Err(error) = spare.file.give_back()
         {
             warn!(%error, "cannot free a removed log segment gradually; syncs may stall briefly");
@@ -594,7 +607,7 @@ impl Preallocator {
     }
 
     /// Recycles a segment by renaming it. Its header then has the wrong sequence number, which invalidates its content.
-    /// A segment of another size is removed instead, and so is one with a bad sector, which would fail a start.
+    /// A segment of another size is removed instead, and so is one that is lost or has a bad sector.
     fn recycle(
         &self,
         segment: &LiveSegment,
@@ -602,8 +615,8 @@ impl Preallocator {
         segment_bytes: u64,
     ) -> io::Result<Option<Spare>> {
         let size_bytes = segment.header.segment_bytes;
-        if size_bytes != segment_bytes || segment.file.has_bad_sector() {
-            self.storage.remove(&segment.name())?;
+        if size_bytes != segment_bytes || segment.file.has_bad_sector() || segment.file.is_lost() {
+            self.discard(&segment.name())?;
             return Ok(None);
         }
         self.storage.rename(&segment.name(), &file_name(sequence))?;

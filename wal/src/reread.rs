@@ -3,15 +3,17 @@
 //! Invariants: nothing is written. A segment is reported only if two reads have failed and it is still a part of the
 //! log, because a recycled segment looks like a damaged one.
 
+use std::io;
 use std::sync::Arc;
 
 use tracing::warn;
 
 use crate::frame::Fault;
 use crate::record::Record;
-use crate::segment::{BLOCK, SegmentHeader};
+use crate::segment::{BLOCK, SegmentHeader, sequence_of};
 use crate::segments::{LiveSegment, Segments, corrupt};
 use crate::state::Shared;
+use crate::storage::Storage;
 use crate::{GroupId, Lsn, WalError, is_damage};
 
 /// Pages leave the page cache in pieces of this size; see [`crate::uncached`].
@@ -36,15 +38,16 @@ pub(crate) fn live(
     group: GroupId,
     pace: &mut dyn FnMut(u64),
 ) -> Option<Damage> {
-    let sequence_of = |segment: &Arc<LiveSegment>| segment.header.sequence;
-    let sequences: Vec<u64> = durable(shared).0.list.iter().map(sequence_of).collect();
+    let number = |segment: &Arc<LiveSegment>| segment.header.sequence;
+    let sequences: Vec<u64> = durable(shared).0.list.iter().map(number).collect();
     let mut check = |sequence: u64| {
         let (stream, end) = durable(shared);
-        let segment = stream.list.iter().find(|it| sequence_of(it) == sequence)?;
+        let segment = stream.list.iter().find(|it| number(it) == sequence)?;
         uncache(segment);
         let checked = check_segment(&stream, segment, end, log_id, pace);
         uncache(segment);
-        let error = checked.err()?;
+        // `lost` reports such a file.
+        let error = checked.err().filter(|_| !segment.file.is_lost())?;
         if !is_damage(&error) {
             warn!(%error, "cannot check a log segment for damage");
             return None;
@@ -54,7 +57,7 @@ pub(crate) fn live(
     // Newest first: the repair gives up everything before the last damage.
     let (sequence, error) = sequences.into_iter().rev().find_map(|sequence| {
         let error = check(sequence).and_then(|_| check(sequence))?;
-        let first = durable(shared).0.list.first().map(sequence_of)?;
+        let first = durable(shared).0.list.first().map(number)?;
         (first <= sequence).then_some((sequence, error))
     })?;
     Some(Damage {
@@ -62,6 +65,29 @@ pub(crate) fn live(
         error,
         last_index: last_index_through(&durable(shared).0, sequence, log_id, group),
     })
+}
+
+/// See [`Wal::find_lost_segment`](crate::Wal::find_lost_segment).
+pub(crate) fn lost(shared: &Shared, log_id: &[u8; 16], group: GroupId) -> Option<Damage> {
+    let stream = durable(shared).0;
+    let segment = stream.list.iter().rfind(|it| it.file.is_lost())?;
+    let sequence = segment.header.sequence;
+    let cause = io::Error::other("another process has deleted or replaced the file");
+    Some(Damage {
+        sequence,
+        error: WalError::io("find", segment.name(), cause),
+        last_index: last_index_through(&stream, sequence, log_id, group),
+    })
+}
+
+/// See [`Wal::is_rid_of`](crate::Wal::is_rid_of).
+pub(crate) fn is_rid_of(shared: &Shared, storage: &dyn Storage, sequence: u64) -> bool {
+    let is_later = |found: u64| found > sequence;
+    let stream = durable(shared).0;
+    let has_later_files =
+        |names: Vec<String>| names.iter().filter_map(|it| sequence_of(it)).all(is_later);
+    stream.list.iter().all(|it| is_later(it.header.sequence))
+        && storage.list().is_ok_and(has_later_files)
 }
 
 /// The log, and the position up to which it is durable.

@@ -51,6 +51,11 @@ pub trait Storage: Send + Sync + 'static {
     fn remove(&self, name: &str) -> io::Result<()>;
     /// Syncs the directory.
     fn sync_names(&self) -> io::Result<()>;
+    /// Creates the directory and its lock again if another process has deleted them. Fails if another directory has
+    /// taken its place.
+    fn restore_directory(&self) -> io::Result<()> {
+        Ok(())
+    }
     /// The write method in use; never `Auto`.
     fn method(&self) -> Method;
     /// Free disk space, or `u64::MAX` if it is unknown.
@@ -89,6 +94,10 @@ pub trait SegmentFile: Send + Sync {
     fn uncache(&self, _offset: u64, _bytes: u64) {}
     /// Whether a read through this handle has met a bad sector.
     fn has_bad_sector(&self) -> bool {
+        false
+    }
+    /// Whether another process has deleted, moved or replaced the file. No start would find what it holds.
+    fn is_lost(&self) -> bool {
         false
     }
 }

@@ -459,6 +459,26 @@ impl Wal {
         reread::live(&self.inner.shared, &self.inner.log_id, group, pace)
     }
 
+    /// The last segment in use that another process has deleted or replaced.
+    pub fn find_lost_segment(&self, group: GroupId) -> Option<Damage> {
+        reread::lost(&self.inner.shared, &self.inner.log_id, group)
+    }
+
+    /// Replaces the directory and the spares if another process has deleted them. Returns the first lost spare.
+    ///
+    /// # Errors
+    /// The directory cannot be created, or another one has its name.
+    pub fn replace_lost_spares(&self) -> std::io::Result<Option<String>> {
+        self.inner.storage.restore_directory()?;
+        let lost = self.inner.preallocator.replace_lost_spares();
+        Ok(lost.map(crate::segment::file_name))
+    }
+
+    /// Whether this segment and all earlier ones are purged, and their files are gone. Lists the directory.
+    pub fn is_rid_of(&self, sequence: u64) -> bool {
+        reread::is_rid_of(&self.inner.shared, &*self.inner.storage, sequence)
+    }
+
     /// Makes the log continue in a segment after this one, unless it does already. Only one rotation may run at a time.
     pub fn leave_segment(&self, sequence: u64) -> Rotation {
         Rotation::start(Arc::clone(&self.inner.shared), sequence)

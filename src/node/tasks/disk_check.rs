@@ -3,14 +3,17 @@
 //! | When | What is read |
 //! |---|---|
 //! | Once the snapshot has loaded | The log segments that startup has skipped |
-//! | Every `holdfast-disk-check-seconds` | The snapshots, the log and the history |
+//! | Every minute, and before a stop | The names of the files, and the identity file |
+//! | Every `holdfast-disk-check-seconds` | The same, the snapshots, the log and the history |
 //! | After a snapshot transfer was rejected | The newest snapshot without a rate limit, and then all of that |
 //!
 //! The keyspace is in memory, so `repair` can replace whatever the next start would need.
 
+pub(crate) mod names;
 mod repair;
 
 use std::path::PathBuf;
+use std::rc::Rc;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
@@ -31,6 +34,8 @@ const START_DELAY: Duration = Duration::from_secs(2);
 const STEP_PAUSE: Duration = Duration::from_millis(10);
 /// How often the options are read.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
+/// The time between two checks of the names. Until then, writes to a deleted segment would not survive a crash.
+const NAMES_INTERVAL: Duration = Duration::from_secs(60);
 /// The first and the longest pause between two checks of the same rejected snapshot. It doubles each time.
 const RECHECK_PAUSE_MIN: Duration = Duration::from_secs(60);
 const RECHECK_PAUSE_MAX: Duration = Duration::from_secs(3600);
@@ -47,6 +52,9 @@ pub(crate) async fn run(shared: Shared) {
             .applied_index()
             .is_some()
     };
+    if !simulation::is_running() {
+        names::note_directory(&shared).await;
+    }
     loop {
         tokio::time::sleep(START_DELAY).await;
         if has_loaded() {
@@ -72,7 +80,17 @@ pub(crate) async fn run(shared: Shared) {
         follow_rate_limit(&shared, &rate),
         check_periodically(&shared, &rate, &is_wanted),
         check_rejected(&shared, &is_wanted),
+        check_names_periodically(&shared),
     );
+}
+
+async fn check_names_periodically(shared: &Shared) {
+    loop {
+        tokio::time::sleep(NAMES_INTERVAL).await;
+        if !shared.borrow().config.disk_check_period.is_zero() {
+            names::check(Rc::clone(shared)).await;
+        }
+    }
 }
 
 fn check_skipped(wal: &Wal) -> Result<(), WalError> {
@@ -103,6 +121,7 @@ async fn check_periodically(shared: &Shared, rate: &Arc<AtomicU64>, is_wanted: &
         }
         (began, divisor) = (Instant::now(), 1);
         let damaged_before = shared.borrow().process.topology().disk_checks.damaged_count;
+        names::check(Rc::clone(shared)).await;
         check_snapshots(shared, rate).await;
         check_log(shared, rate).await;
         check_history(shared, rate).await;
@@ -128,6 +147,7 @@ async fn check_rejected(shared: &Shared, is_wanted: &Notify) {
             continue;
         };
         let damaged_before = damaged_count();
+        names::check(Rc::clone(shared)).await;
         check_snapshot(shared, &Arc::default(), index).await;
         if checked.replace(index) != Some(index) {
             is_wanted.notify_one();
@@ -148,33 +168,25 @@ async fn check_rejected(shared: &Shared, is_wanted: &Notify) {
 async fn check_snapshots(shared: &Shared, rate: &Arc<AtomicU64>) {
     let dir = shared.borrow().config.dir.clone();
     let listed = read(rate, move |_| files::list(&dir).ok()).await;
-    let mut indexes: Vec<u64> = listed.iter().flatten().map(|it| it.index).collect();
-    // Its file may be missing.
-    let newest = shared.borrow().group.snapshots().newest_index();
-    indexes.extend(newest.filter(|it| !indexes.contains(it)));
-    for index in indexes {
-        check_snapshot(shared, rate, index).await;
+    for generation in listed.into_iter().flatten() {
+        check_snapshot(shared, rate, generation.index).await;
     }
 }
 
 async fn check_snapshot(shared: &Shared, rate: &Arc<AtomicU64>, index: u64) {
     let path = files::path_of(&shared.borrow().config.dir, index);
-    let found = read(rate, move |rereader| match path.try_exists() {
-        Ok(false) => Some(None),
-        _ => rereader.snapshot(&path).map(Some),
-    });
-    let is_newest = || shared.borrow().group.snapshots().newest_index() == Some(index);
-    match found.await {
-        Some(Some(fault)) => repair::snapshot(shared, index, &fault).await,
-        Some(None) if is_newest() => repair::snapshot(shared, index, "the file is missing").await,
-        Some(None) | None => {}
+    if let Some(fault) = read(rate, move |rereader| rereader.snapshot(&path)).await {
+        let lock = Rc::clone(&shared.borrow().process.topology().disk_checks.repair);
+        let _held = lock.lock().await;
+        repair::snapshot(shared, index, &fault).await;
     }
 }
 
 async fn check_log(shared: &Shared, rate: &Arc<AtomicU64>) {
     let wal = shared.borrow().group.raft().wal().clone();
     if let Some(damage) = read(rate, move |rereader| rereader.log(&wal)).await {
-        repair::log(shared, &damage).await;
+        let lock = Rc::clone(&shared.borrow().process.topology().disk_checks.repair);
+        repair::log(shared, &damage, &mut *lock.lock().await).await;
     }
 }
 

@@ -1,4 +1,5 @@
 //! Notices the bad sectors of a purged segment, and reads them as zeros so that the rest of it can be archived.
+//! A file that another process has deleted counts as bad throughout, once it can no longer be read.
 
 use std::io;
 use std::sync::{Arc, OnceLock};
@@ -52,6 +53,10 @@ impl BadSectors {
 struct Watched(Arc<LiveSegment>, BadSectors);
 
 impl Watched {
+    fn is_final(&self, error: &io::Error) -> bool {
+        is_media_error(error) || self.0.file.is_lost()
+    }
+
     fn note(&self, error: io::Error) {
         drop(self.1.first.set(WalError::io("read", self.0.name(), error)));
     }
@@ -59,12 +64,15 @@ impl Watched {
 
 impl ReadableFile for Watched {
     fn whole_bytes(&self) -> io::Result<u64> {
-        self.0.file.size_bytes()
+        match self.0.file.size_bytes() {
+            Err(_) if self.0.file.is_lost() => Ok(self.0.header.segment_bytes),
+            size => size,
+        }
     }
 
     fn fill_from(&self, mut buffer: &mut [u8], mut offset: u64) -> io::Result<()> {
         let error = match self.0.file.read_at(buffer, offset) {
-            Err(error) if is_media_error(&error) => error,
+            Err(error) if self.is_final(&error) => error,
             read => return read,
         };
         if self.1.policy == OnBadSector::Fail {
@@ -76,7 +84,7 @@ impl ReadableFile for Watched {
             let count = (BLOCK - within).min(buffer.len());
             let (piece, rest) = buffer.split_at_mut(count);
             match self.0.file.read_at(piece, offset) {
-                Err(error) if is_media_error(&error) => {
+                Err(error) if self.is_final(&error) => {
                     // Without its header, no frame of the segment could be found.
                     let block = if offset < HEADER_BYTES {
                         self.0.header.encode()

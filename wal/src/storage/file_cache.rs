@@ -132,6 +132,12 @@ impl FileCache {
         Ok(())
     }
 
+    /// Whether a file's name has ceased to lead to it, other than through this cache.
+    pub(super) fn is_lost(&self, file: &CachedFile) -> bool {
+        let entries = lock(&self.entries);
+        path_of(&entries, file).is_some_and(|path| is_elsewhere(path, file.inode))
+    }
+
     fn next_use(&self) -> u64 {
         self.uses_count.fetch_add(1, Ordering::Relaxed)
     }
@@ -142,9 +148,7 @@ fn reopen(entries: &[CacheEntry], file: &CachedFile) -> io::Result<Arc<Descripto
     if let Some(descriptors) = &*lock(&file.descriptors) {
         return Ok(Arc::clone(descriptors));
     }
-    let is_this = |entry: &&CacheEntry| std::ptr::eq(entry.file.as_ptr(), file);
-    let path = entries.iter().find(is_this).and_then(|it| it.path.as_ref());
-    let path = path.ok_or(io::ErrorKind::NotFound)?;
+    let path = path_of(entries, file).ok_or(io::ErrorKind::NotFound)?;
     let mut options = OpenOptions::new();
     options.read(true).write(true);
     close_surplus(entries);
@@ -161,6 +165,19 @@ fn reopen(entries: &[CacheEntry], file: &CachedFile) -> io::Result<Arc<Descripto
     }
     *lock(&file.descriptors) = Some(Arc::clone(&descriptors));
     Ok(descriptors)
+}
+
+fn path_of<'e>(entries: &'e [CacheEntry], file: &CachedFile) -> Option<&'e Path> {
+    let is_this = |entry: &&CacheEntry| std::ptr::eq(entry.file.as_ptr(), file);
+    entries.iter().find(is_this)?.path.as_deref()
+}
+
+/// Whether a path is known to lead to nothing, or to another inode.
+pub(super) fn is_elsewhere(path: &Path, inode: (u64, u64)) -> bool {
+    match fs::metadata(path) {
+        Ok(found) => (found.dev(), found.ino()) != inode,
+        Err(error) => error.kind() == io::ErrorKind::NotFound,
+    }
 }
 
 /// The files that are open, the least recently used first.
@@ -205,12 +222,12 @@ pub(super) fn open_direct(path: &Path, flags: OFlags) -> io::Result<File> {
         .open(path)
 }
 
-fn inode_of(file: &File) -> io::Result<(u64, u64)> {
+pub(super) fn inode_of(file: &File) -> io::Result<(u64, u64)> {
     let metadata = file.metadata()?;
     Ok((metadata.dev(), metadata.ino()))
 }
 
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+pub(super) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 

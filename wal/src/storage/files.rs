@@ -8,14 +8,16 @@ use std::io;
 use std::num::NonZeroU64;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use rustix::fs::{FallocateFlags, OFlags};
 use rustix::io::Errno;
 
-use super::file_cache::{CachedFile, Descriptors, FileCache, OPEN_FILES_MAX, open_direct};
+use super::file_cache::{
+    CachedFile, Descriptors, FileCache, OPEN_FILES_MAX, inode_of, is_elsewhere, lock, open_direct,
+};
 use super::{SegmentFile, Storage, create_directory};
 use crate::Method;
 use crate::archive::ArchivedSegment;
@@ -63,8 +65,8 @@ pub fn is_in_use(directory: &Path) -> io::Result<bool> {
 pub struct FileStorage {
     directory: PathBuf,
     /// Stays open, so that a directory sync cannot fail for lack of a descriptor.
-    directory_file: File,
-    lock: File,
+    directory_file: Mutex<Arc<File>>,
+    lock: Mutex<File>,
     cache: Arc<FileCache>,
     method: Method,
 }
@@ -77,11 +79,7 @@ impl FileStorage {
     /// `Fdatasync`.
     pub fn open(directory: &Path, wanted: Method) -> io::Result<FileStorage> {
         create_directory(directory)?;
-        let lock = OpenOptions::new()
-            .create(true)
-            .truncate(false)
-            .write(true)
-            .open(directory.join(LOCK_NAME))?;
+        let lock = Mutex::new(open_lock(directory)?);
         let takes_direct = wanted != Method::Fdatasync && takes_direct_writes(directory);
         let method = match (wanted, takes_direct) {
             (Method::Direct, false) => return Err(io::ErrorKind::Unsupported.into()),
@@ -90,7 +88,7 @@ impl FileStorage {
         };
         Ok(FileStorage {
             directory: directory.to_path_buf(),
-            directory_file: File::open(directory)?,
+            directory_file: Mutex::new(Arc::new(File::open(directory)?)),
             lock,
             cache: Arc::default(),
             method,
@@ -116,6 +114,14 @@ impl FileStorage {
     }
 }
 
+fn open_lock(directory: &Path) -> io::Result<File> {
+    OpenOptions::new()
+        .create(true)
+        .truncate(false)
+        .write(true)
+        .open(directory.join(LOCK_NAME))
+}
+
 /// Flags for direct writes that are durable when they return.
 const SYNCHRONOUS: OFlags = OFlags::DIRECT.union(OFlags::DSYNC);
 
@@ -137,7 +143,8 @@ fn takes_direct_writes(directory: &Path) -> bool {
 impl Storage for FileStorage {
     fn try_lock(&self) -> io::Result<bool> {
         for _ in 0..LOCK_ATTEMPTS {
-            match self.lock.try_lock() {
+            let locked = lock(&self.lock).try_lock();
+            match locked {
                 Ok(()) => return Ok(true),
                 Err(TryLockError::WouldBlock) if is_in_use(&self.directory)? => break,
                 // Only a caller of `is_in_use` holds it, for an instant.
@@ -194,7 +201,27 @@ impl Storage for FileStorage {
         if has(Mutant::NoDirectoryFsync) {
             return Ok(());
         }
-        self.directory_file.sync_all()
+        let directory = Arc::clone(&lock(&self.directory_file));
+        directory.sync_all()
+    }
+
+    fn restore_directory(&self) -> io::Result<()> {
+        let mut directory = lock(&self.directory_file);
+        if is_elsewhere(&self.directory, inode_of(&directory)?) {
+            // Whatever has the name now may be another log, or a bare mount point.
+            std::fs::create_dir(&self.directory)?;
+            create_directory(&self.directory)?;
+            *directory = Arc::new(File::open(&self.directory)?);
+        }
+        let mut held = lock(&self.lock);
+        if is_elsewhere(&self.directory.join(LOCK_NAME), inode_of(&held)?) {
+            *held = open_lock(&self.directory)?;
+            drop(held);
+            if !self.try_lock()? {
+                return Err(io::Error::other("another process has locked it"));
+            }
+        }
+        Ok(())
     }
 
     fn method(&self) -> Method {
@@ -239,6 +266,10 @@ impl SegmentFile for DiskFile {
 
     fn has_bad_sector(&self) -> bool {
         self.has_bad_sector.load(Ordering::Relaxed)
+    }
+
+    fn is_lost(&self) -> bool {
+        self.cache.is_lost(&self.file)
     }
 
     fn write_at(&self, bytes: &[u8], offset: u64) -> io::Result<()> {

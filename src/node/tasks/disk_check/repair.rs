@@ -13,7 +13,6 @@ use tracing::{error, info};
 use crate::node::core::{Core, Shared};
 use crate::platform::thread;
 use crate::raft_group::snapshots::{self, Purpose};
-use crate::storage::data_files::LOG_DIRECTORY;
 use crate::storage::history::{History, Part};
 use crate::storage::snapshot::files;
 
@@ -34,7 +33,12 @@ pub(super) async fn skipped_log(shared: &Shared, damage: &WalError) {
     note_in_history(shared, Part::Log(newest.unwrap_or(0)), damage.to_string()).await;
 }
 
-pub(super) async fn log(shared: &Shared, damage: &Damage) {
+/// `given_up` is the last segment that an earlier repair has given up. Its purge may still be under way.
+pub(super) async fn log(shared: &Shared, damage: &Damage, given_up: &mut u64) {
+    if damage.sequence <= *given_up {
+        return;
+    }
+    *given_up = damage.sequence;
     let error = &damage.error;
     let text = format!(
         "the log is damaged: {error}; the data in memory is intact, and a snapshot is taken to \
@@ -65,13 +69,11 @@ pub(super) async fn log(shared: &Shared, damage: &Damage) {
     tokio::task::spawn_local(await_removal(Rc::clone(shared), damage.sequence));
 }
 
-/// A start reads the segment with the snapshot's last entry as long as its file exists.
+/// A start reads the segment with the snapshot's last entry as long as its file exists, and refuses a gap before it.
 async fn await_removal(shared: Shared, sequence: u64) {
-    let log = shared.borrow().config.dir.join(LOG_DIRECTORY);
-    let segment = log.join(format!("{sequence:016x}.seg"));
     loop {
-        let segment = segment.clone();
-        if crate::node::files::run(&shared, move || !segment.exists()).await {
+        let wal = shared.borrow().group.raft().wal().clone();
+        if crate::node::files::run(&shared, move || wal.is_rid_of(sequence)).await {
             break;
         }
         tokio::time::sleep(POLL_INTERVAL).await;
@@ -159,7 +161,7 @@ pub(super) async fn history(shared: &Shared, part: Part, damage: &str) {
     note_in_history(shared, part, damage.to_owned()).await;
 }
 
-fn report(core: &mut Core, text: &str) {
+pub(super) fn report(core: &mut Core, text: &str) {
     // An error may quote a key, and INFO has one line for each field.
     let text = text.replace(char::is_control, " ");
     error!("ALARM: {text}");
