@@ -58,6 +58,7 @@ const EXPORT: Command<ServerHandler> = command("export", export)
 const IMPORT: Command<ServerHandler> = command("import", import)
     .arity(AtLeast(3))
     .flags(FLAGS.with(Flags::ACTS_OUTSIDE_LOG))
+    .flags(Flags::ALLOW_INTERRUPTED_IMPORT)
     .doc(
         "0.1.0",
         "O(1); the background import is O(N) in the imported data",

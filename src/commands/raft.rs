@@ -67,6 +67,7 @@ const fn change_since(
 ) -> Command<ServerHandler> {
     command(name, run)
         .flags(Flags::NO_SCRIPT.with(Flags::ADMIN).with(Flags::NO_MULTI))
+        .flags(Flags::ALLOW_INTERRUPTED_IMPORT)
         .doc(
             since,
             "O(1), plus the time that the cluster takes to apply the change",
@@ -305,6 +306,12 @@ fn transfer(
     args: &mut Args<'_>,
 ) -> Result<(), CommandError> {
     let to = id(args)?;
+    if core.jobs.queue().replays_commands
+        && core.group.keyspace().format_level() < FormatLevel::SEVEN
+    {
+        let why = "an import is running, and below format level 7 the next leader would serve a part of it; wait for its end";
+        return Err(CommandError::Raft(why.into()));
+    }
     wait(core, session, args);
     leadership::request_transfer(
         &mut core.group,

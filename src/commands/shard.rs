@@ -105,7 +105,7 @@ const MODE: Command<ServerHandler> = command("mode", mode)
 const STATUS: Command<ServerHandler> = command("status", status::status)
     .arity(Exactly(2))
     .flags(ADMIN.with(Flags::STALE).with(Flags::LOCAL))
-    .flags(Flags::READS_OWN_WRITES)
+    .flags(Flags::READS_OWN_WRITES.with(Flags::ALLOW_INTERRUPTED_IMPORT))
     .databases(Databases::None)
     .doc(
         "0.2.0",

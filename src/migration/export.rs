@@ -11,6 +11,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use holdfast_config::ExportOptions;
+use holdfast_engine::imports;
 use tracing::{error, info, warn};
 
 use crate::node::core::Shared;
@@ -89,6 +90,10 @@ fn prepare(
     };
     let (encodings, options) = (group.keyspace().encodings, options.clone());
     Ok(move || {
+        if let [Some(_)] = holdfast_files::leading_fields(&path, [imports::FIELD.as_bytes()]) {
+            let why = "an import is unfinished, so only a part of the data is here";
+            return Err(ExportError::NoSnapshot(why.to_owned()));
+        }
         let (snapshot, size) = open(&path).map_err(|source| ExportError::Io {
             action: "open",
             path,

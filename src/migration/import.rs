@@ -8,6 +8,7 @@
 //! - `online`: HOLDFAST IMPORT, while the node serves.
 //! - `primary`: REPLICAOF, from a running server.
 //! - `source`, `files`, `modules`: find and read the input on a separate thread.
+//! - `data_directory`: refuses a node's snapshot without the log that continues it.
 //! - `execute`, `commands`, `libraries`, `scripts`: execute the input in short time slices.
 //! - `state`: users, settings and change rules, and what is left behind.
 //! - `upload`: stores large keys in pieces.
@@ -22,6 +23,7 @@
 pub(crate) mod backup;
 mod commands;
 mod coverage;
+mod data_directory;
 mod dry_run;
 mod execute;
 mod files;
@@ -40,8 +42,11 @@ pub(crate) mod source;
 mod state;
 mod upload;
 
+use std::future::poll_fn;
 use std::io;
 use std::path::{Path, PathBuf};
+use std::pin::pin;
+use std::task::Poll;
 use std::time::Duration;
 
 use holdfast_config::Config;
@@ -257,6 +262,7 @@ async fn import_all(shared: &Shared, path: &Path) -> Result<Counts, ImportError>
     identity::to_adopt(shared, input.path()).await?;
     let (tally, counts) = load_and_verify(shared, input.path(), Present::Absent).await?;
     state::finish(&mut shared.borrow_mut(), &tally.state, Route::Recovery)?;
+    crate::node::source::online::end(&mut shared.borrow_mut());
     completion::propagate(&mut shared.borrow_mut());
     wait_until(shared, |core| {
         core.group.replication().uncommitted_bytes() == 0
@@ -270,6 +276,7 @@ async fn import_all(shared: &Shared, path: &Path) -> Result<Counts, ImportError>
     };
     let finished = in_directory(shared, finish).await;
     finished.map_err(ImportError::Mark)?;
+    input.report(&mut shared.borrow_mut(), &counts);
     Ok(counts)
 }
 
@@ -318,6 +325,22 @@ async fn wait_until(shared: &Shared, condition: impl Fn(&Core) -> bool) {
     while !condition(&shared.borrow()) {
         tokio::time::sleep(POLL_INTERVAL).await;
     }
+}
+
+/// Runs the steps of `work` only while `condition` holds.
+async fn as_long_as<T>(
+    shared: &Shared,
+    condition: impl Fn(&Core) -> bool,
+    work: impl Future<Output = Result<T, ImportError>>,
+) -> Result<T, ImportError> {
+    let mut work = pin!(work);
+    poll_fn(|context| {
+        if !condition(&shared.borrow()) {
+            return Poll::Ready(Err(ImportError::Stopped));
+        }
+        work.as_mut().poll(context)
+    })
+    .await
 }
 
 /// Runs `job` with the data directory, on the file thread.

@@ -5,11 +5,13 @@
 //! - `export`: `--export` and HOLDFAST EXPORT.
 //! - `requests`: runs the imports and exports that clients request.
 //! - `migrate`: MIGRATE.
+//! - `takeover`: reports a backup location that belongs to another database.
 
 pub mod export;
 pub mod import;
 pub mod migrate;
 pub mod requests;
+pub(crate) mod takeover;
 
 // Its path in release 0.1.0.
 #[doc(hidden)]

@@ -23,13 +23,23 @@ pub(crate) struct RunningJobs {
     migrations: Migrations,
     source: SourceTracker,
     is_loading_import: bool,
+    is_import_interrupted: bool,
     promotions_count: u64,
 }
 
 impl RunningJobs {
-    /// Whether an import is replacing all data. Nothing is served until it has finished.
+    /// Whether an import is replacing all data, or has stopped halfway. Nothing is served until one has finished.
     pub(crate) const fn is_loading_import(&self) -> bool {
-        self.is_loading_import
+        self.is_loading_import | self.is_import_interrupted
+    }
+
+    /// Whether only an interrupted HOLDFAST IMPORT keeps the data from being served.
+    pub(crate) const fn is_import_interrupted(&self) -> bool {
+        self.is_import_interrupted && !self.is_loading_import
+    }
+
+    pub(crate) const fn set_import_interrupted(&mut self, is_interrupted: bool) {
+        self.is_import_interrupted = is_interrupted;
     }
 
     pub(crate) const fn set_loading_import(&mut self, is_loading: bool) {

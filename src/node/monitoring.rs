@@ -70,6 +70,7 @@ async fn publish(shared: Shared) {
         http.set_fragmentation(report::fragmentation(&shared.borrow()));
         http.set_history_forecast(report::history_forecast(&shared.borrow().group));
         http.set_clock_distance_ms(clock::distance_ms(&shared.borrow().group));
+        http.set_takeover_due(shared.borrow().jobs.source().is_takeover_due);
         http.publish_backup(|log_ms| {
             let core = shared.borrow();
             core.group.keyspace().clock_records.wall_ms_at(log_ms)

@@ -1,10 +1,11 @@
 //! Keeps a cluster member in step with the replicated [`Source`]: whether the data may be served,
 //! and which primary the leader replicates. `migration::import` moves the data.
 //!
-//! A single node logs none of this. It uses marker files and its own configuration. See "Initial
+//! A single node logs only the stage of an `online` import. Otherwise it uses marker files and its own configuration. See "Initial
 //! import" in `docs/internals/invariants.md`.
 
 pub(crate) mod finding;
+pub(crate) mod online;
 pub(crate) mod restore;
 
 use std::time::{Duration, Instant};
@@ -40,6 +41,10 @@ pub(crate) struct SourceTracker {
     leading_term: Option<u64>,
     logged_at: Option<Instant>,
     searched_at: Option<Instant>,
+    /// The term in which this node runs HOLDFAST IMPORT.
+    importing_term: Option<u64>,
+    /// Whether another database owns `holdfast-backup-location`, if that is known.
+    pub(crate) is_takeover_due: Option<bool>,
     pub(crate) finding: finding::Finding,
     pub(crate) restores: restore::Restores,
 }
@@ -80,6 +85,7 @@ pub(crate) fn holds_data(keyspace: &Keyspace) -> bool {
 pub(crate) fn sync(core: &mut Core) {
     // Imported users apply before the data is served.
     users::sync_users(core);
+    online::sync(core);
     if core.config.cluster.is_empty() {
         return;
     }
@@ -167,8 +173,10 @@ pub(crate) fn lead(core: &mut Core) {
     {
         return;
     }
+    online::lead(core);
     if core.config.cluster.is_empty() {
-        return continue_alone(core);
+        continue_alone(core);
+        return completion::propagate(core);
     }
     if format_level::precedes_initial_import(&core.group) {
         format_level::log_if_due(&mut core.group);

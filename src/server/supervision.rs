@@ -71,6 +71,7 @@ fn state(core: &Core, stage: Stage, began: Instant) -> (Stage, String) {
             let percent = loading::log_replayed(group).percent() as u64;
             (stage, format!("Replaying the log: {percent}%"))
         }
+        _ if core.jobs.is_import_interrupted() => ready("Waiting for the import to be repeated"),
         _ if core.jobs.is_loading_import() && is_single_node => (stage, "Importing".to_owned()),
         // The import may be waiting for another node.
         _ if core.jobs.is_loading_import() => ready("Waiting for the import"),

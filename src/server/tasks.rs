@@ -84,6 +84,7 @@ pub(super) fn spawn_node_tasks(
     timed::spawn(shared, "replicaof", primary::run);
     timed::spawn(shared, "import-export", requests::run);
     timed::spawn(shared, "migrate", migrate::run);
+    timed::spawn(shared, "monitoring", crate::migration::takeover::run);
     timed::spawn(shared, "snapshot", snapshot::run_capture);
     timed::spawn(shared, "snapshot", snapshot::run_results);
     timed::spawn(shared, "busy-script", suspended::run);

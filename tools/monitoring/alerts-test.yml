@@ -430,6 +430,8 @@ tests:
       - {series: 'holdfast_raft_node_id{job="holdfast", instance="cut-off", group="cut-off"}', values: "1x60"}
       - {series: 'holdfast_backup_stale{job="holdfast", instance="cut-off"}', values: "0x60"}
       - {series: 'holdfast_ready{job="holdfast", instance="cut-off"}', values: "0x60"}
+      - {series: 'holdfast_backup_takeover_due{job="holdfast", instance="bare"}', values: "1x60"}
+      - {series: 'holdfast_backup_takeover_due{job="holdfast", instance="good"}', values: "0x60"}
       - {series: 'holdfast_backup_failing{job="holdfast", instance="bad"}', values: "1x60"}
       - {series: 'holdfast_backup_failing{job="holdfast", instance="good"}', values: "0x60"}
       - {series: 'holdfast_backup_errors_total{job="holdfast", instance="good"}', values: "3x60"}
@@ -442,6 +444,13 @@ tests:
             exp_annotations:
               summary: "Raft group bare has no backup"
               description: "Run holdfast-doctor backup --follow beside one of its nodes: docs/backup.md."
+      - eval_time: 30m
+        alertname: HoldfastBackupTakeoverDue
+        exp_alerts:
+          - exp_labels: {job: "holdfast", group: "bare", severity: "critical"}
+            exp_annotations:
+              summary: "Raft group bare is not backed up, because its location belongs to another database"
+              description: "After a recovery, take the location over: docs/backup.md#take-the-location-over."
       - eval_time: 30m
         alertname: HoldfastBackupStale
         exp_alerts:

@@ -161,6 +161,13 @@ groups:
         annotations:
           summary: "Raft group {{ $labels.group }} has no backup"
           description: "Run holdfast-doctor backup --follow beside one of its nodes: docs/backup.md."
+      - alert: HoldfastBackupTakeoverDue
+        expr: count by (job, group) (holdfast_raft_node_id and on (job, instance) holdfast_backup_takeover_due == 1)
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "Raft group {{ $labels.group }} is not backed up, because its location belongs to another database"
+          description: "After a recovery, take the location over: docs/backup.md#take-the-location-over."
       # A node that is cut off lacks writes, and so does its backup.
       - alert: HoldfastBackupStale
         expr: >-

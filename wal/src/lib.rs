@@ -14,12 +14,13 @@
 //! | `torn` | reports a torn tail, and copies the frames behind it |
 //! | `skipped` | skips the segments that a snapshot covers, and checks them later |
 //! | `salvage` | copies the entries after a snapshot out of a damaged log |
+//! | `inspect` | reads the records of a log that this process has not opened |
 //! | `scan`, `segments` | the read-only scan, and the segments as one byte stream |
 //! | `frame`, `record`, `segment`, `fields` | the on-disk format |
 //! | `newer` | recognizes segment files of a newer format |
 //! | `archive` | compressed copies of purged segments |
 //! | `scrub` | erases old frames from live and spare segments |
-//! | `reread`, `rotation` | find damage in a running log; leave a damaged segment |
+//! | `reread`, `rotation` | find damage and deleted files in a running log; leave a damaged segment |
 //! | `storage` | the disk as a trait, with real and simulated implementations |
 //! | `durable` | durable writes of other files, for the crates above |
 //! | `busy_poll`, `kernel`, `uncached` | latency tuning: adaptive spinning, scheduling, the page cache |
@@ -36,6 +37,7 @@ mod error;
 mod fields;
 mod frame;
 mod group_log;
+mod inspect;
 mod kernel;
 pub mod mutants;
 mod newer;
@@ -69,6 +71,7 @@ pub use busy_poll::BusyPoll as Lookout;
 pub use durations::Durations;
 pub use error::{WalError, is_damage, is_media_error};
 pub use frame::{Chain, Fault, FrameHeader};
+pub use inspect::for_each_record;
 pub use newer::newer_segment_version;
 pub use options::{Create, Failure, OnDamage, WalOptions};
 pub use record::{Checkpoint, PAYLOAD_BYTES_MAX, Record};

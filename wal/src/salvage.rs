@@ -242,7 +242,7 @@ impl Sequel {
 }
 
 /// Segment files as they are: the lost end of a short one reads as zeros.
-struct Folder(PathBuf);
+pub(crate) struct Folder(pub(crate) PathBuf);
 
 impl ReadableStorage for Folder {
     fn names(&self) -> io::Result<Vec<String>> {

@@ -87,6 +87,7 @@ pub(super) fn persistence(core: &Core, _: &Session, text: &mut Text) {
     snapshots(&core.group, text);
     disk_checks(core, text);
     transfers(core.jobs.queue(), text);
+    recovery(core, text);
     if is_loading {
         loading(core, text);
     }
@@ -207,6 +208,17 @@ fn transfers(jobs: &Jobs, text: &mut Text) {
             text.line("export_last_losses_count", done.losses.count());
             text.line("export_last_losses", done.losses.in_one_line());
         }
+    }
+}
+
+/// The backup that this process has restored, and whether its location has yet to be taken over.
+fn recovery(core: &Core, text: &mut Text) {
+    if let Some(restored) = &core.jobs.source().restores.last {
+        text.line("restore_moment", &restored.moment);
+        text.line("restore_keys", restored.keys_count);
+    }
+    if let Some(is_due) = core.jobs.source().is_takeover_due {
+        text.line("backup_takeover_due", u8::from(is_due));
     }
 }
 

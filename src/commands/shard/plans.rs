@@ -1,7 +1,7 @@
 //! The SHARD subcommands that rearrange slots, back up all shards, or import into them.
 
 use holdfast_engine::command::Arity::{AtLeast, Exactly};
-use holdfast_engine::command::{Argument, Command, Databases};
+use holdfast_engine::command::{Argument, Command, Databases, Flags};
 use holdfast_engine::error::ClusterError;
 use holdfast_engine::slots::SlotMap;
 use holdfast_engine::slots::plan::{Plan, PlanKind, Step};
@@ -84,7 +84,7 @@ const PRESENT: &[Argument] = &[
 
 pub(super) const IMPORT: Command<ServerHandler> = command("import", import_all)
     .arity(AtLeast(3))
-    .flags(ASKS_OTHERS)
+    .flags(ASKS_OTHERS.with(Flags::ALLOW_INTERRUPTED_IMPORT))
     .doc(
         "0.2.0",
         "O(N) in the imported data",

@@ -35,6 +35,8 @@ pub const CLOCK: &[u8] = b"HOLDFAST.CLOCK";
 pub const CHANGES: &[u8] = b"HOLDFAST.CHANGES";
 /// Replaces the record of a node's self-repairs. Since format level 6.
 pub const REPAIR: &[u8] = b"HOLDFAST.REPAIR";
+/// Replaces the stage of an import into a running group. Since format level 7.
+pub(crate) const IMPORT: &[u8] = b"HOLDFAST.IMPORT";
 /// Records whether a new search index fits in memory. Since format level 6.
 pub(crate) const BUILD: &[u8] = b"HOLDFAST.BUILD";
 

@@ -219,6 +219,8 @@ pub struct Keyspace {
     pub changes_count: u64,
     /// The time of the last logged purge of the history; 0 if there was none.
     pub last_purge_ms: i64,
+    /// How far the last HOLDFAST IMPORT has come.
+    pub import: crate::imports::Stage,
     /// The self-repairs, by node id.
     pub repairs: std::collections::BTreeMap<u64, crate::repairs::Repair>,
     /// How the log's time relates to the wall clock.
@@ -283,6 +285,7 @@ impl Keyspace {
             indexes: indexing::Indexes::default(),
             next_to_expire: expiry::Queue::FIRST,
             last_purge_ms: 0,
+            import: crate::imports::Stage::Ended,
             repairs: std::collections::BTreeMap::new(),
             clock_records: ClockRecords::default(),
             capture: None,

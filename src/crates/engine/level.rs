@@ -27,7 +27,7 @@ impl FormatLevel {
     pub const FIVE: Self = Self(5);
     /// Adds the `requirepass` that the nodes of a cluster share.
     pub const SIX: Self = Self(6);
-    /// Every member sends its `cluster` list in the handshake.
+    /// Every member sends its `cluster` list in the handshake. Adds the stage of an import.
     pub const SEVEN: Self = Self(7);
     /// The newest level that this version supports.
     pub const NEWEST: Self = Self::SEVEN;

@@ -15,6 +15,7 @@
 //! | `changes` | change streams: their rules, and the entries that the leader appends |
 //! | `slots` | the replicated state of cluster mode |
 //! | `source` | the replicated state of an import or of REPLICAOF in a cluster |
+//! | `imports` | the replicated stage of an import into a running group |
 //! | `repairs` | the replicated record of self-repairs |
 //! | `batch`, `lineage` | the batch format, and the batch chain check |
 //! | `keyspace/` | databases, expiry, eviction, uncommitted keys, watched keys |
@@ -45,6 +46,7 @@ pub mod effects;
 pub mod error;
 pub mod execute;
 pub mod hashing;
+pub mod imports;
 pub mod keyspace;
 pub mod level;
 pub mod lineage;

@@ -37,6 +37,7 @@ pub(crate) struct Board {
     backup_file: Mutex<Option<BackupStatus>>,
     backup: Mutex<Option<BackupStatus>>,
     is_behind_backup: AtomicBool,
+    is_takeover_due: Mutex<Option<bool>>,
     series: Mutex<Series>,
     login_failures_count: AtomicU64,
 }
@@ -61,6 +62,7 @@ pub(crate) struct View {
     pub(crate) disk_faults: DiskFaults,
     pub(crate) clock_distance_ms: i64,
     pub(crate) backup: Option<Backup>,
+    pub(crate) is_takeover_due: Option<bool>,
     pub(crate) started_ms: i64,
     pub(crate) now_ms: i64,
     pub(crate) login_failures_count: u64,
@@ -86,6 +88,7 @@ impl Board {
             backup_file: Mutex::default(),
             backup: Mutex::default(),
             is_behind_backup: AtomicBool::new(false),
+            is_takeover_due: Mutex::default(),
             series: Mutex::default(),
             login_failures_count: AtomicU64::new(0),
         }
@@ -129,6 +132,10 @@ impl Board {
 
     pub(crate) fn set_clock_distance_ms(&self, distance_ms: i64) {
         *lock(&self.clock_distance_ms) = distance_ms;
+    }
+
+    pub(crate) fn set_takeover_due(&self, is_due: Option<bool>) {
+        *lock(&self.is_takeover_due) = is_due;
     }
 
     pub(crate) fn set_data_directory(&self, directory: PathBuf) {
@@ -203,6 +210,7 @@ impl Board {
                 is_ahead: self.is_behind_backup.load(Ordering::Relaxed),
                 ..Backup::new(status, wall_ms())
             }),
+            is_takeover_due: *lock(&self.is_takeover_due),
             started_ms: self.started_ms,
             now_ms: wall_ms(),
             login_failures_count: self.login_failures_count.load(Ordering::Relaxed),

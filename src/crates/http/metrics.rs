@@ -441,6 +441,11 @@ fn backup(out: &mut Writer<'_>, view: &View) -> fmt::Result {
         "Whether the backup has writes that this node's whole group lacks.",
     )
     .is(backup.map(|it| it.is_ahead))?;
+    out.gauge(
+        "holdfast_backup_takeover_due",
+        "Whether holdfast-backup-location belongs to another database.",
+    )
+    .is(view.is_takeover_due)?;
     out.counter("holdfast_backup_errors", "Failures of the uploader.")
         .is(status.map(|it| it.errors_count))?;
     out.gauge(

@@ -169,6 +169,11 @@ impl HttpServer {
         self.board.set_behind_backup(is_behind);
     }
 
+    /// Updates whether another database owns the node's backup location. `None` if that is unknown.
+    pub fn set_takeover_due(&self, is_due: Option<bool>) {
+        self.board.set_takeover_due(is_due);
+    }
+
     /// Keeps reading the report that a backup leaves in this data directory.
     pub fn watch_backup(&self, data_directory: PathBuf) {
         self.board.set_data_directory(data_directory);

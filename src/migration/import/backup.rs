@@ -11,11 +11,14 @@ use holdfast_config::Config;
 use tracing::{info, warn};
 
 use super::ImportError;
-use crate::node::core::Shared;
+use crate::node::core::{Core, Shared};
 use crate::node::files;
+use crate::node::jobs::queue::Counts;
 use crate::node::source::finding::{Finding, Span};
+use crate::node::source::restore::Restored;
 use crate::platform::file_thread::Owned;
 use crate::platform::thread;
+use crate::storage::identity::parse_hex;
 use crate::storage::links;
 use crate::storage::snapshot::files::IMPORT_FOLDER;
 
@@ -28,6 +31,10 @@ const BACKUP_FILE: &str = "holdfast-backup";
 const GENERATIONS_FOLDER: &str = "generations";
 /// Begins the doctor's warning that it has not restored the newest generation.
 const SUPERSEDED_PREFIX: &str = "WARNING: another database has taken";
+/// Begins its warning that the database had no keys yet.
+const TOO_EARLY_PREFIX: &str = "WARNING: this time is before the first write";
+/// Begins the line with the time of the restored state, which ends at a comma.
+const MOMENT_PREFIX: &str = "the chosen moment is ";
 const KEY_FILE_VARIABLE: &str = "HOLDFAST_BACKUP_KEY_FILE";
 const URL_PREFIX: &[u8] = b"s3://";
 /// How often to check whether the doctor has exited.
@@ -42,6 +49,8 @@ pub(super) struct Input {
     path: PathBuf,
     /// The doctor's warning, which has the other's id, if another database has the location now.
     pub(super) superseded: Option<String>,
+    /// The time of a restored state.
+    moment: Option<String>,
     _folder: Option<Owned<Folder>>,
 }
 
@@ -57,6 +66,7 @@ impl Input {
             return Ok(Self {
                 path: source.to_owned(),
                 superseded: None,
+                moment: None,
                 _folder: None,
             });
         }
@@ -84,20 +94,39 @@ impl Input {
             let reason = format!("{DOCTOR} failed ({status}): {said}");
             return Err(ImportError::Backup(reason));
         }
+        if let Some(warning) = output.lines().find(|it| it.starts_with(TOO_EARLY_PREFIX)) {
+            let reason = warning.trim_start_matches("WARNING: ");
+            return Err(ImportError::Backup(format!(
+                "{reason}; give a later time, or none"
+            )));
+        }
         info!(report = said, "restored the backup");
         for warning in output.lines().filter_map(|it| it.strip_prefix("WARNING: ")) {
             warn!(warning, "the restored backup may not be the intended state");
         }
         let superseded = output.lines().find(|it| it.starts_with(SUPERSEDED_PREFIX));
+        let moment = output
+            .lines()
+            .find_map(|it| it.strip_prefix(MOMENT_PREFIX)?.split(',').next());
         Ok(Self {
             path,
             superseded: superseded.map(str::to_owned),
+            moment: Some(moment.unwrap_or("unknown").to_owned()),
             _folder: Some(folder),
         })
     }
 
     pub(super) fn path(&self) -> &Path {
         &self.path
+    }
+
+    /// Tells INFO and the server log what a backup has given to the import that has just ended.
+    pub(super) fn report(&self, core: &mut Core, counts: &Counts) {
+        if let Some(moment) = self.moment.clone() {
+            let keys_count = counts.keys;
+            info!(moment, keys = keys_count, "the restore is complete");
+            core.jobs.source_mut().restores.last = Some(Restored { moment, keys_count });
+        }
     }
 }
 
@@ -155,6 +184,19 @@ pub(super) fn look_at(location: &Path) -> Finding {
         Ok(Some(span)) => Finding::Backup(Span { location, ..span }),
         Ok(None) => Finding::Nothing,
         Err(why) => Finding::Unavailable(why),
+    }
+}
+
+/// The id of the database that may upload to a location, if it has a backup. This waits for the doctor.
+pub(crate) fn owner_of(location: &Path) -> Result<Option<[u8; 16]>, String> {
+    if !is_url(location) && !exists(location)? {
+        return Ok(None);
+    }
+    let output = inspection("--owner", location).output();
+    let output = output.map_err(|error| format!("cannot run {DOCTOR}: {error}"))?;
+    match output.status.success() {
+        true => Ok(parse_hex(String::from_utf8_lossy(&output.stdout).trim())),
+        false => Err(last_lines(&String::from_utf8_lossy(&output.stderr))),
     }
 }
 

@@ -9,7 +9,7 @@ use holdfast_engine::number::parse_i64;
 use holdfast_engine::slots::members::{ShardNode, ShardState};
 use holdfast_engine::slots::recovery::{MOMENT_FIELD, Recovery};
 use holdfast_engine::slots::{self, SlotMap, backup};
-use holdfast_files::{Names, leading_fields, locate};
+use holdfast_files::{Names, leading_fields, locate, shard_file_name};
 use tracing::warn;
 
 use super::source::SourceError;
@@ -31,6 +31,7 @@ pub(super) async fn to_adopt(shared: &Shared, path: &Path) -> Result<Option<Slot
     };
     // Data from before the first SHARD ADD names no address, so only a poll can tell.
     wait_until(shared, |core| !strangers::awaits_polls(core)).await;
+    refuse_all_shards(shared, path).await?;
     let (source, names) = (path.to_owned(), files::names(&shared.borrow().config));
     let now_ms = leader_wall_ms(&shared.borrow().group);
     let found = in_background(move || map_in(&source, &names, now_ms)).await?;
@@ -47,6 +48,35 @@ pub(super) async fn to_adopt(shared: &Shared, path: &Path) -> Result<Option<Slot
         }
     }
     Ok(Some(map))
+}
+
+/// Refuses the files of all shards at the address of one. Each shard would do the same, and serve every key.
+///
+/// # Errors
+/// This group is in the place of one of those shards, and is no member of a deployment.
+pub(super) async fn refuse_all_shards(shared: &Shared, path: &Path) -> Result<(), SourceError> {
+    let source = path.to_owned();
+    let maps = in_background(move || shards::maps_of_backup(&source)).await?;
+    let core = &*shared.borrow();
+    let is_member = |map: &SlotMap| {
+        let own = core.group.keyspace().slots.as_ref();
+        own.is_some_and(|own| !sharding::is_alone(own) || own.deployment == map.deployment)
+    };
+    let may_be_shard =
+        !core.config.cluster.is_empty() && core.config.sharding.imports_as_shard != Some(false);
+    let is_own = |map: &&SlotMap| may_be_shard && !is_member(map) && is_in_place_of(core, map);
+    let Some(&SlotMap { shard, .. }) = maps.iter().find(is_own) else {
+        return Ok(());
+    };
+    Err(SourceError::Shards {
+        path: path.to_owned(),
+        problem: format!(
+            "this is the data of all shards, and this group has the address of shard {shard}; start it with `--import {}` \
+             as in {}, or add `--holdfast-import-as-shard no` to merge all shards into one separate database",
+            path.join(shard_file_name(shard)).display(),
+            strangers::RUNBOOK
+        ),
+    })
 }
 
 fn choose(core: &Core, found: Option<SlotMap>) -> Result<Option<SlotMap>, String> {

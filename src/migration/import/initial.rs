@@ -5,10 +5,7 @@
 //! ends the import, so an attempt that fails leaves no user behind.
 
 use std::cell::Cell;
-use std::future::poll_fn;
 use std::path::{Path, PathBuf};
-use std::pin::pin;
-use std::task::Poll;
 use std::time::Duration;
 
 use holdfast_engine::source::Source;
@@ -18,8 +15,8 @@ use tracing::{info, warn};
 use super::backup::{self, Input};
 use super::execute::{can_execute, failed};
 use super::{
-    ImportError, exit_after, files, identity, in_background, load_and_verify, log_success,
-    outdated, state, wait_until,
+    ImportError, as_long_as, exit_after, files, identity, in_background, load_and_verify,
+    log_success, outdated, state, wait_until,
 };
 use crate::node::core::{Core, Shared};
 use crate::node::exec::{completion, internal};
@@ -109,7 +106,11 @@ pub(super) async fn import_when_leading(
             }
             (Some(term), Some(input)) => match in_term(shared, term, plan, input.path()).await {
                 Err(ImportError::Stopped) => warn!("leadership moved; the import starts again"),
-                result => return result.map(Some),
+                result => {
+                    let counts = result?;
+                    input.report(&mut shared.borrow_mut(), &counts);
+                    return Ok(Some(counts));
+                }
             },
         }
     }
@@ -197,14 +198,8 @@ async fn in_term(
     plan: &Plan,
     path: &Path,
 ) -> Result<Counts, ImportError> {
-    let mut attempt = pin!(attempt(shared, plan, path));
-    poll_fn(|context| {
-        if shared.borrow().group.leading_term() != Some(term) {
-            return Poll::Ready(Err(ImportError::Stopped));
-        }
-        attempt.as_mut().poll(context)
-    })
-    .await
+    let is_leading = |core: &Core| core.group.leading_term() == Some(term);
+    as_long_as(shared, is_leading, attempt(shared, plan, path)).await
 }
 
 async fn attempt(shared: &Shared, plan: &Plan, path: &Path) -> Result<Counts, ImportError> {

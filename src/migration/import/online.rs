@@ -1,10 +1,12 @@
 //! HOLDFAST IMPORT: imports files while the node serves.
 //!
 //! The result goes to INFO and the server log. After an error, what was already executed stays;
-//! each key is imported atomically.
+//! each key is imported atomically. `node::source::online` keeps that part from being served if the
+//! import has flushed the old keys, or if no leader is left to report its failure.
 
 use std::sync::Arc;
 
+use holdfast_engine::imports::Stage;
 use holdfast_engine::keyspace::DatabaseIndex;
 use holdfast_engine::state::Route;
 use tracing::{error, info};
@@ -12,16 +14,18 @@ use tracing::{error, info};
 use super::dry_run::validate;
 use super::execute::{read_and_execute, write};
 use super::source::{self, Commands};
-use super::{ImportError, state, wait_until};
+use super::{ImportError, as_long_as, identity, state, wait_until};
 use crate::node::core::{Core, Shared};
 use crate::node::exec::{blocking, completion, hiding, internal};
 use crate::node::jobs::queue::{Counts, ImportOptions, Imported, Present};
 use crate::node::sharding::plans::import::{is_for_all_shards, note_added_rules};
+use crate::node::source::online as stage;
 use crate::raft_group::replication::Phase;
 
 /// Imports while the node serves.
 pub(crate) async fn run(shared: Shared, options: ImportOptions) {
     let result = import(&shared, &options).await;
+    stage::stop(&mut shared.borrow_mut());
     let path = options.path;
     let result = match result {
         Ok(counts) => {
@@ -59,6 +63,9 @@ fn settings(core: &Core, options: &ImportOptions) -> source::Settings {
 }
 
 async fn import(shared: &Shared, options: &ImportOptions) -> Result<Counts, ImportError> {
+    if !is_for_all_shards(&shared.borrow()) {
+        identity::refuse_all_shards(shared, &options.path).await?;
+    }
     if options.present == Present::Flushed {
         let settings = settings(&shared.borrow(), options);
         validate(shared, settings).await?;
@@ -70,21 +77,25 @@ async fn import(shared: &Shared, options: &ImportOptions) -> Result<Counts, Impo
         if core.group.phase() != Phase::Leading {
             return Err(ImportError::Stopped);
         }
+        let before = core.group.keyspace().import;
         match options.present {
             Present::Absent if core.group.keyspace().has_client_keys() => {
                 return Err(ImportError::NotEmpty);
             }
-            Present::Absent | Present::Replaced => {}
+            Present::Absent => stage::begin(&mut core, before),
+            Present::Replaced => {}
             Present::Flushed => {
                 let flushed = internal::execute(&mut core, DatabaseIndex(0), &[b"FLUSHALL"]);
                 flushed.map_err(|source| ImportError::Failed {
                     name: "FLUSHALL".to_owned(),
                     source,
                 })?;
+                // After the flush, so that the doctor finds a whole state just before it.
+                stage::begin(&mut core, before);
                 blocking::serve_touched_keys(&mut core);
-                completion::propagate(&mut core);
             }
         }
+        completion::propagate(&mut core);
         core.jobs.queue_mut().replays_commands = options.present != Present::Replaced;
         hiding::update(&mut core);
         let settings = settings(&core, options);
@@ -92,15 +103,21 @@ async fn import(shared: &Shared, options: &ImportOptions) -> Result<Counts, Impo
         core.jobs.queue_mut().missing_slots = Arc::clone(&settings.missing_slots);
         settings
     };
-    let executed = load(shared, settings, options.present).await;
+    let term = shared.borrow().group.replication().term();
+    let is_same_term = |core: &Core| core.group.replication().term() == term;
+    let executed = as_long_as(
+        shared,
+        is_same_term,
+        load(shared, settings, options.present),
+    )
+    .await;
     shared.borrow_mut().jobs.queue_mut().replays_commands = false;
     hiding::update(&mut shared.borrow_mut());
     let counts = executed?;
-    let (required_seq, term) = {
+    let required_seq = {
         let core = shared.borrow();
-        let required_seq = core.group.replication().executed_seq(core.group.keyspace());
         // `executed` counts only sealed batches, so wait for the open one as well.
-        (required_seq + 1, core.group.replication().term())
+        core.group.replication().executed_seq(core.group.keyspace()) + 1
     };
     wait_until(shared, |core| {
         let is_idle = core.group.replication().uncommitted_bytes() == 0;
@@ -122,11 +139,23 @@ async fn load(
     present: Present,
 ) -> Result<Counts, ImportError> {
     let route = settings.route;
-    let (tally, counts) = read_and_execute(shared, settings, present).await?;
+    let executed = read_and_execute(shared, settings, present).await;
+    // Nothing was erased, and this leader reports the error.
+    let is_reported = !matches!(executed, Ok(_) | Err(ImportError::Stopped));
+    let is_running = shared.borrow().group.keyspace().import == Stage::Running;
+    if is_reported && is_running && present == Present::Absent {
+        let end = |core: &mut Core| {
+            stage::end(core);
+            Ok(())
+        };
+        write(shared, end).await?;
+    }
+    let (tally, counts) = executed?;
     write(shared, |core| {
         let rules_before = core.group.keyspace().change_rules.clone();
         state::finish(core, &tally.state, route)?;
         note_added_rules(core, &rules_before);
+        stage::end(core);
         Ok(())
     })
     .await?;

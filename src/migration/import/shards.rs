@@ -12,6 +12,7 @@ use holdfast_engine::values::time_series::TimeSeries;
 use holdfast_files::{dumps_in, is_shard_file, leading_fields};
 
 use super::source::SourceError;
+use crate::storage::data_files::LOG_DIRECTORY;
 
 /// The files of a directory with one dump for each shard, or `None` if the path is something else.
 /// Any directory of RDB files counts for a node in strict mode, and elsewhere only a backup.
@@ -24,7 +25,7 @@ pub(super) fn dumps(
 ) -> Result<Option<Vec<PathBuf>>, SourceError> {
     let files = dumps_in(path).unwrap_or_default();
     if !is_backup(&files) {
-        let is_data_directory = path.join("identity").exists();
+        let is_data_directory = path.join("identity").exists() || path.join(LOG_DIRECTORY).is_dir();
         return Ok((own.is_some() && files.len() > 1 && !is_data_directory).then_some(files));
     }
     let refused = |found: String| SourceError::Shards {
@@ -45,6 +46,13 @@ pub(super) fn is_backup(files: &[PathBuf]) -> bool {
     files
         .iter()
         .any(|file| is_shard_file(file) && part_of(file).is_some())
+}
+
+/// The slot maps in a directory that is one complete backup of several shards.
+pub(super) fn maps_of_backup(path: &Path) -> Vec<SlotMap> {
+    let files = dumps(path, None).ok().flatten().filter(|it| it.len() > 1);
+    let parts = files.iter().flatten().filter_map(|file| part_of(file));
+    parts.map(|part| part.map).collect()
 }
 
 fn part_of(file: &Path) -> Option<Part> {

@@ -36,7 +36,7 @@ use tracing::{info, warn};
 use super::coverage::DumpCoverage;
 use super::files::{self, files_of};
 use super::modules::{ModulePolicy, Omissions, Unsupported};
-use super::shards;
+use super::{data_directory, shards};
 use crate::node::core::Core;
 use crate::node::jobs::queue::Counts;
 use crate::raft_group::clock::leader_wall_ms;
@@ -51,6 +51,8 @@ const ITEM_BYTES: usize = size_of::<Item>();
 pub(super) struct Settings {
     pub(super) path: PathBuf,
     pub(super) names: Names,
+    /// This node's data directory.
+    pub(super) own_dir: PathBuf,
     pub(super) encodings: Encodings,
     pub(super) databases_count: u32,
     pub(super) format_level: FormatLevel,
@@ -86,6 +88,7 @@ impl Settings {
         Self {
             path: path.to_owned(),
             names: files::names(&core.config),
+            own_dir: core.config.dir.clone(),
             wall_ms: leader_wall_ms(&core.group),
             clock: core.group.keyspace().wall_clock,
             encodings: core.group.keyspace().encodings,
@@ -254,7 +257,7 @@ pub enum SourceError {
     /// A cluster member wrote this snapshot in the middle of an import or a full sync.
     #[error("{} was saved during an import or a full sync, and has only a part of the data", .0.display())]
     Partial(PathBuf),
-    /// The input does not suit this group, or is an incomplete backup of shards.
+    /// The input does not suit this group, or is only a part of its source.
     #[error("{}: {problem}", path.display())]
     Shards {
         /// The file or directory.
@@ -336,6 +339,7 @@ pub(super) fn read_into(
     settings: &Settings,
     batches: &mut dyn FnMut(Batch) -> Result<(), SourceError>,
 ) -> Result<Counts, SourceError> {
+    data_directory::check(settings)?;
     let dumps = shards::dumps(&settings.path, settings.slots.as_ref())?;
     // Dumps are independent of each other, so each is a last file.
     let are_parts = dumps.is_none();

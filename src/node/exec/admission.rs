@@ -257,6 +257,12 @@ pub(super) fn logged_bytes(arguments: &[impl AsRef<[u8]>]) -> usize {
 /// Whether a command is refused while an import or a full sync is being loaded.
 #[cold]
 fn must_await_import(core: &Core, command: &Registered, needs: Requirements) -> bool {
+    if core.jobs.is_import_interrupted() {
+        // A FLUSHALL that has yet to commit may have ended that state.
+        return needs.whole_data
+            && !command.has(Flags::ALLOW_INTERRUPTED_IMPORT)
+            && source::online::is_interrupted(core);
+    }
     // An import would overwrite the change. A full sync would not, and its primary may be gone for good.
     if command.has(Flags::ALLOW_FULL_SYNC) && !core.config.cluster.is_empty() {
         return source::awaits_import(&core.group);

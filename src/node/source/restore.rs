@@ -33,6 +33,16 @@ pub(crate) struct Restores {
     requests: Mailbox<Request>,
     /// CONFIG SET has given this node its password, which any client could have done.
     pub(crate) was_open: bool,
+    /// The backup that this process has restored, by the command or with `--import`.
+    pub(crate) last: Option<Restored>,
+}
+
+/// What INFO shows of a restored backup.
+#[derive(Debug)]
+pub(crate) struct Restored {
+    /// In UTC, as the doctor prints it.
+    pub(crate) moment: String,
+    pub(crate) keys_count: u64,
 }
 
 #[derive(Debug)]
@@ -125,6 +135,12 @@ pub(super) fn has_source(core: &Core, id: u64) -> bool {
 #[cold]
 pub(crate) fn refusal(core: &Core) -> Refusal {
     let (group, probes) = (&core.group, &core.process.topology().probes);
+    if core.jobs.is_import_interrupted()
+        && !core.jobs.is_import_running()
+        && group.phase() != Phase::Loading
+    {
+        return Refusal::NotWritable(super::online::INTERRUPTED);
+    }
     let imports = |id| has_source(core, id) && !probes.has_failed(id);
     // A node that replays its log passes through the same state.
     let is_awaited = group.keyspace().source == Some(Source::AWAITED)

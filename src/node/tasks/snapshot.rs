@@ -85,7 +85,7 @@ pub(crate) fn start_if_requested(core: &mut Core) {
         return;
     }
     // Backups copy the dump file, and must not get half of an import.
-    let dump_file = if core.jobs.is_loading_import() {
+    let dump_file = if core.jobs.is_loading_import() || core.group.keyspace().import.is_partial() {
         String::new()
     } else {
         core.config.dump_file.clone()

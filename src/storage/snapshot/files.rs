@@ -355,7 +355,7 @@ pub fn position_of(generation: &Generation) -> Result<LogPosition, InstallError>
     }
 }
 
-fn read_position(path: &Path) -> Result<LogPosition, InstallError> {
+pub(crate) fn read_position(path: &Path) -> Result<LogPosition, InstallError> {
     let file = File::open(path)?;
     let size = file.metadata()?.len();
     LogPosition::read(file, size)

@@ -1,6 +1,8 @@
 """`recover`. The keys f, b, c and a are in the slots 3168, 3300, 7365 and 15495."""
 
-from servers.polling import wait_for
+import shutil
+
+from servers.polling import WAIT_SECONDS_MAX, wait_for
 
 from .scene import Node
 from .shards import Shards, bootstrap
@@ -61,6 +63,32 @@ def test_shards_are_not_stable_while_one_is_left_out_of_their_recovery(scene):
     wait_for(lambda: shards.nodes[0].call("SHARD", "ADD", added.member_address, "NOREBALANCE"), "SHARD ADD")
     status = shards.status()
     assert (len(status["shards"]), status["warnings"]) == (4, []), status
+
+
+def test_no_shard_imports_the_files_of_all_at_its_old_address(scene):
+    shards = Shards(scene)
+    shards.nodes[0].call("SET", "b", 70)
+    wait_for(lambda: shards.nodes[1].call("SET", "a", 30), "a write")
+    shards.await_coverage(shards.times(2, "a", "SET")[0])
+    scene.run("recover", *shards.backups, "--output", "all")
+    for node in shards.nodes:
+        node.kill()
+        shutil.rmtree(node.directory)
+    first, second, third = shards.nodes
+
+    first.extra += ("--import", "all")
+    bootstrap(first)
+    assert first.process.wait(WAIT_SECONDS_MAX) == 1, "shard 1 has imported all shards"
+    assert "--import all/shard-1.rdb" in first.log_path.read_text()
+
+    second.extra += ("--holdfast-files-dir", str(scene.directory))
+    bootstrap(second)
+    wait_for(lambda: second.call("HOLDFAST", "IMPORT", "all"), "the import")
+    wait_for(lambda: "all/shard-2.rdb" in second.info().get("import_last_error", ""), "the refusal")
+
+    third.extra += ("--import", "all", "--holdfast-import-as-shard", "no")
+    bootstrap(third)
+    shards.expect_values(3, a="30", b="70")
 
 
 def test_shards_have_each_key_once_at_every_step_of_a_move(scene):

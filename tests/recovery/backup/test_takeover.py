@@ -4,6 +4,7 @@ import json
 import re
 import shutil
 import time
+import urllib.request
 import zlib
 from concurrent.futures import ThreadPoolExecutor
 
@@ -13,7 +14,8 @@ from servers.resp3 import Client
 
 from .restoring import await_restore_advice, may_have_restored, restore, send, waiting_cluster
 from .scene import KEY_FILE, Node
-from .shards import Shards
+from .seaweedfs import next_port
+from .shards import Shards, bootstrap
 
 
 def restored_digest(scene, location, *options):
@@ -181,6 +183,74 @@ def test_a_superseded_backup_is_restored_only_with_a_time(scene):
     assert "another database has taken this location over" in restore(node)
     assert may_have_restored(reply := restore(node, "TIME", end)), reply
     assert node.wait_until_serving().client.get("balance") == b"100", "the cluster has another state"
+
+
+def test_a_time_before_the_first_write_is_refused_and_a_restore_reports_its_state(scene):
+    old = Node(scene, "old", []).launch().wait_until_serving()
+    old.client.execute_command("ACL", "SETUSER", "clerk")
+    scene.backup(old)
+    moments = [scene.latest(scene.url)]
+    for words in ("SET", "balance", 100), ("DEL", "balance"), ("SET", "later", 1):
+        old.call(*words)
+        scene.backup(old)
+        moments.append(scene.latest(scene.url))
+    too_early, full, emptied, _ = moments
+
+    single = Node(scene, "single", ["--import", scene.url, "--import-time", too_early]).launch()
+    assert single.process.wait(WAIT_SECONDS_MAX) == 1, "a single node has restored nothing"
+    empty = Node(scene, "empty", ["--import", scene.url, "--import-time", emptied]).launch().wait_until_serving()
+    assert (empty.info()["restore_moment"], empty.info()["restore_keys"]) == (emptied, "0")
+
+    node = Node(scene, "new", ["--holdfast-backup-location", scene.url])
+    node.join([node])
+    bootstrap(node)
+    await_restore_advice(node)
+    assert "before the first write" in restore(node, "TIME", too_early, "TAKEOVER")
+    assert "generations/2" not in scene.run("check", scene.url), "a refused restore has taken the location over"
+    assert restore(node, "TIME", full) == "OK"
+    assert (node.info()["restore_moment"], node.info()["restore_keys"]) == (full, "1")
+    node.await_log("the restore is complete")
+
+
+def test_a_restored_or_forced_database_reports_that_it_is_not_backed_up(scene):
+    scene.backup(database(scene, "old", 100))
+    port = next_port()
+    node = Node(scene, "new", ["--holdfast-backup-location", scene.url, "--http-port", str(port)])
+    node.join([node])
+    bootstrap(node)
+    await_restore_advice(node)
+    assert restore(node) == "OK"
+
+    def await_due(value):
+        wait_for(lambda: node.info().get("backup_takeover_due") == value, f"backup_takeover_due:{value}")
+        line = f"\nholdfast_backup_takeover_due {value}\n".encode()
+        wait_for(lambda: line in urllib.request.urlopen(f"http://127.0.0.1:{port}/metrics").read(), "the metric")
+
+    await_due("1")
+    node.await_log("ALARM: this database is not backed up")
+    scene.run("backup", node.name, "--to", scene.url, "--take-over")
+    await_due("0")
+    scene.backup(node)
+    node.stop()
+    node.extra += ("--force-new-cluster",)
+    node.launch().wait_until_serving()
+    await_due("1")
+
+
+def test_a_state_inside_an_interrupted_import_is_not_restored(scene):
+    (scene.directory / "new.aof").write_bytes(b"*3\r\n$3\r\nSET\r\n$1\r\na\r\n$1\r\n1\r\n")
+    node = scene.node("--holdfast-files-dir", str(scene.directory))
+    node.client.set("balance", 100)
+    # In one write, so that the pause holds the import back after its flush.
+    commands = node.client.pipeline(transaction=False)
+    commands.execute_command("HOLDFAST", "IMPORT", "new.aof", "FLUSH").execute_command("CLIENT", "PAUSE", 600_000, "WRITE").execute()
+    wait_for(lambda: node.call("DBSIZE") == 0, "the flush")
+    scene.backup(node)
+    for _ in "from the log", "from a snapshot":
+        for source in node.name, scene.url:
+            assert "only a part of its data" in scene.run("restore", source, status=4)
+        node.call("SAVE")
+    assert "1 keys written" in scene.run("restore", node.name, "--before-flush", "--output", "before.rdb")
 
 
 def test_a_refused_restore_of_a_shard_takes_nothing_over(scene):

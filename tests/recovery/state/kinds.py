@@ -17,6 +17,7 @@ SETTINGS = "replicated settings"
 RULES = "rules of change streams"
 REPAIRS = "self-repairs"
 BUILDS = "builds of search indexes"
+IMPORTS = "unfinished imports"
 
 # The snapshot field of each kind, by its name in reports.
 PORTABLE = {
@@ -38,6 +39,7 @@ FIELDS = {
     "slots": "hf-slots",
     REPAIRS: "hf-repair",
     BUILDS: "hf-index-build",
+    IMPORTS: "hf-import",
 }
 
 # These give a group a digest of configured users, and a setting of its leader.
@@ -80,7 +82,7 @@ def fill(node, clock):
     define(node, "first")
     node.call("HOLDFAST", "HISTORY", "PURGE")
     clock.set(1)
-    absent = {REPAIRS, BUILDS}
+    absent = {REPAIRS, BUILDS, IMPORTS}
     wait_for(lambda: node.call("INCR", "writes") and {kind for kind, it in state_of(node).items() if not it} == absent, "every kind")
 
 

@@ -131,6 +131,8 @@ impl Flags {
     pub const NAMES_SCRIPT: Self = Self::bit(55);
     /// Allowed while a cluster loads a primary's full sync, which would not overwrite its change.
     pub const ALLOW_FULL_SYNC: Self = Self::bit(56);
+    /// Allowed after an interrupted import, so that an operator can end that state.
+    pub const ALLOW_INTERRUPTED_IMPORT: Self = Self::bit(44);
     /// A write that consumers need, so it is allowed on the stream of a change rule.
     pub const ALLOW_CHANGE_STREAM: Self = Self::bit(57);
     /// Allowed in SHARD EACH.

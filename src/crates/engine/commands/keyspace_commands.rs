@@ -8,7 +8,8 @@ use crate::command::{Argument, Categories, Command, Databases, Flags, Group, Rea
 use crate::context::{ReadContext, WriteContext};
 use crate::error::CommandError;
 use crate::execute::Handler;
-use crate::keyspace::DatabaseIndex;
+use crate::imports::{self, Stage};
+use crate::keyspace::{DatabaseIndex, Mode};
 use crate::number;
 use crate::search::{self, SearchError};
 
@@ -47,7 +48,7 @@ const FLUSHALL: Command<Handler> = Command::write("flushall", Group::Server, flu
     .tips(&["request_policy:all_shards", "response_policy:all_succeeded"])
     .arity(AtLeast(1))
     .categories(Categories::KEYSPACE.with(Categories::DANGEROUS))
-    .flags(Flags::ALLOW_STRANGER)
+    .flags(Flags::ALLOW_STRANGER.with(Flags::ALLOW_INTERRUPTED_IMPORT))
     .reach(Reach::Database)
     .databases(Databases::All)
     .doc(
@@ -125,6 +126,10 @@ fn flushall(
     }
     context.keyspace.note_flush();
     context.log(&[b"FLUSHALL"]);
+    if context.keyspace.import == Stage::Interrupted && context.keyspace.mode() == Mode::Execute {
+        let (keyspace, effects) = context.keyspace_and_effects();
+        imports::log(keyspace, effects, Stage::Ended);
+    }
     context.keyspace.observe_all();
     reply.ok();
     Ok(())

@@ -249,6 +249,7 @@ impl Keyspace {
             indexes,
             format_level,
             last_purge_ms,
+            import,
             repairs,
             clock_records,
             scripts,
@@ -296,6 +297,7 @@ impl Keyspace {
         self.replace_indexes(indexes);
         self.format_level = format_level;
         self.last_purge_ms = last_purge_ms;
+        self.import = import;
         self.repairs = repairs;
         self.clock_records = clock_records;
         self.scripts.replace_by(scripts);

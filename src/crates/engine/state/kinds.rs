@@ -9,6 +9,7 @@ use super::Route::{
 use super::{Declaration, Entry, Portable, Route, Update};
 use crate::changes::{Rule, Rules};
 use crate::clock::{self, ClockRecord, ClockRecords};
+use crate::imports::{self, Stage};
 use crate::keyspace::Keyspace;
 use crate::level::FormatLevel;
 use crate::repairs::Repair;
@@ -53,6 +54,8 @@ pub enum Kind {
     Repairs,
     /// The search indexes whose first build is unfinished or has failed.
     IndexBuilds,
+    /// The stage of an unfinished import into a running group.
+    ImportStage,
 }
 
 /// In the order of [`Kind`].
@@ -72,6 +75,7 @@ pub(super) static ALL: &[Declaration] = &[
     SLOTS,
     REPAIRS,
     INDEX_BUILDS,
+    IMPORT_STAGE,
 ];
 
 const CLOCK_RECORDS: Declaration = Declaration {
@@ -344,6 +348,17 @@ const INDEX_BUILDS: Declaration = Declaration {
         })
     })),
     // Another group has its own memory.
+    portable: None,
+};
+
+const IMPORT_STAGE: Declaration = Declaration {
+    kind: Kind::ImportStage,
+    name: "unfinished imports",
+    level: FormatLevel::SEVEN,
+    field: imports::FIELD,
+    encode: |from| text(Some(from.import).filter(|it| it.is_partial())),
+    decode: |value| update(Stage::parse(value), |to, it| to.import = it),
+    effect: Some((control::IMPORT, |it| replace(Kind::ImportStage, it))),
     portable: None,
 };
 

@@ -11,6 +11,7 @@ use crate::clock::{self, ClockRecord};
 use crate::commands::CommandTable;
 use crate::commands::testing::Harness;
 use crate::control;
+use crate::imports;
 use crate::keyspace::DatabaseIndex;
 use crate::repairs::{self, Repair, Role, Stage};
 use crate::replay::replay;
@@ -92,6 +93,10 @@ fn change(leader: &mut Harness, kind: Kind, sample: &Sample) {
             changes::create(&mut leader.engine(), rule.expect("valid")).expect("a free name");
         }
         Kind::Source => source::log(keyspace, effects, source_of(sample)),
+        Kind::ImportStage => {
+            let stages = [imports::Stage::Running, imports::Stage::Interrupted];
+            imports::log(keyspace, effects, stages[name.len() % 2]);
+        }
         Kind::Slots => slots::log(keyspace, effects, slots_of(sample)),
         Kind::Repairs => repairs::log(keyspace, effects, repair_of(sample)),
         Kind::IndexBuilds => {
@@ -170,6 +175,7 @@ fn contents(from: &Keyspace, kind: Kind) -> String {
         Kind::LeaderSettings => from.settings.leader_values(),
         Kind::ChangeRules => &from.change_rules,
         Kind::Source => &from.source,
+        Kind::ImportStage => &from.import,
         Kind::Slots => &from.slots,
         Kind::Repairs => &from.repairs,
         Kind::IndexBuilds => &Vec::from_iter(from.indexes().map(|it| &it.build)),

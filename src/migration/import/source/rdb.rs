@@ -4,6 +4,7 @@ use std::path::Path;
 
 use holdfast_engine::changes::Rules;
 use holdfast_engine::clock::{self, ClockRecord};
+use holdfast_engine::imports;
 use holdfast_engine::level::{FormatLevel, NewerFormat};
 use holdfast_engine::saved::KeyPrefix;
 use holdfast_engine::search::{self, Definition};
@@ -130,6 +131,9 @@ impl Reader<'_> {
             // A compressed snapshot has not been checked for this before.
             b"hf-format" => refuse_newer_level(path, &value)?,
             source::FIELD if Source::parse(&value).is_some_and(|it| it.is_partial()) => {
+                return Err(SourceError::Partial(path.to_owned()));
+            }
+            name if name == imports::FIELD.as_bytes() => {
                 return Err(SourceError::Partial(path.to_owned()));
             }
             name if let Some(kind) =

@@ -25,7 +25,7 @@ use crate::ops::restore::skip_flush::{
 };
 use crate::ops::restore::{
     IfNothingRemoved, Moment, OnDamage, Rebuilt, RestoreOptions, Restored, Target, Until,
-    before_flush, output, parse_moment,
+    before_flush, output, parse_moment, warning_if_too_early,
 };
 use crate::ops::selection::Selection;
 
@@ -305,6 +305,11 @@ impl<'r> Run<'r> {
             }
             Some(path) => output::write(&mut state, selection, path, arguments.to)?,
             None => state.for_each_part(&mut |_, _| Ok(()))?,
+        }
+        let is_empty = arguments.output.is_some() && selection.is_all() && state.restored.keys == 0;
+        if is_empty && arguments.to_time.is_some() {
+            let warning = warning_if_too_early(&state)?;
+            state.warnings.extend(warning);
         }
         Ok((state, moment, None))
     }

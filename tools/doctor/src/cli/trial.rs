@@ -1,6 +1,6 @@
 //! `trial`: proves that a backup restores.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use clap::Parser;
@@ -17,7 +17,7 @@ use crate::base::stdio::print;
 use crate::encode::format::Form;
 use crate::inputs::backup::catalog::Catalog;
 use crate::inputs::backup::generations::{self, Choice};
-use crate::inputs::backup::manifest::ROOT_NAME;
+use crate::inputs::backup::manifest::{self, ROOT_NAME};
 use crate::inputs::backup::reader::Backup;
 use crate::inputs::backup::span::Span;
 use crate::inputs::backup::{store, trial};
@@ -50,6 +50,9 @@ pub(super) struct TrialArguments {
     /// For the server: only print the backup's log id and its first and last time, as JSON
     #[arg(long, hide = true, conflicts_with = "exists")]
     span: bool,
+    /// For the server: only print the id of the database that may upload there
+    #[arg(long, hide = true, conflicts_with_all = ["exists", "span", "node"])]
+    owner: bool,
     #[command(flatten)]
     key_file: KeyFile,
     #[command(flatten)]
@@ -61,7 +64,7 @@ pub(super) fn run(
     interrupt: &Interrupt,
 ) -> Result<Outcome, DoctorError> {
     let (location, mut access) = (&arguments.backup, arguments.key_file.access(interrupt));
-    access.outlasts_outages = !arguments.exists && !arguments.span;
+    access.outlasts_outages = !arguments.exists && !arguments.span && !arguments.owner;
     if arguments.exists {
         let store = store::open(location, &access)?;
         let exists = store.get(ROOT_NAME)?.is_some()
@@ -76,6 +79,9 @@ pub(super) fn run(
         } else {
             Outcome::Damaged
         });
+    }
+    if arguments.owner {
+        return print_owner(location, &access);
     }
     let choice = Choice::at(location, None, &access)?;
     let store = Arc::clone(&choice.store);
@@ -127,4 +133,12 @@ pub(super) fn run(
         ))?;
     }
     Ok(state.restored.outcome())
+}
+
+/// The newest generation counts, even before its first upload.
+fn print_owner(location: &Path, access: &store::Access) -> Result<Outcome, DoctorError> {
+    let top = store::open(location, access)?;
+    let newest = generations::open(&top, generations::newest(&*top)?, access)?;
+    print(&(manifest::log_id(&*newest)?.unwrap_or_default() + "\n"))?;
+    Ok(Outcome::Good)
 }

@@ -47,7 +47,7 @@ use crate::inputs::timeline::wall_clock::WallClock;
 use crate::model::Item;
 
 pub(crate) use flush::{IfNothingRemoved, before_flush};
-pub(crate) use moment::Moment;
+pub(crate) use moment::{Moment, warning_if_too_early};
 pub use report::{Restored, Snapshot};
 pub(crate) use target::{Rebuilt, Target};
 pub use timestamp::parse as parse_moment;

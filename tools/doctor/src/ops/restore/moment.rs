@@ -101,6 +101,32 @@ impl Moment {
     }
 }
 
+/// A warning for a state without keys, if the first change of any key comes after it.
+pub(crate) fn warning_if_too_early(state: &Rebuilt<'_>) -> Result<Option<String>, DoctorError> {
+    let any_key = Filter {
+        pattern: Some(b"*".to_vec()),
+        ..Filter::default()
+    };
+    let mut batches = BatchCursor::open(state.timeline, 1, Chain::default())?;
+    while let Some(batch) = batches.next(u64::MAX, state.interrupt)? {
+        let found = for_each_change(&batch.body, &mut |database, words| {
+            any_key
+                .select(database.into(), words)
+                .map_or(Ok(()), |_| Err(()))
+        });
+        if found.is_err() {
+            let clock = WallClock::of(state.timeline, state.interrupt)?;
+            let time = utc_text(clock.wall_ms(batch.time_ms));
+            // The server recognizes this warning by its first words.
+            let warning = format!(
+                "this time is before the first write, which was at {time}, so the state has no keys"
+            );
+            return Ok((batch.index > state.restored.last_index).then_some(warning));
+        }
+    }
+    Ok(None)
+}
+
 /// The lines that `history` prints for a batch.
 fn lines_of(batch: &Batch, wall_ms: i64) -> Vec<String> {
     let mut lines = Vec::new();

@@ -47,7 +47,7 @@ pub(super) fn reach(
         damaged: Vec::new(),
     };
     let (state, mut restored, end) = rebuild.run()?;
-    if state.is_partial && restored.is_complete() {
+    if state.is_partial() && restored.is_complete() {
         let index = state.index;
         let what = format!(
             "at index {index} an import or a full sync was in progress, so the cluster had only a part of its data"

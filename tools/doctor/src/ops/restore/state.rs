@@ -5,6 +5,7 @@ use std::convert::Infallible;
 use holdfast_engine::batch::BatchId;
 use holdfast_engine::effects::Effects;
 use holdfast_engine::hashing::HashSeed;
+use holdfast_engine::imports;
 use holdfast_engine::keyspace::{DatabaseIndex, STAGING};
 use holdfast_engine::lineage::Lineage;
 use holdfast_engine::replay::ReplayError;
@@ -35,8 +36,10 @@ pub(super) struct State {
     /// The last index between two batches, and the last valid batch there. Unlike `lineage`, it
     /// does not include the batch that ended a replay.
     pub(super) boundary: (u64, BatchId),
-    /// Whether it lies inside an import or a full sync of a cluster.
-    pub(super) is_partial: bool,
+    /// Whether it lies inside the initial import or a full sync of a cluster.
+    is_loading: bool,
+    /// Whether it lies inside an import into a running group, or after an interrupted one.
+    is_importing: bool,
     /// Whether the staging database holds the keys of an unfinished slot move.
     is_staging: bool,
     /// The state of cluster mode.
@@ -51,7 +54,8 @@ impl State {
             lineage: Lineage::from(BatchId::default()),
             index: 0,
             boundary: (0, BatchId::default()),
-            is_partial: false,
+            is_loading: false,
+            is_importing: false,
             is_staging: false,
             slots: None,
         }
@@ -73,13 +77,14 @@ impl State {
         let mut build = Build::with_seed(HashSeed(place.seed), bound, interrupt);
         let mut scope = scope.clone();
         match load_into(&mut build, &mut scope, base, interrupt) {
-            Ok((source, slots)) => Ok(Ok(Self {
+            Ok((source, is_importing, slots)) => Ok(Ok(Self {
                 build,
                 scope,
                 lineage: Lineage::from(place.batch),
                 index: place.index,
                 boundary: (place.index, place.batch),
-                is_partial: source.is_partial(),
+                is_loading: source.is_partial(),
+                is_importing,
                 is_staging: slots.as_ref().is_some_and(SlotMap::is_staging),
                 slots,
             })),
@@ -115,10 +120,18 @@ impl State {
         }
     }
 
+    /// Whether it has only a part of an import or of a full sync.
+    pub(super) const fn is_partial(&self) -> bool {
+        self.is_loading || self.is_importing
+    }
+
     /// Executes the effects of a batch that are in scope. Returns how many those were.
     pub(super) fn execute(&mut self, body: &[u8], time_ms: i64) -> Result<u64, DoctorError> {
         if let Some(source) = source::last_in(body) {
-            self.is_partial = source.is_partial();
+            self.is_loading = source.is_partial();
+        }
+        if let Some(stage) = imports::last_in(body) {
+            self.is_importing = stage.is_partial();
         }
         if let Some(step) = follow_slots(body, &mut self.slots) {
             self.is_staging = step == Step::Expect;
@@ -163,17 +176,18 @@ impl State {
     }
 }
 
-/// Returns the source of the snapshot, and its state of cluster mode.
+/// Returns the source of the snapshot, whether it has a part of an import, and its state of cluster mode.
 fn load_into(
     build: &mut Build,
     scope: &mut Scope,
     base: &BaseFile,
     interrupt: &Interrupt,
-) -> Result<(Source, Option<SlotMap>), ImageError> {
+) -> Result<(Source, bool, Option<SlotMap>), ImageError> {
     let fields = super::base::load(build, scope, base, interrupt)?;
     let source = fields.text("hf-source").map(str::as_bytes);
     let map = fields
         .text("hf-slots")
         .and_then(|text| SlotMap::parse(text.as_bytes()));
-    Ok((source.and_then(Source::parse).unwrap_or_default(), map))
+    let source = source.and_then(Source::parse).unwrap_or_default();
+    Ok((source, fields.text(imports::FIELD).is_some(), map))
 }

@@ -117,7 +117,7 @@ impl<'t> Target<'t> {
                 interrupt,
                 boundary: state.boundary,
                 slots: state.slots.take(),
-                is_partial: state.is_partial,
+                is_partial: state.is_partial(),
                 moment_ms: match self.options.until {
                     Until::TimeMs(time_ms) => time_ms,
                     Until::Index(_) | Until::End => restored.time_ms.unwrap_or(0),
