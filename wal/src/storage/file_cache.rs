@@ -3,15 +3,17 @@
 //! Invariants: a file with unsynced writes stays open, so its `fsync` reports every write error. A reopened file is the same
 //! inode as before. Lock order: the cache, then one file. I/O on a file that is open does not take the cache's lock.
 
-use std::fs::{self, File, OpenOptions};
+use std::fs::File;
 use std::io;
-use std::os::unix::fs::{MetadataExt as _, OpenOptionsExt as _};
-use std::path::{Path, PathBuf};
+use std::os::fd::AsFd;
+use std::os::unix::fs::MetadataExt as _;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
 
-use rustix::fs::OFlags;
+use rustix::fs::{AtFlags, Mode, OFlags};
+use rustix::io::Errno;
+use rustix::path::Arg;
 use tracing::warn;
 
 use crate::Shortage;
@@ -40,24 +42,48 @@ pub(super) struct CachedFile {
 }
 
 /// The files of one directory that have a handle.
-#[derive(Default)]
 pub(super) struct FileCache {
+    /// Names are resolved through it, because its path may come to mean another directory.
+    directory: Mutex<Arc<File>>,
     entries: Mutex<Vec<CacheEntry>>,
     uses_count: AtomicU64,
 }
 
 struct CacheEntry {
     /// `None` once the file is removed.
-    path: Option<PathBuf>,
+    name: Option<String>,
     file: Weak<CachedFile>,
 }
 
 impl FileCache {
-    /// Opens a file with `options`, and a second time for direct writes if there are `direct_flags`.
+    pub(super) fn new(directory: File) -> Self {
+        Self {
+            directory: Mutex::new(Arc::new(directory)),
+            entries: Mutex::default(),
+            uses_count: AtomicU64::new(0),
+        }
+    }
+
+    pub(super) fn directory(&self) -> Arc<File> {
+        Arc::clone(&lock(&self.directory))
+    }
+
+    /// Goes on in a new, empty directory. All files are lost then.
+    pub(super) fn replace_directory(&self, directory: File) {
+        *lock(&self.directory) = Arc::new(directory);
+    }
+
+    /// Whether a file's name has ceased to lead to it, other than through this cache.
+    pub(super) fn is_lost(&self, file: &CachedFile) -> bool {
+        let entries = lock(&self.entries);
+        name_of(&entries, file).is_some_and(|name| is_elsewhere(self.directory(), name, file.inode))
+    }
+
+    /// Opens a file to read and write, with further `flags`, and a second time for direct writes if there are `direct_flags`.
     pub(super) fn open(
         &self,
-        path: PathBuf,
-        options: &OpenOptions,
+        name: &str,
+        flags: OFlags,
         direct_flags: Option<OFlags>,
     ) -> io::Result<Arc<CachedFile>> {
         let mut entries = lock(&self.entries);
@@ -65,7 +91,7 @@ impl FileCache {
         // No file is closed for lack of descriptors here. The caller can report the failure, but a
         // writer that cannot reopen its segment can only wait.
         close_surplus(&entries);
-        let descriptors = open_descriptors(&path, options, direct_flags)?;
+        let descriptors = open_descriptors(&self.directory(), name, flags, direct_flags)?;
         let file = Arc::new(CachedFile {
             direct_flags,
             inode: inode_of(&descriptors.buffered)?,
@@ -74,7 +100,7 @@ impl FileCache {
             is_dirty: AtomicBool::new(false),
         });
         entries.push(CacheEntry {
-            path: Some(path),
+            name: Some(name.to_owned()),
             file: Arc::downgrade(&file),
         });
         Ok(file)
@@ -88,7 +114,7 @@ impl FileCache {
         }
         let mut has_warned = false;
         loop {
-            let reopened = reopen(&lock(&self.entries), file);
+            let reopened = reopen(&self.directory(), &lock(&self.entries), file);
             match reopened {
                 Err(error) if Shortage::of(&error) == Shortage::Descriptors => {
                     if !std::mem::replace(&mut has_warned, true) {
@@ -102,40 +128,34 @@ impl FileCache {
     }
 
     /// Renames a file. Its handles follow it.
-    pub(super) fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
+    pub(super) fn rename(&self, from: &str, to: &str) -> io::Result<()> {
         let mut entries = lock(&self.entries);
-        fs::rename(from, to)?;
+        rustix::fs::renameat(self.directory(), from, self.directory(), to)?;
         for entry in &mut *entries {
-            if entry.path.as_deref() == Some(from) {
-                entry.path = Some(to.to_owned());
-            } else if entry.path.as_deref() == Some(to) {
-                entry.path = None;
+            if entry.name.as_deref() == Some(from) {
+                entry.name = Some(to.to_owned());
+            } else if entry.name.as_deref() == Some(to) {
+                entry.name = None;
             }
         }
         Ok(())
     }
 
     /// Removes a file. Its handles work until the cache closes them.
-    pub(super) fn remove(&self, path: &Path) -> io::Result<()> {
+    pub(super) fn remove(&self, name: &str) -> io::Result<()> {
         let mut entries = lock(&self.entries);
-        let has_path = |entry: &&CacheEntry| entry.path.as_deref() == Some(path);
-        let handles = entries.iter().filter(has_path);
+        let has_name = |entry: &&CacheEntry| entry.name.as_deref() == Some(name);
+        let handles = entries.iter().filter(has_name);
         for file in handles.filter_map(|entry| entry.file.upgrade()) {
             // Only an open file can free its blocks gradually. If it cannot be opened, they are freed at once.
             file.last_use.store(self.next_use(), Ordering::Relaxed);
-            drop(reopen(&entries, &file));
+            drop(reopen(&self.directory(), &entries, &file));
         }
-        fs::remove_file(path)?;
+        rustix::fs::unlinkat(self.directory(), name, AtFlags::empty())?;
         for entry in &mut *entries {
-            entry.path.take_if(|known| known == path);
+            entry.name.take_if(|known| known == name);
         }
         Ok(())
-    }
-
-    /// Whether a file's name has ceased to lead to it, other than through this cache.
-    pub(super) fn is_lost(&self, file: &CachedFile) -> bool {
-        let entries = lock(&self.entries);
-        path_of(&entries, file).is_some_and(|path| is_elsewhere(path, file.inode))
     }
 
     fn next_use(&self) -> u64 {
@@ -143,17 +163,19 @@ impl FileCache {
     }
 }
 
-fn reopen(entries: &[CacheEntry], file: &CachedFile) -> io::Result<Arc<Descriptors>> {
+fn reopen(
+    directory: &File,
+    entries: &[CacheEntry],
+    file: &CachedFile,
+) -> io::Result<Arc<Descriptors>> {
     // Another thread may have reopened it while this one waited for the cache.
     if let Some(descriptors) = &*lock(&file.descriptors) {
         return Ok(Arc::clone(descriptors));
     }
-    let path = path_of(entries, file).ok_or(io::ErrorKind::NotFound)?;
-    let mut options = OpenOptions::new();
-    options.read(true).write(true);
+    let name = name_of(entries, file).ok_or(io::ErrorKind::NotFound)?;
     close_surplus(entries);
     let descriptors = loop {
-        match open_descriptors(path, &options, file.direct_flags) {
+        match open_descriptors(directory, name, OFlags::empty(), file.direct_flags) {
             Err(error)
                 if Shortage::of(&error) == Shortage::Descriptors
                     && open_files(entries).iter().any(|file| close_if_clean(file)) => {}
@@ -167,16 +189,16 @@ fn reopen(entries: &[CacheEntry], file: &CachedFile) -> io::Result<Arc<Descripto
     Ok(descriptors)
 }
 
-fn path_of<'e>(entries: &'e [CacheEntry], file: &CachedFile) -> Option<&'e Path> {
+fn name_of<'e>(entries: &'e [CacheEntry], file: &CachedFile) -> Option<&'e str> {
     let is_this = |entry: &&CacheEntry| std::ptr::eq(entry.file.as_ptr(), file);
-    entries.iter().find(is_this)?.path.as_deref()
+    entries.iter().find(is_this)?.name.as_deref()
 }
 
-/// Whether a path is known to lead to nothing, or to another inode.
-pub(super) fn is_elsewhere(path: &Path, inode: (u64, u64)) -> bool {
-    match fs::metadata(path) {
-        Ok(found) => (found.dev(), found.ino()) != inode,
-        Err(error) => error.kind() == io::ErrorKind::NotFound,
+/// Whether a name in a directory is known to lead to nothing, or to another inode.
+pub(super) fn is_elsewhere(directory: impl AsFd, name: impl Arg, inode: (u64, u64)) -> bool {
+    match rustix::fs::statat(directory, name, AtFlags::empty()) {
+        Ok(found) => (found.st_dev, found.st_ino) != inode,
+        Err(error) => error == Errno::NOENT,
     }
 }
 
@@ -197,12 +219,13 @@ fn close_surplus(entries: &[CacheEntry]) {
 }
 
 fn open_descriptors(
-    path: &Path,
-    options: &OpenOptions,
+    directory: &File,
+    name: &str,
+    flags: OFlags,
     direct_flags: Option<OFlags>,
 ) -> io::Result<Descriptors> {
-    let buffered = options.open(path)?;
-    let direct = direct_flags.map(|flags| open_direct(path, flags));
+    let buffered = open_in(directory, name, OFlags::RDWR | flags)?;
+    let direct = direct_flags.map(|flags| open_in(directory, name, OFlags::WRONLY | flags));
     let direct = direct.transpose()?;
     Ok(Descriptors { buffered, direct })
 }
@@ -213,13 +236,11 @@ fn close_if_clean(file: &CachedFile) -> bool {
     !file.is_dirty.load(Ordering::Acquire) && descriptors.take().is_some()
 }
 
-/// Opens an existing file for writes with these flags.
-pub(super) fn open_direct(path: &Path, flags: OFlags) -> io::Result<File> {
-    let flags = i32::try_from(flags.bits()).map_err(|_| io::ErrorKind::Unsupported)?;
-    OpenOptions::new()
-        .write(true)
-        .custom_flags(flags)
-        .open(path)
+/// Opens a file of a directory. A new one gets the mode that the umask leaves.
+pub(super) fn open_in(directory: &File, name: &str, flags: OFlags) -> io::Result<File> {
+    let (flags, mode) = (flags | OFlags::CLOEXEC, Mode::from_raw_mode(0o666));
+    let open = || rustix::fs::openat(directory, name, flags, mode);
+    Ok(rustix::io::retry_on_intr(open)?.into())
 }
 
 pub(super) fn inode_of(file: &File) -> io::Result<(u64, u64)> {
@@ -233,16 +254,18 @@ pub(super) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 
 #[cfg(test)]
 mod tests {
+    use std::fs;
     use std::os::unix::fs::FileExt as _;
+    use std::path::Path;
 
     use super::*;
 
     /// Creates files named `0`, `1` and so on. Each holds its number.
     fn fill(cache: &FileCache, directory: &Path, count: u8) -> Vec<Arc<CachedFile>> {
         let open = |number: u8| {
-            let path = directory.join(number.to_string());
-            fs::write(&path, [number]).expect("written");
-            let opened = cache.open(path, OpenOptions::new().read(true), None);
+            let name = number.to_string();
+            fs::write(directory.join(&name), [number]).expect("written");
+            let opened = cache.open(&name, OFlags::empty(), None);
             opened.expect("opened")
         };
         (0..count).map(open).collect()
@@ -261,7 +284,8 @@ mod tests {
 
     #[test]
     fn few_files_stay_open_and_a_dirty_one_always_does() {
-        let (cache, directory) = (FileCache::default(), tempfile::tempdir().expect("made"));
+        let directory = tempfile::tempdir().expect("made");
+        let cache = FileCache::new(File::open(&directory).expect("opened"));
         let files = fill(&cache, directory.path(), 50);
         files[49].is_dirty.store(true, Ordering::Release);
         for (number, file) in (0..49).zip(&files) {
@@ -274,13 +298,14 @@ mod tests {
 
     #[test]
     fn a_closed_file_follows_renames_and_is_never_mistaken_for_another() {
-        let (cache, directory) = (FileCache::default(), tempfile::tempdir().expect("made"));
+        let directory = tempfile::tempdir().expect("made");
+        let cache = FileCache::new(File::open(&directory).expect("opened"));
         let path = |name: &str| directory.path().join(name);
         let files = fill(&cache, directory.path(), 50);
-        cache.rename(&path("0"), &path("1")).expect("renamed");
+        cache.rename("0", "1").expect("renamed");
         assert_eq!(first_byte(&cache, &files[0]).expect("read"), 0);
         assert!(first_byte(&cache, &files[1]).is_err(), "overwritten");
-        cache.remove(&path("2")).expect("removed");
+        cache.remove("2").expect("removed");
         assert_eq!(first_byte(&cache, &files[2]).expect("still open"), 2);
         fs::rename(path("3"), path("4")).expect("renamed from outside");
         assert!(first_byte(&cache, &files[4]).is_err(), "replaced");

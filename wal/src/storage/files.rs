@@ -3,7 +3,7 @@
 //! With the direct method, an aligned write is durable when it returns and `sync` has nothing to do. Unaligned and
 //! background writes are durable after the next `sync`.
 
-use std::fs::{File, OpenOptions, TryLockError};
+use std::fs::{File, TryLockError};
 use std::io;
 use std::num::NonZeroU64;
 use std::os::unix::fs::FileExt;
@@ -12,11 +12,11 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use rustix::fs::{FallocateFlags, OFlags};
+use rustix::fs::{AtFlags, CWD, Dir, FallocateFlags, OFlags};
 use rustix::io::Errno;
 
 use super::file_cache::{
-    CachedFile, Descriptors, FileCache, OPEN_FILES_MAX, inode_of, is_elsewhere, lock, open_direct,
+    CachedFile, Descriptors, FileCache, OPEN_FILES_MAX, inode_of, is_elsewhere, lock, open_in,
 };
 use super::{SegmentFile, Storage, create_directory};
 use crate::Method;
@@ -61,11 +61,10 @@ pub fn is_in_use(directory: &Path) -> io::Result<bool> {
     }
 }
 
-/// The files of one directory.
+/// The files of one directory. It stays open, and they are reached through it: a disk that is mounted over its path has
+/// another log.
 pub struct FileStorage {
     directory: PathBuf,
-    /// Stays open, so that a directory sync cannot fail for lack of a descriptor.
-    directory_file: Mutex<Arc<File>>,
     lock: Mutex<File>,
     cache: Arc<FileCache>,
     method: Method,
@@ -79,8 +78,9 @@ impl FileStorage {
     /// `Fdatasync`.
     pub fn open(directory: &Path, wanted: Method) -> io::Result<FileStorage> {
         create_directory(directory)?;
-        let lock = Mutex::new(open_lock(directory)?);
-        let takes_direct = wanted != Method::Fdatasync && takes_direct_writes(directory);
+        let opened = File::open(directory)?;
+        let lock = Mutex::new(open_lock(&opened)?);
+        let takes_direct = wanted != Method::Fdatasync && takes_direct_writes(&opened);
         let method = match (wanted, takes_direct) {
             (Method::Direct, false) => return Err(io::ErrorKind::Unsupported.into()),
             (_, true) => Method::Direct,
@@ -88,9 +88,8 @@ impl FileStorage {
         };
         Ok(FileStorage {
             directory: directory.to_path_buf(),
-            directory_file: Mutex::new(Arc::new(File::open(directory)?)),
             lock,
-            cache: Arc::default(),
+            cache: Arc::new(FileCache::new(opened)),
             method,
         })
     }
@@ -99,13 +98,12 @@ impl FileStorage {
     fn open_with(
         &self,
         name: &str,
-        options: &mut OpenOptions,
+        creation: OFlags,
         flags: OFlags,
     ) -> io::Result<Arc<dyn SegmentFile>> {
         let direct_flags = (self.method == Method::Direct).then_some(flags);
-        let (path, options) = (self.directory.join(name), options.read(true).write(true));
         Ok(Arc::new(DiskFile {
-            file: self.cache.open(path, options, direct_flags)?,
+            file: self.cache.open(name, creation, direct_flags)?,
             cache: Arc::clone(&self.cache),
             is_synchronous: direct_flags.is_some_and(|flags| flags.contains(OFlags::DSYNC)),
             has_bad_sector: AtomicBool::new(false),
@@ -114,29 +112,27 @@ impl FileStorage {
     }
 }
 
-fn open_lock(directory: &Path) -> io::Result<File> {
-    OpenOptions::new()
-        .create(true)
-        .truncate(false)
-        .write(true)
-        .open(directory.join(LOCK_NAME))
+fn open_lock(directory: &File) -> io::Result<File> {
+    open_in(directory, LOCK_NAME, OFlags::WRONLY | OFlags::CREATE)
 }
 
 /// Flags for direct writes that are durable when they return.
 const SYNCHRONOUS: OFlags = OFlags::DIRECT.union(OFlags::DSYNC);
+/// Flags that create a file, or empty it.
+const EMPTY: OFlags = OFlags::CREATE.union(OFlags::TRUNC);
 
 /// Some file systems refuse `O_DIRECT` at `open` and others only at `write`, so the probe writes.
-fn takes_direct_writes(directory: &Path) -> bool {
-    let path = directory.join(PROBE_NAME);
+fn takes_direct_writes(directory: &File) -> bool {
     let attempt = || -> io::Result<()> {
-        File::create(&path)?;
+        open_in(directory, PROBE_NAME, OFlags::WRONLY | EMPTY)?;
         let mut block = AlignedBuffer::with_capacity(BLOCK);
         block.resize(BLOCK);
-        open_direct(&path, SYNCHRONOUS)?.write_all_at(block.as_slice(), 0)
+        open_in(directory, PROBE_NAME, OFlags::WRONLY | SYNCHRONOUS)?
+            .write_all_at(block.as_slice(), 0)
     };
     let taken = attempt().is_ok();
     // A leftover probe file is harmless. The next start overwrites it.
-    let _ = std::fs::remove_file(&path);
+    let _ = rustix::fs::unlinkat(directory, PROBE_NAME, AtFlags::empty());
     taken
 }
 
@@ -156,7 +152,7 @@ impl Storage for FileStorage {
     }
 
     fn free_bytes(&self) -> io::Result<u64> {
-        let disk = rustix::fs::statvfs(&self.directory)?;
+        let disk = rustix::fs::fstatvfs(self.cache.directory())?;
         Ok(disk.f_bavail.saturating_mul(disk.f_frsize))
     }
 
@@ -166,57 +162,54 @@ impl Storage for FileStorage {
 
     fn list(&self) -> io::Result<Vec<String>> {
         let mut names = Vec::new();
-        for entry in std::fs::read_dir(&self.directory)? {
+        for entry in Dir::read_from(self.cache.directory())? {
             // The log's own names are all UTF-8.
-            if let Ok(name) = entry?.file_name().into_string() {
-                names.push(name);
+            if let Ok(name) = entry?.file_name().to_str()
+                && ![".", ".."].contains(&name)
+            {
+                names.push(name.to_owned());
             }
         }
         Ok(names)
     }
 
     fn create(&self, name: &str) -> io::Result<Arc<dyn SegmentFile>> {
-        let mut options = OpenOptions::new();
-        self.open_with(name, options.create(true).truncate(true), SYNCHRONOUS)
+        self.open_with(name, EMPTY, SYNCHRONOUS)
     }
 
     fn open(&self, name: &str) -> io::Result<Arc<dyn SegmentFile>> {
-        self.open_with(name, &mut OpenOptions::new(), SYNCHRONOUS)
+        self.open_with(name, OFlags::empty(), SYNCHRONOUS)
     }
 
     fn open_for_bulk(&self, name: &str) -> io::Result<Arc<dyn SegmentFile>> {
-        self.open_with(name, &mut OpenOptions::new(), OFlags::DIRECT)
+        self.open_with(name, OFlags::empty(), OFlags::DIRECT)
     }
 
     fn rename(&self, from: &str, to: &str) -> io::Result<()> {
-        self.cache
-            .rename(&self.directory.join(from), &self.directory.join(to))
+        self.cache.rename(from, to)
     }
 
     fn remove(&self, name: &str) -> io::Result<()> {
-        self.cache.remove(&self.directory.join(name))
+        self.cache.remove(name)
     }
 
     fn sync_names(&self) -> io::Result<()> {
         if has(Mutant::NoDirectoryFsync) {
             return Ok(());
         }
-        let directory = Arc::clone(&lock(&self.directory_file));
-        directory.sync_all()
+        self.cache.directory().sync_all()
     }
 
     fn restore_directory(&self) -> io::Result<()> {
-        let mut directory = lock(&self.directory_file);
-        if is_elsewhere(&self.directory, inode_of(&directory)?) {
+        if is_elsewhere(CWD, &self.directory, inode_of(&self.cache.directory())?) {
             // Whatever has the name now may be another log, or a bare mount point.
             std::fs::create_dir(&self.directory)?;
             create_directory(&self.directory)?;
-            *directory = Arc::new(File::open(&self.directory)?);
+            self.cache.replace_directory(File::open(&self.directory)?);
         }
-        let mut held = lock(&self.lock);
-        if is_elsewhere(&self.directory.join(LOCK_NAME), inode_of(&held)?) {
-            *held = open_lock(&self.directory)?;
-            drop(held);
+        let (directory, inode) = (self.cache.directory(), inode_of(&lock(&self.lock))?);
+        if is_elsewhere(&directory, LOCK_NAME, inode) {
+            *lock(&self.lock) = open_lock(&directory)?;
             if !self.try_lock()? {
                 return Err(io::Error::other("another process has locked it"));
             }
