@@ -71,19 +71,20 @@ impl Rereader {
         if matches!(path.try_exists(), Ok(false)) {
             return Some("the file is missing".to_owned());
         }
+        let is_known = |found: Identity| {
+            let has_cluster = known.cluster_id.is_none() || found.cluster_id == known.cluster_id;
+            found.log_id == known.log_id && has_cluster
+        };
         examine(&path, |_, _, _| {
-            let is_known = |found: Identity| {
-                let has_joined = known.cluster_id.is_none() && found.log_id == known.log_id;
-                found == *known || has_joined
-            };
-            let found =
-                Identity::load(dir, None).and_then(|it| Ok((it, identity::format_level(dir)?)));
-            match found {
-                Ok((found, stored)) if stored >= level && found.clone().is_some_and(is_known) => {
+            match (Identity::load(dir, None), identity::format_level(dir)) {
+                (Ok(found), Ok(stored))
+                    if stored >= level && found.clone().is_some_and(is_known) =>
+                {
                     Ok(())
                 }
-                Err(IdentityError::Io { source, .. }) => Err(source),
-                Ok(_) | Err(_) => Err(io::Error::other("its contents have changed")),
+                (Err(IdentityError::Io { source, .. }), _)
+                | (_, Err(IdentityError::Io { source, .. })) => Err(source),
+                _ => Err(io::Error::other("its contents have changed")),
             }
         })
     }
