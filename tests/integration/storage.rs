@@ -9,6 +9,7 @@ mod format_level;
 mod history;
 mod late_mount;
 mod log_growth;
+mod lost_files;
 mod shared_directory;
 mod skipped_log;
 mod start_flags;

@@ -5,12 +5,15 @@
 
 use std::fs::File;
 use std::io;
+use std::os::fd::AsFd;
 use std::os::unix::fs::MetadataExt as _;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
 
 use rustix::fs::{AtFlags, Mode, OFlags};
+use rustix::io::Errno;
+use rustix::path::Arg;
 use tracing::warn;
 
 use crate::Shortage;
@@ -41,7 +44,7 @@ pub(super) struct CachedFile {
 /// The files of one directory that have a handle.
 pub(super) struct FileCache {
     /// Names are resolved through it, because its path may come to mean another directory.
-    pub(super) directory: File,
+    directory: Mutex<Arc<File>>,
     entries: Mutex<Vec<CacheEntry>>,
     uses_count: AtomicU64,
 }
@@ -55,10 +58,25 @@ struct CacheEntry {
 impl FileCache {
     pub(super) fn new(directory: File) -> Self {
         Self {
-            directory,
+            directory: Mutex::new(Arc::new(directory)),
             entries: Mutex::default(),
             uses_count: AtomicU64::new(0),
         }
+    }
+
+    pub(super) fn directory(&self) -> Arc<File> {
+        Arc::clone(&lock(&self.directory))
+    }
+
+    /// Goes on in a new, empty directory. All files are lost then.
+    pub(super) fn replace_directory(&self, directory: File) {
+        *lock(&self.directory) = Arc::new(directory);
+    }
+
+    /// Whether a file's name has ceased to lead to it, other than through this cache.
+    pub(super) fn is_lost(&self, file: &CachedFile) -> bool {
+        let entries = lock(&self.entries);
+        name_of(&entries, file).is_some_and(|name| is_elsewhere(self.directory(), name, file.inode))
     }
 
     /// Opens a file to read and write, with further `flags`, and a second time for direct writes if there are `direct_flags`.
@@ -73,7 +91,7 @@ impl FileCache {
         // No file is closed for lack of descriptors here. The caller can report the failure, but a
         // writer that cannot reopen its segment can only wait.
         close_surplus(&entries);
-        let descriptors = open_descriptors(&self.directory, name, flags, direct_flags)?;
+        let descriptors = open_descriptors(&self.directory(), name, flags, direct_flags)?;
         let file = Arc::new(CachedFile {
             direct_flags,
             inode: inode_of(&descriptors.buffered)?,
@@ -96,7 +114,7 @@ impl FileCache {
         }
         let mut has_warned = false;
         loop {
-            let reopened = reopen(&self.directory, &lock(&self.entries), file);
+            let reopened = reopen(&self.directory(), &lock(&self.entries), file);
             match reopened {
                 Err(error) if Shortage::of(&error) == Shortage::Descriptors => {
                     if !std::mem::replace(&mut has_warned, true) {
@@ -112,7 +130,7 @@ impl FileCache {
     /// Renames a file. Its handles follow it.
     pub(super) fn rename(&self, from: &str, to: &str) -> io::Result<()> {
         let mut entries = lock(&self.entries);
-        rustix::fs::renameat(&self.directory, from, &self.directory, to)?;
+        rustix::fs::renameat(self.directory(), from, self.directory(), to)?;
         for entry in &mut *entries {
             if entry.name.as_deref() == Some(from) {
                 entry.name = Some(to.to_owned());
@@ -131,9 +149,9 @@ impl FileCache {
         for file in handles.filter_map(|entry| entry.file.upgrade()) {
             // Only an open file can free its blocks gradually. If it cannot be opened, they are freed at once.
             file.last_use.store(self.next_use(), Ordering::Relaxed);
-            drop(reopen(&self.directory, &entries, &file));
+            drop(reopen(&self.directory(), &entries, &file));
         }
-        rustix::fs::unlinkat(&self.directory, name, AtFlags::empty())?;
+        rustix::fs::unlinkat(self.directory(), name, AtFlags::empty())?;
         for entry in &mut *entries {
             entry.name.take_if(|known| known == name);
         }
@@ -154,9 +172,7 @@ fn reopen(
     if let Some(descriptors) = &*lock(&file.descriptors) {
         return Ok(Arc::clone(descriptors));
     }
-    let is_this = |entry: &&CacheEntry| std::ptr::eq(entry.file.as_ptr(), file);
-    let name = entries.iter().find(is_this).and_then(|it| it.name.as_ref());
-    let name = name.ok_or(io::ErrorKind::NotFound)?;
+    let name = name_of(entries, file).ok_or(io::ErrorKind::NotFound)?;
     close_surplus(entries);
     let descriptors = loop {
         match open_descriptors(directory, name, OFlags::empty(), file.direct_flags) {
@@ -171,6 +187,19 @@ fn reopen(
     }
     *lock(&file.descriptors) = Some(Arc::clone(&descriptors));
     Ok(descriptors)
+}
+
+fn name_of<'e>(entries: &'e [CacheEntry], file: &CachedFile) -> Option<&'e str> {
+    let is_this = |entry: &&CacheEntry| std::ptr::eq(entry.file.as_ptr(), file);
+    entries.iter().find(is_this)?.name.as_deref()
+}
+
+/// Whether a name in a directory is known to lead to nothing, or to another inode.
+pub(super) fn is_elsewhere(directory: impl AsFd, name: impl Arg, inode: (u64, u64)) -> bool {
+    match rustix::fs::statat(directory, name, AtFlags::empty()) {
+        Ok(found) => (found.st_dev, found.st_ino) != inode,
+        Err(error) => error == Errno::NOENT,
+    }
 }
 
 /// The files that are open, the least recently used first.
@@ -214,12 +243,12 @@ pub(super) fn open_in(directory: &File, name: &str, flags: OFlags) -> io::Result
     Ok(rustix::io::retry_on_intr(open)?.into())
 }
 
-fn inode_of(file: &File) -> io::Result<(u64, u64)> {
+pub(super) fn inode_of(file: &File) -> io::Result<(u64, u64)> {
     let metadata = file.metadata()?;
     Ok((metadata.dev(), metadata.ino()))
 }
 
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+pub(super) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 

@@ -8,14 +8,16 @@ use std::io;
 use std::num::NonZeroU64;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use rustix::fs::{AtFlags, Dir, FallocateFlags, OFlags};
+use rustix::fs::{AtFlags, CWD, Dir, FallocateFlags, OFlags};
 use rustix::io::Errno;
 
-use super::file_cache::{CachedFile, Descriptors, FileCache, OPEN_FILES_MAX, open_in};
+use super::file_cache::{
+    CachedFile, Descriptors, FileCache, OPEN_FILES_MAX, inode_of, is_elsewhere, lock, open_in,
+};
 use super::{SegmentFile, Storage, create_directory};
 use crate::Method;
 use crate::archive::ArchivedSegment;
@@ -63,7 +65,7 @@ pub fn is_in_use(directory: &Path) -> io::Result<bool> {
 /// another log.
 pub struct FileStorage {
     directory: PathBuf,
-    lock: File,
+    lock: Mutex<File>,
     cache: Arc<FileCache>,
     method: Method,
 }
@@ -77,7 +79,7 @@ impl FileStorage {
     pub fn open(directory: &Path, wanted: Method) -> io::Result<FileStorage> {
         create_directory(directory)?;
         let opened = File::open(directory)?;
-        let lock = open_in(&opened, LOCK_NAME, OFlags::WRONLY | OFlags::CREATE)?;
+        let lock = Mutex::new(open_lock(&opened)?);
         let takes_direct = wanted != Method::Fdatasync && takes_direct_writes(&opened);
         let method = match (wanted, takes_direct) {
             (Method::Direct, false) => return Err(io::ErrorKind::Unsupported.into()),
@@ -110,6 +112,10 @@ impl FileStorage {
     }
 }
 
+fn open_lock(directory: &File) -> io::Result<File> {
+    open_in(directory, LOCK_NAME, OFlags::WRONLY | OFlags::CREATE)
+}
+
 /// Flags for direct writes that are durable when they return.
 const SYNCHRONOUS: OFlags = OFlags::DIRECT.union(OFlags::DSYNC);
 /// Flags that create a file, or empty it.
@@ -133,7 +139,8 @@ fn takes_direct_writes(directory: &File) -> bool {
 impl Storage for FileStorage {
     fn try_lock(&self) -> io::Result<bool> {
         for _ in 0..LOCK_ATTEMPTS {
-            match self.lock.try_lock() {
+            let locked = lock(&self.lock).try_lock();
+            match locked {
                 Ok(()) => return Ok(true),
                 Err(TryLockError::WouldBlock) if is_in_use(&self.directory)? => break,
                 // Only a caller of `is_in_use` holds it, for an instant.
@@ -145,7 +152,7 @@ impl Storage for FileStorage {
     }
 
     fn free_bytes(&self) -> io::Result<u64> {
-        let disk = rustix::fs::fstatvfs(&self.cache.directory)?;
+        let disk = rustix::fs::fstatvfs(self.cache.directory())?;
         Ok(disk.f_bavail.saturating_mul(disk.f_frsize))
     }
 
@@ -155,7 +162,7 @@ impl Storage for FileStorage {
 
     fn list(&self) -> io::Result<Vec<String>> {
         let mut names = Vec::new();
-        for entry in Dir::read_from(&self.cache.directory)? {
+        for entry in Dir::read_from(self.cache.directory())? {
             // The log's own names are all UTF-8.
             if let Ok(name) = entry?.file_name().to_str()
                 && ![".", ".."].contains(&name)
@@ -190,7 +197,24 @@ impl Storage for FileStorage {
         if has(Mutant::NoDirectoryFsync) {
             return Ok(());
         }
-        self.cache.directory.sync_all()
+        self.cache.directory().sync_all()
+    }
+
+    fn restore_directory(&self) -> io::Result<()> {
+        if is_elsewhere(CWD, &self.directory, inode_of(&self.cache.directory())?) {
+            // Whatever has the name now may be another log, or a bare mount point.
+            std::fs::create_dir(&self.directory)?;
+            create_directory(&self.directory)?;
+            self.cache.replace_directory(File::open(&self.directory)?);
+        }
+        let (directory, inode) = (self.cache.directory(), inode_of(&lock(&self.lock))?);
+        if is_elsewhere(&directory, LOCK_NAME, inode) {
+            *lock(&self.lock) = open_lock(&directory)?;
+            if !self.try_lock()? {
+                return Err(io::Error::other("another process has locked it"));
+            }
+        }
+        Ok(())
     }
 
     fn method(&self) -> Method {
@@ -235,6 +259,10 @@ impl SegmentFile for DiskFile {
 
     fn has_bad_sector(&self) -> bool {
         self.has_bad_sector.load(Ordering::Relaxed)
+    }
+
+    fn is_lost(&self) -> bool {
+        self.cache.is_lost(&self.file)
     }
 
     fn write_at(&self, bytes: &[u8], offset: u64) -> io::Result<()> {
