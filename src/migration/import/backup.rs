@@ -193,7 +193,7 @@ pub(crate) fn owner_of(location: &Path) -> Result<Option<[u8; 16]>, String> {
     if !is_url(location) && !exists(location)? {
         return Ok(None);
     }
-    let output = inspection("--owner", location).output();
+    let output = inspection(["--owner"], location).output();
     let output = output.map_err(|error| format!("cannot run {DOCTOR}: {error}"))?;
     match output.status.success() {
         true => Ok(parse_hex(String::from_utf8_lossy(&output.stdout).trim())),

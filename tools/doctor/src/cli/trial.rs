@@ -69,19 +69,7 @@ pub(super) fn run(
     let (location, mut access) = (&arguments.backup, arguments.key_file.access(interrupt));
     access.outlasts_outages = !arguments.exists && !arguments.span && !arguments.owner;
     if arguments.exists {
-        let store = store::open(location, &access)?;
-        let exists = store.get(ROOT_NAME)?.is_some()
-            || !Catalog::load(&*store)?.is_empty()
-            || generations::newest(&*store)? > generations::FIRST;
-        if !exists && !store::is_s3(location) {
-            holdfast_files::refuse_unmounted(location)
-                .map_err(DoctorError::io("read", location))?;
-        }
-        return Ok(if exists {
-            Outcome::Good
-        } else {
-            Outcome::Damaged
-        });
+        return has_backup(location, &access);
     }
     if arguments.owner {
         return print_owner(location, &access);
@@ -137,6 +125,21 @@ pub(super) fn run(
         ))?;
     }
     Ok(state.restored.outcome())
+}
+
+fn has_backup(location: &Path, access: &store::Access) -> Result<Outcome, DoctorError> {
+    let store = store::open(location, access)?;
+    let exists = store.get(ROOT_NAME)?.is_some()
+        || !Catalog::load(&*store)?.is_empty()
+        || generations::newest(&*store)? > generations::FIRST;
+    if !exists && !store::is_s3(location) {
+        holdfast_files::refuse_unmounted(location).map_err(DoctorError::io("read", location))?;
+    }
+    Ok(if exists {
+        Outcome::Good
+    } else {
+        Outcome::Damaged
+    })
 }
 
 /// The newest generation counts, even before its first upload.
