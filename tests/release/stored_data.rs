@@ -80,6 +80,21 @@ fn directories_of_format_level_seven_open_with_all_their_contents_on_every_node(
 }
 
 #[test]
+fn an_interrupted_import_of_format_level_seven_is_not_served() {
+    for place in ["log", "snapshot"] {
+        let mut nodes = Nodes::open(&format!("interrupted-import/{place}"), 1);
+        let mut client = nodes.wait_for(|nodes| {
+            let mut client = Client::connect(&nodes.path("socket", 1))?;
+            (client.info_field("raft_phase") == "leading").then_some(client)
+        });
+        let refusal = client.ask(&["GET", "a"]).to_string();
+        assert!(refusal.contains("stopped halfway"), "{place}: {refusal}");
+        assert_eq!(client.ask(&["FLUSHALL"]), "OK");
+        assert_eq!(client.ask(&["DBSIZE"]), 0);
+    }
+}
+
+#[test]
 fn a_reply_may_gain_map_fields_but_not_differ_otherwise() {
     let recorded = json!([{"a": [1, 2]}]);
     for (reply, is_accepted) in [
