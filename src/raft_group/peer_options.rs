@@ -149,6 +149,9 @@ pub(crate) fn peers(
     if identity.former_cluster_id.is_some() {
         belonging = belonging.after_forced_start();
     }
+    if config.once.export.is_some() {
+        belonging = belonging.exporting();
+    }
     if config.has_strict_addresses {
         belonging = belonging.with_strict_addresses();
     }

@@ -47,6 +47,22 @@ def test_copies_of_all_disks_become_a_database_of_their_own(cluster, copy_of):
     assert not any((it.directory / COPY_FILE).exists() for it in cluster.nodes)
 
 
+def test_a_forced_copy_and_the_nodes_that_join_it_are_marked(start_group, copy_of):
+    options = ("--holdfast-self-repair", "yes")
+    original = start_group(*options)
+    original.leader().call("SET", "balance", 100)
+    assert original.leader().call("WAIT", 2, 0) == 2
+    staging = copy_of(original, 3, *options)
+    staging.nodes[0].extra += ("--force-new-cluster",)
+    for node in staging.nodes[1:]:
+        shutil.rmtree(node.directory)
+        node.directory.mkdir()
+    original.start()
+    staging.start()
+    wait_for(lambda: all((it.directory / COPY_FILE).exists() for it in staging.nodes), "the marks")
+    assert wait_for(lambda: staging.nodes[2].call("GET", "balance"), "the data") == "100"
+
+
 def test_a_copy_names_no_node_of_the_original(cluster, copy_of):
     copy = copy_of(cluster, 3).nodes[0]
     copy.start()

@@ -321,11 +321,11 @@ fn local_node_of(
     }
     let snapshot_index = options.snapshot.as_ref().map(|it| it.index);
     Ok(Some(LocalNode {
-        standing: match store.is_uninitialized() {
+        standing: match store.is_uninitialized() || peers.belonging.process.is_exporting {
             true => Standing::default(),
             false => Standing::checking(),
         },
-        terms: TermHistory::open(store, &peers.dir, snapshot_index),
+        terms: TermHistory::open(store, (&peers.dir, options.wal.log_id), snapshot_index),
         is_shard: Arc::default(),
         address_book: AddressBook::default(),
         id: options.node_id,

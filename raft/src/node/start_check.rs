@@ -22,7 +22,7 @@ use crate::types::error::fatal;
 use crate::types::runtime::run_blocking;
 use crate::{Node, Presence, RaftError};
 
-/// How often a node that has moved looks for its original again, until the log has its address.
+/// The pause before a node asks again.
 const LOOK_INTERVAL: Duration = Duration::from_secs(1);
 
 type Members = BTreeMap<u64, Node>;
@@ -40,41 +40,69 @@ pub(super) fn spawn(raft: &OpenRaft, parts: &Parts) -> Option<JoinHandle<()>> {
 }
 
 async fn check(raft: &OpenRaft, local: &LocalNode) -> Result<(), RaftError> {
+    // First of all: once a forced node has elected itself, Raft forgets the addresses that it had.
+    let (members, logged) = members(raft).await?;
     let check = local.check();
-    let marked = read(local, COPY_FILE).await?;
-    if let Some(text) = &marked {
-        check.process().set_copy();
-        refuse_shared_address(local, &Vec::from_iter(text.lines().map(str::to_owned)))?;
+    if let Some(text) = read(local, COPY_FILE).await? {
+        let originals = Vec::from_iter(text.lines().map(str::to_owned));
+        check.process().set_copy_of(&originals);
+        refuse_shared_address(local, &originals)?;
     }
-    let members = members(raft).await?;
-    let known = [check.listed(), addresses_of(&members)].concat();
-    let mut answers = check.ask_all(known.clone()).await;
-    let is_copy = find_original(local, &members, &answers).await? || marked.is_some();
-    match forced_member(local, &members, &answers).await? {
-        Some(id) => bar(local, id),
-        None => local.standing.clear(),
+    let answers = check
+        .ask_all([check.listed(), logged.clone()].concat())
+        .await;
+    find_original(local, &logged, &answers).await?;
+    if let Some(id) = forced_member(local, &members, &answers).await? {
+        local.standing.bar(announce_force(local, id));
+        return Ok(());
     }
-    // The original may have been down, or have moved itself.
-    while !is_copy && members.len() > 1 && !is_at_logged_address(local, &self::members(raft).await?)
-    {
-        let reported = answers.iter().flat_map(|(_, it)| &it.members_at);
-        let mut addresses = known.clone();
-        addresses.extend(reported.map(|(_, address)| address.clone()));
+    local.standing.clear();
+    keep_asking(raft, local, &logged, answers).await
+}
+
+/// Asks each listed member until it has answered once. A node that has moved asks everywhere until
+/// the log has its address, since its original may have been down, or have moved itself.
+///
+/// The node acts as a member by now, so a finding stops it. Its next start goes by the marker.
+async fn keep_asking(
+    raft: &OpenRaft,
+    local: &LocalNode,
+    logged: &[String],
+    mut answers: Vec<(String, NodeInfo)>,
+) -> Result<(), RaftError> {
+    let (check, mut silent) = (local.check(), local.options.list.clone());
+    loop {
+        let (members, _) = members(raft).await?;
+        silent.retain(|listed| {
+            let has_answered = answers.iter().any(|(at, _)| *at == listed.peer_address);
+            !has_answered && members.contains_key(&listed.id)
+        });
+        let mut addresses = Vec::from_iter(silent.iter().map(|it| it.peer_address.clone()));
+        if !check.process().is_copy() && !is_at_logged_address(local, &members) {
+            let reported = answers.iter().flat_map(|(_, it)| &it.members_at);
+            addresses.extend(reported.map(|(_, address)| address.clone()));
+            addresses.extend([check.listed(), logged.to_vec()].concat());
+        }
+        if addresses.is_empty() || members.len() < 2 {
+            return Ok(());
+        }
         tokio::time::sleep(LOOK_INTERVAL).await;
         answers = check.ask_all(addresses).await;
-        if find_original(local, &members, &answers).await? {
+        if !check.process().is_copy() && find_original(local, logged, &answers).await? {
             return Err(RaftError::Fatal(format!(
                 "this node has found its original only after its start; start it again, and see {RUNBOOK}"
             )));
         }
+        if let Some(id) = forced_member(local, &members, &answers).await? {
+            return Err(RaftError::Fatal(announce_force(local, id)));
+        }
     }
-    Ok(())
 }
 
 /// Marks the directory if the answers show that it is a copy, and returns whether they do.
 async fn find_original(
     local: &LocalNode,
-    members: &Members,
+    logged: &[String],
     answers: &[(String, NodeInfo)],
 ) -> Result<bool, RaftError> {
     let own = local.check().presence();
@@ -83,7 +111,7 @@ async fn find_original(
             local.address_book.prove(&own.dir_id, address);
         }
     }
-    let originals = originals(&own, &addresses_of(members), answers);
+    let originals = originals(&own, logged, answers);
     if originals.is_empty() || Regression::CopyIgnoresOriginal.is_enabled() {
         return Ok(false);
     }
@@ -180,7 +208,8 @@ async fn forced_member(
     Ok(Some(id))
 }
 
-fn bar(local: &LocalNode, forced: u64) {
+/// Raises the alarm, and returns its reason.
+fn announce_force(local: &LocalNode, forced: u64) -> String {
     let reason = format!(
         "node {forced} was forced into a new cluster, so node {} waits for an operator",
         local.id
@@ -190,7 +219,7 @@ fn bar(local: &LocalNode, forced: u64) {
          the old cluster instead, stop node {forced} and this node, and delete {}; see docs/runbooks/lost-quorum.md",
         local.options.dir.join(FORCED_OUT_FILE).display()
     );
-    local.standing.bar(reason);
+    reason
 }
 
 fn is_at_logged_address(local: &LocalNode, members: &Members) -> bool {
@@ -202,10 +231,16 @@ fn addresses_of(members: &Members) -> Vec<String> {
     members.values().map(|it| it.address.clone()).collect()
 }
 
-async fn members(raft: &OpenRaft) -> Result<Members, RaftError> {
+/// The members, and their addresses together with those of the last committed membership.
+async fn members(raft: &OpenRaft) -> Result<(Members, Vec<String>), RaftError> {
     let members = raft.with_raft_state(|state| {
-        let nodes = state.membership_state.effective().membership().nodes();
-        nodes.map(|(id, node)| (*id, node.clone())).collect()
+        let stored = &state.membership_state;
+        let [latest, committed] = [stored.effective(), stored.committed()].map(|it| {
+            let nodes = it.membership().nodes();
+            Members::from_iter(nodes.map(|(id, node)| (*id, node.clone())))
+        });
+        let addresses = [addresses_of(&latest), addresses_of(&committed)].concat();
+        (latest, addresses)
     });
     members.await.map_err(fatal)
 }

@@ -70,6 +70,7 @@ pub(crate) struct TermHistory(Option<Arc<Source>>);
 struct Source {
     store: LogStore,
     dir: PathBuf,
+    dir_id: [u8; 16],
     /// Earlier entries are not read: they may lie in segments that the start has skipped.
     readable_from: u64,
     runs: Mutex<Vec<Run>>,
@@ -79,9 +80,13 @@ struct Source {
 
 impl TermHistory {
     /// Reads the file, unless it does not fit the log. `snapshot` is the index that the node starts from.
-    pub(crate) fn open(store: &LogStore, dir: &Path, snapshot: Option<u64>) -> Self {
+    pub(crate) fn open(
+        store: &LogStore,
+        (dir, dir_id): (&Path, [u8; 16]),
+        snapshot: Option<u64>,
+    ) -> Self {
         let bytes = fs::read(dir.join(FILES[0])).unwrap_or_default();
-        let mut runs = decode(&bytes).unwrap_or_default();
+        let mut runs = decode(&bytes, dir_id).unwrap_or_default();
         let (last, purged) = store.ends();
         let run_of = |it: LogId| Run::of(it.leader_id.term, it.index);
         let ends = Vec::from_iter([purged, last].into_iter().flatten().map(run_of));
@@ -93,6 +98,7 @@ impl TermHistory {
         Self(Some(Arc::new(Source {
             store: store.clone(),
             dir: dir.to_owned(),
+            dir_id,
             readable_from: snapshot.map_or(0, |index| index.saturating_add(1)),
             runs: Mutex::new(runs),
             saving: tokio::sync::Mutex::default(),
@@ -135,7 +141,7 @@ impl TermHistory {
     /// The file is written in the background, because a hanging disk must not hold up the caller.
     pub(crate) fn save(&self, index: u64) {
         let Some(source) = self.0.clone() else { return };
-        let bytes = encode(&through(self.runs(), index));
+        let bytes = encode(&through(self.runs(), index), source.dir_id);
         let [path, temporary] = FILES.map(|name| source.dir.join(name));
         tokio::spawn(async move {
             let _turn = source.saving.lock().await;
@@ -205,15 +211,17 @@ fn through(mut runs: Vec<Run>, index: u64) -> Vec<Run> {
     runs
 }
 
-/// JSON, and a line with its CRC-32.
-fn encode(runs: &[Run]) -> Vec<u8> {
+/// JSON, and a line with a CRC-32. That covers the directory's id too, because an older release
+/// leaves the file behind when it empties the directory.
+fn encode(runs: &[Run], dir_id: [u8; 16]) -> Vec<u8> {
     let json = serde_json::to_string(runs).expect("numbers always serialize");
-    format!("{json}\n{:08x}\n", crc32fast::hash(json.as_bytes())).into_bytes()
+    let checksum = crc32fast::hash(&[&dir_id, json.as_bytes()].concat());
+    format!("{json}\n{checksum:08x}\n").into_bytes()
 }
 
-fn decode(bytes: &[u8]) -> Option<Vec<Run>> {
+fn decode(bytes: &[u8], dir_id: [u8; 16]) -> Option<Vec<Run>> {
     let runs: Vec<Run> = serde_json::from_slice(bytes.split(|it| *it == b'\n').next()?).ok()?;
-    (encode(&runs) == bytes).then_some(runs)
+    (encode(&runs, dir_id) == bytes).then_some(runs)
 }
 
 #[cfg(test)]
@@ -250,8 +258,13 @@ mod tests {
     fn the_file_keeps_its_format_and_damage_is_noticed() {
         let runs = through(vec![run(1, 0, 49, 7), run(3, 50, 100, 8)], 50);
         let json = r#"[{"term":1,"first":0,"last":49,"sample":[1,7]},{"term":3,"first":50,"last":50,"sample":null}]"#;
-        let file = format!("{json}\n{:08x}\n", crc32fast::hash(json.as_bytes()));
-        assert_eq!(decode(file.as_bytes()), Some(runs));
-        assert_eq!(decode(file.replacen("49", "48", 1).as_bytes()), None);
+        let checksum = crc32fast::hash(&[&[1; 16], json.as_bytes()].concat());
+        let file = format!("{json}\n{checksum:08x}\n");
+        assert_eq!(decode(file.as_bytes(), [1; 16]), Some(runs));
+        assert_eq!(decode(file.as_bytes(), [2; 16]), None);
+        assert_eq!(
+            decode(file.replacen("49", "48", 1).as_bytes(), [1; 16]),
+            None
+        );
     }
 }

@@ -70,7 +70,8 @@ impl PeerCheck {
                 false => Ok(()),
             };
         };
-        if peer.lists_any(known) || peer.lists_any(&self.listed()) {
+        let is_known = peer.lists_any(known) || peer.lists_any(&self.listed());
+        if is_known && !self.process().is_copy_of(peer) {
             return Ok(());
         }
         if self.process().is_strict || self.process().is_copy() || peer.is_copy {
@@ -95,8 +96,8 @@ impl PeerCheck {
     /// The reason why it is a copy.
     pub async fn admit_move(&self, peer: &Presence, known: &[String]) -> Result<(), String> {
         let own = self.presence();
-        if peer.is_copy && !own.is_copy {
-            let address = peer.address();
+        if peer.is_copy != own.is_copy {
+            let address = if peer.is_copy { peer } else { &own }.address();
             return Err(format!(
                 "the node at {address} has found that its directory is a copy; see {RUNBOOK}"
             ));

@@ -80,6 +80,6 @@ impl Standing {
 
 /// Makes this process a copy at once, and the directory for good.
 pub(crate) fn mark_as_copy(peers: &PeerOptions, originals: &[String]) -> io::Result<()> {
-    peers.belonging.process.set_copy();
+    peers.belonging.process.set_copy_of(originals);
     durable::create(&peers.dir.join(COPY_FILE), originals.join("\n").as_bytes())
 }

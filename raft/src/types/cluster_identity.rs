@@ -114,6 +114,13 @@ impl Belonging {
         self
     }
 
+    /// Skips the check for an original, because this process only exports its data.
+    #[must_use]
+    pub const fn exporting(mut self) -> Self {
+        self.process.is_exporting = true;
+        self
+    }
+
     /// Refuses every peer whose addresses could be those of a copy, although it may only have moved.
     #[must_use]
     pub const fn with_strict_addresses(mut self) -> Self {

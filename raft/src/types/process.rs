@@ -2,8 +2,7 @@
 //! copy. See "Copies and moves" in `docs/internals/invariants.md`.
 
 use std::collections::VecDeque;
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Mutex, OnceLock, PoisonError};
+use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
 
 use serde::{Deserialize, Serialize};
 
@@ -51,8 +50,11 @@ pub(crate) struct Process {
     pub(crate) was_forced: bool,
     /// Whether it refuses the moves that look like a copy.
     pub(crate) is_strict: bool,
+    /// Whether it only reads its data, and so may run beside its original.
+    pub(crate) is_exporting: bool,
     id: OnceLock<String>,
-    is_copy: AtomicBool,
+    /// If it is a copy: the peer addresses of the original cluster, as far as it knows them.
+    originals: Mutex<Option<Vec<String>>>,
     verdicts: Mutex<VecDeque<(String, Result<(), String>)>>,
 }
 
@@ -66,11 +68,22 @@ impl Process {
     }
 
     pub(crate) fn is_copy(&self) -> bool {
-        self.is_copy.load(Ordering::Relaxed)
+        self.originals().is_some()
     }
 
-    pub(crate) fn set_copy(&self) {
-        self.is_copy.store(true, Ordering::Relaxed);
+    pub(crate) fn set_copy_of(&self, originals: &[String]) {
+        (self.originals().get_or_insert_default()).extend_from_slice(originals);
+    }
+
+    /// Whether this process is a copy, and the peer belongs to the original cluster.
+    pub(crate) fn is_copy_of(&self, peer: &Presence) -> bool {
+        (self.originals().as_ref()).is_some_and(|it| peer.lists_any(it))
+    }
+
+    fn originals(&self) -> MutexGuard<'_, Option<Vec<String>>> {
+        self.originals
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
     }
 
     /// What an earlier check of that process has found.

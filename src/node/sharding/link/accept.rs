@@ -53,7 +53,9 @@ async fn serve(shared: &Shared, wire: Wire, introduction: Introduction) -> io::R
     // The check may take a while, so the node's role is looked at after it.
     if (introduction.to).is_some_and(|to| is_here(&shared.borrow(), to)) {
         let peer = introduction.presence.as_ref();
-        if let Err(reason) = copies::admit(shared, introduction.from, peer).await {
+        if let Err(reason) =
+            copies::admit(shared, introduction.from, peer, &introduction.mates).await
+        {
             let text = format!("{COPY} {reason}");
             return wire.send_answer(&Answer::Error(text)).await;
         }

@@ -16,7 +16,8 @@ enum Test {
     Moved(Vec<String>),
 }
 
-/// Checks a node that says that it belongs to `shard`. Releases up to 0.5.0 have no presence.
+/// Checks a node that says that it belongs to `shard`, whose other members have the directories
+/// `mates`. Releases up to 0.5.0 have no presence.
 ///
 /// # Errors
 /// The reason why it is refused.
@@ -24,6 +25,7 @@ pub(super) async fn admit(
     shared: &Shared,
     shard: Option<u32>,
     peer: Option<&Presence>,
+    mates: &[u128],
 ) -> Result<(), String> {
     let Some(check) = shared.borrow().group.raft().peer_check() else {
         return Ok(());
@@ -35,7 +37,7 @@ pub(super) async fn admit(
             None => check.admit(None, &[]).await,
         };
     };
-    let test = choose_test(&shared.borrow(), shard, peer);
+    let test = choose_test(&shared.borrow(), shard, peer, mates);
     match test {
         Test::None => Ok(()),
         Test::Listed(known) => check.admit(Some(peer), &known).await,
@@ -43,27 +45,31 @@ pub(super) async fn admit(
     }
 }
 
-fn choose_test(core: &Core, shard: u32, peer: &Presence) -> Test {
+fn choose_test(core: &Core, shard: u32, peer: &Presence, mates: &[u128]) -> Test {
     let map = core.group.keyspace().slots.as_ref();
-    let Some(map) = map.filter(|it| !sharding::is_alone(it)) else {
+    let Some(map) = map else {
         return Test::None;
     };
     let known = peers::addresses(core, shard);
     let record = map.shards.get(shard);
     if peer.lists_any(&known) {
         Test::None
-    } else if record.is_some_and(|it| is_recovered(it, peer)) || claims::are_unverified(core) {
-        // The map of a backup is expected to be outdated, and so are the others' about that shard.
+    } else if record.map_or(sharding::is_alone(map), |it| is_recovered(it, peer, mates))
+        || claims::are_unverified(core)
+    {
+        // The map of a backup or an old copy is outdated, and so are the others' about that shard.
         Test::Moved(known)
     } else {
         Test::Listed(known)
     }
 }
 
-/// Whether the peer is another group than the recorded one, and has none of its directories.
-fn is_recovered(record: &ShardRecord, peer: &Presence) -> bool {
+/// Whether the peer's group is another than the recorded one, and has none of its directories. A
+/// forced copy has one.
+fn is_recovered(record: &ShardRecord, peer: &Presence, mates: &[u128]) -> bool {
     let group = peer.cluster.map(|it| u128::from_be_bytes(it.id));
-    group != Some(record.group) && !has_directory(record, peer)
+    let has_mate = record.nodes.iter().any(|it| mates.contains(&it.dir_id));
+    group != Some(record.group) && !has_directory(record, peer) && !has_mate
 }
 
 /// Whether the peer runs on a directory of that shard.

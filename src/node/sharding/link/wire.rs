@@ -31,6 +31,9 @@ pub(crate) struct Introduction {
     /// The caller's own shard, if it is in the deployment that it calls.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) from: Option<u32>,
+    /// The directories of the members of the caller's group.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(super) mates: Vec<u128>,
     /// A caller that sends its presence gets that of the node first, as JSON in a bulk string.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) presence: Option<Presence>,
@@ -43,6 +46,7 @@ impl Introduction {
             to,
             needs_password: false,
             from: None,
+            mates: Vec::new(),
             presence: None,
         }
     }
@@ -103,6 +107,8 @@ impl Wire {
         let own = (shared.borrow().group.keyspace().slots.as_ref()).map(Destination::of);
         let own = own.filter(|own| to.is_some_and(|to| to.deployment == own.deployment));
         introduction.from = own.map(|it| it.shard);
+        let members = raft.membership().nodes.into_values();
+        introduction.mates = members.map(|it| u128::from_be_bytes(it.dir_id)).collect();
         introduction.presence = raft.peer_check().map(|it| it.presence());
         let (done, connecting) = oneshot::channel();
         let json = serde_json::to_vec(&introduction)?.into();
@@ -118,7 +124,7 @@ impl Wire {
             answer => (None, answer),
         };
         if let (Some(to), Some(_), Answer::Status(_)) = (to, own, &answer)
-            && let Err(reason) = copies::admit(shared, Some(to.shard), presence.as_ref()).await
+            && let Err(reason) = copies::admit(shared, Some(to.shard), presence.as_ref(), &[]).await
         {
             answer = Answer::Error(format!("{COPY} {reason}"));
         }

@@ -313,7 +313,14 @@ impl World<'_> {
             && machine.applied_index().is_none()
             && state.directory.complete_ms == 0
             && !(self.is_member(machine) && self.has_voters_id(machine));
+        let was_forced = |it: &Machine| {
+            it.identity()
+                .is_some_and(|it| it.former_cluster_id.is_some())
+        };
+        let is_given_up = why.contains("was forced into a new cluster")
+            && self.machines_of(group_of(host)).any(was_forced);
         let has_cause = is_copy(host)
+            || is_given_up
             || lacks_data
             || state.directory.tampered.is_some()
             || !state.flags.new.is_empty()
