@@ -44,8 +44,8 @@ pub(crate) async fn run(shared: Shared) {
         ) {
             (None, true) => {
                 let text = format!(
-                    "this database is not backed up, because {0} belongs to another; after a recovery, run \
-                     `holdfast-doctor backup {1} --to {0} --take-over`",
+                    "this database is not backed up, because {0} belongs to another; if this is a copy for tests, give it \
+                     another location; only if it replaces that database, run `holdfast-doctor backup {1} --to {0} --take-over`",
                     location.display(),
                     core.config.dir.display()
                 );
@@ -65,5 +65,7 @@ fn own_id(core: &Core) -> Option<[u8; 16]> {
     let owner = core.group.replication().owner();
     let has_joined = core.config.cluster.is_empty() || owner.cluster_id.is_some();
     let serves = core.group.phase() != Phase::Loading && !core.jobs.is_loading_import();
-    (has_joined && serves).then(|| owner.name())
+    // The location belongs to the cluster that has replaced this one.
+    let is_barred = core.group.raft().why_barred().is_some();
+    (has_joined && serves && !is_barred).then(|| owner.name())
 }

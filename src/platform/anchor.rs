@@ -44,7 +44,7 @@ impl Anchor {
                 dir = %self.path.display(),
                 "ALARM: `dir` is no longer the directory that this node started on: a disk was mounted or unmounted there, or \
                  the directory was replaced; exiting, so that the files there stay as they are; all writes since the start are \
-                 in the former directory, which a mount hides"
+                 in the former directory, which a mount may hide; put the right one there before the next start"
             );
             logging::flush();
             std::process::exit(1);
