@@ -320,7 +320,7 @@ impl Archiver {
         stream: &Segments,
     ) -> Result<(ArchivedFile, Option<WalError>), WalError> {
         let storage = match &self.target {
-            Target::Required(storage) => Arc::clone(storage),
+            Target::Required(storage) => at_its_path(storage)?,
             Target::Optional(directory) => {
                 let failed = |source| WalError::io("open", directory.display().to_string(), source);
                 Arc::new(FileStorage::open(directory, Method::Fdatasync).map_err(failed)?)
@@ -433,9 +433,23 @@ impl Archiver {
             };
             drop(queue);
             let name = oldest.segment.file_name();
-            if let Err(error) = storage.remove(&name) {
+            let failed = |error| WalError::io("remove", name.as_str(), error);
+            let removed = at_its_path(storage).and_then(|it| it.remove(&name).map_err(failed));
+            if let Err(error) = removed {
                 warn!(%error, name, "cannot remove an old segment from the archive");
             }
         }
     }
+}
+
+/// The directory that now has the archive's path, since that is where its readers look. A missing one is not
+/// created: its disk may be unmounted.
+fn at_its_path(storage: &Arc<dyn Storage>) -> Result<Arc<dyn Storage>, WalError> {
+    let Some(directory) = storage.directory() else {
+        return Ok(Arc::clone(storage));
+    };
+    let opened =
+        (directory.metadata()).and_then(|_| FileStorage::open(directory, Method::Fdatasync));
+    let failed = |source| WalError::io("open", directory.display().to_string(), source);
+    Ok(Arc::new(opened.map_err(failed)?))
 }

@@ -317,7 +317,7 @@ impl World<'_> {
             it.identity()
                 .is_some_and(|it| it.former_cluster_id.is_some())
         };
-        let is_given_up = why.contains("was forced into a new cluster")
+        let is_given_up = machine.disk.path().join("member-forced-out").exists()
             && self.machines_of(group_of(host)).any(was_forced);
         let has_cause = is_copy(host)
             || is_given_up
