@@ -34,10 +34,11 @@ def a_survivor_is_forced_to_be_a_new_cluster(binary):
             with cluster.client(cluster.leader()) as alone:
                 assert (alone.get("kept"), alone.incr("starts"), alone.info("raft")["raft_voters"]) == ("before", number, survivor)
             cluster.kill(survivor)
-        for node in cluster.ports:
+        for node in lost:
             cluster.start(node)
         cluster.client(cluster.leader(among=lost)).set("kept", "in the old cluster")
-        eventually(lambda: any("belongs to cluster" in cluster.log(node).read_text() for node in lost), _SECONDS_MAX)
+        cluster.start(survivor)
+        eventually(lambda: all("was forced into a new cluster" in cluster.log(node).read_text() for node in lost), _SECONDS_MAX)
         for node in lost:
             cluster.kill(node)
         for node in lost:
