@@ -165,8 +165,9 @@ fn empty_nodes_return_after_a_forced_start_and_a_former_clusters_files_stay() {
     wipe(&mut empty);
     survivor.spawn(&["--force-new-cluster"]);
     empty.spawn(&[]);
-    former.spawn(&[]);
     await_value(&empty, "one-hundred");
+    former.spawn(&[]);
+    former.await_log("waits for an operator");
     former.await_log("this directory belongs to cluster");
     assert_eq!(fs::read(former.path("data/identity")).ok(), Some(identity));
 
