@@ -18,6 +18,8 @@ const INSPECTION_INTERVAL: u64 = 16;
 #[derive(Debug, Default)]
 pub(super) struct Observer {
     databases: BTreeMap<Name, Database>,
+    /// By host. A restored disk lowers a node's term, but the votes that it was given stay.
+    highest_terms: BTreeMap<u64, u64>,
     /// That of group 0.
     pub(super) succession: Succession,
 }
@@ -174,14 +176,18 @@ impl World<'_> {
             let voter = self
                 .machines_of(group_of(original.id))
                 .find(|it| vote_of(it) == candidacy)?;
-            let is_unused =
-                original.dir_id() == copy.dir_id() && original.synced().term < candidacy.0;
+            let is_unused = original.dir_id() == copy.dir_id()
+                && self.observer.highest_terms[&original.id] < candidacy.0;
             is_unused.then(|| format!("n{} votes for the copy n{host}", voter.id))
         })
     }
 
     /// Called in every tick.
     pub(super) fn check_nodes(&mut self) {
+        for machine in self.machines.values() {
+            let highest = self.observer.highest_terms.entry(machine.id).or_default();
+            *highest = machine.synced().term.max(*highest);
+        }
         self.oracle.judge(Rule::Copies.forbid(self.part_of_copy()));
         let serving = self.machines.values().filter(|it| it.may_serve());
         let serving = BTreeMap::from_iter(
