@@ -1,4 +1,4 @@
-//! The declaration of each kind of state. See "Adding a kind of state" in `docs/contributing.md`.
+//! The declaration of each kind of state. See "Adding a kind of state" in `docs/internals/extending.md`.
 
 use std::str::FromStr;
 use std::sync::Arc;
