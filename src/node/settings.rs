@@ -3,7 +3,8 @@
 //! `change` implements CONFIG SET. `pending` completes one that had no quorum, `members` compares the
 //! options that must agree, and `compatibility` notices a start in another mode. `renewal` reloads
 //! the certificates, and `access` reports a password that is not in force. `network` switches
-//! sockets and certificates for `change`, and for `undo`, which takes a change back.
+//! sockets and certificates for `change`, and for `undo`, which takes a change back. `memory_limit`
+//! compares `maxmemory` with the memory that the node has.
 //!
 //! A single node neither logs settings nor uses logged ones: as with Redis, its file and command
 //! line decide at each start.
@@ -13,6 +14,7 @@ pub(crate) mod change;
 mod compatibility;
 pub(crate) mod inputs;
 pub(crate) mod members;
+pub(crate) mod memory_limit;
 mod network;
 pub(crate) mod password;
 pub(crate) mod pending;
@@ -54,6 +56,7 @@ pub(crate) struct Settings {
     pub(crate) pending: PendingChanges,
     pub(crate) provisional: UndoLog,
     access: access::Findings,
+    memory_limit: memory_limit::MemoryLimit,
     replay: Replay,
     /// What this node announces while it leads.
     leader_values: Values,
@@ -74,6 +77,7 @@ impl Settings {
             pending: PendingChanges::new(&config.dir),
             provisional: UndoLog::start(config),
             access: access::Findings::default(),
+            memory_limit: memory_limit::MemoryLimit::read(config),
             replay: Replay::Running,
             differences: Vec::new(),
             leader_values: layers.leader_values(),

@@ -10,7 +10,6 @@
 //! | `self_repair` | asks the cluster to replace a member that cannot start |
 //! | `startup` | opens the log and builds the node's state |
 //! | `file_system` | warns if the log is on a copy-on-write file system |
-//! | `memory_limit` | warns if `maxmemory` cannot prevent a kill for lack of memory |
 //! | `tasks`, `timed`, `cron` | spawn and time the background tasks; periodic work |
 //! | `listeners`, `admission`, `runtime_files` | accept clients; the pidfile and the Unix socket |
 //! | `shutdown` | handles signals and drains the clients |
@@ -26,7 +25,6 @@ mod cron;
 mod errors;
 mod file_system;
 mod listeners;
-mod memory_limit;
 pub mod mistakes;
 mod permissions;
 mod recovery;
@@ -58,6 +56,7 @@ use crate::node::cluster::repair::RESTART_CODE;
 use crate::node::connection::listeners::listen_all;
 use crate::node::core::Shared;
 use crate::node::core::process::Shutdown;
+use crate::node::settings::memory_limit;
 use crate::node::tasks::load::StartupLoad;
 use crate::node::tasks::timed;
 use crate::node::{monitoring, settings};

@@ -12,6 +12,7 @@ use crate::node::access::users;
 use crate::node::core::{Core, Shared};
 use crate::node::routing::barrier::{self, Progress, Subject};
 use crate::node::routing::send;
+use crate::node::settings::memory_limit;
 use crate::platform::thread;
 use crate::raft_group::replication::Phase;
 use crate::raft_group::replication::user_scan::UserScan;
@@ -71,6 +72,7 @@ async fn await_catch_up(shared: &Shared) {
     note_caught_up(core);
     users::edits::catch_up(core);
     users::edits::submit(core);
+    memory_limit::check_replicated(core);
 }
 
 /// This node has the current default user, so it keeps the shared password from now on.

@@ -1,4 +1,4 @@
-//! Warns at the start if the kernel would kill the process before `maxmemory` refuses a write.
+//! Finds out whether the kernel would kill the process before `maxmemory` refuses a write.
 //! Every node holds the same data, so that would hit all of them at about the same time.
 
 use std::fs;
@@ -7,15 +7,42 @@ use std::path::Path;
 use holdfast_config::Config;
 use tracing::warn;
 
+use crate::node::core::Core;
 use crate::platform::process_info;
 
 const CGROUP_ROOT: &str = "/sys/fs/cgroup";
+const NAME: &str = "maxmemory";
 
-pub(super) fn warn_if_unprotected(config: &Config) {
-    let membership = fs::read_to_string("/proc/self/cgroup").unwrap_or_default();
-    let cgroup_bytes = cgroup_bytes(Path::new(CGROUP_ROOT), &membership);
-    let machine_bytes = process_info::machine_bytes();
-    if let Some(limit_bytes) = exceeded_limit(config.maxmemory, cgroup_bytes, machine_bytes) {
+/// The memory that the process may use, and its configured `maxmemory`, as of its start.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct MemoryLimit {
+    cgroup_bytes: Option<usize>,
+    machine_bytes: usize,
+    configured: usize,
+}
+
+impl MemoryLimit {
+    pub(super) fn read(config: &Config) -> Self {
+        let membership = fs::read_to_string("/proc/self/cgroup").unwrap_or_default();
+        Self {
+            cgroup_bytes: cgroup_bytes(Path::new(CGROUP_ROOT), &membership),
+            machine_bytes: process_info::machine_bytes(),
+            configured: config.maxmemory,
+        }
+    }
+
+    /// Without a cgroup limit, the default of no `maxmemory` is left alone: it suits a first try.
+    fn exceeded_by(self, maxmemory: usize) -> Option<usize> {
+        // Version 1 writes "no limit" as a huge number.
+        match self.cgroup_bytes.filter(|it| *it < self.machine_bytes) {
+            Some(bytes) => (maxmemory == 0 || maxmemory >= bytes).then_some(bytes),
+            None => Some(self.machine_bytes).filter(|it| (1..=maxmemory).contains(it)),
+        }
+    }
+}
+
+pub(crate) fn warn_if_unprotected(config: &Config) {
+    if let Some(limit_bytes) = MemoryLimit::read(config).exceeded_by(config.maxmemory) {
         warn!(
             maxmemory = config.maxmemory,
             limit_bytes,
@@ -25,18 +52,25 @@ pub(super) fn warn_if_unprotected(config: &Config) {
     }
 }
 
-/// Without a cgroup limit, the default of no `maxmemory` is left alone: it suits a first try.
-fn exceeded_limit(
-    maxmemory: usize,
-    cgroup_bytes: Option<usize>,
-    machine_bytes: usize,
-) -> Option<usize> {
-    // Version 1 writes "no limit" as a huge number.
-    match cgroup_bytes.filter(|bytes| *bytes < machine_bytes) {
-        Some(bytes) => (maxmemory == 0 || maxmemory >= bytes).then_some(bytes),
-        None => (1..=maxmemory)
-            .contains(&machine_bytes)
-            .then_some(machine_bytes),
+/// Returns to the configured `maxmemory` if only that one fits, as after a restart with less memory.
+/// Called once, when the node has caught up, so a later CONFIG SET is obeyed.
+pub(crate) fn check_replicated(core: &mut Core) {
+    super::sync(core);
+    let (replicated, own) = (core.config.maxmemory, core.process.settings_mut());
+    let (limit, configured) = (own.memory_limit, own.memory_limit.configured);
+    if let Some(limit_bytes) = limit.exceeded_by(replicated)
+        && (1..limit_bytes).contains(&configured)
+        && !own.layers.local().contains(&NAME)
+    {
+        warn!(
+            replicated,
+            configured,
+            limit_bytes,
+            "the replicated `maxmemory` exceeds the memory of this container or machine, so this node uses its \
+             configured value; run CONFIG UNSET maxmemory, or set a lower value"
+        );
+        own.layers.keep_configured(NAME.as_bytes());
+        super::refresh(core, replicated);
     }
 }
 
@@ -73,7 +107,12 @@ mod tests {
             (99, None, None),
             (100, None, Some(100)),
         ] {
-            let found = exceeded_limit(maxmemory, cgroup, 100);
+            let limit = MemoryLimit {
+                cgroup_bytes: cgroup,
+                machine_bytes: 100,
+                configured: 0,
+            };
+            let found = limit.exceeded_by(maxmemory);
             assert_eq!(found, expected, "{maxmemory} {cgroup:?}");
         }
         assert_eq!(exceeded_limit(1, None, 0), None);
