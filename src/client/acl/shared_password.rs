@@ -6,6 +6,9 @@
 //!
 //! A running node keeps the password that it has taken, as it would keep its own. Passwords can so
 //! be changed node by node, each time with a login by the old one.
+//!
+//! If the log has none, such a node *borrows* the `requirepass` of another member, for as long as one
+//! has it. That password is not stored, so removing it from every configuration opens the cluster.
 
 use std::sync::Arc;
 
@@ -62,6 +65,21 @@ pub(crate) struct SharedPassword {
     pub(crate) is_owed: bool,
     /// The stored password that this node no longer uses, with the version that created it.
     dropped: Option<(Arc<[u8]>, Option<u64>)>,
+    /// CONFIG SET has given this node its `requirepass`, so even an empty one is meant.
+    is_chosen: bool,
+    pub(crate) loan: Loan,
+}
+
+/// The password that the other members lend to this node.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) enum Loan {
+    /// No member has answered since this node started.
+    #[default]
+    Unknown,
+    /// No member has one to lend.
+    Absent,
+    /// The default user's rules on the member that lends it.
+    Rules(Arc<[u8]>),
 }
 
 impl SharedPassword {
@@ -72,13 +90,14 @@ impl SharedPassword {
 
     /// `requirepass` was set on this node. The log may not show that yet.
     pub(crate) fn drop_current(&mut self, store: &UserStore) {
-        (self.kept, self.dropped) = (None, identify(store));
+        (self.kept, self.dropped, self.is_chosen) = (None, identify(store), true);
     }
 
     /// The changes of `requirepass` since `earlier` are undone.
     pub(crate) fn return_to(&mut self, earlier: Self) {
         *self = Self {
             has_caught_up: self.has_caught_up,
+            loan: self.loan.clone(),
             ..earlier
         };
     }
@@ -93,7 +112,10 @@ impl SharedPassword {
         if self.has_caught_up {
             self.kept.clone_from(&rules);
         }
-        rules.unwrap_or_else(|| own_rules(config))
+        rules.unwrap_or_else(|| match &self.loan {
+            Loan::Rules(borrowed) if !self.is_chosen => Arc::clone(borrowed),
+            _ => own_rules(config),
+        })
     }
 }
 
@@ -102,7 +124,7 @@ fn identify(store: &UserStore) -> Option<(Arc<[u8]>, Option<u64>)> {
 }
 
 /// The default user's rules by this node's `requirepass`.
-pub(super) fn own_rules(config: &Config) -> Arc<[u8]> {
+pub(crate) fn own_rules(config: &Config) -> Arc<[u8]> {
     let passwords: Vec<String> = config
         .passwords
         .iter()

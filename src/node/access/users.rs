@@ -2,6 +2,7 @@
 //! denials in the ACL LOG. The rules are in `client::acl`.
 
 pub(crate) mod edits;
+pub(crate) mod loan;
 pub(crate) mod marker;
 
 use std::rc::Rc;
@@ -47,7 +48,7 @@ pub(crate) fn sync_users(core: &mut Core) {
     }
 }
 
-fn is_open(core: &Core) -> bool {
+pub(super) fn is_open(core: &Core) -> bool {
     core.clients.users().default_user().is_passwordless()
 }
 

@@ -15,6 +15,7 @@ use holdfast_engine::level::FormatLevel;
 use holdfast_raft::{ProbeAnswer, ProbeFailure, SentinelPorts, Status};
 use tokio::sync::oneshot::{self, error::TryRecvError};
 
+use crate::node::access::users::loan;
 use crate::node::cluster::predecessors;
 use crate::node::core::{Core, Shared};
 use crate::node::jobs::source::finding;
@@ -180,6 +181,7 @@ pub(crate) async fn run(shared: Shared) {
         probe_members(&mut core);
         ask_older_members(&mut core);
         limit_databases(&mut core);
+        loan::follow_probes(&mut core);
         let status = core.group.raft().status();
         check_quorum(&mut core, &status);
         report(&mut core, &status);

@@ -138,13 +138,16 @@ fn values_move_to_a_shard_with_lower_limits() {
 }
 
 #[test]
-fn a_member_without_the_password_raises_an_alarm_on_every_node() {
+fn a_member_whose_password_is_removed_raises_an_alarm_on_every_node() {
     let mut hosts = cluster(&["--cluster-secret", "the-secret", "--logfile", "server.log"]);
     for host in &mut hosts[..2] {
         host.spawn(&["--requirepass", "word"]);
     }
     let [port] = free_ports();
     hosts[2].spawn(&["--http-port", &port.to_string()]);
+    hosts[2].await_log("asks for the password of another member");
+    let removal = [("AUTH word", "OK"), ("CONFIG SET requirepass \"\"", "OK")];
+    expect(&mut hosts[2].client(), &removal);
     let open = format!("nodes=[{}]", hosts[2].node_id());
     for host in &hosts {
         let is_alarm = |line: &str| line.contains("ALARM: these nodes") && line.ends_with(&open);

@@ -16,6 +16,7 @@ use crate::client::forwarding::upstream::disconnect;
 use crate::client::requests::{LoginCheck, Purpose};
 use crate::client::session::Session;
 use crate::client::session::login::{Check, LoggedRules};
+use crate::node::access::users::{self, loan};
 use crate::node::cluster::probes;
 use crate::node::core::Core;
 use crate::node::routing::barrier::{self, Progress, Question, Subject};
@@ -27,6 +28,9 @@ use crate::raft_group::read_index;
 const BACKOFF: Duration = Duration::from_millis(10);
 /// A longer name is not sent. The follower then waits for the read index.
 const NAME_BYTES_MAX: usize = 1 << 10;
+/// In place of the digest of a default user without logged rules: the follower has no password, and may yet
+/// borrow one. A leader with a password declines, so the login waits for that.
+const OPEN: &str = "open";
 
 /// Why a command needs current rules.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -57,8 +61,13 @@ pub(super) enum Outcome {
 /// The leader's answer to a follower.
 pub(crate) fn answer(core: &Core, name: &[u8], digest: Option<&str>) -> UserAnswer {
     let (keyspace, replication) = (core.group.keyspace(), core.group.replication());
-    let is_same = keyspace.dirty.need_of_users() <= replication.committed()
-        && digest == Some(&rules_digest(&logged_rules(core, name)));
+    let rules = logged_rules(core, name);
+    let has_same_rules = match (digest, &rules) {
+        (Some(OPEN), None) if !users::is_open(core) => return UserAnswer::Declined,
+        (Some(OPEN), None) => true,
+        _ => digest == Some(&rules_digest(&rules)),
+    };
+    let is_same = has_same_rules && keyspace.dirty.need_of_users() <= replication.committed();
     let answer = match is_same {
         true => UserAnswer::Same,
         false => UserAnswer::At(replication.acknowledged_end()),
@@ -191,7 +200,10 @@ fn ask(core: &Core, session: &mut Session, check: &mut Check) {
     check.has_sent_digest = check.user.len() <= NAME_BYTES_MAX
         && !core.clients.users().has_unlogged_definitions()
         && barrier::trunk(core, Support::ReadsAndUsers).is_some();
-    let user = (check.has_sent_digest).then(|| (&*check.user, rules_digest(&rules)));
+    let user = match *check.user == *DEFAULT_USER && rules.is_none() && loan::is_awaited(core) {
+        true => Some((DEFAULT_USER, OPEN.to_owned())),
+        false => (check.has_sent_digest).then(|| (&*check.user, rules_digest(&rules))),
+    };
     let ticket = barrier::ask(core, session, Question::User(user));
     check.asked = ticket.map(|ticket| (ticket, rules));
 }
