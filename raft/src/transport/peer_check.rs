@@ -4,6 +4,7 @@
 //! The only evidence is the *question*: a handshake that any process answers with its directory and
 //! its process id, and that changes neither side.
 
+use std::collections::BTreeSet;
 use std::io;
 use std::time::Duration;
 
@@ -14,7 +15,7 @@ use futures_util::stream::FuturesUnordered;
 use crate::transport::announced::Announced;
 use crate::transport::frame::Link;
 use crate::transport::handshake::{self, NodeInfo};
-use crate::transport::{PeerOptions, Purpose};
+use crate::transport::{CONNECT_MAX, PeerOptions, Purpose};
 use crate::types::ElectionTimeout;
 use crate::types::process::Process;
 use crate::{FORMAT_LEVEL_MAX, Presence};
@@ -122,13 +123,11 @@ impl PeerCheck {
         if !self.process().is_strict || self.process().verdict_on(peer).is_some() {
             return Ok(());
         }
-        let addresses = known.iter().map(String::as_str).chain([peer.address()]);
-        let mut answers = FuturesUnordered::from_iter(addresses.map(|it| self.ask(it)));
-        while let Some(answer) = answers.next().await {
-            if answer.is_some_and(|it| it.presence().process == peer.process) {
-                self.process().remember(peer, Ok(()));
-                return Ok(());
-            }
+        // The task outlives this wait, so that a late answer admits the peer's next connection.
+        let calling = tokio::spawn(self.clone().confirm(peer.clone(), known.to_vec()));
+        drop(tokio::time::timeout(self.election_timeout.scale(ANSWER_MAX), calling).await);
+        if self.process().verdict_on(peer).is_some() {
+            return Ok(());
         }
         Err(format!(
             "the process that lists itself at {} does not answer there; check its entry in `cluster` \
@@ -137,22 +136,36 @@ impl PeerCheck {
         ))
     }
 
+    /// Remembers a peer that answers at one of its addresses, in the time that any connection has.
+    async fn confirm(self, peer: Presence, known: Vec<String>) {
+        let mut addresses = BTreeSet::from_iter(known);
+        addresses.insert(peer.address().to_owned());
+        let calls = addresses.iter().map(|it| self.ask(it, CONNECT_MAX));
+        let mut answers = FuturesUnordered::from_iter(calls);
+        while let Some(answer) = answers.next().await {
+            if answer.is_some_and(|it| it.presence().process == peer.process) {
+                self.process().remember(&peer, Ok(()));
+                return;
+            }
+        }
+    }
+
     /// The answers to the question, each with the address that was called.
     pub(crate) async fn ask_all(&self, mut addresses: Vec<String>) -> Vec<(String, NodeInfo)> {
         addresses.retain(|it| !it.is_empty());
         addresses.sort_unstable();
         addresses.dedup();
-        let answers = join_all(addresses.iter().map(|it| self.ask(it))).await;
+        let answers = join_all(addresses.iter().map(|it| self.ask(it, ANSWER_MAX))).await;
         let answers = addresses.into_iter().zip(answers);
         answers.filter_map(|(at, it)| Some((at, it?))).collect()
     }
 
-    async fn ask(&self, address: &str) -> Option<NodeInfo> {
+    async fn ask(&self, address: &str, limit: Duration) -> Option<NodeInfo> {
         let announced = Announced {
             is_question: true,
             ..Announced::default()
         };
-        let limit = self.election_timeout.scale(ANSWER_MAX);
+        let limit = self.election_timeout.scale(limit);
         let asked = tokio::time::timeout(limit, self.knock(0, address, announced)).await;
         asked.ok()?.ok().map(|(_, info)| info)
     }
