@@ -5,6 +5,7 @@ use holdfast_config::nodes::parse_primary;
 use holdfast_config::{ExportTarget, ReplicaFormat};
 use holdfast_engine::command::Arity::{AtLeast, Exactly};
 use holdfast_engine::command::{Argument, Command, Databases, Flags, Group, Routing};
+use holdfast_engine::error::ClusterError;
 use holdfast_engine::{Args, CommandError, Keyspace, number};
 use holdfast_formats::rdb::{Compression, RdbWriter};
 
@@ -14,6 +15,7 @@ use crate::client::replicas::{position, replconf};
 use crate::client::session::{Closing, Session};
 use crate::migration::import::primary::{self, promotion};
 use crate::node::core::Core;
+use crate::node::jobs::primary_link::LinkState;
 use crate::node::jobs::source;
 use crate::node::push::replicas;
 use crate::raft_group::snapshots::{self, Purpose};
@@ -138,7 +140,15 @@ fn start_full_sync(
 ) -> Result<(), CommandError> {
     // A replica cannot follow keys that leave or arrive with their slots.
     if crate::node::sharding::moves::is_busy(core) {
-        return Err(holdfast_engine::error::ClusterError::SyncDuringMove.into());
+        return Err(ClusterError::SyncDuringMove.into());
+    }
+    // A copy that has not arrived would empty the replica, which may be the primary itself.
+    if core.has_primary()
+        && core.jobs.primary().link != LinkState::Up
+        && !source::holds_data(core.group.keyspace())
+    {
+        let reason = "NOMASTERLINK Can't SYNC while not connected with my master";
+        return Err(ClusterError::Refused(reason.into()).into());
     }
     attach(core, session, handshake, known);
     snapshots::request(&mut core.group, Purpose::Save);
@@ -262,7 +272,7 @@ fn replicaof(
     if !is_same || core.jobs.primary().error.is_some() {
         match address {
             Some(address) if is_of_cluster => primary::follow_cluster(core, &address)?,
-            Some(address) => primary::follow(core, address)?,
+            Some(address) => primary::follow(core, session, address)?,
             None => promotion::promote(core, session)?,
         }
         // After OK the operator may shut the primary down, so everything received from it must be

@@ -202,6 +202,9 @@ pub(super) fn build_core(
 /// Records in the directory that the node has opened its log and its listeners.
 pub(super) fn record_start(core: &Core, claim: &Claim) -> Result<(), ServerError> {
     if claim.reach(&core.config, Stage::Listening)?.protects_copy {
+        warn!(
+            "this node was a replica and starts as a primary, so it lacks any later writes of its former primary"
+        );
         core.process.eviction().protect_copy();
     }
     Ok(())

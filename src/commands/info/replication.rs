@@ -25,6 +25,9 @@ pub(super) fn replication(core: &Core, session: &Session, text: &mut Text) {
     if is_replica {
         leader(core, port_kind, text);
     }
+    if let Some(slots) = &core.jobs.primary().missing_slots {
+        text.line("master_missing_slots", slots);
+    }
     replicas(core, port_kind, text);
     let transfer = core.group.leadership().failover_state();
     let failover = core.jobs.failover();
@@ -66,9 +69,6 @@ fn leader(core: &Core, port_kind: Port, text: &mut Text) {
     }
     if let Some(error) = &core.jobs.primary().error {
         text.line("master_link_error", error);
-    }
-    if let Some(slots) = &core.jobs.primary().missing_slots {
-        text.line("master_missing_slots", slots);
     }
     text.line("slave_priority", core.config.copy.priority);
     text.line("slave_read_only", 1);

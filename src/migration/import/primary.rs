@@ -8,6 +8,7 @@
 //! - `apply`, `block`: execute them on the command thread.
 //! - `backoff`: how long to wait before reconnecting.
 //! - `masters`, `survey`: one link to each master of a Redis Cluster, and the check that they have it all.
+//! - `own_data`: refuses a copy that a single node's data would prevent.
 //! - `promotion`: ends the copy, for REPLICAOF NO ONE or for the primary's FAILOVER.
 //! - `hand_over`: FAILOVER in the other direction, after which this node is the copy.
 //!
@@ -20,6 +21,7 @@ mod block;
 pub(crate) mod hand_over;
 mod link;
 mod masters;
+pub(crate) mod own_data;
 pub(crate) mod promotion;
 mod remote;
 mod stream;
@@ -35,6 +37,7 @@ use tracing::{error, info, warn};
 
 use super::execute::can_execute;
 use super::{ImportError, in_directory, wait_until};
+use crate::client::session::Session;
 use crate::node::core::{Core, Shared};
 use crate::node::jobs::primary_link::{Feed, LinkState};
 use crate::node::jobs::source;
@@ -71,6 +74,7 @@ async fn replicate_until_failure(shared: &Shared, resumption: &mut Option<Resump
     let primary = core.jobs.primary_mut();
     primary.feeds.clear();
     primary.link = LinkState::Down;
+    primary.has_unreported_failure = !matches!(error, ImportError::OwnData);
     primary.error = Some(error.to_string());
 }
 
@@ -109,7 +113,11 @@ async fn replicate(shared: &Shared, resumption: Option<Resumption>) -> Result<()
 ///
 /// # Errors
 /// An import is running, or the data must not be replaced. Nothing has changed in that case.
-pub(crate) fn follow(core: &mut Core, address: Address) -> Result<(), CommandError> {
+pub(crate) fn follow(
+    core: &mut Core,
+    session: &Session,
+    address: Address,
+) -> Result<(), CommandError> {
     if core.jobs.queue().is_importing() {
         return Err(CommandError::TransferUnderway);
     }
@@ -135,6 +143,7 @@ pub(crate) fn follow(core: &mut Core, address: Address) -> Result<(), CommandErr
             "this node was promoted, and has data of its own that a full sync would replace",
         ));
     }
+    own_data::check(core, session, &address)?;
     info!(
         host = address.host,
         port = address.port,

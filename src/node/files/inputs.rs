@@ -114,14 +114,16 @@ fn find<'a, I: Input>(slots: &'a [Box<dyn AnySlot>], input: &I) -> Option<&'a Sl
 /// The value of an input of the running command. It is fetched here and now only in a simulation,
 /// and in a script that DEBUG has allowed to run such commands.
 pub(crate) fn value<I: Input>(core: &Core, session: &Session, input: &I) -> I::Value {
+    fetched(core, session, input).unwrap_or_else(|| input.fetch())
+}
+
+/// Like [`value`], for an input that the command can do without.
+pub(crate) fn fetched<I: Input>(core: &Core, session: &Session, input: &I) -> Option<I::Value> {
     let fetched = core.process.files().fetched.get(&session.id);
     let fetched = fetched.filter(|_| !session.is_script);
-    let slot = fetched.and_then(|fetched| find(&fetched.slots, input));
-    let value = slot.and_then(|slot| {
-        slot.is_used.set(true);
-        slot.value.clone()
-    });
-    value.unwrap_or_else(|| input.fetch())
+    let slot = fetched.and_then(|fetched| find(&fetched.slots, input))?;
+    slot.is_used.set(true);
+    slot.value.clone()
 }
 
 /// Lets the later commands of a transaction read what the running one is about to write.

@@ -22,6 +22,8 @@ pub(crate) struct Primary {
     pub(crate) heard_at: Option<Instant>,
     /// Why the link is down.
     pub(crate) error: Option<String>,
+    /// Whether the copy has ended at data that it could not take, and no promotion has said so yet.
+    pub(crate) has_unreported_failure: bool,
     /// The slots that other masters of the primary's cluster own.
     pub(crate) missing_slots: Option<String>,
     /// One for the primary, or one for each master of a Redis Cluster. None unless this node copies.

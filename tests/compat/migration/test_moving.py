@@ -8,11 +8,13 @@ import pytest
 from servers.group import STABLE, Node
 from servers.interceptor import intercepting
 from servers.polling import wait_for
+from servers.process import free_port
 from servers.references import REDIS_8, VALKEY_9
 from servers.resp3 import Client, ReplyError
 
 from .deployments import (
     BANKS,
+    BUS_OFFSET,
     HOST,
     Ledger,
     Sources,
@@ -154,6 +156,11 @@ def test_holdfast_stays_the_primary_unless_the_replica_takes_everything(sources,
     assert_failed("NOPERM")
     redis.call("ACL", "SETUSER", "default", "+psync")
 
+    redis.call("CONFIG", "SET", "maxmemory", 1, "maxmemory-policy", "allkeys-lru")
+    leader.call(*command)
+    assert_failed("its maxmemory is 1;")
+    redis.call("CONFIG", "SET", "maxmemory", 0)
+
     redis.process.send_signal(signal.SIGSTOP)
     leader.call(*command)
     refused("already in progress", leader, *command)
@@ -244,6 +251,47 @@ def test_a_forgotten_sentinel_is_named_and_kills_no_client(sources, nodes):
         client("INCR", "count")
         leader.await_log("refused a Sentinel's order.*sentinel-.*-cmd")
         assert client("INCR", "count") == 2
+
+
+@each_pairing((REDIS_8, 1))
+def test_a_copy_that_cannot_begin_harms_neither_server(sources, nodes):
+    redis, leader = sources.server(), leader_of(nodes)
+    leader.call("INCR", "count")
+    refused("data of its own", leader, "REPLICAOF", HOST, redis.port)
+    leader.call("FLUSHALL")
+    redis.call("ACL", "SETUSER", "default", "-psync")
+    leader.call("REPLICAOF", HOST, redis.port)
+    for node in nodes:
+        await_info(node, master_port=redis.port)
+        refused("NOMASTERLINK", node, "PSYNC", "?", -1)
+
+
+@pytest.mark.parametrize("size", [1, pytest.param(3, marks=pytest.mark.long)])
+def test_a_failed_copy_is_promoted_only_after_an_error(sources, nodes):
+    redis = sources.server()
+    redis.call("INCR", "count")
+    leader = follow(nodes, redis)
+    redis.call("ARSET", "array", 0, "x")
+    await_info(leader, master_link_status="down")
+    refused("the copy has failed", nodes[-1], "REPLICAOF", "NO", "ONE")
+    refused("READONLY", leader, "INCR", "count")
+    nodes[-1].call("REPLICAOF", "NO", "ONE")
+    assert leader.call("INCR", "count") == 2
+
+
+def test_a_redis_cluster_that_takes_writes_is_not_left(sources, server):
+    master = sources.server("--cluster-enabled", "yes", "--cluster-port", free_port() + BUS_OFFSET)
+    master.call("CLUSTER", "ADDSLOTSRANGE", 0, 16383)
+    wait_for(lambda: master.call("INCR", "count"), "the Redis Cluster")
+
+    def write_at_info(request):
+        if b"INFO" in request:
+            master.call("INCR", "count")
+
+    with intercepting(master.port, write_at_info) as url, Node(server) as node:
+        relay = urlsplit(url)
+        master.call("CONFIG", "SET", "cluster-announce-port", relay.port)
+        refused("still takes writes", follow([node], relay, "CLUSTER"), "REPLICAOF", "NO", "ONE")
 
 
 def test_a_promoted_node_refuses_to_follow_again(sources, nodes):

@@ -335,11 +335,10 @@ fn a_replica_of_one_shard_names_the_missing_slots() {
         &[(&format!("REPLICAOF 127.0.0.1 {port}"), "OK")],
     );
     replica.await_log("8192-16383");
-    assert!(
-        client
-            .ask("INFO")
-            .contains("master_missing_slots:8192-16383\r\n")
-    );
+    let field = "master_missing_slots:8192-16383\r\n";
+    assert!(client.ask("INFO").contains(field));
+    eventually("it is promoted", || client.ask("REPLICAOF NO ONE") == "OK");
+    assert!(client.ask("INFO").contains(field));
 }
 
 #[test]

@@ -14,7 +14,7 @@ use tracing::{info, warn};
 
 use super::apply::Resumption;
 use super::refusal;
-use super::remote::{Dialer, Remote, field, located};
+use super::remote::{Dialer, Remote, field, located, number};
 use crate::client::replicas::position::Position;
 use crate::client::replicas::replconf::listening_address;
 use crate::client::replicas::replica::Replica;
@@ -259,7 +259,7 @@ impl Target {
 
     /// Tells it to take over. After the inner error it is still a replica, and after the outer one that is unknown.
     fn tell(&self, Position { id, offset }: &Position) -> io::Result<Result<(), Failure>> {
-        let mut remote = match self.connect_and_count() {
+        let mut remote = match self.connect_and_check() {
             Ok(remote) => remote,
             Err(error) => return Ok(Err(error)),
         };
@@ -279,7 +279,7 @@ impl Target {
     }
 
     /// Redis acknowledges the commands that it cannot run too, such as those of a module that it lacks.
-    fn connect_and_count(&self) -> Result<Remote, Failure> {
+    fn connect_and_check(&self) -> Result<Remote, Failure> {
         let mut remote = self.dialer.connect(&self.address)?;
         let info = remote.text(&["INFO", "keyspace"])?;
         let count_in = |line: &str| line.split_once(":keys=")?.1.split(',').next()?.parse().ok();
@@ -290,6 +290,20 @@ impl Target {
         if count < self.keys_count {
             return Err(format!("it has only {count} of {} keys", self.keys_count).into());
         }
+        check_memory(&remote.text(&["INFO", "memory"])?)?;
         Ok(remote)
+    }
+}
+
+/// A replica ignores `maxmemory`. As the primary it would evict keys, here too, or refuse writes.
+fn check_memory(info: &str) -> Result<(), Failure> {
+    let bytes = |name| number(info, name).unwrap_or(0);
+    let used = bytes("used_memory").saturating_sub(bytes("mem_not_counted_for_evict"));
+    match bytes("maxmemory") {
+        limit @ 1.. if used > limit => Err(format!(
+            "it uses {used} bytes and its maxmemory is {limit}; raise that first"
+        )
+        .into()),
+        _ => Ok(()),
     }
 }

@@ -81,6 +81,7 @@ pub(crate) fn promote(core: &mut Core, session: &Session) -> Result<(), CommandE
         return Err(CommandError::Loading);
     }
     check_copy_fits(core)?;
+    report_failure(core)?;
     let was_marked = is_single_node
         && record(core, session)
             .map_err(|error| CommandError::StillReplica(error.to_string().into()))?;
@@ -89,6 +90,7 @@ pub(crate) fn promote(core: &mut Core, session: &Session) -> Result<(), CommandE
         offset = core.jobs.primary().offset,
         "this {subject} is no longer a replica and accepts writes"
     );
+    let missing_slots = core.jobs.primary_mut().missing_slots.take();
     if (was_marked || source::is_logged(core))
         && core.group.keyspace().format_level() >= FormatLevel::TWO
     {
@@ -96,7 +98,22 @@ pub(crate) fn promote(core: &mut Core, session: &Session) -> Result<(), CommandE
         settings::forget_primary_login(core);
     }
     source::use_primary(core, None);
+    // INFO goes on showing that the data is only a part.
+    core.jobs.primary_mut().missing_slots = missing_slots;
     Ok(())
+}
+
+/// Refuses to promote a copy that has failed. It does so only once, because the primary may be lost.
+fn report_failure(core: &mut Core) -> Result<(), CommandError> {
+    if !std::mem::take(&mut core.jobs.primary_mut().has_unreported_failure)
+        || !source::holds_data(core.group.keyspace())
+    {
+        return Ok(());
+    }
+    Err(refusal(
+        "the copy has failed and lacks the primary's later writes; see master_link_error in INFO, \
+         and copy again with REPLICAOF, or repeat this command to accept the loss",
+    ))
 }
 
 /// A replica ignores `maxmemory`, so its promotion could evict much of a complete copy.

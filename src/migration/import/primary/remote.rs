@@ -48,13 +48,8 @@ impl Dialer {
         }
     }
 
-    pub(super) fn connect(&self, Address { host, port }: &Address) -> io::Result<Remote> {
-        let mut socket = Err(io::ErrorKind::AddrNotAvailable.into());
-        for address in (host.as_str(), *port).to_socket_addrs()? {
-            socket = socket
-                .or_else(|_| blocking::connect(address, self.source.as_deref(), self.timeout));
-        }
-        let socket = socket?;
+    pub(super) fn connect(&self, address: &Address) -> io::Result<Remote> {
+        let socket = open_socket(address, self.source.as_deref(), self.timeout)?;
         let connection = blocking::over(socket.try_clone()?, self.timeout, self.tls.as_ref())?;
         let mut remote = Remote { connection, socket };
         let auth = [&[b"AUTH".to_vec()], &self.login[..]].concat();
@@ -66,6 +61,19 @@ impl Dialer {
         }
         Ok(remote)
     }
+}
+
+/// Connects to the first IP address of the host that accepts.
+pub(super) fn open_socket(
+    Address { host, port }: &Address,
+    source: Option<&str>,
+    timeout: Duration,
+) -> io::Result<TcpStream> {
+    let mut socket = Err(io::ErrorKind::AddrNotAvailable.into());
+    for address in (host.as_str(), *port).to_socket_addrs()? {
+        socket = socket.or_else(|_| blocking::connect(address, source, timeout));
+    }
+    socket
 }
 
 /// An open connection.
@@ -102,6 +110,11 @@ impl Remote {
 pub(super) fn field<'a>(info: &'a str, name: &str) -> Option<&'a str> {
     info.lines()
         .find_map(|line| line.strip_prefix(name)?.strip_prefix(':'))
+}
+
+/// A numeric field in a reply to INFO.
+pub(super) fn number(info: &str, name: &str) -> Option<u64> {
+    field(info, name)?.parse().ok()
 }
 
 /// An error together with the server that it is about.

@@ -5,12 +5,12 @@
 
 use std::collections::BTreeSet;
 use std::io;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use holdfast_engine::slots::LAST_SLOT;
 use holdfast_net::Address;
 
-use super::remote::{Dialer, Remote, field, located, unexpected};
+use super::remote::{Dialer, Remote, field, located, number, unexpected};
 use crate::migration::import::POLL_INTERVAL;
 use crate::migration::import::cluster_nodes::{self, ClusterNode};
 use crate::node::core::Core;
@@ -19,6 +19,9 @@ use crate::node::jobs::primary_link::{LinkState, SharedFeed};
 use crate::node::jobs::source;
 
 pub(super) const SLOTS_MOVE: &str = "slots are moving or have moved at the source; when that has ended, run REPLICAOF with CLUSTER again";
+
+/// For at least this long, no master may take a write. Redis does not show whether it is paused.
+const QUIET_PERIOD: Duration = Duration::from_millis(100);
 
 /// The cluster as one node sees it. Every slot has a master.
 pub(super) struct View(Vec<ClusterNode>);
@@ -79,10 +82,19 @@ impl Input for Survey {
 
     fn fetch(&self) -> Self::Value {
         let mut opinions = BTreeSet::new();
+        let (before, began) = (self.changes_counts()?, Instant::now());
         for feed in &self.feeds {
             let address = feed.borrow().address.clone();
             let masters = self.check(feed, &address);
             opinions.insert(masters.map_err(|error| located(&address, error))?);
+        }
+        std::thread::sleep(QUIET_PERIOD.saturating_sub(began.elapsed()));
+        let mut counts = before.into_iter().zip(self.changes_counts()?);
+        if let Some(((address, _), _)) = counts.find(|((_, old), (_, new))| new > old) {
+            return Err(located(
+                &address,
+                "it still takes writes; run CLIENT PAUSE with WRITE at each master",
+            ));
         }
         match opinions.len() {
             0 => Err("it is not running; see master_link_error in INFO".to_owned()),
@@ -101,6 +113,18 @@ impl Survey {
         })
     }
 
+    /// Each master's count of changes. Unlike its offset, that does not grow with heartbeats.
+    fn changes_counts(&self) -> Result<Vec<(Address, Option<u64>)>, String> {
+        let count_of = |feed: &SharedFeed| {
+            let address = feed.borrow().address.clone();
+            let remote = self.dialer.connect(&address);
+            let info = remote.and_then(|mut it| it.text(&["INFO", "persistence"]));
+            let info = info.map_err(|error| located(&address, error))?;
+            Ok((address, number(&info, "rdb_changes_since_last_save")))
+        };
+        self.feeds.iter().map(count_of).collect()
+    }
+
     /// Checks the master of one feed. Returns the ids of all masters, as it sees them.
     fn check(&self, feed: &SharedFeed, address: &Address) -> io::Result<BTreeSet<String>> {
         let mut remote = self.dialer.connect(address)?;
@@ -116,8 +140,7 @@ impl Survey {
     }
 
     fn await_writes(&self, feed: &SharedFeed, info: &str) -> io::Result<()> {
-        let offset = field(info, "master_repl_offset").and_then(|it| it.parse().ok());
-        let offset: u64 = offset.ok_or_else(|| unexpected(info))?;
+        let offset = number(info, "master_repl_offset").ok_or_else(|| unexpected(info))?;
         let (id, began) = (field(info, "master_replid"), Instant::now());
         while feed.borrow().link == LinkState::Up && began.elapsed() < self.dialer.timeout {
             let durable = feed.borrow().durable.clone();

@@ -237,6 +237,9 @@ pub(crate) fn diff_with(
         interrupt.check()?;
         difference.add(first?.into_table(bound)?, second?, request.listed_max)?;
     }
+    if difference.is_none() && difference.equal == 0 && !request.wants_all() {
+        note("warning: NOTHING was compared: neither input has a selected key");
+    }
     let (sources, names) = ([first_source, second_source], &difference.different.named);
     let values = match request.shows_values && !names.is_empty() {
         true => values_of(&sources, names, request.listed_max, bound, interrupt)?,

@@ -111,6 +111,16 @@ fn a_diff_shows_only_the_elements_that_differ() {
 }
 
 #[test]
+fn a_diff_warns_if_its_filter_selects_nothing() {
+    let log = commands(&["SET k v"]);
+    let folder = folder_of(&[("a", &log), ("b", &log)]);
+    for (filter, warns) in [("--db 1", true), ("--exclude k", true), ("--db 0", false)] {
+        let (status, said) = run(folder.path(), &format!("diff a b {filter}"));
+        assert_eq!((status, said.contains("NOTHING")), (0, warns), "{filter}");
+    }
+}
+
+#[test]
 fn a_diff_lists_all_names_on_request() {
     let log =
         |value| Vec::from_iter((0..150).flat_map(|it| commands(&[&format!("SET {it} {value}")])));
