@@ -291,6 +291,24 @@ def test_a_node_that_has_lost_writes_takes_its_own_backup_over(scene):
     scene.run("trial", scene.url, "--node", older.name)
 
 
+def test_the_time_of_lost_writes_restores_them_after_every_later_takeover(scene):
+    node, digests = database(scene, "node", 100), {}
+    for survivor in "second", "third":
+        node.stop()
+        shutil.copytree(node.directory, scene.directory / survivor)
+        node.launch().wait_until_serving().client.set("balance", f"not on {survivor}")
+        scene.backup(node)
+        node.kill()
+        lost = restored_digest(scene, scene.url)
+        node = database(scene, survivor, f"on {survivor}")
+        warning = scene.run("backup", survivor, "--to", scene.url, "--take-over")
+        digests[re.search(r"has writes until (\S+Z)", warning)[1]] = lost
+        scene.backup(node)
+        digests[scene.latest(scene.url)] = restored_digest(scene, scene.url)
+    assert len(set(digests.values())) == 4
+    assert {moment: restored_digest(scene, scene.url, "--to-time", moment) for moment in digests} == digests
+
+
 def test_a_failed_import_is_not_backed_up_and_can_be_repeated(scene):
     commands = b"*3\r\n$3\r\nSET\r\n$7\r\nbalance\r\n$3\r\n100\r\n"
     (scene.directory / "bad.aof").write_bytes(commands + b"*1\r\n$7\r\nUNKNOWN\r\n")

@@ -136,9 +136,15 @@ impl Choice {
         let [_, .., newest] = numbers[..] else {
             return Ok(Self::only(top));
         };
-        let mut all = Vec::new();
+        let (mut all, mut first_lacking) = (Vec::new(), u32::MAX);
         for number in numbers {
             let store = open(&top, number, access)?;
+            // Its log reaches back beyond the writes that it has lost, and so may those after it.
+            if let Some(at) = time_ms
+                && manifest::outage_ms(&*store)?.is_some_and(|it| it.contains(&at))
+            {
+                first_lacking = first_lacking.min(number);
+            }
             let manifest = Manifest::read(&*store)?.0;
             all.extend(Span::of(&*store)?.map(|span| Generation {
                 number,
@@ -150,7 +156,9 @@ impl Choice {
             }));
         }
         let begin_ms = |it: &Generation| it.span.first_ms.max(it.imported_ms.unwrap_or(0));
-        let has_begun = |it: &Generation| time_ms.is_none_or(|at| begin_ms(it) <= at);
+        let has_begun = |it: &Generation| {
+            it.number < first_lacking && time_ms.is_none_or(|at| begin_ms(it) <= at)
+        };
         let position = all.iter().rposition(|it| it.is_complete && has_begun(it));
         let Some(position) = position.or_else(|| all.iter().position(|it| it.is_complete)) else {
             return Ok(Self::only(open(&top, newest, access)?));

@@ -5,6 +5,7 @@
 //! which is how they notice each other. A restore needs neither.
 
 use std::collections::BTreeSet;
+use std::ops::Range;
 
 use holdfast_engine::level::NewerFormat;
 use holdfast_wal::Entry;
@@ -31,6 +32,7 @@ pub(crate) struct Root {
     continues: Option<String>,
     taken_over_ms: Option<i64>,
     tip: Option<Tip>,
+    outage_ms: Option<Range<i64>>,
 }
 
 impl Root {
@@ -40,16 +42,16 @@ impl Root {
         log_id: &str,
         now_ms: i64,
         tip: Option<Tip>,
+        outage_ms: Option<Range<i64>>,
     ) -> String {
         let version = match earlier.is_encrypted {
             true => VERSION_ENCRYPTED,
             false => VERSION_PLAIN,
         };
         let (lines, continues) = (earlier.lines(version, log_id), &earlier.log_id);
-        let tip = tip.map(|it| serde_json::to_string(&it).expect("numbers always serialize"));
-        let tip = tip.map(|it| format!("tip {it}\n")).unwrap_or_default();
+        let (tip, outage) = (json_line("tip", tip), json_line("outage-ms", outage_ms));
         sealed(&format!(
-            "{lines}continues {continues}\ntaken-over-ms {now_ms}\n{tip}"
+            "{lines}continues {continues}\ntaken-over-ms {now_ms}\n{tip}{outage}"
         ))
     }
 
@@ -61,6 +63,11 @@ impl Root {
         };
         format!("{ROOT_NAME} {version}\nlog-id {log_id}\n{encryption}")
     }
+}
+
+fn json_line(name: &str, value: Option<impl Serialize>) -> String {
+    let json = value.map(|it| serde_json::to_string(&it).expect("numbers always serialize"));
+    json.map(|it| format!("{name} {it}\n")).unwrap_or_default()
 }
 
 /// Whether a location can have later generations. Without an intact root object it can.
@@ -100,6 +107,11 @@ pub(crate) fn first_tip(store: &dyn Store) -> Result<Option<Tip>, BackupError> {
 /// When a generation began, by the clock of the machine that took the location over.
 pub(crate) fn taken_over_ms(store: &dyn Store) -> Result<Option<i64>, BackupError> {
     Ok(intact_root(store)?.and_then(|root| root.taken_over_ms))
+}
+
+/// The log times for which a generation lacks writes that the one before it has.
+pub(super) fn outage_ms(store: &dyn Store) -> Result<Option<Range<i64>>, BackupError> {
+    Ok(intact_root(store)?.and_then(|root| root.outage_ms))
 }
 
 /// The root object for the log of a cluster or a single node.
@@ -181,6 +193,7 @@ pub(crate) fn fetch_root(store: &dyn Store) -> Result<Option<Root>, BackupError>
         is_encrypted,
         continues: field(&text, "continues"),
         tip: field(&text, "tip").and_then(|it| serde_json::from_str(&it).ok()),
+        outage_ms: field(&text, "outage-ms").and_then(|it| serde_json::from_str(&it).ok()),
         taken_over_ms: field(&text, "taken-over-ms").and_then(|it| it.parse().ok()),
     }))
 }

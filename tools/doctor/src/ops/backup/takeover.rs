@@ -11,6 +11,7 @@
 
 use std::fs::File;
 use std::io::Write as _;
+use std::ops::Range;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -26,6 +27,7 @@ use crate::base::error::DoctorError;
 use crate::base::progress::Interrupt;
 use crate::base::report::shown_path;
 use crate::base::stdio::note;
+use crate::inputs::backup::chunk::batch_time_ms;
 use crate::inputs::backup::error::BackupError;
 use crate::inputs::backup::generations::{self, FIRST};
 use crate::inputs::backup::keys::Keys;
@@ -101,9 +103,9 @@ pub(crate) fn take_over(
     end_generation(&*top, &*store, &own_id, interrupt)?;
     let earlier = shown_path(&generations::path_of(&options.to, number));
     let lacked_until_ms = lacked_until_ms(&*store, &root, &*source, interrupt)?;
-    let next = number.saturating_add(1);
-    let new = generations::open(&top, next, &options.access)?;
-    let text = Root::successor_text(&root, &own_id, now_ms(), tip);
+    let outage_ms = lacked_until_ms.map_or(Ok(None), |at| outage_at(&*source, at, interrupt))?;
+    let new = generations::open(&top, number.saturating_add(1), &options.access)?;
+    let text = Root::successor_text(&root, &own_id, now_ms(), tip, outage_ms);
     match new.swap(ROOT_NAME, None, text.as_bytes()) {
         // Another node of this database has been faster, or only the response was lost.
         Err(BackupError::Conflict { .. })
@@ -209,6 +211,33 @@ fn lacked_until_ms(
         Next::Gap { .. } | Next::Damaged(_) => false,
     };
     Ok(Span::of(store)?.filter(|_| is_lacking).map(|it| it.last_ms))
+}
+
+/// The log times between the source's batches before and after `time_ms`. `None` if both are of one
+/// term, because its database was then only idle.
+fn outage_at(
+    source: &dyn Timeline,
+    time_ms: i64,
+    interrupt: &Interrupt,
+) -> Result<Option<Range<i64>>, BackupError> {
+    let base = source
+        .bases()?
+        .into_iter()
+        .rfind(|it| it.time_ms <= time_ms);
+    let (first, mut before_ms) = base.map_or((1, 0), |it| (it.index.max(1), it.time_ms));
+    let (mut entries, mut term) = (source.entries(first)?, None);
+    loop {
+        let entry = match entries.next(interrupt)? {
+            Next::Entry(entry) => entry,
+            Next::Gap { .. } => continue,
+            Next::End | Next::Damaged(_) => return Ok(Some(before_ms + 1..time_ms + 1)),
+        };
+        match batch_time_ms(&entry) {
+            Some(at) if at <= time_ms => (before_ms, term) = (at, Some(entry.term)),
+            Some(at) => return Ok((term != Some(entry.term)).then_some(before_ms + 1..at)),
+            None => {}
+        }
+    }
 }
 
 pub(super) fn entry_at(
