@@ -153,6 +153,18 @@ def test_a_purge_leaves_its_own_record_even_if_its_client_has_left(node):
     assert len(await_records(node, ("ok", "HOLDFAST HISTORY PURGE"), "default")) == 1
 
 
+def test_a_node_that_purges_late_still_names_the_sender(start_group):
+    group = start_group(*STABLE)
+    late, other = group.followers()
+    late.kill()
+    with log_in(other) as client:
+        client("HOLDFAST", "HISTORY", "PURGE")
+        line = f"user ops from {address_of(client)} purged the earlier records"
+    group.start()
+    late.await_log("the history was purged")
+    assert line in doctor.said("history", late.directory, "--audit")
+
+
 def test_neither_an_empty_name_nor_an_ended_wait_falsifies_the_trail(node):
     node.call("ACL", "SETUSER", "", "on", "nopass", "+@all")
     with socket.create_server(("127.0.0.1", 0)) as silent, socket.create_connection(("127.0.0.1", node.port)) as client:
@@ -191,3 +203,8 @@ def test_the_records_of_format_level_seven_stay_readable(files):
     shutil.unpack_archive(repository_root() / "tests/fixtures/audit-7.tar.gz", files)
     records = [(it["user"], it["database"], it["status"], *it["command"]) for it in doctor.history(files, "--audit")]
     assert records == [("default", 0, "ok", "ACL", "SETUSER", "ops", "on", "(redacted)", "+@all"), ("ops", 3, "ok", "FLUSHDB")]
+
+
+def test_the_sender_of_a_purge_at_format_level_seven_stays_readable(files):
+    shutil.unpack_archive(repository_root() / "tests/fixtures/purge-7.tar.gz", files)
+    assert re.search(r"user default from 127.0.0.1:\d+ purged", doctor.said("history", files, "--audit"))

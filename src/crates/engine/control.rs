@@ -7,6 +7,7 @@ use crate::comparison;
 use crate::effects::Effects;
 use crate::keyspace::{DatabaseIndex, Keyspace};
 use crate::level::{FormatLevel, NewerFormat};
+use crate::purge::Purge;
 use crate::replay::ReplayError;
 use crate::slots::moves;
 use crate::state::{Kind, Route, Update};
@@ -21,7 +22,7 @@ pub const RESOLVED: &[u8] = b"HOLDFAST.RESOLVED";
 pub const CONFIG: &[u8] = b"HOLDFAST.CONFIG";
 /// Replaces the state of an import or of REPLICAOF. Since format level 2.
 pub const SOURCE: &[u8] = b"HOLDFAST.SOURCE";
-/// Makes every node purge its history. Its argument is the time of the request. Since format level 2.
+/// Makes every node purge its history. Its argument is a [`Purge`]. Since format level 2.
 pub const PURGE: &[u8] = b"HOLDFAST.PURGE";
 /// Replaces the state of cluster mode. Since format level 2.
 pub const SLOTS: &[u8] = b"HOLDFAST.SLOTS";
@@ -74,13 +75,10 @@ pub fn log_level(keyspace: &mut Keyspace, effects: &mut Effects, level: FormatLe
     }
 }
 
-/// On the leader, logs a purge of the history. The format level must be at least 2.
+/// On the leader, logs a purge without a sender. The format level must be at least 2.
 pub fn log_purge(keyspace: &mut Keyspace, effects: &mut Effects, now_ms: i64) {
-    // Nodes tell purges apart by their times.
-    keyspace.last_purge_ms = now_ms.max(keyspace.last_purge_ms.saturating_add(1));
-    keyspace.dirty.mark_batch();
-    let time = keyspace.last_purge_ms.to_string();
-    effects.push(DatabaseIndex(0), &[PURGE, time.as_bytes()]);
+    let (time_ms, sender) = (now_ms, None);
+    Purge { time_ms, sender }.log(keyspace, effects);
 }
 
 /// Checks a control effect without applying it.

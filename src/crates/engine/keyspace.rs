@@ -223,6 +223,8 @@ pub struct Keyspace {
     pub changes_count: u64,
     /// The time of the last logged purge of the history; 0 if there was none.
     pub last_purge_ms: i64,
+    /// Who has asked for it. A purge erases the audit records, including its own.
+    pub(crate) last_purge_sender: Option<String>,
     /// How far the last HOLDFAST IMPORT has come.
     pub import: crate::imports::Stage,
     /// The self-repairs, by node id.
@@ -289,6 +291,7 @@ impl Keyspace {
             indexes: indexing::Indexes::default(),
             next_to_expire: expiry::Queue::FIRST,
             last_purge_ms: 0,
+            last_purge_sender: None,
             import: crate::imports::Stage::Ended,
             repairs: std::collections::BTreeMap::new(),
             clock_records: ClockRecords::default(),

@@ -16,6 +16,7 @@
 //! | `slots` | the replicated state of cluster mode |
 //! | `source` | the replicated state of an import or of REPLICAOF in a cluster |
 //! | `imports` | the replicated stage of an import into a running group |
+//! | `purge` | the last purge of the history |
 //! | `repairs` | the replicated record of self-repairs |
 //! | `batch`, `lineage` | the batch format, and the batch chain check |
 //! | `keyspace/` | databases, expiry, eviction, uncommitted keys, watched keys |
@@ -59,6 +60,7 @@ pub mod packed;
 pub mod pattern;
 pub mod pieces;
 mod prefixes;
+pub mod purge;
 pub mod relocate;
 pub mod repairs;
 pub mod replay;

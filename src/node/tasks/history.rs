@@ -11,14 +11,14 @@ use std::io;
 use std::rc::Rc;
 use std::time::Duration;
 
-use holdfast_engine::control;
+use holdfast_engine::purge::Purge;
 use holdfast_resp::Reply;
 use holdfast_wal::{Scrub, ScrubStage};
 use thiserror::Error;
 use tokio::sync::oneshot;
 use tracing::{error, warn};
 
-use crate::client::audit::{Record, Status};
+use crate::client::audit::{Record, Status, text};
 use crate::client::session::SessionId;
 use crate::node::access::audit;
 use crate::node::core::{Core, Shared};
@@ -98,7 +98,7 @@ async fn purge(
         return Err(PurgeError::LogFull);
     }
     if !clients.is_empty() && purges::are_logged(&shared.borrow().group) {
-        log_purge(shared).await?;
+        log_purge(shared, clients).await?;
     }
     let time_ms = shared.borrow().group.keyspace().last_purge_ms;
     warn!("purging the history");
@@ -120,16 +120,19 @@ async fn purge(
 }
 
 /// On the leader, tells all nodes to purge.
-async fn log_purge(shared: &Shared) -> Result<(), PurgeError> {
+async fn log_purge(shared: &Shared, clients: &[(SessionId, Record)]) -> Result<(), PurgeError> {
     let is_decided = |core: &Core| !core.group.is_leading() || core.group.may_log_control();
     until(shared, is_decided).await?;
     let core = &mut *shared.borrow_mut();
     if !core.group.is_leading() || core.group.replication().is_quorum_out_of_space() {
         return Err(PurgeError::NoQuorum);
     }
-    let now_ms = leader_wall_ms(&core.group);
+    let senders = clients.iter().map(|(_, record)| &record.sender);
+    let senders = senders.map(|it| format!("user {} from {}", text(&it.user), it.address));
+    let sender = Some(Vec::from_iter(senders).join(", "));
+    let time_ms = leader_wall_ms(&core.group);
     let engine = core.group.engine();
-    control::log_purge(engine.keyspace, engine.effects, now_ms);
+    Purge { time_ms, sender }.log(engine.keyspace, engine.effects);
     completion::propagate(core);
     Ok(())
 }

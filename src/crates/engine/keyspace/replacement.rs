@@ -255,6 +255,7 @@ impl Keyspace {
             indexes,
             format_level,
             last_purge_ms,
+            last_purge_sender,
             import,
             repairs,
             clock_records,
@@ -304,6 +305,7 @@ impl Keyspace {
         self.replace_indexes(indexes);
         self.format_level = format_level;
         self.last_purge_ms = last_purge_ms;
+        self.last_purge_sender = last_purge_sender;
         self.import = import;
         self.repairs = repairs;
         self.clock_records = clock_records;

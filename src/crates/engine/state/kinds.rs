@@ -12,6 +12,7 @@ use crate::clock::{self, ClockRecord, ClockRecords};
 use crate::imports::{self, Stage};
 use crate::keyspace::Keyspace;
 use crate::level::FormatLevel;
+use crate::purge::Purge;
 use crate::repairs::Repair;
 use crate::scripts::{Header, ScriptSha};
 use crate::search::{self, Build, Definition};
@@ -38,7 +39,7 @@ pub enum Kind {
     Indexes,
     /// The digests of the `user` lines and ACL files that have been applied.
     UserDigests,
-    /// The time of the last purge of the history.
+    /// The time and the sender of the last purge of the history.
     LastPurge,
     /// The replicated settings.
     Settings,
@@ -226,8 +227,8 @@ const LAST_PURGE: Declaration = Declaration {
     name: "purges of the history",
     level: FormatLevel::TWO,
     field: "hf-purge",
-    encode: |from| text(Some(from.last_purge_ms).filter(|it| *it != 0)),
-    decode: |value| update(number(value), |to, it| to.last_purge_ms = it),
+    encode: |from| text(Purge::last_of(from)),
+    decode: |value| update(Purge::parse(value), |to, it| it.store(to)),
     effect: Some((control::PURGE, |it| replace(Kind::LastPurge, it))),
     portable: None,
 };

@@ -16,6 +16,9 @@ use std::io::Write;
 
 use holdfast_engine::batch::BatchId;
 use holdfast_engine::lineage::Verdict;
+use holdfast_engine::purge::Purge;
+use holdfast_engine::state::Kind;
+use holdfast_files::leading_fields;
 use holdfast_wal::Entry;
 
 use self::author::Author;
@@ -74,7 +77,24 @@ pub(crate) fn list(
         },
     )?;
     coverage.convert_to_wall_time(clock);
+    // A purge does not reach backups, whose bases would have to be downloaded.
+    if query.filter.is_audit && timeline.is_current() {
+        coverage.last_purge = last_purge(timeline, interrupt)?.map(Into::into);
+    }
     Ok(coverage)
+}
+
+fn last_purge(
+    timeline: &dyn Timeline,
+    interrupt: &Interrupt,
+) -> Result<Option<Purge>, DoctorError> {
+    let Some(base) = timeline.bases()?.pop() else {
+        return Ok(None);
+    };
+    Ok(timeline.fetch(&base, interrupt)?.and_then(|file| {
+        let [field] = leading_fields(file.path(), [Kind::LastPurge.field().as_bytes()]);
+        Purge::parse(&field?)
+    }))
 }
 
 /// Calls `visitor` for each selected change.

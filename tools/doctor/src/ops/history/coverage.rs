@@ -2,9 +2,11 @@
 
 use std::fmt::Write as _;
 
+use holdfast_engine::purge::Purge;
 use serde::Serialize;
 
 use super::line::{Change, Format};
+use crate::base::clock::utc_text;
 use crate::base::outcome::Outcome;
 use crate::base::report::FINDINGS_MAX;
 use crate::inputs::aof::command_names::is_flush;
@@ -19,6 +21,8 @@ pub(crate) struct Coverage {
     /// The first and the last batch that were searched.
     searched: Option<Range>,
     gaps: Vec<Gap>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) last_purge: Option<LastPurge>,
     /// Why a time of the query is ambiguous. As text, this precedes the listing.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) warning: Option<String>,
@@ -34,6 +38,20 @@ struct Gap {
     /// `None` if the log ends there.
     last_index: Option<u64>,
     damage: Option<String>,
+}
+
+/// The purge that has erased the earlier audit records.
+#[derive(Debug, Serialize)]
+pub(super) struct LastPurge {
+    time: String,
+    sender: Option<String>,
+}
+
+impl From<Purge> for LastPurge {
+    fn from(Purge { time_ms, sender }: Purge) -> Self {
+        let time = utc_text(time_ms);
+        Self { time, sender }
+    }
 }
 
 impl Coverage {
@@ -104,6 +122,10 @@ impl Coverage {
                      only the data directory has the newest writes)"
                 .to_owned(),
         };
+        if let Some(LastPurge { time, sender }) = &self.last_purge {
+            let sender = sender.as_deref().unwrap_or("a client").escape_debug();
+            let _ = write!(text, "\n{sender} purged the earlier records at {time}");
+        }
         for gap in &self.gaps {
             let last = gap
                 .last_index
