@@ -230,6 +230,7 @@ impl Oracle {
                     Rule::History.forbid(self.data.apply(at, self.now_ms, &words).err())?;
                 }
             }
+            [b"FLUSHDB", ..] => {}
             _ if self.ownership.shard_of(group).is_none() && !is_modelled(&words) => {}
             _ => of_slots(self.ownership.stage(group, at, &words))?,
         }

@@ -7,6 +7,8 @@
 //! Replay marks the same cells, and a new epoch keeps them. A leader can therefore tell that a key
 //! has not changed since a batch of an earlier leader, which lets a WATCH continue.
 
+use std::collections::BTreeMap;
+
 use super::{DatabaseIndex, Key};
 
 const CELLS: usize = 1 << 20;
@@ -41,6 +43,8 @@ pub struct DirtyTable {
     replayed: u64,
     /// The cells show every change of the batches after this one.
     complete_after: Option<u64>,
+    /// By database: the last batch that changed keys there without marking them.
+    unnamed: BTreeMap<DatabaseIndex, u64>,
     /// The [cells](Key::changed_cell) of all keys that the open batch changes, if they are collected.
     changed_cells: Option<Vec<u16>>,
 }
@@ -61,6 +65,7 @@ impl Default for DirtyTable {
             committed: 0,
             replayed: 0,
             complete_after: None,
+            unnamed: BTreeMap::new(),
             changed_cells: None,
         }
     }
@@ -81,7 +86,7 @@ impl DirtyTable {
             self.all = self.newest;
             self.cells.fill(0);
             self.base = batch - 1;
-            self.note_unnamed_changes();
+            self.complete_after = self.complete_after.map(|after| after.max(batch));
         }
     }
 
@@ -135,15 +140,17 @@ impl DirtyTable {
         }
     }
 
-    /// Notes that the current batch, open or replayed, changes keys without marking them.
-    pub(super) fn note_unnamed_changes(&mut self) {
-        if let Some(after) = &mut self.complete_after {
-            *after = self.filling.max(self.replayed).max(*after);
+    /// Notes that the current batch, open or replayed, changes keys of a database without marking them.
+    pub(super) fn note_unnamed_changes(&mut self, database: DatabaseIndex) {
+        if self.complete_after.is_some() {
+            self.unnamed
+                .insert(database, self.filling.max(self.replayed));
         }
     }
 
     /// Notes that the keys come from a snapshot, which does not say when they changed.
-    pub(super) const fn forget_history(&mut self) {
+    pub(super) fn forget_history(&mut self) {
+        self.unnamed.clear();
         self.complete_after = None;
     }
 
@@ -151,6 +158,7 @@ impl DirtyTable {
     #[must_use]
     pub fn is_unchanged_since(&self, batch: u64, database: DatabaseIndex, key: Key<'_>) -> bool {
         self.complete_after.is_some_and(|after| after <= batch)
+            && self.unnamed.get(&database).is_none_or(|it| *it <= batch)
             && self.last_change(database, key.place.hash) <= batch
     }
 

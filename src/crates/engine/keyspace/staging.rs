@@ -59,7 +59,7 @@ impl Keyspace {
     pub(crate) fn remove_slots(&mut self, slots: RangeInclusive<u16>) {
         self.drop_uploads(|upload| slots.contains(&hash_slot(&upload.key)));
         self.end_slot_copy();
-        self.dirty.note_unnamed_changes();
+        self.dirty.note_unnamed_changes(SERVED);
         let mut count = 0;
         for slot in slots.clone() {
             count += self.slot_len(SERVED, slot);

@@ -10,7 +10,9 @@ impl Keyspace {
     fn mark_databases_changed(&mut self, indexes: &[DatabaseIndex]) {
         self.changes_count += 1;
         self.end_slot_copy();
-        self.dirty.note_unnamed_changes();
+        for index in indexes {
+            self.dirty.note_unnamed_changes(*index);
+        }
         if self.mode != Mode::Execute {
             return;
         }

@@ -155,9 +155,9 @@ impl Workload for Connections {
 
     /// Its connections end once they have been read.
     fn disconnect(&mut self, node: u64) {
-        let all = self.clients.iter_mut().filter_map(Client::connection_mut);
-        for connection in all.filter(|it| it.node == node) {
-            connection.is_cut = true;
+        for connection in self.clients.iter_mut().filter_map(Client::connection_mut) {
+            connection.is_cut |= connection.node == node;
+            connection.restarted.push(node);
         }
     }
 

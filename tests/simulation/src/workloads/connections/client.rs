@@ -310,6 +310,7 @@ impl Client {
                 true => own_key,
                 false => self.chance.any(&SHARED_KEYS).to_owned(),
             };
+            connection.restarted.clear();
             connection.send(scene, Request::Setup, &[format!("WATCH {key}")]);
             let commands = [format!("GET {key}")];
             return connection.send(scene, Request::WatchedRead(key), &commands);

@@ -75,6 +75,8 @@ pub(super) struct Connection {
     pub(super) pending: VecDeque<Pending>,
     /// Its node is gone, which a power loss does not show.
     pub(super) is_cut: bool,
+    /// The nodes that have restarted since its last WATCH. A snapshot does not tell them what has changed.
+    pub(super) restarted: Vec<u64>,
     /// A part of its state could not be set up.
     pub(super) is_useless: bool,
     pub(super) subscription: Option<Rc<usize>>,
@@ -93,6 +95,7 @@ impl Connection {
             target: None,
             pending: VecDeque::new(),
             is_cut: false,
+            restarted: Vec::new(),
             is_useless: false,
             subscription: None,
             watch: None,
@@ -271,6 +274,9 @@ impl Connection {
             Request::Exec(_, Watch { key, since, .. })
                 if *reply == Reply::Value(None)
                     && matches!(scene.period, Period::Planned { .. })
+                    && !scene
+                        .leader_of(key.as_bytes())
+                        .is_some_and(|it| self.restarted.contains(&it))
                     && change_between(scene.oracle, &key, since, log_end(scene)).is_none() =>
             {
                 return Err(format!("gets nil from EXEC for the untouched key {key}").into());
