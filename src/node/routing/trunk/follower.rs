@@ -17,6 +17,7 @@ use super::{keep_alive_timer, resolve};
 use crate::client::forwarding::questions::Support;
 use crate::client::forwarding::trunk::{KEEP_ALIVE_INTERVAL, Message, Trunk, TrunkId};
 use crate::client::forwarding::trunks::{Outage, Route};
+use crate::node::admission::waiting;
 use crate::node::connection::survey;
 use crate::node::core::{Core, Shared};
 use crate::node::push::sentinel;
@@ -156,6 +157,11 @@ async fn received_message(driver: &mut Driver) -> io::Result<Option<Vec<u8>>> {
 }
 
 fn start_using(core: &mut Core, leader: u64, route: Route) {
+    // The node may lead a later term, whose event is still queued behind entries.
+    let status = core.group.raft().status();
+    if status.leader.is_some() {
+        waiting::on_leader(core, status.term);
+    }
     core.clients.trunks_mut().set_route(leader, route);
     resolve::advance(core);
     core.clients.wake_parked_and_forwarding();
