@@ -123,6 +123,15 @@ impl Permissions {
         Ok(())
     }
 
+    /// These rules, with the passwords of others.
+    pub(crate) fn with_passwords_of(&self, other: &Self) -> Self {
+        Self {
+            is_nopass: other.is_nopass,
+            passwords: other.passwords.clone(),
+            ..self.clone()
+        }
+    }
+
     /// Replaces all passwords with this one. `None` sets `nopass`.
     pub(crate) fn set_only_password(&mut self, password: Option<&[u8]>) {
         self.passwords.clear();

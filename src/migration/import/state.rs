@@ -13,6 +13,7 @@ use tracing::{info, warn};
 use super::execute::failed;
 use super::{ImportError, shards};
 use crate::client::acl::DEFAULT_USER;
+use crate::client::acl::permissions::Permissions;
 use crate::node::access::users;
 use crate::node::core::Core;
 use crate::node::exec::completion;
@@ -108,6 +109,7 @@ pub(super) fn restore_users(
     source: &Entries,
     route: Route,
 ) -> Result<(), ImportError> {
+    let before = core.clients.users().default_user().permissions();
     remove_revoked_users(core, source, route)?;
     for entry in source
         .of_kind(Kind::Users)
@@ -115,6 +117,19 @@ pub(super) fn restore_users(
     {
         state::record(core, entry).map_err(failed("ACL SETUSER"))?;
     }
+    users::sync_users(core);
+    keep_closed(core, &before)
+}
+
+/// Gives the default user its passwords back, if the source is from a time without any.
+fn keep_closed(core: &mut Core, before: &Permissions) -> Result<(), ImportError> {
+    let default = core.clients.users().default_user();
+    if before.password_texts().is_empty() || !default.is_passwordless() {
+        return Ok(());
+    }
+    warn!("the source's default user has no password, so it keeps this node's");
+    let rules = default.permissions().with_passwords_of(before).text();
+    users::record_user(core, DEFAULT_USER, &rules).map_err(failed("ACL SETUSER"))?;
     users::sync_users(core);
     Ok(())
 }

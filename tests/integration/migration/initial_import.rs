@@ -85,6 +85,19 @@ fn one_node_imports_keys_functions_and_users_for_all() {
 }
 
 #[test]
+fn a_source_without_a_password_does_not_open_a_node_that_has_one() {
+    let source = snapshot_after(&["SET k 1", "ACL SETUSER default -flushall"]);
+    let mut host = Host::new("true");
+    put_source(&host, &source);
+    host.spawn(&["--import", "source.rdb", "--requirepass", "word"]);
+    let mut client = host.client();
+    assert_eq!(first_answer(&mut client, "AUTH word"), "OK");
+    assert_eq!(first_answer(&mut client, "GET k"), "1");
+    assert!(client.ask("FLUSHALL").starts_with("NOPERM"));
+    assert!(host.client().ask("GET k").starts_with("NOAUTH"));
+}
+
+#[test]
 fn the_import_flag_may_stay_on_all_nodes_and_never_imports_again() {
     let source = snapshot_after(&["DEBUG POPULATE 10"]);
     let mut hosts = Host::members("true", &[]);
