@@ -76,7 +76,7 @@ fn choose(chance: &mut Chance, bias: &Bias) -> Vec<&'static Feature> {
         let has_shards = chosen.iter().any(|it: &&Feature| it.name == "shards");
         let percent = match feature.part {
             Part::Setting(percent) => percent,
-            Part::Bootstrap => 6,
+            Part::Bootstrap | Part::Lasting => 6,
             Part::Planned | Part::Skew => 20,
             Part::Step => step_percent,
             Part::Drastic => step_percent / 3,
@@ -136,6 +136,7 @@ impl Writer {
             (0..self.chance.between(1, 3)).for_each(|_| self.write_one_of(&[Part::Planned]));
             self.write("+[100..500] heal");
         }
+        self.write_one_of(&[Part::Lasting]);
         self.write_one_of(&[Part::Skew]);
         let (least, most) = if self.chance.percent(LONG_PERCENT) {
             LONG_COUNT

@@ -27,6 +27,8 @@ pub(super) enum Part {
     Bootstrap,
     /// Before the first fault, while clients may notice nothing.
     Planned,
+    /// The only fault so far, so the group must recover while it lasts.
+    Lasting,
     /// Before the other faults, so that it meets all of them.
     Skew,
     Step,
@@ -137,6 +139,13 @@ pub(super) const FEATURES: &[Feature] = &[
             "+0 tear [n1|n2|n3] [1..14]",
             "+[0..1400] [kill|power-cut|pause] [n1|n2|n3|all] for SHORT",
             "+0 when elected n1\n+[0..40] [kill|power-cut] [n1|n2|all] for SHORT",
+        ],
+    ),
+    feature(
+        "slow-link",
+        Part::Lasting,
+        &[
+            "+0 delay follower all [60..140] 150\n+0 kill it for SHORT\n+0 await ready group\n+0 heal",
         ],
     ),
     feature(
