@@ -211,6 +211,20 @@ def test_a_copy_of_an_idle_node_is_refused_until_its_original_stops(scene, node)
     scene.expect_backup_equals(copy)
 
 
+def test_a_copy_of_a_member_without_an_uploader_is_refused(scene):
+    nodes = scene.cluster("node")
+    nodes[0].insist("SET", "balance", 1)
+    follower = scene.follow(nodes[0])
+    copies = [Node(scene, f"copy{number}", []) for number in (1, 2, 3)]
+    pause(nodes[2].process)
+    shutil.copytree(nodes[2].directory, copies[2].directory, dirs_exist_ok=True)
+    resume(nodes[2].process)
+    copies[2].join(copies)
+    wait_for((copies[2].launch().directory / "copy-of-cluster").exists, "the copy to find its original")
+    assert "is a copy of a data directory" in scene.run("backup", copies[2].name, "--to", scene.url, "--follow", status=4)
+    assert follower.poll() is None, "the original's uploader has ended"
+
+
 @pytest.mark.parametrize("size", [1, 3])
 def test_nodes_that_are_all_behind_their_backup_raise_an_alarm(scene, size):
     nodes = scene.cluster("node") if size == 3 else [scene.node()]

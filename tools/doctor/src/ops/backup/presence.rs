@@ -6,6 +6,9 @@
 //! So a run that follows records its directory's place in the backup. A run that finds another place
 //! there adds a challenge, and waits. The first run removes the challenge if its node is running. If
 //! the challenge stays, the directory has moved.
+//!
+//! The original may have no uploader of its own. So a directory that its node has marked as a copy also
+//! challenges all unmarked ones.
 
 use std::fs;
 use std::os::unix::fs::MetadataExt as _;
@@ -29,19 +32,25 @@ use crate::inputs::backup::store::{Store, Version};
 use crate::inputs::timeline::Timeline;
 
 const BOOT_ID_PATH: &str = "/proc/sys/kernel/random/boot_id";
+/// In the directory of a node that has found its original running.
+const COPY_MARKER: &str = "copy-of-cluster";
+const NAME_PREFIX: &str = "holdfast-uploader-";
 
 pub(super) struct Presence<'o> {
     /// Of the location, so that the records outlast a takeover.
     top: Arc<dyn Store>,
     options: &'o BackupOptions,
-    /// The log id that has passed the check. Dropping the sender ends the thread that answers for it.
-    checked: Option<(String, mpsc::Sender<()>)>,
+    /// The log id that has passed the check, and whether it was marked as a copy then. Dropping the sender
+    /// ends the thread that answers for it.
+    checked: Option<(String, bool, mpsc::Sender<()>)>,
 }
 
 /// The object of one data directory.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 struct Record {
     place: String,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    is_copy: bool,
     /// The place of a run that waits for an answer.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     challenger: Option<String>,
@@ -65,13 +74,26 @@ impl<'o> Presence<'o> {
         interrupt: &Interrupt,
     ) -> Result<(), BackupError> {
         let (top, log_id) = (&*self.top, source.log_id());
-        let is_checked = self.checked.as_ref().is_some_and(|it| it.0 == log_id);
+        let is_copy = is_marked_copy(&self.options.source);
+        let is_checked = self
+            .checked
+            .as_ref()
+            .is_some_and(|it| it.0 == log_id && it.1 == is_copy);
         if is_checked || !source.is_current() || destination.tip().is_none() {
             return Ok(());
         }
         let own = Record::of(&self.options.source)?;
-        let (found, version) = Record::read(top, &log_id)?;
-        if let Some(other) = found.filter(|it| it.place != own.place) {
+        let suspects = match is_copy {
+            true => recorded_ids(top)?,
+            false => vec![log_id.clone()],
+        };
+        for id in suspects {
+            let may_be_original =
+                |it: &Record| it.place != own.place && (id == log_id || !it.is_copy);
+            let (found, version) = Record::read(top, &id)?;
+            let Some(other) = found.filter(may_be_original) else {
+                continue;
+            };
             // A stopped copy without newer entries, such as a volume's snapshot, can add no history.
             let end = destination.tip().map_or(0, |tip| tip.index);
             if !source.is_live() && source.horizon(interrupt)? <= end {
@@ -81,15 +103,15 @@ impl<'o> Presence<'o> {
                 challenger: Some(own.place.clone()),
                 ..other
             };
-            challenge.write(top, &log_id, version.as_ref())?;
-            self.await_silence(&log_id, &own, interrupt)?;
+            challenge.write(top, &id, version.as_ref())?;
+            self.await_silence(&id, may_be_original, interrupt)?;
         }
         let (sender, stop) = mpsc::channel();
         if self.options.follow.is_some() {
             own.publish(top, &log_id)?;
             self.start_answering(log_id.clone(), stop)?;
         }
-        self.checked = Some((log_id, sender));
+        self.checked = Some((log_id, is_copy, sender));
         Ok(())
     }
 
@@ -97,7 +119,7 @@ impl<'o> Presence<'o> {
     fn await_silence(
         &self,
         log_id: &str,
-        own: &Record,
+        may_be_original: impl Fn(&Record) -> bool,
         interrupt: &Interrupt,
     ) -> Result<(), BackupError> {
         let (began, wait) = (Instant::now(), REST_MAX + ANSWER_TIME);
@@ -109,7 +131,7 @@ impl<'o> Presence<'o> {
         while began.elapsed() < wait {
             interrupt.sleep(POLL_INTERVAL)?;
             match Record::read(&*self.top, log_id)?.0 {
-                Some(found) if found.place == own.place => return Ok(()),
+                Some(found) if !may_be_original(&found) => return Ok(()),
                 Some(found) if found.challenger.is_none() => {
                     return Err(BackupError::Refused {
                         path: self.top.location().to_path_buf(),
@@ -161,6 +183,7 @@ impl Record {
         let boot_id = fs::read_to_string(BOOT_ID_PATH).unwrap_or_default();
         Ok(Self {
             place: format!("{} {} {}", boot_id.trim(), metadata.dev(), metadata.ino()),
+            is_copy: is_marked_copy(directory),
             challenger: None,
         })
     }
@@ -191,6 +214,20 @@ impl Record {
     }
 }
 
+fn is_marked_copy(directory: &Path) -> bool {
+    directory.join(COPY_MARKER).exists()
+}
+
+/// The log ids of the directories that have a record.
+fn recorded_ids(top: &dyn Store) -> Result<Vec<String>, BackupError> {
+    let names = top.list_as_stored("")?.into_iter().map(|it| it.name);
+    let id_in = |name: String| {
+        let id = name.strip_prefix(NAME_PREFIX)?;
+        Some(id.split('.').next()?.to_owned())
+    };
+    Ok(names.filter_map(id_in).collect())
+}
+
 fn name_of(log_id: &str) -> String {
-    format!("holdfast-uploader-{log_id}")
+    format!("{NAME_PREFIX}{log_id}")
 }

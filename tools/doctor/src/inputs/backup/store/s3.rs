@@ -85,7 +85,7 @@ impl S3Store {
     }
 
     fn key(&self, name: &str) -> Key {
-        let parts = name.split('/');
+        let parts = name.split_terminator('/');
         parts.fold(self.prefix.clone(), Key::join)
     }
 
