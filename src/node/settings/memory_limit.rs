@@ -7,7 +7,9 @@ use std::path::Path;
 use holdfast_config::Config;
 use tracing::warn;
 
+use super::undo;
 use crate::node::core::Core;
+use crate::node::tasks::eviction;
 use crate::platform::process_info;
 
 const CGROUP_ROOT: &str = "/sys/fs/cgroup";
@@ -52,26 +54,40 @@ pub(crate) fn warn_if_unprotected(config: &Config) {
     }
 }
 
-/// Returns to the configured `maxmemory` if only that one fits, as after a restart with less memory.
-/// Called once, when the node has caught up, so a later CONFIG SET is obeyed.
+/// Lowers a replicated `maxmemory` that does not fit, as after a restart with less memory, but not so far that
+/// existing keys are evicted. Called once, when the node has caught up, so a later CONFIG SET is obeyed.
 pub(crate) fn check_replicated(core: &mut Core) {
     super::sync(core);
-    let (replicated, own) = (core.config.maxmemory, core.process.settings_mut());
+    let (replicated, own) = (core.config.maxmemory, core.process.settings());
     let (limit, configured) = (own.memory_limit, own.memory_limit.configured);
-    if let Some(limit_bytes) = limit.exceeded_by(replicated)
-        && (1..limit_bytes).contains(&configured)
-        && !own.layers.local().contains(&NAME)
-    {
-        warn!(
-            replicated,
-            configured,
-            limit_bytes,
-            "the replicated `maxmemory` exceeds the memory of this container or machine, so this node uses its \
-             configured value; run CONFIG UNSET maxmemory, or set a lower value"
-        );
-        own.layers.keep_configured(NAME.as_bytes());
-        super::refresh(core, replicated);
-    }
+    let is_from_log = replicated != configured && !own.layers.local().contains(&NAME);
+    let Some(limit_bytes) = limit.exceeded_by(replicated).filter(|_| is_from_log) else {
+        return;
+    };
+    let fitting = if configured < limit_bytes {
+        configured
+    } else {
+        0
+    };
+    let maxmemory = fitting
+        .max(limit_bytes / 2)
+        .max(eviction::counted_bytes(core));
+    warn!(
+        replicated,
+        limit_bytes,
+        maxmemory,
+        "the replicated `maxmemory` exceeds the memory of this container or machine, so this node uses less; \
+         set a value that fits with CONFIG SET"
+    );
+    let lowered = undo::with_values(
+        core.config.clone(),
+        [(NAME, maxmemory.to_string().as_bytes())],
+    );
+    core.process
+        .settings_mut()
+        .layers
+        .keep_local(NAME.as_bytes(), &lowered);
+    super::refresh(core, replicated);
 }
 
 /// The lowest limit of the process's cgroup and those above it. `membership` is `/proc/self/cgroup`.
@@ -115,7 +131,12 @@ mod tests {
             let found = limit.exceeded_by(maxmemory);
             assert_eq!(found, expected, "{maxmemory} {cgroup:?}");
         }
-        assert_eq!(exceeded_limit(1, None, 0), None);
+        let unknown = MemoryLimit {
+            cgroup_bytes: None,
+            machine_bytes: 0,
+            configured: 0,
+        };
+        assert_eq!(unknown.exceeded_by(1), None);
     }
 
     #[test]
