@@ -142,17 +142,25 @@ fn start_full_sync(
     if crate::node::sharding::moves::is_busy(core) {
         return Err(ClusterError::SyncDuringMove.into());
     }
-    // A copy that has not arrived would empty the replica, which may be the primary itself.
-    if core.has_primary()
-        && core.jobs.primary().link != LinkState::Up
-        && !source::holds_data(core.group.keyspace())
-    {
+    if may_overwrite_primary(core, session) {
         let reason = "NOMASTERLINK Can't SYNC while not connected with my master";
         return Err(ClusterError::Refused(reason.into()).into());
     }
     attach(core, session, handshake, known);
     snapshots::request(&mut core.group, Purpose::Save);
     Ok(())
+}
+
+/// Whether this node has lost its primary, and the replica may be that very server with newer data.
+/// Hosts cannot be compared, because one has many names.
+fn may_overwrite_primary(core: &Core, session: &Session) -> bool {
+    let Some(primary) = &core.config.redis_replication.primary else {
+        return false;
+    };
+    let has_its_port =
+        replconf::listening_address(session).is_some_and(|it| it.port == primary.port);
+    core.jobs.primary().link != LinkState::Up
+        && (has_its_port || !source::holds_data(core.group.keyspace()))
 }
 
 /// `known` is the format of a server that was this group's primary.

@@ -266,6 +266,22 @@ def test_a_copy_that_cannot_begin_harms_neither_server(sources, nodes):
         refused("NOMASTERLINK", node, "PSYNC", "?", -1)
 
 
+@each_pairing((REDIS_8, 1))
+def test_a_copy_that_is_behind_does_not_overwrite_its_primary(sources, nodes):
+    redis, leader = sources.server(), leader_of(nodes)
+    redis.call("INCR", "count")
+    leader.call("REPLICAOF", HOST, redis.port)
+    await_info(leader, master_link_status="up")
+    redis.call("ACL", "SETUSER", "default", "-psync")
+    redis.call("CLIENT", "KILL", "TYPE", "replica")
+    await_info(leader, master_link_status="down")
+    for node in nodes:
+        with Client(node.port) as client:
+            client("REPLCONF", "listening-port", redis.port)
+            with pytest.raises(ReplyError, match="NOMASTERLINK"):
+                client("PSYNC", "?", -1)
+
+
 @pytest.mark.parametrize("size", [1, pytest.param(3, marks=pytest.mark.long)])
 def test_a_failed_copy_is_promoted_only_after_an_error(sources, nodes):
     redis = sources.server()
