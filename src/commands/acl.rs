@@ -231,7 +231,7 @@ fn save(core: &mut Core, session: &mut Session, _args: &mut Args<'_>) -> Result<
         replace_private_file(&path, &text).inspect_err(|error| {
             warn!(path = %path.display(), %error, "cannot save the ACL file; the old file is unchanged");
         })?;
-        users_file::write(&dir, &reading.encode());
+        users_file::CONFIGURED.write(&dir, &reading.encode());
         Ok(())
     };
     outputs::write(core, session, "acl|save", write, |_, written| {

@@ -14,6 +14,7 @@ use super::start::{Claim, Stage};
 use crate::client::acl::configured::{ConfiguredUsers, Reading};
 use crate::client::acl::edits::Edits;
 use crate::commands;
+use crate::node::access::users::loan;
 use crate::node::core::Core;
 use crate::node::core::execution::Execution;
 use crate::node::jobs::source;
@@ -191,10 +192,13 @@ pub(super) fn build_core(
     core.clients.users_mut().has_marker_file = has_users;
     core.process.topology_mut().is_rewound = markers.has(Marker::REWOUND);
     core.process.topology_mut().repair_work.must_invite = markers.has(Marker::INVITATION_DUE);
-    let previous = users_file::read(&config.dir).and_then(|text| Reading::decode(&text));
+    let previous = users_file::CONFIGURED
+        .read(&config.dir)
+        .and_then(|text| Reading::decode(&text));
     let mut edits = Edits::new(users, previous);
     edits.standing = crate::node::access::users::edits::standing_at_start(&core);
     core.clients.users_mut().edits = edits;
+    core.clients.users_mut().shared_password.loan = loan::remembered(&core.config);
     reconfigure::apply(&mut core);
     core
 }

@@ -1,5 +1,4 @@
-//! The file `configured-users`: the users of this node's configuration, as the node last read them.
-//! `client::acl::configured::Reading` defines its text.
+//! The files in which a node remembers, for its next start, what it knows of users outside the log.
 
 use std::path::Path;
 use std::{fs, io};
@@ -7,26 +6,50 @@ use std::{fs, io};
 use holdfast_wal::durable;
 use tracing::warn;
 
-const NAME: &str = "configured-users";
-const TEMPORARY: &str = "configured-users.tmp";
+const TEMPORARY_SUFFIX: &str = ".tmp";
+
+/// A node starts without such a file too.
+pub(crate) struct UsersFile {
+    name: &'static str,
+    /// What an operator should know if it is lost.
+    advice: &'static str,
+}
+
+/// The users of this node's configuration, as the node last read them: a `client::acl::configured::Reading`.
+pub(crate) const CONFIGURED: UsersFile = UsersFile {
+    name: "configured-users",
+    advice: "a start may miss an edit of the configured users; if you remove one, use ACL DELUSER",
+};
+
+/// The default user's rules by the last `requirepass` that a member has lent, or nothing.
+pub(crate) const LENT_PASSWORD: UsersFile = UsersFile {
+    name: "lent-password",
+    advice: "without `requirepass`, this node starts open",
+};
 
 pub(super) fn is_own_name(name: &str) -> bool {
-    [NAME, TEMPORARY].contains(&name)
+    [CONFIGURED.name, LENT_PASSWORD.name]
+        .contains(&name.strip_suffix(TEMPORARY_SUFFIX).unwrap_or(name))
 }
 
-/// The saved text. A node starts without it too, and then removes no user.
-pub(crate) fn read(dir: &Path) -> Option<Vec<u8>> {
-    let report = |error: &io::Error| {
-        if error.kind() != io::ErrorKind::NotFound {
-            warn!(%error, "cannot read `{NAME}`; if you have removed a user from the configuration, use ACL DELUSER");
+impl UsersFile {
+    /// The saved text.
+    pub(crate) fn read(&self, dir: &Path) -> Option<Vec<u8>> {
+        let Self { name, advice } = self;
+        let report = |error: &io::Error| {
+            if error.kind() != io::ErrorKind::NotFound {
+                warn!(%error, "cannot read `{name}`; {advice}");
+            }
+        };
+        fs::read(dir.join(name)).inspect_err(report).ok()
+    }
+
+    /// Replaces the saved text durably, or logs why it cannot.
+    pub(crate) fn write(&self, dir: &Path, text: &[u8]) {
+        let Self { name, advice } = self;
+        let temporary = dir.join(format!("{name}{TEMPORARY_SUFFIX}"));
+        if let Err(error) = durable::replace(&dir.join(name), &temporary, text) {
+            warn!(%error, "cannot write `{name}`; {advice}");
         }
-    };
-    fs::read(dir.join(NAME)).inspect_err(report).ok()
-}
-
-/// Replaces the saved text durably, or logs why it cannot.
-pub(crate) fn write(dir: &Path, text: &[u8]) {
-    if let Err(error) = durable::replace(&dir.join(NAME), &dir.join(TEMPORARY), text) {
-        warn!(%error, "cannot write `{NAME}`; the next start may miss an edit of the configured users");
     }
 }

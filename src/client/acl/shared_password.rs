@@ -7,8 +7,8 @@
 //! A running node keeps the password that it has taken, as it would keep its own. Passwords can so
 //! be changed node by node, each time with a login by the old one.
 //!
-//! If the log has none, such a node *borrows* the `requirepass` of another member, for as long as one
-//! has it. That password is not stored, so removing it from every configuration opens the cluster.
+//! A password in a configuration file is not logged. A node without one *borrows* that of another
+//! member, which wins over the shared password because files may have replaced that since.
 
 use std::sync::Arc;
 
@@ -66,14 +66,14 @@ pub(crate) struct SharedPassword {
     /// The stored password that this node no longer uses, with the version that created it.
     dropped: Option<(Arc<[u8]>, Option<u64>)>,
     /// CONFIG SET has given this node its `requirepass`, so even an empty one is meant.
-    is_chosen: bool,
+    pub(crate) is_chosen: bool,
     pub(crate) loan: Loan,
 }
 
-/// The password that the other members lend to this node.
+/// The password that the members lend.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) enum Loan {
-    /// No member has answered since this node started.
+    /// None is known, and a member has yet to answer.
     #[default]
     Unknown,
     /// No member has one to lend.
@@ -112,10 +112,16 @@ impl SharedPassword {
         if self.has_caught_up {
             self.kept.clone_from(&rules);
         }
-        rules.unwrap_or_else(|| match &self.loan {
-            Loan::Rules(borrowed) if !self.is_chosen => Arc::clone(borrowed),
-            _ => own_rules(config),
-        })
+        let rules = self.borrowed(config).cloned().or(rules);
+        rules.unwrap_or_else(|| own_rules(config))
+    }
+
+    /// The lent rules, if this node goes by them.
+    pub(crate) fn borrowed(&self, config: &Config) -> Option<&Arc<[u8]>> {
+        match &self.loan {
+            Loan::Rules(rules) if config.passwords.is_empty() && !self.is_chosen => Some(rules),
+            _ => None,
+        }
     }
 }
 

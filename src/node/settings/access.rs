@@ -7,6 +7,7 @@ use tracing::{error, info, warn};
 
 use super::{REPORT_DELAY, password};
 use crate::node::access::logins::restart;
+use crate::node::access::users::loan;
 use crate::node::core::Core;
 use crate::platform::clock;
 use crate::raft_group::peer_options;
@@ -28,6 +29,8 @@ enum Finding {
     Differing,
     /// `requirepass` is not a password of the default user.
     Overruled,
+    /// This node goes by the password of another member.
+    Borrowed,
 }
 
 impl Finding {
@@ -45,7 +48,10 @@ impl Finding {
                 "ALARM: anyone can log in despite `requirepass`, because the default user has `nopass` or is missing from `aclfile`; run ACL SETUSER default resetpass >PASSWORD, and correct the file"
             ),
             Self::Differing => warn!(
-                "the nodes accept different passwords, so an old one may still work; set the same `requirepass` on each, with CONFIG SET and in its configuration"
+                "the nodes accept different passwords, so an old one may still work, or one has none of its own; set the same `requirepass` on each, with CONFIG SET and in its configuration"
+            ),
+            Self::Borrowed => warn!(
+                "this node has no `requirepass`, so it asks for the password of another member; add it to this node's configuration"
             ),
             Self::Overruled => warn!(
                 "`requirepass` is not the password in force, although CONFIG GET shows it, because ACL rules define the default user; change that with ACL SETUSER default resetpass >PASSWORD"
@@ -90,6 +96,8 @@ fn find(core: &Core) -> Vec<Finding> {
         found.push(Finding::OpenDefaultUser);
     } else if permissions.is_enabled && passwords.iter().any(|it| !permissions.accepts(it)) {
         found.push(Finding::Overruled);
+    } else if loan::is_in_force(core) {
+        found.push(Finding::Borrowed);
     }
     let differences = &core.process.settings().differences;
     if differences

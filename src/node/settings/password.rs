@@ -50,6 +50,10 @@ pub(super) fn compared_value(core: &Core) -> Option<(&'static str, String)> {
     {
         return None;
     }
+    // A difference raises an alert before a rollout takes the password from the last node.
+    if users::loan::is_in_force(core) {
+        return Some((NAME, "borrowed".to_owned()));
+    }
     let hashes = table.default_user().permissions().password_texts().concat();
     let digest = sharding::digest([&cluster_id[..], hashes.as_bytes()]);
     Some((NAME, format!("{:08x}", digest >> 32)))

@@ -120,7 +120,7 @@ pub(crate) fn settle(core: &mut Core) {
     let registry = Rc::clone(core.execution.registry());
     if let Some(reading) = core.clients.users_mut().edits.settle(store, &registry) {
         let dir = core.config.dir.clone();
-        files::thread(core).spawn(move || users_file::write(&dir, &reading.encode()));
+        files::thread(core).spawn(move || users_file::CONFIGURED.write(&dir, &reading.encode()));
     }
 }
 
