@@ -346,10 +346,10 @@ impl World<'_> {
     /// Judges that a node begins a new database in place of its group's.
     pub(super) fn judge_fork(&mut self, host: u64) {
         let may_fork = std::mem::take(&mut self.host(host).flags.may_fork);
-        if may_fork && !self.is_sharded() {
+        let complete_ms = self.hosts[&host].directory.complete_ms;
+        if may_fork && complete_ms > 0 && !self.is_sharded() {
             self.waive(&Rule::Slots.and_later());
-            let times_ms = self.hosts[&host].directory.complete_ms..=self.now_ms;
-            self.workloads.canaries.give_up(times_ms);
+            self.workloads.canaries.give_up(complete_ms..=self.now_ms);
         } else if may_fork
             || !self
                 .machines_of(group_of(host))
