@@ -35,6 +35,11 @@ impl Anchor {
         &self.path
     }
 
+    /// Whether the path leads to no directory, so that another may appear there at any moment.
+    pub(crate) fn is_vacant(&self) -> bool {
+        !self.path.is_dir()
+    }
+
     /// Ends the process at once, because a shutdown would write files. A path that leads to no
     /// directory does no harm: writes through it fail.
     pub(crate) fn stop_if_replaced(&self) {

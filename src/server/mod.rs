@@ -162,7 +162,7 @@ fn run_from(
         .build()
         .map_err(ServerError::Runtime)?;
     let mut core = startup::build_core(config, users.clone(), claim, &raft, keyspace);
-    startup::open_history(&mut core, identity.log_id, &start_point);
+    startup::open_history(&mut core, claim, &start_point);
     core.group.snapshots_mut().facts.last_error = start_point.fallback_reason;
     core.clients.set_io_threads(Rc::clone(&io_threads));
     core.process.set_http(http);

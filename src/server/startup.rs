@@ -215,12 +215,18 @@ pub(super) fn record_start(core: &Core, claim: &Claim) -> Result<(), ServerError
 }
 
 /// Gives the node the history of its log.
-pub(super) fn open_history(core: &mut Core, log_id: [u8; 16], start_point: &StartPoint) {
+pub(super) fn open_history(core: &mut Core, claim: &Claim, start_point: &StartPoint) {
     let Some(control) = core.group.raft().wal().archive() else {
         return;
     };
     let start_index = start_point.generation.as_ref().map(|it| it.index);
-    let history = History::open(&core.config, log_id, &control, start_index);
+    let history = History::open(
+        &core.config,
+        claim.anchor.clone(),
+        claim.identity.log_id,
+        &control,
+        start_index,
+    );
     core.group.snapshots_mut().set_history(history);
     core.group.purges_mut().completed_ms = records::last_purge_ms(&core.config.dir);
 }

@@ -34,6 +34,7 @@ use holdfast_wal::archive::{Control, HISTORY_DIRECTORY, directory_of};
 use holdfast_wal::{Covered, GroupId, Recovery, Wal, WalError, WalOptions};
 
 use crate::platform::allocator;
+use crate::platform::anchor::Anchor;
 use crate::storage::snapshot::lower_priority;
 use forecast::{Forecast, Outlook};
 use keeper::Keeper;
@@ -53,6 +54,7 @@ pub(crate) struct History(Arc<Inner>);
 struct Inner {
     /// Held during I/O, so the command thread never takes it.
     keeper: Mutex<Keeper>,
+    anchor: Anchor,
     board: Arc<Mutex<Board>>,
     /// The archive is `log-archive-dir`, which never gives way.
     is_required: bool,
@@ -156,6 +158,7 @@ impl History {
     /// pruned before the first [`update`](Self::update).
     pub(crate) fn open(
         config: &Config,
+        anchor: Anchor,
         log_id: [u8; 16],
         control: &Control,
         start_index: Option<u64>,
@@ -170,13 +173,14 @@ impl History {
         keeper.reconcile(start_index);
         let inner = Arc::new(Inner {
             keeper: Mutex::new(keeper),
+            anchor,
             board,
             is_required: config.log_archive.dir.is_some(),
             thread: OnceLock::new(),
         });
         let weak = Arc::downgrade(&inner);
         control.on_full_disk(Box::new(move || {
-            weak.upgrade().is_some_and(|it| lock(&it.keeper).give_way())
+            weak.upgrade().is_some_and(|it| it.keeper().give_way())
         }));
         Self(inner)
     }
@@ -214,8 +218,10 @@ impl History {
 
     /// Adds the bases that are due and prunes. Blocks.
     pub(crate) fn update(&self) {
-        // Its buffers must evict no key.
-        allocator::exempt(|| lock(&self.0.keeper).update());
+        if !self.0.anchor.is_vacant() {
+            // Its buffers must evict no key.
+            allocator::exempt(|| self.0.keeper().update());
+        }
     }
 
     /// Gives way if the next snapshot needs the space. Blocks.
@@ -227,27 +233,36 @@ impl History {
 
     /// Removes the oldest part, because a snapshot has run out of space. Returns whether there was one. Blocks.
     pub(crate) fn give_way(&self) -> bool {
-        lock(&self.0.keeper).give_way()
+        self.0.keeper().give_way()
     }
 
     /// The bases and archived segments that are not known to be damaged. Blocks.
     pub(crate) fn files(&self) -> Vec<(Part, PathBuf)> {
-        lock(&self.0.keeper).files()
+        self.0.keeper().files()
     }
 
     /// Records that no state can be restored from this part. Blocks.
     pub(crate) fn note_damage(&self, part: Part, text: &str) {
-        allocator::exempt(|| lock(&self.0.keeper).note_damage(part, text));
+        allocator::exempt(|| self.0.keeper().note_damage(part, text));
     }
 
     /// Records that the damaged snapshot at `index` was written again or removed. Blocks.
     pub(crate) fn note_replaced(&self, index: u64) {
-        allocator::exempt(|| lock(&self.0.keeper).note_replaced(index));
+        allocator::exempt(|| self.0.keeper().note_replaced(index));
     }
 
     /// Removes the whole history, and the snapshots before `index`. Blocks.
     pub(crate) fn purge(&self, index: u64) -> io::Result<()> {
-        lock(&self.0.keeper).purge(index)
+        self.0.keeper().purge(index)
+    }
+}
+
+impl Inner {
+    /// The keeper works by path, and would take another database's snapshots for bases.
+    fn keeper(&self) -> MutexGuard<'_, Keeper> {
+        let keeper = lock(&self.keeper);
+        self.anchor.stop_if_replaced();
+        keeper
     }
 }
 
