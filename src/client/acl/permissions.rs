@@ -123,13 +123,13 @@ impl Permissions {
         Ok(())
     }
 
-    /// These rules, with the passwords of others.
-    pub(crate) fn with_passwords_of(&self, other: &Self) -> Self {
-        Self {
-            is_nopass: other.is_nopass,
+    /// These rules with the passwords of `other`, if only those ask for one.
+    pub(crate) fn closed_like(self, other: &Self) -> Option<Self> {
+        (self.is_enabled && self.is_nopass && !other.passwords.is_empty()).then(|| Self {
+            is_nopass: false,
             passwords: other.passwords.clone(),
-            ..self.clone()
-        }
+            ..self
+        })
     }
 
     /// Replaces all passwords with this one. `None` sets `nopass`.

@@ -109,7 +109,6 @@ pub(super) fn restore_users(
     source: &Entries,
     route: Route,
 ) -> Result<(), ImportError> {
-    let before = core.clients.users().default_user().permissions();
     remove_revoked_users(core, source, route)?;
     for entry in source
         .of_kind(Kind::Users)
@@ -117,21 +116,21 @@ pub(super) fn restore_users(
     {
         state::record(core, entry).map_err(failed("ACL SETUSER"))?;
     }
-    users::sync_users(core);
-    keep_closed(core, &before)
-}
-
-/// Gives the default user its passwords back, if the source is from a time without any.
-fn keep_closed(core: &mut Core, before: &Permissions) -> Result<(), ImportError> {
-    let default = core.clients.users().default_user();
-    if before.password_texts().is_empty() || !default.is_passwordless() {
-        return Ok(());
-    }
-    warn!("the source's default user has no password, so it keeps this node's");
-    let rules = default.permissions().with_passwords_of(before).text();
-    users::record_user(core, DEFAULT_USER, &rules).map_err(failed("ACL SETUSER"))?;
+    keep_closed(core)?;
     users::sync_users(core);
     Ok(())
+}
+
+/// Keeps the passwords that are in force for the default user, if the source is from a time without any.
+fn keep_closed(core: &mut Core) -> Result<(), ImportError> {
+    let in_force = core.clients.users().default_user().permissions();
+    let stored = core.group.keyspace().users.rules(DEFAULT_USER);
+    let restored = stored.and_then(|it| Permissions::parse(core.execution.registry(), it).ok());
+    let Some(closed) = restored.and_then(|it| it.closed_like(&in_force)) else {
+        return Ok(());
+    };
+    warn!("the source's default user has no password, so it keeps this node's");
+    users::record_user(core, DEFAULT_USER, &closed.text()).map_err(failed("ACL SETUSER"))
 }
 
 /// Removes the users that the configuration has defined again, although the source had applied that
