@@ -136,7 +136,10 @@ impl Writer {
             (0..self.chance.between(1, 3)).for_each(|_| self.write_one_of(&[Part::Planned]));
             self.write("+[100..500] heal");
         }
-        self.write_one_of(&[Part::Lasting]);
+        // With both, the log ends before a snapshot has crossed a slow link.
+        if !(self.has("short-log") && self.has("frequent-snapshots")) {
+            self.write_one_of(&[Part::Lasting]);
+        }
         self.write_one_of(&[Part::Skew]);
         let (least, most) = if self.chance.percent(LONG_PERCENT) {
             LONG_COUNT
