@@ -220,7 +220,9 @@ impl Leadership {
     pub(crate) fn renew_lease(&self, voter_sets: &[BTreeSet<u64>]) {
         let mut state = self.lock();
         let Some(term) = state.leading else { return };
-        if state.leading == state.transferred || state.sole_voter {
+        // A sole voter needs no promise, and keeps none to the leader that has removed itself: it campaigns at once.
+        let has_sole_voter = BTreeSet::from_iter(state.voter_sets.iter().flatten()).len() == 1;
+        if state.leading == state.transferred || has_sole_voter {
             return;
         }
         let Some(promise) = self.promises.of_quorum(self.node_id, term, voter_sets) else {
