@@ -99,7 +99,7 @@ fn names(members: &Members, id: u64, dir_id: [u8; 16]) -> bool {
     own.is_some_and(|it| it.dir_id == dir_id || ignores_directory)
 }
 
-/// No other node can have been the leader, so there is no lease to wait for.
+/// No other node holds a lease beside a sole voter, so there is none to wait for.
 async fn lead_alone(raft: &OpenRaft) -> Result<(), RaftError> {
     raft.trigger().elect(false).await.map_err(fatal)?;
     raft.runtime_config().elect(true);
