@@ -26,7 +26,7 @@ use crate::client::session::Session;
 use crate::node::access::users;
 use crate::node::core::Core;
 use crate::node::files::inputs::{self, Contents};
-use crate::node::files::outputs;
+use crate::node::files::{self, outputs};
 use crate::storage::users_file;
 
 /// The commands of this module.
@@ -226,12 +226,12 @@ fn save(core: &mut Core, session: &mut Session, _args: &mut Args<'_>) -> Result<
     // save. It is logged first, because this node may no longer lead when the file is written.
     users::edits::replace(core, Edits::of_saved(file))?;
     inputs::note_written(core, session, path.clone(), &text);
-    let dir = core.config.dir.clone();
+    let save_reading = files::users_file_job(core, users_file::CONFIGURED, reading.encode());
     let write = move || {
         replace_private_file(&path, &text).inspect_err(|error| {
             warn!(path = %path.display(), %error, "cannot save the ACL file; the old file is unchanged");
         })?;
-        users_file::CONFIGURED.write(&dir, &reading.encode());
+        save_reading();
         Ok(())
     };
     outputs::write(core, session, "acl|save", write, |_, written| {

@@ -15,6 +15,7 @@ use std::collections::BTreeMap;
 use std::io;
 use std::path::Path;
 use std::rc::{Rc, Weak};
+use std::time::Duration;
 
 use holdfast_config::options::Settings;
 use holdfast_config::rewrite::{self, Added};
@@ -22,7 +23,11 @@ use holdfast_config::rewrite::{self, Added};
 use crate::client::session::SessionId;
 use crate::node::core::{Core, Shared};
 use crate::platform::file_thread::FileThread;
+use crate::storage::users_file::{self, UsersFile};
 use inputs::{Declare, Fetched};
+
+/// How often a failed write of a [`UsersFile`] is repeated.
+const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Rewrites the configuration file.
 pub(crate) type Rewrite = fn(&Path, &Settings, Added) -> io::Result<()>;
@@ -31,6 +36,8 @@ pub(crate) type Rewrite = fn(&Path, &Settings, Added) -> io::Result<()>;
 #[derive(Debug)]
 pub(crate) struct Files {
     thread: FileThread,
+    users_writer: users_file::Writer,
+
     core: Weak<RefCell<Core>>,
     declare: Declare,
     pub(crate) rewrite: Rewrite,
@@ -42,6 +49,8 @@ impl Files {
     pub(crate) fn start() -> Self {
         Self {
             thread: FileThread::start(),
+            users_writer: users_file::Writer::default(),
+
             core: Weak::new(),
             declare: |_, _, _| {},
             rewrite: rewrite::rewrite,
@@ -74,4 +83,21 @@ pub(crate) async fn run<T: Send + 'static>(
 ) -> T {
     let result = thread(&shared.borrow()).run(job);
     result.await
+}
+
+/// A job for the file thread that saves this text. [`retry_users_files`] repeats it if it fails.
+pub(crate) fn users_file_job(core: &Core, file: UsersFile, text: Vec<u8>) -> impl FnOnce() + use<> {
+    let writer = core.process.files().users_writer.clone();
+    let dir = core.config.dir.clone();
+    move || writer.write(file, &dir, &text)
+}
+
+/// The task that saves what [`users_file_job`] could not, as on a full disk.
+pub(crate) async fn retry_users_files(shared: Shared) {
+    loop {
+        tokio::time::sleep(RETRY_INTERVAL).await;
+        let writer = shared.borrow().process.files().users_writer.clone();
+        let dir = shared.borrow().config.dir.clone();
+        run(&shared, move || writer.retry(&dir)).await;
+    }
 }

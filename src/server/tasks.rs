@@ -63,6 +63,8 @@ pub(super) fn spawn_node_tasks(
     });
     timed::spawn(shared, "group-commit", commit::run);
     timed::spawn(shared, "cron", cron::run);
+    timed::spawn(shared, "cron", files::retry_users_files);
+
     timed::spawn(shared, "expire-cycle", expiry::run);
     timed::spawn(shared, "eviction-cycle", eviction::run);
     timed::spawn(shared, "index-build", indexing::run);

@@ -1,14 +1,17 @@
 //! The files in which a node remembers, for its next start, what it knows of users outside the log.
 
+use std::collections::BTreeMap;
 use std::path::Path;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::{fs, io};
 
 use holdfast_wal::durable;
-use tracing::warn;
+use tracing::{info, warn};
 
 const TEMPORARY_SUFFIX: &str = ".tmp";
 
 /// A node starts without such a file too.
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct UsersFile {
     name: &'static str,
     /// What an operator should know if it is lost.
@@ -44,12 +47,40 @@ impl UsersFile {
         fs::read(dir.join(name)).inspect_err(report).ok()
     }
 
-    /// Replaces the saved text durably, or logs why it cannot.
-    pub(crate) fn write(&self, dir: &Path, text: &[u8]) {
-        let Self { name, advice } = self;
-        let temporary = dir.join(format!("{name}{TEMPORARY_SUFFIX}"));
-        if let Err(error) = durable::replace(&dir.join(name), &temporary, text) {
-            warn!(%error, "cannot write `{name}`; {advice}");
+    fn write(&self, dir: &Path, text: &[u8]) -> Result<(), durable::WriteError> {
+        let temporary = dir.join(format!("{}{TEMPORARY_SUFFIX}", self.name));
+        durable::replace(&dir.join(self.name), &temporary, text)
+    }
+}
+
+/// Writes these files on the file thread, and keeps each text that it could not write.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Writer {
+    unsaved: Arc<Mutex<BTreeMap<UsersFile, Vec<u8>>>>,
+}
+
+impl Writer {
+    /// Replaces the saved text durably, or logs why it cannot yet.
+    pub(crate) fn write(&self, file: UsersFile, dir: &Path, text: &[u8]) {
+        self.unsaved().remove(&file);
+        if let Err(error) = file.write(dir, text) {
+            let UsersFile { name, advice } = file;
+            warn!(%error, "cannot write `{name}`; until a retry succeeds, {advice}");
+            self.unsaved().insert(file, text.to_vec());
         }
+    }
+
+    /// Repeats the writes that have failed.
+    pub(crate) fn retry(&self, dir: &Path) {
+        self.unsaved().retain(|file, text| {
+            let written = file.write(dir, text);
+            written
+                .inspect(|()| info!("wrote `{}`", file.name))
+                .is_err()
+        });
+    }
+
+    fn unsaved(&self) -> MutexGuard<'_, BTreeMap<UsersFile, Vec<u8>>> {
+        self.unsaved.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

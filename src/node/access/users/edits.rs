@@ -119,8 +119,8 @@ pub(crate) fn settle(core: &mut Core) {
     }
     let registry = Rc::clone(core.execution.registry());
     if let Some(reading) = core.clients.users_mut().edits.settle(store, &registry) {
-        let dir = core.config.dir.clone();
-        files::thread(core).spawn(move || users_file::CONFIGURED.write(&dir, &reading.encode()));
+        let save = files::users_file_job(core, users_file::CONFIGURED, reading.encode());
+        files::thread(core).spawn(save);
     }
 }
 

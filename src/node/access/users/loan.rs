@@ -1,8 +1,6 @@
 //! Closes a node whose configuration lacks `requirepass` with the password of another member. See
 //! "Borrowed passwords" in `docs/internals/access.md`.
 
-use std::sync::Arc;
-
 use holdfast_config::Config;
 use tracing::warn;
 
@@ -55,8 +53,8 @@ pub(crate) fn follow_probes(core: &mut Core) {
         loan.clone(),
     );
     match (before, loan) {
-        (_, Loan::Rules(rules)) => save(core, rules),
-        (Loan::Rules(_), _) => save(core, Arc::default()),
+        (_, Loan::Rules(rules)) => save(core, &rules),
+        (Loan::Rules(_), _) => save(core, b""),
         _ => return,
     }
     refresh_users(core, None);
@@ -88,7 +86,6 @@ fn offered(core: &Core) -> Option<Loan> {
     }
 }
 
-fn save(core: &Core, rules: Arc<[u8]>) {
-    let dir = core.config.dir.clone();
-    files::thread(core).spawn(move || LENT_PASSWORD.write(&dir, &rules));
+fn save(core: &Core, rules: &[u8]) {
+    files::thread(core).spawn(files::users_file_job(core, LENT_PASSWORD, rules.to_vec()));
 }

@@ -1,0 +1,20 @@
+"""The file in which a node remembers the password of another member."""
+
+import shutil
+
+import pytest
+import redis
+
+from servers import repository_root
+from servers.polling import wait_for
+from servers.resp3 import ReplyError
+
+
+def test_the_file_of_format_level_seven_closes_a_node_that_starts_alone(cluster):
+    node = cluster.nodes[0]
+    cluster.kill()
+    shutil.copy(repository_root() / "tests/fixtures/lent-password-7", node.directory / "lent-password")
+    node.launch()
+    wait_for(node.redis_py(password="word").ping, "a login", tolerated=(redis.ConnectionError,))
+    with pytest.raises(ReplyError, match="NOAUTH"):
+        node.call("CONFIG", "GET", "cluster-secret")
