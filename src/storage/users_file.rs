@@ -24,7 +24,7 @@ pub(crate) const CONFIGURED: UsersFile = UsersFile {
     advice: "a start may miss an edit of the configured users; if you remove one, use ACL DELUSER",
 };
 
-/// The default user's rules by the last `requirepass` that a member has lent, or nothing.
+/// The last `requirepass` that a member has lent, or nothing: a `client::acl::shared_password::LentPassword`.
 pub(crate) const LENT_PASSWORD: UsersFile = UsersFile {
     name: "lent-password",
     advice: "without `requirepass`, this node starts open",

@@ -4,7 +4,6 @@ import shutil
 
 import pytest
 import redis
-
 from servers import repository_root
 from servers.polling import wait_for
 from servers.resp3 import ReplyError

@@ -14,6 +14,7 @@ use std::sync::Arc;
 
 use holdfast_config::Config;
 use holdfast_engine::users::UserStore;
+use serde::{Deserialize, Serialize};
 
 use super::DEFAULT_USER;
 use super::permissions::Permissions;
@@ -78,8 +79,16 @@ pub(crate) enum Loan {
     Unknown,
     /// No member has one to lend.
     Absent,
-    /// The default user's rules on the member that lends it.
-    Rules(Arc<[u8]>),
+    /// This node keeps it, even while it has a password of its own.
+    Held(LentPassword),
+}
+
+/// The `requirepass` of one member.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct LentPassword {
+    pub(crate) lender: u64,
+    /// The default user's rules there.
+    pub(crate) rules: String,
 }
 
 impl SharedPassword {
@@ -112,14 +121,16 @@ impl SharedPassword {
         if self.has_caught_up {
             self.kept.clone_from(&rules);
         }
-        let rules = self.borrowed(config).cloned().or(rules);
+        let rules = self.borrowed(config).map(Arc::from).or(rules);
         rules.unwrap_or_else(|| own_rules(config))
     }
 
     /// The lent rules, if this node goes by them.
-    pub(crate) fn borrowed(&self, config: &Config) -> Option<&Arc<[u8]>> {
+    pub(crate) fn borrowed(&self, config: &Config) -> Option<&[u8]> {
         match &self.loan {
-            Loan::Rules(rules) if config.passwords.is_empty() && !self.is_chosen => Some(rules),
+            Loan::Held(lent) if config.passwords.is_empty() && !self.is_chosen => {
+                Some(lent.rules.as_bytes())
+            }
             _ => None,
         }
     }

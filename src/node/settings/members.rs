@@ -7,6 +7,7 @@ use holdfast_config::options::{self, Scope};
 use holdfast_wal::mutants::Regression;
 use serde::{Deserialize, Serialize};
 
+use crate::client::acl::shared_password::LentPassword;
 use crate::node::access::users::loan;
 use crate::node::core::Core;
 
@@ -20,9 +21,9 @@ pub(crate) struct MemberOptions {
     pub(crate) databases_count: Option<u32>,
     /// The replicated options in which it differs from the leader.
     pub(crate) differing: Vec<String>,
-    /// The default user's rules by its `requirepass`, for the members that have none.
+    /// Its own password or the one that it has borrowed, for the members that have none.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) lent_password: Option<String>,
+    pub(crate) lent_password: Option<LentPassword>,
 }
 
 impl MemberOptions {
@@ -34,7 +35,7 @@ impl MemberOptions {
         let differing = super::replicated_differing(core).iter().filter(is_lasting);
         Self {
             values: values.collect(),
-            lent_password: loan::offer(core),
+            lent_password: loan::announced(core),
             databases_count: Some(core.group.keyspace().databases_count()),
             differing: differing.map(|name| (*name).to_owned()).collect(),
         }

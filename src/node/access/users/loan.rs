@@ -5,7 +5,7 @@ use holdfast_config::Config;
 use tracing::warn;
 
 use super::{is_open, log_out_anonymous, refresh_users};
-use crate::client::acl::shared_password::{self, Loan};
+use crate::client::acl::shared_password::{self, LentPassword, Loan};
 use crate::node::core::Core;
 use crate::node::files;
 use crate::node::settings::password;
@@ -13,21 +13,35 @@ use crate::storage::users_file::LENT_PASSWORD;
 
 /// The loan that a node starts with.
 pub(crate) fn remembered(config: &Config) -> Loan {
-    match LENT_PASSWORD.read(&config.dir) {
-        Some(rules) if !rules.is_empty() && !config.cluster.is_empty() => Loan::Rules(rules.into()),
-        _ => Loan::Unknown,
+    let text = LENT_PASSWORD.read(&config.dir).unwrap_or_default();
+    if text.is_empty() || config.cluster.is_empty() {
+        return Loan::Unknown;
     }
+    serde_json::from_slice(&text)
+        .inspect_err(|error| warn!(%error, "`lent-password` is damaged; without `requirepass`, this node starts open"))
+        .map_or(Loan::Unknown, Loan::Held)
+}
+
+/// What this node tells the other members: its own password, or else that of another lender.
+pub(crate) fn announced(core: &Core) -> Option<LentPassword> {
+    offer(core).or_else(|| match &core.clients.users().shared_password.loan {
+        Loan::Held(lent) if lent.lender != core.group.raft().id() => Some(lent.clone()),
+        _ => None,
+    })
 }
 
 /// What this node lends. A provisional password may be a stranger's.
-pub(crate) fn offer(core: &Core) -> Option<String> {
+fn offer(core: &Core) -> Option<LentPassword> {
     let own = &core.clients.users().shared_password;
     let goes_through_log = own.is_owed
         || own.is_chosen && shared_password::stored(&core.group.keyspace().users).is_some();
     let is_lent = !core.config.passwords.is_empty()
         && !goes_through_log
         && !core.process.settings().provisional.has(password::NAME);
-    is_lent.then(|| String::from_utf8_lossy(&shared_password::own_rules(&core.config)).into_owned())
+    is_lent.then(|| LentPassword {
+        lender: core.group.raft().id(),
+        rules: String::from_utf8_lossy(&shared_password::own_rules(&core.config)).into_owned(),
+    })
 }
 
 /// Whether this node is open, and has yet to learn whether the others are.
@@ -43,20 +57,24 @@ pub(crate) fn is_in_force(core: &Core) -> bool {
 
 /// Applies the members' offers, and saves the result for the next start.
 pub(crate) fn follow_probes(core: &mut Core) {
-    let Some(loan) = offered(core).filter(|it| *it != core.clients.users().shared_password.loan)
-    else {
+    let loan = next_loan(core);
+    if core.config.cluster.is_empty() || loan == core.clients.users().shared_password.loan {
         return;
-    };
+    }
     let (was_open, was_awaited) = (is_open(core), is_awaited(core));
     let before = std::mem::replace(
         &mut core.clients.users_mut().shared_password.loan,
         loan.clone(),
     );
-    match (before, loan) {
-        (_, Loan::Rules(rules)) => save(core, &rules),
-        (Loan::Rules(_), _) => save(core, b""),
+    let text = match (before, loan) {
+        (_, Loan::Held(lent)) => {
+            serde_json::to_vec(&lent).expect("a number and a string are valid JSON")
+        }
+        (Loan::Held(_), _) => Vec::new(),
         _ => return,
-    }
+    };
+    files::thread(core).spawn(files::users_file_job(core, LENT_PASSWORD, text));
+
     refresh_users(core, None);
     if is_open(core) && !was_open {
         warn!("no member has a `requirepass` any more, so this node lets anyone in");
@@ -67,25 +85,35 @@ pub(crate) fn follow_probes(core: &mut Core) {
     }
 }
 
-/// This node's offer, or that of the member with the lowest id. One that is down counts with its last
-/// answer. Returns `None` if only those that have never answered may have a password.
-fn offered(core: &Core) -> Option<Loan> {
-    let (raft, probes) = (core.group.raft(), &core.process.topology().probes);
-    let of_others = || {
-        probes
-            .options()
-            .find_map(|(_, it)| it.lent_password.clone())
+/// This node's offer, or that of the member with the lowest id. Without offers, the last loan lasts until it is
+/// withdrawn. A member that is down counts with its last answer.
+fn next_loan(core: &Core) -> Loan {
+    let announcements = || {
+        let options = core.process.topology().probes.options();
+        options.filter_map(|(id, it)| Some((id, it.lent_password.clone()?)))
     };
-    match offer(core).or_else(of_others) {
-        _ if core.config.cluster.is_empty() => None,
-        Some(rules) => Some(Loan::Rules(rules.as_bytes().into())),
-        None => {
-            let have_all_answered = probes.options().count() + 1 == raft.membership().nodes.len();
-            (raft.is_member() && have_all_answered).then_some(Loan::Absent)
-        }
+    let of_others = || announcements().find_map(|(id, it)| (it.lender == id).then_some(it));
+    if let Some(lent) = offer(core).or_else(of_others) {
+        return Loan::Held(lent);
+    }
+    let last = match (
+        &core.clients.users().shared_password.loan,
+        announcements().next(),
+    ) {
+        (Loan::Unknown, Some((_, passed_on))) => Loan::Held(passed_on),
+        (known, _) => known.clone(),
+    };
+    match is_withdrawn(core, &last) {
+        true => Loan::Absent,
+        false => last,
     }
 }
 
-fn save(core: &Core, rules: &[u8]) {
-    files::thread(core).spawn(files::users_file_job(core, LENT_PASSWORD, rules.to_vec()));
+/// Whether the lack of offers is an operator's choice. A lender that has left the cluster has withdrawn nothing.
+fn is_withdrawn(core: &Core, loan: &Loan) -> bool {
+    let (raft, probes) = (core.group.raft(), &core.process.topology().probes);
+    let members = &raft.membership().nodes;
+    let have_all_answered = raft.is_member() && probes.options().count() + 1 == members.len();
+    let has_lender_left = matches!(loan, Loan::Held(lent) if !members.contains_key(&lent.lender));
+    have_all_answered && (!has_lender_left || core.clients.users().shared_password.is_chosen)
 }
