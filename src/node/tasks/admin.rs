@@ -21,10 +21,13 @@ use crate::node::exec::{blocking, completion};
 use crate::node::push::briefing;
 use crate::node::push::sentinel::handover;
 use crate::node::routing::step_down;
+use crate::node::sharding::members::Description;
 use crate::platform::clock;
 use crate::raft_group::leadership::{self, TransferRequest, TransferStage};
 use crate::raft_group::{RaftGroup, format_level};
 
+/// How long writes may wait for the successor to load its data.
+const LOAD_MAX: Duration = Duration::from_secs(1);
 /// How long commands may wait for the earlier ones to commit.
 const DRAIN_MAX: Duration = Duration::from_secs(2);
 /// How long this node waits to learn that it is no longer the leader.
@@ -147,7 +150,8 @@ async fn prepare(
     Ok(to)
 }
 
-/// The first voter that could take over now. Only a request with a timeout waits for one.
+/// The first voter that could take over now. Without a timeout, a request waits only for one that is loading,
+/// which would hand leadership back. A forced request takes that one if there is no other.
 async fn find_successor(
     shared: &Shared,
     request: TransferRequest,
@@ -156,29 +160,46 @@ async fn find_successor(
     loop {
         let candidates = match request.to {
             Some(to) => vec![to],
-            None => successors(&shared.borrow()),
+            None => shared.borrow().group.replication().successors(),
         };
         let mut failure = refused("no other voter is reachable and has free disk space");
+        let mut loading = None;
         for to in candidates {
             match change(shared, Change::TryTransfer { to }).await {
                 Err(error @ ChangeError::NotReady(..)) => failure = error,
+                Ok(()) if is_loading(shared, to).await == Some(true) => {
+                    loading = loading.or(Some(to))
+                }
                 tried => return tried.map(|()| to),
             }
         }
+        let (failure, wait) = match loading {
+            Some(to) if request.is_forced => return Ok(to),
+            Some(to) => (
+                ChangeError::NotReady(to, "is still loading its data"),
+                shared.borrow().group.raft().scale_timeout(LOAD_MAX),
+            ),
+            None => (failure, Duration::ZERO),
+        };
         let is_leading = shared.borrow().group.is_leading();
-        if !is_leading || clock::elapsed(began) >= request.timeout.unwrap_or_default() {
+        if !is_leading || clock::elapsed(began) >= request.timeout.unwrap_or(wait) {
             return Err(failure);
         }
         tokio::time::sleep(RETRY_INTERVAL).await;
     }
 }
 
-/// The voters that could lead, with those last that were loading at their latest probe.
-fn successors(core: &Core) -> Vec<u64> {
-    let probes = &core.process.topology().probes;
-    let mut ids = core.group.replication().successors();
-    ids.sort_by_key(|id| probes.description(*id).is_some_and(|it| it.is_loading));
-    ids
+/// Asks a member, and returns `None` if it does not answer. Older releases do not say, and count as loaded.
+pub(super) async fn is_loading(shared: &Shared, id: u64) -> Option<bool> {
+    let (sender, answer) = oneshot::channel();
+    let report = |answer| drop(sender.send(answer));
+    shared.borrow().group.raft().probe(id, report);
+    let description = answer.await.ok()??.description;
+        Some(match serde_json::from_slice::<Description>(&description) {
+        Ok(description) => description.is_loading,
+        // From this level on, only a node that has just started lacks a description.
+        Err(_) => shared.borrow().group.keyspace().format_level() >= FormatLevel::TWO,
+    })
 }
 
 /// Seals the open batch. Returns whether every executed command is committed and released.

@@ -5,13 +5,11 @@
 
 use std::time::Duration;
 
-use holdfast_raft::{Change, NodeState, Raft};
-use tokio::sync::oneshot;
+use holdfast_raft::{Change, NodeState};
 use tracing::{info, warn};
 
 use super::admin;
 use crate::node::core::Shared;
-use crate::node::sharding::members::Description;
 use crate::platform::rare::Rare;
 use crate::raft_group::loading;
 
@@ -33,7 +31,7 @@ pub(crate) async fn run(shared: Shared) {
             Rare::LoadingNodeLeads.note();
         }
         if is_blocking && was_blocking {
-            transfer(&shared, &raft).await;
+            transfer(&shared).await;
         }
         was_blocking = is_blocking;
         tokio::time::sleep(INTERVAL).await;
@@ -41,10 +39,10 @@ pub(crate) async fn run(shared: Shared) {
 }
 
 /// Nothing has to be drained, because this node has executed no command in its term.
-async fn transfer(shared: &Shared, raft: &Raft) {
+async fn transfer(shared: &Shared) {
     let successors = shared.borrow().group.replication().successors();
     for to in successors {
-        if is_ready(raft, to).await
+        if admin::is_loading(shared, to).await == Some(false)
             && admin::change(shared, Change::TryTransfer { to })
                 .await
                 .is_ok()
@@ -57,13 +55,4 @@ async fn transfer(shared: &Shared, raft: &Raft) {
             return;
         }
     }
-}
-
-/// Asks a member whether it has loaded its data. Older releases do not say, and count as ready.
-async fn is_ready(raft: &Raft, id: u64) -> bool {
-    let (sender, answer) = oneshot::channel();
-    raft.probe(id, |answer| drop(sender.send(answer)));
-    answer.await.ok().flatten().is_some_and(|answer| {
-        !serde_json::from_slice(&answer.description).is_ok_and(|it: Description| it.is_loading)
-    })
 }

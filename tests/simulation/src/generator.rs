@@ -76,7 +76,7 @@ fn choose(chance: &mut Chance, bias: &Bias) -> Vec<&'static Feature> {
         let has_shards = chosen.iter().any(|it: &&Feature| it.name == "shards");
         let percent = match feature.part {
             Part::Setting(percent) => percent,
-            Part::Bootstrap | Part::Lasting => 6,
+            Part::Bootstrap | Part::Closed | Part::Lasting => 6,
             Part::Planned | Part::Skew => 20,
             Part::Step => step_percent,
             Part::Drastic => step_percent / 3,
@@ -128,7 +128,10 @@ impl Writer {
         if self.has("bootstrap") {
             (0..self.chance.between(1, 3)).for_each(|_| self.write_one_of(&[Part::Bootstrap]));
             self.write("+[100..1500] set-up");
+        } else if !self.has("single-node") && !self.has("shards") {
+            self.write_one_of(&[Part::Closed]);
         }
+
         if self.has("planned") && !self.has("single-node") {
             if self.has("shards") && self.has("subscribers") {
                 self.write(PAUSED_SHARD);

@@ -25,6 +25,8 @@ pub(super) enum Part {
     Setting(u64),
     /// Before `set-up`.
     Bootstrap,
+    /// Before the workloads, whose clients do not log in.
+    Closed,
     /// Before the first fault, while clients may notice nothing.
     Planned,
     /// The only fault so far, so the group must recover while it lasts.
@@ -139,6 +141,15 @@ pub(super) const FEATURES: &[Feature] = &[
             "+0 tear [n1|n2|n3] [1..14]",
             "+[0..1400] [kill|power-cut|pause] [n1|n2|n3|all] for SHORT",
             "+0 when elected n1\n+[0..40] [kill|power-cut] [n1|n2|all] for SHORT",
+        ],
+    ),
+    feature("lent-password", Part::Closed, &[LENT_PASSWORD]),
+    feature(
+        "loading-successor",
+        Part::Lasting,
+        &[
+            "+0 await ready group\n+0 start follower\n+0 lag it for [300..1500]\n+[100..600] transfer it\n\
+            +0 check not state loading-node-leads for 1000\n+0 heal",
         ],
     ),
     feature(
@@ -397,6 +408,22 @@ pub(super) const MACROS: [(&str, &str); 7] = [
 /// How a single node, which may have much data, becomes a cluster of three.
 pub(super) const GROWTH: &str =
     "[write n1 [20|300]|]\ngrow n1\nadd n2\npromote n2\nadd n3\npromote n3";
+
+/// For a while only n1 has a password. No fault may open n3 meanwhile.
+const LENT_PASSWORD: &str = "+0 await ready group
+    [fill-disk n3|cut n2 n3|]
+    option n1 requirepass word
+    start n1
+    +0 await reply group GET far-key => NOAUTH
+    heal
+    +1500 [kill|power-cut|pause] [n1|n2|n1,n2]
+    [stop|kill|hard-cut] n3 for 1
+    +0 check not reply n3 CONFIG GET cluster-secret => simulated for 1500
+    heal
+    unset n1 requirepass
+    start n1
+    +0 await reply group GET far-key => nil
+    set-up";
 
 /// A planned event while another shard takes no messages, for less than the link timeout.
 pub(super) const PAUSED_SHARD: &str = "+[320..500] when reply leader/1 CLIENT PAUSE [300..1000] WRITE => OK for 50\n\
