@@ -20,7 +20,8 @@ class Missing(RuntimeError):
 
 def fetch():
     """The unpacked source package, with a virtual environment in it that has the package and pytest."""
-    base = target_directory() / "redis-py"
+        # pytest deselects nothing if its root is given through a symbolic link.
+    base = (target_directory() / "redis-py").resolve()
     place = base / f"redis-{VERSION}"
     installed = place / "installed.txt"
     if installed.exists() and installed.read_text() == REQUIREMENTS.read_text():
