@@ -507,3 +507,14 @@ fn entries_stay_in_memory_until_they_are_applied_or_a_later_commit_releases_them
     await_eviction(&store, 4);
     assert!(!store.wal.has_left_memory(GROUP, 5));
 }
+
+#[test]
+fn a_replay_of_small_entries_is_read_in_steps() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let mut store = open(&dir);
+    let payload = Bytes::from_static(b"small");
+    let entries = (0..3000).map(|index| proposal(index, &payload));
+    run(store.append(entries, IOFlushed::noop())).expect("the log works");
+    let count_from = |start| store.read_to_apply(start, 3000).expect("read").len();
+    assert_eq!([count_from(0), count_from(2048)], [2048, 952]);
+}
