@@ -168,7 +168,7 @@ async fn find_successor(
             match change(shared, Change::TryTransfer { to }).await {
                 Err(error @ ChangeError::NotReady(..)) => failure = error,
                 Ok(()) if is_loading(shared, to).await == Some(true) => {
-                    loading = loading.or(Some(to))
+                    loading = loading.or(Some(to));
                 }
                 tried => return tried.map(|()| to),
             }
