@@ -195,7 +195,7 @@ pub(super) async fn is_loading(shared: &Shared, id: u64) -> Option<bool> {
     let report = |answer| drop(sender.send(answer));
     shared.borrow().group.raft().probe(id, report);
     let description = answer.await.ok()??.description;
-        Some(match serde_json::from_slice::<Description>(&description) {
+    Some(match serde_json::from_slice::<Description>(&description) {
         Ok(description) => description.is_loading,
         // From this level on, only a node that has just started lacks a description.
         Err(_) => shared.borrow().group.keyspace().format_level() >= FormatLevel::TWO,

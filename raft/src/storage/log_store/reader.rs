@@ -18,7 +18,6 @@ const APPLIED_BYTES_MAX: usize = 4 << 20;
 /// Each small entry may cost a read of the disk, during which the raft thread answers no peer.
 const APPLIED_ENTRIES_MAX: u64 = 2048;
 
-
 impl RaftLogReader<TypeConfig> for LogStore {
     async fn try_get_log_entries<RB: RangeBounds<u64> + Clone + Debug + OptionalSend>(
         &mut self,
@@ -84,7 +83,7 @@ impl RaftLogReader<TypeConfig> for LogStore {
 impl LogStore {
     /// Reads a non-empty prefix of `start..end` for the state machine, and lets it leave memory.
     pub(crate) fn read_to_apply(&self, start: u64, end: u64) -> io::Result<Vec<LogEntry>> {
-                let end = end.min(start.saturating_add(APPLIED_ENTRIES_MAX));
+        let end = end.min(start.saturating_add(APPLIED_ENTRIES_MAX));
         let entries = self.read(start, end, APPLIED_BYTES_MAX)?;
         let last = entries.last().ok_or_else(|| missing(start))?;
         let (term, read_end) = (
