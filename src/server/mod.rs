@@ -51,6 +51,7 @@ use tracing::info;
 
 use crate::client::acl::configured::ConfiguredUsers;
 use crate::client::io_threads::IoThreads;
+use crate::node::access::users::loan;
 use crate::node::admission::log_space;
 use crate::node::cluster::repair::RESTART_CODE;
 use crate::node::connection::listeners::listen_all;
@@ -101,6 +102,8 @@ fn run_with(mut config: Config, systemd: Option<&Rc<Systemd>>) -> Result<i32, Se
     let umasks = Umasks::install(config.file_mode);
     memory_limit::warn_if_unprotected(&config);
     let claim = Claim::acquire(&mut config, peer_options::open_peer_port, &start::survey)?;
+    loan::check_file(&config).map_err(ServerError::Cluster)?;
+
     // Before the log is opened, which can take longer than a liveness probe waits.
     let http = monitoring::start(&config)?;
     let generations = recovery::list_snapshots(&config, &claim.identity)?;

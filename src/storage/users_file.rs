@@ -36,15 +36,21 @@ pub(super) fn is_own_name(name: &str) -> bool {
 }
 
 impl UsersFile {
-    /// The saved text.
+    /// The saved text, or nothing and a warning if it cannot be read.
+
     pub(crate) fn read(&self, dir: &Path) -> Option<Vec<u8>> {
         let Self { name, advice } = self;
-        let report = |error: &io::Error| {
-            if error.kind() != io::ErrorKind::NotFound {
-                warn!(%error, "cannot read `{name}`; {advice}");
-            }
-        };
-        fs::read(dir.join(name)).inspect_err(report).ok()
+        self.try_read(dir)
+            .inspect_err(|error| warn!(%error, "cannot read `{name}`; {advice}"))
+            .ok()?
+    }
+
+    /// The saved text, if the file exists.
+    pub(crate) fn try_read(&self, dir: &Path) -> io::Result<Option<Vec<u8>>> {
+        match fs::read(dir.join(self.name)) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+            read => read.map(Some),
+        }
     }
 
     fn write(&self, dir: &Path, text: &[u8]) -> Result<(), durable::WriteError> {

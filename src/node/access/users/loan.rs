@@ -1,6 +1,8 @@
 //! Closes a node whose configuration lacks `requirepass` with the password of another member. See
 //! "Borrowed passwords" in `docs/internals/access.md`.
 
+use std::io;
+
 use holdfast_config::Config;
 use tracing::warn;
 
@@ -13,13 +15,31 @@ use crate::storage::users_file::LENT_PASSWORD;
 
 /// The loan that a node starts with.
 pub(crate) fn remembered(config: &Config) -> Loan {
-    let text = LENT_PASSWORD.read(&config.dir).unwrap_or_default();
-    if text.is_empty() || config.cluster.is_empty() {
-        return Loan::Unknown;
+    read_file(config)
+        .inspect_err(|error| warn!(%error, "cannot read `lent-password`"))
+        .unwrap_or_default()
+}
+
+/// Refuses a start that would leave this node open because its borrowed password is unreadable.
+pub(crate) fn check_file(config: &Config) -> Result<(), String> {
+    match read_file(config) {
+        Err(error) if config.passwords.is_empty() => Err(format!(
+            "cannot read `lent-password` in {}: {error}; it holds the password that this node has borrowed from \
+             another member: start with `requirepass`, or delete the file to start without a password",
+            config.dir.display()
+        )),
+        _ => Ok(()),
     }
-    serde_json::from_slice(&text)
-        .inspect_err(|error| warn!(%error, "`lent-password` is damaged; without `requirepass`, this node starts open"))
-        .map_or(Loan::Unknown, Loan::Held)
+}
+
+fn read_file(config: &Config) -> io::Result<Loan> {
+    if config.cluster.is_empty() {
+        return Ok(Loan::Unknown);
+    }
+    match LENT_PASSWORD.try_read(&config.dir)? {
+        Some(text) if !text.is_empty() => Ok(Loan::Held(serde_json::from_slice(&text)?)),
+        _ => Ok(Loan::Unknown),
+    }
 }
 
 /// What this node tells the other members: its own password, or else that of another lender.
