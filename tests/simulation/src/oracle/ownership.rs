@@ -9,6 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 
 use holdfast_engine::hashing::hash_slot;
+use holdfast_engine::slots::members::ShardState;
 use holdfast_engine::slots::{LAST_SLOT, SlotMap, SlotRange};
 
 use super::data::{Data, Position, keys_of};
@@ -41,6 +42,7 @@ struct Move {
 #[derive(Debug)]
 struct Shard {
     id: u32,
+    is_retired: bool,
     /// The highest epoch that it has logged for each slot.
     epochs: Vec<u64>,
     /// Its last claim, unless a move has changed it since.
@@ -65,6 +67,11 @@ impl Ownership {
     /// A group's shard id, once it has joined.
     pub(crate) fn shard_of(&self, group: Group) -> Option<u32> {
         self.shards.get(&group).map(|shard| shard.id)
+    }
+
+    /// Whether a group has logged that it has left the deployment.
+    pub(crate) fn is_retired(&self, group: Group) -> bool {
+        self.shards.get(&group).is_some_and(|it| it.is_retired)
     }
 
     /// The group that serves a slot. Without shards that is group 0.
@@ -156,6 +163,8 @@ impl Ownership {
         }
         let shard = self.shards.entry(group).or_insert_with(|| Shard {
             id: map.shard,
+            is_retired: false,
+
             epochs: vec![0; SLOTS_COUNT],
             checked: Vec::new(),
             expected: None,
@@ -163,6 +172,9 @@ impl Ownership {
             staged: Data::default(),
         });
         shard.id = map.shard;
+        let record = map.shards.get(map.shard);
+        shard.is_retired = record.is_some_and(|it| it.state == ShardState::Retired);
+
         for range in map.ranges() {
             if !shard.checked.contains(range) {
                 shard.check_claim(group, range, &self.tokens)?;

@@ -10,7 +10,7 @@ use std::ops::RangeInclusive;
 use super::{Scene, Workload};
 use crate::chance::Chance;
 use crate::clients::{Console, PATIENCE_MS, Reply};
-use crate::hosts::{COPIES_FROM, is_copy};
+use crate::hosts::{COPIES_FROM, group_of, is_copy};
 use crate::machine::{Machine, Machines};
 use crate::rules::{Rule, Violation};
 use crate::trace::Trace;
@@ -109,11 +109,13 @@ impl Canaries {
         {
             let reply = self.last_replies.get_or_insert_default().get(&machine.id);
             let is_asked = self.pending.iter().any(|it| it.0.node == machine.id);
-            if is_asked
-                || !reply.is_some_and(|it| {
-                    ["", "MOVED"].contains(&it.code()) || !it.is_lost() && !machine.is_ready()
-                })
-            {
+            let is_final = |reply: &Reply| match reply.code() {
+                "" | "MOVED" => true,
+                // No shard tells a removed one of its new addresses.
+                "CLUSTERDOWN" if scene.oracle.ownership.is_retired(group_of(machine.id)) => true,
+                _ => !reply.is_lost() && !machine.is_ready(),
+            };
+            if is_asked || !reply.is_some_and(is_final) {
                 open = Some(format!(
                     "a node neither serves nor says why; n{} answers {reply:?}",
                     machine.id
