@@ -103,7 +103,6 @@ fn run_with(mut config: Config, systemd: Option<&Rc<Systemd>>) -> Result<i32, Se
     memory_limit::warn_if_unprotected(&config);
     let claim = Claim::acquire(&mut config, peer_options::open_peer_port, &start::survey)?;
     loan::check_file(&config).map_err(ServerError::Cluster)?;
-
     // Before the log is opened, which can take longer than a liveness probe waits.
     let http = monitoring::start(&config)?;
     let generations = recovery::list_snapshots(&config, &claim.identity)?;

@@ -37,7 +37,6 @@ pub(super) fn is_own_name(name: &str) -> bool {
 
 impl UsersFile {
     /// The saved text, or nothing and a warning if it cannot be read.
-
     pub(crate) fn read(&self, dir: &Path) -> Option<Vec<u8>> {
         let Self { name, advice } = self;
         self.try_read(dir)

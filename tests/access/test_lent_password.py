@@ -32,4 +32,3 @@ def test_a_node_with_a_damaged_file_starts_only_with_a_password(cluster, damage)
     node.extra += ("--requirepass", "word")
     node.launch()
     wait_for(node.redis_py(password="word").ping, "a login", tolerated=(redis.ConnectionError,))
-

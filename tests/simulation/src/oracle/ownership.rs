@@ -164,7 +164,6 @@ impl Ownership {
         let shard = self.shards.entry(group).or_insert_with(|| Shard {
             id: map.shard,
             is_retired: false,
-
             epochs: vec![0; SLOTS_COUNT],
             checked: Vec::new(),
             expected: None,
@@ -174,7 +173,6 @@ impl Ownership {
         shard.id = map.shard;
         let record = map.shards.get(map.shard);
         shard.is_retired = record.is_some_and(|it| it.state == ShardState::Retired);
-
         for range in map.ranges() {
             if !shard.checked.contains(range) {
                 shard.check_claim(group, range, &self.tokens)?;
