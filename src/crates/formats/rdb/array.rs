@@ -21,6 +21,8 @@ const TAG_STRING: u64 = 0;
 const TAG_INTEGER: u64 = 1;
 const TAG_DOUBLE: u64 = 2;
 const TAG_SHORT_STRING: u64 = 3;
+/// Redis stores a short string inside a pointer.
+const SHORT_STRING_BYTES_MAX: usize = 7;
 
 /// The number of elements of an array, from its payload.
 #[must_use]
@@ -40,18 +42,18 @@ pub(super) fn read<R: Read>(
         put_length(&mut payload, index);
     }
     for _ in 0..count {
-        put_length(&mut payload, input.length()?);
+        put_length(&mut payload, read_index(input)?);
         let tag = input.length()?;
         put_length(&mut payload, tag);
         if is_string(input, tag)? {
             input.string(&mut text)?;
+            if tag == TAG_SHORT_STRING && text.len() > SHORT_STRING_BYTES_MAX {
+                return Err(input.corrupt("an array's short string is too long"));
+            }
             put_plain_string(&mut payload, &text);
         } else {
             payload.extend(input.array::<8>()?);
         }
-    }
-    if count == 0 {
-        return Ok(Content::Empty);
     }
     let part = Part::Module {
         id: ARRAY_ID,
@@ -64,7 +66,7 @@ pub(super) fn read<R: Read>(
 pub(super) fn skip<R: Read>(input: &mut Input<R>) -> Result<(), FormatError> {
     let (count, _) = read_head(input)?;
     for _ in 0..count {
-        let _index = input.length()?;
+        read_index(input)?;
         let tag = input.length()?;
         match is_string(input, tag)? {
             true => input.skip_string()?,
@@ -77,10 +79,21 @@ pub(super) fn skip<R: Read>(input: &mut Input<R>) -> Result<(), FormatError> {
 /// The element count, and the index of the last ARINSERT if there was one.
 fn read_head<R: Read>(input: &mut Input<R>) -> Result<(u64, Option<u64>), FormatError> {
     let count = input.length()?;
+    // Redis skips other empty collections, but refuses the whole file for this one.
+    if count == 0 {
+        return Err(input.corrupt("an array without elements"));
+    }
     match input.length()? {
         0 => Ok((count, None)),
-        1 => Ok((count, Some(input.length()?))),
+        1 => Ok((count, Some(read_index(input)?))),
         _ => Err(input.corrupt("an array's insert flag is neither 0 nor 1")),
+    }
+}
+
+fn read_index<R: Read>(input: &mut Input<R>) -> Result<u64, FormatError> {
+    match input.length()? {
+        u64::MAX => Err(input.corrupt("an array index out of range")),
+        index => Ok(index),
     }
 }
 

@@ -53,6 +53,104 @@ fn stray_records_beside_damage_do_not_reach_the_output() {
     }
 }
 
+/// Type codes and values for which Redis 8.8 refuses the whole file.
+const REFUSED_ARRAYS: [&[u8]; 5] = [
+    // No elements, without and with an insert position.
+    b"\x1c\x00\x00",
+    b"\x1c\x00\x01\x05",
+    // A short string of eight bytes.
+    b"\x1c\x01\x00\x00\x03\x08abcdefgh",
+    // The reserved index, as that of an element and as the insert position.
+    b"\x1c\x01\x00\x81\xff\xff\xff\xff\xff\xff\xff\xff\x03\x01a",
+    b"\x1c\x01\x01\x81\xff\xff\xff\xff\xff\xff\xff\xff\x00\x03\x01a",
+];
+
+/// A record that looks like a session, but for its type code and value.
+fn session_of(value: &[u8]) -> Vec<u8> {
+    [TTL, &value[..1], b"\x0bsession:999", &value[1..]].concat()
+}
+
+/// Repairs a damaged file that has this value far from the damage. Returns the output.
+fn repaired_with(header: &str, value: &[u8]) -> Vec<u8> {
+    let parts = [
+        b"\xfe\x00",
+        &sessions(0..20)[..],
+        &session_of(value),
+        &sessions(20..40),
+        &[0; 64],
+        &sessions(40..60),
+    ];
+    let folder = folder_of(&[("in", &damaged(header, &parts))]);
+    let (status, said) = run(folder.path(), "repair in --output out --keep-suspects");
+    assert_eq!(status, 1, "{said}");
+    fs::read(folder.path().join("out")).expect("an output")
+}
+
+fn empty_stream(settings: &[u8]) -> Vec<u8> {
+    [b"\x1b", &[0; 10][..], settings, &[0; 3]].concat()
+}
+
+fn hash_that_expires_at(ms: u64) -> Vec<u8> {
+    [b"\x18", &ms.to_le_bytes()[..], b"\x01\x01\x01f\x01v"].concat()
+}
+
+#[test]
+fn a_value_that_redis_refuses_does_not_reach_the_output() {
+    let others: [&[u8]; 8] = [
+        // An empty list, zipmap and intset.
+        b"\x12\x00",
+        b"\x09\x02\x00\xff",
+        b"\x0b\x08\x02\x00\x00\x00\x00\x00\x00\x00",
+        // Idempotent ids for 0 and 86,401 seconds, and 0 and 10,001 of them.
+        &empty_stream(b"\x00\x01"),
+        &empty_stream(b"\x80\x00\x01\x51\x81\x01"),
+        &empty_stream(b"\x01\x00"),
+        &empty_stream(b"\x01\x67\x11"),
+        &hash_that_expires_at(1 << 49),
+    ];
+    let expected = image("REDIS0014", &[b"\xfe\x00", &sessions(0..60)[..]].concat());
+    for value in REFUSED_ARRAYS.into_iter().chain(others) {
+        let written = repaired_with("REDIS0014", value);
+        assert!(written == expected, "{}", value.escape_ascii());
+    }
+}
+
+#[test]
+fn a_value_at_the_limits_of_its_server_reaches_the_output() {
+    let late_in_valkey = [b"\x16\x01\x01f\x01v", &(1_u64 << 49).to_le_bytes()[..]].concat();
+    for (header, value) in [
+        ("REDIS0014", &b"\x1c\x01\x00\x00\x03\x07abcdefg"[..]),
+        ("REDIS0014", &empty_stream(b"\x80\x00\x01\x51\x80\x67\x10")),
+        ("REDIS0014", &hash_that_expires_at((1 << 48) - 1)),
+        ("VALKEY080", &late_in_valkey),
+    ] {
+        let parts = [
+            b"\xfe\x00",
+            &sessions(0..20)[..],
+            &session_of(value),
+            &sessions(20..60),
+        ];
+        let written = repaired_with(header, value);
+        assert!(
+            written == image(header, &parts.concat()),
+            "{}",
+            value.escape_ascii()
+        );
+    }
+}
+
+#[test]
+fn an_array_that_redis_refuses_is_damage_under_a_right_checksum() {
+    for value in REFUSED_ARRAYS {
+        let records = [sessions(0..9), session_of(value), sessions(9..18)].concat();
+        let folder = folder_of(&[("in", &image("REDIS0014", &records))]);
+        let (status, said) = run(folder.path(), "check in");
+        assert_eq!(status, 1, "{said}");
+        run(folder.path(), "repair in --output out --keep-suspects");
+        assert_eq!(keys_of(folder.path(), "out").len(), 18);
+    }
+}
+
 #[test]
 fn a_library_that_no_server_loads_is_damage_under_a_right_checksum() {
     for library in [

@@ -5,10 +5,13 @@
 
 use std::collections::HashSet;
 use std::hash::{BuildHasher as _, BuildHasherDefault, Hash, Hasher};
+use std::ops::RangeInclusive;
 
 use foldhash::quality::FixedState;
 
-use holdfast_formats::rdb::{ARRAY_ID, Part, Refused, StreamMeta, ValueSink, WRONG_STREAM_LENGTH};
+use holdfast_formats::rdb::{
+    ARRAY_ID, Part, ProducerState, Refused, StreamMeta, ValueSink, WRONG_STREAM_LENGTH,
+};
 use holdfast_formats::{DecimalBuffer, Listpack};
 
 use super::oddity::Oddity;
@@ -17,6 +20,9 @@ use super::oddity::Oddity;
 pub(super) const TOLD_APART_MAX: usize = 2_000_000;
 /// Bytes at a wrong offset do not parse as this many distinct members.
 const PROOF_ELEMENTS_MIN: u64 = 128;
+/// Redis refuses a file in which a stream has other settings for idempotent producers.
+const PRODUCER_SECONDS: RangeInclusive<u64> = 1..=86_400;
+const PRODUCER_IDS: RangeInclusive<u64> = 1..=10_000;
 
 pub(super) const TWICE: Refused = Refused("a duplicate member");
 
@@ -65,6 +71,8 @@ pub(crate) struct Digest {
     pub(crate) oddity: Option<Oddity>,
     /// Whether it parses, but no server of today would have written it.
     pub(crate) is_inconsistent: bool,
+    /// The latest expiry time of a hash field.
+    pub(crate) field_expires_at_ms_max: Option<u64>,
     has_nodes: bool,
 }
 
@@ -166,6 +174,9 @@ fn is_inconsistent(part: &Part<'_>) -> bool {
     match part {
         Part::NotKept(what) => *what == WRONG_STREAM_LENGTH,
         Part::StreamMeta(meta) => !is_consistent(meta),
+        Part::StreamProducers(bytes) => {
+            !ProducerState::parse(bytes).is_some_and(|it| has_valid_settings(&it))
+        }
         Part::Module { id, .. } => *id != ARRAY_ID && !is_module_id(*id),
         _ => false,
     }
@@ -177,6 +188,11 @@ pub(super) fn is_consistent(meta: &StreamMeta) -> bool {
         meta.length == 0
             || counters.entries_added >= meta.length && counters.first_id <= meta.last_id
     })
+}
+
+/// Whether Redis accepts a stream's settings for idempotent producers.
+pub(super) fn has_valid_settings(state: &ProducerState) -> bool {
+    PRODUCER_SECONDS.contains(&state.duration_seconds) && PRODUCER_IDS.contains(&state.ids_max)
 }
 
 /// Whether a number is long enough to spell the name of a module's type.
@@ -233,6 +249,7 @@ impl ValueSink for Digest {
             } => {
                 self.text(field);
                 self.text(value);
+                self.field_expires_at_ms_max = self.field_expires_at_ms_max.max(expires_at_ms);
                 self.member(b'h', field, &(value, expires_at_ms))?;
             }
             Part::HashPacked(list) => self.packed_pairs(b'h', &list)?,

@@ -231,6 +231,8 @@ impl<'a> Walk<'a> {
         self.odd_count += usize::from(digest.oddity.is_some());
         let piece = Piece {
             keys: u64::from(content == Content::Some),
+            // Servers skip only some kinds of empty collections, and their checkers none.
+            replacement: (content == Content::Empty).then(Vec::new),
             doubt,
             oddity: digest.oddity.filter(|_| self.odd_count <= ODD_VALUES_MAX),
             ..self.piece(at..end)
