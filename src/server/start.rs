@@ -31,7 +31,7 @@ use super::ServerError;
 use crate::platform::anchor::Anchor;
 use crate::raft_group::peer_options::{self, Transport};
 use crate::storage::data_files::LOG_DIRECTORY;
-use crate::storage::identity::{self, Identity, IdentityError, failed};
+use crate::storage::identity::{self, Identity, IdentityError, Owner, failed};
 use crate::storage::marker::{Marker, Markers};
 use decision::{Plan, Question, Refusal, Stop, decide};
 use facts::{Facts, Flags};
@@ -115,6 +115,16 @@ impl Claim {
             directory: RefCell::new(directory),
             _lock: lock,
         })
+    }
+
+    /// The ids of the log as they are now. Raft reports only once that it has given the directory a
+    /// cluster, and that may have been in an attempt that then found its snapshot damaged.
+    pub(super) fn owner(&self) -> Owner {
+        let cluster = self.peers.as_ref().and_then(|it| it.belonging.cluster());
+        Owner {
+            cluster_id: cluster.map(|it| it.id).or(self.identity.cluster_id),
+            ..self.identity.owner()
+        }
     }
 
     /// The markers after the steps so far.

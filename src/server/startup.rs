@@ -163,7 +163,7 @@ pub(super) fn build_core(
         raft.clone(),
         config.replication,
         config.dir.clone(),
-        identity.owner(),
+        claim.owner(),
     );
     let group = RaftGroup::new(keyspace, replication);
     let mut core = Core::new(config.clone(), group, Execution::new(commands::FAMILIES));
