@@ -227,6 +227,7 @@ pub(super) fn keys_of<'a>(words: &[&'a [u8]]) -> Vec<&'a [u8]> {
     match name.to_ascii_uppercase().as_slice() {
         b"MSET" => arguments.step_by(2).collect(),
         b"DEL" | b"UNLINK" => arguments.collect(),
+        b"PFDEBUG" | b"XGROUP" => arguments.skip(1).take(1).collect(),
         _ => arguments.take(1).collect(),
     }
 }

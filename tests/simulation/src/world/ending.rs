@@ -15,6 +15,8 @@ use crate::workloads::Kind;
 const RECOVERY_MS: u64 = 40_000;
 /// A group that lacks a majority for this long will not get one.
 const HOPELESS_MS: u64 = 1500;
+/// A node on an old copy of its directory exits at its first contact, and counts only if it outlasts this.
+const PROBATION_MS: u64 = 300;
 /// The time between two looks at all nodes.
 const LOOK_MS: u64 = 20;
 
@@ -61,10 +63,15 @@ impl World<'_> {
 
     /// Whether a majority of the voters runs on their directories, by each membership that a member has.
     fn has_majority(&self, group: Group) -> bool {
+        let stays_up = |machine: &Machine| {
+            let host = &self.hosts[&machine.id];
+            let is_proven = self.now_ms >= host.started_ms + PROBATION_MS;
+            machine.is_up() && (host.directory.tampered.is_none() || is_proven)
+        };
         let has_majority = |members: Membership| {
             let runs = |id: &&u64| {
                 self.machines_of(group).any(|it| {
-                    it.is_up() && it.dir_id() == members.nodes.get(id).map(|it| it.dir_id)
+                    stays_up(it) && it.dir_id() == members.nodes.get(id).map(|it| it.dir_id)
                 })
             };
             members

@@ -80,7 +80,7 @@ impl Promises {
     }
 }
 
-fn is_strict(machine: &Machine) -> bool {
+pub(super) fn is_strict(machine: &Machine) -> bool {
     let value = machine.options.get(STRICT_ADDRESSES);
     value.is_some_and(|it| it == "yes")
 }

@@ -8,7 +8,7 @@ use holdfast_wal::storage::Crash;
 
 use super::World;
 use super::faults::Effect;
-use super::promises::{Directory, Flags};
+use super::promises::{Directory, Flags, is_strict};
 use crate::chance::Chance;
 use crate::disk::Image;
 use crate::hosts::{COPIES_FROM, TWIN, group_of, host_of, is_copy, member_of};
@@ -85,10 +85,25 @@ impl World<'_> {
                 && self.hosts[&it.id]
                     .start_ms
                     .is_some_and(|ms| ms <= self.now_ms)
+                || self.needs_new_list(it)
         };
         for host in Vec::from_iter(self.machines.values().filter(is_due).map(|it| it.id)) {
             self.start(host);
         }
+    }
+
+    /// Whether moves have left another member's list without any address of this one's. With strict
+    /// addresses it refuses that member, so "Change an address" in the manual says to update its list.
+    fn needs_new_list(&self, machine: &Machine) -> bool {
+        let may_refuse = is_strict(machine) && machine.is_up() && !machine.is_paused();
+        if !may_refuse || machine.list.is_empty() || is_copy(machine.id) || !self.is_member(machine)
+        {
+            return false;
+        }
+        let is_stranger = |other: &Machine| {
+            !other.list.is_empty() && !other.list.iter().any(|it| machine.list.contains(it))
+        };
+        self.sound_members(group_of(machine.id)).any(is_stranger)
     }
 
     /// Starts a node now. One that runs is killed first.
