@@ -2,6 +2,7 @@
 //! 27 and in `Part::StreamProducers`.
 
 use std::io::Read;
+use std::ops::RangeInclusive;
 
 use super::input::Input;
 use super::output::{put_length, put_plain_string};
@@ -40,6 +41,17 @@ impl Default for ProducerState {
 }
 
 impl ProducerState {
+    /// The values that Redis accepts for `duration_seconds`.
+    pub const DURATIONS: RangeInclusive<u64> = 1..=86_400;
+    /// The values that Redis accepts for `ids_max`.
+    pub const SIZES: RangeInclusive<u64> = 1..=10_000;
+
+    /// Whether both settings are in range. Redis refuses the whole file otherwise.
+    #[must_use]
+    pub fn has_valid_settings(&self) -> bool {
+        Self::DURATIONS.contains(&self.duration_seconds) && Self::SIZES.contains(&self.ids_max)
+    }
+
     /// Decodes the state. `None` if the bytes are malformed.
     #[must_use]
     pub fn parse(bytes: &[u8]) -> Option<Self> {

@@ -6,7 +6,7 @@
 
 use std::ops::RangeInclusive;
 
-use holdfast_formats::rdb::StreamId;
+use holdfast_formats::rdb::{ProducerState, StreamId};
 use holdfast_resp::Reply;
 use twox_hash::XxHash3_128;
 
@@ -346,13 +346,13 @@ impl<'a> Settings<'a> {
                 (
                     "IDMP-DURATION",
                     &mut settings.duration_seconds,
-                    Window::DURATIONS,
+                    ProducerState::DURATIONS,
                     "seconds",
                 ),
                 (
                     "IDMP-MAXSIZE",
                     &mut settings.ids_max,
-                    Window::SIZES,
+                    ProducerState::SIZES,
                     "entries",
                 ),
                 (

@@ -5,7 +5,6 @@
 //! removes them, with a time that the leader has logged, so all nodes hold the same ones.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 use holdfast_formats::rdb::{ProducerState, StreamId};
@@ -23,11 +22,6 @@ pub struct Window {
     pub duration_seconds: u64,
     /// `IDMP-MAXSIZE`: the limit for each producer.
     pub ids_max: u64,
-}
-
-impl Window {
-    pub(crate) const DURATIONS: RangeInclusive<u64> = 1..=86_400;
-    pub(crate) const SIZES: RangeInclusive<u64> = 1..=10_000;
 }
 
 impl Default for Window {
@@ -204,10 +198,7 @@ impl Idempotence {
 
     /// Decodes the stored form. `None` if commands could not have produced it.
     pub(crate) fn parse(bytes: &[u8]) -> Option<Self> {
-        let state = ProducerState::parse(bytes).filter(|state| {
-            Window::DURATIONS.contains(&state.duration_seconds)
-                && Window::SIZES.contains(&state.ids_max)
-        })?;
+        let state = ProducerState::parse(bytes).filter(ProducerState::has_valid_settings)?;
         let mut loaded = Self::default();
         loaded.set_window(Window {
             duration_seconds: state.duration_seconds,

@@ -5,7 +5,6 @@
 
 use std::collections::HashSet;
 use std::hash::{BuildHasher as _, BuildHasherDefault, Hash, Hasher};
-use std::ops::RangeInclusive;
 
 use foldhash::quality::FixedState;
 
@@ -20,9 +19,6 @@ use super::oddity::Oddity;
 pub(super) const TOLD_APART_MAX: usize = 2_000_000;
 /// Bytes at a wrong offset do not parse as this many distinct members.
 const PROOF_ELEMENTS_MIN: u64 = 128;
-/// Redis refuses a file in which a stream has other settings for idempotent producers.
-const PRODUCER_SECONDS: RangeInclusive<u64> = 1..=86_400;
-const PRODUCER_IDS: RangeInclusive<u64> = 1..=10_000;
 
 pub(super) const TWICE: Refused = Refused("a duplicate member");
 
@@ -175,7 +171,7 @@ fn is_inconsistent(part: &Part<'_>) -> bool {
         Part::NotKept(what) => *what == WRONG_STREAM_LENGTH,
         Part::StreamMeta(meta) => !is_consistent(meta),
         Part::StreamProducers(bytes) => {
-            !ProducerState::parse(bytes).is_some_and(|it| has_valid_settings(&it))
+            !ProducerState::parse(bytes).is_some_and(|it| it.has_valid_settings())
         }
         Part::Module { id, .. } => *id != ARRAY_ID && !is_module_id(*id),
         _ => false,
@@ -188,11 +184,6 @@ pub(super) fn is_consistent(meta: &StreamMeta) -> bool {
         meta.length == 0
             || counters.entries_added >= meta.length && counters.first_id <= meta.last_id
     })
-}
-
-/// Whether Redis accepts a stream's settings for idempotent producers.
-pub(super) fn has_valid_settings(state: &ProducerState) -> bool {
-    PRODUCER_SECONDS.contains(&state.duration_seconds) && PRODUCER_IDS.contains(&state.ids_max)
 }
 
 /// Whether a number is long enough to spell the name of a module's type.

@@ -6,7 +6,7 @@ use holdfast_formats::rdb::{Part, ProducerState, Refused, StreamId, StreamLayout
 
 use super::{Rebuilt, Salvage, lengths};
 use crate::base::error::DoctorError;
-use crate::inputs::rdb::digest::{Hashes, has_valid_settings, hash_of, is_consistent};
+use crate::inputs::rdb::digest::{Hashes, hash_of, is_consistent};
 use crate::inputs::rdb::findings::Segment;
 
 /// What is intact behind the nodes.
@@ -166,7 +166,7 @@ impl<R: Read + Seek> Salvage<'_, R> {
             && (collection.stream_layout() < Some(StreamLayout::Four)
                 || reader
                     .stream_producers()
-                    .is_some_and(|it| has_valid_settings(&it)));
+                    .is_some_and(|it| it.has_valid_settings()));
         if is_whole {
             bytes.end = reader.position();
         }
