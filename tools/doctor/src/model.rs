@@ -9,6 +9,7 @@
 //! | `aux_fields` | scripts, users, hash field TTLs and stream state, which RDB files keep in auxiliary fields |
 //! | `image`, `json_lines` | decode items from an intact RDB image, and keys from JSON |
 //! | `json_text` | JSON lines as UTF-8 text |
+//! | `limits` | refuses values that parse, but that Redis does not load |
 //! | `digest` | a hash that is equal for equal contents |
 //! | `key_stats`, `memory_estimate` | key listings and statistics, and a key's memory use in Redis |
 
@@ -21,6 +22,7 @@ pub(crate) mod json_lines;
 pub(crate) mod json_text;
 pub mod key_stats;
 pub(crate) mod kind;
+pub(crate) mod limits;
 pub mod memory_estimate;
 pub(crate) mod stored;
 mod stream;

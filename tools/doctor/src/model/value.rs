@@ -11,6 +11,8 @@ use holdfast_formats::rdb::{
 };
 use holdfast_formats::{Element, Listpack};
 
+use super::limits;
+
 /// A key with its value.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Key {
@@ -293,6 +295,7 @@ impl ValueBuilder {
                 consumer,
             }),
             Part::StreamProducers(producers) => {
+                limits::admit(&part, None)?;
                 self.stream()?.producers = Some(producers.to_vec());
             }
             _ => return Err(MIXED),

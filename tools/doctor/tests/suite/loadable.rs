@@ -94,23 +94,34 @@ fn hash_that_expires_at(ms: u64) -> Vec<u8> {
     [b"\x18", &ms.to_le_bytes()[..], b"\x01\x01\x01f\x01v"].concat()
 }
 
+/// Idempotent ids for 0 and 86,401 seconds, and 0 and 10,001 of them.
+fn refused_streams() -> [Vec<u8>; 4] {
+    [
+        &b"\x00\x01"[..],
+        b"\x80\x00\x01\x51\x81\x01",
+        b"\x01\x00",
+        b"\x01\x67\x11",
+    ]
+    .map(empty_stream)
+}
+
+fn refused_values() -> impl Iterator<Item = Vec<u8>> {
+    let arrays = REFUSED_ARRAYS.into_iter().map(<[u8]>::to_vec);
+    let hash = hash_that_expires_at(1 << 49);
+    arrays.chain(refused_streams()).chain([hash])
+}
+
 #[test]
 fn a_value_that_redis_refuses_does_not_reach_the_output() {
-    let others: [&[u8]; 8] = [
-        // An empty list, zipmap and intset.
-        b"\x12\x00",
+    // A list, a zipmap and an intset.
+    let empty = [
+        &b"\x12\x00"[..],
         b"\x09\x02\x00\xff",
         b"\x0b\x08\x02\x00\x00\x00\x00\x00\x00\x00",
-        // Idempotent ids for 0 and 86,401 seconds, and 0 and 10,001 of them.
-        &empty_stream(b"\x00\x01"),
-        &empty_stream(b"\x80\x00\x01\x51\x81\x01"),
-        &empty_stream(b"\x01\x00"),
-        &empty_stream(b"\x01\x67\x11"),
-        &hash_that_expires_at(1 << 49),
     ];
     let expected = image("REDIS0014", &[b"\xfe\x00", &sessions(0..60)[..]].concat());
-    for value in REFUSED_ARRAYS.into_iter().chain(others) {
-        let written = repaired_with("REDIS0014", value);
+    for value in refused_values().chain(empty.map(<[u8]>::to_vec)) {
+        let written = repaired_with("REDIS0014", &value);
         assert!(written == expected, "{}", value.escape_ascii());
     }
 }
@@ -140,14 +151,30 @@ fn a_value_at_the_limits_of_its_server_reaches_the_output() {
 }
 
 #[test]
-fn an_array_that_redis_refuses_is_damage_under_a_right_checksum() {
-    for value in REFUSED_ARRAYS {
-        let records = [sessions(0..9), session_of(value), sessions(9..18)].concat();
-        let folder = folder_of(&[("in", &image("REDIS0014", &records))]);
-        let (status, said) = run(folder.path(), "check in");
-        assert_eq!(status, 1, "{said}");
-        run(folder.path(), "repair in --output out --keep-suspects");
-        assert_eq!(keys_of(folder.path(), "out").len(), 18);
+fn a_value_that_redis_refuses_is_damage_whatever_the_checksum() {
+    for value in refused_values() {
+        let records = [sessions(0..9), session_of(&value), sessions(9..18)].concat();
+        let right = image("REDIS0014", &records);
+        let end = right.len() - 8;
+        let disabled = [&right[..end], &[0; 8]].concat();
+        for file in [&right[..], &disabled, &right[..end + 4]] {
+            let folder = folder_of(&[("in", file)]);
+            for line in ["check in", "repair in --output out --keep-suspects"] {
+                let (status, said) = run(folder.path(), line);
+                assert_eq!(status, 1, "{}: {said}", value.escape_ascii());
+            }
+            assert_eq!(keys_of(folder.path(), "out").len(), 18);
+            assert_eq!(run(folder.path(), "check out").0, 0);
+        }
+    }
+}
+
+#[test]
+fn a_stream_that_redis_refuses_is_not_converted() {
+    for value in refused_streams() {
+        let folder = folder_of(&[("in", &image("REDIS0014", &session_of(&value)))]);
+        let (status, said) = run(folder.path(), "convert in --for redis-8.8 --output out");
+        assert!(status != 0 && said.contains("IDMP settings"), "{said}");
     }
 }
 

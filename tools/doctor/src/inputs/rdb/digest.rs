@@ -9,11 +9,12 @@ use std::hash::{BuildHasher as _, BuildHasherDefault, Hash, Hasher};
 use foldhash::quality::FixedState;
 
 use holdfast_formats::rdb::{
-    ARRAY_ID, Part, ProducerState, Refused, StreamMeta, ValueSink, WRONG_STREAM_LENGTH,
+    ARRAY_ID, Dialect, Part, Refused, StreamMeta, ValueSink, WRONG_STREAM_LENGTH,
 };
 use holdfast_formats::{DecimalBuffer, Listpack};
 
 use super::oddity::Oddity;
+use crate::model::limits;
 
 /// Duplicate detection covers only this many members of each value.
 pub(super) const TOLD_APART_MAX: usize = 2_000_000;
@@ -67,12 +68,19 @@ pub(crate) struct Digest {
     pub(crate) oddity: Option<Oddity>,
     /// Whether it parses, but no server of today would have written it.
     pub(crate) is_inconsistent: bool,
-    /// The latest expiry time of a hash field.
-    pub(crate) field_expires_at_ms_max: Option<u64>,
+    dialect: Option<Dialect>,
     has_nodes: bool,
 }
 
 impl Digest {
+    /// A digest that also applies the limits of this dialect.
+    pub(crate) fn of(dialect: Dialect) -> Self {
+        Self {
+            dialect: Some(dialect),
+            ..Self::default()
+        }
+    }
+
     /// The final hash. Two different values collide with a probability of about 2^-64.
     pub(crate) fn value(&self) -> u64 {
         hash_of(&(self.kind, self.elements, self.sum))
@@ -170,9 +178,6 @@ fn is_inconsistent(part: &Part<'_>) -> bool {
     match part {
         Part::NotKept(what) => *what == WRONG_STREAM_LENGTH,
         Part::StreamMeta(meta) => !is_consistent(meta),
-        Part::StreamProducers(bytes) => {
-            !ProducerState::parse(bytes).is_some_and(|it| it.has_valid_settings())
-        }
         Part::Module { id, .. } => *id != ARRAY_ID && !is_module_id(*id),
         _ => false,
     }
@@ -201,6 +206,7 @@ fn score_of(text: &[u8]) -> u64 {
 
 impl ValueSink for Digest {
     fn part(&mut self, part: Part<'_>) -> Result<(), Refused> {
+        limits::admit(&part, self.dialect)?;
         self.has_nodes |= matches!(part, Part::ListPacked(_) | Part::StreamNode { .. });
         self.is_inconsistent |= is_inconsistent(&part);
         match part {
@@ -240,7 +246,6 @@ impl ValueSink for Digest {
             } => {
                 self.text(field);
                 self.text(value);
-                self.field_expires_at_ms_max = self.field_expires_at_ms_max.max(expires_at_ms);
                 self.member(b'h', field, &(value, expires_at_ms))?;
             }
             Part::HashPacked(list) => self.packed_pairs(b'h', &list)?,

@@ -4,14 +4,16 @@
 //! one hash per member, up to a limit.
 
 use holdfast_formats::BackLength;
-use holdfast_formats::rdb::{ARRAY_ID, Part, Refused, ValueSink, ZIPMAP_COUNT_255};
+use holdfast_formats::rdb::{ARRAY_ID, Dialect, Part, Refused, ValueSink, ZIPMAP_COUNT_255};
 
 use super::digest::{Hashes, TOLD_APART_MAX, TWICE, hash_of};
+use crate::model::limits;
 
 /// The member hashes of the current value, and other facts that the survey needs.
 #[derive(Debug, Default)]
 pub(crate) struct DuplicateCheck {
     members: Hashes,
+    dialect: Option<Dialect>,
     /// The module type id of the last module value.
     pub(crate) module: Option<u64>,
     /// A feature that this reader accepts but servers reject, if one was seen.
@@ -20,6 +22,14 @@ pub(crate) struct DuplicateCheck {
 }
 
 impl DuplicateCheck {
+    /// A check that also applies the limits of this dialect.
+    pub(crate) fn of(dialect: Dialect) -> Self {
+        Self {
+            dialect: Some(dialect),
+            ..Self::default()
+        }
+    }
+
     /// Begins the next value.
     pub(crate) fn begin(&mut self) {
         self.members.clear();
@@ -39,6 +49,7 @@ impl ValueSink for DuplicateCheck {
     }
 
     fn part(&mut self, part: Part<'_>) -> Result<(), Refused> {
+        limits::admit(&part, self.dialect)?;
         match part {
             Part::SetMember(member)
             | Part::HashField { field: member, .. }

@@ -117,7 +117,7 @@ pub(crate) fn read_whole(
         match checked_record(&mut reader) {
             Ok(Some(Record::SelectDb(number))) => database = number,
             Ok(Some(Record::Key(key))) => {
-                let content = match reader.read_value(&mut Digest::default()) {
+                let content = match reader.read_value(&mut Digest::of(reader.dialect())) {
                     Ok(content) => content,
                     Err(error) => return Ok(Err(error)),
                 };

@@ -246,7 +246,7 @@ fn read(
     let (version, dialect) = (reader.version(), reader.dialect());
     reader.seek(HEADER_BYTES).map_err(stream_error)?;
     let mut survey = Survey::new(Header { version, dialect });
-    let (mut names, mut distinct) = (NameHashes::default(), DuplicateCheck::default());
+    let (mut names, mut distinct) = (NameHashes::default(), DuplicateCheck::of(dialect));
     let (mut database, mut records) = (0, 0u64);
     let mut key = KeyRecord::default();
     loop {

@@ -204,7 +204,7 @@ impl<'a> Walk<'a> {
 
     /// Reads a key's value, and makes the key the pending one.
     fn take_key(&mut self, at: u64, key: KeyRecord) -> Result<Option<Failure>, DoctorError> {
-        let mut digest = Digest::default();
+        let mut digest = Digest::of(self.file.header.dialect);
         let content = match self.reader.read_value(&mut digest) {
             Ok(content) => content,
             Err(error) => return Ok(Some(Failure::new(error, Some(key)))),

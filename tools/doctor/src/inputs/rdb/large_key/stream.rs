@@ -94,7 +94,8 @@ impl<R: Read + Seek> Salvage<'_, R> {
                 .push("its last id and any consumer groups".into());
         }
         if !rebuilt.is_end_known && layout == Some(StreamLayout::Four) {
-            rebuilt.missing.push("any idempotent ids".into());
+            let what = "any idempotent ids and IDMP settings";
+            rebuilt.missing.push(what.into());
             rebuilt
                 .segments
                 .push(Segment::New(ProducerState::default().to_bytes()));

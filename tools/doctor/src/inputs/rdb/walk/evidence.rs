@@ -5,7 +5,7 @@
 
 use std::ops::Range;
 
-use holdfast_formats::rdb::{Dialect, KeyRecord, Record};
+use holdfast_formats::rdb::{KeyRecord, Record};
 
 use super::{TYPE_HASH_WITH_TTLS, Walk};
 use crate::base::error::DoctorError;
@@ -20,8 +20,6 @@ use crate::inputs::rdb::suspect_keys::Doubt;
 const ZEROS: [u8; 6] = [0; 6];
 /// The higher type codes are of packed values, which do not parse by chance.
 const PLAIN_TYPE_MAX: u8 = 7;
-/// Redis keeps the expiry time of a hash field in 48 bits. Valkey has no such limit.
-const REDIS_FIELD_EXPIRES_AT_MS_MAX: u64 = (1 << 48) - 1;
 
 impl Walk<'_> {
     /// Why a record other than a key is damage.
@@ -54,9 +52,7 @@ impl Walk<'_> {
         if self.is_as_written() {
             return Ok(None);
         }
-        let expires_too_late = self.file.header.dialect == Dialect::Redis
-            && digest.field_expires_at_ms_max > Some(REDIS_FIELD_EXPIRES_AT_MS_MAX);
-        if digest.is_inconsistent || expires_too_late {
+        if digest.is_inconsistent {
             return Ok(Some(("a value with inconsistent metadata", None)));
         }
         let look = self.profile.look(key);
