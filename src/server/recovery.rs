@@ -64,17 +64,20 @@ fn try_older<T>(
     Rare::OlderSnapshotUsed.note();
     // The last attempt uses no snapshot, which works if the log has never been purged.
     for generation in generations.iter().skip(1).map(Some).chain([None]) {
-        if let Err(error) = &result {
+        let fallback_reason = result.as_ref().err().map(damage_of);
+        if let Some(error) = &fallback_reason {
             let older = generation.map(|generation| generation.path.display().to_string());
             let older = older.unwrap_or_else(|| "the log only".to_owned());
             error!(%error, older, "ALARM: the newest snapshot is damaged; falling back to older data");
         }
         let start_point = StartPoint {
-            fallback_reason: result.as_ref().err().map(ToString::to_string),
+            fallback_reason,
             ..StartPoint::with(generation, Loss::Nothing)
         };
         match start(start_point) {
-            Err(error) if error.is_damage() => error!(%error, "the fallback failed"),
+            Err(error) if error.is_damage() => {
+                error!(error = %damage_of(&error), "the fallback failed");
+            }
             ended => {
                 result = ended;
                 break;
@@ -82,6 +85,14 @@ fn try_older<T>(
         }
     }
     result
+}
+
+/// An error without its remedy. After a fallback nothing is lost, and importing a backup would lose writes.
+fn damage_of(error: &ServerError) -> String {
+    match error {
+        ServerError::Snapshot { path, source } => format!("{}: {source}", path.display()),
+        other => other.to_string(),
+    }
 }
 
 /// Starts a single or forced node from its newest intact snapshot, and the entries that continue it. First

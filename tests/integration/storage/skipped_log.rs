@@ -86,6 +86,8 @@ fn the_fallback_reads_the_segments_that_a_damaged_snapshot_covers() {
     host.spawn(&LOGGED);
     host.await_log("falling back to older data");
     await_all_items(&host);
+    let log = host.log();
+    assert!(!log.contains("import a backup"), "{log}");
 }
 
 #[test]
