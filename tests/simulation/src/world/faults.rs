@@ -7,6 +7,9 @@ use super::World;
 use crate::machine::Trouble;
 use crate::network::{Direction, Link};
 
+/// How long a running node may take to exit after a write that has failed.
+const EXIT_MS: u64 = 100;
+
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Fault {
     pub(super) host: u64,
@@ -82,6 +85,15 @@ impl World<'_> {
                     Effect::SlowDisk(ms) => trouble.slow_sync_ms = Some(ms),
                     Effect::FullDisk => trouble.is_disk_full = true,
                 }
+            }
+            if let Some(host) = self.hosts.get_mut(&machine.id) {
+                let until_ms = &mut host.lacks_space_until_ms;
+                // A node that is held up learns of a failed write only afterwards.
+                let is_held_up = trouble.is_paused || trouble.is_lagging;
+                *until_ms = match trouble.is_disk_full || is_held_up && *until_ms > self.now_ms {
+                    true => u64::MAX,
+                    false => (*until_ms).min(self.now_ms + EXIT_MS),
+                };
             }
             machine.trouble = trouble;
             machine.disk.set_full(trouble.is_disk_full);

@@ -325,7 +325,7 @@ impl World<'_> {
             || state.directory.tampered.is_some()
             || !state.flags.new.is_empty()
             || machine.was_given(REJOIN) && cannot_rejoin
-            || machine.trouble.is_disk_full
+            || self.now_ms < state.lacks_space_until_ms
             || machine.list.is_empty() && self.promises.unsure.contains_key(&host);
         if !has_cause {
             // A copy that leads can tell the node that it has lost what its own copy acknowledged.

@@ -28,6 +28,8 @@ pub(super) struct Host {
     pub(super) started_ms: u64,
     /// When its process has last ended.
     pub(super) ended_ms: Option<u64>,
+    /// Until when a full disk explains its failure.
+    pub(super) lacks_space_until_ms: u64,
     /// Why it has last failed, or waits to be replaced.
     pub(super) last_words: String,
     /// The database of its process, once that has committed an entry.
