@@ -1,4 +1,4 @@
-//! `DuplicateCheck`: rejects values with a duplicate member, more cheaply than `Digest`.
+//! `DuplicateCheck`: rejects duplicate members and values out of range, more cheaply than `Digest`.
 //!
 //! The reader has already checked packed encodings, so only plain ones are checked here. It keeps
 //! one hash per member, up to a limit.
