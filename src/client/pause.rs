@@ -80,7 +80,7 @@ impl Pause {
     /// Whether the pause holds a command that only a pause of at least `scope` would hold. If so,
     /// the session is registered as waiting.
     pub(crate) fn holds(&mut self, scope: PauseScope, id: SessionId) -> bool {
-        let is_held = !self.is_overdue() && self.active.is_some_and(|(active, _)| active >= scope)
+        let is_held = self.active.is_some_and(|(active, _)| active >= scope)
             || (self.is_for_backup || self.is_for_failover) && scope == PauseScope::Writes;
         if is_held {
             self.waiting.insert(id);

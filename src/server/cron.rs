@@ -81,9 +81,7 @@ fn run_once(core: &mut Core, last_idle_check: &mut Instant) {
     replicas::ping_if_due(core);
     idle::check_sessions(core, last_idle_check);
     tracking::limit_tracking(core);
-    if core.clients.pause().is_overdue() {
-        pause::end(core);
-    }
+    pause::end_if_overdue(core);
     leadership::transfer_if_disk_is_bad(&mut core.group, core.config.laggards.leader_sync_max);
     snapshot::shut_down_if_isolated(core);
     expiry::expire_due(core);

@@ -33,6 +33,8 @@ fn holds_while_active(
     command: &Registered,
     arguments: &[&[u8]],
 ) -> bool {
+    // Without waiting for the cron: no write may run while reads still only hide expired keys.
+    end_if_overdue(core);
     // The backup's own requests come over links.
     if session.origin.is_shard() && core.clients.pause().is_only_for_backup() {
         return false;
@@ -71,6 +73,13 @@ pub(crate) fn end_read_leases(core: &mut Core, session: &mut Session) {
         let dirty = &mut core.group.keyspace_mut().dirty;
         dirty.forget_changed_cells();
         session.need = dirty.filling();
+    }
+}
+
+/// Ends the pause if its time is over.
+pub(crate) fn end_if_overdue(core: &mut Core) {
+    if core.clients.pause().is_overdue() {
+        end(core);
     }
 }
 
