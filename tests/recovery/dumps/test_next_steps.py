@@ -65,14 +65,39 @@ def test_each_incident_is_repaired_and_keeps_the_earlier_ones(files, name):
     assert len(list(files.glob("*.damaged/*.incr.aof"))) == 3
 
 
-def test_a_repair_does_not_replace_an_input_that_a_server_has_written_to_since(files):
+def append(log):
+    log.write_bytes(WRITES + encode("SET", "later", 1))
+
+
+def append_and_try_the_output(log):
+    append(log)
+    (log.parent.with_name("repaired") / "temp-trial").touch()
+
+
+def start_empty(log):
+    log.with_name("appendonly.aof.manifest").write_text("file appendonly.aof.0.incr.aof seq 1 type i\n")
+    log.with_name("appendonly.aof.0.incr.aof").write_bytes(encode("SET", "later", 1))
+
+
+def rewrite_in_place(log):
+    later = log.stat().st_mtime + 1
+    log.write_bytes(log.read_bytes().replace(b"x", b"y"))
+    os.utime(log, (later, later))
+
+
+@pytest.mark.parametrize("write", [append, append_and_try_the_output, start_empty, rewrite_in_place])
+@pytest.mark.parametrize("hours", [0, 5], ids=["now", "in-the-future"])
+def test_a_repair_does_not_replace_an_input_that_a_server_has_written_to_since(files, write, hours):
     log = torn(files / "aof")
+    os.utime(log, (log.stat().st_mtime + hours * 3600,) * 2)
+    if write is start_empty:
+        log.with_name("appendonly.aof.manifest").unlink()
     (command,) = printed(shell("holdfast-doctor repair aof --output repaired", files))
-    newer = WRITES + encode("SET", "later", 1)
-    # File times advance only with the kernel's tick.
-    wait_for(lambda: log.write_bytes(newer) and log.stat().st_mtime_ns > (files / "repaired").stat().st_mtime_ns, "a later time")
+    write(log)
+    newer = {path: path.read_bytes() for path in log.parent.iterdir()}
     done = shell(command, files)
-    assert (done.returncode, "FAILED" in done.stderr, log.read_bytes()) == (1, True, newer)
+    assert (done.returncode, "has changed since" in done.stderr, "FAILED" in done.stderr) == (1, True, True)
+    assert {path: path.read_bytes() for path in log.parent.iterdir()} == newer
 
 
 def test_only_the_repaired_files_move_out_of_a_shared_directory(files):

@@ -289,6 +289,7 @@ fn repair_rdb(
     paths: &RepairPaths,
     interrupt: &Interrupt,
 ) -> Result<(Outcome, String), DoctorError> {
+    let place = Place::of(input);
     let mut report = rdb::repair(&input.path, paths, interrupt)?;
     input.complete(&mut report.report);
     if let Some(path) = &arguments.report {
@@ -323,7 +324,7 @@ fn repair_rdb(
         && is_replaced(input, arguments)
     {
         let usable = good + if arguments.keep_suspects { suspect } else { 0 };
-        let place = Place::of(input)?;
+        let place = place?;
         match report.outcome() {
             Outcome::Good => place.put(output),
             _ => next_step::after_loss(&place, output, report.report.keys, usable)?,

@@ -20,6 +20,7 @@ use crate::inputs::aof::layout::Layout;
 use crate::inputs::open::Input;
 
 const FAILURE: &str = "FAILED: check the data before you start the server";
+const CHANGED: &str = "the input has changed since the repair, so repair it again, to a new output";
 /// The mode bit that lets every user read a file.
 const READABLE_BY_ALL: u32 = 0o004;
 
@@ -30,6 +31,8 @@ pub(super) struct Place {
     pub(super) layout: Layout,
     /// The existing files of the data set.
     files: Vec<PathBuf>,
+    /// The step that fails unless the data set is as it was when this was made.
+    test_unchanged: String,
     /// For a multi-part AOF, the path of its files without their endings.
     prefix: Option<PathBuf>,
     /// Whether the directory is a mount point or has other files, so that only its files can move.
@@ -38,16 +41,19 @@ pub(super) struct Place {
 }
 
 impl Place {
-    /// The place of an RDB file or of append-only files. Call this before an output is written,
-    /// which could make the input ambiguous.
+    /// The place of an RDB file or of append-only files. Call this before the repair: a server may
+    /// write meanwhile, and an output could make the input ambiguous.
     pub(super) fn of(input: &Input) -> Result<Self, DoctorError> {
         let (layout, is_append_only) = (Layout::of(&input.path)?, input.kind.is_append_only());
         if !layout.is_multi_part() {
             let files: Vec<_> = layout.parts.iter().map(|it| layout.path(it)).collect();
             let file = files.first().filter(|_| input.path.is_dir());
+            let path = resolved(file.unwrap_or(&input.shown));
+            let files: Vec<_> = files.iter().map(|it| resolved(it)).collect();
             return Ok(Self {
-                path: resolved(file.unwrap_or(&input.shown)),
-                files: files.iter().map(|it| resolved(it)).collect(),
+                path,
+                test_unchanged: test_unchanged(&files),
+                files,
                 layout,
                 prefix: None,
                 is_fixed: false,
@@ -58,6 +64,7 @@ impl Place {
         let inside = |file: PathBuf| path.join(file.file_name().unwrap_or_default());
         let parts = layout.parts.iter().map(|part| layout.path(part));
         let mut files: Vec<_> = parts.chain([layout.manifest_path()]).map(inside).collect();
+        let test_unchanged = test_unchanged(&files);
         files.retain(|file| file.exists());
         let is_foreign = |file: &PathBuf| {
             let name = file.file_name().unwrap_or_default().as_bytes();
@@ -69,6 +76,7 @@ impl Place {
             prefix: Some(inside(layout.manifest_path()).with_extension("")),
             path,
             files,
+            test_unchanged,
             layout,
             is_append_only,
         })
@@ -131,7 +139,7 @@ impl Place {
                 }
             }
         };
-        let (unchanged, change_owner) = (self.test_unchanged(output), self.change_owner(output));
+        let (unchanged, change_owner) = (&self.test_unchanged, self.change_owner(output));
         let user = if change_owner.is_empty() {
             ""
         } else {
@@ -144,17 +152,6 @@ impl Place {
             word(&kept),
             word(home),
         )
-    }
-
-    /// The step that fails if a server has written to the data set since the repair. There is none
-    /// for files with a time in the future.
-    fn test_unchanged(&self, output: &Path) -> String {
-        let time_of = |path: &Path| path.metadata().and_then(|it| it.modified()).ok();
-        if self.files.is_empty() || self.files.iter().any(|it| time_of(it) > time_of(output)) {
-            return String::new();
-        }
-        let (files, output) = (words(&self.files), word(output));
-        format!("test -z \"$(find {files} -newer {output} 2>&1)\" && ")
     }
 
     /// Whether `output` fits into `home` once the data set has moved to the output's volume.
@@ -186,6 +183,21 @@ impl Place {
             _ => String::new(),
         }
     }
+}
+
+/// The step that compares the sizes and times of these files with the present ones. A file that is
+/// missing must stay so: a server that starts without its manifest writes a new one, and other files.
+fn test_unchanged(files: &[PathBuf]) -> String {
+    if files.is_empty() {
+        return String::new();
+    }
+    let existing = files.iter().filter_map(|it| it.metadata().ok());
+    let stamps = Vec::from_iter(existing.map(|it| format!("{}@{}", it.len(), it.mtime())));
+    format!(
+        "{{ test \"$(stat -Lc %s@%Y {} 2>/dev/null | xargs)\" = '{}' || {{ echo '{CHANGED}' >&2; false; }}; }} && ",
+        words(files),
+        stamps.join(" "),
+    )
 }
 
 /// A link stays, and what it points to is replaced, so the data stays on its volume.
