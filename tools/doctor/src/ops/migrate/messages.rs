@@ -133,6 +133,12 @@ impl Migration<'_> {
             }
             None => "",
         };
+        let or_sentinels = match self.source.watchers() {
+            Some(_) => ", or at its Sentinels.",
+            None => {
+                ". No Sentinel was changed: if it had any, repeat this command with the URL of one."
+            }
+        };
         let unseen = match (facts.source, facts.is_cluster) {
             (Source::Stopped, true) => {
                 " The source's node is stopped, so its cluster's other nodes were not checked."
@@ -143,7 +149,7 @@ impl Migration<'_> {
             (_, Holdfast::Promoted) => format!("the cut-over has happened. Point the clients at {nodes}.{sentinel_clients}{unseen}"),
             (Goal::Check, _) => "the check has no findings.".to_owned(),
             (Goal::Abort, _) => "Holdfast copies nothing.".to_owned(),
-            (Goal::GoBack, _) => format!("the source is the primary. Point the clients at {}, or at its Sentinels.", names(self.source.masters())),
+            (Goal::GoBack, _) => format!("the source is the primary. Point the clients at {}{or_sentinels}", names(self.source.masters())),
             _ => "Holdfast is a complete copy, and follows the source. Go on with --cut-over, or end with --abort.".to_owned(),
         }
     }
