@@ -9,8 +9,10 @@
 //! - `readiness`: whether this node can serve
 //! - `lag`: whether it has caught up
 //! - `backup`: the alarm for a group that is behind its backup
+//! - `backup_location`: whether the uploader writes to the configured location
 
 mod backup;
+mod backup_location;
 pub(crate) mod catalog;
 mod cluster;
 mod lag;
@@ -51,7 +53,8 @@ pub(crate) fn start(config: &Config) -> Result<Option<HttpServer>, BindError> {
 
 /// Publishes reports and watches the backup until the process exits.
 pub(crate) async fn run(shared: Shared) {
-    tokio::join!(backup::watch(shared.clone()), publish(shared));
+    let location = backup_location::watch(shared.clone());
+    tokio::join!(backup::watch(shared.clone()), location, publish(shared));
 }
 
 async fn publish(shared: Shared) {

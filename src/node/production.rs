@@ -23,7 +23,7 @@ pub(crate) struct Facts {
     pub(crate) is_open: bool,
     /// The node has a data directory, and no uploader has reported there.
     pub(crate) lacks_uploader: bool,
-    /// An uploader has reported, but `holdfast-backup-location` has no backup.
+    /// The uploader writes to another place than `holdfast-backup-location`.
     pub(crate) is_backup_elsewhere: bool,
     pub(crate) voters_count: usize,
     pub(crate) format_level: FormatLevel,

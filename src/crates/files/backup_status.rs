@@ -2,8 +2,11 @@
 
 use std::fs::File;
 use std::io::{self, Read as _};
-use std::path::Path;
+use std::os::unix::ffi::OsStrExt as _;
+use std::os::unix::fs::MetadataExt as _;
+use std::path::{Path, PathBuf};
 
+use holdfast_formats::crc64;
 use serde::{Deserialize, Serialize};
 
 const FILE_BYTES: usize = 4096;
@@ -14,6 +17,9 @@ const FILE_BYTES: usize = 4096;
 pub struct BackupStatus {
     /// The path or URL of the backup.
     pub destination: String,
+    /// What [`Self::place_of`] gives for it in the uploader's process.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub place: Option<u64>,
     /// Whether the uploader has a key.
     pub is_encrypted: bool,
     /// Everything that the node had committed at this time is in the backup.
@@ -54,6 +60,19 @@ impl BackupStatus {
         Ok(Some(serde_json::from_slice(&bytes)?))
     }
 
+    /// Identifies a backup's location, however it is spelled and wherever a container has mounted it.
+    /// `None` for a directory that cannot be found.
+    #[must_use]
+    pub fn place_of(location: &Path) -> Option<u64> {
+        if location.as_os_str().as_bytes().starts_with(b"s3://") {
+            let url: PathBuf = location.components().collect();
+            return Some(crc64(0, url.as_os_str().as_bytes()));
+        }
+        let directory = location.metadata().ok()?;
+        let numbers = [directory.dev(), directory.ino()].map(u64::to_le_bytes);
+        Some(crc64(0, numbers.as_flattened()))
+    }
+
     /// The file's contents: JSON, padded with spaces to a fixed size.
     #[must_use]
     pub fn to_bytes(&self) -> Vec<u8> {
@@ -61,5 +80,35 @@ impl BackupStatus {
         bytes.resize(FILE_BYTES - 1, b' ');
         bytes.push(b'\n');
         bytes
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_place_does_not_depend_on_its_spelling() {
+        let folder = tempfile::tempdir().unwrap();
+        let inside = |name: &str| BackupStatus::place_of(&folder.path().join(name));
+        for name in ["offsite", "ofsite"] {
+            std::fs::create_dir(folder.path().join(name)).unwrap();
+        }
+        std::os::unix::fs::symlink("offsite", folder.path().join("link")).unwrap();
+        assert_eq!(inside("missing"), None);
+        assert_ne!(inside("offsite"), inside("ofsite"));
+        for name in ["offsite/", "link", "ofsite/../offsite"] {
+            assert_eq!(inside(name), inside("offsite"), "{name}");
+        }
+
+        let of_url = |url: &str| BackupStatus::place_of(url.as_ref()).unwrap();
+        assert_eq!(
+            of_url("s3://backups/ledger/"),
+            of_url("s3://backups/ledger")
+        );
+        assert_ne!(
+            of_url("s3://backups/ledger2"),
+            of_url("s3://backups/ledger")
+        );
     }
 }

@@ -17,7 +17,9 @@ pub(crate) struct Backup {
 }
 
 impl Backup {
-    pub(crate) fn new(status: BackupStatus, now_ms: i64) -> Self {
+    pub(crate) fn new(mut status: BackupStatus, now_ms: i64) -> Self {
+        // It means nothing outside this machine.
+        status.place = None;
         // After the clock was set back, a dead uploader's last report lies in the future.
         let lag_ms = status.current_at_ms.map(|at_ms| now_ms.abs_diff(at_ms));
         Self {

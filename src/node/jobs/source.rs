@@ -50,7 +50,9 @@ pub(crate) struct SourceTracker {
     pub(crate) is_takeover_due: Option<bool>,
     /// Whether an uploader has reported to this node. `None` until the directory has been read.
     pub(crate) has_uploader: Option<bool>,
-    /// That location has no backup, although an uploader has reported.
+    /// Where it writes, if it has said so.
+    pub(crate) uploader_place: Option<u64>,
+    /// That is not `holdfast-backup-location`.
     pub(crate) is_backup_elsewhere: bool,
     pub(crate) finding: finding::Finding,
     pub(crate) restores: restore::Restores,

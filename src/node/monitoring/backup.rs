@@ -36,12 +36,10 @@ pub(super) async fn watch(shared: Shared) {
         let dir = shared.borrow().config.dir.clone();
         let read = files::run(&shared, move || BackupStatus::read(&dir)).await;
         shared.borrow_mut().jobs.source_mut().has_uploader = Some(matches!(read, Ok(Some(_))));
-        if let Ok(status) = read {
-            judge(
-                &mut shared.borrow_mut(),
-                &status.unwrap_or_default(),
-                &mut verdict,
-            );
+        if let Ok(status) = read.map(Option::unwrap_or_default) {
+            let core = &mut *shared.borrow_mut();
+            core.jobs.source_mut().uploader_place = status.place;
+            judge(core, &status, &mut verdict);
         }
         tokio::time::sleep(READ_INTERVAL).await;
     }

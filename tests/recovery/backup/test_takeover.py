@@ -247,7 +247,8 @@ def test_an_uploader_with_another_location_fails_a_check_for_production(scene):
         wait_for(lambda: line in urllib.request.urlopen(f"http://127.0.0.1:{port}/metrics").read(), f"the value {value}")
 
     await_check(0)
-    for target, value in (("ofsite", 1), (location, 0)):
+    # The second typo leaves an old backup in the location.
+    for target, value in (("ofsite", 1), (location, 0), ("ofsite", 1), ("./offsite/", 0)):
         uploader = scene.spawn(["backup", node.name, "--to", target, "--follow"], "uploader.log")
         await_check(value)
         scene.stop(uploader)

@@ -25,6 +25,7 @@ pub(super) const STALE_MARGIN: Duration = Duration::from_secs(60);
 #[derive(Debug)]
 pub(super) struct StatusFile {
     directory: PathBuf,
+    location: PathBuf,
     status: BackupStatus,
     /// Locked, so that a second run beside this node does not overwrite it.
     file: Option<File>,
@@ -48,6 +49,7 @@ impl StatusFile {
         status.lag_ms_max = u64::try_from(lag_max.as_millis()).unwrap_or(u64::MAX);
         let mut file = Self {
             directory,
+            location: options.to.clone(),
             status,
             file: None,
             has_warned: false,
@@ -96,6 +98,8 @@ impl StatusFile {
     }
 
     fn publish(&mut self) {
+        // The run may have created the directory since, or it was mounted again.
+        self.status.place = BackupStatus::place_of(&self.location);
         let path = self.directory.join(BackupStatus::FILE_NAME);
         let written = self.write(&path);
         if let (Err(error), false) = (&written, self.has_warned) {
