@@ -121,7 +121,21 @@ impl Raft {
         open: impl FnOnce(WalOptions) -> Result<(Wal, Recovery), WalError>,
         consent: impl FnOnce((u64, u64)) -> Result<(), RaftError>,
     ) -> Result<(Self, Events), RaftError> {
-        start::start(options, open, consent)
+        Self::start_with_trim(options, open, consent, None)
+    }
+
+    /// Like [`Raft::start_with_consent`]. The raft thread calls `trim` a few times a second, to give
+    /// its free memory back to the allocator.
+    ///
+    /// # Errors
+    /// As for [`Raft::start_with_consent`].
+    pub fn start_with_trim(
+        options: Options,
+        open: impl FnOnce(WalOptions) -> Result<(Wal, Recovery), WalError>,
+        consent: impl FnOnce((u64, u64)) -> Result<(), RaftError>,
+        trim: Option<fn()>,
+    ) -> Result<(Self, Events), RaftError> {
+        start::start(options, open, consent, trim)
     }
 
     /// The term and the index of the last entry that this node has and knows to be committed. It may
