@@ -13,6 +13,8 @@ def test_snapshots_under_crashes(suite):
 
 # It compares the elapsed time of each start with its CPU time.
 @pytest.mark.alone
+# It bounds the time of a start.
+@pytest.mark.alone
 @pytest.mark.long
 def test_many_power_cuts(suite):
     suite("crashes --mode long")
