@@ -97,7 +97,7 @@ spec:
       initContainers:
         # A sidecar, which stops after the node.
         - name: backup
-          image: "holdfast:0.7.0"
+          image: "holdfast:0.8.0"
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
@@ -139,7 +139,7 @@ spec:
             - {name: backup, mountPath: /run/secrets/backup, readOnly: true}
       containers:
         - name: holdfast
-          image: "holdfast:0.7.0"
+          image: "holdfast:0.8.0"
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
@@ -259,7 +259,7 @@ spec:
           terminationGracePeriodSeconds: 30
           containers:
             - name: journal
-              image: "holdfast:0.7.0"
+              image: "holdfast:0.8.0"
               securityContext:
                 allowPrivilegeEscalation: false
                 readOnlyRootFilesystem: true
@@ -325,7 +325,7 @@ spec:
           terminationGracePeriodSeconds: 30
           containers:
             - name: trial
-              image: "holdfast:0.7.0"
+              image: "holdfast:0.8.0"
               securityContext:
                 allowPrivilegeEscalation: false
                 readOnlyRootFilesystem: true
