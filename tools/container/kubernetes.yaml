@@ -1,6 +1,7 @@
 # A cluster of three nodes. It needs Kubernetes 1.29 or later, a Secret `holdfast` with the keys
 # `cluster-secret` and `password`, and the image in a registry of yours. The backup and the journal archive
-# are idle until the Secrets `holdfast-backup` and `holdfast-journal` exist. See docs/kubernetes.md.
+# are idle until the Secrets `holdfast-backup` and `holdfast-journal` exist. The Deployment
+# `holdfast-controller` replaces outdated pods and changes the members. See docs/kubernetes.md#without-helm.
 #
 # Generated from tools/chart by tools/container/generate-manifest.
 ---
@@ -8,9 +9,36 @@ apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
   name: holdfast
+  annotations:
+    holdfast/checksum: "7f5420a589960b59"
+    holdfast/voters: "3"
 spec:
   maxUnavailable: 1
   selector: {matchLabels: {app.kubernetes.io/name: holdfast}}
+---
+apiVersion: v1
+kind: ServiceAccount
+metadata:
+  name: holdfast-controller
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: holdfast-controller
+rules:
+  - {apiGroups: [apps], resources: [statefulsets], verbs: [get], resourceNames: ["holdfast-shard2","holdfast"]}
+  - {apiGroups: [""], resources: [pods], verbs: [get, delete], resourceNames: ["holdfast-0","holdfast-1","holdfast-2","holdfast-3","holdfast-4"]}
+  - {apiGroups: [""], resources: [pods/eviction], verbs: [create], resourceNames: ["holdfast-0","holdfast-1","holdfast-2","holdfast-3","holdfast-4"]}
+  - {apiGroups: [""], resources: [persistentvolumeclaims], verbs: [get, delete], resourceNames: ["data-holdfast-3","data-holdfast-4"]}
+  - {apiGroups: [""], resources: [persistentvolumeclaims], verbs: [get], resourceNames: [data-holdfast-shard2-0]}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: holdfast-controller
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: holdfast-controller}
+subjects:
+  - {kind: ServiceAccount, name: holdfast-controller}
 ---
 # For clients. Any ready node serves every command, so they get one in their own zone.
 apiVersion: v1
@@ -33,6 +61,9 @@ apiVersion: v1
 kind: Service
 metadata:
   name: holdfast-peers
+  annotations:
+    holdfast/checksum: "7f5420a589960b59"
+    holdfast/voters: "3"
 spec:
   clusterIP: None
   # No node is ready before it has found a quorum.
@@ -44,10 +75,450 @@ spec:
     - {name: http, port: 7379, targetPort: http}
     - {name: peer, port: 16379, targetPort: peer}
 ---
+# Each change of the values replaces this pod, so its rollout ends when the nodes match the release.
+apiVersion: apps/v1
+kind: Deployment
+metadata:
+  name: holdfast-controller
+spec:
+  replicas: 1
+  strategy:
+    type: Recreate
+  progressDeadlineSeconds: 1800
+  selector: {matchLabels: {app.kubernetes.io/name: holdfast-reconcile}}
+  template:
+    metadata:
+      labels:
+        app.kubernetes.io/name: holdfast-reconcile
+    spec:
+      enableServiceLinks: false
+      securityContext:
+        runAsNonRoot: true
+        runAsUser: 10001
+        runAsGroup: 10001
+        fsGroup: 10001
+        fsGroupChangePolicy: OnRootMismatch
+        seccompProfile:
+          type: RuntimeDefault
+      restartPolicy: Always
+      serviceAccountName: holdfast-controller
+      containers:
+        - name: reconcile
+          image: "holdfast:0.8.0"
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities:
+              drop: [ALL]
+          command:
+            - bash
+            - -c
+            - |
+              # The reconciler makes the running nodes match the release. The files of this folder form one script.
+              #
+              # Each round observes the pods and the nodes anew, and works on the first thing that differs, so it may be interrupted
+              # anywhere. A step succeeds when it has nothing left to do, and otherwise gives the reason in `waiting`.
+              #
+              # PHASE=always   is the Deployment. It runs `settle` for ever, and is ready while that succeeds.
+              # PHASE=after    is Helm's last hook. It runs `settle` until that succeeds.
+              # PHASE=before   is Helm's first hook. It runs `prepare`, so that Helm stops no pod that is still needed.
+              #
+              # SHARDS groups have REPLICAS pods each. The first ACTIVE_SHARDS groups are to own the slots, and the first VOTERS
+              # nodes of each are to be its members.
+              set -uo pipefail
+              trap 'exit 1' TERM
+              shown=
+              main() {
+                  case $PHASE in
+                      always) keep_settled ;;
+                      after) repeat settle 1800 ;;
+                      # Members must not be removed long after Helm has reported a failure.
+                      before) repeat prepare 60 ;;
+                  esac
+              }
+              keep_settled() {
+                  while true; do
+                      if fill_metrics_secret && settle; then
+                          touch /tmp/settled
+                          show "done"
+                          sleep 10 &
+                      else
+                          rm -f /tmp/settled
+                          show "waiting: $waiting"
+                          sleep 1 &
+                      fi
+                      wait $!
+                  done
+              }
+              repeat() { # STEP IDLE_SECONDS_MAX
+                  until "$1"; do
+                      show "waiting: $waiting"
+                      if ((SECONDS > $2)); then
+                          echo "no progress for $2 s" >&2
+                          exit 1
+                      fi
+                      sleep 1
+                  done
+                  show "done"
+              }
+              # One group at a time, so that a broken release costs one pod in all.
+              settle() {
+                  local number
+                  for number in $$(seq "$ACTIVE_SHARDS"); do
+                      settle_group "$number" || { introduce_shards; return 1; }
+                  done
+                  if ((SHARDS == 1)); then
+                      # The chart leaves cluster mode to the operator of a release that never had a second group.
+                      api GET "$claims/data-$$(group_name 2)-0" || { ((status == 404)); return; }
+                  fi
+                  settle_shards
+              }
+              prepare() {
+                  local number
+                  end_earlier_hook || return
+                  if api GET "$stateful_sets/$$(group_name $$((SHARDS + 1)))"; then
+                      read_shards "$SHARDS" && has_no_other_shards && is_stable || return
+                  else
+                      ((status == 404)) || return
+                  fi
+                  for number in $$(seq "$SHARDS"); do
+                      shrink_group "$number" || return
+                  done
+              }
+              # The last hook of an interrupted upgrade would add the members that this one removes.
+              end_earlier_hook() {
+                  waiting="the job $NAME-reconcile to end"
+                  api DELETE "apis/batch/v1/namespaces/$NAMESPACE/jobs/$NAME-reconcile" '{"propagationPolicy": "Foreground"}'
+                  ((status == 404))
+              }
+              # A password in the rendered Secret would differ at each rendering.
+              fill_metrics_secret() {
+                  local secret=api/v1/namespaces/$NAMESPACE/secrets/$METRICS_SECRET password
+                  [[ $METRICS_SECRET ]] || return 0
+                  api GET "$secret" || return
+                  [[ -z $$(field 2 password) ]] || return 0
+                  printf -v password %08x $SRANDOM $SRANDOM $SRANDOM $SRANDOM $SRANDOM
+                  api PATCH "$secret" "{\"metadata\": {\"resourceVersion\": \"$$(field 2 resourceVersion)\"},
+                      \"stringData\": {\"password\": \"$password\"}}" && did "put a password into $METRICS_SECRET"
+              }
+              did() { show "$1"; waiting="the last step"; SECONDS=0; }
+              show() { [[ $1 == "$shown" ]] || echo "$1"; shown=$1; }
+              # One group's members and pods. Node N runs in the pod $group-(N - 1).
+              replicas_max=5
+              nodes=$$(seq "$VOTERS")
+              declare -A uid is_outdated is_ready is_down last_voters
+              settle_group() { # NUMBER
+                  local id
+                  select_group "$1"
+                  read_stateful_set || return
+                  waiting="the StatefulSet $group is not of this release"
+                  [[ $$(field 3 holdfast.checksum) == "$CHECKSUM" ]] || return
+                  waiting="the StatefulSet $group has $replicas replicas, not $REPLICAS"
+                  ((replicas == REPLICAS)) || return
+                  waiting="Kubernetes has not seen the new StatefulSet $group"
+                  [[ $revision ]] || return
+                  [[ $voters ]] || read_members
+                  observe_pods && replace_down_pods && read_members && add_missing && remove_surplus || return
+                  # The leader goes last, so that it changes only once.
+                  for id in ${nodes/$leader/} $leader; do
+                      if [[ ${is_outdated[$id]} ]] && are_ready_except "$id"; then
+                          evict "$id"
+                          return 1
+                      fi
+                  done
+                  are_ready_except none
+              }
+              # Removes the members whose pods the release is about to stop.
+              shrink_group() { # NUMBER
+                  select_group "$1"
+                  read_stateful_set || return
+                  ((replicas > REPLICAS)) || return 0
+                  observe_pods && read_members && remove_surplus
+              }
+              select_group() { # NUMBER
+                  group=$$(group_name "$1")
+                  voters=${last_voters[$group]:-}
+              }
+              # Sets `replicas`, and `revision` if the status is current.
+              read_stateful_set() {
+                  replicas=0 revision=
+                  api GET "$stateful_sets/$group" || { ((status == 404)); return; }
+                  replicas=$$(field 2 replicas | head -n 1)
+                  [[ $$(field 2 generation) != "$$(field 2 observedGeneration)" ]] || revision=$$(field 2 updateRevision)
+              }
+              # A pod's status and the disruption budget can be stale, so a node counts as ready only if it says so too.
+              observe_pods() {
+                  local id probed
+                  for id in $nodes; do
+                      uid[$id]= is_outdated[$id]= is_ready[$id]= is_down[$id]=
+                      api GET "$pods/$$(pod "$id")" || ((status == 404)) || return
+                      ((status == 200)) && [[ -z $$(field 2 deletionTimestamp) ]] || continue
+                      uid[$id]=$$(field 2 uid)
+                      [[ $$(field 3 controller-revision-hash) == "$revision" ]] || is_outdated[$id]=yes
+                      probed=$$(probe "$id")
+                      if tr -d ' \n' <<<"$answer" | grep '"type":"Ready",[^}]*"status":"True"' >/dev/null; then
+                          [[ $probed != 200 ]] || is_ready[$id]=yes
+                      elif [[ $probed == 000 ]]; then
+                          is_down[$id]=yes
+                      fi
+                  done
+              }
+              are_ready_except() { # ID
+                  local id unready=
+                  for id in $nodes; do
+                      [[ $id == "$1" || ${is_ready[$id]} ]] || unready+=" $$(pod "$id")"
+                  done
+                  waiting="not ready:$unready"
+                  [[ -z $unready ]]
+              }
+              # A pod in which no node runs has no vote to lose. This is how an upgrade corrects a release that never started.
+              # While a pod of the new revision is down too, or is a voter and not ready, that revision may be the broken one,
+              # so the old pods stay. `voters` is from the last leader that this run has seen.
+              replace_down_pods() {
+                  local id
+                  for id in $nodes; do
+                      [[ ${uid[$id]} && (${is_outdated[$id]} || -z ${is_down[$id]}) ]] || return 0
+                      [[ ${is_outdated[$id]} || ${is_ready[$id]} || " $voters " != *" $id "* ]] || return 0
+                  done
+                  for id in $nodes; do
+                      [[ ${is_down[$id]} ]] || continue
+                      delete_pod "$id"
+                      return 1
+                  done
+              }
+              # The uid protects a pod that has replaced this one meanwhile.
+              delete_pod() { # ID
+                  api DELETE "$pods/$$(pod "$1")" "{\"preconditions\": {\"uid\": \"${uid[$1]}\"}}" && did "deleted $$(pod "$1")"
+              }
+              evict() { # ID
+                  api POST "$pods/$$(pod "$1")/eviction" "{\"apiVersion\": \"policy/v1\", \"kind\": \"Eviction\",
+                      \"metadata\": {\"name\": \"$$(pod "$1")\"}, \"deleteOptions\": {\"preconditions\": {\"uid\": \"${uid[$1]}\"}}}" &&
+                      did "evicted $$(pod "$1")"
+              }
+              # Sets `leader`, `voters`, `learners` and `repairing`, as the leader knows them.
+              read_members() {
+                  local id info refusal=
+                  for id in $$(seq $replicas_max); do
+                      info=$$(redis "$id" info raft)
+                      [[ $info != *NOAUTH* ]] || refusal="the nodes refuse the Secret's password"
+                      [[ $info == *raft_phase:leading* ]] || continue
+                      leader=$id
+                      voters=$$(sed -n 's/^raft_voters://p' <<<"$info" | tr , ' ')
+                      last_voters[$group]=$voters
+                      learners=$$(sed -n 's/^raft_learners://p' <<<"$info" | tr , ' ')
+                      repairing=$$(sed -n 's/^self_repair_running://p' <<<"$info" | tr , ' ')
+                      return 0
+                  done
+                  waiting=${refusal:-no node of $group leads}
+                  return 1
+              }
+              # A new node that does not run yet must not keep the others waiting.
+              add_missing() {
+                  local id result=0
+                  for id in $nodes; do
+                      [[ " $voters " != *" $id "* ]] || continue
+                      result=1
+                      if [[ " $repairing " == *" $id "* ]]; then
+                          waiting="$$(pod "$id") is being repaired"
+                      elif [[ " $learners " == *" $id "* ]]; then
+                          raft promote "$id" && break
+                      elif [[ ${uid[$id]} ]] && api GET "$claims/data-$$(pod "$id")" && [[ $$(field 2 deletionTimestamp) ]]; then
+                          # This member was removed, and is wanted again before its pod has gone.
+                          delete_pod "$id" && break
+                      else
+                          raft add "$id" "$$(host "$id"):6379" && break
+                      fi
+                  done
+                  return $result
+              }
+              # A removed member's directory could never join again, so its claim is deleted, and goes with its pod.
+              # The claim is first, because nothing tells a removed member's claim from one with another cluster's data.
+              # A node under repair may be no member just now, and would block all later repairs.
+              remove_surplus() {
+                  local id
+                  for id in $repairing $learners $voters; do
+                      ((id > VOTERS && id <= replicas_max)) || continue
+                      are_ready_except none || return
+                      api DELETE "$claims/data-$$(pod "$id")" || ((status == 404)) || return
+                      raft remove "$id"
+                      return 1
+                  done
+              }
+              raft() { # ARGUMENT...
+                  local reply
+                  reply=$$(redis "$leader" raft "$@")
+                  waiting="RAFT $* in $group: $reply"
+                  [[ $reply == OK ]] && did "$waiting"
+              }
+              group_name() { (($1 == 1)) && echo "$NAME" || echo "$NAME-shard$1"; }
+              pod() { echo "$group-$$(($1 - 1))"; }
+              host() { echo "$$(pod "$1").$group-peers.$NAMESPACE.svc"; }
+              # Joins the groups into one deployment, and drains them. The first group is never drained.
+              # A group's number is not its shard id, because a group gets a new id each time it joins.
+              draining=$$(seq $$((ACTIVE_SHARDS + 1)) "$SHARDS")
+              slots_seen=
+              settle_shards() {
+                  read_shards "$ACTIVE_SHARDS" && add_shards && drain_shards && is_stable && rebalance
+              }
+              # Compares the deployment with the first COUNT groups. Sets `unjoined` to the addresses of those that are not in it,
+              # `others` to the ids of its further shards, and `report` to its SHARD STATUS.
+              read_shards() { # COUNT
+                  local number slots
+                  select_group 1
+                  read_members || return
+                  report=$$(redis "$leader" --json shard status)
+                  waiting="SHARD STATUS: $report"
+                  [[ $report == '{"deployment":'*'}' || $report == *'cluster mode is off'* ]] || return
+                  slots=$$(grep -o '"slots":\[[^]]*' <<<"$report")
+                  [[ $slots == "$slots_seen" ]] || slots_seen=$slots SECONDS=0
+                  others=$$(grep -oP '"shard":\K\d+(?=,"state":"(?!retired))' <<<"$report") unjoined=
+                  for number in $$(seq "$1"); do
+                      read_shard_id "$number" || return
+                      if [[ $shard_id ]]; then
+                          others=$$(sed "/^$shard_id\$/d" <<<"$others")
+                      elif ((number > 1)); then
+                          unjoined+=" $$(host "$leader"):6379:16379"
+                      fi
+                  done
+              }
+              # Sets `shard_id`, which is empty unless the group is one of the `others`.
+              read_shard_id() { # NUMBER
+                  local info
+                  select_group "$1"
+                  read_members || return
+                  info=$$(redis "$leader" info cluster)
+                  waiting="$$(pod "$leader"): $info"
+                  [[ $info == *cluster_enabled:* ]] || return
+                  shard_id=$$(sed -n 's/^shard_id://p' <<<"$info" | grep -Fx "$others")
+                  [[ $report == "{\"deployment\":\"$$(sed -n 's/^shard_deployment://p' <<<"$info")\""* ]] || shard_id=
+              }
+              # Shards that were restored at new addresses do not know each other, and no pod is ready until they do.
+              # A fenced shard only records the addresses. It refuses a group that has not been restored.
+              introduce_shards() {
+                  local number reason=$waiting
+                  for number in $$(seq 2 "$SHARDS"); do
+                      select_group 1
+                      read_members && [[ $$(redis "$leader" info cluster) == *shard_fenced:1* ]] || break
+                      select_group "$number"
+                      read_members && shard add "$$(host "$leader"):6379:16379" norebalance
+                      reason+="; $waiting"
+                  done
+                  waiting=$reason
+              }
+              # Strict mode shuts plain clients out, so it is turned on only when the first group asks for it.
+              add_shards() {
+                  [[ $unjoined ]] || return 0
+                  shard add $unjoined
+                  case $waiting in
+                      *'run SHARD INIT'*) shard init ;;
+                      *'run SHARD MODE STRICT'*) shard mode strict ;;
+                  esac
+                  return 1
+              }
+              # These groups get their repairs, but are not waited for, because one may never have started.
+              drain_shards() {
+                  local number
+                  [[ $others ]] || return 0
+                  for number in $draining; do
+                      settle_group "$number"
+                  done
+                  for number in $draining; do
+                      is_stable || return
+                      read_shard_id "$number" && [[ $shard_id ]] || continue
+                      shard remove "$shard_id"
+                      return 1
+                  done
+                  has_no_other_shards
+              }
+              has_no_other_shards() {
+                  waiting="shard ${others//$'\n'/, } is not drained: keep the former value of shards, and set drainTo.shards first"
+                  [[ -z $others ]]
+              }
+              is_stable() {
+                  waiting="the shards are not stable: $$(grep -oP '\],\K"state":"\w+"|"note":"[^"]+"|"warnings":\[.+\]' <<<"$report" | paste -sd ' ')"
+                  [[ $report == *'],"state":"stable"'* || $report == *'cluster mode is off'* ]]
+              }
+              # Finishes what SHARD ADD has begun. Any other uneven spread is the operator's choice.
+              rebalance() {
+                  local first_plan_failed='"plans":\[\{[^}]*"kind":"rebalance","state":"failed"'
+                  [[ $report == *'"state":"active","slots":0,'* || $report =~ $first_plan_failed ]] || return 0
+                  shard rebalance
+                  return 1
+              }
+              # Only slots that move count as progress, because a plan can fail again and again.
+              shard() { # ARGUMENT...
+                  select_group 1
+                  read_members && waiting="SHARD $*: $$(redis "$leader" shard "$@" | paste -sd ' ')"
+              }
+              # Requests to the nodes and to the API server. TLS_FLAGS is empty without TLS.
+              account=/var/run/secrets/kubernetes.io/serviceaccount
+              pods=api/v1/namespaces/$NAMESPACE/pods
+              claims=api/v1/namespaces/$NAMESPACE/persistentvolumeclaims
+              stateful_sets=apis/apps/v1/namespaces/$NAMESPACE/statefulsets
+              # Prints the HTTP status, or 000. Like the kubelet's probes, it sends no secret and verifies no certificate.
+              probe() { # ID
+                  curl --silent --insecure --noproxy '*' --max-time 5 --output /dev/null --write-out '%{http_code}' \
+                      "http${TLS_FLAGS:+s}://$$(host "$1"):7379/ready?voter"
+              }
+              # The password may change while this runs.
+              redis() { # ID COMMAND...
+                  REDISCLI_AUTH=$$(tr -d '\r' </run/secrets/holdfast/password) \
+                      timeout 10 redis-cli -h "$$(host "$1")" ${TLS_FLAGS:+--tls} $TLS_FLAGS "${@:2}" 2>&1 | tr -d '\r'
+              }
+              # Sets `answer` and `status`, and succeeds with a status of 2xx.
+              api() { # METHOD PATH [BODY]
+                  local server=$KUBERNETES_SERVICE_HOST type=json
+                  [[ $1 != PATCH ]] || type=merge-patch+json
+                  [[ $server != *:* ]] || server=[$server]
+                  answer=$$(echo "Authorization: Bearer $$(<$account/token)" |
+                      curl --silent --show-error --noproxy '*' --max-time 30 --cacert $account/ca.crt --header @- --request "$1" \
+                          --header "Content-Type: application/$type" ${3:+--data "$3"} --write-out '%{http_code}' \
+                          "https://$server:$KUBERNETES_SERVICE_PORT/$2?pretty=true" 2>&1)
+                  status=$$((10#${answer: -3}))
+                  ((status / 100 == 2)) && return
+                  waiting="$1 $2: $$(field 1 message | grep . || echo "$answer")"
+                  return 1
+              }
+              # The image has no JSON parser, but the API server prints one field a line, indented by its depth.
+              field() { # DEPTH NAME
+                  sed -n "s/^ \{$$(($1 * 2))\}\"$2\": //p" <<<"$answer" | sed 's/,$//; s/^"//; s/"$//'
+              }
+              main
+          env:
+            - {name: PHASE, value: always}
+            - {name: NAME, value: holdfast}
+            - {name: NAMESPACE, valueFrom: {fieldRef: {fieldPath: metadata.namespace}}}
+            - {name: CHECKSUM, value: "7f5420a589960b59"}
+            - {name: REPLICAS, value: "3"}
+            - {name: VOTERS, value: "3"}
+            - {name: SHARDS, value: "1"}
+            - {name: ACTIVE_SHARDS, value: "1"}
+            - {name: METRICS_SECRET, value: ""}
+            - {name: TLS_FLAGS, value: ""}
+          readinessProbe:
+            exec: {command: [test, -e, /tmp/settled]}
+            periodSeconds: 5
+            timeoutSeconds: 5
+            failureThreshold: 1
+          resources:
+            requests: {cpu: 50m, memory: 64Mi}
+            limits: {memory: 64Mi}
+          volumeMounts:
+            - {name: password, mountPath: /run/secrets/holdfast, readOnly: true}
+            - {name: tmp, mountPath: /tmp}
+      volumes:
+        - name: password
+          secret: {secretName: "holdfast", defaultMode: 0440, items: [{key: password, path: password}]}
+        - name: tmp
+          emptyDir: {}
+---
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   name: holdfast
+  annotations:
+    holdfast/checksum: "7f5420a589960b59"
+    holdfast/voters: "3"
 spec:
   # Membership does not follow this number by itself: see docs/kubernetes.md.
   replicas: 3
@@ -55,7 +526,7 @@ spec:
   # The first pod cannot become ready without the others, at bootstrap or after all have stopped.
   podManagementPolicy: Parallel
   # With Parallel, RollingUpdate deletes a pod even while one with a lower ordinal is down, and ignores
-  # the disruption budget. The chart's reconciler, or `roll-out`, evicts the pods instead.
+  # the disruption budget. The reconciler evicts the pods instead.
   updateStrategy:
     type: OnDelete
   selector: {matchLabels: {app.kubernetes.io/name: holdfast}}

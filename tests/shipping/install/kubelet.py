@@ -28,6 +28,8 @@ _LINKS = {"KUBERNETES_SERVICE_HOST": GATEWAY, "KUBERNETES_SERVICE_PORT": str(POR
 class Kubelet:
     def __init__(self, engine: Engine, api: ControlPlane) -> None:
         self.engine, self.api = engine, api
+        # The names that can be pulled. All have the present programs.
+        self.images = {engine.image.name}
         # By uid, also those that have ended.
         self.pods: dict[str, Pod] = {}
         # Called before a running pod is told to stop.
@@ -103,7 +105,7 @@ class Pod:
     def _run(self) -> None:
         while not self.is_deleted.wait(_PAUSE_SECONDS):
             # A pod with another image stays pending, as if the pull failed.
-            if not self.has_ended and self._main["image"] == self._kubelet.engine.image.name and self._mount():
+            if not self.has_ended and self._main["image"] in self._kubelet.images and self._mount():
                 self._supervise()
         if self.containers and not self.has_ended:
             self._kubelet.before_stop(self)

@@ -60,7 +60,7 @@ class Kubernetes:
     def __init__(self, engine):
         self._engine = engine
         documents = yaml.safe_load_all((FILES / "kubernetes.yaml").read_text())
-        self.objects = {(it["kind"], it["metadata"]["name"]): it["spec"] for it in documents}
+        self.objects = {(it["kind"], it["metadata"]["name"]): it["spec"] for it in documents if "spec" in it}
         self.stateful_set = self.objects["StatefulSet", "holdfast"]
         self._pod = self.stateful_set["template"]["spec"]
         [self._container] = self._pod["containers"]

@@ -37,6 +37,15 @@ def test_the_manifest_is_current_and_has_no_secret():
     assert all(it["kind"] != "Secret" for it in yaml.safe_load_all(manifest))
 
 
+def test_the_manifest_has_the_reconciler_and_no_job() -> None:
+    """Kubernetes would refuse to apply a changed Job."""
+    objects = list(yaml.safe_load_all((FILES / "kubernetes.yaml").read_text()))
+    assert "Job" not in [it["kind"] for it in objects]
+    [reconciler] = _pod_templates(objects)["holdfast-controller"]["spec"]["containers"]
+    [nodes] = (it for it in objects if it["kind"] == "StatefulSet")
+    assert {"name": "CHECKSUM", "value": nodes["metadata"]["annotations"]["holdfast/checksum"]} in reconciler["env"]
+
+
 @pytest.mark.parametrize(
     ("mistake", "complaint"),
     [

@@ -30,6 +30,7 @@ from .kubelet import Kubelet, Pod
 
 pytestmark = [pytest.mark.long, pytest.mark.alone]
 
+_RELEASED = "0.7.0"
 _NEW_KEY = ("-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:prime256v1", "-nodes")
 
 
@@ -64,48 +65,16 @@ def test_helm(packages, scratch):
 
 @isolated
 def test_manifest(packages, scratch):
-    """kubernetes.yaml replaces the released one, `roll-out` replaces the pods, and then Helm takes over."""
+    """kubernetes.yaml replaces the released one, is edited and applied again, and then Helm takes over."""
     kubelet = _start(packages, scratch)
-    cluster, image = Deployment(kubelet, "holdfast", "holdfast"), kubelet.engine.image.name
+    cluster = Deployment(kubelet, "holdfast", "holdfast")
     _put_secret("holdfast", {"password": "for-clients", "cluster-secret": "between-nodes"})
-    released = run("git", "-C", ROOT, "show", f"{COMMITS['0.4.0']}:tools/container/kubernetes.yaml")
-    kubectl("apply", "--filename", "-", input=released.replace("holdfast:0.4.0", image))
+    kubelet.images.add(f"holdfast:{_RELEASED}")
+    kubectl("apply", "--filename", "-", input=run("git", "-C", ROOT, "show", f"{COMMITS[_RELEASED]}:tools/container/kubernetes.yaml"))
     cluster.await_ready(3)
-    budget = "poddisruptionbudget/holdfast"
-    _wait(budget, "--for=jsonpath={.status.disruptionsAllowed}=1")
-    load, pods = Load(cluster), cluster.pods()
-    kubectl("apply", "--validate=strict", "--filename", FILES / "kubernetes.yaml")
-    _wait("statefulset/holdfast", "--for=jsonpath={.status.observedGeneration}=2")
-
-    # The budget and the status of the last pod call it ready, so only asking its node shows the truth.
-    roll_out = [FILES / "roll-out", "--namespace", NAMESPACE]
-    with _hanging(pods[2]):
-        with subprocess.Popen(roll_out, stdout=subprocess.PIPE, text=True) as stuck:
-            first = next(line for line in stuck.stdout if line.startswith("evicted"))
-            stuck.terminate()
-        assert first == f"evicted {pods[2].name}\n"
-        assert subprocess.run(roll_out, env={**os.environ, "TIMEOUT_SECONDS": "10"}, check=False).returncode == 1
-        assert [_is_leaving(pod) for pod in pods] == [False, False, True]
-    eventually(lambda: pods[2].has_ended, "the hanging pod stops")
-
-    # This user cannot ask the nodes.
-    resources = "--resource=pods,pods/eviction,statefulsets,poddisruptionbudgets"
-    kubectl("create", "role", "deployer", "--verb=get,list,create", resources)
-    kubectl("create", "rolebinding", "deployer", "--role=deployer", "--user=deployer")
-    with _one_at_a_time(cluster) as stopped:
-        assert "by their status" in run(*roll_out, "--as=deployer")
-    assert stopped == pods[:2]
-    kubectl("rollout", "restart", "statefulset", "holdfast")
-    with _one_at_a_time(cluster) as stopped:
-        assert run(*roll_out).endswith("3 of 3 pods are up to date and ready\n")
-    assert len(stopped) == 3
-
-    cluster.values = {"existingSecret": "holdfast", "memory": "1Gi"}
-    kubectl("delete", "cronjob", "holdfast-trial", "holdfast-journal")
-    kubectl("delete", "statefulset", "holdfast", "--cascade=orphan")
-    with _one_at_a_time(cluster) as stopped:
-        run(*cluster.helm("install", "--take-ownership"))
-    assert len(stopped) == 3
+    _wait("poddisruptionbudget/holdfast", "--for=jsonpath={.status.disruptionsAllowed}=1")
+    load = Load(cluster)
+    _take_steps(cluster, load, _upgrade_the_manifest, _repeat_the_manifest, _edit_the_manifest, _restart_by_hand, _move_to_the_chart)
     load.finish()
 
 
@@ -426,6 +395,75 @@ def _add_a_release(first: Deployment) -> None:
     load.finish()
     run(*cluster.helm("uninstall"))
     assert first.pods() == pods
+
+
+def _apply_manifest(edits: dict[str, str]) -> None:
+    """Applies kubernetes.yaml with these replacements, and waits as the manual does."""
+    manifest = (FILES / "kubernetes.yaml").read_text()
+    for old, new in edits.items():
+        assert old in manifest
+        manifest = manifest.replace(old, new)
+    kubectl("apply", "--validate=strict", "--filename", "-", input=manifest)
+    _await_controller()
+
+
+def _await_controller() -> None:
+    kubectl("rollout", "restart", "deployment/holdfast-controller")
+    kubectl("rollout", "status", "deployment/holdfast-controller", f"--timeout={2 * WAIT_SECONDS_MAX}s")
+
+
+def _upgrade_the_manifest(cluster: Deployment) -> None:
+    """The budget and the status of the last pod call it ready, so only asking its node shows the truth."""
+    pods = cluster.pods()
+    with _one_at_a_time(cluster) as stopped:
+        with _hanging(pods[2]):
+            kubectl("apply", "--validate=strict", "--filename", FILES / "kubernetes.yaml")
+            _await_hook(cluster, f"evicted {pods[2].name}", set())
+            _await_hook(cluster, f"not ready: {pods[2].name}", set())
+            assert [_is_leaving(pod) for pod in pods] == [False, False, True]
+            assert not kubectl("get", "deployment", "holdfast-controller", "--output=jsonpath={.status.readyReplicas}")
+        kubectl("rollout", "status", "deployment/holdfast-controller", f"--timeout={2 * WAIT_SECONDS_MAX}s")
+    assert set(stopped) == set(pods)
+
+
+def _repeat_the_manifest(cluster: Deployment) -> None:
+    pods = cluster.pods()
+    _apply_manifest({})
+    assert cluster.pods() == pods
+
+
+def _edit_the_manifest(cluster: Deployment) -> None:
+    """To five nodes, and back in two steps."""
+    last = "3=holdfast-2.holdfast-peers.$(POD_NAMESPACE).svc:6379"
+    more = (f"{number}=holdfast-{number - 1}.holdfast-peers.$(POD_NAMESPACE).svc:6379" for number in (4, 5))
+    five_pods = {"replicas: 3": "replicas: 5", last: " ".join([last, *more]), 'REPLICAS, value: "3"': 'REPLICAS, value: "5"'}
+    with _one_at_a_time(cluster) as stopped:
+        _apply_manifest(five_pods | {'VOTERS, value: "3"': 'VOTERS, value: "5"'})
+    assert len(stopped) == 3
+    assert cluster.voters() == [1, 2, 3, 4, 5]
+    pods = cluster.pods()
+    _apply_manifest(five_pods)
+    assert (cluster.voters(), cluster.pods()) == ([1, 2, 3], pods)
+    _apply_manifest({})
+    cluster.await_ready(3)
+
+
+def _restart_by_hand(cluster: Deployment) -> None:
+    with _one_at_a_time(cluster) as stopped:
+        kubectl("rollout", "restart", "statefulset/holdfast")
+        _await_controller()
+    assert len(stopped) == 3
+    assert all(pod.is_ready() for pod in cluster.pods())
+
+
+def _move_to_the_chart(cluster: Deployment) -> None:
+    cluster.values = {"existingSecret": "holdfast", "memory": "1Gi"}
+    kubectl("delete", "deployment,serviceaccount,role,rolebinding", "holdfast-controller")
+    kubectl("delete", "cronjob", "holdfast-trial", "holdfast-journal")
+    kubectl("delete", "statefulset", "holdfast", "--cascade=orphan")
+    with _one_at_a_time(cluster) as stopped:
+        run(*cluster.helm("install", "--take-ownership"))
+    assert len(stopped) == 3
 
 
 def _apply_a_mistake(cluster: Deployment) -> None:

@@ -33,8 +33,7 @@
 {{/* Takes the root and a group's number. Returns the annotations of the group's objects. */}}
 {{- define "holdfast.groupAnnotations" -}}
 {{- $root := first . -}}
-{{- $isActive := le (int (last .)) (int (include "holdfast.activeShards" $root)) -}}
-{{- if not $root.Values.plainManifest }}
+{{- $isActive := le (int (last .)) (int (include "holdfast.activeShards" $root)) }}
   annotations:
     holdfast/checksum: {{ include "holdfast.checksum" $root }}
     holdfast/voters: {{ ternary (include "holdfast.voters" $root) "0" $isActive | quote }}
@@ -43,5 +42,4 @@
     argocd.argoproj.io/sync-options: Prune=false
     kustomize.toolkit.fluxcd.io/prune: disabled
     {{- end }}
-{{- end }}
 {{- end }}

@@ -25,7 +25,7 @@ spec:
   # The first pod cannot become ready without the others, at bootstrap or after all have stopped.
   podManagementPolicy: Parallel
   # With Parallel, RollingUpdate deletes a pod even while one with a lower ordinal is down, and ignores
-  # the disruption budget. The chart's reconciler, or `roll-out`, evicts the pods instead.
+  # the disruption budget. The reconciler evicts the pods instead.
   updateStrategy:
     type: OnDelete
   selector: {{ $selector }}

@@ -1,4 +1,3 @@
-{{- if not .Values.plainManifest -}}
 {{- $name := include "holdfast.name" . -}}
 {{- $hasHooks := eq (include "holdfast.reconciler" .) "hooks" -}}
 {{- $shards := int (include "holdfast.shards" .) -}}
@@ -88,5 +87,4 @@ spec:
   selector: {matchLabels: {app.kubernetes.io/name: {{ $name }}-reconcile}}
   template:
     {{- include "holdfast.reconcilerPod" (list . "always") | nindent 4 }}
-{{- end }}
 {{- end }}
