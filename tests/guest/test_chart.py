@@ -22,7 +22,7 @@ from .system import kubernetes_programs
 pytestmark = [pytest.mark.long, pytest.mark.alone, pytest.mark.root]
 
 _NAME = "ledger-holdfast"
-_RELEASED = "0.6.0"
+_RELEASED = "0.7.0"
 _VALUES = {"cpu": "100m", "memory": "256Mi", "spread": {"machines": "preferred"}, "options": SLOW_TIMERS}
 
 

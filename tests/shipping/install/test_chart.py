@@ -119,11 +119,10 @@ def test_a_rendering_cannot_replace_the_generated_passwords() -> None:
     assert [it["immutable"] for it in _render("shop") if it["kind"] == "Secret"] == [True]
 
 
-@pytest.mark.parametrize("version", ["0.5.0", "0.6.0"])
-def test_the_released_values_suffice(scratch: Path, version: str) -> None:
+def test_the_released_values_suffice(scratch: Path) -> None:
     """`--reuse-values` leaves the new defaults out."""
     chart = shutil.copytree(CHART, scratch / "chart")
-    (chart / "values.yaml").write_text(run("git", "-C", ROOT, "show", f"{COMMITS[version]}:tools/chart/values.yaml"))
+    (chart / "values.yaml").write_text(run("git", "-C", ROOT, "show", f"{COMMITS['0.7.0']}:tools/chart/values.yaml"))
     old, new = (re.sub('"[0-9a-f]{16}"', "", run("helm", "template", it, "--set=existingSecret=mine")) for it in (chart, CHART))
     assert old == new
 

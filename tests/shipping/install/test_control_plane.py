@@ -100,9 +100,9 @@ def test_rendered_objects(packages: Path, scratch: Path) -> None:
 
 @isolated
 def test_shards(packages: Path, scratch: Path) -> None:
-    """A release of the 0.5.0 chart gets a second shard, and then a third for a while."""
+    """A release of the last chart gets a second shard, and then a third for a while."""
     ledger, bucket = Deployment(_start(packages, scratch), "ledger", "ledger-holdfast"), Bucket(GATEWAY)
-    run("git", "-C", ROOT, "archive", "--output", scratch / "released.tar", COMMITS["0.5.0"], "tools/chart", "tools/monitoring")
+    run("git", "-C", ROOT, "archive", "--output", scratch / "released.tar", COMMITS[_RELEASED], "tools/chart")
     run("tar", "-xf", "released.tar")
     _put_settings("backup", {"BACKUP_TO": URL, "BACKUP_FLAGS": "--interval 5s", **bucket.variables})
     os.environ.update(bucket.variables)

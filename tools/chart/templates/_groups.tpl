@@ -1,10 +1,5 @@
-{{/* With `--reuse-values`, the values that an older chart lacked are missing. */}}
-{{- define "holdfast.shards" -}}
-{{ .Values.shards | default 1 }}
-{{- end }}
-
 {{- define "holdfast.activeShards" -}}
-{{ (.Values.drainTo).shards | default (include "holdfast.shards" .) }}
+{{ (.Values.drainTo).shards | default .Values.shards }}
 {{- end }}
 
 {{- define "holdfast.voters" -}}
@@ -19,7 +14,7 @@
 {{/* The names of all groups, in JSON. */}}
 {{- define "holdfast.groups" -}}
 {{- $names := list -}}
-{{- range until (int (include "holdfast.shards" .)) -}}
+{{- range until (int .Values.shards) -}}
   {{- $names = append $names (include "holdfast.group" (list $ (add1 .))) -}}
 {{- end -}}
 {{ toJson $names }}

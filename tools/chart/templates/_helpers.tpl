@@ -49,7 +49,7 @@ metadata:
 {{/* For all pods but the reconciler's. They may need a cloud's role, but never the API server. */}}
 {{- define "holdfast.account" -}}
 automountServiceAccountToken: false
-{{- if or (.Values.serviceAccount).create (.Values.serviceAccount).name }}
+{{- if or .Values.serviceAccount.create .Values.serviceAccount.name }}
 serviceAccountName: {{ .Values.serviceAccount.name | default (include "holdfast.name" .) | quote }}
 {{- end }}
 {{- end }}

@@ -46,7 +46,7 @@ spec:
         - {name: CHECKSUM, value: {{ include "holdfast.checksum" . }}}
         - {name: REPLICAS, value: {{ quote .Values.replicas }}}
         - {name: VOTERS, value: {{ include "holdfast.voters" . | quote }}}
-        - {name: SHARDS, value: {{ include "holdfast.shards" . | quote }}}
+        - {name: SHARDS, value: {{ quote .Values.shards }}}
         - {name: ACTIVE_SHARDS, value: {{ include "holdfast.activeShards" . | quote }}}
         - {name: METRICS_SECRET, value: "{{ if .Values.monitoring.podMonitor }}{{ $name }}-metrics{{ end }}"}
         - {name: TLS_FLAGS, value: "{{ if .Values.tls.secret }}{{ include "holdfast.tlsFlags" . }}{{ end }}"}

@@ -1,5 +1,5 @@
 {{- /* Refuses changes that would stop the service. `lookup` finds nothing unless Helm talks to a cluster. */ -}}
-{{- $shards := int (include "holdfast.shards" .) -}}
+{{- $shards := int .Values.shards -}}
 {{- $groups := include "holdfast.groups" . | fromJsonArray -}}
 {{- range $key, $count := dict "shards" $shards "replicas" (int .Values.replicas) -}}
   {{- if ge (int (get ($.Values.drainTo | default dict) $key)) $count -}}

@@ -1,6 +1,6 @@
 {{- $name := include "holdfast.name" . -}}
 {{- $hasHooks := eq (include "holdfast.reconciler" .) "hooks" -}}
-{{- $shards := int (include "holdfast.shards" .) -}}
+{{- $shards := int .Values.shards -}}
 {{- $sets := list (include "holdfast.group" (list . (add1 $shards))) -}}
 {{- $pods := list -}}
 {{- $claims := list -}}

@@ -1,6 +1,6 @@
 {{- if .Values.backup.secret -}}
 {{- $name := include "holdfast.name" . -}}
-{{- range $index := until (int (include "holdfast.shards" .)) }}
+{{- range $index := until (int .Values.shards) }}
 {{- with $ }}
 ---
 # Restores the backup, and records the success there for the nodes' metrics.
