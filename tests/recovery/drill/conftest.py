@@ -3,7 +3,7 @@ import random
 import pytest
 from recovery import doctor
 
-from .ledger import Ledger
+from .ledger import BuiltInLedger
 from .scene import Drill
 
 
@@ -23,10 +23,10 @@ def start_drill(start_deployment, stack, chance, seed, monkeypatch):
     """Starts one or two shards with these options, and a ledger on them."""
     monkeypatch.setenv("PATH", doctor.search_path())
 
-    def start(*options, shards_count=None):
+    def start(*options, shards_count=None, ledger=BuiltInLedger):
         deployment = start_deployment(shards_count or chance.choice([1, 2]), *options)
         if deployment.groups[1:]:
             deployment.add(deployment.groups[1:])
-        return Drill(deployment, stack.enter_context(Ledger(deployment, seed)), chance)
+        return Drill(deployment, stack.enter_context(ledger(deployment, seed)), chance)
 
     return start

@@ -27,6 +27,12 @@ def end_ms_of(backup):
     return datetime.fromisoformat(end).timestamp() * 1000
 
 
+def expect_intact(deployment, ledger):
+    """Audits a built-in ledger. Status 4 is no verdict, as during an election."""
+    url = f"redis://{next(node for node in deployment.nodes if node.alive()).address}"
+    wait_for(lambda: doctor.run("ledger", "audit", url, ledger, status=(0, 4)).returncode == 0, f"the audit of {ledger}")
+
+
 def destroy(nodes):
     for node in nodes:
         node.kill()

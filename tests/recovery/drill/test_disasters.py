@@ -6,7 +6,7 @@ import pytest
 from recovery import doctor
 from servers.group import STABLE
 
-from .ledger import ACCOUNTS, BANKS
+from .ledger import ACCOUNTS, BANKS, Ledger
 from .scene import destroy, end_ms_of, start
 
 pytestmark = pytest.mark.long
@@ -35,7 +35,10 @@ def banks_of(group):
 
 
 @pytest.mark.parametrize("command", ["FLUSHDB", "FLUSHALL"])
-def test_busy_keys_are_named_after_a_flush_and_right_after_a_second_run(drill, command):
+def test_busy_keys_are_named_after_a_flush_and_right_after_a_second_run(start_drill, command):
+    # `--skip-flush` refuses a built-in ledger.
+    drill = start_drill(*STABLE, ledger=Ledger)
+    drill.pass_time()
     drill.group.leader().call(command)
     drill.pass_time()
     if drill.chance.random() < 0.5:

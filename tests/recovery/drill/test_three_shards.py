@@ -1,4 +1,4 @@
-"""The recipes on three shards, with users, settings, a change consumer and a rebalance. Then the runbook for lost shards."""
+"""Sessions and ledgers on three shards, with users, settings, a change consumer and a rebalance. Then the runbook for lost shards."""
 
 import contextlib
 import time
@@ -30,7 +30,7 @@ class ShardsDrill:
         deployment.shard("EACH", "CONFIG", "SET", *SETTING)
         self.users = deployment.shard("EACH", "ACL", "LIST")
         self.application = Application(deployment, chance)
-        self.mirror = Mirror(self.application)
+        self.mirror = Mirror(deployment)
 
     @contextlib.contextmanager
     def load(self):
@@ -54,7 +54,7 @@ class ShardsDrill:
 
     def lose(self, groups, *flags):
         """Follows the runbook, and checks all but the keys. Returns the doctor's report."""
-        assert self.mirror.catch_up() == 0 and self.mirror.balances == self.application.balances()
+        assert self.mirror.catch_up() == 0 and self.mirror.is_current()
         destroy([node for group in groups for node in group.nodes])
         inputs = [it.directory / "backup" if it in groups else it.leader().directory for it in self.deployment.groups]
         report = doctor.report("recover", *inputs, *flags, "--output", groups[0].directory / "recovered")
@@ -68,16 +68,23 @@ class ShardsDrill:
         for node in self.deployment.nodes:
             wait_for(lambda node=node: node.call("CONFIG", "GET", SETTING[0]) == dict([SETTING]), "the setting")
         self.application.connect()
-        assert self.mirror.balances != self.application.balances(), "the mirror has seen no lost write"
+        assert not self.mirror.is_current(), "the mirror has seen no lost write"
         assert self.mirror.catch_up() == len(groups)
         return report
 
     def resume(self):
         for bank in BANKS:
-            self.application.deliver(bank)
+            self.application.finish_open_holds(bank)
         self.application.visit_all_banks()
         self.application.audit()
-        assert self.mirror.catch_up() == 0 and self.mirror.balances == self.application.balances()
+        assert self.mirror.catch_up() == 0 and self.mirror.is_current()
+
+    def repeat_all_payments(self):
+        """The lost ones are paid, and no other is paid twice."""
+        for payment in self.application.payments.values():
+            self.application.pay(payment)
+        assert self.application.audit() == set(self.application.payments)
+        assert self.application.balances() == self.application.balances_after_all_payments()
 
 
 @pytest.fixture
@@ -100,6 +107,7 @@ def test_a_lost_deployment_returns_to_one_moment_with_the_right_total(drill):
     drill.resume()
     balances = drill.application.balances()
     assert sum(balances.values()) == OPENING_BALANCE * len(balances)
+    drill.repeat_all_payments()
 
 
 def test_a_lost_shard_gets_back_the_banks_that_moved_to_it_after_its_backup(drill):
@@ -117,3 +125,4 @@ def test_a_lost_shard_gets_back_the_banks_that_moved_to_it_after_its_backup(dril
     lost = [step for number, step in drill.application.steps.items() if number not in paid]
     assert lost and all(ended_ms >= kept_until_ms[bank] for bank, _, ended_ms in lost), (kept_until_ms, lost)
     drill.resume()
+    drill.repeat_all_payments()
