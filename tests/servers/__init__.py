@@ -9,7 +9,6 @@ id, and never outlives the Python process that started it.
 - `polling.py`  waiting for a condition
 - `flavour.py`  which options make Redis or Holdfast durable or volatile
 - `changes.py`  the entries of a change stream, from all shards
-- `manual.py`   the programs beside the manual, as modules
 - `generators.py`  the load generators of the benchmarks
 - `postgres.py`  a temporary PostgreSQL server
 - `pinned.py`   the installation of pinned packages from PyPI and npm
