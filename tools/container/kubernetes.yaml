@@ -164,6 +164,7 @@ spec:
               # One group at a time, so that a broken release costs one pod in all.
               settle() {
                   local number
+                  no_group_is_too_old || return
                   for number in $$(seq "$ACTIVE_SHARDS"); do
                       settle_group "$number" || { introduce_shards; return 1; }
                   done
@@ -175,7 +176,7 @@ spec:
               }
               prepare() {
                   local number
-                  end_earlier_hook || return
+                  no_group_is_too_old && end_earlier_hook || return
                   if api GET "$stateful_sets/$$(group_name $$((SHARDS + 1)))"; then
                       read_shards "$SHARDS" && has_no_other_shards && is_stable || return
                   else
@@ -183,6 +184,14 @@ spec:
                   fi
                   for number in $$(seq "$SHARDS"); do
                       shrink_group "$number" || return
+                  done
+              }
+              # A group without a leader passes, because the release may be what repairs it.
+              no_group_is_too_old() {
+                  local number
+                  for number in $$(seq "$SHARDS"); do
+                      select_group "$number"
+                      read_members || [[ -z $is_too_old ]] || return
                   done
               }
               # The last hook of an interrupted upgrade would add the members that this one removes.
@@ -217,7 +226,6 @@ spec:
                   ((replicas == REPLICAS)) || return
                   waiting="Kubernetes has not seen the new StatefulSet $group"
                   [[ $revision ]] || return
-                  [[ $voters ]] || read_members
                   observe_pods && replace_down_pods && read_members && add_missing && remove_surplus || return
                   # The leader goes last, so that it changes only once.
                   for id in ${nodes/$leader/} $leader; do
@@ -296,12 +304,15 @@ spec:
                       did "evicted $$(pod "$1")"
               }
               # Sets `leader`, `voters`, `learners` and `repairing`, as the leader knows them.
+              # Fails with `is_too_old` set if this release cannot join the group, so that no step changes it.
               read_members() {
                   local id info refusal=
+                  is_too_old=
                   for id in $$(seq $replicas_max); do
                       info=$$(redis "$id" info raft)
                       [[ $info != *NOAUTH* ]] || refusal="the nodes refuse the Secret's password"
                       [[ $info == *raft_phase:leading* ]] || continue
+                      check_format_level "$info" || { is_too_old=yes; return 1; }
                       leader=$id
                       voters=$$(sed -n 's/^raft_voters://p' <<<"$info" | tr , ' ')
                       last_voters[$group]=$voters
@@ -310,6 +321,17 @@ spec:
                       return 0
                   done
                   waiting=${refusal:-no node of $group leads}
+                  return 1
+              }
+              # A node refuses to start beside older releases below format level 8, so each replaced pod would be a lost vote.
+              # A leader that supports level 9 is no older release. Release 0.1.0 has neither field.
+              check_format_level() { # INFO
+                  local level level_max
+                  level=$$(sed -n 's/^raft_format_level://p' <<<"$1")
+                  level_max=$$(sed -n 's/^raft_format_level_max://p' <<<"$1")
+                  ((level >= 8 || level_max >= 9)) && return
+                  waiting="$group is at format level ${level:-1}, and cannot be upgraded pod by pod: stop all nodes first,"
+                  waiting+=" or go through 0.7.0 and RAFT UPGRADE; see docs/kubernetes.md#from-a-format-level-below-8"
                   return 1
               }
               # A new node that does not run yet must not keep the others waiting.

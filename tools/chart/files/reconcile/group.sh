@@ -13,7 +13,6 @@ settle_group() { # NUMBER
     ((replicas == REPLICAS)) || return
     waiting="Kubernetes has not seen the new StatefulSet $group"
     [[ $revision ]] || return
-    [[ $voters ]] || read_members
     observe_pods && replace_down_pods && read_members && add_missing && remove_surplus || return
     # The leader goes last, so that it changes only once.
     for id in ${nodes/$leader/} $leader; do
@@ -101,12 +100,15 @@ evict() { # ID
 }
 
 # Sets `leader`, `voters`, `learners` and `repairing`, as the leader knows them.
+# Fails with `is_too_old` set if this release cannot join the group, so that no step changes it.
 read_members() {
     local id info refusal=
+    is_too_old=
     for id in $(seq $replicas_max); do
         info=$(redis "$id" info raft)
         [[ $info != *NOAUTH* ]] || refusal="the nodes refuse the Secret's password"
         [[ $info == *raft_phase:leading* ]] || continue
+        check_format_level "$info" || { is_too_old=yes; return 1; }
         leader=$id
         voters=$(sed -n 's/^raft_voters://p' <<<"$info" | tr , ' ')
         last_voters[$group]=$voters
@@ -115,6 +117,18 @@ read_members() {
         return 0
     done
     waiting=${refusal:-no node of $group leads}
+    return 1
+}
+
+# A node refuses to start beside older releases below format level 8, so each replaced pod would be a lost vote.
+# A leader that supports level 9 is no older release. Release 0.1.0 has neither field.
+check_format_level() { # INFO
+    local level level_max
+    level=$(sed -n 's/^raft_format_level://p' <<<"$1")
+    level_max=$(sed -n 's/^raft_format_level_max://p' <<<"$1")
+    ((level >= 8 || level_max >= 9)) && return
+    waiting="$group is at format level ${level:-1}, and cannot be upgraded pod by pod: stop all nodes first,"
+    waiting+=" or go through 0.7.0 and RAFT UPGRADE; see docs/kubernetes.md#from-a-format-level-below-8"
     return 1
 }
 

@@ -52,6 +52,7 @@ repeat() { # STEP IDLE_SECONDS_MAX
 # One group at a time, so that a broken release costs one pod in all.
 settle() {
     local number
+    no_group_is_too_old || return
     for number in $(seq "$ACTIVE_SHARDS"); do
         settle_group "$number" || { introduce_shards; return 1; }
     done
@@ -64,7 +65,7 @@ settle() {
 
 prepare() {
     local number
-    end_earlier_hook || return
+    no_group_is_too_old && end_earlier_hook || return
     if api GET "$stateful_sets/$(group_name $((SHARDS + 1)))"; then
         read_shards "$SHARDS" && has_no_other_shards && is_stable || return
     else
@@ -72,6 +73,15 @@ prepare() {
     fi
     for number in $(seq "$SHARDS"); do
         shrink_group "$number" || return
+    done
+}
+
+# A group without a leader passes, because the release may be what repairs it.
+no_group_is_too_old() {
+    local number
+    for number in $(seq "$SHARDS"); do
+        select_group "$number"
+        read_members || [[ -z $is_too_old ]] || return
     done
 }
 

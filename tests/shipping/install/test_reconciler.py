@@ -1,0 +1,78 @@
+"""Runs one round of the chart's reconciler against stand-ins for the nodes and the API server, whose pods are all ready and outdated."""
+
+import json
+import os
+from pathlib import Path
+
+import pytest
+
+from .harness import CHART, run
+
+# They replace the functions of requests.sh that use the network, and answer from files. Node 1 of each group leads.
+_STAND_INS = r"""
+probe() { echo 200; }
+redis() { (($1 != 1)) || cat "$group.info"; }
+api() {
+    status=404 answer=
+    [[ -e ${2##*/}.json || $2 == */eviction ]] || return
+    status=200
+    [[ $1 == GET ]] && answer=$(<"${2##*/}.json") || echo "$1 $2" >>changes
+}
+"""
+_STATEFUL_SET = {
+    "metadata": {"annotations": {"holdfast/checksum": "new"}, "generation": 2},
+    "spec": {"replicas": 3},
+    "status": {"observedGeneration": 2, "updateRevision": "new"},
+}
+_POD = {
+    "metadata": {"uid": "1", "labels": {"controller-revision-hash": "old"}},
+    "status": {"conditions": [{"type": "Ready", "status": "True"}]},
+}
+
+
+def _leader(level: int, level_max: int) -> str:
+    return f"raft_phase:leading\nraft_voters:1,2,3\nraft_format_level:{level}\nraft_format_level_max:{level_max}\n"
+
+
+def _run_round(directory: Path, step: str, *infos: str) -> tuple[str, list[str]]:
+    """Takes the INFO of each group's first node. Returns what the step waits for, and its requests for changes."""
+    for group, info in zip(("holdfast", "holdfast-shard2"), infos, strict=False):
+        (directory / f"{group}.info").write_text(info)
+        for name, definition in {group: _STATEFUL_SET, **{f"{group}-{ordinal}": _POD for ordinal in range(3)}}.items():
+            (directory / f"{name}.json").write_text(json.dumps(definition, indent=2))
+    (directory / "changes").touch()
+    script = "".join((CHART / f"files/reconcile/{name}.sh").read_text() for name in ("main", "group", "shards", "requests"))
+    variables = {"NAME": "holdfast", "NAMESPACE": "shop", "CHECKSUM": "new", "REPLICAS": "3", "VOTERS": "3"}
+    variables |= {"SHARDS": str(len(infos)), "ACTIVE_SHARDS": str(len(infos)), "PATH": os.environ["PATH"]}
+    output = run("bash", "-c", f'{script}{_STAND_INS}{step} && echo done || echo "$waiting"', env=variables, cwd=directory)
+    return output.splitlines()[-1], (directory / "changes").read_text().splitlines()
+
+
+@pytest.mark.parametrize("step", ["prepare", "settle"])
+@pytest.mark.parametrize(
+    ("infos", "complaint"),
+    [
+        ([_leader(7, 7)], "holdfast is at format level 7"),
+        ([_leader(7, 8)], "holdfast is at format level 7"),
+        (["raft_phase:leading\nraft_voters:1,2,3\n"], "holdfast is at format level 1"),
+        ([_leader(8, 8), _leader(6, 8)], "holdfast-shard2 is at format level 6"),
+    ],
+    ids=["0.6.0", "0.7.0 before RAFT UPGRADE", "0.1.0", "only the second shard"],
+)
+def test_nothing_changes_while_an_older_release_leads_below_level_8(scratch, step, infos, complaint):
+    waiting, changes = _run_round(scratch, step, *infos)
+    assert waiting.startswith(complaint)
+    assert "stop all nodes first, or go through 0.7.0 and RAFT UPGRADE" in waiting
+    assert changes == []
+
+
+@pytest.mark.parametrize(("level", "level_max"), [(8, 8), (8, 9), (9, 9), (1, 9)])
+def test_any_other_group_loses_one_follower_first(scratch, level, level_max):
+    assert _run_round(scratch, "prepare", _leader(level, level_max)) == ("done", [])
+    _, changes = _run_round(scratch, "settle", _leader(level, level_max))
+    assert changes == ["POST api/v1/namespaces/shop/pods/holdfast-1/eviction"]
+
+
+def test_a_group_without_a_leader_gets_the_release_but_keeps_its_running_pods(scratch):
+    assert _run_round(scratch, "prepare", "") == ("done", [])
+    assert _run_round(scratch, "settle", "") == ("no node of holdfast leads", [])
