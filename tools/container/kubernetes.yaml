@@ -9,9 +9,6 @@ apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
   name: holdfast
-  annotations:
-    holdfast/checksum: "7f5420a589960b59"
-    holdfast/voters: "3"
 spec:
   maxUnavailable: 1
   selector: {matchLabels: {app.kubernetes.io/name: holdfast}}
@@ -61,9 +58,6 @@ apiVersion: v1
 kind: Service
 metadata:
   name: holdfast-peers
-  annotations:
-    holdfast/checksum: "7f5420a589960b59"
-    holdfast/voters: "3"
 spec:
   clusterIP: None
   # No node is ready before it has found a quorum.

@@ -25,16 +25,16 @@
 {matchExpressions: [{key: app.kubernetes.io/name, operator: In, values: {{ include "holdfast.groups" . }}}]}
 {{- end }}
 
-{{/* Takes the root and a group's number. Returns the annotations of the group's objects. */}}
+{{/* Takes the root and a group's number. Not empty unless the group is drained. */}}
+{{- define "holdfast.isActive" -}}
+{{ if le (int (last .)) (int (include "holdfast.activeShards" (first .))) }}yes{{ end }}
+{{- end }}
+
+{{/* Takes the root and a group's number. Returns the annotations that all of the group's objects have. */}}
 {{- define "holdfast.groupAnnotations" -}}
-{{- $root := first . -}}
-{{- $isActive := le (int (last .)) (int (include "holdfast.activeShards" $root)) }}
-  annotations:
-    holdfast/checksum: {{ include "holdfast.checksum" $root }}
-    holdfast/voters: {{ ternary (include "holdfast.voters" $root) "0" $isActive | quote }}
-    {{- if and $isActive (gt (int (last .)) 1) }}
-    # A reverted commit must not stop a shard that owns slots.
-    argocd.argoproj.io/sync-options: Prune=false
-    kustomize.toolkit.fluxcd.io/prune: disabled
-    {{- end }}
+{{- if and (include "holdfast.isActive" .) (gt (int (last .)) 1) -}}
+# A reverted commit must not stop a shard that owns slots.
+argocd.argoproj.io/sync-options: Prune=false
+kustomize.toolkit.fluxcd.io/prune: disabled
+{{- end }}
 {{- end }}

@@ -8,7 +8,10 @@ apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
   name: {{ $group }}
-  {{- include "holdfast.groupAnnotations" (list $ (add1 $index)) }}
+  {{- with include "holdfast.groupAnnotations" (list $ (add1 $index)) }}
+  annotations:
+    {{- . | nindent 4 }}
+  {{- end }}
 spec:
   maxUnavailable: 1
   selector: {{ $selector }}
@@ -17,7 +20,10 @@ apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   name: {{ $group }}
-  {{- include "holdfast.groupAnnotations" (list $ (add1 $index)) }}
+  annotations:
+    holdfast/checksum: {{ include "holdfast.checksum" . }}
+    holdfast/voters: {{ include "holdfast.isActive" (list $ (add1 $index)) | empty | ternary "0" (include "holdfast.voters" .) | quote }}
+    {{- include "holdfast.groupAnnotations" (list $ (add1 $index)) | nindent 4 }}
 spec:
   # Membership does not follow this number by itself: see docs/kubernetes.md.
   replicas: {{ .Values.replicas }}

@@ -28,7 +28,10 @@ apiVersion: v1
 kind: Service
 metadata:
   name: {{ $group }}-peers
-  {{- include "holdfast.groupAnnotations" (list $ (add1 $index)) }}
+  {{- with include "holdfast.groupAnnotations" (list $ (add1 $index)) }}
+  annotations:
+    {{- . | nindent 4 }}
+  {{- end }}
 spec:
   clusterIP: None
   # No node is ready before it has found a quorum.
