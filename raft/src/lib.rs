@@ -33,6 +33,7 @@ pub use node::restart_delay::is_election_timeout_record;
 pub use state::lease::Lease;
 pub use state::read_leases::{HolderId, ReadLeases};
 pub use state::status::{NodeState, PeerStatus, Status};
+pub use transport::announced::UPGRADE_ADVICE;
 pub use transport::repair::{Applicant, Condition, RepairRequest, Survivor, Verdict};
 pub use transport::standing::{COPY_FILE, FORCED_OUT_FILE};
 pub use transport::starting::StartNotice;
@@ -46,7 +47,7 @@ pub use types::error::{ProposeError, RaftError};
 pub use types::event::{
     Entry, EntryKind, Event, InstallTicket, Membership, Node, Rejection, SnapshotPosition,
 };
-pub use types::format_levels::{FORMAT_LEVEL_MAX, FormatLevels};
+pub use types::format_levels::{FORMAT_LEVEL_MAX, FORMAT_LEVEL_MIN, FormatLevels};
 pub use types::initial_import::{ImportExpectation, InitialImport, SourceKind};
 pub use types::presence::Presence;
 pub use types::queue::Events;

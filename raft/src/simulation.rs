@@ -22,7 +22,7 @@ pub fn random_u64() -> u64 {
     Chance.next_u64()
 }
 
-/// Makes this thread's new clusters begin at this format level, as those of an older release did.
+/// Makes this thread's new clusters begin at this format level, as those of the previous release did.
 pub fn found_at_level(level: u32) {
     FOUNDING_LEVEL.set(level);
 }

@@ -97,6 +97,6 @@ pub(crate) enum Purpose {
     Probe,
     /// The requests of another shard. The caller is no member of this cluster.
     Shard,
-    /// A request to be replaced, or only the question of `peer_check`. Releases up to 0.4.0 close such a connection.
+    /// A request to be replaced, or only the question of `peer_check`.
     Repair,
 }

@@ -54,6 +54,10 @@ pub enum Refusal {
     Denied(String),
     #[error("LOADING Redis is loading the dataset in memory")]
     Loading,
+    #[error(
+        "LOADING the data is below format level 8 until a leader raises it; if the leader runs 0.7.0, send it RAFT UPGRADE"
+    )]
+    OldLevel,
     #[error("{NO_LEADER}")]
     NoLeader,
     #[error(

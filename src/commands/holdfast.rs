@@ -103,7 +103,7 @@ const HISTORY: Command<ServerHandler> = command("history", history)
     .arity(Exactly(3))
     .flags(FLAGS.with(Flags::ACTS_OUTSIDE_LOG))
     .databases(Databases::None)
-    .routing(Routing::Purges)
+    .routing(Routing::Leader)
     .added_at(FormatLevel::TWO)
     .doc(
         "0.2.0",

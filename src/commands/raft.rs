@@ -323,12 +323,6 @@ fn transfer(
     args: &mut Args<'_>,
 ) -> Result<(), CommandError> {
     let to = id(args)?;
-    if core.jobs.queue().replays_commands
-        && core.group.keyspace().format_level() < FormatLevel::SEVEN
-    {
-        let why = "an import is running, and below format level 7 the next leader would serve a part of it; wait for its end";
-        return Err(CommandError::Raft(why.into()));
-    }
     wait(core, session, args);
     leadership::request_transfer(
         &mut core.group,

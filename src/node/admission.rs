@@ -27,6 +27,7 @@ use crate::node::exec::changes;
 use crate::node::jobs::source;
 use crate::node::routing::busy;
 use crate::platform::rare::Rare;
+use crate::raft_group::format_level::awaits_raise;
 use crate::raft_group::loading;
 use crate::raft_group::replication::Phase;
 
@@ -293,6 +294,9 @@ fn must_await_import(core: &Core, command: &Registered, needs: Requirements) -> 
 /// Checks that the node's role lets it serve or forward the command.
 fn check_phase(core: &Core, command: &Registered) -> Result<(), Refusal> {
     match core.group.phase() {
+        Phase::Following if awaits_raise(&core.group) && !command.has(Flags::LOADING) => {
+            Err(Refusal::OldLevel)
+        }
         Phase::Leading | Phase::Following | Phase::Frozen => Ok(()),
         Phase::Loading if command.has(Flags::LOADING) => Ok(()),
         Phase::Loading if core.group.is_reloading() => Ok(()),

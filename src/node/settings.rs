@@ -29,7 +29,6 @@ use std::time::{Duration, Instant};
 use holdfast_config::Config;
 use holdfast_config::layers::{Layers, Replay};
 use holdfast_config::options::PRIMARY_LOGIN;
-use holdfast_engine::level::FormatLevel;
 use holdfast_engine::options::Compatibility;
 use holdfast_engine::settings::{self, Change, Values};
 use tracing::{info, warn};
@@ -72,6 +71,8 @@ pub(crate) struct Settings {
     reported: Vec<&'static str>,
     /// The compatibility mode that this process has last recorded in the data directory.
     recorded_mode: Option<Compatibility>,
+    /// Release 0.1.0 has left the directory. It had mode 7, and recorded none.
+    pub(crate) is_from_first_release: bool,
 }
 
 impl Settings {
@@ -90,6 +91,7 @@ impl Settings {
             differing_since: clock::now(),
             reported: Vec::new(),
             recorded_mode: None,
+            is_from_first_release: false,
             layers,
         }
     }
@@ -97,7 +99,7 @@ impl Settings {
 
 /// Whether CONFIG SET replicates options, given a quorum.
 pub(crate) fn are_replicated(core: &Core) -> bool {
-    !core.config.cluster.is_empty() && core.group.keyspace().format_level() >= FormatLevel::TWO
+    !core.config.cluster.is_empty()
 }
 
 /// The options whose values differ from the leader's.

@@ -280,7 +280,7 @@ pub(crate) fn leader_wall_ms(group: &RaftGroup) -> i64 {
 /// What a follower adds to its system clock to get the leader's wall clock. It is 0 unless the two
 /// certainly differ.
 fn correction_ms(group: &RaftGroup) -> i64 {
-    if !group.is_following() || group.keyspace.format_level() < FormatLevel::FOUR {
+    if !group.is_following() || group.keyspace.format_level() < FormatLevel::OLDEST_WRITTEN {
         return 0;
     }
     let (now, logged) = (Reading::now(), logged(group));

@@ -3,8 +3,7 @@
 
 use std::time::{Duration, Instant};
 
-use holdfast_engine::comparison::{self, Cursor};
-use holdfast_engine::level::FormatLevel;
+use holdfast_engine::comparison::ranges::{self, Cursor};
 
 use crate::platform::clock;
 use crate::raft_group::RaftGroup;
@@ -18,7 +17,7 @@ pub struct ConsistencyCheck {
     pub at: Instant,
     /// The batch that holds it.
     pub batch: u64,
-    /// Where the next digest starts, below format level 5.
+    /// Where the next digest starts.
     pub cursor: Cursor,
 }
 
@@ -42,11 +41,7 @@ pub(crate) fn log_digest_if_due(group: &mut RaftGroup) -> bool {
     }
     check.at = clock::now();
     check.batch = group.keyspace.dirty.filling();
-    if group.keyspace.format_level() >= FormatLevel::FIVE {
-        comparison::ranges::log_step(&group.keyspace, &mut group.next_checked, effects);
-    } else {
-        comparison::log_step(&group.keyspace, &mut check.cursor, effects);
-    }
+    ranges::log_step(&group.keyspace, &mut check.cursor, effects);
     effects.skip_unit(); // Redis replicas do not know this command.
     true
 }

@@ -6,22 +6,41 @@
 use holdfast_engine::control;
 use holdfast_engine::level::FormatLevel;
 use holdfast_engine::source::{self, Source};
-use holdfast_raft::FORMAT_LEVEL_MAX;
+use holdfast_raft::{FORMAT_LEVEL_MAX, FORMAT_LEVEL_MIN};
 use tracing::info;
 
 use crate::raft_group::RaftGroup;
 
 const _: () = assert!(FormatLevel::NEWEST.0 == FORMAT_LEVEL_MAX);
+const _: () = assert!(FormatLevel::OLDEST_WRITTEN.0 == FORMAT_LEVEL_MIN);
 
-/// Adds the effect that raises the level to the open batch, if one is due and this node may write.
-pub(crate) fn log_if_due(group: &mut RaftGroup) {
+/// Logs the level that this leader writes at, if the log lacks it. That must be its first effect.
+/// Returns the level that the log had.
+pub(crate) fn start_leading(group: &mut RaftGroup) -> FormatLevel {
+    let found = group.keyspace.format_level();
     let starts_import = precedes_initial_import(group);
-    let level = FormatLevel(match group.replication.has_batches() && !starts_import {
+    let level = match group.replication.has_batches() && !starts_import {
         true => group.format_levels.agreed(),
         // A new cluster gets its level before any member connects to another.
         false => group.format_levels.directory(),
-    });
-    if !group.may_log_control() || level <= group.keyspace.format_level() {
+    };
+    log(group, FormatLevel(level));
+    if starts_import {
+        let effects = &mut group.replication.effects;
+        source::log(&mut group.keyspace, effects, Source::AWAITED);
+    }
+    found
+}
+
+/// Logs the level that RAFT UPGRADE has prepared, if one is due and this node may write.
+pub(crate) fn log_if_due(group: &mut RaftGroup) {
+    if group.may_log_control() {
+        log(group, FormatLevel(group.format_levels.agreed()));
+    }
+}
+
+fn log(group: &mut RaftGroup, level: FormatLevel) {
+    if level <= group.keyspace.format_level() {
         return;
     }
     let directory = FormatLevel(group.format_levels.directory());
@@ -35,19 +54,17 @@ pub(crate) fn log_if_due(group: &mut RaftGroup) {
     }
     control::log_level(&mut group.keyspace, &mut group.replication.effects, level);
     info!(%level, "raising the format level");
-    if starts_import {
-        source::log(
-            &mut group.keyspace,
-            &mut group.replication.effects,
-            Source::AWAITED,
-        );
-    }
+}
+
+/// Whether the keyspace has data of an old level, which no leader has raised as far as this node knows.
+pub(crate) fn awaits_raise(group: &RaftGroup) -> bool {
+    group.keyspace.format_level() < FormatLevel::OLDEST_WRITTEN && group.replication.has_batches()
 }
 
 /// Whether the cluster was bootstrapped for an import, but the keyspace lacks the batch that says so.
-/// That batch also raises the level.
+/// That batch also logs the first level.
 pub(crate) fn precedes_initial_import(group: &RaftGroup) -> bool {
-    group.keyspace.format_level() < FormatLevel::TWO && group.initial_import.is_required()
+    group.keyspace.format_level() == FormatLevel::default() && group.initial_import.is_required()
 }
 
 /// The newest level that node `id` supports, if this node has heard from it.

@@ -37,7 +37,6 @@ pub mod sync_waits;
 pub mod watch;
 
 use holdfast_engine::commands::CommandTable;
-use holdfast_engine::comparison::ranges;
 use holdfast_engine::{Engine, Keyspace};
 use holdfast_raft::{Event, FormatLevels, InitialImport, Raft};
 
@@ -68,8 +67,6 @@ pub(crate) struct RaftGroup {
     loading: Loading,
     leadership: Leadership,
     consistency: ConsistencyCheck,
-    /// Where the consistency check continues, since format level 5.
-    next_checked: ranges::Cursor,
     format_levels: FormatLevels,
     initial_import: InitialImport,
     blocked: BlockedKeys,
@@ -92,7 +89,6 @@ impl RaftGroup {
             loading: Loading::default(),
             leadership: Leadership::default(),
             consistency: ConsistencyCheck::default(),
-            next_checked: ranges::Cursor::default(),
             format_levels: FormatLevels::default(),
             initial_import: InitialImport::default(),
             blocked: BlockedKeys::default(),
@@ -107,7 +103,7 @@ impl RaftGroup {
         &self.format_levels
     }
 
-    /// Shares the format levels with Raft. Without this the group stays at level 1.
+    /// Shares the format levels with Raft.
     pub(crate) fn set_format_levels(&mut self, format_levels: FormatLevels) {
         self.format_levels = format_levels;
     }

@@ -1,11 +1,10 @@
 //! The state of HOLDFAST HISTORY PURGE on this node. `node::tasks::purge` carries it out.
 //!
-//! From format level 2 on, a purge is replicated state: the time of the last one. Each node purges itself until its
+//! A purge is replicated state: the time of the last one. Each node purges itself until its
 //! data directory records that time, so a purge reaches nodes that were down, and survives a crash.
 
 use std::rc::Rc;
 
-use holdfast_engine::level::FormatLevel;
 use tokio::sync::Notify;
 
 use crate::client::audit::Record;
@@ -24,11 +23,6 @@ pub(crate) struct Purges {
     pub(crate) error: Option<String>,
     /// Notified when a purge is due.
     pub(crate) due: Rc<Notify>,
-}
-
-/// Whether a purge goes through the log to all nodes.
-pub(crate) fn are_logged(group: &RaftGroup) -> bool {
-    group.keyspace.format_level() >= FormatLevel::TWO
 }
 
 /// Whether the log holds a purge that this node has not completed.

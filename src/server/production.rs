@@ -55,7 +55,7 @@ fn failed_checks(
         voters_count: config.cluster.len().max(1),
         format_level: match is_new {
             true => FormatLevel::NEWEST,
-            false => identity::format_level(&config.dir).unwrap_or(FormatLevel::ONE),
+            false => identity::format_level(&config.dir).unwrap_or_default(),
         },
     };
     CHECKS

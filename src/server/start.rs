@@ -129,6 +129,11 @@ impl Claim {
         }
     }
 
+    /// Whether release 0.1.0 wrote the directory as the start has found it.
+    pub(super) fn is_from_first_release(&self) -> bool {
+        self.facts.directory.old_level == Some(FormatLevel::ONE.0)
+    }
+
     /// The markers after the steps so far.
     pub(super) fn markers(&self) -> Markers {
         self.directory.borrow().markers
@@ -210,8 +215,10 @@ fn drop_ignored_flags(config: &mut Config, acting: Flags) {
     }
 }
 
+/// An old directory counts as raised, as it will be before Raft runs.
 fn format_levels(dir: &Path, anchor: &Anchor) -> Result<FormatLevels, IdentityError> {
-    let (level, anchor) = (identity::format_level(dir)?, anchor.clone());
+    let level = identity::format_level(dir)?.max(FormatLevel::OLDEST_WRITTEN);
+    let anchor = anchor.clone();
     let persist = move |level| {
         let raised = identity::raise_format_level(anchor.checked_path(), FormatLevel(level));
         raised.map_err(std::io::Error::other)

@@ -74,10 +74,10 @@ pub(super) fn start_raft(
     })
 }
 
-/// Decides whether a log that ends with this term and index may be forced.
+/// Decides whether Raft may take over a log that ends with this term and index.
 type Consent<'a> = &'a mut dyn FnMut((u64, u64)) -> Result<(), RaftError>;
 
-/// Starts Raft with `start`, which asks before it forces the log.
+/// Starts Raft with `start`, which asks before it changes the log.
 pub(super) fn with_consent<T>(
     config: &Config,
     claim: &Claim,
@@ -194,6 +194,7 @@ pub(super) fn build_core(
     if let Some(note) = &claim.directory.borrow().pending_options {
         core.process.settings_mut().pending.report_lost(note);
     }
+    core.process.settings_mut().is_from_first_release = claim.is_from_first_release();
     let markers = claim.markers();
     let has_users = markers.has(Marker::USERS);
     core.clients.users_mut().is_loading = has_users;

@@ -30,7 +30,8 @@ use crate::transport::{Listed, LocalNode, Purpose};
 use crate::types::Members;
 use crate::types::error::fatal;
 use crate::{
-    ChangeError, ClusterId, FORMAT_LEVEL_MAX, ImportExpectation, Node, RaftError, SourceKind,
+    ChangeError, ClusterId, FORMAT_LEVEL_MAX, FORMAT_LEVEL_MIN, ImportExpectation, Node, RaftError,
+    SourceKind,
 };
 
 /// The smallest node list that bootstraps automatically.
@@ -326,7 +327,7 @@ async fn initialize(
     // The others get the level in their first handshake as members.
     let levels = local.format_levels();
     let others = members.keys().filter(|id| **id != local.id);
-    let supported = others.map(|id| levels.of_peer(*id).unwrap_or(1));
+    let supported = others.map(|id| levels.of_peer(*id).unwrap_or(FORMAT_LEVEL_MIN));
     #[cfg(feature = "simulation")]
     let supported = supported.chain([crate::types::runtime::seeded::FOUNDING_LEVEL.get()]);
     let raised = levels.raise(supported.fold(FORMAT_LEVEL_MAX, u32::min));

@@ -111,8 +111,8 @@ impl Raft {
         Self::start_with_consent(options, open, |_| Ok(()))
     }
 
-    /// Like [`Raft::start_with`]. With [`Options::force_alone`], `consent` is called once the log is
-    /// known to be usable, and before it is forced. It gets the term and the index of the last entry.
+    /// Like [`Raft::start_with`]. `consent` is called once the log is
+    /// known to be usable, and before Raft forces it or runs on it. It gets the term and the index of the last entry.
     ///
     /// # Errors
     /// As for [`Raft::start`], or that of `consent`.
@@ -557,12 +557,6 @@ impl Raft {
     #[must_use]
     pub fn scale_timeout(&self, limit: std::time::Duration) -> std::time::Duration {
         ElectionTimeout::of(self.shared.raft.config()).scale(limit)
-    }
-
-    /// Lets the lease follow election timeouts above the default. Call it once no member can go
-    /// back to release 0.1.0, which waits out only the default timeout after a restart.
-    pub fn allow_long_leases(&self) {
-        self.shared.store.leadership.allow_long_leases();
     }
 
     /// Says whether the server is loading its data. The node then campaigns only after the others

@@ -250,7 +250,8 @@ fn check_and_force(
         accept_loss(store, options, cut)?;
     }
     snapshot_boundary::check(store, options.snapshot.as_ref())?;
-    if options.force_alone && !store.is_uninitialized() {
+    // An empty log cannot be forced.
+    if !(options.force_alone && store.is_uninitialized()) {
         let (last, _) = store.ends();
         consent(last.map_or((0, 0), |last| (last.leader_id.term, last.index)))?;
     }

@@ -98,6 +98,7 @@ struct Cluster {
     may_form: bool,
     /// For the nodes that do not use the default.
     election_timeouts: BTreeMap<u64, Duration>,
+    format_levels: BTreeMap<u64, crate::FormatLevels>,
     /// Replaces the connections that can be cut.
     dial: Option<Arc<dyn Dial>>,
     /// For the nodes whose log is not in their directory.
@@ -151,6 +152,7 @@ impl Cluster {
             secret: b"secret".to_vec(),
             may_form: true,
             election_timeouts: BTreeMap::new(),
+            format_levels: BTreeMap::new(),
             dial: None,
             log_disks: BTreeMap::new(),
             disks: (1..=count)
@@ -198,7 +200,10 @@ impl Cluster {
             list,
             may_form: self.may_form,
             secret: self.secret.clone(),
-            belonging: Arc::new(Belonging::new(cluster, Box::new(persist))),
+            belonging: Arc::new(
+                Belonging::new(cluster, Box::new(persist))
+                    .with_format_levels(self.format_levels.get(&id).cloned().unwrap_or_default()),
+            ),
             accept: Some(Arc::new(TcpAccept(vec![listener]))),
             dial: self.dial.clone().unwrap_or_else(|| {
                 Arc::new(PartitionedDial {
@@ -223,7 +228,6 @@ impl Cluster {
             None => Wal::open(wal),
         });
         let (raft, events) = started.expect("the node starts");
-        raft.allow_long_leases();
         let node = Node {
             raft,
             events,

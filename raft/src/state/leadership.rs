@@ -54,9 +54,6 @@ struct State {
     known: Option<(u64, Option<(u64, Node)>)>,
     /// The node has failed or was shut down, so no further leadership is announced.
     ended: bool,
-    /// No member can be restarted with release 0.1.0, which would not wait out a longer promise
-    /// than the default.
-    is_upgraded: bool,
     /// The length of the lease at its latest renewal.
     lease_length: Duration,
     awake: Awake,
@@ -230,7 +227,7 @@ impl Leadership {
         let Some(promise) = self.promises.of_quorum(self.node_id, term, voter_sets) else {
             return;
         };
-        let length = promise.timeout.min(self.timeout_max(&state)).duration() * LEASE_PERCENT / 100;
+        let length = promise.timeout.min(self.election_timeout).duration() * LEASE_PERCENT / 100;
         let was_held = self.lease.is_valid_in(term);
         state.lease_length = length;
         self.lease.renew(promise.since, length, &mut state.awake);
@@ -239,24 +236,11 @@ impl Leadership {
         }
     }
 
-    /// The longest promise that this node relies on.
-    fn timeout_max(&self, state: &State) -> ElectionTimeout {
-        match state.is_upgraded {
-            true => self.election_timeout,
-            false => self.election_timeout.min(ElectionTimeout::DEFAULT),
-        }
-    }
-
-    /// See [`Raft::allow_long_leases`](crate::Raft::allow_long_leases).
-    pub(crate) fn allow_long_leases(&self) {
-        self.lock().is_upgraded = true;
-    }
-
     /// On the leader, the shortest timeout that its heartbeats must meet, if that is below its own.
     pub(crate) fn shorter_timeout(&self) -> Option<ElectionTimeout> {
         let state = self.lock();
         let shortest = self.promises.shortest_timeout(state.leading?)?;
-        Some(shortest.min(self.timeout_max(&state))).filter(|it| *it < self.election_timeout)
+        Some(shortest).filter(|it| *it < self.election_timeout)
     }
 
     /// See [`Raft::set_loading`](crate::Raft::set_loading).
@@ -399,12 +383,6 @@ mod tests {
             acknowledge(term);
         };
         lead(6);
-        assert!(
-            lease.remaining() <= Some(Duration::from_millis(360)),
-            "a voter may be downgraded"
-        );
-        leadership.allow_long_leases();
-        acknowledge(6);
         assert!(lease.is_valid_in(6));
         leadership.begin_transfer();
         assert!(leadership.awaits_successor());

@@ -240,7 +240,7 @@ impl Admission {
             // A caller that names this exact directory has it in its membership, so this node
             // joins.
             (Some(theirs), None) if caller.info.expected_dir_id.is_some() => {
-                let marked = match caller.info.presence().is_copy {
+                let marked = match caller.info.presence.is_copy {
                     true => standing::mark_as_copy(&local.options, &[]),
                     false => Ok(()),
                 };

@@ -1,27 +1,29 @@
 //! What a node announces about itself in HELLO and CHALLENGE.
 //!
-//! Older nodes ignore unknown fields in these two messages, so new fields belong here and need a
-//! default. They cannot go in `NodeInfo`, whose proof covers the fields that the receiver knows.
+//! Unknown fields in these two messages are ignored, so new fields belong here and need a default.
+//! They cannot go in `NodeInfo`, whose proof covers the fields that the receiver knows.
 
 use serde::{Deserialize, Serialize};
 
 use crate::transport::Purpose;
+use crate::transport::handshake::NodeInfo;
 use crate::transport::probe::SentinelPorts;
 use crate::types::ElectionTimeout;
-use crate::{ImportExpectation, SourceKind};
+use crate::{FORMAT_LEVEL_MAX, FORMAT_LEVEL_MIN, ImportExpectation, SourceKind};
 
-/// The format level that has connections between shards.
-const SHARDS_LEVEL: u32 = 2;
+/// What to do about a group that cannot run beside this version.
+pub const UPGRADE_ADVICE: &str = "stop all nodes and start them with this release, or first upgrade \
+    them one by one to 0.7.0 and run RAFT UPGRADE (docs/releases.md)";
 
-/// A node's announcement. The default is that of release 0.1.0, which announces nothing.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+/// A node's announcement. The default describes a node that announces nothing, and is refused.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct Announced {
     /// The newest format level that the node supports.
     pub(crate) level: u32,
     /// The level of its data directory, which its peers must support.
     pub(crate) required_level: u32,
-    /// The node's election timeout. A node that announces none ignores those of its peers.
+    /// The node's election timeout. It is absent from a handshake that serves no Raft message.
     pub(crate) election_timeout_ms: Option<u32>,
     /// The node still reads its log, and accepts no connection.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
@@ -47,6 +49,15 @@ pub(crate) struct Announced {
 }
 
 impl Announced {
+    /// What this version announces where its data directory does not matter.
+    pub(super) fn of_this_version() -> Self {
+        Self {
+            level: FORMAT_LEVEL_MAX,
+            required_level: FORMAT_LEVEL_MIN,
+            ..Self::default()
+        }
+    }
+
     /// How long the node refuses to vote after it has acknowledged a leader's request.
     pub(crate) fn election_timeout(self) -> ElectionTimeout {
         self.election_timeout_ms
@@ -54,12 +65,38 @@ impl Announced {
     }
 
     /// The announcement on a connection for `purpose`. Another shard does not read this node's log,
-    /// so it may run an older version.
+    /// so it may run the previous release.
     pub(super) fn for_purpose(mut self, purpose: Purpose) -> Self {
         if purpose == Purpose::Shard {
-            self.required_level = self.required_level.min(SHARDS_LEVEL);
+            self.required_level = FORMAT_LEVEL_MIN;
         }
         self
+    }
+
+    /// Whether the node's data directory is below the oldest level that this version writes. The
+    /// directory of a node that is in no cluster may be, because it has no level yet.
+    pub(super) const fn has_old_directory(self) -> bool {
+        self.required_level < FORMAT_LEVEL_MIN
+    }
+
+    /// Refuses node `id` if it runs a release before 0.7.0.
+    pub(super) fn check_release(self, id: u64) -> Result<(), String> {
+        match self.level < FORMAT_LEVEL_MIN {
+            true => Err(format!(
+                "node {id} runs a release before 0.7.0; {UPGRADE_ADVICE}"
+            )),
+            false => Ok(()),
+        }
+    }
+
+    /// Refuses node `id` if it is a member of a group that runs at an old level.
+    pub(super) fn check_directory(self, id: u64, info: &NodeInfo) -> Result<(), String> {
+        match self.has_old_directory() && info.cluster.is_some() {
+            true => Err(format!(
+                "node {id} runs below format level {FORMAT_LEVEL_MIN}; {UPGRADE_ADVICE}"
+            )),
+            false => Ok(()),
+        }
     }
 
     /// Checks that this node, `id`, and node `peer_id` support each other's format level.
@@ -79,55 +116,42 @@ impl Announced {
     }
 }
 
-impl Default for Announced {
-    fn default() -> Self {
-        Self {
-            level: 1,
-            election_timeout_ms: None,
-            starting: false,
-            sentinel_ports: None,
-            required_level: 1,
-            source: None,
-            initial_import: false,
-            expectation: None,
-            started_ms: None,
-            is_question: false,
-        }
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
 
+    fn at(level: u32, required_level: u32) -> Announced {
+        let text = format!(r#"{{"level":{level},"required_level":{required_level}}}"#);
+        serde_json::from_str(&text).expect("an announcement")
+    }
+
     #[test]
     fn another_shard_may_support_a_lower_level() {
-        let [older, newer] = [2, 3].map(|level| Announced {
-            level,
-            required_level: level,
-            ..Announced::default()
-        });
-        let accepts = |purpose, peer| newer.for_purpose(purpose).check_peer(0, 0, &peer).is_ok();
-        assert!(accepts(Purpose::Shard, older));
-        assert!(!accepts(Purpose::Probe, older));
-        assert!(!accepts(Purpose::Shard, Announced::default()));
+        let accepts = |purpose| at(9, 9).for_purpose(purpose).check_peer(0, 0, &at(8, 2));
+        assert_eq!(accepts(Purpose::Shard), Ok(()));
+        assert!(accepts(Purpose::Probe).is_err());
     }
 
     #[test]
     fn peers_must_support_each_others_level() {
-        let at = |level, required_level| -> Announced {
-            let text = format!(r#"{{"level":{level},"required_level":{required_level}}}"#);
-            serde_json::from_str(&text).expect("an announcement")
-        };
-        let released: Announced = serde_json::from_str("{}").expect("an announcement");
-        assert_eq!(at(2, 1).check_peer(1, 2, &released), Ok(()));
-        assert_eq!(at(2, 2).check_peer(1, 2, &at(3, 1)), Ok(()));
-        for (peer, advice) in [(released, "upgrade node 2"), (at(3, 3), "upgrade node 1")] {
-            let refusal = at(2, 2).check_peer(1, 2, &peer).expect_err("a refusal");
+        assert_eq!(at(9, 8).check_peer(1, 2, &at(8, 8)), Ok(()));
+        assert_eq!(at(9, 9).check_peer(1, 2, &at(10, 8)), Ok(()));
+        for (peer, advice) in [(at(8, 8), "upgrade node 2"), (at(10, 10), "upgrade node 1")] {
+            let refusal = at(9, 9).check_peer(1, 2, &peer).expect_err("a refusal");
             assert!(
                 refusal.contains("newer") && refusal.ends_with(advice),
                 "{refusal}"
             );
         }
+    }
+
+    #[test]
+    fn releases_before_the_previous_one_are_refused_with_the_upgrade_step() {
+        let first: Announced = serde_json::from_str("{}").expect("an announcement");
+        for old in [first, at(7, 7)] {
+            let refusal = old.check_release(2).expect_err("a refusal");
+            assert!(refusal.ends_with(UPGRADE_ADVICE), "{refusal}");
+        }
+        assert_eq!(at(8, 1).check_release(2), Ok(()));
     }
 }

@@ -26,15 +26,12 @@ use crate::storage::term_history::Run;
 use crate::transport::announced::Announced;
 use crate::transport::clocks::{self, LogTime};
 use crate::transport::frame::{Frame, Link, malformed};
-use crate::transport::guards::{self, Place};
+use crate::transport::guards::Place;
 use crate::transport::membership_status::{Confirmed, MembershipAt};
 use crate::transport::message::kind;
 use crate::transport::secrets::Secrets;
 use crate::transport::{PROTOCOL_VERSION, Purpose, starting};
 use crate::{ClusterId, Presence};
-
-/// The format level whose nodes send a [`Presence`].
-const PRESENCE_LEVEL: u32 = 7;
 
 type Proof = [u8; 32];
 type Nonce = [u8; 16];
@@ -60,7 +57,7 @@ struct HelloVersion {
 #[derive(Debug, Serialize, Deserialize)]
 struct Challenge {
     nonce: Nonce,
-    /// During a rotation this is for the previous secret, because release 0.1.0 checks no other.
+    /// During a rotation, the proof for the previous secret.
     proof: Proof,
     /// During a rotation, the proof for the new secret.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -74,11 +71,10 @@ struct Introduction {
     #[serde(rename = "about")]
     info: NodeInfo,
     proof: Proof,
-    /// Outside `info`: an older node checks the proof against the fields that it knows.
+    /// This field and the next ones are not part of the proof.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     log_time: Option<LogTime>,
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    presence: Option<Presence>,
+    presence: Presence,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     terms: Vec<Run>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -92,7 +88,7 @@ impl Introduction {
         Self {
             proof,
             log_time: info.log_time,
-            presence: info.presence.take(),
+            presence: std::mem::take(&mut info.presence),
             terms: std::mem::take(&mut info.terms),
             found_at: info.found_at.take(),
             expected_place: info.expected_place.take(),
@@ -143,35 +139,21 @@ pub(crate) struct NodeInfo {
     pub(crate) members_at: Vec<([u8; 16], String)>,
     /// Its wall clock, in Unix milliseconds.
     pub(crate) wall_ms: i64,
-    /// What it takes the log's time to be. Releases before 0.5.0 do not tell.
+    /// What it takes the log's time to be.
     #[serde(skip)]
     pub(crate) log_time: Option<LogTime>,
-    /// Its process and its node list. Releases up to 0.5.0 do not tell.
+    /// Its process and its node list.
     #[serde(skip)]
-    pub(crate) presence: Option<Presence>,
+    pub(crate) presence: Presence,
     /// From a node that may lead: the terms of its latest committed entries.
     #[serde(skip)]
     pub(crate) terms: Vec<Run>,
-    /// Its address in its log, if it has found itself there and lists another. Releases up to 0.6.0 do not tell.
+    /// Its address in its log, if it has found itself there and lists another.
     #[serde(skip)]
     pub(crate) found_at: Option<String>,
-    /// Where its committed membership has the expected directory. Releases up to 0.6.0 do not tell.
+    /// Where its committed membership has the expected directory.
     #[serde(skip)]
     pub(crate) expected_place: Option<Place>,
-}
-
-impl NodeInfo {
-    /// Its presence. The processes of an older release are told apart by their addresses.
-    pub(crate) fn presence(&self) -> Presence {
-        self.presence.clone().unwrap_or_else(|| Presence {
-            dir_id: self.dir_id,
-            cluster: self.cluster,
-            is_copy: false,
-            was_forced: false,
-            process: self.peer_address.clone(),
-            list: vec![self.peer_address.clone()],
-        })
-    }
 }
 
 /// An authenticated caller.
@@ -296,58 +278,108 @@ fn parse<T: for<'de> Deserialize<'de>>(frame: &Frame) -> io::Result<T> {
 /// Runs the caller's side of the handshake. Returns the answerer's information.
 ///
 /// # Errors
-/// The peer refuses with a reason, its secret or version differs, or the connection breaks.
+/// As for [`greet`] and [`Greeting::prove`].
 pub(crate) async fn call(
+    link: &mut Link,
+    secrets: Secrets<'_>,
+    ids: (u64, u64),
+    purpose: Purpose,
+    (announced, info): (Announced, NodeInfo),
+) -> io::Result<NodeInfo> {
+    let greeting = greet(link, secrets, ids, purpose, announced).await?;
+    greeting.prove(link, info).await
+}
+
+/// Runs the caller's side up to CHALLENGE, which changes nothing at the answerer. The link then has
+/// the answerer's announcement.
+///
+/// # Errors
+/// The peer's secret or version differs, or the connection breaks.
+pub(super) async fn greet(
     link: &mut Link,
     secrets: Secrets<'_>,
     (from, to): (u64, u64),
     purpose: Purpose,
-    (announced, mut info): (Announced, NodeInfo),
-) -> io::Result<NodeInfo> {
+    announced: Announced,
+) -> io::Result<Greeting> {
     let began = Instant::now();
-    let announced = announced.for_purpose(purpose);
-    let hello = to_json(&Hello {
+    let hello = Hello {
         version: PROTOCOL_VERSION,
         purpose,
         from,
         to,
         nonce: nonce()?,
-        announced,
-    });
-    send(link, kind::HELLO, &hello).await?;
+        announced: announced.for_purpose(purpose),
+    };
+    let text = to_json(&hello);
+    send(link, kind::HELLO, &text).await?;
 
     let (challenge, _) = receive::<Challenge>(link, kind::CHALLENGE).await?;
     let proofs = [
         challenge.proof,
         challenge.new_proof.unwrap_or(challenge.proof),
     ];
-    let parts: [&[u8]; 2] = [&hello, &challenge.nonce];
-    let mut transcript = Transcript::proven(secrets, &parts, OF_ANSWERER, &proofs)?;
-    if challenge.announced.starting && !announced.is_question {
-        return Err(io::Error::new(starting::ERROR_KIND, starting::REASON));
-    }
-    if let Err(reason) = announced.check_peer(from, to, &challenge.announced) {
-        // An older node does not check levels, and would join this cluster if it got the proof.
-        send(link, kind::REFUSED, reason.as_bytes()).await?;
-        return Err(io::Error::new(io::ErrorKind::ConnectionRefused, reason));
-    }
-    let is_copy = info.presence.as_ref().is_some_and(|it| it.is_copy);
-    if is_copy && challenge.announced.level < PRESENCE_LEVEL && !announced.is_question {
-        return Err(refusal(guards::Refusal::TooOld.to_string()));
-    }
+    let parts: [&[u8]; 2] = [&text, &challenge.nonce];
+    let transcript = Transcript::proven(secrets, &parts, OF_ANSWERER, &proofs)?;
     link.set_announced(challenge.announced);
+    Ok(Greeting {
+        hello,
+        transcript,
+        began,
+    })
+}
 
-    transcript.add(&to_json(&info));
-    let proof = transcript.proof(OF_CALLER);
-    info.log_time = info.log_time.map(|it| it.after(began.elapsed()));
-    let asked = Instant::now();
-    send(link, kind::PROOF, &to_json(&Introduction::new(info, proof))).await?;
+/// The caller's last step of the handshake. With it, the answerer may join the caller's cluster, and
+/// raise its directory to the caller's format level.
+pub(super) struct Greeting {
+    hello: Hello,
+    transcript: Transcript,
+    began: Instant,
+}
 
-    let (welcome, _) = receive::<Introduction>(link, kind::WELCOME).await?;
-    transcript.add(&to_json(&welcome.info));
-    transcript.check(OF_WELCOME, &welcome.proof)?;
-    link.trust();
-    Ok(welcome.into_info(asked))
+impl Greeting {
+    /// Identifies the caller. Returns the answerer's information.
+    ///
+    /// # Errors
+    /// Either side refuses with a reason, the peer is starting, or the connection breaks.
+    pub(super) async fn prove(
+        mut self,
+        link: &mut Link,
+        mut info: NodeInfo,
+    ) -> io::Result<NodeInfo> {
+        let (Hello { from, to, .. }, own) = (&self.hello, self.hello.announced);
+        // A question changes nothing, and a copy must find its original whatever that runs.
+        if !own.is_question {
+            let peer = link.announced();
+            let checked = peer.check_release(*to);
+            if let Err(reason) = checked.and_then(|()| own.check_peer(*from, *to, &peer)) {
+                return Err(self.refuse(link, reason).await);
+            }
+            if peer.starting {
+                return Err(io::Error::new(starting::ERROR_KIND, starting::REASON));
+            }
+        }
+
+        self.transcript.add(&to_json(&info));
+        let proof = self.transcript.proof(OF_CALLER);
+        info.log_time = info.log_time.map(|it| it.after(self.began.elapsed()));
+        let asked = Instant::now();
+        send(link, kind::PROOF, &to_json(&Introduction::new(info, proof))).await?;
+
+        let (welcome, _) = receive::<Introduction>(link, kind::WELCOME).await?;
+        self.transcript.add(&to_json(&welcome.info));
+        self.transcript.check(OF_WELCOME, &welcome.proof)?;
+        link.trust();
+        Ok(welcome.into_info(asked))
+    }
+
+    /// Tells the answerer why the handshake ends here. Returns the caller's error.
+    pub(super) async fn refuse(&self, link: &mut Link, reason: String) -> io::Error {
+        match send(link, kind::REFUSED, reason.as_bytes()).await {
+            Ok(()) => io::Error::new(io::ErrorKind::ConnectionRefused, reason),
+            Err(error) => error,
+        }
+    }
 }
 
 /// Runs the answerer's side up to the caller's proof. [`Answer::welcome`] or [`Answer::refuse`]
@@ -375,6 +407,12 @@ pub(crate) async fn answer(
         return Err(malformed(reason));
     }
     let hello: Hello = parse(&frame)?;
+    if !hello.announced.is_question
+        && let Err(reason) = hello.announced.check_release(hello.from)
+    {
+        send(link, kind::REFUSED, reason.as_bytes()).await?;
+        return Err(malformed(reason));
+    }
     let nonce = nonce()?;
     let prove = |secret: &[u8]| Transcript::new(secret, &[&frame.body, &nonce]).proof(OF_ANSWERER);
     let challenge = Challenge {

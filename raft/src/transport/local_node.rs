@@ -34,9 +34,6 @@ const REFUSED_PAUSE: Duration = Duration::from_secs(1);
 /// How many terms a handshake describes, since its frames have a size limit.
 const SENT_TERMS_COUNT: usize = 4;
 
-/// The format level that has initial imports.
-const INITIAL_IMPORT_LEVEL: u32 = 2;
-
 /// This node's identity and what it knows about its peers. Clones share all state.
 #[derive(Clone)]
 pub(crate) struct LocalNode {
@@ -91,8 +88,8 @@ impl LocalNode {
     /// Checks that a peer is no copy of a member, and that this node is none of the peer's cluster.
     pub(super) async fn admit(&self, peer: &NodeInfo, test: Test<'_>) -> Result<(), String> {
         let (known, placements) = (self.address_book.all(|_| true), self.placements(peer));
-        let (check, presence) = (self.check(), peer.presence.as_ref());
-        check.judge(presence, test, &known, &placements).await
+        let check = self.check();
+        check.judge(&peer.presence, test, &known, &placements).await
     }
 
     /// Whether the addresses in a member's record are known to be in this node's cluster. In the
@@ -122,17 +119,14 @@ impl LocalNode {
     /// What this node announces in every handshake.
     pub(super) fn announced(&self) -> Announced {
         let import = self.initial_import();
-        // An older node would bootstrap or lead the cluster without waiting for the import.
         let is_uninitialized = self.options.belonging.cluster().is_none();
-        let is_founder = (import.has_source() || import.is_expected()) && is_uninitialized;
-        let level_min = if is_founder { INITIAL_IMPORT_LEVEL } else { 1 };
         Announced {
             source: import.source(),
             initial_import: import.is_required(),
             expectation: Some(import.expectation())
                 .filter(|it| is_uninitialized && *it != ImportExpectation::None),
             level: FORMAT_LEVEL_MAX,
-            required_level: self.format_levels().directory().max(level_min),
+            required_level: self.format_levels().directory(),
             election_timeout_ms: Some(self.election_timeout.as_millis()),
             sentinel_ports: self.sentinel_ports.get().copied(),
             starting: false,
@@ -158,7 +152,7 @@ impl LocalNode {
             members_at: self.address_book.advertised(),
             wall_ms: self.options.clocks.own_ms(),
             log_time: self.options.clocks.own_log_time(),
-            presence: Some(self.check().presence()),
+            presence: self.check().presence(),
             terms: Vec::new(),
             found_at: self.found_at(),
             expected_place: expected_dir_id.and_then(|it| self.committed_place(&it)),
@@ -220,9 +214,7 @@ impl LocalNode {
 
     /// Records the clock and the addresses from a peer's handshake.
     pub(crate) fn note_peer(&self, id: u64, info: &NodeInfo) {
-        self.options
-            .clocks
-            .heard_with(id, info.wall_ms, info.log_time);
+        self.options.clocks.heard(id, info.wall_ms, info.log_time);
         self.address_book.prove(&info.dir_id, &info.peer_address);
         self.address_book.reported(&info.dir_id, &info.peer_address);
         for (dir_id, address) in &info.members_at {
@@ -274,13 +266,18 @@ impl LocalNode {
                 started_ms: Some(self.started_ms),
                 ..self.announced()
             };
-            let mut own = (announced, self.info(expected_dir_id));
+            let mut info = self.info(expected_dir_id);
             if purpose == Purpose::Append || purpose == Purpose::Control {
                 let mut runs = self.terms.runs();
-                own.1.terms = runs.split_off(runs.len().saturating_sub(SENT_TERMS_COUNT));
+                info.terms = runs.split_off(runs.len().saturating_sub(SENT_TERMS_COUNT));
             }
             let asked = self.options.clocks.now();
-            let answerer = handshake::call(&mut link, secrets, (self.id, to), purpose, own).await?;
+            let greeting = handshake::greet(&mut link, secrets, (self.id, to), purpose, announced);
+            let greeting = greeting.await?;
+            if let Err(reason) = self.check_directory(to, address, link.announced()).await? {
+                return Err(greeting.refuse(&mut link, reason).await);
+            }
+            let answerer = greeting.prove(&mut link, info).await?;
             let admitted = self.admit(&answerer, Test::Listed).await;
             admitted.map_err(handshake::refusal)?;
             if expected_dir_id.is_some_and(|expected| expected != answerer.dir_id) {
@@ -311,5 +308,24 @@ impl LocalNode {
             }
         }
         connected
+    }
+
+    /// Refuses a member whose group runs at an old level, since the rest of the handshake would raise
+    /// its directory for good. An empty node announces such a level too, and only the question tells
+    /// the two apart.
+    async fn check_directory(
+        &self,
+        id: u64,
+        address: &str,
+        announced: Announced,
+    ) -> io::Result<Result<(), String>> {
+        if !announced.has_old_directory() || announced.starting {
+            return Ok(Ok(()));
+        }
+        if let refused @ Err(_) = announced.check_release(id) {
+            return Ok(refused);
+        }
+        let (link, info) = self.check().question(address).await?;
+        Ok(link.announced().check_directory(id, &info))
     }
 }

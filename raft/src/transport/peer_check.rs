@@ -10,6 +10,7 @@ use std::io;
 use tokio::sync::futures::Notified;
 use tokio::time::Instant;
 
+use crate::Presence;
 use crate::transport::announced::Announced;
 use crate::transport::frame::Link;
 use crate::transport::guards::{
@@ -21,7 +22,6 @@ use crate::types::ElectionTimeout;
 use crate::types::inquiry::Turn;
 use crate::types::process::Process;
 use crate::types::replies::Moment;
-use crate::{FORMAT_LEVEL_MAX, Presence};
 
 /// The limit on the bytes of the node list in a handshake, whose frames have a size limit.
 const LIST_BYTES_MAX: usize = 1 << 10;
@@ -58,11 +58,11 @@ impl PeerCheck {
     }
 
     /// Admits a peer whose node list names an address in this node's list or in `known`. Any other
-    /// may have moved. `None` stands for a release that sends no list.
+    /// may have moved.
     ///
     /// # Errors
     /// The reason why the peer is refused.
-    pub async fn admit(&self, peer: Option<&Presence>, known: &[String]) -> Result<(), String> {
+    pub async fn admit(&self, peer: &Presence, known: &[String]) -> Result<(), String> {
         self.judge(peer, Test::Listed, known, &[]).await
     }
 
@@ -71,19 +71,21 @@ impl PeerCheck {
     /// # Errors
     /// The reason why it is a copy.
     pub async fn admit_move(&self, peer: &Presence, known: &[String]) -> Result<(), String> {
-        self.judge(Some(peer), Test::Moved, known, &[]).await
+        self.judge(peer, Test::Moved, known, &[]).await
     }
 
     /// Asks until the guards have decided. If the connection ends first, the peer's next one goes on from there.
     pub(super) async fn judge(
         &self,
-        presence: Option<&Presence>,
+        presence: &Presence,
         test: Test<'_>,
         known: &[String],
         placements: &[Placement],
     ) -> Result<(), String> {
-        let process = presence.map(|it| it.process.clone()).unwrap_or_default();
-        let id = (process, if test == Test::Moved { "move" } else { "list" });
+        let id = (
+            presence.process.clone(),
+            if test == Test::Moved { "move" } else { "list" },
+        );
         let mut peer = Peer {
             presence,
             test,
@@ -155,10 +157,6 @@ impl PeerCheck {
         address: &str,
         announced: Announced,
     ) -> io::Result<(Link, NodeInfo)> {
-        let announced = Announced {
-            level: FORMAT_LEVEL_MAX,
-            ..announced
-        };
         let connecting = async {
             let mut link = Link::new(self.peers.dial.dial(address).await?);
             let (secrets, own) = (self.peers.secrets(), (announced, self.info()));
@@ -166,6 +164,30 @@ impl PeerCheck {
             let found = (calling.await).inspect_err(|_| self.peers.dial.note_refusal(address))?;
             Ok((link, found))
         };
+        self.in_time(connecting).await
+    }
+
+    /// Asks the question at `address`.
+    pub(super) async fn question(&self, address: &str) -> io::Result<(Link, NodeInfo)> {
+        let announced = Announced {
+            is_question: true,
+            ..Announced::of_this_version()
+        };
+        self.knock(0, address, announced).await
+    }
+
+    /// What node `to` announces. Every release answers this, and none learns who has asked.
+    pub(super) async fn announcement(&self, to: u64, address: &str) -> io::Result<Announced> {
+        let connecting = async {
+            let mut link = Link::new(self.peers.dial.dial(address).await?);
+            let (secrets, own) = (self.peers.secrets(), Announced::of_this_version());
+            handshake::greet(&mut link, secrets, (self.id, to), Purpose::Probe, own).await?;
+            Ok(link.announced())
+        };
+        self.in_time(connecting).await
+    }
+
+    async fn in_time<T>(&self, connecting: impl Future<Output = io::Result<T>>) -> io::Result<T> {
         tokio::time::timeout(self.election_timeout.scale(CONNECT_MAX), connecting)
             .await
             .unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()))
@@ -178,7 +200,7 @@ impl PeerCheck {
             dir_id: self.dir_id,
             cluster: presence.cluster,
             peer_address: presence.address().to_owned(),
-            presence: Some(presence),
+            presence,
             ..NodeInfo::default()
         }
     }
@@ -204,15 +226,11 @@ struct Attempt {
 
 impl Attempt {
     async fn run(self) {
-        let announced = Announced {
-            is_question: true,
-            ..Announced::default()
-        };
         let began = Instant::now();
-        let outcome = match self.check.knock(0, &self.address, announced).await {
+        let outcome = match self.check.question(&self.address).await {
             Ok((_, info)) => {
                 let members_at = info.members_at.iter().map(|(_, it)| it.clone());
-                Ok((info.presence(), members_at.collect()))
+                Ok((info.presence, members_at.collect()))
             }
             Err(error) => Err(error.to_string()),
         };

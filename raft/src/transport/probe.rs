@@ -1,5 +1,5 @@
 //! Checks whether a member is running, with a handshake on a connection of its own. Followers
-//! exchange nothing else with each other. Every release answers such a handshake.
+//! exchange nothing else with each other.
 
 use std::io;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -14,9 +14,6 @@ use crate::transport::guards::is_of_guard;
 use crate::transport::handshake::is_refusal;
 use crate::transport::message::kind;
 use crate::transport::{CONNECT_MAX, LocalNode, Purpose};
-
-/// The format level from which a node sends its description.
-const DESCRIPTION_LEVEL: u32 = 2;
 
 /// The ports on which a node serves Sentinel clients; 0 for none.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -110,9 +107,6 @@ pub(crate) async fn call(
 }
 
 async fn read_description(local: &LocalNode, link: &mut Link) -> Option<Bytes> {
-    if link.announced().level < DESCRIPTION_LEVEL {
-        return None;
-    }
     let reading = tokio::time::timeout(local.election_timeout.scale(CONNECT_MAX), link.next());
     let frame = reading.await.ok()?.ok()?;
     (frame.kind == kind::DESCRIPTION).then_some(frame.body)

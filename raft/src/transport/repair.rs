@@ -196,7 +196,7 @@ impl Applicant {
             let (mut link, found) = self.connect(to, &address).await?;
             let cluster = found.cluster;
             let known = std::slice::from_ref(&address);
-            if let Err(reason) = self.node.admit(found.presence.as_ref(), known).await {
+            if let Err(reason) = self.node.admit(&found.presence, known).await {
                 return Ok((Verdict::Refused(reason), None));
             }
             if own.is_some() && cluster != own && self.node.peers.belonging.cluster().is_none() {
@@ -223,7 +223,9 @@ impl Applicant {
 
     /// Returns the connection, and what the node there says about itself.
     async fn connect(&self, to: u64, address: &str) -> io::Result<(Link, NodeInfo)> {
-        self.node.knock(to, address, Announced::default()).await
+        self.node
+            .knock(to, address, Announced::of_this_version())
+            .await
     }
 }
 

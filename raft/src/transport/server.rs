@@ -26,7 +26,7 @@ use crate::transport::{
     CONNECT_MAX, ClientLink, Incoming, LocalNode, Purpose, SILENCE_MAX, forwarding, handshake,
     snapshot,
 };
-use crate::types::{ElectionTimeout, TypeConfig};
+use crate::types::TypeConfig;
 
 mod elections;
 mod idle;
@@ -156,7 +156,8 @@ impl Service {
         let supported = self
             .local
             .announced()
-            .check_peer(self.local.id, caller.id, &announced);
+            .check_peer(self.local.id, caller.id, &announced)
+            .and_then(|()| announced.check_directory(caller.id, &caller.info));
         let admitted = match supported.and_then(|()| self.admission.admit(&caller, &announced)) {
             Ok(()) => self.admission.check_removal(&caller).await,
             refused => refused,
@@ -318,10 +319,6 @@ impl Service {
                         self.leader_contact.note_commit(committed.index);
                     }
                     self.leader_contact.note(caller.id);
-                    let is_assumed = link.announced().election_timeout_ms.is_none();
-                    if is_assumed && self.local.election_timeout < ElectionTimeout::DEFAULT {
-                        self.local.vote_gate.promise_default_timeout();
-                    }
                 }
                 pending.push_back(frame.seq);
                 return Ok(Some(request));

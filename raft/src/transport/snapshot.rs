@@ -60,8 +60,7 @@ struct Offer {
     /// The file's modification time, in Unix nanoseconds. Distinguishes files with the same
     /// position.
     written_ns: u64,
-    /// The terms of the sender's committed entries. Releases up to 0.5.0 neither send nor read them.
-    #[serde(default)]
+    /// The terms of the sender's committed entries.
     terms: Vec<Run>,
 }
 

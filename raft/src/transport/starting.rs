@@ -2,7 +2,6 @@
 //! take it for dead, and advise an operator to restart or replace it.
 //!
 //! CHALLENGE says so, and the handshake goes no further, unless it is the question of `peer_check`.
-//! An older caller is refused.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -13,7 +12,6 @@ use std::time::Duration;
 use futures_util::StreamExt as _;
 use tokio::sync::oneshot;
 
-use crate::FORMAT_LEVEL_MAX;
 use crate::transport::announced::Announced;
 use crate::transport::frame::Link;
 use crate::transport::pending_handshakes::PendingHandshakes;
@@ -102,9 +100,8 @@ async fn listen(options: &PeerOptions) -> io::Result<()> {
 
 async fn answer(options: &PeerOptions, stream: Box<dyn PeerStream>) -> io::Result<()> {
     let announced = Announced {
-        level: FORMAT_LEVEL_MAX,
         starting: true,
-        ..Announced::default()
+        ..Announced::of_this_version()
     };
     let mut link = Link::new(stream);
     let (_, answer) = handshake::answer(&mut link, options.secrets(), announced).await?;

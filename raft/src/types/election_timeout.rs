@@ -10,7 +10,7 @@ pub(crate) struct ElectionTimeout {
 }
 
 impl ElectionTimeout {
-    /// The default. Release 0.1.0 has no other, and assumes it of every peer.
+    /// The default.
     pub(crate) const DEFAULT: Self = Self::from_millis(600);
 
     pub(crate) const fn from_millis(milliseconds: u32) -> Self {

@@ -9,7 +9,9 @@ use std::io;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 /// The newest format level that this version supports.
-pub const FORMAT_LEVEL_MAX: u32 = 8;
+pub const FORMAT_LEVEL_MAX: u32 = 9;
+/// The oldest format level that this version writes: that of the previous release.
+pub const FORMAT_LEVEL_MIN: u32 = 8;
 
 /// Stores the directory's level durably.
 type Persist = Box<dyn Fn(u32) -> io::Result<()> + Send + Sync>;
@@ -36,9 +38,9 @@ impl std::fmt::Debug for FormatLevels {
 }
 
 impl Default for FormatLevels {
-    /// Level 1, stored nowhere.
+    /// The oldest level, stored nowhere.
     fn default() -> Self {
-        Self::new(1, Box::new(|_| Ok(())))
+        Self::new(FORMAT_LEVEL_MIN, Box::new(|_| Ok(())))
     }
 }
 
@@ -49,7 +51,7 @@ impl FormatLevels {
     pub fn new(directory: u32, persist: Persist) -> Self {
         let state = State {
             directory,
-            agreed: 1,
+            agreed: FORMAT_LEVEL_MIN,
             peers: BTreeMap::new(),
         };
         Self {
@@ -64,7 +66,8 @@ impl FormatLevels {
         self.lock().directory
     }
 
-    /// The level to which this node has raised the directories of all members.
+    /// The level that the log may have: the oldest, or the one to which this node has raised the
+    /// directories of all members.
     #[must_use]
     pub fn agreed(&self) -> u32 {
         self.lock().agreed

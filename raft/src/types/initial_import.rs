@@ -109,7 +109,7 @@ impl InitialImport {
         self.expectation() == ImportExpectation::Expected
     }
 
-    /// What node `id` expected in its latest handshake. Releases up to 0.4.0 do not tell.
+    /// What node `id` expected in its latest handshake.
     pub(crate) fn expectation_of_peer(&self, id: u64) -> ImportExpectation {
         let expectation = self.lock().peer_expectations.get(&id).copied();
         expectation.unwrap_or(ImportExpectation::None)

@@ -5,8 +5,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::ClusterId;
 
-/// What a process says about itself. Releases up to 0.5.0 do not say it.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+/// What a process says about itself.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Presence {
     /// Its data directory.

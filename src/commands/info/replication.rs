@@ -63,9 +63,7 @@ fn copy(core: &Core, text: &mut Text) {
     if source::copy::is_in_doubt(core) {
         text.line("holdfast_copy_in_doubt", 1);
     }
-    // Below format level 8, only the node that has promoted a copy remembers them.
-    let remembered = &core.jobs.primary().copy.missing_slots;
-    if let Some(slots) = state.missing_slots.as_ref().or(remembered.as_ref()) {
+    if let Some(slots) = &state.missing_slots {
         text.line("master_missing_slots", slots);
     }
 }

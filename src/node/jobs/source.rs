@@ -14,7 +14,6 @@ pub(crate) mod sentinels;
 use std::time::{Duration, Instant};
 
 use holdfast_engine::Keyspace;
-use holdfast_engine::level::FormatLevel;
 use holdfast_engine::source::{self, Contents, Link, Source};
 use holdfast_net::Address;
 use tracing::{error, info, warn};
@@ -217,19 +216,13 @@ pub(crate) fn lead(core: &mut Core) {
         copy::record(core);
         return completion::propagate(core);
     }
-    if format_level::precedes_initial_import(&core.group) {
-        format_level::log_if_due(&mut core.group);
-        sync(core);
-    }
-    if core.group.keyspace().format_level() >= FormatLevel::TWO {
-        apply_option(core);
-        if core.has_primary() {
-            settings::share_primary_login(core);
-            report_link(core);
-            copy::record(core);
-        } else if awaits_import(&core.group) && !restore::has_source(core, core.group.raft().id()) {
-            transfer_to_importer(core);
-        }
+    apply_option(core);
+    if core.has_primary() {
+        settings::share_primary_login(core);
+        report_link(core);
+        copy::record(core);
+    } else if awaits_import(&core.group) && !restore::has_source(core, core.group.raft().id()) {
+        transfer_to_importer(core);
     }
     completion::propagate(core);
 }

@@ -163,13 +163,12 @@ fn route_data_command(
     Some(forward(core, session, command, arguments))
 }
 
-/// Whether a local command must see every acknowledged write: an export, a node-local purge,
-/// or a DEBUG subcommand that inspects a key.
+/// Whether a local command must see every acknowledged write: an export, or a DEBUG
+/// subcommand that inspects a key.
 fn needs_read_index(core: &Core, command: &Registered, arguments: &[&[u8]]) -> bool {
     const INSPECTING: [&str; 4] = ["digest-value", "object", "listpack", "htstats-key"];
     match command.rules.routing {
         Routing::AtReadIndex => true,
-        Routing::Purges => !purges::are_logged(&core.group),
         Routing::Debugs => has_subcommand(arguments, &INSPECTING),
         _ => false,
     }
@@ -216,7 +215,7 @@ fn overrides_local(
         Routing::SetsOptions | Routing::UnsetsOptions => {
             settings::needs_leader(core, session, command, arguments)
         }
-        Routing::Purges => purges::are_logged(&core.group),
+        Routing::Leader => true,
         Routing::LeaderInClusterMode => sharding::is_on(core),
         // Until the state is logged, the leader may not be in cluster mode.
         Routing::LeaderWithSlots => core.group.keyspace().slots.is_some(),

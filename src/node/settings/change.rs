@@ -9,7 +9,6 @@ use holdfast_config::kind::Origin;
 use holdfast_config::options::{self, Changes};
 use holdfast_config::{Config, SetError, descriptors};
 use holdfast_engine::CommandError;
-use holdfast_engine::level::FormatLevel;
 use holdfast_engine::settings::{Change, Values};
 use tracing::warn;
 
@@ -57,16 +56,7 @@ pub(crate) fn may_be_logged(name: &[u8]) -> bool {
 /// Whether setting this option is a write, which only the leader can make.
 pub(crate) fn is_logged(core: &Core, name: &[u8]) -> bool {
     password::is_named(name) && password::is_logged(core)
-        || (are_replicated(core) || awaits_first_batch(core)) && is_replicated(core, name)
-}
-
-/// Whether this follower of a new cluster has yet to apply the batch that enables replicated
-/// settings. Its leader has executed that batch already.
-fn awaits_first_batch(core: &Core) -> bool {
-    let group = &core.group;
-    group.is_following()
-        && !group.replication().has_batches()
-        && group.format_levels().directory() >= FormatLevel::TWO.0
+        || are_replicated(core) && is_replicated(core, name)
 }
 
 /// CONFIG SET. If the replicated options cannot be logged, they change on this node and are pending.
@@ -232,10 +222,7 @@ fn defer<'a>(
     session: &Session,
     values: impl Iterator<Item = (&'a [u8], Option<&'a [u8]>)>,
 ) {
-    // At format level 1, a node always changes only itself. It knows its level only from the log.
-    let is_level_unknown = core.group.is_loading() || !core.group.replication().has_batches();
-    let is_for_all = are_replicated(core) || !core.config.cluster.is_empty() && is_level_unknown;
-    let values = values.filter(|(name, _)| is_for_all && is_replicated(core, name));
+    let values = values.filter(|(name, _)| are_replicated(core) && is_replicated(core, name));
     let named = |(name, value)| Some((options::find(name)?.1.name, value));
     let values: Vec<_> = values.filter_map(named).collect();
     if let Some(reason) = log_obstacle(core).filter(|_| !values.is_empty()) {

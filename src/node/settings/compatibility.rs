@@ -7,7 +7,6 @@ use std::io;
 use std::path::Path;
 
 use holdfast_config::layers::Replay;
-use holdfast_engine::level::FormatLevel;
 use holdfast_engine::options::Compatibility;
 use tracing::{info, warn};
 
@@ -31,14 +30,12 @@ pub(super) fn track(core: &mut Core) {
     }
     let had_data = core.group.replication().started_with_log() && !core.group.keyspace().is_empty();
     let is_compared = own.recorded_mode.is_none() && had_data;
-    let (dir, level) = (
-        core.config.dir.clone(),
-        core.group.keyspace().format_level(),
-    );
+    let former = own.is_from_first_release.then_some(Compatibility::Seven);
+    let dir = core.config.dir.clone();
     core.process.settings_mut().recorded_mode = Some(mode);
     files::thread(core).spawn(move || {
         if is_compared {
-            compare_with_last_run(&dir, mode, level);
+            compare_with_last_run(&dir, mode, former);
         }
         if let Err(error) = record(&dir, mode) {
             warn!(%error, "cannot record the compatibility mode; the next start may not notice a change");
@@ -46,7 +43,8 @@ pub(super) fn track(core: &mut Core) {
     });
 }
 
-fn compare_with_last_run(dir: &Path, mode: Compatibility, level: FormatLevel) {
+/// `former` is the mode of a release that recorded none.
+fn compare_with_last_run(dir: &Path, mode: Compatibility, former: Option<Compatibility>) {
     let is_recorded = |mode| marker(mode).is_set(dir);
     let (now, before) = (number(mode), number(other(mode)));
     if is_recorded(other(mode)) {
@@ -56,7 +54,7 @@ fn compare_with_last_run(dir: &Path, mode: Compatibility, level: FormatLevel) {
         );
     } else if is_recorded(mode) {
         // Nothing has changed.
-    } else if mode.is_eight() && level == FormatLevel::ONE {
+    } else if former == Some(other(mode)) {
         warn!(
             "this data is from release 0.1.0, which behaved like holdfast-compatibility 7, and \
              this node has 8; {RISK}; set the option to 7 unless the node has run with 8 since, \

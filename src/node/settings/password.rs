@@ -10,9 +10,9 @@
 
 use holdfast_config::Config;
 use holdfast_engine::CommandError;
-use holdfast_engine::level::FormatLevel;
 use tracing::warn;
 
+use super::are_replicated;
 use super::change::{Pair, log_obstacle, refused};
 use crate::client::acl::permissions::Permissions;
 use crate::client::acl::{DEFAULT_USER, shared_password};
@@ -63,18 +63,7 @@ pub(super) fn compared_value(core: &Core) -> Option<(&'static str, String)> {
 pub(super) fn is_logged(core: &Core) -> bool {
     let table = core.clients.users();
     let is_first = table.default_user().is_passwordless() || table.shared_password.is_owed;
-    core.group.keyspace().users.rules(DEFAULT_USER).is_some() || is_first && may_share(core)
-}
-
-/// Whether all members know the shared password. An older one would take it for an ordinary user,
-/// and ignore its own `requirepass` from then on.
-fn may_share(core: &Core) -> bool {
-    let group = &core.group;
-    let level = match group.replication().has_batches() {
-        true => group.keyspace().format_level(),
-        false => FormatLevel(group.format_levels().directory()),
-    };
-    !core.config.cluster.is_empty() && level >= FormatLevel::SIX
+    core.group.keyspace().users.rules(DEFAULT_USER).is_some() || is_first && are_replicated(core)
 }
 
 /// A user who may have been turned off must not get hold of the default user, or lock it out.
@@ -114,7 +103,7 @@ pub(super) fn change_for(
     let password = changed.passwords.first().map(AsRef::as_ref);
     if !is_replicated(core) {
         // A follower may be open although this node is not.
-        let is_shared = is_logged(core) || session.is_forwarded() && may_share(core);
+        let is_shared = is_logged(core) || session.is_forwarded() && are_replicated(core);
         return Ok(is_shared.then(|| shared_change(core, password)).flatten());
     }
     if changed.passwords == core.config.passwords {

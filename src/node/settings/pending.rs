@@ -319,7 +319,6 @@ fn submissions(core: &Core) -> Vec<Submission> {
     by_user.into_iter().map(of_user).collect()
 }
 
-/// A leader of release 0.4.0 or older ignores the message, so the change waits for a newer one.
 fn submit(core: &mut Core, submission: Submission) {
     match send::trunk(core) {
         Some(trunk) => Message::Submit(submission).send(&trunk.multiplexer),

@@ -198,17 +198,15 @@ async fn find_successor(
     }
 }
 
-/// Asks a member, and returns `None` if it does not answer. Older releases do not say, and count as loaded.
+/// Asks a member, and returns `None` if it does not answer.
 pub(super) async fn is_loading(shared: &Shared, id: u64) -> Option<bool> {
     let (sender, answer) = oneshot::channel();
     let report = |answer| drop(sender.send(answer));
     shared.borrow().group.raft().probe(id, report);
     let description = answer.await.ok()??.description;
-    Some(match serde_json::from_slice::<Description>(&description) {
-        Ok(description) => description.is_loading,
-        // From this level on, only a node that has just started lacks a description.
-        Err(_) => shared.borrow().group.keyspace().format_level() >= FormatLevel::TWO,
-    })
+    // Only a node that has just started lacks a description.
+    let description = serde_json::from_slice::<Description>(&description).ok();
+    Some(description.is_none_or(|it| it.is_loading))
 }
 
 /// Seals the open batch. Returns whether every executed command is committed and released.

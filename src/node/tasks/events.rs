@@ -29,7 +29,7 @@ use crate::platform::clock::now;
 use crate::raft_group::leadership::TransferStage;
 use crate::raft_group::replication::{Change, ReplicationError};
 use crate::raft_group::snapshots::capture;
-use crate::raft_group::{clock, read_index};
+use crate::raft_group::{clock, format_level, read_index};
 
 /// How long a backlog of entries is applied before clients are served again.
 const TIME_SLICE: Duration = Duration::from_millis(2);
@@ -200,6 +200,7 @@ fn on_leader_known(core: &mut Core) {
 }
 
 fn start_leading(core: &mut Core) {
+    let found_level = format_level::start_leading(&mut core.group);
     briefing::start_leading(core);
     settings::sync(core);
     source::sync(core);
@@ -208,14 +209,13 @@ fn start_leading(core: &mut Core) {
     sentinel::announce_leader(core);
     sentinel::promotion::begin(core);
     core.clients.wake_parked_and_forwarding();
-    if clock::term::start(&mut core.group, core.config.clock_ahead_max).is_err() {
+    if clock::term::start(&mut core.group, found_level, core.config.clock_ahead_max).is_err() {
         core.process
             .request_shutdown(1, "the system clock is too far ahead of the log");
     } else {
         clock::log_record_if_due(&mut core.group);
     }
     core.tick();
-    crate::raft_group::format_level::log_if_due(&mut core.group);
     changes::log_recovery(core);
     eviction::on_limit_changed(core);
     let keys = core.group.keyspace().keys_count();

@@ -97,7 +97,7 @@ async fn purge(
     if shared.borrow().group.replication().is_log_full() {
         return Err(PurgeError::LogFull);
     }
-    if !clients.is_empty() && purges::are_logged(&shared.borrow().group) {
+    if !clients.is_empty() {
         log_purge(shared, clients).await?;
     }
     let time_ms = shared.borrow().group.keyspace().last_purge_ms;

@@ -35,7 +35,7 @@ pub(super) struct Logged {
 pub(super) enum Guessers {
     /// This node and those that it has heard.
     Cluster,
-    /// The same, but some may run an older release, and have saved no distance.
+    /// The same, but their directories are of an old release, which saved no distance.
     OlderCluster,
     /// This node alone, whose wall clock the log's clock records describe.
     SingleNode,

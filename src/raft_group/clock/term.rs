@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use holdfast_engine::level::FormatLevel;
+use holdfast_engine::old_data;
 use holdfast_wal::mutants::Regression;
 use tracing::{error, info, warn};
 
@@ -17,11 +18,15 @@ const LONG_GAP: Duration = Duration::from_secs(60);
 #[derive(Debug)]
 pub(crate) struct ClockTooFarAhead;
 
-/// Continues the log's time on this node.
+/// Continues the log's time on this node. `found_level` is the log's format level before this term.
 ///
 /// # Errors
 /// The clock of a single node is more than `ahead_max` ahead of the log, and keys would expire.
-pub(crate) fn start(group: &mut RaftGroup, ahead_max: Duration) -> Result<(), ClockTooFarAhead> {
+pub(crate) fn start(
+    group: &mut RaftGroup,
+    found_level: FormatLevel,
+    ahead_max: Duration,
+) -> Result<(), ClockTooFarAhead> {
     group.clock.vote.update_voters(group.replication.raft());
     let (clocks, logged) = (group.clock.vote.read(), logged(group));
     let logged_wall_us = |log_ms| logged.record.wall_ms_at(log_ms).saturating_mul(US_PER_MS);
@@ -35,7 +40,7 @@ pub(crate) fn start(group: &mut RaftGroup, ahead_max: Duration) -> Result<(), Cl
         .saturating_add(1);
     let guessers = match group.has_other_members() {
         _ if ahead_max == Duration::MAX => Guessers::WallClock,
-        true if group.keyspace.format_level() < FormatLevel::SIX => Guessers::OlderCluster,
+        true if !old_data::has_saved_distances(found_level) => Guessers::OlderCluster,
         true => Guessers::Cluster,
         false => Guessers::SingleNode,
     };

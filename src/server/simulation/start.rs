@@ -251,7 +251,7 @@ pub fn identity_of(dir: &Path) -> Option<Identity> {
     Identity::load(dir, None).ok().flatten()
 }
 
-/// Gives an empty directory the identity of a single node of an older release.
+/// Gives an empty directory the identity of a single node of the previous release.
 ///
 /// # Errors
 /// The identity file cannot be written.

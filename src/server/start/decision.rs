@@ -24,7 +24,7 @@ pub(in crate::server) enum Stage {
     Damaged,
     /// It is about to open the log, and to give up this much of it.
     Opening(Loss),
-    /// `--force-new-cluster` acts. The log is usable, and not forced yet.
+    /// The log is usable. Raft has neither forced it nor run on it yet.
     Read(LogEnd),
     /// Raft runs.
     Opened,
@@ -88,7 +88,8 @@ pub(super) enum Refusal {
     NothingToForce,
     UnfinishedImport,
     ReplicaWithCluster,
-    ReplicaAtLevelOne,
+    /// This peer runs an older release below the oldest format level that this version writes.
+    OlderGroup(u64),
     ForeignData(String),
     MissingSource(String),
     WouldBeEmpty(Obstacle),
@@ -140,6 +141,7 @@ pub(super) fn decide(facts: &Facts, stage: Stage) -> Result<Plan, Stop> {
         directory: facts.directory.clone(),
         ..Plan::default()
     };
+    check_older_group(facts)?;
     plan.set_files_aside(facts)?;
     plan.ignore_leftover_flags(facts);
     plan.check_directory(facts)?;
@@ -154,12 +156,25 @@ pub(super) fn decide(facts: &Facts, stage: Stage) -> Result<Plan, Stop> {
         Stage::Locked => {}
         Stage::Damaged => plan.allow_loss(facts)?,
         Stage::Opening(loss) => plan.open_log(facts, loss)?,
-        Stage::Read(own) => plan.force_log(facts, own)?,
+        Stage::Read(own) => plan.take_log(facts, own)?,
         Stage::Opened => plan.finish_force(),
         Stage::Listening => plan.record_start(facts),
         Stage::Failed(failure) => plan.record_failure(facts, failure),
     }
     Ok(plan)
+}
+
+/// An old directory is raised for good, so its cluster must not be running without this node.
+fn check_older_group(facts: &Facts) -> Result<(), Stop> {
+    let found = &facts.directory;
+    if found.old_level.is_none() || found.identity != Stored::Member || !facts.role.is_member() {
+        return Ok(());
+    }
+    let peers = facts.peers.as_ref().ok_or(Stop::Ask(Question::Peers))?;
+    match peers.iter().find(|(_, it)| *it == Survivor::Outdated) {
+        Some(&(id, _)) => Err(Refusal::OlderGroup(id).into()),
+        None => Ok(()),
+    }
 }
 
 impl Plan {
@@ -233,7 +248,6 @@ impl Plan {
         refuse_if(is_partial && !can_finish, Refusal::UnfinishedImport)?;
         if facts.role.is_member() && flags.replicaof && !flags.rejoin {
             refuse_if(dir.has(Marker::COPY), Refusal::ReplicaWithCluster)?;
-            refuse_if(dir.is_member_at_level_one, Refusal::ReplicaAtLevelOne)?;
         }
         // The operator expects that data to be served, unless it was there when the node's own was.
         match &dir.foreign_data {
@@ -308,6 +322,7 @@ impl Plan {
                 Survivor::Running { knows_caller, .. } => {
                     members.extend(knows_caller.then_some(id));
                 }
+                Survivor::Outdated => return Err(Refusal::OlderGroup(id).into()),
                 Survivor::Starting => return Err(Objection::PeerIsStarting(id).into()),
                 Survivor::RelatedLeader => return Err(Objection::ForcedBefore(id).into()),
                 _ => self.notices.push(Notice::OtherCluster(id)),
@@ -321,7 +336,7 @@ impl Plan {
 
     /// Only a single or forced node gives up data, and not while a peer runs that needs no such loss.
     fn allow_loss(&self, facts: &Facts) -> Result<(), Stop> {
-        if let Some((_, id)) = newest_survivor(facts) {
+        if let Some((_, id)) = newest_survivor(facts).filter(|_| self.flags.force) {
             return Err(Objection::PeerNeedsNoLoss(id).into());
         }
         let is_member = facts.role.is_member() || self.is_in_cluster();
@@ -345,11 +360,15 @@ impl Plan {
         Ok(())
     }
 
-    fn force_log(&mut self, facts: &Facts, own: LogEnd) -> Result<(), Stop> {
-        if let Some((last, id)) = newest_survivor(facts).filter(|it| it.0 > own) {
-            return Err(Objection::PeerHasNewerLog { id, last, own }.into());
+    /// No start is refused after this, so an old directory is raised only now.
+    fn take_log(&mut self, facts: &Facts, own: LogEnd) -> Result<(), Stop> {
+        if self.flags.force {
+            if let Some((last, id)) = newest_survivor(facts).filter(|it| it.0 > own) {
+                return Err(Objection::PeerHasNewerLog { id, last, own }.into());
+            }
+            self.leave_cluster(facts);
         }
-        self.leave_cluster(facts);
+        self.push_if(self.directory.old_level.is_some(), Step::RaiseLevel);
         Ok(())
     }
 

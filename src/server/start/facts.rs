@@ -64,8 +64,8 @@ pub(in crate::server) struct Directory {
     pub(super) staging: Staging,
     /// It has files of a node, other than [`STAYING`].
     pub(super) has_files: bool,
-    /// It belongs to a cluster at format level 1.
-    pub(super) is_member_at_level_one: bool,
+    /// Its format level, if that is below the oldest that this version writes.
+    pub(super) old_level: Option<u32>,
     /// Its last import was the one that the flags ask for.
     pub(super) has_same_import: bool,
     /// Without an identity: the name of a file or folder with another server's data.
@@ -147,8 +147,10 @@ impl Directory {
         let mut found = Self::of_node(dir, config.node_id)?;
         found.staging = staging(dir, found.markers).map_err(failed("list", dir))?;
         found.has_files = !files_to_move(config)?.is_empty();
-        found.is_member_at_level_one =
-            found.identity == Stored::Member && identity::format_level(dir)? < FormatLevel::TWO;
+        if !matches!(found.identity, Stored::Nothing | Stored::Unusable) {
+            let level = identity::format_level(dir)?;
+            found.old_level = (level < FormatLevel::OLDEST_WRITTEN).then_some(level.0);
+        }
         let note = fs::read(Marker::IMPORTED.path(dir));
         found.has_same_import = note.is_ok_and(|note| import::is_named_by(&note, config));
         if found.identity == Stored::Nothing {

@@ -3,7 +3,8 @@
 use std::path::Path;
 
 use holdfast_config::Config;
-use holdfast_raft::RaftError;
+use holdfast_engine::level::FormatLevel;
+use holdfast_raft::{RaftError, UPGRADE_ADVICE};
 use tracing::{error, warn};
 
 use super::decision::{Notice, Objection, Obstacle, Plan, Refusal};
@@ -57,9 +58,11 @@ pub(super) fn error(config: &Config, refusal: Refusal) -> ServerError {
         Refusal::ReplicaWithCluster => {
             "this single node is a replica; run REPLICAOF NO ONE before you add `cluster`, or empty the data directory"
         }
-        Refusal::ReplicaAtLevelOne => {
-            "`replicaof` in a cluster needs format level 2; start without it, and run RAFT UPGRADE"
-        }
+        Refusal::OlderGroup(id) => &format!(
+            "node {id} runs an older release, and has not shown that it is at format level {}; \
+             nothing was changed; {UPGRADE_ADVICE}",
+            FormatLevel::OLDEST_WRITTEN
+        ),
         Refusal::LossOfMember if config.once.names_force => {
             "--accept-data-loss is for a single node; --force-new-cluster was ignored because the previous start also \
              had it: start once without it, then with it"

@@ -14,7 +14,7 @@ use holdfast_wal::durable::sync_directory;
 use super::facts::{Directory, STAYING, Staging, Stored, files_to_move};
 use super::messages;
 use crate::server::ServerError;
-use crate::storage::identity::{Identity, IdentityError, SET_ASIDE_PREFIX, failed};
+use crate::storage::identity::{self, Identity, IdentityError, SET_ASIDE_PREFIX, failed};
 use crate::storage::marker::Marker;
 use crate::storage::set_aside::staging_folder;
 
@@ -28,6 +28,8 @@ pub(super) enum Step {
     /// Renames the staging folder to `set-aside-<time>`.
     NameFolder,
     CreateIdentity,
+    /// Marks an old directory with the oldest format level that this version writes.
+    RaiseLevel,
     /// Makes the node bootstrap a cluster with a new id.
     LeaveCluster,
 }
@@ -60,8 +62,9 @@ impl Step {
             Self::CreateIdentity => {
                 (directory.identity, directory.foreign_data) = (Stored::Unjoined, None);
             }
+            Self::RaiseLevel => directory.old_level = None,
             Self::LeaveCluster if directory.identity == Stored::Member => {
-                (directory.identity, directory.is_member_at_level_one) = (Stored::Former, false);
+                directory.identity = Stored::Former;
             }
             Self::LeaveCluster => {}
         }
@@ -82,13 +85,14 @@ impl Step {
             Self::MoveFiles => move_files(config)?,
             Self::NameFolder => name_folder(config, directory.staging)?,
             Self::CreateIdentity => {
-                // A new member gets its level from its cluster.
+                // A new member's cluster raises its level.
                 let level = match config.cluster.is_empty() {
                     true => FormatLevel::NEWEST,
-                    false => FormatLevel::ONE,
+                    false => FormatLevel::OLDEST_WRITTEN,
                 };
                 Identity::load_or_create_at(dir, config.node_id, level)?;
             }
+            Self::RaiseLevel => identity::raise_format_level(dir, FormatLevel::OLDEST_WRITTEN)?,
             Self::LeaveCluster => {
                 let mut identity = Identity::load_existing(dir)?;
                 identity.leave_cluster();

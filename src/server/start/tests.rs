@@ -6,7 +6,9 @@ mod table;
 
 use std::collections::{BTreeSet, HashSet};
 
-use super::decision::Question;
+use holdfast_raft::Survivor;
+
+use super::decision::{Question, Refusal};
 use super::facts::{Facts, Flags, Staging, Stored};
 use super::steps::Step;
 use crate::storage::marker::Marker;
@@ -24,6 +26,7 @@ fn every_start_of_every_reachable_directory_keeps_the_rules() {
             a_leftover_flag_does_no_harm(&run);
             own_data_needs_nobody(&run);
             no_data_is_guessed(&run);
+            an_old_directory_is_raised_alone(&run);
             outcomes.extend(run.outcomes());
             let next = run.crashes.iter().cloned().chain(run.futures());
             let next = next.map(World::without_duties);
@@ -100,8 +103,29 @@ fn own_data_needs_nobody(run: &Run) {
         assert_ne!(run.asked, Some(Question::Backup), "{run:#?}");
         assert!(rejoin || run.after.data == Data::Own, "{run:#?}");
         let is_plain = !(rejoin || force || import || export || replicaof);
-        assert!(!is_plain || run.serves() && run.asked.is_none(), "{run:#?}");
+        // An old directory asks for older peers, and starts if none answers.
+        let is_asking_due = directory.old_level.is_some() && run.asked == Some(Question::Peers);
+        let serves = run.serves() || matches!(run.end, End::Refused(Refusal::OlderGroup(_)));
+        let is_unhindered = serves && (run.asked.is_none() || is_asking_due);
+        assert!(!is_plain || is_unhindered, "{run:#?}");
     }
+}
+
+/// Nothing runs on an old directory, and none is raised while its cluster runs an older release.
+fn an_old_directory_is_raised_alone(run: &Run) {
+    let has_older_peer = run
+        .start
+        .peers
+        .iter()
+        .flatten()
+        .any(|it| it.1 == Survivor::Outdated);
+    assert_eq!(
+        matches!(run.end, End::Refused(Refusal::OlderGroup(_))),
+        has_older_peer,
+        "{run:#?}"
+    );
+    let is_old = run.after.directory.old_level.is_some();
+    assert!(!(run.serves() && is_old), "{run:#?}");
 }
 
 /// A node without a source serves nothing doubtful, and starts empty only if nothing can be restored.

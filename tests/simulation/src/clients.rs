@@ -8,7 +8,5 @@ pub(crate) use replies::{Failure, Reply};
 
 /// How long a client waits for a reply: longer than a command waits for a leader and then blocks.
 pub(crate) const PATIENCE_MS: u64 = 5000;
-/// The format level that has ONCE.
-pub(crate) const ONCE_LEVEL: u32 = 2;
 /// The hash tags of the workloads' keys.
 pub(crate) const TAGS: &[&[u8]] = &[b"{a}", b"{b}", b"{c}", b"{d}"];

@@ -55,8 +55,6 @@ pub(crate) struct Oracle {
     data: Data,
     cells: Cells,
     time_limit: time::TimeLimit,
-    /// The format level of each group.
-    levels: BTreeMap<Group, u32>,
     pub(crate) ownership: Ownership,
     pub(crate) user_history: UserHistory,
     pub(crate) options: options::OptionLog,
@@ -91,7 +89,6 @@ impl Oracle {
         let log = self.logs[origin.database].fork(origin, first);
         if self.ownership.shard_of(log.group).is_none() {
             (self.data, self.cells, self.user_history, self.options) = Default::default();
-            self.levels.remove(&log.group);
         }
         let database = self.add_log(log);
         self.take_news(database);
@@ -131,11 +128,6 @@ impl Oracle {
     /// How many terms have had a leader, in all groups.
     pub(crate) fn leaders_count(&self) -> usize {
         self.logs.iter().map(Log::leaders_count).sum()
-    }
-
-    /// The lowest format level that a group has logged.
-    pub(crate) fn level(&self) -> u32 {
-        self.levels.values().copied().min().unwrap_or(1)
     }
 
     /// The time of the last batch of a slot's owner. Whoever serves it later has at least that time.
@@ -255,10 +247,6 @@ impl Oracle {
         let replica = &self.replicas[database];
         self.options.note(effect.database, &words);
         match words[..] {
-            [b"HOLDFAST.LEVEL", level] => {
-                let level = String::from_utf8_lossy(level).parse();
-                self.levels.extend(level.map(|it| (group, it)));
-            }
             [b"HOLDFAST.CHANGES", ..] => self.cells.begin_capture(),
             [b"HOLDFAST.MOVE", b"TAKE", text] if let Some(slots) = ownership::slots_in(text) => {
                 self.cells.note_take(&slots, replica);

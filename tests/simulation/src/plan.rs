@@ -15,7 +15,7 @@ use std::path::{Path, PathBuf};
 use std::str::FromStr;
 
 use clap::ValueEnum;
-use holdfast_raft::FORMAT_LEVEL_MAX;
+use holdfast_raft::{FORMAT_LEVEL_MAX, FORMAT_LEVEL_MIN};
 use holdfast_wal::mutants;
 
 use crate::hosts::{MACHINES_COUNT, TWIN, member_of};
@@ -165,7 +165,7 @@ impl Plan {
             ["nodes", count] => self.nodes_count = number(count, 1..=MACHINES_COUNT)?,
             ["shards", count] => self.shards_count = number(count, 1..=SHARDS_COUNT_MAX)?,
             ["spare-shards", count] => self.spare_shards_count = number(count, 0..=9)?,
-            ["level", level] => self.level = number(level, 1..=FORMAT_LEVEL_MAX)?,
+            ["level", level] => self.level = number(level, FORMAT_LEVEL_MIN..=FORMAT_LEVEL_MAX)?,
             ["tick", ms] => self.tick_ms = number(ms, 1..=5)?,
             ["log-cache", size] => self.hardware.tail_bytes_max = bytes(size)?,
             ["event-queue", size] => self.hardware.events_bytes_max = bytes(size)?,

@@ -25,7 +25,7 @@ struct Group {
 }
 
 impl Group {
-    fn at_level(level: FormatLevel) -> Self {
+    fn new() -> Self {
         let keyspace = || Keyspace::new(1, Encodings::default(), 1);
         let mut group = Self {
             keyspace: keyspace(),
@@ -34,7 +34,7 @@ impl Group {
             follower: keyspace(),
         };
         group.keyspace.set_now_ms(START_MS);
-        control::log_level(&mut group.keyspace, &mut group.effects, level);
+        control::log_level(&mut group.keyspace, &mut group.effects, FormatLevel::NEWEST);
         group.commit();
         group
     }
@@ -78,23 +78,21 @@ fn assert_convicted(mutant: Mutant, holds: impl Fn() -> bool) {
 
 #[test]
 fn no_reply_waits_forever_after_a_rollback_and_an_empty_batch_is_detected() {
-    for level in [FormatLevel::ONE, FormatLevel::NEWEST] {
-        assert_convicted(Mutant::RollbackLeavesBatchEmpty, || {
-            let mut group = Group::at_level(level);
-            let savepoint = Savepoint::new(group.engine());
-            let error_waits_for = group.run("INCR a").need;
-            savepoint.roll_back(group.engine());
-            let read_waits_for = group.run("GET a").need;
-            group.commit();
-            error_waits_for.max(read_waits_for) < group.keyspace.dirty.filling()
-        });
-    }
+    assert_convicted(Mutant::RollbackLeavesBatchEmpty, || {
+        let mut group = Group::new();
+        let savepoint = Savepoint::new(group.engine());
+        let error_waits_for = group.run("INCR a").need;
+        savepoint.roll_back(group.engine());
+        let read_waits_for = group.run("GET a").need;
+        group.commit();
+        error_waits_for.max(read_waits_for) < group.keyspace.dirty.filling()
+    });
 }
 
 #[test]
 fn a_move_sends_no_effect_that_was_rolled_back_and_a_tap_that_keeps_it_is_detected() {
     assert_convicted(Mutant::RollbackKeepsTap, || {
-        let mut group = Group::at_level(FormatLevel::NEWEST);
+        let mut group = Group::new();
         group.run("SET brief 1 PX 10");
         group.keyspace.set_now_ms(START_MS + 20);
         group.effects.start_tap(ALL_SLOTS, usize::MAX);
@@ -112,7 +110,7 @@ fn a_move_sends_no_effect_that_was_rolled_back_and_a_tap_that_keeps_it_is_detect
 
 #[test]
 fn a_move_outlasts_a_rollback_that_its_tap_has_not_seen() {
-    let mut group = Group::at_level(FormatLevel::NEWEST);
+    let mut group = Group::new();
     group.effects.start_tap(ALL_SLOTS, usize::MAX);
     group.run("INCR a");
     let kept_bytes = group.effects.tap().expect("no fault").bytes();
@@ -129,7 +127,7 @@ fn expiry_survives_a_rollback_and_a_revived_key_is_detected() {
         (["HSET a f 1", "HPEXPIRE a 10 FIELDS 1 f"], "HGET a f"),
     ] {
         assert_convicted(Mutant::RollbackRevivesExpired, || {
-            let mut group = Group::at_level(FormatLevel::NEWEST);
+            let mut group = Group::new();
             for line in writes {
                 group.run(line);
             }

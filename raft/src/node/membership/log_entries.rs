@@ -2,7 +2,7 @@
 //! [`ChangeLock`](super::ChangeLock).
 //!
 //! Voters always change through a joint membership, although openraft would add or remove one in a
-//! single step. Releases up to 0.3.0 do the same, so a cluster of mixed versions follows one rule.
+//! single step.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

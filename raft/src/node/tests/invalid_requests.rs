@@ -245,46 +245,6 @@ fn a_snapshot_of_committed_entries_is_acknowledged_only_once_they_are_synced() {
     assert_eq!(cluster.nodes[&1].raft.log_end(), position.index + 1);
 }
 
-#[test]
-fn a_leader_that_announces_no_timeout_is_promised_the_default() {
-    let mut cluster = Cluster::of(3);
-    cluster
-        .election_timeouts
-        .insert(1, Duration::from_millis(200));
-    (1..=3).for_each(|id| cluster.start(id));
-    cluster.write("before", &[1, 2, 3]);
-    cluster.stop(2);
-    cluster.stop(3);
-    let last = applied_at(&cluster.nodes[&1]);
-    let mut forger = Forger::of(&cluster, 1);
-    let calling = forger.fake_peer.connect_without_timeout(&cluster);
-    forger.link = Some(forger.runtime.block_on(calling));
-
-    let sent_at = Instant::now();
-    let term = last.term + 5;
-    let append = append_of(
-        Vote::new_committed(term, 2),
-        at(last.term, last.index),
-        b"text",
-    );
-    assert_eq!(forger.append(&cluster, &append), "taken");
-    let request = VoteRequest::new(Vote::new(term + 1, 2), append.leader_commit);
-    let mut is_granted = || {
-        let answer = forger.say(&cluster, kind::VOTE, |out| {
-            message::put_vote_request(out, &request);
-        });
-        let voted = answer.filter(|frame| frame.kind == kind::VOTED);
-        voted.is_some_and(|frame| {
-            message::take_vote_response(frame.body, &request.vote).is_ok_and(|it| it.vote_granted)
-        })
-    };
-    while !is_granted() {
-        assert!(sent_at.elapsed() < TIMEOUT, "the node never votes");
-        std::thread::sleep(Duration::from_millis(20));
-    }
-    assert!(sent_at.elapsed() >= Duration::from_millis(600));
-}
-
 /// xorshift64.
 struct Dice(u64);
 

@@ -2,16 +2,15 @@
 
 use super::*;
 use crate::transport::address_book::AddressBook;
-use crate::transport::announced::Announced;
 use crate::transport::frame::Link;
 use crate::transport::link_pool::LinkPool;
 use crate::transport::refusal_log::RefusalLog;
-use crate::transport::secrets::Secrets;
 use crate::transport::vote_gate::VoteGate;
-use crate::transport::{LocalNode, MembershipStatus, Purpose, handshake};
+use crate::transport::{LocalNode, MembershipStatus, Purpose};
 use crate::types::ElectionTimeout;
 use crate::types::queue;
 use crate::types::{LogId, Members, StoredMembers};
+use crate::{FORMAT_LEVEL_MAX, FormatLevels, UPGRADE_ADVICE};
 
 /// A peer whose identity the test chooses.
 pub(super) struct FakePeer {
@@ -19,6 +18,7 @@ pub(super) struct FakePeer {
     dir_id: [u8; 16],
     secret: &'static [u8],
     cluster: Option<ClusterId>,
+    format_levels: FormatLevels,
     pub(super) membership_status: MembershipStatus,
 }
 
@@ -30,6 +30,7 @@ impl FakePeer {
             dir_id: [2; 16],
             secret: b"secret",
             cluster: *cluster.disks[&1].cluster.lock().expect("no panic"),
+            format_levels: FormatLevels::default(),
             membership_status: MembershipStatus::default(),
         }
     }
@@ -60,28 +61,16 @@ impl FakePeer {
         connecting.await.map(|(link, _)| link)
     }
 
-    /// Connects to node 1 without announcing an election timeout, as release 0.1.0 does.
-    pub(super) async fn connect_without_timeout(&self, cluster: &Cluster) -> Link {
-        let stream = TcpStream::connect(&cluster.list[0].peer_address).await;
-        let mut link = Link::new(Box::new(stream.expect("the node is there")));
-        let announced = Announced {
-            level: u32::MAX,
-            ..Announced::default()
-        };
-        let own = (announced, self.local_node(cluster).info(None));
-        let secrets = Secrets::only(self.secret);
-        let calling = handshake::call(&mut link, secrets, (self.id, 1), Purpose::Append, own);
-        calling.await.expect("welcome");
-        link
-    }
-
     fn local_node(&self, cluster: &Cluster) -> LocalNode {
         let own = cluster.disks[&1].dir.path().to_owned();
         let options = PeerOptions {
             list: cluster.list.clone(),
             may_form: true,
             secret: self.secret.to_vec(),
-            belonging: Arc::new(Belonging::new(self.cluster, Box::new(|_| Ok(())))),
+            belonging: Arc::new(
+                Belonging::new(self.cluster, Box::new(|_| Ok(())))
+                    .with_format_levels(self.format_levels.clone()),
+            ),
             accept: None,
             dial: Arc::new(crate::TcpDial),
             seed: 0,
@@ -198,4 +187,40 @@ fn each_kind_of_invalid_peer_is_refused_with_its_reason() {
         let answer = runtime.block_on(fake_peer.call(&cluster, to, expected));
         assert!(answer.contains(words), "{answer:?} instead of {words:?}");
     }
+}
+
+fn at_level_seven() -> FormatLevels {
+    FormatLevels::new(7, Box::new(|_| Ok(())))
+}
+
+#[test]
+fn a_member_at_an_old_level_is_refused_in_both_directions_and_not_raised() {
+    let mut cluster = Cluster::started(3);
+    cluster.write("before", &[1, 2, 3]);
+    let mut runtime = tokio::runtime::Builder::new_current_thread();
+    let runtime = runtime.enable_all().build().expect("a runtime");
+    let old = FakePeer {
+        format_levels: at_level_seven(),
+        ..FakePeer::second_of(&cluster)
+    };
+    let answer = runtime.block_on(old.call(&cluster, 1, [1; 16]));
+    let refusal = |id| format!("node {id} runs below format level 8; {UPGRADE_ADVICE}");
+    assert_eq!(answer, refusal(2));
+
+    cluster.stop(1);
+    cluster.format_levels.insert(1, at_level_seven());
+    cluster.start(1);
+    let new = FakePeer::second_of(&cluster);
+    let answer = runtime.block_on(new.call(&cluster, 1, [1; 16]));
+    assert_eq!(answer, refusal(1));
+    assert_eq!(cluster.format_levels[&1].directory(), 7);
+}
+
+#[test]
+fn an_empty_node_that_announces_an_old_level_joins_and_is_raised() {
+    let mut cluster = Cluster::of(3);
+    cluster.format_levels.insert(3, at_level_seven());
+    (1..=3).for_each(|id| cluster.start(id));
+    cluster.write("first", &[1, 2, 3]);
+    assert_eq!(cluster.format_levels[&3].directory(), FORMAT_LEVEL_MAX);
 }

@@ -18,9 +18,7 @@ use crate::transport::message::{self, SentAppend, kind};
 use crate::transport::{LocalNode, Purpose};
 use crate::types::{LogId, TypeConfig};
 
-/// The limit on unacknowledged bytes. A follower of release 0.3.0 or older answers a heartbeat only
-/// once all earlier entries are on its disk. With more in flight than a slow disk writes within a
-/// lease, a large write would fence its own leader.
+/// The limit on unacknowledged bytes, which wait in the follower's memory for its disk.
 const IN_FLIGHT_BYTES_MAX: usize = 4 << 20;
 /// The limit on unacknowledged requests, which matches what the receiver queues.
 const IN_FLIGHT_COUNT_MAX: usize = 64;

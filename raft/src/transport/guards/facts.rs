@@ -49,8 +49,7 @@ pub(crate) struct Start {
 /// A process at the other end of a connection.
 #[derive(Clone, Debug)]
 pub(crate) struct Peer<'a> {
-    /// Releases up to 0.5.0 have none.
-    pub(crate) presence: Option<&'a Presence>,
+    pub(crate) presence: &'a Presence,
     pub(crate) test: Test<'a>,
     /// Where this node has heard of the peer's group.
     pub(crate) known: &'a [String],

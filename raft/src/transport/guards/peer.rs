@@ -4,19 +4,11 @@
 use super::doubles::{self, Witness};
 use super::facts::{Addresses, Facts, Peer, Placement, Test, addresses, lists_any};
 use super::{Decision, Refusal, Verdict};
-use crate::Presence;
 
 pub(super) fn decide(facts: &Facts<'_>, peer: &Peer<'_>) -> Decision {
-    let own = facts.own;
-    let Some(presence) = peer.presence else {
-        let refusal = match own.is_copy {
-            true => Some(Refusal::TooOld),
-            false => leftover(peer),
-        };
-        return refusal.map_or(Verdict::Proceed, Verdict::Refuse).into();
-    };
+    let (own, presence) = (facts.own, peer.presence);
     if peer.test == Test::Moved {
-        return judge_move(facts, peer, presence);
+        return judge_move(facts, peer);
     }
     let is_original = facts.originals.is_some_and(|it| presence.lists_any(it));
     let is_listed = presence.lists_any(peer.known) || lists_any(presence, &facts.listed());
@@ -29,8 +21,8 @@ pub(super) fn decide(facts: &Facts<'_>, peer: &Peer<'_>) -> Decision {
         return Verdict::Refuse(refusal).into();
     }
     match peer.test {
-        _ if !is_known => judge_move(facts, peer, presence),
-        Test::Caller(others) if facts.is_strict => call_back(facts, peer, presence, others),
+        _ if !is_known => judge_move(facts, peer),
+        Test::Caller(others) if facts.is_strict => call_back(facts, peer, others),
         _ => Verdict::Proceed.into(),
     }
 }
@@ -52,8 +44,8 @@ fn leftover(peer: &Peer<'_>) -> Option<Refusal> {
 }
 
 /// A peer with new addresses has moved, unless some directory runs both there and at the known ones.
-fn judge_move(facts: &Facts<'_>, peer: &Peer<'_>, presence: &Presence) -> Decision {
-    let (own, since) = (facts.own, peer.case.since);
+fn judge_move(facts: &Facts<'_>, peer: &Peer<'_>) -> Decision {
+    let (own, presence, since) = (facts.own, peer.presence, peer.case.since);
     if presence.is_copy != own.is_copy {
         let marked = if presence.is_copy { presence } else { own };
         return Verdict::Refuse(Refusal::Marked(marked.address().to_owned())).into();
@@ -76,12 +68,8 @@ fn judge_move(facts: &Facts<'_>, peer: &Peer<'_>, presence: &Presence) -> Decisi
 }
 
 /// A copy that still has the list of its original does not answer at an address of its own.
-fn call_back(
-    facts: &Facts<'_>,
-    peer: &Peer<'_>,
-    presence: &Presence,
-    others: &[String],
-) -> Decision {
+fn call_back(facts: &Facts<'_>, peer: &Peer<'_>, others: &[String]) -> Decision {
+    let presence = peer.presence;
     let mut places = addresses(others.iter().chain(presence.list.first()));
     let mut answers = places.iter().filter_map(|at| facts.replies.answer_at(at));
     if answers.any(|it| it.presence.process == presence.process) {

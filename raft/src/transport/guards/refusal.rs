@@ -9,8 +9,6 @@ pub(crate) const RUNBOOK: &str = "docs/runbooks/clone.md";
 /// Each names processes by their peer addresses.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Refusal {
-    /// This node is a copy, and the peer's release does not know these rules.
-    TooOld,
     /// The peer's list names no known address.
     Stranger { peer: String, own: String },
     /// Only this one of the two is marked as a copy.
@@ -29,9 +27,6 @@ pub(crate) enum Refusal {
 impl fmt::Display for Refusal {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         let reason = match self {
-            Self::TooOld => "a copy of a data directory does not talk to release 0.5.0 or older, \
-                which would let it in"
-                .to_owned(),
             Self::Stranger { peer, own } => format!(
                 "the `cluster` list of the node at {peer} names no address that the node at {own} knows, \
                  so one of them may run on a copy of a data directory"

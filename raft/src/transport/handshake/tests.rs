@@ -21,12 +21,12 @@ async fn handshake(
             caller,
             (1, 2),
             Purpose::Append,
-            (Announced::default(), info(1)),
+            (Announced::of_this_version(), info(1)),
         )
         .await
     });
     let mut link = Link::new(Box::new(other));
-    let answered = match answer(&mut link, answerer, Announced::default()).await {
+    let answered = match answer(&mut link, answerer, Announced::of_this_version()).await {
         Ok((caller, answer)) => answer.welcome(&mut link, info(2)).await.map(|()| caller),
         Err(error) => Err(error),
     };
@@ -40,7 +40,9 @@ fn an_introduction_keeps_its_wire_format() {
     let released = format!(
         r#"{{"about":{{"dir_id":{zeros},"expected_dir_id":null,"confirmed":null,
             "cluster":null,"former_cluster":null,"rejoins":false,"named_at":null,"list":0,
-            "client_address":"","peer_address":"","members_at":[],"wall_ms":0}},"proof":{proof}}}"#
+            "client_address":"","peer_address":"","members_at":[],"wall_ms":0}},"proof":{proof},
+            "presence":{{"dir_id":{zeros},"cluster":null,"is_copy":false,"was_forced":false,
+            "process":"","list":[]}}}}"#
     );
     let introduction = Introduction::new(info(0), [7; 32]);
     let released = released.replace(char::is_whitespace, "");
@@ -99,7 +101,7 @@ async fn a_version_mismatch_is_named_in_the_refusal() {
         from: 1,
         to: 2,
         nonce: nonce().expect("randomness"),
-        announced: Announced::default(),
+        announced: Announced::of_this_version(),
     };
     send(&mut calling, kind::HELLO, &to_json(&hello))
         .await
@@ -108,7 +110,7 @@ async fn a_version_mismatch_is_named_in_the_refusal() {
         answer(
             &mut Link::new(Box::new(other)),
             Secrets::only(b""),
-            Announced::default()
+            Announced::of_this_version()
         )
         .await
         .is_err()
@@ -138,7 +140,7 @@ async fn other_protocols_are_refused() {
             answer(
                 &mut Link::new(Box::new(other)),
                 Secrets::only(b""),
-                Announced::default()
+                Announced::of_this_version()
             )
             .await
             .is_err()

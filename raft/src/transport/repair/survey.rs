@@ -1,5 +1,5 @@
-//! How a node that is about to force a new cluster finds out which others still run, and how much
-//! they have. The question changes nothing on any node.
+//! How a node that is about to force a new cluster, or to raise its old directory, finds out which
+//! others still run, and how much they have. The question changes nothing on any node.
 
 use std::io;
 
@@ -17,6 +17,9 @@ use crate::transport::{CONNECT_MAX, LocalNode, starting};
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum Survivor {
+    /// A node of an older release, which does not show that it has reached the oldest format level
+    /// that this version writes.
+    Outdated,
     /// A node that still reads its log.
     Starting,
     /// A node of another cluster.
@@ -33,7 +36,7 @@ pub enum Survivor {
 }
 
 impl Applicant {
-    /// The other listed nodes that run with a cluster's data, by id. Releases up to 0.4.0 do not answer.
+    /// The other listed nodes that run with a cluster's data, by id.
     pub async fn survey(&self) -> Vec<(u64, Survivor)> {
         let ask = |(id, address): (u64, String)| async move {
             match self.survey_one(id, &address).await {
@@ -50,6 +53,14 @@ impl Applicant {
     }
 
     async fn survey_one(&self, id: u64, address: &str) -> io::Result<Option<Survivor>> {
+        if self
+            .node
+            .announcement(id, address)
+            .await?
+            .has_old_directory()
+        {
+            return Ok(Some(Survivor::Outdated));
+        }
         let (mut link, found) = self.connect(id, address).await?;
         let cluster = found.cluster;
         // A forced start changes the id of a cluster, but not its random seed.

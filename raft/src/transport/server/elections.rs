@@ -29,11 +29,7 @@ impl Service {
             request.leadership_transfer_from = self.vote_before(&request.vote).await?;
         }
         // Checked last, so that no append can reach openraft between the check and the request.
-        let gate = &self.local.vote_gate;
-        let allowed = match frame.kind {
-            kind::VOTE if request.leadership_transfer_from.is_some() => gate.check_transfer(),
-            _ => gate.check_election(),
-        };
+        let allowed = self.local.vote_gate.check_election();
         let read_leases = &self.leadership.read_leases;
         if let Err(reason) = allowed.and_then(|()| read_leases.check_election()) {
             return abstain(link, frame.seq, reason);
@@ -48,7 +44,7 @@ impl Service {
             if let Err(reason) = read_leases.check_election() {
                 return abstain(link, frame.seq, reason);
             }
-            gate.note_granted(caller.id);
+            self.local.vote_gate.note_granted(caller.id);
         }
         link.push(kind::VOTED, frame.seq, |out| {
             message::put_vote_response(out, &response);

@@ -144,8 +144,8 @@ pub enum Routing {
     LeaderInClusterMode,
     /// It forwards the command once the slots are logged.
     LeaderWithSlots,
-    /// It forwards the command if purges are logged, and otherwise runs it at the read index.
-    Purges,
+    /// It forwards the command, whatever its flags.
+    Leader,
     /// It forwards the command, unless the leader is of an older release.
     Upgrades,
     /// It decides by the subcommand of DEBUG.

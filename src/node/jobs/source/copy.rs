@@ -1,10 +1,9 @@
 //! The one state of a copy, as every node reports it.
 //!
-//! The node that copies keeps it in `Primary::copy`, and logs each change from format level 8. A
+//! The node that copies keeps it in `Primary::copy`, and logs each change. A
 //! later leader goes on from the logged state. A single node logs only a copy that has been complete.
 
 use holdfast_engine::copies::{self, CopyState, Skipping, Stage};
-use holdfast_engine::level::FormatLevel;
 use holdfast_engine::source::{Contents, Source};
 
 use super::{cluster_nodes, contents, holds_data, is_logged};
@@ -104,7 +103,7 @@ pub(crate) fn is_in_doubt(core: &Core) -> bool {
 /// On the leader, replaces the logged state.
 pub(crate) fn log(core: &mut Core, state: CopyState) {
     let engine = core.group.engine();
-    if engine.keyspace.format_level() >= FormatLevel::EIGHT && engine.keyspace.copy != state {
+    if engine.keyspace.copy != state {
         copies::log(engine.keyspace, engine.effects, state);
     }
 }

@@ -1,10 +1,9 @@
 //! Keeps a group from serving what is left of a HOLDFAST IMPORT that has stopped halfway.
 //!
 //! The import's first and last batch log its [`Stage`]. A leader that finds it running, and does not run it, logs the
-//! interruption. Below format level 7 nothing is logged.
+//! interruption.
 
 use holdfast_engine::imports::{self, Stage};
-use holdfast_engine::level::FormatLevel;
 use tracing::error;
 
 use crate::node::core::Core;
@@ -58,7 +57,7 @@ pub(super) fn lead(core: &mut Core) {
 
 fn log(core: &mut Core, stage: Stage) {
     let engine = core.group.engine();
-    if engine.keyspace.format_level() >= FormatLevel::SEVEN && engine.keyspace.import != stage {
+    if engine.keyspace.import != stage {
         imports::log(engine.keyspace, engine.effects, stage);
     }
     sync(core);

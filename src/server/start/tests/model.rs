@@ -14,7 +14,7 @@ use crate::storage::marker::Marker;
 const OWN_END: LogEnd = (2, 20);
 
 /// What the peers may answer, with the words for it in the table.
-pub(super) fn surveys() -> [(&'static str, Survey); 7] {
+pub(super) fn surveys() -> [(&'static str, Survey); 8] {
     let running = |last_entry| Survivor::Running {
         knows_caller: true,
         last_entry,
@@ -27,6 +27,7 @@ pub(super) fn surveys() -> [(&'static str, Survey); 7] {
             "a quorum runs",
             vec![(2, running(OWN_END)), (3, running(OWN_END))],
         ),
+        ("an older peer runs", vec![(2, Survivor::Outdated)]),
         ("a peer is starting", vec![(2, Survivor::Starting)]),
         ("a forced peer leads", vec![(2, Survivor::RelatedLeader)]),
         ("a peer is in another cluster", vec![(2, Survivor::Foreign)]),
@@ -103,7 +104,7 @@ impl World {
         let foreign = Self::default().with(|it| it.directory.foreign_data = Some(String::new()));
         let old_member = Self::default()
             .joined()
-            .with(|it| it.directory.is_member_at_level_one = true);
+            .with(|it| it.directory.old_level = Some(1));
         vec![Self::default(), foreign, old_member]
     }
 
@@ -236,12 +237,10 @@ impl Run {
             self.reach(facts, Stage::Opening(Loss::Tail))?;
             self.change(self.after.with(|it| it.is_damaged = false));
         }
-        if acting.force {
-            if self.after.data == Data::Nothing {
-                return Err(End::Fails(Failure::UnusableLog));
-            }
-            self.reach(facts, Stage::Read(OWN_END))?;
+        if acting.force && self.after.data == Data::Nothing {
+            return Err(End::Fails(Failure::UnusableLog));
         }
+        self.reach(facts, Stage::Read(OWN_END))?;
         self.reach(facts, Stage::Opened)?;
         let is_alone =
             !(facts.role.is_member() || acting.import || acting.replicaof || acting.export);

@@ -160,7 +160,7 @@ fn parse_world(text: &str) -> World {
             .joined()
             .with(|it| it.directory.identity = Stored::Unjoined),
         "member" => world.joined(),
-        "at level 1" => world.with(|it| it.directory.is_member_at_level_one = true),
+        "at level 1" => world.with(|it| it.directory.old_level = Some(1)),
         "damaged log" => world.with(|it| it.is_damaged = true),
         "damaged identity" => world.with(|it| it.directory.identity = Stored::Unusable),
         "half set aside" => world.with(|it| it.directory.staging = Staging::Rejoin),
@@ -219,7 +219,7 @@ fn build(config: &Config, wanted: &Directory) {
         fs::write(path, "").expect("written");
     };
     if wanted.identity != Stored::Nothing {
-        let level = FormatLevel(if wanted.is_member_at_level_one { 1 } else { 2 });
+        let level = wanted.old_level.map_or(FormatLevel::NEWEST, FormatLevel);
         let mut identity = Identity::load_or_create_at(dir, None, level).expect("made");
         identity.cluster_id = (wanted.identity == Stored::Member).then_some([1; 16]);
         identity.store(dir).expect("written");

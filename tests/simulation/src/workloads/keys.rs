@@ -28,7 +28,7 @@ use crate::trace::Trace;
 use cells::Cells;
 use client::{Client, End, Habit};
 pub(crate) use grammar::RequestKind;
-use grammar::{ATOMIC_LEVEL, Vocabulary};
+use grammar::Vocabulary;
 use listener::Listener;
 
 /// The habits of each workload, and the nodes up to which each has a client.
@@ -97,7 +97,7 @@ impl Keys {
             clients,
             listeners: listeners.map(|_| Listener::new(chance.fork())).collect(),
             cells: Cells::new(vocabulary, has(Kind::SlowScripts)),
-            has_change_stream: has(Kind::Changes) && tags_count == 1 && plan.level >= ATOMIC_LEVEL,
+            has_change_stream: has(Kind::Changes) && tags_count == 1,
             tags,
             ends: BTreeMap::new(),
             last_requests: None,

@@ -17,8 +17,6 @@ use crate::trace::Trace;
 use books::{Books, Sending, Timing};
 use calls::{ACCOUNTS, Call, LEDGER, Payment, any_account};
 
-/// The format level that has ledgers.
-const LEDGER_LEVEL: u32 = 8;
 /// The option for the memory of ids, and its default.
 const ID_SECONDS: (&str, u64) = ("holdfast-ledger-id-seconds", 604_800);
 /// How far apart the steps of a plan can set two clocks.
@@ -140,7 +138,6 @@ impl Ledger {
         machines: &mut Machines,
     ) -> Option<Attempt> {
         use Wrapping::*;
-        (scene.oracle.level() >= LEDGER_LEVEL).then_some(())?;
         let wrapping = match call.only_reads() {
             true => self.chance.any(&[Plain, Linearizable]),
             false if self.chance.percent(65) => Plain,
@@ -218,7 +215,7 @@ impl Ledger {
 impl Workload for Ledger {
     fn send(&mut self, scene: Scene<'_>, machines: &mut Machines) {
         let has_room = self.due.len() + self.attempts.len() < OPEN_COUNT_MAX;
-        if has_room && scene.now_ms >= self.next_ms && scene.oracle.level() >= LEDGER_LEVEL {
+        if has_room && scene.now_ms >= self.next_ms {
             self.next_ms = scene.now_ms + self.chance.below(self.pause_ms);
             self.draw(scene.now_ms);
         }
@@ -227,8 +224,6 @@ impl Workload for Ledger {
 
     /// Every call gets its answer, the holds expire without any call, and then all is read.
     fn finish(&mut self, scene: Scene<'_>, machines: &mut Machines) -> Option<String> {
-        // A new database may be one from before the upgrade.
-        (scene.oracle.level() >= LEDGER_LEVEL).then_some(())?;
         self.send_due(scene, machines);
         let waiting = self.attempts.iter().map(|it| it.sending.call);
         if let Some(call) = waiting.chain(self.due.iter().map(|it| it.1)).next() {

@@ -5,7 +5,6 @@
 
 use super::{Scene, Workload};
 use crate::chance::Chance;
-use crate::clients::ONCE_LEVEL;
 use crate::clients::{Console, PATIENCE_MS, Reply};
 use crate::machine::Machines;
 use crate::oracle::{Excuse, Oracle};
@@ -108,7 +107,7 @@ impl Locks {
 
 impl Workload for Locks {
     fn send(&mut self, scene: Scene<'_>, machines: &mut Machines) {
-        if scene.now_ms >= self.next_try_ms && scene.oracle.level() >= ONCE_LEVEL {
+        if scene.now_ms >= self.next_try_ms {
             self.next_try_ms = scene.now_ms + TRY_INTERVAL_MS;
             self.call(scene, machines);
         }

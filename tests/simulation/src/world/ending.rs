@@ -158,8 +158,7 @@ impl World<'_> {
             .filter(|it| !self.promises.wrong_clocks.contains(&it.id))
             .count();
         let is_judged = 2 * right_count > self.oracle.log_of(0)?.members.voters.first()?.len()
-            && !self.is_sharded()
-            && self.oracle.level() == holdfast_raft::FORMAT_LEVEL_MAX;
+            && !self.is_sharded();
         let is_wrong = is_judged && !(self.make_leader(host) && self.has_time(host, 0));
         is_wrong.then(|| {
             format!(

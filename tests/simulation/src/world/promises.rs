@@ -3,8 +3,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use holdfast_raft::FORMAT_LEVEL_MAX;
-
 use super::World;
 use super::faults::{Effect, Fault};
 use crate::hosts::{COPIES_FROM, Group, group_of};
@@ -51,7 +49,7 @@ pub(super) struct Promises {
 impl Promises {
     pub(super) const fn new(plan: &Plan) -> Self {
         Self {
-            period: match plan.nodes_count >= 3 && plan.level == FORMAT_LEVEL_MAX {
+            period: match plan.nodes_count >= 3 {
                 true => Period::Planned { stopping: None },
                 false => Period::Faults,
             },

@@ -15,8 +15,6 @@ use crate::rules::Rule;
 
 /// After this time without a fault, no leader can take a running member for lost.
 const UNDISTURBED_MS: u64 = 2000;
-/// The format level that has self-repair.
-const LEVEL: u32 = 6;
 
 type Member = (Group, u64);
 
@@ -176,8 +174,7 @@ impl World<'_> {
             self.machines_of(group)
                 .filter(|it| self.hosts[&it.id].is_in_use()),
         );
-        if self.oracle.level() < LEVEL
-            || !used.iter().copied().all(can_ask)
+        if !used.iter().copied().all(can_ask)
             || !leader.core()?.repairs_at(Stage::Halted).is_empty()
         {
             return None;

@@ -17,8 +17,6 @@ use crate::rules::Rule;
 const LEADER_WAIT: (&str, u64) = ("holdfast-leader-wait-ms", 3000);
 /// The last contact with a leader can be this much older than the fault.
 const CONTACT_AGE_MS: u64 = 200;
-/// The format level that has receipts.
-const RECEIPTS_LEVEL: u32 = 2;
 /// With these options, a follower may lack a receipt, or get a snapshot in its place.
 const RECEIPT_OPTIONS: [&str; 2] = [
     "holdfast-receipt-bytes-max",
@@ -114,8 +112,7 @@ impl World<'_> {
         if self.now_ms >= incident.began_ms + wait_ms * rates.fold(1000, u64::min) / 1000 {
             return true;
         }
-        let may_lack_receipt = self.plan.level < RECEIPTS_LEVEL
-            || self.unknowns.has_saved
+        let may_lack_receipt = self.unknowns.has_saved
             || RECEIPT_OPTIONS
                 .iter()
                 .any(|it| self.configured(it).next().is_some());

@@ -222,7 +222,7 @@ impl Process {
         let known = self.known();
         let both = [placement(other, self), placement(self, other)];
         let peer = Peer {
-            presence: Some(&other.presence),
+            presence: &other.presence,
             test,
             known: &known,
             placements: &Vec::from_iter(both.into_iter().flatten()),

@@ -1,8 +1,7 @@
 //! Every handshake between originals, their copies, and what a move has left behind.
 
 use super::model::{FOUNDED, ORDERS, Process, State, handshake, network, process, products};
-use crate::transport::guards::{Peer, Refusal, Subject, Test, Verdict, is_of_guard};
-use crate::types::inquiry::Case;
+use crate::transport::guards::{Refusal, Test, is_of_guard};
 
 /// The three members at one place, each with a list of that place.
 fn group(place: char, is_strict: bool) -> [Process; 3] {
@@ -69,22 +68,6 @@ fn a_copy_that_has_only_inherited_its_mark_stays_out_too() {
     assert!(outcomes(&original, &copy, &[]).iter().all(Result::is_err));
     let refusal = original.clone().admits(&copy, Test::Moved, &network([]));
     assert_eq!(refusal, Err(Refusal::Marked("C2".to_owned())));
-}
-
-#[test]
-fn only_a_copy_refuses_a_release_without_lists() {
-    let old = Peer {
-        presence: None,
-        test: Test::Caller(&[]),
-        known: &[],
-        placements: &[],
-        case: Case::default(),
-    };
-    let [mut own, ..] = group('A', true);
-    assert_eq!(own.decide(Subject::Peer(&old)), Verdict::Proceed.into());
-    own.mark(Vec::new());
-    let refusal = Verdict::Refuse(Refusal::TooOld);
-    assert_eq!(own.decide(Subject::Peer(&old)), refusal.into());
 }
 
 #[test]

@@ -66,15 +66,9 @@ impl Cells {
         &self.all[number].0
     }
 
-    pub(super) fn grammar<'a>(
-        &'a mut self,
-        cell: usize,
-        level: u32,
-        chance: &'a mut Chance,
-    ) -> Grammar<'a> {
+    pub(super) fn grammar<'a>(&'a mut self, cell: usize, chance: &'a mut Chance) -> Grammar<'a> {
         Grammar {
             vocabulary: &self.vocabulary,
-            level,
             cell: (&self.all[cell].0, cell),
             values_count: &mut self.values_count,
             chance,

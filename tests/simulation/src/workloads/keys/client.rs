@@ -143,7 +143,7 @@ impl Client {
             (None, None) => (self.choose_cell(cells), None),
         };
         let mut chance = self.chance.fork();
-        let mut grammar = cells.grammar(cell, scene.oracle.level(), &mut chance);
+        let mut grammar = cells.grammar(cell, &mut chance);
         let watches = self.watch.is_none() && self.habit == Habit::Roams;
         if watches && grammar.has(RequestKind::Multi) && grammar.takes(RequestKind::Watch, 12) {
             let read = grammar.watched_read();

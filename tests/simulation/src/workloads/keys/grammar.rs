@@ -3,12 +3,9 @@
 use std::collections::BTreeSet;
 
 use crate::chance::Chance;
-use crate::clients::ONCE_LEVEL;
 use crate::model::{Body, Command, Part, Request, Script};
 use RequestKind::*;
 
-/// The format level that has ATOMIC and change streams.
-pub(super) const ATOMIC_LEVEL: u32 = 4;
 pub(super) const CHANNEL: &str = "announcements";
 /// No step of a clock outlasts this TTL.
 const LONG_TTL_MS: u64 = 30 * 86_400_000;
@@ -122,7 +119,6 @@ pub(super) struct Vocabulary {
 /// Draws requests on one cell.
 pub(super) struct Grammar<'a> {
     pub(super) vocabulary: &'a Vocabulary,
-    pub(super) level: u32,
     /// The hash tag and the number of the cell.
     pub(super) cell: (&'a str, usize),
     /// How many values the run has used.
@@ -132,12 +128,7 @@ pub(super) struct Grammar<'a> {
 
 impl Grammar<'_> {
     pub(super) fn has(&self, kind: RequestKind) -> bool {
-        let level = match kind {
-            Once => ONCE_LEVEL,
-            Atomic => ATOMIC_LEVEL,
-            _ => 0,
-        };
-        self.vocabulary.kinds.contains(&kind) && self.level >= level
+        self.vocabulary.kinds.contains(&kind)
     }
 
     /// Whether to use a kind this time.
