@@ -6,6 +6,7 @@ Run it once for each release, with that release's binaries. Needs `zstd`, `redis
 """
 
 import argparse
+import functools
 import json
 import shutil
 import signal
@@ -19,6 +20,7 @@ from servers.polling import wait_for
 from servers.resp3 import Client
 
 from . import interface, logins, migration, repairs, workload
+from .ledgers import Ledgers
 from .nodes import Nodes
 from .uploads import Uploads
 
@@ -37,21 +39,27 @@ def record_single(arguments, scratch):
         write_lines(arguments.output / "commands.txt", interface.commands(client))
         write_lines(arguments.output / "options.txt", interface.options(client, arguments.server))
         write_json(arguments.output / "flags.jsonl", interface.flags(client, arguments.server))
-        uploads = Uploads(client)
-        write_around_snapshot(client, uploads)
+        uploads, ledgers = Uploads(client), new_ledgers(arguments, scratch)
+        write_around_snapshot(client, uploads, ledgers)
         reads = workload.reads(client)
         write_lines(arguments.output / "info-single.txt", interface.info_fields(client))
         write_lines(arguments.output / "http-single.txt", interface.http_names(client))
         write_json(arguments.output / "routes.jsonl", interface.routes(client))
-    record_directories(arguments, "single", directories, reads)
+    record_directories(arguments, "single", directories, reads, ledgers)
 
 
-def write_around_snapshot(client, uploads):
+def new_ledgers(arguments, scratch):
+    return Ledgers(functools.partial(doctor, arguments), scratch / "ledger-archive")
+
+
+def write_around_snapshot(client, uploads, ledgers):
     workload.before_snapshot(client)
     uploads.before_snapshot()
+    ledgers.before_snapshot(client)
     client("SAVE")
     workload.after_snapshot(client)
     uploads.after_snapshot()
+    ledgers.after_snapshot(client)
 
 
 def record_cluster(arguments, scratch):
@@ -62,9 +70,10 @@ def record_cluster(arguments, scratch):
     with Nodes(arguments.server, arguments.port, directories, environment=clock.environment()) as nodes:
         leader = nodes.clients()[0]
         clock.set(-10)
-        uploads = Uploads(leader)
+        uploads, ledgers = Uploads(leader), new_ledgers(arguments, scratch)
         workload.before_snapshot(leader)
         uploads.before_snapshot()
+        ledgers.before_snapshot(leader)
         workload.set_options(leader, workload.SETTINGS_IN_SNAPSHOT)
         for client in nodes.clients():
             client("SAVE")
@@ -72,6 +81,7 @@ def record_cluster(arguments, scratch):
         clock.set(0)
         workload.after_snapshot(follower)
         uploads.after_snapshot()
+        ledgers.after_snapshot(follower)
         workload.set_options(follower, workload.SETTINGS_IN_LOG)
         follower("CONFIG", "UNSET", "maxmemory-samples")
         leader("RAFT", "TRANSFER", follower.info()["raft_node_id"])
@@ -89,10 +99,10 @@ def record_cluster(arguments, scratch):
     assert any(b"HOLDFAST.CLOCK" in segment.read_bytes() for segment in directories[0].glob("wal/*.seg"))
     assert b"hf-clock" in (directories[0] / "dump.rdb").read_bytes()
     assert all((directories[0] / name).exists() for name in ("clock", "committed-terms"))
-    record_directories(arguments, "cluster", directories, reads)
+    record_directories(arguments, "cluster", directories, reads, ledgers)
 
 
-def record_directories(arguments, name, directories, reads):
+def record_directories(arguments, name, directories, reads, ledgers):
     """Stores the directories, then opens them with the released server to record what it finds."""
     folder = arguments.output / name
     for directory in directories:
@@ -106,7 +116,19 @@ def record_directories(arguments, name, directories, reads):
         if len(directories) == 1:
             record_keys(arguments, leader, directories[0], folder)
         write_json(folder / "reads.jsonl.zst", reads)
+        record_ledgers(leader, ledgers, workload.PREFIXES, folder)
         write_json(folder / "continuation.jsonl.zst", workload.continuation(leader))
+
+
+def record_ledgers(client, ledgers, prefixes, fixture):
+    """The archive of some ledgers, and what the server and the doctor say about them. It ends with writes to them."""
+    folder = fixture / "ledger"
+    pack(ledgers.archive, folder / "archive")
+    write_json(folder / "reads.jsonl.zst", ledgers.reads(client, prefixes))
+    write_json(folder / "resends.jsonl.zst", ledgers.resends(client, prefixes))
+    write_json(folder / "archived.jsonl.zst", ledgers.archived_entries(prefixes))
+    write_json(folder / "reports.jsonl.zst", ledgers.reports(client, prefixes))
+    write_json(folder / "continuation.jsonl.zst", ledgers.continuation(client, prefixes))
 
 
 def record_repairs(arguments, scratch):
@@ -135,15 +157,19 @@ def record_migration(arguments, scratch):
     redis = migration.redis_cluster(arguments.port + len(directories), scratch / "redis")
     with redis, Nodes(arguments.server, arguments.port, directories) as nodes:
         migration.copy_and_promote(nodes, redis)
-        reads = migration.reads(nodes.clients()[0])
+        leader = nodes.clients()[0]
+        reads, copy_state = migration.reads(leader), migration.copy_state(leader)
     snapshot = (directories[0] / "dump.rdb").read_bytes()
-    assert all(field in snapshot for field in (b"hf-source", b"hf-purge"))
+    assert all(field in snapshot for field in (b"hf-source", b"hf-purge", b"hf-copy"))
+    assert any(b"HOLDFAST.COPY" in segment.read_bytes() for segment in directories[0].glob("wal/*.seg"))
     write(folder / "audit.jsonl", doctor(arguments, "history", directories[0], "--audit", "--json").encode())
     for directory in directories:
         pack(directory, folder / directory.name)
     with Nodes(arguments.server, arguments.port, directories) as nodes:
         leader = nodes.clients()[0]
         assert migration.reads(leader) == reads, "a restart changed the contents"
+        assert all(migration.copy_state(client) == copy_state for client in nodes.clients())
+        write_lines(folder / "copy-state.txt", copy_state)
         write_json(folder / "reads.jsonl.zst", reads)
         write_json(folder / "continuation.jsonl.zst", migration.continuation(leader))
 
@@ -170,6 +196,7 @@ def record_logins(arguments, scratch):
 def record_shards(arguments, scratch):
     """Two shards of one node, with moves before their snapshots, across that of the target, and after them."""
     ports, directories = [arguments.port, arguments.port + 1], [scratch / name / "node-1" for name in "12"]
+    ledgers = new_ledgers(arguments, scratch)
 
     def start(shard):
         return Nodes(arguments.server, ports[shard - 1], [directories[shard - 1]], is_shard=True)
@@ -204,6 +231,7 @@ def record_shards(arguments, scratch):
         first("XGROUP", "CREATE", "changes", "mirror", 0)
         for tag in TAGS_BY_SHARD[1] + TAGS_BY_SHARD[2]:
             workload.fill_slot(first, tag)
+        ledgers.begin(first, TAGS_BY_SHARD[1] + TAGS_BY_SHARD[2])
         first("SHARD", "ADD", target.nodes[0].member_address, "NOREBALANCE")
         wait_for(lambda: first("SHARD", "STATUS")["state"] == "stable", "the new shard")
         move("{before}", 2)
@@ -214,6 +242,8 @@ def record_shards(arguments, scratch):
         workload.add_large_keys(first, "{after}")
         move("{after}", 2)
         move("{returns}", 1)
+        ledgers.go_on(first, ["{returns}"])
+        ledgers.go_on(second, ["{before}", "{across}"])
         reads = {1: shard_reads(first), 2: shard_reads(second)}
     assert any(b"PIECES" in segment.read_bytes() for segment in directories[1].glob("wal/*.seg"))
     doctor(arguments, "recover", *directories, "--output", scratch / "files")
@@ -226,6 +256,7 @@ def record_shards(arguments, scratch):
             [client] = nodes.clients()
             assert shard_reads(client) == reads[shard], "a restart changed the contents"
             write_json(folder / "reads.jsonl.zst", reads[shard])
+            record_ledgers(client, ledgers, tags, folder)
             write_json(folder / "continuation.jsonl.zst", workload.continuation_of_keys(client, tags))
             if shard == 1:
                 client("SAVE")
@@ -271,8 +302,8 @@ def record_history(arguments, scratch):
     folder, directory, backup = arguments.output / "history", scratch / "node-1", scratch / "backup"
     with Nodes(arguments.server, arguments.port, [directory]) as nodes:
         [client] = nodes.clients()
-        uploads = Uploads(client)
-        write_around_snapshot(client, uploads)
+        uploads, ledgers = Uploads(client), new_ledgers(arguments, scratch)
+        write_around_snapshot(client, uploads, ledgers)
     # The restart drops what is not logged: when consumers were last seen.
     with Nodes(arguments.server, arguments.port, [directory]) as nodes:
         [client] = nodes.clients()
@@ -302,6 +333,8 @@ def record_history(arguments, scratch):
         doctor(arguments, "backup", successor, "--to", scratch / "taken-over")
     for name in ("node-1", "backup", "taken-over", "successor", "encrypted", "backup.key"):
         pack(scratch / name, folder / name)
+    with Nodes(arguments.server, arguments.port, [successor]) as nodes:
+        record_ledgers(nodes.clients()[0], ledgers, workload.PREFIXES, folder)
 
 
 def record_journal(arguments, scratch):

@@ -1,4 +1,4 @@
-"""The writes of format level 7: the copy of a Redis Cluster, the stages of an import, a purge with its sender, and audit records."""
+"""The writes of format levels 7 and 8: the copy of a Redis Cluster and its state, the stages of an import, a purge with its sender, and audit records."""
 
 from pathlib import Path
 
@@ -22,7 +22,7 @@ def redis_cluster(port: int, directory: Path) -> Node:
 
 
 def copy_and_promote(nodes: Nodes, redis: Node) -> None:
-    """The snapshots are of a copy of `redis`, after a purge. The logs have its promotion."""
+    """The snapshots are of a copy of `redis`, after a purge. The logs have its promotion, and so has a later snapshot of node 3."""
     redis.call("CLUSTER", "ADDSLOTSRANGE", 0, 16383)
     wait_for(lambda: redis.call("SET", "snapshot_copied", "one"), "the Redis Cluster")
     leader = nodes.clients()[0]
@@ -42,6 +42,13 @@ def copy_and_promote(nodes: Nodes, redis: Node) -> None:
     follower("CONFIG", "SET", *SETTINGS["log_"])
     follower("SELECT", 3)
     follower("FLUSHDB")
+    nodes.clients()
+    nodes.nodes[2].call("SAVE")
+
+
+def copy_state(client: Client) -> list[str]:
+    """The lines of INFO that show the record of the copy."""
+    return [f"{name}:{value}" for name, value in client.info().items() if name.startswith("holdfast_copy_")]
 
 
 def reads(client: Client) -> list:

@@ -68,8 +68,20 @@ XTRIM @flushed-changes MAXLEN 0 ACKED
 XGROUP DESTROY @flushed-changes awaited
 SELECT 0
 """
-SETTINGS_IN_SNAPSHOT = {"maxmemory-policy": "volatile-ttl", "holdfast-json-depth-max": "64", "maxmemory-samples": "9"}
-SETTINGS_IN_LOG = {"holdfast-compatibility": "8", "holdfast-json-depth-max": "99", "notify-keyspace-events": "Ea"}
+SETTINGS_IN_SNAPSHOT = {
+    "maxmemory-policy": "volatile-ttl",
+    "holdfast-json-depth-max": "64",
+    "maxmemory-samples": "9",
+    "holdfast-ledger-legs-max": "17",
+    "holdfast-maxmemory-users": "snapshot_-shop 80% log_-shop 2gb",
+}
+SETTINGS_IN_LOG = {
+    "holdfast-compatibility": "8",
+    "holdfast-json-depth-max": "99",
+    "notify-keyspace-events": "Ea",
+    "holdfast-ledger-memo-bytes-max": "500",
+    "holdfast-ledger-name-bytes-max": "200",
+}
 
 
 def before_snapshot(client):

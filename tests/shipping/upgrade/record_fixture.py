@@ -38,7 +38,7 @@ CONTINUATION = [(["INCR", "in-both"], 3)]
 FAR = 4_102_444_800_000
 # The fixture's `holdfast-ledger-id-seconds` keeps it for decades.
 UUID = "01890000-0000-7000-8000-000000000000"
-# Every effect of levels 3 to 5 and 8, except for uploads and checks. They run twice, with `@` as `saved` before the snapshot and as `logged` after it.
+# Every effect of levels 3 to 5, except for uploads and checks. They run twice, with `@` as `saved` before the snapshot and as `logged` after it.
 NEWER_WRITES = f"""
 CHANGES CREATE @:changes PREFIX @:doc PREFIX @:later OPS put,del VALUES BOTH MAXLEN 5
 XGROUP CREATE @:changes mirror 0
@@ -86,6 +86,8 @@ XREADGROUP GROUP g reader STREAMS @:groups 0
 ACL SETUSER @-user on nopass ~* +@json +xnack +ft.aggregate +incrbydecimal db=0,2
 ACL SETUSER @-teller on nopass ~* +@transaction -assert (~account:* +atomic)
 ACL SETUSER @-shop on nopass ~wallet +@ledger -ledger.set
+"""
+LEDGER_WRITES = f"""
 LEDGER.OPEN @:wallet bank EUR DECIMALS 3 OVERDRAFT UNLIMITED
 LEDGER.OPEN @:wallet ann EUR
 LEDGER.OPEN @:wallet bob EUR
@@ -128,6 +130,8 @@ NEWER_CONTINUATION = [
     ("XADD @:producers IDMP p kept * f 1", f"{FAR}-1"),
     ("XADD @:producers IDMPAUTO q * f 2", f"{FAR}-2"),
     ("XADD @:producers IDMP p forgotten * f 3", f"{FAR}-4"),
+]
+LEDGER_CONTINUATION = [
     (f"EVAL redis.call('LEDGER.TRANSFER',KEYS[1],unpack(ARGV)) 1 @:wallet {UUID} bank ann 100 AND ann bob 0.125 MEMO deposit", None),
     ("EVAL redis.call('LEDGER.CAPTURE',KEYS[1],'card','4') 1 @:wallet", None),
     ("LEDGER.BALANCE @:wallet ann", "80.875"),
@@ -171,7 +175,7 @@ def write(cluster, server):
     follower("CONFIG", "SET", "holdfast-ledger-id-seconds", 2_000_000_000)
     follower("SET", "in-snapshot", "one")
     follower("INCR", "in-both")
-    for command in commands(NEWER_WRITES, "saved"):
+    for command in commands(NEWER_WRITES, "saved") + commands(LEDGER_WRITES, "saved"):
         follower(*command)
     # A new leader with this marker records a recovery in the change rules, as after `--force-new-cluster`.
     cluster.stop(3)
@@ -213,7 +217,7 @@ def write(cluster, server):
     follower("RESTORE", "uploaded", 0, 3, "PIECES", "END", 1)
     follower("SCRIPT", "FLUSH")
     follower("RPUSH", "in-log", "a", "b")
-    for command in commands(NEWER_WRITES, "logged"):
+    for command in commands(NEWER_WRITES, "logged") + commands(LEDGER_WRITES, "logged"):
         follower(*command)
     # Each second with a write has a consistency check. They must begin and end within values of each type.
     follower("EVAL", LARGE_VALUES, 0)
@@ -250,7 +254,8 @@ def main():
         for node in IDS:
             for path, content in cluster.files(node).items():
                 pack(output / path.relative_to(cluster.folder), content)
-    writes = [(commands(line, prefix)[0], reply) for prefix in PREFIXES for line, reply in NEWER_CONTINUATION]
+    lines = NEWER_CONTINUATION + LEDGER_CONTINUATION
+    writes = [(commands(line, prefix)[0], reply) for prefix in PREFIXES for line, reply in lines]
     for name, pairs in (("reads.jsonl", READS + reads), ("continuation.jsonl", CONTINUATION + writes)):
         pack(output / name, "".join(f"{json.dumps(pair)}\n" for pair in pairs).encode())
 
