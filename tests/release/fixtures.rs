@@ -6,25 +6,24 @@ use std::path::{Path, PathBuf};
 
 use serde_json::Value as Json;
 
-pub(crate) const FIRST_RELEASE: &str = "release-0.1.0";
-pub(crate) const NEWEST_RELEASE: &str = "release-0.6.0";
-/// The releases that have shards, a history, backups and an HTTP port.
-pub(crate) const LATER_RELEASES: [&str; 5] = [
-    "release-0.2.0",
-    "release-0.3.0",
-    "release-0.4.0",
-    "release-0.5.0",
-    NEWEST_RELEASE,
-];
 /// The folders of all releases, oldest first.
-pub(crate) const RELEASES: [&str; 6] = [
-    FIRST_RELEASE,
+pub(crate) const RELEASES: [&str; 7] = [
+    "release-0.1.0",
     "release-0.2.0",
     "release-0.3.0",
     "release-0.4.0",
     "release-0.5.0",
-    NEWEST_RELEASE,
+    "release-0.6.0",
+    "release-0.7.0",
 ];
+pub(crate) const FIRST_RELEASE: &str = RELEASES[0];
+pub(crate) const NEWEST_RELEASE: &str = RELEASES[RELEASES.len() - 1];
+
+/// The folders of release `version` and of all later ones.
+pub(crate) fn releases_since(version: &str) -> impl Iterator<Item = &'static str> + use<> {
+    let first = RELEASES.iter().position(|it| it.ends_with(version));
+    RELEASES.into_iter().skip(first.expect("a release"))
+}
 
 /// The content of a fixture file.
 fn read(name: impl AsRef<Path>) -> Vec<u8> {

@@ -1,11 +1,10 @@
-//! Every HTTP route, metric and field of `/status.json` of each release still exists. Release 0.1.0
-//! had no HTTP port.
+//! Every HTTP route, metric and field of `/status.json` of the last release still exists.
 
 use std::collections::BTreeSet;
 
 use serde_json::Value as Json;
 
-use crate::fixtures::{LATER_RELEASES, NEWEST_RELEASE, json_lines, lines, words};
+use crate::fixtures::{NEWEST_RELEASE, json_lines, lines, words};
 use crate::nodes::Nodes;
 
 #[test]
@@ -13,8 +12,7 @@ fn every_route_answers_with_its_status_and_content_type() {
     let mut nodes = Nodes::single(NEWEST_RELEASE);
     nodes.clients();
     nodes.wait_for(|nodes| (nodes.get(1, "/ready").body == "ready\n").then_some(()));
-    let routes = LATER_RELEASES.map(|release| json_lines(&format!("{release}/routes.jsonl")));
-    for route in routes.concat() {
+    for route in json_lines(&format!("{NEWEST_RELEASE}/routes.jsonl")) {
         let [path, status, content_type] = words(&route)[..] else {
             panic!("not a route: {route}");
         };
@@ -45,9 +43,7 @@ fn check_names(mut nodes: Nodes, role: &str) {
     for mut client in nodes.clients() {
         assert_eq!(client.ask(&["SAVE"]), "OK");
     }
-    let recorded = LATER_RELEASES
-        .map(|release| lines(&format!("{release}/http-{role}.txt")))
-        .concat();
+    let recorded = lines(&format!("{NEWEST_RELEASE}/http-{role}.txt"));
     // The pages lag behind the node, and the charts need a few seconds for their first point.
     nodes.wait_for(|nodes| {
         let mut client = nodes.try_clients()?.remove(0);

@@ -1,31 +1,25 @@
-//! Every command, option, command-line flag and INFO field of each release still exists.
+//! Every command, option, command-line flag and INFO field of the last release still exists.
 
 use std::collections::BTreeSet;
 use std::process::{Command, Output};
 
-use holdfast_engine::level::FormatLevel;
-
 use crate::client::Client;
-use crate::fixtures::{
-    FIRST_RELEASE, LATER_RELEASES, NEWEST_RELEASE, RELEASES, json_lines, lines, words,
-};
+use crate::fixtures::{FIRST_RELEASE, NEWEST_RELEASE, RELEASES, json_lines, lines, words};
 use crate::nodes::Nodes;
 
 const UNKNOWN_OPTION: &str = "no-such-option";
 
-const RELEASED_CATEGORIES: &str = "keyspace read write set sortedset list hash string bitmap \
-    hyperloglog geo stream pubsub admin fast slow blocking dangerous connection transaction scripting";
-
-/// The newest format level of each release.
-const RELEASE_LEVELS: [u32; RELEASES.len()] = [1, 3, 4, 5, 6, 7];
-
-/// The commands that format level 2 added, besides ONCE. The others of release 0.2.0 need level 3.
-const LEVEL_TWO_COMMANDS: &str = "cluster|cancelslotmigrations cluster|getslotmigrations \
-    cluster|migrateslots cluster|migration cluster|slot-stats config|set-local config|unset \
-    holdfast|history raft|upgrade sentinel|failover sentinel|flushconfig sentinel|monitor \
-    sentinel|pending-scripts sentinel|remove sentinel|reset sentinel|set shard shard|add \
-    shard|backup shard|cancel shard|claim shard|each shard|forget shard|help shard|import \
-    shard|init shard|mode shard|move shard|peer shard|rebalance shard|remove shard|status";
+/// How the names of options begin that the last release had, and that may be ignored now.
+const RETIRED_OPTIONS: [&str; 8] = [
+    "--holdfast-batch",
+    "--holdfast-full-disk-wait-ms",
+    "--holdfast-held-bytes-max",
+    "--holdfast-history-hold-seconds",
+    "--holdfast-move-",
+    "--holdfast-receipt-bytes-max",
+    "--holdfast-shard-poll-period-ms",
+    "--holdfast-tight-disk-bytes",
+];
 
 #[test]
 fn every_command_and_subcommand_exists() {
@@ -38,72 +32,51 @@ fn every_command_and_subcommand_exists() {
         let name = line.split(' ').next().unwrap_or_default();
         found.insert(format!("debug|{}", name.to_lowercase()));
     }
-    for release in RELEASES {
-        assert_none_missing(&format!("{release}/commands.txt"), |name| {
-            found.contains(name)
-        });
-    }
+    assert_none_missing("commands.txt", |name| found.contains(name));
     let unlisted = ["DEBUG", "SET-SKIP-CHECKSUM-VALIDATION", "0"];
     assert_eq!(client.ask(&unlisted), "OK");
 }
 
+/// A node of the last release would turn a user off whose rules it cannot parse.
 #[test]
-fn acl_rules_name_newer_commands_only_after_the_upgrade() {
+fn acl_rules_name_the_last_releases_commands_at_once_and_newer_ones_after_the_upgrade() {
     let mut nodes = Nodes::single(FIRST_RELEASE);
     let client = &mut nodes.clients()[0];
-    let released = RELEASES.map(|release| lines(&format!("{release}/commands.txt")));
-    let first_release = |name: &str| {
-        released
-            .iter()
-            .position(|all| all.iter().any(|it| it == name))
-    };
+    let released = lines(&format!("{NEWEST_RELEASE}/commands.txt"));
     let list = client.ask(&["COMMAND", "LIST"]);
     let (older, newer): (Vec<&str>, Vec<&str>) = words(&list)
         .into_iter()
-        .partition(|name| first_release(name) == Some(0));
-    assert!(newer.contains(&"once"), "{newer:?}");
-    let mut rules: Vec<_> = newer.iter().map(|name| format!("+{name}")).collect();
-    rules.extend(["(+@all -ONCE)", "+once|key", "(~k +get +once)"].map(String::from));
-    let categories = client.ask(&["ACL", "CAT"]);
-    let mut categories = words(&categories);
-    categories.retain(|name| !RELEASED_CATEGORIES.split(' ').any(|known| known == *name));
-    rules.extend(categories.iter().map(|name| format!("+@{name}")));
-    rules.extend(["db=1", "(resetdbs)"].map(String::from));
+        .partition(|name| released.iter().any(|it| it == name));
+    assert!(older.contains(&"ledger.transfer"), "{older:?}");
+    let mut rules: Vec<_> = older.iter().map(|name| format!("+{name}")).collect();
+    let others = [
+        "(+@all -ONCE)",
+        "+once|key",
+        "+@json",
+        "+@ledger",
+        "db=1",
+        "(resetdbs)",
+    ];
+    rules.extend(others.map(String::from));
     for rule in &rules {
-        let reply = client.ask(&["ACL", "SETUSER", "new", rule]).to_string();
-        let name = &rule[1..];
-        let is_level_two = rule.to_lowercase().contains("once")
-            || LEVEL_TWO_COMMANDS.split(' ').any(|known| known == name);
-        let level = if is_level_two {
-            2
-        } else if newer.contains(&name) {
-            first_release(name).map_or(FormatLevel::NEWEST.0, |at| RELEASE_LEVELS[at])
-        } else if name == "@ledger" {
-            8
-        } else {
-            3
-        };
-        let node = match level {
-            2 => "release 0.1.0".to_owned(),
-            _ => format!("format level {level}"),
-        };
+        let reply = client.ask(&["ACL", "SETUSER", "older", "reset", rule]);
+        assert_eq!(reply, "OK", "{rule}");
+    }
+    let rules: Vec<_> = newer.iter().map(|name| format!("+{name}")).collect();
+    for rule in &rules {
+        let reply = client.ask(&["ACL", "SETUSER", "newer", rule]).to_string();
         assert!(
-            reply.contains(&node) && reply.contains("RAFT UPGRADE"),
-            "{rule} needs format level {level}, but got {reply}. A command declares that with \
-             `.added_at(…)`, and a category in src/client/acl/level.rs"
+            reply.contains("RAFT UPGRADE"),
+            "{rule} needs the newest format level, but got {reply}"
         );
     }
-    let older: Vec<_> = older.iter().map(|name| format!("+{name}")).collect();
-    let mut line = vec!["ACL", "SETUSER", "older"];
-    line.extend(older.iter().map(String::as_str));
-    assert_eq!(client.ask(&line), "OK");
-    assert_eq!(
-        client.ask(&["ACL", "SETUSER", "old", "~once", "+get"]),
-        "OK"
-    );
     assert_eq!(client.ask(&["RAFT", "UPGRADE"]), "OK");
     for rule in &rules {
-        assert_eq!(client.ask(&["ACL", "SETUSER", "new", rule]), "OK", "{rule}");
+        assert_eq!(
+            client.ask(&["ACL", "SETUSER", "newer", rule]),
+            "OK",
+            "{rule}"
+        );
     }
 }
 
@@ -134,23 +107,34 @@ fn holdfasts_own_commands_name_the_release_that_added_them() {
 fn config_get_answers_every_option() {
     let mut nodes = Nodes::single(NEWEST_RELEASE);
     let client = &mut nodes.clients()[0];
-    for release in RELEASES {
-        assert_none_missing(&format!("{release}/options.txt"), |name| {
-            client.ask(&["CONFIG", "GET", name]).get(name).is_some()
-        });
+    assert_none_missing("options.txt", |name| {
+        client.ask(&["CONFIG", "GET", name]).get(name).is_some()
+    });
+}
+
+#[test]
+fn a_node_starts_with_the_retired_options() {
+    let lines = json_lines(&format!("{NEWEST_RELEASE}/flags.jsonl"));
+    let mut options = Vec::new();
+    for start in RETIRED_OPTIONS {
+        let matching = lines
+            .iter()
+            .map(words)
+            .filter(|it| it[0].starts_with(start));
+        let found: Vec<_> = matching.flatten().collect();
+        assert!(!found.is_empty(), "the release has no option {start}");
+        options.extend(found);
     }
+    let mut nodes = Nodes::unpack(&format!("{NEWEST_RELEASE}/single"), 1);
+    nodes.restart_with(&options);
+    assert_eq!(nodes.clients()[0].ask(&["INCR", "started"]), 1);
 }
 
 #[test]
 fn the_command_line_accepts_every_flag_and_option() {
     assert!(!accepts(&["--no-such-flag", "1"]));
     assert!(!accepts(&["--port", "none"]));
-    let mut lines = RELEASES
-        .map(|release| json_lines(&format!("{release}/flags.jsonl")))
-        .concat();
-    lines.sort_by_key(ToString::to_string);
-    lines.dedup();
-    for line in lines {
+    for line in json_lines(&format!("{NEWEST_RELEASE}/flags.jsonl")) {
         assert!(accepts(&words(&line)), "{line} is refused");
     }
     let flags = ["--help", "-h", "--version", "-v"].map(|flag| vec![flag]);
@@ -164,44 +148,33 @@ fn the_command_line_accepts_every_flag_and_option() {
 
 #[test]
 fn a_single_node_reports_every_info_field() {
-    for release in RELEASES {
-        let found = info_fields(&mut Nodes::single(release).clients()[0]);
-        let list = format!("{release}/info-single.txt");
-        assert_none_missing(&list, |field| found.contains(field));
-    }
+    let found = info_fields(&mut Nodes::single(NEWEST_RELEASE).clients()[0]);
+    assert_none_missing("info-single.txt", |field| found.contains(field));
 }
 
 #[test]
 fn a_shard_reports_every_info_field() {
-    for release in LATER_RELEASES {
-        let mut nodes = Nodes::shard(&format!("{release}/shard-1"));
-        let found = info_fields(&mut nodes.clients()[0]);
-        let list = format!("{release}/info-shard.txt");
-        assert_none_missing(&list, |field| found.contains(field));
-    }
+    let mut nodes = Nodes::shard(&format!("{NEWEST_RELEASE}/shard-1"));
+    let found = info_fields(&mut nodes.clients()[0]);
+    assert_none_missing("info-shard.txt", |field| found.contains(field));
 }
 
 #[test]
 fn leaders_and_followers_report_every_info_field() {
-    for release in RELEASES {
-        let (of_leader, of_follower) = Nodes::cluster(release).wait_for(|nodes| {
-            let mut clients = nodes.try_clients()?;
-            let fields = (info_fields(&mut clients[0]), info_fields(&mut clients[1]));
-            // On a busy machine the leader may have changed, or not have heard its followers yet.
-            let is_stable = clients[0].info_field("connected_slaves") == "2";
-            is_stable.then_some(fields)
-        });
-        assert_none_missing(&format!("{release}/info-leader.txt"), |field| {
-            of_leader.contains(field)
-        });
-        assert_none_missing(&format!("{release}/info-follower.txt"), |field| {
-            of_follower.contains(field)
-        });
-    }
+    let (of_leader, of_follower) = Nodes::cluster(NEWEST_RELEASE).wait_for(|nodes| {
+        let mut clients = nodes.try_clients()?;
+        let fields = (info_fields(&mut clients[0]), info_fields(&mut clients[1]));
+        // On a busy machine the leader may have changed, or not have heard its followers yet.
+        let is_stable = clients[0].info_field("connected_slaves") == "2";
+        is_stable.then_some(fields)
+    });
+    assert_none_missing("info-leader.txt", |field| of_leader.contains(field));
+    assert_none_missing("info-follower.txt", |field| of_follower.contains(field));
 }
 
+/// `list` is a file of the last release.
 fn assert_none_missing(list: &str, mut exists: impl FnMut(&str) -> bool) {
-    let mut missing = lines(list);
+    let mut missing = lines(&format!("{NEWEST_RELEASE}/{list}"));
     missing.retain(|name| !exists(name));
     assert!(missing.is_empty(), "missing from {list}: {missing:?}");
 }

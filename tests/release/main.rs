@@ -1,5 +1,5 @@
-//! Checks the promises of each release against the current server: its stored data opens with the
-//! same contents, and its commands, options, flags, INFO fields, metrics and routes still exist.
+//! Checks the current server against the releases: the stored data of each opens with the same
+//! contents, and the last one's commands, options, flags, INFO fields, metrics and routes exist.
 //!
 //! `record/` wrote the fixtures with the released binaries. The doctor's half of these checks is
 //! `tools/doctor/tests/release.rs`.
@@ -10,8 +10,10 @@ mod format_level;
 mod function_libraries;
 mod http;
 mod interface;
+mod ledgers;
 mod mode_change_warning;
 mod nodes;
+mod replies;
 #[path = "../integration/harness/resp_client.rs"]
 mod resp_client;
 mod rust_paths;

@@ -12,6 +12,11 @@ use tempfile::TempDir;
 use crate::client::Client;
 use crate::fixtures;
 
+/// The format level to which the first leader raises an older directory.
+pub(crate) const OLDEST_RUNNING_LEVEL: u8 = 8;
+/// The format level of a new group, and after RAFT UPGRADE.
+pub(crate) const NEWEST_LEVEL: u8 = 9;
+
 const START_TIMEOUT: Duration = Duration::from_secs(180);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
@@ -21,9 +26,18 @@ pub(crate) struct Nodes {
     count: usize,
     /// Whether the nodes have the option `cluster`.
     are_members: bool,
-    options: Vec<&'static str>,
-    http_ports: Vec<u16>,
+    /// A member that is not started.
+    dead_id: Option<usize>,
+    options: Vec<String>,
+    /// Those of each node, by id.
+    ports: Vec<Ports>,
     processes: Vec<Child>,
+}
+
+struct Ports {
+    client: u16,
+    peer: u16,
+    http: u16,
 }
 
 /// An HTTP response.
@@ -44,6 +58,14 @@ impl Nodes {
         Self::open(&format!("{release}/cluster"), 3)
     }
 
+    /// Like [`Self::cluster`], but member `dead_id` stays down until [`Self::revive`].
+    pub(crate) fn cluster_without(release: &str, dead_id: usize) -> Self {
+        let mut nodes = Self::unpack(&format!("{release}/cluster"), 3);
+        nodes.dead_id = Some(dead_id);
+        nodes.restart();
+        nodes
+    }
+
     /// A shard of one node. It does not reach the other shards.
     pub(crate) fn shard(fixture: &str) -> Self {
         let mut nodes = Self::unpack(fixture, 1);
@@ -61,64 +83,83 @@ impl Nodes {
 
     /// Like [`Self::open`], but the nodes are not started yet.
     pub(crate) fn unpack(fixture: &str, count: usize) -> Self {
-        let folder = tempfile::tempdir().expect("a temporary folder");
-        fixtures::unpack(fixture, folder.path());
+        let nodes = Self::empty(count);
+        fixtures::unpack(fixture, nodes.folder.path());
+        nodes
+    }
+
+    /// Nodes without data, which are not started yet.
+    pub(crate) fn empty(count: usize) -> Self {
         Self {
-            folder,
+            folder: tempfile::tempdir().expect("a temporary folder"),
             count,
             are_members: count > 1,
+            dead_id: None,
             options: Vec::new(),
-            http_ports: Vec::new(),
+            ports: Vec::new(),
             processes: Vec::new(),
         }
     }
 
     /// Like [`Self::restart`], with these further options from now on.
-    pub(crate) fn restart_with(&mut self, options: &[&'static str]) {
-        self.options = options.to_vec();
+    pub(crate) fn restart_with(&mut self, options: &[&str]) {
+        self.options = options.iter().copied().map(str::to_owned).collect();
         self.restart();
     }
 
-    /// Kills the nodes and starts them on new ports, with the fixture's `node.conf` if it has one.
+    /// Kills the nodes and starts them on new ports.
     pub(crate) fn restart(&mut self) {
         self.kill();
-        let mut ports = free_ports(3 * self.count);
-        self.http_ports = ports.split_off(2 * self.count);
-        let (client_ports, peer_ports) = ports.split_at(self.count);
-        let members: Vec<_> = (1..)
-            .zip(client_ports.iter().zip(peer_ports))
-            .map(|(id, (port, peer_port))| format!("{id}=127.0.0.1:{port}:{peer_port}"))
-            .collect();
-        let config_file = self.folder.path().join("node.conf");
-        for (id, port) in (1..).zip(client_ports) {
-            let mut command = Command::new(env!("CARGO_BIN_EXE_holdfast"));
-            command
-                .args(config_file.exists().then_some(&config_file))
-                .args(["--bind", "127.0.0.1", "--port", &port.to_string()])
-                .args(["--save", "", "--wal-segment-bytes", "1mb"])
-                .args(["--http-port", &self.http_ports[id - 1].to_string()])
-                .args(&self.options)
-                .args(["--enable-debug-command", "yes"])
-                // Some INFO fields exist only for commands that have entered the slow log.
-                .args(["--slowlog-log-slower-than", "0"])
-                // The fixtures age, and their keys have TTLs.
-                .args(["--holdfast-clock-ahead-max", "0"])
-                .arg("--unixsocket")
-                .arg(self.path("socket", id))
-                .arg("--dir")
-                .arg(self.path("node", id))
-                .stderr(File::create(self.path("log", id)).expect("a log file"));
-            if self.are_members {
-                command.args(["--node-id", &id.to_string()]);
-                command.args(["--cluster", &members.join(" ")]);
-                command.args(["--cluster-secret", "fixture"]);
-            }
-            let process = command.spawn().expect("the server starts");
-            self.processes.push(process);
-        }
+        self.ports = free_ports(self.count);
+        self.processes = self.running_ids().map(|id| self.spawn(id)).collect();
     }
 
-    /// A new connection to each node, the leader's first, once all have applied the leader's log.
+    /// Starts the dead member, while the others keep running.
+    pub(crate) fn revive(&mut self) {
+        let id = self.dead_id.take().expect("a member is dead");
+        self.processes.push(self.spawn(id));
+    }
+
+    /// Starts a node, with the fixture's `node.conf` if it has one.
+    fn spawn(&self, id: usize) -> Child {
+        let (ports, config_file) = (&self.ports[id - 1], self.folder.path().join("node.conf"));
+        let mut command = Command::new(env!("CARGO_BIN_EXE_holdfast"));
+        command
+            .args(config_file.exists().then_some(&config_file))
+            .args(["--bind", "127.0.0.1", "--port", &ports.client.to_string()])
+            .args(["--save", "", "--wal-segment-bytes", "1mb"])
+            .args(["--http-port", &ports.http.to_string()])
+            .args(&self.options)
+            .args(["--enable-debug-command", "yes"])
+            // Some INFO fields exist only for commands that have entered the slow log.
+            .args(["--slowlog-log-slower-than", "0"])
+            // The fixtures age. Their keys have TTLs, and their ledgers would forget ids.
+            .args(["--holdfast-clock-ahead-max", "0"])
+            .args(["--holdfast-ledger-id-seconds", &i32::MAX.to_string()])
+            .arg("--unixsocket")
+            .arg(self.path("socket", id))
+            .arg("--dir")
+            .arg(self.path("node", id))
+            .stderr(File::create(self.path("log", id)).expect("a log file"));
+        if self.are_members {
+            let members: Vec<_> = (1..)
+                .zip(&self.ports)
+                .map(|(id, ports)| format!("{id}=127.0.0.1:{}:{}", ports.client, ports.peer))
+                .collect();
+            command.args(["--node-id", &id.to_string()]);
+            command.args(["--cluster", &members.join(" ")]);
+            command.args(["--cluster-secret", "fixture"]);
+        }
+        command.spawn().expect("the server starts")
+    }
+
+    /// The ids of all nodes but a dead one.
+    pub(crate) fn running_ids(&self) -> impl Iterator<Item = usize> {
+        (1..=self.count).filter(|id| Some(*id) != self.dead_id)
+    }
+
+    /// A new connection to each running node, the leader's first, once all have applied the leader's
+    /// log, and any raise of an old format level with it.
     pub(crate) fn clients(&mut self) -> Vec<Client> {
         self.wait_for(Self::try_clients)
     }
@@ -144,21 +185,32 @@ impl Nodes {
     /// One attempt of [`Self::clients`].
     pub(crate) fn try_clients(&self) -> Option<Vec<Client>> {
         let connect = |id| Client::connect(&self.path("socket", id));
-        let mut clients: Vec<_> = (1..=self.count).map(connect).collect::<Option<_>>()?;
+        let mut clients: Vec<_> = self.running_ids().map(connect).collect::<Option<_>>()?;
         let is_leader = |client: &mut Client| client.info_field("raft_phase") == "leading";
         let leader = clients.iter_mut().position(is_leader)?;
         clients.swap(0, leader);
         let last_index = clients[0].info_field("raft_last_log_index");
         let is_current = |client: &mut Client| {
-            client.info_field("raft_applied_index") == last_index
+            let level = client.info_field("raft_format_level").parse::<u8>();
+            level.expect("a number") >= OLDEST_RUNNING_LEVEL
+                && client.info_field("raft_applied_index") == last_index
                 && client.info_field("loading") == "0"
         };
         clients.iter_mut().all(is_current).then_some(clients)
     }
 
+    /// Runs RAFT UPGRADE, at a follower if there is one.
+    pub(crate) fn upgrade(&mut self) {
+        // An election may interrupt it.
+        self.wait_for(|nodes| {
+            let reply = nodes.try_clients()?.pop()?.ask(&["RAFT", "UPGRADE"]);
+            (reply == "OK").then_some(())
+        });
+    }
+
     /// Requests a page from a running node.
     pub(crate) fn get(&self, id: usize, path: &str) -> Response {
-        let address = ("127.0.0.1", self.http_ports[id - 1]);
+        let address = ("127.0.0.1", self.ports[id - 1].http);
         let mut stream = TcpStream::connect(address).expect("the node serves HTTP");
         let request =
             format!("GET {path} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n");
@@ -192,7 +244,7 @@ impl Nodes {
 
     fn logs(&self) -> String {
         let log = |id| fs::read_to_string(self.path("log", id)).expect("a log file");
-        (1..=self.count).map(log).collect::<Vec<_>>().join("\n")
+        self.running_ids().map(log).collect::<Vec<_>>().join("\n")
     }
 
     fn kill(&mut self) {
@@ -210,9 +262,14 @@ impl Drop for Nodes {
     }
 }
 
-fn free_ports(count: usize) -> Vec<u16> {
-    let bind = |_| TcpListener::bind("127.0.0.1:0").expect("a free port");
-    let listeners: Vec<_> = (0..count).map(bind).collect();
+fn free_ports(nodes_count: usize) -> Vec<Ports> {
+    let bind = |()| TcpListener::bind("127.0.0.1:0").expect("a free port");
+    let listeners: Vec<_> = (0..nodes_count).map(|_| [(); 3].map(bind)).collect();
     let port = |listener: &TcpListener| listener.local_addr().expect("it is bound").port();
-    listeners.iter().map(port).collect()
+    let ports = |[client, peer, http]: &[TcpListener; 3]| Ports {
+        client: port(client),
+        peer: port(peer),
+        http: port(http),
+    };
+    listeners.iter().map(ports).collect()
 }

@@ -1,5 +1,5 @@
-//! Checks the promises of each release against the current doctor: it restores their archives,
-//! backups and data directories with all their contents, and accepts all of their command lines.
+//! Checks the current doctor against the releases: it restores the archives, backups and data
+//! directories of each with all their contents, and accepts all command lines of the last one.
 
 #[path = "../../../tests/release/fixtures.rs"]
 mod fixtures;
@@ -14,11 +14,14 @@ use holdfast_doctor::ops::source::Source;
 use holdfast_engine::values::time_series::TimeSeries;
 use serde_json::Value as Json;
 
-use fixtures::{FIRST_RELEASE, LATER_RELEASES, RELEASES, json_lines, unpack, words};
+use fixtures::{
+    FIRST_RELEASE, NEWEST_RELEASE, RELEASES, json_lines, releases_since, unpack, words,
+};
 use program::doctor;
 
 const ARCHIVE: &str = "release-0.1.0/archive";
-const MIGRATED: &str = "release-0.6.0/migrated";
+/// No version has this format level.
+const FUTURE_LEVEL: u8 = 99;
 const THREE_NODES: [&str; 3] = ["node-1", "node-2", "node-3"];
 
 #[test]
@@ -51,9 +54,9 @@ fn an_archive_with_a_base_restores_by_itself() {
 #[test]
 fn a_journal_archive_returns_its_entries_and_names_its_gaps() {
     check_journal("journal-1");
-    check_journal("release-0.4.0/journal");
-    check_journal("release-0.5.0/journal");
-    check_journal("release-0.6.0/journal");
+    for release in releases_since("0.4.0") {
+        check_journal(&format!("{release}/journal"));
+    }
 }
 
 /// An archive is compressed already, so these fixtures are read in place.
@@ -74,6 +77,29 @@ fn check_journal(fixture: &str) {
 }
 
 #[test]
+fn the_archive_of_a_ledger_returns_the_entries_that_were_trimmed() {
+    for release in releases_since("0.7.0") {
+        for part in ["single", "cluster", "shard-1", "shard-2", "history"] {
+            check_ledger_archive(&format!("{release}/{part}/ledger"));
+        }
+    }
+}
+
+fn check_ledger_archive(fixture: &str) {
+    check_intact(fixture, &["archive"]);
+    let scratch = tempfile::tempdir().expect("a temporary folder");
+    unpack(fixture, scratch.path());
+    for pair in json_lines(&format!("{fixture}/archived.jsonl.zst")) {
+        let [journal, entries] = words(&pair)[..] else {
+            panic!("not a pair: {pair}");
+        };
+        let read = doctor(&["journal", "read", "archive", journal], scratch.path());
+        assert!(read.status.success(), "{fixture}: {read:?}");
+        assert_eq!(String::from_utf8_lossy(&read.stdout), entries, "{fixture}");
+    }
+}
+
+#[test]
 fn a_data_directory_restores_all_its_contents() {
     for release in RELEASES {
         check_restore(&format!("{release}/single"), &["node-1"]);
@@ -82,7 +108,7 @@ fn a_data_directory_restores_all_its_contents() {
 
 #[test]
 fn a_history_restores_all_that_a_flush_has_removed() {
-    for release in LATER_RELEASES {
+    for release in releases_since("0.2.0") {
         let fixture = format!("{release}/history");
         check_restore(&fixture, &["node-1", "--before-flush"]);
         check_restore(&fixture, &["node-1/history", "--before-flush"]);
@@ -91,23 +117,19 @@ fn a_history_restores_all_that_a_flush_has_removed() {
 
 #[test]
 fn a_backup_restores_all_that_a_flush_has_removed() {
-    for release in LATER_RELEASES {
+    for release in releases_since("0.2.0") {
         check_restore(&format!("{release}/history"), &["backup", "--before-flush"]);
     }
     let encrypted = ["encrypted", "--key-file", "backup.key", "--before-flush"];
-    for release in [
-        "release-0.3.0",
-        "release-0.4.0",
-        "release-0.5.0",
-        "release-0.6.0",
-    ] {
+    for release in releases_since("0.3.0") {
         check_restore(&format!("{release}/history"), &encrypted);
     }
 }
 
 #[test]
 fn a_backup_that_was_taken_over_restores_both_generations() {
-    for fixture in ["release-0.5.0/history", "release-0.6.0/history"] {
+    for release in releases_since("0.5.0") {
+        let fixture = &format!("{release}/history");
         // The successor has imported the data, which marks its change rules as recovered.
         check_restore_against(fixture, &["taken-over"], "successor/dump.rdb");
         check_restore(fixture, &["taken-over/generations/1", "--before-flush"]);
@@ -116,7 +138,7 @@ fn a_backup_that_was_taken_over_restores_both_generations() {
 
 #[test]
 fn the_files_of_a_takeover_and_of_self_repairs_are_intact() {
-    for release in ["release-0.5.0", "release-0.6.0"] {
+    for release in releases_since("0.5.0") {
         check_intact(&format!("{release}/history"), &["taken-over", "successor"]);
         check_intact(&format!("{release}/repaired"), &THREE_NODES);
     }
@@ -124,7 +146,9 @@ fn the_files_of_a_takeover_and_of_self_repairs_are_intact() {
 
 #[test]
 fn the_directories_of_a_promoted_copy_are_intact() {
-    check_intact(MIGRATED, &THREE_NODES);
+    for release in releases_since("0.6.0") {
+        check_intact(&format!("{release}/migrated"), &THREE_NODES);
+    }
 }
 
 fn check_intact(fixture: &str, inputs: &[&str]) {
@@ -138,12 +162,18 @@ fn check_intact(fixture: &str, inputs: &[&str]) {
 
 #[test]
 fn the_history_has_every_audit_record_and_the_sender_of_a_purge() {
+    for release in releases_since("0.6.0") {
+        check_audit_records(&format!("{release}/migrated"));
+    }
+}
+
+fn check_audit_records(fixture: &str) {
     let scratch = tempfile::tempdir().expect("a temporary folder");
-    unpack(MIGRATED, scratch.path());
+    unpack(fixture, scratch.path());
     let ran = doctor(&["history", "node-1", "--audit", "--json"], scratch.path());
     assert!(ran.status.success(), "{ran:?}");
     let text = String::from_utf8(ran.stdout).expect("JSON is text");
-    let recorded = json_lines(&format!("{MIGRATED}/audit.jsonl"));
+    let recorded = json_lines(&format!("{fixture}/audit.jsonl"));
     assert_eq!(text.lines().count(), recorded.len(), "{text}");
     for (line, recorded) in text.lines().zip(&recorded) {
         let found: Json = serde_json::from_str(line).expect("each line is JSON");
@@ -161,9 +191,7 @@ fn the_history_has_every_audit_record_and_the_sender_of_a_purge() {
 
 #[test]
 fn two_shards_are_recovered_to_what_the_released_doctor_wrote() {
-    check_recovery("release-0.4.0");
-    check_recovery("release-0.5.0");
-    check_recovery("release-0.6.0");
+    releases_since("0.4.0").for_each(check_recovery);
 }
 
 fn check_recovery(release: &str) {
@@ -194,7 +222,7 @@ fn check_recovery(release: &str) {
 
 #[test]
 fn the_history_the_backup_and_the_directories_of_members_are_intact() {
-    for release in LATER_RELEASES {
+    for release in releases_since("0.2.0") {
         check_intact(&format!("{release}/history"), &["node-1", "backup"]);
         check_intact(&format!("{release}/cluster"), &["node-2"]);
         check_intact(&format!("{release}/shard-1"), &["node-1"]);
@@ -217,11 +245,11 @@ fn the_version_names_the_commit_where_it_is_known() {
 fn a_file_of_a_newer_format_is_unsupported_and_not_damaged() {
     let snapshot = "node-1/snapshot-00000000000000000277.rdb";
     let cases: [(&str, Raise); 3] = [
-        ("node-1/identity", |file: &mut [u8]| {
-            file["holdfast-identity ".len()] = b'9';
+        ("node-1/identity", raise_identity),
+        ("node-1/wal/0000000000000003.seg", |file| {
+            raise_segment(file);
         }),
-        ("node-1/wal/0000000000000003.seg", raise_segment),
-        (snapshot, raise_snapshot),
+        (snapshot, |file| raise_snapshot(file)),
     ];
     for (name, raise) in cases {
         let scratch = tempfile::tempdir().expect("a temporary folder");
@@ -251,7 +279,12 @@ fn an_archive_of_a_newer_format_is_unsupported_and_not_damaged() {
 }
 
 /// Gives a file a newer version mark.
-type Raise = fn(&mut [u8]);
+type Raise = fn(&mut Vec<u8>);
+
+fn raise_identity(file: &mut Vec<u8>) {
+    let rest = file.strip_prefix(b"holdfast-identity 1").expect("level 1");
+    *file = [format!("holdfast-identity {FUTURE_LEVEL}").as_bytes(), rest].concat();
+}
 
 fn raise_segment(file: &mut [u8]) {
     for at in [0, 2048] {
@@ -264,7 +297,7 @@ fn raise_segment(file: &mut [u8]) {
 fn raise_snapshot(file: &mut [u8]) {
     let field = b"hf-format\xc0";
     let at = file.windows(field.len()).position(|bytes| bytes == field);
-    file[at.expect("the field exists") + field.len()] = 9;
+    file[at.expect("the field exists") + field.len()] = FUTURE_LEVEL;
     let (body, checksum) = file.split_last_chunk_mut::<8>().expect("a checksum");
     *checksum = holdfast_formats::crc64(0, body).to_le_bytes();
 }
@@ -316,8 +349,7 @@ fn every_subcommand_flag_and_value_is_accepted() {
     assert!(!accepts(&["no-such-subcommand"]));
     assert!(!accepts(&["check", "--no-such-flag"]));
     assert!(!accepts(&["convert", "--to", "no-such-format"]));
-    let lines = RELEASES.map(|release| json_lines(&format!("{release}/doctor-flags.jsonl")));
-    for line in lines.concat() {
+    for line in json_lines(&format!("{NEWEST_RELEASE}/doctor-flags.jsonl")) {
         assert!(accepts(&words(&line)), "{line} is refused");
     }
 }
@@ -339,6 +371,7 @@ fn check_restore_against(fixture: &str, inputs: &[&str], snapshot: &str) {
     let (format, others_count): (&[&str], _) = match fixture.split('/').next() {
         Some(FIRST_RELEASE) => (&[], 12),
         Some("release-0.2.0") => (&["--to", "rdb14"], 15),
+        Some("release-0.7.0") => (&["--to", "rdb14"], 28),
         _ => (&["--to", "rdb14"], 25),
     };
     let restore = [&["restore"], inputs, format, &["--output", "restored.rdb"]].concat();

@@ -1,0 +1,91 @@
+//! Compares the replies of the current server with those that a fixture has recorded.
+
+use serde_json::{Value as Json, json};
+
+use crate::client::Client;
+use crate::fixtures::{json_lines, words};
+use crate::nodes::{Nodes, OLDEST_RUNNING_LEVEL};
+
+/// Checks the recorded reads of `fixture` against each running node's own copy of the data.
+pub(crate) fn check_reads(nodes: &mut Nodes, fixture: &str) {
+    for mut client in nodes.clients() {
+        // Without READONLY a follower would forward the reads to the leader.
+        assert_eq!(client.ask(&["READONLY"]), "OK");
+        check_replies(&mut client, &format!("{fixture}/reads.jsonl.zst"));
+    }
+}
+
+/// Sends the commands of `file`, whose lines are pairs of command and reply.
+pub(crate) fn check_replies(client: &mut Client, file: &str) {
+    for pair in json_lines(file) {
+        let (command, mut recorded) = (words(&pair[0]), pair[1].clone());
+        if command == ["RAFT", "STATUS"] {
+            // The fixture of an old format level does not stay at it.
+            let level = recorded["level"].as_u64().expect("a level");
+            recorded["level"] = json!(level.max(u64::from(OLDEST_RUNNING_LEVEL)));
+        }
+        let reply = client.ask(&command);
+        let has_doubles = ["Z", "GEO", "TS."]
+            .iter()
+            .any(|it| command[0].starts_with(it));
+        assert!(
+            agrees(&reply, &recorded, has_doubles),
+            "{file}: {command:?}\n   found: {reply}\nrecorded: {recorded}"
+        );
+    }
+}
+
+/// Equality, except that maps may have more fields: replies such as XINFO's grow with versions.
+/// For hashes, the recorded HLEN rules that out. Doubles may be shorter if `has_doubles`.
+fn agrees(reply: &Json, recorded: &Json, has_doubles: bool) -> bool {
+    match (reply, recorded) {
+        (Json::Object(reply), Json::Object(recorded)) => recorded.iter().all(|(name, value)| {
+            reply
+                .get(name)
+                .is_some_and(|found| agrees(found, value, has_doubles))
+        }),
+        (Json::Array(reply), Json::Array(recorded)) => {
+            reply.len() == recorded.len()
+                && reply
+                    .iter()
+                    .zip(recorded)
+                    .all(|(a, b)| agrees(a, b, has_doubles))
+        }
+        (Json::String(reply), Json::String(recorded)) => {
+            reply == recorded || has_doubles && is_short_form(reply, recorded)
+        }
+        _ => reply == recorded,
+    }
+}
+
+/// Whether `recorded` has the 17 or more digits that older versions printed for the double `reply`.
+fn is_short_form(reply: &str, recorded: &str) -> bool {
+    let bits = |text: &str| text.parse().map(f64::to_bits).ok();
+    recorded.contains('.')
+        && recorded.len() > reply.len().max(17)
+        && bits(reply).is_some_and(|found| Some(found) == bits(recorded))
+}
+
+#[test]
+fn a_reply_may_gain_map_fields_but_not_differ_otherwise() {
+    let recorded = json!([{"a": [1, 2]}]);
+    for (reply, is_accepted) in [
+        (json!([{"a": [1, 2]}]), true),
+        (json!([{"a": [1, 2], "b": 3}]), true),
+        (json!([{"a": [1, 3]}]), false),
+        (json!([{"a": [1, 2, 3]}]), false),
+        (json!([{"b": [1, 2]}]), false),
+        (json!({"error": "ERR"}), false),
+    ] {
+        assert_eq!(agrees(&reply, &recorded, false), is_accepted, "{reply}");
+    }
+}
+
+#[test]
+fn a_double_may_lose_digits_but_not_its_value() {
+    let recorded = json!("3.6000000000000001");
+    assert!(agrees(&json!("3.6"), &recorded, true));
+    assert!(!agrees(&json!("3.6"), &recorded, false));
+    assert!(!agrees(&json!("3.600000000000001"), &recorded, true));
+    assert!(!agrees(&json!("3.6"), &json!("3.60"), true));
+}
