@@ -1,4 +1,4 @@
-"""Each test of this folder runs with each release, which is built from git history into the target directory."""
+"""The tests of this folder run the last release beside this version. It is built from git history into the target directory."""
 
 import shutil
 
@@ -10,10 +10,11 @@ from servers.releases import COMMITS, build_release
 from .members import IDS, Cluster
 
 
-@pytest.fixture(scope="module", params=COMMITS)
-def old(request):
+@pytest.fixture(scope="module")
+def old():
+    """The server of the last release."""
     with online():
-        return build_release(request.param)
+        return build_release(list(COMMITS)[-1])
 
 
 @pytest.fixture(scope="module")

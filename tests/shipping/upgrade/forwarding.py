@@ -17,7 +17,7 @@ def check_forwarding(cluster):
         try:
             return check_all_nodes(cluster)
         except (AssertionError, pytest.fail.Exception, redis.RedisError, TimeoutError):
-            # On a busy machine an election may happen by itself, and level 1 does not hide it.
+            # On a busy machine an election may happen by itself, and may disconnect a subscriber.
             if current_term(cluster) == term:
                 raise
     raise AssertionError("the cluster keeps electing leaders")

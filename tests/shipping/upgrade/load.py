@@ -13,7 +13,7 @@ WRITES_PER_STEP = 10
 
 
 class Writer(threading.Thread):
-    """Increments a counter and posts ledger transfers through one node."""
+    """Increments a counter and runs transactions through one node."""
 
     def __init__(self, cluster, node, stopping):
         super().__init__(daemon=True)

@@ -82,6 +82,11 @@ class Cluster:
     def level(self, node):
         return int(self.client(node).info()["raft_format_level"])
 
+    def expect_level(self, level):
+        for node in IDS:
+            wait_for(lambda node=node: self.level(node) == level, f"level {level} at node {node}")
+            assert self.identity(node) == f"holdfast-identity {level}"
+
     def identity(self, node):
         return (self.directory(node) / "identity").read_text().splitlines()[0]
 

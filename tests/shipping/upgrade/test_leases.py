@@ -1,4 +1,4 @@
-"""A rolling upgrade that turns read leases on. Only upgraded nodes have the option, so only they ask for leases or grant them."""
+"""A rolling upgrade with read leases, and the way back. Leaders and followers of both versions grant and use them."""
 
 import pytest
 from servers.polling import wait_for
@@ -8,30 +8,28 @@ from .members import IDS, Cluster
 
 pytestmark = [pytest.mark.long, pytest.mark.alone]
 
-# At format level 1, no leader grants a lease.
-LEVEL_MIN = 2
 ROUNDS = 50
 
 
-def test_only_new_followers_of_a_new_leader_use_leases(cluster, old, old_level, server):
+def test_every_follower_uses_leases_and_is_never_stale(cluster, old, server):
+    for node in IDS:
+        cluster.nodes[node].extra += ("--holdfast-read-leases", "yes")
     cluster.start_all([old] * len(IDS))
-    upgraded: set[int] = set()
     with Load(cluster) as load:
-        for node in IDS:
-            cluster.stop(node)
-            cluster.nodes[node].extra += ("--holdfast-read-leases", "yes")
-            cluster.start(node, server)
-            upgraded.add(node)
-            for leader in IDS:
-                cluster.transfer(leader)
-                holders = upgraded - {leader} if old_level >= LEVEL_MIN and leader in upgraded else set()
-                check_reads(cluster, leader, upgraded, holders)
-                load.wait_for_progress()
+        for program in (server, old):
+            for node in IDS:
+                cluster.stop(node)
+                cluster.start(node, program)
+                for leader in IDS:
+                    cluster.transfer(leader)
+                    check_reads(cluster, leader)
+                    load.wait_for_progress()
     load.check()
 
 
-def check_reads(cluster: Cluster, leader: int, upgraded: set[int], holders: set[int]) -> None:
-    """Every node shows each write at once, and exactly the holders use a lease."""
+def check_reads(cluster: Cluster, leader: int) -> None:
+    """Every node shows each write at once, and exactly the followers use a lease."""
+    holders = set(IDS) - {leader}
     clients = {node: cluster.client(node) for node in IDS}
 
     def leased_reads(node: int) -> int:
@@ -43,11 +41,11 @@ def check_reads(cluster: Cluster, leader: int, upgraded: set[int], holders: set[
             assert client("GET", "leased") == str(count), f"node {node} is stale under node {leader}"
             assert client("GET", "absent") is None
 
-    before = {node: leased_reads(node) for node in upgraded}
+    before = {node: leased_reads(node) for node in IDS}
 
     def users() -> set[int]:
         write_and_read()
-        return {node for node in upgraded if leased_reads(node) > before[node]}
+        return {node for node in IDS if leased_reads(node) > before[node]}
 
     wait_for(lambda: users() >= holders, f"leases at {holders}")
     for _ in range(ROUNDS):

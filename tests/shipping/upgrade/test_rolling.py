@@ -1,4 +1,4 @@
-"""Upgrades a cluster of each release under load, and checks that no acknowledged write is lost."""
+"""Upgrades a cluster of the last release under load, and checks that no acknowledged write is lost."""
 
 import pytest
 from servers.polling import wait_for
@@ -7,6 +7,7 @@ from servers.resp3 import ReplyError
 from .forwarding import check_forwarding
 from .load import Load
 from .members import IDS, NEWCOMER
+from .payments import Payments
 
 pytestmark = [pytest.mark.long, pytest.mark.alone]
 
@@ -34,25 +35,23 @@ def expect_refusal(client, command, *parts):
     assert all(part in reply for part in parts), f"{command} answered {reply}, without {parts}"
 
 
-def expect_level(cluster, level):
-    for node in IDS:
-        wait_for(lambda node=node: cluster.level(node) == level, f"level {level} at node {node}")
-        assert cluster.identity(node) == f"holdfast-identity {level}"
+def rolling_upgrade(cluster, loads, old, new, old_level, new_level):
+    def wait_for_progress():
+        for load in loads:
+            load.wait_for_progress()
 
-
-def rolling_upgrade(cluster, load, old, new, old_level, new_level):
     def replace(node, program):
         # The next program must read this one's snapshot and its log.
         cluster.client(node)("SAVE")
-        load.wait_for_progress()
+        wait_for_progress()
         cluster.stop(node)
         cluster.start(node, program)
-        load.wait_for_progress()
+        wait_for_progress()
 
     def lead(node):
         cluster.transfer(node)
         check_forwarding(cluster)
-        load.wait_for_progress()
+        wait_for_progress()
 
     def expect_no_upgrade(node, *reasons):
         if old_level < new_level:
@@ -73,7 +72,7 @@ def rolling_upgrade(cluster, load, old, new, old_level, new_level):
     cluster.kill(1)
     cluster.start(1, new)
     lead(2)
-    expect_level(cluster, old_level)
+    cluster.expect_level(old_level)
 
     step("back to the old version on the node that has led")
     replace(2, old)
@@ -82,19 +81,25 @@ def rolling_upgrade(cluster, load, old, new, old_level, new_level):
     expect_no_upgrade(3, f"node 2 supports only level {old_level}")
     replace(2, new)
 
+    step("back to the old version on all nodes, and forward again")
+    for program in (old, new):
+        for node in IDS:
+            replace(node, program)
+        cluster.expect_level(old_level)
+
     step("a member is down")
     cluster.transfer(1)
     cluster.stop(3)
     expect_no_upgrade(2, "node 3 does not answer")
     cluster.start(3, new)
-    expect_level(cluster, old_level)
+    cluster.expect_level(old_level)
 
     step("RAFT UPGRADE")
     cluster.transfer(1)
     for node in (2, 1):
         assert answer(cluster.client(node), ["RAFT", "UPGRADE"]) == "OK"
     assert int(cluster.client(1).info()["raft_format_level_max"]) == new_level
-    expect_level(cluster, new_level)
+    cluster.expect_level(new_level)
     lead(3)
     replace(3, new)
 
@@ -109,9 +114,8 @@ def old_version_is_refused(cluster, old, new, new_level):
     cluster.stop(2)
     before, log_length = cluster.files(2), len(cluster.log(2))
     assert cluster.launch(2, old).wait(timeout=60) != 0
-    # Release 0.1.0 quotes the line that it does not know.
     reason = cluster.log(2)[log_length:]
-    assert f"holdfast-identity {new_level}" in reason or f"level {new_level} is newer" in reason, reason
+    assert f"level {new_level} is newer" in reason, reason
     assert cluster.files(2) == before
     cluster.start(2, new)
 
@@ -125,17 +129,19 @@ def old_version_is_refused(cluster, old, new, new_level):
 
 def test_a_rolling_upgrade_loses_no_write(cluster, old, old_level, new_level, server):
     cluster.start_all([old] * len(IDS))
-    with Load(cluster) as load:
-        rolling_upgrade(cluster, load, old, server, old_level, new_level)
+    with Load(cluster) as load, Payments.through_each_node(cluster) as payments:
+        rolling_upgrade(cluster, (load, payments), old, server, old_level, new_level)
         if old_level < new_level:
             old_version_is_refused(cluster, old, server, new_level)
     step("every node has every acknowledged write, also after all are killed")
     load.check()
+    payments.check()
     for node in IDS:
         cluster.kill(node)
     cluster.start_all([server] * len(IDS))
-    expect_level(cluster, new_level)
+    cluster.expect_level(new_level)
     load.check()
+    payments.check()
     print(load.summary())
 
 
@@ -148,7 +154,7 @@ def test_a_new_cluster_with_an_old_member_stays_at_its_level(cluster, old, old_l
         assert cluster.client(node % len(IDS) + 1)("INCR", "leaders") == node
     for node in IDS:
         assert cluster.identity(node) == f"holdfast-identity {old_level}"
-        assert node == old_node or cluster.level(node) == old_level
+        assert cluster.level(node) == old_level
 
 
 def test_a_new_leader_refuses_a_database_that_an_old_member_lacks(cluster, old, server):
