@@ -210,7 +210,6 @@ impl Registered {
         if let Some(inherited) = container.map(Spec::rules) {
             rules.databases = rules.databases.or(inherited.databases);
             rules.needs = rules.needs.or(inherited.needs);
-            rules.level = rules.level.max(inherited.level);
         }
         let categories = command.spec.all_categories();
         let checks_memory = categories.has(Categories::LEDGER) && categories.has(Categories::WRITE);

@@ -4,7 +4,6 @@
 use holdfast_engine::command::Arity::AtLeast;
 use holdfast_engine::command::{Argument, Command, Flags, Group, KeySpec};
 use holdfast_engine::error::AtomicError;
-use holdfast_engine::level::FormatLevel;
 use holdfast_engine::{Args, CommandError};
 
 use super::ServerHandler;
@@ -26,7 +25,6 @@ const ATOMIC: Command<ServerHandler> =
         .fast()
         .flags(Flags::CHANGES_NOTHING)
         .flags(Flags::MAKES_ATOMIC)
-        .added_at(FormatLevel::FOUR)
         .doc(
             "7.0.0",
             "O(1)",
@@ -45,7 +43,6 @@ const ASSERT: Command<ServerHandler> = Command::<ServerHandler>::new(
 .keys(&[KeySpec::PEEK])
 .flags(Flags::CHANGES_NOTHING)
 .flags(Flags::MAKES_ATOMIC)
-.added_at(FormatLevel::FOUR)
 .doc(
     "7.0.0",
     "That of the command",

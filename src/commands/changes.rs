@@ -3,7 +3,6 @@
 use holdfast_engine::changes::{self, Rule};
 use holdfast_engine::command::Arity::{AtLeast, Exactly};
 use holdfast_engine::command::{Argument, Categories, Command, Databases, Flags, Group, Reach};
-use holdfast_engine::level::FormatLevel;
 use holdfast_engine::{Args, CommandError, Keyspace};
 use holdfast_resp::Reply;
 
@@ -17,7 +16,6 @@ pub(super) const COMMANDS: &[Command<ServerHandler>] = &[CHANGES];
 const CHANGES: Command<ServerHandler> = command("changes", no_subcommand)
     .arity(AtLeast(2))
     .subcommands(&[CREATE, DROP, LIST, HELP])
-    .added_at(FormatLevel::FOUR)
     .doc(
         "0.3.0",
         "Depends on the subcommand",

@@ -22,7 +22,6 @@ pub use crate::client::pause::Pause;
 use holdfast_engine::command::Arity::{AtLeast, Exactly};
 use holdfast_engine::command::{Argument, Categories, Command, Databases, Flags, Group};
 use holdfast_engine::error::AdminError;
-use holdfast_engine::level::FormatLevel;
 use holdfast_engine::{Args, CommandError};
 
 use super::connection::checked_name;
@@ -117,7 +116,6 @@ const SETINFO: Command<ServerHandler> = command("setinfo", set_info)
 const CAPA: Command<ServerHandler> = command("capa", announce_capabilities)
     .arity(AtLeast(3))
     .flags(Flags::CHANGES_CONNECTION.with(Flags::ALLOW_BUSY))
-    .added_at(FormatLevel::THREE)
     .doc(
         "8.0.0",
         "O(1)",
@@ -127,7 +125,6 @@ const CAPA: Command<ServerHandler> = command("capa", announce_capabilities)
 
 const IMPORT_SOURCE: Command<ServerHandler> = command("import-source", import_source)
     .arity(Exactly(3))
-    .added_at(FormatLevel::THREE)
     .doc(
         "8.1.0",
         "O(1)",

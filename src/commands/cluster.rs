@@ -17,7 +17,6 @@ use holdfast_engine::command::{
     Routing,
 };
 use holdfast_engine::error::ClusterError;
-use holdfast_engine::level::FormatLevel;
 use holdfast_engine::slots::SlotMap;
 use holdfast_engine::{Args, CommandError};
 
@@ -192,7 +191,6 @@ const SLOT_STATS: Command<ServerHandler> = command("slot-stats", AtLeast(4), key
     .tips(&["nondeterministic_output", "request_policy:all_shards"])
     .databases(Databases::First)
     .routing(Routing::LeaderWithSlots)
-    .added_at(FormatLevel::TWO)
     .doc(
         "8.2.0",
         "O(N) in the slots",
@@ -212,7 +210,6 @@ const CLUSTERSCAN: Command<ServerHandler> =
             "response_policy:special",
         ])
         .reach(Reach::CursorSlot)
-        .added_at(FormatLevel::THREE)
         .doc(
             "9.1.0",
             "O(N) in the count",
@@ -239,7 +236,6 @@ const FLUSHSLOT: Command<ServerHandler> =
         .categories(Categories::KEYSPACE)
         .reach(Reach::Slot)
         .databases(Databases::All)
-        .added_at(FormatLevel::THREE)
         .doc(
             "9.0.0",
             "O(N) in the keys of the slot",

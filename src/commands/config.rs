@@ -5,7 +5,6 @@ use holdfast_config::options::Definition;
 use holdfast_config::rewrite::Added;
 use holdfast_engine::command::Arity::{AtLeast, Exactly};
 use holdfast_engine::command::{Argument, Command, Databases, Flags, Group, Routing};
-use holdfast_engine::level::FormatLevel;
 use holdfast_engine::pattern::{Case, matches_with};
 use holdfast_engine::{Args, CommandError};
 
@@ -72,7 +71,6 @@ const SET_LOCAL: Command<ServerHandler> = command("set-local", set_local)
     .arity(AtLeast(4))
     .flags(ADMIN.with(Flags::ALLOW_BUSY))
     .routing(Routing::SetsLocalOptions)
-    .added_at(FormatLevel::TWO)
     .doc(
         "0.2.0",
         "O(N) in the options given",
@@ -84,7 +82,6 @@ const UNSET: Command<ServerHandler> = command("unset", unset)
     .arity(AtLeast(3))
     .flags(ADMIN)
     .routing(Routing::UnsetsOptions)
-    .added_at(FormatLevel::TWO)
     .doc(
         "0.2.0",
         "O(N) in the options given",

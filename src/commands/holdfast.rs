@@ -4,7 +4,6 @@
 use holdfast_config::{ExportOptions, ExportTarget, Permission};
 use holdfast_engine::command::Arity::{AtLeast, Exactly};
 use holdfast_engine::command::{Argument, Command, Databases, Flags, Group, Routing};
-use holdfast_engine::level::FormatLevel;
 use holdfast_engine::{Args, CommandError};
 
 use super::{ServerHandler, no_subcommand, write_help};
@@ -88,7 +87,6 @@ const RESTORE: Command<ServerHandler> = command("restore", restore)
             .with(Flags::STALE)
             .with(Flags::ACTS_OUTSIDE_LOG),
     )
-    .added_at(FormatLevel::SIX)
     .doc(
         "0.5.0",
         "O(N) in the restored data",
@@ -104,7 +102,6 @@ const HISTORY: Command<ServerHandler> = command("history", history)
     .flags(FLAGS.with(Flags::ACTS_OUTSIDE_LOG))
     .databases(Databases::None)
     .routing(Routing::Purges)
-    .added_at(FormatLevel::TWO)
     .doc(
         "0.2.0",
         "O(N) in the keys, since it takes a snapshot",

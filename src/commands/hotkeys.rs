@@ -8,7 +8,6 @@ mod plan;
 use holdfast_engine::command::Arity::{AtLeast, Exactly};
 use holdfast_engine::command::{Command, Databases, Flags, Group, Needs};
 use holdfast_engine::error::AdminError;
-use holdfast_engine::level::FormatLevel;
 use holdfast_engine::slots::LAST_SLOT;
 use holdfast_engine::{Args, CommandError};
 use holdfast_resp::Reply;
@@ -35,7 +34,6 @@ const HOTKEYS: Command<ServerHandler> = command("hotkeys", no_subcommand)
     .arity(AtLeast(2))
     .databases(Databases::None)
     .needs(Needs::Nothing)
-    .added_at(FormatLevel::THREE)
     .doc(
         "8.6.0",
         "Depends on the subcommand",

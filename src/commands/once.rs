@@ -2,7 +2,6 @@
 
 use holdfast_engine::command::Arity::AtLeast;
 use holdfast_engine::command::{Argument, Command, Flags, Group, KeySpec};
-use holdfast_engine::level::FormatLevel;
 use holdfast_engine::{Args, CommandError};
 
 use super::ServerHandler;
@@ -18,7 +17,6 @@ const ONCE: Command<ServerHandler> = Command::<ServerHandler>::new("once", Group
     .flags(Flags::WRITE.with(Flags::DENY_OOM).with(Flags::NO_SCRIPT))
     .flags(Flags::WRAPS_COMMAND.with(Flags::SKIP_MONITOR))
     .keys(&[KeySpec::UPDATE])
-    .added_at(FormatLevel::TWO)
     .doc(
         "7.0.0",
         "That of the command, plus O(N) in the size of its arguments and its reply",

@@ -147,8 +147,7 @@ const UPGRADE: Command<ServerHandler> = change_since(
     &[],
 )
 .arity(Exactly(2))
-.routing(Routing::Upgrades)
-.added_at(FormatLevel::TWO);
+.routing(Routing::Upgrades);
 
 /// The flags of subcommands that followers send on behalf of their clients. MONITOR and SLOWLOG
 /// skip them, because no client sent them.
@@ -199,7 +198,6 @@ const SCRIPT: Command<ServerHandler> = command("script", script)
     .flags(INTERNAL.with(Flags::ALLOW_BUSY).with(Flags::ADMIN))
     .flags(ANYTIME.with(Flags::NO_MULTI))
     .flags(Flags::KEEPS_CACHING_CHOICE.with(Flags::REPORTS_STATUS))
-    .added_at(FormatLevel::FIVE)
     .doc(
         "0.4.0",
         "O(N) in the length of the script",
@@ -213,7 +211,6 @@ const SESSION: Command<ServerHandler> = command("session", update_session)
     .flags(INTERNAL.with(Flags::ALLOW_BUSY).with(Flags::ADMIN))
     .flags(ANYTIME.with(Flags::NO_MULTI))
     .flags(Flags::KEEPS_CACHING_CHOICE.with(Flags::REPORTS_STATUS))
-    .added_at(FormatLevel::SIX)
     .doc(
         "0.5.0",
         "O(N) in the watched keys, the subscriptions and the missed messages",
@@ -226,7 +223,6 @@ const LEADER: Command<ServerHandler> = command("leader", leader)
     .arity(Exactly(2))
     .flags(ANYTIME.with(Flags::NO_AUTH).with(Flags::FAST))
     .flags(Flags::ALLOW_BUSY)
-    .added_at(FormatLevel::EIGHT)
     .doc(
         "0.7.0",
         "O(1)",

@@ -4,10 +4,9 @@ use std::sync::Arc;
 
 use holdfast_engine::command::Arity::{self, AtLeast, Exactly};
 use holdfast_engine::command::{Argument, Command, Databases, Flags, Group, KeySpec};
-use holdfast_engine::level::FormatLevel;
 use holdfast_engine::scripts::ScriptSha;
 use holdfast_engine::{Args, CommandError, number};
-use holdfast_lua::{Dialect, Job, Kind, Vm};
+use holdfast_lua::{Job, Kind, Vm};
 
 use super::{ServerHandler, no_subcommand, write_help};
 use crate::client::session::Session;
@@ -203,7 +202,6 @@ const SHOW: Command<ServerHandler> = of_script(
 )
 .flags(Flags::CHANGES_NOTHING)
 .flags(Flags::NAMES_SCRIPT)
-.added_at(FormatLevel::THREE)
 .doc(
     "8.0.0",
     "O(1)",
@@ -354,7 +352,7 @@ fn take(core: &mut Core) -> Result<Box<Vm>, CommandError> {
     let limits = sandbox_limits(&core.config);
     core.execution
         .scripts_mut()
-        .take(Kind::Eval, limits, Dialect::of(core.group.keyspace()))
+        .take(Kind::Eval, limits, core.group.keyspace().compatibility())
         .map_err(run::error)
 }
 

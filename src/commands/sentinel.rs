@@ -9,7 +9,6 @@ mod subscriptions;
 
 use holdfast_engine::command::Arity::{self, AtLeast, Exactly};
 use holdfast_engine::command::{Argument, Command, Databases, Flags, Group};
-use holdfast_engine::level::FormatLevel;
 use holdfast_engine::{Args, CommandError, pattern};
 use holdfast_net::Port;
 use holdfast_resp::Reply;
@@ -83,20 +82,19 @@ const SENTINEL: Command<ServerHandler> =
             audited("failover", Exactly(3))
                 .flags(Flags::PREFERS_LEADER.with(Flags::SENT_BY_FOLLOWER))
                 .flags(Flags::ACTS_OUTSIDE_LOG)
-                .added_at(FormatLevel::TWO)
                 .doc(
                     "2.8.4",
                     "O(N) in the nodes",
                     "Starts a leadership transfer.",
                     NAME,
                 ),
-            command("reset", Exactly(3)).added_at(FormatLevel::TWO).doc(
+            command("reset", Exactly(3)).doc(
                 "2.8.4",
                 "O(1)",
                 "Counts the masters that match a pattern. There is no discovered state to reset.",
                 &[Argument::string("pattern")],
             ),
-            command("set", AtLeast(5)).added_at(FormatLevel::TWO).doc(
+            command("set", AtLeast(5)).doc(
                 "2.8.4",
                 "O(N) in the options",
                 "Accepts and ignores Sentinel's failover settings.",
@@ -109,43 +107,35 @@ const SENTINEL: Command<ServerHandler> =
                     .multiple(),
                 ],
             ),
-            command("monitor", Exactly(6))
-                .added_at(FormatLevel::TWO)
-                .doc(
-                    "2.8.4",
-                    "O(1)",
-                    "Fails: a node monitors only its own cluster.",
-                    &[
-                        Argument::string("name"),
-                        Argument::string("ip"),
-                        Argument::integer("port"),
-                        Argument::integer("quorum"),
-                    ],
-                ),
-            command("remove", Exactly(3))
-                .added_at(FormatLevel::TWO)
-                .doc(
-                    "2.8.4",
-                    "O(1)",
-                    "Fails: a node always monitors its own cluster.",
-                    NAME,
-                ),
-            command("flushconfig", Exactly(2))
-                .added_at(FormatLevel::TWO)
-                .doc(
-                    "2.8.4",
-                    "O(1)",
-                    "Does nothing: the membership is always on disk.",
-                    &[],
-                ),
-            command("pending-scripts", Exactly(2))
-                .added_at(FormatLevel::TWO)
-                .doc(
-                    "2.8.4",
-                    "O(1)",
-                    "Returns an empty list: there are no notification scripts.",
-                    &[],
-                ),
+            command("monitor", Exactly(6)).doc(
+                "2.8.4",
+                "O(1)",
+                "Fails: a node monitors only its own cluster.",
+                &[
+                    Argument::string("name"),
+                    Argument::string("ip"),
+                    Argument::integer("port"),
+                    Argument::integer("quorum"),
+                ],
+            ),
+            command("remove", Exactly(3)).doc(
+                "2.8.4",
+                "O(1)",
+                "Fails: a node always monitors its own cluster.",
+                NAME,
+            ),
+            command("flushconfig", Exactly(2)).doc(
+                "2.8.4",
+                "O(1)",
+                "Does nothing: the membership is always on disk.",
+                &[],
+            ),
+            command("pending-scripts", Exactly(2)).doc(
+                "2.8.4",
+                "O(1)",
+                "Returns an empty list: there are no notification scripts.",
+                &[],
+            ),
             command("help", Exactly(2)).doc("6.2.0", "O(1)", "Lists the subcommands.", &[]),
         ])
         .databases(Databases::None)

@@ -56,7 +56,6 @@ const SHARD: Command<ServerHandler> = command("shard", no_subcommand)
         HELP,
     ])
     .needs(Needs::UsersAndSlots)
-    .added_at(FormatLevel::TWO)
     .doc(
         "0.2.0",
         "Depends on the subcommand",

@@ -4,7 +4,6 @@
 use holdfast_engine::command::Arity::{AtLeast, Exactly};
 use holdfast_engine::command::{Argument, Command, Databases, Flags, Group};
 use holdfast_engine::error::AdminError;
-use holdfast_engine::level::FormatLevel;
 use holdfast_engine::{Args, CommandError};
 use holdfast_resp::Reply;
 
@@ -94,7 +93,6 @@ const TYPE: Argument = Argument::one_of(
 const COMMANDLOG: Command<ServerHandler> = command("commandlog", no_subcommand)
     .arity(AtLeast(2))
     .databases(Databases::None)
-    .added_at(FormatLevel::THREE)
     .doc(
         "8.1.0",
         "Depends on the subcommand",

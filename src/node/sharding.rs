@@ -37,7 +37,7 @@ use sha2::{Digest as _, Sha256};
 use tokio::task::LocalSet;
 use tracing::{error, info, warn};
 
-use crate::client::acl::level::compared_form;
+use crate::client::acl::older_words::compared_form;
 use crate::client::acl::shared_password;
 use crate::node::core::{Core, Shared};
 use crate::node::exec::{completion, internal};

@@ -3,8 +3,7 @@
 
 use std::time::{Duration, Instant};
 
-use holdfast_engine::comparison::{self, Cursor};
-use holdfast_engine::level::FormatLevel;
+use holdfast_engine::comparison;
 
 use crate::platform::clock;
 use crate::raft_group::RaftGroup;
@@ -18,8 +17,6 @@ pub struct ConsistencyCheck {
     pub at: Instant,
     /// The batch that holds it.
     pub batch: u64,
-    /// Where the next digest starts, below format level 5.
-    pub cursor: Cursor,
 }
 
 impl Default for ConsistencyCheck {
@@ -27,7 +24,6 @@ impl Default for ConsistencyCheck {
         Self {
             at: clock::now(),
             batch: 0,
-            cursor: Cursor::default(),
         }
     }
 }
@@ -42,11 +38,7 @@ pub(crate) fn log_digest_if_due(group: &mut RaftGroup) -> bool {
     }
     check.at = clock::now();
     check.batch = group.keyspace.dirty.filling();
-    if group.keyspace.format_level() >= FormatLevel::FIVE {
-        comparison::ranges::log_step(&group.keyspace, &mut group.next_checked, effects);
-    } else {
-        comparison::log_step(&group.keyspace, &mut check.cursor, effects);
-    }
+    comparison::ranges::log_step(&group.keyspace, &mut group.next_checked, effects);
     effects.skip_unit(); // Redis replicas do not know this command.
     true
 }

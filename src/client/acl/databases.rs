@@ -71,8 +71,8 @@ impl Databases {
         }
     }
 
-    /// The rule that recreates this in a new selector. The default has none, so that older nodes
-    /// and Redis can parse the user.
+    /// The rule that recreates this in a new selector. The default has none, so that Redis
+    /// can parse the user.
     pub(super) fn rule(&self) -> String {
         match self {
             Self::All => String::new(),

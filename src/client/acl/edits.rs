@@ -13,7 +13,6 @@ mod history;
 
 use std::sync::Arc;
 
-use holdfast_engine::level::FormatLevel;
 use holdfast_engine::users::UserStore;
 use serde::{Deserialize, Serialize};
 use tracing::{info, warn};
@@ -21,7 +20,7 @@ use tracing::{info, warn};
 use self::history::{History, known_digest};
 use super::DEFAULT_USER;
 use super::configured::{ConfiguredUsers, Reading, Source};
-use super::level::stored_form;
+use super::older_words::is_older_form;
 use super::users::RulesByUser;
 use crate::client::registry::Registry;
 
@@ -420,17 +419,16 @@ fn warn_of_kept_users<'a>(names: impl Iterator<Item = &'a [u8]>, cause: &str) {
     }
 }
 
-/// Whether `stored` is what a leader at some format level logs for `rules`.
+/// Whether `stored` is what a leader of any release logs for `rules`.
 fn is_stored_as(
     registry: &Registry,
     rules: Option<&Arc<[u8]>>,
     stored: Option<&Arc<[u8]>>,
 ) -> bool {
     rules == stored
-        || rules.zip(stored).is_some_and(|(rules, stored)| {
-            let mut levels = (1..FormatLevel::NEWEST.0).map(FormatLevel);
-            levels.any(|level| *stored_form(registry, rules, level) == **stored)
-        })
+        || rules
+            .zip(stored)
+            .is_some_and(|(rules, stored)| is_older_form(registry, rules, stored))
 }
 
 #[cfg(test)]

@@ -1,6 +1,6 @@
 //! The *shared password*: the `requirepass` of the cluster's nodes that have none of their own.
 //!
-//! The Raft log holds its hash as rules of the default user, from format level 6 on. These
+//! The Raft log holds its hash as rules of the default user. These
 //! rules have a redundant word that no ACL command stores. Any such
 //! command on the default user therefore makes it an ordinary replicated user.
 //!

@@ -8,7 +8,6 @@ use std::collections::BTreeMap;
 use holdfast_engine::command::Arity::{AtLeast, Exactly};
 use holdfast_engine::command::{Argument, Command, Databases, Flags, Group};
 use holdfast_engine::error::ClusterError;
-use holdfast_engine::level::FormatLevel;
 use holdfast_engine::slots::plan::{Plan, PlanKind, PlanState, Step};
 use holdfast_engine::slots::{LAST_SLOT, SlotMap};
 use holdfast_engine::{Args, CommandError};
@@ -51,7 +50,6 @@ const GROUP: &[Argument] = &[
 pub(super) const MIGRATION: Command<ServerHandler> = command("migration", migration)
     .arity(AtLeast(4))
     .databases(Databases::All)
-    .added_at(FormatLevel::TWO)
     .doc(
         "8.4.0",
         "O(N) in the slots",
@@ -62,7 +60,6 @@ pub(super) const MIGRATION: Command<ServerHandler> = command("migration", migrat
 pub(super) const MIGRATESLOTS: Command<ServerHandler> = command("migrateslots", migrate)
     .arity(AtLeast(4))
     .databases(Databases::All)
-    .added_at(FormatLevel::TWO)
     .doc(
         "9.0.0",
         "O(N) in the slots",
@@ -73,7 +70,6 @@ pub(super) const MIGRATESLOTS: Command<ServerHandler> = command("migrateslots", 
 pub(super) const GETSLOTMIGRATIONS: Command<ServerHandler> = command("getslotmigrations", list)
     .arity(Exactly(2))
     .flags(Flags::UNAUDITED)
-    .added_at(FormatLevel::TWO)
     .doc(
         "9.0.0",
         "O(N) in the shards",
@@ -85,7 +81,6 @@ pub(super) const CANCELSLOTMIGRATIONS: Command<ServerHandler> =
     command("cancelslotmigrations", cancel)
         .arity(Exactly(2))
         .databases(Databases::All)
-        .added_at(FormatLevel::TWO)
         .doc(
             "9.0.0",
             "O(1)",

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use holdfast_engine::scripts::Header;
 use holdfast_engine::{Args, CommandError};
 use holdfast_formats::rdb::{RestoreError, restore_functions};
-use holdfast_lua::{Dialect, FunctionRegistry, Kind, Vm};
+use holdfast_lua::{FunctionRegistry, Kind, Vm};
 
 use super::text;
 use crate::client::session::Session;
@@ -54,7 +54,7 @@ pub(super) fn restore(
     })?;
     session.need = core.group.keyspace().dirty.need_of_libraries();
     let mut vm = new_vm(Kind::Function, sandbox_limits(&core.config)).map_err(run::error)?;
-    vm.set_dialect(Dialect::of(core.group.keyspace()));
+    vm.set_compatibility(core.group.keyspace().compatibility());
     let mut libraries = FunctionRegistry::default();
     if let Err(error) = load_together(core, &arriving, policy, &mut libraries, &mut vm) {
         vm.quit();

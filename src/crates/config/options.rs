@@ -22,7 +22,7 @@ mod tls;
 use super::Config;
 use super::kind::{Kind, Origin, Value};
 pub use http::HttpOptions;
-pub use replicated::{PRIMARY_LOGIN, level_of_value};
+pub use replicated::PRIMARY_LOGIN;
 use row::{Row, choice, clamped, integer, memory, text, words, yes_no};
 
 /// Declares [`SECTIONS`] and `ROWS`. A released [`Definition`] cannot gain a field for the scope.

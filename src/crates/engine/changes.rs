@@ -33,7 +33,6 @@ use crate::control;
 use crate::error::{ChangesError, CommandError};
 use crate::execute::Engine;
 use crate::keyspace::DatabaseIndex;
-use crate::level::FormatLevel;
 
 /// The snapshot field that holds the rules.
 pub const FIELD: &[u8] = b"hf-changes";
@@ -63,10 +62,9 @@ impl Default for Limits {
 /// On the leader, adds a rule and creates its stream. Repeating a rule changes nothing.
 ///
 /// # Errors
-/// The format level is too low, a limit is reached, or another rule or value has the name.
+/// A limit is reached, or another rule or value has the name.
 pub fn create(engine: &mut Engine<'_>, rule: Rule) -> Result<(), CommandError> {
     let keyspace = &*engine.keyspace;
-    keyspace.format_level().require(FormatLevel::FOUR)?;
     keyspace.check_writable(rule.database)?;
     let (rules, limits) = (&keyspace.change_rules, keyspace.options.changes);
     match rules.named(rule.database, &rule.name) {
@@ -101,7 +99,7 @@ pub fn remove(engine: &mut Engine<'_>, database: DatabaseIndex, name: &[u8]) -> 
 }
 
 /// On the leader, gives each of these rules a stream on this shard, and logs them unless they are
-/// the current ones. Any rule needs format level 4.
+/// the current ones.
 pub fn replace(engine: &mut Engine<'_>, rules: &Rules) {
     let rules = streams::place(engine.keyspace, rules);
     if rules == engine.keyspace.change_rules {

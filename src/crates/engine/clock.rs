@@ -1,4 +1,4 @@
-//! Clock records, which relate the log's time to the leader's wall clock. Since format level 4.
+//! Clock records, which relate the log's time to the leader's wall clock.
 //!
 //! The leader's time approaches its wall clock at a fixed rate, so one record describes all later
 //! times. The leader logs another only when the last one no longer predicts its wall clock.
@@ -14,7 +14,6 @@ pub use deadlines::translate_payload;
 use crate::control::CLOCK;
 use crate::effects::Effects;
 use crate::keyspace::{DatabaseIndex, Keyspace};
-use crate::level::FormatLevel;
 
 /// The snapshot field that holds the [`ClockRecords`].
 pub const FIELD: &str = "hf-clock";
@@ -163,8 +162,7 @@ impl fmt::Display for ClockRecords {
 /// On the leader, logs [`Keyspace::wall_clock`] unless the log has it. Returns whether it did.
 pub fn log_if_new(keyspace: &mut Keyspace, effects: &mut Effects) -> bool {
     let (record, last) = (keyspace.wall_clock, keyspace.clock_records.last());
-    let is_new = (record.log_ms, record.wall_ms) != (last.log_ms, last.wall_ms)
-        && keyspace.format_level() >= FormatLevel::FOUR;
+    let is_new = (record.log_ms, record.wall_ms) != (last.log_ms, last.wall_ms);
     if is_new {
         let step_ms = record.wall_ms - last.wall_ms_at(record.log_ms);
         log(keyspace, effects, ClockRecord { step_ms, ..record });
@@ -172,7 +170,7 @@ pub fn log_if_new(keyspace: &mut Keyspace, effects: &mut Effects) -> bool {
     is_new
 }
 
-/// On the leader, logs a record. The format level must be at least 4.
+/// On the leader, logs a record.
 pub fn log(keyspace: &mut Keyspace, effects: &mut Effects, record: ClockRecord) {
     keyspace.clock_records.apply(record);
     keyspace.dirty.mark_batch();

@@ -14,35 +14,35 @@ use crate::state::{Kind, Route, Update};
 
 /// Raises the format level. Its argument is the new level.
 pub const LEVEL: &[u8] = b"HOLDFAST.LEVEL";
-/// Holds replies for a follower's clients. It changes no data. Since format level 2.
+/// Holds replies for a follower's clients. It changes no data.
 pub const RECEIPT: &[u8] = b"HOLDFAST.RECEIPT";
-/// Ends the receipts of a forwarding connection. It changes no data. Since format level 2.
+/// Ends the receipts of a forwarding connection. It changes no data.
 pub const RESOLVED: &[u8] = b"HOLDFAST.RESOLVED";
-/// Changes the replicated settings. Since format level 2.
+/// Changes the replicated settings.
 pub const CONFIG: &[u8] = b"HOLDFAST.CONFIG";
-/// Replaces the state of an import or of REPLICAOF. Since format level 2.
+/// Replaces the state of an import or of REPLICAOF.
 pub const SOURCE: &[u8] = b"HOLDFAST.SOURCE";
-/// Makes every node purge its history. Its argument is a [`Purge`]. Since format level 2.
+/// Makes every node purge its history. Its argument is a [`Purge`].
 pub const PURGE: &[u8] = b"HOLDFAST.PURGE";
-/// Replaces the state of cluster mode. Since format level 2.
+/// Replaces the state of cluster mode.
 pub const SLOTS: &[u8] = b"HOLDFAST.SLOTS";
-/// A step of a slot move. Unlike the others, it may change keys. Since format level 2.
+/// A step of a slot move. Unlike the others, it may change keys.
 pub const MOVE: &[u8] = b"HOLDFAST.MOVE";
-/// Creates or drops a search index. Since format level 4.
+/// Creates or drops a search index.
 pub const INDEX: &[u8] = b"HOLDFAST.INDEX";
-/// Adds a clock record. Since format level 4.
+/// Adds a clock record.
 pub const CLOCK: &[u8] = b"HOLDFAST.CLOCK";
-/// Replaces the rules of change streams. Since format level 4.
+/// Replaces the rules of change streams.
 pub const CHANGES: &[u8] = b"HOLDFAST.CHANGES";
-/// Replaces the record of a node's self-repairs. Since format level 6.
+/// Replaces the record of a node's self-repairs.
 pub const REPAIR: &[u8] = b"HOLDFAST.REPAIR";
-/// Replaces the stage of an import into a running group. Since format level 7.
+/// Replaces the stage of an import into a running group.
 pub(crate) const IMPORT: &[u8] = b"HOLDFAST.IMPORT";
-/// Replaces the state of the copy of another server. Since format level 8.
+/// Replaces the state of the copy of another server.
 pub(crate) const COPY: &[u8] = b"HOLDFAST.COPY";
-/// Says who has sent an administrative command. It changes no data. Since format level 7.
+/// Says who has sent an administrative command. It changes no data.
 pub const AUDIT: &[u8] = b"HOLDFAST.AUDIT";
-/// Records whether a new search index fits in memory. Since format level 6.
+/// Records whether a new search index fits in memory.
 pub(crate) const BUILD: &[u8] = b"HOLDFAST.BUILD";
 
 /// The control effects that no [`Kind`] of state declares.
@@ -77,7 +77,7 @@ pub fn log_level(keyspace: &mut Keyspace, effects: &mut Effects, level: FormatLe
     }
 }
 
-/// On the leader, logs a purge without a sender. The format level must be at least 2.
+/// On the leader, logs a purge without a sender.
 pub fn log_purge(keyspace: &mut Keyspace, effects: &mut Effects, now_ms: i64) {
     let (time_ms, sender) = (now_ms, None);
     Purge { time_ms, sender }.log(keyspace, effects);
@@ -154,15 +154,15 @@ mod tests {
     fn the_level_is_logged_once_and_never_falls() {
         let (mut leader, mut follower, mut effects) = (keyspace(), keyspace(), Effects::default());
         for _ in 0..2 {
-            log_level(&mut leader, &mut effects, FormatLevel::TWO);
+            log_level(&mut leader, &mut effects, FormatLevel::NEWEST);
         }
         let count = replay(&mut follower, &CommandTable::default(), &effects.take(), 1);
         assert_eq!(count.expect("a known level"), 1);
         replayed(&mut follower, "HOLDFAST.LEVEL 1").expect("a known level");
-        assert_eq!(leader.format_level(), FormatLevel::TWO);
-        assert_eq!(follower.format_level(), FormatLevel::TWO);
+        assert_eq!(leader.format_level(), FormatLevel::NEWEST);
+        assert_eq!(follower.format_level(), FormatLevel::NEWEST);
         follower.reset();
-        assert_eq!(follower.format_level(), FormatLevel::ONE);
+        assert_eq!(follower.format_level(), FormatLevel::default());
     }
 
     #[test]

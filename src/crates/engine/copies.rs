@@ -57,7 +57,7 @@ pub enum Skipping {
     Done,
 }
 
-/// On the leader, replaces the state and logs that. The format level must be at least 8.
+/// On the leader, replaces the state and logs that.
 pub fn log(keyspace: &mut Keyspace, effects: &mut Effects, state: CopyState) {
     effects.push(DatabaseIndex(0), &[COPY, state.to_string().as_bytes()]);
     // Like an ACL change, this decides which commands are accepted.

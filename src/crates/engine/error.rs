@@ -617,8 +617,6 @@ pub enum CommandError {
     /// No longer returned.
     #[error("ERR REPLICAOF not allowed in cluster mode.")]
     ReplicaOfInCluster,
-    #[error("ERR REPLICAOF in a cluster needs format level 2: run RAFT UPGRADE first")]
-    ReplicaOfNeedsUpgrade,
     #[error(
         "ERR this cluster has data of its own that a full sync would replace; if the cut-over has happened, it is the primary now; otherwise copy into a new cluster"
     )]

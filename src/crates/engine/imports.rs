@@ -24,7 +24,7 @@ pub enum Stage {
     Interrupted,
 }
 
-/// On the leader, changes the stage and logs that. The format level must be at least 7.
+/// On the leader, changes the stage and logs that.
 pub fn log(keyspace: &mut Keyspace, effects: &mut Effects, stage: Stage) {
     effects.push(DatabaseIndex(0), &[IMPORT, stage.to_string().as_bytes()]);
     // Like an ACL change, this decides which commands are accepted.

@@ -176,7 +176,6 @@ pub struct Keyspace {
     is_expiry_paused: bool,
     mode: Mode,
     format_level: FormatLevel,
-    had_long_cursors: bool,
     /// Reads hide expired keys and hash fields but do not remove them. Set on a follower, during a
     /// client pause, and while data arrives from another server, which may still extend a TTL.
     pub hides_only: bool,
@@ -269,8 +268,7 @@ impl Keyspace {
             wall_clock: ClockRecord::default(),
             is_expiry_paused: false,
             mode: Mode::Execute,
-            format_level: FormatLevel::ONE,
-            had_long_cursors: false,
+            format_level: FormatLevel::default(),
             hides_only: false,
             encodings,
             string_bytes_max: 512 * 1024 * 1024,

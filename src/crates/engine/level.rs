@@ -8,14 +8,12 @@ use std::fmt;
 
 pub use newer::{IDENTITY_MAGIC, NewerFormat, newer_batch, newer_identity, newer_snapshot};
 
-use crate::error::{ClusterError, CommandError};
-
 /// A format level. It may be newer than this version supports.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct FormatLevel(pub u32);
 
 impl FormatLevel {
-    /// What release 0.1.0 reads and writes.
+    /// The level of a keyspace whose log has named none. Release 0.1.0 wrote such logs.
     pub const ONE: Self = Self(1);
     /// Adds receipts and replicated settings.
     pub const TWO: Self = Self(2);
@@ -31,25 +29,16 @@ impl FormatLevel {
     pub const SEVEN: Self = Self(7);
     /// Adds ledgers, and lower memory limits for users.
     pub const EIGHT: Self = Self(8);
-    /// The newest level that this version supports.
-    pub const NEWEST: Self = Self::EIGHT;
+    /// The lowest level at which commands execute, that of release 0.7.0. Lower ones are only read.
+    pub const OLDEST_WRITTEN: Self = Self(8);
+    /// Open until the next release.
+    pub const NEWEST: Self = Self(9);
 
     /// Parses a positive decimal number.
     #[must_use]
     pub fn parse(text: &[u8]) -> Option<Self> {
         let number = u32::try_from(crate::number::parse_i64(text)?).ok()?;
         (number > 0).then_some(Self(number))
-    }
-
-    /// Checks that a cluster at this level may use something that `needed` added.
-    ///
-    /// # Errors
-    /// An error that says how to raise the level.
-    pub fn require(self, needed: Self) -> Result<(), CommandError> {
-        match self >= needed {
-            true => Ok(()),
-            false => Err(ClusterError::FormatLevel(needed).into()),
-        }
     }
 
     /// Whether this version can read data of this level.

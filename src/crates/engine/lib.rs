@@ -9,6 +9,7 @@
 //! | `context`, `execute` | the interface that handlers use, and the code that runs one |
 //! | `effects`, `replay` | recording the effects of commands, and applying them from the Raft log |
 //! | `control`, `level` | effects that are not data commands, and the format level |
+//! | `old_data` | how the effects that earlier releases logged are replayed |
 //! | `state` | the declaration of each kind of replicated state other than keys |
 //! | `options`, `settings` | the options that handlers read, and the values that are replicated |
 //! | `clock` | the records that relate the log's time to the wall clock |
@@ -57,6 +58,7 @@ pub mod lineage;
 pub mod newer;
 pub mod notify;
 pub mod number;
+mod old_data;
 pub mod options;
 pub mod origin;
 pub mod packed;

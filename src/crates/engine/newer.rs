@@ -5,14 +5,13 @@
 //!
 //! | file | forms |
 //! |---|---|
-//! | `streams` | logged forms of XADD, XTRIM and XSETID; IDMP and XNACK below format level 3 |
+//! | `streams` | logged forms of XADD, XTRIM and XSETID, and idempotent ids |
 //! | `keys` | flushed slots, payloads, and the commands of types that the engine lacks |
 
 mod keys;
 mod streams;
 
-pub use keys::{omitted_module, omitted_stream_state};
-pub use streams::{claim_by_nobody, reduce_stream};
+pub use streams::claim_by_nobody;
 
 use crate::keyspace::{DatabaseIndex, Keyspace};
 use crate::number::parse_i64;
@@ -53,17 +52,14 @@ pub fn translate(
     name.make_ascii_lowercase();
     let translator = match &*name {
         b"xadd" | b"xtrim" => streams::add_or_trim,
-        b"xdelex" => streams::xdelex,
         b"xsetid" => streams::xsetid,
-        b"xnack" => streams::xnack,
-        b"xcfgset" => streams::xcfgset,
         b"xidmprecord" => streams::xidmprecord,
         b"cluster" => keys::flushslot,
         b"trimslots" => keys::trimslots,
         b"restore" | b"restore-asking" => keys::restore,
         b"function" => keys::function_restore,
         name => {
-            return keys::absent_type(name, keyspace.format_level()).map(|what| Translation {
+            return keys::absent_type(name).map(|what| Translation {
                 commands: Vec::new(),
                 omitted: Some(Omitted::Data(what)),
             });

@@ -23,7 +23,6 @@ pub use module::JsonModule;
 pub use search::IndexChange;
 
 use crate::keyspace::{DatabaseIndex, Entry, Keyspace};
-use crate::level::FormatLevel;
 use crate::newer::{self, Omitted, Translation};
 use module::Server;
 
@@ -100,9 +99,7 @@ impl Origin {
             return Ok(newer::translate(keyspace, database, words));
         }
         let name = name.to_ascii_lowercase();
-        let (commands, omitted) = if let Some(verb) = name.strip_prefix(b"json.")
-            && keyspace.format_level() >= FormatLevel::THREE
-        {
+        let (commands, omitted) = if let Some(verb) = name.strip_prefix(b"json.") {
             let modules = self.json_modules(keyspace);
             let Some(lines) = json::translate(keyspace, database, &modules, verb, words)? else {
                 return Ok(None);

@@ -1,5 +1,4 @@
-//! Carries a large collection in bounded pieces, for imports, restores and slot moves. Since format
-//! level 5.
+//! Carries a large collection in bounded pieces, for imports, restores and slot moves.
 //!
 //! A piece is the DUMP payload of some elements. An [`Upload`] stages them outside the databases, and
 //! its last step stores the value. Each step is a RESTORE of the key, so permissions, redirects and

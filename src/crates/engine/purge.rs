@@ -5,14 +5,13 @@ use std::fmt;
 use crate::control::PURGE;
 use crate::effects::Effects;
 use crate::keyspace::{DatabaseIndex, Keyspace};
-use crate::level::FormatLevel;
 
 /// A request to purge the history on every node.
 #[derive(Debug)]
 pub struct Purge {
     /// The leader's wall time. Nodes tell purges apart by it.
     pub time_ms: i64,
-    /// The user and the address of its client, as text. Since format level 7.
+    /// The user and the address of its client, as text. Old logs lack it.
     pub sender: Option<String>,
 }
 
@@ -26,12 +25,9 @@ impl Purge {
         Some(Self { time_ms, sender })
     }
 
-    /// On the leader, logs it. The format level must be at least 2.
+    /// On the leader, logs it.
     pub fn log(mut self, keyspace: &mut Keyspace, effects: &mut Effects) {
         self.time_ms = self.time_ms.max(keyspace.last_purge_ms.saturating_add(1));
-        if keyspace.format_level() < FormatLevel::SEVEN {
-            self.sender = None;
-        }
         keyspace.dirty.mark_batch();
         effects.push(DatabaseIndex(0), &[PURGE, self.to_string().as_bytes()]);
         self.store(keyspace);

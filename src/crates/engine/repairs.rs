@@ -97,7 +97,7 @@ impl fmt::Display for Repair {
     }
 }
 
-/// On the leader, replaces a node's record and logs that. The format level must be at least 6.
+/// On the leader, replaces a node's record and logs that.
 pub fn log(keyspace: &mut Keyspace, effects: &mut Effects, repair: Repair) {
     effects.push(DatabaseIndex(0), &[REPAIR, repair.to_string().as_bytes()]);
     keyspace.dirty.mark_batch();

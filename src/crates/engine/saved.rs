@@ -14,7 +14,7 @@ use std::io::{self, Write};
 
 use holdfast_formats::rdb::{
     ARRAY_ID, JSON_ID, JSON_TYPE, JSON_VERSIONS, Part, Refused, ReleasedEntry, StreamLayout,
-    ValueSink, ValueWriter, json_payload, json_text, module_version, producers_expire_at_ms,
+    ValueSink, ValueWriter, json_payload, json_text, module_version,
 };
 use holdfast_formats::{BackLength, DecimalBuffer, Element, Listpack};
 
@@ -28,7 +28,6 @@ pub use key_prefix::{KeyPrefix, write_key_prefix};
 pub use snapshot_value::SnapshotValue;
 pub use streams::{GroupState, STREAM_STATE, StreamState, is_producer_state};
 
-use crate::level::FormatLevel;
 use crate::options::{Compatibility, DumpFormat};
 use crate::value::{Collection, Value, ValueRef};
 use crate::values::bloom::BloomFilter;
@@ -268,7 +267,7 @@ fn write_sorted_set<W: Write>(
 pub struct ValueBuilder<'e> {
     encodings: &'e Encodings,
     state: State,
-    /// Whether streams keep the state that format level 3 added.
+    /// Whether streams keep active times, producers and released entries.
     keeps_stream_state: bool,
 }
 
@@ -293,12 +292,10 @@ impl<'e> ValueBuilder<'e> {
         }
     }
 
-    /// Builds only what a cluster at this level can hold of a stream. Below level 3 it drops active
-    /// times and producers, and gives released entries to a consumer with the empty name.
-    #[must_use]
-    pub fn at_level(mut self, level: FormatLevel) -> Self {
-        self.keeps_stream_state = level >= FormatLevel::THREE;
-        self
+    /// Makes it drop a stream's active times and producers, and give released entries to a consumer
+    /// with the empty name.
+    pub(crate) const fn drop_stream_state(&mut self) {
+        self.keeps_stream_state = false;
     }
 
     /// The value, or `None` if there were no parts or they do not form a valid value.
@@ -548,20 +545,6 @@ pub fn absent_module(id: u64) -> Option<&'static str> {
     let named = ABSENT.into_iter().find(|(name, _)| is_type(name));
     Some(named.map_or(UNKNOWN, |(_, words)| words))
 }
-
-/// Names the state of a stream that needs format level 3, if it is still in force at `now_ms`.
-/// Below that level [`ValueBuilder`] drops it, as older logs require, so callers must ask first.
-#[must_use]
-pub fn absent_stream_state(part: &Part<'_>, now_ms: i64) -> Option<&'static str> {
-    let Part::StreamProducers(producers) = part else {
-        return None;
-    };
-    let until_ms = i64::try_from(producers_expire_at_ms(producers)?).unwrap_or(i64::MAX);
-    (until_ms > now_ms).then_some(IDEMPOTENT_IDS)
-}
-
-/// The description, for messages, of the ids that Redis 8.6 uses to deduplicate XADD.
-pub const IDEMPOTENT_IDS: &str = "a stream's idempotent producer state (IDMP)";
 
 impl ValueSink for ValueBuilder<'_> {
     fn part(&mut self, part: Part<'_>) -> Result<(), Refused> {

@@ -107,7 +107,7 @@ impl ScriptStore {
         self.libraries_version
     }
 
-    /// How often SCRIPT FLUSH has run since format level 5. Unlike the versions, it is replicated.
+    /// How often SCRIPT FLUSH has run. Unlike the versions, it is replicated.
     pub const fn flushes_count(&self) -> u64 {
         self.flushes_count
     }

@@ -49,7 +49,7 @@ pub enum Change {
     Leader(Values),
 }
 
-/// On the leader, applies a change and logs it. The format level must be at least 2.
+/// On the leader, applies a change and logs it.
 pub fn log(keyspace: &mut Keyspace, effects: &mut Effects, change: Change) {
     effects.push(DatabaseIndex(0), &change.words());
     if !matches!(change, Change::Leader(_)) {

@@ -83,7 +83,7 @@ pub struct SlotRange {
     pub epoch: u64,
 }
 
-/// On the leader, replaces the state and logs that. The format level must be at least 2.
+/// On the leader, replaces the state and logs that.
 pub fn log(keyspace: &mut Keyspace, effects: &mut Effects, map: SlotMap) {
     let text = map.to_string();
     effects.push(DatabaseIndex(0), &[control::SLOTS, text.as_bytes()]);

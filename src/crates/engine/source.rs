@@ -61,7 +61,7 @@ pub enum LinkState {
     Up,
 }
 
-/// On the leader, replaces the state and logs that. The format level must be at least 2.
+/// On the leader, replaces the state and logs that.
 pub fn log(keyspace: &mut Keyspace, effects: &mut Effects, source: Source) {
     effects.push(DatabaseIndex(0), &[SOURCE, source.to_string().as_bytes()]);
     let old = keyspace.source.as_ref();
@@ -100,7 +100,7 @@ impl Source {
     }
 
     /// If all masters of the primary's Redis Cluster are copied: the `host:port` of its known nodes,
-    /// separated by commas. This needs format level 7.
+    /// separated by commas.
     pub fn cluster_nodes(&self) -> Option<&str> {
         Some(self.link.as_ref()?.host.split_once(',')?.1)
     }

@@ -18,7 +18,6 @@ pub use entries::{Added, Entries, Entry};
 pub use kinds::Kind;
 
 use crate::keyspace::Keyspace;
-use crate::level::FormatLevel;
 
 /// A way for state to reach another Raft group or server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -47,8 +46,6 @@ struct Declaration {
     kind: Kind,
     /// Its name in reports.
     name: &'static str,
-    /// The format level that added it.
-    level: FormatLevel,
     /// Its auxiliary field in RDB files.
     field: &'static str,
     /// The values of that field.
@@ -106,11 +103,6 @@ impl Kind {
     /// Its name in reports, in the plural.
     pub fn name(self) -> &'static str {
         self.declaration().name
-    }
-
-    /// The format level that added it.
-    pub fn level(self) -> FormatLevel {
-        self.declaration().level
     }
 
     /// The name of its auxiliary field.

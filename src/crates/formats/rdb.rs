@@ -70,7 +70,7 @@ pub use series::{
     SeriesWriter,
 };
 pub use stream::{NodeSummary, RELEASED_ENTRIES, StreamLayout, WRONG_STREAM_LENGTH};
-pub use stream_producers::{ProducerIds, ProducerState, producers_expire_at_ms};
+pub use stream_producers::{ProducerIds, ProducerState};
 pub use stream_writer::StreamWriter;
 pub use template::HASH_TEMPLATE;
 pub use value::{Content, Dialect, ZIPMAP_COUNT_255};

@@ -7,9 +7,9 @@ use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
 
+use holdfast_engine::options::Compatibility;
 use holdfast_engine::scripts::{Library, ScriptStore};
 
-use crate::dialect::Dialect;
 use crate::limits::Limits;
 use crate::vm::{Job, Outcome, Vm};
 
@@ -30,8 +30,8 @@ pub struct FunctionRegistry {
     version: u64,
     /// Why stored libraries failed to load. They are listed without functions.
     failures: BTreeMap<Name, String>,
-    /// The store's version, the limits and the dialect of the last sync.
-    attempt: Option<(u64, Limits, Dialect)>,
+    /// The store's version, the limits and the mode of the last sync.
+    attempt: Option<(u64, Limits, Compatibility)>,
 }
 
 /// A library whose code has run.
@@ -91,9 +91,15 @@ impl FunctionRegistry {
 
     /// Whether the store has changed, or something that a failed load may depend on.
     #[must_use]
-    pub fn needs_sync(&self, store: &ScriptStore, limits: Limits, dialect: Dialect) -> bool {
+    pub fn needs_sync(
+        &self,
+        store: &ScriptStore,
+        limits: Limits,
+        compatibility: Compatibility,
+    ) -> bool {
         !self.is_synced(store)
-            || !self.failures.is_empty() && self.attempt != Some((self.version, limits, dialect))
+            || !self.failures.is_empty()
+                && self.attempt != Some((self.version, limits, compatibility))
     }
 
     /// The lower-case names of the stored libraries that failed to load, each with its error.
@@ -109,9 +115,9 @@ impl FunctionRegistry {
     }
 
     /// Loads and removes libraries to match the store. A library that fails to load is logged, and
-    /// is tried again once the store, the limits or the dialect change.
+    /// is tried again once the store, the limits or the mode change.
     pub fn sync(&mut self, store: &ScriptStore, vm: &mut Vm) {
-        if !self.needs_sync(store, vm.limits(), vm.dialect()) {
+        if !self.needs_sync(store, vm.limits(), vm.compatibility()) {
             return;
         }
         let is_stale = |loaded: &&LoadedLibrary| {
@@ -140,7 +146,7 @@ impl FunctionRegistry {
             }
         }
         self.mark_synced(store);
-        self.attempt = Some((self.version, vm.limits(), vm.dialect()));
+        self.attempt = Some((self.version, vm.limits(), vm.compatibility()));
     }
 
     /// Loads a new library. It replaces any library of the same name.

@@ -219,7 +219,7 @@ impl<'l> Interpreter<'l> {
             limits::set_memory(self.lua, memory_bytes_max, self.reserved_bytes)?;
             self.memory_bytes_max = memory_bytes_max;
         }
-        let compatibility = self.mailbox.dialect.get().compatibility;
+        let compatibility = self.mailbox.compatibility.get();
         if compatibility != self.compatibility {
             redis::set_version(&self.api, "REDIS", compatibility.redis_version())?;
             self.compatibility = compatibility;

@@ -17,7 +17,6 @@
 //! | `build.rs` | compiles Lua with a few patches |
 
 mod argv;
-mod dialect;
 mod ffi;
 mod functions;
 mod hook;
@@ -33,7 +32,6 @@ mod vm;
 #[doc(hidden)]
 pub use argv::Argv as Words;
 pub use argv::{Argv, number_text};
-pub use dialect::Dialect;
 pub use ffi::{Entry, Host, with_calls};
 pub use functions::{FunctionInfo, FunctionRegistry, LoadedLibrary};
 pub use limits::Limits;

@@ -13,12 +13,13 @@ use std::time::{Duration, Instant};
 
 use corosensei::stack::DefaultStack;
 use corosensei::{Coroutine, CoroutineResult};
+use holdfast_engine::options::Compatibility;
 use holdfast_engine::scripts::ScriptSha;
 use holdfast_resp::{Protocol, Reply};
 
 use crate::hook::Interval;
 use crate::stdlib::random;
-use crate::{Argv, Dialect, FunctionInfo, Limits, interpreter};
+use crate::{Argv, FunctionInfo, Limits, interpreter};
 
 /// Room for Lua's nested C calls and the libraries' recursion, both of which are bounded. Untouched
 /// pages cost nothing.
@@ -160,14 +161,14 @@ impl Vm {
         self.mailbox.limits.set(limits);
     }
 
-    pub(crate) fn dialect(&self) -> Dialect {
-        self.mailbox.dialect.get()
+    pub(crate) fn compatibility(&self) -> Compatibility {
+        self.mailbox.compatibility.get()
     }
 
-    /// Changes the dialect from the next job on. A change of the mode also replaces
+    /// Changes the mode from the next job on. That also replaces
     /// `redis.REDIS_VERSION`, except for a library that is loading.
-    pub fn set_dialect(&self, dialect: Dialect) {
-        self.mailbox.dialect.set(dialect);
+    pub fn set_compatibility(&self, compatibility: Compatibility) {
+        self.mailbox.compatibility.set(compatibility);
     }
 
     /// Runs a job that calls no commands to its end.
@@ -315,7 +316,7 @@ impl fmt::Debug for Vm {
 #[derive(Debug)]
 pub(crate) struct Mailbox {
     pub limits: Cell<Limits>,
-    pub dialect: Cell<Dialect>,
+    pub compatibility: Cell<Compatibility>,
     pub job: RefCell<Option<Job>>,
     pub outcome: RefCell<Option<Outcome>>,
     /// The invocation's arguments, then each command that the script calls.
@@ -352,7 +353,7 @@ impl Mailbox {
     fn new(limits: Limits) -> Self {
         Self {
             limits: Cell::new(limits),
-            dialect: Cell::new(Dialect::OLDEST),
+            compatibility: Cell::new(Compatibility::Seven),
             job: RefCell::default(),
             outcome: RefCell::default(),
             argv: RefCell::default(),

@@ -20,9 +20,6 @@ pub struct Schema {
     pub stopwords: Option<BTreeSet<Vec<u8>>>,
     /// At least one. Their names differ.
     pub fields: Vec<Field>,
-    /// Whether `SCHEMA ADD` stands between two fields. It keeps a field that is named like an
-    /// option, such as `weight`, apart from the field before it.
-    pub has_separator: bool,
 }
 
 /// The type of the keys of an index.

@@ -14,7 +14,7 @@ use holdfast_engine::keyspace::{DatabaseIndex, Entry};
 use holdfast_engine::options::Options;
 use holdfast_engine::origin::is_search_command;
 use holdfast_engine::scripts::{ScriptSha, ScriptStore};
-use holdfast_engine::{CommandError, Engine, Keyspace, control};
+use holdfast_engine::{CommandError, Engine, Keyspace};
 use holdfast_formats::rdb::{self, Part};
 use holdfast_lua::Limits;
 
@@ -117,17 +117,12 @@ struct DryRun<'a> {
 
 impl<'a> DryRun<'a> {
     fn new(node: &'a Node, settings: &'a source::Settings, keys: Keys) -> Self {
-        let mut keyspace = Keyspace::new(settings.databases_count, settings.encodings, 0);
+        let mut keyspace = Keyspace::without_log(settings.databases_count, settings.encodings, 0);
         keyspace.set_now_ms(settings.clock.log_ms_at(settings.wall_ms));
         keyspace.scripts = node.scripts.clone();
         keyspace.string_bytes_max = node.string_bytes_max;
         keyspace.options = node.options;
         keyspace.slots.clone_from(&settings.slots);
-        control::log_level(
-            &mut keyspace,
-            &mut Effects::default(),
-            settings.format_level,
-        );
         keyspace.hides_only = true;
         Self {
             node,

@@ -3,7 +3,7 @@
 
 use holdfast_engine::Keyspace;
 use holdfast_engine::scripts::{Header, Library};
-use holdfast_lua::{Dialect, FunctionRegistry, Kind, Limits, Outcome, Vm};
+use holdfast_lua::{FunctionRegistry, Kind, Limits, Outcome, Vm};
 
 use super::ImportError;
 use crate::node::exec::scripts::new_vm;
@@ -58,7 +58,7 @@ impl LibraryCheck {
             None => new_vm(Kind::Function, self.limits)?,
         };
         let vm = self.vm.insert(vm);
-        vm.set_dialect(Dialect::of(keyspace));
+        vm.set_compatibility(keyspace.compatibility());
         self.registry.sync(&keyspace.scripts, vm);
         self.registry.reload(library, vm)
     }

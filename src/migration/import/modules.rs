@@ -1,11 +1,11 @@
-//! Data that this server cannot hold: values of modules, arrays, vector sets and newer stream state.
+//! Data that this server cannot hold: values of modules, arrays and vector sets.
 //! It fails the import, or is skipped and logged on request.
 
 use holdfast_engine::copies::Skipping;
-use holdfast_engine::level::FormatLevel;
-use holdfast_engine::newer::{Omitted, omitted_module};
+use holdfast_engine::newer::Omitted;
 use holdfast_engine::origin::Doubt;
 use holdfast_engine::pieces::Splitter;
+use holdfast_engine::saved::absent_module;
 use holdfast_formats::rdb::{Part, Refused, ReleasedEntry, ValueSink};
 use tracing::warn;
 
@@ -40,7 +40,6 @@ impl ModulePolicy {
 /// Builds a value, and notes what it leaves out.
 pub(super) struct ModuleFilter<'e> {
     pub(super) splitter: Splitter<'e>,
-    pub(super) format_level: FormatLevel,
     /// What the value is, if it is left out.
     pub(super) absent: Option<&'static str>,
 }
@@ -48,7 +47,7 @@ pub(super) struct ModuleFilter<'e> {
 impl ValueSink for ModuleFilter<'_> {
     fn part(&mut self, part: Part<'_>) -> Result<(), Refused> {
         if let Part::Module { id, .. } = part
-            && let Some(what) = omitted_module(id, self.format_level)
+            && let Some(what) = absent_module(id)
         {
             self.absent = Some(what);
             return Ok(());

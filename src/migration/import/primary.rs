@@ -31,7 +31,6 @@ use std::rc::Rc;
 
 use holdfast_engine::CommandError;
 use holdfast_engine::copies::Stage;
-use holdfast_engine::level::FormatLevel;
 use holdfast_engine::source::{Contents, Source};
 use holdfast_net::Address;
 use tracing::{error, info, warn};
@@ -42,7 +41,7 @@ use crate::client::session::Session;
 use crate::node::core::{Core, Shared};
 use crate::node::jobs::primary_link::{Feed, LinkState};
 use crate::node::jobs::source;
-use crate::node::{settings, sharding};
+use crate::node::sharding;
 use crate::storage::marker::Marker;
 use apply::{Replicator, Resumption};
 
@@ -132,9 +131,6 @@ pub(crate) fn follow(
         ));
     }
     if !core.config.cluster.is_empty() {
-        if !settings::are_replicated(core) {
-            return Err(CommandError::ReplicaOfNeedsUpgrade);
-        }
         return follow_by_log(core, address, source::contents(&core.group));
     }
     if is_of_cluster {
@@ -165,10 +161,6 @@ pub(crate) fn follow_cluster(
     core: &mut Core,
     Address { host, port }: &Address,
 ) -> Result<(), CommandError> {
-    core.group
-        .keyspace()
-        .format_level()
-        .require(FormatLevel::SEVEN)?;
     if core.jobs.queue().is_importing() {
         return Err(CommandError::TransferUnderway);
     }

@@ -4,7 +4,6 @@
 
 use std::time::Duration;
 
-use holdfast_engine::level::FormatLevel;
 use tracing::{error, info};
 
 use super::initial::{self, Plan, Takeover};
@@ -91,10 +90,6 @@ fn obstacle(core: &Core) -> Option<&'static str> {
     if probes::lacks_quorum(core) {
         Some(
             "this node has no quorum; start all nodes, see what its server log says, and repeat the command",
-        )
-    } else if is_following && keyspace.format_level() < FormatLevel::SIX {
-        Some(
-            "the cluster has nodes of an older release; send the command to the leader, or start a node with --import",
         )
     } else if is_following && !raft.status().voters.contains(&raft.id()) {
         Some("a learner cannot restore; send the command to a voter")

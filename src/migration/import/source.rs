@@ -18,7 +18,6 @@ use std::sync::{Arc, OnceLock};
 use holdfast_engine::changes::Rules;
 use holdfast_engine::clock::ClockRecord;
 use holdfast_engine::digest::Digest;
-use holdfast_engine::level::FormatLevel;
 use holdfast_engine::origin::Origin;
 use holdfast_engine::pieces::{Step, Upload};
 use holdfast_engine::slots::{SlotMap, SlotMode};
@@ -56,7 +55,6 @@ pub(super) struct Settings {
     pub(super) own_dir: PathBuf,
     pub(super) encodings: Encodings,
     pub(super) databases_count: u32,
-    pub(super) format_level: FormatLevel,
     /// Keys that have expired by this time are dropped, unless commands may follow them.
     pub(super) now_ms: i64,
     /// The current time, whatever `now_ms` is.
@@ -96,7 +94,6 @@ impl Settings {
             clock: core.group.keyspace().wall_clock,
             encodings: core.group.keyspace().encodings,
             databases_count: core.group.keyspace().usable_databases_count(),
-            format_level: core.group.keyspace().format_level(),
             now_ms: core.group.keyspace().now_ms(),
             commands: slots.as_ref().map_or(commands, |_| Commands::Refused),
             modules: ModulePolicy::of(core),
@@ -109,11 +106,6 @@ impl Settings {
             route,
             state: Arc::default(),
         }
-    }
-
-    /// Whether large keys go in pieces.
-    fn has_pieces(&self) -> bool {
-        self.format_level >= FormatLevel::FIVE
     }
 
     const fn is_for_all_shards(&self) -> bool {

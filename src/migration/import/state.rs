@@ -27,7 +27,7 @@ pub(super) fn restore_settings(core: &mut Core, source: &Entries) -> Result<(), 
         restore_setting(core, entry);
     }
     for (name, value) in core.config.import_settings.clone() {
-        state::record_setting(core, &name, &value).map_err(failed("--import-setting"))?;
+        state::record_setting(core, &name, &value);
     }
     completion::propagate(core);
     Ok(())

@@ -9,13 +9,11 @@ use std::rc::Rc;
 
 use holdfast_engine::CommandError;
 use holdfast_engine::command::Flags;
-use holdfast_engine::level::FormatLevel;
-use tracing::{error, warn};
+use tracing::error;
 
 use crate::client::acl::check::Denied;
 use crate::client::acl::configured::ConfiguredUsers;
 use crate::client::acl::edits::Edits;
-use crate::client::acl::level::{first_newer_rule, stored_form};
 use crate::client::acl::log::{Denial, DenialContext};
 use crate::client::acl::permissions::split_rules;
 use crate::client::acl::users::must_close;
@@ -247,39 +245,12 @@ pub(crate) fn replace_all(core: &mut Core, file: ConfiguredUsers) -> Result<(), 
     edits::replace(core, Edits::of_loaded(file))
 }
 
-/// Checks that every member of the cluster would understand a user's rules.
-///
-/// # Errors
-/// A rule needs a higher format level.
-pub(crate) fn check_format_level(core: &Core, rules: &[u8]) -> Result<(), CommandError> {
-    let level = core.group.keyspace().format_level();
-    let registry = core.execution.registry();
-    let rules = stored_form(registry, rules, level);
-    let Some((rule, needed)) = first_newer_rule(registry, &rules, level) else {
-        return Ok(());
-    };
-    let older = match needed {
-        FormatLevel::TWO => "release 0.1.0".to_owned(),
-        _ => format!("a node without format level {needed}"),
-    };
-    Err(CommandError::UserRule {
-        rule: rule.into(),
-        reason: format!("{older} would turn this user off; run RAFT UPGRADE first").into(),
-    })
-}
-
 /// Replaces a user's rules and records the change in the Raft log.
 ///
 /// # Errors
 /// The engine rejects the change.
 pub(crate) fn record_user(core: &mut Core, name: &[u8], rules: &[u8]) -> Result<(), CommandError> {
-    // Commands refuse such rules. A file is applied at startup regardless: skipping it could leave
-    // the node without a password.
-    if let Err(error) = check_format_level(core, rules) {
-        warn!(user = ?String::from_utf8_lossy(name), "{error}");
-    }
-    let level = core.group.keyspace().format_level();
-    let rules = split_rules(&stored_form(core.execution.registry(), rules, level));
+    let rules = split_rules(rules);
     let mut command: Vec<&[u8]> = vec![b"ACL", b"SETUSER", name, b"reset"];
     command.extend(rules.iter().map(Vec::as_slice));
     internal::record(&mut core.group, &command).map(|_| ())

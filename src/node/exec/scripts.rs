@@ -19,8 +19,9 @@ use std::time::Duration;
 use holdfast_config::Config;
 use holdfast_engine::CommandError;
 use holdfast_engine::command::Flags;
+use holdfast_engine::options::Compatibility;
 use holdfast_engine::scripts::{ScriptSha, ScriptStore};
-use holdfast_lua::{Dialect, FunctionRegistry, Job, Kind, Limits, Outcome, Vm};
+use holdfast_lua::{FunctionRegistry, Job, Kind, Limits, Outcome, Vm};
 
 use crate::client::registry::Registered;
 use crate::client::script_sources::ScriptSources;
@@ -79,7 +80,7 @@ impl Scripts {
         &mut self,
         kind: Kind,
         limits: Limits,
-        dialect: Dialect,
+        compatibility: Compatibility,
     ) -> Result<Box<Vm>, Outcome> {
         let stored = match kind {
             Kind::Eval => &mut self.eval,
@@ -87,7 +88,7 @@ impl Scripts {
         };
         let vm = stored.take().map_or_else(|| new_vm(kind, limits), Ok)?;
         vm.set_limits(limits);
-        vm.set_dialect(dialect);
+        vm.set_compatibility(compatibility);
         Ok(vm)
     }
 
@@ -254,7 +255,11 @@ pub(crate) fn take(core: &mut Core) -> Result<Box<Vm>, CommandError> {
     let limits = sandbox_limits(&core.config);
     core.execution
         .scripts_mut()
-        .take(Kind::Function, limits, Dialect::of(core.group.keyspace()))
+        .take(
+            Kind::Function,
+            limits,
+            core.group.keyspace().compatibility(),
+        )
         .map_err(run::error)
 }
 
@@ -263,7 +268,7 @@ pub(crate) fn take(core: &mut Core) -> Result<Box<Vm>, CommandError> {
 pub(crate) fn sync_libraries(core: &mut Core) -> Result<(), CommandError> {
     let (libraries, keyspace) = (&core.execution.scripts().libraries, core.group.keyspace());
     let limits = sandbox_limits(&core.config);
-    if !libraries.needs_sync(&keyspace.scripts, limits, Dialect::of(keyspace)) {
+    if !libraries.needs_sync(&keyspace.scripts, limits, keyspace.compatibility()) {
         return Ok(());
     }
     with_vm(core, |core, vm| {

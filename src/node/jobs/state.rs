@@ -1,6 +1,5 @@
 //! Logs state that comes from outside the group: from a file, or from the shard that adds this one.
 
-use holdfast_config::options;
 use holdfast_engine::changes::{self, Rules};
 use holdfast_engine::search::{self, Definition};
 use holdfast_engine::settings::{Change, Values, parse_field};
@@ -18,8 +17,7 @@ use crate::node::settings;
 /// # Errors
 /// This group cannot hold the entry.
 pub(crate) fn record(core: &mut Core, entry: &Entry) -> Result<(), CommandError> {
-    let (keyspace, value) = (core.group.keyspace(), &entry.value[..]);
-    keyspace.format_level().require(entry.kind.level())?;
+    let value = &entry.value[..];
     let command: &[&[u8]] = match entry.kind {
         Kind::Scripts => &[b"SCRIPT", b"LOAD", value],
         Kind::Libraries => &[b"FUNCTION", b"LOAD", b"REPLACE", value],
@@ -34,7 +32,8 @@ pub(crate) fn record(core: &mut Core, entry: &Entry) -> Result<(), CommandError>
             return record_rules(core, &rules);
         }
         Kind::Settings if let Some((name, setting)) = parse_field(value) => {
-            return record_setting(core, name, &setting.value.unwrap_or_default());
+            record_setting(core, name, &setting.value.unwrap_or_default());
+            return Ok(());
         }
         _ => return Err(CommandError::Syntax),
     };
@@ -63,19 +62,9 @@ fn record_rules(core: &mut Core, added: &Rules) -> Result<(), CommandError> {
 }
 
 /// On the leader of a cluster, gives an option a replicated value.
-///
-/// # Errors
-/// The value needs a higher format level.
-pub(crate) fn record_setting(
-    core: &mut Core,
-    name: &[u8],
-    value: &[u8],
-) -> Result<(), CommandError> {
-    let level = core.group.keyspace().format_level();
-    level.require(options::level_of_value(name, value))?;
+pub(crate) fn record_setting(core: &mut Core, name: &[u8], value: &[u8]) {
     settings::log(
         core,
         Change::Set(Values::from([(name.into(), value.into())])),
     );
-    Ok(())
 }

@@ -86,9 +86,6 @@ pub(crate) fn set(
     if is_for_all || password.is_some() {
         log_space::admit(core, pairs.iter().map(|[_, value]| value.len()).sum())?;
     }
-    if is_for_all {
-        check_format_level(core, &values)?;
-    }
     // The follower applies the node-local options of a forwarded command.
     if !(session.is_forwarded() && are_replicated(core)) {
         install(core, session, pairs, changed)?;
@@ -205,13 +202,6 @@ fn applies_to_all_nodes<'a>(
         )),
         (Some(_), obstacle) => Ok(obstacle.is_none()),
     }
-}
-
-/// Refuses values that a node of an older version would skip, so that a failover would undo them.
-fn check_format_level(core: &Core, values: &Values) -> Result<(), CommandError> {
-    let level = core.group.keyspace().format_level();
-    let mut values = values.iter();
-    values.try_for_each(|(name, value)| level.require(options::level_of_value(name, value)))
 }
 
 /// On the leader, logs a change and ends the local values that would hide it.

@@ -73,8 +73,6 @@ pub(crate) enum Reason {
     Changed,
     #[error("its user may no longer make it")]
     Denied,
-    #[error("the value needs a higher format level")]
-    Newer,
     #[error("the node was restarted")]
     Restarted,
     #[error("CONFIG SET-LOCAL has replaced it")]
@@ -246,8 +244,6 @@ fn may_judge(core: &Core) -> bool {
 fn judge(core: &Core, name: &str, pending: &Pending) -> Verdict {
     let keyspace = core.group.keyspace();
     let logged = setting(&keyspace.settings, name);
-    let is_newer =
-        |value| options::level_of_value(name.as_bytes(), value) > keyspace.format_level();
     if !are_replicated(core) || !change::is_replicated(core, name.as_bytes()) {
         Verdict::Local
     } else if !pending.unchanged.contains(&logged) {
@@ -257,8 +253,6 @@ fn judge(core: &Core, name: &str, pending: &Pending) -> Verdict {
         }
     } else if !may_still_make(core, pending) {
         Verdict::Dropped(Reason::Denied)
-    } else if pending.value.as_deref().is_some_and(is_newer) {
-        Verdict::Dropped(Reason::Newer)
     } else {
         Verdict::Due
     }
@@ -374,9 +368,6 @@ fn is_valid(core: &Core, submitted: &SubmittedOption) -> bool {
     let Some((_, option)) = options::find(name).filter(|it| it.1.name == submitted.name) else {
         return false;
     };
-    let is_readable = |value: &[u8]| {
-        option.kind.read(b"", &[value], Origin::Command).is_ok()
-            && options::level_of_value(name, value) <= core.group.keyspace().format_level()
-    };
+    let is_readable = |value: &[u8]| option.kind.read(b"", &[value], Origin::Command).is_ok();
     change::is_replicated(core, name) && submitted.value.as_deref().is_none_or(is_readable)
 }

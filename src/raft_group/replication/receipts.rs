@@ -5,7 +5,6 @@
 
 use std::rc::Rc;
 
-use holdfast_engine::comparison::{self, Cursor};
 use holdfast_engine::control::{RECEIPT, RESOLVED};
 use holdfast_engine::effects::{Effects, next_piece};
 use holdfast_engine::keyspace::DatabaseIndex;
@@ -119,12 +118,7 @@ pub(crate) fn log_end_mark(engine: Engine<'_>, trunk: TrunkId) {
 /// messages published from now on wait for it. It then carries the command's receipt.
 pub(crate) fn open_batch(engine: Engine<'_>) {
     if engine.effects.is_empty() {
-        if are_logged(engine.keyspace) {
-            engine.effects.push(DATABASE, &[RECEIPT]);
-        } else {
-            // At format level 1, a consistency check is the only effect that changes nothing.
-            comparison::log_step(engine.keyspace, &mut Cursor::default(), engine.effects);
-        }
+        engine.effects.push(DATABASE, &[RECEIPT]);
     }
     engine.keyspace.dirty.mark_batch();
 }

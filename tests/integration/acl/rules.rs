@@ -32,17 +32,6 @@ fn rules_are_shown_as_given_also_after_a_restart() {
 }
 
 #[test]
-fn rules_are_stored_in_words_that_older_nodes_know() {
-    let mut host = Host::at_level(1);
-    let mut client = host.start(&["--holdfast-compatibility", "8"]);
-    let shown = set(&mut client, "+@all +atomic -@bloom");
-    assert!(
-        shown.starts_with("resetchannels +@all -bf.add -bf.card "),
-        "{shown}"
-    );
-}
-
-#[test]
 fn unusual_key_patterns_can_be_stored() {
     let node = Node::start();
     for (given, shown) in [("%RW", "~"), ("%R", "%R~"), ("%RW~* ~a", "~*")] {

@@ -129,27 +129,3 @@ fn a_leader_that_steps_down_during_an_atomic_script_keeps_nothing_of_it() {
     let digest = |host: &Host| host.client().ask("DEBUG DIGEST");
     eventually("all are equal", || digest(&leader) == digest(&second));
 }
-
-#[test]
-fn a_rollback_works_at_every_format_level_and_only_acl_rules_need_level_4() {
-    for level in 1..=3 {
-        let mut host = Host::used_at_level(level);
-        let mut client = host.client();
-        let reply = transact(&mut client, &["INCR a", FAIL]);
-        assert_eq!(reply, "ROLLEDBACK 2 ASSERT failed");
-        for rule in ["+atomic", "+@all -ASSERT"] {
-            let reply = client.ask(&format!("ACL SETUSER u {rule}"));
-            assert!(reply.contains("level 4"), "{reply}");
-        }
-        let mut client = host.start(&[]);
-        assert_eq!(client.info("raft_format_level"), level as usize);
-        expect(
-            &mut client,
-            &[
-                ("DBSIZE", "0"),
-                ("RAFT UPGRADE", "OK"),
-                ("ACL SETUSER u +atomic", "OK"),
-            ],
-        );
-    }
-}

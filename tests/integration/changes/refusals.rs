@@ -174,14 +174,3 @@ fn entries_count_against_the_effects_limits() {
     assert!(transact(&mut client, &lines).contains("holdfast-transaction-effects-max"));
     expect(&mut client, &[("XLEN log", "0")]);
 }
-
-#[test]
-fn a_rule_needs_format_level_four() {
-    let host = Host::used_at_level(3);
-    let mut client = host.client();
-    assert!(client.ask(CREATE.0).contains("RAFT UPGRADE"));
-    expect(
-        &mut client,
-        &[("DBSIZE", "0"), ("RAFT UPGRADE", "OK"), CREATE],
-    );
-}

@@ -43,8 +43,8 @@ fn only_a_condition_that_holds_fails_a_watch() {
 }
 
 #[test]
-fn conditional_writes_work_at_format_level_1_and_survive_a_crash() {
-    let mut host = Host::at_level(1);
+fn conditional_writes_survive_a_crash() {
+    let mut host = Host::new("true");
     expect(
         &mut host.start(&[]),
         &[
@@ -64,7 +64,6 @@ fn conditional_writes_work_at_format_level_1_and_survive_a_crash() {
     host.kill();
     let mut client = host.start(&[]);
     eventually("it serves", || client.ask("GET a") == "10");
-    assert_eq!(client.info("raft_format_level"), 1);
     expect(
         &mut client,
         &[

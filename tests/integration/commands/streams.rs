@@ -5,7 +5,7 @@ use crate::harness::{
     Client, Host, await_blocked, cluster, eventually, expect, hand_over, steady_cluster,
 };
 
-/// Gives a stream every kind of state that format level 3 added. Returns the id of its last entry.
+/// Gives a stream every kind of state that Redis 8 has. Returns the id of its last entry.
 pub(crate) fn fill(client: &mut Client, key: &str) -> String {
     for line in [
         "XADD K 1 f v",

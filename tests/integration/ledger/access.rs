@@ -1,7 +1,7 @@
-//! Who may use the ledger, from which format level on, and within which limits.
+//! Who may use the ledger, and within which limits.
 
 use super::{JOURNAL_LENGTH, book, expect_parts, open_wallet};
-use crate::harness::{Group, Host, Node, eventually, expect};
+use crate::harness::{Node, eventually, expect};
 
 const OPEN_WITH_OVERDRAFT: &str = "LEDGER.OPEN wallet mint EUR OVERDRAFT 5";
 
@@ -69,24 +69,6 @@ fn an_overdraft_needs_the_right_to_run_ledger_set_on_that_ledger() {
     );
     expect(&mut admin, &[("ACL SETUSER app clearselectors", "OK")]);
     expect_parts(&mut app, &[("EXEC", "[NOPERM")]);
-}
-
-#[test]
-fn below_level_8_nothing_of_the_ledger_is_logged() {
-    let group = Group::start_on(1, vec![Host::used_at_level(7)], &[]);
-    let mut client = group.client();
-    let lines = [
-        ("LEDGER.OPEN wallet ann EUR", "1"),
-        ("ACL SETUSER app +@ledger", "OK"),
-        ("ACL SETUSER app +@all -ledger.set", "OK"),
-        ("CONFIG SET holdfast-ledger-legs-max 2", "OK"),
-        ("CONFIG SET holdfast-maxmemory-users \"app 80%\"", "OK"),
-    ];
-    expect_parts(&mut client, &lines.map(|(line, _)| (line, "RAFT UPGRADE")));
-    expect(&mut client, &[("DBSIZE", "0"), ("RAFT UPGRADE", "OK")]);
-    for (line, reply) in lines {
-        eventually(line, || client.ask(line) == reply);
-    }
 }
 
 #[test]

@@ -317,26 +317,13 @@ fn absent_types_are_skipped_on_request() {
 }
 
 #[test]
-fn idempotent_ids_are_imported_from_format_level_3_on() {
+fn idempotent_ids_are_imported() {
     let mut importer = Importer::start(&[]);
     assert_eq!(importer.import(&rdb(&[IDEMPOTENT])), Ok(()));
     expect(
         &mut importer.client,
         &[("XADD s IDMP p i * f v", "9999999999999-0")],
     );
-
-    let mut older = Host::at_level(2);
-    std::fs::write(older.path("input"), rdb(&[IDEMPOTENT])).expect("a file");
-    let folder = older.path("");
-    let mut client = older.start(&["--holdfast-files-dir", folder.to_str().expect("text")]);
-    expect(
-        &mut client,
-        &[("HOLDFAST IMPORT input", "Background import started")],
-    );
-    eventually("it fails", || {
-        client.ask("INFO persistence").contains("IDMP")
-    });
-    expect(&mut client, &[("DBSIZE", "0")]);
 }
 
 #[test]

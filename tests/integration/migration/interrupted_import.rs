@@ -151,22 +151,3 @@ fn an_error_stops_the_service_only_if_the_import_has_flushed() {
     assert_eq!([client.next(), client.next()], ["OK", "1"]);
     expect(&mut host.start(OPTIONS), &[("GET a", "1")]);
 }
-
-#[test]
-fn below_level_7_nothing_new_is_logged_and_a_transfer_is_refused() {
-    let mut host = Host::used_at_level(6);
-    put_files(&host);
-    let mut client = host.start(OPTIONS);
-    expect(&mut client, &[("SET old 1", "OK")]);
-    begin_import(&mut client, "FLUSH");
-    assert!(
-        client
-            .ask("RAFT TRANSFER 2")
-            .contains("an import is running")
-    );
-    expect(&mut client, &[("CLIENT UNPAUSE", "OK")]);
-    await_keys(std::slice::from_ref(&host), "[1 2 nil]");
-    let log = fs::read(host.path("data/wal/0000000000000001.seg")).expect("a segment");
-    let log = String::from_utf8_lossy(&log);
-    assert!(log.contains("FLUSHALL") && !log.contains("HOLDFAST.IMPORT"));
-}

@@ -1,4 +1,4 @@
-//! JSON documents in imports, exports and the stream of a primary, at and below their format level.
+//! JSON documents in imports, exports and the stream of a primary.
 
 use std::fs;
 
@@ -64,23 +64,6 @@ fn the_first_start_of_a_node_or_cluster_imports_documents() {
 }
 
 #[test]
-fn below_level_three_an_import_refuses_or_skips_documents() {
-    let mut host = Host::at_level(2);
-    put(&host, "in.aof", &aof());
-    let mut client = start_with_files(&mut host);
-    expect(&mut client, &[("SET own 1", "OK")]);
-    let import = "HOLDFAST IMPORT in.aof FLUSH";
-    assert!(transfer(&mut client, import).contains("format level below 3"));
-    let skip = "CONFIG SET holdfast-import-skips-modules yes";
-    expect(&mut client, &[("KEYS *", "[own]"), (skip, "OK")]);
-    assert!(transfer(&mut client, import).contains("import_last_skipped:2"));
-    let lines = [("KEYS *", "[plain]"), ("RAFT UPGRADE", "OK")];
-    expect(&mut client, &lines);
-    assert!(transfer(&mut client, import).contains("import_last_skipped:0"));
-    expect(&mut client, &[("JSON.GET doc .z", "[1,2.0,3]")]);
-}
-
-#[test]
 fn a_bad_document_fails_an_import_before_anything_is_erased() {
     let mut host = Host::new("true");
     put(&host, "malformed.rdb", &rdb(3, b"{\"a\":"));
@@ -123,16 +106,13 @@ fn a_replica_gets_documents_in_the_full_sync_and_in_the_stream() {
     let primary = Node::start_with(&["--bind", "127.0.0.1", "--port", &port]);
     let mut writer = primary.client();
     expect(&mut writer, &[(&format!("JSON.SET doc $ '{TEXT}'"), "OK")]);
-    let (mut current, mut older) = (Host::new("true"), Host::at_level(2));
-    let [mut reader, mut refuser] = [&mut current, &mut older].map(|host| host.start(&[]));
-    for client in [&mut reader, &mut refuser] {
-        expect(client, &[(&format!("REPLICAOF 127.0.0.1 {port}"), "OK")]);
-    }
+    let mut replica = Host::new("true");
+    let mut reader = replica.start(&[]);
+    expect(
+        &mut reader,
+        &[(&format!("REPLICAOF 127.0.0.1 {port}"), "OK")],
+    );
     eventually("the full sync", || reader.ask("JSON.GET doc") == TEXT);
     expect(&mut writer, &[("JSON.NUMINCRBY doc $.z[*] 1", "[2,3.0]")]);
     eventually("the stream", || reader.ask("JSON.GET doc .z") == "[2,3.0]");
-    eventually("the older replica names the cause", || {
-        let info = refuser.ask("INFO replication");
-        info.contains("format level below 3")
-    });
 }

@@ -89,19 +89,17 @@ fn import(client: &mut Client, mode: &str) -> Option<String> {
 }
 
 #[test]
-fn every_type_is_imported_at_any_format_level() {
-    for host in [Host::new("true"), Host::at_level(4)] {
-        let (mut host, mut client) = importer(host);
-        fill(&mut client);
-        let digest = client.ask("DEBUG DIGEST");
-        save_as_input(&host, &mut client);
-        for mode in ["FLUSH", "REPLACE"] {
-            expect(&mut client, &[("SET {a}list other", "OK")]);
-            assert_eq!(import(&mut client, mode), None);
-            assert_eq!(client.ask("DEBUG DIGEST"), digest);
-        }
-        assert_eq!(host.start(OPTIONS).ask("DEBUG DIGEST"), digest);
+fn every_type_is_imported() {
+    let (mut host, mut client) = importer(Host::new("true"));
+    fill(&mut client);
+    let digest = client.ask("DEBUG DIGEST");
+    save_as_input(&host, &mut client);
+    for mode in ["FLUSH", "REPLACE"] {
+        expect(&mut client, &[("SET {a}list other", "OK")]);
+        assert_eq!(import(&mut client, mode), None);
+        assert_eq!(client.ask("DEBUG DIGEST"), digest);
     }
+    assert_eq!(host.start(OPTIONS).ask("DEBUG DIGEST"), digest);
 }
 
 #[test]

@@ -218,15 +218,6 @@ fn a_replica_follows_the_definitions_through_a_second_full_sync() {
 }
 
 #[test]
-fn an_older_format_level_takes_the_keys_and_names_the_indexes() {
-    let mut host = importing(Host::at_level(3));
-    let mut client = host.start(&[]);
-    assert_skipped(&transfer(&mut client, "HOLDFAST IMPORT in FLUSH"), 2);
-    host.await_log("skipped the search index \"i\"");
-    expect(&mut client, &[("HGET k t", "x")]);
-}
-
-#[test]
 fn one_of_several_shards_takes_the_keys_and_names_the_indexes() {
     let first = Group::start_on(1, vec![importing(Host::new("true"))], &[]);
     let second = Group::start(2, 1, &[]);

@@ -136,7 +136,7 @@ fn no_command_of_the_table_uses_a_file() {
 fn options_users_snapshots_and_transfers_use_other_threads() {
     let [http, port, tls] = free_ports();
     let mut host = traced_host(&format!("{OPTIONS} --http-port {http}"));
-    copy(&Host::at_level(1), &host, "data/identity");
+    copy(&Host::at_level(8), &host, "data/identity");
     host.put("data/rewound", "");
     let mut client = start(&mut host, &[]);
     write_megabytes(&mut client, 2);

@@ -217,11 +217,13 @@ fn the_version_names_the_commit_where_it_is_known() {
 fn a_file_of_a_newer_format_is_unsupported_and_not_damaged() {
     let snapshot = "node-1/snapshot-00000000000000000277.rdb";
     let cases: [(&str, Raise); 3] = [
-        ("node-1/identity", |file: &mut [u8]| {
-            file["holdfast-identity ".len()] = b'9';
+        ("node-1/identity", |file| {
+            file.insert("holdfast-identity ".len(), b'9');
         }),
-        ("node-1/wal/0000000000000003.seg", raise_segment),
-        (snapshot, raise_snapshot),
+        ("node-1/wal/0000000000000003.seg", |file| {
+            raise_segment(file)
+        }),
+        (snapshot, |file| raise_snapshot(file)),
     ];
     for (name, raise) in cases {
         let scratch = tempfile::tempdir().expect("a temporary folder");
@@ -251,7 +253,7 @@ fn an_archive_of_a_newer_format_is_unsupported_and_not_damaged() {
 }
 
 /// Gives a file a newer version mark.
-type Raise = fn(&mut [u8]);
+type Raise = fn(&mut Vec<u8>);
 
 fn raise_segment(file: &mut [u8]) {
     for at in [0, 2048] {
@@ -264,7 +266,7 @@ fn raise_segment(file: &mut [u8]) {
 fn raise_snapshot(file: &mut [u8]) {
     let field = b"hf-format\xc0";
     let at = file.windows(field.len()).position(|bytes| bytes == field);
-    file[at.expect("the field exists") + field.len()] = 9;
+    file[at.expect("the field exists") + field.len()] = 99;
     let (body, checksum) = file.split_last_chunk_mut::<8>().expect("a checksum");
     *checksum = holdfast_formats::crc64(0, body).to_le_bytes();
 }

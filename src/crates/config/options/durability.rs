@@ -191,7 +191,7 @@ pub(super) const OPTIONS: &[Row] = &[
         },
     ),
     yes_no("holdfast-import-skips-modules", "no").sets(
-        "Whether an import skips and logs unsupported data: values of modules, search indexes, arrays, vector sets and, below format level 3, idempotent ids of streams. \
+        "Whether an import skips and logs unsupported data: values of modules, search indexes, arrays and vector sets. \
          Otherwise the first of them fails the import.",
         |config, value| {
             config.transfers.skips_modules = value.is_yes();

@@ -1,4 +1,4 @@
-//! The consumer groups that a rule knows, from format level 5 on. They outlast its stream: a known
+//! The consumer groups that a rule knows. They outlast its stream: a known
 //! group that the stream lacks is *awaited*, and keeps all entries. After a recovery, each known group
 //! is owed one error.
 
@@ -7,7 +7,6 @@ use crate::context::WriteContext;
 use crate::error::{ChangesError, CommandError};
 use crate::execute::Engine;
 use crate::keyspace::{DatabaseIndex, Keyspace, Mode};
-use crate::level::FormatLevel;
 
 /// An XGROUP command on a rule's stream. A rollback cannot take back a change of the rules, so this
 /// waits with the pending changes.
@@ -33,12 +32,9 @@ impl Rule {
         known.filter(move |name: &&[u8]| stream.is_some_and(|it| it.group(name).is_none()))
     }
 
-    /// Adds the groups that its stream had before the rule, or before format level 5.
+    /// Adds the groups that its stream had before the rule, or that an earlier release did not record.
     pub(super) fn adopt_groups(&mut self, keyspace: &Keyspace) {
-        if !are_kept(keyspace) {
-            self.groups.clear();
-            self.recovered_at_ms = None;
-        } else if let Some(stream) = self.stream_in(keyspace) {
+        if let Some(stream) = self.stream_in(keyspace) {
             for (name, _) in stream.groups() {
                 self.groups.entry(name.into()).or_default();
             }
@@ -60,36 +56,28 @@ impl Rules {
 /// On the leader of a shard without slots, makes its future streams await the groups of the shard
 /// that offers it some. Nobody can create a group here before then.
 pub fn inherit_groups(engine: &mut Engine<'_>, source: &Rules) {
-    if are_kept(engine.keyspace) {
-        update(engine, |rule, _| {
-            let theirs = source.named(rule.database, &rule.name);
-            if let Some(theirs) = theirs.filter(|_| rule.stream.is_none()) {
-                for name in theirs.groups.keys() {
-                    rule.groups.entry(name.clone()).or_default();
-                }
+    update(engine, |rule, _| {
+        let theirs = source.named(rule.database, &rule.name);
+        if let Some(theirs) = theirs.filter(|_| rule.stream.is_none()) {
+            for name in theirs.groups.keys() {
+                rule.groups.entry(name.clone()).or_default();
             }
-        });
-    }
-}
-
-fn are_kept(keyspace: &Keyspace) -> bool {
-    keyspace.format_level() >= FormatLevel::FIVE
+        }
+    });
 }
 
 /// On the leader, records that the data has gone back to an earlier state, which may lack changes
 /// that consumers have seen.
 pub fn mark_recovery(engine: &mut Engine<'_>) {
-    if are_kept(engine.keyspace) {
-        update(engine, |rule, keyspace| {
-            rule.adopt_groups(keyspace);
-            // Consumers tell recoveries apart by their times.
-            let next_ms = rule.recovered_at_ms.map_or(0, |ms| ms.saturating_add(1));
-            rule.recovered_at_ms = Some(keyspace.now_ms().max(next_ms));
-            rule.groups
-                .values_mut()
-                .for_each(|it| *it = GroupState::Rewound);
-        });
-    }
+    update(engine, |rule, keyspace| {
+        rule.adopt_groups(keyspace);
+        // Consumers tell recoveries apart by their times.
+        let next_ms = rule.recovered_at_ms.map_or(0, |ms| ms.saturating_add(1));
+        rule.recovered_at_ms = Some(keyspace.now_ms().max(next_ms));
+        rule.groups
+            .values_mut()
+            .for_each(|it| *it = GroupState::Rewound);
+    });
 }
 
 pub(super) fn apply(engine: &mut Engine<'_>, changes: &[GroupChange]) {
@@ -118,7 +106,7 @@ pub(super) fn update(engine: &mut Engine<'_>, edit: impl Fn(&mut Rule, &Keyspace
 impl WriteContext<'_> {
     /// Tells the rule of a stream, if it has one, about an XGROUP command.
     pub(crate) fn note_group(&mut self, stream: &[u8], group: &[u8], event: GroupEvent) {
-        if self.rule_of(stream).is_some() && are_kept(self.keyspace) {
+        if self.rule_of(stream).is_some() {
             self.keyspace.pending_changes.groups.push(GroupChange {
                 database: self.database,
                 stream: stream.into(),

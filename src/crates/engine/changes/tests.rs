@@ -51,7 +51,7 @@ pub(crate) fn take_entries(
 }
 
 fn with_rule(arguments: &str) -> Harness {
-    let mut harness = Harness::new().at_level(FormatLevel::FOUR);
+    let mut harness = Harness::new();
     create(&mut harness, arguments).unwrap();
     harness
 }
@@ -128,7 +128,7 @@ fn expiry_gets_its_own_entry_whichever_command_meets_it() {
             "expired a old:f=1; put a new:f=2",
         ),
     ] {
-        let mut harness = Harness::new().at_level(FormatLevel::FOUR);
+        let mut harness = Harness::new();
         harness.run(setup);
         create(&mut harness, "log PREFIX a VALUES BOTH").unwrap();
         harness.wait_ms(10);
@@ -156,7 +156,7 @@ fn an_expired_key_that_a_new_stream_replaces_gets_its_entry() {
 
 #[test]
 fn a_rule_keeps_its_stream_when_the_ids_pass_the_limit_for_adoption() {
-    let mut harness = Harness::new().at_level(FormatLevel::FOUR);
+    let mut harness = Harness::new();
     harness.run(&format!("XADD log MAXLEN 0 {0}-{0} f v", (1_u64 << 62) - 1));
     create(&mut harness, "log PREFIX a").unwrap();
     expect(&mut harness, &[("SET a 1", "put a new=1")]);
@@ -267,7 +267,7 @@ fn a_stream_follows_the_slots_of_its_shard_and_overwrites_no_key() {
 
 #[test]
 fn only_a_shard_without_slots_inherits_groups() {
-    let mut source = with_rule("log PREFIX a").at_level(FormatLevel::FIVE);
+    let mut source = with_rule("log PREFIX a");
     let without_groups = source.keyspace.change_rules.clone();
     for group in ["audit", "warehouse"] {
         source.run(&format!("XGROUP CREATE log {group} 0"));
@@ -287,7 +287,7 @@ fn only_a_shard_without_slots_inherits_groups() {
         ("0-16383:2:2", &["audit", "warehouse"][..]),
         ("0-0:1:2 1-16383:2:2", &[]),
     ] {
-        let mut target = with_rule("log PREFIX a").at_level(FormatLevel::FIVE);
+        let mut target = with_rule("log PREFIX a");
         set_slots(&mut target, ranges);
         inherit_groups(&mut target.engine(), offered);
         target.follow();
@@ -313,7 +313,7 @@ fn rules_keep_their_stored_form() {
 
 #[test]
 fn an_older_rule_does_not_trim_the_entries_of_an_application() {
-    let mut harness = Harness::new().at_level(FormatLevel::FOUR);
+    let mut harness = Harness::new();
     harness.run("XADD s 1-1 amount 30");
     let mut stored = bytes::BytesMut::new();
     let words = ["0", "s", "s", "PREFIX", "a", "MAXLEN", "1"].map(str::as_bytes);
@@ -326,7 +326,4 @@ fn an_older_rule_does_not_trim_the_entries_of_an_application() {
     harness.run("XDEL s 1-1");
     trim_acknowledged(&mut harness.engine());
     assert_eq!(harness.run("XLEN s"), ":0");
-    // Release 0.3.0 could not read the group.
-    let mut rules = harness.keyspace.change_rules.iter();
-    assert!(rules.next().unwrap().groups.is_empty());
 }

@@ -4,7 +4,6 @@
 use std::ops::Range;
 
 use super::{Command, Spec};
-use crate::level::FormatLevel;
 
 /// What a command declares for ACL checks, strict mode, routing and upgrades.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -24,8 +23,6 @@ pub struct Rules {
     pub needs: Option<Needs>,
     /// What a follower does for it.
     pub routing: Routing,
-    /// The format level from which every member of a cluster knows it.
-    pub level: FormatLevel,
 }
 
 /// What a command uses besides the keys in its arguments. See also [`super::UnnamedKeys`].
@@ -194,7 +191,6 @@ impl Rules {
         implies: None,
         needs: None,
         routing: Routing::ByFlags,
-        level: FormatLevel::ONE,
     };
 
     /// The positions of the channels that a line of `len` words publishes or subscribes to.
@@ -275,13 +271,6 @@ impl<R: Copy + 'static> Command<R> {
     /// Declares what a follower does for it.
     pub const fn routing(mut self, routing: Routing) -> Self {
         self.spec.flags.rules.routing = routing;
-        self
-    }
-
-    /// Declares the format level that added it. Below that level, neither an ACL rule nor an effect
-    /// may name it. On a container, this is the lowest level of the subcommands.
-    pub const fn added_at(mut self, level: FormatLevel) -> Self {
-        self.spec.flags.rules.level = level;
         self
     }
 }

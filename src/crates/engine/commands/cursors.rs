@@ -1,17 +1,12 @@
 //! The cursors of SCAN, HSCAN, SSCAN and ZSCAN.
 //!
-//! Below format level 8 a cursor is a scan position, of up to 53 bits. Programs keep cursors in
-//! 32-bit integers, so from level 8 on it is *short*: the first bits of a position, and check bits.
-//!
-//! A position near the start is as small as a short cursor. Taking it for one would skip elements,
-//! while the opposite mistake only repeats some. So a cursor is short only if its check bits hold,
-//! and, on a node that has seen the upgrade, no element has that position.
+//! A scan position has up to 53 bits. Programs keep cursors in 32-bit integers, so a cursor is
+//! *short*: the first bits of a position, and check bits. Any other number is taken for a position.
 
 use std::cell::Cell;
 
 use crate::hashing::hash_slot;
 use crate::keyspace::{KeyHash, Keyspace, SLOTS, scan_position};
-use crate::level::FormatLevel;
 use crate::table::{POSITION_BITS, position_of};
 
 const SHORT_BITS: u32 = 31;
@@ -71,24 +66,8 @@ impl Scanned {
         (cursor, count): (u64, usize),
         scan: &mut dyn FnMut(u64, usize, Admit<'_>) -> Option<u64>,
     ) -> Option<u64> {
-        if keyspace.format_level() < FormatLevel::EIGHT {
-            return scan(cursor, count, &|_| true);
-        }
         let position = |name: &[u8]| self.position(keyspace, name);
-        let is_position = |scan: &mut dyn FnMut(u64, usize, Admit<'_>) -> Option<u64>, cursor| {
-            let is_found = Cell::new(false);
-            if keyspace.had_long_cursors() {
-                scan(cursor, 1, &|name| {
-                    is_found.set(is_found.get() || position(name) == cursor);
-                    false
-                });
-            }
-            is_found.get()
-        };
-        let from = self
-            .lengthen(cursor)
-            .filter(|_| !is_position(scan, cursor))
-            .unwrap_or(cursor);
+        let from = self.lengthen(cursor).unwrap_or(cursor);
         let last = Cell::new(from);
         let mut next = scan(from, count, &|name| {
             last.set(position(name));
@@ -96,20 +75,12 @@ impl Scanned {
         })?;
         let (all_bits, kept_bits) = self.bits();
         let step = 1 << (all_bits - kept_bits);
-        let mut end = last.get().max(from) / step * step + step;
-        loop {
-            while next < end {
-                next = scan(next, EXTENSION_COUNT, &|name| position(name) < end)
-                    .map_or(end, |it| it.min(end));
-            }
-            if next >> all_bits != 0 {
-                return None;
-            }
-            if !is_position(scan, self.shorten(next)) {
-                return Some(self.shorten(next));
-            }
-            end = next / step * step + step;
+        let end = last.get().max(from) / step * step + step;
+        while next < end {
+            next = scan(next, EXTENSION_COUNT, &|name| position(name) < end)
+                .map_or(end, |it| it.min(end));
         }
+        (next >> all_bits == 0).then(|| self.shorten(next))
     }
 }
 
@@ -154,7 +125,7 @@ mod tests {
     fn short_cursors_visit_each_element_once_while_the_table_grows() {
         assert_eq!(hash_slot(b"06S"), 0);
         for (adding, scan) in SCANS {
-            let mut harness = Harness::new().at_level(FormatLevel::EIGHT);
+            let mut harness = Harness::new();
             add(&mut harness, adding, 0..20_000);
             let (mut cursor, mut seen) = (0, BTreeSet::new());
             for round in 0.. {
@@ -179,57 +150,21 @@ mod tests {
     }
 
     #[test]
-    fn a_small_cursor_from_before_the_upgrade_skips_nothing() {
+    fn a_cursor_that_is_not_short_continues_at_its_position() {
         for ((adding, scan), scanned) in SCANS
             .into_iter()
             .zip([Scanned::Keys].into_iter().chain([Scanned::Elements; 3]))
         {
-            let mut harness = Harness::new().at_level(FormatLevel::SEVEN);
-            add(&mut harness, adding, 0..20_000);
-            // Elements whose positions pass for short cursors.
-            let position =
-                |number| scanned.position(&harness.keyspace, format!("{{06S}}{number}").as_bytes());
-            let unlucky = (20_000..).filter(|&it| scanned.lengthen(position(it)).is_some());
-            for number in unlucky.take(2).collect::<Vec<usize>>() {
-                add(&mut harness, adding, number..number + 1);
-            }
-            let (mut cursor, mut pages) = (page(&mut harness, scan, 0, 1).0, Vec::new());
-            while cursor < 1 << 31 {
-                let (next, names) = page(&mut harness, scan, cursor, 1);
-                pages.push((std::mem::replace(&mut cursor, next), names));
-            }
-            assert!(
-                pages.iter().any(|it| scanned.lengthen(it.0).is_some()),
-                "{scan}"
-            );
-            let mut harness = harness.at_level(FormatLevel::EIGHT);
-            for (cursor, names) in pages {
-                assert_eq!(
-                    page(&mut harness, scan, cursor, 1).1[0],
-                    names[0],
-                    "{scan} {cursor}"
-                );
+            let mut harness = Harness::new();
+            add(&mut harness, adding, 0..2_000);
+            let position = |name: &str| scanned.position(&harness.keyspace, name.as_bytes());
+            let names = (0..20).map(|number| format!("{{06S}}{number}"));
+            let mut starts = Vec::from_iter(names.map(|name| (position(&name), name)));
+            starts.retain(|(cursor, _)| scanned.lengthen(*cursor).is_none());
+            assert!(!starts.is_empty(), "{scan}");
+            for (cursor, name) in starts {
+                assert_eq!(page(&mut harness, scan, cursor, 1).1[0], name, "{scan}");
             }
         }
-    }
-
-    #[test]
-    fn no_short_cursor_is_given_that_would_be_taken_for_a_position() {
-        let mut harness = Harness::new().at_level(FormatLevel::SEVEN);
-        harness.run("SET a 1");
-        let harness = harness.at_level(FormatLevel::EIGHT);
-        let (keyspace, scanned) = (&harness.keyspace, Scanned::Elements);
-        let position = |number: &u32| scanned.position(keyspace, &number.to_le_bytes());
-        let unlucky = (0..)
-            .find(|it| scanned.lengthen(position(it)).is_some())
-            .unwrap();
-        let next = scanned.lengthen(position(&unlucky)).unwrap();
-        let cursor = scanned.page(keyspace, (0, 1), &mut |from, _, admit| {
-            if from == position(&unlucky) {
-                admit(&unlucky.to_le_bytes());
-            }
-            (from < next).then_some(next)
-        });
-        assert_eq!(cursor, Some(scanned.shorten(next + (1 << 17))));
     }
 }

@@ -23,7 +23,6 @@ use crate::context::{ReadContext, WriteContext};
 use crate::error::CommandError;
 use crate::execute::Handler;
 use crate::keyspace::Keyspace;
-use crate::level::FormatLevel;
 use crate::values::json::Document;
 pub(crate) use arguments::{PathArgument, document_of};
 use editor::{Allowance, Resize};
@@ -61,7 +60,6 @@ pub const COMMANDS: &[Command<Handler>] = &[
 
 /// Checks that a whole document, such as one from RESTORE, may be stored.
 pub(super) fn admit(keyspace: &Keyspace, document: &Document) -> Result<(), CommandError> {
-    keyspace.format_level().require(FormatLevel::THREE)?;
     let mut allowance = Allowance::new(keyspace);
     allowance.nest(document.root().depth())?;
     Ok(allowance.resize(Resize::adding(document.tree_bytes()))?)
@@ -74,7 +72,6 @@ const fn reader(
     Command::read(name, Group::Module, run)
         .categories(Categories::JSON)
         .keys(&[KeySpec::READ])
-        .added_at(FormatLevel::THREE)
 }
 
 /// A write needs read permission too, because filters and most replies reveal contents.
@@ -85,7 +82,6 @@ const fn writer(
     Command::write(name, Group::Module, run)
         .categories(Categories::JSON)
         .keys(&[KeySpec::UPDATE])
-        .added_at(FormatLevel::THREE)
 }
 
 #[cfg(test)]

@@ -7,7 +7,6 @@ mod write;
 
 use crate::command::{Categories, Command, Implied, KeySpec, Reach};
 use crate::execute::Handler;
-use crate::level::FormatLevel;
 
 pub use write::grants_overdraft;
 
@@ -36,5 +35,4 @@ const fn reading(command: Command<Handler>) -> Command<Handler> {
         .keys(&[KeySpec::READ])
         .reach(Reach::Ledger)
         .categories(Categories::LEDGER)
-        .added_at(FormatLevel::EIGHT)
 }

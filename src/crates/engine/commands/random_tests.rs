@@ -15,7 +15,6 @@ use super::FAMILIES;
 use super::testing::Harness;
 use crate::command::Flags;
 use crate::keyspace::DatabaseIndex;
-use crate::level::FormatLevel;
 
 const GROUPS: [&[&str]; 6] = [
     templates::VALUES,
@@ -195,7 +194,7 @@ fn run_all(seed: u64, successes: u32) {
 fn run(templates: &[&str], seed: u64, successes: u32) {
     let writing = write_commands();
     let mut random = Random(seed);
-    let mut harness = Harness::new().at_level(FormatLevel::NEWEST);
+    let mut harness = Harness::new();
     // Small nodes give approximate trims whole nodes to remove.
     harness.keyspace.encodings.stream_node_max_entries = 3;
     let mut counts: BTreeMap<String, u32> = BTreeMap::new();

@@ -9,7 +9,7 @@ use crate::context::WriteContext;
 use crate::error::CommandError;
 use crate::execute::Handler;
 use crate::keyspace::DirtyTable;
-use crate::level::FormatLevel;
+use crate::old_data;
 
 /// Commands that replay accepts in addition to the client commands.
 pub const EFFECTS: &[Command<Handler>] = &[SCRIPT, FUNCTION];
@@ -43,7 +43,7 @@ fn flush_scripts(
     _args: &mut Args<'_>,
     _reply: &mut Reply,
 ) -> Result<(), CommandError> {
-    let is_counted = context.keyspace.format_level() >= FormatLevel::FIVE;
+    let is_counted = old_data::counts_script_flushes(context.keyspace);
     let store = &mut context.keyspace.scripts;
     if is_counted {
         store.set_flushes_count(store.flushes_count().saturating_add(1));
@@ -98,7 +98,7 @@ mod tests {
     fn scripts_and_functions_are_the_same_after_a_replay() {
         let mut harness = Harness::new();
         for (line, changes) in [
-            ("SCRIPT FLUSH", false),
+            ("SCRIPT FLUSH", true),
             ("SCRIPT LOAD 'return 1'", true),
             ("SCRIPT LOAD 'return 1'", false),
             ("FUNCTION LOAD REPLACE \"#!lua name=a\\nx\"", true),

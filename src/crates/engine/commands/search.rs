@@ -26,7 +26,6 @@ use crate::command::{Categories, Command, Flags, Group, Reach};
 use crate::context::{ReadContext, WriteContext};
 use crate::execute::Handler;
 use crate::keyspace::Keyspace;
-use crate::level::FormatLevel;
 use crate::search::{DATABASE, Definition, Maintained};
 
 pub(super) const COMMANDS: &[Command<Handler>] = &[
@@ -105,7 +104,6 @@ const fn command(name: &'static str, handler: Handler, flags: Flags) -> Command<
         .flags(flags)
         .categories(Categories::SEARCH)
         .reach(Reach::Index)
-        .added_at(FormatLevel::FOUR)
 }
 
 /// The index that a command names, if the caller may use it.

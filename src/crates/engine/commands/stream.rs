@@ -41,7 +41,6 @@ mod trimming;
 use holdfast_resp::Reply;
 
 pub(crate) use idempotence::{content_id, due_expiry};
-pub(crate) use release::Release;
 
 use crate::command::Command;
 use crate::commands::element::write_element;

@@ -11,7 +11,6 @@ use crate::effects::Effects;
 use crate::execute::{Engine, Outcome};
 use crate::hashing::HashSeed;
 use crate::keyspace::{DatabaseIndex, Expiry, Keyspace};
-use crate::level::FormatLevel;
 use crate::options::{Compatibility, Options};
 use crate::replay::replay;
 use crate::saved::StreamState;
@@ -95,11 +94,11 @@ impl Harness {
             stream_node_max_entries: 2,
             ..Encodings::default()
         };
-        let mut keyspace = Keyspace::new(16, own, 7);
+        let mut keyspace = Keyspace::without_log(16, own, 7);
         keyspace.set_now_ms(START_MS);
         Self {
             keyspace,
-            replica: Keyspace::new(16, other, 8),
+            replica: Keyspace::without_log(16, other, 8),
             effects: Effects::default(),
             commands_count: 0,
             table: CommandTable::default(),
@@ -110,13 +109,6 @@ impl Harness {
             note: String::new(),
             logged: String::new(),
         }
-    }
-
-    /// Raises the format level of both sides.
-    pub(crate) fn at_level(mut self, level: FormatLevel) -> Self {
-        self.keyspace.raise_format_level(level);
-        self.replica.raise_format_level(level);
-        self
     }
 
     /// Runs a line with inline-command quoting, and replays its effects on the replica, which must

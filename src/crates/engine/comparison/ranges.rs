@@ -1,7 +1,7 @@
-//! The consistency check since format level 5. A step does a fixed amount of work, and may start
+//! The steps of the consistency check. A step does a fixed amount of work, and may start
 //! and end within a slot or a value.
 
-use super::{ComparisonError, EFFECT, next_database, slot_number};
+use super::{ComparisonError, EFFECT};
 use crate::digest::ranges::{Place, Range, of_range};
 use crate::effects::Effects;
 use crate::keyspace::{DatabaseIndex, Keyspace, SLOTS};
@@ -112,6 +112,16 @@ impl<'w> Logged<'w> {
 /// Identifies the hash seed without revealing it.
 fn seed_tag(keyspace: &Keyspace) -> u64 {
     keyspace.encodings.seed.hash(EFFECT)
+}
+
+/// The next database with keys, or else the first. Other nodes may lack an unused one.
+fn next_database(keyspace: &Keyspace, after: DatabaseIndex) -> DatabaseIndex {
+    let mut later = (after.0 + 1..keyspace.databases_count()).map(DatabaseIndex);
+    later.find(|&it| keyspace.len(it) > 0).unwrap_or_default()
+}
+
+fn slot_number(slot: usize) -> u16 {
+    u16::try_from(slot).expect("there are fewer hash slots")
 }
 
 #[cfg(test)]

@@ -64,12 +64,11 @@ mod tests {
     use crate::captured::CapturedKeys;
     use crate::commands::testing::Harness;
     use crate::keyspace::{DatabaseIndex, Walk};
-    use crate::level::FormatLevel;
 
     const COUNT: usize = 12;
 
     fn with_long_texts() -> Harness {
-        let mut harness = Harness::new().at_level(FormatLevel::FOUR);
+        let mut harness = Harness::new();
         for number in 0..COUNT {
             harness.run(&format!("HSET k{number} text '{}'", "word ".repeat(20_000)));
             harness.run(&format!("PEXPIRE k{number} 5"));

@@ -14,7 +14,6 @@ use crate::captured::{CapturedKeys, LargeKey, Piece};
 use crate::effects::tap::PIECE_BYTES_TARGET;
 use crate::error::MoveError;
 use crate::hashing::hash_slot;
-use crate::level::FormatLevel;
 use crate::pieces::{self, SharedValue};
 use crate::values::unordered::{Kind, Unordered};
 
@@ -26,7 +25,6 @@ const KEYS_PER_PORTION: usize = 1024;
 #[derive(Debug, Default)]
 pub(super) struct Outgoing {
     last_slot: u16,
-    has_pieces: bool,
     /// The first SCAN position not yet visited; `None` once the traversal has finished.
     next: Option<u64>,
     /// The keys ahead of it that are new or already captured.
@@ -101,7 +99,6 @@ impl Keyspace {
         self.end_slot_copy();
         self.outgoing = Some(Box::new(Outgoing {
             last_slot: *slots.end(),
-            has_pieces: self.format_level >= FormatLevel::FIVE,
             next: Some(position(*slots.start(), 0)),
             ..Outgoing::default()
         }));
@@ -216,9 +213,7 @@ impl Outgoing {
 
     fn take(&mut self, keyspace: &Keyspace, entry: &Entry) {
         let (value, usage) = (entry.value(), keyspace.access.usage(entry));
-        let Some(length) =
-            pieces::length(value).filter(|_| self.has_pieces && pieces::is_large(value))
-        else {
+        let Some(length) = pieces::length(value).filter(|_| pieces::is_large(value)) else {
             self.filling.take(SERVED, entry, usage);
             if self.filling.bytes() >= PIECE_BYTES_TARGET {
                 self.held_bytes += self.filling.bytes();

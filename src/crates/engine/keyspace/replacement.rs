@@ -254,7 +254,6 @@ impl Keyspace {
         let Self {
             indexes,
             format_level,
-            had_long_cursors,
             last_purge_ms,
             last_purge_sender,
             import,
@@ -305,7 +304,6 @@ impl Keyspace {
                 key_trace: _,
         } = fresh;
         self.replace_indexes(indexes);
-        self.had_long_cursors |= had_long_cursors;
         self.format_level = format_level;
         self.last_purge_ms = last_purge_ms;
         self.last_purge_sender = last_purge_sender;

@@ -250,7 +250,6 @@ impl Saved {
 mod tests {
     use super::*;
     use crate::commands::testing::Harness;
-    use crate::level::FormatLevel;
 
     fn run_in_block(harness: &mut Harness, lines: &[&str]) {
         harness.keyspace.open_undo_log();
@@ -268,7 +267,7 @@ mod tests {
     }
 
     fn with_large_collections() -> Harness {
-        let mut harness = Harness::new().at_level(FormatLevel::NEWEST);
+        let mut harness = Harness::new();
         harness.keyspace.encodings.hash_max_listpack_entries = 128;
         harness.keyspace.encodings.set_max_intset_entries = 128;
         for number in 0..200 {

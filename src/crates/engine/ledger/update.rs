@@ -14,7 +14,6 @@ use super::record::{Hold, Id, Record, Uuid};
 use crate::context::WriteContext;
 use crate::error::{CommandError, LedgerError};
 use crate::keyspace::{self, Expiry, Key};
-use crate::level::FormatLevel;
 use crate::notify::NotifyClasses;
 use crate::number::DecimalBuffer;
 use crate::values::hash::HashValue;
@@ -32,10 +31,6 @@ pub(crate) fn run<T>(
     name: &[u8],
     call: impl FnOnce(&Books<'_>, &mut Update) -> Result<T, LedgerError>,
 ) -> Result<T, CommandError> {
-    context
-        .keyspace
-        .format_level()
-        .require(FormatLevel::EIGHT)?;
     let (result, update) = {
         let books = Books::open_or_new(&context.looking(), name)?;
         let mut update = Update::new(&books)?;

@@ -149,7 +149,8 @@ mod tests {
             ("REDIS0010", "6", None),
             ("REDIS0010", "7", None),
             ("REDIS0010", "8", None),
-            ("REDIS0010", "9", Some(("format level", 9))),
+            ("REDIS0010", "9", None),
+            ("REDIS0010", "10", Some(("format level", 10))),
             ("REDIS0099", "10", Some(("format level", 10))),
             ("REDIS0015", "2", Some(("RDB version", 15))),
             ("REDIS0099", "2", Some(("RDB version", 99))),
@@ -172,12 +173,14 @@ mod tests {
             parts: 1,
         };
         let entry = |level: u32| {
-            let body = format!("*1\r\n$1\r\nX\r\n*2\r\n$14\r\nHOLDFAST.LEVEL\r\n$1\r\n{level}\r\n");
+            let len = level.to_string().len();
+            let body =
+                format!("*1\r\n$1\r\nX\r\n*2\r\n$14\r\nHOLDFAST.LEVEL\r\n${len}\r\n{level}\r\n");
             header.entries(body.as_bytes().into()).remove(0)
         };
-        assert_eq!(newer_batch(&entry(8)), None);
-        let newer = NewerFormat::new("format level", 9);
-        assert_eq!(newer_batch(&entry(9)), Some(newer));
+        assert_eq!(newer_batch(&entry(9)), None);
+        let newer = NewerFormat::new("format level", 10);
+        assert_eq!(newer_batch(&entry(10)), Some(newer));
         let mut later = entry(2).to_vec();
         later[0] = 2;
         let newer = NewerFormat::new("batch version", 2);

@@ -1,12 +1,11 @@
 //! Translates slot flushes, payloads with unsupported contents, and commands of unsupported types.
 
-use holdfast_formats::rdb::{self, Compression, DumpWriter, Part, ValueSink};
+use holdfast_formats::rdb::{self, Part};
 
 use super::{Omitted, Output, counted, is, is_any};
 use crate::keyspace::{DatabaseIndex, SLOTS};
-use crate::level::FormatLevel;
 use crate::number::parse_i64;
-use crate::saved::{self, ValueBuilder};
+use crate::saved;
 
 /// The write commands of each type that the engine lacks: names, and prefixes that end with a dot.
 const ABSENT: [(&[&str], &str); 6] = [
@@ -29,20 +28,8 @@ const ABSENT: [(&[&str], &str); 6] = [
     (&["tdigest."], "a t-digest of the module RedisBloom"),
 ];
 
-const JSON_BELOW_ITS_LEVEL: &str = "a JSON document at a format level below 3 (see RAFT UPGRADE)";
-
-/// Describes the module type with this id if a cluster at `level` cannot store it.
-#[must_use]
-pub fn omitted_module(id: u64, level: FormatLevel) -> Option<&'static str> {
-    let is_early = level < FormatLevel::THREE && rdb::module_version(id, rdb::JSON_TYPE).is_some();
-    saved::absent_module(id).or(is_early.then_some(JSON_BELOW_ITS_LEVEL))
-}
-
-/// The type that the command with this lower-case name writes, if a cluster at `level` lacks it.
-pub(super) fn absent_type(name: &[u8], level: FormatLevel) -> Option<&'static str> {
-    if level < FormatLevel::THREE && name.starts_with(b"json.") {
-        return Some(JSON_BELOW_ITS_LEVEL);
-    }
+/// The type that the command with this lower-case name writes, if the engine lacks it.
+pub(super) fn absent_type(name: &[u8]) -> Option<&'static str> {
     let matches = |known: &&str| {
         name == known.as_bytes() || known.ends_with('.') && name.starts_with(known.as_bytes())
     };
@@ -96,61 +83,32 @@ fn delete_slots(out: &mut Output<'_>, first: &[u8], last: &[u8]) -> Option<()> {
 /// `RESTORE key ttl payload ...` of a newer RDB version, or with something to omit.
 pub(super) fn restore(out: &mut Output<'_>, words: &[&[u8]]) -> Option<()> {
     let Some(known) = rdb::with_known_trailer(words.get(3)?) else {
-        return restore_in_part(out, words);
+        return restore_absent(out, words);
     };
     let words = [&words[..3], &[&known[..]], &words[4..]].concat();
-    if restore_in_part(out, &words).is_none() {
+    if restore_absent(out, &words).is_none() {
         out.push(&words);
     }
     Some(())
 }
 
-/// A payload of an absent type, or of a stream with state that needs a higher format level.
-fn restore_in_part(out: &mut Output<'_>, words: &[&[u8]]) -> Option<()> {
+/// A payload of an absent type. It only deletes what it would have replaced.
+fn restore_absent(out: &mut Output<'_>, words: &[&[u8]]) -> Option<()> {
     // The type codes of modules, and those from the streams of Redis 8.6 on.
     let payload = words
         .get(3)
         .filter(|payload| matches!(payload.first(), Some(7 | 26..)))?;
-    let mut builder =
-        ValueBuilder::new(&out.keyspace.encodings).at_level(out.keyspace.format_level());
-    let holds_stream_state = out.holds_stream_state();
-    let (now_ms, mut omitted) = (out.keyspace.now_ms(), None);
+    let mut absent = None;
     let mut sink = |part: Part<'_>| {
-        if let Part::Module { id, .. } = part
-            && let Some(what) = omitted_module(id, out.keyspace.format_level())
-        {
-            omitted = Some(Omitted::Data(what));
-            return Ok(());
+        if let Part::Module { id, .. } = part {
+            absent = saved::absent_module(id);
         }
-        if !holds_stream_state {
-            omitted = omitted_stream_state(&part, now_ms).or(omitted);
-        }
-        builder.part(part)
+        Ok(())
     };
     rdb::restore(payload, &mut sink).ok()?;
-    out.omit(omitted?);
-    match builder.finish() {
-        None => out.push(&[b"DEL", words[1]]),
-        Some(value) => {
-            let mut writer = DumpWriter::new(Compression::None);
-            saved::write_value(value.as_ref(), writer.value()).ok()?;
-            out.push(&[&words[..3], &[&writer.finish()[..]], &words[4..]].concat());
-        }
-    }
+    out.omit(Omitted::Data(absent?));
+    out.push(&[b"DEL", words[1]]);
     Some(())
-}
-
-/// Describes what is dropped from this RDB part of a stream below format level 3.
-#[must_use]
-pub fn omitted_stream_state(part: &Part<'_>, now_ms: i64) -> Option<Omitted> {
-    match part {
-        Part::StreamProducers(_) => Some(match saved::absent_stream_state(part, now_ms) {
-            Some(what) => Omitted::Data(what),
-            None => super::streams::IDEMPOTENCE_SETTINGS,
-        }),
-        Part::NotKept(what) if *what == rdb::RELEASED_ENTRIES => Some(Omitted::Detail(what)),
-        _ => None,
-    }
 }
 
 /// `FUNCTION RESTORE payload [FLUSH|APPEND|REPLACE]`

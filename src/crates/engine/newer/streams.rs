@@ -1,24 +1,14 @@
-//! The stream commands that Redis logs in a form that it refuses from clients, and those whose state a
-//! cluster below format level 3 cannot hold.
+//! The stream commands that Redis logs in a form that it refuses from clients.
 
-use holdfast_formats::rdb::{Compression, DumpWriter, RELEASED_ENTRIES, StreamId};
+use holdfast_formats::rdb::{Compression, DumpWriter, StreamId};
 
-use super::{Omitted, Output, is, is_any};
-use crate::args::Args;
-use crate::commands::stream::{Release, content_id, due_expiry, ids};
-use crate::level::FormatLevel;
-use crate::saved::{self, IDEMPOTENT_IDS};
+use super::{Output, is, is_any};
+use crate::commands::stream::{content_id, due_expiry, ids};
+use crate::saved;
 use crate::value::ValueRef;
-use crate::values::stream::{COUNTER_MAX, StreamValue, Window};
-
-pub(super) const IDEMPOTENCE_SETTINGS: Omitted =
-    Omitted::Detail("a stream's settings and expired state for idempotent producers (IDMP)");
+use crate::values::stream::{COUNTER_MAX, StreamValue};
 
 impl<'k> Output<'k> {
-    pub(super) fn holds_stream_state(&self) -> bool {
-        self.keyspace.format_level() >= FormatLevel::THREE
-    }
-
     fn stream(&self, key: &[u8]) -> Option<&'k StreamValue> {
         match self.value(key)? {
             ValueRef::Stream(stream) => Some(stream),
@@ -119,10 +109,6 @@ pub(super) fn add_or_trim(out: &mut Output<'_>, words: &[&[u8]]) -> Option<()> {
 
 fn count_duplicate(out: &mut Output<'_>, key: &[u8]) -> Option<()> {
     let state = out.stream(key)?.idempotence();
-    if !out.holds_stream_state() {
-        out.omit(IDEMPOTENCE_SETTINGS);
-        return Some(());
-    }
     let count = state.map_or(0, |state| state.duplicates_count);
     let count = count.saturating_add(1).min(COUNTER_MAX).to_string();
     out.push(&[b"XCFGSET", key, b"IDMP-DUPLICATES", count.as_bytes()]);
@@ -142,16 +128,6 @@ pub(super) fn xidmprecord(out: &mut Output<'_>, words: &[&[u8]]) -> Option<()> {
 /// expired ids. It also removes any earlier use of this id, which the source server dropped without
 /// logging it.
 fn record(out: &mut Output<'_>, key: &[u8], (producer, id): (&[u8], &[u8]), entry: StreamId) {
-    let now_ms = out.keyspace.now().wall_ms();
-    if !out.holds_stream_state() {
-        let until_ms = entry
-            .ms
-            .saturating_add(Window::default().duration_seconds * 1000);
-        return out.omit(match until_ms > u64::try_from(now_ms).unwrap_or(0) {
-            true => Omitted::Data(IDEMPOTENT_IDS),
-            false => IDEMPOTENCE_SETTINGS,
-        });
-    }
     let stream = out.stream(key);
     if let Some(through_ms) = stream.and_then(|stream| due_expiry(out.keyspace, stream)) {
         out.push(&[
@@ -214,30 +190,6 @@ pub(super) fn xsetid(out: &mut Output<'_>, words: &[&[u8]]) -> Option<()> {
     Some(())
 }
 
-/// `XNACK key group ...` below format level 3. As in RDB data, a released entry goes to the consumer
-/// with the empty name, and can be claimed at once.
-pub(super) fn xnack(out: &mut Output<'_>, words: &[&[u8]]) -> Option<()> {
-    let ([_, key, group, ..], false) = (words, out.holds_stream_state()) else {
-        return None;
-    };
-    let release = Release::read(&mut Args::new(words, 3)).ok()?;
-    let stream = out.stream(key).filter(|it| it.group(group).is_some())?;
-    // XCLAIM would drop the pending entry of a deleted entry, so that one keeps its consumer.
-    for &id in release.ids.iter().filter(|id| stream.get(**id).is_some()) {
-        if let Some(deliveries) = release.deliveries_of(stream, group, id) {
-            let (id, count) = (id.to_string(), deliveries.to_string());
-            out.push(&claim_by_nobody(
-                key,
-                group,
-                id.as_bytes(),
-                count.as_bytes(),
-            ));
-        }
-    }
-    out.omit(Omitted::Detail(RELEASED_ENTRIES));
-    Some(())
-}
-
 /// The XCLAIM that emulates XNACK by assigning the entry to the consumer with the empty name.
 #[must_use]
 pub const fn claim_by_nobody<'w>(
@@ -260,43 +212,4 @@ pub const fn claim_by_nobody<'w>(
         b"FORCE",
         b"JUSTID",
     ]
-}
-
-/// `XCFGSET key ...` below format level 3.
-pub(super) fn xcfgset(out: &mut Output<'_>, words: &[&[u8]]) -> Option<()> {
-    let mut names = words.get(2..)?.iter().step_by(2);
-    let known = [
-        "IDMP-DURATION",
-        "IDMP-MAXSIZE",
-        "IDMP-EXPIRE",
-        "IDMP-DUPLICATES",
-    ];
-    let is_known = names.all(|name| is_any(name, &known)) || is(words.get(2)?, "IDMP-FORGET");
-    (is_known && !out.holds_stream_state()).then(|| out.omit(IDEMPOTENCE_SETTINGS))
-}
-
-/// Holdfast's own `XDELEX key TRIMMED IDS count id ...` below format level 3.
-pub(super) fn xdelex(out: &mut Output<'_>, words: &[&[u8]]) -> Option<()> {
-    let [_, key, option, _, _, ids @ ..] = words else {
-        return None;
-    };
-    let applies = is(option, "TRIMMED") && !out.holds_stream_state();
-    applies.then(|| out.push(&[&[b"XDEL", *key], ids].concat()))
-}
-
-/// Strips the stream state that needs format level 3, and returns what was omitted.
-pub fn reduce_stream(stream: &mut StreamValue, now_ms: i64) -> Vec<Omitted> {
-    let mut omitted = Vec::new();
-    if stream.groups().any(|(_, group)| group.released_count() > 0) {
-        omitted.push(Omitted::Detail(RELEASED_ENTRIES));
-    }
-    if let Some(state) = stream.idempotence().filter(|state| !state.is_default()) {
-        omitted.push(match state.tracked(now_ms) {
-            (_, 0) => IDEMPOTENCE_SETTINGS,
-            _ => Omitted::Data(IDEMPOTENT_IDS),
-        });
-    }
-    stream.forget_newest_state();
-    stream.forget_active_times();
-    omitted
 }

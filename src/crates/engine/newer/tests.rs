@@ -3,7 +3,6 @@
 use super::{Omitted, Translation, translate};
 use crate::commands::testing::Harness;
 use crate::keyspace::DatabaseIndex;
-use crate::level::FormatLevel;
 
 fn translated(harness: &Harness, line: &str) -> Option<Translation> {
     let words: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
@@ -12,10 +11,7 @@ fn translated(harness: &Harness, line: &str) -> Option<Translation> {
 
 /// Replays the lines of `log`, and returns the reply to `question` without its RESP headers.
 fn after(log: &str, question: &str) -> String {
-    after_in(Harness::new(), log, question)
-}
-
-fn after_in(mut harness: Harness, log: &str, question: &str) -> String {
+    let mut harness = Harness::new();
     for line in log.split("; ") {
         let replies = match translated(&harness, line) {
             None => vec![harness.run(line)],
@@ -99,7 +95,7 @@ fn translated_stream_commands_match_the_source_server() {
 }
 
 #[test]
-fn logged_idempotent_additions_keep_their_ids_at_level_3() {
+fn logged_idempotent_additions_keep_their_ids() {
     // The server had forgotten `i` before the third line, and logs the repetition in the fourth.
     let log = "xadd s IDMP p i 1700000000000-1 f v; xadd s IDMPAUTO p MAXLEN = 0 LIMIT 9 1700000000000-2 f v; \
         xadd s IDMP p i 1700000000000-3 f v; xadd s IDMP p i * f v";
@@ -108,17 +104,9 @@ fn logged_idempotent_additions_keep_their_ids_at_level_3() {
         ("XADD s IDMPAUTO p * f v", "1700000000000-2"),
         ("XLEN s", ":1"),
     ] {
-        assert_eq!(
-            after_in(Harness::new().at_level(FormatLevel::THREE), log, question),
-            want,
-            "{question}"
-        );
+        assert_eq!(after(log, question), want, "{question}");
     }
-    let info = after_in(
-        Harness::new().at_level(FormatLevel::THREE),
-        log,
-        "XINFO STREAM s",
-    );
+    let info = after(log, "XINFO STREAM s");
     assert!(info.contains("iids-added :3 iids-duplicates :1 "), "{info}");
 }
 
@@ -131,20 +119,15 @@ fn a_last_id_that_redis_7_0_lowered_below_a_deleted_entry_is_kept() {
 #[test]
 fn unsupported_data_is_reported_as_omitted() {
     let harness = Harness::new();
-    for (line, is_data, name) in [
-        ("arset a 0 x", true, "array"),
-        ("VADD v VALUES 1 1 e", true, "vector set"),
-        ("JSON.SET j $ 1", true, "JSON"),
-        ("xadd s IDMP p i 9999999999999-0 f v", true, "IDMP"),
-        ("xadd s IDMPAUTO p 1-0 f v", false, "IDMP"),
-        ("xcfgset s IDMP-DURATION 5", false, "IDMP"),
+    for (line, name) in [
+        ("arset a 0 x", "array"),
+        ("VADD v VALUES 1 1 e", "vector set"),
     ] {
-        let named = match translated(&harness, line).and_then(|translation| translation.omitted) {
-            Some(Omitted::Data(what)) => (true, what.contains(name)),
-            Some(Omitted::Detail(what)) => (false, what.contains(name)),
-            None => panic!("{line}"),
-        };
-        assert_eq!(named, (is_data, true), "{line}");
+        let omitted = translated(&harness, line).and_then(|translation| translation.omitted);
+        assert!(
+            matches!(omitted, Some(Omitted::Data(what)) if what.contains(name)),
+            "{line}"
+        );
     }
 }
 

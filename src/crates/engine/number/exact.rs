@@ -4,8 +4,6 @@ use holdfast_search::Decimal;
 
 use super::parse_f64;
 use crate::error::{AmountError, CommandError};
-use crate::keyspace::{Keyspace, Mode};
-use crate::level::FormatLevel;
 
 /// Enough for any 256-bit integer. Followers repeat each addition, so this is part of the log's format.
 const AMOUNT_DIGITS_MAX: usize = 80;
@@ -21,10 +19,7 @@ pub(crate) struct Amount {
 
 impl Amount {
     /// Parses the argument of a command that will be logged as it is.
-    pub(crate) fn increment(keyspace: &Keyspace, text: &[u8]) -> Result<Self, CommandError> {
-        if keyspace.mode() == Mode::Execute {
-            keyspace.format_level().require(FormatLevel::FIVE)?;
-        }
+    pub(crate) fn increment(text: &[u8]) -> Result<Self, CommandError> {
         Ok(Self::parse(text).ok_or(AmountError::Increment)?)
     }
 
@@ -93,13 +88,12 @@ fn hexadecimal_integer(text: &[u8]) -> Option<Decimal> {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use crate::commands::testing::Harness;
 
     #[test]
     fn a_sum_is_exact_or_changes_nothing() {
         let (nines, fraction) = ("9".repeat(80), format!("-0.{}", "1".repeat(79)));
-        let mut harness = Harness::new().at_level(FormatLevel::FIVE);
+        let mut harness = Harness::new();
         for (value, amount, sum) in [
             ("100.50", "-0.5", Some("100.00")),
             ("100000000000000000000", "-3", Some("99999999999999999997")),
@@ -127,14 +121,6 @@ mod tests {
             }
             assert_eq!(harness.run("TTL k"), ":9");
             assert_eq!(harness.run("HTTL h FIELDS 1 f"), "*1|:9");
-        }
-    }
-
-    #[test]
-    fn older_members_could_not_replay_an_increment() {
-        let mut harness = Harness::new().at_level(FormatLevel::FOUR);
-        for line in ["INCRBYDECIMAL k 1", "HINCRBYDECIMAL h f 1"] {
-            assert!(harness.run(line).contains("RAFT UPGRADE"), "{line}");
         }
     }
 }

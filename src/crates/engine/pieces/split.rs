@@ -20,7 +20,6 @@ pub struct Splitter<'s> {
     encodings: &'s Encodings,
     builder: ValueBuilder<'s>,
     bytes: usize,
-    bytes_max: usize,
     prefix: KeyPrefix,
     /// The TTLs from the prefix whose fields are still to come. `None` before the first fragment.
     deadlines: Option<BTreeMap<Box<[u8]>, i64>>,
@@ -42,18 +41,12 @@ impl<'s> Splitter<'s> {
             encodings,
             builder: ValueBuilder::new(encodings),
             bytes: 0,
-            bytes_max: WHOLE_BYTES_MAX,
             prefix,
             deadlines: None,
             first_id: None,
             uncounted: None,
             emit,
         }
-    }
-
-    /// Makes the whole value one fragment, however large it is.
-    pub const fn keep_whole(&mut self) {
-        self.bytes_max = usize::MAX;
     }
 
     /// The last fragment.
@@ -142,12 +135,12 @@ impl<'s> Splitter<'s> {
 impl ValueSink for Splitter<'_> {
     fn part(&mut self, mut part: Part<'_>) -> Result<(), Refused> {
         if let Some(bytes) = element_bytes(&part) {
-            if self.bytes > self.bytes_max {
+            if self.bytes > WHOLE_BYTES_MAX {
                 self.split_before(&part)?;
             }
             self.bytes += bytes + ELEMENT_BYTES;
         } else if let Part::ZsetStart { count_hint } = &mut part {
-            *count_hint = (*count_hint).min(self.bytes_max / ELEMENT_BYTES);
+            *count_hint = (*count_hint).min(WHOLE_BYTES_MAX / ELEMENT_BYTES);
         } else if let Some(first_id) = self.first_id {
             self.estimate_counters(&mut part, first_id);
         }

@@ -7,7 +7,6 @@ use holdfast_formats::rdb::{Compression, KeyAttributes, RdbReader, RdbWriter, Re
 use super::*;
 use crate::commands::testing::Harness;
 use crate::digest::{Digest, of_value};
-use crate::level::FormatLevel;
 use crate::saved::{self, KeyPrefix, StreamState};
 
 const DATABASE: DatabaseIndex = DatabaseIndex(0);
@@ -52,7 +51,7 @@ fn source() -> Harness {
 }
 
 fn target() -> Harness {
-    Harness::new().at_level(FormatLevel::FIVE)
+    Harness::new()
 }
 
 fn value<'h>(harness: &'h Harness, name: &str) -> ValueRef<'h> {
@@ -240,11 +239,4 @@ fn the_end_follows_the_rules_of_restore() {
         ("RESTORE key 5000 1 PIECES END 1 REPLACE", "+OK"),
         ("PTTL key", ":5000"),
     ]);
-    let refused = Harness::new()
-        .at_level(FormatLevel::FOUR)
-        .run("RESTORE key 0 '' PIECES DROP 1");
-    assert!(
-        refused.starts_with("-ERR") && refused.contains("level 5"),
-        "{refused}"
-    );
 }

@@ -6,7 +6,7 @@ use crate::control::{BUILD, INDEX};
 use crate::effects::Effects;
 use crate::keyspace::Keyspace;
 
-/// The auxiliary field of a snapshot for an index that is not simply accepted. Since format level 6.
+/// The auxiliary field of a snapshot for an index that is not simply accepted.
 pub(crate) const FIELD: &str = "hf-index-build";
 
 /// What the leader has decided about an index.

@@ -6,10 +6,9 @@ use bytes::BytesMut;
 use holdfast_search::{FieldKind, KeyType, Schema, SearchError};
 
 use crate::error::{CommandError, JsonError};
-use crate::level::FormatLevel;
 use crate::values::json::{Budget, Limits, Path};
 
-/// The auxiliary field of a snapshot that holds one definition. Since format level 4.
+/// The auxiliary field of a snapshot that holds one definition.
 pub const FIELD: &str = "hf-index";
 
 /// The name and the schema of an index. Clones share them.
@@ -76,19 +75,11 @@ impl Definition {
         };
         let own = self.words();
         let separated = Self::parse_within(&[&own, arguments].concat(), limits)?;
-        // Without the separator, it is the definition that FT.CREATE gives at any format level.
+        // Without the separator, it is the definition that FT.CREATE gives for these fields.
         Ok(match Self::parse_within(&[&own, fields].concat(), limits) {
             Ok(joined) if joined.schema().fields == separated.schema().fields => joined,
             _ => separated,
         })
-    }
-
-    /// The format level at which it may be stored.
-    pub(crate) fn level(&self) -> FormatLevel {
-        match self.schema().has_separator {
-            true => FormatLevel::FIVE,
-            false => FormatLevel::FOUR,
-        }
     }
 
     /// Reads the value of [`FIELD`].

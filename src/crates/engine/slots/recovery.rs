@@ -1,5 +1,5 @@
 //! The last recovery of a shard from a backup. It shows whether shards that were lost together have
-//! come back at the same moment. Since format level 5.
+//! come back at the same moment.
 
 use std::fmt;
 

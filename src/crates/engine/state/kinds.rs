@@ -12,7 +12,6 @@ use crate::clock::{self, ClockRecord, ClockRecords};
 use crate::copies::CopyState;
 use crate::imports::{self, Stage};
 use crate::keyspace::Keyspace;
-use crate::level::FormatLevel;
 use crate::purge::Purge;
 use crate::repairs::Repair;
 use crate::scripts::{Header, ScriptSha};
@@ -86,7 +85,6 @@ pub(super) static ALL: &[Declaration] = &[
 const CLOCK_RECORDS: Declaration = Declaration {
     kind: Kind::ClockRecords,
     name: "clock records",
-    level: FormatLevel::FOUR,
     field: clock::FIELD,
     encode: |from| text(Some(&from.clock_records).filter(|it| !it.as_slice().is_empty())),
     decode: |value| update(ClockRecords::parse(value), |to, it| to.clock_records = it),
@@ -100,7 +98,6 @@ const CLOCK_RECORDS: Declaration = Declaration {
 const SCRIPTS: Declaration = Declaration {
     kind: Kind::Scripts,
     name: "loaded scripts",
-    level: FormatLevel::ONE,
     field: "lua",
     encode: |from| values(from.scripts.scripts().map(|(_, body)| Arc::clone(body))),
     decode: |body| update(Some(body), |to, it| _ = to.scripts.put_script(it)),
@@ -124,7 +121,6 @@ const SCRIPTS: Declaration = Declaration {
 const SCRIPT_FLUSHES: Declaration = Declaration {
     kind: Kind::ScriptFlushes,
     name: "script flushes",
-    level: FormatLevel::FIVE,
     field: "hf-script-flushes",
     encode: |from| text(Some(from.scripts.flushes_count()).filter(|it| *it != 0)),
     decode: |value| update(number(value), |to, it| to.scripts.set_flushes_count(it)),
@@ -135,7 +131,6 @@ const SCRIPT_FLUSHES: Declaration = Declaration {
 const LIBRARIES: Declaration = Declaration {
     kind: Kind::Libraries,
     name: "function libraries",
-    level: FormatLevel::ONE,
     field: "function",
     encode: |from| values(from.scripts.libraries().map(|it| Arc::clone(&it.code))),
     decode: |code| {
@@ -166,7 +161,6 @@ const ROUTES_OF_USERS: &[Route] = &[Recovery, Import, ShardImport, ShardAdd];
 const USERS: Declaration = Declaration {
     kind: Kind::Users,
     name: "ACL users",
-    level: FormatLevel::ONE,
     field: "hf-acl-user",
     encode: |from| values(from.users.iter().map(|(name, it)| [name, it].join(&b' '))),
     decode: |value| {
@@ -186,7 +180,6 @@ const USERS: Declaration = Declaration {
 const INDEXES: Declaration = Declaration {
     kind: Kind::Indexes,
     name: "search indexes",
-    level: FormatLevel::FOUR,
     field: search::FIELD,
     encode: |from| values(from.index_definitions().map(|it| it.encode().to_vec())),
     decode: |value| update(Definition::decode(value), Keyspace::create_index),
@@ -212,7 +205,6 @@ const INDEXES: Declaration = Declaration {
 const USER_DIGESTS: Declaration = Declaration {
     kind: Kind::UserDigests,
     name: "digests of configured users",
-    level: FormatLevel::ONE,
     field: "hf-acl-seeded",
     encode: |from| values(from.users.seeded()),
     decode: |digest| update(Some(digest), |to, it| _ = to.users.note_seeded(it)),
@@ -229,7 +221,6 @@ const USER_DIGESTS: Declaration = Declaration {
 const LAST_PURGE: Declaration = Declaration {
     kind: Kind::LastPurge,
     name: "purges of the history",
-    level: FormatLevel::TWO,
     field: "hf-purge",
     encode: |from| text(Purge::last_of(from)),
     decode: |value| update(Purge::parse(value), |to, it| it.store(to)),
@@ -240,7 +231,6 @@ const LAST_PURGE: Declaration = Declaration {
 const SETTINGS: Declaration = Declaration {
     kind: Kind::Settings,
     name: "replicated settings",
-    level: FormatLevel::TWO,
     field: name_of(settings::SETTING_FIELD),
     encode: |from| encode_settings(settings::SETTING_FIELD, from),
     decode: |value| decode_setting(settings::SETTING_FIELD, value),
@@ -270,7 +260,6 @@ const SETTINGS: Declaration = Declaration {
 const LEADER_SETTINGS: Declaration = Declaration {
     kind: Kind::LeaderSettings,
     name: "settings of the leader",
-    level: FormatLevel::TWO,
     field: name_of(settings::LEADER_FIELD),
     encode: |from| encode_settings(settings::LEADER_FIELD, from),
     decode: |value| decode_setting(settings::LEADER_FIELD, value),
@@ -281,7 +270,6 @@ const LEADER_SETTINGS: Declaration = Declaration {
 const CHANGE_RULES: Declaration = Declaration {
     kind: Kind::ChangeRules,
     name: "rules of change streams",
-    level: FormatLevel::FOUR,
     field: name_of(changes::FIELD),
     encode: |from| values(Some(from.change_rules.encode()).filter(|it| !it.is_empty())),
     decode: |value| update(Rules::decode(value), |to, it| to.change_rules.extend(&it)),
@@ -306,7 +294,6 @@ const CHANGE_RULES: Declaration = Declaration {
 const SOURCE: Declaration = Declaration {
     kind: Kind::Source,
     name: "sources of data",
-    level: FormatLevel::TWO,
     field: name_of(source::FIELD),
     encode: |from| text(from.source.as_ref()),
     decode: |value| update(Source::parse(value), |to, it| to.source = Some(it)),
@@ -317,7 +304,6 @@ const SOURCE: Declaration = Declaration {
 const SLOTS: Declaration = Declaration {
     kind: Kind::Slots,
     name: "slots",
-    level: FormatLevel::TWO,
     field: name_of(slots::FIELD),
     encode: |from| text(from.slots.as_ref()),
     decode: |value| update(SlotMap::parse(value), |to, it| to.slots = Some(it)),
@@ -329,7 +315,6 @@ const SLOTS: Declaration = Declaration {
 const REPAIRS: Declaration = Declaration {
     kind: Kind::Repairs,
     name: "self-repairs",
-    level: FormatLevel::SIX,
     field: "hf-repair",
     encode: |from| values(from.repairs.values().map(|it| it.to_string().into_bytes())),
     decode: |value| update(Repair::parse(value), |to, it| it.store(to)),
@@ -340,7 +325,6 @@ const REPAIRS: Declaration = Declaration {
 const INDEX_BUILDS: Declaration = Declaration {
     kind: Kind::IndexBuilds,
     name: "builds of search indexes",
-    level: FormatLevel::SIX,
     field: search::build::FIELD,
     encode: |from| {
         let all = from.indexes();
@@ -363,7 +347,6 @@ const INDEX_BUILDS: Declaration = Declaration {
 const IMPORT_STAGE: Declaration = Declaration {
     kind: Kind::ImportStage,
     name: "unfinished imports",
-    level: FormatLevel::SEVEN,
     field: imports::FIELD,
     encode: |from| text(Some(from.import).filter(|it| it.is_partial())),
     decode: |value| update(Stage::parse(value), |to, it| to.import = it),
@@ -374,7 +357,6 @@ const IMPORT_STAGE: Declaration = Declaration {
 const COPY_STATE: Declaration = Declaration {
     kind: Kind::CopyState,
     name: "states of copies",
-    level: FormatLevel::EIGHT,
     field: "hf-copy",
     encode: |from| text(Some(&from.copy).filter(|it| **it != CopyState::default())),
     decode: |value| update(CopyState::parse(value), |to, it| to.copy = it),

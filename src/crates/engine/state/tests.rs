@@ -222,7 +222,7 @@ proptest! {
     fn each_kind_survives_the_log_a_snapshot_and_its_entries(samples in samples()) {
         let table = CommandTable::default();
         for kind in Kind::all() {
-            let mut leader = Harness::new().at_level(kind.level());
+            let mut leader = Harness::new();
             samples.iter().for_each(|it| change(&mut leader, kind, it));
             replay(&mut leader.replica, &table, &leader.effects.take(), 1).expect("valid");
             let expected = contents(&leader.keyspace, kind);

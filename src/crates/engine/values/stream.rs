@@ -331,12 +331,6 @@ impl StreamValue {
             .for_each(|(_, group)| group.adopt_released());
     }
 
-    /// Drops the active times of consumers, which Redis 7.0 lacks.
-    pub fn forget_active_times(&mut self) {
-        self.groups_mut()
-            .for_each(|(_, group)| group.forget_active_times());
-    }
-
     // ---- storing -------------------------------------------------------------------------------
 
     /// The nodes as stored in RDB files, by master id.

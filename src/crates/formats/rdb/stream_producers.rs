@@ -103,13 +103,3 @@ impl ProducerState {
         bytes
     }
 }
-
-/// When a stream forgets the last idempotent id that it remembers, in Unix milliseconds. `None` if it
-/// remembers none. `producers` is what `Part::StreamProducers` carries.
-#[must_use]
-pub fn producers_expire_at_ms(producers: &[u8]) -> Option<u64> {
-    let state = ProducerState::parse(producers)?;
-    let ids = state.producers.iter().flat_map(|(_, ids)| ids);
-    let newest_ms = ids.map(|(_, id)| id.ms).max()?;
-    Some(newest_ms.saturating_add(state.duration_seconds.saturating_mul(1000)))
-}

@@ -121,13 +121,10 @@ end
 local library_redis = copy(constants)
 library_redis.log, library_redis.register_function = prelude.log, register
 
--- An older node lacks Valkey's constants, so it could not load a library that reads them here.
 local function valkey_constant(_, name)
     local value = native.valkey_constants[name]
     if value == nil then
         error(prelude.UNKNOWN .. tostring(name) .. "'", 2)
-    elseif not native.has_level_three() then
-        error("reading " .. name .. " while a library loads needs format level 3; upgrade all nodes, then run RAFT UPGRADE", 2)
     end
     return value
 end

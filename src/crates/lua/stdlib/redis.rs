@@ -4,7 +4,6 @@ use std::rc::Rc;
 
 use crate::{Argv, Host};
 use corosensei::Yielder;
-use holdfast_engine::level::FormatLevel;
 use holdfast_engine::options::Compatibility;
 use holdfast_engine::scripts::ScriptSha;
 use holdfast_resp::{Protocol, Reply};
@@ -45,17 +44,13 @@ pub(crate) fn register(
     into.raw_set("constants", constants)?;
     into.raw_set("valkey_constants", valkey_constants(lua)?)?;
     let shared = Rc::clone(mailbox);
-    let has_level_three = move |_: &Lua, ()| Ok(shared.dialect.get().level >= FormatLevel::THREE);
-    into.raw_set("has_level_three", lua.create_function(has_level_three)?)?;
-    let shared = Rc::clone(mailbox);
-    let log = move |lua: &Lua, arguments: MultiValue| {
-        log(lua, shared.dialect.get().compatibility, arguments)
-    };
+    let log =
+        move |lua: &Lua, arguments: MultiValue| log(lua, shared.compatibility.get(), arguments);
     into.raw_set("log", native::function(lua, &[], log)?)?;
     into.raw_set("sha1hex", native::function(lua, &[], sha1hex)?)?;
     let shared = Rc::clone(mailbox);
     let set_repl = move |lua: &Lua, arguments: MultiValue| {
-        set_repl(lua, shared.dialect.get().compatibility, arguments)
+        set_repl(lua, shared.compatibility.get(), arguments)
     };
     into.raw_set("set_repl", native::function(lua, &[], set_repl)?)?;
     let shared = Rc::clone(mailbox);
@@ -109,7 +104,7 @@ impl Host for Commands<'_> {
     }
 
     fn compatibility(&self) -> Compatibility {
-        self.mailbox.dialect.get().compatibility
+        self.mailbox.compatibility.get()
     }
 }
 
@@ -134,7 +129,7 @@ fn give_words(mailbox: &Mailbox, words: &MultiValue) -> Result<(), &'static str>
     let mut given = mailbox.argv.borrow_mut();
     given.clear();
     let bytes_max = mailbox.limits.get().memory_bytes_max;
-    let mode = mailbox.dialect.get().compatibility;
+    let mode = mailbox.compatibility.get();
     for word in words {
         let mut fits = true;
         if !result::argument(word, mode, |word| fits = given.try_push(word, bytes_max)) {

@@ -38,7 +38,6 @@ impl Schema {
             prefixes: Vec::new(),
             stopwords: None,
             fields: Vec::new(),
-            has_separator: false,
         };
         while !args.is_done() && !args.accept("SCHEMA") {
             schema.read_option(&mut args)?;
@@ -52,7 +51,8 @@ impl Schema {
                 && is(one, "SCHEMA")
                 && is(other, "ADD")
             {
-                (args.0, schema.has_separator) = (rest, true);
+                // This keeps a field that is named like an option, such as `weight`, apart from the last.
+                args.0 = rest;
             }
             let field = read_field(&mut args, schema.key_type)?;
             if !names.insert(field.name.clone()) {

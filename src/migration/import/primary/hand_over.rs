@@ -77,8 +77,6 @@ fn end_of_stream(core: &Core, id: SessionId) -> Result<(&Replica, Position), &'s
         return Err(
             "FAILOVER to a Redis replica is not allowed during an import or in strict mode",
         );
-    } else if source::is_logged(core) && !settings::are_replicated(core) {
-        return Err("FAILOVER to a Redis replica needs format level 2: run RAFT UPGRADE first");
     }
     let replica = core
         .clients

@@ -8,7 +8,6 @@ use std::sync::Arc;
 use holdfast_engine::CommandError;
 use holdfast_engine::copies::{CopyState, Stage};
 use holdfast_engine::error::ClusterError;
-use holdfast_engine::level::FormatLevel;
 use holdfast_engine::source::{Contents, Source};
 use tracing::{info, warn};
 
@@ -146,10 +145,8 @@ pub(crate) fn abort(core: &mut Core, session: &Session) -> Result<(), CommandErr
 }
 
 fn log_own(core: &mut Core) {
-    if core.group.keyspace().format_level() >= FormatLevel::TWO {
-        source::log(core, Source::default());
-        settings::forget_primary_login(core);
-    }
+    source::log(core, Source::default());
+    settings::forget_primary_login(core);
 }
 
 /// Refuses to promote a copy that has failed. It does so only once, because the primary may be lost.

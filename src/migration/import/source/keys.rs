@@ -7,8 +7,7 @@ use holdfast_engine::clock::ClockRecord;
 use holdfast_engine::digest;
 use holdfast_engine::hashing::hash_slot;
 use holdfast_engine::keyspace::DatabaseIndex;
-use holdfast_engine::level::FormatLevel;
-use holdfast_engine::newer::{Omitted, reduce_stream};
+use holdfast_engine::newer::Omitted;
 use holdfast_engine::pieces::{self, Checksum, SharedValue, Splitter, Step, Upload};
 use holdfast_engine::saved::{self, KeyPrefix};
 use holdfast_engine::value::Value;
@@ -108,12 +107,8 @@ impl Reader<'_> {
         };
         let mut sink = ModuleFilter {
             splitter: Splitter::new(&settings.encodings, prefix, &mut emit),
-            format_level: settings.format_level,
             absent: None,
         };
-        if !settings.has_pieces() {
-            sink.splitter.keep_whole();
-        }
         let content = rdb.read_value(&mut sink);
         let (absent, last) = (sink.absent, sink.splitter.finish());
         let content =
@@ -125,31 +120,12 @@ impl Reader<'_> {
         if absent.is_some() || content == Content::Empty {
             return Ok(None);
         }
-        let mut last = last.map_err(|Refused(what)| SourceError::NotKept {
+        let last = last.map_err(|Refused(what)| SourceError::NotKept {
             path: path.to_owned(),
             at,
             what,
         })?;
-        self.reduce_to_level(path, name, &mut last)?;
         Ok(Some(last))
-    }
-
-    /// Takes from a stream what the cluster's format level cannot hold.
-    fn reduce_to_level(
-        &mut self,
-        path: &Path,
-        key: &[u8],
-        value: &mut Value,
-    ) -> Result<(), SourceError> {
-        let settings = self.settings;
-        if let Value::Stream(stream) = value
-            && settings.format_level < FormatLevel::THREE
-        {
-            for omitted in reduce_stream(stream, settings.wall_ms) {
-                self.omit(path, settings.modules, key, omitted)?;
-            }
-        }
-        Ok(())
     }
 
     fn omit(
@@ -209,7 +185,7 @@ impl Reader<'_> {
             coverage.add_key(&key.record.key);
         }
         if self.admit(path, &mut key, &mut last)? {
-            let is_large = self.settings.has_pieces() && pieces::is_large(last.as_ref());
+            let is_large = pieces::is_large(last.as_ref());
             if key.sent.is_none() && !is_large {
                 return self.add_whole(key, &last);
             }

@@ -2,7 +2,6 @@
 
 use super::*;
 use crate::commands::testing::{Harness, START_MS};
-use crate::level::FormatLevel;
 
 const DISTANCES_MS: [i64; 4] = [-28_800_000, -900_001, 900_001, 28_800_000];
 
@@ -16,7 +15,7 @@ const fn record(distance_ms: i64) -> ClockRecord {
 
 /// A leader whose wall clock is this far from the log's time, and a time half an hour ahead on it.
 fn leader(distance_ms: i64) -> (Harness, i64) {
-    let mut harness = Harness::new().at_level(FormatLevel::NEWEST);
+    let mut harness = Harness::new();
     harness.keyspace.wall_clock = record(distance_ms);
     (harness, (START_MS + distance_ms) / 1000 + 1800)
 }
@@ -128,7 +127,7 @@ fn a_payload_carries_its_field_ttls_in_wall_time() {
         source.run(&format!("HSETEX more EXAT {at} FIELDS 1 g 1"));
         let (payload, more) = (source.dumped("h"), source.dumped("more"));
         // Its wall clock shows the same time, and its log another.
-        let mut target = Harness::new().at_level(FormatLevel::NEWEST);
+        let mut target = Harness::new();
         target
             .keyspace
             .replace_now_ms(START_MS + distance_ms - 60_000);

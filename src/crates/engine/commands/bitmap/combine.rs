@@ -1,6 +1,6 @@
 //! BITOP: bitwise operations on strings. Shorter strings are padded with zeros.
 //!
-//! Older nodes know only AND, OR, XOR and NOT. The other operations are logged as a sequence of
+//! Older Redis replicas know only AND, OR, XOR and NOT. The other operations are logged as a sequence of
 //! those where one exists, because the result may be large. Otherwise the result is logged.
 
 use holdfast_resp::Reply;

@@ -15,9 +15,9 @@ use crate::context::{ReadContext, WriteContext};
 use crate::error::{AtomicError, CommandError};
 use crate::execute::Handler;
 use crate::keyspace::{Expiry, Key, Mode};
-use crate::level::FormatLevel;
 use crate::notify::NotifyClasses;
 use crate::number::{self, DecimalBuffer};
+use crate::old_data::{self, STREAM_OF_8_6};
 use crate::pieces::{Step, Upload};
 use crate::saved::{self, ValueBuilder};
 use crate::value::{Value, ValueRef};
@@ -245,7 +245,6 @@ fn read_upload(
 ) -> Result<Option<(Upload, Step)>, CommandError> {
     let found = Upload::of(context.database, context.given_words());
     if found.is_some() {
-        context.keyspace.format_level().require(FormatLevel::FIVE)?;
         let _words = [args.next()?, args.next()?, args.next()?];
     }
     Ok(found)
@@ -274,17 +273,14 @@ fn stage(
     Ok(())
 }
 
-/// Also returns whether a node of an earlier release would not replay the payload identically.
+/// Also returns whether the payload must be re-encoded, so that its replay gives the same value.
 fn read_payload(context: &WriteContext<'_>, payload: &[u8]) -> Result<(Value, bool), CommandError> {
-    let is_replay = context.keyspace.mode() == Mode::Replay;
-    let level = match is_replay && payload.first() == Some(&STREAM_OF_8_6) {
-        true => FormatLevel::TWO,
-        false => context.keyspace.format_level(),
-    };
+    let mut builder = ValueBuilder::new(&context.keyspace.encodings);
+    if !old_data::restores_stream_state(context.keyspace, payload) {
+        builder.drop_stream_state();
+    }
     let mut sink = PayloadSink {
-        builder: ValueBuilder::new(&context.keyspace.encodings).at_level(level),
-        refuses_ids_at_ms: (!is_replay && level < FormatLevel::THREE)
-            .then(|| context.keyspace.expiry_ms()),
+        builder,
         absent: None,
         is_newer: !matches!(rdb::payload_version(payload), Some(..=13 | 80))
             || is_new_type(payload),
@@ -299,25 +295,18 @@ fn read_payload(context: &WriteContext<'_>, payload: &[u8]) -> Result<(Value, bo
     Ok((value, sink.is_newer))
 }
 
-/// The type code of a stream with producers. Older versions logged it and dropped the producers, so
-/// replay still drops them, and this version logs the next type code instead.
-const STREAM_OF_8_6: u8 = 26;
-
 /// Builds a value from a payload, and records the name of any unsupported feature.
 struct PayloadSink<'e> {
     builder: ValueBuilder<'e>,
-    /// If set, refuses idempotent ids that are unexpired at this time, because they would be lost.
-    refuses_ids_at_ms: Option<i64>,
     absent: Option<&'static str>,
     is_newer: bool,
 }
 
 impl ValueSink for PayloadSink<'_> {
     fn part(&mut self, part: Part<'_>) -> Result<(), Refused> {
-        self.absent = match (&part, self.refuses_ids_at_ms) {
-            (Part::Module { id, .. }, _) => saved::absent_module(*id),
-            (_, Some(now_ms)) => saved::absent_stream_state(&part, now_ms),
-            (_, None) => None,
+        self.absent = match &part {
+            Part::Module { id, .. } => saved::absent_module(*id),
+            _ => None,
         };
         match self.absent {
             Some(what) => Err(Refused(what)),
@@ -334,7 +323,7 @@ impl ValueSink for PayloadSink<'_> {
     }
 }
 
-/// Re-encodes the value for the log, with only the state that the format level allows.
+/// Re-encodes the value for the log, in the oldest form that holds it.
 fn older_payload(value: &Value) -> Vec<u8> {
     let mut writer = DumpWriter::new(Compression::Lzf);
     let written = saved::write_value(value.as_ref(), writer.value());

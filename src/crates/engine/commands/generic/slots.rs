@@ -240,7 +240,7 @@ fn scan(
     }
 }
 
-/// Deletes the slot's keys in all databases. It logs DELs, which every format level has.
+/// Deletes the slot's keys in all databases. It logs DELs.
 fn flushslot(
     context: &mut WriteContext<'_>,
     args: &mut Args<'_>,

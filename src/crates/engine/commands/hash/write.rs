@@ -11,7 +11,6 @@ use crate::context::WriteContext;
 use crate::error::CommandError;
 use crate::execute::Handler;
 use crate::keyspace::{Entry, Key};
-use crate::level::FormatLevel;
 use crate::number::{Amount, LongDouble, parse_i64};
 use crate::value::Collection;
 use crate::values::hash::{HashValue, SetField};
@@ -114,7 +113,6 @@ pub(super) const HINCRBYDECIMAL: Command<Handler> =
         .keys(&[KeySpec::UPDATE])
         .fast()
         .logs_arguments()
-        .added_at(FormatLevel::FIVE)
         .accumulates()
         .doc(
             "0.4.0",
@@ -329,7 +327,7 @@ fn hincrbydecimal(
     reply: &mut Reply,
 ) -> Result<(), CommandError> {
     let (key, field) = (context.key(args.next()?), args.next()?);
-    let amount = Amount::increment(context.keyspace, args.next()?)?;
+    let amount = Amount::increment(args.next()?)?;
     updating_field(context, key, field, |context| {
         let hash = context.get::<HashValue>(key)?;
         let sum = match hash.and_then(|hash| hash.get(field)) {

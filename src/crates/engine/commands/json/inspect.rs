@@ -19,7 +19,6 @@ use crate::command::{Argument, Categories, Command, Group, KeySpec};
 use crate::context::ReadContext;
 use crate::error::{CommandError, JsonError};
 use crate::execute::Handler;
-use crate::level::FormatLevel;
 use crate::values::json::{Budget, Document, Node, View, clamp};
 
 pub(super) const TYPE: Command<Handler> = reader("json.type", type_name).arity(AtLeast(2)).doc(
@@ -72,7 +71,6 @@ pub(super) const OBJKEYS: Command<Handler> = reader("json.objkeys", objkeys).ari
 
 pub(super) const DEBUG: Command<Handler> = Command::container("json.debug", Group::Module)
     .categories(Categories::JSON)
-    .added_at(FormatLevel::THREE)
     .doc(
         "1.0.0",
         "Depends on the subcommand.",

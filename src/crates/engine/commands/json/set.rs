@@ -16,7 +16,6 @@ use crate::context::WriteContext;
 use crate::error::{CommandError, JsonError};
 use crate::execute::Handler;
 use crate::keyspace::{Expiry, Key};
-use crate::level::FormatLevel;
 use crate::value::Collection;
 use crate::values::json::{Document, Location, Node, Precision, Text};
 
@@ -114,10 +113,6 @@ fn store(
     let key = context.key(args.next()?);
     let (path, text) = (PathArgument::new(args.next()?)?, args.next()?);
     let (action, precision) = read_options(args, action)?;
-    context
-        .keyspace
-        .format_level()
-        .require(FormatLevel::THREE)?;
     let mut allowance = Allowance::new(context.keyspace);
     let document = document_of(context.value(key))?;
     let value = NewValue::parse(text, allowance.limits, precision)?;
@@ -174,10 +169,6 @@ fn mset(
     let (triplets, []) = args.take_rest().as_chunks::<3>() else {
         return Err(wrong_arity(args));
     };
-    context
-        .keyspace
-        .format_level()
-        .require(FormatLevel::THREE)?;
     let mut allowance = Allowance::new(context.keyspace);
     let mut sizes = BTreeMap::new();
     let mut planned = Vec::new();

@@ -4,7 +4,6 @@ use holdfast_resp::Protocol;
 
 use crate::commands::testing::Harness;
 use crate::digest;
-use crate::level::FormatLevel;
 use crate::value::ValueRef;
 use crate::values::json::Document;
 
@@ -12,7 +11,7 @@ const DOCUMENT: &str = r#"{"z":1,"a":[1,2.0,[3]],"s":"é","b":true,"o":{"a":[],"
 
 /// A keyspace with `document` in the key `j`.
 pub(super) fn with(document: &str) -> Harness {
-    let mut harness = Harness::new().at_level(FormatLevel::THREE);
+    let mut harness = Harness::new();
     assert_eq!(
         run(&mut harness, &format!("JSON.SET j $ {document}")),
         "+OK"
@@ -266,24 +265,6 @@ fn copies_and_dumps_are_equal_and_independent() {
     for key in ["restored", "copy"] {
         assert_eq!(run(&mut harness, &format!("JSON.GET {key}")), DOCUMENT);
     }
-}
-
-#[test]
-fn no_document_is_stored_below_level_three() {
-    let payload = with("1").dumped("j");
-    let mut harness = Harness::new().at_level(FormatLevel::TWO);
-    let refusal = format!(
-        "-{}",
-        FormatLevel::TWO.require(FormatLevel::THREE).unwrap_err()
-    );
-    for line in ["JSON.SET j $ 1", "JSON.MERGE j $ 1", "JSON.MSET j $ 1"] {
-        assert_eq!(harness.run(line), refusal);
-    }
-    assert_eq!(
-        harness.run_words(&[b"RESTORE", b"j", b"0", &payload]),
-        refusal
-    );
-    assert_eq!(harness.run("EXISTS j"), ":0");
 }
 
 #[test]

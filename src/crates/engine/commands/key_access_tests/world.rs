@@ -17,7 +17,6 @@ use crate::digest::{self, Digest};
 use crate::effects::Effects;
 use crate::hashing::HashSeed;
 use crate::keyspace::{DatabaseIndex, Entry};
-use crate::level::FormatLevel;
 use crate::value::ValueRef;
 use crate::values::encodings::Encodings;
 use crate::{Caller, Engine, Keyspace, Outcome, ledger, saved};
@@ -72,9 +71,8 @@ pub(super) struct World {
 
 impl World {
     pub(super) fn new() -> Self {
-        let mut keyspace = Keyspace::new(2, Encodings::default(), 7);
+        let mut keyspace = Keyspace::without_log(2, Encodings::default(), 7);
         keyspace.set_now_ms(START_MS);
-        keyspace.raise_format_level(FormatLevel::NEWEST);
         Self {
             keyspace,
             table: CommandTable::default(),

@@ -7,11 +7,10 @@ mod time;
 use crate::commands::testing::{Harness, START_MS};
 use crate::keyspace::EvictionPolicy;
 use crate::ledger;
-use crate::level::FormatLevel;
 
 /// A ledger `w` in which `ann` has 100 and `bob` nothing.
 fn wallet() -> Harness {
-    let mut harness = Harness::new().at_level(FormatLevel::NEWEST);
+    let mut harness = Harness::new();
     harness.expect(&[
         ("LEDGER.OPEN w cash EUR OVERDRAFT UNLIMITED", ":1"),
         ("LEDGER.OPEN w ann EUR", ":1"),
@@ -357,8 +356,6 @@ fn bad_arguments_record_nothing() {
     ] {
         harness.expect_starts(&[(&format!("LEDGER.HOLD w x ann bob 1 {rest}"), "-ERR", false)]);
     }
-    let mut older = Harness::new().at_level(FormatLevel::SEVEN);
-    assert!(older.run("LEDGER.OPEN w a EUR").contains("format level 8"));
 }
 
 #[test]

@@ -8,7 +8,6 @@ use super::{GROUPS, Harness, Random, name_of, write_commands};
 use crate::changes::tests::{Fields, create, take_entries};
 use crate::digest::{self, Digest};
 use crate::keyspace::{DatabaseIndex, Entry, EvictionPolicy};
-use crate::level::FormatLevel;
 use crate::value::ValueRef;
 use crate::values::string::IntegerText;
 
@@ -52,7 +51,7 @@ fn a_change_stream_mirrors_every_write_command() {
 }
 
 fn run(templates: &[&str], seed: u64) -> [Mirror; 3] {
-    let (mut harness, mut random) = (Harness::new().at_level(FormatLevel::NEWEST), Random(seed));
+    let (mut harness, mut random) = (Harness::new(), Random(seed));
     harness.keyspace.encodings.stream_node_max_entries = 3;
     let mut mirrors = DATABASES.map(|database| {
         harness.database = database;

@@ -1,31 +1,16 @@
-//! Effects name only commands that their readers have: the members of a cluster at its format level,
-//! and Redis replicas.
+//! Redis replicas get only commands that they have.
 
 use super::{GROUPS, Harness, Random};
 use crate::command::Spec;
 use crate::commands::CommandTable;
 use crate::effects::next_piece;
-use crate::level::FormatLevel;
 
 /// How often each template runs.
 const ROUNDS: usize = 10;
 
 #[test]
-fn no_effect_is_newer_than_the_format_level() {
-    for level in (1..FormatLevel::NEWEST.0).map(FormatLevel) {
-        for spec in Seen::at(level).in_log {
-            let name = spec.name;
-            assert!(
-                spec.rules().level <= level,
-                "{name} is logged at format level {level}: let its handler `require` the level of its `.added_at(…)`"
-            );
-        }
-    }
-}
-
-#[test]
 fn redis_replicas_get_none_of_our_own_commands() {
-    let seen = Seen::at(FormatLevel::NEWEST);
+    let seen = Seen::of_templates();
     assert!(seen.in_log.iter().any(|spec| spec.is_own()));
     for spec in seen.by_replicas {
         let name = spec.name;
@@ -44,13 +29,13 @@ struct Seen {
 }
 
 impl Seen {
-    fn at(level: FormatLevel) -> Self {
+    fn of_templates() -> Self {
         let (mut seen, table) = (Self::default(), CommandTable::default());
         for (templates, seed) in GROUPS.into_iter().zip(0x5eed_0400..) {
             let mut random = Random(seed);
             // Some placeholders read keys and compare the replica, which `harness` leaves behind.
-            let mut source = Harness::new().at_level(FormatLevel::NEWEST);
-            let mut harness = Harness::new().at_level(level);
+            let mut source = Harness::new();
+            let mut harness = Harness::new();
             let kept = templates.iter().filter(|it| !it.starts_with("FLUSH"));
             for template in kept.cycle().take(templates.len() * ROUNDS) {
                 let words = random.words(template, &mut source);

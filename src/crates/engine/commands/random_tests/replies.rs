@@ -9,7 +9,6 @@ use super::{Harness, Random, commands_with, name_of, templates};
 use crate::command::Flags;
 use crate::commands::CommandTable;
 use crate::keyspace::{ArrivingKey, DatabaseIndex};
-use crate::level::FormatLevel;
 use crate::options::Compatibility;
 use crate::replay::replay;
 use crate::saved::{self, KeyPrefix, SnapshotValue};
@@ -84,7 +83,7 @@ fn reads_agree_after_random_writes() {
     for ((writes, reads), seed) in WRITES_AND_READS.into_iter().zip(0x5eed_0500..) {
         let (mut nodes, mut random) = (Nodes::new(), Random(seed));
         // Some placeholders run commands of their own, so they get another keyspace.
-        let mut source = Harness::new().at_level(FormatLevel::NEWEST);
+        let mut source = Harness::new();
         nodes.write_line("FT.CREATE hashes SCHEMA n TAG f1 TEXT f2 NUMERIC");
         nodes.write_line("FT.CREATE documents ON JSON SCHEMA $.n AS n NUMERIC");
         let mut unanswered: Vec<&str> = reads.split('|').collect();
@@ -181,7 +180,7 @@ struct Nodes {
 impl Nodes {
     fn new() -> Self {
         Self {
-            all: [(); 3].map(|()| Harness::new().at_level(FormatLevel::NEWEST)),
+            all: [(); 3].map(|()| Harness::new()),
             table: CommandTable::default(),
         }
     }

@@ -10,7 +10,6 @@ use crate::command::Flags;
 use crate::commands::CommandTable;
 use crate::digest;
 use crate::keyspace::DatabaseIndex;
-use crate::level::FormatLevel;
 use crate::notify::NotifyClasses;
 use crate::value::ValueRef;
 use crate::values::string::IntegerText;
@@ -82,7 +81,7 @@ struct Run {
 
 impl Run {
     fn new(encoding: Encoding, seed: u64) -> Self {
-        let mut harness = Harness::new().at_level(FormatLevel::NEWEST);
+        let mut harness = Harness::new();
         let encodings = &mut harness.keyspace.encodings;
         encodings.stream_node_max_entries = 3;
         if encoding != Encoding::Compact {

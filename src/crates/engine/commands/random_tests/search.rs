@@ -11,7 +11,6 @@ use crate::context::Caller;
 use crate::effects::Effects;
 use crate::execute::Engine;
 use crate::keyspace::{Entry, EvictionPolicy, Keyspace};
-use crate::level::FormatLevel;
 use crate::search::DATABASE;
 use crate::value::ValueRef;
 use crate::values::hash::UnexpiredFields;
@@ -60,7 +59,7 @@ fn indexes_agree_with_a_scan_of_all_keys() {
         (0x5eed_5100..).zip([templates::VALUES, templates::COLLECTIONS, templates::JSON])
     {
         let (mut random, table) = (Random(seed), CommandTable::default());
-        let mut harness = Harness::new().at_level(FormatLevel::NEWEST);
+        let mut harness = Harness::new();
         let mut found_count = 0;
         for step in 0..3000 {
             harness.note = format!("seed {seed:#x}, step {step}");

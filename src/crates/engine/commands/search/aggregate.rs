@@ -14,12 +14,10 @@ use crate::commands::output_budget::OutputBudget;
 use crate::context::WriteContext;
 use crate::error::CommandError;
 use crate::execute::Handler;
-use crate::level::FormatLevel;
 
 pub(super) const AGGREGATE: Command<Handler> =
     command("ft.aggregate", Handler::Write(aggregate), Flags::READONLY)
         .arity(AtLeast(3))
-        .added_at(FormatLevel::FIVE)
         .doc(
             "1.1.0",
             "O(N) where N is the number of documents that match",

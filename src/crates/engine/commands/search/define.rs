@@ -11,7 +11,6 @@ use crate::context::WriteContext;
 use crate::control::{BUILD, INDEX};
 use crate::error::CommandError;
 use crate::execute::Handler;
-use crate::level::FormatLevel;
 use crate::notify::NotifyClasses;
 use crate::search::{Build, DATABASE, Definition};
 use crate::slots::SlotMap;
@@ -69,7 +68,6 @@ pub(super) const ALTER: Command<Handler> = command("ft.alter", Handler::Write(al
     .flags(Flags::DENY_OOM)
     .categories(Categories::DANGEROUS)
     .arity(AtLeast(6))
-    .added_at(FormatLevel::FIVE)
     .doc(
         "1.0.0",
         "O(N) where N is the number of fields; the index is built again in the background",
@@ -127,13 +125,8 @@ fn create(
     args: &mut Args<'_>,
     reply: &mut Reply,
 ) -> Result<(), CommandError> {
-    context.keyspace.format_level().require(FormatLevel::FOUR)?;
     let words = args.take_rest();
     let definition = Definition::parse_within(words, context.keyspace.options.json)?;
-    context
-        .keyspace
-        .format_level()
-        .require(definition.level())?;
     check_may_create(context, &definition)?;
     start_index(context, &definition, None);
     reply.ok();
@@ -145,7 +138,6 @@ fn alter(
     args: &mut Args<'_>,
     reply: &mut Reply,
 ) -> Result<(), CommandError> {
-    context.keyspace.format_level().require(FormatLevel::FIVE)?;
     let (name, json_limits) = (args.next()?, context.keyspace.options.json);
     let index = named(context, name)?.ok_or(SearchError::UnknownIndex)?;
     let definition = index
@@ -175,7 +167,7 @@ fn start_index(
         .keyspace
         .index(name)
         .is_some_and(|it| it.build_position.is_none() && it.visited_bytes <= SMALL_BYTES_MAX);
-    if !is_small && context.keyspace.format_level() >= FormatLevel::SIX {
+    if !is_small {
         let build = Build::Pending(fallback);
         context.log(&[&[BUILD], &build.words(name)[..]].concat());
         context.keyspace.set_index_build(name, build);

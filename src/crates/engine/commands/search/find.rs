@@ -12,7 +12,6 @@ use crate::commands::output_budget::OutputBudget;
 use crate::context::WriteContext;
 use crate::error::CommandError;
 use crate::execute::Handler;
-use crate::level::FormatLevel;
 
 pub(super) const SEARCH: Command<Handler> =
     command("ft.search", Handler::Write(search), Flags::READONLY)
@@ -58,7 +57,6 @@ pub(super) const SEARCH: Command<Handler> =
 pub(super) const TAGVALS: Command<Handler> =
     command("ft.tagvals", Handler::Write(tagvals), Flags::READONLY)
         .arity(Exactly(3))
-        .added_at(FormatLevel::FIVE)
         .doc(
             "1.0.0",
             "O(N) where N is the number of tags",

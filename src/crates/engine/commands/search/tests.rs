@@ -9,12 +9,11 @@ use holdfast_resp::Protocol;
 use crate::commands::testing::Harness;
 use crate::error::{CommandError, JsonError};
 use crate::keyspace::DatabaseIndex;
-use crate::level::FormatLevel;
 
 const CREATE: &str = "FT.CREATE i PREFIX 1 s: SCHEMA user AS u TAG n NUMERIC SORTABLE";
 
 fn with_sessions() -> Harness {
-    let mut harness = Harness::new().at_level(FormatLevel::FOUR);
+    let mut harness = Harness::new();
     for line in [
         "HSET s:1 user ann n 2",
         "HSET other user ann",
@@ -112,7 +111,7 @@ fn tagvals_lists_the_tags_of_unexpired_keys() {
 
 #[test]
 fn alter_logs_the_whole_definition_and_indexes_the_existing_keys() {
-    let mut harness = Harness::new().at_level(FormatLevel::FIVE);
+    let mut harness = Harness::new();
     harness.changes("HSET k a x b y weight 5");
     harness.changes("FT.CREATE i SCHEMA a TAG");
     let joined = "HOLDFAST.INDEX DROP i; HOLDFAST.INDEX CREATE i SCHEMA a TAG b TEXT";
@@ -144,12 +143,6 @@ fn alter_logs_the_whole_definition_and_indexes_the_existing_keys() {
             .run("FT.ALTER i SCHEMA ADD c TAG")
             .contains("fields-max")
     );
-    for line in [
-        "FT.ALTER i SCHEMA ADD b TAG",
-        "FT.CREATE j SCHEMA a TAG SCHEMA ADD b TAG",
-    ] {
-        assert!(with_sessions().run(line).contains("level 5"), "{line}");
-    }
 }
 
 #[test]
@@ -321,12 +314,6 @@ fn keys_and_values_share_the_output_limit() {
 
 #[test]
 fn limits_refuse_with_their_names() {
-    assert!(
-        Harness::new()
-            .at_level(FormatLevel::THREE)
-            .run(CREATE)
-            .contains("level 4")
-    );
     let mut harness = with_sessions();
     let create = "FT.CREATE j SCHEMA a TAG b TAG";
     harness.keyspace.options.search.fields_max = 1;

@@ -401,7 +401,7 @@ impl Algebra {
         let keys: Vec<Key<'_>> = keys.iter().map(|key| context.key(key)).collect();
         let reading = context.reading(&keys);
         let operands = Operands::read(args, sources(&reading, &keys)?, self, true)?;
-        // Older nodes cannot replay AGGREGATE COUNT.
+        // Older Redis replicas cannot replay AGGREGATE COUNT.
         let store = if operands.names_count {
             store_resolved
         } else {

@@ -18,7 +18,6 @@ use crate::context::WriteContext;
 use crate::error::{CommandError, StreamError};
 use crate::execute::Handler;
 use crate::keyspace::{Key, Part};
-use crate::level::FormatLevel;
 use crate::notify::NotifyClasses;
 use crate::values::encodings::Encodings;
 use crate::values::stream::StreamValue;
@@ -151,13 +150,9 @@ fn xadd(
     reply: &mut Reply,
 ) -> Result<(), CommandError> {
     let (encodings, now_ms) = (context.encodings(), context.keyspace.now().wall_ms());
-    let level = context.keyspace.format_level();
     let key = context.key(args.next()?);
     let addition = Addition::read(args, &encodings)?;
     let idempotent_id = addition.idempotent_id();
-    if idempotent_id.is_some() {
-        level.require(FormatLevel::THREE)?;
-    }
     let found = context.get::<StreamValue>(key)?;
     let (is_new, last) = (found.is_none(), found.map(StreamValue::last_id));
     if is_new && !addition.may_create {
@@ -181,7 +176,7 @@ fn xadd(
     };
     let stream = context.part_or_create::<StreamValue>(key, part)?;
     stream.append(id, addition.fields, &encodings);
-    let trimming = addition.trimming.map(|it| it.apply(stream, level));
+    let trimming = addition.trimming.map(|it| it.apply(stream));
     let mut trimmed = trimming.unwrap_or_default();
     context.changed(key, NotifyClasses::STREAM, "xadd");
     if trimmed.count() > 0 {
@@ -233,10 +228,9 @@ fn xtrim(
     }
     let trimming = options.finish(&context.encodings())?;
     let trimming = trimming.ok_or(CommandError::TrimMissing)?;
-    let level = context.keyspace.format_level();
     let is_held = trimming.heeds_groups() && context.awaits_group(key.bytes);
     let found = context.get_mut::<StreamValue>(key)?.filter(|_| !is_held);
-    let trimmed = found.map(|stream| trimming.apply(stream, level));
+    let trimmed = found.map(|stream| trimming.apply(stream));
     let trimmed = trimmed.unwrap_or_default();
     reply.integer(counter(trimmed.count()));
     if trimmed.count() > 0 {

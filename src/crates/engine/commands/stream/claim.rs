@@ -191,7 +191,6 @@ impl Claim<'_> {
         // differ, an extra effect is needed.
         if let Some(delivered_ms) = self.active_ms.filter(|ms| *ms != self.delivered_ms)
             && let Some(&(id, pending)) = claimed.entries.first()
-            && effects::records_activity(context.keyspace)
         {
             let pending = Pending {
                 delivered_ms,

@@ -13,7 +13,6 @@ use crate::context::WriteContext;
 use crate::error::{CommandError, StreamError};
 use crate::execute::Handler;
 use crate::keyspace::Key;
-use crate::level::FormatLevel;
 use crate::notify::NotifyClasses;
 use crate::number::parse_i64;
 use crate::values::stream::StreamValue;
@@ -24,7 +23,6 @@ pub(super) const XDELEX: Command<Handler> =
         .keys(&[KeySpec::DELETE])
         .fast()
         .flags(Flags::ALLOW_CHANGE_STREAM)
-        .added_at(FormatLevel::THREE)
         .doc(
             "8.2.0",
             "O(1) for each entry",
@@ -38,7 +36,6 @@ pub(super) const XACKDEL: Command<Handler> =
         .keys(&[KeySpec::CHANGE_AND_DELETE])
         .fast()
         .flags(Flags::ALLOW_CHANGE_STREAM)
-        .added_at(FormatLevel::THREE)
         .doc(
             "8.2.0",
             "O(1) for each entry",
@@ -160,8 +157,6 @@ fn take_trimmed(
         return Err(CommandError::Syntax);
     };
     let mut ids = ids::parse_all(texts)?;
-    let level = context.keyspace.format_level();
-    level.require(FormatLevel::THREE)?;
     let mut found = context.get_mut::<StreamValue>(key)?;
     reply.array(ids.len());
     ids.retain(|&id| {

@@ -269,11 +269,10 @@ impl<'a> Reader<'a> {
                 pending.push((id, again));
             }
         }
-        let last_id = group.last_id;
         visit.log(context, place, self.consumer, &pending);
         if !pending.is_empty() {
             context.changed_beside(key);
-            effects::log_read_again(context, place, self.consumer, &pending, last_id);
+            effects::log_read_again(context, place, self.consumer, &pending);
         }
         true
     }

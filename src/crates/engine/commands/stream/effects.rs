@@ -9,9 +9,9 @@ use smallvec::SmallVec;
 use super::{counter, ids};
 use crate::context::{Caller, WriteContext};
 use crate::error::CommandError;
-use crate::keyspace::{Key, Keyspace};
-use crate::level::FormatLevel;
+use crate::keyspace::Key;
 use crate::notify::NotifyClasses;
+use crate::old_data;
 use crate::values::stream::{ConsumerId, Group, NEVER_ACTIVE, Pending};
 
 /// The option of XDELEX that only effects use.
@@ -76,11 +76,6 @@ impl Position {
     }
 }
 
-/// Whether consumers have an active time. Older nodes would not keep it.
-pub(super) fn records_activity(keyspace: &Keyspace) -> bool {
-    keyspace.format_level() >= FormatLevel::THREE
-}
-
 /// A consumer that a command has looked up or created.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Visit {
@@ -100,7 +95,7 @@ impl Clock {
     pub(super) fn of(context: &WriteContext<'_>) -> Self {
         Self {
             now_ms: context.now_ms(),
-            records_activity: records_activity(context.keyspace),
+            records_activity: old_data::has_stream_state(context.keyspace),
         }
     }
 
@@ -174,12 +169,8 @@ pub(super) fn log_read_again(
     place: Place<'_>,
     consumer: &[u8],
     entries: &[(StreamId, Pending)],
-    last_id: StreamId,
 ) {
-    match records_activity(context.keyspace) {
-        true => log_claims(context, place, consumer, entries, &[b"JUSTID"]),
-        false => log_pending(context, place, consumer, entries, last_id),
-    }
+    log_claims(context, place, consumer, entries, &[b"JUSTID"]);
 }
 
 fn log_claims(
@@ -270,7 +261,7 @@ pub(super) fn log_deleted(context: &mut WriteContext<'_>, key: Key<'_>, gone: &[
     }
 }
 
-/// Records that a trim removed entries that were not at the front. It needs format level 3.
+/// Records that a trim removed entries that were not at the front.
 pub(super) fn log_trimmed(context: &mut WriteContext<'_>, key: Key<'_>, gone: &[StreamId]) {
     for gone in gone.chunks(IDS_MAX) {
         let count = gone.len().to_string();

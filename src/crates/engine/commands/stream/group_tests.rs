@@ -1,7 +1,6 @@
 //! What Redis 7.2 to 8.8 added to consumer groups. The replies are those of Redis 8.8.
 
 use crate::commands::testing::{Harness, START_MS};
-use crate::level::FormatLevel;
 use crate::options::Compatibility;
 
 /// A reply without its RESP headers.
@@ -37,7 +36,7 @@ fn filled(mut harness: Harness) -> Harness {
 }
 
 #[test]
-fn deletions_heed_the_groups_and_log_old_effects() {
+fn deletions_heed_the_groups_and_log_their_results() {
     for (line, reply, logged) in [
         ("XDELEX s IDS 3 1 1 9", "1 -1 -1", "XDEL s 1-0"),
         (
@@ -59,7 +58,11 @@ fn deletions_heed_the_groups_and_log_old_effects() {
             "2",
             "XTRIM s MAXLEN = 3; XACK s g 1-0",
         ),
-        ("XTRIM s MAXLEN 0 ACKED", "2", "XDEL s 2-0 4-0"),
+        (
+            "XTRIM s MAXLEN 0 ACKED",
+            "2",
+            "XDELEX s TRIMMED IDS 2 2-0 4-0",
+        ),
         (
             "XADD s DELREF MAXLEN 5 6 f v",
             "6-0",
@@ -68,7 +71,7 @@ fn deletions_heed_the_groups_and_log_old_effects() {
         (
             "XADD s ACKED MAXLEN 5 6 f v",
             "6-0",
-            "XADD s 6-0 f v; XDEL s 2-0",
+            "XADD s 6-0 f v; XDELEX s TRIMMED IDS 1 2-0",
         ),
     ] {
         check(&mut filled(Harness::new()), &[(line, reply, logged)]);
@@ -98,7 +101,7 @@ fn an_entry_stays_until_every_group_has_acknowledged_it() {
 
 #[test]
 fn a_trim_that_skips_entries_keeps_the_largest_deleted_id() {
-    let mut harness = filled(Harness::new().at_level(FormatLevel::THREE));
+    let mut harness = filled(Harness::new());
     harness.changes("XACK s g 1");
     let logged = "XTRIM s MAXLEN = 3; XDELEX s TRIMMED IDS 1 4-0";
     check(&mut harness, &[("XTRIM s MAXLEN 0 ACKED", "3", logged)]);
@@ -108,7 +111,7 @@ fn a_trim_that_skips_entries_keeps_the_largest_deleted_id() {
 
 #[test]
 fn released_entries_have_no_consumer_and_are_claimed_first_in_the_order_of_release() {
-    let mut harness = filled(Harness::new().at_level(FormatLevel::THREE));
+    let mut harness = filled(Harness::new());
     let released = |ids, count| format!("XNACK s g FAIL IDS {ids} RETRYCOUNT {count} FORCE");
     let max = i64::MAX;
     check(
@@ -179,7 +182,7 @@ fn a_claim_of_nothing_creates_its_consumer_only_in_mode_8() {
         ("XAUTOCLAIM s g e 1000 0", "0-0 3-0", Some("XACK s g 3-0")),
     ] {
         for mode in [Compatibility::Seven, Compatibility::Eight] {
-            let mut harness = filled(Harness::new().at_level(FormatLevel::THREE));
+            let mut harness = filled(Harness::new());
             harness.keyspace.options.compatibility = mode;
             harness.changes("XDEL s 3");
             let created = mode.is_eight().then_some("XGROUP CREATECONSUMER s g e");
@@ -193,7 +196,7 @@ fn a_claim_of_nothing_creates_its_consumer_only_in_mode_8() {
 
 #[test]
 fn a_consumer_is_made_by_any_read_and_active_only_when_it_gets_an_entry() {
-    let mut harness = filled(Harness::new().at_level(FormatLevel::THREE));
+    let mut harness = filled(Harness::new());
     harness.changes("XDEL s 5");
     check(
         &mut harness,
@@ -218,7 +221,7 @@ fn a_consumer_is_made_by_any_read_and_active_only_when_it_gets_an_entry() {
 
 #[test]
 fn bad_arguments_change_nothing() {
-    let mut harness = filled(Harness::new().at_level(FormatLevel::THREE));
+    let mut harness = filled(Harness::new());
     harness.changes("XDEL s 5");
     for (line, error) in [
         (
@@ -283,22 +286,6 @@ fn xsetid_error_precedence_depends_on_the_compatibility_mode() {
         harness.keyspace.options.compatibility = mode;
         let reply = harness.run("XSETID s 1");
         assert!(reply.ends_with(end), "{reply}");
-    }
-}
-
-#[test]
-fn new_state_needs_format_level_3() {
-    let mut harness = filled(Harness::new());
-    for line in [
-        "XNACK s g FAIL IDS 1 1",
-        "XADD t IDMP p i * f v",
-        "XCFGSET s IDMP-MAXSIZE 5",
-        "XIDMPRECORD s p i 1",
-        "XDELEX s TRIMMED IDS 1 1",
-    ] {
-        let reply = harness.run(line);
-        assert!(reply.contains("RAFT UPGRADE"), "{line}: {reply}");
-        assert_eq!(harness.logged, "", "{line}");
     }
 }
 

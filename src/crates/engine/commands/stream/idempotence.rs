@@ -18,7 +18,6 @@ use crate::context::WriteContext;
 use crate::error::{CommandError, StreamError};
 use crate::execute::Handler;
 use crate::keyspace::{Key, Keyspace, Mode};
-use crate::level::FormatLevel;
 use crate::value::Collection;
 use crate::values::stream::{COUNTER_MAX, Idempotence, StreamValue, Window};
 
@@ -41,7 +40,6 @@ pub(super) const XCFGSET: Command<Handler> =
         .arity(AtLeast(2))
         .keys(&[KeySpec::CHANGE])
         .fast()
-        .added_at(FormatLevel::THREE)
         .doc(
             "8.6.0",
             "O(1)",
@@ -63,7 +61,6 @@ pub(super) const XIDMPRECORD: Command<Handler> =
         .flags(Flags::DENY_OOM)
         .keys(&[KeySpec::CHANGE])
         .fast()
-        .added_at(FormatLevel::THREE)
         .doc(
             "8.6.2",
             "O(1)",
@@ -153,10 +150,7 @@ fn stream<'c>(context: &'c mut WriteContext<'_>, key: Key<'_>) -> &'c mut Stream
 /// Stores the configured window in a stream that has none, unless it is the built-in default.
 pub(super) fn adopt_options(context: &mut WriteContext<'_>, key: Key<'_>) {
     let window = default_window(context.keyspace);
-    if window != Window::default()
-        && context.keyspace.format_level() >= FormatLevel::THREE
-        && stream(context, key).idempotence().is_none()
-    {
+    if window != Window::default() && stream(context, key).idempotence().is_none() {
         set_window(context, key, window);
     }
 }
@@ -311,8 +305,6 @@ fn xidmprecord(
         if stored.is_some() && is_live {
             return Err(StreamError::RecordedOtherwise.into());
         }
-        let level = context.keyspace.format_level();
-        level.require(FormatLevel::THREE)?;
         expire_if_due(context, key);
         record(context, key, (producer, id), entry);
     }
@@ -409,8 +401,6 @@ fn xcfgset(
     let own = found.ok_or(CommandError::NoSuchKey)?.idempotence();
     let own = own.map(Idempotence::window);
     let settings = Settings::read(args)?;
-    let level = context.keyspace.format_level();
-    level.require(FormatLevel::THREE)?;
     let before = own.unwrap_or_else(|| default_window(context.keyspace));
     let window = Window {
         duration_seconds: settings.duration_seconds.unwrap_or(before.duration_seconds),

@@ -1,4 +1,4 @@
-//! Idempotent producers, and how payloads and snapshots carry the state that format level 3 added.
+//! Idempotent producers, and how payloads and snapshots carry the stream state of Redis 8.
 
 use holdfast_formats::crc64;
 use holdfast_formats::rdb::{Compression, KeyAttributes, RdbReader, RdbWriter, Record};
@@ -8,7 +8,6 @@ use super::group_tests::{ask, check};
 use crate::commands::testing::{Harness, START_MS};
 use crate::comparison;
 use crate::digest;
-use crate::level::FormatLevel;
 use crate::options::Compatibility;
 use crate::saved::{self, KeyPrefix, StreamState, ValueBuilder};
 use crate::value::ValueRef;
@@ -36,7 +35,7 @@ fn state(value: ValueRef<'_>) -> (digest::Digest, StreamState) {
 
 #[test]
 fn a_repeated_addition_gets_the_first_id_even_after_a_trim() {
-    let mut harness = Harness::new().at_level(FormatLevel::THREE);
+    let mut harness = Harness::new();
     check(
         &mut harness,
         &[
@@ -71,7 +70,7 @@ fn idmpauto_ids_match_redis() {
 
 #[test]
 fn ids_are_dropped_by_age_by_count_and_on_a_window_change() {
-    let mut harness = Harness::new().at_level(FormatLevel::THREE);
+    let mut harness = Harness::new();
     harness.keyspace.options.idempotence.duration_seconds = 2;
     let window = |size| format!("XCFGSET s IDMP-DURATION 2 IDMP-MAXSIZE {size}");
     check(
@@ -170,7 +169,7 @@ fn any_write_that_succeeds_frees_expired_ids() {
 
 #[test]
 fn the_consistency_check_skips_a_short_stream_with_many_ids() {
-    let mut harness = Harness::new().at_level(FormatLevel::THREE);
+    let mut harness = Harness::new();
     for count in 1..=1025 {
         harness.changes(&format!("XADD s IDMP p{count} i MAXLEN 1 * f v"));
         let key = harness.keyspace.key(b"s");
@@ -181,7 +180,7 @@ fn the_consistency_check_skips_a_short_stream_with_many_ids() {
 
 #[test]
 fn bad_arguments_change_nothing() {
-    let mut harness = Harness::new().at_level(FormatLevel::THREE);
+    let mut harness = Harness::new();
     harness.changes("XADD s 1 f v");
     harness.changes("XADD s IDMP p i * f v");
     for (line, error) in [
@@ -225,7 +224,7 @@ fn bad_arguments_change_nothing() {
 
 /// Consumer `c` has read entries 1 and 2 of `s`.
 fn with_consumer() -> Harness {
-    let mut harness = Harness::new().at_level(FormatLevel::THREE);
+    let mut harness = Harness::new();
     for line in [
         "XADD s 1 f v",
         "XADD s 2 f v",
@@ -266,22 +265,10 @@ fn dump_uses_the_oldest_version_that_fits_the_mode_and_state() {
 }
 
 #[test]
-fn below_level_3_a_payload_is_logged_without_the_new_state() {
-    let (payload, mut older) = (with_all_state().dumped("s"), Harness::new());
-    assert_eq!(older.run_words(&[b"RESTORE", b"s", b"0", &payload]), "+OK");
-    assert!(
-        older.logged.starts_with("RESTORE s 0 \x13"),
-        "{}",
-        older.logged
-    );
-    assert_eq!(ask(&mut older, "XPENDING s g"), "2 1-0 2-0  2");
-}
-
-#[test]
 fn a_payload_of_redis_8_6_keeps_its_producers_on_every_node() {
     let stream = b"\x1a\0\0\0\0\0\0\0\0\0\0\x05\x06\0\x07\x08\x0d\0";
     let payload = [&stream[..], &crc64(0, stream).to_le_bytes()].concat();
-    let mut harness = Harness::new().at_level(FormatLevel::THREE);
+    let mut harness = Harness::new();
     assert_eq!(
         harness.run_words(&[b"RESTORE", b"s", b"0", &payload]),
         "+OK"

@@ -11,7 +11,6 @@ use crate::command::{Argument, Command, Flags, Group, KeySpec};
 use crate::context::WriteContext;
 use crate::error::{CommandError, StreamError};
 use crate::execute::Handler;
-use crate::level::FormatLevel;
 use crate::number::parse_i64;
 use crate::values::stream::{COUNTER_MAX, Group as ConsumerGroup, StreamValue};
 
@@ -20,7 +19,6 @@ pub(super) const XNACK: Command<Handler> = Command::write("xnack", Group::Stream
     .keys(&[KeySpec::CHANGE])
     .fast()
     .flags(Flags::ALLOW_CHANGE_STREAM)
-    .added_at(FormatLevel::THREE)
     .doc(
         "8.8.0",
         "O(1) for each entry",
@@ -54,15 +52,15 @@ enum Deliveries {
 }
 
 /// The arguments after the group.
-pub(crate) struct Release {
-    pub(crate) ids: Vec<StreamId>,
+struct Release {
+    ids: Vec<StreamId>,
     deliveries: Deliveries,
     /// FORCE: also release entries that are not pending.
     is_forced: bool,
 }
 
 impl Release {
-    pub(crate) fn read(args: &mut Args<'_>) -> Result<Self, CommandError> {
+    fn read(args: &mut Args<'_>) -> Result<Self, CommandError> {
         let modes = [
             ("SILENT", Deliveries::OneLess),
             ("FAIL", Deliveries::Kept),
@@ -96,12 +94,7 @@ impl Release {
     }
 
     /// The entry's delivery count after release, or `None` if it cannot be released.
-    pub(crate) fn deliveries_of(
-        &self,
-        stream: &StreamValue,
-        group: &[u8],
-        id: StreamId,
-    ) -> Option<u64> {
+    fn deliveries_of(&self, stream: &StreamValue, group: &[u8], id: StreamId) -> Option<u64> {
         let before = match stream.group(group)?.pending(id) {
             Some(pending) => pending.deliveries,
             None if self.is_forced && stream.get(id).is_some() => 0,
@@ -122,13 +115,12 @@ fn xnack(
     reply: &mut Reply,
 ) -> Result<(), CommandError> {
     let (key, name) = (context.key(args.next()?), args.next()?);
-    let (level, place) = (context.keyspace.format_level(), Place { key, group: name });
+    let place = Place { key, group: name };
     let budget = PendingBudget::of(context.caller, reply);
     let found = context.get_mut::<StreamValue>(key)?;
     let found = found.filter(|stream| stream.group(name).is_some());
     let stream = found.ok_or_else(|| no_key_or_group(key.bytes, name, ""))?;
     let release = Release::read(args)?;
-    level.require(FormatLevel::THREE)?;
     if let Some(mut budget) = budget {
         budget.spend(place, b"", release.ids.iter())?;
     }

@@ -175,7 +175,7 @@ fn xreadgroup_logs_its_deliveries_as_xclaim() {
     harness.wait_ms(5);
     harness.run("XREADGROUP GROUP g alice STREAMS s 1-1");
     let again = format!(
-        "XCLAIM s g alice 0 1-2 TIME {} RETRYCOUNT 2 FORCE JUSTID LASTID 1-2",
+        "XCLAIM s g alice 0 1-2 TIME {} RETRYCOUNT 2 JUSTID",
         START_MS + 5
     );
     assert_eq!(harness.logged, again);

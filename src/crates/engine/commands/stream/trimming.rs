@@ -9,7 +9,6 @@ use crate::command::Argument;
 use crate::context::WriteContext;
 use crate::error::CommandError;
 use crate::keyspace::Key;
-use crate::level::FormatLevel;
 use crate::values::direction::Direction;
 use crate::values::encodings::Encodings;
 use crate::values::stream::{Bound, StreamValue, Trim};
@@ -140,7 +139,7 @@ impl Trimming {
         self.references == References::Acknowledged
     }
 
-    pub(super) fn apply(&self, stream: &mut StreamValue, level: FormatLevel) -> Trimmed {
+    pub(super) fn apply(&self, stream: &mut StreamValue) -> Trimmed {
         let mut trimmed = Trimmed::default();
         let mut ids = match self.references {
             References::Kept => {
@@ -165,11 +164,7 @@ impl Trimming {
         });
         trimmed.others = ids.split_off(front_count);
         for &id in &trimmed.others {
-            // Older nodes know only XDEL for this, which also raises the largest deleted id.
-            match level >= FormatLevel::THREE {
-                true => stream.trim_entry(id),
-                false => stream.remove(id),
-            };
+            stream.trim_entry(id);
         }
         trimmed
     }
@@ -202,10 +197,7 @@ impl Trimmed {
             let length = text.format(counter(length));
             context.log(&[b"XTRIM", key.bytes, b"MAXLEN", b"=", length]);
         }
-        match context.keyspace.format_level() >= FormatLevel::THREE {
-            true => effects::log_trimmed(context, key, &self.others),
-            false => effects::log_deleted(context, key, &self.others),
-        }
+        effects::log_trimmed(context, key, &self.others);
         self.dropped.log(context, key);
     }
 }

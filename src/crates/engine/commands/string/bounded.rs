@@ -17,7 +17,6 @@ use crate::context::WriteContext;
 use crate::error::{CommandError, DataError};
 use crate::execute::Handler;
 use crate::keyspace::{Entry, Expiry, Key};
-use crate::level::FormatLevel;
 use crate::notify::NotifyClasses;
 use crate::number::{LongDouble, parse_i64};
 use crate::value::Value;
@@ -29,7 +28,6 @@ pub(super) const INCREX: Command<Handler> = Command::write("increx", Group::Stri
     .keys(&[KeySpec::UPDATE])
     .fast()
     .logs_arguments()
-    .added_at(FormatLevel::THREE)
     .doc(
         "8.8.0",
         "O(1)",

@@ -14,7 +14,6 @@ use crate::context::{ReadContext, WriteContext};
 use crate::error::{CommandError, DataError};
 use crate::execute::Handler;
 use crate::keyspace::Key;
-use crate::level::FormatLevel;
 use crate::notify::NotifyClasses;
 use crate::values::string::{IntegerText, StringRef};
 
@@ -30,7 +29,6 @@ pub(super) const DIGEST: Command<Handler> = Command::read("digest", Group::Strin
     .arity(Exactly(2))
     .keys(&[KeySpec::READ])
     .fast()
-    .added_at(FormatLevel::THREE)
     .doc(
         "8.4.0",
         "O(N) where N is the length of the string",
@@ -44,7 +42,6 @@ pub(super) const DELEX: Command<Handler> = Command::write("delex", Group::String
     .key_finder(delex_keys)
     .fast()
     .logs_arguments()
-    .added_at(FormatLevel::THREE)
     .doc(
         "8.4.0",
         "O(N) where N is the length of the compared string",
@@ -60,7 +57,6 @@ pub(super) const DELIFEQ: Command<Handler> = Command::write("delifeq", Group::St
     .keys(&[KeySpec::REMOVE])
     .fast()
     .logs_arguments()
-    .added_at(FormatLevel::THREE)
     .doc(
         "9.0.0",
         "O(N) where N is the length of the compared string",

@@ -9,7 +9,6 @@ use crate::context::WriteContext;
 use crate::error::CommandError;
 use crate::execute::Handler;
 use crate::keyspace::{Expiry, Key};
-use crate::level::FormatLevel;
 use crate::notify::NotifyClasses;
 use crate::number::{Amount, LongDouble};
 use crate::value::Value;
@@ -92,7 +91,6 @@ pub(super) const INCRBYDECIMAL: Command<Handler> =
         .keys(&[KeySpec::UPDATE])
         .fast()
         .logs_arguments()
-        .added_at(FormatLevel::FIVE)
         .accumulates()
         .doc(
             "0.4.0",
@@ -206,7 +204,7 @@ fn incrbydecimal(
     reply: &mut Reply,
 ) -> Result<(), CommandError> {
     let key = context.key(args.next()?);
-    let amount = Amount::increment(context.keyspace, args.next()?)?;
+    let amount = Amount::increment(args.next()?)?;
     let sum = match context.string(key)? {
         Some(string) => amount.added_to(Some(string.bytes(&mut IntegerText::default())))?,
         None => amount.added_to(None)?,

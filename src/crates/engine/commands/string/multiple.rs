@@ -11,7 +11,6 @@ use crate::context::WriteContext;
 use crate::error::{CommandError, DataError};
 use crate::execute::Handler;
 use crate::keyspace::Expiry;
-use crate::level::FormatLevel;
 use crate::notify::NotifyClasses;
 use crate::number::parse_i64;
 
@@ -31,7 +30,6 @@ pub(super) const MSETEX: Command<Handler> = Command::write("msetex", Group::Stri
         ..KeySpec::OVERWRITE
     }])
     .logs_arguments()
-    .added_at(FormatLevel::THREE)
     .doc(
         "8.4.0",
         "O(N) where N is the number of keys",

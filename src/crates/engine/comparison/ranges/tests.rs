@@ -6,7 +6,6 @@ use super::*;
 use crate::commands::CommandTable;
 use crate::commands::testing::{Harness, START_MS};
 use crate::hashing::HashSeed;
-use crate::level::FormatLevel;
 use crate::replay::{ReplayError, replay};
 use crate::table::position_of;
 
@@ -16,7 +15,7 @@ const LEN: usize = 12_000;
 fn nodes() -> Harness {
     let mut harness = Harness::new();
     harness.replica.reseed(harness.keyspace.encodings.seed);
-    harness.at_level(FormatLevel::FIVE)
+    harness
 }
 
 fn execute(harness: &mut Harness, line: &str) {

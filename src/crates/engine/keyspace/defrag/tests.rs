@@ -5,7 +5,6 @@ use crate::captured::CapturedKeys;
 use crate::commands::testing::Harness;
 use crate::digest::{self, Digest};
 use crate::keyspace::{DatabaseIndex, Walk};
-use crate::level::FormatLevel;
 use crate::relocate::{Page, STEP_BYTES};
 
 const BLOCK_BYTES: usize = 1024;
@@ -40,7 +39,7 @@ fn write(harness: &mut Harness, line: &str) {
 }
 
 fn all_encodings() -> Harness {
-    let mut harness = Harness::new().at_level(FormatLevel::FIVE);
+    let mut harness = Harness::new();
     let text = "x".repeat(40);
     for count in [1, 50, 3000] {
         write(&mut harness, &format!("JSON.SET json{count} $ []"));

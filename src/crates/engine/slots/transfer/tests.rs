@@ -2,7 +2,6 @@
 
 use super::*;
 use crate::commands::testing::Harness;
-use crate::level::FormatLevel;
 
 fn run(harness: &mut Harness, lines: &[&str], number: usize) {
     for line in lines {
@@ -46,10 +45,7 @@ fn strings_arrive_with_their_ttls_even_if_overdue() {
 #[test]
 fn writes_between_portions_do_not_reach_the_copy() {
     let (slot, table) = (hash_slot(b"c"), CommandTable::default());
-    let (mut source, mut target) = (
-        Harness::new().at_level(FormatLevel::FIVE),
-        Harness::new().at_level(FormatLevel::FIVE),
-    );
+    let (mut source, mut target) = (Harness::new(), Harness::new());
     // The tags `b` and `a` have a lower and a higher slot.
     let others = ["INCR {b}#", "INCR {a}#"];
     let writes = [

@@ -31,8 +31,8 @@ pub struct Consumer {
     /// When it was last seen, in Unix milliseconds. Local to this node, and not part of effects or
     /// digests.
     pub seen_ms: i64,
-    /// When it was last given an entry. Effects and snapshots carry it from format level 3 on, and
-    /// before that it is not recorded. Like `seen_ms`, it is not in digests.
+    /// When it was last given an entry. Effects and snapshots carry it, but old data may
+    /// lack it. Like `seen_ms`, it is not in digests.
     active_ms: Option<i64>,
     pending: IdMap<()>,
 }
@@ -206,13 +206,6 @@ impl Group {
     pub(crate) fn note_active(&mut self, id: ConsumerId, active_ms: i64) {
         let consumer = self.consumer_mut(id);
         consumer.active_ms = consumer.active_ms.max(Some(active_ms.max(NEVER_ACTIVE)));
-    }
-
-    /// Drops the active times.
-    pub(super) fn forget_active_times(&mut self) {
-        for consumer in self.consumers.iter_mut().flatten() {
-            consumer.active_ms = None;
-        }
     }
 
     /// Removes a consumer with its pending entries. Returns the number removed.

@@ -2,8 +2,7 @@
 
 use super::model::{Builder, Value, read_file};
 use crate::rdb::{
-    ARRAY_ID, Compression, DumpWriter, Part, RELEASED_ENTRIES, RdbReader, array_len,
-    producers_expire_at_ms, restore,
+    ARRAY_ID, Compression, DumpWriter, RELEASED_ENTRIES, RdbReader, array_len, restore,
 };
 use crate::{FormatError, crc64};
 
@@ -88,26 +87,4 @@ fn only_a_field_of_keydb_may_stand_between_a_ttl_and_its_key() {
     assert_eq!(entry.attributes.expires_at_ms, Some(7));
     let other = with(b"\xfa\x05ctime\x011");
     assert!(matches!(other, Err(FormatError::Corrupt { .. })));
-}
-
-#[test]
-fn idempotent_ids_expire_with_the_newest_one() {
-    let until_ms = |producers: &[u8]| {
-        let stream = [b"\x1a\0\0\0\0\0\0\0\0\0\0", producers, b"\x0d\0"].concat();
-        let payload = [&stream[..], &crc64(0, &stream).to_le_bytes()].concat();
-        let mut until_ms = None;
-        let mut sink = |part: Part<'_>| {
-            if let Part::StreamProducers(producers) = part {
-                until_ms = producers_expire_at_ms(producers);
-            }
-            Ok(())
-        };
-        restore(&payload, &mut sink).expect("a payload");
-        until_ms
-    };
-    assert_eq!(
-        until_ms(b"\x02\x05\x01\x01p\x02\x01a\x07\0\x01b\x09\0\x02\0"),
-        Some(2009)
-    );
-    assert_eq!(until_ms(b"\x02\x05\0\x02\0"), None);
 }

@@ -480,7 +480,6 @@ fn version_of(since: &str) -> FirstVersion {
 mod tests {
     use holdfast_engine::command::{Databases, UnnamedKeys};
     use holdfast_engine::commands::FAMILIES;
-    use holdfast_engine::level::FormatLevel;
 
     use super::*;
 
@@ -494,8 +493,7 @@ mod tests {
     fn each_newer_write_says_which_servers_have_it() {
         for spec in writes().filter(|spec| !is_of_module(spec.name.as_bytes())) {
             let name = spec.name;
-            let is_newer =
-                spec.rules().level > FormatLevel::ONE || version_of(spec.docs.since) > Some((7, 2));
+            let is_newer = version_of(spec.docs.since) > Some((7, 2));
             assert!(
                 !is_newer || spec.is_own() || other(name.as_bytes()).is_some(),
                 "add {name} to `OTHERS`, or if it is our own, give its `.doc(…)` our release"

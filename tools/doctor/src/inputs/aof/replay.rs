@@ -19,13 +19,12 @@ use holdfast_engine::digest::{self, Digest};
 use holdfast_engine::effects::{Effects, Piece, next_piece};
 use holdfast_engine::hashing::HashSeed;
 use holdfast_engine::keyspace::DatabaseIndex;
-use holdfast_engine::level::FormatLevel;
 use holdfast_engine::origin::{Origin, is_script_call};
 use holdfast_engine::pieces::Step;
 use holdfast_engine::replay::{ReplayError, replay};
 use holdfast_engine::values::encodings::Encodings;
 use holdfast_engine::values::json;
-use holdfast_engine::{Caller, Engine, Keyspace, control};
+use holdfast_engine::{Caller, Engine, Keyspace};
 use holdfast_formats::parse_i64;
 use holdfast_formats::rdb::restore;
 use holdfast_resp::{Protocol, Reply};
@@ -563,9 +562,7 @@ fn keyspace(seed: HashSeed, databases_count: u32) -> Keyspace {
 }
 
 fn keyspace_with(encodings: Encodings, databases_count: u32) -> Keyspace {
-    let mut keyspace = Keyspace::new(databases_count, encodings, 1);
-    // No older node reads this keyspace, so it may hold every kind of data.
-    control::log_level(&mut keyspace, &mut Effects::default(), FormatLevel::NEWEST);
+    let mut keyspace = Keyspace::without_log(databases_count, encodings, 1);
     keyspace.options.json = json::Limits::WIDEST;
     keyspace
 }

@@ -3,15 +3,11 @@
 use std::io::Read;
 use std::time::Duration;
 
-use holdfast_engine::effects::Effects;
-use holdfast_engine::level::FormatLevel;
 use holdfast_engine::options::Compatibility;
 use holdfast_engine::scripts::{Header, HeaderError, is_library_name};
-use holdfast_engine::values::encodings::Encodings;
-use holdfast_engine::{Keyspace, control};
 use holdfast_formats::FormatError;
 use holdfast_formats::rdb::{RdbReader, Record};
-use holdfast_lua::{Dialect, Job, Kind, Limits, Outcome, Vm};
+use holdfast_lua::{Job, Kind, Limits, Outcome, Vm};
 
 /// The error text for such a library.
 pub(super) const BAD_LIBRARY: &str = "a function library that no server loads";
@@ -66,7 +62,6 @@ impl Library {
         ) else {
             return Self::Fails;
         };
-        vm.set_dialect(newest_dialect());
         let outcome = vm.perform(Job::Load(source.into(), LIMITS.load_time_max));
         vm.quit();
         match outcome {
@@ -91,13 +86,6 @@ pub(crate) fn needs_valkey(source: &[u8]) -> bool {
     renamed != source
         && Library::of(&renamed) == Library::Fails
         && Library::of(source) == Library::Valid
-}
-
-/// The dialect in which a library may read the most names while it loads.
-fn newest_dialect() -> Dialect {
-    let mut keyspace = Keyspace::new(1, Encodings::default(), 1);
-    control::log_level(&mut keyspace, &mut Effects::default(), FormatLevel::NEWEST);
-    Dialect::of(&keyspace)
 }
 
 /// Whether the first line names an engine and the library.

@@ -4,10 +4,9 @@ use holdfast_resp::Protocol;
 
 use super::short;
 use crate::commands::testing::Harness;
-use crate::level::FormatLevel;
 
 fn ledger() -> Harness {
-    let mut harness = Harness::new().at_level(FormatLevel::FOUR);
+    let mut harness = Harness::new();
     for line in [
         "FT.CREATE i SCHEMA cur TAG n NUMERIC",
         "HSET d cur USD n 9007199254740993",
@@ -148,7 +147,7 @@ fn errors_name_what_is_wrong() {
 
 /// Accounts as hashes with the index `h`, and as JSON strings with `j` and the numeric index `n`.
 fn accounts() -> Harness {
-    let mut harness = Harness::new().at_level(FormatLevel::FOUR);
+    let mut harness = Harness::new();
     for line in [
         "FT.CREATE h SCHEMA id TAG",
         "FT.CREATE j ON JSON SCHEMA $.id AS id TAG",
@@ -362,7 +361,7 @@ fn a_filter_agrees_with_the_order_of_a_sort() {
         ("id", &["007", "10", "100", "1a", "2", "7"][..]),
         ("loaded", &["-3", "2", "10", "100", "0a", "1a", "b"][..]),
     ] {
-        let mut harness = Harness::new().at_level(FormatLevel::FOUR);
+        let mut harness = Harness::new();
         harness.changes("FT.CREATE i SCHEMA id TAG");
         for value in ascending {
             harness.changes(&format!("HSET k{value} {name} {value}"));

@@ -1,7 +1,6 @@
 //! The budget of a search follows the bytes that it reads, compares and copies.
 
 use crate::commands::testing::Harness;
-use crate::level::FormatLevel;
 
 /// Runs a search after the writes, once with a small and once with a large `piece` for each `~`.
 /// The budget suffices only for the first.
@@ -13,7 +12,7 @@ fn assert_size_counts(writes: &[&str], search: &str, piece: &str, count: usize) 
 fn assert_limit_between(writes: &[&str], search: &str, piece: &str, counts: [usize; 2]) {
     for (count, is_refused) in counts.into_iter().zip([false, true]) {
         let text = piece.repeat(count);
-        let mut harness = Harness::new().at_level(FormatLevel::FOUR);
+        let mut harness = Harness::new();
         harness.run("FT.CREATE h SCHEMA t TAG n NUMERIC");
         harness.run("FT.CREATE j ON JSON SCHEMA $.t TAG");
         for (write, number) in writes.iter().flat_map(|it| (0..20).map(move |at| (it, at))) {
@@ -100,7 +99,7 @@ fn a_compact_hash_costs_its_fields_for_each_name() {
     let names = String::from_iter((0..20).map(|it| format!(" g{it}")));
     let search = format!("FT.AGGREGATE h * LOAD 20{names} GROUPBY 0");
     for (fields_count, is_refused) in [(2, false), (100, true)] {
-        let mut harness = Harness::new().at_level(FormatLevel::FOUR);
+        let mut harness = Harness::new();
         harness.run("FT.CREATE h SCHEMA t TAG");
         let fields = String::from_iter((0..fields_count).map(|it| format!(" f{it} 1")));
         for number in 0..20 {
@@ -113,7 +112,7 @@ fn a_compact_hash_costs_its_fields_for_each_name() {
 
 #[test]
 fn a_row_stops_at_the_first_value_that_it_cannot_pay_for() {
-    let mut harness = Harness::new().at_level(FormatLevel::FOUR);
+    let mut harness = Harness::new();
     harness.run("FT.CREATE h SCHEMA t TAG");
     harness.run(&format!("HSET k v {}", "x".repeat(100_000)));
     harness.keyspace.options.search.steps_max = 50_000;
@@ -128,7 +127,7 @@ fn a_row_stops_at_the_first_value_that_it_cannot_pay_for() {
 
 /// With a hundredth of the default budget, these stand for 100 times as many documents.
 fn with_small_budget(create: &str, write: &str, count: usize) -> Harness {
-    let mut harness = Harness::new().at_level(FormatLevel::FOUR);
+    let mut harness = Harness::new();
     harness.run(create);
     for number in 0..count {
         assert!(harness.changes(&write.replace('#', &number.to_string())));

@@ -3,15 +3,14 @@
 use super::short;
 use crate::commands::testing::Harness;
 use crate::keyspace::EvictionPolicy::{AllKeysLru, VolatileLru};
-use crate::level::FormatLevel;
 use crate::search::{Memory, accept_built, fail_oversized, fail_pending, sampled_bytes};
 use crate::state::{Entries, Field, Kind};
 
 const CREATE: &str = "FT.CREATE i SCHEMA a TAG";
 const COUNT: &str = "FT.SEARCH i * LIMIT 0 0";
 
-fn with_new_index(level: FormatLevel) -> Harness {
-    let mut harness = Harness::new().at_level(level);
+fn with_new_index() -> Harness {
+    let mut harness = Harness::new();
     for number in 0..600 {
         harness.execute_unreplicated(&[b"HSET", number.to_string().as_bytes(), b"a", b"x"]);
     }
@@ -50,7 +49,7 @@ fn fail_over(harness: &mut Harness) {
 
 #[test]
 fn a_failed_build_says_so_on_the_next_leader_until_it_is_repeated() {
-    let mut harness = with_new_index(FormatLevel::SIX);
+    let mut harness = with_new_index();
     fail_over(&mut harness);
     assert!(fail(&mut harness));
     fail_over(&mut harness);
@@ -90,7 +89,7 @@ fn a_failed_build_says_so_on_the_next_leader_until_it_is_repeated() {
 
 #[test]
 fn an_index_that_has_fit_once_never_fails() {
-    let mut harness = with_new_index(FormatLevel::SIX);
+    let mut harness = with_new_index();
     complete(&mut harness);
     fail_over(&mut harness);
     assert_eq!(harness.keyspace.unbuilt_indexes().count(), 1);
@@ -99,7 +98,7 @@ fn an_index_that_has_fit_once_never_fails() {
 
 #[test]
 fn a_failed_alter_goes_back_to_the_definition_that_has_fit() {
-    let mut harness = with_new_index(FormatLevel::SIX);
+    let mut harness = with_new_index();
     complete(&mut harness);
     assert!(harness.changes("FT.ALTER i SCHEMA ADD b TEXT"));
     assert!(harness.changes("FT.ALTER i SCHEMA ADD c TEXT"));
@@ -116,16 +115,9 @@ fn a_failed_alter_goes_back_to_the_definition_that_has_fit() {
     );
 }
 
-#[test]
-fn older_nodes_get_no_effect_that_they_do_not_know() {
-    let mut harness = with_new_index(FormatLevel::FIVE);
-    assert_eq!(harness.logged, "HOLDFAST.INDEX CREATE i SCHEMA a TAG");
-    assert!(!fail(&mut harness));
-}
-
 /// Writes the hashes `d:*`, and creates an index that copies each value `copies_count` times.
 fn with_copies(keys_count: usize, value_bytes: usize, copies_count: usize) -> Harness {
-    let mut harness = Harness::new().at_level(FormatLevel::SIX);
+    let mut harness = Harness::new();
     let value = vec![b'x'; value_bytes];
     for number in 0..keys_count {
         let key = format!("d:{number}");

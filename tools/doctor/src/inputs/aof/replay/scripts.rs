@@ -11,9 +11,7 @@ use holdfast_engine::Caller;
 use holdfast_engine::keyspace::DatabaseIndex;
 use holdfast_engine::scripts::ScriptSha;
 use holdfast_formats::parse_i64;
-use holdfast_lua::{
-    Dialect, FunctionRegistry, Invocation, Job, Kind, Limits, Outcome, Request, Vm,
-};
+use holdfast_lua::{FunctionRegistry, Invocation, Job, Kind, Limits, Outcome, Request, Vm};
 use holdfast_resp::Protocol;
 
 use super::{DATABASES, Ran, Replay};
@@ -118,7 +116,7 @@ impl Replay {
 
     fn new_vm(&self, kind: Kind) -> Option<Vm> {
         let vm = Vm::new(kind, LIMITS, self.keyspace.compatibility().redis_version()).ok()?;
-        vm.set_dialect(Dialect::of(&self.keyspace));
+        vm.set_compatibility(self.keyspace.compatibility());
         Some(vm)
     }
 
