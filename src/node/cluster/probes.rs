@@ -4,7 +4,6 @@
 
 mod advice;
 mod alarm;
-mod older;
 mod reports;
 mod shard_events;
 
@@ -12,7 +11,6 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use holdfast_config::Config;
-use holdfast_engine::level::FormatLevel;
 use holdfast_raft::{ProbeAnswer, ProbeFailure, SentinelPorts, Status};
 use tokio::sync::oneshot::{self, error::TryRecvError};
 
@@ -66,10 +64,8 @@ struct Member {
     sentinel_ports: SentinelPorts,
     description: Option<Description>,
     options: Option<MemberOptions>,
-    /// Whether its last answer lacked the options.
-    is_older: bool,
-    /// When it was asked for them instead, and the answer to that.
-    asked: Option<(Instant, oneshot::Receiver<MemberOptions>)>,
+    /// Whether its last answer lacked the options. It describes itself a moment after its start.
+    is_starting: bool,
     probed_at: Option<Instant>,
     pending: Option<oneshot::Receiver<Result<ProbeAnswer, ProbeFailure>>>,
 }
@@ -133,9 +129,6 @@ impl Probes {
 
 impl Member {
     fn collect(&mut self) {
-        if let Some(Ok(options)) = self.asked.as_mut().map(|(_, answer)| answer.try_recv()) {
-            self.options = Some(options);
-        }
         let answer = match self.pending.as_mut().map(oneshot::Receiver::try_recv) {
             None | Some(Err(TryRecvError::Empty)) => return,
             Some(answer) => answer.unwrap_or(Err(ProbeFailure::Down)),
@@ -144,30 +137,22 @@ impl Member {
         self.has_failed = answer.is_err();
         self.failure = answer.as_ref().err().cloned();
         let Ok(answer) = answer else {
-            (self.is_older, self.asked) = (false, None);
+            self.is_starting = false;
             return;
         };
         self.has_answered = true;
         self.sentinel_ports = answer.sentinel_ports;
         let mut description = serde_json::from_slice::<Description>(&answer.description).ok();
         let options = description.as_mut().and_then(|it| it.options.take());
-        self.is_older = options.is_none();
-        self.asked.take_if(|_| options.is_some());
+        self.is_starting = options.is_none();
         self.options = options.or(self.options.take());
         self.description = description.or(self.description.take());
     }
 
-    fn must_be_asked(&self) -> bool {
-        let asked = self.asked.as_ref();
-        self.is_older && asked.is_none_or(|(at, _)| clock::elapsed(*at) >= older::PERIOD)
-    }
-
     fn is_due(&self, period: Duration) -> bool {
-        // A member that has just started describes itself a moment later.
-        let is_starting = self.is_older && self.asked.is_none();
         self.pending.is_none()
             && (self.has_failed
-                || is_starting
+                || self.is_starting
                 || self.probed_at.is_none_or(|at| clock::elapsed(at) >= period))
     }
 }
@@ -185,7 +170,6 @@ pub(crate) async fn run(shared: Shared) {
             core.process.topology_mut().last_leader = Some(leader);
         }
         probe_members(&mut core);
-        ask_older_members(&mut core);
         limit_databases(&mut core);
         loan::follow_probes(&mut core);
         let status = core.group.raft().status();
@@ -310,20 +294,6 @@ fn probe_members(core: &mut Core) {
         }
         member.has_failed &= !is_leader;
         member.has_answered |= is_leader;
-    }
-}
-
-/// Asks the members whose answers lack their options. From format level 6 on, none is that old.
-fn ask_older_members(core: &mut Core) {
-    if core.group.keyspace().format_level() >= FormatLevel::SIX {
-        return;
-    }
-    let members = core.process.topology().probes.members.iter();
-    let due = members.filter(|(_, member)| member.must_be_asked());
-    for id in due.map(|(id, _)| *id).collect::<Vec<_>>() {
-        let asked = (clock::now(), older::ask(core, id));
-        let members = &mut core.process.topology_mut().probes.members;
-        members.entry(id).or_default().asked = Some(asked);
     }
 }
 
