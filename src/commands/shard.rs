@@ -154,9 +154,6 @@ fn check_may_log(core: &mut Core) -> Result<(), ClusterError> {
     if core.is_receiving_data() {
         return Err(ClusterError::ImportRunning);
     }
-    if core.group.keyspace().format_level() < FormatLevel::TWO {
-        return Err(ClusterError::FormatLevel(FormatLevel::TWO));
-    }
     Ok(())
 }
 

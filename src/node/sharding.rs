@@ -30,7 +30,6 @@ use std::borrow::Cow;
 use std::cell::RefCell;
 use std::rc::{Rc, Weak};
 
-use holdfast_engine::level::FormatLevel;
 use holdfast_engine::slots::members::ShardState;
 use holdfast_engine::slots::{self, SlotMap, SlotMode, SlotRange};
 use sha2::{Digest as _, Sha256};
@@ -113,7 +112,7 @@ pub(crate) const fn server_mode(core: &Core) -> &'static str {
 }
 
 /// The state, if cluster mode is on. With `cluster-enabled`, a node acts on the first state before
-/// that is logged, so that the option also works at format level 1 and on a replica.
+/// that is logged, so that the option also works on a replica.
 pub(crate) fn slot_map(core: &Core) -> Option<Cow<'_, SlotMap>> {
     match &core.group.keyspace().slots {
         Some(map) => Some(Cow::Borrowed(map)),
@@ -177,7 +176,7 @@ pub(crate) fn definitions_digest(core: &Core) -> u64 {
     )
 }
 
-/// `None` without rules, so that a digest equals that of an older release.
+/// `None` without rules, which then add nothing to the digest.
 fn compared_rules(core: &Core) -> Option<Vec<u8>> {
     let rules = &core.group.keyspace().change_rules;
     (!rules.is_empty()).then(|| rules.unplaced().encode())
@@ -255,11 +254,7 @@ pub(crate) fn log_and_propagate(core: &mut Core, map: SlotMap) {
 /// Logs the state that `cluster-enabled` asks for, as soon as this node may. Called by the cron task.
 pub(crate) fn log_if_due(core: &mut Core) {
     let keyspace = core.group.keyspace();
-    if core.config.sharding.is_enabled
-        && keyspace.slots.is_none()
-        && keyspace.format_level() >= FormatLevel::TWO
-        && may_log(core)
-    {
+    if core.config.sharding.is_enabled && keyspace.slots.is_none() && may_log(core) {
         let map = first_map(&core.group);
         log_and_propagate(core, map);
     }

@@ -179,11 +179,11 @@ async fn await_polls(shared: &Shared, ids: &[i64]) {
 async fn inspect(shared: &Shared, deployment: u128, target: &Target) -> Result<Inspected, String> {
     let (peer_address, presence) = target.find_peer_port(shared).await?;
     let deployment = deployment.to_string();
-    let words: [&[u8]; 3] = [b"INSPECT", deployment.as_bytes(), b"WITHLEVEL"];
+    let words: [&[u8]; 3] = [b"INSPECT", deployment.as_bytes(), link::WITH_LEVEL];
     let answer = ask_group(shared, &peer_address, &words).await;
     let answer = answer.map_err(|error| error.to_string())?;
     if let Some(id) = answer.integer() {
-        if let Some((shard, presence)) = u32::try_from(id).ok().zip(presence) {
+        if let Ok(shard) = u32::try_from(id) {
             record_move(shared, shard, &peer_address, &presence).await?;
         }
         return Ok(Inspected::Member(id));
@@ -330,15 +330,13 @@ fn release(core: &mut Core, request: &[&[u8]], address: &str) {
     }
 }
 
-/// Parses the answer of an empty group. A node that supports only level 2 ignores WITHLEVEL.
+/// Parses the answer of an empty group.
 fn record_and_level(answer: &Answer) -> Option<(String, FormatLevel)> {
-    match answer.items() {
-        Some([record, level]) => {
-            let level = u32::try_from(level.integer()?).ok()?;
-            Some((record.text()?.to_owned(), FormatLevel(level)))
-        }
-        _ => Some((answer.text()?.to_owned(), FormatLevel::TWO)),
-    }
+    let [record, level] = answer.items()? else {
+        return None;
+    };
+    let level = u32::try_from(level.integer()?).ok()?;
+    Some((record.text()?.to_owned(), FormatLevel(level)))
 }
 
 const MALFORMED: &str = "its reply is malformed";
@@ -403,7 +401,7 @@ impl Target {
 
     /// The peer address of the node. A client port is asked for it. One that does not tell, because
     /// it needs a password or TLS, is assumed to have the usual one.
-    async fn find_peer_port(&self, shared: &Shared) -> Result<(String, Option<Presence>), String> {
+    async fn find_peer_port(&self, shared: &Shared) -> Result<(String, Presence), String> {
         let limit = shared.borrow().config.sharding.link_timeout;
         let candidates = match &self.named {
             Some(named) => vec![named.clone()],

@@ -119,14 +119,7 @@ async fn run_elsewhere(
     let line: Vec<&[u8]> = line.iter().map(AsRef::as_ref).collect();
     let prefix = [audit::ON_BEHALF, &sender.user, sender.address.as_bytes()];
     for shard in shards {
-        let answer = match link::call_command(&shared, shard, &[&prefix, &line[..]].concat()).await
-        {
-            // Release 0.5.0 does not know the prefix.
-            Ok(Answer::Error(text)) if text.starts_with("ERR unknown command") => {
-                link::call_command(&shared, shard, &line).await
-            }
-            answer => answer,
-        };
+        let answer = link::call_command(&shared, shard, &[&prefix, &line[..]].concat()).await;
         let answer = answer.unwrap_or_else(|error| Answer::Error(error.to_string()));
         answers.push((shard, answer));
     }

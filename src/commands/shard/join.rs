@@ -7,7 +7,6 @@ use std::cmp::Ordering;
 
 use holdfast_engine::changes::{self, Rules};
 use holdfast_engine::error::ClusterError;
-use holdfast_engine::level::FormatLevel;
 use holdfast_engine::search::SearchError;
 use holdfast_engine::slots::members::{ShardRecord, ShardState};
 use holdfast_engine::slots::{LAST_SLOT, SlotMap};
@@ -28,17 +27,16 @@ use crate::node::sharding::moves::clients;
 use crate::node::sharding::peers::maps;
 use crate::node::sharding::{self};
 
-/// What JOIN calls the kinds of state that releases up to 0.3.0 know. Any other kind goes by the name
-/// of its field, from format level 5 on.
-const FIRST_KINDS: [(Kind, &[u8]); 4] = [
+/// What JOIN calls these kinds of state. Any other kind goes by the name of its field.
+const KIND_WORDS: [(Kind, &[u8]); 4] = [
     (Kind::Users, b"user"),
     (Kind::Libraries, b"library"),
     (Kind::Scripts, b"script"),
     (Kind::ChangeRules, b"changes"),
 ];
 
-/// `INSPECT deployment [WITHLEVEL]`: replies with this group's id if it is a shard of that
-/// deployment. If it could join, replies with its record, or with that and its format level.
+/// `INSPECT deployment`: replies with this group's id if it is a shard of that
+/// deployment. If it could join, replies with its record and its format level.
 pub(super) fn inspect(
     core: &mut Core,
     session: &mut Session,
@@ -56,13 +54,9 @@ pub(super) fn inspect(
     check_may_join(core)?;
     let record = maps::own_record(core, ShardState::Joining).to_string();
     let reply = &mut session.out.reply;
-    if args.next().is_ok_and(|word| word == b"WITHLEVEL") {
-        reply.array(2);
-        reply.bulk(record.as_bytes());
-        reply.integer(core.group.keyspace().format_level().0.into());
-    } else {
-        reply.bulk(record.as_bytes());
-    }
+    reply.array(2);
+    reply.bulk(record.as_bytes());
+    reply.integer(core.group.keyspace().format_level().0.into());
     Ok(())
 }
 
@@ -192,11 +186,8 @@ pub(super) fn join(
 pub(super) fn definitions(keyspace: &Keyspace) -> Vec<Vec<u8>> {
     let mut all = Vec::new();
     for kind in Kind::all().filter(|kind| kind.takes(Route::ShardAdd)) {
-        let word = match FIRST_KINDS.iter().find(|(known, _)| *known == kind) {
-            Some((_, word)) => *word,
-            None if keyspace.format_level() >= FormatLevel::FIVE => kind.field().as_bytes(),
-            None => continue,
-        };
+        let known = KIND_WORDS.iter().find(|(known, _)| *known == kind);
+        let word = known.map_or(kind.field().as_bytes(), |(_, word)| *word);
         for field in kind.fields(keyspace) {
             let user = split_field(field.value()).filter(|_| kind == Kind::Users);
             let (name, text) = user.unwrap_or((b"", field.value()));
@@ -207,7 +198,7 @@ pub(super) fn definitions(keyspace: &Keyspace) -> Vec<Vec<u8>> {
 }
 
 fn parse_definition(&[word, name, text]: &[&[u8]; 3]) -> Option<Field> {
-    let known = FIRST_KINDS.iter().find(|(_, known)| *known == word);
+    let known = KIND_WORDS.iter().find(|(_, known)| *known == word);
     match known.map(|(kind, _)| *kind).or(Kind::of_field(word))? {
         Kind::Users => Field::parse(Kind::Users, &[name, text].join(&b' ')),
         kind => Field::parse(kind, text),

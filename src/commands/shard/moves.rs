@@ -60,8 +60,8 @@ pub(super) fn progress(core: &mut Core, session: &mut Session, args: &mut Args<'
     Ok(())
 }
 
-/// `OFFER move bytes definitions [WITHLEVEL [rules]]`: replies with this shard's time, or with that
-/// and its format level. The source's change rules name the groups that a first stream here awaits.
+/// `OFFER move bytes definitions WITHLEVEL [rules]`: replies with this shard's time and its format
+/// level. The source's change rules name the groups that a first stream here awaits.
 pub(super) fn offer(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Handled {
     let open = OpenMove::parse(args.next()?).filter(|open| open.side == Side::Expecting);
     let offer = Offer {
@@ -69,19 +69,15 @@ pub(super) fn offer(core: &mut Core, session: &mut Session, args: &mut Args<'_>)
         bytes: number(args)?,
         definitions: number(args)?,
     };
-    let wants_level = args.next().is_ok_and(|word| word == b"WITHLEVEL");
+    args.next()?; // WITHLEVEL
     let rules = Rules::decode(args.next().unwrap_or_default()).ok_or(MoveError::Malformed)?;
     target::accept(core, offer)?;
     changes::inherit_groups(&mut core.group.engine(), &rules);
     core.tick();
     let (keyspace, reply) = (core.group.keyspace(), &mut session.out.reply);
-    if wants_level {
-        reply.array(2);
-        reply.integer(keyspace.now_ms());
-        reply.integer(keyspace.format_level().0.into());
-    } else {
-        reply.integer(keyspace.now_ms());
-    }
+    reply.array(2);
+    reply.integer(keyspace.now_ms());
+    reply.integer(keyspace.format_level().0.into());
     Ok(())
 }
 

@@ -91,12 +91,8 @@ fn exchange(
 }
 
 pub(super) fn reply_with_map(core: &Core, session: &mut Session) -> Result<(), CommandError> {
-    let map = core.group.keyspace().slots.clone();
-    // The other shard may be below format level 5.
-    let text = map
-        .ok_or(ClusterError::NoShard)?
-        .with_recovery(None)
-        .to_string();
+    let map = core.group.keyspace().slots.as_ref();
+    let text = map.ok_or(ClusterError::NoShard)?.to_string();
     session.out.reply.bulk(text.as_bytes());
     Ok(())
 }

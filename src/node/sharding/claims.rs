@@ -5,7 +5,6 @@
 //! no keys until it has compared maps with all other shards.
 
 use holdfast_engine::keyspace::DatabaseIndex;
-use holdfast_engine::level::FormatLevel;
 use holdfast_engine::slots::members::{ShardRecord, ShardState};
 use holdfast_engine::slots::moves::{Side, Step};
 use holdfast_engine::slots::{SlotMap, SlotMode, SlotRange};
@@ -72,10 +71,10 @@ pub(crate) fn detach(mut saved: SlotMap) -> SlotMap {
 
 /// On the leader, makes this group the shard whose data it has imported. `saved` is that data's map.
 pub(crate) fn adopt(core: &mut Core, saved: &SlotMap) {
-    let level = core.group.keyspace().format_level();
-    let recovery = saved.recovery().filter(|_| level >= FormatLevel::FIVE);
     // The plan is outdated, and the keys of an incoming move were not imported.
-    let mut map = saved.common_part(saved.shard).with_recovery(recovery);
+    let mut map = saved
+        .common_part(saved.shard)
+        .with_recovery(saved.recovery());
     map.shards.set_state(map.shard, ShardState::Active);
     // The target may still wait for this decision, with the only copy of the keys.
     if let Some(open) = saved.open_move().filter(|it| it.side == Side::Giving) {

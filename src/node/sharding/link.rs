@@ -40,6 +40,8 @@ pub(super) const STRANGER: &str = "STRANGER this node leads another group";
 pub(super) const COPY: &str = "COPY";
 /// The greeting of a node without `requirepass`, if the caller needs one.
 const NO_PASSWORD: &str = "NOPASSWORD this node has no `requirepass`";
+/// An argument of INSPECT and OFFER. Without it, release 0.7.0 leaves its format level out of the answer.
+pub(crate) const WITH_LEVEL: &[u8] = b"WITHLEVEL";
 /// Why a deployment that was restored at new addresses cannot reach one of its shards.
 const NO_ADDRESS: &str =
     "its address is unknown since the restore; restore it too, and name it with SHARD ADD";
@@ -142,8 +144,8 @@ pub(crate) async fn call_group(
 }
 
 /// Checks that a node with the same `cluster-secret` listens for peers at `address`.
-/// Returns its presence, unless it runs release 0.5.0 or older.
-pub(crate) async fn knock(shared: &Shared, address: &str) -> io::Result<Option<Presence>> {
+/// Returns its presence.
+pub(crate) async fn knock(shared: &Shared, address: &str) -> io::Result<Presence> {
     let (_, greeting) = open(shared, address, None).await?;
     Ok(greeting.presence)
 }
@@ -159,7 +161,9 @@ pub(crate) async fn belongs_to(shared: &Shared, address: &str, to: Destination) 
 
 /// Whether the node at a peer address says that it has no `requirepass`.
 pub(crate) async fn lacks_password(shared: &Shared, address: &str) -> bool {
-    let mut introduction = Introduction::new(Purpose::Commands, None);
+    let Ok(mut introduction) = Introduction::new(&shared.borrow(), Purpose::Commands, None) else {
+        return false;
+    };
     introduction.needs_password = true;
     let limit = timeout(&shared.borrow());
     let opened = Wire::open(shared, address, introduction, limit).await;
@@ -301,7 +305,7 @@ async fn open(
     address: &str,
     to: Option<Destination>,
 ) -> io::Result<(Wire, Greeting)> {
-    let introduction = Introduction::new(Purpose::Commands, to);
+    let introduction = Introduction::new(&shared.borrow(), Purpose::Commands, to)?;
     let limit = timeout(&shared.borrow());
     Wire::open(shared, address, introduction, limit).await
 }

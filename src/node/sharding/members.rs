@@ -51,10 +51,10 @@ pub(crate) struct Description {
     /// It leads, and knows no other shard.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub(crate) leads_alone: bool,
-    /// Whether its clients must log in. Release 0.2.0 does not say.
+    /// Whether its clients must log in. It does not say while it loads its users.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) needs_login: Option<bool>,
-    /// Only in the answer to a probe, and not from release 0.4.0 or older.
+    /// Only in the answer to a probe.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) options: Option<MemberOptions>,
     /// Only in the answer to a probe, while the cluster waits for its import.
@@ -72,7 +72,7 @@ pub(crate) struct Description {
     /// Only in the answer to a probe: the ids of the databases that its group continues.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) predecessors: Vec<String>,
-    /// Only in the answer to a probe, and not from release 0.6.0 or older: the id of its process.
+    /// Only in the answer to a probe: the id of its process.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub(crate) run_id: String,
 }

@@ -42,7 +42,7 @@ pub(crate) struct View {
     is_stranger_logged: bool,
     /// The slots that its leader knows to have no owner.
     pub(super) ownerless: Vec<SlotRange>,
-    /// The time of its last write. Releases before 0.4.0 do not tell.
+    /// The time of its last write, once it has answered.
     pub(super) written_ms: Option<i64>,
     /// The digest of its users and libraries.
     pub(crate) definitions: Option<u64>,

@@ -45,20 +45,17 @@ async fn serve(shared: &Shared, wire: Wire, introduction: Introduction) -> io::R
     if let (Purpose::Polls, Some(to)) = (introduction.purpose, introduction.to) {
         strangers::note_poll(&mut shared.borrow_mut(), to);
     }
-    let check = shared.borrow().group.raft().peer_check();
-    if let Some(check) = check.filter(|_| introduction.presence.is_some()) {
-        let own = serde_json::to_vec(&check.presence())?;
-        wire.send_answer(&Answer::Bulk(own)).await?;
-    }
-    // The check may take a while, so the node's role is looked at after it.
-    if (introduction.to).is_some_and(|to| is_here(&shared.borrow(), to)) {
-        let peer = introduction.presence.as_ref();
-        if let Err(reason) =
-            copies::admit(shared, introduction.from, peer, &introduction.mates).await
-        {
-            let text = format!("{COPY} {reason}");
-            return wire.send_answer(&Answer::Error(text)).await;
-        }
+    let own = serde_json::to_vec(&copies::peer_check(&shared.borrow())?.presence())?;
+    wire.send_answer(&Answer::Bulk(own)).await?;
+    // The check may take a while, so the node's role is looked at after it. A group without a shard
+    // only asks whether this one still runs.
+    let (peer, mates) = (&introduction.presence, &introduction.mates);
+    if let Some(shard) = introduction.from
+        && (introduction.to).is_some_and(|to| is_here(&shared.borrow(), to))
+        && let Err(reason) = copies::admit(shared, shard, peer, mates).await
+    {
+        let text = format!("{COPY} {reason}");
+        return wire.send_answer(&Answer::Error(text)).await;
     }
     let refusal = refusal(&shared.borrow(), &introduction);
     if let Some(text) = refusal {

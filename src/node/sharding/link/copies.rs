@@ -1,8 +1,10 @@
 //! Keeps a copy of a shard's disks out of the deployment. Both ends of a connection judge the other
 //! by its node list, against the slot map. See "Copies and moves" in `docs/internals/invariants.md`.
 
+use std::io;
+
 use holdfast_engine::slots::members::ShardRecord;
-use holdfast_raft::Presence;
+use holdfast_raft::{PeerCheck, Presence};
 
 use crate::node::core::{Core, Shared};
 use crate::node::sharding::{self, claims, peers};
@@ -17,32 +19,32 @@ enum Test {
 }
 
 /// Checks a node that says that it belongs to `shard`, whose other members have the directories
-/// `mates`. Releases up to 0.5.0 have no presence.
+/// `mates`.
 ///
 /// # Errors
 /// The reason why it is refused.
 pub(super) async fn admit(
     shared: &Shared,
-    shard: Option<u32>,
-    peer: Option<&Presence>,
+    shard: u32,
+    peer: &Presence,
     mates: &[u128],
 ) -> Result<(), String> {
-    let Some(check) = shared.borrow().group.raft().peer_check() else {
-        return Ok(());
-    };
-    let Some((shard, peer)) = shard.zip(peer) else {
-        // A group without a shard only asks whether this one still runs.
-        return match peer {
-            Some(_) => Ok(()),
-            None => check.admit(None, &[]).await,
-        };
-    };
+    let check = peer_check(&shared.borrow()).map_err(|error| error.to_string())?;
     let test = choose_test(&shared.borrow(), shard, peer, mates);
     match test {
         Test::None => Ok(()),
         Test::Listed(known) => check.admit(Some(peer), &known).await,
         Test::Moved(known) => check.admit_move(peer, &known).await,
     }
+}
+
+/// What knows this node's presence, and judges those of others.
+///
+/// # Errors
+/// This node has no peer port.
+pub(super) fn peer_check(core: &Core) -> io::Result<PeerCheck> {
+    let check = core.group.raft().peer_check();
+    Ok(check.ok_or(io::ErrorKind::Unsupported)?)
 }
 
 fn choose_test(core: &Core, shard: u32, peer: &Presence, mates: &[u128]) -> Test {

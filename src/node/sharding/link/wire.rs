@@ -14,7 +14,7 @@ use tokio::sync::oneshot;
 use tokio::time::timeout;
 
 use super::{Answer, COPY, copies};
-use crate::node::core::Shared;
+use crate::node::core::{Core, Shared};
 
 /// The least free capacity for one read.
 const READ_BYTES: usize = 4096;
@@ -34,29 +34,34 @@ pub(crate) struct Introduction {
     /// The directories of the members of the caller's group.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(super) mates: Vec<u128>,
-    /// A caller that sends its presence gets that of the node first, as JSON in a bulk string.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(super) presence: Option<Presence>,
+    /// The node answers with its own presence first, as JSON in a bulk string.
+    pub(super) presence: Presence,
 }
 
 impl Introduction {
-    pub(crate) const fn new(purpose: Purpose, to: Option<Destination>) -> Self {
-        Self {
+    /// This node's introduction.
+    ///
+    /// # Errors
+    /// It has no peer port.
+    pub(crate) fn new(core: &Core, purpose: Purpose, to: Option<Destination>) -> io::Result<Self> {
+        let own = core.group.keyspace().slots.as_ref();
+        let own = own.filter(|own| to.is_some_and(|to| to.deployment == own.deployment));
+        let members = core.group.raft().membership().nodes.into_values();
+        Ok(Self {
             purpose,
             to,
             needs_password: false,
-            from: None,
-            mates: Vec::new(),
-            presence: None,
-        }
+            from: own.map(|it| it.shard),
+            mates: members.map(|it| u128::from_be_bytes(it.dir_id)).collect(),
+            presence: copies::peer_check(core)?.presence(),
+        })
     }
 }
 
 /// How a node answers an introduction.
 #[derive(Debug)]
 pub(crate) struct Greeting {
-    /// Releases up to 0.5.0 send none.
-    pub(crate) presence: Option<Presence>,
+    pub(crate) presence: Presence,
     /// OK, or why this is not the node that the caller wants.
     pub(crate) answer: Answer,
 }
@@ -100,16 +105,10 @@ impl Wire {
     pub(crate) async fn open(
         shared: &Shared,
         address: &str,
-        mut introduction: Introduction,
+        introduction: Introduction,
         silence_max: Duration,
     ) -> io::Result<(Self, Greeting)> {
-        let (raft, to) = (shared.borrow().group.raft().clone(), introduction.to);
-        let own = (shared.borrow().group.keyspace().slots.as_ref()).map(Destination::of);
-        let own = own.filter(|own| to.is_some_and(|to| to.deployment == own.deployment));
-        introduction.from = own.map(|it| it.shard);
-        let members = raft.membership().nodes.into_values();
-        introduction.mates = members.map(|it| u128::from_be_bytes(it.dir_id)).collect();
-        introduction.presence = raft.peer_check().map(|it| it.presence());
+        let raft = shared.borrow().group.raft().clone();
         let (done, connecting) = oneshot::channel();
         let json = serde_json::to_vec(&introduction)?.into();
         raft.connect_shard(address.to_owned(), json, |result| drop(done.send(result)));
@@ -119,12 +118,11 @@ impl Wire {
             input: BytesMut::new(),
             silence_max,
         };
-        let (presence, mut answer) = match wire.receive().await? {
-            Answer::Bulk(json) => (Some(serde_json::from_slice(&json)?), wire.receive().await?),
-            answer => (None, answer),
-        };
-        if let (Some(to), Some(_), Answer::Status(_)) = (to, own, &answer)
-            && let Err(reason) = copies::admit(shared, Some(to.shard), presence.as_ref(), &[]).await
+        let presence = serde_json::from_slice(wire.receive().await?.bytes().unwrap_or_default())?;
+        let mut answer = wire.receive().await?;
+        if let (Some(to), Some(_), Answer::Status(_)) =
+            (introduction.to, introduction.from, &answer)
+            && let Err(reason) = copies::admit(shared, to.shard, &presence, &[]).await
         {
             answer = Answer::Error(format!("{COPY} {reason}"));
         }

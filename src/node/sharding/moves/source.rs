@@ -197,8 +197,7 @@ async fn offer(shared: &Shared, Attempt { open, bytes, .. }: Attempt) -> Result<
     })
     .await?;
     let [expected, bytes, definitions] = words.each_ref().map(String::as_bytes);
-    let mut words: Vec<&[u8]> = vec![b"OFFER", expected, bytes, definitions, b"WITHLEVEL"];
-    // An older target ignores this argument.
+    let mut words: Vec<&[u8]> = vec![b"OFFER", expected, bytes, definitions, link::WITH_LEVEL];
     let encoded = rules
         .know_more_groups_than(&Rules::default())
         .then(|| rules.encode());
@@ -219,15 +218,13 @@ async fn offer(shared: &Shared, Attempt { open, bytes, .. }: Attempt) -> Result<
     .await
 }
 
-/// Parses the answer to an offer. A node that supports only level 2 ignores WITHLEVEL.
+/// Parses the answer to an offer.
 fn time_and_level(answer: &link::Answer) -> Option<(i64, FormatLevel)> {
-    match answer {
-        link::Answer::Array(pair) => {
-            let level = pair.get(1)?.integer()?.try_into().ok()?;
-            Some((pair.first()?.integer()?, FormatLevel(level)))
-        }
-        time => Some((time.integer()?, FormatLevel::TWO)),
-    }
+    let [time, level] = answer.items()? else {
+        return None;
+    };
+    let level = u32::try_from(level.integer()?).ok()?;
+    Some((time.integer()?, FormatLevel(level)))
 }
 
 async fn copy(shared: &Shared, open: OpenMove) -> Result<(), MoveError> {

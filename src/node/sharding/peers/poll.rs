@@ -58,7 +58,7 @@ async fn poll_node(
     address: &str,
     on_leader: &mut impl FnMut(),
 ) -> io::Result<()> {
-    let introduction = Introduction::new(Purpose::Polls, Some(to));
+    let introduction = Introduction::new(&shared.borrow(), Purpose::Polls, Some(to))?;
     let limit = shared.borrow().group.raft().scale_timeout(SILENCE_MAX);
     let opened = Wire::open(shared, address, introduction, limit).await;
     note_greeting(&mut shared.borrow_mut(), to.shard, address, &opened);
@@ -101,10 +101,8 @@ fn note_greeting(
             // A member that still loads does not know its shard.
             Answer::Error(text) => {
                 let map = core.group.keyspace().slots.as_ref();
-                let known = map
-                    .and_then(|it| it.shards.get(shard))
-                    .zip(presence.as_ref());
-                text.starts_with(COPY) || known.is_some_and(|(it, peer)| !has_directory(it, peer))
+                let known = map.and_then(|it| it.shards.get(shard));
+                text.starts_with(COPY) || known.is_some_and(|it| !has_directory(it, presence))
             }
             _ => false,
         },
@@ -137,7 +135,7 @@ fn take_report(core: &mut Core, to: Destination, report: Report) {
         view.ownerless = ownerless.filter_map(|it| SlotRange::parse(it)).collect();
         (view.term, view.map) = (report.term, Some(report.map));
         view.foreign.clear();
-        view.written_ms = report.written_ms;
+        view.written_ms = Some(report.written_ms);
         view.definitions = Some(report.definitions);
         if std::mem::take(&mut view.is_down) {
             info!(shard = to.shard, "another shard is reachable again");

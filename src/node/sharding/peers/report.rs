@@ -33,8 +33,7 @@ pub(crate) struct Report {
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) ownerless: Vec<String>,
     /// The time of its last write.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) written_ms: Option<i64>,
+    pub(crate) written_ms: i64,
 }
 
 /// One member of the shard.
@@ -79,7 +78,7 @@ fn summary(core: &Core) -> Report {
         map: super::map_digest(core),
         definitions: digests.definitions,
         nodes: Vec::new(),
-        written_ms: Some(watermark::written_ms(core)),
+        written_ms: watermark::written_ms(core),
         ownerless: ownerless::known(core)
             .iter()
             .map(ToString::to_string)
@@ -113,7 +112,7 @@ mod tests {
 
     #[test]
     fn a_report_keeps_its_wire_format() {
-        let json = r#"{"node":1,"leader":2,"term":3,"map":4,"definitions":5}"#;
+        let json = r#"{"node":1,"leader":2,"term":3,"map":4,"definitions":5,"written_ms":6}"#;
         let parsed: Report = serde_json::from_str(json).expect(json);
         assert_eq!(serde_json::to_string(&parsed).expect("encoded"), json);
     }

@@ -15,7 +15,6 @@ use std::time::{Duration, Instant};
 
 use holdfast_engine::CommandError;
 use holdfast_engine::error::ClusterError;
-use holdfast_engine::level::FormatLevel;
 use holdfast_engine::slots::backup::FIELD;
 use holdfast_files::{leading_fields, shard_file_name};
 use holdfast_wal::durable::sync_directory;
@@ -164,7 +163,7 @@ fn prepare(core: &mut Core, shard: u32, cut: &[u8], dir: &Resolved) -> Result<()
     } else if core.is_receiving_data() {
         return Err(ClusterError::ImportRunning.to_string());
     } else if core.group.keyspace().slots.is_none() {
-        return Err(ClusterError::FormatLevel(FormatLevel::TWO).to_string());
+        return Err("TRYAGAIN this shard has not logged its slots yet".to_owned());
     } else if sharding::is_fenced(core) {
         return Err("ERR this shard has to hear from all others first".to_owned());
     }

@@ -53,7 +53,7 @@ pub(crate) struct Report {
     lost: Vec<String>,
     /// Its last recovery in text form, if that is recent.
     recovery: Option<String>,
-    /// When that recovery was imported, however long ago. Releases up to 0.4.0 do not say.
+    /// When that recovery was imported, however long ago.
     imported_ms: Option<i64>,
     /// The slots that a rebalance leaves in place. Only with [`Scope::Sizes`].
     pub(super) huge_slots: Vec<u16>,
@@ -124,10 +124,7 @@ impl Report {
 
     /// Whether it has come back from a backup since `time_ms`.
     pub(crate) fn is_recovered_since(&self, time_ms: i64) -> bool {
-        let imported_ms = self
-            .imported_ms
-            .or(self.recovery().map(|it| it.imported_ms));
-        imported_ms.is_some_and(|it| it >= time_ms)
+        self.imported_ms.is_some_and(|it| it >= time_ms)
     }
 
     /// Whether slots are moving, or are planned to.
