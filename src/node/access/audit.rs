@@ -7,7 +7,6 @@ use holdfast_engine::command::Flags;
 use holdfast_engine::control::AUDIT;
 use holdfast_engine::effects::Mark;
 use holdfast_engine::keyspace::DatabaseIndex;
-use holdfast_engine::level::FormatLevel;
 use tracing::info;
 
 use crate::client::audit::{self, Record, Sender, Status};
@@ -115,15 +114,13 @@ pub(crate) fn sender(session: &Session) -> Sender {
 /// Adds a record to the open batch, which has the effects of its command.
 pub(crate) fn log(core: &mut Core, record: &Record) {
     let engine = core.group.engine();
-    if engine.keyspace.format_level() >= FormatLevel::SEVEN {
-        let (Sender { user, address }, status) = (&record.sender, record.status.name());
-        let database = record.database.to_string();
-        let mut effect = vec![AUDIT, user, address.as_bytes()];
-        effect.extend([database.as_bytes(), status.as_bytes()]);
-        effect.extend(record.words.iter().map(Vec::as_slice));
-        engine.keyspace.dirty.mark_batch();
-        engine.effects.push(DatabaseIndex(0), &effect);
-    }
+    let (Sender { user, address }, status) = (&record.sender, record.status.name());
+    let database = record.database.to_string();
+    let mut effect = vec![AUDIT, user, address.as_bytes()];
+    effect.extend([database.as_bytes(), status.as_bytes()]);
+    effect.extend(record.words.iter().map(Vec::as_slice));
+    engine.keyspace.dirty.mark_batch();
+    engine.effects.push(DatabaseIndex(0), &effect);
 }
 
 /// Adds a record by itself. It must keep no operator from replacing a full or stuck node.

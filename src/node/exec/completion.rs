@@ -4,8 +4,6 @@
 //! Every path that executes a command ends in [`end_command`], or in [`propagate`] if no client
 //! waits for a reply. Replies leave only through the session's reply queue.
 
-use holdfast_engine::level::FormatLevel;
-
 use crate::client::forwarding::frame::FrameKind;
 use crate::client::session::Session;
 use crate::node::core::Core;
@@ -77,10 +75,7 @@ pub(crate) fn propagate(core: &mut Core) {
         tracking::send_invalidations(core);
     }
     if !core.group.replication().effects.is_empty() {
-        // Older nodes read the marker, but it ends their prefetching.
-        if core.group.keyspace().format_level() >= FormatLevel::FIVE
-            && !core.execution.scripts().is_busy()
-        {
+        if !core.execution.scripts().is_busy() {
             core.group.replication_mut().effects.end_transaction();
         }
         group_commit::on_effects(&mut core.group);

@@ -16,7 +16,6 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use bytes::BytesMut;
-use holdfast_engine::level::FormatLevel;
 use holdfast_net::Stream;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -46,8 +45,7 @@ const SURVEY_INTERVAL: Duration = Duration::from_millis(50);
 /// Briefs node `to`, and waits at most this long for its confirmation. No command may run meanwhile.
 pub(crate) async fn give(shared: &Shared, to: u64, wait: Duration) {
     let briefing = compose(&shared.borrow());
-    let level = shared.borrow().group.keyspace().format_level();
-    if briefing == Briefing::default() || level < FormatLevel::SEVEN {
+    if briefing == Briefing::default() {
         return;
     }
     let term = shared.borrow().group.replication().term();

@@ -4,7 +4,6 @@
 use std::time::Duration;
 
 use holdfast_engine::Keyspace;
-use holdfast_engine::level::FormatLevel;
 use tokio::time::Instant;
 use tracing::{info, warn};
 
@@ -21,9 +20,7 @@ impl Replication {
     /// Fences a leader whose lease has expired, and resumes it when the lease is renewed. Called
     /// several times a second.
     pub fn check_lease(&mut self, keyspace: &Keyspace) -> Option<Change> {
-        if keyspace.format_level() >= FormatLevel::TWO {
-            self.raft.allow_long_leases();
-        }
+        self.raft.allow_long_leases();
         if self.lease.is_valid_in(self.term) {
             self.lease_expired_since = None;
             return match self.phase {

@@ -6,7 +6,6 @@ use std::collections::BTreeSet;
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
-use holdfast_engine::level::FormatLevel;
 use holdfast_engine::repairs::{self, Repair, Role, Stage};
 use holdfast_raft::{Change, ChangeError, Membership, RepairRequest, Verdict};
 use holdfast_wal::mutants::Regression;
@@ -99,8 +98,6 @@ fn check_leader(core: &Core) -> Result<(), Verdict> {
         return Err(LATER);
     } else if !core.config.repairs_itself {
         format!("`holdfast-self-repair` is off on the leader; {by_hand}")
-    } else if group.keyspace().format_level() < FormatLevel::SIX {
-        format!("self-repair needs format level 6, which RAFT UPGRADE sets; {by_hand}")
     } else if group.replication().is_quorum_out_of_space() {
         "the other nodes' disks are full".to_owned()
     } else {
@@ -239,9 +236,6 @@ async fn invite(shared: &Shared) {
 /// The records of the former members, and of the nodes that were on their way back. Each keeps its role.
 fn invitations(core: &Core) -> Vec<Repair> {
     let keyspace = core.group.keyspace();
-    if keyspace.format_level() < FormatLevel::SIX {
-        return Vec::new();
-    }
     let (present, former) = (core.group.raft().membership(), former_members(core));
     let former = former.unwrap_or_else(|| {
         warn!("the log names no former members; add any other nodes with RAFT ADD");

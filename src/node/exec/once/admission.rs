@@ -39,7 +39,7 @@ pub(crate) fn check_line(
 }
 
 /// Refuses ONCE while keys can be evicted. Eviction spares records, so new ones could crowd out all
-/// other keys; and a next leader of an older release would evict them.
+/// other keys.
 pub(super) fn check_eviction(config: &Config) -> Result<(), CommandError> {
     if config.maxmemory > 0 && config.maxmemory_policy != EvictionPolicy::NoEviction {
         return Err(CommandError::OnceEvictable);
