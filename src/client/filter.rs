@@ -17,8 +17,8 @@ pub(crate) enum ClientType {
     Master,
 }
 
-/// A connection must match every field that is set. A node of an older release ignores a request
-/// with a field that it does not know, instead of matching too much.
+/// A connection must match every field that is set. A node ignores a request with a field that it does
+/// not know, instead of matching too much.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct ClientFilter {
@@ -38,7 +38,7 @@ pub(crate) struct ClientFilter {
     pub(crate) excluded: Vec<Self>,
 }
 
-/// The filters that nodes of format level 2 do not know.
+/// Something that a connection must have.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Property {
     Name(Vec<u8>),
@@ -82,7 +82,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_filter_of_level_two_has_only_the_fields_of_level_two() {
+    fn a_filter_keeps_its_encoding() {
         let json = r#"{"ids":null,"kind":null,"user":null,"address":null,"local_address":null,"age_seconds_min":null,"node":null}"#;
         let filter = ClientFilter::default();
         assert_eq!(serde_json::to_string(&filter).expect("JSON"), json);

@@ -3,7 +3,8 @@
 //!
 //! - `trunks`, `trunk`: the multiplexed connections between a follower and its leader.
 //! - `upstream`: the follower's side of one client: its link, and what outlasts that.
-//! - `host`, `link_state`: what that side needs from its node.
+//! - `host`: what that side needs from its node.
+//! - `link_state`: why a link has ended.
 //! - `forwarded`: the leader's session for that client.
 //! - `frame`, `report`: what the leader sends back.
 //! - `receipt`: the copy of those frames in the log, which outlives the leader.
@@ -14,12 +15,10 @@
 //! - `questions`: a follower's questions to the leader, whether it is current.
 //! - `read_lease`: a follower's read lease, and the keys that its leader is changing.
 //! - `survey`: CLIENT LIST and CLIENT KILL on their way to the other nodes.
-//! - `dedicated`: the connection per client that nodes of format level 1 use.
 
 mod array_reply;
 pub(crate) mod busy_script;
 mod config_set;
-pub(crate) mod dedicated;
 pub(crate) mod forwarded;
 pub(crate) mod frame;
 pub(crate) mod handback;

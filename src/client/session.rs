@@ -19,7 +19,7 @@ use holdfast_resp::Protocol;
 use holdfast_wal::mutants::{Mutant, has};
 
 use crate::client::acl::User;
-use crate::client::forwarding::forwarded::{ForwardedClient, OnTrunk};
+use crate::client::forwarding::forwarded::ForwardedClient;
 use crate::client::forwarding::upstream::{Link, Upstream};
 use crate::client::io_threads::Pipe;
 use crate::client::registry::Registered;
@@ -244,9 +244,7 @@ impl Session {
     /// Marks the session as forwarded by a follower. Its output is framed from now on.
     pub(crate) fn mark_forwarded(&mut self, client: ForwardedClient) {
         self.out.frame();
-        if let Some(on_trunk) = &client.on_trunk {
-            self.out.copy_frames_to(&on_trunk.journal);
-        }
+        self.out.copy_frames_to(&client.journal);
         self.passed = Some(Rc::new(client));
     }
 
@@ -261,21 +259,16 @@ impl Session {
         !self.watched.is_empty() || self.upstream.as_deref().is_some_and(Upstream::watches)
     }
 
-    /// Whether a leader may still answer a client that has hung up. On a trunk the leader decides
-    /// whether a blocked command ends, because it may just have served it.
+    /// Whether a leader may still answer a client that has hung up. The leader decides whether a
+    /// blocked command ends, because it may just have served it.
     pub(crate) fn expects_leaders_reply(&self) -> bool {
-        let is_cancelled = || {
-            self.requests.sent.front().is_none_or(|oldest| {
-                self.link().is_some_and(Link::is_dedicated)
-                    && oldest.command().is_some_and(|it| it.may_block)
-            })
-        };
-        self.requests.has_forwarded() && !(self.requests.is_blocked_elsewhere() && is_cancelled())
+        let requests = &self.requests;
+        requests.awaits_replies() || requests.has_forwarded() && !requests.is_blocked_elsewhere()
     }
 
-    /// Set if a follower forwards this session's commands on a trunk.
-    pub(crate) fn on_trunk(&self) -> Option<&OnTrunk> {
-        self.passed.as_ref()?.on_trunk.as_ref()
+    /// Set if a follower forwards this session's commands.
+    pub(crate) fn forwarded(&self) -> Option<&ForwardedClient> {
+        self.passed.as_deref()
     }
 
     /// Whether the session is on a trunk of another term than the one in which this node leads.
@@ -283,8 +276,8 @@ impl Session {
         if has(Mutant::TrunkOutlivesTerm) && leading_term.is_some() {
             return false;
         }
-        self.on_trunk()
-            .is_some_and(|on_trunk| Some(on_trunk.term) != leading_term)
+        self.forwarded()
+            .is_some_and(|it| Some(it.term) != leading_term)
     }
 
     /// Whether the session's channel has ended: its follower is gone, or has closed the client.

@@ -122,7 +122,7 @@ fn watch(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<
     for key in args.take_rest() {
         watch::add(&mut core.group, session, key);
     }
-    if session.on_trunk().is_some_and(|it| it.resumes) {
+    if session.is_forwarded() {
         // The follower keeps this for the next leader, and answers OK.
         let since = core.group.replication().last_logged_seq();
         session.out.reply.integer(i64::try_from(since).unwrap_or(0));

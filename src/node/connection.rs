@@ -119,9 +119,7 @@ impl Connection {
             next = Next::End;
         }
         // A script outlives its client, and the receipt of its effects needs the reply.
-        if next == Next::End
-            && session.on_trunk().is_some()
-            && core.execution.scripts().runs_for(self.id)
+        if next == Next::End && session.is_forwarded() && core.execution.scripts().runs_for(self.id)
         {
             (session.closing, next) = (Closing::Now, Next::Wait);
         }

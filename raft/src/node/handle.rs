@@ -437,8 +437,8 @@ impl Raft {
         self.shared.repair_queue.next().await
     }
 
-    /// Opens a connection that forwards one client's commands to node `to`. `introduction`
-    /// identifies the client. `done` is called on the raft thread, with the stream that
+    /// Opens a connection to the server of node `to`, such as for forwarded commands. `introduction`
+    /// says what it is for. `done` is called on the raft thread, with the stream that
     /// [`Dial`](crate::Dial) returned.
     pub fn connect_client(
         &self,
@@ -446,30 +446,9 @@ impl Raft {
         introduction: Bytes,
         done: impl FnOnce(std::io::Result<Box<dyn crate::PeerStream>>) + Send + 'static,
     ) {
-        let request = forwarding::Request {
-            to,
-            level_min: 0,
-            introduction,
-        };
-        self.connect(request, |connected| {
-            done(connected.map(|stream| stream.expect("every node has at least level 0")));
-        });
-    }
-
-    /// Like [`Raft::connect_client`], for a connection that forwards many clients. `done` gets
-    /// `None` if node `to` runs a release that cannot accept one.
-    pub fn connect_multiplexed(
-        &self,
-        to: u64,
-        introduction: Bytes,
-        done: impl FnOnce(std::io::Result<Option<Box<dyn crate::PeerStream>>>) + Send + 'static,
-    ) {
-        let request = forwarding::Request {
-            to,
-            level_min: forwarding::MULTIPLEXING_LEVEL,
-            introduction,
-        };
-        self.connect(request, done);
+        let request = forwarding::Request { to, introduction };
+        // A stopped node drops `done`.
+        drop((self.shared.control).send(Control::Connect(request, Box::new(done))));
     }
 
     /// Like [`Raft::connect_client`], for whichever node of any Raft group has its peer port at
@@ -483,15 +462,6 @@ impl Raft {
         let request = Control::ConnectShard(address, introduction, Box::new(done));
         // A stopped node drops `done`.
         drop(self.shared.control.send(request));
-    }
-
-    fn connect(
-        &self,
-        request: forwarding::Request,
-        done: impl FnOnce(std::io::Result<Option<Box<dyn crate::PeerStream>>>) + Send + 'static,
-    ) {
-        // A stopped node drops `done`.
-        drop((self.shared.control).send(Control::Connect(request, Box::new(done))));
     }
 
     /// Checks whether member `to` is running. `done` is called on the raft thread, with what the

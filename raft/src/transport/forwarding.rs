@@ -34,21 +34,16 @@ impl ClientLink {
     pub const OTHER_SHARD: u64 = 0;
 }
 
-/// The first format level whose nodes accept multiplexed connections.
-pub(crate) const MULTIPLEXING_LEVEL: u32 = 2;
-
 /// A request for a forwarding connection.
 pub(crate) struct Request {
     pub(crate) to: u64,
-    /// The lowest format level that the node must support.
-    pub(crate) level_min: u32,
     pub(crate) introduction: Bytes,
 }
 
 /// Receives the outcome of opening a forwarding connection.
-pub(crate) type Connected = Box<dyn FnOnce(io::Result<Option<Box<dyn PeerStream>>>) + Send>;
+pub(crate) type Connected = Box<dyn FnOnce(io::Result<Box<dyn PeerStream>>) + Send>;
 
-/// Opens a forwarding connection. Returns `None` if the node's format level is too low.
+/// Opens a forwarding connection.
 ///
 /// # Errors
 /// The node is unreachable or refuses.
@@ -56,14 +51,11 @@ pub(crate) async fn call(
     local: Option<LocalNode>,
     node: &Node,
     request: Request,
-) -> io::Result<Option<Box<dyn PeerStream>>> {
+) -> io::Result<Box<dyn PeerStream>> {
     let local = local.ok_or(io::ErrorKind::Unsupported)?;
     let connecting = local.connect_member(request.to, node, Purpose::Client);
     let (link, _) = connecting.await?;
-    if link.announced().level < request.level_min {
-        return Ok(None);
-    }
-    introduce(link, &request.introduction).await.map(Some)
+    introduce(link, &request.introduction).await
 }
 
 /// Says what a connection is for, and returns its stream.

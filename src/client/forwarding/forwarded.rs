@@ -18,8 +18,16 @@ const KEPT_BYTES_MAX: usize = 1 << 10;
 pub struct ForwardedClient {
     /// The client's own address.
     pub address: String,
-    /// Set if the client has a channel on a trunk, and not a dedicated connection.
-    pub(crate) on_trunk: Option<OnTrunk>,
+    /// The only term in which the channel's commands may execute. In a later one, the follower may
+    /// have concluded that they never will.
+    pub(crate) term: u64,
+    pub(crate) journal: Rc<Journal>,
+    /// Where the session's messages ended when this node stepped down.
+    pub(crate) end: Cell<Position>,
+    /// Whether the session then received the invalidations of another.
+    pub(crate) is_redirect_target: Cell<bool>,
+    /// Whether the running command has set the tracking options.
+    pub(crate) has_set_tracking: Cell<bool>,
     /// The calls since the last reply.
     report: RefCell<Vec<u8>>,
     /// Their keyspace hits and misses.
@@ -28,28 +36,15 @@ pub struct ForwardedClient {
     is_report_postponed: Cell<bool>,
 }
 
-/// What the leader knows about a client's channel.
-#[derive(Debug)]
-pub(crate) struct OnTrunk {
-    /// The only term in which the channel's commands may execute. In a later one, the follower may
-    /// have concluded that they never will.
-    pub(crate) term: u64,
-    pub(crate) journal: Rc<Journal>,
-    /// Whether the follower can move the session's state to the next leader, as since release 0.5.0.
-    pub(crate) resumes: bool,
-    /// Where the session's messages ended when this node stepped down.
-    pub(crate) end: Cell<Position>,
-    /// Whether the session then received the invalidations of another.
-    pub(crate) is_redirect_target: Cell<bool>,
-    /// Whether the running command has set the tracking options.
-    pub(crate) has_set_tracking: Cell<bool>,
-}
-
 impl ForwardedClient {
-    pub(crate) fn new(address: String, on_trunk: Option<OnTrunk>) -> Self {
+    pub(crate) fn new(address: String, term: u64, journal: Rc<Journal>) -> Self {
         Self {
             address,
-            on_trunk,
+            term,
+            journal,
+            end: Cell::default(),
+            is_redirect_target: Cell::default(),
+            has_set_tracking: Cell::default(),
             report: RefCell::default(),
             lookups: Cell::default(),
             is_report_postponed: Cell::default(),

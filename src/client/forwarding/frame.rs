@@ -26,12 +26,11 @@ pub(crate) enum FrameKind {
     /// The payload is empty after CLIENT KILL. Otherwise it is the error with which the leader
     /// refused the client, having executed nothing.
     Killed,
-    /// From here on the leader logs a receipt for each write. Only on a trunk.
-    Receipts,
-    /// A `Handback` as JSON, just before `Moved`. Only for a follower that has asked for it.
+    /// The first frame: the leader serves the client. There is no payload.
+    Served,
+    /// A `Handback` as JSON, just before `Moved`.
     Handback,
-    /// The session's tracking options as JSON, after the reply to a command that has set them. For the
-    /// same followers.
+    /// The session's tracking options as JSON, after the reply to a command that has set them.
     Tracking,
 }
 
@@ -45,7 +44,7 @@ pub(crate) fn head(frame: FrameKind, length: usize) -> [u8; HEAD_BYTES] {
         FrameKind::Report => 5,
         FrameKind::Changed => 6,
         FrameKind::Killed => 7,
-        FrameKind::Receipts => 8,
+        FrameKind::Served => 8,
         FrameKind::Handback => 9,
         FrameKind::Tracking => 10,
     };
@@ -75,7 +74,7 @@ pub(crate) fn read_head(bytes: &[u8]) -> Result<Option<(FrameKind, u64)>, Malfor
         5 => FrameKind::Report,
         6 => FrameKind::Changed,
         7 => FrameKind::Killed,
-        8 => FrameKind::Receipts,
+        8 => FrameKind::Served,
         9 => FrameKind::Handback,
         10 => FrameKind::Tracking,
         _ => return Err(Malformed),
@@ -101,7 +100,7 @@ mod tests {
             FrameKind::Waits,
             FrameKind::Report,
             FrameKind::Killed,
-            FrameKind::Receipts,
+            FrameKind::Served,
             FrameKind::Handback,
             FrameKind::Tracking,
         ];

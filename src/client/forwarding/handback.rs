@@ -67,8 +67,8 @@ type QualifiedKey = (DatabaseIndex, Box<[u8]>);
 /// The keys that a session watches at a leader.
 #[derive(Debug, Default)]
 pub(crate) struct WatchedKeys {
-    /// Each with the last batch that was logged before its WATCH. Release 0.4.0 does not name it.
-    answered: BTreeMap<QualifiedKey, Option<u64>>,
+    /// Each with the last batch that was logged before its WATCH.
+    answered: BTreeMap<QualifiedKey, u64>,
     /// The further keys of a WATCH that is on its way. There is at most one such command.
     unanswered: BTreeSet<QualifiedKey>,
 }
@@ -84,7 +84,7 @@ impl WatchedKeys {
 
     /// Adds a key that has been watched since batch `since`.
     pub(crate) fn add(&mut self, key: QualifiedKey, since: u64) {
-        self.answered.entry(key).or_insert(Some(since));
+        self.answered.entry(key).or_insert(since);
     }
 
     /// Adds the keys of a WATCH that is being sent.
@@ -98,7 +98,7 @@ impl WatchedKeys {
     }
 
     /// The leader has accepted that WATCH.
-    pub(super) fn on_accepted(&mut self, since: Option<u64>) {
+    pub(super) fn on_accepted(&mut self, since: u64) {
         let keys = std::mem::take(&mut self.unanswered);
         self.answered.extend(keys.into_iter().map(|it| (it, since)));
     }
@@ -110,13 +110,13 @@ impl WatchedKeys {
 
     /// Whether another leader can judge all keys.
     pub(super) fn may_move(&self) -> bool {
-        self.unanswered.is_empty() && self.answered.values().all(Option::is_some)
+        self.unanswered.is_empty()
     }
 
-    /// The keys for a [`Resumption`]. Without its batch, a key counts as watched from the start.
+    /// The keys for a [`Resumption`].
     pub(super) fn listed(&self) -> Vec<(u32, Box<[u8]>, u64)> {
         let keys = self.answered.iter();
-        keys.map(|((database, key), since)| (database.0, key.clone(), since.unwrap_or(0)))
+        keys.map(|((database, key), since)| (database.0, key.clone(), *since))
             .collect()
     }
 }

@@ -1,11 +1,8 @@
 //! [`Host`]: how forwarding reaches the node, which is a layer above it.
 
-use std::time::Duration;
-
 use holdfast_engine::CommandError;
 use holdfast_engine::keyspace::DatabaseIndex;
 
-use super::link_state::KnownLeader;
 use super::mirror::ConfigSet;
 use crate::client::registry::Registry;
 use crate::client::session::{OwnedCommand, Session, SessionId};
@@ -14,12 +11,6 @@ use crate::client::session::{OwnedCommand, Session, SessionId};
 pub(crate) trait Host {
     /// The node's commands.
     fn registry(&self) -> &Registry;
-
-    /// The leader, as far as the node knows.
-    fn leader(&self) -> KnownLeader;
-
-    /// How long commands may wait for a leader.
-    fn leader_wait(&self) -> Duration;
 
     /// Asks the leader for the end marks that clients have begun to wait for.
     fn request_end_marks(&mut self);

@@ -1,16 +1,4 @@
-//! Where a link to the leader should lead, and why one has ended.
-
-use std::time::Duration;
-
-/// The leader, as far as a node knows.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum KnownLeader {
-    /// Another node, with this id.
-    Other(u64),
-    ThisNode,
-    /// No leader has been known, or heard from, for this long.
-    NoneFor(Duration),
-}
+//! [`Disconnect`]: why a link to the leader has ended.
 
 /// Why a link has ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

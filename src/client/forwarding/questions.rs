@@ -5,7 +5,7 @@
 //!
 //! Invariant: a read uses only a round whose question was sent after the read had arrived.
 
-use std::cell::{Cell, OnceCell, RefCell};
+use std::cell::{OnceCell, RefCell};
 use std::collections::VecDeque;
 use std::rc::Rc;
 
@@ -16,17 +16,6 @@ use crate::client::types::SessionId;
 
 /// With this many unanswered questions about users, a trunk takes no more.
 const UNANSWERED_COUNT_MAX: usize = 1 << 16;
-
-/// Which questions a leader answers on its trunks. It says so when it accepts one, and ignores others.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Support {
-    /// Release 0.2.0.
-    #[default]
-    None,
-    /// Releases 0.3.0 and 0.4.0.
-    Reads,
-    ReadsAndUsers,
-}
 
 /// The leader's answer, however the question has travelled.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -97,7 +86,6 @@ impl Drop for Promise {
 /// The unanswered questions of one trunk.
 #[derive(Debug, Default)]
 pub(crate) struct Questions {
-    pub(crate) support: Cell<Support>,
     about_users: RefCell<VecDeque<Promise>>,
     round_in_flight: RefCell<Option<Promise>>,
     next_round: RefCell<Promise>,

@@ -91,8 +91,7 @@ impl ReadLease {
         now_us < self.wanted_until_us
     }
 
-    /// Returns whether a request is due, which the caller then sends. A leader of release 0.4.0 or
-    /// older never answers, and so is asked only once.
+    /// Returns whether a request is due, which the caller then sends.
     pub(crate) fn begin_request(&mut self, now_us: i64) -> bool {
         let is_due = self.request == Request::None && now_us >= self.next_request_us;
         if is_due {

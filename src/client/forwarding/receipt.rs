@@ -64,8 +64,6 @@ pub(crate) struct Journal {
     memory: RefCell<Exemption>,
     /// Whether the open batch will carry a receipt for this channel.
     pub(crate) is_due: Cell<bool>,
-    /// Whether the follower has been told that writes get receipts.
-    pub(crate) is_announced: Cell<bool>,
 }
 
 /// The last bytes of a stream, which start at `offset`.
@@ -97,7 +95,6 @@ impl Journal {
             tail: RefCell::default(),
             memory: RefCell::default(),
             is_due: Cell::new(false),
-            is_announced: Cell::new(false),
         }
     }
 

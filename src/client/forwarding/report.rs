@@ -5,8 +5,7 @@
 /// The maximum length of a reported error code.
 const CODE_BYTES_MAX: usize = 64;
 
-/// The names of entries that count key lookups, in place of nanoseconds. They name no command, so
-/// older followers skip them.
+/// The names of entries that count key lookups, in place of nanoseconds. They name no command.
 pub(super) const HITS: &str = "+";
 pub(super) const MISSES: &str = "-";
 
@@ -25,8 +24,6 @@ pub(crate) struct ReportedCall<'a> {
 /// How a command ran.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct CallFlags {
-    /// A retry of a blocked command that was already reported. Only older leaders set this.
-    pub again: bool,
     /// A script called it.
     pub in_script: bool,
     /// It replied with an error.
@@ -48,15 +45,11 @@ impl ReportedCall<'_> {
     /// Appends this call to a report.
     pub(crate) fn write(&self, report: &mut Vec<u8>) {
         let CallFlags {
-            again,
             in_script,
             failed,
             rejected,
         } = self.how;
-        let how = u8::from(again)
-            | u8::from(in_script) << 1
-            | u8::from(failed) << 2
-            | u8::from(rejected) << 3;
+        let how = u8::from(in_script) << 1 | u8::from(failed) << 2 | u8::from(rejected) << 3;
         report.push(how);
         report.extend_from_slice(&self.nanos.to_le_bytes());
         let code = self.error.split(' ').next().unwrap_or_default();
@@ -86,7 +79,6 @@ pub(crate) fn read<'a>(report: &mut &'a [u8]) -> Option<ReportedCall<'a>> {
         name,
         nanos: u64::from_le_bytes(*nanos),
         how: CallFlags {
-            again: how & 1 != 0,
             in_script: how & 2 != 0,
             failed: how & 4 != 0,
             rejected: how & 8 != 0,
@@ -105,7 +97,6 @@ mod tests {
             name: "config|set",
             nanos: 1 << 40,
             how: CallFlags {
-                again: true,
                 in_script: false,
                 failed: true,
                 rejected: true,

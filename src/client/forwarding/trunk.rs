@@ -27,6 +27,14 @@ use crate::client::acl::edits::UserChanges;
 /// How often each end of a trunk sends a keep-alive.
 pub(crate) const KEEP_ALIVE_INTERVAL: Duration = Duration::from_millis(100);
 
+/// What a leader sends after [`Message::Accepted`]. Release 0.7.0 uses these features only if they are
+/// announced. Later releases assume them.
+pub(crate) const ANNOUNCEMENTS: [&[u8]; 3] = [
+    br#""GrantsReads""#,
+    br#""ChecksUsers""#,
+    br#""LogsReceipts""#,
+];
+
 /// Identifies a trunk in the log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct TrunkId(pub(crate) u64);
@@ -48,8 +56,6 @@ pub(crate) enum Message {
     Survey(u64, Survey),
     /// The answer to a survey.
     Found(u64, Vec<Found>),
-    /// From the leader, second: it answers `ReadRound`.
-    GrantsReads,
     /// From the follower: it needs the read index and the time.
     ReadRound,
     /// The answer to a `ReadRound`.
@@ -58,16 +64,12 @@ pub(crate) enum Message {
     Transferring,
     /// The answer to `Transferring`, if no client of the follower listens to Sentinel's events.
     NoListeners,
-    /// From the leader, third: it answers `CheckUser`.
-    ChecksUsers,
     /// From the follower: a user's name, and the digest of its logged rules if that is of use.
     CheckUser(Vec<u8>, Option<String>),
     /// The answer to the oldest `CheckUser`.
     UserChecked(UserAnswer),
     /// From the follower: a CONFIG change that it accepted without a quorum.
     Submit(Submission),
-    /// From the leader: writes on channels that are opened from now on get receipts.
-    LogsReceipts,
     /// From the follower: it wants a read lease, or a renewal.
     AskForLease,
     /// The answer to `AskForLease`.
@@ -107,8 +109,7 @@ pub(crate) struct SubmittedOption {
     pub(crate) revision: u64,
     /// `None` removes the setting.
     pub(crate) value: Option<Vec<u8>>,
-    /// The client's address. Release 0.5.0 does not send it.
-    #[serde(default)]
+    /// The client's address.
     pub(crate) address: String,
 }
 
@@ -121,7 +122,7 @@ impl Message {
         serde_json::to_vec(self).expect("numbers and strings always serialize")
     }
 
-    /// Returns `None` for a message of a later release.
+    /// Returns `None` for one of the [`ANNOUNCEMENTS`], and for a message of a later release.
     pub(crate) fn parse(json: &[u8]) -> Option<Self> {
         serde_json::from_slice(json).ok()
     }
@@ -162,9 +163,6 @@ pub(crate) struct Trunk {
     pub(crate) questions: Questions,
     pub(crate) read_lease: RefCell<ReadLease>,
     pub(crate) busy_script: RefCell<Option<BusyScript>>,
-    /// Whether the leader has sent `LogsReceipts`. The format level of a node that is loading or
-    /// behind does not show that.
-    pub(crate) has_receipts: Cell<bool>,
     is_retired: Cell<bool>,
     resolution: Cell<Resolution>,
     /// By channel.
@@ -186,7 +184,6 @@ impl Trunk {
             questions: Questions::default(),
             read_lease: RefCell::default(),
             busy_script: RefCell::default(),
-            has_receipts: Cell::new(false),
             is_retired: Cell::new(false),
             resolution: Cell::new(Resolution::NotNeeded),
             undelivered: RefCell::default(),
@@ -256,8 +253,6 @@ pub(crate) struct TrunkChannel {
     trunk: Rc<Trunk>,
     channel: Channel,
     stream: Stream,
-    /// Whether the leader logs receipts for the unanswered commands.
-    has_receipts: bool,
     /// The trunk's `skips_count` when no command was unanswered.
     skips_count: u64,
     /// Its `ended_waivers_count` at that time.
@@ -277,14 +272,13 @@ pub(super) enum Recovery {
 }
 
 impl TrunkChannel {
-    /// Opens a channel. `has_receipts` says that the cluster is at a format level with receipts.
-    pub(crate) fn open(trunk: &Rc<Trunk>, introduction: &[u8], has_receipts: bool) -> Self {
+    /// Opens a channel.
+    pub(crate) fn open(trunk: &Rc<Trunk>, introduction: &[u8]) -> Self {
         let channel = trunk.multiplexer.open(introduction);
         Self {
             trunk: Rc::clone(trunk),
             stream: channel.stream(),
             channel,
-            has_receipts: has_receipts || trunk.has_receipts.get(),
             skips_count: trunk.skips_count.get(),
             ended_waivers_count: trunk.ended_waivers_count.get(),
         }
@@ -311,11 +305,6 @@ impl TrunkChannel {
         self.channel.half_close();
     }
 
-    /// The leader logs receipts from here on.
-    pub(super) const fn note_receipts(&mut self) {
-        self.has_receipts = true;
-    }
-
     /// No command is unanswered, so receipts that were skipped or waived do not matter.
     pub(super) fn note_all_answered(&mut self) {
         self.skips_count = self.trunk.skips_count.get();
@@ -331,7 +320,7 @@ impl TrunkChannel {
     /// end mark.
     pub(super) fn recover(&self) -> Recovery {
         let trunk = &self.trunk;
-        if !self.has_receipts || self.skips_count != trunk.skips_count.get() {
+        if self.skips_count != trunk.skips_count.get() {
             return Recovery::Impossible;
         }
         if has(Mutant::NoEndMark) {
@@ -371,13 +360,10 @@ mod tests {
     fn the_messages_of_receipts_read_rounds_and_user_checks_keep_their_encoding() {
         let granted = ReadGrant::Granted { end: 7, time_ms: 9 };
         for (json, message) in [
-            (r#""GrantsReads""#, Message::GrantsReads),
-            (r#""LogsReceipts""#, Message::LogsReceipts),
             (r#""AskForWaiver""#, Message::AskForWaiver),
             (r#""Waiver""#, Message::Waiver),
             (r#""EndWaiver""#, Message::EndWaiver),
             (r#""ReadRound""#, Message::ReadRound),
-            (r#""ChecksUsers""#, Message::ChecksUsers),
             (
                 r#"{"CheckUser":[[97],"0f"]}"#,
                 Message::CheckUser(b"a".into(), Some("0f".into())),

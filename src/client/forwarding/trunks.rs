@@ -10,14 +10,6 @@ use tokio::time::Instant;
 use super::survey::OpenSurveys;
 use super::trunk::{Message, Trunk, TrunkId};
 
-/// How a follower reaches a leader.
-#[derive(Clone, Debug)]
-pub(crate) enum Route {
-    Trunk(Rc<Trunk>),
-    /// The leader is of format level 1, and needs a connection per client.
-    Dedicated,
-}
-
 /// The leader's side of a trunk.
 #[derive(Debug)]
 pub(crate) struct AcceptedTrunk {
@@ -25,7 +17,7 @@ pub(crate) struct AcceptedTrunk {
     /// The node at the other end.
     pub(crate) follower: u64,
     pub(crate) multiplexer: Multiplexer,
-    /// Whether the follower has yet to deny that it has Sentinel listeners. Older releases never do.
+    /// Whether the follower has yet to deny that it has Sentinel listeners.
     pub(crate) may_have_listeners: bool,
     pub(crate) waiver: Waiver,
 }
@@ -38,7 +30,7 @@ pub(crate) enum Waiver {
     Granted,
 }
 
-/// This node hears from a leader, but has no route to it.
+/// This node hears from a leader, but has no trunk to it.
 #[derive(Debug)]
 pub(crate) struct Outage {
     pub(crate) since: Instant,
@@ -53,27 +45,20 @@ pub(crate) struct Outage {
 pub(crate) struct Trunks {
     /// Oldest first. A broken trunk stays until its last channel is gone.
     opened: Vec<Rc<Trunk>>,
-    /// The leader that has turned out to be of format level 1.
-    dedicated_leader: Option<u64>,
     pub(crate) outage: Option<Outage>,
     accepted: Vec<AcceptedTrunk>,
     /// The trunks whose end marks this leader has yet to log.
     pub(crate) marks_due: Vec<TrunkId>,
-    /// Whether a trunk or a channel may not know yet that its writes get receipts.
-    pub(crate) has_unannounced: bool,
     pub(crate) surveys: OpenSurveys,
     /// Notifies the follower's tasks of another leader, or of the end of a trunk.
     changed: Rc<Notify>,
 }
 
 impl Trunks {
-    /// How to reach `leader` now, if there is a way.
-    pub(crate) fn route_to(&self, leader: u64) -> Option<Route> {
-        if self.dedicated_leader == Some(leader) {
-            return Some(Route::Dedicated);
-        }
+    /// The trunk to `leader`, if it takes new channels.
+    pub(crate) fn usable_to(&self, leader: u64) -> Option<Rc<Trunk>> {
         let newest = self.opened.last()?;
-        (newest.leader == leader && newest.is_usable()).then(|| Route::Trunk(Rc::clone(newest)))
+        (newest.leader == leader && newest.is_usable()).then(|| Rc::clone(newest))
     }
 
     /// The outage, if it has lasted this long.
@@ -81,18 +66,15 @@ impl Trunks {
         self.outage.as_ref().filter(|it| it.since.elapsed() >= time)
     }
 
-    pub(crate) fn set_route(&mut self, leader: u64, route: Route) {
+    /// Adds a trunk that the leader has accepted, and retires the earlier ones.
+    pub(crate) fn add_opened(&mut self, trunk: Rc<Trunk>) {
         self.outage = None;
         self.opened.iter().for_each(|earlier| earlier.retire());
-        match route {
-            Route::Trunk(trunk) => self.opened.push(trunk),
-            Route::Dedicated => self.dedicated_leader = Some(leader),
-        }
+        self.opened.push(trunk);
     }
 
-    /// Another term has begun. Its leader may run another release, even if it is the same node.
-    pub(crate) fn on_leader_change(&mut self) {
-        self.dedicated_leader = None;
+    /// Another term has begun.
+    pub(crate) fn on_leader_change(&self) {
         self.changed.notify_waiters();
     }
 

@@ -21,7 +21,7 @@ use super::questions::Ticket;
 use crate::client::tracking::options::TrackingOptions;
 use crate::platform::clock;
 
-pub(crate) use link::{Link, Transport};
+pub(crate) use link::Link;
 
 /// The backoff after a leader has declined a client. It starts short because the node may be about
 /// to serve, and doubles with each attempt.
@@ -59,7 +59,7 @@ pub struct Upstream {
 enum Tracking {
     #[default]
     Off,
-    /// It may be on. Release 0.4.0 never says.
+    /// It may be on, and the leader has yet to name its options.
     Unknown,
     /// With these options, as of the last reply.
     On(Box<TrackingOptions>),

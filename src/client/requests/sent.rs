@@ -164,7 +164,7 @@ impl SentQueue {
     }
 
     /// Whether the leader has yet to accept the session's state or user. No command may follow
-    /// before it has: a leader of release 0.4.0 would refuse that, and run the command without it.
+    /// before it has: a leader that refuses the update would run the command without it.
     pub(crate) const fn has_update(&self) -> bool {
         self.updates_count > 0
     }

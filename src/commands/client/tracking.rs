@@ -208,8 +208,8 @@ fn tracking(
     } else {
         return Err(CommandError::Syntax);
     }
-    if let Some(on_trunk) = session.on_trunk() {
-        on_trunk.has_set_tracking.set(on_trunk.resumes);
+    if let Some(forwarded) = session.forwarded() {
+        forwarded.has_set_tracking.set(true);
     }
     session.out.reply.ok();
     Ok(())

@@ -11,10 +11,8 @@ use crate::client::pubsub::ChannelKind;
 use crate::client::session::Session;
 use crate::node::core::Core;
 
-/// The leader's counters. Each field has the name of its INFO line. A leader of an older release
-/// does not send all of them.
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
-#[serde(default)]
+/// The leader's counters. Each field has the name of its INFO line.
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct LeaderCounts {
     /// Names the process that has counted. It is empty unless that is a leader with a lease.
     pub(crate) leader_run_id: String,

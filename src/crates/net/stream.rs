@@ -61,18 +61,6 @@ impl Stream {
         })
     }
 
-    /// Lets the other end of a peer connection leave its input unread for any time. The kernel would
-    /// otherwise take a full receive buffer for a dead peer.
-    ///
-    /// # Errors
-    /// The socket option cannot be set.
-    pub fn allow_backpressure(self) -> io::Result<Self> {
-        if matches!(self, Self::Tcp(_) | Self::Tls(_)) {
-            self.with_socket(|socket| rustix::net::sockopt::set_tcp_user_timeout(socket, 0))?;
-        }
-        Ok(self)
-    }
-
     /// Writes as much as the socket accepts now. After `WouldBlock`, the next call must start with the same bytes, because TLS
     /// may already have sent some of them.
     ///

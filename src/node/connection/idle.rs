@@ -30,7 +30,7 @@ pub(crate) fn check_sessions(core: &mut Core, last_check: &mut Instant) {
         let output_idle = session.io.sample_output(now, is_waiting);
         // Only a client's own node knows whether a command is on its way.
         let is_idle =
-            !timeout.is_zero() && idle.min(output_idle) > timeout && session.on_trunk().is_none();
+            !timeout.is_zero() && idle.min(output_idle) > timeout && !session.is_forwarded();
         let is_handshake_overdue = idle > HANDSHAKE_MAX && session.stream.is_handshaking();
         if is_idle || is_handshake_overdue {
             session.close_now();

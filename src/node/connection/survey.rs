@@ -10,7 +10,6 @@ use crate::client::describe::describe;
 use crate::client::forwarding::frame::FrameKind;
 use crate::client::forwarding::survey::{Action, Found, Survey};
 use crate::client::forwarding::trunk::Message;
-use crate::client::forwarding::trunks::Route;
 use crate::client::session::Session;
 use crate::node::core::{Core, Shared};
 use crate::node::exec::blocking;
@@ -109,7 +108,7 @@ pub(crate) fn ask_others(core: &mut Core, survey: &Survey, origin: u64) -> Answe
             awaited.push((node, answer));
         }
     } else if let Some((leader, _)) = replication.live_leader()
-        && let Some(Route::Trunk(trunk)) = trunks.route_to(*leader)
+        && let Some(trunk) = trunks.usable_to(*leader)
     {
         awaited.push((
             *leader,

@@ -79,8 +79,8 @@ pub(crate) fn await_writes(core: &mut Core, session: &mut Session, reply_start: 
     blocking::block_for_work(core, session, &[]);
     // The effects commit before the reply exists, so no receipt can hold it. If this node fails,
     // the follower must not run a transaction again.
-    if let Some(on_trunk) = session.on_trunk().filter(|_| is_transaction) {
-        on_trunk.journal.record_loss();
+    if let Some(forwarded) = session.forwarded().filter(|_| is_transaction) {
+        forwarded.journal.record_loss();
     }
 }
 

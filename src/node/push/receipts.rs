@@ -5,8 +5,6 @@
 //! asks each follower to *waive* these receipts, and logs them only until it has the answer. That
 //! follower no longer concludes from a missing receipt that nothing was published.
 
-use holdfast_engine::level::FormatLevel;
-
 use crate::client::forwarding::trunk::{Message, TrunkId};
 use crate::client::forwarding::trunks::Waiver;
 use crate::client::session::Session;
@@ -16,16 +14,10 @@ use crate::raft_group::replication::receipts;
 
 /// Gives the running command a receipt, if it needs one. Call it before its message is delivered.
 pub(super) fn before_publishing(core: &mut Core, session: &mut Session) {
-    let Some(on_trunk) = session.on_trunk() else {
+    let Some(forwarded) = session.forwarded() else {
         return;
     };
-    let needs_receipt = match update_waiver(core, on_trunk.journal.trunk()) {
-        Waiver::None => receipts::are_logged(core.group.keyspace()),
-        // An older follower never answers.
-        Waiver::Requested => core.group.keyspace().format_level() >= FormatLevel::SEVEN,
-        Waiver::Granted => false,
-    };
-    if needs_receipt {
+    if update_waiver(core, forwarded.journal.trunk()) != Waiver::Granted {
         receipts::open_batch(core.group.engine());
         session.need = core.group.keyspace().dirty.filling();
     }

@@ -4,7 +4,7 @@
 use std::io;
 use std::rc::Rc;
 
-use bytes::{Bytes, BytesMut};
+use bytes::Bytes;
 use holdfast_net::Stream;
 use holdfast_net::mux::Driver;
 use holdfast_raft::ClientLink;
@@ -12,12 +12,12 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::mpsc::UnboundedReceiver;
 use tracing::warn;
 
-use super::trunk::{leader, resolve, silence};
+use super::trunk::{leader, silence};
 use crate::client::acl::DEFAULT_USER;
 use crate::client::acl::rule::digest_of;
-use crate::client::forwarding::dedicated;
-use crate::client::forwarding::forwarded::{ForwardedClient, OnTrunk};
+use crate::client::forwarding::forwarded::ForwardedClient;
 use crate::client::forwarding::frame::{FrameKind, head};
+use crate::client::forwarding::receipt::Journal;
 use crate::client::forwarding::trunk::TrunkId;
 use crate::client::session::{Session, SessionId};
 use crate::client::sessions::TOO_MANY_CLIENTS;
@@ -44,7 +44,11 @@ pub(crate) enum Introduction {
     Briefing {
         briefing: u64,
     },
-    Dedicated(ClientIdentity),
+    /// Release 0.7.0 asks a member that has just started for its options, as a client with this id.
+    /// It needs no answer, because the next answer to a probe has them.
+    OptionsQuery {
+        id: u64,
+    },
 }
 
 impl Introduction {
@@ -53,24 +57,22 @@ impl Introduction {
     }
 }
 
-/// The identity of a forwarded client, sent as JSON when its channel or connection opens. It has no
-/// password, because the follower has authenticated the client.
-#[derive(Debug, Default, Serialize, Deserialize)]
+/// The identity of a forwarded client, sent as JSON when its channel opens. It has no password,
+/// because the follower has authenticated the client.
+#[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct ClientIdentity {
     id: u64,
     address: String,
     user: Vec<u8>,
     name: Vec<u8>,
     library: (Vec<u8>, Vec<u8>),
-    /// Release 0.3.0 and older do not send it.
-    #[serde(default)]
     no_evict: bool,
-    /// The digest of the user's logged passwords on the follower, since release 0.5.0.
+    /// The digest of the user's logged passwords on the follower.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     passwords: Option<String>,
-    /// The follower takes a `Handback`, and a batch as the reply to WATCH. Since release 0.5.0.
+    /// Always sent as true. Without it, a leader of release 0.7.0 hands no session back.
     #[serde(default)]
-    pub(super) resumes: bool,
+    resumes: bool,
 }
 
 impl ClientIdentity {
@@ -97,15 +99,6 @@ pub(super) fn passwords_digest(core: &Core, name: &[u8]) -> Option<String> {
     let words = rules.split(|byte| *byte == b' ');
     let passwords = words.filter(|word| word.starts_with(b"#") || *word == b"nopass");
     Some(digest_of(&Vec::from_iter(passwords).concat()))
-}
-
-/// Introduces this node itself as a client of another, on a dedicated connection.
-pub(crate) fn introduce_node(id: SessionId, user: &[u8]) -> Bytes {
-    to_json(&ClientIdentity {
-        id: id.0,
-        user: user.to_vec(),
-        ..ClientIdentity::default()
-    })
 }
 
 fn to_json(value: &impl Serialize) -> Bytes {
@@ -137,15 +130,7 @@ fn accept(shared: &Shared, link: ClientLink) -> io::Result<()> {
         Introduction::Briefing { briefing: term } => {
             briefing::accept(shared, (link.from, term), stream, link.early);
         }
-        Introduction::Dedicated(identity) => {
-            let stream = stream.allow_backpressure()?;
-            close_earlier_session(&mut shared.borrow_mut(), &identity);
-            let refusal = refusal(&mut shared.borrow_mut(), &identity);
-            match refusal {
-                Some(frame) => drop(tokio::task::spawn_local(dedicated::refuse(stream, frame))),
-                None => start_session(shared, identity, stream, None, link.early),
-            }
-        }
+        Introduction::OptionsQuery { .. } => {}
     }
     Ok(())
 }
@@ -184,13 +169,12 @@ pub(super) fn refusal(core: &mut Core, identity: &ClientIdentity) -> Option<Vec<
     Some([&head, TOO_MANY_CLIENTS].concat())
 }
 
-/// Starts the session of a forwarded client. `input` has been read from its stream already.
+/// Starts the session of a forwarded client. Its commands execute only in `term`.
 pub(super) fn start_session(
     shared: &Shared,
     identity: ClientIdentity,
-    stream: Stream,
-    on_trunk: Option<OnTrunk>,
-    input: BytesMut,
+    term: u64,
+    journal: Rc<Journal>,
 ) {
     let core = &mut *shared.borrow_mut();
     let id = match SessionId(identity.id) {
@@ -200,17 +184,31 @@ pub(super) fn start_session(
     let users = core.clients.users();
     let found = users.named(&identity.user);
     let user = Rc::clone(found.unwrap_or(users.default_user()));
-    let stream = Rc::new(stream);
+    let stream = Rc::new(journal.channel().stream());
     let mut session = Session::new(id, Rc::clone(&stream), user);
     // The follower has checked the password. A user that was deleted since then may do nothing.
     session.is_authenticated = found.is_some();
     session.name = identity.name.into();
     session.library = (identity.library.0.into(), identity.library.1.into());
     session.no_evict = identity.no_evict;
-    session.mark_forwarded(ForwardedClient::new(identity.address, on_trunk));
-    if !resolve::announce_receipts(&core.group, &mut session) {
-        core.clients.trunks_mut().has_unannounced = true;
+    session.mark_forwarded(ForwardedClient::new(identity.address, term, journal));
+    if !session.is_stale_forwarded(core.group.leading_term()) {
+        let committed = core.group.committed();
+        session.out.finish_as(FrameKind::Served, 0, committed);
+        session.wake();
     }
     core.clients.sessions_mut().add(session);
-    tokio::task::spawn_local(Connection::with_input(Rc::clone(shared), id, stream, input));
+    tokio::task::spawn_local(Connection::new(Rc::clone(shared), id, stream));
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_query_for_options_is_understood() {
+        let json = r#"{"id":7,"address":"","user":[97],"name":[],"library":[[],[]],"no_evict":false,"resumes":false}"#;
+        let parsed = serde_json::from_str(json);
+        assert!(matches!(parsed, Ok(Introduction::OptionsQuery { id: 7 })));
+    }
 }

@@ -1,13 +1,11 @@
 //! Answers "is this node current?" for reads, logins and commands that must see a write. The follower
-//! [`ask`]s the leader after the command has arrived, and watches the [`progress`] of its ticket.
+//! asks the leader after the command has arrived, and watches the [`progress`] of its ticket.
 //!
-//! A question goes on the trunk if the leader supports it there. Otherwise it goes on the session's own
-//! link as RAFT INDEX, which every release answers.
-
-use std::rc::Rc;
+//! Questions about reads and users go on the trunk. RAFT INDEX goes on the session's own link, so the
+//! leader holds or refuses it as it would the session's commands.
 
 use super::send;
-use crate::client::forwarding::questions::{Answer, Promise, Support, Ticket};
+use crate::client::forwarding::questions::{Answer, Promise, Ticket};
 use crate::client::forwarding::trunk::{Message, Trunk};
 use crate::client::refusal::Refusal;
 use crate::client::requests::{Purpose, Wait};
@@ -17,17 +15,6 @@ use crate::node::core::Core;
 use crate::node::exec::dispatch::{self, Flow};
 use crate::node::exec::hiding;
 use crate::raft_group::read_index;
-
-/// What a follower wants to know.
-pub(crate) enum Question<'a> {
-    /// The read index. The leader holds or refuses this as it would the session's commands.
-    Index,
-    /// The read index and the time, for all reads that the session has received.
-    Reads,
-    /// Whether the user with this name has rules with this digest. If not, or without them, the read
-    /// index. The leader answers during a pause or a script too.
-    User(Option<(&'a [u8], String)>),
-}
 
 /// What has to be current.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -53,32 +40,9 @@ pub(crate) enum Progress {
     Current(Option<i64>),
 }
 
-/// The trunk to the leader, if that answers such questions.
-pub(crate) fn trunk(core: &Core, needed: Support) -> Option<Rc<Trunk>> {
-    send::trunk(core).filter(|trunk| trunk.questions.support.get() >= needed)
-}
-
-/// Asks for a session. Returns `None` if there is no way to ask now.
-pub(crate) fn ask(core: &Core, session: &mut Session, question: Question<'_>) -> Option<Ticket> {
-    match question {
-        Question::Reads if let Some(trunk) = trunk(core, Support::Reads) => {
-            Some(join_round(&trunk, session))
-        }
-        Question::User(user) if let Some(trunk) = trunk(core, Support::ReadsAndUsers) => {
-            ask_about_user(&trunk, user, Some(session.id))
-        }
-        _ => {
-            send::open_link(core, session).ok()?;
-            let mut promise = Promise::default();
-            let ticket = promise.join(None);
-            session.send_to_leader(Purpose::Question(promise), &[&[b"RAFT", b"INDEX"]]);
-            Some(ticket)
-        }
-    }
-}
-
-/// The session keeps its round for the reads that had arrived before it.
-fn join_round(trunk: &Trunk, session: &mut Session) -> Ticket {
+/// Asks for the read index and the time. The session keeps its round for the reads that had arrived
+/// before it.
+pub(super) fn join_round(trunk: &Trunk, session: &mut Session) -> Ticket {
     let round = &mut session.upstream.get_or_insert_default().round;
     round.take_if(|(_, received_bytes)| *received_bytes < session.usage.command_end());
     let received_bytes = session.usage.consumed_bytes() + session.input_bytes as u64;
@@ -86,7 +50,9 @@ fn join_round(trunk: &Trunk, session: &mut Session) -> Ticket {
     round.get_or_insert_with(join).0.clone()
 }
 
-/// Asks [`Question::User`], for a session or for the node itself.
+/// Asks whether the user with this name has rules with this digest, for a session or for the node
+/// itself. If not, or without them, the answer is the read index. The leader answers during a pause
+/// or a script too. Returns `None` if the trunk takes no more questions.
 pub(crate) fn ask_about_user(
     trunk: &Trunk,
     user: Option<(&[u8], String)>,
@@ -152,10 +118,18 @@ fn wait(core: &mut Core, session: &mut Session) -> Result<Option<Flow>, Vec<u8>>
             if let Some(flow) = send::connect(core, session) {
                 return Ok(Some(flow));
             }
-            session.requests.current_mut().read_index = ask(core, session, Question::Index);
+            session.requests.current_mut().read_index = Some(ask_for_index(session));
             Wait::Replies
         }
         Progress::Unanswered | Progress::Asked => Wait::Replies,
     };
     Ok(Some(waiting::park(core, session, wait)))
+}
+
+/// Asks for the read index on the session's link, which must be open.
+fn ask_for_index(session: &mut Session) -> Ticket {
+    let mut promise = Promise::default();
+    let ticket = promise.join(None);
+    session.send_to_leader(Purpose::Question(promise), &[&[b"RAFT", b"INDEX"]]);
+    ticket
 }

@@ -12,8 +12,8 @@ use crate::raft_group::peer_options::addressed_members;
 /// Tells the caller's follower that this command is busy, so that it goes to no other leader. A frame
 /// on the channel could be held behind a reply that waits for the script's batch.
 pub(crate) fn announce_start(core: &Core, caller: &Session, command: &[&[u8]]) {
-    if let Some(on_trunk) = caller.on_trunk() {
-        let script = BusyScript::new(on_trunk.journal.channel().id(), command);
+    if let Some(forwarded) = caller.forwarded() {
+        let script = BusyScript::new(forwarded.journal.channel().id(), command);
         announce(core, caller, Some(script));
     }
 }
@@ -27,7 +27,7 @@ pub(crate) fn announce_end(core: &Core, caller: &Session) {
 }
 
 fn announce(core: &Core, caller: &Session, script: Option<BusyScript>) {
-    let id = caller.on_trunk().map(|it| it.journal.trunk());
+    let id = caller.forwarded().map(|it| it.journal.trunk());
     let mut trunks = core.clients.trunks().accepted().iter();
     if let Some(trunk) = trunks.find(|trunk| Some(trunk.id) == id) {
         Message::Busy(script).send(&trunk.multiplexer);

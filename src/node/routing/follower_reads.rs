@@ -9,9 +9,9 @@ use holdfast_engine::command::{Flags, Reach, UnnamedKeys};
 use holdfast_engine::keyspace::DatabaseIndex;
 use holdfast_wal::mutants::{Mutant, has};
 
-use super::barrier::{self, Progress, Question, Subject};
-use super::send::forward;
-use crate::client::forwarding::questions::{ReadGrant, Support};
+use super::barrier::{self, Progress, Subject};
+use super::send::{self, forward};
+use crate::client::forwarding::questions::ReadGrant;
 use crate::client::registry::Registered;
 use crate::client::requests::Wait;
 use crate::client::session::Session;
@@ -57,23 +57,22 @@ pub(super) fn route(
     let (keyspace, database) = (core.group.keyspace(), session.database);
     let first_expiry_ms = || first_expiry_ms(keyspace, database, command, arguments);
     // Behind pending replies a round would stall the pipeline, which forwarding does not.
-    let learns_time =
-        !session.requests.awaits_replies() && barrier::trunk(core, Support::Reads).is_some();
+    let trunk = send::trunk(core).filter(|_| !session.requests.awaits_replies());
     // A retry has no place in the input by which a round could cover it.
     if session.requests.is_retrying()
         || read_index::is_stalled(&core.group)
         || command.has(Flags::REPORTS_IDLE_TIME)
         || reads_unnamed_keys(command, arguments) && keyspace.has_deadlines()
-        || (!learns_time || evicts_unread_keys(core)) && first_expiry_ms().is_some()
+        || (trunk.is_none() || evicts_unread_keys(core)) && first_expiry_ms().is_some()
     {
         return Some(forward(core, session, command, arguments));
     }
-    if !learns_time {
+    let Some(trunk) = trunk else {
         return barrier::require(core, session);
-    }
-    let ticket = barrier::ask(core, session, Question::Reads);
+    };
+    let ticket = barrier::join_round(&trunk, session);
     let log_ms = core.group.replication().log_time_ms();
-    let time_ms = match barrier::progress(core, ticket.as_ref(), Subject::Keys) {
+    let time_ms = match barrier::progress(core, Some(&ticket), Subject::Keys) {
         Progress::Asked => return Some(waiting::park(core, session, Wait::Replies)),
         Progress::Behind(end) => return Some(waiting::park(core, session, Wait::Applied(end))),
         Progress::Current(_) if has(Mutant::FollowerReadsAtLogTime) => log_ms,

@@ -2,7 +2,6 @@
 
 use std::cell::LazyCell;
 use std::rc::Rc;
-use std::time::Duration;
 
 use holdfast_engine::CommandError;
 use holdfast_engine::keyspace::DatabaseIndex;
@@ -12,7 +11,6 @@ use super::settings;
 use super::trunk::resolve;
 use crate::client::audit::Status;
 use crate::client::forwarding::host::Host;
-use crate::client::forwarding::link_state::KnownLeader;
 use crate::client::forwarding::mirror::ConfigSet;
 use crate::client::forwarding::report;
 use crate::client::registry::{Found, Registered, Registry};
@@ -25,19 +23,6 @@ use crate::node::push::sentinel;
 impl Host for Core {
     fn registry(&self) -> &Registry {
         self.execution.registry()
-    }
-
-    fn leader(&self) -> KnownLeader {
-        let replication = self.group.replication();
-        match replication.live_leader() {
-            Some((id, _)) => KnownLeader::Other(*id),
-            None if self.group.is_leading() => KnownLeader::ThisNode,
-            None => KnownLeader::NoneFor(replication.leaderless_for()),
-        }
-    }
-
-    fn leader_wait(&self) -> Duration {
-        self.config.forwarding.leader_wait
     }
 
     fn request_end_marks(&mut self) {
@@ -107,9 +92,6 @@ fn count_report(core: &mut Core, session: &Session, mut report: &[u8], commands:
         };
         if reported.how.rejected {
             command.calls.reject();
-            continue;
-        }
-        if reported.how.again {
             continue;
         }
         if command.is_audited {

@@ -7,10 +7,8 @@ use holdfast_engine::command::{Categories, Flags};
 use holdfast_engine::notify::NotifyClasses;
 use holdfast_wal::mutants::Regression;
 
-use super::barrier;
 use super::follower_reads::{self, evicts_unread_keys, first_expiry_ms, reads_unnamed_keys};
-use super::send::forward;
-use crate::client::forwarding::questions::Support;
+use super::send::{self, forward};
 use crate::client::forwarding::read_lease::{LeaseGrant, Notice};
 use crate::client::forwarding::trunk::{Message, Trunk};
 use crate::client::forwarding::upstream::Upstream;
@@ -76,7 +74,7 @@ fn time_under_lease(
     command: &Registered,
     arguments: &[&[u8]],
 ) -> Option<i64> {
-    let trunk = barrier::trunk(core, Support::Reads)?;
+    let trunk = send::trunk(core)?;
     let now_us = clock::monotonic_us();
     trunk.read_lease.borrow_mut().note_read(now_us);
     renew_or_return(core, &trunk, now_us);
@@ -151,7 +149,7 @@ pub(crate) fn give_all_back(core: &Core) {
 
 /// The trunk whose lease this node may use now.
 pub(crate) fn leased_trunk(core: &Core) -> Option<std::rc::Rc<Trunk>> {
-    let trunk = barrier::trunk(core, Support::Reads)?;
+    let trunk = send::trunk(core)?;
     let grant = trunk.read_lease.borrow().valid_at(clock::monotonic_us());
     grant.map(|_| trunk)
 }

@@ -29,7 +29,7 @@ pub(super) fn consult_leader(
     command: &Registered,
     arguments: &[&[u8]],
 ) -> Option<Flow> {
-    if !session.login.is_confirmed() || session.is_forwarded() {
+    if !session.login.is_confirmed() {
         return None;
     }
     if session.link().is_none() {

@@ -6,7 +6,6 @@ use holdfast_resp::encode_command;
 use crate::client::forwarding::frame::FrameKind;
 use crate::client::session::Session;
 use crate::raft_group::RaftGroup;
-use crate::raft_group::replication::receipts;
 
 /// Frames the reply of a forwarded session, and holds it until batch `required_seq` commits. Returns
 /// whether this is the session's first output that waits for that batch.
@@ -23,9 +22,6 @@ pub(crate) fn hold(group: &mut RaftGroup, session: &mut Session, required_seq: u
     };
     let starts_waiting =
         forwarded.with_report(|report| out.finish_reported(report, kind, required_seq, committed));
-    let Some(on_trunk) = &forwarded.on_trunk else {
-        return starts_waiting;
-    };
     if let Some(blocked) = &session.blocked
         && let Some(request) = session.requests.current()
         && request.blocked_call.original.is_some()
@@ -36,14 +32,14 @@ pub(crate) fn hold(group: &mut RaftGroup, session: &mut Session, required_seq: u
         out.reply.raw(&encoded);
         out.finish_as(FrameKind::Changed, 0, committed);
     }
-    if session.blocked.is_none() && on_trunk.has_set_tracking.take() {
+    if session.blocked.is_none() && forwarded.has_set_tracking.take() {
         let json = serde_json::to_vec(&session.tracking.as_deref());
         out.reply
             .raw(&json.expect("numbers and strings always serialize"));
         out.finish_as(FrameKind::Tracking, 0, committed);
     }
-    if may_have_effects && receipts::are_logged(group.keyspace()) {
-        group.replication_mut().receipts.require(&on_trunk.journal);
+    if may_have_effects {
+        group.replication_mut().receipts.require(&forwarded.journal);
     }
     starts_waiting
 }

@@ -29,29 +29,29 @@ use crate::raft_group::watch;
 
 // ---- the former leader -------------------------------------------------------------------------
 
-/// Notes where the messages of the clients on trunks end. Called as this node steps down.
+/// Notes where the messages of the forwarded clients end. Called as this node steps down.
 pub(super) fn note_end_of_forwarded(core: &Core) {
     let (end, targets) = (end_of_messages(core), redirect_targets(core));
     for session in core.clients.sessions().iter() {
-        if let Some(on_trunk) = session.on_trunk()
-            && on_trunk.term == core.group.replication().term()
+        if let Some(forwarded) = session.forwarded()
+            && forwarded.term == core.group.replication().term()
         {
-            on_trunk.end.set(end);
+            forwarded.end.set(end);
             let is_target = targets.contains(&session.id);
-            on_trunk.is_redirect_target.set(is_target);
+            forwarded.is_redirect_target.set(is_target);
         }
     }
 }
 
-/// Sends a forwarded session's state to its follower, if that can use it.
+/// Sends a forwarded session's state to its follower.
 pub(super) fn send_handback(session: &mut Session) {
-    let Some(on_trunk) = session.on_trunk().filter(|it| it.resumes) else {
+    let Some(forwarded) = session.forwarded() else {
         return;
     };
     let handback = Handback {
-        position: on_trunk.end.get(),
+        position: forwarded.end.get(),
         tracking: session.tracking.as_deref().cloned(),
-        is_redirect_target: on_trunk.is_redirect_target.get(),
+        is_redirect_target: forwarded.is_redirect_target.get(),
     };
     let json = serde_json::to_vec(&handback).expect("numbers and strings always serialize");
     session.out.reply.raw(&json);
@@ -191,7 +191,7 @@ pub(crate) fn update(
     session: &mut Session,
     json: &[u8],
 ) -> Result<(), CommandError> {
-    if session.on_trunk().is_none() {
+    if !session.is_forwarded() {
         return Err(refused("only followers send RAFT SESSION"));
     }
     match serde_json::from_slice(json).map_err(|_| CommandError::Syntax)? {

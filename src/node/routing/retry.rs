@@ -2,7 +2,6 @@
 
 use super::resume;
 use crate::client::blocked_timeout;
-use crate::client::forwarding::upstream::Link;
 use crate::client::requests::{Retry, Returned};
 use crate::client::session::{Closing, ReplyMode, Session};
 use crate::node::core::Core;
@@ -75,14 +74,6 @@ pub(crate) fn wake_waiting(core: &mut Core) {
     core.clients.wake_parked_later();
     for id in core.group.read_index_waits_mut().take_all() {
         core.clients.wake_later(id);
-    }
-    // Only its own task supervises a dedicated connection, even one that just receives messages.
-    let is_silent = !core.group.hears_leader();
-    for session in core.clients.sessions().iter() {
-        let is_due = is_silent || session.requests.has_forwarded();
-        if is_due && session.link().is_some_and(Link::is_dedicated) {
-            session.wake();
-        }
     }
     core.clients.wake_pending();
 }

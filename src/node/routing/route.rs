@@ -18,7 +18,6 @@ use crate::node::exec::dispatch::{self, Flow};
 use crate::node::exec::hiding;
 use crate::node::push::sentinel;
 use crate::node::sharding;
-use crate::raft_group::purges;
 use crate::raft_group::watch;
 
 /// Whether a command must wait for the leader's replies to earlier ones: too many are pending, or
@@ -53,21 +52,19 @@ pub(crate) fn route(
     let is_queueing = session.transaction.is_some();
     let is_queued = is_queueing && !command.has(Flags::NEVER_QUEUED);
     let is_local = command.has(Flags::LOCAL) && !overrides_local(core, session, command, arguments);
-    if !session.is_forwarded() {
-        let ends_queue =
-            command.has(Flags::RUNS_TRANSACTION) || command.rules.routing == Routing::DropsQueue;
-        // A transaction is queued on this node until EXEC.
-        match command.rules.routing {
-            // The leader may still refuse a queued command.
-            _ if ends_queue && is_queueing && session.requests.awaits_replies() => {
-                return waiting::for_replies(session);
-            }
-            Routing::OpensQueue | Routing::DropsQueue => return None,
-            _ if is_queued => return local::queue(core, session, command, arguments),
-            _ => {}
+    let ends_queue =
+        command.has(Flags::RUNS_TRANSACTION) || command.rules.routing == Routing::DropsQueue;
+    // A transaction is queued on this node until EXEC.
+    match command.rules.routing {
+        // The leader may still refuse a queued command.
+        _ if ends_queue && is_queueing && session.requests.awaits_replies() => {
+            return waiting::for_replies(session);
         }
+        Routing::OpensQueue | Routing::DropsQueue => return None,
+        _ if is_queued => return local::queue(core, session, command, arguments),
+        _ => {}
     }
-    if needs_read_index(core, command, arguments) && session.reads != Reads::Stale {
+    if needs_read_index(command, arguments) && session.reads != Reads::Stale {
         return barrier::require(core, session);
     }
     if let Some(flow) = local::consult_leader(core, session, command, arguments) {
@@ -78,9 +75,6 @@ pub(crate) fn route(
     }
     if is_local {
         return waiting::for_replies(session);
-    }
-    if session.is_forwarded() {
-        return Some(decline_dedicated(core, session));
     }
     route_own_client(core, session, command, arguments)
 }
@@ -163,13 +157,12 @@ fn route_data_command(
     Some(forward(core, session, command, arguments))
 }
 
-/// Whether a local command must see every acknowledged write: an export, a node-local purge,
-/// or a DEBUG subcommand that inspects a key.
-fn needs_read_index(core: &Core, command: &Registered, arguments: &[&[u8]]) -> bool {
+/// Whether a local command must see every acknowledged write: an export, or a DEBUG subcommand
+/// that inspects a key.
+fn needs_read_index(command: &Registered, arguments: &[&[u8]]) -> bool {
     const INSPECTING: [&str; 4] = ["digest-value", "object", "listpack", "htstats-key"];
     match command.rules.routing {
         Routing::AtReadIndex => true,
-        Routing::Purges => !purges::are_logged(&core.group),
         Routing::Debugs => has_subcommand(arguments, &INSPECTING),
         _ => false,
     }
@@ -216,7 +209,7 @@ fn overrides_local(
         Routing::SetsOptions | Routing::UnsetsOptions => {
             settings::needs_leader(core, session, command, arguments)
         }
-        Routing::Purges => purges::are_logged(&core.group),
+        Routing::Purges => true,
         Routing::LeaderInClusterMode => sharding::is_on(core),
         // Until the state is logged, the leader may not be in cluster mode.
         Routing::LeaderWithSlots => core.group.keyspace().slots.is_some(),
@@ -269,18 +262,4 @@ pub(super) fn queued_in<'a>(
             _ => None,
         }
     })
-}
-
-/// Declines a command that has come on a dedicated connection. Unlike a trunk, such a connection is
-/// accepted before this node serves.
-fn decline_dedicated(core: &mut Core, session: &mut Session) -> Flow {
-    // A new leader may still be waiting for a quorum to commit its first entry.
-    let replication = core.group.replication();
-    if replication.is_about_to_lead()
-        && replication.leaderless_for() < core.group.raft().leader_timeout()
-    {
-        return waiting::park(core, session, Wait::Leader(None));
-    }
-    step_down::decline(session);
-    Flow::Stop
 }

@@ -4,17 +4,13 @@ use std::rc::Rc;
 use std::time::{Duration, Instant};
 
 use holdfast_engine::command::{Flags, Routing};
-use holdfast_engine::level::FormatLevel;
 
 use super::accept::ClientIdentity;
 use super::redirect;
 use super::route::queued_in;
 use super::scripts::{self, Stage};
-use crate::client::forwarding::dedicated::Dedicated;
 use crate::client::forwarding::mirror::SessionChanges;
 use crate::client::forwarding::trunk::{Trunk, TrunkChannel};
-use crate::client::forwarding::trunks::Route;
-use crate::client::forwarding::upstream::Transport;
 use crate::client::refusal::Refusal;
 use crate::client::registry::Registered;
 use crate::client::replicas;
@@ -27,7 +23,6 @@ use crate::node::core::Core;
 use crate::node::exec::dispatch::{self, Flow};
 use crate::node::settings;
 use crate::platform::clock;
-use crate::raft_group::replication::receipts;
 use crate::raft_group::watch;
 
 /// Forwards a command to the leader. EXEC is sent together with its transaction.
@@ -70,13 +65,10 @@ pub(super) fn forward(
         forwarded.session_changes = Some(SessionChanges::of_config_set(arguments).into());
         push(session, forwarded, &[&logged_part(core, arguments)]);
     } else {
-        scripts::send_ahead(core, session, arguments, Stage::Alone);
+        scripts::send_ahead(core, session, arguments, Stage::Sent);
         push(session, forwarded, &[arguments]);
     }
-    // A leader at format level 1 would take the login for its own.
-    if command.rules.routing == Routing::SetsPrimary
-        && core.group.format_levels().directory() >= FormatLevel::TWO.0
-    {
+    if command.rules.routing == Routing::SetsPrimary {
         push_primary_login(core, session);
     }
     record_leader_state(&mut core.clients, session, command, arguments);
@@ -148,7 +140,7 @@ fn push_transaction(core: &Core, session: &mut Session, mut forwarded: Forwarded
         queued = vec![vec![b"GET"]];
     }
     for line in &queued {
-        scripts::send_ahead(core, session, line, Stage::InTransaction);
+        scripts::send_ahead(core, session, line, Stage::Sent);
     }
     let mut commands: Vec<&[&[u8]]> = vec![&[b"MULTI"]];
     commands.extend(queued.iter().map(Vec::as_slice));
@@ -213,39 +205,25 @@ pub(super) fn try_connect(
 /// Opens the session's link, unless it has one. Only a confirmed login may send commands on it.
 ///
 /// # Errors
-/// There is no route to a leader, or the session must back off for this long.
+/// There is no trunk to a leader, or the session must back off for this long.
 pub(super) fn open_link(core: &Core, session: &mut Session) -> Result<(), Option<Duration>> {
     if session.link().is_some() {
         return Ok(());
     }
-    let (leader, route) = route(core).ok_or(None)?;
-    if let Some(backoff) = session.upstream.get_or_insert_default().backoff_for(leader) {
+    let trunk = trunk(core).ok_or(None)?;
+    let upstream = session.upstream.get_or_insert_default();
+    if let Some(backoff) = upstream.backoff_for(trunk.leader) {
         return Err(Some(backoff));
     }
-    let (identity, raft) = (ClientIdentity::of(core, session), core.group.raft());
-    let transport = match route {
-        Route::Trunk(trunk) => {
-            let has_receipts = receipts::are_logged(core.group.keyspace());
-            Transport::Channel(TrunkChannel::open(&trunk, &identity, has_receipts))
-        }
-        Route::Dedicated => Transport::Dedicated(Dedicated::open(raft, leader, identity)),
-    };
-    session.open_link(leader, transport);
+    let identity = ClientIdentity::of(core, session);
+    session.open_link(TrunkChannel::open(&trunk, &identity));
     Ok(())
 }
 
-/// The leader's id and the way to reach it, if it is another node and there is one.
-pub(crate) fn route(core: &Core) -> Option<(u64, Route)> {
-    let &(leader, _) = core.group.live_leader()?;
-    Some((leader, core.clients.trunks().route_to(leader)?))
-}
-
-/// The trunk to that leader.
+/// The trunk to the leader, if that is another node and there is one.
 pub(crate) fn trunk(core: &Core) -> Option<Rc<Trunk>> {
-    match route(core)? {
-        (_, Route::Trunk(trunk)) => Some(trunk),
-        (_, Route::Dedicated) => None,
-    }
+    let &(leader, _) = core.group.live_leader()?;
+    core.clients.trunks().usable_to(leader)
 }
 
 /// Records the session state that a forwarded command creates at the leader.

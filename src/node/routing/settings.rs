@@ -12,14 +12,14 @@ use tracing::warn;
 
 use super::barrier;
 use super::send::{self, forward};
-use crate::client::forwarding::mirror::{ConfigSet, Sent};
+use crate::client::forwarding::mirror::ConfigSet;
 use crate::client::registry::Registered;
 use crate::client::requests::Wait;
 use crate::client::session::Session;
 use crate::node::admission::waiting;
 use crate::node::core::Core;
 use crate::node::exec::dispatch::{self, Flow};
-use crate::node::settings::{are_replicated, change};
+use crate::node::settings::change;
 
 /// How often a command that waits for a leader checks its timeout.
 const RECHECK_INTERVAL: Duration = Duration::from_millis(50);
@@ -61,7 +61,7 @@ pub(super) fn route(
     command: &Registered,
     arguments: &[&[u8]],
 ) -> Option<Flow> {
-    if session.is_forwarded() || !option_names(command, arguments).any(change::may_be_logged) {
+    if !option_names(command, arguments).any(change::may_be_logged) {
         return None;
     }
     if let Some(flow) = waiting::for_replies(session) {
@@ -69,7 +69,7 @@ pub(super) fn route(
     }
     let is_write = needs_leader(core, session, command, arguments);
     if !core.group.hears_leader() {
-        // While the node is loading, it does not know the format level yet.
+        // While the node is loading, it cannot tell which options are logged.
         let may_be_write = core.group.is_loading()
             && command.rules.routing != Routing::SetsLocalOptions
             && expects_leader(core);
@@ -77,9 +77,9 @@ pub(super) fn route(
             .then(|| waiting::park(core, session, Wait::Leader(Some(RECHECK_INTERVAL))));
     }
     if !is_write {
-        // Entries that are already committed may raise the format level or define the default user,
-        // or would replace a local value.
-        let can_catch_up = core.group.is_following() && send::route(core).is_some();
+        // Entries that are already committed may define the default user, or would replace a local
+        // value.
+        let can_catch_up = core.group.is_following() && send::trunk(core).is_some();
         return can_catch_up.then(|| barrier::attempt(core, session))?;
     }
     if command.rules.routing != Routing::SetsOptions {
@@ -109,10 +109,6 @@ pub(super) fn apply_local_part(
     session: &Session,
     config_set: &ConfigSet,
 ) -> Result<(), CommandError> {
-    // At format level 1, the leader applies all options of a transaction itself.
-    if config_set.sent != Sent::Split && !are_replicated(core) {
-        return Ok(());
-    }
     let words: Vec<&[u8]> = config_set
         .command
         .iter()

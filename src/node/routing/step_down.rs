@@ -16,7 +16,7 @@ use crate::node::exec::blocking;
 use crate::node::push::sentinel;
 use crate::platform::clock;
 
-/// Hands the clients that followers have forwarded on trunks back to those followers.
+/// Hands the clients that followers have forwarded back to those followers.
 ///
 /// Call this before anything answers or fails a command. A forwarded write may still commit under the
 /// next leader, so its follower must read the outcome from the Raft log, not get it from this node.
@@ -35,11 +35,11 @@ pub(crate) fn return_forwarded(core: &mut Core) {
         let Some(session) = core.clients.sessions_mut().get_mut(id) else {
             continue;
         };
-        let Some(on_trunk) = session.on_trunk() else {
+        let Some(forwarded) = session.forwarded() else {
             continue;
         };
         if session.out.is_holding() || runs_script {
-            on_trunk.journal.channel().reset();
+            forwarded.journal.channel().reset();
             session.close_now();
         } else if session.blocked.is_none() && session.closing == Closing::No {
             decline(session);
@@ -51,7 +51,7 @@ pub(crate) fn return_forwarded(core: &mut Core) {
     }
 }
 
-/// Sends back the clients on trunks that were blocked when this node stepped down, and have been
+/// Sends back the forwarded clients that were blocked when this node stepped down, and have been
 /// answered since. Until then they get no messages.
 pub(crate) fn return_unblocked(core: &mut Core) {
     let leading_term = core.group.leading_term();
@@ -128,11 +128,8 @@ pub(crate) fn end_wait(core: &mut Core) {
 
 fn settle(core: &mut Core, id: SessionId) -> Option<()> {
     let session = core.clients.sessions().get(id)?;
-    let is_dedicated = session.is_forwarded() && session.on_trunk().is_none();
-    // The next leader cannot continue a MONITOR, or the subscriptions of a dedicated connection.
-    let is_closing = session.closing != Closing::No
-        || session.is_monitor
-        || is_dedicated && sentinel::is_subscribed_elsewhere(session);
+    // The next leader cannot continue a MONITOR.
+    let is_closing = session.closing != Closing::No || session.is_monitor;
     let queue = queue_of(core, session);
     let event = match may_wait(core, session) {
         true => Event::Interrupted { is_closing },

@@ -144,7 +144,6 @@ fn apply(core: &mut Core, events: impl IntoIterator<Item = Event>) -> Result<(),
         }
     }
     resolve::take_logged(&mut core.group, core.clients.trunks());
-    resolve::announce_receipts_if_due(core);
     source::sync(core);
     settings::sync(core);
     users::edits::settle(core);
@@ -194,7 +193,7 @@ fn on_leader_known(core: &mut Core) {
         // CLIENT PAUSE does not outlive the leadership in which it was issued.
         pause::end(core);
     }
-    core.clients.trunks_mut().on_leader_change();
+    core.clients.trunks().on_leader_change();
     core.clients.wake_parked_and_forwarding();
     sentinel::announce_leader(core);
 }

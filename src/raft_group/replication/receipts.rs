@@ -5,12 +5,10 @@
 
 use std::rc::Rc;
 
-use holdfast_engine::comparison::{self, Cursor};
+use holdfast_engine::Engine;
 use holdfast_engine::control::{RECEIPT, RESOLVED};
 use holdfast_engine::effects::{Effects, next_piece};
 use holdfast_engine::keyspace::DatabaseIndex;
-use holdfast_engine::level::FormatLevel;
-use holdfast_engine::{Engine, Keyspace};
 use holdfast_wal::mutants::{Mutant, has};
 
 use crate::client::forwarding::receipt::Journal;
@@ -102,29 +100,17 @@ impl Receipts {
     }
 }
 
-/// Whether the cluster's format level has receipts.
-pub(crate) fn are_logged(keyspace: &Keyspace) -> bool {
-    keyspace.format_level() >= FormatLevel::TWO
-}
-
 /// Adds a trunk's end mark to the open batch.
 pub(crate) fn log_end_mark(engine: Engine<'_>, trunk: TrunkId) {
-    if are_logged(engine.keyspace) {
-        let id = trunk.0.to_string();
-        engine.effects.push(DATABASE, &[RESOLVED, id.as_bytes()]);
-    }
+    let id = trunk.0.to_string();
+    engine.effects.push(DATABASE, &[RESOLVED, id.as_bytes()]);
 }
 
 /// Makes sure that the open batch will be sealed although a command has left no effects, and that
 /// messages published from now on wait for it. It then carries the command's receipt.
 pub(crate) fn open_batch(engine: Engine<'_>) {
     if engine.effects.is_empty() {
-        if are_logged(engine.keyspace) {
-            engine.effects.push(DATABASE, &[RECEIPT]);
-        } else {
-            // At format level 1, a consistency check is the only effect that changes nothing.
-            comparison::log_step(engine.keyspace, &mut Cursor::default(), engine.effects);
-        }
+        engine.effects.push(DATABASE, &[RECEIPT]);
     }
     engine.keyspace.dirty.mark_batch();
 }

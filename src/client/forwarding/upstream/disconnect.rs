@@ -3,7 +3,7 @@
 use holdfast_resp::{CommandParser, Limits, Progress};
 
 use super::relay::Relay;
-use super::{Link, Transport, Upstream};
+use super::{Link, Upstream};
 use crate::client::forwarding::host::Host;
 use crate::client::forwarding::link_state::Disconnect;
 use crate::client::forwarding::trunk::Recovery;
@@ -40,9 +40,7 @@ impl<H: Host> Relay<'_, H> {
     /// Finds out what became of the commands on a broken link. Returns `Ok` while it waits for the
     /// log.
     pub(super) fn recover(&mut self) -> Result<(), Disconnect> {
-        let Transport::Channel(channel) = &self.link.transport else {
-            return Err(Disconnect::Closed);
-        };
+        let channel = &self.link.channel;
         channel.trunk().retire();
         if !self.verdict(Disconnect::Broken).closes {
             return Err(Disconnect::Broken);
@@ -95,10 +93,8 @@ impl<H: Host> Relay<'_, H> {
     }
 
     fn verdict(&self, disconnect: Disconnect) -> Verdict {
-        let (busy, is_waived) = match &self.link.transport {
-            Transport::Channel(channel) => (channel.busy_script(), channel.is_waived()),
-            Transport::Dedicated(_) => (None, false),
-        };
+        let channel = &self.link.channel;
+        let (busy, is_waived) = (channel.busy_script(), channel.is_waived());
         let mut end = 0;
         let state_of = |sent: &Sent| {
             let lines = self.link.commands(end, sent.span);
@@ -143,7 +139,7 @@ impl<H: Host> Relay<'_, H> {
         let oldest = self.session.requests.sent.commands().next();
         let since = oldest.and_then(|it| it.leaderless_since.filter(|_| !self.link.is_served));
         self.upstream.watched.on_not_executed();
-        self.upstream.back_off(self.link.leader);
+        self.upstream.back_off(self.link.leader());
         let returned = self.settle(verdict);
         let is_command = |it: &Returned| matches!(it, Returned::Command(_));
         let has_retries = returned.iter().any(is_command);

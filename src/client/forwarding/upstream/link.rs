@@ -5,19 +5,15 @@ use std::task::Context;
 
 use bytes::BytesMut;
 use holdfast_engine::keyspace::DatabaseIndex;
-use holdfast_net::Stream;
 use holdfast_resp::encode_command;
 
-use crate::client::forwarding::dedicated::Dedicated;
 use crate::client::forwarding::trunk::TrunkChannel;
 use crate::client::requests::Span;
 
 /// A follower's end of the link.
 #[derive(Debug)]
 pub(crate) struct Link {
-    pub(super) transport: Transport,
-    /// The id of the node at the other end.
-    pub(crate) leader: u64,
+    pub(super) channel: TrunkChannel,
     /// The encoded requests, starting with the oldest unanswered one.
     pub(super) output: BytesMut,
     /// How many bytes of `output` have been written.
@@ -33,13 +29,6 @@ pub(crate) struct Link {
     pub(crate) replica: Option<&'static str>,
 }
 
-/// How a client's commands reach the leader.
-#[derive(Debug)]
-pub(crate) enum Transport {
-    Channel(TrunkChannel),
-    Dedicated(Dedicated),
-}
-
 /// What the leader's session must have in common with the follower's.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Settings {
@@ -49,10 +38,9 @@ pub(super) struct Settings {
 }
 
 impl Link {
-    pub(super) fn new(leader: u64, transport: Transport) -> Self {
+    pub(super) fn new(channel: TrunkChannel) -> Self {
         Self {
-            transport,
-            leader,
+            channel,
             output: BytesMut::new(),
             written: 0,
             input: BytesMut::new(),
@@ -63,9 +51,9 @@ impl Link {
         }
     }
 
-    /// Whether it has a connection of its own, which nothing else supervises.
-    pub(crate) const fn is_dedicated(&self) -> bool {
-        matches!(self.transport, Transport::Dedicated(_))
+    /// The id of the node at the other end.
+    pub(crate) fn leader(&self) -> u64 {
+        self.channel.trunk().leader
     }
 
     /// Encodes a request, preceded by any commands that give the leader's session these settings.
@@ -107,9 +95,7 @@ impl Link {
     /// Writes as much as possible. If the link is broken, reading reports that, after the frames that
     /// did arrive.
     pub(super) fn write(&mut self, context: &mut Context<'_>) {
-        let Some(stream) = self.transport.stream() else {
-            return;
-        };
+        let stream = self.channel.stream();
         while let Some(unwritten @ [_, ..]) = self.output.get(self.written..) {
             match stream.try_write(unwritten) {
                 Ok(count @ 1..) => self.written += count,
@@ -118,16 +104,6 @@ impl Link {
                         && stream.poll_writable(context).is_ready() => {}
                 Ok(0) | Err(_) => return,
             }
-        }
-    }
-}
-
-impl Transport {
-    /// The stream, once it can be used.
-    pub(super) const fn stream(&self) -> Option<&Stream> {
-        match self {
-            Self::Channel(channel) => Some(channel.stream()),
-            Self::Dedicated(dedicated) => dedicated.stream(),
         }
     }
 }

@@ -8,7 +8,7 @@ use bytes::{Buf as _, BytesMut};
 use holdfast_resp::{Token, encode_command, tokens};
 
 use super::disconnect::read_commands;
-use super::{Link, Tracking, Transport, Upstream, sizes};
+use super::{Link, Tracking, Upstream, sizes};
 use crate::client::forwarding::frame::{FrameKind, HEAD_BYTES, read_head};
 use crate::client::forwarding::host::Host;
 use crate::client::forwarding::link_state::Disconnect;
@@ -21,8 +21,6 @@ use crate::platform::clock;
 
 /// An empty buffer with a larger capacity is freed.
 const IDLE_BUFFER_BYTES_MAX: usize = 64 << 10;
-/// The least free capacity for one read from a socket.
-const READ_BYTES: usize = 16 << 10;
 /// Above this many bytes of unsent output to a Redis replica, the leader's stream is not read.
 const REPLICA_UNSENT_BYTES_MAX: usize = 256 << 10;
 
@@ -73,37 +71,23 @@ pub(super) struct Relay<'a, H> {
 
 impl<H: Host> Relay<'_, H> {
     fn exchange(&mut self, context: &mut Context<'_>) -> Result<(), Disconnect> {
-        if let Transport::Dedicated(dedicated) = &mut self.link.transport {
-            dedicated.poll_connect(context)?;
-        }
         self.link.write(context);
         self.receive(context)?;
         let (written, requests) = (self.link.written, &self.session.requests);
-        match &mut self.link.transport {
-            Transport::Dedicated(dedicated) => {
-                dedicated.check(self.host.leader(), self.host.leader_wait(), written == 0)
-            }
-            Transport::Channel(channel) => {
-                let is_all_written = written > 0 && written == self.link.output.len();
-                if self.session.has_hung_up && is_all_written && requests.is_blocked_elsewhere() {
-                    channel.half_close();
-                }
-                Ok(())
-            }
+        let is_all_written = written > 0 && written == self.link.output.len();
+        if self.session.has_hung_up && is_all_written && requests.is_blocked_elsewhere() {
+            self.link.channel.half_close();
         }
+        Ok(())
     }
 
     /// Reads whatever has arrived, however far the client is behind: as on a single node, only its
     /// output buffer limit bounds that. It may be sending a long pipeline before it reads.
     fn receive(&mut self, context: &mut Context<'_>) -> Result<(), Disconnect> {
         while !is_held_back(self.link, self.session)
-            && let Some(stream) = self.link.transport.stream()
-            && stream.poll_readable(context).is_ready()
+            && self.link.channel.stream().poll_readable(context).is_ready()
         {
-            if stream.has_socket() {
-                self.link.input.reserve(READ_BYTES);
-            }
-            match stream.try_read(&mut self.link.input) {
+            match self.link.channel.stream().try_read(&mut self.link.input) {
                 Ok(0) => return Err(Disconnect::Closed),
                 Ok(_) => self.process_input()?,
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
@@ -146,12 +130,7 @@ impl<H: Host> Relay<'_, H> {
                 self.send_to_client(payload);
             }
             FrameKind::Waits | FrameKind::Changed => self.on_blocked(payload, kind),
-            FrameKind::Receipts => {
-                if let Transport::Channel(channel) = &mut self.link.transport {
-                    channel.note_receipts();
-                }
-                self.link.is_served = true;
-            }
+            FrameKind::Served => self.link.is_served = true,
             FrameKind::Handback => {
                 let handback = serde_json::from_slice(payload).map_err(malformed)?;
                 self.upstream.on_handback(handback);
@@ -324,11 +303,11 @@ impl<H: Host> Relay<'_, H> {
 
     /// Notes since which batch the keys are watched. Returns the client's reply.
     fn on_watch_reply<'r>(&mut self, reply: &'r [u8]) -> &'r [u8] {
-        if is_error(reply) {
+        let Ok(since) = read_integer(reply) else {
             self.upstream.watched.on_not_executed();
             return reply;
-        }
-        self.upstream.watched.on_accepted(read_integer(reply).ok());
+        };
+        self.upstream.watched.on_accepted(since);
         b"+OK\r\n"
     }
 

@@ -4,8 +4,9 @@ use bytes::Bytes;
 use holdfast_resp::Protocol;
 
 use super::Upstream;
-use super::link::{Link, Settings, Transport};
+use super::link::{Link, Settings};
 use crate::client::forwarding::handback::SessionUpdate;
+use crate::client::forwarding::trunk::TrunkChannel;
 use crate::client::requests::{Purpose, Span};
 use crate::client::session::Session;
 
@@ -15,10 +16,10 @@ const SENT_BYTES_MAX: usize = 1 << 20;
 const SENT_COUNT_MAX: usize = 4096;
 
 impl Session {
-    /// Starts to use a link to `leader`, and moves the session's state there.
-    pub(crate) fn open_link(&mut self, leader: u64, transport: Transport) {
+    /// Starts to use a channel to the leader, and moves the session's state there.
+    pub(crate) fn open_link(&mut self, channel: TrunkChannel) {
         let upstream = self.upstream.get_or_insert_default();
-        let earlier = upstream.link.replace(Link::new(leader, transport).into());
+        let earlier = upstream.link.replace(Link::new(channel).into());
         // The replies on the new link would be taken for those of the old one.
         assert!(earlier.is_none(), "a session opens a second link");
         if upstream.detached_since.take().is_some() || upstream.watches() {
@@ -38,10 +39,8 @@ impl Session {
         let settings = self.settings();
         let upstream = self.upstream.get_or_insert_default();
         let link = upstream.link.as_mut().expect("the caller has connected");
-        if let Transport::Channel(channel) = &mut link.transport
-            && self.requests.sent.is_empty()
-        {
-            channel.note_all_answered();
+        if self.requests.sent.is_empty() {
+            link.channel.note_all_answered();
         }
         upstream.round = None;
         let span = link.encode(settings, commands);

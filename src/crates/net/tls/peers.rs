@@ -1,6 +1,6 @@
 //! Mutual TLS between nodes. Raft's own handshake, which checks `cluster-secret`, runs inside the TLS connection.
 //!
-//! TLS handshakes run on dedicated threads, one per direction. After a failover every forwarded client needs one, each costs
+//! TLS handshakes run on dedicated threads, one per direction. Each costs
 //! milliseconds of CPU, and heartbeats must not wait behind them.
 
 use std::io;

@@ -11,15 +11,15 @@ use super::provisional::{self, Known};
 use super::{has_authority, logged_rules, restart};
 use crate::client::acl::DEFAULT_USER;
 use crate::client::acl::rule::digest_of;
-use crate::client::forwarding::questions::{Answer, Support, UserAnswer};
-use crate::client::forwarding::upstream::disconnect;
-use crate::client::requests::{LoginCheck, Purpose};
+use crate::client::forwarding::questions::{Answer, UserAnswer};
+use crate::client::forwarding::trunk::Trunk;
+use crate::client::requests::LoginCheck;
 use crate::client::session::Session;
 use crate::client::session::login::{Check, LoggedRules};
 use crate::node::access::users::{self, loan};
 use crate::node::cluster::probes;
 use crate::node::core::Core;
-use crate::node::routing::barrier::{self, Progress, Question, Subject};
+use crate::node::routing::barrier::{self, Progress, Subject};
 use crate::node::routing::send;
 use crate::platform::clock;
 use crate::raft_group::read_index;
@@ -85,9 +85,9 @@ fn rules_digest(rules: &LoggedRules) -> String {
 
 /// Asks about the default user of a new connection, before its first command.
 pub(super) fn begin_early(core: &Core, session: &mut Session) {
-    if barrier::trunk(core, Support::ReadsAndUsers).is_some() {
+    if let Some(trunk) = send::trunk(core) {
         let mut check = new_check(DEFAULT_USER);
-        ask(core, session, &mut check);
+        ask(core, &trunk, session, &mut check);
         session.login.check = Some(check);
     }
 }
@@ -108,8 +108,7 @@ pub(super) fn advance(core: &mut Core, session: &mut Session, need: Need<'_>) ->
         return Outcome::Pending;
     }
     // The earlier commands may change the user. Their replies wake the session.
-    let mut sent = session.requests.sent.iter();
-    if !sent.all(|it| matches!(it.purpose, Purpose::Question(_))) {
+    if session.requests.awaits_replies() {
         return Outcome::Pending;
     }
     let mut check = take_check(session, need);
@@ -122,10 +121,6 @@ pub(super) fn advance(core: &mut Core, session: &mut Session, need: Need<'_>) ->
         }
     }
     session.login.check = Some(check);
-    // An older leader that is paused does not answer, and the command must not wait for that.
-    if outcome == Outcome::Unknown && session.requests.awaits_replies() {
-        disconnect::leave(core, session);
-    }
     outcome
 }
 
@@ -162,8 +157,6 @@ fn poll(core: &mut Core, session: &mut Session, check: &mut Check, need: Need<'_
     let waited = clock::elapsed(check.began);
     match barrier::progress(core, ticket, Subject::Users) {
         Progress::Current(_) => return Outcome::Current,
-        // An older leader is busy or loading, and an operator must get through to end that.
-        Progress::Refused(error) if !error.starts_with(b"-CLUSTERDOWN") => return Outcome::Current,
         Progress::Behind(end) if waited < election_wait(core) => {
             read_index::wait_for(&mut core.group, end, session.id);
             return Outcome::Pending;
@@ -175,7 +168,7 @@ fn poll(core: &mut Core, session: &mut Session, check: &mut Check, need: Need<'_
         Progress::Asked => {}
         Progress::Unanswered | Progress::Refused(_) => match check.asked.take() {
             Some(_) => session.wake_in(BACKOFF),
-            None if send::route(core).is_some() => ask(core, session, check),
+            None if let Some(trunk) = send::trunk(core) => ask(core, &trunk, session, check),
             None => {}
         },
     }
@@ -194,17 +187,16 @@ fn poll(core: &mut Core, session: &mut Session, check: &mut Check, need: Need<'_
     }
 }
 
-fn ask(core: &Core, session: &mut Session, check: &mut Check) {
+fn ask(core: &Core, trunk: &Trunk, session: &Session, check: &mut Check) {
     let rules = logged_rules(core, &check.user);
     // This node's configuration may override the logged rules until the log has it.
-    check.has_sent_digest = check.user.len() <= NAME_BYTES_MAX
-        && !core.clients.users().has_unlogged_definitions()
-        && barrier::trunk(core, Support::ReadsAndUsers).is_some();
+    check.has_sent_digest =
+        check.user.len() <= NAME_BYTES_MAX && !core.clients.users().has_unlogged_definitions();
     let user = match *check.user == *DEFAULT_USER && rules.is_none() && loan::is_awaited(core) {
         true => Some((DEFAULT_USER, OPEN.to_owned())),
         false => (check.has_sent_digest).then(|| (&*check.user, rules_digest(&rules))),
     };
-    let ticket = barrier::ask(core, session, Question::User(user));
+    let ticket = barrier::ask_about_user(trunk, user, Some(session.id));
     check.asked = ticket.map(|ticket| (ticket, rules));
 }
 

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use tracing::warn;
 
-use crate::client::forwarding::questions::{Support, Ticket};
+use crate::client::forwarding::questions::Ticket;
 use crate::node::access::users;
 use crate::node::core::{Core, Shared};
 use crate::node::routing::barrier::{self, Progress, Subject};
@@ -92,11 +92,7 @@ pub(super) fn has_caught_up(core: &Core, ticket: &mut Option<Ticket>) -> bool {
         Progress::Current(_) => true,
         Progress::Asked | Progress::Behind(_) | Progress::Stalled => false,
         Progress::Unanswered | Progress::Refused(_) => {
-            let Some(trunk) = barrier::trunk(core, Support::ReadsAndUsers) else {
-                // An older leader answers only sessions.
-                return send::route(core).is_some() && core.group.replication().has_regained_data();
-            };
-            *ticket = barrier::ask_about_user(&trunk, None, None);
+            *ticket = send::trunk(core).and_then(|it| barrier::ask_about_user(&it, None, None));
             false
         }
     }

@@ -14,14 +14,13 @@ use tracing::error;
 use super::{is_open, log_out_anonymous, record_removal, record_user, refresh_users, sync_users};
 use crate::client::acl::edits::{Edits, Standing, UserChanges};
 use crate::client::acl::rule::digest_of;
-use crate::client::forwarding::questions::Support;
 use crate::client::forwarding::trunk::Message;
 use crate::node::access::logins::provisional::{self, Known};
 use crate::node::access::logins::restart;
 use crate::node::core::Core;
 use crate::node::exec::{completion, internal};
 use crate::node::files;
-use crate::node::routing::barrier;
+use crate::node::routing::send;
 use crate::platform::clock;
 use crate::raft_group::replication::Phase;
 use crate::raft_group::role::Space;
@@ -90,8 +89,7 @@ pub(crate) fn submit(core: &mut Core) {
         return core.clients.users_mut().edits.note_complete();
     }
     let basis = digest_of_users(&core.group.keyspace().users);
-    // A leader of release 0.4.0 or older has no such trunk, so the edits wait for a newer one.
-    match barrier::trunk(core, Support::ReadsAndUsers) {
+    match send::trunk(core) {
         Some(trunk) => Message::EditUsers(basis, changes).send(&trunk.multiplexer),
         None => log_if_current(core, &basis, &changes),
     }

@@ -14,9 +14,8 @@ use tracing::{debug, warn};
 
 use super::silence::{SILENCE_MAX, Watchdog};
 use super::{keep_alive_timer, resolve};
-use crate::client::forwarding::questions::Support;
 use crate::client::forwarding::trunk::{KEEP_ALIVE_INTERVAL, Message, Trunk, TrunkId};
-use crate::client::forwarding::trunks::{Outage, Route};
+use crate::client::forwarding::trunks::Outage;
 use crate::node::admission::waiting;
 use crate::node::connection::survey;
 use crate::node::core::{Core, Shared};
@@ -49,8 +48,8 @@ pub(crate) async fn run(shared: Shared) {
                 () = tokio::time::sleep(wait) => Err(io::ErrorKind::TimedOut.into()),
             };
             match opened {
-                Ok(route) => {
-                    start_using(&mut shared.borrow_mut(), leader, route);
+                Ok(trunk) => {
+                    start_using(&mut shared.borrow_mut(), trunk);
                     backoff = BACKOFF_MIN;
                     continue;
                 }
@@ -72,12 +71,12 @@ fn live_leader(core: &Core) -> Option<u64> {
     core.group.live_leader().map(|(id, _)| *id)
 }
 
-/// The leader, if it is another node and clients have no route to it.
+/// The leader, if it is another node and clients have no trunk to it.
 fn unconnected_leader(core: &Core) -> Option<u64> {
-    live_leader(core).filter(|leader| core.clients.trunks().route_to(*leader).is_none())
+    live_leader(core).filter(|leader| core.clients.trunks().usable_to(*leader).is_none())
 }
 
-/// Begins, continues or ends the time in which this node has a leader and no route to it.
+/// Begins, continues or ends the time in which this node has a leader and no trunk to it.
 fn track_outage(core: &mut Core, unconnected: Option<u64>) {
     let outage = &mut core.clients.trunks_mut().outage;
     *outage = unconnected.map(|_| {
@@ -115,29 +114,26 @@ async fn until_replaced(shared: &Shared, leader: u64) {
 
 /// Opens a trunk. No command is sent before the leader has accepted it, so none can arrive after a
 /// request for its end mark.
-async fn open(shared: &Shared, leader: u64) -> io::Result<Route> {
+async fn open(shared: &Shared, leader: u64) -> io::Result<Rc<Trunk>> {
     let id = TrunkId(random_u64());
     let (done, connecting) = oneshot::channel();
     let introduction = Introduction::Trunk { trunk: id }.encode();
     let raft = shared.borrow().group.raft().clone();
-    raft.connect_multiplexed(leader, introduction, |result| drop(done.send(result)));
-    let Some(stream) = connecting.await.map_err(io::Error::other)?? else {
-        return Ok(Route::Dedicated);
-    };
+    raft.connect_client(leader, introduction, |result| drop(done.send(result)));
+    let stream = connecting.await.map_err(io::Error::other)??;
     let mut driver = Driver::new(Stream::of_peer(stream)?, BytesMut::new());
     if Message::parse(&next_message(&mut driver).await?) != Some(Message::Accepted) {
         return Err(io::Error::other("the node has not accepted the connection"));
     }
     let trunk = Rc::new(Trunk::new(id, leader, driver.multiplexer().clone()));
-    // The same write says what the leader supports. A client that found the route before those
-    // messages are read would take the leader for an older release.
+    // The same write has the kills that this node has missed. They precede its clients' commands.
     let mut watchdog = Watchdog::default();
     while let Some(json) = received_message(&mut driver).await? {
         on_message(&mut shared.borrow_mut(), &trunk, &mut watchdog, &json);
     }
     let driving = drive(Rc::clone(shared), Rc::clone(&trunk), driver, watchdog);
     tokio::task::spawn_local(driving);
-    Ok(Route::Trunk(trunk))
+    Ok(trunk)
 }
 
 async fn next_message(driver: &mut Driver) -> io::Result<Vec<u8>> {
@@ -156,13 +152,13 @@ async fn received_message(driver: &mut Driver) -> io::Result<Option<Vec<u8>>> {
     }
 }
 
-fn start_using(core: &mut Core, leader: u64, route: Route) {
+fn start_using(core: &mut Core, trunk: Rc<Trunk>) {
     // The node may lead a later term, whose event is still queued behind entries.
     let status = core.group.raft().status();
     if status.leader.is_some() {
         waiting::on_leader(core, status.term);
     }
-    core.clients.trunks_mut().set_route(leader, route);
+    core.clients.trunks_mut().add_opened(trunk);
     resolve::advance(core);
     core.clients.wake_parked_and_forwarding();
 }
@@ -241,19 +237,16 @@ fn on_message(core: &mut Core, trunk: &Trunk, watchdog: &mut Watchdog, json: &[u
         Some(Message::Found(number, found)) => {
             core.clients.trunks_mut().surveys.on_answer(number, found);
         }
-        Some(Message::GrantsReads) => trunk.questions.support.set(Support::Reads),
         Some(Message::ReadGrant(grant)) => {
             for id in trunk.questions.finish_round(grant) {
                 core.clients.wake(id);
             }
         }
-        Some(Message::LogsReceipts) => trunk.has_receipts.set(true),
         Some(Message::AskForWaiver) => trunk.grant_waiver(),
         Some(Message::EndWaiver) => trunk.end_waiver(),
         Some(Message::Lease(grant)) => leased_reads::on_answer(trunk, grant),
         Some(Message::Notice(notice)) => leased_reads::on_notice(trunk, &notice),
         Some(Message::RecallLease) => leased_reads::give_back(trunk),
-        Some(Message::ChecksUsers) => trunk.questions.support.set(Support::ReadsAndUsers),
         Some(Message::UserChecked(answer)) => {
             for id in trunk.questions.finish_about_user(answer) {
                 core.clients.wake(id);

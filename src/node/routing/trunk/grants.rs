@@ -11,7 +11,6 @@ use crate::client::forwarding::trunk::Message;
 use crate::node::core::Core;
 use crate::node::routing::follower_reads;
 use crate::raft_group::replication::holders::Holder;
-use crate::raft_group::replication::receipts;
 
 /// How often the leader checks whether a commit waits for a holder.
 const CHECK_INTERVAL: Duration = Duration::from_millis(10);
@@ -43,9 +42,7 @@ impl Grantor {
         if !core.config.uses_read_leases && Regression::OptionEndsReadLeases.is_enabled() {
             self.on_return(core);
         }
-        let may_grant = core.config.uses_read_leases
-            && receipts::are_logged(core.group.keyspace())
-            && follower_reads::may_grant(core);
+        let may_grant = core.config.uses_read_leases && follower_reads::may_grant(core);
         let grant = may_grant.then(|| {
             core.tick();
             let time_ms = core.group.keyspace().now_ms();

@@ -1,7 +1,6 @@
 //! Serves the trunk of one follower: makes a session for each channel, and ends them all when the
 //! follower is gone.
 
-use std::cell::Cell;
 use std::io;
 use std::rc::Rc;
 use std::time::Duration;
@@ -14,9 +13,8 @@ use tracing::{debug, info};
 use super::grants::Grantor;
 use super::silence::KeepAlives;
 use super::{keep_alive_timer, resolve};
-use crate::client::forwarding::forwarded::OnTrunk;
 use crate::client::forwarding::receipt::Journal;
-use crate::client::forwarding::trunk::{Message, TrunkId};
+use crate::client::forwarding::trunk::{ANNOUNCEMENTS, Message, TrunkId};
 use crate::client::forwarding::trunks::{AcceptedTrunk, Waiver};
 use crate::node::access::logins::check;
 use crate::node::access::users::edits;
@@ -45,9 +43,9 @@ pub(in crate::node::routing) async fn serve(
     let multiplexer = driver.multiplexer().clone();
     // These leave in one write, so the follower has them all before it sends a command.
     Message::Accepted.send(&multiplexer);
-    Message::GrantsReads.send(&multiplexer);
-    Message::ChecksUsers.send(&multiplexer);
-    resolve::announce_receipts_on_trunk(&mut shared.borrow_mut(), &multiplexer);
+    for announcement in ANNOUNCEMENTS {
+        multiplexer.send(announcement);
+    }
     survey::repeat_kills(&shared.borrow(), follower, &multiplexer);
     let mut grantor = Grantor::new(Holder {
         id: HolderId(id.0),
@@ -142,18 +140,9 @@ async fn open(
         drop(channel.stream().try_write(&frame));
         return Ok(());
     }
-    let stream = channel.stream();
     let bytes_max = shared.borrow().config.forwarding.receipt_bytes_max;
     let journal = Rc::new(Journal::new(trunk, channel, bytes_max));
-    let on_trunk = Some(OnTrunk {
-        term,
-        journal,
-        resumes: identity.resumes,
-        end: Cell::default(),
-        is_redirect_target: Cell::new(false),
-        has_set_tracking: Cell::new(false),
-    });
-    accept::start_session(shared, identity, stream, on_trunk, Default::default());
+    accept::start_session(shared, identity, term, journal);
     Ok(())
 }
 
@@ -188,12 +177,9 @@ fn on_message(core: &mut Core, trunk: TrunkId, grantor: &mut Grantor, json: &[u8
             | Message::Retired
             | Message::Unheard
             | Message::Busy(_)
-            | Message::GrantsReads
             | Message::Lease(_)
             | Message::Notice(_)
             | Message::RecallLease
-            | Message::ChecksUsers
-            | Message::LogsReceipts
             | Message::AskForWaiver
             | Message::EndWaiver
             | Message::UserChecked(_)

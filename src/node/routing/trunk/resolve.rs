@@ -6,13 +6,9 @@
 
 use std::rc::Rc;
 
-use holdfast_net::mux::Multiplexer;
-
-use crate::client::forwarding::frame::FrameKind;
 use crate::client::forwarding::receipt::Receipt;
 use crate::client::forwarding::trunk::{Message, Resolution, Resolver, Trunk, TrunkId};
 use crate::client::forwarding::trunks::Trunks;
-use crate::client::session::Session;
 use crate::node::core::Core;
 use crate::node::exec::completion;
 use crate::node::routing::send;
@@ -115,47 +111,6 @@ pub(crate) fn take_logged(group: &mut RaftGroup, trunks: &Trunks) {
             Logged::EndMark(id) => {
                 find(id).inspect(|trunk| trunk.end_resolution(Resolution::Resolved));
             }
-        }
-    }
-}
-
-/// Tells a client's follower that its writes get receipts, if they do and it has not been told.
-/// Returns `false` if that has to wait for `RAFT UPGRADE`.
-pub(crate) fn announce_receipts(group: &RaftGroup, session: &mut Session) -> bool {
-    let Some(on_trunk) = session.on_trunk() else {
-        return true;
-    };
-    if !receipts::are_logged(group.keyspace()) {
-        return false;
-    }
-    if !session.is_stale_forwarded(group.leading_term())
-        && !on_trunk.journal.is_announced.replace(true)
-    {
-        session
-            .out
-            .finish_as(FrameKind::Receipts, 0, group.committed());
-        session.wake();
-    }
-    true
-}
-
-/// Tells a new trunk's follower that its writes get receipts, now or after `RAFT UPGRADE`.
-pub(super) fn announce_receipts_on_trunk(core: &mut Core, multiplexer: &Multiplexer) {
-    match receipts::are_logged(core.group.keyspace()) {
-        true => Message::LogsReceipts.send(multiplexer),
-        false => core.clients.trunks_mut().has_unannounced = true,
-    }
-}
-
-/// After `RAFT UPGRADE`, announces receipts on the trunks and channels that were opened before it.
-pub(crate) fn announce_receipts_if_due(core: &mut Core) {
-    if core.clients.trunks().has_unannounced && receipts::are_logged(core.group.keyspace()) {
-        core.clients.trunks_mut().has_unannounced = false;
-        for trunk in core.clients.trunks().accepted() {
-            Message::LogsReceipts.send(&trunk.multiplexer);
-        }
-        for session in core.clients.sessions_mut().iter_mut() {
-            announce_receipts(&core.group, session);
         }
     }
 }

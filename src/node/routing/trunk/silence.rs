@@ -88,8 +88,7 @@ async fn is_stalled(raft: Raft, leader: u64, trunk: TrunkId) -> bool {
     !has_answered
 }
 
-/// Answers a probe by closing it, once the trunks have sent a keep-alive. Release 0.4.0 and older
-/// close it at once, since they do not know it.
+/// Answers a probe by closing it, once the trunks have sent a keep-alive.
 pub(in crate::node::routing) async fn answer_probe(stream: Stream) {
     tokio::time::sleep(KEEP_ALIVE_INTERVAL * 2).await;
     stream.end();
