@@ -399,12 +399,12 @@ mod tests {
         let dir = tempfile::tempdir().expect("a temporary directory");
         let mut identity = Identity::load_or_create(dir.path(), None).expect("made");
         assert_eq!(format_level(dir.path()).expect("read"), FormatLevel::ONE);
-        raise_format_level(dir.path(), FormatLevel::TWO).expect("written");
+        raise_format_level(dir.path(), FormatLevel::NEWEST).expect("written");
         identity.cluster_id = Some([1; 16]);
         identity.store(dir.path()).expect("written");
         raise_format_level(dir.path(), FormatLevel::ONE).expect("written");
         let stored = Identity::read(dir.path()).expect("read");
-        assert_eq!(stored, Some((identity, FormatLevel::TWO)));
+        assert_eq!(stored, Some((identity, FormatLevel::NEWEST)));
     }
 
     #[test]

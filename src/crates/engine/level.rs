@@ -15,20 +15,6 @@ pub struct FormatLevel(pub u32);
 impl FormatLevel {
     /// The level of a keyspace whose log has named none. Release 0.1.0 wrote such logs.
     pub const ONE: Self = Self(1);
-    /// Adds receipts and replicated settings.
-    pub const TWO: Self = Self(2);
-    /// Adds JSON, the stream state of Redis 8, and ACL rules per database.
-    pub const THREE: Self = Self(3);
-    /// Adds ACL rules that name ATOMIC or ASSERT, clock records, change streams and search indexes.
-    pub const FOUR: Self = Self(4);
-    /// Adds values that arrive in pieces, and digests of ranges.
-    pub const FIVE: Self = Self(5);
-    /// Adds the `requirepass` that the nodes of a cluster share.
-    pub const SIX: Self = Self(6);
-    /// Every member sends its `cluster` list in the handshake. Adds the stage of an import.
-    pub const SEVEN: Self = Self(7);
-    /// Adds ledgers, and lower memory limits for users.
-    pub const EIGHT: Self = Self(8);
     /// The lowest level at which commands execute, that of release 0.7.0. Lower ones are only read.
     pub const OLDEST_WRITTEN: Self = Self(8);
     /// Open until the next release.

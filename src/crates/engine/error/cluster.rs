@@ -2,7 +2,6 @@
 
 use thiserror::Error;
 
-use crate::level::FormatLevel;
 
 /// Why a command failed in cluster mode.
 #[derive(Clone, Debug, Error, PartialEq, Eq)]

@@ -33,7 +33,7 @@ pub(super) async fn admit(
     let test = choose_test(&shared.borrow(), shard, peer, mates);
     match test {
         Test::None => Ok(()),
-        Test::Listed(known) => check.admit(Some(peer), &known).await,
+        Test::Listed(known) => check.admit(peer, &known).await,
         Test::Moved(known) => check.admit_move(peer, &known).await,
     }
 }
