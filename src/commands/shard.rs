@@ -56,7 +56,6 @@ const SHARD: Command<ServerHandler> = command("shard", no_subcommand)
         HELP,
     ])
     .needs(Needs::UsersAndSlots)
-    .added_at(FormatLevel::TWO)
     .doc(
         "0.2.0",
         "Depends on the subcommand",
@@ -153,9 +152,6 @@ fn check_may_log(core: &mut Core) -> Result<(), ClusterError> {
     topology::check_writable(core).map_err(ClusterError::NotWritable)?;
     if core.is_receiving_data() {
         return Err(ClusterError::ImportRunning);
-    }
-    if core.group.keyspace().format_level() < FormatLevel::TWO {
-        return Err(ClusterError::FormatLevel(FormatLevel::TWO));
     }
     Ok(())
 }
