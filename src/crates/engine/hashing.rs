@@ -85,6 +85,8 @@ const fn tables() -> [[u16; 256]; STRIDE] {
     tables
 }
 
+/// `crc-fast` has this CRC too, but is built for long input: each call selects a CPU tier and sets
+/// up vector constants. Keys are short, and every command needs their slots.
 fn crc16(bytes: &[u8]) -> u16 {
     let (eights, rest) = bytes.as_chunks::<STRIDE>();
     let (fours, rest) = rest.as_chunks::<4>();
