@@ -304,16 +304,16 @@ impl Identity {
     }
 
     fn text(&self, level: FormatLevel) -> String {
-        let log_id = hex(&self.log_id);
+        let log_id = hex::encode(self.log_id);
         let mut body = format!(
             "{IDENTITY_MAGIC} {level}\nnode-id {}\nlog-id {log_id}\nhash-seed {:016x}\n",
             self.node_id, self.hash_seed
         );
         if let Some(cluster_id) = &self.cluster_id {
-            body.push_str(&format!("cluster-id {}\n", hex(cluster_id)));
+            body.push_str(&format!("cluster-id {}\n", hex::encode(cluster_id)));
         }
         if let Some(former) = &self.former_cluster_id {
-            body.push_str(&format!("former-cluster-id {}\n", hex(former)));
+            body.push_str(&format!("former-cluster-id {}\n", hex::encode(former)));
         }
         let checksum = crc32fast::hash(body.as_bytes());
         format!("{body}crc32 {checksum:08x}\n")
@@ -355,10 +355,6 @@ impl Identity {
     }
 }
 
-pub(crate) fn hex(bytes: &[u8; 16]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
-}
-
 /// Whether a folder holds the files that an earlier `--rejoin` set aside.
 fn is_set_aside(path: &Path) -> bool {
     let name = path.file_name().unwrap_or_default();
@@ -367,8 +363,7 @@ fn is_set_aside(path: &Path) -> bool {
 }
 
 pub(crate) fn parse_hex(text: &str) -> Option<[u8; 16]> {
-    let number = (text.len() == 32).then(|| u128::from_str_radix(text, 16).ok())?;
-    number.map(u128::to_be_bytes)
+    hex::FromHex::from_hex(text).ok()
 }
 
 pub(crate) fn failed(doing: &'static str, path: &Path) -> impl Fn(io::Error) -> IdentityError {

@@ -127,7 +127,7 @@ pub fn logs(archive: &Path) -> Result<Vec<[u8; 16]>, WalError> {
 
 /// The directory of one log's archive.
 pub fn directory_of(archive: &Path, log_id: &[u8; 16]) -> PathBuf {
-    archive.join(format!("{:032x}", u128::from_be_bytes(*log_id)))
+    archive.join(hex::encode(log_id))
 }
 
 fn files_in(directory: &Path) -> Result<Vec<(String, PathBuf)>, WalError> {
@@ -144,8 +144,8 @@ fn files_in(directory: &Path) -> Result<Vec<(String, PathBuf)>, WalError> {
 }
 
 fn log_id_of(name: &str) -> Option<[u8; 16]> {
-    let id = u128::from_str_radix(name, 16).ok()?;
-    (format!("{id:032x}") == name).then_some(id.to_be_bytes())
+    let id: [u8; 16] = hex::FromHex::from_hex(name).ok()?;
+    (hex::encode(id) == name).then_some(id)
 }
 
 #[cfg(test)]

@@ -423,7 +423,7 @@ fn find_file(
     let header = SegmentHeader::decode(&block).filter(|header| header.sequence == sequence);
     if let Some(header) = &header {
         if header.log_id != log_id {
-            let (expected, found) = (hexadecimal(&log_id), hexadecimal(&header.log_id));
+            let (expected, found) = (hex::encode(log_id), hex::encode(header.log_id));
             return Err(WalError::WrongLog {
                 file: name,
                 expected,
@@ -446,8 +446,4 @@ fn find_file(
         base,
         header,
     })
-}
-
-fn hexadecimal(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }

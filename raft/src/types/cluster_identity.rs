@@ -20,9 +20,7 @@ pub struct ClusterId {
 
 impl std::fmt::Display for ClusterId {
     fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        self.id
-            .iter()
-            .try_for_each(|byte| write!(formatter, "{byte:02x}"))
+        formatter.write_str(&hex::encode(self.id))
     }
 }
 

@@ -55,22 +55,17 @@ impl PasswordHash {
 
     /// Parses 64 lowercase hexadecimal digits.
     pub(super) fn from_hex(text: &[u8]) -> Result<Self, RuleError> {
-        let value = |digit: u8| match digit {
-            b'0'..=b'9' => Ok(digit - b'0'),
-            b'a'..=b'f' => Ok(digit - b'a' + 10),
-            _ => Err(RuleError::Hash),
-        };
-        let text: &[u8; 64] = text.try_into().map_err(|_| RuleError::Hash)?;
-        let mut bytes = [0; 32];
-        for (byte, pair) in bytes.iter_mut().zip(text.as_chunks::<2>().0) {
-            *byte = value(pair[0])? << 4 | value(pair[1])?;
+        if text.iter().any(u8::is_ascii_uppercase) {
+            return Err(RuleError::Hash);
         }
+        let mut bytes = [0; 32];
+        hex::decode_to_slice(text, &mut bytes).map_err(|_| RuleError::Hash)?;
         Ok(Self(bytes))
     }
 
     /// Formats the hash as lowercase hexadecimal digits.
     pub(crate) fn to_hex(self) -> String {
-        self.0.iter().map(|byte| format!("{byte:02x}")).collect()
+        hex::encode(self.0)
     }
 
     /// Compares in constant time, so that timing does not reveal where the hashes differ.

@@ -155,7 +155,7 @@ fn generate_password(
     let digits = usize::try_from(bits.unsigned_abs().div_ceil(4)).unwrap_or_default();
     let mut bytes = vec![0; digits.div_ceil(2)];
     fill_random(&mut bytes).map_err(|_| CommandError::NoRandomness)?;
-    let text: String = bytes.iter().map(|byte| format!("{byte:02x}")).collect();
+    let text = hex::encode(bytes);
     session
         .out
         .reply

@@ -31,15 +31,8 @@ impl Hash for ScriptSha {
 impl ScriptSha {
     /// Hashes a script.
     pub fn of(body: &[u8]) -> Self {
-        const DIGITS: &[u8; 16] = b"0123456789abcdef";
         let mut text = [0; 40];
-        let digest = Sha1::digest(body);
-        for (pair, byte) in text.chunks_exact_mut(2).zip(digest) {
-            pair.copy_from_slice(&[
-                DIGITS[usize::from(byte >> 4)],
-                DIGITS[usize::from(byte & 15)],
-            ]);
-        }
+        hex::encode_to_slice(Sha1::digest(body), &mut text).expect("a SHA-1 has 20 bytes");
         Self(text)
     }
 

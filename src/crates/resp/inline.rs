@@ -5,6 +5,8 @@
 //! \xHH` and take any other escaped byte as it is; single quotes understand only `\'`. A closing
 //! quote must end its word. A NUL byte ends the line.
 
+use hex::FromHex as _;
+
 use crate::ProtocolError;
 
 /// Splits `line` into words. Appends each word to `words`, and calls `on_word` with its start and
@@ -68,9 +70,9 @@ fn read_double_quoted<'a>(
             [] | [0, ..] | [b'\\'] | [b'\\', 0, ..] => return Err(ProtocolError::UnbalancedQuotes),
             [b'"', tail @ ..] => return end_of_quotation(tail),
             [b'\\', b'x', high, low, tail @ ..]
-                if high.is_ascii_hexdigit() && low.is_ascii_hexdigit() =>
+                if let Ok([byte]) = <[u8; 1]>::from_hex([*high, *low]) =>
             {
-                word.push(hex_value(*high) << 4 | hex_value(*low));
+                word.push(byte);
                 tail
             }
             [b'\\', escaped, tail @ ..] => {
@@ -122,14 +124,6 @@ fn unescape(escaped: u8) -> u8 {
         b'b' => 0x08,
         b'a' => 0x07,
         other => other,
-    }
-}
-
-fn hex_value(digit: u8) -> u8 {
-    match digit {
-        b'0'..=b'9' => digit.wrapping_sub(b'0'),
-        b'a'..=b'f' => digit.wrapping_sub(b'a').wrapping_add(10),
-        _ => digit.wrapping_sub(b'A').wrapping_add(10),
     }
 }
 

@@ -10,7 +10,7 @@ use holdfast_files::Takeover;
 
 use crate::node::core::{Core, Shared};
 use crate::node::files;
-use crate::storage::identity::{hex, parse_hex};
+use crate::storage::identity::parse_hex;
 
 /// How often the doctor's report of a takeover is read.
 const READ_INTERVAL: Duration = Duration::from_millis(500);
@@ -21,7 +21,7 @@ pub(crate) fn of_group(core: &Core) -> BTreeSet<String> {
     let members = core.group.raft().membership().nodes.into_keys();
     let told = members.filter_map(|id| probes.description(id));
     let told = told.flat_map(|it| &it.predecessors);
-    let told = told.filter_map(|id| parse_hex(id)).map(|id| hex(&id));
+    let told = told.filter_map(|id| parse_hex(id)).map(hex::encode);
     told.chain(of_node(core)).collect()
 }
 
@@ -34,7 +34,7 @@ pub(crate) fn of_node(core: &Core) -> Vec<String> {
     let of_backup = takeover.flat_map(|it| it.continues.iter().take(Takeover::IDS_MAX));
     let ids = of_backup.filter_map(|id| parse_hex(id));
     let earlier = ids.filter(|id| *id != owner.name());
-    earlier.map(|id| hex(&id)).chain(of_log(core)).collect()
+    earlier.map(hex::encode).chain(of_log(core)).collect()
 }
 
 /// The cluster before `--force-new-cluster`, and the id of this node's log, which names a single
@@ -43,7 +43,7 @@ pub(crate) fn of_log(core: &Core) -> Vec<String> {
     let owner = core.group.replication().owner();
     let ids = owner.former_cluster_id.into_iter().chain([owner.log_id]);
     let earlier = ids.filter(|id| *id != owner.name());
-    earlier.map(|id| hex(&id)).collect()
+    earlier.map(hex::encode).collect()
 }
 
 /// Reads the report of a takeover until the process exits.

@@ -37,7 +37,7 @@ pub(super) fn raft(core: &Core, status: &Status) -> RaftState {
     members.sort_unstable_by_key(|member| member.id);
     RaftState {
         node_id: status.id,
-        group: format!("{:032x}", u128::from_be_bytes(replication.owner().name())),
+        group: hex::encode(replication.owner().name()),
         role,
         term: status.term,
         leader,

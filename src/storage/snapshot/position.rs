@@ -93,10 +93,6 @@ impl Fields {
     }
 }
 
-fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
-}
-
 impl LogPosition {
     /// Checks that the snapshot belongs to `owner`'s log, and fits a keyspace with this seed.
     pub(crate) fn check_origin(&self, owner: Owner, seed: HashSeed) -> Result<(), InstallError> {
@@ -121,7 +117,7 @@ impl LogPosition {
         let batch = self.batch.to_string();
         let seed = format!("{:016x}", self.hash_seed);
         writer.aux(b"hf-format", level.to_string().as_bytes())?;
-        writer.aux(b"hf-log-id", hex(&self.log_id).as_bytes())?;
+        writer.aux(b"hf-log-id", hex::encode(self.log_id).as_bytes())?;
         writer.aux(b"hf-position", &self.position.to_json())?;
         writer.aux(b"hf-batch", batch.as_bytes())?;
         writer.aux(b"hf-log-time", self.log_time_ms.to_string().as_bytes())?;

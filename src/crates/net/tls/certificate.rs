@@ -119,8 +119,7 @@ impl Certificate {
             [0, rest @ ..] if !rest.is_empty() => rest,
             bytes => bytes,
         };
-        let digits: Vec<_> = bytes.iter().map(|byte| format!("{byte:02X}")).collect();
-        digits.concat()
+        hex::encode_upper(bytes)
     }
 
     pub(super) fn check_validity(&self, time: UnixTime) -> Result<(), CertificateError> {

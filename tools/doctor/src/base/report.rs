@@ -158,14 +158,13 @@ pub fn unprintable(text: &str) -> Vec<u8> {
     let mut rest = text.as_bytes();
     while let Some((first, behind)) = rest.split_first() {
         let digits = behind.strip_prefix(b"x").and_then(|rest| rest.get(..2));
-        let digits = digits.and_then(|digits| std::str::from_utf8(digits).ok());
-        let byte = digits.and_then(|digits| u8::from_str_radix(digits, 16).ok());
+        let byte = digits.and_then(|digits| <[u8; 1] as hex::FromHex>::from_hex(digits).ok());
         match (first, behind.first(), byte) {
             (b'\\', Some(b'\\'), _) => {
                 bytes.push(b'\\');
                 rest = behind.get(1..).unwrap_or_default();
             }
-            (b'\\', _, Some(byte)) => {
+            (b'\\', _, Some([byte])) => {
                 bytes.push(byte);
                 rest = behind.get(3..).unwrap_or_default();
             }

@@ -15,10 +15,6 @@ fn with<'a>(elements: impl IntoIterator<Item = &'a str>, sparse_bytes_max: usize
     bytes
 }
 
-fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
-}
-
 fn registers(bytes: &[u8]) -> Registers {
     let mut registers = Registers::default();
     registers.merge(bytes).expect("it is sound");
@@ -27,10 +23,10 @@ fn registers(bytes: &[u8]) -> Registers {
 
 #[test]
 fn the_sparse_encoding_matches_redis() {
-    assert_eq!(hex(&empty()), "48594c4c0100000000000000000000007fff");
+    assert_eq!(hex::encode(empty()), "48594c4c0100000000000000000000007fff");
     // From redis-server 7.0.15: PFADD h a b c d e f g, then GET h.
     assert_eq!(
-        hex(&with(["a", "b", "c", "d", "e", "f", "g"], 3000)),
+        hex::encode(with(["a", "b", "c", "d", "e", "f", "g"], 3000)),
         "48594c4c010000000000000000000080466d80560c80443c84388050b184498c80426d80425a"
     );
 }

@@ -96,7 +96,7 @@ impl Origin {
         let parent = folder_of(&self.path);
         let name = self.path.file_name().unwrap_or_default().to_string_lossy();
         if let Ok(id) = u128::from_str_radix(&name, 16)
-            && hex(&id.to_be_bytes()) == name
+            && hex::encode(id.to_be_bytes()) == name
         {
             self.log_id = id.to_be_bytes();
             self.archive = Some(parent.to_path_buf());
@@ -104,7 +104,7 @@ impl Origin {
         }
         let found = logs(&self.path).map_err(|error| failed(error.to_string()))?;
         let [id] = found[..] else {
-            let names: Vec<String> = found.iter().map(hex).collect();
+            let names: Vec<String> = found.iter().map(hex::encode).collect();
             let names = names.join(", ");
             return Err(failed(format!(
                 "it contains several logs; give the directory of one: {names}"
@@ -155,7 +155,7 @@ impl Origin {
     /// Whether a snapshot's `hf-log-id` names this log, or a current or former cluster of the data
     /// directory. Without an identity file the clusters are unknown, so any id is accepted.
     fn has_name(&self, name: &str) -> bool {
-        let is_own = name == hex(&self.log_id);
+        let is_own = name == hex::encode(self.log_id);
         let names = |text: &String| text.split_whitespace().any(|word| word == name);
         is_own || self.identity.as_ref().is_none_or(names)
     }
@@ -177,7 +177,7 @@ impl Origin {
     /// The log's id in hexadecimal.
     #[must_use]
     pub fn log_id(&self) -> String {
-        hex(&self.log_id)
+        hex::encode(self.log_id)
     }
 
     /// The snapshots outside the archives, each with its position if it has one in this log.
@@ -310,7 +310,7 @@ impl Timeline for Origin {
     }
 
     fn log_id(&self) -> String {
-        hex(&self.log_id)
+        hex::encode(self.log_id)
     }
 
     fn data_set_id(&self) -> String {
@@ -318,7 +318,7 @@ impl Timeline for Origin {
             Some(identity) => field_in(identity, "cluster-id").map(str::to_owned),
             None => self.owner_of_newest_base(),
         };
-        id.unwrap_or_else(|| hex(&self.log_id))
+        id.unwrap_or_else(|| hex::encode(self.log_id))
     }
 
     fn former_data_set_id(&self) -> Option<String> {
@@ -457,10 +457,6 @@ fn field_in<'i>(identity: &'i str, name: &str) -> Option<&'i str> {
 fn log_id_in(identity: &str) -> Option<[u8; 16]> {
     let id = u128::from_str_radix(field_in(identity, "log-id")?, 16).ok()?;
     Some(id.to_be_bytes())
-}
-
-fn hex(id: &[u8; 16]) -> String {
-    format!("{:032x}", u128::from_be_bytes(*id))
 }
 
 /// Says that `path` has no log of Holdfast, and how to go back in time if it has append-only files.
