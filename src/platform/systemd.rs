@@ -1,7 +1,8 @@
 //! Tells systemd the state of the node, in datagrams to `NOTIFY_SOCKET` (the sd_notify protocol).
 //!
 //! A thread sends them, so that timeouts are also extended while the command thread opens the log,
-//! and so that a full socket never blocks a client.
+//! and so that a full socket never blocks a client. `sd-notify` writes the messages but does not send
+//! them: it cannot reach an abstract socket, and would wait forever on a full one.
 
 use std::ffi::{OsStr, OsString};
 use std::io;
@@ -12,12 +13,13 @@ use std::thread::JoinHandle;
 use std::time::Duration;
 
 use holdfast_config::Config;
+use sd_notify::NotifyState;
 use tracing::warn;
 
 /// How often a timeout is extended, and a failed message is sent again.
 const REPEAT_INTERVAL: Duration = Duration::from_secs(1);
 /// Each extension lasts this long.
-const EXTENSION: Duration = Duration::from_secs(30);
+const EXTENSION_MICROS: u32 = 30_000_000;
 
 /// A stage in the life of the service.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -104,16 +106,16 @@ fn run(socket: &UnixDatagram, address: &SocketAddr, reports: &Receiver<(Stage, S
         let (stage, status) = &report;
         let extends = matches!(stage, Stage::Loading | Stage::Saving);
         if is_pending || extends {
-            let mut message = match stage {
-                _ if sent_stage == Some(*stage) => String::new(),
-                Stage::Ready => "READY=1\n".to_owned(),
-                Stage::Stopping | Stage::Saving => "STOPPING=1\n".to_owned(),
-                Stage::Loading | Stage::Failed => String::new(),
+            let transition = match stage {
+                _ if sent_stage == Some(*stage) => None,
+                Stage::Ready => Some(NotifyState::Ready),
+                Stage::Stopping | Stage::Saving => Some(NotifyState::Stopping),
+                Stage::Loading | Stage::Failed => None,
             };
-            message += &format!("STATUS={status}\n");
-            if extends {
-                message += &format!("EXTEND_TIMEOUT_USEC={}\n", EXTENSION.as_micros());
-            }
+            let extension = extends.then_some(NotifyState::ExtendTimeoutUsec(EXTENSION_MICROS));
+            let states = [transition, Some(NotifyState::Status(status)), extension];
+            let lines = states.iter().flatten().map(|state| format!("{state}\n"));
+            let message: String = lines.collect();
             match socket.send_to_addr(message.as_bytes(), address) {
                 Ok(_) => (sent_stage, is_pending) = (Some(*stage), false),
                 Err(error) if !std::mem::replace(&mut has_warned, true) => warn_of(&error),
