@@ -4,6 +4,7 @@
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 
+use holdfast_net::without_byte_order_marks;
 use holdfast_resp::split_inline;
 use thiserror::Error;
 
@@ -175,6 +176,7 @@ pub fn lines(text: &[u8]) -> io::Result<Vec<&[u8]>> {
         _ => b'\n',
     };
     let text = text.strip_suffix(&[end]).unwrap_or(text);
+    // Any line may start with a mark, because files get concatenated.
     let lines: Vec<&[u8]> = text
         .split(|byte| *byte == end)
         .map(without_byte_order_marks)
@@ -190,14 +192,6 @@ pub fn lines(text: &[u8]) -> io::Result<Vec<&[u8]>> {
         ))),
         None => Ok(lines),
     }
-}
-
-/// Any line may start with a mark, because files get concatenated.
-fn without_byte_order_marks(mut line: &[u8]) -> &[u8] {
-    while let Some(rest) = line.strip_prefix(b"\xef\xbb\xbf") {
-        line = rest;
-    }
-    line
 }
 
 /// Splits a line into words. A comment or blank line has none. Returns `None` for unbalanced quotes.

@@ -5,6 +5,8 @@ use std::fs::File;
 use std::io::Read as _;
 use std::path::Path;
 
+use holdfast_net::without_byte_order_marks;
+
 use crate::options::{self, Definition};
 
 /// Turns the name of a secret option into that of the directive which names its file.
@@ -34,11 +36,11 @@ pub(super) fn read(path: &Path) -> Result<Vec<u8>, String> {
 
 fn only_line(bytes: &[u8]) -> Result<&str, &'static str> {
     const NOT_TEXT: &str = "is not plain UTF-8 text; save it as UTF-8, or encode it in base64";
-    let text = str::from_utf8(bytes).map_err(|_| NOT_TEXT)?;
+    let text = str::from_utf8(without_byte_order_marks(bytes)).map_err(|_| NOT_TEXT)?;
     if text.contains(|it: char| it.is_control() && !it.is_whitespace()) {
         return Err(NOT_TEXT);
     }
-    let lines = text.trim_start_matches('\u{feff}').split(['\r', '\n']);
+    let lines = text.split(['\r', '\n']);
     let mut lines = lines.filter(|line| !line.trim().is_empty());
     match (lines.next(), lines.next()) {
         (None, _) => Err("is empty"),

@@ -10,6 +10,7 @@
 //! - `peer`      connections between the nodes of a cluster
 //! - `names`     the addresses of their host names
 //! - `tls`       certificates, verification and encrypted connections
+//! - `text_file` skips the byte order mark of a file that a user wrote
 
 mod address;
 pub mod bind;
@@ -20,6 +21,7 @@ pub mod peer;
 pub mod readiness;
 mod shared_stream;
 mod stream;
+mod text_file;
 pub mod tls;
 mod virtual_stream;
 
@@ -27,5 +29,6 @@ pub use address::{Address, Port};
 pub use names::{LookupError, ResolvingDial};
 pub use shared_stream::SharedStream;
 pub use stream::Stream;
+pub use text_file::without_byte_order_marks;
 pub use tls::stream::TlsStream;
 pub use virtual_stream::{VirtualPeer, VirtualStream};

@@ -15,6 +15,7 @@ use std::path::{Path, PathBuf};
 use std::str::FromStr;
 
 use clap::ValueEnum;
+use holdfast_net::without_byte_order_marks;
 use holdfast_raft::FORMAT_LEVEL_MAX;
 use holdfast_wal::mutants;
 
@@ -198,8 +199,7 @@ impl FromStr for Plan {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let text = text
-            .trim_start_matches('\u{feff}')
+        let text = String::from_utf8_lossy(without_byte_order_marks(text.as_bytes()))
             .replace("\r\n", "\n")
             .replace('\r', "\n");
         let mut plan = Self {

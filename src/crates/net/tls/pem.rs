@@ -6,6 +6,7 @@ use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 
 use super::TlsError;
+use crate::without_byte_order_marks;
 
 /// A file and the option that names it.
 #[derive(Clone, Copy)]
@@ -60,15 +61,11 @@ impl<'p> PemFile<'p> {
                 needed_for: "TLS requires a certificate and its private key",
             });
         }
-        let mut text = std::fs::read(self.path).map_err(|source| TlsError::Unreadable {
+        let text = std::fs::read(self.path).map_err(|source| TlsError::Unreadable {
             option: self.option,
             path: self.path.to_owned(),
             source,
         })?;
-        // OpenSSL skips the byte order mark that some Windows editors write.
-        if text.starts_with(b"\xef\xbb\xbf") {
-            text.drain(..3);
-        }
-        Ok(text)
+        Ok(without_byte_order_marks(&text).to_vec())
     }
 }

@@ -13,6 +13,7 @@ use holdfast_formats::rdb::{
     JSON_ID, JSON_TYPE, Part, ProducerState, Refused, StreamCounters, StreamId, StreamMeta,
     ValueSink as _,
 };
+use holdfast_net::without_byte_order_marks;
 use serde::de::{DeserializeOwned, MapAccess, Visitor};
 use serde::{Deserialize, Deserializer};
 use serde_json::value::RawValue;
@@ -199,14 +200,11 @@ struct Pending {
     deliveries: u64,
 }
 
-/// A line without the byte order mark that editors put before the first one.
-pub(crate) fn without_bom(line: &[u8]) -> &[u8] {
-    line.strip_prefix(b"\xef\xbb\xbf").unwrap_or(line)
-}
-
 /// Whether a file begins with a JSON object.
 pub(crate) fn begins(beginning: &[u8]) -> bool {
-    let members = without_bom(beginning).trim_ascii_start().strip_prefix(b"{");
+    let members = without_byte_order_marks(beginning)
+        .trim_ascii_start()
+        .strip_prefix(b"{");
     members.is_some_and(|members| members.trim_ascii_start().starts_with(b"\""))
 }
 

@@ -14,6 +14,7 @@ use holdfast_engine::saved::KeyPrefix;
 use holdfast_files::Tail;
 use holdfast_formats::FormatError;
 use holdfast_formats::rdb::{RdbReader, RestoreError, restore, with_known_trailer};
+use holdfast_net::without_byte_order_marks;
 
 use super::restore as past;
 use crate::base::error::DoctorError;
@@ -246,7 +247,7 @@ impl Source {
             }
             at = at.saturating_add(u64::try_from(count).unwrap_or(u64::MAX));
             progress.at(at)?;
-            let line = json_lines::without_bom(&line);
+            let line = without_byte_order_marks(&line);
             if line.trim_ascii().is_empty() {
                 continue;
             }

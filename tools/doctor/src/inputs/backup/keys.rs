@@ -18,6 +18,7 @@ use age::secrecy::ExposeSecret as _;
 use age::stream::{StreamReader, StreamWriter};
 use age::x25519::{Identity, Recipient};
 use age::{DecryptError, Decryptor, Encryptor};
+use holdfast_net::without_byte_order_marks;
 use serde::Serialize;
 use sha2::{Digest as _, Sha256};
 
@@ -192,8 +193,9 @@ fn read_identities(path: &Path) -> Result<Vec<Identity>, DoctorError> {
         ),
     };
     let mut identities = Vec::new();
-    for (line, number) in String::from_utf8_lossy(&bytes).lines().zip(1_u64..) {
-        let line = line.trim_start_matches('\u{feff}').trim();
+    for (line, number) in bytes.split(|byte| *byte == b'\n').zip(1_u64..) {
+        let line = String::from_utf8_lossy(without_byte_order_marks(line));
+        let line = line.trim();
         if !line.is_empty() && !line.starts_with('#') {
             let failed = |_| invalid(&format!("line {number} is not a private key"));
             identities.push(line.parse::<Identity>().map_err(failed)?);

@@ -9,6 +9,7 @@ use std::time::Duration;
 use bytes::BytesMut;
 use clap::{ArgGroup, Args};
 use holdfast_net::blocking::{self, Connection};
+use holdfast_net::without_byte_order_marks;
 use holdfast_resp::{ReplyError, ReplyScanner, Token, encode_command, read_reply, tokens};
 use rustls::ClientConfig;
 use rustls::pki_types::ServerName;
@@ -74,7 +75,7 @@ impl Login {
             return Ok(address.password.clone().or(variable));
         };
         let text = std::fs::read(path).map_err(DoctorError::io("read", path))?;
-        let text = text.strip_prefix(b"\xef\xbb\xbf").unwrap_or(&text);
+        let text = without_byte_order_marks(&text);
         let line = text.split(|byte| b"\r\n".contains(byte)).next();
         Ok(line.map(<[u8]>::to_vec))
     }

@@ -10,6 +10,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use futures_util::future::{BoxFuture, FutureExt as _, ready};
+use holdfast_net::without_byte_order_marks;
 use object_store::CredentialProvider;
 use object_store::aws::AwsCredential;
 
@@ -41,7 +42,8 @@ impl Part {
     }
 
     fn parse(&self, text: &str) -> Variables {
-        let lines = text.trim_start_matches('\u{feff}').lines().map(str::trim);
+        let text = String::from_utf8_lossy(without_byte_order_marks(text.as_bytes()));
+        let lines = text.lines().map(str::trim);
         let lines = lines.filter(|line| !line.is_empty() && !line.starts_with(['#', ';']));
         let is_setting = |line: &&str| !line.starts_with('[');
         match self {
