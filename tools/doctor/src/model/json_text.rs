@@ -44,21 +44,6 @@ pub(crate) fn as_bytes(line: &[u8], options: JsonOptions) -> Cow<'_, [u8]> {
     Cow::Owned(out)
 }
 
-/// Whether a line looks like hand-typed text, such as `Zoë`, that would be misread as bytes.
-pub(crate) fn looks_typed(line: &[u8]) -> bool {
-    let is_typed = |text: String| {
-        let ascii = text.chars().filter(char::is_ascii).count();
-        let is_wordy = 2 * ascii >= text.chars().count() || text.chars().all(char::is_alphabetic);
-        let is_visible = text
-            .chars()
-            .all(|one| !one.is_control() || one.is_ascii_whitespace());
-        // Latin-1 shows the common binary markers 0xfe and 0xff as letters.
-        let has_marker = text.contains(['\u{fe}', '\u{ff}']);
-        is_wordy && is_visible && !has_marker && std::str::from_utf8(&bytes_of(&text)).is_err()
-    };
-    !is_plain(line) && charset(line).is_none() && strings(line).any(|(_, text)| is_typed(text))
-}
-
 /// Whether a line means the same in both forms.
 fn is_plain(line: &[u8]) -> bool {
     line.is_ascii() && memchr::memmem::find(line, b"\\u").is_none()

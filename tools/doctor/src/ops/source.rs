@@ -237,7 +237,7 @@ impl Source {
         let metadata = file.metadata().map_err(DoctorError::io("read", path))?;
         let progress = Progress::new("Reading", metadata.len(), interrupt);
         let mut stream = BufReader::with_capacity(BUFFER_BYTES, file);
-        let (mut line, mut at, mut has_warned) = (Vec::new(), 0u64, self.json.utf8);
+        let (mut line, mut at) = (Vec::new(), 0u64);
         for number in 1u64.. {
             line.clear();
             let read = stream.read_until(b'\n', &mut line);
@@ -250,13 +250,6 @@ impl Source {
             let line = without_byte_order_marks(&line);
             if line.trim_ascii().is_empty() {
                 continue;
-            }
-            if !has_warned && json_text::looks_typed(line) {
-                has_warned = true;
-                note(&format!(
-                    "warning: line {number} of {} looks like typed text, but each character is read as one byte (Latin-1); --utf8 reads it as UTF-8",
-                    shown_path(&self.input.shown)
-                ));
             }
             let key = json_lines::key(&json_text::as_bytes(line, self.json)).map_err(|what| {
                 DoctorError::NothingDone {

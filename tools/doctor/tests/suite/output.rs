@@ -96,16 +96,13 @@ fn utf8_keys_are_shown_as_text() {
 }
 
 #[test]
-fn typed_json_gets_a_warning_or_is_read_as_utf8() {
+fn json_is_read_as_bytes_unless_utf8_is_given() {
     for value in ["Zoë", r"Zo\u00eb"] {
         let line = format!(r#"{{"db":0,"key":"k","type":"string","value":"{value}"}}"#);
         let folder = folder_of(&[("in", line.as_bytes())]);
         let (status, said) = run(folder.path(), "convert in --to resp --output -");
         assert_eq!(status, 0, "{said}");
-        assert!(
-            said.contains("$3\r\nZo\u{fffd}\r\n") && said.contains("--utf8"),
-            "{said}"
-        );
+        assert!(said.contains("$3\r\nZo\u{fffd}\r\n"), "{said}");
         let (_, said) = run(folder.path(), "convert in --to resp --output - --utf8");
         assert!(
             said.contains("$4\r\nZoë\r\n") && !said.contains("warning"),
