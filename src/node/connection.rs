@@ -301,6 +301,7 @@ impl Connection {
 
     /// Per-connection backpressure: whether too much input or held output is buffered to read more.
     fn is_read_paused(&self, core: &Core, session: &Session) -> bool {
+        let held_bytes_max = core.config.replication.tuning().held_bytes_max;
         let has_enough = session.blocked.is_some() || self.has_backlog;
         // Keep reading while blocked on keys. EOF shows only after all buffered input, and a
         // disconnected client must not pop an element. Nor must a write run that its client has
@@ -308,10 +309,10 @@ impl Connection {
         let waits = has_enough
             && self.input.len() >= READ_BYTES
             && !session.waits_for_keys()
-            && (self.input.len() >= core.config.held_bytes_max || !waiting::reads_ahead(session));
+            && (self.input.len() >= held_bytes_max || !waiting::reads_ahead(session));
         waits
             || self.input.len() >= core.config.query_buffer_bytes_max && !session.origin.is_shard()
-            || session.out.len() >= core.config.held_bytes_max && session.out.is_holding()
+            || session.out.len() >= held_bytes_max && session.out.is_holding()
     }
 
     /// Copies the state of the input buffer to the session, for CLIENT LIST, the idle check and

@@ -27,6 +27,7 @@ use crate::node::sharding::{link, moves};
 use crate::platform::simulation::WallClock;
 use crate::raft_group::replication::Phase;
 use crate::raft_group::snapshots::{self, Purpose};
+pub use holdfast_config::Tuning;
 pub use start::{Progress, Setup, Waiting, check_arguments, create_identity, identity_of};
 
 /// One log entry of a batch.

@@ -125,11 +125,13 @@ fn replies_keep_their_order_in_pipelines_of_all_sizes() {
 
 #[test]
 fn reading_resumes_once_held_replies_have_left() {
-    let node = start(&["--holdfast-held-bytes-max", "1kb"]);
+    let node = start(&[]);
     let mut client = node.client();
-    let value = text(200);
+    let value = text(50_000);
     assert_eq!(client.ask(&array(&["SET", "key", &value])), "OK");
-    client.flood(&array(&["GETSET", "key", &value]), 10_000, &value);
+    // Twenty of these writes fill the 1 MiB of held replies.
+    client.flood("GETEX key EX 9000", 200, &value);
+    client.flood(&array(&["GETSET", "key", &value]), 200, &value);
 }
 
 #[test]

@@ -23,9 +23,9 @@ CHANNEL = f"news:{{{TAGS[-1]}}}"
 
 
 def test_clients_follow_as_shards_are_added_lost_and_removed(start_deployment):
-    deployment = start_deployment(3, *STEADY, "--holdfast-move-keys-target", 400)
+    deployment = start_deployment(3, *STEADY)
     deployment.set_mode("strict")
-    deployment.call_by_key("DEBUG", "POPULATE", 3000)
+    deployment.call_by_key("DEBUG", "POPULATE", 30_000)
     ids = [1, *grow(deployment)]
     use_redis_tools(deployment, ids)
     lose_a_shard(deployment, deployment.groups[1], ids[1])

@@ -54,15 +54,25 @@ def move_under_writes(deployment: Deployment) -> int:
 
 
 def give_up_on_a_slow_target(deployment: Deployment) -> None:
-    """Tries to move the set back. The target is paused during the copy, so it is too slow on any machine."""
+    """Tries to move the set back. The target is paused during each copy, so it is too slow on any machine."""
     targets, source = deployment.groups[0].nodes, deployment.groups[1].leader()
-    source.call("CONFIG", "SET", "holdfast-shard-link-timeout-ms", 500, "holdfast-move-aborts-max", 1)
+    source.call("CONFIG", "SET", "holdfast-shard-link-timeout-ms", 500)
     source.call("SHARD", "MOVE", SLOT, SLOT, 1)
-    wait_for(lambda: source.info().get("shard_move_stage") == "copy", "the copy")
-    for target in targets:
-        os.kill(target.pid, signal.SIGSTOP)
+
+    def is_copying() -> bool:
+        return bool(source.info().get("shard_move_stage") == "copy")
+
+    def last_plan() -> Any:
+        return source.call("SHARD", "STATUS")["plans"][-1]
+
+    while True:
+        wait_for(lambda: is_copying() or last_plan()["state"] in ("failed", "done"), "a copy or the plan's end")
+        if not is_copying() and (plan := last_plan())["state"] in ("failed", "done"):
+            break
+        for target in targets:
+            os.kill(target.pid, signal.SIGSTOP)
+        wait_for(lambda: not is_copying(), "the abort")
+        for target in targets:
+            os.kill(target.pid, signal.SIGCONT)
     source.await_log("gave up")
-    for target in targets:
-        os.kill(target.pid, signal.SIGCONT)
-    plan = source.call("SHARD", "STATUS")["plans"][-1]
     assert plan["state"] == "failed" and "holdfast-shard-link-timeout-ms" in plan["note"], plan

@@ -92,6 +92,8 @@ def full(flavour, dice):
     _flush_of_a_slot(flavour)
     _drop_of_an_index(flavour)
     _scripts(flavour)
+    _huge_script(flavour)
+    _huge_result(flavour)
     _expiry(flavour)
     _change_stream(flavour)
     _transactions(flavour)
@@ -230,20 +232,34 @@ def _scripts(flavour: Flavour) -> None:
         expect(link.eval(replace, 0), 1, "the savepoint's copies are not the script's growth")
         link.config_set("holdfast-script-growth-max", "1gb")
 
-        link.config_set("holdfast-tight-disk-bytes", "16mb")
-        huge = ("EVAL", "local value = ('x'):rep(1e6) for i = 1, 80 do redis.call('set', 'huge', value) end", 0)
-        expect(_is_refused_whole(link, ("DEL", "a"), huge), True, "a transaction that exceeds a disk that is not tight")
-        expect(link.mget("a", "huge"), [b"3", None], "the keys after that")
-        link.config_set("holdfast-tight-disk-bytes", "256mb")
-
         _until("the spare segments", lambda: link.info("persistence")["log_disk_bytes"] >= 5 << 20)
         _fill(place)
         script = ("EVAL", "for i = 1, 15 do redis.call('set', i, ('x'):rep(1e5)) end", 0)
         expect(_is_refused_whole(link, script, ("SET", "queued", bytes(1_500_000))), True, "a script before a large write")
         expect(link.exists(1, "queued"), 0, "the keys of the refused transaction")
 
-        link.config_set("holdfast-full-disk-wait-ms", 0)
         _until("a refusal", lambda: _is_full(link, place))
+
+
+def _huge_script(flavour: Flavour) -> None:
+    """A transaction that exceeds a disk that is not tight is refused whole."""
+    options = ("--holdfast-command-output-max", "1mb")
+    with _small_disk(320) as place, Server(flavour, extra=options, directory=place / "data") as server:
+        link = client(server)
+        link.set("a", 3)
+        huge = ("EVAL", "local value = ('x'):rep(1e6) for i = 1, 400 do redis.call('set', 'huge', value) end", 0)
+        expect(_is_refused_whole(link, ("DEL", "a"), huge), True, "a refusal of the transaction")
+        expect(link.mget("a", "huge"), [b"3", None], "the keys after that")
+
+
+def _huge_result(flavour: Flavour) -> None:
+    """A disk is tight if the result of one command may exceed it."""
+    with _small_disk(320) as place, Server(flavour, directory=place / "data") as server:
+        link = client(server)
+        link.set("value:1", bytes(1_000_000))
+        link.rpush("list", *[1] * 400)
+        expect(_is_misconf(link, "SORT", "list", "GET", "value:*", "STORE", "sorted"), True, "a refusal of a large SORT")
+        expect(link.exists("sorted"), 0, "the result of the refused SORT")
 
 
 def _expiry(flavour: Flavour) -> None:

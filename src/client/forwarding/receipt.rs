@@ -57,7 +57,7 @@ impl<'a> Receipt<'a> {
 pub(crate) struct Journal {
     trunk: TrunkId,
     channel: Channel,
-    /// `holdfast-receipt-bytes-max`.
+    /// The most undelivered replies that a receipt holds.
     bytes_max: usize,
     tail: RefCell<Tail>,
     /// The memory of `tail`, for which no key is evicted.

@@ -163,17 +163,14 @@ async fn add_all(
 /// Waits until the nodes can redirect clients to these shards. Until its first poll, a node knows
 /// only their addresses in `cluster`, which clients may be unable to use.
 async fn await_polls(shared: &Shared, ids: &[i64]) {
-    let (period, limit) = {
-        let options = &shared.borrow().config.sharding;
-        (options.poll_period, options.link_timeout)
-    };
+    let limit = shared.borrow().config.sharding.link_timeout;
     let is_known =
         |core: &Core, id: &i64| u32::try_from(*id).is_ok_and(|id| peers::has_answered(core, id));
     let began = clock::now();
     while clock::elapsed(began) < limit && !ids.iter().all(|id| is_known(&shared.borrow(), id)) {
-        tokio::time::sleep(period).await;
+        tokio::time::sleep(peers::POLL_PERIOD).await;
     }
-    tokio::time::sleep((period * SPREAD_POLLS).min(limit)).await;
+    tokio::time::sleep((peers::POLL_PERIOD * SPREAD_POLLS).min(limit)).await;
 }
 
 async fn inspect(shared: &Shared, deployment: u128, target: &Target) -> Result<Inspected, String> {

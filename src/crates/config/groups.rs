@@ -119,8 +119,6 @@ pub struct HistoryLimits {
     pub(crate) size: SizeLimit,
     /// `holdfast-history-free-bytes-min`.
     pub(crate) free: SizeLimit,
-    /// `holdfast-history-hold-seconds`.
-    pub hold: Duration,
 }
 
 /// A size limit that may depend on the file system.
@@ -236,8 +234,6 @@ pub struct ShardingOptions {
     pub endpoint_type: EndpointType,
     /// `holdfast-shard-link-timeout-ms`.
     pub link_timeout: Duration,
-    /// `holdfast-shard-poll-period-ms`.
-    pub poll_period: Duration,
     /// `holdfast-shard-publish-bytes-max`.
     pub relay_bytes_max: usize,
     /// The `holdfast-move-*` options.
@@ -248,20 +244,12 @@ pub struct ShardingOptions {
 #[derive(Clone, Copy, Debug, Default)]
 #[non_exhaustive]
 pub struct MoveLimits {
-    /// `holdfast-move-keys-target`.
-    pub keys_target: usize,
-    /// `holdfast-move-bytes-target`.
-    pub bytes_target: usize,
     /// `holdfast-move-backlog-bytes-max`.
     pub backlog_bytes_max: usize,
     /// `holdfast-move-freeze-max-ms`.
     pub freeze_max: Duration,
-    /// `holdfast-move-wait-max-ms`.
-    pub park_max: Duration,
     /// `holdfast-move-clock-skew-max-ms`.
     pub clock_skew_max: Duration,
-    /// `holdfast-move-aborts-max`.
-    pub aborts_max: u32,
 }
 
 /// What cluster clients are told to connect to.
@@ -290,8 +278,6 @@ pub struct TransactionLimits {
 pub struct ForwardingLimits {
     /// `holdfast-leader-wait-ms`.
     pub leader_wait: Duration,
-    /// `holdfast-receipt-bytes-max`.
-    pub receipt_bytes_max: usize,
 }
 
 /// Limits on one script.

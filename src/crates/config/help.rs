@@ -113,7 +113,7 @@ pub(super) fn text() -> String {
     let ignored = options::all().filter(is_ignored).filter(|it| !it.is_hidden);
     let mut names: Vec<_> = ignored.flat_map(Definition::names).collect();
     names.sort_unstable();
-    text += "\nRedis options that are accepted but have no effect:\n";
+    text += "\nOptions that are accepted but have no effect:\n";
     // The manual page would make a heading of each line that is indented like an option.
     text + &wrapped(&format!("--{}", names.join(" --")), "  ")
 }

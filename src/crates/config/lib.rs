@@ -12,6 +12,7 @@
 //! - `spelling`           suggests a name for a mistyped one
 //! - `layers`             local, replicated and configured values of an option
 //! - `groups`, `limits`, `logging`, `command_log`, `defrag`, `export`, `user_limits`  the typed parts of [`Config`]
+//! - `tuning`             the fixed sizes of the write path
 //! - `memory`             the limit on the process; the buffers that scale with a limit
 //! - `nodes`, `renames`   the values of `cluster` and `replicaof`; `rename-command`
 //! - `data_directory`     finds `dir` for the programs beside a node
@@ -46,6 +47,7 @@ pub mod rewrite;
 mod secret_file;
 mod spelling;
 pub mod start;
+mod tuning;
 mod user_limits;
 
 use std::collections::BTreeMap;
@@ -79,6 +81,7 @@ pub use limits::{ClientsBound, LimitedSession, OutputLimit, OutputLimits, Replic
 pub use logging::{LevelControl, LogFormat, LogLevel, Logging};
 pub use options::HttpOptions;
 pub use renames::Renames;
+pub use tuning::Tuning;
 pub use user_limits::UserLimits;
 
 /// The smallest value of `wal-segment-bytes`.
@@ -242,8 +245,6 @@ pub struct Config {
     pub query_buffer_bytes_max: usize,
     /// `client-output-buffer-limit`.
     pub output_limits: OutputLimits,
-    /// `holdfast-held-bytes-max`.
-    pub held_bytes_max: usize,
     /// Limits on one transaction.
     pub transactions: TransactionLimits,
     /// How commands reach the leader.
@@ -268,10 +269,6 @@ pub struct Config {
     pub save_points: Vec<SavePoint>,
     /// `holdfast-snapshot-log-bytes`; 0 for never.
     pub snapshot_log_bytes: u64,
-    /// `holdfast-tight-disk-bytes`.
-    pub tight_disk_bytes: u64,
-    /// `holdfast-full-disk-wait-ms`.
-    pub full_disk_wait: Duration,
     /// `holdfast-snapshot-log-seconds`; 0 for never.
     pub snapshot_log_seconds: i64,
     /// `holdfast-snapshot-rate-limit`, in bytes per second; 0 means no limit.
@@ -438,7 +435,6 @@ impl Config {
             engine: Options::default(),
             query_buffer_bytes_max: 0,
             output_limits: OutputLimits::default(),
-            held_bytes_max: 0,
             transactions: TransactionLimits::default(),
             forwarding: ForwardingLimits::default(),
             log_files: LogFiles::default(),
@@ -451,8 +447,6 @@ impl Config {
             replication: ReplicationLimits::default(),
             save_points: Vec::new(),
             snapshot_log_bytes: 0,
-            tight_disk_bytes: 0,
-            full_disk_wait: Duration::ZERO,
             snapshot_log_seconds: 0,
             snapshot_rate_bytes_max: 0,
             snapshot_generations: 1,

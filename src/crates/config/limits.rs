@@ -1,6 +1,7 @@
 //! Limits on client memory and on uncommitted writes.
 
 use crate::kind::Value;
+use crate::tuning::Tuning;
 
 /// `maxmemory-clients`, and other limits that may be a percentage.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -85,21 +86,30 @@ impl OutputLimit {
 /// Limits on uncommitted writes.
 #[derive(Clone, Copy, Debug)]
 pub struct ReplicationLimits {
-    /// Batches that are proposed but not committed. The next batch fills meanwhile. A busy single node uses one,
-    /// unless its log overlaps writes. 0 chooses the number from the disk.
-    pub batches_in_flight_max: usize,
     /// Bytes of uncommitted effects. Above it, write commands wait.
     pub uncommitted_bytes_max: usize,
-    /// The size at which a batch is sealed before the end of the event-loop iteration.
-    pub batch_bytes_target: usize,
+    tuning: Tuning,
+}
+
+impl ReplicationLimits {
+    /// The limits that no option changes.
+    #[inline]
+    pub const fn tuning(&self) -> &Tuning {
+        &self.tuning
+    }
+
+    /// Replaces them.
+    #[cfg(feature = "simulation")]
+    pub const fn tune(&mut self, tuning: Tuning) {
+        self.tuning = tuning;
+    }
 }
 
 impl Default for ReplicationLimits {
     fn default() -> Self {
         Self {
-            batches_in_flight_max: 2,
             uncommitted_bytes_max: 64 << 20,
-            batch_bytes_target: 256 << 10,
+            tuning: Tuning::default(),
         }
     }
 }

@@ -15,6 +15,7 @@ mod network;
 mod newer;
 mod process;
 mod replicated;
+mod retired;
 mod row;
 mod sharding;
 mod tls;
@@ -45,6 +46,7 @@ table! {
     "HTTP" => http::OPTIONS,
     "Process, scripts and ACL" => process::OPTIONS,
     "Newer options of Redis and Valkey" => newer::OPTIONS,
+    "Retired options" => retired::OPTIONS,
 }
 
 /// The options whose values are secret.

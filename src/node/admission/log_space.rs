@@ -4,7 +4,7 @@
 
 mod gauge;
 
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use holdfast_config::FIRST_SEGMENT_BYTES;
 use holdfast_engine::CommandError;
@@ -24,6 +24,10 @@ pub(crate) const NO_ROOM: &str =
 /// The error when the leader can extend its log but a quorum cannot.
 const OTHER_DISKS_FULL: &str = "MISCONF Other nodes cannot extend their logs (out of disk space or file descriptors): writes are refused until a quorum can. See their server logs.";
 
+/// A disk with less room than this is tight, however little one command may log.
+const TIGHT_BYTES_MIN: u64 = 256 << 20;
+/// How long writes wait for a snapshot to free a full disk. Then they are refused.
+const FULL_DISK_WAIT: Duration = Duration::from_secs(2);
 /// A write up to this size is admitted without a look at the room.
 pub(crate) const SMALL_WRITE_BYTES: usize = 256 << 10;
 /// On a tight disk, writes wait while more than this is uncommitted. With one more small write it
@@ -61,15 +65,16 @@ const fn gauge(core: &Core) -> &Gauge {
 pub(crate) fn measure(core: &mut Core) -> Option<u64> {
     let room_bytes = room_bytes(core);
     let is_full = check_can_grow(core).is_err();
-    let is_small = room_bytes.is_some_and(|bytes| bytes < core.config.tight_disk_bytes);
+    // On a disk that is not tight, nothing checks that the result of a SORT or a JSON write fits.
+    let tight_bytes = TIGHT_BYTES_MIN.max(core.config.command_output_bytes_max as u64);
+    let is_small = room_bytes.is_some_and(|bytes| bytes < tight_bytes);
     let transaction_bytes_max = core.config.transactions.effects_bytes_max as u64;
-    let wait = core.config.full_disk_wait;
     let can_save = core.group.snapshots().facts.last_succeeded;
     let space = &mut core.process.topology_mut().log_space;
     space.is_tight = is_small || is_full;
     space.is_below_transaction_max = room_bytes.is_some_and(|it| it < transaction_bytes_max);
     space.full_since = is_full.then(|| space.full_since.unwrap_or_else(clock::now));
-    let is_recent = |since| clock::elapsed(since) < wait;
+    let is_recent = |since| clock::elapsed(since) < FULL_DISK_WAIT;
     space.expects_snapshot = is_small && can_save && space.full_since.is_none_or(is_recent);
     room_bytes
 }

@@ -96,9 +96,10 @@ pub(crate) fn release_committed(core: &mut Core) {
         return core.clients.release_writes(replication.committed());
     }
     core.sharding.links.note_commit();
+    let held_bytes_max = core.config.replication.tuning().held_bytes_max;
     let traffic = &mut core.process.stats_mut().traffic;
     core.clients
-        .release_replies(replication.committed(), core.config.held_bytes_max, traffic);
+        .release_replies(replication.committed(), held_bytes_max, traffic);
     if !replication.is_full() {
         core.clients.wake_parked();
     }

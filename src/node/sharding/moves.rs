@@ -38,6 +38,12 @@ use clients::Pause;
 /// How often the task checks whether it may write again.
 const READY_CHECK_INTERVAL: Duration = Duration::from_millis(5);
 
+/// Slots move in steps of about this many keys or this much memory, and of at least one slot.
+const STEP_SIZE: Size = Size {
+    keys: 4096,
+    bytes: 32 << 20,
+};
+
 /// Precedes the stage in the error of an attempt that got past its offer. Other shards look for it.
 pub(super) const ABORTED_AT: &str = "aborted at stage";
 
@@ -134,16 +140,11 @@ pub(crate) fn start(core: &mut Core, order: Order) -> Result<u16, MoveError> {
     if !super::other_shards(map).any(|shard| shard == order.target) {
         return Err(MoveError::Target(order.target));
     }
-    let limits = core.config.sharding.moves;
-    let target_size = Size {
-        keys: limits.keys_target,
-        bytes: limits.bytes_target,
-    };
     let (last, keys, bytes) = match keyspace.slot_len(DatabaseIndex(0), first) {
-        keys if keys > target_size.keys => (first, keys, None),
+        keys if keys > STEP_SIZE.keys => (first, keys, None),
         _ => {
             let slots = first..=order.last.min(range.last);
-            let (last, size) = transfer::prefix(keyspace, slots, target_size);
+            let (last, size) = transfer::prefix(keyspace, slots, STEP_SIZE);
             (last, size.keys, Some(size.bytes))
         }
     };

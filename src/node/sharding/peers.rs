@@ -11,6 +11,7 @@ pub(crate) mod report;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
+use std::time::Duration;
 
 use holdfast_engine::slots::{SlotMap, SlotRange};
 use tokio::task::JoinHandle;
@@ -18,6 +19,9 @@ use tokio::task::JoinHandle;
 use super::link::wire::Destination;
 use crate::node::core::{Core, Shared};
 use report::NodeReport;
+
+/// The time between two polls of another shard for its leader and its slots.
+pub(crate) const POLL_PERIOD: Duration = Duration::from_millis(200);
 
 /// The views of the other shards, and what this node tells them.
 #[derive(Debug, Default)]
@@ -107,7 +111,7 @@ pub(crate) fn addresses(core: &Core, shard: u32) -> Vec<String> {
 pub(crate) async fn run(shared: Shared) {
     let mut tasks: BTreeMap<Destination, JoinHandle<()>> = BTreeMap::new();
     loop {
-        let period = {
+        {
             let core = &mut *shared.borrow_mut();
             let wanted = others(core);
             tasks.retain(|to, task| {
@@ -127,9 +131,8 @@ pub(crate) async fn run(shared: Shared) {
             super::strangers::review(core);
             super::claims::review(core);
             super::watermark::log_if_due(core);
-            core.config.sharding.poll_period
-        };
-        tokio::time::sleep(period).await;
+        }
+        tokio::time::sleep(POLL_PERIOD).await;
     }
 }
 

@@ -90,9 +90,8 @@ pub(super) fn start_leading(core: &mut Core) {
 }
 
 fn end_of_wait(core: &Core, extra_polls: usize) -> Instant {
-    let options = &core.config.sharding;
     let polls_count = core.config.cluster.len() + SPARE_POLLS + extra_polls;
-    clock::now() + (options.poll_period * polls_count as u32).min(options.link_timeout)
+    clock::now() + (peers::POLL_PERIOD * polls_count as u32).min(core.config.sharding.link_timeout)
 }
 
 /// The other shards that may be up, and may know that this node's map is outdated.

@@ -14,7 +14,7 @@ use crate::node::exec::completion;
 use crate::raft_group::consistency;
 use crate::raft_group::replication::receipts;
 
-/// An idle shard logs a watermark after this many poll periods, which is 10 s by default.
+/// An idle shard logs a watermark after this many poll periods, which is 10 s.
 const IDLE_POLLS_MAX: u32 = 50;
 
 /// The last watermark that this node has logged.
@@ -58,7 +58,7 @@ pub(super) fn log_if_due(core: &mut Core) {
 fn has_been_idle(core: &Core) -> bool {
     let keyspace = core.group.keyspace();
     let idle_ms = (keyspace.now_ms()).saturating_sub(core.group.replication().log_time_ms());
-    let idle_max = core.config.sharding.poll_period * IDLE_POLLS_MAX;
+    let idle_max = peers::POLL_PERIOD * IDLE_POLLS_MAX;
     u128::try_from(idle_ms).is_ok_and(|it| it >= idle_max.as_millis())
         && (keyspace.slots.as_ref())
             .is_some_and(|it| !super::is_alone(it) && !super::is_retired(it))

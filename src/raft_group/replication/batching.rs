@@ -13,7 +13,7 @@ use crate::platform::rare::Rare;
 /// attempt.
 const TOKEN_SEQ_BITS: u32 = 40;
 
-/// The default limit on batches in flight: one syncs while the next is on its way.
+/// The limit on batches in flight: one syncs while the next is on its way.
 const SERIAL_BATCHES_MAX: usize = 2;
 /// The same while the log overlaps writes: enough for all of its frames, and for a round trip
 /// between zones.
@@ -22,7 +22,7 @@ const OVERLAPPING_BATCHES_MAX: usize = 16;
 impl Replication {
     /// Whether the open batch is large enough to be sealed before the event-loop iteration ends.
     pub fn batch_is_large(&self) -> bool {
-        self.effects.bytes() >= self.limits.batch_bytes_target
+        self.effects.bytes() >= self.limits.tuning().batch_bytes_target
     }
 
     /// Keeps the open batch from being sealed until [`Self::allow_seal`].
@@ -136,10 +136,10 @@ impl Replication {
     }
 
     fn pipelined_max(&self) -> usize {
-        match self.limits.batches_in_flight_max {
-            0 if self.raft.wal().is_overlapping() => OVERLAPPING_BATCHES_MAX,
-            0 => SERIAL_BATCHES_MAX,
-            configured => configured,
+        match self.limits.tuning().batches_in_flight_max {
+            Some(count) => count,
+            None if self.raft.wal().is_overlapping() => OVERLAPPING_BATCHES_MAX,
+            None => SERIAL_BATCHES_MAX,
         }
     }
 

@@ -33,10 +33,7 @@ impl Node {
         };
         let options = Options::new(1, dir.path().to_owned(), owner.log_id);
         let (raft, events) = Raft::start(options).expect("a new log");
-        let limits = ReplicationLimits {
-            batches_in_flight_max: 3,
-            ..ReplicationLimits::default()
-        };
+        let limits = ReplicationLimits::default();
         let replication = Replication::new(raft, limits, dir.path().to_owned(), owner);
         let mut node = Self {
             _dir: dir,

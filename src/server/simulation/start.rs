@@ -19,7 +19,7 @@ use tokio::runtime::Runtime;
 use tokio::sync::mpsc::unbounded_channel;
 use tokio::task::{JoinHandle, LocalSet};
 
-use super::{Exit, Node};
+use super::{Exit, Node, Tuning};
 use crate::client::acl::configured::ConfiguredUsers;
 use crate::node::cluster::probes;
 use crate::platform::simulation::WallClock;
@@ -35,6 +35,8 @@ use crate::storage::marker::{Marker, Markers};
 pub struct Setup {
     /// The command line, without the program's name.
     pub arguments: Vec<String>,
+    /// Replaces the fixed sizes of the write path.
+    pub tuning: Tuning,
     /// Puts the files of the log's directory on a simulated disk.
     pub mount_log: Box<dyn Fn() -> SimulatedDisk>,
     /// Has the last word on Raft's options.
@@ -101,6 +103,7 @@ impl Setup {
         let (runtime, _) = self.clocks()?;
         let _entered = runtime.enter();
         let mut config = parse(&self.arguments).map_err(ServerError::Cluster)?;
+        config.replication.tune(self.tuning);
         let users = validation::run(&config)?;
         if config.once.force_new_cluster
             && survey.is_none()

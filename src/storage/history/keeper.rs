@@ -34,6 +34,8 @@ use crate::storage::snapshot::files::{self, Generation};
 
 /// A history that has given up all its space stays empty for this long. A quota does not show in the free space.
 const RESUME_AFTER: Duration = Duration::from_secs(10);
+/// How long the source of a restore is kept, even beyond the limits on age and size.
+const HOLD_DURATION: Duration = Duration::from_hours(1);
 
 /// The state behind a [`History`](super::History).
 pub(super) struct Keeper {
@@ -180,7 +182,7 @@ impl Keeper {
         }
         // Prune even if no base can be added: the archive's disk may be full.
         let added = self.add_bases(retention);
-        let held = self.update_holds(limits.hold);
+        let held = self.update_holds(HOLD_DURATION);
         self.prune(retention)?;
         if added.is_err() || self.control.error().is_some() {
             self.unblock_archive(retention)?;

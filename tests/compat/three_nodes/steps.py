@@ -259,7 +259,9 @@ class ClusterRound(Round):
         free = [client for client in self.clients if not client.blocked_on]
         sender = self.random.choice(free) if free else None
         if sender:
-            self._send(sender, [words for _ in range(8) for words in self._data_commands()])
+            commands = [words for _ in range(8) for words in self._data_commands()]
+            # The reply to one PFDEBUG GETREG exceeds a receipt, and the writes behind it would rightly get UNKNOWN in a kill.
+            self._send(sender, [words for words in commands if "GETREG" not in map(str.upper, words)])
         change()
         if sender:
             self._receive(sender)

@@ -16,8 +16,6 @@ from .steps import ClusterRound
 
 _STEPS_SHOWN = 25
 _OPTIONS = (
-    # One PFDEBUG GETREG exceeds the default, and the writes behind it would then rightly get UNKNOWN in a kill.
-    *("--holdfast-receipt-bytes-max", "16mb"),
     # A busy machine must cause neither an election that the round has not planned nor a CLUSTERDOWN.
     *STABLE,
     *("--holdfast-leader-wait-ms", "60000"),

@@ -158,10 +158,9 @@ fn notifications_and_messages_of_a_transaction_come_in_the_order_of_its_commands
 fn a_client_is_read_again_once_its_held_replies_have_left() {
     let node = Node::start();
     let mut client = node.client();
-    let limit = "CONFIG SET holdfast-held-bytes-max 1kb";
-    assert_eq!(client.ask(limit), "OK");
-    client.flood("SET key value", 100_000, "OK");
-    let value = "v".repeat(200);
+    let value = "v".repeat(50_000);
     assert_eq!(client.ask(&format!("SET key {value}")), "OK");
-    client.flood(&format!("GETSET key {value}"), 100_000, &value);
+    // Twenty of these writes fill the 1 MiB of held replies.
+    client.flood("GETEX key EX 9000", 400, &value);
+    client.flood(&format!("GETSET key {value}"), 400, &value);
 }

@@ -109,7 +109,8 @@ fn no_key_of_a_ledger_is_evicted_after_the_policy_has_changed() {
 
 #[test]
 fn on_a_tight_disk_a_refusal_is_kept() {
-    let node = Node::start_with(&["--holdfast-tight-disk-bytes", "1000000gb"]);
+    // Any disk is tight if one command may log this much.
+    let node = Node::start_with(&["--holdfast-command-output-max", "1000000gb"]);
     let mut client = node.client();
     open_wallet(&mut client);
     expect_parts(&mut client, &[(OVERDRAW, "REFUSED nofunds")]);

@@ -6,7 +6,7 @@ use std::io::ErrorKind;
 use std::net::TcpListener;
 use std::process::Command;
 
-use crate::harness::{Client, Group, Host, deployment, eventually, expect};
+use crate::harness::{Client, Group, Host, deployment, eventually, expect, free_ports};
 
 const STRANGER: &str = "CLUSTERDOWN this node stands in the place of shard";
 const IMPORT: [&str; 2] = ["--import", "saved.rdb"];
@@ -59,9 +59,12 @@ fn stop_and_copy(host: &mut Host) {
 fn start_copy(host: &mut Host) -> Client {
     wipe(host);
     fs::rename(host.path("old"), host.path("data")).expect("renamed");
-    // This makes the wait for the other shards outlast any delay of the test.
-    let patient = ["--holdfast-shard-poll-period-ms", "5000"];
-    host.options.extend(patient.map(String::from));
+    // Each listed node lengthens the wait for the other shards, so that it outlasts any delay of the test.
+    let flag = host.options.iter().position(|it| it == "--cluster");
+    let listed = &mut host.options[flag.expect("it is in a group") + 1];
+    for (id, peer_port) in (100..).zip(free_ports::<40>()) {
+        *listed += &format!(" {id}=127.0.0.1:{id}:{peer_port}");
+    }
     host.start(&[])
 }
 

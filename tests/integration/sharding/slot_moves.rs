@@ -15,12 +15,7 @@ const SLOT: u16 = 15_495;
 /// Group `number`, of one node, and the SHARD ADD that adds it.
 fn group(number: usize, options: &[&str]) -> (Host, String) {
     // A stalled target neither aborts a move nor fails the commands that wait for it.
-    let patient = [
-        "--holdfast-move-freeze-max-ms",
-        "50000",
-        "--holdfast-move-wait-max-ms",
-        "50000",
-    ];
+    let patient = ["--holdfast-move-freeze-max-ms", "50000"];
     let mut group = Group::start(number, 1, &[&patient, options].concat());
     let add = format!("SHARD ADD {} NOREBALANCE", group.addresses[0]);
     (group.hosts.remove(0), add)
@@ -518,9 +513,9 @@ fn a_move_is_refused_with_its_reason() {
     }
 }
 
-/// Two shards whose plans fail at the second abort.
+/// Two shards that log why a plan has failed.
 fn shards_that_give_up(options: &[&str]) -> [Host; 2] {
-    let own = ["--holdfast-move-aborts-max", "2", "--logfile", "server.log"];
+    let own = ["--logfile", "server.log"];
     two_shards(&[&own, options].concat())
 }
 
@@ -529,8 +524,8 @@ fn expect_given_up(host: &Host, reason: &str) {
     await_status(host, "state failed");
     let status = host.client().ask("SHARD STATUS");
     assert!(status.contains(reason), "{status}");
-    assert!(status.contains("gave up after attempt 2"), "{status}");
-    host.await_log("gave up after attempt 2");
+    assert!(status.contains("gave up after attempt 10"), "{status}");
+    host.await_log("gave up after attempt 10");
 }
 
 #[test]
@@ -573,7 +568,7 @@ fn a_move_gives_up_on_writes_that_outrun_its_copy() {
     fill(&mut clients[0]);
     let (mut from, mut count) = (0, 0);
     begin_move(&hosts, 1);
-    eventually("the plan fails", || {
+    let mut write = || {
         count += 1;
         assert_eq!(ask_owner(&mut clients, "INCR {a}key"), count.to_string());
         let status = clients[from].ask("SHARD STATUS");
@@ -583,7 +578,9 @@ fn a_move_gives_up_on_writes_that_outrun_its_copy() {
             begin_move(&hosts, 1 - from);
         }
         status.contains("state failed")
-    });
+    };
+    // Ten copies in a row must meet a write, so the writes hardly pause.
+    eventually("the plan fails", || (0..10_000).any(|_| write()));
     expect_given_up(
         &hosts[from],
         "holdfast-move-backlog-bytes-max (aborted at stage",
@@ -592,7 +589,7 @@ fn a_move_gives_up_on_writes_that_outrun_its_copy() {
 
 #[test]
 fn a_move_outlasts_more_failed_offers_than_it_may_have_aborts() {
-    let mut hosts = shards_that_give_up(&[]);
+    let mut hosts = two_shards(&[]);
     let mut source = hosts[0].client();
     hosts[1].kill();
     expect(
@@ -600,7 +597,7 @@ fn a_move_outlasts_more_failed_offers_than_it_may_have_aborts() {
         &[("CONFIG SET holdfast-shard-link-timeout-ms 100", "OK")],
     );
     begin_move(&hosts, 1);
-    eventually("offers fail", || source.info("shard_moves_aborted") > 3);
+    eventually("offers fail", || source.info("shard_moves_aborted") > 11);
     expect(
         &mut source,
         &[("CONFIG SET holdfast-shard-link-timeout-ms 20000", "OK")],

@@ -18,7 +18,7 @@ def test_a_full_disk_refuses_nothing_for_good(server, files, stack):
     subprocess.run(["mount", "-t", "tmpfs", "-o", "size=32m", "tmpfs", disk], check=True)
     # Lazily, because the server log stays open for the report of a failure.
     stack.callback(subprocess.run, ["umount", "--lazy", disk], check=True)
-    options = ("--wal-segment-bytes", "1mb", "--holdfast-full-disk-wait-ms", "0")
+    options = ("--wal-segment-bytes", "1mb")
     node = stack.enter_context(Node(server, 0, options, directory=disk / "data"))
     wait_for(lambda: node.call("DBSIZE") == 0, "the start")
     open_wallet(node.call)

@@ -50,8 +50,6 @@ def test_idle_shards_cover_a_later_moment_only_while_they_commit(scene):
     shards.nodes[0].call("SET", "b", 100)
     shards.await_coverage(shards.times(1, "b", "SET")[0])
     shards.await_idle_logs()
-    for node in shards.nodes:
-        node.call("CONFIG", "SET", "holdfast-shard-poll-period-ms", 10)
     moment_ms = time.time_ns() // 1_000_000
     shards.await_coverage(moment_ms)
     report = shards.recover(*shards.backups, "--to-time", str(moment_ms))

@@ -68,8 +68,8 @@ class Window:
         wait_for(lambda: self.info("holds") == 1, "the hold")
         return index
 
-    def expect_warning(self, reason):
-        done = self.restore(self.info("latest_index"))
+    def expect_warning(self, reason, index=None):
+        done = self.restore(index or self.info("latest_index"))
         for text in (done.stderr, " ".join(json.loads(done.stdout)["notes"])):
             assert re.search(f"{WARNING}.*{reason}", text)
 
@@ -110,7 +110,12 @@ def test_the_source_of_a_restore_outlives_the_size_limit_and_a_restart_until_the
     wait_for(lambda: window.info("bytes") > 14 * MIB, "the history to grow")
     window.restore(index)
     assert window.client.get("key:0") == value
-    window.client.config_set("holdfast-history-hold-seconds", 1)
+    window.server.kill()
+    # A hold's name ends with the time of its grant, and it lasts an hour.
+    for hold in list(window.data.glob("history/*/hold-*")):
+        name, granted_ms = hold.name.rsplit("-", 1)
+        hold.rename(hold.with_name(f"{name}-{int(granted_ms) - 3_600_000}"))
+    window.server.start()
     wait_for(lambda: window.info("bytes") <= 7 * MIB and window.info("holds") == 0, "the history to shrink")
 
 
@@ -129,10 +134,15 @@ def test_a_hold_gives_way_to_writes_and_to_a_purge(window):
 
 
 def test_a_restore_warns_if_its_source_may_not_be_kept(window):
-    window.start("--holdfast-history-hold-seconds", "0")
-    window.write(1)
+    window.start("--holdfast-history-bytes-max", "1mb")
+    window.write(4)
+    index = window.client.info("all")["raft_committed_index"]
+    # Only the snapshot after this is small enough to become a base.
+    window.client.flushall()
+    window.client.set("small", 1)
+    save(window.server)
     wait_for(lambda: window.info("bases"), "a base")
-    window.expect_warning("holdfast-history-hold-seconds is 0")
+    window.expect_warning("no base snapshot", index)
     view = window.disk / "view"
     window.mount("--bind", "-o", "ro", window.data, view)
     window.data = view

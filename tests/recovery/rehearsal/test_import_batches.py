@@ -18,7 +18,7 @@ def imported_count(client):
 
 @pytest.mark.long
 def test_an_import_waits_for_slow_commits(start_group, files):
-    group = start_group(*STABLE, "--holdfast-files-dir", files, "--holdfast-batches-in-flight-max", 1)
+    group = start_group(*STABLE, "--holdfast-files-dir", files, "--wal-overlap-iops", 0)
     leader = group.leader()
     followers = [node.process for node in group.nodes if node is not leader]
     leader.call("DEBUG", "POPULATE", KEYS_COUNT, "key", VALUE_BYTES)

@@ -19,8 +19,6 @@ _OPTIONS = (
     *("--holdfast-election-timeout-ms", "1800", "--holdfast-heartbeat-interval-ms", "300"),
     # A short log, so that nodes restart from snapshots that were taken during moves.
     *("--wal-segment-bytes", "1mb", "--holdfast-snapshot-log-bytes", "256kb"),
-    # Many small moves, so that faults hit them in every step.
-    *("--holdfast-move-keys-target", "100"),
     *("--enable-debug-command", "yes"),
 )
 _CALL_SECONDS_MAX = 10

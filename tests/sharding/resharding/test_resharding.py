@@ -31,8 +31,8 @@ pytestmark = pytest.mark.root
 
 _CLIENTS_COUNT = 4
 _BANK_TAGS = TAGS[::2]
-# Keys in all slots, which make a rebalance take many moves.
-_BALLAST_COUNT = 1500
+# Keys in all slots, which make a rebalance take many moves of 4,096 keys, so that faults hit them in every step.
+_BALLAST_COUNT = 60_000
 _MOVES_BETWEEN_FAULTS = 3
 _CALM_SECONDS_MAX = 10
 _OWNER_CHANGES_MIN = 12

@@ -7,6 +7,7 @@
 mod log;
 mod process;
 mod start;
+mod tuning;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -28,6 +29,7 @@ pub(crate) use log::Durable;
 use process::Process;
 pub(crate) use process::Seen;
 pub(crate) use start::arguments_of;
+pub(crate) use tuning::tune;
 
 /// The time at which all clocks begin, in milliseconds since 1970.
 pub(crate) const EPOCH_MS: i64 = 1_700_000_000_000;

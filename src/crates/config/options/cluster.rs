@@ -87,13 +87,6 @@ pub(super) const OPTIONS: &[Row] = &[
             Ok(())
         },
     ),
-    memory("holdfast-receipt-bytes-max", 0, 64 << 20, "64kb").sets(
-        "Maximum size of the undelivered replies that the leader logs with the write of a follower's client. If the leader fails with more, that client gets `-UNKNOWN`. Applies to new clients.",
-        |config, value| {
-            config.forwarding.receipt_bytes_max = value.size();
-            Ok(())
-        },
-    ),
     yes_no("holdfast-read-leases", "no").replicated().sets(
         "Let followers answer reads from their own memory, still linearizably. A follower that dies or stalls then delays writes once, for up to 0.36 s.",
         |config, value| {

@@ -85,21 +85,6 @@ pub(super) const OPTIONS: &[Row] = &[
             Ok(())
         },
     ),
-    memory("holdfast-tight-disk-bytes", 16 << 20, LONG_MAX, "256mb").sets(
-        "With less room than this for the log, scripts and commands that log their results run under a savepoint, and roll back if \
-         they do not fit. Keep it above the most that one request logs.",
-        |config, value| {
-            config.tight_disk_bytes = value.unsigned(u64::MAX);
-            Ok(())
-        },
-    ),
-    integer("holdfast-full-disk-wait-ms", 0, INT_MAX, "2000").sets(
-        "Milliseconds for which writes wait for a snapshot to free a full disk. Then they are refused.",
-        |config, value| {
-            config.full_disk_wait = Duration::from_millis(value.unsigned(u64::MAX));
-            Ok(())
-        },
-    ),
     integer("holdfast-snapshot-generations", 1, 16, "2").sets(
         "Number of snapshots to keep, along with the log since the oldest. With two or more, a damaged snapshot loses no data.",
         |config, value| {
@@ -263,14 +248,6 @@ pub(super) const OPTIONS: &[Row] = &[
             Ok(())
         },
     ),
-    integer("holdfast-history-hold-seconds", 0, INT_MAX, "3600").sets(
-        "How long the history keeps the source of a `holdfast-doctor restore --into`, even beyond its age and size limits; \
-         0 ends all such holds.",
-        |config, value| {
-            config.history.hold = Duration::from_secs(value.unsigned(u64::MAX));
-            Ok(())
-        },
-    ),
     text("log-archive-dir", "").at_start_unlike_redis().sets(
         "Directory in which log segments are archived once a snapshot covers them, relative to `dir`. It replaces the default \
          history, has no age limit, and never gives way: a segment is not deleted before it is archived.",
@@ -316,25 +293,6 @@ pub(super) const OPTIONS: &[Row] = &[
             Ok(())
         },
     ),
-    memory("holdfast-batch-bytes-target", 1 << 10, 1 << 30, "256kb")
-        .at_start_unlike_redis()
-        .sets(
-            "Size at which a group commit batch is sealed early.",
-            |config, value| {
-                config.replication.batch_bytes_target = value.size();
-                Ok(())
-            },
-        ),
-    integer("holdfast-batches-in-flight-max", 0, 1024, "0")
-        .at_start_unlike_redis()
-        .sets(
-            "Maximum number of batches that are proposed but not yet committed. 0 means 16 while the log overlaps writes, and otherwise 2. \
-             Without overlapping, a busy single node uses one.",
-            |config, value| {
-                config.replication.batches_in_flight_max = value.size();
-                Ok(())
-            },
-        ),
     memory("holdfast-uncommitted-bytes-max", 1 << 20, LONG_MAX, "64mb")
         .at_start_unlike_redis()
         .sets(

@@ -171,13 +171,6 @@ pub(super) const OPTIONS: &[Row] = &[
             Ok(())
         },
     ),
-    memory("holdfast-held-bytes-max", 1 << 10, LONG_MAX, "1mb").sets(
-        "Maximum size of one client's replies that wait for a commit. Above it, the server pauses reading from that client.",
-        |config, value| {
-            config.held_bytes_max = value.size();
-            Ok(())
-        },
-    ),
     memory("holdfast-transaction-bytes-max", 1 << 10, LONG_MAX, "256mb").replicated().sets(
         "Maximum size of the commands queued in one MULTI.",
         |config, value| {

@@ -124,17 +124,6 @@ pub(super) const OPTIONS: &[Row] = &[
             Ok(())
         },
     ),
-    integer("holdfast-move-keys-target", 1, LONG_MAX, "4096").sets(
-        "Slots move between shards in steps of about this many keys, and of at least one slot.",
-        |config, value| {
-            config.sharding.moves.keys_target = value.size();
-            Ok(())
-        },
-    ),
-    memory("holdfast-move-bytes-target", 1, LONG_MAX, "32mb").sets("Like `holdfast-move-keys-target`, for the memory that the keys use.", |config, value| {
-        config.sharding.moves.bytes_target = value.size();
-        Ok(())
-    }),
     memory("holdfast-move-backlog-bytes-max", 1, LONG_MAX, "64mb").sets(
         "Maximum size of the writes to moving slots that the target has not been sent yet. Beyond it the move starts again.",
         |config, value| {
@@ -143,16 +132,9 @@ pub(super) const OPTIONS: &[Row] = &[
         },
     ),
     integer("holdfast-move-freeze-max-ms", 1, INT_MAX, "1000").sets(
-        "Milliseconds for which writes to moving slots pause while the target confirms the last ones. Then the move starts again.",
+        "Milliseconds for which writes to moving slots pause while the target confirms the last ones. Then the move starts again. Commands wait as long again for the target to take their slot over, and then get `-CLUSTERDOWN`.",
         |config, value| {
             config.sharding.moves.freeze_max = Duration::from_millis(value.unsigned(u64::MAX));
-            Ok(())
-        },
-    ),
-    integer("holdfast-move-wait-max-ms", 1, INT_MAX, "1000").sets(
-        "Milliseconds for which a command waits for the target to take over its slot. Then it gets `-CLUSTERDOWN`.",
-        |config, value| {
-            config.sharding.moves.park_max = Duration::from_millis(value.unsigned(u64::MAX));
             Ok(())
         },
     ),
@@ -163,24 +145,10 @@ pub(super) const OPTIONS: &[Row] = &[
             Ok(())
         },
     ),
-    integer("holdfast-move-aborts-max", 0, INT_MAX, "10").sets(
-        "A plan fails once the same move has been aborted this often; 0 repeats it forever.",
-        |config, value| {
-            config.sharding.moves.aborts_max = value.unsigned(u64::from(u32::MAX)) as u32;
-            Ok(())
-        },
-    ),
     integer("holdfast-shard-link-timeout-ms", 100, 3_600_000, "5000").sets(
         "How long a request to another shard waits for its leader, or for any progress. It grows with the election timeout, and is granted again for each 4 MiB of the request.",
         |config, value| {
             config.sharding.link_timeout = Duration::from_millis(value.unsigned(u64::MAX));
-            Ok(())
-        },
-    ),
-    integer("holdfast-shard-poll-period-ms", 10, 10_000, "200").sets(
-        "Milliseconds between two polls of another shard for its leader and its slots.",
-        |config, value| {
-            config.sharding.poll_period = Duration::from_millis(value.unsigned(u64::MAX));
             Ok(())
         },
     ),

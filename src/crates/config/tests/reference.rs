@@ -65,7 +65,7 @@ fn applied_options() -> String {
 
 fn ignored_options() -> String {
     let mut text = "\n## Accepted but ignored\n\n\
-        These Redis options are validated and shown by `CONFIG GET`, so an existing redis.conf loads, but they have no effect.\n\
+        These options of Redis and of earlier releases are validated and shown by `CONFIG GET`, so an existing file loads, but they have no effect.\n\
         Setting one logs a warning, unless the value is the one under \"Behaves as\".\n\n\
         | Option | Default | Behaves as | CONFIG SET | Why |\n|---|---|---|---|---|\n"
         .to_owned();

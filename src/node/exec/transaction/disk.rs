@@ -15,9 +15,9 @@ use crate::node::core::Core;
 use crate::node::exec::atomic::{self, Scope};
 use crate::node::exec::{changes, inspect};
 
-/// Nobody knows beforehand what a script or a SORT will log. Without a savepoint, they need this part
-/// of `holdfast-tight-disk-bytes`. All of it would refuse them on any small disk.
-const UNKNOWN_SIZE_DIVISOR: u64 = 16;
+/// Nobody knows beforehand what a script or a SORT will log. Without a savepoint, they need this much
+/// room. The most that they may log would refuse them on any small disk.
+const UNKNOWN_BYTES: usize = 16 << 20;
 
 /// Takes the savepoint, if the transaction needs one. Returns the room that it needs if one of its
 /// scripts gives that up.
@@ -66,7 +66,7 @@ fn foreseen_bytes(core: &Core, session: &Session, lines: &[OwnedCommand]) -> usi
     for (command, arguments) in commands(core.execution.registry(), lines) {
         let is_known = command.has(Flags::LOGS_ARGUMENTS) || command.has(Flags::WRAPS_COMMAND);
         if !is_known && inspect::may_write(core, command, &arguments) {
-            unknown_bytes = core.config.tight_disk_bytes / UNKNOWN_SIZE_DIVISOR;
+            unknown_bytes = UNKNOWN_BYTES;
         }
         deletion_bytes += search::deletion_bytes(keyspace, &arguments);
         let mut written = keys::accesses(command, &arguments);
@@ -79,8 +79,7 @@ fn foreseen_bytes(core: &Core, session: &Session, lines: &[OwnedCommand]) -> usi
     let entries = added_bytes
         .into_iter()
         .map(|(key, bytes)| keyspace.write_entries_bytes(session.database, key, bytes));
-    (deletion_bytes + entries.sum::<usize>())
-        .saturating_add(usize::try_from(unknown_bytes).unwrap_or(usize::MAX))
+    deletion_bytes + entries.sum::<usize>() + unknown_bytes
 }
 
 fn commands<'a>(

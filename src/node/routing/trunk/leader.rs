@@ -143,7 +143,12 @@ async fn open(
         return Ok(());
     }
     let stream = channel.stream();
-    let bytes_max = shared.borrow().config.forwarding.receipt_bytes_max;
+    let bytes_max = shared
+        .borrow()
+        .config
+        .replication
+        .tuning()
+        .receipt_bytes_max;
     let journal = Rc::new(Journal::new(trunk, channel, bytes_max));
     let on_trunk = Some(OnTrunk {
         term,

@@ -91,7 +91,7 @@ pub(crate) fn parks(
         let arrived = pause.since.max(session.active);
         let since = *pause.waiting.entry(session.id).or_insert(arrived);
         if let Some(slot) = given
-            && clock::elapsed(since) >= core.config.sharding.moves.park_max
+            && clock::elapsed(since) >= core.config.sharding.moves.freeze_max
         {
             pause.waiting.remove(&session.id);
             *checked = Err(ClusterError::MoveStalled(slot));
@@ -121,7 +121,7 @@ pub(crate) fn parks_flush(
         return false;
     }
     if let Some(map) = slot_map(core)
-        && clock::elapsed(session.active) >= core.config.sharding.moves.park_max
+        && clock::elapsed(session.active) >= core.config.sharding.moves.freeze_max
     {
         *checked = Err(ClusterError::Move(MoveError::Busy(map.shard)));
         return false;

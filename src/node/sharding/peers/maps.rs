@@ -18,8 +18,7 @@ use crate::raft_group::peer_options;
 /// The leader's duties, until the process exits.
 pub(crate) async fn run(shared: Shared) {
     loop {
-        let period = shared.borrow().config.sharding.poll_period;
-        tokio::time::sleep(period).await;
+        tokio::time::sleep(super::POLL_PERIOD).await;
         log_own_nodes(&mut shared.borrow_mut());
         if shared.borrow().sharding.is_fenced && !strangers::awaits_polls(&shared.borrow()) {
             claims::verify(&shared).await;

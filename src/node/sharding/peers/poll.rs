@@ -47,7 +47,7 @@ pub(super) async fn run(shared: Shared, to: Destination) {
         if clock::elapsed(heard_at) >= limit {
             set_down(&mut shared.borrow_mut(), to.shard, &failure);
         }
-        pause(&shared).await;
+        tokio::time::sleep(super::POLL_PERIOD).await;
     }
 }
 
@@ -77,7 +77,7 @@ async fn poll_node(
             break;
         }
         on_leader();
-        pause(shared).await;
+        tokio::time::sleep(super::POLL_PERIOD).await;
     }
     Ok(())
 }
@@ -112,11 +112,6 @@ fn note_greeting(
     let foreign = &mut core.sharding.peers.views.entry(shard).or_default().foreign;
     foreign.remove(address);
     foreign.extend(is_foreign.then(|| address.to_owned()));
-}
-
-async fn pause(shared: &Shared) {
-    let period = shared.borrow().config.sharding.poll_period;
-    tokio::time::sleep(period).await;
 }
 
 fn take_report(core: &mut Core, to: Destination, report: Report) {

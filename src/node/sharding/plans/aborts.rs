@@ -4,6 +4,8 @@
 
 use crate::node::sharding::moves::ABORTED_AT;
 
+/// A plan fails once the same move has been aborted this often.
+const ABORTS_MAX: u32 = 10;
 /// How many refusals in a row fail a SHARD MOVE. Other plans wait for the operator.
 const REFUSALS_MAX: u32 = 3;
 /// The pause between two attempts doubles this often.
@@ -25,12 +27,10 @@ pub(super) struct Failures {
 
 impl Failures {
     /// Why the plan fails now, if it does. `note` describes the last failure.
-    pub(super) fn reason_to_give_up(&self, note: &str, aborts_max: u32) -> Option<String> {
+    pub(super) fn reason_to_give_up(&self, note: &str) -> Option<String> {
         let count = self.aborts_count;
-        if (1..=count).contains(&aborts_max) {
-            return Some(format!(
-                "{note}; gave up after attempt {count} (holdfast-move-aborts-max)"
-            ));
+        if count >= ABORTS_MAX {
+            return Some(format!("{note}; gave up after attempt {count}"));
         }
         (self.refusals_count >= REFUSALS_MAX).then(|| note.to_owned())
     }
@@ -41,7 +41,7 @@ impl Failures {
     }
 }
 
-/// Whether a move's error counts towards `holdfast-move-aborts-max`.
+/// Whether a move's error counts towards [`ABORTS_MAX`].
 pub(super) fn is_counted(error: &str) -> bool {
     COUNTED.iter().any(|part| error.contains(part))
 }

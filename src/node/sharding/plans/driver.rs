@@ -41,7 +41,7 @@ pub(crate) async fn run(shared: Shared) {
     let started = Rc::clone(&shared.borrow().sharding.plans.started);
     let mut failures = Failures::default();
     loop {
-        let mut period = shared.borrow().config.sharding.poll_period;
+        let mut period = peers::POLL_PERIOD;
         let Some((plan, map)) = due(&shared.borrow()) else {
             failures = Failures::default();
             drop(tokio::time::timeout(period, started.notified()).await);
@@ -74,8 +74,7 @@ pub(crate) async fn run(shared: Shared) {
                 if error.starts_with("ERR") && plan.kind == PlanKind::Move {
                     failures.refusals_count += 1;
                 }
-                let aborts_max = shared.borrow().config.sharding.moves.aborts_max;
-                if let Some(why) = failures.reason_to_give_up(&note, aborts_max) {
+                if let Some(why) = failures.reason_to_give_up(&note) {
                     end(&shared, &plan, PlanState::Failed, &why).await;
                     continue;
                 }

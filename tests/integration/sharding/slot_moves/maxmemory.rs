@@ -50,7 +50,7 @@ fn writes_to_a_moving_collection_evict_nothing() {
 
 #[test]
 fn a_slot_of_many_keys_moves_once_the_target_has_freed_enough() {
-    let hosts = two_shards(&["--rdbcompression", "no", "--holdfast-move-aborts-max", "0"]);
+    let hosts = two_shards(&["--rdbcompression", "no"]);
     let [mut source, mut target] = hosts.each_ref().map(Host::client);
     let fill = |tag: &str| {
         format!(

@@ -3,10 +3,10 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use holdfast::server::simulation::{Progress, Setup};
+use holdfast::server::simulation::{Progress, Setup, Tuning};
 use holdfast_raft::{Failure, Options};
 
-use super::{EPOCH_MS, Machine, News, Process, State};
+use super::{EPOCH_MS, Machine, News, Process, State, tune};
 use crate::network::SimulatedAccept;
 
 /// What every node is started with, unless the plan says otherwise.
@@ -86,6 +86,8 @@ impl Machine {
             .into_iter()
             .filter(|it| !it.1.is_empty());
         let given = self.given.iter().map(|it| (it.0.as_str(), it.1.as_str()));
+        let mut tuning = Tuning::default();
+        let given = given.filter(|it| !tune(&mut tuning, it.0, it.1).expect("the plan is valid"));
         let mut arguments = vec!["--dir".to_owned(), self.disk.path().display().to_string()];
         arguments.extend(
             own.chain(OPTIONS)
@@ -95,6 +97,7 @@ impl Machine {
         let disk = self.disk.clone();
         Setup {
             arguments,
+            tuning,
             mount_log: Box::new(move || disk.mount_log()),
             adjust: Box::new(self.adjustment()),
             accept: Arc::new(SimulatedAccept {

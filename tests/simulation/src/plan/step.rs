@@ -1,12 +1,12 @@
 //! One step of a plan: `+DELAY ACTION [for DURATION]`.
 
-use holdfast::server::simulation::check_arguments;
+use holdfast::server::simulation::{Tuning, check_arguments};
 
 use super::condition::{commands, dialogue, expected};
 use super::usage::{STEPS, usage};
 use super::{Condition, Nodes, choice, number, time_ms};
 use crate::disk::Damage;
-use crate::machine::arguments_of;
+use crate::machine::{arguments_of, tune};
 use crate::network::{Direction, Handshake, Link};
 
 /// The clock rates that the leases allow for, in the world's milliseconds per 1,000 of the node's.
@@ -306,5 +306,6 @@ impl NodeAction {
 /// The name of an option or flag, if the server takes it with this value.
 fn option(name: &str, value: &str) -> Result<String, String> {
     check_arguments(&arguments_of(name, value))?;
+    tune(&mut Tuning::default(), name, value)?;
     Ok(name.to_owned())
 }

@@ -28,9 +28,7 @@ pub(super) enum HoldError {
         "the node did not answer the request to hold its history (versions before 0.3.0 do not)"
     )]
     NoAnswer,
-    #[error(
-        "the node's history has no base snapshot for that moment, or holdfast-history-hold-seconds is 0"
-    )]
+    #[error("the node's history has no base snapshot for that moment")]
     Refused,
     #[error("the node's disk has little free space, and writes take priority over the history")]
     LittleSpace,
