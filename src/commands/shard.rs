@@ -21,7 +21,6 @@ use holdfast_engine::command::{Argument, Command, Databases, Flags, Group, Needs
 use holdfast_engine::error::ClusterError;
 use holdfast_engine::hashing::hash_slot;
 use holdfast_engine::keyspace::{DatabaseIndex, Entry};
-use holdfast_engine::level::FormatLevel;
 use holdfast_engine::slots::{SlotMap, SlotMode};
 use holdfast_engine::value::Collection;
 use holdfast_engine::values::time_series::TimeSeries;
