@@ -14,7 +14,7 @@
 //! | [`commands`] | the handlers of the server's own commands, and INFO |
 //! | [`server`] | startup, listeners, cron and shutdown |
 //!
-//! `compat.rs` keeps the paths of earlier releases. `crates/` holds the crates below all of these:
+//! `crates/` holds the crates below all of these:
 //!
 //! | crate | job |
 //! |---|---|
@@ -38,9 +38,3 @@ pub mod platform;
 pub mod raft_group;
 pub mod server;
 pub mod storage;
-
-#[doc(hidden)]
-mod compat;
-
-#[doc(hidden)]
-pub use compat::*;

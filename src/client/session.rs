@@ -46,7 +46,6 @@ pub(crate) use usage::{BufferLimit, Usage};
 pub(crate) const NO_COMMAND: &str = "NULL";
 
 /// One client connection.
-// The `pub` fields are released, so they cannot move. New state goes into one of the parts.
 #[derive(Debug)]
 pub struct Session {
     pub(crate) origin: Origin,

@@ -15,10 +15,6 @@ mod pause;
 mod survey;
 mod tracking;
 
-// The path in release 0.1.0.
-#[doc(hidden)]
-pub use crate::client::pause::Pause;
-
 use holdfast_engine::command::Arity::{AtLeast, Exactly};
 use holdfast_engine::command::{Argument, Categories, Command, Databases, Flags, Group};
 use holdfast_engine::error::AdminError;

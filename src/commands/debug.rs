@@ -9,10 +9,6 @@ mod data;
 mod inspect;
 mod protocol;
 
-// The path in release 0.1.0.
-#[doc(hidden)]
-pub use crate::node::core::process::DebugSwitches;
-
 use std::time::Duration;
 
 use holdfast_config::rewrite::Added;

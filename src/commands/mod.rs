@@ -30,10 +30,6 @@ mod shard;
 pub mod slowlog;
 pub mod transactions;
 
-// The path in release 0.1.0.
-#[doc(hidden)]
-pub use memory as memory_commands;
-
 pub use crate::node::core::execution::ServerHandler;
 
 use holdfast_engine::command::{Command, Flags};

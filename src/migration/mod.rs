@@ -12,7 +12,3 @@ pub mod import;
 pub mod migrate;
 pub mod requests;
 pub(crate) mod takeover;
-
-// Its path in release 0.1.0.
-#[doc(hidden)]
-pub use crate::node::jobs::migrating_keys::Migrations;

@@ -42,9 +42,3 @@ pub mod routing;
 pub(crate) mod settings;
 pub(crate) mod sharding;
 pub mod tasks;
-
-#[doc(hidden)]
-mod compat;
-
-#[doc(hidden)]
-pub use compat::*;

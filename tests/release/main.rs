@@ -14,6 +14,5 @@ mod mode_change_warning;
 mod nodes;
 #[path = "../integration/harness/resp_client.rs"]
 mod resp_client;
-mod rust_paths;
 mod stored_data;
 mod version;

@@ -66,8 +66,6 @@ mod wal;
 mod writer;
 
 pub use busy_poll::BusyPoll;
-#[doc(hidden)]
-pub use busy_poll::BusyPoll as Lookout;
 pub use durations::Durations;
 pub use error::{WalError, is_damage, is_media_error};
 pub use frame::{Chain, Fault, FrameHeader};

@@ -75,7 +75,7 @@ pub use groups::{
     TransferOptions,
 };
 pub use kind::quote;
-pub use limits::{ClientsBound, LimitedSession, OutputLimit, OutputLimits, ReplicationLimits};
+pub use limits::{ClientsBound, OutputLimit, OutputLimits, ReplicationLimits};
 pub use logging::{LevelControl, LogFormat, LogLevel, Logging};
 pub use options::HttpOptions;
 pub use renames::Renames;

@@ -57,21 +57,6 @@ impl Default for OutputLimits {
     }
 }
 
-/// The server's session, which this crate cannot name. It exists for [`OutputLimits::is_exceeded`].
-#[doc(hidden)]
-pub trait LimitedSession {
-    /// Whether its output has grown beyond the limit of its class.
-    fn exceeds(&mut self, limits: &OutputLimits) -> bool;
-}
-
-impl OutputLimits {
-    /// For programs that were written for release 0.1.0.
-    #[doc(hidden)]
-    pub fn is_exceeded(&self, session: &mut dyn LimitedSession) -> bool {
-        session.exceeds(self)
-    }
-}
-
 impl OutputLimit {
     /// The hard limit, or `usize::MAX` if there is none.
     pub const fn bytes_max(self) -> usize {

@@ -30,8 +30,6 @@ mod slots;
 mod stdlib;
 mod vm;
 
-#[doc(hidden)]
-pub use argv::Argv as Words;
 pub use argv::{Argv, number_text};
 pub use dialect::Dialect;
 pub use ffi::{Entry, Host, with_calls};

@@ -40,7 +40,6 @@ mod output;
 mod pages;
 mod rdb_samples;
 mod recovery_rates;
-mod release_paths;
 mod restore;
 mod shards;
 mod timeline;

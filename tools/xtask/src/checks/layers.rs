@@ -13,7 +13,7 @@ type Layers = (&'static str, &'static [&'static str]);
 
 /// Add a row to enforce the order in another crate.
 const CRATES: &[Layers] = &[
-    // The server. `compat` holds the public paths of earlier releases.
+    // The server.
     (
         "src",
         &[
@@ -25,7 +25,6 @@ const CRATES: &[Layers] = &[
             "migration",
             "commands",
             "server",
-            "compat",
         ],
     ),
     // The doctor.
