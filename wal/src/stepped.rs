@@ -72,12 +72,6 @@ impl Stepper {
         self.draining.is_some() || self.writer.is_due(false)
     }
 
-    /// Whether a frame was written and is to be synced.
-    #[deprecated(note = "call `sync`, which does nothing if no frame was written")]
-    pub fn must_sync(&self) -> bool {
-        self.unsynced_count() > 0
-    }
-
     /// Starts the next frame. Nothing is written without a spare segment, or if the frame must wait for others.
     pub fn write(&mut self) {
         let writer = &mut self.writer;

@@ -12,8 +12,6 @@ use crate::Method;
 mod directories;
 mod file_cache;
 mod files;
-#[cfg(any(test, feature = "lossy-disk"))]
-mod lossy;
 mod read_only;
 mod removal;
 #[cfg(any(test, feature = "simulated-disk"))]
@@ -21,9 +19,6 @@ mod simulated;
 
 pub use directories::create_directory;
 pub use files::{DESCRIPTORS_MAX, FileStorage, is_in_use, is_log_file};
-#[cfg(any(test, feature = "lossy-disk"))]
-#[expect(deprecated, reason = "exported for programs that still use them")]
-pub use lossy::{LossyOptions, LossyStorage};
 pub use read_only::{PlainFile, PlainSegment, ReadableFile, ReadableStorage};
 pub use removal::RemovedFile;
 #[cfg(test)]

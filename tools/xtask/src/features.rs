@@ -14,7 +14,6 @@ const BUILDS: &[(&str, &[&str])] = &[
             "mutants",
             "simulation",
             "simulated-disk",
-            "lossy-disk",
             "test-util",
         ],
     ),

@@ -7,7 +7,6 @@
 use std::collections::BTreeMap;
 use std::io;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::Duration;
 
 use super::{SegmentFile, Storage};
 use crate::Method;
@@ -55,7 +54,6 @@ struct Disk {
     capacity_bytes: u64,
     writes_until_failure: Option<u64>,
     syncs_until_failure: Option<u64>,
-    sync_delay: Duration,
 }
 
 impl Disk {
@@ -108,7 +106,6 @@ impl SimulatedDisk {
             capacity_bytes: u64::MAX,
             writes_until_failure: None,
             syncs_until_failure: None,
-            sync_delay: Duration::ZERO,
         })
     }
 
@@ -152,12 +149,6 @@ impl SimulatedDisk {
     /// Makes the sync after `count` more syncs fail and drop its data, as Linux does.
     pub fn fail_sync_after(&self, count: u64) {
         self.disk().syncs_until_failure = Some(count);
-    }
-
-    /// Each sync takes this long from now on.
-    #[deprecated(note = "it sleeps in real time; use `Stepper` to decide when a sync completes")]
-    pub fn delay_syncs(&self, delay: Duration) {
-        self.disk().sync_delay = delay;
     }
 
     /// Makes the write after `count` more writes fail halfway.
@@ -460,21 +451,12 @@ impl SegmentFile for SimulatedFile {
 
     fn sync(&self) -> io::Result<()> {
         self.disk.announce();
-        let delay = self.disk.disk().sync_delay;
-        wait(delay);
         if count_down(&mut self.disk.disk().syncs_until_failure) {
             self.change(|content| content.unsynced.clear());
             return Err(io::Error::other("simulated sync failure"));
         }
         self.change(Content::sync);
         Ok(())
-    }
-}
-
-/// Sleeps. Skips a zero delay, which would still yield the CPU and slow tests on a busy machine.
-fn wait(delay: Duration) {
-    if !delay.is_zero() {
-        std::thread::sleep(delay);
     }
 }
 

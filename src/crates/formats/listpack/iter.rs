@@ -127,14 +127,6 @@ impl<'a> Positions<'a> {
     pub(super) fn new(iter: Iter<'a>) -> Self {
         Self(iter)
     }
-
-    /// The positions together with the elements.
-    #[inline]
-    #[must_use]
-    #[deprecated(note = "zip `positions()` with `iter()` instead")]
-    pub fn with_elements(self) -> impl DoubleEndedIterator<Item = (Position, Element<'a>)> {
-        WithElements(self.0)
-    }
 }
 
 impl Iterator for Positions<'_> {
@@ -171,27 +163,5 @@ impl DoubleEndedIterator for Positions<'_> {
     fn nth_back(&mut self, n: usize) -> Option<Position> {
         self.0.skip_back(n);
         self.next_back()
-    }
-}
-
-struct WithElements<'a>(Iter<'a>);
-
-impl<'a> Iterator for WithElements<'a> {
-    type Item = (Position, Element<'a>);
-
-    #[inline]
-    fn next(&mut self) -> Option<Self::Item> {
-        self.0
-            .step()
-            .map(|(at, element)| (Position::new(at), element))
-    }
-}
-
-impl DoubleEndedIterator for WithElements<'_> {
-    #[inline]
-    fn next_back(&mut self) -> Option<Self::Item> {
-        self.0
-            .step_back()
-            .map(|(at, element)| (Position::new(at), element))
     }
 }

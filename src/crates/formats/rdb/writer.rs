@@ -173,19 +173,6 @@ impl<W: Write> RdbWriter<W> {
         self.output.string(source)
     }
 
-    /// Writes a module's auxiliary data; `when` is 1 before the keys and 2 after them.
-    ///
-    /// # Errors
-    /// Same as `new`.
-    #[deprecated(note = "Holdfast writes no module AUX records; this will be removed")]
-    pub fn module_aux(&mut self, id: u64, when: u64, payload: &[u8]) -> io::Result<()> {
-        self.output.byte(opcode::MODULE_AUX)?;
-        self.output.length(id)?;
-        self.output.length(module_opcode::UNSIGNED)?;
-        self.output.length(when)?;
-        self.output.bytes(payload)
-    }
-
     /// Selects the database for the keys that follow.
     ///
     /// # Errors
