@@ -32,7 +32,7 @@ fn main() -> ExitCode {
     if let Err(reason) = enable_mutant() {
         return fail_early(&reason);
     }
-    match command_line::parse_with_commit(std::env::args_os().skip(1), COMMIT) {
+    match command_line::parse(std::env::args_os().skip(1), COMMIT) {
         Ok(Start::Print(text)) => {
             // A closed pipe, as with `--help | head`, is not an error.
             let _ = std::io::stdout().write_all(text.as_bytes());

@@ -105,7 +105,7 @@ pub struct Started {
 /// Starts a node as tasks of the current runtime. `open` opens its log on a simulated disk.
 ///
 /// # Errors
-/// As [`Raft::start_with_consent`].
+/// As [`Raft::start_with`].
 pub async fn start(
     options: Options,
     open: impl FnOnce(WalOptions) -> Result<(Wal, Recovery, Stepper), WalError>,

@@ -47,7 +47,7 @@ pub(crate) fn start(config: &Config) -> Result<Option<HttpServer>, BindError> {
         return Ok(None);
     }
     let dir = config.dir.clone();
-    HttpServer::start_with_commit(settings(config, None), config.commit, move || measure(&dir))
+    HttpServer::start(settings(config, None), config.commit, move || measure(&dir))
         .map(Some)
 }
 

@@ -91,7 +91,7 @@ fn start_errors(config: &Config) -> Vec<String> {
 /// CONFIG REWRITE: replaces the file only with one that would start the node.
 pub(super) fn rewrite(path: &Path, settings: &Settings, added: Added) -> io::Result<()> {
     let program = command_line::program(None);
-    rewrite::rewrite_checked(path, settings, added, &program, |next| match next {
+    rewrite::rewrite(path, settings, added, &program, |next| match next {
         Ok(config) => start_errors(&config),
         Err(error) => vec![error.to_string()],
     })

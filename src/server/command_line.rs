@@ -15,21 +15,13 @@ use crate::platform::version::{REDIS_VERSION, TEST_BUILD_WARNING};
 ///
 /// # Errors
 /// An argument, a variable or a line of the file is invalid.
-pub fn parse(arguments: impl IntoIterator<Item = OsString>) -> Result<Start, StartError> {
-    parse_with_commit(arguments, None)
-}
-
-/// Like [`parse`], for a program that knows the commit from which it was built.
-///
-/// # Errors
-/// An argument, a variable or a line of the file is invalid.
-pub fn parse_with_commit(
+pub fn parse(
     arguments: impl IntoIterator<Item = OsString>,
     commit: Option<&'static str>,
 ) -> Result<Start, StartError> {
     let program = program(commit);
     let mut start =
-        start::start_with_environment(arguments, std::env::vars_os(), &program, |config| {
+        start::start(arguments, std::env::vars_os(), &program, |config| {
             let error = ConfiguredUsers::read(config, &Registry::new()).err();
             error.as_ref().map(ToString::to_string)
         })?;

@@ -65,12 +65,9 @@ pub(super) fn start_raft(
         Loss::Nothing => first_log::open(&config.dir, claim.markers(), wal, open_log),
         _ => open_log(wal),
     };
-    // The allocator would keep a page of 4 MiB for each size of entry that the thread has read.
-    let limit = config.process_bytes_max(config.container_bytes);
-    let trim = limit.map(|_| allocator::collect as fn());
     with_consent(config, claim, |consent| {
         let _notice = options.peers.as_ref().and_then(StartNotice::post);
-        Raft::start_with_trim(options, open, consent, trim)
+        Raft::start_with(options, open, consent)
     })
 }
 
@@ -131,6 +128,10 @@ pub(super) fn raft_options(
     options.wal.frame_bytes_max = config.buffer_bytes() / 2;
     // A replay fills the queue, and the command thread holds as much again.
     options.events_bytes_max = config.buffer_bytes() / 4;
+    if config.process_bytes_max(config.container_bytes).is_some() {
+        // The allocator would keep a page of 4 MiB for each size of entry that the thread has read.
+        options.trim_memory = Some(allocator::collect);
+    }
     options.wal.method = config.log_files.method;
     options.wal.segment_bytes = config.log_files.segment_bytes;
     let recycled_count = config.log_files.recycled_bytes / config.log_files.segment_bytes;

@@ -57,25 +57,17 @@ impl Wal {
     /// durable was changed on disk then.
     pub fn open(options: WalOptions) -> Result<(Wal, Recovery), WalError> {
         let first_segment_bytes = options.segment_bytes;
-        Self::open_growing(options, first_segment_bytes, None)
+        Self::open_skipping(options, first_segment_bytes, None, None)
     }
 
-    /// Like `open`, or like `open_with_optional_archive` if there is an `optional_archive`. Segments start at
-    /// `first_segment_bytes`, and grow to `options.segment_bytes` with the write rate.
+    /// Like `open`. Segments start at `first_segment_bytes`, and grow to `options.segment_bytes` with the write rate.
     ///
-    /// # Errors
-    /// As `open`.
-    pub fn open_growing(
-        options: WalOptions,
-        first_segment_bytes: u64,
-        optional_archive: Option<&Path>,
-    ) -> Result<(Wal, Recovery), WalError> {
-        Self::open_skipping(options, first_segment_bytes, optional_archive, None)
-    }
-
-    /// Like `open_growing`, but leaves the segments that hold only `covered` entries to [`Wal::check_skipped`]. The
-    /// group must have Raft's log matching property: an index and a term identify an entry and all before it. If damage
-    /// hides the terms of skipped entries, they count as purged while this log is open.
+    /// An `optional_archive` takes the place of `options.archive`. It never stops the log from opening or shrinking, and
+    /// gives way on a full disk. It starts paused: see [`archive::Control`].
+    ///
+    /// The segments that hold only `covered` entries are left to [`Wal::check_skipped`]. The group must have Raft's log
+    /// matching property: an index and a term identify an entry and all before it. If damage hides the terms of skipped
+    /// entries, they count as purged while this log is open.
     ///
     /// # Errors
     /// As `open`.
@@ -107,19 +99,6 @@ impl Wal {
         wal.inner.preallocator.start_small(first_segment_bytes);
         wal.start_threads(writer, failure)?;
         Ok((wal, recovery))
-    }
-
-    /// Like `open`, with an optional archive in `archive` instead of `options.archive`. Such an archive never stops the
-    /// log from opening or shrinking, and gives way on a full disk. It starts paused: see [`archive::Control`].
-    ///
-    /// # Errors
-    /// As `open`.
-    pub fn open_with_optional_archive(
-        options: WalOptions,
-        archive: &Path,
-    ) -> Result<(Wal, Recovery), WalError> {
-        let first_segment_bytes = options.segment_bytes;
-        Self::open_growing(options, first_segment_bytes, Some(archive))
     }
 
     /// Like `open`, on the caller's storage, for tests. It ignores `options.method` and archives nothing.
@@ -607,13 +586,6 @@ impl Wal {
         let inner = &self.inner;
         let (shared, preallocator) = (Arc::clone(&inner.shared), Arc::clone(&inner.preallocator));
         Scrub::start(shared, preallocator, inner.archiver.clone())
-    }
-
-    /// The total size of the segments that the log has filled and not purged.
-    pub fn filled_bytes(&self) -> u64 {
-        let segments = Arc::clone(&self.inner.shared.lock().segments);
-        let filled = segments.list.iter().rev().skip(1);
-        filled.map(|segment| segment.header.segment_bytes).sum()
     }
 
     /// The position at which the log's oldest segment begins.

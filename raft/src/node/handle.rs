@@ -97,45 +97,20 @@ impl Raft {
     /// # Errors
     /// The log is damaged or locked by another process, or the thread cannot be created.
     pub fn start(options: Options) -> Result<(Self, Events), RaftError> {
-        Self::start_with(options, Wal::open)
+        Self::start_with(options, Wal::open, |_| Ok(()))
     }
 
-    /// Like [`Raft::start`], but `open` opens the log.
-    ///
-    /// # Errors
-    /// As for [`Raft::start`].
-    pub fn start_with(
-        options: Options,
-        open: impl FnOnce(WalOptions) -> Result<(Wal, Recovery), WalError>,
-    ) -> Result<(Self, Events), RaftError> {
-        Self::start_with_consent(options, open, |_| Ok(()))
-    }
-
-    /// Like [`Raft::start_with`]. With [`Options::force_alone`], `consent` is called once the log is
+    /// Like [`Raft::start`], but `open` opens the log. With [`Options::force_alone`], `consent` is called once the log is
     /// known to be usable, and before it is forced. It gets the term and the index of the last entry.
     ///
     /// # Errors
     /// As for [`Raft::start`], or that of `consent`.
-    pub fn start_with_consent(
+    pub fn start_with(
         options: Options,
         open: impl FnOnce(WalOptions) -> Result<(Wal, Recovery), WalError>,
         consent: impl FnOnce((u64, u64)) -> Result<(), RaftError>,
     ) -> Result<(Self, Events), RaftError> {
-        Self::start_with_trim(options, open, consent, None)
-    }
-
-    /// Like [`Raft::start_with_consent`]. The raft thread calls `trim` a few times a second, to give
-    /// its free memory back to the allocator.
-    ///
-    /// # Errors
-    /// As for [`Raft::start_with_consent`].
-    pub fn start_with_trim(
-        options: Options,
-        open: impl FnOnce(WalOptions) -> Result<(Wal, Recovery), WalError>,
-        consent: impl FnOnce((u64, u64)) -> Result<(), RaftError>,
-        trim: Option<fn()>,
-    ) -> Result<(Self, Events), RaftError> {
-        start::start(options, open, consent, trim)
+        start::start(options, open, consent)
     }
 
     /// The term and the index of the last entry that this node has and knows to be committed. It may
@@ -387,11 +362,6 @@ impl Raft {
     /// Why the log cannot grow beyond its reserve, if it cannot; as cheap.
     pub fn log_shortage(&self) -> Option<Shortage> {
         self.shared.wal.shortage()
-    }
-
-    /// How much the log can take before the disk is full, if that is known. Asks the file system.
-    pub fn log_room_bytes(&self) -> Option<u64> {
-        self.shared.wal.room_bytes()
     }
 
     /// Whether a quorum would need a follower whose disk is full. Only the leader knows. Cheap

@@ -7,8 +7,7 @@ use holdfast_wal::{Covered, WalOptions};
 
 use crate::storage::log_store::GROUP;
 
-/// Options for [`Raft::start`](crate::Raft::start). Create them with [`Options::new`]. Programs
-/// may name every field, so none can be added.
+/// Options for [`Raft::start`](crate::Raft::start). Create them with [`Options::new`].
 #[derive(Clone, Debug)]
 pub struct Options {
     /// This node's id in the cluster, at least 1. It never changes for a data directory.
@@ -45,6 +44,8 @@ pub struct Options {
     pub lagging_log_bytes_max: u64,
     /// The verified snapshot that the server has loaded: entries up to it are not delivered again.
     pub snapshot: Option<crate::SnapshotPosition>,
+    /// Called on the raft thread a few times a second, to give its free memory back to the allocator.
+    pub trim_memory: Option<fn()>,
 }
 
 /// How much of a damaged log may be discarded.
@@ -80,6 +81,7 @@ impl Options {
             loss: Loss::Nothing,
             lagging_log_bytes_max: 1 << 30,
             snapshot: None,
+            trim_memory: None,
         }
     }
 

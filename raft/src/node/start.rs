@@ -44,21 +44,20 @@ use crate::types::queue::{self, EventQueue, Events};
 use crate::types::{ElectionTimeout, LogId};
 use crate::{Loss, Node, Options, Raft, RaftError};
 
-/// How often the `trim` of [`Raft::start_with_trim`] is called.
+/// How often [`Options::trim_memory`] is called.
 const TRIM_INTERVAL: Duration = Duration::from_millis(200);
 
-/// See [`Raft::start_with_trim`]. `open` is [`Wal::open`], or opens a log on a simulated disk.
+/// See [`Raft::start_with`]. `open` is [`Wal::open`], or opens a log on a simulated disk.
 pub(crate) fn start(
     options: Options,
     open: impl FnOnce(WalOptions) -> Result<(Wal, Recovery), WalError>,
     consent: impl FnOnce((u64, u64)) -> Result<(), RaftError>,
-    trim: Option<fn()>,
 ) -> Result<(Raft, Events), RaftError> {
     let (prepared, handle_parts) = prepare(options, open, consent)?;
     let (built, is_built) = sync_channel(1);
     let thread = std::thread::Builder::new()
         .name("raft".to_owned())
-        .spawn(move || run_thread(prepared, trim, &built))
+        .spawn(move || run_thread(prepared, &built))
         .map_err(|error| RaftError::Thread(Arc::new(error)))?;
     let raft = is_built.recv().unwrap_or_else(|_| {
         Err(RaftError::Fatal(
@@ -366,11 +365,7 @@ fn report_failure(failure: Failure, leadership: &Arc<Leadership>) -> Failure {
 }
 
 /// The body of the raft thread.
-fn run_thread(
-    prepared: Prepared,
-    trim: Option<fn()>,
-    built: &SyncSender<Result<OpenRaft, RaftError>>,
-) {
+fn run_thread(prepared: Prepared, built: &SyncSender<Result<OpenRaft, RaftError>>) {
     let runtime = match tokio::runtime::Builder::new_current_thread()
         .enable_all()
         // The allocator keeps the pages of what a thread has read from the log until that thread ends.
@@ -382,7 +377,7 @@ fn run_thread(
     };
     let leadership = Arc::clone(&prepared.parts.leadership);
     let wal = prepared.parts.wal.clone();
-    if let Some(trim) = trim {
+    if let Some(trim) = prepared.options.trim_memory {
         runtime.spawn(async move {
             loop {
                 tokio::time::sleep(TRIM_INTERVAL).await;

@@ -218,10 +218,11 @@ impl Cluster {
             transfer_bytes_per_second: 0,
             clocks: PeerClocks::new(|| 0),
         });
-        let started = Raft::start_with(options, |wal| match self.log_disks.get(&id) {
+        let open = |wal| match self.log_disks.get(&id) {
             Some(disk) => Wal::open_on(wal, disk.clone()),
             None => Wal::open(wal),
-        });
+        };
+        let started = Raft::start_with(options, open, |_| Ok(()));
         let (raft, events) = started.expect("the node starts");
         raft.allow_long_leases();
         let node = Node {

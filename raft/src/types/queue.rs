@@ -135,15 +135,6 @@ impl Events {
         self.shared.filled.load(Ordering::Acquire)
     }
 
-    /// Blocks the calling thread until an event is queued or `limit` has passed.
-    pub fn nap(&self, limit: Duration) {
-        const STEP: Duration = Duration::from_micros(50);
-        let began = Instant::now();
-        while !self.is_ready() && began.elapsed() < limit {
-            std::thread::sleep(STEP);
-        }
-    }
-
     /// Moves all that is queued to the end of `into`, in order.
     pub fn drain(&mut self, into: &mut Vec<Event>) {
         {
@@ -231,24 +222,5 @@ mod tests {
             is_ready(queue.capacity()),
             "nothing waits for a dropped receiver"
         );
-    }
-
-    #[test]
-    fn a_timed_wait_ends_as_soon_as_an_event_is_queued() {
-        let (queue, mut events) = events(1 << 20);
-        let long = Duration::from_secs(600);
-        let began = Instant::now();
-        let other = std::thread::spawn(move || {
-            queue.push(Event::Unknown { token: 0 });
-            queue
-        });
-        events.nap(long);
-        assert!(events.is_ready());
-        events.nap(long);
-        assert!(began.elapsed() < long);
-        events.drain(&mut Vec::new());
-        events.nap(Duration::from_micros(1));
-        assert!(!events.is_ready(), "its time was over");
-        drop(other.join());
     }
 }

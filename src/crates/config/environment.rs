@@ -24,7 +24,6 @@ const NOT_OPTIONS: &[&str] = &[
     "CONFIG_ERROR_STATUS",
     "DOCTOR",
     "INSTANCE_CREDENTIALS",
-    "LOSSY_",
     "LUA_LIST_INTO",
     "MUTANT",
     "PROOF_PORT",

@@ -125,13 +125,6 @@ impl Layers {
             .find(|it| it.definition.is_called(name))
     }
 
-    /// Notes that `CONFIG REWRITE` has saved the current values in the file.
-    pub fn note_rewritten(&mut self) {
-        for option in &mut self.options {
-            option.configured = option.current().clone();
-        }
-    }
-
     /// Notes that `CONFIG REWRITE` has saved these values in the file. The current ones may be newer.
     pub fn note_saved(&mut self, saved: &options::Settings) {
         for option in &mut self.options {

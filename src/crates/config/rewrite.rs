@@ -31,23 +31,12 @@ pub enum Added {
     All,
 }
 
-/// Writes the settings to the file, creating it if necessary.
+/// Writes the settings to the file, creating it if necessary. `check` gets what the next start would read, and returns
+/// its reasons to refuse that.
 ///
 /// # Errors
-/// The file cannot be read or replaced, or would lack a secret. It is left unchanged.
-pub fn rewrite(path: &Path, settings: &Settings, added: Added) -> io::Result<()> {
-    let program = Program {
-        version: String::new(),
-        commands: Vec::new(),
-    };
-    rewrite_checked(path, settings, added, &program, |_| Vec::new())
-}
-
-/// Like [`rewrite`]. `check` gets what the next start would read, and returns its reasons to refuse that.
-///
-/// # Errors
-/// As for [`rewrite`], or `check` has a reason.
-pub fn rewrite_checked(
+/// The file cannot be read or replaced, would lack a secret, or `check` has a reason. It is left unchanged.
+pub fn rewrite(
     path: &Path,
     settings: &Settings,
     added: Added,

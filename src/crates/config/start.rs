@@ -68,35 +68,13 @@ fn advice(place: &str, name: &str, error: &SetError) -> String {
     advice.map_or_else(String::new, |advice| format!("; {advice}"))
 }
 
-/// Parses the arguments (without the program name) and the configuration file that they name.
-///
-/// # Errors
-/// An argument or a line of the file is invalid.
-pub fn start(
-    arguments: impl IntoIterator<Item = OsString>,
-    program: &Program,
-) -> Result<Start, StartError> {
-    start_listing(arguments, program, |_| None)
-}
-
-/// Like [`start`]. If that fails, the error also lists what `later_errors` finds: what the server would refuse next.
-///
-/// # Errors
-/// An argument or a line of the file is invalid.
-pub fn start_listing(
-    arguments: impl IntoIterator<Item = OsString>,
-    program: &Program,
-    later_errors: impl FnOnce(&Config) -> Option<String>,
-) -> Result<Start, StartError> {
-    start_with_environment(arguments, [], program, later_errors)
-}
-
-/// Like [`start_listing`], and also takes options from environment variables. They override the file, and the command line
-/// overrides them.
+/// Parses the arguments (without the program name), the configuration file that they name, and the environment
+/// variables. These override the file, and the command line overrides them. If that fails, the error also lists what
+/// `later_errors` finds: what the server would refuse next.
 ///
 /// # Errors
 /// An argument, a variable or a line of the file is invalid.
-pub fn start_with_environment(
+pub fn start(
     arguments: impl IntoIterator<Item = OsString>,
     variables: impl IntoIterator<Item = (OsString, OsString)>,
     program: &Program,

@@ -27,7 +27,7 @@ pub(crate) use pending::Pending;
 pub(crate) use rule::Op;
 pub use rule::{Rule, Rules};
 pub(crate) use streams::follow_slots;
-pub use streams::{Backlog, trim_acknowledged, trim_step};
+pub use streams::{Backlog, trim_step};
 
 use crate::control;
 use crate::error::{ChangesError, CommandError};

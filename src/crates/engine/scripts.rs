@@ -161,7 +161,8 @@ impl ScriptStore {
     }
 
     /// Whether both stores have the same contents.
-    pub fn holds_the_same(&self, other: &Self) -> bool {
+    #[cfg(test)]
+    pub(crate) fn holds_the_same(&self, other: &Self) -> bool {
         self.scripts == other.scripts && self.libraries == other.libraries
     }
 

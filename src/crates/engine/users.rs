@@ -103,7 +103,8 @@ impl UserStore {
     }
 
     /// Whether both stores have the same contents.
-    pub fn holds_the_same(&self, other: &Self) -> bool {
+    #[cfg(test)]
+    pub(crate) fn holds_the_same(&self, other: &Self) -> bool {
         self.rules == other.rules && self.seeded == other.seeded
     }
 

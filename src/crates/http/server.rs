@@ -79,17 +79,6 @@ impl HttpServer {
     /// The port cannot be bound, or the thread cannot be started.
     pub fn start(
         settings: Settings,
-        measure: impl Fn() -> Resources + Clone + Send + 'static,
-    ) -> Result<Self, BindError> {
-        Self::start_with_commit(settings, None, measure)
-    }
-
-    /// Like [`Self::start`], for a program that knows the commit from which it was built.
-    ///
-    /// # Errors
-    /// The port cannot be bound, or the thread cannot be started.
-    pub fn start_with_commit(
-        settings: Settings,
         commit: Option<&'static str>,
         measure: impl Fn() -> Resources + Clone + Send + 'static,
     ) -> Result<Self, BindError> {

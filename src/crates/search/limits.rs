@@ -78,14 +78,6 @@ impl Budget {
         self.spend(bytes / COPIED_BYTES)
     }
 
-    /// Checks that some bytes could be paid for, before they are produced.
-    ///
-    /// # Errors
-    /// Too little is left.
-    pub fn require_bytes(&self, bytes: usize) -> Result<(), SearchError> {
-        Self { ..*self }.spend_bytes(bytes)
-    }
-
     /// Pays for comparing a name with `count` others.
     ///
     /// # Errors

@@ -111,7 +111,7 @@ pub(crate) fn start(
         group.replication.effects.bytes()
     );
     group.snapshots.is_requested = false;
-    let sizes = group.keyspace.begin_capture_in_pieces(LARGE_LEN_MIN);
+    let sizes = group.keyspace.begin_capture(LARGE_LEN_MIN);
     let progress = Arc::new(Progress {
         history: group.snapshots.history.clone(),
         ..Progress::default()

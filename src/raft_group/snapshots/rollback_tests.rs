@@ -133,7 +133,7 @@ impl Node {
             compression: Compression::Lzf,
             encodings: self.keyspace.encodings,
             aux: AuxFields::of(&self.keyspace),
-            sizes: self.keyspace.begin_capture(),
+            sizes: self.keyspace.begin_capture(usize::MAX),
             progress: Arc::new(Progress::default()),
             written: std::sync::mpsc::sync_channel(1).0,
         };
@@ -291,7 +291,7 @@ fn an_aborted_writer_leaves_no_files() {
         compression: Compression::None,
         encodings: node.keyspace.encodings,
         aux: AuxFields::of(&node.keyspace),
-        sizes: node.keyspace.begin_capture(),
+        sizes: node.keyspace.begin_capture(usize::MAX),
         progress: Arc::new(Progress::default()),
         written: std::sync::mpsc::sync_channel(1).0,
     };

@@ -173,7 +173,7 @@ fn a_running_snapshot_keeps_the_keys_where_they_were() {
         let (source, target) = copied();
         let mut shard = if step == Step::Give { source } else { target };
         let before = digest::of_keys(&shard.keyspace);
-        shard.keyspace.begin_capture();
+        shard.keyspace.begin_capture(usize::MAX);
         shard.log(step, text);
         while shard.keyspace.walk_capture(1) == Walk::Underway {}
         let captured = shard.keyspace.take_captured(CapturedKeys::default());

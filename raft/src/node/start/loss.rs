@@ -109,7 +109,7 @@ fn write(
         ..options.wal.clone()
     };
     let first_bytes = FIRST_SEGMENT_BYTES.min(wal_options.segment_bytes);
-    let (wal, _) = Wal::open_growing(wal_options, first_bytes, None).map_err(failed)?;
+    let (wal, _) = Wal::open_skipping(wal_options, first_bytes, None, None).map_err(failed)?;
     found.copy_to(&wal).map_err(failed)?;
     // The vote and the list of memberships may be lost. This writes new ones.
     let store = LogStore::new(wal.clone(), Arc::clone(leadership))?;

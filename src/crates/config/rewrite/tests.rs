@@ -9,6 +9,13 @@ use super::*;
 use crate::kind::Origin;
 use crate::start::Start;
 
+fn program() -> Program {
+    Program {
+        version: String::new(),
+        commands: Vec::new(),
+    }
+}
+
 /// A configuration file. In its text, `INCLUDE` stands for the line that includes `other.conf`.
 struct Folder(TempDir);
 
@@ -30,14 +37,10 @@ impl Folder {
     }
 
     fn start(&self, arguments: &[&str], variables: &[(&str, &str)]) -> Config {
-        let program = Program {
-            version: String::new(),
-            commands: Vec::new(),
-        };
         let rest = arguments.iter().map(OsString::from);
         let arguments = [self.path().into()].into_iter().chain(rest);
         let variables = variables.iter().map(|it| (it.0.into(), it.1.into()));
-        match start::start_with_environment(arguments, variables, &program, |_| None) {
+        match start::start(arguments, variables, &program(), |_| None) {
             Ok(Start::Serve(config)) => *config,
             other => panic!("{other:?}"),
         }
@@ -50,7 +53,8 @@ impl Folder {
             set.expect("valid");
         }
         let [first, second] = [(); 2].map(|()| {
-            rewrite(&self.path(), &config.settings, Added::Changed).expect("written");
+            let (path, settings) = (self.path(), &config.settings);
+rewrite(&path, settings, Added::Changed, &program(), |_| Vec::new()).expect("written");
             fs::read_to_string(self.path()).expect("read")
         });
         assert_eq!(first, second);
@@ -155,16 +159,12 @@ fn the_check_sees_the_new_file_in_the_same_environment() {
     let folder = Folder::with("hz 5\n", "");
     let variables = [("HOLDFAST_CLUSTER_SECRET", "x"), ("HOLDFAST_DIR", "own")];
     let config = folder.start(&["--hz", "6"], &variables);
-    let program = Program {
-        version: String::new(),
-        commands: Vec::new(),
-    };
     let check = |next: Result<Box<Config>, StartError>| {
         assert_eq!(next.expect("valid").settings, config.settings);
         vec!["a reason".to_owned()]
     };
     let path = folder.path();
-    let result = rewrite_checked(&path, &config.settings, Added::Changed, &program, check);
+    let result = rewrite(&path, &config.settings, Added::Changed, &program(), check);
     assert!(result.is_err_and(|error| error.to_string().ends_with("a reason")));
     let text = fs::read_to_string(path).expect("read");
     assert_eq!(text, "dir /data\nhz 5\n");

@@ -8,7 +8,7 @@ fn serve(arguments: &[&str]) -> Result<Config, String> {
         version: String::new(),
         commands: vec!["get"],
     };
-    match start(arguments.iter().map(OsString::from), &program) {
+    match start(arguments.iter().map(OsString::from), [], &program, |_| None) {
         Ok(Start::Serve(config)) => Ok(*config),
         Ok(Start::Print(text)) => Err(text),
         Err(error) => Err(error.to_string()),

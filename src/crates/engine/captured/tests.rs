@@ -93,7 +93,7 @@ fn capturing() -> (Harness, Digest) {
         "ZADD z # m#",
     ];
     (0..LEN).for_each(|number| run(&mut harness, &lines, number));
-    harness.keyspace.begin_capture_in_pieces(100);
+    harness.keyspace.begin_capture(100);
     let digest = digest::of_keys(&harness.keyspace);
     (harness, digest)
 }

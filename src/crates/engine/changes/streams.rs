@@ -83,13 +83,8 @@ impl Rule {
     }
 }
 
-/// On the leader, removes the entries that every group has acknowledged. A stream without groups,
-/// or with an awaited one, keeps all. The cost does not depend on the entries that stay.
-pub fn trim_acknowledged(engine: &mut Engine<'_>) {
-    while trim_step(engine) {}
-}
-
-/// A bounded part of [`trim_acknowledged`]. Returns whether more is left.
+/// On the leader, removes some of the entries that every group has acknowledged, and returns whether
+/// more are left. A stream without groups, or with an awaited one, keeps all. The cost is bounded.
 pub fn trim_step(engine: &mut Engine<'_>) -> bool {
     groups::update(engine, Rule::adopt_groups);
     let mut has_more = false;

@@ -80,6 +80,10 @@ fn expect(harness: &mut Harness, cases: &[(&str, &str)]) {
     }
 }
 
+fn trim_acknowledged(engine: &mut Engine<'_>) {
+    while trim_step(engine) {}
+}
+
 #[test]
 fn a_block_gives_one_entry_for_each_key_that_it_changes() {
     let mut harness = with_rule("log PREFIX a PREFIX b VALUES BOTH OPS put,ttl,del");

@@ -139,7 +139,7 @@ mod tests {
                 harness.run(&format!("SETRANGE {prefix}{number} 700000 x"));
             }
             let (keyspace, mut counts) = (&mut harness.keyspace, Vec::new());
-            keyspace.begin_capture();
+            keyspace.begin_capture(usize::MAX);
             let mut walk = Walk::Underway;
             while walk == Walk::Underway {
                 walk = keyspace.walk_capture(64);

@@ -124,14 +124,9 @@ pub enum Walk {
 
 impl Keyspace {
     /// Starts a capture, and aborts any that is in progress. Returns, for each database, the number
-    /// of keys and the number of keys with a TTL.
-    pub fn begin_capture(&mut self) -> Vec<(usize, usize)> {
-        self.begin_capture_in_pieces(usize::MAX)
-    }
-
-    /// Like [`Self::begin_capture`], but leaves the hashes, sets and sorted sets of at least
-    /// `large_len_min` elements to [`Self::capture_piece`].
-    pub fn begin_capture_in_pieces(&mut self, large_len_min: usize) -> Vec<(usize, usize)> {
+    /// of keys and the number of keys with a TTL. Hashes, sets and sorted sets of at least
+    /// `large_len_min` elements are left to [`Self::capture_piece`].
+    pub fn begin_capture(&mut self, large_len_min: usize) -> Vec<(usize, usize)> {
         self.end_capture();
         let numbers = (0..self.allocated_databases_count()).map(DatabaseIndex);
         let sources = numbers.map(|index| Source {
@@ -202,7 +197,8 @@ impl Keyspace {
     }
 
     /// How many keys have been captured so far, and how many are still to come.
-    pub fn capture_progress(&self) -> Option<(usize, usize)> {
+    #[cfg(test)]
+    pub(crate) fn capture_progress(&self) -> Option<(usize, usize)> {
         let capture = self.capture.as_ref()?;
         let left = capture.sources.iter().map(|source| source.keys_left).sum();
         Some((capture.captured_count, left))

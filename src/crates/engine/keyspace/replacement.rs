@@ -7,19 +7,12 @@
 
 use super::{DatabaseIndex, Entry, Keyspace, Mode};
 use crate::changes::Rules;
-use crate::clock::ClockRecords;
 use crate::commands::CommandTable;
 use crate::digest::{self, Digest};
 use crate::level::FormatLevel;
 use crate::pieces::Uploads;
 use crate::replay::{ReplayError, replay};
-use crate::scripts::ScriptStore;
-use crate::search::Definition;
-use crate::settings::SettingStore;
-use crate::slots::SlotMap;
-use crate::source::Source;
 use crate::state::Field;
-use crate::users::UserStore;
 use crate::value::Value;
 
 /// Databases that are being filled.
@@ -106,54 +99,15 @@ impl Replacement {
         field.load(&mut self.0);
     }
 
-    /// Sets the scripts and function libraries.
-    pub fn put_scripts(&mut self, scripts: ScriptStore) {
-        self.0.scripts = scripts;
-    }
-
     /// Adds a search index, which is empty until it is built.
-    pub fn put_index(&mut self, definition: Definition) {
+    #[cfg(test)]
+    pub(crate) fn put_index(&mut self, definition: crate::search::Definition) {
         self.0.create_index(definition);
-    }
-
-    /// Sets the ACL users.
-    pub fn put_users(&mut self, users: UserStore) {
-        self.0.users = users;
     }
 
     /// Sets the format level, which is otherwise that of the replaced keyspace.
     pub fn put_format_level(&mut self, level: FormatLevel) {
         self.0.format_level = level;
-    }
-
-    /// Sets the time of the last purge of the history.
-    pub const fn put_last_purge(&mut self, time_ms: i64) {
-        self.0.last_purge_ms = time_ms;
-    }
-
-    /// Sets the clock records.
-    pub fn put_clock_records(&mut self, records: ClockRecords) {
-        self.0.clock_records = records;
-    }
-
-    /// Sets the rules of change streams.
-    pub fn put_change_rules(&mut self, rules: Rules) {
-        self.0.change_rules = rules;
-    }
-
-    /// Sets the replicated settings.
-    pub fn put_settings(&mut self, settings: SettingStore) {
-        self.0.settings = settings;
-    }
-
-    /// Sets the state of an import or of REPLICAOF.
-    pub fn put_source(&mut self, source: Option<Source>) {
-        self.0.source = source;
-    }
-
-    /// Sets the state of cluster mode.
-    pub fn put_slots(&mut self, slots: Option<SlotMap>) {
-        self.0.slots = slots;
     }
 
     /// Sets the unfinished uploads.

@@ -150,19 +150,6 @@ impl<'w, W: Write> ValueWriter<'w, W> {
         self.output.string(set.bytes())
     }
 
-    /// Writes a packed set member by member, because Redis 7.0 has no listpack sets.
-    ///
-    /// # Errors
-    /// Same as `string`.
-    pub fn set_packed(&mut self, set: &Listpack) -> io::Result<()> {
-        self.set_members(set.len())?;
-        let mut buffer = DecimalBuffer::new();
-        for member in set {
-            self.member(member.to_bytes(&mut buffer))?;
-        }
-        Ok(())
-    }
-
     /// Starts a hash. Call `pair` for each field.
     ///
     /// # Errors

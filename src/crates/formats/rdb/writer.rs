@@ -8,7 +8,7 @@
 use std::io::{self, Write};
 
 use super::block_mark::{BLOCK_BYTES, BlockMark};
-use super::codes::{VERSION_VALKEY, VERSION_WRITTEN, module_opcode, opcode};
+use super::codes::{VERSION_VALKEY, VERSION_WRITTEN, opcode};
 use super::output::{Compression, Output};
 use super::value_writer::ValueWriter;
 use crate::listpack::BackLength;

@@ -167,7 +167,7 @@ impl Run {
         harness.keyspace.interest.take_touched();
         let before = state(harness);
         let snapshot = (self.random.below(16) == 0).then(|| {
-            harness.keyspace.begin_capture_in_pieces(2);
+            harness.keyspace.begin_capture(2);
             digest::of_keys(&harness.keyspace)
         });
 

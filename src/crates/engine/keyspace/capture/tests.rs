@@ -135,7 +135,7 @@ fn a_capture_is_point_in_time_under_random_commands() {
             random_command(&mut keyspace, &table, &mut dice, names);
         }
         let before = digest::of_keyspace(&keyspace);
-        let counts = keyspace.begin_capture();
+        let counts = keyspace.begin_capture(usize::MAX);
         let total: usize = counts.iter().map(|(keys, _)| keys).sum();
         let mut found = (Digest::default(), 0);
         let mut steps = 0;
@@ -185,7 +185,7 @@ fn later_writes_do_not_change_captured_large_collections() {
         }
     }
     let before = digest::of_keyspace(&keyspace);
-    keyspace.begin_capture();
+    keyspace.begin_capture(usize::MAX);
     // The first change to a key captures it. No change may affect the captured copy.
     for number in 0..20_000 {
         for line in [
@@ -212,7 +212,7 @@ fn idle_time_is_captured_under_an_lru_policy() {
     keyspace.access.policy = EvictionPolicy::AllKeysLru;
     run(&mut keyspace, &table, 0, &[b"SET", b"key", b"value"]);
     keyspace.set_now_ms(1_100_000);
-    keyspace.begin_capture();
+    keyspace.begin_capture(usize::MAX);
     assert_eq!(keyspace.capture_progress(), Some((0, 1)));
     assert_eq!(keyspace.walk_capture(10), Walk::Done);
     let captured = keyspace.take_captured(CapturedKeys::default());
@@ -241,7 +241,7 @@ fn a_handover_at_any_point_leaves_the_capture_complete() {
                 );
             }
         }
-        keyspace.begin_capture_in_pieces(100);
+        keyspace.begin_capture(100);
         for _ in 0..steps {
             keyspace.walk_capture(1);
         }
@@ -273,7 +273,7 @@ fn a_slot_with_few_or_most_keys_comes_and_goes_during_a_capture() {
             }
         }
         let lengths = |it: &Keyspace| [0, 1].map(|number| it.len(DatabaseIndex(number)));
-        keyspace.begin_capture_in_pieces(100);
+        keyspace.begin_capture(100);
         keyspace.adopt_staged(slot..=slot);
         keyspace.check_indexes("taken");
         assert_eq!(lengths(&keyspace), [30 + moved_count, 0]);

@@ -145,7 +145,7 @@ fn a_pass_ends_although_its_value_is_replaced() {
 fn a_snapshot_in_progress_gets_each_key_once() {
     let keyspace = &mut all_encodings().keyspace;
     let before = digest::of_keys(keyspace);
-    keyspace.begin_capture();
+    keyspace.begin_capture(usize::MAX);
     while keyspace.walk_capture(300) != Walk::Done {
         run_pass(keyspace, sparse);
     }

@@ -350,13 +350,6 @@ fn write_set<W: Write>(writer: &mut ValueWriter<'_, W>, set: &BTreeMap<Bytes, ()
             }
             writer.intset(&intset).expect("memory");
         }
-        None if packed => {
-            let mut pack = Listpack::new();
-            for member in set.keys() {
-                pack.push_back(member);
-            }
-            writer.set_packed(&pack).expect("memory");
-        }
         _ => {
             writer.set_members(set.len()).expect("memory");
             for member in set.keys() {
