@@ -19,6 +19,8 @@ pub enum Denied {
     Database(usize),
     /// The command is not allowed.
     Command,
+    /// The command that the arguments imply is not allowed.
+    Implied,
     /// The key at this argument index is not allowed.
     Key(usize),
     /// The channel at this argument index is not allowed.
@@ -26,10 +28,6 @@ pub enum Denied {
 }
 
 impl Denied {
-    /// The command that the line implies is not allowed. No key has this index, and the released
-    /// enum cannot get another variant.
-    pub(super) const IMPLIED: Self = Self::Key(0);
-
     /// The error reply to a denied command.
     pub(crate) fn text(
         self,
@@ -44,7 +42,7 @@ impl Denied {
             return format!("NOPERM {}", self.text_of_eight(user, command));
         }
         let what = match self {
-            Self::Command | Self::IMPLIED => {
+            Self::Command | Self::Implied => {
                 return format!(
                     "NOPERM this user has no permissions to run the '{}' command",
                     self.command_name(command)
@@ -62,7 +60,7 @@ impl Denied {
         match self {
             Self::Database(_) => "no permission to access the database",
             Self::Command => "no permission to execute the command or subcommand",
-            Self::IMPLIED => "no permission to execute a command that these arguments imply",
+            Self::Implied => "no permission to execute a command that these arguments imply",
             Self::Key(_) => "no permission to touch the specified keys",
             Self::Channel(_) => "no permission to access one of the channels used as arguments",
         }
@@ -78,7 +76,7 @@ impl Denied {
         if self.concerns_index(command) {
             return INDEX_DENIED.to_owned();
         }
-        if compatibility.is_eight() || self == Self::IMPLIED {
+        if compatibility.is_eight() || self == Self::Implied {
             return format!(
                 "ERR ACL failure in script: {}",
                 self.text_of_eight(user, command)
@@ -86,7 +84,7 @@ impl Denied {
         }
         let text = match self {
             Self::Database(_) => "ERR ACL failure in script: No permissions to access database",
-            Self::Command => {
+            Self::Command | Self::Implied => {
                 "ERR The user executing the script can't run this command or subcommand"
             }
             Self::Key(_) => {
@@ -102,7 +100,7 @@ impl Denied {
     /// The name of the command that is denied.
     fn command_name(self, command: &Registered) -> &'static str {
         match command.rules.implies {
-            Some(implied) if self == Self::IMPLIED => implied.name(),
+            Some(implied) if self == Self::Implied => implied.name(),
             _ => command.full_name,
         }
     }
@@ -114,7 +112,7 @@ impl Denied {
     /// How Redis 8.8 words the reason.
     fn text_of_eight(self, user: &[u8], command: &Registered) -> String {
         match self {
-            Self::Command | Self::IMPLIED => format!(
+            Self::Command | Self::Implied => format!(
                 "User {} has no permissions to run the '{}' command",
                 String::from_utf8_lossy(user),
                 self.command_name(command)
@@ -139,7 +137,7 @@ impl Denied {
                 let word = arguments.get(at).copied().unwrap_or_default();
                 return [b"User ", user, text, word].concat();
             }
-            Self::Command | Self::IMPLIED => (b"run", b"command"),
+            Self::Command | Self::Implied => (b"run", b"command"),
             Self::Key(_) => (b"access", b"key"),
             Self::Channel(_) => (b"access", b"channel"),
         };
@@ -162,7 +160,7 @@ impl Denied {
     /// The denied command name, key, channel or database.
     pub(crate) fn object<'a>(self, command: &Registered, arguments: &[&'a [u8]]) -> &'a [u8] {
         match self {
-            Self::Command | Self::IMPLIED | Self::Database(0) => {
+            Self::Command | Self::Implied | Self::Database(0) => {
                 self.command_name(command).as_bytes()
             }
             Self::Key(at) | Self::Channel(at) | Self::Database(at) => {
@@ -175,7 +173,7 @@ impl Denied {
     pub(crate) const fn reason(self) -> &'static str {
         match self {
             Self::Database(_) => "database",
-            Self::Command | Self::IMPLIED => "command",
+            Self::Command | Self::Implied => "command",
             Self::Key(_) => "key",
             Self::Channel(_) => "channel",
         }

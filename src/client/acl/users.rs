@@ -93,7 +93,7 @@ impl User {
         permissions.check(command, arguments, scope, &claims)?;
         match claims::implied_command(registry, command, arguments) {
             Some(implied) if permissions.check(implied, arguments, scope, &[]).is_err() => {
-                Err(Denied::IMPLIED)
+                Err(Denied::Implied)
             }
             _ => Ok(()),
         }

@@ -121,6 +121,7 @@ pub struct Spec {
     pub arity: Arity,
     /// What it does and where it may run.
     pub flags: Flags,
+    pub(crate) rules: Rules,
     /// ACL categories beyond those that follow from flags and group.
     pub categories: Categories,
     /// ACL categories that its flags and group imply, but that Redis does not assign to it.
@@ -156,6 +157,7 @@ impl<R: Copy + 'static> Command<R> {
             group,
             arity: Arity::AtLeast(1),
             flags: Flags::NONE,
+            rules: Rules::UNDECLARED,
             categories: Categories::NONE,
             not_among: Categories::NONE,
             tips: &[],

@@ -58,7 +58,6 @@ impl From<SearchError> for ClusterError {
     }
 }
 
-/// The released `CommandError` is exhaustive, so these travel as a refusal with their text.
 impl From<SearchError> for CommandError {
     fn from(error: SearchError) -> Self {
         ClusterError::from(error).into()

@@ -1,22 +1,15 @@
 //! Command flags and ACL categories: sets of bits with the names that Redis gives them.
 //! Source: the reply of `COMMAND INFO` and the ACL documentation of Redis 7.0.
 
-use super::{Group, Rules};
+use super::Group;
 
 /// A set of command flags.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
-pub struct Flags {
-    bits: u64,
-    /// Kept here because other programs build a [`super::Spec`] from its fields, so it cannot get another.
-    pub(super) rules: Rules,
-}
+pub struct Flags(u64);
 
 impl Flags {
     /// No flag.
-    pub const NONE: Self = Self {
-        bits: 0,
-        rules: Rules::UNDECLARED,
-    };
+    pub const NONE: Self = Self(0);
     /// May change the keyspace.
     pub const WRITE: Self = Self::bit(0);
     /// Reads the keyspace only.
@@ -172,32 +165,23 @@ impl Flags {
     ];
 
     const fn bit(position: u32) -> Self {
-        Self {
-            bits: 1 << position,
-            ..Self::NONE
-        }
+        Self(1 << position)
     }
 
     /// The union of both sets.
     pub const fn with(self, other: Self) -> Self {
-        Self {
-            bits: self.bits | other.bits,
-            ..self
-        }
+        Self(self.0 | other.0)
     }
 
     /// This set, less the flags of `other`.
     pub const fn without(self, other: Self) -> Self {
-        Self {
-            bits: self.bits & !other.bits,
-            ..self
-        }
+        Self(self.0 & !other.0)
     }
 
     /// Whether every flag of `other` is in it.
     #[inline]
     pub const fn has(self, other: Self) -> bool {
-        self.bits & other.bits == other.bits
+        self.0 & other.0 == other.0
     }
 
     /// The names that `COMMAND INFO` prints.

@@ -236,52 +236,52 @@ impl Spec {
     #[inline]
     #[must_use]
     pub const fn rules(&self) -> Rules {
-        self.flags.rules
+        self.rules
     }
 }
 
 impl<R: Copy + 'static> Command<R> {
     /// Declares what it uses besides the keys in its arguments.
     pub const fn reach(mut self, reach: Reach) -> Self {
-        self.spec.flags.rules.reach = reach;
+        self.spec.rules.reach = reach;
         self
     }
 
     /// Declares the databases that it uses. On a container, this is the default of the subcommands.
     pub const fn databases(mut self, databases: Databases) -> Self {
-        self.spec.flags.rules.databases = Some(databases);
+        self.spec.rules.databases = Some(databases);
         self
     }
 
     /// Declares that its arguments name channels.
     pub const fn channels(mut self, usage: ChannelUse, kind: Channels) -> Self {
-        self.spec.flags.rules.channels = Some((usage, kind));
+        self.spec.rules.channels = Some((usage, kind));
         self
     }
 
     /// Declares that some of its lines do the work of another command.
     pub const fn implies(mut self, implied: Implied) -> Self {
-        self.spec.flags.rules.implies = Some(implied);
+        self.spec.rules.implies = Some(implied);
         self
     }
 
     /// Declares what it needs of a node that reloads. On a container, this is the default of the
     /// subcommands.
     pub const fn needs(mut self, needs: Needs) -> Self {
-        self.spec.flags.rules.needs = Some(needs);
+        self.spec.rules.needs = Some(needs);
         self
     }
 
     /// Declares what a follower does for it.
     pub const fn routing(mut self, routing: Routing) -> Self {
-        self.spec.flags.rules.routing = routing;
+        self.spec.rules.routing = routing;
         self
     }
 
     /// Declares the format level that added it. Below that level, neither an ACL rule nor an effect
     /// may name it. On a container, this is the lowest level of the subcommands.
     pub const fn added_at(mut self, level: FormatLevel) -> Self {
-        self.spec.flags.rules.level = level;
+        self.spec.rules.level = level;
         self
     }
 }

@@ -17,7 +17,7 @@ mod world;
 
 use super::FAMILIES;
 use super::random_tests::Random;
-use crate::command::{Flags, KeyAccess, Reach, Spec, UnnamedKeys};
+use crate::command::{Flags, KeyAccess, Reach, Rules, Spec, UnnamedKeys};
 use generator::Generator;
 use world::{Run, World};
 
@@ -93,6 +93,7 @@ fn false_declarations_fail_the_check() {
         let found = all_commands().into_iter().find(|(name, _)| name == wanted);
         let spec = Spec {
             flags,
+            rules: Rules::default(),
             ..*found.expect("the command exists").1
         };
         let failure = check_command(&mut world, wanted, &spec).expect_err(wanted);

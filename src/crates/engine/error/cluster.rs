@@ -138,8 +138,7 @@ pub enum ClusterError {
 }
 
 impl super::CommandError {
-    /// Carries an error that has no variant. The enum is exhaustive, so a new one would break other
-    /// crates.
+    /// Carries an error as its text, for the families whose errors no caller tells apart.
     pub(super) fn from_text(error: impl std::fmt::Display) -> Self {
         ClusterError::Refused(error.to_string().into()).into()
     }
