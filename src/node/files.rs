@@ -18,7 +18,7 @@ use std::rc::{Rc, Weak};
 use std::time::Duration;
 
 use holdfast_config::options::Settings;
-use holdfast_config::rewrite::{self, Added};
+use holdfast_config::rewrite::Added;
 
 use crate::client::session::SessionId;
 use crate::node::core::{Core, Shared};
@@ -53,7 +53,7 @@ impl Files {
 
             core: Weak::new(),
             declare: |_, _, _| {},
-            rewrite: rewrite::rewrite,
+            rewrite: |_, _, _| Err(io::Error::other("the node does not serve yet")),
             fetched: BTreeMap::new(),
         }
     }

@@ -47,8 +47,7 @@ pub(crate) fn start(config: &Config) -> Result<Option<HttpServer>, BindError> {
         return Ok(None);
     }
     let dir = config.dir.clone();
-    HttpServer::start(settings(config, None), config.commit, move || measure(&dir))
-        .map(Some)
+    HttpServer::start(settings(config, None), config.commit, move || measure(&dir)).map(Some)
 }
 
 /// Publishes reports and watches the backup until the process exits.

@@ -20,11 +20,10 @@ pub fn parse(
     commit: Option<&'static str>,
 ) -> Result<Start, StartError> {
     let program = program(commit);
-    let mut start =
-        start::start(arguments, std::env::vars_os(), &program, |config| {
-            let error = ConfiguredUsers::read(config, &Registry::new()).err();
-            error.as_ref().map(ToString::to_string)
-        })?;
+    let mut start = start::start(arguments, std::env::vars_os(), &program, |config| {
+        let error = ConfiguredUsers::read(config, &Registry::new()).err();
+        error.as_ref().map(ToString::to_string)
+    })?;
     if let Start::Serve(config) = &mut start {
         config.commit = commit;
         config.is_called_redis_server = is_called_redis_server();

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use holdfast_config::Config;
-use holdfast_config::start::{Program, Start, start_with_environment};
+use holdfast_config::start::{Program, Start};
 use holdfast_engine::level::FormatLevel;
 use holdfast_raft::simulation::{self as raft_node, Relay, Started};
 use holdfast_raft::{Accept, Dial, Loss, Options};
@@ -264,7 +264,7 @@ fn parse(arguments: &[String]) -> Result<Config, String> {
         version: String::new(),
         commands: Vec::new(),
     };
-    match start_with_environment(arguments.iter().map(Into::into), [], &program, |_| None) {
+    match holdfast_config::start::start(arguments.iter().map(Into::into), [], &program, |_| None) {
         Ok(Start::Serve(config)) => Ok(*config),
         Ok(Start::Print(_)) => Err("these arguments start no node".to_owned()),
         Err(error) => Err(error.to_string()),

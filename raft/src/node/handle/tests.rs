@@ -546,8 +546,12 @@ fn options_that_cannot_work_are_refused() {
 fn start_on(disk: &SimulatedDisk, options: Options) -> Client {
     let disk = disk.clone();
     Client::of(
-        crate::Raft::start_with(options, |wal| holdfast_wal::Wal::open_on(wal, disk), |_| Ok(()))
-            .expect("the node starts"),
+        crate::Raft::start_with(
+            options,
+            |wal| holdfast_wal::Wal::open_on(wal, disk),
+            |_| Ok(()),
+        )
+        .expect("the node starts"),
     )
 }
 

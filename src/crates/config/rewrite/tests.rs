@@ -54,7 +54,7 @@ impl Folder {
         }
         let [first, second] = [(); 2].map(|()| {
             let (path, settings) = (self.path(), &config.settings);
-rewrite(&path, settings, Added::Changed, &program(), |_| Vec::new()).expect("written");
+            rewrite(&path, settings, Added::Changed, &program(), |_| Vec::new()).expect("written");
             fs::read_to_string(self.path()).expect("read")
         });
         assert_eq!(first, second);
