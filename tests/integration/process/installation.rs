@@ -8,7 +8,8 @@ use holdfast_config::options::{self, Meaning};
 use holdfast_config::start::Start;
 
 fn parse(arguments: &[&str]) -> Result<Start, String> {
-    command_line::parse(arguments.iter().map(OsString::from), None).map_err(|error| error.to_string())
+    command_line::parse(arguments.iter().map(OsString::from), None)
+        .map_err(|error| error.to_string())
 }
 
 fn config(arguments: &[&str]) -> Result<Config, String> {

@@ -16,6 +16,7 @@ use holdfast_doctor::base::progress::Interrupt;
 use holdfast_doctor::base::report::KeyName;
 use holdfast_doctor::inputs::aof::item::Item;
 use holdfast_doctor::inputs::aof::layout::Layout;
+use holdfast_doctor::inputs::aof::plan::UnknownCommands;
 use holdfast_doctor::inputs::aof::replay::Replay;
 use holdfast_doctor::inputs::aof::salvage::{SalvageOptions, salvage};
 use holdfast_doctor::inputs::aof::scan::{Piece, Scan};
@@ -112,6 +113,7 @@ fn score(base: &Path, damaged: &Path) -> Score {
     let possible = contents(|each| without_damage(base, damaged).for_each_key(each));
     let layout = Layout::of(damaged).expect("append-only files");
     let salvage = salvage(
+        UnknownCommands::Dropped,
         &layout,
         SalvageOptions::ALL,
         MemoryBound::NONE,
@@ -159,6 +161,7 @@ fn without_damage(base: &Path, damaged: &Path) -> Replay {
         let bytes = read(&path);
         let alone = Layout::of(&path).expect("an append-only file");
         let of_file = salvage(
+            UnknownCommands::Dropped,
             &alone,
             SalvageOptions::ALL,
             MemoryBound::NONE,

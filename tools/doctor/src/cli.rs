@@ -4,9 +4,6 @@
 //! manual pages and the shell completions are generated from these definitions. `flags`, `times` and
 //! `output` hold what the subcommands share, and `help` arranges their help.
 
-// The comment of an argument is its help, which a shared declaration brings along.
-#![allow(missing_docs)]
-
 mod backup;
 mod check;
 mod cluster_file;
@@ -37,10 +34,10 @@ mod trial;
 
 use std::path::PathBuf;
 
-use clap::{ArgMatches, CommandFactory as _, FromArgMatches, Parser, Subcommand};
+use clap::{ArgMatches, CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
 
 use crate::base::error::DoctorError;
-pub use crate::base::outcome::Outcome;
+use crate::base::outcome::Outcome;
 use crate::base::progress::Interrupt;
 use crate::base::stdio::{note, print};
 
@@ -49,10 +46,10 @@ use crate::base::stdio::{note, print};
 /// Inputs are recognised by their content and are never modified.
 #[derive(Debug, Parser)]
 #[command(name = "holdfast-doctor", version, after_help = EXIT_STATUS)]
-pub struct Cli {
+struct Cli {
     /// What to do.
     #[command(subcommand)]
-    pub command: Command,
+    command: Command,
 }
 
 const EXIT_STATUS: &str = "\
@@ -71,7 +68,7 @@ Exit status:
 
 /// The subcommands.
 #[derive(Debug, Subcommand)]
-pub enum Command {
+enum Command {
     /// Validate a file and predict what each server would do with it
     Check(check::CheckArguments),
     /// Show a summary of a file, its keys, one key, or the data at an offset
@@ -100,6 +97,20 @@ pub enum Command {
     History(history::HistoryArguments),
     /// Copy a Holdfast node's history to a directory or to S3
     Backup(backup::BackupArguments),
+    /// Make a key for encrypted backups
+    Keygen(keys::KeygenArguments),
+    /// Move old stream entries into verified files, and read them again
+    #[command(subcommand)]
+    Journal(journal::JournalCommand),
+    /// Audit a ledger, or print an account's statement
+    #[command(subcommand)]
+    Ledger(ledger::LedgerCommand),
+    /// Move a running Redis, its Sentinels or a Redis Cluster to Holdfast
+    Migrate(migrate::MigrateArguments),
+    /// Recover all shards, or one lost shard, from the backups of all
+    Recover(recover::RecoverArguments),
+    /// Prove that a backup restores, and record that for the metrics
+    Trial(trial::TrialArguments),
 }
 
 /// The whole command line, with its help.
@@ -108,59 +119,24 @@ pub fn command() -> clap::Command {
     help::arrange(grammar())
 }
 
-/// Parses like [`command`], and is quicker to build. [`Command`] is exhaustive, so newer
-/// subcommands are added here.
+/// Parses like [`command`], and is quicker to build.
 #[must_use]
 pub fn grammar() -> clap::Command {
     Cli::command()
-        .subcommand(keys::KeygenArguments::command())
-        .subcommand(journal::JournalCommand::command())
-        .subcommand(ledger::LedgerCommand::command())
-        .subcommand(migrate::MigrateArguments::command())
-        .subcommand(recover::RecoverArguments::command())
-        .subcommand(trial::TrialArguments::command())
 }
 
 /// Runs what [`command`] has parsed.
 ///
 /// # Errors
 /// If it could not do its work at all.
-pub fn run_matches(matches: &ArgMatches) -> Result<Outcome, DoctorError> {
+pub fn run(matches: &ArgMatches) -> Result<Outcome, DoctorError> {
+    let cli =
+        Cli::from_arg_matches(matches).map_err(|error| DoctorError::Usage(error.to_string()))?;
     let times = times::explain(matches);
     // Its standard error is JSON too.
-    let history = matches.subcommand_matches("history");
-    if !history.is_some_and(|it| it.get_flag("json")) {
+    if !matches!(&cli.command, Command::History(it) if it.json) {
         times.iter().for_each(|line| note(line));
     }
-    match matches.subcommand() {
-        Some((keys::KEYGEN, matches)) => keys::keygen(&arguments_of(matches)?),
-        Some((journal::JOURNAL, matches)) => journal::run(&arguments_of(matches)?),
-        Some((ledger::NAME, matches)) => {
-            ledger::run(&arguments_of(matches)?, &Interrupt::install()?)
-        }
-        Some((migrate::NAME, matches)) => {
-            migrate::run(&arguments_of(matches)?, &Interrupt::install()?)
-        }
-        Some((recover::NAME, matches)) => {
-            recover::run(&arguments_of(matches)?, &Interrupt::install()?)
-        }
-        Some((trial::NAME, matches)) => trial::run(&arguments_of(matches)?, &Interrupt::install()?),
-        Some(("history", matches)) => {
-            history::run(&arguments_of(matches)?, times, &Interrupt::install()?)
-        }
-        _ => run(&arguments_of(matches)?),
-    }
-}
-
-fn arguments_of<T: FromArgMatches>(matches: &ArgMatches) -> Result<T, DoctorError> {
-    T::from_arg_matches(matches).map_err(|error| DoctorError::Usage(error.to_string()))
-}
-
-/// Runs one command.
-///
-/// # Errors
-/// If it could not do its work at all.
-pub fn run(cli: &Cli) -> Result<Outcome, DoctorError> {
     let mut last_words = String::new();
     for input in data_sets_of(&cli.command) {
         last_words.extend(next_step::with_whole(input));
@@ -169,22 +145,7 @@ pub fn run(cli: &Cli) -> Result<Outcome, DoctorError> {
             last_words += &next_step::with_rivals(input);
         }
     }
-    let interrupt = Interrupt::install()?;
-    let outcome = match &cli.command {
-        Command::Check(arguments) => check::run(arguments, &interrupt),
-        Command::Inspect(arguments) => inspect::run(arguments, &interrupt),
-        Command::Convert(arguments) => convert::run(arguments, &interrupt),
-        Command::Split(arguments) => merge::split(arguments, &interrupt),
-        Command::Merge(arguments) => merge::merge(arguments, &interrupt),
-        Command::Diff(arguments) => diff::run(arguments, &interrupt),
-        Command::Memory(arguments) => memory::run(arguments, &interrupt),
-        Command::History(arguments) => history::run(arguments, Vec::new(), &interrupt),
-        Command::Man(arguments) => man::man(arguments),
-        Command::Completions(arguments) => man::completions(arguments),
-        Command::Repair(arguments) => repair::run(arguments, &interrupt),
-        Command::Restore(arguments) => restore::run(arguments, &interrupt),
-        Command::Backup(arguments) => backup::run(arguments, &interrupt),
-    }?;
+    let outcome = run_subcommand(&cli.command, times)?;
     match &cli.command {
         _ if last_words.is_empty() => {}
         Command::Check(check::CheckArguments { json: false, .. }) | Command::Repair(_) => {
@@ -194,6 +155,31 @@ pub fn run(cli: &Cli) -> Result<Outcome, DoctorError> {
         _ => note(last_words.trim_end()),
     }
     Ok(outcome)
+}
+
+fn run_subcommand(command: &Command, times: Vec<String>) -> Result<Outcome, DoctorError> {
+    let interrupt = Interrupt::install;
+    match command {
+        Command::Check(arguments) => check::run(arguments, &interrupt()?),
+        Command::Inspect(arguments) => inspect::run(arguments, &interrupt()?),
+        Command::Convert(arguments) => convert::run(arguments, &interrupt()?),
+        Command::Split(arguments) => merge::split(arguments, &interrupt()?),
+        Command::Merge(arguments) => merge::merge(arguments, &interrupt()?),
+        Command::Diff(arguments) => diff::run(arguments, &interrupt()?),
+        Command::Memory(arguments) => memory::run(arguments, &interrupt()?),
+        Command::History(arguments) => history::run(arguments, times, &interrupt()?),
+        Command::Man(arguments) => man::man(arguments),
+        Command::Completions(arguments) => man::completions(arguments),
+        Command::Repair(arguments) => repair::run(arguments, &interrupt()?),
+        Command::Restore(arguments) => restore::run(arguments, &interrupt()?),
+        Command::Backup(arguments) => backup::run(arguments, &interrupt()?),
+        Command::Keygen(arguments) => keys::keygen(arguments),
+        Command::Journal(command) => journal::run(command),
+        Command::Ledger(command) => ledger::run(command, &interrupt()?),
+        Command::Migrate(arguments) => migrate::run(arguments, &interrupt()?),
+        Command::Recover(arguments) => recover::run(arguments, &interrupt()?),
+        Command::Trial(arguments) => trial::run(arguments, &interrupt()?),
+    }
 }
 
 /// The inputs that may be one file of an append-only directory, or a directory with several data sets.
@@ -211,7 +197,13 @@ fn data_sets_of(command: &Command) -> Vec<&PathBuf> {
         | Command::Man(_)
         | Command::Completions(_)
         | Command::Restore(_)
-        | Command::Backup(_) => Vec::new(),
+        | Command::Backup(_)
+        | Command::Keygen(_)
+        | Command::Journal(_)
+        | Command::Ledger(_)
+        | Command::Migrate(_)
+        | Command::Recover(_)
+        | Command::Trial(_) => Vec::new(),
     }
 }
 

@@ -23,5 +23,3 @@ pub mod encode;
 pub mod inputs;
 pub mod model;
 pub mod ops;
-
-pub use cli::run;

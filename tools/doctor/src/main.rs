@@ -17,7 +17,7 @@ const PANIC_STATUS: i32 = 101;
 
 fn main() -> ExitCode {
     exit_on_panic();
-    match cli::run_matches(&parse_command_line()) {
+    match cli::run(&parse_command_line()) {
         Ok(outcome) => outcome.into(),
         Err(error) => {
             note(&format!("holdfast-doctor: {}", error.with_causes()));

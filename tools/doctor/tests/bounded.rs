@@ -9,12 +9,13 @@ use holdfast_doctor::base::error::DoctorError;
 use holdfast_doctor::base::memory_bound::{Bytes, MemoryBound};
 use holdfast_doctor::base::os_memory::Counting;
 use holdfast_doctor::base::progress::Interrupt;
+use holdfast_doctor::base::text_options::TextOptions;
 use holdfast_doctor::encode::format::Form;
 use holdfast_doctor::inputs::aof;
 use holdfast_doctor::inputs::aof::salvage::SalvageOptions;
 use holdfast_doctor::inputs::rdb::RepairPaths;
 use holdfast_doctor::model::{Item, digest};
-use holdfast_doctor::ops::convert::Conversion;
+use holdfast_doctor::ops::convert::{Changes, Conversion};
 use holdfast_doctor::ops::diff::diff;
 use holdfast_doctor::ops::selection::Selection;
 use holdfast_doctor::ops::source::Source;
@@ -157,7 +158,7 @@ fn duplicate_keys_are_written_once_when_names_exceed_the_memory_limit() {
         bound,
         interrupt: &interrupt,
     };
-    let converted = conversion.to_file(&output);
+    let converted = conversion.to_file(TextOptions::default(), &Changes::default(), &output);
     let converted = converted.expect("written");
     assert_eq!(converted.keys, last);
     let lost = &converted.losses["values of keys that came before"];

@@ -10,12 +10,7 @@ use crate::steps::cargo_command;
 const BUILDS: &[(&str, &[&str])] = &[
     (
         "--workspace",
-        &[
-            "mutants",
-            "simulation",
-            "simulated-disk",
-            "test-util",
-        ],
+        &["mutants", "simulation", "simulated-disk", "test-util"],
     ),
     ("--package=holdfast-doctor", &["openraft"]),
 ];

@@ -36,7 +36,7 @@ Examples:
 /// Arguments of `backup`.
 #[derive(Args, Debug)]
 #[command(after_help = EXAMPLES)]
-pub struct BackupArguments {
+pub(super) struct BackupArguments {
     /// The data directory of a Holdfast node, running or stopped, or the node's .conf file
     input: PathBuf,
     /// The backup: a directory, or s3://bucket/prefix

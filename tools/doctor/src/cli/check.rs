@@ -32,9 +32,9 @@ Examples:
 /// Arguments of `check`.
 #[derive(Args, Debug)]
 #[command(after_help = EXAMPLES)]
-pub struct CheckArguments {
+pub(super) struct CheckArguments {
     /// A file, directory, backup or journal archive: a path, or s3://bucket/prefix; a node may be running on a data directory
-    pub input: PathBuf,
+    pub(super) input: PathBuf,
     /// The log archive (log-archive-dir), if the data directory does not record its path
     #[arg(long, value_name = "DIRECTORY")]
     archive: Option<PathBuf>,
@@ -45,9 +45,9 @@ pub struct CheckArguments {
     key_file: KeyFile,
     /// Print the report as JSON
     #[arg(long)]
-    pub json: bool,
+    pub(super) json: bool,
     #[command(flatten)]
-    pub bound: MemoryBound,
+    pub(super) bound: MemoryBound,
 }
 
 /// The report as JSON.

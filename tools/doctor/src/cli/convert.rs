@@ -37,28 +37,28 @@ Examples:
 /// Arguments of `convert` and `filter`.
 #[derive(Args, Debug)]
 #[command(after_help = EXAMPLES)]
-pub struct ConvertArguments {
+pub(super) struct ConvertArguments {
     /// The file or directory to read
-    pub input: PathBuf,
+    pub(super) input: PathBuf,
     /// The output format
     #[arg(long, value_enum, default_value_t = Form::Rdb9)]
-    pub to: Form,
+    pub(super) to: Form,
     /// Write --output as a data directory that this server can start from, with or without appendonly
     #[arg(long = "for", value_parser = ServerParser, conflicts_with = "to", requires = "output")]
     server: Option<Server>,
     /// The file to write
     #[arg(long, takes = Takes::Output)]
-    pub output: PathBuf,
+    pub(super) output: PathBuf,
     #[command(flatten)]
     ttls: TtlChange,
     #[command(flatten)]
-    pub selection: Selection,
+    pub(super) selection: Selection,
     #[command(flatten)]
     exclusions: Exclusions,
     #[command(flatten)]
-    pub text: TextOptions,
+    pub(super) text: TextOptions,
     #[command(flatten)]
-    pub bound: MemoryBound,
+    pub(super) bound: MemoryBound,
 }
 
 pub(crate) fn run(
@@ -104,11 +104,11 @@ pub(super) fn write(
     let converted = if is_standard_output(output) {
         let stream = BufWriter::new(io::stdout().lock());
         conversion
-            .to_stream_with(text, changes, stream, OUTPUT.as_ref())?
+            .to_stream(text, changes, stream, OUTPUT.as_ref())?
             .1
     } else {
         warn_of_name(output, conversion.form.ending(), "--to");
-        conversion.to_file_with(text, changes, output)?
+        conversion.to_file(text, changes, output)?
     };
     Ok(say(&converted))
 }

@@ -32,14 +32,14 @@ Examples:
 /// Arguments of `diff`.
 #[derive(Args, Debug)]
 #[command(after_help = EXAMPLES)]
-pub struct DiffArguments {
+pub(super) struct DiffArguments {
     /// The first file, directory or server URL
-    pub first: PathBuf,
+    pub(super) first: PathBuf,
     /// The second file, directory or server URL
-    pub second: PathBuf,
+    pub(super) second: PathBuf,
     /// Print the differences as JSON
     #[arg(long)]
-    pub json: bool,
+    pub(super) json: bool,
     /// Show the elements, types and TTLs in which the listed keys differ
     #[arg(long)]
     values: bool,
@@ -47,13 +47,13 @@ pub struct DiffArguments {
     #[arg(long)]
     all: bool,
     #[command(flatten)]
-    pub selection: Selection,
+    pub(super) selection: Selection,
     #[command(flatten)]
     exclusions: Exclusions,
     #[command(flatten)]
-    pub lines: JsonOptions,
+    pub(super) lines: JsonOptions,
     #[command(flatten)]
-    pub bound: MemoryBound,
+    pub(super) bound: MemoryBound,
     #[command(flatten, next_help_heading = "Running servers")]
     servers: ServerArguments,
 }

@@ -31,7 +31,7 @@ Examples:
 /// Arguments of `history`.
 #[derive(Args, Debug)]
 #[command(after_help = EXAMPLES)]
-pub struct HistoryArguments {
+pub(super) struct HistoryArguments {
     /// A data directory, a log archive or a backup
     input: PathBuf,
     /// Only changes of this key; without it or --pattern, all changes
@@ -66,7 +66,7 @@ pub struct HistoryArguments {
     full: bool,
     /// Print one JSON object per line
     #[arg(long)]
-    json: bool,
+    pub(super) json: bool,
     #[command(flatten)]
     lines: JsonOptions,
 }

@@ -3,7 +3,7 @@
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
-use clap::{ArgAction, ArgGroup, ArgMatches, Args, Command, FromArgMatches};
+use clap::{ArgGroup, Args};
 
 use super::convert::say_skipped;
 use super::flags::Shared as _;
@@ -44,86 +44,51 @@ Examples:
 #[derive(Args, Debug)]
 #[command(after_help = EXAMPLES)]
 #[command(group = ArgGroup::new("listing").args(["keys", "commands"]))]
-pub struct InspectArguments {
+pub(super) struct InspectArguments {
     /// The file or directory to inspect
-    pub input: PathBuf,
+    pub(super) input: PathBuf,
     /// List the keys
     #[arg(long, conflicts_with_all = ["key", "offset", "commands"])]
-    pub keys: bool,
+    pub(super) keys: bool,
     /// Show this key with its whole value
     #[arg(long, value_name = "NAME", conflicts_with_all = ["offset", "commands"])]
-    pub key: Option<String>,
+    pub(super) key: Option<String>,
     /// Decode the bytes around this offset, field by field
     #[arg(long, value_name = "BYTE", conflicts_with = "commands")]
-    pub offset: Option<u64>,
+    pub(super) offset: Option<u64>,
     /// List the commands of an append-only file or log, with their positions
-    #[arg(long, conflicts_with_all = ["json", "kind", "min_bytes", "expiring", "persistent", "max_ttl", "min_length"])]
-    pub commands: bool,
+    #[arg(long, conflicts_with_all = ["json", "kinds", "min_bytes", "expiring", "persistent", "max_ttl", "min_length"])]
+    pub(super) commands: bool,
     /// Print JSON; with --keys, one key per line
     #[arg(long, conflicts_with = "offset")]
-    pub json: bool,
-    // This comes first, because reading `kind` and `database` consumes their values.
-    #[command(flatten)]
-    repeats: Repeats,
+    pub(super) json: bool,
     /// Only keys that match this glob pattern, as in KEYS; with --commands, only commands on them
     #[arg(filter = "pattern", requires = "listing")]
-    pub pattern: Option<String>,
-    #[arg(filter = "type", action = ArgAction::Append, requires = "keys")]
-    pub kind: Option<Kind>,
-    #[arg(filter = "db", action = ArgAction::Append)]
-    pub database: Option<u64>,
+    pub(super) pattern: Option<String>,
+    #[arg(filter = "type", requires = "keys")]
+    pub(super) kinds: Vec<Kind>,
+    #[arg(filter = "db")]
+    pub(super) databases: Vec<u64>,
     #[arg(filter = "slots", value_parser = slot_range, requires = "listing")]
-    pub slots: Option<(u16, u16)>,
+    pub(super) slots: Option<(u16, u16)>,
     #[arg(filter = "expiring", requires = "keys")]
-    pub expiring: bool,
+    pub(super) expiring: bool,
     #[arg(filter = "persistent", requires = "keys")]
-    pub persistent: bool,
+    pub(super) persistent: bool,
     #[arg(filter = "min-length", requires = "keys")]
     min_length: Option<u64>,
     /// Only keys of at least this size (in the file for RDB, otherwise in memory)
     #[arg(long, value_name = "BYTES", default_value_t = 0, requires = "keys")]
-    pub min_bytes: u64,
+    pub(super) min_bytes: u64,
     /// Only keys that expire within this many seconds
     #[arg(long, value_name = "SECONDS", requires = "keys")]
-    pub max_ttl: Option<u32>,
+    pub(super) max_ttl: Option<u32>,
     #[command(flatten)]
     exclusions: Exclusions,
     #[command(flatten)]
-    pub lines: JsonOptions,
+    pub(super) lines: JsonOptions,
     #[command(flatten)]
-    pub bound: MemoryBound,
-}
-
-/// The values of `--type` and `--db` after the first, which is all that the public fields can hold.
-#[derive(Debug)]
-struct Repeats {
-    kinds: Vec<Kind>,
-    databases: Vec<u64>,
-}
-
-impl FromArgMatches for Repeats {
-    fn from_arg_matches(matches: &ArgMatches) -> Result<Self, clap::Error> {
-        let kinds = matches.get_many("kind").into_iter().flatten();
-        let databases = matches.get_many("database").into_iter().flatten();
-        Ok(Self {
-            kinds: kinds.skip(1).copied().collect(),
-            databases: databases.skip(1).copied().collect(),
-        })
-    }
-
-    fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), clap::Error> {
-        Self::from_arg_matches(matches).map(|repeats| *self = repeats)
-    }
-}
-
-impl Args for Repeats {
-    fn augment_args(command: Command) -> Command {
-        command
-    }
-
-    fn augment_args_for_update(command: Command) -> Command {
-        command
-    }
+    pub(super) bound: MemoryBound,
 }
 
 pub(crate) fn run(
@@ -134,7 +99,7 @@ pub(crate) fn run(
         let what = "--regex and the --exclude options need --keys";
         return Err(DoctorError::Usage(what.to_owned()));
     }
-    if arguments.key.is_some() && !arguments.repeats.databases.is_empty() {
+    if arguments.key.is_some() && arguments.databases.len() > 1 {
         return Err(DoctorError::Usage("--key takes one --db".to_owned()));
     }
     let input = Input::open(&arguments.input)?;
@@ -174,8 +139,8 @@ fn show(
     let selection = selection_of(arguments);
     if arguments.commands {
         return match (kind.is_append_only(), kind.is_of_log()) {
-            (true, _) => aof::list_commands_of(path, &selection, interrupt, out),
-            (_, true) => log::list_commands_of(path, &selection, interrupt, out),
+            (true, _) => aof::list_commands(path, &selection, interrupt, out),
+            (_, true) => log::list_commands(path, &selection, interrupt, out),
             _ => Err(unsupported("contains no commands")),
         };
     }
@@ -195,7 +160,6 @@ fn show(
         let limits = KeyFilter {
             bytes_min: arguments.min_bytes,
             expires_within: arguments.max_ttl,
-            ..KeyFilter::default()
         };
         let takes = |key: &KeyInfo<'_>| {
             selection.wants_listed(key)
@@ -204,7 +168,7 @@ fn show(
         };
         // Only a decoded value has a length.
         return match is_rdb && selection.min_length.is_none() {
-            true => rdb::list_keys_if(path, &takes, form_of(arguments), interrupt, out),
+            true => rdb::list_keys(path, &takes, form_of(arguments), interrupt, out),
             false => list_in_memory(arguments, path, &takes, interrupt, out),
         };
     }
@@ -329,7 +293,7 @@ fn show_key(
     interrupt: &Interrupt,
     out: &mut dyn Write,
 ) -> Result<Outcome, DoctorError> {
-    let database = arguments.database.unwrap_or(0);
+    let database = arguments.databases.first().copied().unwrap_or(0);
     let mut found = None;
     let source = Source::of(Input::open(path)?)?
         .within(arguments.bound)
@@ -364,17 +328,10 @@ fn show_key(
 }
 
 fn selection_of(arguments: &InspectArguments) -> Selection {
-    let Repeats { kinds, databases } = &arguments.repeats;
-    let kinds = arguments.kind.iter().chain(kinds);
     Selection {
         pattern: arguments.pattern.clone(),
-        types: kinds.copied().map(Into::into).collect(),
-        databases: arguments
-            .database
-            .iter()
-            .chain(databases)
-            .copied()
-            .collect(),
+        types: arguments.kinds.iter().copied().map(Into::into).collect(),
+        databases: arguments.databases.clone(),
         slots: arguments.slots,
         expiring: arguments.expiring,
         persistent: arguments.persistent,

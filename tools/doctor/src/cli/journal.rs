@@ -5,7 +5,7 @@ use std::io::{self, BufWriter};
 use std::path::PathBuf;
 use std::time::Duration;
 
-use clap::{Args, Parser};
+use clap::{Args, Subcommand};
 
 use super::flags::{Shared as _, Takes};
 use super::keys::{Encryption, KeyFile};
@@ -19,8 +19,6 @@ use crate::inputs::backup::store;
 use crate::ops::journal::archive::{self, OnMismatch, OnOtherOwner, Options, Trim};
 use crate::ops::journal::read::{self, Range};
 use crate::ops::live::server::{Endpoint, Login};
-
-pub(super) const JOURNAL: &str = "journal";
 
 const EXAMPLES: &str = "\
 An archive is a directory or s3://bucket/prefix. S3 and encryption are configured as for `backup`.
@@ -38,9 +36,9 @@ Exit status:
   3  a newer version wrote the archive
   4  no such stream, an outage, a wrong key, another deployment's archive, or a refused stream";
 
-/// Move old stream entries into verified files, and read them again
-#[derive(Debug, Parser)]
-#[command(name = JOURNAL, after_help = EXAMPLES)]
+/// Subcommands of `journal`.
+#[derive(Debug, Subcommand)]
+#[command(after_help = EXAMPLES)]
 pub(super) enum JournalCommand {
     /// Write the old entries of streams to an archive, and trim them
     #[command(after_help = EXAMPLES)]

@@ -3,7 +3,7 @@
 use std::env;
 use std::path::{Path, PathBuf};
 
-use clap::{Args, Parser};
+use clap::Args;
 
 use super::flags::{Shared as _, Takes};
 use crate::base::error::DoctorError;
@@ -16,8 +16,6 @@ use crate::inputs::backup::keys::{self, KEY_FILE_VARIABLE};
 use crate::inputs::backup::store::Access;
 use crate::ops::selection::is_standard_output;
 
-pub(super) const KEYGEN: &str = "keygen";
-
 const EXAMPLES: &str = "\
 Writes an age identity file with mode 0600, and prints its public key. With `--output -`, the
 public key goes to standard error.
@@ -26,9 +24,9 @@ Examples:
   holdfast-doctor keygen --output backup.key
   holdfast-doctor keygen --output recovery.key > recovery.pub";
 
-/// Make a key for encrypted backups
-#[derive(Debug, Parser)]
-#[command(name = KEYGEN, after_help = EXAMPLES)]
+/// Arguments of `keygen`.
+#[derive(Args, Debug)]
+#[command(after_help = EXAMPLES)]
 pub(super) struct KeygenArguments {
     /// The key file to create
     #[arg(long, takes = Takes::Output)]

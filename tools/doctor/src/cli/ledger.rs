@@ -3,7 +3,7 @@
 use std::ffi::OsString;
 use std::path::PathBuf;
 
-use clap::{Args, Parser};
+use clap::{Args, Subcommand};
 use holdfast_engine::ledger::journal_key;
 
 use super::keys::KeyFile;
@@ -19,8 +19,6 @@ use crate::ops::ledger::statement::{self, Format, Query};
 use crate::ops::ledger::{Ledger, audit};
 use crate::ops::live::server::{Endpoint, Login};
 
-pub(super) const NAME: &str = "ledger";
-
 const EXAMPLES: &str = "\
 Both only read, in small pages, so payments go on. S3 and encryption are configured as for `backup`.
 
@@ -35,9 +33,9 @@ Exit status:
   3  a newer version wrote the archive
   4  no such ledger or account, archived entries without --archive, an outage, or a wrong key";
 
-/// Audit a ledger, or print an account's statement
-#[derive(Debug, Parser)]
-#[command(name = NAME, after_help = EXAMPLES)]
+/// Subcommands of `ledger`.
+#[derive(Debug, Subcommand)]
+#[command(after_help = EXAMPLES)]
 pub(super) enum LedgerCommand {
     /// Recompute the books from the journal, and compare the ledger with them
     #[command(after_help = EXAMPLES)]

@@ -30,19 +30,19 @@ Examples:
 /// Arguments of `man`.
 #[derive(Args, Debug)]
 #[command(after_help = MAN_EXAMPLES)]
-pub struct ManArguments {
+pub(super) struct ManArguments {
     /// The directory for the pages, one per subcommand; existing pages are not replaced
     #[arg(takes = Takes::Directory)]
-    pub output: PathBuf,
+    pub(super) output: PathBuf,
 }
 
 /// Arguments of `completions`.
 #[derive(Args, Debug)]
 #[command(after_help = COMPLETIONS_EXAMPLES)]
-pub struct CompletionsArguments {
+pub(super) struct CompletionsArguments {
     /// The shell
     #[arg(value_enum)]
-    pub shell: Shell,
+    pub(super) shell: Shell,
 }
 
 pub(crate) fn man(arguments: &ManArguments) -> Result<Outcome, DoctorError> {

@@ -19,7 +19,7 @@ use crate::base::stdio::{OUTPUT, note};
 use crate::base::text_options::JsonOptions;
 use crate::ops::exclusions::Exclusions;
 use crate::ops::memory::{
-    KEY_COLUMNS, MemoryReport, Settings, Writer, for_each_estimate, key_line, tally_of, to_csv,
+    KEY_COLUMNS, MemoryReport, Settings, Writer, for_each_estimate, key_line, tally, to_csv,
     to_html, to_text,
 };
 use crate::ops::selection::{Selection, is_standard_output};
@@ -34,7 +34,7 @@ Examples:
 
 /// How to write a report.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub enum Format {
+pub(super) enum Format {
     /// Human-readable text
     Text,
     /// Comma-separated values
@@ -48,13 +48,13 @@ pub enum Format {
 /// Arguments of `memory`.
 #[derive(Args, Debug)]
 #[command(after_help = EXAMPLES)]
-pub struct MemoryArguments {
+pub(super) struct MemoryArguments {
     /// The file or directory to read
-    pub input: PathBuf,
+    pub(super) input: PathBuf,
     /// The report format
     #[arg(long = "as", value_enum, default_value_t = Format::Text)]
     #[arg(default_value_if("json", "true", "json"))]
-    pub format: Format,
+    pub(super) format: Format,
     /// The same as --as json
     #[arg(id = "json", long = "json", conflicts_with = "format")]
     _json: bool,
@@ -63,24 +63,24 @@ pub struct MemoryArguments {
     keys: bool,
     /// A file for the report
     #[arg(long, takes = Takes::Output)]
-    pub output: Option<PathBuf>,
+    pub(super) output: Option<PathBuf>,
     /// The separator between the parts of a key name
     #[arg(long, default_value = ":")]
-    pub delimiter: String,
+    pub(super) delimiter: String,
     /// The number of name parts in a prefix
     #[arg(long, default_value_t = 1)]
-    pub depth: usize,
+    pub(super) depth: usize,
     /// The number of largest keys to list
     #[arg(long, default_value_t = 20)]
-    pub largest: usize,
+    pub(super) largest: usize,
     #[command(flatten)]
-    pub selection: Selection,
+    pub(super) selection: Selection,
     #[command(flatten)]
     exclusions: Exclusions,
     #[command(flatten)]
-    pub lines: JsonOptions,
+    pub(super) lines: JsonOptions,
     #[command(flatten)]
-    pub bound: MemoryBound,
+    pub(super) bound: MemoryBound,
 }
 
 /// A report in JSON.
@@ -157,7 +157,7 @@ fn write(
             put(&key_line(key, estimate, settings.now_ms))
         })?
     } else {
-        let (report, skipped) = tally_of(source, filters, &settings, interrupt)?;
+        let (report, skipped) = tally(source, filters, &settings, interrupt)?;
         put(&match arguments.format {
             Format::Text => format!("{}\n{}", writer.text(), to_text(&report)),
             Format::Csv => to_csv(&report),

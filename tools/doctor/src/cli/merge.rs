@@ -36,24 +36,24 @@ Examples:
 /// Arguments of `merge`.
 #[derive(Args, Debug)]
 #[command(after_help = MERGE_EXAMPLES)]
-pub struct MergeArguments {
+pub(super) struct MergeArguments {
     /// The files or directories to read
     #[arg(required = true)]
-    pub inputs: Vec<PathBuf>,
+    pub(super) inputs: Vec<PathBuf>,
     /// The output format
     #[arg(long, value_enum, default_value_t = Form::Rdb9)]
-    pub to: Form,
+    pub(super) to: Form,
     /// The file to write
     #[arg(long, takes = Takes::Output)]
-    pub output: PathBuf,
+    pub(super) output: PathBuf,
     #[command(flatten)]
-    pub selection: Selection,
+    pub(super) selection: Selection,
     #[command(flatten)]
     exclusions: Exclusions,
     #[command(flatten)]
-    pub text: TextOptions,
+    pub(super) text: TextOptions,
     #[command(flatten)]
-    pub bound: MemoryBound,
+    pub(super) bound: MemoryBound,
 }
 
 /// Arguments of `split`.
@@ -63,32 +63,32 @@ pub struct MergeArguments {
     override_usage = "holdfast-doctor split [OPTIONS] --output-prefix <PATH>\n       <--parts <NUMBER>|--by-type|--by-pattern <GLOB>> <INPUT>"
 )]
 #[command(group = ArgGroup::new("division").required(true).args(["parts", "by_type", "by_pattern"]))]
-pub struct SplitArguments {
+pub(super) struct SplitArguments {
     /// The file or directory to read
-    pub input: PathBuf,
+    pub(super) input: PathBuf,
     /// Split into this many files, dividing the hash slots evenly
     #[arg(long, value_name = "NUMBER", value_parser = clap::value_parser!(u16).range(1..=1024))]
-    pub parts: Option<u16>,
+    pub(super) parts: Option<u16>,
     /// Split into one file per type
     #[arg(long)]
-    pub by_type: bool,
+    pub(super) by_type: bool,
     /// Split into one file per glob pattern, and one for the remaining keys; repeatable
     #[arg(long, value_name = "GLOB")]
-    pub by_pattern: Vec<String>,
+    pub(super) by_pattern: Vec<String>,
     /// The output format
     #[arg(long, value_enum, default_value_t = Form::Rdb9)]
-    pub to: Form,
+    pub(super) to: Form,
     /// The prefix of the output file names
     #[arg(long, takes = Takes::File)]
-    pub output_prefix: PathBuf,
+    pub(super) output_prefix: PathBuf,
     #[command(flatten)]
-    pub selection: Selection,
+    pub(super) selection: Selection,
     #[command(flatten)]
     exclusions: Exclusions,
     #[command(flatten)]
-    pub text: TextOptions,
+    pub(super) text: TextOptions,
     #[command(flatten)]
-    pub bound: MemoryBound,
+    pub(super) bound: MemoryBound,
 }
 
 pub(crate) fn merge(

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use clap::Parser;
+use clap::Args;
 
 use super::diff::servers::LimitArguments;
 use super::flags::{Shared as _, Takes};
@@ -12,8 +12,6 @@ use crate::base::outcome::Outcome;
 use crate::base::progress::Interrupt;
 use crate::ops::live::server::{Endpoint, Login};
 use crate::ops::migrate::{self, Goal, Options};
-
-pub(super) const NAME: &str = "migrate";
 
 const EXAMPLES: &str = "\
 Without a flag it checks, copies and compares, while the clients stay at the source. After any interruption, run it again.
@@ -29,9 +27,9 @@ Exit status:
   2  invalid command line
   4  not done; the last lines say which side takes writes, and what to do";
 
-/// Move a running Redis, its Sentinels or a Redis Cluster to Holdfast
-#[derive(Debug, Parser)]
-#[command(name = NAME, after_help = EXAMPLES)]
+/// Arguments of `migrate`.
+#[derive(Args, Debug)]
+#[command(after_help = EXAMPLES)]
 #[command(mut_arg("timeout", |timeout| timeout.default_value("10").value_parser(clap::value_parser!(u64).range(1..=86_400))))]
 pub(super) struct MigrateArguments {
     /// A primary, a Sentinel, or any node of a Redis Cluster: redis://[[user]:password@]host[:port], or rediss:// for TLS

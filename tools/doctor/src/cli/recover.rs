@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use clap::Parser;
+use clap::Args;
 
 use super::flags::{Shared as _, Takes};
 use super::keys::KeyFile;
@@ -13,8 +13,6 @@ use crate::base::progress::Interrupt;
 use crate::base::stdio::print;
 use crate::inputs::timeline;
 use crate::ops::recover::{Goal, recover};
-
-pub(super) const NAME: &str = "recover";
 
 const EXAMPLES: &str = "\
 Finds the newest moment that the backups of all shards cover, and writes each shard's state at that
@@ -30,9 +28,9 @@ Examples:
   holdfast-doctor recover s3://backups/shard1 s3://backups/shard2 --to-time '10m ago' --output recovered
   holdfast-doctor recover /var/lib/holdfast s3://backups/shard2 --shard 2 --output recovered";
 
-/// Recover all shards, or one lost shard, from the backups of all
-#[derive(Debug, Parser)]
-#[command(name = NAME, after_help = EXAMPLES)]
+/// Arguments of `recover`.
+#[derive(Args, Debug)]
+#[command(after_help = EXAMPLES)]
 pub(super) struct RecoverArguments {
     /// For each shard, its backup or the data directory of one of its nodes
     #[arg(required = true)]

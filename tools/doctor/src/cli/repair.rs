@@ -47,41 +47,41 @@ Examples:
 /// Arguments of `repair`.
 #[derive(Args, Clone, Debug)]
 #[command(after_help = EXAMPLES)]
-pub struct RepairArguments {
+pub(super) struct RepairArguments {
     /// The damaged file or directory; it is never modified
-    pub input: PathBuf,
+    pub(super) input: PathBuf,
     /// The file to write the good keys to
     #[arg(long, takes = Takes::File)]
-    pub output: Option<PathBuf>,
+    pub(super) output: Option<PathBuf>,
     /// The file to write the suspect keys to
     #[arg(long, takes = Takes::File)]
-    pub suspects: Option<PathBuf>,
+    pub(super) suspects: Option<PathBuf>,
     /// For RDB files: write the suspect keys to the output too, although they may be wrong
     #[arg(long)]
-    pub keep_suspects: bool,
+    pub(super) keep_suspects: bool,
     /// The file to write the loss report to, as JSON
     #[arg(long, takes = Takes::File)]
-    pub report: Option<PathBuf>,
+    pub(super) report: Option<PathBuf>,
     /// Convert the output to this format, to load it into a different server
     #[arg(long, value_enum)]
-    pub to: Option<Form>,
+    pub(super) to: Option<Form>,
     /// Write --output as a data directory that this server can start from, with or without appendonly
     #[arg(long = "for", value_parser = ServerParser, conflicts_with = "to", requires = "output")]
     server: Option<Server>,
     /// For a Holdfast data directory: its log archive (log-archive-dir)
     #[arg(long, value_name = "DIRECTORY")]
-    pub archive: Option<PathBuf>,
+    pub(super) archive: Option<PathBuf>,
     /// Keep the commands after the damage; for append-only files. Only the damaged and unknown commands are dropped
     #[arg(long)]
-    pub past_damage: bool,
+    pub(super) past_damage: bool,
     /// Stop before the last FLUSHALL or FLUSHDB; for append-only files
     #[arg(long)]
-    pub before_flush: bool,
+    pub(super) before_flush: bool,
     /// Stop after this second; for append-only files with timestamps
     #[arg(id = "until_second", long = "until", takes = Takes::Second)]
-    pub until: Option<i64>,
+    pub(super) until: Option<i64>,
     #[command(flatten)]
-    pub bound: MemoryBound,
+    pub(super) bound: MemoryBound,
 }
 
 pub(crate) fn run(

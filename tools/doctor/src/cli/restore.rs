@@ -58,23 +58,23 @@ Examples:
 /// Arguments of `restore`.
 #[derive(Args, Debug)]
 #[command(after_help = EXAMPLES, group = Login::needs("into"))]
-pub struct RestoreArguments {
+pub(super) struct RestoreArguments {
     /// A data directory, a log archive or a backup; the node may be running
-    pub input: PathBuf,
+    pub(super) input: PathBuf,
     /// The log archive (the server's log-archive-dir)
     #[arg(long, value_name = "DIRECTORY")]
-    pub archive: Option<PathBuf>,
+    pub(super) archive: Option<PathBuf>,
     /// A snapshot to start from, in addition to those in the data directory; repeatable
     #[arg(long, value_name = "FILE")]
-    pub snapshot: Vec<PathBuf>,
+    pub(super) snapshot: Vec<PathBuf>,
     #[command(flatten)]
     key_file: KeyFile,
     /// The index of the last log entry to replay
     #[arg(long, value_name = "INDEX", conflicts_with = "to_time")]
-    pub to_index: Option<u64>,
+    pub(super) to_index: Option<u64>,
     /// Replay up to this time
     #[arg(long, takes = Takes::Time)]
-    pub to_time: Option<i64>,
+    pub(super) to_time: Option<i64>,
     /// Replay up to just before the last FLUSHALL or FLUSHDB; with --to-time or --to-index, the last one up to that point
     #[arg(long)]
     before_flush: bool,
@@ -92,10 +92,10 @@ pub struct RestoreArguments {
     attempts: u32,
     /// The file to write
     #[arg(long, takes = Takes::Output)]
-    pub output: Option<PathBuf>,
+    pub(super) output: Option<PathBuf>,
     /// The output format; rdb14 keeps all of Holdfast's data, rdb12 all but the XNACK and IDMP state of streams
     #[arg(long, value_enum, default_value_t = Form::Rdb12)]
-    pub to: Form,
+    pub(super) to: Form,
     /// The server to restore the keys into: redis://[[user]:password@]host[:port][/database], or rediss:// for TLS
     #[arg(long, value_name = "URL", conflicts_with_all = ["output", "to"])]
     into: Option<String>,
@@ -116,9 +116,9 @@ pub struct RestoreArguments {
     dry_run: bool,
     /// Print the report as JSON
     #[arg(long)]
-    pub json: bool,
+    pub(super) json: bool,
     #[command(flatten)]
-    pub bound: MemoryBound,
+    pub(super) bound: MemoryBound,
     #[command(flatten)]
     selection: Selection,
     #[command(flatten)]

@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use clap::Parser;
+use clap::Args;
 
 use super::flags::{Shared as _, Takes};
 use super::keys::KeyFile;
@@ -26,8 +26,6 @@ use crate::ops::backup::node;
 use crate::ops::restore::{OnDamage, RestoreOptions, Target, Until, output};
 use crate::ops::selection::Selection;
 
-pub(super) const NAME: &str = "trial";
-
 const EXAMPLES: &str = "\
 Restores the newest state to a file in TMPDIR, as the server's --import does, reads it back and
 deletes it. A success is recorded in the backup. Nodes that run `backup --follow` then report its
@@ -36,9 +34,9 @@ age as the metric holdfast_backup_trial_age_seconds.
 Examples:
   holdfast-doctor trial s3://backups/ledger --key-file backup.key";
 
-/// Prove that a backup restores, and record that for the metrics
-#[derive(Debug, Parser)]
-#[command(name = NAME, after_help = EXAMPLES)]
+/// Arguments of `trial`.
+#[derive(Args, Debug)]
+#[command(after_help = EXAMPLES)]
 pub(super) struct TrialArguments {
     /// The backup: a directory, or s3://bucket/prefix
     backup: PathBuf,

@@ -58,8 +58,8 @@ pub(crate) use check::{assess, first_layout_damage};
 pub(crate) use command_filter::is_selected;
 pub use inspect::{AofSummary, summary};
 pub use repair::{AofRepair, repair};
-pub(crate) use show::list_commands_of;
-pub use show::{list_commands, show_offset};
+pub(crate) use show::list_commands;
+pub use show::show_offset;
 pub(crate) use skipped::Skipped;
 
 use std::path::{Path, PathBuf};

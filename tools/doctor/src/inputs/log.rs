@@ -28,7 +28,6 @@ pub use archive::summary_of_archive;
 pub(crate) use check::{assess, is_of_node};
 pub use check::{check, check_archive};
 pub use commands::list_commands;
-pub(crate) use commands::list_commands_of;
 pub use origin::Origin;
 pub(crate) use read_only::ReadOnly;
 pub use summary::{End, LogSummary, summary};

@@ -7,11 +7,9 @@ use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::io::{self, Write};
 
-use holdfast_engine::pattern;
 use serde::Serialize;
 
 use super::memory_estimate::{encoding_of, memory_of};
-use super::selection::Selection;
 use super::{Key, Kind};
 use crate::base::clock::now_ms;
 use crate::base::report::{Printable, characters, printable};
@@ -65,53 +63,21 @@ impl<'k> KeyInfo<'k> {
     }
 }
 
-/// Which keys are listed: a [`Selection`], and limits for their sizes and TTLs.
-#[derive(Clone, Debug, Default)]
-pub struct KeyFilter {
-    /// Only names that match this glob pattern.
-    pub pattern: Option<Vec<u8>>,
-    /// Only values of this type.
-    pub kind: Option<Kind>,
-    /// Only this database.
-    pub database: Option<u64>,
-    /// Only this inclusive range of hash slots.
-    pub slots: Option<(u16, u16)>,
+/// Limits for the sizes and TTLs of listed keys.
+#[derive(Clone, Debug)]
+pub(crate) struct KeyFilter {
     /// Only keys of at least this size.
-    pub bytes_min: u64,
-    /// Only keys with a TTL, or only those without.
-    pub expiry: Option<Expiry>,
+    pub(crate) bytes_min: u64,
     /// Only keys that expire within this many seconds.
-    pub expires_within: Option<u32>,
-}
-
-/// Whether a key has a TTL.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Expiry {
-    /// The key has a TTL.
-    Set,
-    /// The key never expires.
-    Never,
+    pub(crate) expires_within: Option<u32>,
 }
 
 impl KeyFilter {
     pub(crate) fn takes(&self, key: &KeyInfo<'_>) -> bool {
-        let selection = Selection {
-            types: Vec::from_iter(self.kind.map(Into::into)),
-            databases: Vec::from_iter(self.database),
-            slots: self.slots,
-            expiring: self.expiry == Some(Expiry::Set),
-            persistent: self.expiry == Some(Expiry::Never),
-            ..Selection::default()
-        };
-        // This pattern need not be UTF-8.
-        let matches = |pattern: &Vec<u8>| pattern::matches(pattern, key.name);
-        selection.wants_listed(key)
-            && self.pattern.as_ref().is_none_or(matches)
-            && self.expires_within.is_none_or(|seconds| {
-                let latest_ms = now_ms().saturating_add(i64::from(seconds) * 1000);
-                key.expires_at_ms.is_some_and(|at| at <= latest_ms)
-            })
-            && key.bytes >= self.bytes_min
+        self.expires_within.is_none_or(|seconds| {
+            let latest_ms = now_ms().saturating_add(i64::from(seconds) * 1000);
+            key.expires_at_ms.is_some_and(|at| at <= latest_ms)
+        }) && key.bytes >= self.bytes_min
     }
 }
 

@@ -29,7 +29,7 @@ use crate::model::{Item, Key};
 use written_keys::{Occurrence, WrittenKeys};
 use written_state::WrittenState;
 
-pub use split::{Division, split};
+pub use split::Division;
 pub(crate) use ttls::TtlChange;
 
 /// A key as one line of JSON.
@@ -51,7 +51,7 @@ pub struct Converted {
 
 /// What a conversion changes besides the format.
 #[derive(Debug, Default)]
-pub(crate) struct Changes {
+pub struct Changes {
     pub(crate) exclusions: Exclusions,
     pub(crate) ttls: TtlChange,
     /// The server that must start from the output. Libraries that it cannot load are left out.
@@ -94,11 +94,7 @@ impl Conversion<'_> {
     ///
     /// # Errors
     /// If an input is damaged or cannot be read, or the output cannot be written.
-    pub fn to_file(&self, output: &Path) -> Result<Converted, DoctorError> {
-        self.to_file_with(TextOptions::default(), &Changes::default(), output)
-    }
-
-    pub(crate) fn to_file_with(
+    pub fn to_file(
         self,
         text: TextOptions,
         changes: &Changes,
@@ -129,14 +125,6 @@ impl Conversion<'_> {
     /// # Errors
     /// See `to_file`.
     pub fn to_stream<W: Write>(
-        &self,
-        stream: W,
-        name: &Path,
-    ) -> Result<(W, Converted), DoctorError> {
-        self.to_stream_with(TextOptions::default(), &Changes::default(), stream, name)
-    }
-
-    pub(crate) fn to_stream_with<W: Write>(
         self,
         text: TextOptions,
         changes: &Changes,

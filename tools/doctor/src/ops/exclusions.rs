@@ -1,6 +1,6 @@
 //! `Exclusions`: the options that leave keys out of conversions, comparisons and reports.
 //!
-//! They narrow a `Selection`, which `restore` shares and which programs build from its fields.
+//! They narrow a `Selection`, which `restore` shares.
 
 use std::sync::{Arc, Mutex};
 

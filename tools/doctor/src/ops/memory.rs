@@ -15,7 +15,7 @@ mod treemap;
 
 pub(crate) use estimator::{Writer, for_each_estimate};
 pub use html::to_html;
-pub(crate) use tally::tally_of;
-pub use tally::{MemoryReport, Settings, Sum, tally};
+pub(crate) use tally::tally;
+pub use tally::{MemoryReport, Settings, Sum};
 pub(crate) use text::{KEY_COLUMNS, key_line};
 pub use text::{to_csv, to_text};

@@ -9,6 +9,7 @@ use holdfast_doctor::base::report::KeyName;
 use holdfast_doctor::base::target::Target;
 use holdfast_doctor::inputs::aof::layout::Layout;
 use holdfast_doctor::inputs::aof::loader::start;
+use holdfast_doctor::inputs::aof::plan::UnknownCommands;
 use holdfast_doctor::inputs::aof::salvage::{Salvage, SalvageOptions, salvage};
 
 use crate::samples;
@@ -93,7 +94,14 @@ fn equal_and_wrong(salvage: &Salvage, truth: &Truth) -> (u64, u64) {
 
 fn salvaged(folder: &Path, wish: SalvageOptions) -> Salvage {
     let layout = Layout::of(folder).expect("append-only files");
-    salvage(&layout, wish, MemoryBound::NONE, &Interrupt::default()).expect("readable")
+    salvage(
+        UnknownCommands::Dropped,
+        &layout,
+        wish,
+        MemoryBound::NONE,
+        &Interrupt::default(),
+    )
+    .expect("readable")
 }
 
 #[test]

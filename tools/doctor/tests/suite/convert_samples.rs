@@ -3,8 +3,9 @@
 use holdfast_doctor::base::error::DoctorError;
 use holdfast_doctor::base::memory_bound::MemoryBound;
 use holdfast_doctor::base::progress::Interrupt;
+use holdfast_doctor::base::text_options::TextOptions;
 use holdfast_doctor::encode::format::Form;
-use holdfast_doctor::ops::convert::Conversion;
+use holdfast_doctor::ops::convert::{Changes, Conversion};
 use holdfast_doctor::ops::diff::diff;
 use holdfast_doctor::ops::selection::Selection;
 
@@ -36,18 +37,19 @@ fn every_form_holds_the_same_keys() {
                 bound: MemoryBound::NONE,
                 interrupt: &interrupt,
             };
-            let converted = match conversion.to_file(&output) {
-                Ok(converted) => converted,
-                Err(error) => {
-                    let is_said = matches!(
-                        error,
-                        DoctorError::NothingDone { .. } | DoctorError::Unsupported { .. }
-                    );
-                    assert!(is_said, "{}: {error}", file.display());
-                    unreadable.push(format!("{}: {error}", file.display()));
-                    continue;
-                }
-            };
+            let converted =
+                match conversion.to_file(TextOptions::default(), &Changes::default(), &output) {
+                    Ok(converted) => converted,
+                    Err(error) => {
+                        let is_said = matches!(
+                            error,
+                            DoctorError::NothingDone { .. } | DoctorError::Unsupported { .. }
+                        );
+                        assert!(is_said, "{}: {error}", file.display());
+                        unreadable.push(format!("{}: {error}", file.display()));
+                        continue;
+                    }
+                };
             // These third-party samples contain duplicate keys, so no server loads them.
             if converted
                 .losses

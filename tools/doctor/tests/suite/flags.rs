@@ -6,8 +6,8 @@ use std::path::Path;
 use std::process::Output;
 
 use clap::error::ErrorKind;
-use clap::{Arg, Command, Parser as _};
-use holdfast_doctor::cli::{self, Cli};
+use clap::{Arg, Command};
+use holdfast_doctor::cli;
 
 use crate::inputs::{commands, folder_of, keys_of, run};
 use crate::program::doctor;
@@ -109,11 +109,6 @@ fn inspect_takes_repeated_filters_and_keeps_its_public_fields() {
             assert_eq!(names.concat(), want, "{input} {filters}: {said}");
         }
     }
-    let cli = Cli::parse_from("doctor inspect in --keys --pattern a* --db 3".split(' '));
-    let cli::Command::Inspect(it) = cli.command else {
-        panic!("{cli:?}");
-    };
-    assert_eq!((it.pattern.as_deref(), it.database), (Some("a*"), Some(3)));
 }
 
 #[test]

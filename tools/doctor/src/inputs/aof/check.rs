@@ -8,7 +8,7 @@ use super::layout::{Layout, ManifestState};
 use super::loader::{Started, start};
 use super::pages;
 use super::plan::{Dropped, Plan, Reason, UnknownCommands};
-use super::salvage::{Gaps, Salvage, SalvageOptions, Salvaged, salvage_with};
+use super::salvage::{Gaps, Salvage, SalvageOptions, Salvaged, salvage};
 use crate::base::error::DoctorError;
 use crate::base::memory_bound::MemoryBound;
 use crate::base::progress::Interrupt;
@@ -49,7 +49,7 @@ pub(crate) fn assess(
     for finding in layout_findings(&layout) {
         report.add(finding);
     }
-    let salvage = salvage_with(
+    let salvage = salvage(
         UnknownCommands::Kept,
         &layout,
         SalvageOptions::ALL,

@@ -10,7 +10,7 @@ use super::check::layout_findings;
 use super::item::Item;
 use super::layout::Layout;
 use super::plan::UnknownCommands;
-use super::salvage::{SalvageOptions, Salvaged, salvage_with};
+use super::salvage::{SalvageOptions, Salvaged, salvage};
 use super::scan::{Piece, Scan};
 use super::skipped::Skipped;
 use crate::base::clock::now_ms;
@@ -67,7 +67,7 @@ pub fn summary(
     let missing = layout_findings(&layout)
         .into_iter()
         .filter(|finding| finding.severity == Severity::Damage);
-    let salvage = salvage_with(
+    let salvage = salvage(
         UnknownCommands::Kept,
         &layout,
         SalvageOptions::ALL,

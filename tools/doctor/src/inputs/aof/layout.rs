@@ -11,9 +11,6 @@ pub use holdfast_files::{ManifestState, Part, Role};
 use super::choice::{Choice, Fate};
 use super::sections::Expected;
 use crate::base::error::DoctorError;
-
-/// The default name of a server's append-only directory.
-pub const FOLDER_NAME: &str = holdfast_files::APPEND_DIR_NAME;
 const MANIFEST_ENDING: &[u8] = b".manifest";
 
 /// The files of append-only data.

@@ -28,8 +28,10 @@ const NEARBY_BYTES: usize = 1 << 20;
 
 /// How to treat intact commands that no known server has.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum UnknownCommands {
+pub enum UnknownCommands {
+    /// They stay in the file.
     Kept,
+    /// They are left out.
     Dropped,
 }
 

@@ -21,7 +21,7 @@ use super::file::Reader;
 use super::gaps::has_gap;
 use super::layout::{Layout, Role};
 use super::plan::UnknownCommands;
-use super::salvage::{Salvage, SalvageOptions, Salvaged, Summary, salvage_with, salvage_with_ends};
+use super::salvage::{Salvage, SalvageOptions, Salvaged, Summary, salvage, salvage_with_ends};
 use crate::base::clock::utc_text;
 use crate::base::error::DoctorError;
 use crate::base::memory_bound::MemoryBound;
@@ -429,7 +429,7 @@ fn verify(
     interrupt: &Interrupt,
 ) -> Result<(), DoctorError> {
     let layout = Layout::of(written)?;
-    let found = salvage_with(
+    let found = salvage(
         UnknownCommands::Kept,
         &layout,
         SalvageOptions::ALL,

@@ -190,16 +190,6 @@ impl Salvage {
 /// # Errors
 /// If one cannot be read, and as `Build::begin_file`.
 pub fn salvage(
-    layout: &Layout,
-    options: SalvageOptions,
-    bound: MemoryBound,
-    interrupt: &Interrupt,
-) -> Result<Salvage, DoctorError> {
-    salvage_with(UnknownCommands::Dropped, layout, options, bound, interrupt)
-}
-
-/// Like `salvage`, with a policy for unknown commands.
-pub(super) fn salvage_with(
     unknown: UnknownCommands,
     layout: &Layout,
     options: SalvageOptions,

@@ -55,15 +55,6 @@ pub fn takes(target: Target, question: &Question) -> bool {
     }
 }
 
-/// The question about an image's header.
-#[must_use]
-pub fn version_question(dialect: Dialect, version: u32) -> Question {
-    match dialect {
-        Dialect::Redis => Question::RedisVersion(version),
-        Dialect::Valkey => Question::ValkeyVersion,
-    }
-}
-
 /// Answers questions for one server and records them.
 #[derive(Clone, Debug)]
 pub struct Answers {

@@ -18,21 +18,9 @@ use crate::base::stdio::OUTPUT;
 use crate::inputs::rdb;
 use crate::model::selection::Selection;
 
-/// Lists all commands in load order, each with its file name and offset.
-///
-/// # Errors
-/// If the files cannot be read or the output cannot be written.
-pub fn list_commands(
-    path: &Path,
-    interrupt: &Interrupt,
-    out: &mut dyn Write,
-) -> Result<Outcome, DoctorError> {
-    list_commands_of(path, &Selection::default(), interrupt, out)
-}
-
-/// Lists the commands that match `filter`. Filtered lines show the database, because SELECT is
-/// omitted.
-pub(crate) fn list_commands_of(
+/// Lists the commands that match `filter` in load order, each with its file name and offset.
+/// Filtered lines show the database, because SELECT is omitted.
+pub(crate) fn list_commands(
     path: &Path,
     filter: &Selection,
     interrupt: &Interrupt,

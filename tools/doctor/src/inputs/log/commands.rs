@@ -19,20 +19,11 @@ use crate::inputs::newer;
 use crate::inputs::timeline::{Next, Timeline as _};
 use crate::model::selection::Selection;
 
-/// Lists the entries of a log, including archived ones.
+/// Lists the commands that match `filter`, including archived ones.
 ///
 /// # Errors
 /// If the log cannot be read or the output cannot be written.
 pub fn list_commands(
-    path: &Path,
-    interrupt: &Interrupt,
-    out: &mut dyn Write,
-) -> Result<Outcome, DoctorError> {
-    list_commands_of(path, &Selection::default(), interrupt, out)
-}
-
-/// Lists the commands that match `filter`.
-pub(crate) fn list_commands_of(
     path: &Path,
     filter: &Selection,
     interrupt: &Interrupt,

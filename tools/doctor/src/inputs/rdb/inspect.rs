@@ -18,24 +18,11 @@ use crate::base::outcome::Outcome;
 use crate::base::progress::{Interrupt, Progress};
 use crate::base::report::printable;
 use crate::base::stdio::note;
-use crate::model::key_stats::{Form, KeyFilter, KeyInfo, Overview, TypeTotals, put_key};
+use crate::model::key_stats::{Form, KeyInfo, Overview, TypeTotals, put_key};
 use crate::model::kind::of_code;
 
-/// Lists the keys that match `filter`, in file order.
-///
-/// # Errors
-/// If the file cannot be read or the output cannot be written.
-pub fn list_keys(
-    path: &Path,
-    filter: &KeyFilter,
-    form: Form,
-    interrupt: &Interrupt,
-    out: &mut dyn Write,
-) -> Result<Outcome, DoctorError> {
-    list_keys_if(path, &|key| filter.takes(key), form, interrupt, out)
-}
-
-pub(crate) fn list_keys_if(
+/// Lists the keys that `takes` accepts, in file order.
+pub(crate) fn list_keys(
     path: &Path,
     takes: &dyn Fn(&KeyInfo<'_>) -> bool,
     form: Form,

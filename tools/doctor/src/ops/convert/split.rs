@@ -11,15 +11,13 @@ use super::written_keys::{Occurrence, WrittenKeys};
 use super::written_state::WrittenState;
 use super::{Conversion, Converted, finish, write_failed};
 use crate::base::error::DoctorError;
-use crate::base::memory_bound::MemoryBound;
 use crate::base::output_file::OutputFile;
-use crate::base::progress::Interrupt;
 use crate::base::text_options::TextOptions;
-use crate::encode::format::{Form, FormWriter};
+use crate::encode::format::FormWriter;
 use crate::encode::time_series;
 use crate::model::{Item, Key};
 use crate::ops::exclusions::Exclusions;
-use crate::ops::selection::{Selection, Type, type_of};
+use crate::ops::selection::{Type, type_of};
 use crate::ops::source::Source;
 
 /// How keys are assigned to output files.
@@ -69,36 +67,9 @@ impl Division {
     }
 }
 
-/// Splits the selected keys of an input across files named `PREFIX-PART.EXTENSION`. State other
-/// than keys is copied to every file. Returns the files that were written.
-///
-/// # Errors
-/// If the input is damaged or cannot be read, or an output cannot be written.
-pub fn split(
-    input: &Path,
-    selection: &Selection,
-    division: &Division,
-    form: Form,
-    prefix: &Path,
-    bound: MemoryBound,
-    interrupt: &Interrupt,
-) -> Result<Vec<(PathBuf, Converted)>, DoctorError> {
-    let conversion = Conversion {
-        inputs: &[input],
-        selection,
-        form,
-        bound,
-        interrupt,
-    };
-    conversion.split(
-        TextOptions::default(),
-        &Exclusions::default(),
-        division,
-        prefix,
-    )
-}
-
 impl Conversion<'_> {
+    /// Splits the selected keys across files named `PREFIX-PART.EXTENSION`. State other than keys is
+    /// copied to every file. Returns the files that were written.
     pub(crate) fn split(
         &self,
         text: TextOptions,

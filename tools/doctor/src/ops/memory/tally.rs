@@ -12,7 +12,6 @@ use serde::{Serialize, Serializer};
 
 use super::estimator::for_each_estimate;
 use crate::base::error::DoctorError;
-use crate::base::memory_bound::MemoryBound;
 use crate::base::progress::Interrupt;
 use crate::base::report::characters;
 use crate::model::{Key, Value};
@@ -127,29 +126,8 @@ pub struct MemoryReport {
     pub ttls: Vec<(&'static str, Sum)>,
 }
 
-/// Builds the memory report for the selected keys of an input.
-///
-/// # Errors
-/// If it is damaged or cannot be read.
-pub fn tally(
-    input: &Path,
-    selection: &Selection,
-    settings: &Settings,
-    bound: MemoryBound,
-    interrupt: &Interrupt,
-) -> Result<MemoryReport, DoctorError> {
-    let source = Source::open(input)?.within(bound);
-    tally_of(
-        &source,
-        (selection, &Exclusions::default()),
-        settings,
-        interrupt,
-    )
-    .map(|(report, _)| report)
-}
-
-/// Like `tally`, and also returns the omissions that `Source::read` reports.
-pub(crate) fn tally_of(
+/// Builds the memory report for the selected keys. Also returns the omissions that `Source::read` reports.
+pub(crate) fn tally(
     source: &Source,
     filters: (&Selection, &Exclusions),
     settings: &Settings,
