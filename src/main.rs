@@ -71,11 +71,8 @@ fn enable_mutant() -> Result<(), String> {
     use holdfast_wal::mutants;
     if let Some(name) = std::env::var_os("HOLDFAST_MUTANT") {
         let name = name.to_string_lossy();
-        match (mutants::named(&name), mutants::Regression::named(&name)) {
-            (Some(mutant), _) => mutants::choose_for_this_process(mutant),
-            (None, Some(regression)) => regression.choose_for_this_process(),
-            (None, None) => return Err(format!("HOLDFAST_MUTANT={name} names no mutant")),
-        }
+        let unknown = || format!("HOLDFAST_MUTANT={name} names no mutant");
+        mutants::choose_for_this_process(mutants::named(&name).ok_or_else(unknown)?);
     }
     Ok(())
 }

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use holdfast_engine::pattern;
-use holdfast_wal::mutants::Regression;
+use holdfast_wal::mutants::{Mutant, has};
 use tokio::time::Instant;
 
 use crate::client::forwarding::handback::{Briefing, Position};
@@ -181,7 +181,7 @@ impl Backlog {
     /// The messages after `position` for these subscriptions, or `None` if one may be missing.
     pub(crate) fn since(&self, position: Position, wanted: &Subscriptions) -> Option<Vec<Message>> {
         let mut messages = Vec::new();
-        if Regression::SubscriberSkipsGap.is_enabled() {
+        if has(Mutant::SubscriberSkipsGap) {
             return Some(messages);
         }
         if !self.is_complete || !self.begins_at(position) {

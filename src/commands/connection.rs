@@ -6,7 +6,7 @@ use holdfast_engine::command::{Argument, Command, Databases, Flags, Group, Needs
 use holdfast_engine::keyspace::DatabaseIndex;
 use holdfast_engine::{Args, CommandError};
 use holdfast_resp::{Protocol, Reply};
-use holdfast_wal::mutants::Regression;
+use holdfast_wal::mutants::{Mutant, has};
 
 use super::ServerHandler;
 use crate::client::acl::DEFAULT_USER;
@@ -179,7 +179,7 @@ fn select(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result
     let number = args.next()?;
     let is_from_follower = session.is_forwarded()
         && !core.execution.is_atomic_block_open()
-        && !Regression::ForwardedSelectFails.is_enabled();
+        && !has(Mutant::ForwardedSelectFails);
     session.database = if is_from_follower {
         // The follower has accepted the client's SELECT, and has sent the commands behind it.
         // They must not run in another database.

@@ -16,7 +16,7 @@ pub(crate) mod replicas;
 pub(crate) mod sentinel;
 pub(crate) mod tracking;
 
-use holdfast_wal::mutants::Regression;
+use holdfast_wal::mutants::{Mutant, has};
 
 use crate::client::forwarding::frame::FrameKind;
 use crate::client::output_limits::{close_for_output, output_limit};
@@ -74,7 +74,7 @@ pub(crate) fn end_atomic_block(core: &mut Core, mut running: Option<&mut Session
     }
     let dirty = &core.group.keyspace().dirty;
     let (open_seq, committed) = (dirty.filling(), replication.committed());
-    let required_seq = match Regression::MessagePrecedesCommit.is_enabled() {
+    let required_seq = match has(Mutant::MessagePrecedesCommit) {
         true => committed,
         false => dirty.need_of_all(),
     };

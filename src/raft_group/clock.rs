@@ -20,7 +20,7 @@ use std::path::Path;
 use holdfast_engine::clock::{self as records, ClockRecord, SLEW_PERCENT};
 use holdfast_engine::level::FormatLevel;
 use holdfast_raft::PeerClocks;
-use holdfast_wal::mutants::Regression;
+use holdfast_wal::mutants::{Mutant, has};
 use tracing::warn;
 
 use self::estimate::{Estimate, Logged};
@@ -215,7 +215,7 @@ pub(super) fn update_keyspace(group: &mut RaftGroup) {
     };
     let (now_ms, record) = own.unwrap_or_else(logged);
     group.keyspace.set_now_ms(now_ms);
-    if !Regression::DeadlinesInLogTime.is_enabled() {
+    if !has(Mutant::DeadlinesInLogTime) {
         group.keyspace.wall_clock = record;
     }
 }

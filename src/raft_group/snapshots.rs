@@ -23,7 +23,7 @@ use std::time::{Duration, Instant};
 
 use holdfast_config::Config;
 use holdfast_wal::Lsn;
-use holdfast_wal::mutants::Regression;
+use holdfast_wal::mutants::{Mutant, has};
 use tokio::sync::Notify;
 use tokio::sync::mpsc::UnboundedReceiver;
 use tracing::{error, info, warn};
@@ -444,7 +444,7 @@ fn purge(group: &RaftGroup, dir: &Path, index: u64, purge_through: Option<u64>) 
         purge_through <= oldest,
         "purging the log through {purge_through:?} would cut it off from the snapshot at {oldest:?}"
     );
-    let purge_through = match Regression::FallbackPurged.is_enabled() {
+    let purge_through = match has(Mutant::FallbackPurged) {
         true => purge_through.and(Some(index)),
         false => purge_through,
     };

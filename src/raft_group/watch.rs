@@ -4,7 +4,7 @@ use std::collections::{HashMap, HashSet};
 
 use holdfast_engine::Keyspace;
 use holdfast_engine::keyspace::{DatabaseIndex, Touch};
-use holdfast_wal::mutants::Regression;
+use holdfast_wal::mutants::{Mutant, has};
 
 use crate::client::forwarding::handback::WatchedKeys;
 use crate::client::session::{Session, SessionId, Watched};
@@ -69,7 +69,7 @@ pub(crate) fn add(group: &mut RaftGroup, session: &mut Session, key: &[u8]) {
 /// fails unless the key has certainly not changed.
 pub(crate) fn resume(group: &mut RaftGroup, session: &mut Session, key: QualifiedKey, since: u64) {
     let (database, keyspace) = (key.0, &mut group.keyspace);
-    if !keyspace.provide_database(database) || Regression::WatchEndsWithTerm.is_enabled() {
+    if !keyspace.provide_database(database) || has(Mutant::WatchEndsWithTerm) {
         return group.watches.fail(session.id);
     }
     let hashed = keyspace.key(&key.1);
@@ -77,7 +77,7 @@ pub(crate) fn resume(group: &mut RaftGroup, session: &mut Session, key: Qualifie
     // An expiry that is not logged yet may have come after the WATCH.
     let is_unchanged = keyspace.dirty.is_unchanged_since(since, database, hashed)
         && !stored.is_some_and(|entry| entry.is_expired(keyspace.now_ms()));
-    if !is_unchanged && !Regression::WatchSkipsGap.is_enabled() {
+    if !is_unchanged && !has(Mutant::WatchSkipsGap) {
         group.watches.fail(session.id);
     }
     Rare::WatchResumed.note();

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use holdfast_config::Config;
 use holdfast_raft::{Applicant, Condition, Verdict};
-use holdfast_wal::mutants::Regression;
+use holdfast_wal::mutants::{Mutant, has};
 use rustix::fs::Mode;
 use signal_hook::consts::{SIGINT, SIGTERM};
 use signal_hook::flag::register_conditional_shutdown;
@@ -88,7 +88,7 @@ pub(super) async fn await_removal(
 ) -> io::Result<()> {
     let asking = async {
         let mut answers = Answers::default();
-        while !Regression::SetAsideBeforeRemoval.is_enabled() {
+        while !has(Mutant::SetAsideBeforeRemoval) {
             let verdict = applicant.ask(Condition::Unusable).await;
             answers.log(&verdict);
             match verdict {

@@ -6,7 +6,7 @@ use holdfast_config::layers::replicated_encodings;
 use holdfast_engine::Keyspace;
 use holdfast_engine::values::encodings::Encodings;
 use holdfast_raft::{ArchiveOptions, Events, Loss, Options, Raft, RaftError, StartNotice};
-use holdfast_wal::mutants::Regression;
+use holdfast_wal::mutants::{Mutant, has};
 use tracing::warn;
 
 use super::ServerError;
@@ -259,7 +259,7 @@ pub(super) fn begin_load(
     if !config.cluster.is_empty() {
         keyspace.use_replicated_thresholds(encodings, replicated_encodings);
     }
-    if !config.cluster.is_empty() && !Regression::MemberLacksDatabase.is_enabled() {
+    if !config.cluster.is_empty() && !has(Mutant::MemberLacksDatabase) {
         keyspace.allow_more_databases();
     }
     let begin = |generation| StartupLoad::begin(generation, &keyspace, identity.owner());

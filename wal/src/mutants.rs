@@ -26,8 +26,6 @@ pub enum Mutant {
     ReadsWithoutLease,
     /// `vote-not-persisted`: a vote is kept in memory only.
     VoteNotPersisted,
-    /// Has no effect, because openraft cannot continue a restarted leader's term. It stays because it was released.
-    LeaderRestored,
     /// `votes-at-once`: a restarted node votes and campaigns before the leases that it may have granted expire.
     VotesAtOnce,
     /// `lease-given-away`: after a leadership transfer, the old leader answers reads until its lease would have
@@ -69,92 +67,6 @@ pub enum Mutant {
     FollowerReadsAtLogTime,
     /// `follower-hides-overdue`: a linearizable read on a follower reports an expiry that is not logged.
     FollowerHidesOverdue,
-}
-
-/// Whether this bug is enabled.
-#[cfg(not(feature = "mutants"))]
-#[must_use]
-pub const fn has(_: Mutant) -> bool {
-    false
-}
-
-#[cfg(feature = "mutants")]
-thread_local! {
-    static OF_THREAD: std::cell::Cell<Option<Mutant>> = const { std::cell::Cell::new(None) };
-}
-
-/// Enables a bug for this thread only. Each simulation runs on its own thread.
-#[cfg(feature = "mutants")]
-pub fn choose_for_this_thread(mutant: Option<Mutant>) {
-    OF_THREAD.set(mutant);
-}
-
-#[cfg(feature = "mutants")]
-static OF_PROCESS: std::sync::OnceLock<Mutant> = std::sync::OnceLock::new();
-
-/// Enables a bug for all threads. Only the first call counts.
-#[cfg(feature = "mutants")]
-pub fn choose_for_this_process(mutant: Mutant) {
-    OF_PROCESS.get_or_init(|| mutant);
-}
-
-/// Whether this bug is enabled for the process or for this thread.
-#[cfg(feature = "mutants")]
-#[must_use]
-pub fn has(mutant: Mutant) -> bool {
-    OF_THREAD.get() == Some(mutant) || OF_PROCESS.get() == Some(&mutant)
-}
-
-/// The mutant with this name.
-#[cfg(feature = "mutants")]
-#[must_use]
-pub fn named(name: &str) -> Option<Mutant> {
-    MUTANTS.iter().find(|it| it.0 == name).map(|it| it.1)
-}
-
-/// The names of all mutants and regressions.
-#[cfg(feature = "mutants")]
-pub fn names() -> impl Iterator<Item = &'static str> {
-    let mutants = MUTANTS.iter().map(|it| it.0);
-    mutants.chain(REGRESSIONS.iter().map(|it| it.0))
-}
-
-#[cfg(feature = "mutants")]
-#[rustfmt::skip]
-const MUTANTS: &[(&str, Mutant)] = &[
-    ("no-fsync", Mutant::NoFsync),
-    ("no-directory-fsync", Mutant::NoDirectoryFsync),
-    ("fsync-errors-ignored", Mutant::FsyncErrorsIgnored),
-    ("checksums-ignored", Mutant::ChecksumsIgnored),
-    ("acknowledged-early", Mutant::AcknowledgedEarly),
-    ("reads-without-lease", Mutant::ReadsWithoutLease),
-    ("vote-not-persisted", Mutant::VoteNotPersisted),
-    ("votes-at-once", Mutant::VotesAtOnce),
-    ("lease-given-away", Mutant::LeaseGivenAway),
-    ("gaps-accepted", Mutant::GapsAccepted),
-    ("no-end-mark", Mutant::NoEndMark),
-    ("receipt-in-next-batch", Mutant::ReceiptInNextBatch),
-    ("trunk-outlives-term", Mutant::TrunkOutlivesTerm),
-    ("move-without-freeze", Mutant::MoveWithoutFreeze),
-    ("offer-epoch-unchecked", Mutant::OfferEpochUnchecked),
-    ("check-before-commit", Mutant::CheckBeforeCommit),
-    ("give-before-commit", Mutant::GiveBeforeCommit),
-    ("aborted-during-give", Mutant::AbortedDuringGive),
-    ("drop-on-timeout", Mutant::DropOnTimeout),
-    ("rollback-leaves-batch-empty", Mutant::RollbackLeavesBatchEmpty),
-    ("rollback-keeps-tap", Mutant::RollbackKeepsTap),
-    ("rollback-revives-expired", Mutant::RollbackRevivesExpired),
-    ("change-in-next-batch", Mutant::ChangeInNextBatch),
-    ("expiry-in-frozen-range", Mutant::ExpiryInFrozenRange),
-    ("read-index-only-applied", Mutant::ReadIndexOnlyApplied),
-    ("follower-reads-at-log-time", Mutant::FollowerReadsAtLogTime),
-    ("follower-hides-overdue", Mutant::FollowerHidesOverdue),
-];
-
-/// A further deliberate bug, for the test that guards against it. [`Mutant`] is released as exhaustive, so it cannot grow.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
-pub enum Regression {
     /// `overtaken-log-kept`: a start keeps a log that its snapshot has overtaken.
     OvertakenLogKept,
     /// `learner-defends-log`: a learner with a newer log refuses its vote to the candidate that has promoted it.
@@ -257,99 +169,140 @@ pub enum Regression {
     FallbackPurged,
 }
 
+/// Whether this bug is enabled.
 #[cfg(not(any(test, feature = "mutants")))]
-impl Regression {
-    /// Whether this bug is enabled.
-    #[must_use]
-    pub const fn is_enabled(self) -> bool {
-        false
-    }
+#[must_use]
+pub const fn has(_: Mutant) -> bool {
+    false
 }
 
 #[cfg(any(test, feature = "mutants"))]
 thread_local! {
-    static REGRESSION: std::cell::Cell<Option<Regression>> = const { std::cell::Cell::new(None) };
+    /// One bit for each mutant.
+    static OF_THREAD: std::cell::Cell<u128> = const { std::cell::Cell::new(0) };
+}
+
+/// Enables these bugs, and no others, for this thread only. Each simulation runs on its own thread.
+#[cfg(any(test, feature = "mutants"))]
+pub fn choose_for_this_thread(mutants: impl IntoIterator<Item = Mutant>) {
+    OF_THREAD.set(mutants.into_iter().fold(0, |bits, it| bits | bit(it)));
 }
 
 #[cfg(any(test, feature = "mutants"))]
-static REGRESSION_OF_PROCESS: std::sync::OnceLock<Regression> = std::sync::OnceLock::new();
+static OF_PROCESS: std::sync::OnceLock<Mutant> = std::sync::OnceLock::new();
 
+/// Enables a bug for all threads. Only the first call counts.
+#[cfg(feature = "mutants")]
+pub fn choose_for_this_process(mutant: Mutant) {
+    OF_PROCESS.get_or_init(|| mutant);
+}
+
+/// Whether this bug is enabled for the process or for this thread.
 #[cfg(any(test, feature = "mutants"))]
-impl Regression {
-    /// Whether this bug is enabled for the process or for this thread.
-    #[must_use]
-    pub fn is_enabled(self) -> bool {
-        REGRESSION.get() == Some(self) || REGRESSION_OF_PROCESS.get() == Some(&self)
-    }
-
-    /// Enables this bug for all threads. Only the first call counts.
-    pub fn choose_for_this_process(self) {
-        REGRESSION_OF_PROCESS.get_or_init(|| self);
-    }
-
-    /// Enables a bug for this thread only.
-    pub fn choose_for_this_thread(regression: Option<Self>) {
-        REGRESSION.set(regression);
-    }
-
-    /// The regression with this name.
-    #[must_use]
-    pub fn named(name: &str) -> Option<Self> {
-        REGRESSIONS.iter().find(|it| it.0 == name).map(|it| it.1)
-    }
+#[must_use]
+pub fn has(mutant: Mutant) -> bool {
+    OF_THREAD.get() & bit(mutant) != 0 || OF_PROCESS.get() == Some(&mutant)
 }
 
 #[cfg(any(test, feature = "mutants"))]
+const fn bit(mutant: Mutant) -> u128 {
+    1 << mutant as u32
+}
+
+#[cfg(feature = "mutants")]
+const _: () = assert!(MUTANTS.len() <= u128::BITS as usize);
+
+/// The mutant with this name.
+#[cfg(feature = "mutants")]
+#[must_use]
+pub fn named(name: &str) -> Option<Mutant> {
+    MUTANTS.iter().find(|it| it.0 == name).map(|it| it.1)
+}
+
+/// The names of all mutants.
+#[cfg(feature = "mutants")]
+pub fn names() -> impl Iterator<Item = &'static str> {
+    MUTANTS.iter().map(|it| it.0)
+}
+
+#[cfg(feature = "mutants")]
 #[rustfmt::skip]
-const REGRESSIONS: &[(&str, Regression)] = &[
-    ("overtaken-log-kept", Regression::OvertakenLogKept),
-    ("learner-defends-log", Regression::LearnerDefendsLog),
-    ("campaigns-by-node-id", Regression::CampaignsByNodeId),
-    ("copy-ignores-original", Regression::CopyIgnoresOriginal),
-    ("history-unchecked", Regression::HistoryUnchecked),
-    ("zeros-erase-frame", Regression::ZerosEraseFrame),
-    ("frames-complete-together", Regression::FramesCompleteTogether),
-    ("logins-unchecked", Regression::LoginsUnchecked),
-    ("silent-trunk-kept", Regression::SilentTrunkKept),
-    ("ready-without-route", Regression::ReadyWithoutRoute),
-    ("busy-script-retried", Regression::BusyScriptRetried),
-    ("watch-ends-with-term", Regression::WatchEndsWithTerm),
-    ("watch-skips-gap", Regression::WatchSkipsGap),
-    ("subscriber-skips-gap", Regression::SubscriberSkipsGap),
-    ("cache-skips-gap", Regression::CacheSkipsGap),
-    ("member-lacks-database", Regression::MemberLacksDatabase),
-    ("forwarded-select-fails", Regression::ForwardedSelectFails),
-    ("pending-setting-forgotten", Regression::PendingSettingForgotten),
-    ("pending-setting-unchecked", Regression::PendingSettingUnchecked),
-    ("term-starts-at-wall-clock", Regression::TermStartsAtWallClock),
-    ("deadlines-in-log-time", Regression::DeadlinesInLogTime),
-    ("leader-keeps-own-clock", Regression::LeaderKeepsOwnClock),
-    ("abandoned-command-runs", Regression::AbandonedCommandRuns),
-    ("write-without-lease", Regression::WriteWithoutLease),
-    ("repair-displaces-member", Regression::RepairDisplacesMember),
-    ("set-aside-before-removal", Regression::SetAsideBeforeRemoval),
-    ("removed-node-returns", Regression::RemovedNodeReturns),
-    ("replacement-founds-cluster", Regression::ReplacementFoundsCluster),
-    ("commit-ignores-holders", Regression::CommitIgnoresHolders),
-    ("notice-names-only-keys", Regression::NoticeNamesOnlyKeys),
-    ("read-lease-checks-first-key", Regression::ReadLeaseChecksFirstKey),
-    ("floor-kept-after-gap", Regression::FloorKeptAfterGap),
-    ("floor-omits-batches-in-flight", Regression::FloorOmitsBatchesInFlight),
-    ("read-lease-counts-from-grant", Regression::ReadLeaseCountsFromGrant),
-    ("read-lease-without-margin", Regression::ReadLeaseWithoutMargin),
-    ("read-lease-outlasts-leaders", Regression::ReadLeaseOutlastsLeaders),
-    ("sole-voter-grants-leases", Regression::SoleVoterGrantsLeases),
-    ("votes-during-read-leases", Regression::VotesDuringReadLeases),
-    ("transfer-during-read-leases", Regression::TransferDuringReadLeases),
-    ("voters-change-during-read-leases", Regression::VotersChangeDuringReadLeases),
-    ("closed-trunk-ends-lease", Regression::ClosedTrunkEndsLease),
-    ("option-ends-read-leases", Regression::OptionEndsReadLeases),
-    ("returned-lease-revived", Regression::ReturnedLeaseRevived),
-    ("pause-keeps-read-leases", Regression::PauseKeepsReadLeases),
-    ("slow-holder-renewed", Regression::SlowHolderRenewed),
-    ("read-lease-ignores-expiry", Regression::ReadLeaseIgnoresExpiry),
-    ("once-replayed-early", Regression::OnceReplayedEarly),
-    ("message-precedes-commit", Regression::MessagePrecedesCommit),
-    ("blank-frame-ends-log", Regression::BlankFrameEndsLog),
-    ("fallback-purged", Regression::FallbackPurged),
+const MUTANTS: &[(&str, Mutant)] = &[
+    ("no-fsync", Mutant::NoFsync),
+    ("no-directory-fsync", Mutant::NoDirectoryFsync),
+    ("fsync-errors-ignored", Mutant::FsyncErrorsIgnored),
+    ("checksums-ignored", Mutant::ChecksumsIgnored),
+    ("acknowledged-early", Mutant::AcknowledgedEarly),
+    ("reads-without-lease", Mutant::ReadsWithoutLease),
+    ("vote-not-persisted", Mutant::VoteNotPersisted),
+    ("votes-at-once", Mutant::VotesAtOnce),
+    ("lease-given-away", Mutant::LeaseGivenAway),
+    ("gaps-accepted", Mutant::GapsAccepted),
+    ("no-end-mark", Mutant::NoEndMark),
+    ("receipt-in-next-batch", Mutant::ReceiptInNextBatch),
+    ("trunk-outlives-term", Mutant::TrunkOutlivesTerm),
+    ("move-without-freeze", Mutant::MoveWithoutFreeze),
+    ("offer-epoch-unchecked", Mutant::OfferEpochUnchecked),
+    ("check-before-commit", Mutant::CheckBeforeCommit),
+    ("give-before-commit", Mutant::GiveBeforeCommit),
+    ("aborted-during-give", Mutant::AbortedDuringGive),
+    ("drop-on-timeout", Mutant::DropOnTimeout),
+    ("rollback-leaves-batch-empty", Mutant::RollbackLeavesBatchEmpty),
+    ("rollback-keeps-tap", Mutant::RollbackKeepsTap),
+    ("rollback-revives-expired", Mutant::RollbackRevivesExpired),
+    ("change-in-next-batch", Mutant::ChangeInNextBatch),
+    ("expiry-in-frozen-range", Mutant::ExpiryInFrozenRange),
+    ("read-index-only-applied", Mutant::ReadIndexOnlyApplied),
+    ("follower-reads-at-log-time", Mutant::FollowerReadsAtLogTime),
+    ("follower-hides-overdue", Mutant::FollowerHidesOverdue),
+    ("overtaken-log-kept", Mutant::OvertakenLogKept),
+    ("learner-defends-log", Mutant::LearnerDefendsLog),
+    ("campaigns-by-node-id", Mutant::CampaignsByNodeId),
+    ("copy-ignores-original", Mutant::CopyIgnoresOriginal),
+    ("history-unchecked", Mutant::HistoryUnchecked),
+    ("zeros-erase-frame", Mutant::ZerosEraseFrame),
+    ("frames-complete-together", Mutant::FramesCompleteTogether),
+    ("logins-unchecked", Mutant::LoginsUnchecked),
+    ("silent-trunk-kept", Mutant::SilentTrunkKept),
+    ("ready-without-route", Mutant::ReadyWithoutRoute),
+    ("busy-script-retried", Mutant::BusyScriptRetried),
+    ("watch-ends-with-term", Mutant::WatchEndsWithTerm),
+    ("watch-skips-gap", Mutant::WatchSkipsGap),
+    ("subscriber-skips-gap", Mutant::SubscriberSkipsGap),
+    ("cache-skips-gap", Mutant::CacheSkipsGap),
+    ("member-lacks-database", Mutant::MemberLacksDatabase),
+    ("forwarded-select-fails", Mutant::ForwardedSelectFails),
+    ("pending-setting-forgotten", Mutant::PendingSettingForgotten),
+    ("pending-setting-unchecked", Mutant::PendingSettingUnchecked),
+    ("term-starts-at-wall-clock", Mutant::TermStartsAtWallClock),
+    ("deadlines-in-log-time", Mutant::DeadlinesInLogTime),
+    ("leader-keeps-own-clock", Mutant::LeaderKeepsOwnClock),
+    ("abandoned-command-runs", Mutant::AbandonedCommandRuns),
+    ("write-without-lease", Mutant::WriteWithoutLease),
+    ("repair-displaces-member", Mutant::RepairDisplacesMember),
+    ("set-aside-before-removal", Mutant::SetAsideBeforeRemoval),
+    ("removed-node-returns", Mutant::RemovedNodeReturns),
+    ("replacement-founds-cluster", Mutant::ReplacementFoundsCluster),
+    ("commit-ignores-holders", Mutant::CommitIgnoresHolders),
+    ("notice-names-only-keys", Mutant::NoticeNamesOnlyKeys),
+    ("read-lease-checks-first-key", Mutant::ReadLeaseChecksFirstKey),
+    ("floor-kept-after-gap", Mutant::FloorKeptAfterGap),
+    ("floor-omits-batches-in-flight", Mutant::FloorOmitsBatchesInFlight),
+    ("read-lease-counts-from-grant", Mutant::ReadLeaseCountsFromGrant),
+    ("read-lease-without-margin", Mutant::ReadLeaseWithoutMargin),
+    ("read-lease-outlasts-leaders", Mutant::ReadLeaseOutlastsLeaders),
+    ("sole-voter-grants-leases", Mutant::SoleVoterGrantsLeases),
+    ("votes-during-read-leases", Mutant::VotesDuringReadLeases),
+    ("transfer-during-read-leases", Mutant::TransferDuringReadLeases),
+    ("voters-change-during-read-leases", Mutant::VotersChangeDuringReadLeases),
+    ("closed-trunk-ends-lease", Mutant::ClosedTrunkEndsLease),
+    ("option-ends-read-leases", Mutant::OptionEndsReadLeases),
+    ("returned-lease-revived", Mutant::ReturnedLeaseRevived),
+    ("pause-keeps-read-leases", Mutant::PauseKeepsReadLeases),
+    ("slow-holder-renewed", Mutant::SlowHolderRenewed),
+    ("read-lease-ignores-expiry", Mutant::ReadLeaseIgnoresExpiry),
+    ("once-replayed-early", Mutant::OnceReplayedEarly),
+    ("message-precedes-commit", Mutant::MessagePrecedesCommit),
+    ("blank-frame-ends-log", Mutant::BlankFrameEndsLog),
+    ("fallback-purged", Mutant::FallbackPurged),
 ];

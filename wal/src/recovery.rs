@@ -10,7 +10,7 @@ use std::sync::Arc;
 
 use crate::fields::{in_memory, on_disk};
 use crate::frame::{AlignedBuffer, Chain, Fault};
-use crate::mutants::Regression;
+use crate::mutants::{Mutant, has};
 use crate::options::{Create, OnDamage};
 use crate::replay::{Groups, Replay};
 use crate::scan::{FoundFile, Later, Scan, ScanEnd};
@@ -66,7 +66,7 @@ pub(crate) enum Verdict {
 pub(crate) fn decide(found: Found, later: Later) -> Verdict {
     match (found, later) {
         (Found::Nothing, Later::Nothing) => Verdict::End,
-        (Found::Nothing, _) if Regression::BlankFrameEndsLog.is_enabled() => Verdict::Cut,
+        (Found::Nothing, _) if has(Mutant::BlankFrameEndsLog) => Verdict::Cut,
         (Found::Broken, Later::Nothing) => Verdict::Cut,
         (Found::Nothing | Found::Broken, Later::Unpromised) => Verdict::Cut,
         (Found::Nothing | Found::Broken, Later::Promised) => Verdict::Refuse,

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use holdfast_wal::Wal;
-use holdfast_wal::mutants::Regression;
+use holdfast_wal::mutants::{Mutant, has};
 use openraft::async_runtime::watch::WatchReceiver as _;
 use tokio::task::JoinHandle;
 use tokio::time::{sleep, sleep_until};
@@ -94,7 +94,7 @@ pub(super) async fn start(
 
 /// Whether the member with this id has this directory.
 fn names(members: &Members, id: u64, dir_id: [u8; 16]) -> bool {
-    let ignores_directory = Regression::CampaignsByNodeId.is_enabled();
+    let ignores_directory = has(Mutant::CampaignsByNodeId);
     let own = members.get_node(&id);
     own.is_some_and(|it| it.dir_id == dir_id || ignores_directory)
 }

@@ -10,7 +10,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use holdfast_wal::mutants::Regression;
+use holdfast_wal::mutants::{Mutant, has};
 use tokio::sync::Notify;
 
 use crate::state::lease::Lease;
@@ -93,8 +93,8 @@ impl ReadLeases {
         // Whoever ends the leader's lease and then takes this lock sees every grant.
         let mut state = self.lock();
         let left = match self.lease.remaining() {
-            Some(_) if Regression::ReadLeaseOutlastsLeaders.is_enabled() => LEASE_MAX,
-            None if Regression::SoleVoterGrantsLeases.is_enabled() => LEASE_MAX,
+            Some(_) if has(Mutant::ReadLeaseOutlastsLeaders) => LEASE_MAX,
+            None if has(Mutant::SoleVoterGrantsLeases) => LEASE_MAX,
             left => left?.min(LEASE_MAX),
         };
         if state.guards_count > 0 || !self.lease.is_valid_in(term) {
@@ -172,7 +172,7 @@ impl ReadLeases {
 
     /// How long an acknowledgement must wait if no holder answers.
     fn delay_of(&self, index: u64) -> Option<Duration> {
-        if Regression::CommitIgnoresHolders.is_enabled() {
+        if has(Mutant::CommitIgnoresHolders) {
             return None;
         }
         let (mut state, now) = self.current();
@@ -190,7 +190,7 @@ impl ReadLeases {
 
     /// Checks that this node may vote or campaign.
     pub(crate) fn check_election(&self) -> Result<(), &'static str> {
-        match self.count() > 0 && !Regression::VotesDuringReadLeases.is_enabled() {
+        match self.count() > 0 && !has(Mutant::VotesDuringReadLeases) {
             true => Err("the read leases that this node has granted have not ended"),
             false => Ok(()),
         }

@@ -3,7 +3,7 @@
 use std::io;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use holdfast_wal::mutants::Regression;
+use holdfast_wal::mutants::{Mutant, has};
 use openraft::async_runtime::watch::WatchReceiver as _;
 use openraft::raft::{AppendEntriesRequest, VoteRequest};
 
@@ -175,7 +175,7 @@ impl Admission {
         request: &mut VoteRequest<TypeConfig>,
     ) -> io::Result<()> {
         let (last, _) = self.store.ends();
-        if request.last_log_id >= last || Regression::LearnerDefendsLog.is_enabled() {
+        if request.last_log_id >= last || has(Mutant::LearnerDefendsLog) {
             return Ok(());
         }
         let (id, theirs) = (self.local.id, caller.info.named_at);

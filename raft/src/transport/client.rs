@@ -12,7 +12,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use futures_util::{Stream, StreamExt as _};
-use holdfast_wal::mutants::Regression;
+use holdfast_wal::mutants::{Mutant, has};
 use openraft::alias::{SnapshotOf, VoteOf};
 use openraft::base::{BoxFuture, BoxStream};
 use openraft::errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Unreachable};
@@ -287,7 +287,7 @@ impl RaftNetworkV2<TypeConfig> for Peer {
     ) -> Rpc<TransferLeaderResponse<TypeConfig>> {
         // openraft also starts a transfer by itself, when the leader has been removed.
         self.leadership.begin_transfer();
-        if !Regression::TransferDuringReadLeases.is_enabled() {
+        if !has(Mutant::TransferDuringReadLeases) {
             self.leadership.read_leases.end_all().await;
         }
         let write = move |out: &mut bytes::BytesMut| message::put_transfer(out, &request);

@@ -8,7 +8,7 @@ use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use holdfast_wal::mutants::Regression;
+use holdfast_wal::mutants::{Mutant, has};
 
 use crate::storage::log_store::{Knowledge, LeaderProcess, LogStore};
 use crate::storage::state_machine::OpenRaft;
@@ -67,7 +67,7 @@ impl DivergenceCheck {
         let known_at_start = self.at_start.committed.map(|it| it.index);
         match self.terms.first_contradiction(theirs) {
             None => Ok(()),
-            Some(_) if Regression::HistoryUnchecked.is_enabled() => Ok(()),
+            Some(_) if has(Mutant::HistoryUnchecked) => Ok(()),
             Some(index) if Some(index) <= known_at_start => Err(self.stop(leader)),
             Some(_) => Err(self.alarm(leader)),
         }

@@ -14,7 +14,7 @@ use bytes::BufMut as _;
 use futures_util::StreamExt as _;
 use futures_util::future::join_all;
 use futures_util::stream::FuturesUnordered;
-use holdfast_wal::mutants::Regression;
+use holdfast_wal::mutants::{Mutant, has};
 use openraft::async_runtime::watch::WatchReceiver as _;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -367,7 +367,7 @@ async fn obstacle(
     condition: Condition,
 ) -> Option<Verdict> {
     let (id, address) = (caller.id, &caller.info.peer_address);
-    if let Some(member) = member.filter(|_| !Regression::RepairDisplacesMember.is_enabled()) {
+    if let Some(member) = member.filter(|_| !has(Mutant::RepairDisplacesMember)) {
         if id == local.id || probe::call(local, id, member).await.is_ok() {
             tracing::warn!(
                 ?address,

@@ -4,7 +4,7 @@
 //! Times are microseconds of `clock::monotonic_us`, which counts while the host is suspended.
 
 use holdfast_engine::clock::SLEW_PERCENT;
-use holdfast_wal::mutants::Regression;
+use holdfast_wal::mutants::{Mutant, has};
 use serde::{Deserialize, Serialize};
 
 /// The share of a lease that its holder uses. The rest is a margin for clock drift.
@@ -105,19 +105,19 @@ impl ReadLease {
     /// Takes a grant. It counts from the request, because the leader has granted it after that.
     pub(crate) fn on_grant(&mut self, grant: LeaseGrant, now_us: i64) {
         let asked_us = match std::mem::take(&mut self.request) {
-            Request::SentAt(_) if Regression::ReadLeaseCountsFromGrant.is_enabled() => now_us,
+            Request::SentAt(_) if has(Mutant::ReadLeaseCountsFromGrant) => now_us,
             Request::SentAt(asked_us) => asked_us,
-            Request::Withdrawn if Regression::ReturnedLeaseRevived.is_enabled() => now_us,
+            Request::Withdrawn if has(Mutant::ReturnedLeaseRevived) => now_us,
             Request::Withdrawn | Request::None => return,
         };
-        let used_percent = match Regression::ReadLeaseWithoutMargin.is_enabled() {
+        let used_percent = match has(Mutant::ReadLeaseWithoutMargin) {
             true => 100,
             false => USED_PERCENT,
         };
         let percent_us = i64::from(grant.length_ms) * 10;
         self.held = Some((grant, asked_us + percent_us * used_percent));
         self.next_request_us = asked_us + percent_us * RENEWAL_PERCENT;
-        if self.mark_of_all == 0 || !Regression::FloorKeptAfterGap.is_enabled() {
+        if self.mark_of_all == 0 || !has(Mutant::FloorKeptAfterGap) {
             self.mark_of_all = self.mark_of_all.max(grant.floor);
         }
     }

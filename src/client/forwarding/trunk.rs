@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use holdfast_net::Stream;
 use holdfast_net::mux::{Channel, Multiplexer};
-use holdfast_wal::mutants::{Mutant, Regression, has};
+use holdfast_wal::mutants::{Mutant, has};
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
@@ -301,9 +301,7 @@ impl TrunkChannel {
     /// The script of this channel that was busy when the leader was last heard.
     pub(super) fn busy_script(&self) -> Option<BusyScript> {
         let script = self.trunk.busy_script.borrow().clone();
-        script.filter(|it| {
-            it.channel == self.channel.id() && !Regression::BusyScriptRetried.is_enabled()
-        })
+        script.filter(|it| it.channel == self.channel.id() && !has(Mutant::BusyScriptRetried))
     }
 
     /// Passes the client's half-close on to the leader.

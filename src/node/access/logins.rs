@@ -17,7 +17,7 @@ pub(crate) mod restart;
 use std::rc::Rc;
 
 use holdfast_engine::command::{Flags, Routing};
-use holdfast_wal::mutants::Regression;
+use holdfast_wal::mutants::{Mutant, has};
 
 use crate::client::acl::rule::PasswordHash;
 use crate::client::acl::{DEFAULT_USER, User};
@@ -182,9 +182,7 @@ pub(crate) fn is_unchecked(core: &Core, session: &Session) -> bool {
 
 /// Whether this node's users include every acknowledged change, without anyone having to say so.
 fn has_authority(core: &Core) -> bool {
-    core.config.cluster.is_empty()
-        || core.group.may_serve()
-        || Regression::LoginsUnchecked.is_enabled()
+    core.config.cluster.is_empty() || core.group.may_serve() || has(Mutant::LoginsUnchecked)
 }
 
 fn logged_rules(core: &Core, name: &[u8]) -> LoggedRules {

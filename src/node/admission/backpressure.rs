@@ -2,7 +2,7 @@
 //! dispatched again when the session is woken. Other sessions are served meanwhile.
 
 use holdfast_engine::command::Flags;
-use holdfast_wal::mutants::Regression;
+use holdfast_wal::mutants::{Mutant, has};
 
 use crate::client::keys;
 use crate::client::registry::Registered;
@@ -52,8 +52,7 @@ pub(crate) fn before_execution(
     let may_log_in = command.has(Flags::NO_AUTH.with(Flags::CHANGES_CONNECTION));
     if (may_log_in || needs_leader(core, session, command, arguments))
         && core.group.replication().awaits_lease()
-        && !(Regression::WriteWithoutLease.is_enabled()
-            && dispatch::is_repeatable(&core.group, command))
+        && !(has(Mutant::WriteWithoutLease) && dispatch::is_repeatable(&core.group, command))
     {
         return Some(Wait::Lease);
     }

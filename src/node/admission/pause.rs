@@ -2,7 +2,7 @@
 //! dispatched again when the pause ends.
 
 use holdfast_engine::command::Flags;
-use holdfast_wal::mutants::Regression;
+use holdfast_wal::mutants::{Mutant, has};
 
 use crate::client::forwarding::frame::FrameKind;
 use crate::client::pause::PauseScope;
@@ -62,7 +62,7 @@ fn holds_while_active(
 /// Recalls the read leases, and holds the session's reply until they have ended. For that it waits
 /// for a batch of which each holder hears after the recall, unless a full disk allows no batch.
 pub(crate) fn end_read_leases(core: &mut Core, session: &mut Session) {
-    if Regression::PauseKeepsReadLeases.is_enabled() {
+    if has(Mutant::PauseKeepsReadLeases) {
         return;
     }
     if core.group.replication_mut().recall_read_leases()

@@ -5,7 +5,7 @@
 //! That step is [`stop_if_abandoned`], the only place that decides whether it may still start.
 
 use holdfast_engine::command::Flags;
-use holdfast_wal::mutants::Regression;
+use holdfast_wal::mutants::{Mutant, has};
 use tracing::info;
 
 use crate::client::blocked_timeout;
@@ -183,7 +183,7 @@ fn may_be_resent(core: &Core, session: &Session, line: &[&[u8]]) -> bool {
     is_overtaken
         && session.reply_mode == ReplyMode::On
         && !only_sets_up()
-        && !Regression::AbandonedCommandRuns.is_enabled()
+        && !has(Mutant::AbandonedCommandRuns)
 }
 
 #[cold]

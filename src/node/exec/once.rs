@@ -16,7 +16,7 @@ use holdfast_engine::keyspace::DatabaseIndex;
 use holdfast_engine::value::ValueRef;
 use holdfast_engine::values::string::IntegerText;
 use holdfast_engine::{Caller, CommandError};
-use holdfast_wal::mutants::Regression;
+use holdfast_wal::mutants::{Mutant, has};
 
 use super::{call, internal};
 use crate::client::acl::log::DenialContext;
@@ -106,7 +106,7 @@ pub(super) fn execute(
     };
     let attempt = match look_up(core, session, line, request) {
         Ok(Lookup::Missing(attempt)) => attempt,
-        Ok(Lookup::Replayed) if Regression::OnceReplayedEarly.is_enabled() => return (0, None),
+        Ok(Lookup::Replayed) if has(Mutant::OnceReplayedEarly) => return (0, None),
         Ok(Lookup::Replayed) => return (core.group.keyspace().dirty.need_of_all(), None),
         Err(error) => {
             session.out.reply.error(error.to_string());

@@ -6,7 +6,7 @@
 
 use holdfast_http::report::{NotReady, RaftState, Role};
 use holdfast_raft::Status;
-use holdfast_wal::mutants::Regression;
+use holdfast_wal::mutants::{Mutant, has};
 
 use super::lag::{Lag, Positions};
 use crate::node::core::Core;
@@ -147,7 +147,7 @@ fn check_route(core: &Core) -> Result<(), NotReady> {
         .clients
         .trunks()
         .outage_of(core.group.raft().leader_timeout());
-    let Some(outage) = outage.filter(|_| !Regression::ReadyWithoutRoute.is_enabled()) else {
+    let Some(outage) = outage.filter(|_| !has(Mutant::ReadyWithoutRoute)) else {
         return Ok(());
     };
     let error = outage.error.as_deref().unwrap_or("it has not answered");

@@ -10,7 +10,7 @@ use std::rc::Rc;
 
 use bytes::Bytes;
 use holdfast_engine::command::Flags;
-use holdfast_wal::mutants::Regression;
+use holdfast_wal::mutants::{Mutant, has};
 
 use crate::client::forwarding::handback::Handback;
 use crate::client::keys;
@@ -155,7 +155,7 @@ fn send_invalidation(core: &mut Core, id: SessionId, keys: Option<Vec<Bytes>>) {
 
 /// Continues the tracking of a session that comes from another leader, and invalidates everything.
 pub(crate) fn resume(core: &mut Core, session: &mut Session, handback: Handback) {
-    let invalidates = !Regression::CacheSkipsGap.is_enabled();
+    let invalidates = !has(Mutant::CacheSkipsGap);
     if handback.is_redirect_target && invalidates {
         let message = Message::Invalidate {
             keys: None,

@@ -5,7 +5,7 @@
 
 use holdfast_engine::command::{Categories, Flags};
 use holdfast_engine::notify::NotifyClasses;
-use holdfast_wal::mutants::Regression;
+use holdfast_wal::mutants::{Mutant, has};
 
 use super::barrier;
 use super::follower_reads::{self, evicts_unread_keys, first_expiry_ms, reads_unnamed_keys};
@@ -84,7 +84,7 @@ fn time_under_lease(
     let grant = lease.valid_at(now_us)?;
 
     let (keyspace, replication) = (core.group.keyspace(), core.group.replication());
-    let names_count = match Regression::ReadLeaseChecksFirstKey.is_enabled() {
+    let names_count = match has(Mutant::ReadLeaseChecksFirstKey) {
         true => 1,
         false => usize::MAX,
     };
@@ -99,7 +99,7 @@ fn time_under_lease(
     let log_ms = replication.log_time_ms();
     let may_be_overdue = first_expiry_ms(keyspace, session.database, command, arguments)
         .is_some_and(|at_ms| at_ms <= grant.horizon_ms(log_ms))
-        && !Regression::ReadLeaseIgnoresExpiry.is_enabled();
+        && !has(Mutant::ReadLeaseIgnoresExpiry);
     (!may_be_overdue).then_some(log_ms.max(grant.time_ms))
 }
 

@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use holdfast_config::options::{self, Scope};
-use holdfast_wal::mutants::Regression;
+use holdfast_wal::mutants::{Mutant, has};
 use serde::{Deserialize, Serialize};
 
 use crate::client::acl::shared_password::LentPassword;
@@ -74,6 +74,6 @@ pub(crate) fn differences(core: &Core) -> Vec<&'static str> {
 pub(crate) fn limit_databases(core: &mut Core) {
     let members = core.process.topology().probes.options();
     let fewest_count = members.filter_map(|(_, it)| it.databases_count).min();
-    let fewest_count = fewest_count.filter(|_| !Regression::MemberLacksDatabase.is_enabled());
+    let fewest_count = fewest_count.filter(|_| !has(Mutant::MemberLacksDatabase));
     core.group.keyspace_mut().limit_databases(fewest_count);
 }

@@ -15,7 +15,7 @@ use holdfast_config::kind::Origin;
 use holdfast_config::layers::Replay;
 use holdfast_config::options;
 use holdfast_engine::settings::{Change, Setting, SettingStore, Values};
-use holdfast_wal::mutants::Regression;
+use holdfast_wal::mutants::{Mutant, has};
 use tracing::{info, warn};
 
 use super::{are_replicated, change, refresh};
@@ -147,7 +147,7 @@ fn setting(store: &SettingStore, name: &str) -> Setting {
 
 /// Makes a change pending. This node already has its values as local ones.
 pub(super) fn add(core: &mut Core, session: &Session, values: &[(&'static str, Option<&[u8]>)]) {
-    if Regression::PendingSettingForgotten.is_enabled() {
+    if has(Mutant::PendingSettingForgotten) {
         return;
     }
     let raft = core.group.raft();
@@ -334,7 +334,7 @@ pub(crate) fn log_if_current(core: &mut Core, submission: &Submission) {
     let is_current = rules.map(|rules| rules.to_vec()) == submission.rules
         && submission.options.iter().all(|it| is_unchanged(core, it));
     if !may_log
-        || !is_current && !Regression::PendingSettingUnchecked.is_enabled()
+        || !is_current && !has(Mutant::PendingSettingUnchecked)
         || !submission.options.iter().all(|it| is_valid(core, it))
     {
         return;

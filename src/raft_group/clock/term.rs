@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use holdfast_engine::level::FormatLevel;
-use holdfast_wal::mutants::Regression;
+use holdfast_wal::mutants::{Mutant, has};
 use tracing::{error, info, warn};
 
 use super::estimate::{Guessers, are_near};
@@ -45,7 +45,7 @@ pub(crate) fn start(group: &mut RaftGroup, ahead_max: Duration) -> Result<(), Cl
         _ => now,
     };
     let mut time = group.clock.estimate.for_term(own, now, logged, guessers);
-    if Regression::TermStartsAtWallClock.is_enabled() {
+    if has(Mutant::TermStartsAtWallClock) {
         time.ms = clocks.system.wall_ms();
     }
     let mut start_ms = time.ms.max(first_ms);

@@ -7,7 +7,7 @@ use std::cmp::Reverse;
 use std::ops::RangeInclusive;
 
 use holdfast_raft::{PeerClocks, Raft};
-use holdfast_wal::mutants::Regression;
+use holdfast_wal::mutants::{Mutant, has};
 use tracing::{error, info};
 
 use super::{READING_US_MAX, READINGS_MAX, Reading, US_PER_MS};
@@ -94,7 +94,7 @@ impl Vote {
         let apart_ms = self.outvote.map_or(DISAGREEMENT_MS, |_| AGREEMENT_MS);
         let used_ms = used_us / US_PER_MS;
         let others_ms = outvoting_ms(&clocks.peers, system.wall_ms(), used_ms, apart_ms);
-        let Some(ms) = others_ms.filter(|_| !Regression::LeaderKeepsOwnClock.is_enabled()) else {
+        let Some(ms) = others_ms.filter(|_| !has(Mutant::LeaderKeepsOwnClock)) else {
             if self.outvote.take().is_some_and(|it| it.is_reported) {
                 info!("the other nodes no longer outvote the system clock");
             }

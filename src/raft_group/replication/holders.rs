@@ -10,7 +10,7 @@ use std::time::Duration;
 use holdfast_engine::Keyspace;
 use holdfast_net::mux::Multiplexer;
 use holdfast_raft::HolderId;
-use holdfast_wal::mutants::Regression;
+use holdfast_wal::mutants::{Mutant, has};
 use tokio::time::Instant;
 
 use super::Replication;
@@ -54,7 +54,7 @@ impl Replication {
         let floor = match known {
             Some((_, floor)) => *floor,
             None => {
-                let floor = match Regression::FloorOmitsBatchesInFlight.is_enabled() {
+                let floor = match has(Mutant::FloorOmitsBatchesInFlight) {
                     true => self.lineage.last().seq,
                     false => self.tip.seq,
                 };
@@ -89,7 +89,7 @@ impl Replication {
         );
         if cells
             .as_ref()
-            .map_or(Regression::NoticeNamesOnlyKeys.is_enabled(), Vec::is_empty)
+            .map_or(has(Mutant::NoticeNamesOnlyKeys), Vec::is_empty)
         {
             return;
         }
@@ -113,7 +113,7 @@ impl Replication {
 
     /// Grants a node no lease for a while, on any trunk.
     pub(crate) fn suspend_holder(&mut self, node: u64) {
-        if !Regression::SlowHolderRenewed.is_enabled() {
+        if !has(Mutant::SlowHolderRenewed) {
             Rare::ReadLeaseSuspended.note();
             let until = Instant::now() + SUSPENSION;
             self.holders.suspended_until.insert(node, until);

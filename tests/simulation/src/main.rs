@@ -34,7 +34,7 @@ enum Command {
     /// Runs one plan.
     Run {
         file: PathBuf,
-        /// Gives the nodes a mutant or regression of wal/src/mutants.rs.
+        /// Gives the nodes a mutant of wal/src/mutants.rs.
         #[arg(long)]
         bug: Option<String>,
         /// Runs the same steps with another seed.

@@ -74,7 +74,7 @@ impl Plan {
         plan.map_err(|error| format!("{}: {error}", path.display()))
     }
 
-    /// The same plan for nodes that have a mutant or regression of `wal/src/mutants.rs`.
+    /// The same plan for nodes that have a mutant of `wal/src/mutants.rs`.
     ///
     /// # Errors
     /// No bug has this name.

@@ -34,7 +34,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::OnceLock;
 
 use holdfast::platform::rare;
-use holdfast_wal::mutants::{self, Regression};
+use holdfast_wal::mutants;
 use serde::{Deserialize, Serialize};
 
 use crate::chance::Chance;
@@ -139,8 +139,7 @@ impl<'p> World<'p> {
     fn new(plan: &'p Plan, trace: Trace) -> Self {
         holdfast_raft::simulation::seed(Some(plan.seed));
         holdfast_raft::simulation::found_at_level(plan.level);
-        mutants::choose_for_this_thread(plan.bugs.iter().find_map(|it| mutants::named(it)));
-        Regression::choose_for_this_thread(plan.bugs.iter().find_map(|it| Regression::named(it)));
+        mutants::choose_for_this_thread(plan.bugs.iter().filter_map(|it| mutants::named(it)));
         let mut world = Self {
             plan,
             now_ms: 0,

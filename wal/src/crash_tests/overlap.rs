@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex, mpsc};
 use std::time::{Duration, Instant};
 
 use super::model::{Model, Run, Step, open_to_read, options};
-use crate::mutants::Regression;
+use crate::mutants::{Mutant, choose_for_this_thread};
 use crate::storage::{Crash, SimulatedDisk, SplitMix64};
 use crate::{Method, Seal, Stepper, Wal, WalError, WalOptions};
 
@@ -114,13 +114,10 @@ fn durable_steps_survive_frames_that_complete_or_tear_in_any_order() {
 
 #[test]
 fn late_zeros_and_early_completions_are_detected() {
-    for bug in [
-        Regression::ZerosEraseFrame,
-        Regression::FramesCompleteTogether,
-    ] {
-        Regression::choose_for_this_thread(Some(bug));
+    for bug in [Mutant::ZerosEraseFrame, Mutant::FramesCompleteTogether] {
+        choose_for_this_thread(Some(bug));
         let is_detected = (0..8).any(|seed| explore(seed).is_err());
-        Regression::choose_for_this_thread(None);
+        choose_for_this_thread(None);
         assert!(is_detected, "{bug:?}");
     }
 }

@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 
 use super::pacing::{FRAMES_MAX, Pacing, Start};
 use super::{Completions, Stopped, fail};
-use crate::mutants::Regression;
+use crate::mutants::{Mutant, has};
 use crate::replay::evict;
 use crate::state::Shared;
 use crate::{Failure, Lsn, WalError};
@@ -179,7 +179,7 @@ impl InFlight {
                 .set_overlapping(has_budget && pacing.should_overlap(now));
         }
         let is_durable = |frame: &mut Frame| {
-            frame.written_bytes.is_some() || Regression::FramesCompleteTogether.is_enabled()
+            frame.written_bytes.is_some() || has(Mutant::FramesCompleteTogether)
         };
         while let Some(frame) = queue.frames.pop_front_if(is_durable) {
             self.complete(queue, frame);
@@ -247,7 +247,7 @@ impl Queue {
     fn is_writing_zeros(&self) -> bool {
         let writes_zeros =
             |last: &Frame| last.place.zeros_bytes > 0 && last.written_bytes.is_none();
-        self.frames.back().is_some_and(writes_zeros) && !Regression::ZerosEraseFrame.is_enabled()
+        self.frames.back().is_some_and(writes_zeros) && !has(Mutant::ZerosEraseFrame)
     }
 
     const fn check(&self) -> Result<(), Stopped> {

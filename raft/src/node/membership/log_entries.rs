@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use holdfast_wal::mutants::Regression;
+use holdfast_wal::mutants::{Mutant, has};
 use openraft::ChangeMembers;
 use openraft::entry::RaftPayload as _;
 use openraft::errors::{ChangeMembershipError, ClientWriteError, RaftError};
@@ -84,7 +84,7 @@ pub(crate) async fn finish_joint_change(
 
 /// A read lease rests on the promises of the present voters, which do not bind a quorum of others.
 async fn end_read_leases(leadership: &Leadership) -> Option<NoGrants<'_>> {
-    match Regression::VotersChangeDuringReadLeases.is_enabled() {
+    match has(Mutant::VotersChangeDuringReadLeases) {
         true => None,
         false => Some(leadership.read_leases.end_all().await),
     }

@@ -2,7 +2,7 @@
 //!
 //! Afterwards the log continues from the snapshot's last entry, or the node refuses to start.
 
-use holdfast_wal::mutants::Regression;
+use holdfast_wal::mutants::{Mutant, has};
 
 use crate::storage::log_store::LogStore;
 use crate::types::LogId;
@@ -25,7 +25,7 @@ pub(super) fn catch_up(
         snapshot.membership.nodes.len() > 1
             && !store.is_uninitialized()
             && store.current_term() >= snapshot.term
-            && !Regression::OvertakenLogKept.is_enabled()
+            && !has(Mutant::OvertakenLogKept)
     };
     let Some(snapshot) = snapshot.filter(may_be_ahead) else {
         return Ok(());

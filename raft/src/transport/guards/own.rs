@@ -1,7 +1,7 @@
 //! Whether this process may act as its member: is it a copy, and has a member been forced out of its
 //! cluster? Only the addresses that its list and its log lead to count, so a copy cannot stop its original.
 
-use holdfast_wal::mutants::Regression;
+use holdfast_wal::mutants::{Mutant, has};
 
 use super::doubles::{self, Witness};
 use super::facts::{Addresses, Facts, Members, Start, addresses, addresses_of, lists_any};
@@ -22,7 +22,7 @@ pub(super) fn decide(facts: &Facts<'_>, start: &Start) -> Decision {
     let running = doubles::witnesses(facts, &reach, 0);
     let originals = originals(facts, start, &logged, &running);
     let marked = marked.unwrap_or_default();
-    if !originals.is_subset(&marked) && !Regression::CopyIgnoresOriginal.is_enabled() {
+    if !originals.is_subset(&marked) && !has(Mutant::CopyIgnoresOriginal) {
         return Verdict::Mark(
             originals
                 .union(&marked)

@@ -2,7 +2,7 @@
 //! need a `Handback`: without one, a message may be missing. A missing invalidation is made up for by
 //! invalidating all keys.
 
-use holdfast_wal::mutants::Regression;
+use holdfast_wal::mutants::{Mutant, has};
 
 use super::{Tracking, Upstream};
 use crate::client::forwarding::frame::FrameKind;
@@ -66,8 +66,7 @@ impl Upstream {
             // This node may be cut off, while another leader changes the cached keys.
             self.invalidate_cache(session);
         }
-        let needs_handback =
-            self.caches() || listens && !Regression::SubscriberSkipsGap.is_enabled();
+        let needs_handback = self.caches() || listens && !has(Mutant::SubscriberSkipsGap);
         if needs_handback && self.handback.is_none() {
             session.close_after_replies();
         }

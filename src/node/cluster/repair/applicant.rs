@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use holdfast_engine::repairs::{Role, Stage};
 use holdfast_raft::{Applicant, Condition, ImportExpectation, RaftError, Verdict};
-use holdfast_wal::mutants::Regression;
+use holdfast_wal::mutants::{Mutant, has};
 use tracing::{error, info, warn};
 
 use super::RESTART_CODE;
@@ -182,7 +182,7 @@ async fn delete_old_files(dir: PathBuf, cluster_id: Option<[u8; 16]>) {
 
 /// The cluster has data, so this node must never help to form an empty one in its place.
 async fn note_cluster(shared: &Shared, dir: PathBuf) {
-    if Regression::ReplacementFoundsCluster.is_enabled() {
+    if has(Mutant::ReplacementFoundsCluster) {
         return;
     }
     let import = shared.borrow().group.initial_import().clone();

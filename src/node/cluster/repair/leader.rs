@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use holdfast_engine::level::FormatLevel;
 use holdfast_engine::repairs::{self, Repair, Role, Stage};
 use holdfast_raft::{Change, ChangeError, Membership, RepairRequest, Verdict};
-use holdfast_wal::mutants::Regression;
+use holdfast_wal::mutants::{Mutant, has};
 use tracing::{debug, error, warn};
 
 use super::rules::{self, Case, Objection};
@@ -134,7 +134,7 @@ fn silent_member(
     let peer = status.peers.iter().find(|it| it.id == request.id);
     let silence = peer.ok_or(LATER)?.silence;
     if silence.unwrap_or_else(|| clock::elapsed(asked_since)) < raft.scale_timeout(SILENCE_MIN)
-        && !Regression::RepairDisplacesMember.is_enabled()
+        && !has(Mutant::RepairDisplacesMember)
     {
         return Err(LATER);
     }

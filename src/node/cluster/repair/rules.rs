@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use holdfast_engine::repairs::{Repair, Role, Stage};
-use holdfast_wal::mutants::Regression;
+use holdfast_wal::mutants::{Mutant, has};
 
 /// The period of `holdfast-self-repairs-per-day`.
 const DAY_MS: i64 = 24 * 60 * 60 * 1000;
@@ -36,7 +36,7 @@ pub(super) fn admit(repairs: &BTreeMap<u64, Repair>, case: Case) -> Result<Repai
     let known = repairs.get(&case.id).cloned();
     let mut repair = known.unwrap_or_else(|| Repair::of(case.id));
     let is_wanted = matches!(repair.stage, Stage::Awaited | Stage::Running);
-    if case.member.is_none() && !is_wanted && !Regression::RemovedNodeReturns.is_enabled() {
+    if case.member.is_none() && !is_wanted && !has(Mutant::RemovedNodeReturns) {
         return Err(Objection::NoMember);
     }
     let is_other = |it: &&Repair| it.node != case.id && it.stage == Stage::Running;

@@ -7,7 +7,7 @@ use std::time::Duration;
 use bytes::BytesMut;
 use holdfast_net::Stream;
 use holdfast_net::mux::{Driver, Event};
-use holdfast_wal::mutants::Regression;
+use holdfast_wal::mutants::{Mutant, has};
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 use tracing::{debug, warn};
@@ -183,7 +183,7 @@ async fn drive(shared: Shared, trunk: Rc<Trunk>, mut driver: Driver, mut watchdo
                 trunk.multiplexer.send(&[]);
                 leased_reads::keep_up(&shared.borrow(), &trunk);
                 if watchdog.is_dead(&shared, &trunk, driver.silence())
-                    && !Regression::SilentTrunkKept.is_enabled()
+                    && !has(Mutant::SilentTrunkKept)
                 {
                     warn!(leader = trunk.leader, "replacing a silent connection to the leader");
                     Rare::SilentTrunkReplaced.note();

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use holdfast_wal::mutants::Regression;
+use holdfast_wal::mutants::{Mutant, has};
 use tokio::time::{Interval, MissedTickBehavior};
 use tracing::info;
 
@@ -40,7 +40,7 @@ impl Grantor {
 
     /// Answers a request for a lease.
     pub(super) fn answer(&mut self, core: &mut Core) {
-        if !core.config.uses_read_leases && Regression::OptionEndsReadLeases.is_enabled() {
+        if !core.config.uses_read_leases && has(Mutant::OptionEndsReadLeases) {
             self.on_return(core);
         }
         let may_grant = core.config.uses_read_leases
@@ -96,7 +96,7 @@ impl Grantor {
 
     /// The lease outlasts its trunk, because the follower may not know of the end.
     pub(super) fn on_trunk_end(&self, core: &mut Core) {
-        if Regression::ClosedTrunkEndsLease.is_enabled() {
+        if has(Mutant::ClosedTrunkEndsLease) {
             self.on_return(core);
         }
         if core.group.raft().read_leases().is_held_by(self.holder.id) {
