@@ -57,7 +57,6 @@ pub fn batch_of(payload: &Bytes) -> Option<Batch> {
 
 /// How a process has ended by itself.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Exit {
     /// It was asked to.
     Clean,

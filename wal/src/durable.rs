@@ -12,7 +12,6 @@ use thiserror::Error;
 /// The step of a durable write that failed.
 #[derive(Debug, Error)]
 #[error("cannot {doing} {}", path.display())]
-#[non_exhaustive]
 pub struct WriteError {
     /// `create`, `write`, `sync` or `rename`.
     pub doing: &'static str,

@@ -21,7 +21,6 @@ const UNCACHED_BYTES: usize = 1 << 20;
 
 /// What [`Wal::reread`](crate::Wal::reread) has found.
 #[derive(Debug, Clone)]
-#[non_exhaustive]
 pub struct Damage {
     /// The last damaged segment.
     pub sequence: u64,

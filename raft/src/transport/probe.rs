@@ -29,7 +29,6 @@ pub struct SentinelPorts {
 
 /// What a running member says about itself.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct ProbeAnswer {
     /// Where it serves Sentinel clients.
     pub sentinel_ports: SentinelPorts,
@@ -54,7 +53,6 @@ impl Description {
 
 /// Why a probe got no answer from a member.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum ProbeFailure {
     /// Nothing runs there that has a cluster's data.
     Down,

@@ -45,7 +45,6 @@ const SPLIT_COUNT_MIN: usize = 5;
 
 /// The state of the directory of a node that asks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub enum Condition {
     /// The node runs on it. It may be empty, or may have been replaced.
     Running,
@@ -62,7 +61,6 @@ enum Request {
 
 /// The cluster's answer. Later variants say more.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[non_exhaustive]
 pub enum Verdict {
     /// No node of a cluster has answered.
     Unanswered,
@@ -229,7 +227,6 @@ impl Applicant {
 
 /// A request that the leader's server must decide.
 #[derive(Debug)]
-#[non_exhaustive]
 pub struct RepairRequest {
     /// The node that asks.
     pub id: u64,

@@ -23,7 +23,6 @@ pub enum SourceKind {
 /// Whether a cluster that this node helps to bootstrap requires an import even if no node has a source yet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
-#[non_exhaustive]
 pub enum ImportExpectation {
     /// It may start empty.
     None,

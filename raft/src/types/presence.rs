@@ -7,7 +7,6 @@ use crate::ClusterId;
 
 /// What a process says about itself. Releases up to 0.5.0 do not say it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Presence {
     /// Its data directory.
     pub dir_id: [u8; 16],

@@ -71,10 +71,11 @@ impl Failures {
 
     /// All failures since the start. CONFIG RESETSTAT does not clear them.
     pub(crate) fn counts(&self) -> Refusals {
-        let (state, mut counts) = (self.state(), Refusals::default());
-        counts.logins_count = state.logins.total_count;
-        counts.commands_count = state.denials.total_count;
-        counts
+        let state = self.state();
+        Refusals {
+            logins_count: state.logins.total_count,
+            commands_count: state.denials.total_count,
+        }
     }
 
     fn state(&self) -> MutexGuard<'_, State> {

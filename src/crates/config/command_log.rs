@@ -2,7 +2,6 @@
 
 /// The options of the command logs.
 #[derive(Clone, Copy, Debug, Default)]
-#[non_exhaustive]
 pub struct CommandLogOptions {
     /// `commandlog-request-larger-than` and `commandlog-large-request-max-len`.
     pub requests: LogLimits,

@@ -4,7 +4,6 @@ use std::time::Duration;
 
 /// The values of `activedefrag` and `active-defrag-*`.
 #[derive(Clone, Copy, Debug, Default)]
-#[non_exhaustive]
 pub struct DefragOptions {
     /// `activedefrag`.
     pub is_enabled: bool,

@@ -111,7 +111,6 @@ pub struct LogFiles {
 
 /// The limits of the default history.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct HistoryLimits {
     /// `holdfast-history-seconds`; zero turns the history off.
     pub window: Duration,
@@ -196,7 +195,6 @@ pub struct Metrics {
 
 /// The options of cluster mode. An empty text or a port of 0 is not set.
 #[derive(Clone, Debug, Default)]
-#[non_exhaustive]
 pub struct ShardingOptions {
     /// `cluster-slot-stats-enabled`.
     pub slot_metrics: Metrics,
@@ -246,7 +244,6 @@ pub struct ShardingOptions {
 
 /// Limits on one move of slots between shards.
 #[derive(Clone, Copy, Debug, Default)]
-#[non_exhaustive]
 pub struct MoveLimits {
     /// `holdfast-move-keys-target`.
     pub keys_target: usize,

@@ -103,7 +103,6 @@ pub enum SetError {
 
 /// The options of the Sentinel ports.
 #[derive(Clone, Debug, Default)]
-#[non_exhaustive]
 pub struct SentinelOptions {
     /// `sentinel-port`; 0 for none.
     pub port: u16,
@@ -121,7 +120,6 @@ pub struct SentinelOptions {
 
 /// How this node acts toward the primary that it copies, and toward that server's Sentinels.
 #[derive(Clone, Debug, Default)]
-#[non_exhaustive]
 pub struct CopyOptions {
     /// `holdfast-accept-failover`.
     pub accepts_failover: bool,

@@ -74,7 +74,6 @@ pub enum Changes {
 
 /// How the nodes of a Raft group relate in an option. No option may decide how an effect is replayed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Scope {
     /// Each node has its own value.
     Local,

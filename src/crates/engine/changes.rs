@@ -40,7 +40,6 @@ pub const FIELD: &[u8] = b"hf-changes";
 
 /// The `holdfast-changes-*` options.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Limits {
     /// A larger value is omitted from its entry.
     pub value_bytes_max: usize,

@@ -11,7 +11,6 @@ use crate::keyspace::{DatabaseIndex, Keyspace};
 
 /// The state. `Display` is its text in the log and in snapshots.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct CopyState {
     /// How far the copy has come.
     pub stage: Stage,
@@ -29,7 +28,6 @@ pub struct CopyState {
 
 /// How far a copy has come.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Stage {
     /// There is no copy.
     #[default]
@@ -46,7 +44,6 @@ pub enum Stage {
 
 /// What a copy does with unsupported data.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-#[non_exhaustive]
 pub enum Skipping {
     /// It fails.
     #[default]

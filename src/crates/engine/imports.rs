@@ -13,7 +13,6 @@ pub const FIELD: &str = "hf-import";
 
 /// How far the last import has come. `Display` is its text in the log and in snapshots.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Stage {
     /// No import is unfinished.
     #[default]

@@ -36,7 +36,6 @@ pub use upkeep::{is_upkeep_due, take_upkeep_step};
 
 /// The `holdfast-ledger-*` options. They apply to what is new, so lowering one fails no repeat.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Limits {
     /// How long a UUIDv7 is remembered.
     pub id_ms: i64,

@@ -36,7 +36,6 @@ impl Compatibility {
 
 /// Whose payload DUMP and MIGRATE write for a hash with field TTLs (`holdfast-dump-format`).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum DumpFormat {
     /// That of Redis 7.4 and later.
     #[default]
@@ -47,7 +46,6 @@ pub enum DumpFormat {
 
 /// The current values.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Options {
     /// `holdfast-compatibility`.
     pub compatibility: Compatibility,

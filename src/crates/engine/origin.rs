@@ -40,7 +40,6 @@ pub struct Origin {
 
 /// Why a command cannot be replayed with its original meaning.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[non_exhaustive]
 pub enum Doubt {
     /// The versions that the source may have disagree.
     #[error("its result depends on the version of the source's JSON module, which is unknown")]

@@ -70,7 +70,6 @@ pub(crate) fn length(value: ValueRef<'_>) -> Option<u64> {
 
 /// Names one attempt to store a key in pieces.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-#[non_exhaustive]
 pub struct Upload {
     /// The database of the key.
     pub database: DatabaseIndex,
@@ -81,7 +80,6 @@ pub struct Upload {
 
 /// A step of an upload.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Step {
     /// Stages the first piece.
     Begin,

@@ -60,7 +60,6 @@ pub type FindPage = fn(Block<'_>) -> Option<Page>;
 
 /// What defragmentation has looked at.
 #[derive(Clone, Copy, Debug, Default)]
-#[non_exhaustive]
 pub struct Counts {
     /// Blocks that moved.
     pub hits: u64,

@@ -11,7 +11,6 @@ use crate::keyspace::{DatabaseIndex, Keyspace};
 
 /// What the cluster remembers about the repairs of one node.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Repair {
     /// The node's id.
     pub node: u64,
@@ -27,7 +26,6 @@ pub struct Repair {
 
 /// How far a repair has come.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Stage {
     /// It is complete, or was given up.
     #[default]
@@ -42,7 +40,6 @@ pub enum Stage {
 
 /// A member's role.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Role {
     /// It votes.
     #[default]

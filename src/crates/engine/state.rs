@@ -22,7 +22,6 @@ use crate::level::FormatLevel;
 
 /// A way for state to reach another Raft group or server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Route {
     /// `--import`, and the RDB files that the doctor writes.
     Recovery,

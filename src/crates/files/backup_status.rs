@@ -13,7 +13,6 @@ const FILE_BYTES: usize = 4096;
 
 /// The state of a continuous backup. Times are Unix milliseconds.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct BackupStatus {
     /// The path or URL of the backup.
     pub destination: String,

@@ -7,7 +7,6 @@ const RDB_HEADER_BYTES: usize = 9;
 
 /// Why a file cannot be read as RDB data or as commands.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[non_exhaustive]
 pub enum Cause {
     /// It has no bytes.
     #[error("the file is empty, as after a failed download or copy; look for another copy")]

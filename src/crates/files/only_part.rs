@@ -11,7 +11,6 @@ use crate::scan::{entries_of, multi_parts, without_compression};
 
 /// A file that is not all of its data set. `Display` says so, as a sentence about "the file".
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct OnlyPart {
     /// Whether other files come before it, so that its commands alone give wrong values. Otherwise
     /// it is an earlier state, or nothing is known about the other files.

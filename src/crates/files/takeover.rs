@@ -11,7 +11,6 @@ const FILE_BYTES_MAX: u64 = 4096;
 /// Which databases had a backup location before the one that has taken it over. An id is a cluster
 /// id, or the log id of a single node, in hex.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Takeover {
     /// The database that has the location now.
     pub id: String,

@@ -212,7 +212,6 @@ pub struct History {
 
 /// Whether the history can keep its window at the current write rate.
 #[derive(Clone, Copy, Debug, Default, Serialize)]
-#[non_exhaustive]
 pub struct HistoryForecast {
     /// `met`, `growing`, `will-be-short`, `short` or `no-target`.
     pub outlook: &'static str,
@@ -331,7 +330,6 @@ pub struct Disk {
 
 /// Unused resident memory, and the work to recover it.
 #[derive(Clone, Copy, Debug, Default)]
-#[non_exhaustive]
 pub struct Fragmentation {
     /// Resident memory that is not allocated.
     pub bytes: u64,
@@ -341,7 +339,6 @@ pub struct Fragmentation {
 
 /// What this node has refused since its start, on all ports.
 #[derive(Clone, Copy, Debug, Default)]
-#[non_exhaustive]
 pub struct Refusals {
     /// Logins with a wrong password, or as an unknown or disabled user.
     pub logins_count: u64,
@@ -351,7 +348,6 @@ pub struct Refusals {
 
 /// The self-repairs of this node's group.
 #[derive(Clone, Copy, Debug, Default)]
-#[non_exhaustive]
 pub struct Repairs {
     /// The nodes that are being repaired.
     pub running_count: u64,
@@ -363,7 +359,6 @@ pub struct Repairs {
 
 /// Faults of this node's files that do not stop it at once.
 #[derive(Clone, Copy, Debug, Default)]
-#[non_exhaustive]
 pub struct DiskFaults {
     /// Whether the last attempt to archive the log has failed. `None` without `log-archive-dir`.
     pub is_archive_failing: Option<bool>,
@@ -373,7 +368,6 @@ pub struct DiskFaults {
 
 /// The options that need attention. It has their names, but not their values.
 #[derive(Clone, Debug, Default, Serialize)]
-#[non_exhaustive]
 pub struct OptionStates {
     /// They should be the same on all members, and are not.
     pub differing: Vec<&'static str>,
@@ -387,7 +381,6 @@ pub struct OptionStates {
 
 /// A change of an option that was accepted, but not logged.
 #[derive(Clone, Debug, Default, Serialize)]
-#[non_exhaustive]
 pub struct DroppedChange {
     /// The option's name.
     pub option: &'static str,
@@ -397,7 +390,6 @@ pub struct DroppedChange {
 
 /// One of the checks for production.
 #[derive(Clone, Copy, Debug, Default, Serialize)]
-#[non_exhaustive]
 pub struct ProductionCheck {
     /// Its name, for programs.
     pub name: &'static str,
@@ -411,7 +403,6 @@ pub struct ProductionCheck {
 
 /// Each change stream and search index. It has their names, but not their prefixes.
 #[derive(Clone, Debug, Default, Serialize)]
-#[non_exhaustive]
 pub struct Catalog {
     /// Ordered by database and name.
     pub change_streams: Vec<ChangeStream>,
@@ -421,7 +412,6 @@ pub struct Catalog {
 
 /// One change stream on this shard.
 #[derive(Clone, Debug, Default, Serialize)]
-#[non_exhaustive]
 pub struct ChangeStream {
     /// The name of its rule.
     pub name: String,
@@ -441,7 +431,6 @@ pub struct ChangeStream {
 
 /// One search index on this node.
 #[derive(Clone, Debug, Default, Serialize)]
-#[non_exhaustive]
 pub struct SearchIndex {
     /// Its name.
     pub name: String,
@@ -457,7 +446,6 @@ pub struct SearchIndex {
 
 /// The totals of the change streams.
 #[derive(Clone, Copy, Debug, Default)]
-#[non_exhaustive]
 pub struct ChangeStreams {
     /// The number of rules.
     pub rules_count: u64,

@@ -23,7 +23,6 @@ const LINE_BYTES_MAX: usize = 2 << 20;
 
 /// Why a reply cannot be read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
-#[non_exhaustive]
 pub enum ReplyError {
     /// More input may complete it.
     #[error("the reply is incomplete")]

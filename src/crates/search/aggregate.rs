@@ -62,7 +62,6 @@ enum Stage {
 
 /// The result of an aggregation.
 #[derive(Debug)]
-#[non_exhaustive]
 pub struct Table<'a> {
     /// The number of rows before the last LIMIT.
     pub total: usize,

@@ -7,7 +7,6 @@ const EXCERPT_BYTES_MAX: usize = 64;
 
 /// Why a search command fails. `Display` gives the text on the wire.
 #[derive(Clone, Debug, Error, PartialEq, Eq)]
-#[non_exhaustive]
 #[expect(missing_docs, reason = "the text of each variant says what it is")]
 pub enum SearchError {
     // Indexes.

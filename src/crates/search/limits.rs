@@ -13,7 +13,6 @@ pub(crate) const COMPARED_BYTES: usize = 128;
 
 /// The values of the `holdfast-search-*` options. They never apply to stored definitions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Limits {
     /// The number of indexes.
     pub indexes_max: usize,

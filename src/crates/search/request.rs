@@ -51,7 +51,6 @@ pub struct Request<'a> {
 
 /// What a reply has of each document, besides its key.
 #[derive(Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Content<'a> {
     /// NOCONTENT.
     Nothing,
@@ -63,7 +62,6 @@ pub enum Content<'a> {
 
 /// An item of RETURN.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Returned<'a> {
     /// The name of a distance or an indexed field, a hash field, or a JSONPath.
     pub source: &'a [u8],

@@ -10,7 +10,6 @@ use crate::text;
 
 /// The arguments of FT.CREATE after the name of the index.
 #[derive(Clone, Debug, PartialEq)]
-#[non_exhaustive]
 pub struct Schema {
     /// The type of the indexed keys.
     pub key_type: KeyType,
@@ -27,7 +26,6 @@ pub struct Schema {
 
 /// The type of the keys of an index.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum KeyType {
     /// Hashes.
     Hash,
@@ -37,7 +35,6 @@ pub enum KeyType {
 
 /// One indexed attribute of a document.
 #[derive(Clone, Debug, PartialEq)]
-#[non_exhaustive]
 pub struct Field {
     /// The hash field or the JSONPath.
     pub identifier: Vec<u8>,
@@ -51,7 +48,6 @@ pub struct Field {
 
 /// The type of a field.
 #[derive(Clone, Debug, PartialEq)]
-#[non_exhaustive]
 pub enum FieldKind {
     /// Strings that match as a whole.
     Tag {
@@ -71,7 +67,6 @@ pub enum FieldKind {
 
 /// The options of a vector field.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct VectorOptions {
     /// `FLAT` or `HNSW`. Both run the same exact scan.
     pub algorithm: &'static str,
@@ -85,7 +80,6 @@ pub struct VectorOptions {
 
 /// A measure of the distance between vectors.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Metric {
     /// The squared Euclidean distance.
     L2,
@@ -97,7 +91,6 @@ pub enum Metric {
 
 /// An option of a field that has no value, in the order of FT.INFO.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-#[non_exhaustive]
 pub enum Flag {
     /// Tags keep their case.
     CaseSensitive,

@@ -26,7 +26,6 @@ use score::Scores;
 
 /// The result of a search.
 #[derive(Debug, PartialEq)]
-#[non_exhaustive]
 pub struct Found<'a> {
     /// The number of documents that match.
     pub total: usize,
@@ -36,7 +35,6 @@ pub struct Found<'a> {
 
 /// A document that matches.
 #[derive(Debug, PartialEq)]
-#[non_exhaustive]
 pub struct Hit<'a> {
     /// Its key.
     pub key: &'a [u8],

@@ -12,7 +12,6 @@ const STRING_END: u8 = 0xff;
 
 /// The value of a hash field, or one of the values that a JSONPath selects.
 #[derive(Clone, Copy, Debug)]
-#[non_exhaustive]
 pub enum Scalar<'a> {
     /// The value of a hash field, which is read as the type of the field.
     Untyped(&'a [u8]),

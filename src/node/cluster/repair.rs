@@ -67,10 +67,10 @@ pub(crate) fn nodes_at(core: &Core, stage: Stage) -> impl Iterator<Item = u64> {
 
 /// The figures for the metrics.
 pub(crate) fn report(core: &Core) -> Repairs {
-    let mut report = Repairs::default();
-    report.running_count = nodes_at(core, Stage::Running).count() as u64;
-    report.halted_count = nodes_at(core, Stage::Halted).count() as u64;
     let records = core.group.keyspace().repairs.values();
-    report.begun_count = Some(records.map(|it| it.began_ms.len() as u64).sum());
-    report
+    Repairs {
+        running_count: nodes_at(core, Stage::Running).count() as u64,
+        halted_count: nodes_at(core, Stage::Halted).count() as u64,
+        begun_count: Some(records.map(|it| it.began_ms.len() as u64).sum()),
+    }
 }

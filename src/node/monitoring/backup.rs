@@ -91,8 +91,10 @@ mod tests {
     fn verdicts(lacked: &[u64], committed_ends: &[u64]) -> String {
         let (mut verdict, mut now) = (Verdict::default(), Instant::now());
         let sample = |(&lacked, &end): (&u64, &u64)| {
-            let mut status = BackupStatus::default();
-            status.lacked_index = (lacked > 0).then_some(lacked);
+            let status = BackupStatus {
+                lacked_index: (lacked > 0).then_some(lacked),
+                ..BackupStatus::default()
+            };
             now += Duration::from_secs(1);
             verdict.update(
                 &status,

@@ -8,24 +8,25 @@ use tracing::warn;
 pub(super) fn build(keyspace: &Keyspace) -> Catalog {
     let mut catalog = Catalog::default();
     for rule in keyspace.change_rules.iter() {
-        let (backlog, mut row) = (rule.backlog(keyspace), ChangeStream::default());
-        row.name = String::from_utf8_lossy(&rule.name).into();
-        row.database = rule.database.0;
-        row.entries_count = backlog.length;
-        row.oldest_age_ms = backlog.oldest_age_ms;
-        row.groups_count = backlog.groups_count;
-        row.awaited_groups_count = rule.awaited_groups(keyspace).count();
-        row.warning = rule.warning(keyspace);
-        catalog.change_streams.push(row);
+        let backlog = rule.backlog(keyspace);
+        catalog.change_streams.push(ChangeStream {
+            name: String::from_utf8_lossy(&rule.name).into(),
+            database: rule.database.0,
+            entries_count: backlog.length,
+            oldest_age_ms: backlog.oldest_age_ms,
+            groups_count: backlog.groups_count,
+            awaited_groups_count: rule.awaited_groups(keyspace).count(),
+            warning: rule.warning(keyspace),
+        });
     }
     for index in keyspace.index_statuses() {
-        let mut row = SearchIndex::default();
-        row.name = String::from_utf8_lossy(index.name).into();
-        row.documents_count = index.documents_count;
-        row.failures_count = index.failures_count;
-        row.build_progress = index.build_progress;
-        row.warning = index.warning;
-        catalog.indexes.push(row);
+        catalog.indexes.push(SearchIndex {
+            name: String::from_utf8_lossy(index.name).into(),
+            documents_count: index.documents_count,
+            failures_count: index.failures_count,
+            build_progress: index.build_progress,
+            warning: index.warning,
+        });
     }
     catalog
 }

@@ -21,11 +21,11 @@ pub(super) fn build(core: &Core) -> Vec<ProductionCheck> {
         voters_count: core.group.raft().status().voters.len(),
         format_level: core.group.keyspace().format_level(),
     };
-    let row = |check: &Check| {
-        let mut row = ProductionCheck::default();
-        (row.name, row.advice, row.page) = (check.name, check.advice, check.page);
-        row.is_failing = (check.fails)(&core.config, &facts);
-        row
+    let row = |check: &Check| ProductionCheck {
+        name: check.name,
+        is_failing: (check.fails)(&core.config, &facts),
+        advice: check.advice,
+        page: check.page,
     };
     CHECKS.iter().map(row).collect()
 }

@@ -178,36 +178,37 @@ fn history(core: &Core) -> History {
 }
 
 pub(super) fn change_streams(group: &RaftGroup) -> ChangeStreams {
-    let (backlog, mut streams) = (Backlog::of_all(group.keyspace()), ChangeStreams::default());
-    streams.rules_count = group.keyspace().change_rules.iter().len() as u64;
-    streams.entries_count = backlog.length;
-    streams.oldest_age = Duration::from_millis(backlog.oldest_age_ms);
-    streams
+    let backlog = Backlog::of_all(group.keyspace());
+    ChangeStreams {
+        rules_count: group.keyspace().change_rules.iter().len() as u64,
+        entries_count: backlog.length,
+        oldest_age: Duration::from_millis(backlog.oldest_age_ms),
+    }
 }
 
 pub(super) fn fragmentation(core: &Core) -> Fragmentation {
-    let mut fragmentation = Fragmentation::default();
-    fragmentation.bytes = allocator::Footprint::measure().waste_bytes as u64;
-    fragmentation.defrag_time = core.process.defrag().total_time();
-    fragmentation
+    Fragmentation {
+        bytes: allocator::Footprint::measure().waste_bytes as u64,
+        defrag_time: core.process.defrag().total_time(),
+    }
 }
 
 pub(super) fn disk_faults(core: &Core) -> DiskFaults {
     let archive = core.group.raft().wal().stats().archive;
-    let mut faults = DiskFaults::default();
-    faults.is_archive_failing = archive.map(|it| it.error.is_some());
-    faults.damaged_count = core.process.topology().disk_checks.damaged_count;
-    faults
+    DiskFaults {
+        is_archive_failing: archive.map(|it| it.error.is_some()),
+        damaged_count: core.process.topology().disk_checks.damaged_count,
+    }
 }
 
 pub(super) fn history_forecast(group: &RaftGroup) -> HistoryForecast {
     let status = group.snapshots().history_status();
-    let mut forecast = HistoryForecast::default();
-    forecast.outlook = status.outlook.name();
-    forecast.seconds = status.forecast.seconds;
-    forecast.needed_bytes = status.forecast.needed_bytes;
-    forecast.available_bytes = status.forecast.available_bytes;
-    forecast
+    HistoryForecast {
+        outlook: status.outlook.name(),
+        seconds: status.forecast.seconds,
+        needed_bytes: status.forecast.needed_bytes,
+        available_bytes: status.forecast.available_bytes,
+    }
 }
 
 fn write_times(group: &RaftGroup) -> WriteTimes {

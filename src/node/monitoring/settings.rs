@@ -6,14 +6,15 @@ use crate::node::core::Core;
 use crate::node::settings::{access, members};
 
 pub(super) fn build(core: &Core) -> OptionStates {
-    let (pending, mut states) = (&core.process.settings().pending, OptionStates::default());
-    states.differing = members::differences(core);
-    states.password_bypasses_count = access::bypasses_count(core) as u64;
-    states.pending = pending.names();
-    for (option, reason) in pending.dropped() {
-        let mut dropped = DroppedChange::default();
-        (dropped.option, dropped.reason) = (option, reason.to_string());
-        states.dropped.push(dropped);
+    let pending = &core.process.settings().pending;
+    let dropped = pending.dropped().map(|(option, reason)| DroppedChange {
+        option,
+        reason: reason.to_string(),
+    });
+    OptionStates {
+        differing: members::differences(core),
+        pending: pending.names(),
+        dropped: dropped.collect(),
+        password_bypasses_count: access::bypasses_count(core) as u64,
     }
-    states
 }

@@ -48,7 +48,6 @@ pub struct Setup {
 }
 
 /// How far a start has come.
-#[non_exhaustive]
 pub enum Progress {
     /// The caller must step the log, and [`pass`](Node::pass) the events on.
     Running(Box<(Node, Started)>),

@@ -14,7 +14,6 @@ pub(crate) const FOUND_REPLY: &str = "the reply is ";
 
 /// What must hold.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, ValueEnum, Serialize, Deserialize)]
-#[non_exhaustive]
 pub enum Rule {
     /// No code panics, aborts or hangs.
     Panic,

@@ -15,7 +15,6 @@ use crate::transport::{CONNECT_MAX, LocalNode, starting};
 
 /// What runs at a listed address.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub enum Survivor {
     /// A node that still reads its log.
     Starting,

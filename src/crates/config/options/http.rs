@@ -6,7 +6,6 @@ use super::{INT_MAX, Row, integer, memory, yes_no};
 
 /// The options of the HTTP port.
 #[derive(Clone, Debug, Default)]
-#[non_exhaustive]
 pub struct HttpOptions {
     /// `http-port`; 0 for none.
     pub port: u16,

@@ -29,7 +29,6 @@ const NOT_TRIMMED: &str =
 
 /// What a rule's stream holds.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Backlog {
     /// The number of entries.
     pub length: u64,

@@ -8,7 +8,6 @@ use crate::level::FormatLevel;
 
 /// What a command declares for ACL checks, strict mode, routing and upgrades.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Rules {
     /// What it uses besides the keys in its arguments.
     pub reach: Reach,
@@ -30,7 +29,6 @@ pub struct Rules {
 
 /// What a command uses besides the keys in its arguments. See also [`super::UnnamedKeys`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Reach {
     /// Nothing.
     Named,
@@ -56,7 +54,6 @@ pub enum Reach {
 
 /// The databases that a command reads, changes or reveals.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Databases {
     /// None.
     None,
@@ -78,7 +75,6 @@ pub enum Databases {
 
 /// What a command does with channels.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum ChannelUse {
     /// It publishes to its first argument.
     Publishes,
@@ -90,7 +86,6 @@ pub enum ChannelUse {
 
 /// What the channel arguments of a command are.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Channels {
     /// Ordinary channels.
     Plain,
@@ -102,7 +97,6 @@ pub enum Channels {
 
 /// A command whose work another one can do, with the same key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Implied {
     /// LEDGER.SET, in a line that grants an overdraft.
     LedgerSet,
@@ -120,7 +114,6 @@ impl Implied {
 
 /// The replicated state that a command reads on its client's node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Needs {
     /// None.
     Nothing,
@@ -132,7 +125,6 @@ pub enum Needs {
 
 /// The part that a follower has in a command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Routing {
     /// It forwards the command, unless that is `LOCAL` or a read that the session wants from it.
     ByFlags,

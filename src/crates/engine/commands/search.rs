@@ -49,7 +49,6 @@ const DEL_BYTES: usize = 32;
 
 /// What a command line does with the index that it names.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Usage {
     /// It creates, alters or drops the index.
     Defines,

@@ -18,7 +18,6 @@ use crate::values::unordered::{Item, Kind, Unordered};
 
 /// Both digests of the same data.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Digests {
     /// What snapshots record and nodes compare.
     pub logical: Digest,

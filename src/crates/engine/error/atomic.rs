@@ -6,7 +6,6 @@ use super::CommandError;
 
 /// Why ATOMIC or ASSERT is refused, or fails its transaction.
 #[derive(Clone, Debug, Error, PartialEq, Eq)]
-#[non_exhaustive]
 #[expect(missing_docs, reason = "the text of each variant says what it is")]
 pub enum AtomicError {
     #[error("ERR ATOMIC is only allowed in a transaction or a script")]

@@ -15,7 +15,6 @@ use crate::number::{DecimalBuffer, parse_i64};
 
 /// What an entry records.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Change<'a> {
     /// An account was opened, with an asset of so many decimals.
     Open(Terms<'a>, u8),
@@ -35,7 +34,6 @@ pub enum Change<'a> {
 
 /// The terms of an account.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Terms<'a> {
     /// Its name.
     pub account: &'a [u8],
@@ -47,7 +45,6 @@ pub struct Terms<'a> {
 
 /// A transfer or a capture.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Payment<'a> {
     /// The caller's id.
     pub id: &'a [u8],
@@ -59,7 +56,6 @@ pub struct Payment<'a> {
 
 /// An amount that has moved from one account to another.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Leg<'a> {
     /// The asset of both.
     pub asset: &'a [u8],
@@ -73,7 +69,6 @@ pub struct Leg<'a> {
 
 /// An account in a leg.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Side<'a> {
     /// Its name.
     pub account: &'a [u8],
@@ -85,7 +80,6 @@ pub struct Side<'a> {
 
 /// Earlier entries that have moved an account's balance.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Links {
     /// The last one.
     pub previous: Option<StreamId>,
@@ -95,7 +89,6 @@ pub struct Links {
 
 /// A hold, as it begins or is released.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Reservation<'a> {
     /// The caller's id.
     pub id: &'a [u8],

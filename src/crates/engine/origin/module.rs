@@ -60,7 +60,6 @@ impl Server {
 
 /// An implementation of the JSON commands.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum JsonModule {
     /// RedisJSON, with its version as MODULE LIST gives it.
     Redis(u32),

@@ -5,7 +5,6 @@ use crate::newer::Omitted;
 
 /// What a command does to the index or alias in its first argument.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum IndexChange {
     /// Creates the index.
     Create,

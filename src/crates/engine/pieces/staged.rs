@@ -49,7 +49,6 @@ struct Staged {
 
 /// Who sends the pieces. Only the leader knows that.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub enum Owner {
     /// The session with this id.
     Client(u64),

@@ -114,7 +114,6 @@ pub(super) fn write_state<W: Write>(
 
 /// What a stream has beyond the layout of Redis 7.0.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct StreamState {
     /// An encoded `ProducerState`.
     pub producers: Option<Vec<u8>>,
@@ -124,7 +123,6 @@ pub struct StreamState {
 
 /// What a consumer group has beyond the layout of Redis 7.0.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct GroupState {
     /// Its name.
     pub name: Vec<u8>,

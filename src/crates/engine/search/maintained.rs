@@ -21,7 +21,6 @@ const SCAN_END: f64 = (1_u64 << 53) as f64;
 
 /// The state of an index on this node.
 #[derive(Clone, Copy, Debug)]
-#[non_exhaustive]
 pub struct IndexStatus<'a> {
     /// The name of the index.
     pub name: &'a [u8],

@@ -7,7 +7,6 @@ use crate::keyspace::Keyspace;
 
 /// One user, index, setting or the like.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Entry {
     /// What it is.
     pub kind: Kind,
@@ -36,7 +35,6 @@ pub struct Entries(BTreeMap<(Kind, Vec<u8>), Vec<Entry>>);
 
 /// What became of an entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Added {
     /// It was added.
     New,

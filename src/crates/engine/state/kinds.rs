@@ -24,7 +24,6 @@ use crate::{changes, control, users};
 
 /// A kind of replicated state other than keys.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-#[non_exhaustive]
 pub enum Kind {
     /// How the log's time relates to the wall clock. The doctor expects it first in a snapshot.
     ClockRecords,

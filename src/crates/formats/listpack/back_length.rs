@@ -14,7 +14,6 @@ const STRING_HEAD_BYTES: usize = 5;
 
 /// How a listpack ends a string of 16,378, 2,097,146 or 268,435,450 bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum BackLength {
     /// With a leading zero group, as before Redis 8.8 and Valkey 9.1.
     Padded,

@@ -8,7 +8,6 @@ const NAMES_SHOWN_MAX: usize = 100;
 
 /// The contents of a module's auxiliary record.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct ModuleAux {
     /// What it holds, in printable words.
     pub description: String,

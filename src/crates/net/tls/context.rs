@@ -32,7 +32,6 @@ pub struct TlsContext {
 
 /// A certificate that this node presents or relies on.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub struct CertificateInUse {
     /// `server` and `client` are the chains that this node presents, and `ca` is the trusted issuer of the first.
     pub role: &'static str,

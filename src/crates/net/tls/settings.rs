@@ -43,7 +43,6 @@ pub enum ClientAuth {
 
 /// A part of a certificate that names its holder.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum NameField {
     /// The subject's first common name.
     CommonName,

@@ -5,7 +5,6 @@ use crate::decimal::parse_i64;
 
 /// A scalar value, or the header of an aggregate. It borrows its text from the input.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Token<'a> {
     /// `+`: a status.
     Simple(&'a [u8]),

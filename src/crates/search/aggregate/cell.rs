@@ -17,7 +17,6 @@ pub(super) const AMOUNT_STEPS: usize = 12;
 
 /// A value of a document, as a reply has it.
 #[derive(Clone, Copy, Debug)]
-#[non_exhaustive]
 pub enum Loaded<'a> {
     /// JSON's null.
     Null,

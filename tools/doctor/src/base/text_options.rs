@@ -4,7 +4,6 @@ use clap::Args;
 
 /// How JSON lines are read and written.
 #[derive(Args, Clone, Copy, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct JsonOptions {
     /// JSON lines hold UTF-8 text, not one character per byte
     #[arg(long)]
@@ -13,7 +12,6 @@ pub struct JsonOptions {
 
 /// How text formats are read and written.
 #[derive(Args, Clone, Copy, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct TextOptions {
     #[command(flatten)]
     #[allow(missing_docs)]

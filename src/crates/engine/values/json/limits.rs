@@ -12,7 +12,6 @@ const STEP_BYTES: usize = 32;
 
 /// The values of the `holdfast-json-*` options.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Limits {
     /// The memory of one document, as `JSON.DEBUG MEMORY` reports it.
     pub bytes_max: usize,

@@ -85,7 +85,6 @@ impl Books {
             Change::Void(hold) | Change::Expire(hold) => {
                 self.release(hold.id, hold.from, hold.asset, hold.held);
             }
-            _ => self.note("the audit does not know its kind"),
         }
     }
 
