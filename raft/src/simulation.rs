@@ -81,13 +81,6 @@ pub fn promise_of(wal: &Wal) -> Result<Promise, RaftError> {
     })
 }
 
-/// Whether the node has yet to finish the check for its original.
-#[must_use]
-pub fn is_checking(raft: &Raft) -> bool {
-    let local = raft.shared.local.as_ref();
-    local.is_some_and(|it| it.standing.is_checking())
-}
-
 /// A started node.
 pub struct Started {
     /// The node's handle.

@@ -4,7 +4,6 @@
 use std::collections::{BTreeMap, HashMap};
 
 use bytes::Bytes;
-use holdfast_engine::notify::{self, Notice, NotifyClasses};
 use holdfast_engine::pattern;
 use holdfast_resp::{Protocol, Reply};
 use indexmap::IndexMap;
@@ -297,13 +296,4 @@ impl PubSub {
     pub fn patterns_count(&self) -> usize {
         self.patterns.len()
     }
-}
-
-/// The channels and payloads of one keyspace notification: `__keyspace@…` and `__keyevent@…`.
-pub fn notification(notice: &Notice, classes: NotifyClasses) -> Vec<(Vec<u8>, Vec<u8>)> {
-    let mut messages = Vec::new();
-    notify::publish(std::slice::from_ref(notice), classes, |channel, payload| {
-        messages.push((channel.to_vec(), payload.to_vec()));
-    });
-    messages
 }

@@ -12,7 +12,7 @@ use smallvec::SmallVec;
 
 use crate::client::forwarding::frame::{self, FrameKind};
 use crate::client::forwarding::receipt::Journal;
-use crate::client::requests::outcome::{self, Effect, Event, Outcome, State};
+use crate::client::requests::outcome::{Effect, Outcome, State};
 use crate::platform::allocator::Exemption;
 
 /// A buffer larger than this is freed once it is empty.
@@ -297,15 +297,6 @@ impl ReplyQueue {
         usize::try_from(self.end().saturating_sub(self.reset_at)).unwrap_or(usize::MAX)
     }
 
-    /// Fails all held output, because this node will not learn whether its batches commit. Writes
-    /// get `-UNKNOWN`, reads and changes of the session get a definite error, and push messages are
-    /// dropped. See "Unknown outcomes" in `docs/internals/invariants.md`.
-    pub fn fail_held(&mut self) {
-        let queue = Vec::from_iter(self.held_states());
-        let verdict = outcome::decide(&queue, Event::SteppedDown { is_closing: true });
-        self.settle_held(&verdict.outcomes);
-    }
-
     /// Where the held requests stand, oldest first.
     pub(crate) fn held_states(&self) -> impl Iterator<Item = State> {
         self.held.iter().map(|held| match held.effect {
@@ -352,6 +343,7 @@ impl ReplyQueue {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::client::requests::outcome::{self, Event};
 
     fn reply(out: &mut ReplyQueue, text: &str, required_seq: u64, committed: u64) -> bool {
         out.reply.simple(text);
@@ -427,7 +419,9 @@ mod tests {
     }
 
     fn codes_after_failure(mut out: ReplyQueue) -> Vec<String> {
-        out.fail_held();
+        let held = Vec::from_iter(out.held_states());
+        let verdict = outcome::decide(&held, Event::SteppedDown { is_closing: true });
+        out.settle_held(&verdict.outcomes);
         let text = String::from_utf8_lossy(out.sendable());
         let codes = text.lines().filter_map(|line| line.split(' ').next());
         codes.map(str::to_owned).collect()

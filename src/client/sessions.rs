@@ -117,11 +117,6 @@ impl Sessions {
         self.all.len()
     }
 
-    /// Whether there is no session.
-    pub fn is_empty(&self) -> bool {
-        self.all.is_empty()
-    }
-
     /// All ids, oldest first, including those of sessions that are taken out.
     pub fn ids(&self) -> Vec<SessionId> {
         let mut ids: Vec<_> = self.all.keys().copied().collect();

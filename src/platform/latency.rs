@@ -176,7 +176,8 @@ impl LatencyMonitor {
     }
 
     /// The history of an event, if it has samples.
-    pub fn history(&self, event: Event) -> Option<&History> {
+    #[cfg(test)]
+    pub(crate) fn history(&self, event: Event) -> Option<&History> {
         self.events.get(&event)
     }
 

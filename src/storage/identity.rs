@@ -209,7 +209,8 @@ impl Identity {
     ///
     /// # Errors
     /// See [`IdentityError`]. Nothing was changed.
-    pub fn load_or_create(dir: &Path, node_id: Option<u64>) -> Result<Self, IdentityError> {
+    #[cfg(test)]
+    pub(crate) fn load_or_create(dir: &Path, node_id: Option<u64>) -> Result<Self, IdentityError> {
         Self::load_or_create_at(dir, node_id, FormatLevel::ONE)
     }
 

@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::thread::JoinHandle;
 
 use bytes::Bytes;
-use holdfast_wal::{PAYLOAD_BYTES_MAX, Recovery, Shortage, Space, Wal, WalError, WalOptions};
+use holdfast_wal::{PAYLOAD_BYTES_MAX, Recovery, Shortage, Wal, WalError, WalOptions};
 use openraft::async_runtime::watch::WatchReceiver as _;
 use tokio::sync::mpsc;
 
@@ -209,14 +209,6 @@ impl Raft {
     #[must_use]
     pub fn log_tail_bytes(&self) -> usize {
         self.shared.wal.stats().tail_bytes
-    }
-
-    /// How much space the log has preallocated. [`Space::ReserveOnly`] means that the disk is full:
-    /// client writes must be refused, while deletions, blank entries and memberships use the
-    /// reserve.
-    #[must_use]
-    pub fn space(&self) -> Space {
-        self.shared.wal.space()
     }
 
     /// One past the last index in this node's log, committed or not.

@@ -132,12 +132,8 @@ impl PeerClocks {
     }
 
     /// Records that the wall clock of node `id` shows `wall_ms` now.
-    pub fn heard(&self, id: u64, wall_ms: i64) {
-        self.heard_with(id, wall_ms, None);
-    }
-
-    /// Like [`Self::heard`]. An older release tells no log time, and would lead by its wall clock.
-    pub(crate) fn heard_with(&self, id: u64, wall_ms: i64, log_time: Option<LogTime>) {
+    /// An older release tells no log time, and would lead by its wall clock.
+    pub(crate) fn heard(&self, id: u64, wall_ms: i64, log_time: Option<LogTime>) {
         let by_wall_clock = LogTime {
             ms: wall_ms,
             error_ms: None,

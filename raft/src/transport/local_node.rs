@@ -220,9 +220,7 @@ impl LocalNode {
 
     /// Records the clock and the addresses from a peer's handshake.
     pub(crate) fn note_peer(&self, id: u64, info: &NodeInfo) {
-        self.options
-            .clocks
-            .heard_with(id, info.wall_ms, info.log_time);
+        self.options.clocks.heard(id, info.wall_ms, info.log_time);
         self.address_book.prove(&info.dir_id, &info.peer_address);
         self.address_book.reported(&info.dir_id, &info.peer_address);
         for (dir_id, address) in &info.members_at {

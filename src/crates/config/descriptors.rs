@@ -69,11 +69,6 @@ impl Budget {
     }
 }
 
-/// Raises the limit on open files, and returns how many of `clients` a single node can serve.
-pub fn make_room(clients: usize) -> usize {
-    Budget::of(0).make_room(clients)
-}
-
 /// Raises the limit on open files, and returns how many of its `maxclients` this node can serve.
 pub fn make_room_for(config: &Config) -> usize {
     Budget::for_config(config).make_room(config.clients_max)

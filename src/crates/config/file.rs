@@ -60,17 +60,6 @@ pub enum FileError {
     },
 }
 
-/// Reads a file and those that it includes; `-` is standard input.
-///
-/// # Errors
-/// A file cannot be read, or a line is malformed.
-pub fn read(path: &Path) -> Result<Vec<Line>, FileError> {
-    let mut reader = Reader::default();
-    reader.read(path, 0);
-    let first_error = reader.errors.into_iter().next();
-    first_error.map_or(Ok(reader.lines), Err)
-}
-
 /// Collects directives. It continues after an error, so that all errors can be reported at once.
 #[derive(Debug, Default)]
 pub(super) struct Reader {
@@ -223,6 +212,13 @@ pub(super) fn split_words(text: &[u8]) -> Option<Vec<Vec<u8>>> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    fn read(path: &Path) -> Result<Vec<Line>, FileError> {
+        let mut reader = Reader::default();
+        reader.read(path, 0);
+        let first_error = reader.errors.into_iter().next();
+        first_error.map_or(Ok(reader.lines), Err)
+    }
 
     #[test]
     fn a_file_includes_others_in_place_and_comments_are_skipped() {

@@ -620,11 +620,6 @@ impl<'a> WriteContext<'a> {
         }
     }
 
-    /// The effects of the current batch, for handlers that run other commands.
-    pub fn effects(&mut self) -> &mut Effects {
-        self.effects
-    }
-
     /// Both at once, for a change outside the keys that logs itself.
     pub(crate) const fn keyspace_and_effects(&mut self) -> (&mut Keyspace, &mut Effects) {
         (self.keyspace, self.effects)

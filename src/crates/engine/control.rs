@@ -7,7 +7,6 @@ use crate::comparison;
 use crate::effects::Effects;
 use crate::keyspace::{DatabaseIndex, Keyspace};
 use crate::level::{FormatLevel, NewerFormat};
-use crate::purge::Purge;
 use crate::replay::ReplayError;
 use crate::slots::moves;
 use crate::state::{Kind, Route, Update};
@@ -22,7 +21,7 @@ pub const RESOLVED: &[u8] = b"HOLDFAST.RESOLVED";
 pub const CONFIG: &[u8] = b"HOLDFAST.CONFIG";
 /// Replaces the state of an import or of REPLICAOF. Since format level 2.
 pub const SOURCE: &[u8] = b"HOLDFAST.SOURCE";
-/// Makes every node purge its history. Its argument is a [`Purge`]. Since format level 2.
+/// Makes every node purge its history. Its argument is a [`crate::purge::Purge`]. Since format level 2.
 pub const PURGE: &[u8] = b"HOLDFAST.PURGE";
 /// Replaces the state of cluster mode. Since format level 2.
 pub const SLOTS: &[u8] = b"HOLDFAST.SLOTS";
@@ -75,12 +74,6 @@ pub fn log_level(keyspace: &mut Keyspace, effects: &mut Effects, level: FormatLe
         keyspace.dirty.mark_batch();
         effects.push(DatabaseIndex(0), &[LEVEL, level.to_string().as_bytes()]);
     }
-}
-
-/// On the leader, logs a purge without a sender. The format level must be at least 2.
-pub fn log_purge(keyspace: &mut Keyspace, effects: &mut Effects, now_ms: i64) {
-    let (time_ms, sender) = (now_ms, None);
-    Purge { time_ms, sender }.log(keyspace, effects);
 }
 
 /// Checks a control effect without applying it.

@@ -336,7 +336,8 @@ impl Keyspace {
     }
 
     /// Moves the clock back until the next [`Keyspace::set_now_ms`].
-    pub fn go_back_to_ms(&mut self, then_ms: i64) {
+    #[cfg(test)]
+    pub(crate) fn go_back_to_ms(&mut self, then_ms: i64) {
         self.now_ms = self.now_ms.min(then_ms);
     }
 

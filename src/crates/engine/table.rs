@@ -261,35 +261,12 @@ impl<T, H: Hold<Item = T>> Table<T, H> {
         self.tables().flat_map(HashTable::iter)
     }
 
-    /// Mutable access to every item, unordered. Their hashes must not change.
-    pub fn iter_mut(&mut self) -> impl Iterator<Item = &mut T> {
-        let (one, many) = match &mut self.shape {
-            Shape::One(items) => (Some(items), None),
-            Shape::Many(segments) => (None, Some(segments.tables_mut())),
-        };
-        let tables = one.into_iter().chain(many.into_iter().flatten());
-        tables.flat_map(HashTable::iter_mut)
-    }
-
     /// A random item, uniform to within 0.1%.
     pub fn random(&self, random: &mut dyn FnMut() -> u64) -> Option<&T> {
         match &self.shape {
             Shape::One(items) => random_of(items, random),
             Shape::Many(segments) => segments.random(random),
         }
-    }
-
-    /// Removes up to `count` arbitrary items, to free a table incrementally. Each segment is freed
-    /// as it becomes empty.
-    pub fn take_some(&mut self, count: usize) -> Vec<T> {
-        let taken = match &mut self.shape {
-            Shape::One(items) => items.extract_if(|_| true).take(count).collect(),
-            Shape::Many(segments) => segments.take_some(count),
-        };
-        if self.is_empty() {
-            *self = Self::new();
-        }
-        taken
     }
 
     /// The bytes allocated for the table, excluding the items' own allocations.

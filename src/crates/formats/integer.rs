@@ -7,9 +7,6 @@
 pub use holdfast_resp::DecimalText as DecimalBuffer;
 pub use holdfast_resp::parse_i64;
 
-/// The longest decimal text of an `i64`: a sign and nineteen digits.
-pub const DECIMAL_BYTES_MAX: usize = 20;
-
 /// How many bytes the canonical decimal text of `value` has.
 #[must_use]
 pub fn decimal_len(value: i64) -> usize {

@@ -125,7 +125,8 @@ impl Intset {
 
     /// The size of `bytes`.
     #[must_use]
-    pub fn bytes_len(&self) -> usize {
+    #[cfg(test)]
+    pub(crate) fn bytes_len(&self) -> usize {
         self.used()
     }
 
@@ -211,12 +212,6 @@ impl Intset {
             Width::Four => i64::from(i32::from_le_bytes(*rest.first_chunk()?)),
             Width::Eight => i64::from_le_bytes(*rest.first_chunk()?),
         })
-    }
-
-    /// The smallest integer.
-    #[must_use]
-    pub fn first(&self) -> Option<i64> {
-        self.get(0)
     }
 
     /// The largest integer.

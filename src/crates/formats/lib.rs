@@ -38,7 +38,7 @@ mod samples;
 pub use block::class_bytes;
 pub use crc64::{crc64, crc64_joined};
 pub use error::FormatError;
-pub use integer::{DECIMAL_BYTES_MAX, DecimalBuffer, decimal_len, parse_i64};
+pub use integer::{DecimalBuffer, decimal_len, parse_i64};
 pub use intset::{Intset, IntsetError};
 pub use listpack::{
     BackLength, Element, Iter as ListpackIter, LISTPACK_BYTES_MAX, Listpack, ListpackError,

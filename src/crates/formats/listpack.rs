@@ -350,11 +350,6 @@ impl Listpack {
         }
     }
 
-    /// Removes all elements and frees their memory.
-    pub fn clear(&mut self) {
-        *self = Self::new();
-    }
-
     /// The element at `index`; a negative index counts from the end.
     #[must_use]
     pub fn get(&self, index: i64) -> Option<Element<'_>> {
@@ -421,13 +416,6 @@ impl Listpack {
     #[must_use]
     pub fn iter(&self) -> Iter<'_> {
         self.view().iter()
-    }
-
-    /// The elements from `position` on.
-    #[inline]
-    #[must_use]
-    pub fn iter_from(&self, position: Position) -> Iter<'_> {
-        self.view().iter_from(position)
     }
 
     /// A double-ended iterator over the positions of the elements.

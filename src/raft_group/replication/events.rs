@@ -15,7 +15,8 @@ impl Replication {
     ///
     /// # Errors
     /// This node can neither lead nor follow: the process must exit.
-    pub fn apply_event(
+    #[cfg(test)]
+    pub(crate) fn apply_event(
         &mut self,
         event: Event,
         keyspace: &mut Keyspace,
@@ -26,7 +27,7 @@ impl Replication {
         Ok(change)
     }
 
-    /// Like [`Self::apply_event`], but a rollback only begins a reload.
+    /// Applies one Raft event. A rollback only begins a reload. After an error the process must exit.
     pub(crate) fn on_event(
         &mut self,
         event: Event,

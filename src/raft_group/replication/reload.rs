@@ -201,6 +201,7 @@ impl Replication {
     }
 
     /// Completes a reload that has just begun, on the calling thread.
+    #[cfg(test)]
     pub(crate) fn reload_now(&mut self, keyspace: &mut Keyspace) -> Result<(), ReplicationError> {
         if let Some(rebuild) = self.begin_rebuild(keyspace, Arc::default()) {
             self.finish_rebuild(keyspace, rebuild.load_snapshot().replay_log()?);

@@ -1,15 +1,11 @@
 //! Whole keyspaces as RDB images that are written and read in one step, for DEBUG RELOAD.
 
-use std::fs::File;
-use std::io::BufReader;
-use std::path::Path;
-
 use holdfast_engine::keyspace::Replacement;
 use holdfast_engine::{Keyspace, digest};
 use holdfast_formats::FormatError;
 use holdfast_formats::rdb::Compression;
 
-use super::{InstallError, files};
+use super::InstallError;
 
 /// Writes an image of the keyspace to memory, reads it back, and installs the copy if it is equal.
 /// Returns the image.
@@ -41,29 +37,7 @@ pub fn round_trip(
     Ok(bytes)
 }
 
-/// Stores an image where DEBUG RELOAD NOSAVE will find it.
-///
-/// # Errors
-/// The file cannot be written.
-pub fn keep(dir: &Path, name: &str, image: &[u8]) -> Result<(), InstallError> {
-    let kept = files::write_image(dir, name, image);
-    kept.map_err(|source| FormatError::Io { at: 0, source }.into())
-}
-
-/// Reads a file into a replacement keyspace without installing it.
-///
-/// # Errors
-/// The file cannot be read, or is corrupt.
-pub fn open(keyspace: &Keyspace, path: &Path) -> Result<Replacement, InstallError> {
-    let file = File::open(path).map_err(|source| FormatError::Io { at: 0, source })?;
-    let size = file.metadata().ok().map(|metadata| metadata.len());
-    let mut replacement = keyspace.replacement();
-    let stream = BufReader::with_capacity(1 << 16, file);
-    super::read(stream, size, &keyspace.encodings, &mut replacement)?;
-    Ok(replacement)
-}
-
-/// Like [`open`], for the contents of a file.
+/// Reads an image into a replacement keyspace without installing it.
 ///
 /// # Errors
 /// The image is corrupt.

@@ -100,16 +100,6 @@ pub fn capture(keyspace: &Keyspace, slots: RangeInclusive<u16>) -> Vec<CopyPart>
 }
 
 impl CopyPart {
-    /// The number of keys in this part and those before it.
-    pub const fn keys_through(&self) -> usize {
-        self.keys_through
-    }
-
-    /// The memory that it holds, including what it shares with the keyspace.
-    pub const fn bytes(&self) -> usize {
-        self.keys.bytes()
-    }
-
     /// Encodes the keys as commands that create them.
     pub fn encode(self) -> Piece {
         let (mut body, mut digest) = (BytesMut::new(), Digest::default());

@@ -14,6 +14,7 @@ use crate::control;
 use crate::copies::{self, CopyState};
 use crate::imports;
 use crate::keyspace::DatabaseIndex;
+use crate::purge::Purge;
 use crate::repairs::{self, Repair, Role, Stage};
 use crate::replay::replay;
 use crate::settings::{self, Change, Values};
@@ -83,7 +84,11 @@ fn change(leader: &mut Harness, kind: Kind, sample: &Sample) {
             run(leader, &[&head[..], &[b"SCHEMA", name, b"TAG"]].concat());
         }
         Kind::UserDigests => run(leader, &[b"ACL", b"SEEDED", bytes]),
-        Kind::LastPurge => control::log_purge(keyspace, effects, number),
+        Kind::LastPurge => Purge {
+            time_ms: number,
+            sender: None,
+        }
+        .log(keyspace, effects),
         Kind::Settings => settings::log(keyspace, effects, Change::Set(values)),
         Kind::LeaderSettings => settings::log(keyspace, effects, Change::Leader(values)),
         Kind::ChangeRules => {

@@ -249,24 +249,6 @@ impl<T, H: Hold<Item = T>> Segments<H> {
         })
     }
 
-    /// Takes out up to `count` items, from the last segments first.
-    pub(super) fn take_some(&mut self, count: usize) -> Vec<T> {
-        let mut taken = Vec::new();
-        for segment in self.segments.iter_mut().rev() {
-            let left = count - taken.len();
-            if left == 0 {
-                break;
-            }
-            let items = segment.items.items_mut();
-            taken.extend(items.extract_if(|_| true).take(left));
-            if items.is_empty() {
-                *items = HashTable::new();
-            }
-        }
-        self.len -= taken.len();
-        taken
-    }
-
     /// All segments' tables, unordered.
     pub(super) fn tables<'s>(&'s self) -> impl Iterator<Item = &'s HashTable<T>>
     where

@@ -123,19 +123,9 @@ fn items_with_one_hash_do_not_split_for_ever() {
 }
 
 #[test]
-fn a_table_is_freed_in_pieces() {
-    let mut table = table_of(0..10_000);
-    let mut taken = BTreeSet::new();
-    while !table.is_empty() {
-        let piece = table.take_some(700);
-        assert!(piece.len() <= 700 && !piece.is_empty());
-        taken.extend(piece);
-        assert_eq!(table.len() + taken.len(), 10_000);
-        check(&table);
-    }
-    assert_eq!((taken.len(), table.allocated_bytes()), (10_000, 0));
+fn a_table_yields_each_of_its_items() {
     let whole: BTreeSet<_> = table_of(0..10_000).into_iter().collect();
-    assert_eq!(whole, taken);
+    assert_eq!(whole, (0..10_000).collect());
 }
 
 fn scan_all(table: &Table<u32>, count: usize) -> Vec<u32> {

@@ -7,7 +7,7 @@ mod deadlines;
 mod plain;
 mod unexpired;
 
-use holdfast_formats::{DecimalBuffer, Element, Listpack, ListpackRef};
+use holdfast_formats::{Element, Listpack, ListpackRef};
 
 use super::encodings::Encodings;
 use crate::hashing::HashSeed;
@@ -361,11 +361,6 @@ impl<'a> HashRef<'a> {
     /// When a field expires, in milliseconds since 1970.
     pub fn deadline(self, name: &[u8]) -> Option<i64> {
         self.beside?.deadlines.get(name)
-    }
-
-    /// Like `deadline`, for a field name given as an `Element`.
-    pub fn deadline_of(self, name: Element<'_>) -> Option<i64> {
-        self.deadline(name.to_bytes(&mut DecimalBuffer::new()))
     }
 
     /// The fields that expire, with their deadlines, in no particular order.

@@ -344,13 +344,6 @@ impl StreamValue {
         self.0.entries.to_listpacks()
     }
 
-    /// The nodes as stored in RDB files, by master id. The stream keeps this copy of its entries
-    /// until they change; [`crate::saved::write_value`] needs no such copy.
-    pub fn nodes(&self) -> impl Iterator<Item = (StreamId, &Listpack)> {
-        let listpacks = self.0.entries.cached_listpacks().iter();
-        listpacks.map(|(master, block)| (*master, block))
-    }
-
     /// The id at which the node of this number starts, unless that is after `last`.
     pub(crate) fn node_start(&self, number: usize, last: StreamId) -> Option<StreamId> {
         self.0.entries.node_start(number, last)

@@ -7,8 +7,6 @@ use std::io::{self, Write};
 use bytes::BytesMut;
 use holdfast_resp::encode_command;
 
-use crate::integer::DecimalBuffer;
-
 /// The buffer is written to the stream when it reaches this size.
 const BUFFER_BYTES: usize = 64 * 1024;
 
@@ -44,10 +42,11 @@ impl<W: Write> AofWriter<W> {
     ///
     /// # Errors
     /// Same as `command`.
-    pub fn timestamp(&mut self, unix_seconds: i64) -> io::Result<()> {
+    #[cfg(test)]
+    pub(crate) fn timestamp(&mut self, unix_seconds: i64) -> io::Result<()> {
         self.buffer.extend_from_slice(b"#TS:");
-        let mut text = DecimalBuffer::new();
-        self.buffer.extend_from_slice(text.format(unix_seconds));
+        self.buffer
+            .extend_from_slice(unix_seconds.to_string().as_bytes());
         self.buffer.extend_from_slice(b"\r\n");
         self.after_item()
     }

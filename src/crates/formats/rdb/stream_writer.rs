@@ -133,7 +133,8 @@ impl<'w, W: Write> StreamWriter<'w, W> {
     ///
     /// # Errors
     /// Same as `node`.
-    pub fn consumer(&mut self, name: &[u8], seen_ms: i64, owned: usize) -> io::Result<()> {
+    #[cfg(test)]
+    pub(crate) fn consumer(&mut self, name: &[u8], seen_ms: i64, owned: usize) -> io::Result<()> {
         self.consumer_active(name, seen_ms, seen_ms, owned)
     }
 

@@ -288,7 +288,8 @@ impl<'w, W: Write> ValueWriter<'w, W> {
     ///
     /// # Errors
     /// Same as `string`.
-    pub fn stream(self, nodes: usize) -> io::Result<StreamWriter<'w, W>> {
+    #[cfg(test)]
+    pub(crate) fn stream(self, nodes: usize) -> io::Result<StreamWriter<'w, W>> {
         self.stream_as(StreamLayout::Two, nodes)
     }
 

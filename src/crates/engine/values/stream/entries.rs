@@ -3,8 +3,6 @@
 //! Ids increase across nodes, and every node has a live entry. `length` counts the live entries,
 //! and `blocks_bytes` sums the sizes of the nodes' blocks.
 
-use std::sync::{Arc, OnceLock};
-
 use holdfast_formats::rdb::StreamId;
 use holdfast_formats::{LISTPACK_BYTES_MAX, Listpack};
 
@@ -21,8 +19,6 @@ pub(super) struct Entries {
     nodes: Nodes,
     length: u64,
     blocks_bytes: usize,
-    /// What [`Self::cached_listpacks`] lends, until the next change.
-    listpacks: OnceLock<Arc<Vec<(StreamId, Listpack)>>>,
 }
 
 impl Entries {
@@ -57,11 +53,6 @@ impl Entries {
     pub(super) fn to_listpacks(&self) -> impl Iterator<Item = (StreamId, Listpack)> {
         let nodes = self.nodes.range(StreamId::MIN, StreamId::MAX);
         nodes.map(|(master, node)| (master, node.to_listpack(master)))
-    }
-
-    pub(super) fn cached_listpacks(&self) -> &[(StreamId, Listpack)] {
-        self.listpacks
-            .get_or_init(|| Arc::new(self.to_listpacks().collect()))
     }
 
     /// Adds an entry, whose id is above all others.
@@ -102,7 +93,6 @@ impl Entries {
     }
 
     pub(super) fn insert(&mut self, master: StreamId, node: Node) {
-        self.listpacks.take();
         self.length += node.living();
         self.blocks_bytes += node.allocated_bytes();
         self.nodes.insert(master, node);
@@ -110,7 +100,6 @@ impl Entries {
 
     /// Changes a node, and drops it if no live entry is left.
     fn edit<R>(&mut self, master: StreamId, change: impl FnOnce(&mut Node) -> R) -> R {
-        self.listpacks.take();
         let node = self.nodes.get_mut(master).expect("the caller found it");
         self.length -= node.living();
         self.blocks_bytes -= node.allocated_bytes();
@@ -124,7 +113,6 @@ impl Entries {
     }
 
     fn drop_node(&mut self, master: StreamId) {
-        self.listpacks.take();
         let node = self.nodes.remove(master).expect("the caller found it");
         self.length -= node.living();
         self.blocks_bytes -= node.allocated_bytes();

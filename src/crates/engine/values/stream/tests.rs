@@ -166,8 +166,6 @@ fn check(stream: &StreamValue, model: &Model) {
         model.0.last().map(|(id, _)| *id)
     );
     stream.0.entries.check_sizes();
-    let lent = stream.nodes().map(|(id, block)| (id, block.clone()));
-    assert!(lent.eq(stream.to_listpacks()));
 }
 
 /// Round-trips the stream through DUMP and RESTORE, which validates each node.
@@ -340,8 +338,8 @@ fn counters_missing_from_a_file_are_derived_from_the_entries() {
     }
     let read = |last_id| {
         let mut builder = StreamBuilder::default();
-        for (master, block) in written.nodes() {
-            assert!(builder.add_node(master, block.clone()));
+        for (master, block) in written.to_listpacks() {
+            assert!(builder.add_node(master, block));
         }
         let meta = StreamMeta {
             length: 3,

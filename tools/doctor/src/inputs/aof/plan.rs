@@ -120,7 +120,8 @@ impl Plan {
     ///
     /// # Errors
     /// If `step` fails.
-    pub fn of(
+    #[cfg(test)]
+    pub(crate) fn of(
         bytes: &[u8],
         at: usize,
         doubt: SuspectKeys,
@@ -184,7 +185,8 @@ impl Plan {
     }
 
     /// The kept bytes from `at` on, including any restored EXEC.
-    pub fn kept<'a>(&'a self, bytes: &'a [u8], at: usize) -> impl Iterator<Item = &'a [u8]> {
+    #[cfg(test)]
+    pub(crate) fn kept<'a>(&'a self, bytes: &'a [u8], at: usize) -> impl Iterator<Item = &'a [u8]> {
         self.kept_except(bytes, at, Vec::new())
     }
 

@@ -74,7 +74,6 @@ pub struct Replay {
     opaque: BTreeSet<DatabaseKey>,
     /// Keys named by commands that failed or were not executed.
     not_executed: BTreeSet<DatabaseKey>,
-    not_executed_count: u64,
     skipped: Skipped,
     /// Whether the last error was a syntax or argument error.
     is_rejected: bool,
@@ -104,7 +103,6 @@ impl Replay {
             beside: BTreeMap::new(),
             opaque: BTreeSet::new(),
             not_executed: BTreeSet::new(),
-            not_executed_count: 0,
             skipped: Skipped::default(),
             is_rejected: false,
             scripts: scripts::Scripts::default(),
@@ -280,9 +278,6 @@ impl Replay {
     }
 
     fn skip(&mut self, name: &[u8], fate: Fate, count: u64) {
-        if fate == Fate::NotExecuted {
-            self.not_executed_count += count;
-        }
         self.skipped.add((name.to_vec(), fate), count);
     }
 
@@ -488,12 +483,6 @@ impl Replay {
     #[must_use]
     pub fn first_failure(&self) -> Option<&str> {
         self.first_failure.as_deref()
-    }
-
-    /// How many commands were not executed.
-    #[must_use]
-    pub const fn not_executed_count(&self) -> u64 {
-        self.not_executed_count
     }
 
     /// The commands that failed or were not executed.
