@@ -7,14 +7,14 @@
 //! |---|---|
 //! | [`platform`] | process services: allocator, clock, logging, latency |
 //! | [`storage`] | the data directory and snapshot files |
-//! | [`client`] | sessions, reply queues, the command table, ACL rules |
+//! | `client` | sessions, reply queues, the command table, ACL rules |
 //! | [`raft_group`] | one Raft group and its keyspace |
-//! | [`node`] | admits, forwards and executes commands; background tasks |
-//! | [`migration`] | import, export, REPLICAOF and MIGRATE |
+//! | `node` | admits, forwards and executes commands; background tasks |
+//! | `migration` | import, export, REPLICAOF and MIGRATE |
 //! | [`commands`] | the handlers of the server's own commands, and INFO |
 //! | [`server`] | startup, listeners, cron and shutdown |
 //!
-//! `compat.rs` keeps the paths of earlier releases. `crates/` holds the crates below all of these:
+//! `crates/` holds the crates below all of these:
 //!
 //! | crate | job |
 //! |---|---|
@@ -38,9 +38,3 @@ pub mod platform;
 pub mod raft_group;
 pub mod server;
 pub mod storage;
-
-#[doc(hidden)]
-mod compat;
-
-#[doc(hidden)]
-pub use compat::*;

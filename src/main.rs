@@ -32,7 +32,7 @@ fn main() -> ExitCode {
     if let Err(reason) = enable_mutant() {
         return fail_early(&reason);
     }
-    match command_line::parse_with_commit(std::env::args_os().skip(1), COMMIT) {
+    match command_line::parse(std::env::args_os().skip(1), COMMIT) {
         Ok(Start::Print(text)) => {
             // A closed pipe, as with `--help | head`, is not an error.
             let _ = std::io::stdout().write_all(text.as_bytes());
@@ -71,11 +71,8 @@ fn enable_mutant() -> Result<(), String> {
     use holdfast_wal::mutants;
     if let Some(name) = std::env::var_os("HOLDFAST_MUTANT") {
         let name = name.to_string_lossy();
-        match (mutants::named(&name), mutants::Regression::named(&name)) {
-            (Some(mutant), _) => mutants::choose_for_this_process(mutant),
-            (None, Some(regression)) => regression.choose_for_this_process(),
-            (None, None) => return Err(format!("HOLDFAST_MUTANT={name} names no mutant")),
-        }
+        let unknown = || format!("HOLDFAST_MUTANT={name} names no mutant");
+        mutants::choose_for_this_process(mutants::named(&name).ok_or_else(unknown)?);
     }
     Ok(())
 }

@@ -6,7 +6,7 @@ use holdfast_config::layers::replicated_encodings;
 use holdfast_engine::Keyspace;
 use holdfast_engine::values::encodings::Encodings;
 use holdfast_raft::{ArchiveOptions, Events, Loss, Options, Raft, RaftError, StartNotice};
-use holdfast_wal::mutants::Regression;
+use holdfast_wal::mutants::{Mutant, has};
 use tracing::warn;
 
 use super::ServerError;
@@ -65,12 +65,9 @@ pub(super) fn start_raft(
         Loss::Nothing => first_log::open(&config.dir, claim.markers(), wal, open_log),
         _ => open_log(wal),
     };
-    // The allocator would keep a page of 4 MiB for each size of entry that the thread has read.
-    let limit = config.process_bytes_max(config.container_bytes);
-    let trim = limit.map(|_| allocator::collect as fn());
     with_consent(config, claim, |consent| {
         let _notice = options.peers.as_ref().and_then(StartNotice::post);
-        Raft::start_with_trim(options, open, consent, trim)
+        Raft::start_with(options, open, consent)
     })
 }
 
@@ -131,6 +128,10 @@ pub(super) fn raft_options(
     options.wal.frame_bytes_max = config.buffer_bytes() / 2;
     // A replay fills the queue, and the command thread holds as much again.
     options.events_bytes_max = config.buffer_bytes() / 4;
+    if config.process_bytes_max(config.container_bytes).is_some() {
+        // The allocator would keep a page of 4 MiB for each size of entry that the thread has read.
+        options.trim_memory = Some(allocator::collect);
+    }
     options.wal.method = config.log_files.method;
     options.wal.segment_bytes = config.log_files.segment_bytes;
     let recycled_count = config.log_files.recycled_bytes / config.log_files.segment_bytes;
@@ -259,7 +260,7 @@ pub(super) fn begin_load(
     if !config.cluster.is_empty() {
         keyspace.use_replicated_thresholds(encodings, replicated_encodings);
     }
-    if !config.cluster.is_empty() && !Regression::MemberLacksDatabase.is_enabled() {
+    if !config.cluster.is_empty() && !has(Mutant::MemberLacksDatabase) {
         keyspace.allow_more_databases();
     }
     let begin = |generation| StartupLoad::begin(generation, &keyspace, identity.owner());

@@ -16,6 +16,5 @@ mod nodes;
 mod replies;
 #[path = "../integration/harness/resp_client.rs"]
 mod resp_client;
-mod rust_paths;
 mod stored_data;
 mod version;

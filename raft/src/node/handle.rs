@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::thread::JoinHandle;
 
 use bytes::Bytes;
-use holdfast_wal::{PAYLOAD_BYTES_MAX, Recovery, Shortage, Space, Wal, WalError, WalOptions};
+use holdfast_wal::{PAYLOAD_BYTES_MAX, Recovery, Shortage, Wal, WalError, WalOptions};
 use openraft::async_runtime::watch::WatchReceiver as _;
 use tokio::sync::mpsc;
 
@@ -97,45 +97,20 @@ impl Raft {
     /// # Errors
     /// The log is damaged or locked by another process, or the thread cannot be created.
     pub fn start(options: Options) -> Result<(Self, Events), RaftError> {
-        Self::start_with(options, Wal::open)
+        Self::start_with(options, Wal::open, |_| Ok(()))
     }
 
-    /// Like [`Raft::start`], but `open` opens the log.
-    ///
-    /// # Errors
-    /// As for [`Raft::start`].
-    pub fn start_with(
-        options: Options,
-        open: impl FnOnce(WalOptions) -> Result<(Wal, Recovery), WalError>,
-    ) -> Result<(Self, Events), RaftError> {
-        Self::start_with_consent(options, open, |_| Ok(()))
-    }
-
-    /// Like [`Raft::start_with`]. `consent` is called once the log is
-    /// known to be usable, and before Raft forces it or runs on it. It gets the term and the index of the last entry.
+    /// Like [`Raft::start`], but `open` opens the log. `consent` is called once the log is known to be
+    /// usable, and before Raft forces it or runs on it. It gets the term and the index of the last entry.
     ///
     /// # Errors
     /// As for [`Raft::start`], or that of `consent`.
-    pub fn start_with_consent(
+    pub fn start_with(
         options: Options,
         open: impl FnOnce(WalOptions) -> Result<(Wal, Recovery), WalError>,
         consent: impl FnOnce((u64, u64)) -> Result<(), RaftError>,
     ) -> Result<(Self, Events), RaftError> {
-        Self::start_with_trim(options, open, consent, None)
-    }
-
-    /// Like [`Raft::start_with_consent`]. The raft thread calls `trim` a few times a second, to give
-    /// its free memory back to the allocator.
-    ///
-    /// # Errors
-    /// As for [`Raft::start_with_consent`].
-    pub fn start_with_trim(
-        options: Options,
-        open: impl FnOnce(WalOptions) -> Result<(Wal, Recovery), WalError>,
-        consent: impl FnOnce((u64, u64)) -> Result<(), RaftError>,
-        trim: Option<fn()>,
-    ) -> Result<(Self, Events), RaftError> {
-        start::start(options, open, consent, trim)
+        start::start(options, open, consent)
     }
 
     /// The term and the index of the last entry that this node has and knows to be committed. It may
@@ -234,14 +209,6 @@ impl Raft {
     #[must_use]
     pub fn log_tail_bytes(&self) -> usize {
         self.shared.wal.stats().tail_bytes
-    }
-
-    /// How much space the log has preallocated. [`Space::ReserveOnly`] means that the disk is full:
-    /// client writes must be refused, while deletions, blank entries and memberships use the
-    /// reserve.
-    #[must_use]
-    pub fn space(&self) -> Space {
-        self.shared.wal.space()
     }
 
     /// One past the last index in this node's log, committed or not.
@@ -387,11 +354,6 @@ impl Raft {
     /// Why the log cannot grow beyond its reserve, if it cannot; as cheap.
     pub fn log_shortage(&self) -> Option<Shortage> {
         self.shared.wal.shortage()
-    }
-
-    /// How much the log can take before the disk is full, if that is known. Asks the file system.
-    pub fn log_room_bytes(&self) -> Option<u64> {
-        self.shared.wal.room_bytes()
     }
 
     /// Whether a quorum would need a follower whose disk is full. Only the leader knows. Cheap

@@ -14,7 +14,7 @@ use bytes::BufMut as _;
 use futures_util::StreamExt as _;
 use futures_util::future::join_all;
 use futures_util::stream::FuturesUnordered;
-use holdfast_wal::mutants::Regression;
+use holdfast_wal::mutants::{Mutant, has};
 use openraft::async_runtime::watch::WatchReceiver as _;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -45,7 +45,6 @@ const SPLIT_COUNT_MIN: usize = 5;
 
 /// The state of the directory of a node that asks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub enum Condition {
     /// The node runs on it. It may be empty, or may have been replaced.
     Running,
@@ -62,7 +61,6 @@ enum Request {
 
 /// The cluster's answer. Later variants say more.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[non_exhaustive]
 pub enum Verdict {
     /// No node of a cluster has answered.
     Unanswered,
@@ -231,7 +229,6 @@ impl Applicant {
 
 /// A request that the leader's server must decide.
 #[derive(Debug)]
-#[non_exhaustive]
 pub struct RepairRequest {
     /// The node that asks.
     pub id: u64,
@@ -369,7 +366,7 @@ async fn obstacle(
     condition: Condition,
 ) -> Option<Verdict> {
     let (id, address) = (caller.id, &caller.info.peer_address);
-    if let Some(member) = member.filter(|_| !Regression::RepairDisplacesMember.is_enabled()) {
+    if let Some(member) = member.filter(|_| !has(Mutant::RepairDisplacesMember)) {
         if id == local.id || probe::call(local, id, member).await.is_ok() {
             tracing::warn!(
                 ?address,

@@ -23,7 +23,6 @@ pub enum SourceKind {
 /// Whether a cluster that this node helps to bootstrap requires an import even if no node has a source yet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
-#[non_exhaustive]
 pub enum ImportExpectation {
     /// It may start empty.
     None,
@@ -103,10 +102,6 @@ impl InitialImport {
     #[must_use]
     pub fn expectation(&self) -> ImportExpectation {
         self.lock().expectation
-    }
-
-    pub(crate) fn is_expected(&self) -> bool {
-        self.expectation() == ImportExpectation::Expected
     }
 
     /// What node `id` expected in its latest handshake.

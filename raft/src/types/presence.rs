@@ -7,7 +7,6 @@ use crate::ClusterId;
 
 /// What a process says about itself.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Presence {
     /// Its data directory.
     pub dir_id: [u8; 16],

@@ -77,7 +77,7 @@ pub use groups::{
     TransferOptions,
 };
 pub use kind::quote;
-pub use limits::{ClientsBound, LimitedSession, OutputLimit, OutputLimits, ReplicationLimits};
+pub use limits::{ClientsBound, OutputLimit, OutputLimits, ReplicationLimits};
 pub use logging::{LevelControl, LogFormat, LogLevel, Logging};
 pub use options::HttpOptions;
 pub use renames::Renames;
@@ -106,7 +106,6 @@ pub enum SetError {
 
 /// The options of the Sentinel ports.
 #[derive(Clone, Debug, Default)]
-#[non_exhaustive]
 pub struct SentinelOptions {
     /// `sentinel-port`; 0 for none.
     pub port: u16,
@@ -124,7 +123,6 @@ pub struct SentinelOptions {
 
 /// How this node acts toward the primary that it copies, and toward that server's Sentinels.
 #[derive(Clone, Debug, Default)]
-#[non_exhaustive]
 pub struct CopyOptions {
     /// `holdfast-accept-failover`.
     pub accepts_failover: bool,

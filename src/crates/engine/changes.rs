@@ -27,7 +27,7 @@ pub(crate) use pending::Pending;
 pub(crate) use rule::Op;
 pub use rule::{Rule, Rules};
 pub(crate) use streams::follow_slots;
-pub use streams::{Backlog, trim_acknowledged, trim_step};
+pub use streams::{Backlog, trim_step};
 
 use crate::control;
 use crate::error::{ChangesError, CommandError};
@@ -39,7 +39,6 @@ pub const FIELD: &[u8] = b"hf-changes";
 
 /// The `holdfast-changes-*` options.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Limits {
     /// A larger value is omitted from its entry.
     pub value_bytes_max: usize,

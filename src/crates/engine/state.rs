@@ -21,7 +21,6 @@ use crate::keyspace::Keyspace;
 
 /// A way for state to reach another Raft group or server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Route {
     /// `--import`, and the RDB files that the doctor writes.
     Recovery,

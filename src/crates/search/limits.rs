@@ -13,7 +13,6 @@ pub(crate) const COMPARED_BYTES: usize = 128;
 
 /// The values of the `holdfast-search-*` options. They never apply to stored definitions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Limits {
     /// The number of indexes.
     pub indexes_max: usize,
@@ -76,14 +75,6 @@ impl Budget {
     #[inline]
     pub fn spend_bytes(&mut self, bytes: usize) -> Result<(), SearchError> {
         self.spend(bytes / COPIED_BYTES)
-    }
-
-    /// Checks that some bytes could be paid for, before they are produced.
-    ///
-    /// # Errors
-    /// Too little is left.
-    pub fn require_bytes(&self, bytes: usize) -> Result<(), SearchError> {
-        Self { ..*self }.spend_bytes(bytes)
     }
 
     /// Pays for comparing a name with `count` others.

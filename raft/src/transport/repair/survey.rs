@@ -15,7 +15,6 @@ use crate::transport::{CONNECT_MAX, LocalNode, starting};
 
 /// What runs at a listed address.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub enum Survivor {
     /// A node of an older release, which does not show that it has reached the oldest format level
     /// that this version writes.

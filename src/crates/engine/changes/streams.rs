@@ -29,7 +29,6 @@ const NOT_TRIMMED: &str =
 
 /// What a rule's stream holds.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Backlog {
     /// The number of entries.
     pub length: u64,
@@ -83,13 +82,8 @@ impl Rule {
     }
 }
 
-/// On the leader, removes the entries that every group has acknowledged. A stream without groups,
-/// or with an awaited one, keeps all. The cost does not depend on the entries that stay.
-pub fn trim_acknowledged(engine: &mut Engine<'_>) {
-    while trim_step(engine) {}
-}
-
-/// A bounded part of [`trim_acknowledged`]. Returns whether more is left.
+/// On the leader, removes some of the entries that every group has acknowledged, and returns whether
+/// more are left. A stream without groups, or with an awaited one, keeps all. The cost is bounded.
 pub fn trim_step(engine: &mut Engine<'_>) -> bool {
     groups::update(engine, Rule::adopt_groups);
     let mut has_more = false;

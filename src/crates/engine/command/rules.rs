@@ -7,7 +7,6 @@ use super::{Command, Spec};
 
 /// What a command declares for ACL checks, strict mode, routing and upgrades.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Rules {
     /// What it uses besides the keys in its arguments.
     pub reach: Reach,
@@ -27,7 +26,6 @@ pub struct Rules {
 
 /// What a command uses besides the keys in its arguments. See also [`super::UnnamedKeys`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Reach {
     /// Nothing.
     Named,
@@ -53,7 +51,6 @@ pub enum Reach {
 
 /// The databases that a command reads, changes or reveals.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Databases {
     /// None.
     None,
@@ -75,7 +72,6 @@ pub enum Databases {
 
 /// What a command does with channels.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum ChannelUse {
     /// It publishes to its first argument.
     Publishes,
@@ -87,7 +83,6 @@ pub enum ChannelUse {
 
 /// What the channel arguments of a command are.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Channels {
     /// Ordinary channels.
     Plain,
@@ -99,7 +94,6 @@ pub enum Channels {
 
 /// A command whose work another one can do, with the same key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Implied {
     /// LEDGER.SET, in a line that grants an overdraft.
     LedgerSet,
@@ -117,7 +111,6 @@ impl Implied {
 
 /// The replicated state that a command reads on its client's node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Needs {
     /// None.
     Nothing,
@@ -129,7 +122,6 @@ pub enum Needs {
 
 /// The part that a follower has in a command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Routing {
     /// It forwards the command, unless that is `LOCAL` or a read that the session wants from it.
     ByFlags,
@@ -232,45 +224,45 @@ impl Spec {
     #[inline]
     #[must_use]
     pub const fn rules(&self) -> Rules {
-        self.flags.rules
+        self.rules
     }
 }
 
 impl<R: Copy + 'static> Command<R> {
     /// Declares what it uses besides the keys in its arguments.
     pub const fn reach(mut self, reach: Reach) -> Self {
-        self.spec.flags.rules.reach = reach;
+        self.spec.rules.reach = reach;
         self
     }
 
     /// Declares the databases that it uses. On a container, this is the default of the subcommands.
     pub const fn databases(mut self, databases: Databases) -> Self {
-        self.spec.flags.rules.databases = Some(databases);
+        self.spec.rules.databases = Some(databases);
         self
     }
 
     /// Declares that its arguments name channels.
     pub const fn channels(mut self, usage: ChannelUse, kind: Channels) -> Self {
-        self.spec.flags.rules.channels = Some((usage, kind));
+        self.spec.rules.channels = Some((usage, kind));
         self
     }
 
     /// Declares that some of its lines do the work of another command.
     pub const fn implies(mut self, implied: Implied) -> Self {
-        self.spec.flags.rules.implies = Some(implied);
+        self.spec.rules.implies = Some(implied);
         self
     }
 
     /// Declares what it needs of a node that reloads. On a container, this is the default of the
     /// subcommands.
     pub const fn needs(mut self, needs: Needs) -> Self {
-        self.spec.flags.rules.needs = Some(needs);
+        self.spec.rules.needs = Some(needs);
         self
     }
 
     /// Declares what a follower does for it.
     pub const fn routing(mut self, routing: Routing) -> Self {
-        self.spec.flags.rules.routing = routing;
+        self.spec.rules.routing = routing;
         self
     }
 }

@@ -28,8 +28,10 @@ const NEARBY_BYTES: usize = 1 << 20;
 
 /// How to treat intact commands that no known server has.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum UnknownCommands {
+pub enum UnknownCommands {
+    /// They stay in the file.
     Kept,
+    /// They are left out.
     Dropped,
 }
 
@@ -118,7 +120,8 @@ impl Plan {
     ///
     /// # Errors
     /// If `step` fails.
-    pub fn of(
+    #[cfg(test)]
+    pub(crate) fn of(
         bytes: &[u8],
         at: usize,
         doubt: SuspectKeys,
@@ -182,7 +185,8 @@ impl Plan {
     }
 
     /// The kept bytes from `at` on, including any restored EXEC.
-    pub fn kept<'a>(&'a self, bytes: &'a [u8], at: usize) -> impl Iterator<Item = &'a [u8]> {
+    #[cfg(test)]
+    pub(crate) fn kept<'a>(&'a self, bytes: &'a [u8], at: usize) -> impl Iterator<Item = &'a [u8]> {
         self.kept_except(bytes, at, Vec::new())
     }
 
