@@ -136,7 +136,7 @@ impl Keys {
         self.clients.clear();
         for cell in Vec::from_iter(self.cells.judged().map(|it| it.0)) {
             let node = scene.leader_of(self.cells.tag(cell).as_bytes())?;
-            let mut grammar = self.cells.grammar(cell, 0, &mut self.chance);
+            let mut grammar = self.cells.grammar(cell, &mut self.chance);
             let request = match ends.contains(&cell) {
                 true => Request::plain(grammar.fill("SET :text0 $")),
                 false => grammar.full_read(),
