@@ -15,6 +15,7 @@
  * POWERCUT_NOSYNC=1 makes every sync a lie: the "build without fsync" that the audit must catch.
  * POWERCUT_DELAY_US=n replaces the real sync by a pause, which is kinder to a shared disk; a write to
  * a synchronous descriptor pauses as long.
+ * POWERCUT_KILL_AT=n kills the process as its n-th sync or write to a synchronous descriptor is about to take effect.
  * POWERCUT_JITTER_US=n holds each write to a synchronous descriptor back for up to n, at random, so that
  * concurrent ones reach the file and return in any order.
  * POWERCUT_CONTROL names a file of one page, `struct control`, in which the driver orders other faults
@@ -26,6 +27,7 @@
 #include <fcntl.h>
 #include <limits.h>
 #include <pthread.h>
+#include <signal.h>
 #include <stdarg.h>
 #include <stdint.h>
 #include <stdio.h>
@@ -83,6 +85,11 @@ static char limbo[PATH_MAX];
 static int log_fd = -1;
 static int no_sync;
 static int delay_us = -1;
+static int syncs_left;
+
+static void count_sync(void) {
+    if (__atomic_sub_fetch(&syncs_left, 1, __ATOMIC_SEQ_CST) == 0) kill(getpid(), SIGKILL);
+}
 static int jitter_us;
 static struct control no_control, *control = &no_control;
 static uint64_t *sequence; /* shared with forked children */
@@ -111,6 +118,7 @@ __attribute__((constructor)) static void begin(void) {
     REAL(int, close, int);
     real_close(fd);
     no_sync = getenv("POWERCUT_NOSYNC") != NULL;
+    if (getenv("POWERCUT_KILL_AT")) syncs_left = atoi(getenv("POWERCUT_KILL_AT"));
     if (getenv("POWERCUT_DELAY_US")) delay_us = atoi(getenv("POWERCUT_DELAY_US"));
     if (getenv("POWERCUT_JITTER_US")) jitter_us = atoi(getenv("POWERCUT_JITTER_US"));
     if (getenv("POWERCUT_CONTROL")) {
@@ -283,6 +291,7 @@ static size_t total(const struct iovec *parts, int count) {
         pthread_mutex_unlock(&lock);                                                 \
         if (result < 0) note_simple(CANCEL, 0, seq);                                 \
         else if (fds[fd].synchronous && !no_sync) {                                  \
+            count_sync();                                                            \
             if (delay_us > 0) usleep((useconds_t)delay_us);                          \
             note_simple(SYNC_WRITE, st.st_ino, seq);                                 \
         }                                                                            \
@@ -427,6 +436,7 @@ int posix_fallocate64(int fd, off64_t offset, off64_t length) { return posix_fal
             met(&control->syncs_slowed);                                             \
             usleep((useconds_t)control->sync_pause_us);                              \
         }                                                                            \
+        count_sync();                                                                \
         if (no_sync) return 0;                                                       \
         pthread_mutex_lock(&lock);                                                   \
         uint64_t through = __atomic_load_n(sequence, __ATOMIC_SEQ_CST);              \
