@@ -183,12 +183,14 @@ mod tests {
 
     #[test]
     fn an_introduction_keeps_its_wire_format() {
-        for json in [
-            r#"{"purpose":"Commands","to":null}"#,
-            r#"{"purpose":"Commands","to":null,"needs_password":true}"#,
-            r#"{"purpose":"Polls","to":{"deployment":340282366920938463463374607431768211455,"shard":2}}"#,
+        let presence = serde_json::to_string(&Presence::default()).expect("encoded");
+        for fields in [
+            r#""purpose":"Commands","to":null"#,
+            r#""purpose":"Commands","to":null,"needs_password":true"#,
+            r#""purpose":"Polls","to":{"deployment":340282366920938463463374607431768211455,"shard":2}"#,
         ] {
-            let parsed: Introduction = serde_json::from_str(json).expect(json);
+            let json = format!(r#"{{{fields},"presence":{presence}}}"#);
+            let parsed: Introduction = serde_json::from_str(&json).expect(&json);
             assert_eq!(serde_json::to_string(&parsed).expect("encoded"), json);
         }
     }
