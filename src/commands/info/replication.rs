@@ -63,7 +63,9 @@ fn copy(core: &Core, text: &mut Text) {
     if source::copy::is_in_doubt(core) {
         text.line("holdfast_copy_in_doubt", 1);
     }
-    if let Some(slots) = &state.missing_slots {
+    // A copy that was promoted before it had any data leaves no logged state.
+    let remembered = &core.jobs.primary().copy.missing_slots;
+    if let Some(slots) = state.missing_slots.as_ref().or(remembered.as_ref()) {
         text.line("master_missing_slots", slots);
     }
 }
