@@ -55,7 +55,7 @@ pub enum Refusal {
     #[error("LOADING Redis is loading the dataset in memory")]
     Loading,
     #[error(
-        "LOADING the data is below format level 8 until a leader raises it; if the leader runs 0.7.0, send it RAFT UPGRADE"
+        "LOADING the data is below format level 8 until a leader raises it; the server log says what this node waits for"
     )]
     OldLevel,
     #[error("{NO_LEADER}")]

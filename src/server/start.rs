@@ -197,13 +197,13 @@ fn settle(config: &Config, facts: &mut Facts, survey: Surveyor<'_>) -> Result<Pl
 }
 
 fn refuse(config: &Config, given: Flags, refusal: Refusal) -> ServerError {
-    let record = |step: Step| step.take(config, &mut Directory::default());
-    let recorded = refusal.record(given).map(record);
+    let marker = refusal.record(given);
     let error = messages::error(config, refusal);
-    match recorded {
-        Some(recorded) => messages::explain_record(config, &error, recorded),
-        None => error,
-    }
+    let Some(marker) = marker else {
+        return error;
+    };
+    let recorded = Step::Set(marker).take(config, &mut Directory::default());
+    messages::explain_record(config, &error, marker, recorded)
 }
 
 fn drop_ignored_flags(config: &mut Config, acting: Flags) {

@@ -11,9 +11,9 @@ use crate::transport::probe::SentinelPorts;
 use crate::types::ElectionTimeout;
 use crate::{FORMAT_LEVEL_MAX, FORMAT_LEVEL_MIN, ImportExpectation, SourceKind};
 
-/// What to do about a group that cannot run beside this version.
-pub const UPGRADE_ADVICE: &str = "stop all nodes and start them with this release, or first upgrade \
-    them one by one to 0.7.0 and run RAFT UPGRADE (docs/releases.md)";
+/// What to do about a node that cannot run beside this version. That node's log shows it too.
+pub const UPGRADE_ADVICE: &str = "start that node with 0.8.0 or later; if most nodes are that old, \
+    either stop all of them first, or run 0.7.0 on every node and send RAFT UPGRADE (docs/releases.md)";
 
 /// A node's announcement. The default describes a node that announces nothing, and is refused.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

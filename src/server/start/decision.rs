@@ -459,10 +459,16 @@ impl Plan {
 }
 
 impl Refusal {
-    /// The only step of a refused start. Otherwise the flag would act at whichever retry finds the other
-    /// nodes restarting.
-    pub(super) fn record(&self, given: Flags) -> Option<Step> {
-        (matches!(self, Self::Force(_)) && !given.export).then_some(Set(Marker::FORCED))
+    /// The only marker that a refused start sets. Otherwise its flag would act at whichever retry finds the
+    /// other nodes stopped.
+    pub(super) const fn record(&self, given: Flags) -> Option<Marker> {
+        match self {
+            Self::Force(_) | Self::OlderGroup(_) if given.force && !given.export => {
+                Some(Marker::FORCED)
+            }
+            Self::OlderGroup(_) if given.rejoin => Some(Marker::REJOINED),
+            _ => None,
+        }
     }
 }
 

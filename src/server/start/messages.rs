@@ -60,7 +60,7 @@ pub(super) fn error(config: &Config, refusal: Refusal) -> ServerError {
         }
         Refusal::OlderGroup(id) => &format!(
             "node {id} runs an older release, and has not shown that it is at format level {}; \
-             nothing was changed; {UPGRADE_ADVICE}",
+             no data was changed; {UPGRADE_ADVICE}",
             FormatLevel::OLDEST_WRITTEN
         ),
         Refusal::LossOfMember if config.once.names_force => {
@@ -133,17 +133,22 @@ fn of_obstacle(config: &Config, obstacle: &Obstacle) -> Option<String> {
     Some(format!("the data directory is new, {rest}"))
 }
 
-/// Adds to the refusal of a force whether the next start ignores the flag.
+/// Adds to the refusal of a start with a flag whether the next start ignores that.
 pub(super) fn explain_record(
     config: &Config,
     refusal: &ServerError,
+    marker: Marker,
     recorded: Result<(), ServerError>,
 ) -> ServerError {
+    let action = match marker {
+        Marker::FORCED => "force this node",
+        _ => "set this node's data aside",
+    };
     ServerError::Cluster(match recorded {
         Ok(()) => format!(
-            "{refusal}; the next start ignores the flag; to force this node regardless, stop the others, delete {}, and \
+            "{refusal}; the next start ignores the flag; to {action} regardless, stop the others, delete {}, and \
              start with the flag again",
-            Marker::FORCED.path(&config.dir).display()
+            marker.path(&config.dir).display()
         ),
         Err(error) => {
             format!(

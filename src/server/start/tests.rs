@@ -24,6 +24,7 @@ fn every_start_of_every_reachable_directory_keeps_the_rules() {
             a_refusal_changes_nothing(&run);
             a_crash_does_no_harm(&run);
             a_leftover_flag_does_no_harm(&run);
+            a_flag_that_peers_have_refused_is_spent(&run);
             own_data_needs_nobody(&run);
             no_data_is_guessed(&run);
             an_old_directory_is_raised_alone(&run);
@@ -77,6 +78,19 @@ fn a_leftover_flag_does_no_harm(run: &Run) {
         !acts && !again.steps.contains(&Step::MoveFiles),
         "{again:#?} after {run:#?}"
     );
+}
+
+/// The operator stops the other nodes next, and may start this one as before.
+fn a_flag_that_peers_have_refused_is_spent(run: &Run) {
+    let is_refused = matches!(
+        run.end,
+        End::Refused(Refusal::Force(_) | Refusal::OlderGroup(_))
+    );
+    if is_refused && run.before.directory.staging == Staging::Nobody {
+        let again = Run::of(&run.after, &model::unanswered(&run.start));
+        let acts = |step: &Step| matches!(step, Step::LeaveCluster | Step::MoveFiles);
+        assert!(!again.steps.iter().any(acts), "{again:#?} after {run:#?}");
+    }
 }
 
 fn own_data_needs_nobody(run: &Run) {

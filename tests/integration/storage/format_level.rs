@@ -53,8 +53,8 @@ fn a_newer_file_stops_the_start_and_stays_where_it_is() {
     let snapshot = names.rfind(|name| name.starts_with("snapshot-"));
     let cases: [(&str, Raise); 3] = [
         ("identity", raise_identity),
-        (&snapshot.expect("a snapshot"), raise_snapshot),
-        ("wal/0000000000000001.seg", raise_segment),
+        (&snapshot.expect("a snapshot"), |file| raise_snapshot(file)),
+        ("wal/0000000000000001.seg", |file| raise_segment(file)),
     ];
     for (name, raise) in cases {
         let original = fs::read(data.join(name)).expect("the file exists");
@@ -88,8 +88,10 @@ fn contents(data: &Path) -> BTreeMap<PathBuf, Option<Vec<u8>>> {
         .collect()
 }
 
-fn raise_identity(file: &mut [u8]) {
-    file["holdfast-identity ".len()] += 1;
+fn raise_identity(file: &mut Vec<u8>) {
+    let header = |level| format!("holdfast-identity {level}\n");
+    let text = String::from_utf8_lossy(file).replace(&header(NEWEST), &header(NEWEST + 1));
+    *file = text.into_bytes();
 }
 
 fn raise_snapshot(file: &mut [u8]) {
@@ -102,7 +104,7 @@ fn raise_snapshot(file: &mut [u8]) {
 }
 
 /// Gives a file a newer version mark.
-type Raise = fn(&mut [u8]);
+type Raise = fn(&mut Vec<u8>);
 
 fn raise_segment(file: &mut [u8]) {
     for at in [0, 2048] {

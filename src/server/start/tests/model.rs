@@ -271,7 +271,7 @@ impl Run {
                 refusal
                     .record(facts.flags)
                     .into_iter()
-                    .for_each(|step| self.take(step));
+                    .for_each(|marker| self.take(Set(marker)));
                 Err(End::Refused(refusal))
             }
             Err(Stop::Ask(question)) => {
