@@ -151,7 +151,7 @@ fn a_leader_without_a_committed_entry_gets_no_snapshot_in_and_stops_the_next_sta
     let mut position = applied_at(&cluster.nodes[&1]);
     (position.term, position.index) = (term, position.index + 100);
     let offer = serde_json::json!({
-        "term": term, "leader": 2, "position": position, "size": 1000, "written_ns": 0,
+        "term": term, "leader": 2, "position": position, "size": 1000, "written_ns": 0, "terms": [],
     });
     let mut sender = Forger {
         purpose: Purpose::Snapshot,
@@ -175,7 +175,7 @@ fn a_dead_snapshot_sender_does_not_block_the_next() {
         "leader": 2,
         "position": applied_at(&cluster.nodes[&1]),
         "size": 1000,
-        "written_ns": 0,
+        "written_ns": 0, "terms": [],
     });
     let [mut dead, mut next] = [(); 2].map(|()| Forger {
         purpose: Purpose::Snapshot,
@@ -222,7 +222,7 @@ fn a_snapshot_of_committed_entries_is_acknowledged_only_once_they_are_synced() {
     });
 
     let offer = serde_json::json!({
-        "term": position.term, "leader": 2, "position": position, "size": 0, "written_ns": 0,
+        "term": position.term, "leader": 2, "position": position, "size": 0, "written_ns": 0, "terms": [],
     });
     let mut sender = Forger {
         purpose: Purpose::Snapshot,

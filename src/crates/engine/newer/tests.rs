@@ -82,7 +82,7 @@ fn translated_stream_commands_match_the_source_server() {
             ":1 1-0 1-0 c 1",
         ),
         ("xackdel s g ACKED IDS 2 1-0 2-0", "2-0 3-0", ":0"),
-        ("xnack s g FAIL IDS 1 1-0", "1-0 2-0 3-0", ":1 1-0 1-0  1"),
+        ("xnack s g FAIL IDS 1 1-0", "1-0 2-0 3-0", ":1 1-0 1-0"),
     ] {
         let log = format!("{BEFORE}; {line}");
         assert_eq!(

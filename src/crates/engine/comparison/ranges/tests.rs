@@ -15,6 +15,8 @@ const LEN: usize = 12_000;
 fn nodes() -> Harness {
     let mut harness = Harness::new();
     harness.replica.reseed(harness.keyspace.encodings.seed);
+    let level = harness.keyspace.format_level();
+    harness.replica.raise_format_level(level);
     harness
 }
 
