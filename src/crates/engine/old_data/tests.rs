@@ -1,3 +1,5 @@
+//! Replays what earlier releases logged, at their levels.
+
 use holdfast_formats::crc64;
 
 use super::*;
