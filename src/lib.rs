@@ -7,9 +7,9 @@
 //! |---|---|
 //! | [`platform`] | process services: allocator, clock, logging, latency |
 //! | [`storage`] | the data directory and snapshot files |
-//! | `client` | sessions, reply queues, the command table, ACL rules |
+//! | [`client`] | sessions, reply queues, the command table, ACL rules |
 //! | [`raft_group`] | one Raft group and its keyspace |
-//! | `node` | admits, forwards and executes commands; background tasks |
+//! | [`node`] | admits, forwards and executes commands; background tasks |
 //! | `migration` | import, export, REPLICAOF and MIGRATE |
 //! | [`commands`] | the handlers of the server's own commands, and INFO |
 //! | [`server`] | startup, listeners, cron and shutdown |

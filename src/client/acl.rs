@@ -36,7 +36,6 @@ mod selector;
 pub(crate) mod shared_password;
 pub(crate) mod users;
 
-pub use check::Denied;
 pub(crate) use databases::DatabaseScope;
 pub use users::{User, Users};
 

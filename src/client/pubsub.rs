@@ -26,10 +26,6 @@ pub struct PubSub {
 
 /// A message as it is pushed to a session.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[expect(
-    missing_docs,
-    reason = "the fields are named as in Redis's documentation"
-)]
 pub enum Message {
     /// From a channel.
     Channel { channel: Bytes, payload: Bytes },

@@ -37,7 +37,6 @@ const SHOWN_BYTES_MAX: usize = 128;
 
 /// Why a command was not run.
 #[derive(Debug, Error)]
-#[expect(missing_docs, reason = "the text of each variant says what it is")]
 pub enum Refusal {
     #[error("ERR unknown command '{name}', with args beginning with: {args}")]
     UnknownCommand { name: String, args: String },

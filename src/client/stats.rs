@@ -22,7 +22,6 @@ use crate::client::registry::Registered;
 use crate::client::session::{BufferLimit, Session, Usage};
 use crate::platform::clock;
 use crate::platform::rates::{Rates, Traffic};
-pub use command_log::{CommandLog as Slowlog, Entry as SlowlogEntry};
 use command_log::{CommandLog, request_bytes, request_bytes_max};
 use hot_keys::HotKeys;
 use slots::SlotStats;

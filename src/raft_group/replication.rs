@@ -62,8 +62,8 @@ use receipts::Receipts;
 use reload::Reload;
 use timing::BatchTimes;
 
+pub use errors::ReplicationError;
 pub(crate) use errors::write_refusal;
-pub use errors::{BatchReadError, ReplicationError};
 
 /// This node's role in the Raft group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

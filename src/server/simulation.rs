@@ -74,7 +74,6 @@ pub struct Node {
     relay: Relay,
     wall_clock: WallClock,
     stopping: Option<Stopping>,
-    has_accepted_loss: bool,
     runtime: Runtime,
 }
 
@@ -160,12 +159,6 @@ impl Node {
     #[must_use]
     pub fn is_stopping(&self) -> bool {
         self.shared.borrow().process.shutdown().is_some()
-    }
-
-    /// Whether its start has given up a part of the log.
-    #[must_use]
-    pub const fn has_accepted_loss(&self) -> bool {
-        self.has_accepted_loss
     }
 
     /// Whether clients can still connect.

@@ -345,7 +345,7 @@ impl Raft {
         &self.shared.wal
     }
 
-    /// Whether only the log's reserve is left (see [`Raft::space`]). Cheap enough to call before
+    /// Whether only the log's reserve is left. Cheap enough to call before
     /// each write.
     pub fn is_disk_full(&self) -> bool {
         self.log_shortage() == Some(Shortage::DiskSpace)

@@ -79,8 +79,6 @@ pub enum CommandError {
     },
     #[error("ERR invalid cursor")]
     InvalidCursor,
-    #[error("ERR invalid DB index")]
-    InvalidDatabase,
     #[error("ERR DB index is out of range")]
     DatabaseOutOfRange,
     #[error("ERR timeout is not a float or out of range")]
@@ -517,8 +515,6 @@ pub enum CommandError {
         "ERR Another child process is active (AOF?): can't BGSAVE right now. Use BGSAVE SCHEDULE in order to schedule a BGSAVE whenever possible."
     )]
     SaveDuringRewrite,
-    #[error("ERR the snapshot could not be started: {0}")]
-    SaveNotStarted(Box<str>),
     #[error("ERR count should be greater than or equal to -1")]
     SlowlogCount,
     #[error("ERR No samples available for event '{0}'")]
@@ -614,9 +610,6 @@ pub enum CommandError {
         "ERR CLIENT CACHING can be called only when the client is in tracking mode with OPTIN or OPTOUT mode enabled"
     )]
     CachingWithoutTracking,
-    /// No longer returned.
-    #[error("ERR REPLICAOF not allowed in cluster mode.")]
-    ReplicaOfInCluster,
     #[error(
         "ERR this cluster has data of its own that a full sync would replace; if the cut-over has happened, it is the primary now; otherwise copy into a new cluster"
     )]

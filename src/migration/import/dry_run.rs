@@ -264,7 +264,6 @@ impl<'a> DryRun<'a> {
             Item::Script(body) => {
                 self.keyspace.scripts.put_script(body);
             }
-            Item::User(..) => {}
         }
         Ok(true)
     }

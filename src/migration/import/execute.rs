@@ -299,7 +299,6 @@ fn execute_item(
             let loaded = internal::record(&mut core.group, &[b"SCRIPT", b"LOAD", body]);
             loaded.map_err(failed("SCRIPT LOAD"))?;
         }
-        Item::User(..) => {}
     }
     blocking::serve_touched_keys(core);
     completion::propagate(core);

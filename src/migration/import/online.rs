@@ -118,7 +118,7 @@ async fn import(shared: &Shared, options: &ImportOptions) -> Result<Counts, Impo
     let counts = executed?;
     let required_seq = {
         let core = shared.borrow();
-        // `executed` counts only sealed batches, so wait for the open one as well.
+        // `executed_seq` counts only sealed batches, so wait for the open one as well.
         core.group.replication().executed_seq(core.group.keyspace()) + 1
     };
     wait_until(shared, |core| {

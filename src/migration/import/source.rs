@@ -148,8 +148,6 @@ pub enum Item {
     Library(Vec<u8>),
     /// A loaded script.
     Script(Vec<u8>),
-    /// A user and its rules. No longer sent: all users travel together.
-    User(Vec<u8>, Vec<u8>),
     /// A key from RDB data.
     Key {
         /// Its database.
@@ -223,16 +221,6 @@ pub enum SourceError {
         path: PathBuf,
         /// The key and the kind of data.
         source: Unsupported,
-    },
-    /// No longer returned: [`Self::Files`] reports a much newer RDB file.
-    #[error("{} was written {later_seconds} s after {}: give the path of the one to import, either `dump.rdb` or the append-only file or its manifest", dump.display(), files.display())]
-    TwoAges {
-        /// The RDB file.
-        dump: PathBuf,
-        /// The last of the append-only files.
-        files: PathBuf,
-        /// How much newer the RDB file is.
-        later_seconds: u64,
     },
     /// A file is damaged, or holds an unsupported value.
     #[error("{}: {source}; look at it with `holdfast-doctor check {}`", path.display(), path.display())]
@@ -456,7 +444,6 @@ impl Reader<'_> {
             Item::Key { key, payload, .. } => key.len() + payload.len(),
             Item::Command { arguments, .. } => arguments.iter().map(Vec::len).sum(),
             Item::Library(text) | Item::Script(text) => text.len(),
-            Item::User(name, rules) => name.len() + rules.len(),
         };
         self.batch_bytes += bytes + ITEM_BYTES;
         self.batch.push(item);

@@ -200,7 +200,7 @@ pub(super) fn check_chain(
             None => ReplicationError::Batch {
                 index,
                 term,
-                source: source.into(),
+                source,
             },
         })
 }

@@ -20,7 +20,7 @@ pub enum ReplicationError {
         /// The entry's term.
         term: u64,
         /// The decoding error.
-        source: BatchReadError,
+        source: BatchError,
     },
     /// A newer version wrote a log entry.
     #[error("log entry {index} cannot be read: {source}")]
@@ -41,11 +41,6 @@ pub enum ReplicationError {
         source: ReplayError,
     },
 }
-
-/// A log entry that is not a batch.
-#[derive(Debug, Error)]
-#[error(transparent)]
-pub struct BatchReadError(#[from] BatchError);
 
 /// The reply to writes while the log cannot grow.
 pub(crate) const fn write_refusal(shortage: Shortage) -> &'static str {

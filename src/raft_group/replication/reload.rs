@@ -18,7 +18,7 @@ use tokio::sync::Notify;
 use tracing::{info, warn};
 
 use super::rebuild::{Backlog, Rebuild};
-use super::{Change, Phase, Replication, ReplicationError};
+use super::{Change, Phase, Replication};
 use crate::platform::rare::Rare;
 use crate::storage::snapshot::position::LogPosition;
 use crate::storage::snapshot::reader::{LoadProgress, ReadMode};
@@ -202,7 +202,10 @@ impl Replication {
 
     /// Completes a reload that has just begun, on the calling thread.
     #[cfg(test)]
-    pub(crate) fn reload_now(&mut self, keyspace: &mut Keyspace) -> Result<(), ReplicationError> {
+    pub(crate) fn reload_now(
+        &mut self,
+        keyspace: &mut Keyspace,
+    ) -> Result<(), super::ReplicationError> {
         if let Some(rebuild) = self.begin_rebuild(keyspace, Arc::default()) {
             self.finish_rebuild(keyspace, rebuild.load_snapshot().replay_log()?);
         }

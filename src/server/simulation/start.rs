@@ -170,7 +170,6 @@ impl Setup {
             relay,
             wall_clock,
             stopping: None,
-            has_accepted_loss: point.loss != Loss::Nothing,
             runtime,
         };
         // This installs the snapshot, which has been read already.

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use holdfast_engine::level::FormatLevel;
 use holdfast_formats::crc64;
 
-use crate::harness::{Group, Host, eventually, names_in};
+use crate::harness::{Host, eventually, names_in};
 
 const NEWEST: usize = FormatLevel::NEWEST.0 as usize;
 

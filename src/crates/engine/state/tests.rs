@@ -10,7 +10,6 @@ use crate::changes::{self, Rule};
 use crate::clock::{self, ClockRecord};
 use crate::commands::CommandTable;
 use crate::commands::testing::Harness;
-use crate::control;
 use crate::copies::{self, CopyState};
 use crate::imports;
 use crate::keyspace::DatabaseIndex;

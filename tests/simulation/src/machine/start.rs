@@ -74,7 +74,6 @@ impl Machine {
                 News::AwaitsRepair(cause)
             }
             Progress::Ended(exit) => return self.unless_torn(News::Exited(exit)),
-            _ => unreachable!("a start has no other result"),
         };
         self.network.listen(self.id);
         self.unless_torn(news)

@@ -13,10 +13,10 @@ use std::sync::LazyLock;
 use holdfast_doctor::base::error::DoctorError;
 use holdfast_doctor::base::memory_bound::MemoryBound;
 use holdfast_doctor::base::progress::Interrupt;
+use holdfast_doctor::base::text_options::TextOptions;
 use holdfast_doctor::encode::format::Form;
 use holdfast_doctor::inputs::log;
 use holdfast_doctor::inputs::log::Origin;
-use holdfast_doctor::base::text_options::TextOptions;
 use holdfast_doctor::ops::convert::{Changes, Conversion};
 use holdfast_doctor::ops::restore::{OnDamage, RestoreOptions, Until, restore};
 use holdfast_doctor::ops::selection::Selection;
@@ -88,7 +88,12 @@ fn read_lines(lines: &[u8]) {
             bound,
             interrupt: &interrupt,
         };
-        let written = conversion.to_stream(TextOptions::default(), &Changes::default(), Vec::new(), &path);
+        let written = conversion.to_stream(
+            TextOptions::default(),
+            &Changes::default(),
+            Vec::new(),
+            &path,
+        );
         written.map(|(lines, _)| lines)
     };
     let Ok(first) = converted(lines) else {
@@ -132,7 +137,8 @@ fn look(choice: u8) {
     let _read_or_refused = match choice % 6 {
         0 => log::check(data, &interrupt).map(drop),
         1 => log::check_archive(archive, &interrupt).map(drop),
-        2 => log::list_commands(archive, &Selection::default(), &interrupt, &mut io::sink()).map(drop),
+        2 => log::list_commands(archive, &Selection::default(), &interrupt, &mut io::sink())
+            .map(drop),
         3 => log::list_commands(data, &Selection::default(), &interrupt, &mut io::sink()).map(drop),
         4 => past(data, OnDamage::Refuse),
         _ => past(data, OnDamage::KeepWhatIsBefore),

@@ -237,7 +237,7 @@ fn read_files(reader: &Reader<'_>) -> Result<(Vec<Salvaged>, SuspectKeys), Docto
     Ok((files, doubt))
 }
 
-/// Like `salvage_with`, and tells what has ended the recovery.
+/// Like `salvage`, and tells what has ended the recovery.
 pub(super) fn salvage_with_ends(
     reader: &Reader<'_>,
     options: SalvageOptions,
