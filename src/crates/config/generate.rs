@@ -52,7 +52,7 @@ fn sample_config() -> String {
                 Changes::AtRunTime => "",
                 _ => " A change needs a restart.",
             };
-            let scope = match definition.scope() {
+            let scope = match definition.scope {
                 options::Scope::MustAgree => " It must be the same on all nodes of a cluster.",
                 _ => "",
             };

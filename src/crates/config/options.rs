@@ -24,30 +24,21 @@ use super::Config;
 use super::kind::{Kind, Origin, Value};
 pub use http::HttpOptions;
 pub use replicated::PRIMARY_LOGIN;
-use row::{Row, choice, clamped, integer, memory, text, words, yes_no};
+use row::{choice, clamped, integer, memory, text, words, yes_no};
 
-/// Declares [`SECTIONS`] and `ROWS`. A released [`Definition`] cannot gain a field for the scope.
-macro_rules! table {
-    ($($title:literal => $rows:expr,)*) => {
-        /// The options by topic, in the order of the sample file and the configuration reference.
-        pub const SECTIONS: &[(&str, &[Definition])] =
-            &[$(($title, &row::definitions::<{ $rows.len() }>($rows))),*];
-        const ROWS: &[&[Row]] = &[$($rows),*];
-    };
-}
-
-table! {
-    "Network and clients" => network::OPTIONS,
-    "Keyspace and memory" => data::OPTIONS,
-    "Log and snapshots" => durability::OPTIONS,
-    "Cluster and replication" => cluster::OPTIONS,
-    "Cluster mode" => sharding::OPTIONS,
-    "TLS" => tls::OPTIONS,
-    "HTTP" => http::OPTIONS,
-    "Process, scripts and ACL" => process::OPTIONS,
-    "Newer options of Redis and Valkey" => newer::OPTIONS,
-    "Retired options" => retired::OPTIONS,
-}
+/// The options by topic, in the order of the sample file and the configuration reference.
+pub const SECTIONS: &[(&str, &[Definition])] = &[
+    ("Network and clients", network::OPTIONS),
+    ("Keyspace and memory", data::OPTIONS),
+    ("Log and snapshots", durability::OPTIONS),
+    ("Cluster and replication", cluster::OPTIONS),
+    ("Cluster mode", sharding::OPTIONS),
+    ("TLS", tls::OPTIONS),
+    ("HTTP", http::OPTIONS),
+    ("Process, scripts and ACL", process::OPTIONS),
+    ("Newer options of Redis and Valkey", newer::OPTIONS),
+    ("Retired options", retired::OPTIONS),
+];
 
 /// The options whose values are secret.
 const SECRETS: &[&str] = &[
@@ -119,6 +110,8 @@ pub struct Definition {
     pub meaning: Meaning,
     /// Its description in full sentences, for `--help` and the configuration reference.
     pub summary: &'static str,
+    /// Whether it is local, replicated, or must be the same on all nodes.
+    pub scope: Scope,
     /// Omitted from `--help` and from `CONFIG GET` patterns. These options exist for Redis's test suite.
     pub is_hidden: bool,
 }
@@ -140,16 +133,9 @@ impl Definition {
         is(self.name) || self.alias.is_some_and(is)
     }
 
-    /// Whether it is local, replicated, or must be the same on all nodes.
-    pub fn scope(&self) -> Scope {
-        let mut rows = ROWS.iter().copied().flatten();
-        let row = rows.find(|row| row.definition.name == self.name);
-        row.map_or(Scope::Local, |row| row.scope)
-    }
-
     /// Whether `CONFIG SET` changes it on all nodes of a cluster.
     pub fn is_replicated(&self) -> bool {
-        self.scope() == Scope::Replicated
+        self.scope == Scope::Replicated
     }
 
     /// Whether its value is a secret, which can be read from a file and is never logged.
@@ -184,9 +170,7 @@ pub fn all() -> impl Iterator<Item = &'static Definition> {
 
 /// The options of one scope, with their indexes in the table.
 pub fn of_scope(scope: Scope) -> impl Iterator<Item = (usize, &'static Definition)> {
-    let rows = ROWS.iter().copied().flatten().enumerate();
-    let wanted = rows.filter(move |(_, row)| row.scope == scope);
-    wanted.map(|(index, row)| (index, &row.definition))
+    all().enumerate().filter(move |(_, it)| it.scope == scope)
 }
 
 /// The option with this name or alias, and its index in the table.

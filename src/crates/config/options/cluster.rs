@@ -2,14 +2,14 @@
 
 use std::time::Duration;
 
-use super::{INT_MAX, LONG_MAX, Row, choice, integer, memory, text, words, yes_no};
+use super::{Definition, INT_MAX, LONG_MAX, choice, integer, memory, text, words, yes_no};
 use crate::ReplicaFormat;
 use crate::nodes::{parse_list, parse_primary};
 use crate::parsers;
 
 const NO_REPLICAS: &str = "Nodes replicate through Raft. A Redis replica always gets a full sync from a snapshot file, then the command stream.";
 
-pub(super) const OPTIONS: &[Row] = &[
+pub(super) const OPTIONS: &[Definition] = &[
     integer("node-id", 0, LONG_MAX, "0").at_start_unlike_redis().sets(
         "This node's id in `cluster`, starting at 1; 0 uses the id stored in the data directory.",
         |config, value| {

@@ -7,14 +7,14 @@ use holdfast_engine::notify::NotifyClasses;
 use holdfast_engine::options::Compatibility;
 use holdfast_engine::values::json;
 
-use super::{INT_MAX, LONG_MAX, Row, choice, integer, memory, text, words, yes_no};
+use super::{Definition, INT_MAX, LONG_MAX, choice, integer, memory, text, words, yes_no};
 use crate::kind::Kind;
 use crate::memory::process_bound;
 use crate::{UserLimits, parsers};
 
 const LAZY: &str = "Large values are always freed in the background.";
 
-pub(super) const OPTIONS: &[Row] = &[
+pub(super) const OPTIONS: &[Definition] = &[
     integer("databases", 1, INT_MAX, "16").at_start().must_agree().sets(
         "Number of databases.",
         |config, value| {
@@ -158,7 +158,7 @@ pub(super) const OPTIONS: &[Row] = &[
             Ok(())
         },
     ),
-    Row::new("holdfast-process-memory-max", Kind::MemoryOrPercent, "100%").sets(
+    Definition::new("holdfast-process-memory-max", Kind::MemoryOrPercent, "100%").sets(
         "Memory limit of the whole process, in bytes or as a percentage of its container's limit. Near it, writes that need \
          memory are refused, unless `maxmemory` is at least 24 MiB lower; 0 means no limit.",
         |config, value| {

@@ -8,7 +8,7 @@ use holdfast_engine::options::DumpFormat;
 use holdfast_engine::origin::JsonModule;
 use holdfast_wal::Method;
 
-use super::{INT_MAX, LONG_MAX, Row, choice, integer, memory, text, words, yes_no};
+use super::{Definition, INT_MAX, LONG_MAX, choice, integer, memory, text, words, yes_no};
 use crate::SavePoint;
 use crate::groups::SizeLimit;
 use crate::kind::{Kind, Value};
@@ -21,7 +21,7 @@ const LOG: &str =
 const SLOWNESS: &str = "Saving and loading are never delayed for tests.";
 const SNAPSHOT: &str = "Snapshots are always checksummed and fsynced.";
 
-pub(super) const OPTIONS: &[Row] = &[
+pub(super) const OPTIONS: &[Definition] = &[
     text("dir", "data").protected().sets(
         "Data directory, which holds the log, the snapshots and the node's identity. It cannot change while the node runs.",
         |config, value| {
@@ -33,7 +33,7 @@ pub(super) const OPTIONS: &[Row] = &[
             Ok(())
         },
     ),
-    Row::new("holdfast-file-mode", Kind::Octal, "0").at_start_unlike_redis().sets(
+    Definition::new("holdfast-file-mode", Kind::Octal, "0").at_start_unlike_redis().sets(
         "Permissions of data files in octal, such as 600; directories also get the matching search bits. 0 means 640, or less \
          if the umask is stricter.",
         |config, value| {
@@ -232,7 +232,7 @@ pub(super) const OPTIONS: &[Row] = &[
             Ok(())
         },
     ),
-    Row::new("holdfast-history-bytes-max", Kind::MemoryOrPercent, "0").sets(
+    Definition::new("holdfast-history-bytes-max", Kind::MemoryOrPercent, "0").sets(
         "Size limit of the history, in bytes or as a percentage of the file system of `dir`. Above it, the oldest base is \
          deleted with its log. With 0, only the free space limits it.",
         |config, value| {
@@ -240,7 +240,7 @@ pub(super) const OPTIONS: &[Row] = &[
             Ok(())
         },
     ),
-    Row::new("holdfast-history-free-bytes-min", Kind::MemoryOrPercent, "15%").sets(
+    Definition::new("holdfast-history-free-bytes-min", Kind::MemoryOrPercent, "15%").sets(
         "Space that the history leaves free, in bytes or as a percentage of the file system of `dir`. On a crowded disk it \
          may still take half of what other files leave.",
         |config, value| {

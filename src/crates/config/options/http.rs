@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::{INT_MAX, Row, integer, memory, yes_no};
+use super::{Definition, INT_MAX, integer, memory, yes_no};
 
 /// The options of the HTTP port.
 #[derive(Clone, Debug, Default)]
@@ -23,7 +23,7 @@ pub struct HttpOptions {
     pub lag_max: Duration,
 }
 
-pub(super) const OPTIONS: &[Row] = &[
+pub(super) const OPTIONS: &[Definition] = &[
     integer("http-port", 0, 65_535, "0").at_start_unlike_redis().sets(
         "TCP port for `/health`, `/ready`, `/metrics` and the status page, on the addresses of `bind`; 0 disables it.",
         |config, value| {

@@ -1,11 +1,13 @@
 //! Options for listeners, clients and their limits.
 
-use super::{INT_MAX, LONG_MAX, Row, UINT_MAX, choice, integer, memory, text, words, yes_no};
+use super::{
+    Definition, INT_MAX, LONG_MAX, UINT_MAX, choice, integer, memory, text, words, yes_no,
+};
 use crate::ClientsBound;
 use crate::kind::Kind;
 use crate::{Permission, parsers};
 
-pub(super) const OPTIONS: &[Row] = &[
+pub(super) const OPTIONS: &[Definition] = &[
     words("bind", parsers::bind, "127.0.0.1 -::1").sets(
         "Addresses to listen on, for clients and peers. `*` means all IPv4 addresses and `::*` all IPv6 addresses. An address \
          with a leading `-` is skipped if it is unavailable.",
@@ -35,7 +37,7 @@ pub(super) const OPTIONS: &[Row] = &[
             Ok(())
         },
     ),
-    Row::new("unixsocketperm", Kind::Octal, "0")
+    Definition::new("unixsocketperm", Kind::Octal, "0")
         .at_start()
         .sets(
             "Permissions of the Unix socket, in octal; 0 leaves them to the umask.",
@@ -117,7 +119,7 @@ pub(super) const OPTIONS: &[Row] = &[
             Ok(())
         },
     ),
-    Row::new("maxmemory-clients", Kind::MemoryOrPercent, "0").sets(
+    Definition::new("maxmemory-clients", Kind::MemoryOrPercent, "0").sets(
         "Memory limit for all client buffers together, in bytes or as a percentage of `maxmemory`. Above it, the largest \
          clients are disconnected; 0 means no limit.",
         |config, value| {

@@ -1,7 +1,7 @@
 //! Options that Redis 7.2 to 8.8 and Valkey 8 and 9 added. None has an effect; they are known so that those servers' files
 //! load. All can be set at run time, because tools write back what `CONFIG GET *` returned.
 
-use super::{INT_MAX, LONG_MAX, Row, choice, integer, memory, text, words, yes_no};
+use super::{Definition, INT_MAX, LONG_MAX, choice, integer, memory, text, words, yes_no};
 use crate::parsers;
 
 const ARRAYS: &str = "Arrays and vector sets are not supported.";
@@ -12,7 +12,7 @@ const TRANSPORTS: &str = "RDMA and Multipath TCP are not supported.";
 const FULL_SYNC: &str = "A full sync uses one connection.";
 const NO_SLOTS: &str = "There is no cluster bus, and moves have `holdfast-move-*` options.";
 
-pub(super) const OPTIONS: &[Row] = &[
+pub(super) const OPTIONS: &[Definition] = &[
     text("unixsocketgroup", "")
         .only_default("The Unix socket belongs to the group of the server process."),
     yes_no("hide-user-data-from-log", "no")

@@ -2,14 +2,14 @@
 
 use std::time::Duration;
 
-use super::{INT_MAX, LONG_MAX, Row, choice, clamped, integer, memory, text, words, yes_no};
+use super::{Definition, INT_MAX, LONG_MAX, choice, clamped, integer, memory, text, words, yes_no};
 use crate::parsers;
 use crate::{ChannelDefault, LastSnapshot, LogFormat, LogLevel};
 
 const THREADS: &str = "Threads are not pinned to CPUs.";
 const CRASHES: &str = "The process always aborts on a failed assertion.";
 
-pub(super) const OPTIONS: &[Row] = &[
+pub(super) const OPTIONS: &[Definition] = &[
     choice(
         "loglevel",
         &["debug", "verbose", "notice", "warning", "nothing"],

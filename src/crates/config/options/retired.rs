@@ -1,10 +1,10 @@
 //! Options that earlier releases of Holdfast had. None has an effect; they are known so that existing files load.
 
-use super::{INT_MAX, LONG_MAX, Row, integer, memory};
+use super::{Definition, INT_MAX, LONG_MAX, integer, memory};
 
 const FIXED: &str = "It tuned an internal value of Holdfast that is now fixed.";
 
-pub(super) const OPTIONS: &[Row] = &[
+pub(super) const OPTIONS: &[Definition] = &[
     memory("holdfast-held-bytes-max", 1 << 10, LONG_MAX, "1048576").only_default(FIXED),
     memory("holdfast-batch-bytes-target", 1 << 10, 1 << 30, "262144")
         .at_start_unlike_redis()

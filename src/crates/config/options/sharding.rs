@@ -4,7 +4,7 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::str::FromStr;
 use std::time::Duration;
 
-use super::{INT_MAX, LONG_MAX, Row, choice, integer, memory, text, words, yes_no};
+use super::{Definition, INT_MAX, LONG_MAX, choice, integer, memory, text, words, yes_no};
 use crate::kind::Value;
 use crate::{EndpointType, Metrics, parsers};
 
@@ -14,7 +14,7 @@ const NO_BUS: &str =
 /// The longest host name, as in Redis.
 const HOST_BYTES_MAX: usize = 255;
 
-pub(super) const OPTIONS: &[Row] = &[
+pub(super) const OPTIONS: &[Definition] = &[
     yes_no("cluster-enabled", "no").at_start().must_agree().sets(
         "Turns cluster mode on, as SHARD INIT does: one shard serves both plain and cluster clients. The mode is stored with the data.",
         |config, value| {

@@ -4,11 +4,11 @@ use std::time::Duration;
 
 use holdfast_net::tls::{ClientAuth, NameField};
 
-use super::{INT_MAX, Row, choice, integer, text, yes_no};
+use super::{Definition, INT_MAX, choice, integer, text, yes_no};
 
 const TICKETS: &str = "Clients store their own sessions as tickets, valid for at most twelve hours. The server has no session cache.";
 
-pub(super) const OPTIONS: &[Row] = &[
+pub(super) const OPTIONS: &[Definition] = &[
     integer("tls-port", 0, 65_535, "0").sets(
         "TCP port for TLS clients; 0 disables it. Set `port 0` to accept only TLS.",
         |config, value| {

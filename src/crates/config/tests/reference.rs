@@ -110,7 +110,7 @@ fn mutability(option: &Definition) -> &'static str {
 }
 
 fn scope(option: &Definition) -> &'static str {
-    match option.scope() {
+    match option.scope {
         Scope::Replicated => "replicated",
         Scope::MustAgree => "must agree",
         _ => "local",

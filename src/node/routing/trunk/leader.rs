@@ -140,7 +140,12 @@ async fn open(
         drop(channel.stream().try_write(&frame));
         return Ok(());
     }
-    let bytes_max = shared.borrow().config.replication.tuning().receipt_bytes_max;
+    let bytes_max = shared
+        .borrow()
+        .config
+        .replication
+        .tuning()
+        .receipt_bytes_max;
     let journal = Rc::new(Journal::new(trunk, channel, bytes_max));
     accept::start_session(shared, identity, term, journal);
     Ok(())
