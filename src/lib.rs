@@ -32,7 +32,7 @@
 
 pub mod client;
 pub mod commands;
-pub mod migration;
+mod migration;
 pub mod node;
 pub mod platform;
 pub mod raft_group;

@@ -37,7 +37,7 @@ pub(crate) mod shared_password;
 pub(crate) mod users;
 
 pub(crate) use databases::DatabaseScope;
-pub use users::{User, Users};
+pub(crate) use users::{User, Users};
 
 /// The user of a connection that has not authenticated.
 pub(crate) const DEFAULT_USER: &[u8] = b"default";

@@ -17,7 +17,7 @@ pub(crate) enum PauseScope {
 
 /// A pause of client commands.
 #[derive(Debug, Default)]
-pub struct Pause {
+pub(crate) struct Pause {
     active: Option<(PauseScope, Instant)>,
     /// SHARD BACKUP holds writes, whatever clients pause or unpause.
     is_for_backup: bool,
@@ -28,7 +28,7 @@ pub struct Pause {
 
 impl Pause {
     /// Whether writes are paused. Expiry and eviction pause with them.
-    pub fn is_active(&self) -> bool {
+    pub(crate) fn is_active(&self) -> bool {
         self.active.is_some() | self.is_for_backup | self.is_for_failover
     }
 

@@ -13,7 +13,7 @@ use crate::client::subscriptions::INVALIDATION_CHANNEL;
 
 /// Which sessions are subscribed to what.
 #[derive(Debug, Default)]
-pub struct PubSub {
+pub(crate) struct PubSub {
     channels: HashMap<Box<[u8]>, Vec<SessionId>>,
     shard_channels: HashMap<Box<[u8]>, Vec<SessionId>>,
     /// Messages are delivered in this order: by first subscription, except that the last pattern
@@ -26,7 +26,7 @@ pub struct PubSub {
 
 /// A message as it is pushed to a session.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Message {
+pub(crate) enum Message {
     /// From a channel.
     Channel { channel: Bytes, payload: Bytes },
     /// From a shard channel.
@@ -118,7 +118,7 @@ fn push(reply: &mut Reply, parts: &[&[u8]]) {
 
 /// Kinds of channel that a session subscribes to by name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum ChannelKind {
+pub(crate) enum ChannelKind {
     /// SUBSCRIBE.
     Plain,
     /// SSUBSCRIBE.
@@ -134,13 +134,13 @@ impl PubSub {
     }
 
     /// Adds a subscriber to a channel. The session must not be subscribed to it already.
-    pub fn subscribe(&mut self, kind: ChannelKind, channel: &[u8], id: SessionId) {
+    pub(crate) fn subscribe(&mut self, kind: ChannelKind, channel: &[u8], id: SessionId) {
         self.forget_expected(id);
         self.of(kind).entry(channel.into()).or_default().push(id);
     }
 
     /// Removes a subscriber.
-    pub fn unsubscribe(&mut self, kind: ChannelKind, channel: &[u8], id: SessionId) {
+    pub(crate) fn unsubscribe(&mut self, kind: ChannelKind, channel: &[u8], id: SessionId) {
         let channels = self.of(kind);
         if let Some(ids) = channels.get_mut(channel) {
             ids.retain(|&subscriber| subscriber != id);
@@ -151,13 +151,13 @@ impl PubSub {
     }
 
     /// Adds a subscriber to a pattern. The session must not be subscribed to it already.
-    pub fn subscribe_pattern(&mut self, pattern: &[u8], id: SessionId) {
+    pub(crate) fn subscribe_pattern(&mut self, pattern: &[u8], id: SessionId) {
         self.forget_expected(id);
         self.patterns.entry(pattern.into()).or_default().push(id);
     }
 
     /// Removes a subscriber of a pattern.
-    pub fn unsubscribe_pattern(&mut self, pattern: &[u8], id: SessionId) {
+    pub(crate) fn unsubscribe_pattern(&mut self, pattern: &[u8], id: SessionId) {
         if let Some(ids) = self.patterns.get_mut(pattern) {
             ids.retain(|&subscriber| subscriber != id);
             if ids.is_empty() {
@@ -212,7 +212,7 @@ impl PubSub {
     }
 
     /// Removes all subscriptions of a session.
-    pub fn forget(&mut self, id: SessionId, subscriptions: &Subscriptions) {
+    pub(crate) fn forget(&mut self, id: SessionId, subscriptions: &Subscriptions) {
         self.forget_expected(id);
         for channel in &subscriptions.channels {
             self.unsubscribe(ChannelKind::Plain, channel, id);
@@ -226,7 +226,7 @@ impl PubSub {
     }
 
     /// The receivers of a message published to a channel, each with the message that it gets.
-    pub fn deliveries(&self, channel: &[u8], payload: &[u8]) -> Vec<(SessionId, Message)> {
+    pub(crate) fn deliveries(&self, channel: &[u8], payload: &[u8]) -> Vec<(SessionId, Message)> {
         let mut deliveries = Vec::new();
         if self.channels.is_empty() && self.patterns.is_empty() {
             return deliveries;
@@ -258,7 +258,11 @@ impl PubSub {
     }
 
     /// The receivers of a message published to a shard channel.
-    pub fn shard_deliveries(&self, channel: &[u8], payload: &[u8]) -> Vec<(SessionId, Message)> {
+    pub(crate) fn shard_deliveries(
+        &self,
+        channel: &[u8],
+        payload: &[u8],
+    ) -> Vec<(SessionId, Message)> {
         let ids = self.shard_channels.get(channel).into_iter().flatten();
         ids.map(|&id| {
             let channel = Bytes::copy_from_slice(channel);
@@ -269,7 +273,7 @@ impl PubSub {
     }
 
     /// The channels that have subscribers, each with their number.
-    pub fn channels(&self, kind: ChannelKind) -> impl Iterator<Item = (&[u8], usize)> {
+    pub(crate) fn channels(&self, kind: ChannelKind) -> impl Iterator<Item = (&[u8], usize)> {
         let channels = match kind {
             ChannelKind::Plain => &self.channels,
             ChannelKind::Shard => &self.shard_channels,
@@ -280,7 +284,7 @@ impl PubSub {
     }
 
     /// How many sessions are subscribed to a channel.
-    pub fn subscribers(&self, kind: ChannelKind, channel: &[u8]) -> usize {
+    pub(crate) fn subscribers(&self, kind: ChannelKind, channel: &[u8]) -> usize {
         let channels = match kind {
             ChannelKind::Plain => &self.channels,
             ChannelKind::Shard => &self.shard_channels,
@@ -289,7 +293,7 @@ impl PubSub {
     }
 
     /// How many patterns have subscribers.
-    pub fn patterns_count(&self) -> usize {
+    pub(crate) fn patterns_count(&self) -> usize {
         self.patterns.len()
     }
 }

@@ -4,10 +4,10 @@
 use holdfast_config::options;
 
 /// The replacement for a secret.
-pub const REDACTED: &[u8] = b"(redacted)";
+pub(crate) const REDACTED: &[u8] = b"(redacted)";
 
 /// Whether the argument at index `at` is a secret.
-pub fn is_secret(arguments: &[&[u8]], at: usize) -> bool {
+pub(crate) fn is_secret(arguments: &[&[u8]], at: usize) -> bool {
     let word = |at: usize| arguments.get(at).copied().unwrap_or_default();
     let is = |at: usize, wanted: &[u8]| word(at).eq_ignore_ascii_case(wanted);
     if at == 0 {

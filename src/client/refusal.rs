@@ -37,7 +37,7 @@ const SHOWN_BYTES_MAX: usize = 128;
 
 /// Why a command was not run.
 #[derive(Debug, Error)]
-pub enum Refusal {
+pub(crate) enum Refusal {
     #[error("ERR unknown command '{name}', with args beginning with: {args}")]
     UnknownCommand { name: String, args: String },
     #[error("ERR unknown subcommand '{subcommand}'. Try {container} HELP.")]

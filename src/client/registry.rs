@@ -22,7 +22,7 @@ const NAME_BYTES_MAX: usize = 64;
 
 /// What runs a command.
 #[derive(Clone, Copy, Debug)]
-pub enum Run {
+pub(crate) enum Run {
     /// The engine, on the keyspace.
     Engine(Handler),
     /// The server.
@@ -32,7 +32,7 @@ pub enum Run {
 /// The position of a server command's handler in the table that is built with the registry. The
 /// indirection keeps sessions and ACL rules independent of the state that handlers work on.
 #[derive(Clone, Copy, Debug)]
-pub struct HandlerIndex(usize);
+pub(crate) struct HandlerIndex(usize);
 
 impl HandlerIndex {
     pub(crate) const fn get(self) -> usize {
@@ -42,21 +42,21 @@ impl HandlerIndex {
 
 /// One command, or one subcommand.
 #[derive(Debug)]
-pub struct Registered {
+pub(crate) struct Registered {
     /// A dense index over all commands and subcommands, valid in this process only.
-    pub id: usize,
+    pub(crate) id: usize,
     /// Arity, flags, key positions and documentation.
-    pub spec: &'static Spec,
+    pub(crate) spec: &'static Spec,
     /// `get`, or `config|get` for a subcommand.
-    pub full_name: &'static str,
+    pub(crate) full_name: &'static str,
     /// How many leading arguments form the name: 2 for a subcommand, otherwise 1.
-    pub name_words: usize,
+    pub(crate) name_words: usize,
     /// The handler.
-    pub run: Run,
+    pub(crate) run: Run,
     /// The subcommands, in the order of their definition.
-    pub subcommands: Vec<Registered>,
+    pub(crate) subcommands: Vec<Registered>,
     /// The counters for `INFO commandstats`.
-    pub calls: Calls,
+    pub(crate) calls: Calls,
     pub(crate) slow_calls: SlowCalls,
     /// Whether the slot of its first argument is all that strict mode has to check.
     pub(crate) has_one_key: bool,
@@ -75,27 +75,27 @@ pub struct Registered {
 
 /// Counters of one command.
 #[derive(Debug, Default)]
-pub struct Calls {
+pub(crate) struct Calls {
     /// Executions.
-    pub count: Cell<u64>,
+    pub(crate) count: Cell<u64>,
     /// Total execution time.
-    pub micros: Cell<u64>,
+    pub(crate) micros: Cell<u64>,
     /// Calls that were refused before execution.
-    pub rejected: Cell<u64>,
+    pub(crate) rejected: Cell<u64>,
     /// Executions that returned an error.
-    pub failed: Cell<u64>,
+    pub(crate) failed: Cell<u64>,
     /// The distribution of execution times.
-    pub durations: Histogram,
+    pub(crate) durations: Histogram,
 }
 
 impl Calls {
     /// Counts a command that was refused before it ran.
-    pub fn reject(&self) {
+    pub(crate) fn reject(&self) {
         self.rejected.set(self.rejected.get() + 1);
     }
 
     /// Resets the counters (CONFIG RESETSTAT).
-    pub fn reset(&self) {
+    pub(crate) fn reset(&self) {
         for counter in [&self.count, &self.micros, &self.rejected, &self.failed] {
             counter.set(0);
         }
@@ -105,7 +105,7 @@ impl Calls {
 
 impl Registered {
     /// Whether the command has all of these flags.
-    pub const fn has(&self, flags: Flags) -> bool {
+    pub(crate) const fn has(&self, flags: Flags) -> bool {
         self.flags.get().has(flags)
     }
 
@@ -181,12 +181,12 @@ impl Registered {
     }
 
     /// Whether the command only groups subcommands, like CONFIG.
-    pub fn is_container(&self) -> bool {
+    pub(crate) fn is_container(&self) -> bool {
         !self.subcommands.is_empty()
     }
 
     /// The ACL categories. A container does not inherit the category of its group.
-    pub fn categories(&self) -> Categories {
+    pub(crate) fn categories(&self) -> Categories {
         let spec = self.spec;
         if self.is_container() {
             Categories::derived(spec.flags, Group::Server).with(spec.categories)
@@ -252,7 +252,7 @@ fn is_audited(spec: &Spec) -> bool {
 
 /// The result of looking a command line up.
 #[derive(Clone, Copy, Debug)]
-pub enum Found<'r> {
+pub(crate) enum Found<'r> {
     /// The command or subcommand.
     Command(&'r Registered),
     /// No command has this name.
@@ -263,7 +263,7 @@ pub enum Found<'r> {
 
 /// All commands by name.
 #[derive(Debug)]
-pub struct Registry {
+pub(crate) struct Registry {
     all: Vec<Registered>,
     ids_count: usize,
     by_name: HashMap<&'static [u8], usize, BuildHasherDefault<NameHasher>>,
@@ -273,7 +273,7 @@ pub struct Registry {
 
 /// A fast hash for command names. Clients cannot add names, so they cannot force collisions.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct NameHasher(u64);
+struct NameHasher(u64);
 
 impl NameHasher {
     fn add(&mut self, word: u64) {
@@ -348,17 +348,17 @@ impl Registry {
     }
 
     /// Every command, in the order of the families.
-    pub fn iter(&self) -> impl Iterator<Item = &Registered> {
+    pub(crate) fn iter(&self) -> impl Iterator<Item = &Registered> {
         self.all.iter()
     }
 
     /// The exclusive upper bound of [`Registered::id`].
-    pub const fn ids_count(&self) -> usize {
+    pub(crate) const fn ids_count(&self) -> usize {
         self.ids_count
     }
 
     /// Looks up a command or subcommand (`get`, `config|get`), ignoring case.
-    pub fn named(&self, name: &[u8]) -> Option<&Registered> {
+    pub(crate) fn named(&self, name: &[u8]) -> Option<&Registered> {
         let Some(at) = name.iter().position(|byte| *byte == b'|') else {
             return self.command(name);
         };
@@ -371,7 +371,7 @@ impl Registry {
     }
 
     /// Looks up a top-level command, ignoring case.
-    pub fn command(&self, name: &[u8]) -> Option<&Registered> {
+    pub(crate) fn command(&self, name: &[u8]) -> Option<&Registered> {
         let latest = self.all.get(self.latest.get());
         let has_name =
             |latest: &&Registered| latest.spec.name.as_bytes().eq_ignore_ascii_case(name);
@@ -388,7 +388,7 @@ impl Registry {
     }
 
     /// Looks up the command or subcommand of a command line.
-    pub fn find(&self, arguments: &[&[u8]]) -> Found<'_> {
+    pub(crate) fn find(&self, arguments: &[&[u8]]) -> Found<'_> {
         let Some(command) = arguments.first().and_then(|name| self.command(name)) else {
             return Found::UnknownCommand;
         };

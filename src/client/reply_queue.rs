@@ -20,9 +20,9 @@ const KEPT_BYTES_MAX: usize = 16 * 1024;
 
 /// The replies of one session.
 #[derive(Debug)]
-pub struct ReplyQueue {
+pub(crate) struct ReplyQueue {
     /// Where replies are written, in the session's protocol.
-    pub reply: Reply,
+    pub(crate) reply: Reply,
     /// The memory of `reply`, for which no key is evicted. The output limits govern it.
     memory: Exemption,
     /// The position of the buffer's first byte.
@@ -68,7 +68,7 @@ struct Held {
 
 impl ReplyQueue {
     /// An empty queue.
-    pub fn new(protocol: Protocol) -> Self {
+    pub(crate) fn new(protocol: Protocol) -> Self {
         Self {
             reply: Reply::new(protocol),
             memory: Exemption::default(),
@@ -87,7 +87,7 @@ impl ReplyQueue {
     }
 
     /// Frames all further output, because it goes to a follower that forwards for a client.
-    pub fn frame(&mut self) {
+    pub(crate) fn frame(&mut self) {
         self.framed = Some(self.end());
     }
 
@@ -159,7 +159,7 @@ impl ReplyQueue {
     /// has been released. Returns whether this is the session's first output that waits for that
     /// batch.
     #[inline]
-    pub fn finish(&mut self, required_seq: u64, committed: u64) -> bool {
+    pub(crate) fn finish(&mut self, required_seq: u64, committed: u64) -> bool {
         self.memory.resize(self.reply.allocated_bytes());
         let (end, content) = (self.end(), std::mem::take(&mut self.content));
         let (previous_seq, start) = match self.held.back() {
@@ -196,7 +196,7 @@ impl ReplyQueue {
     }
 
     /// Releases the output that depends on no batch after `committed`.
-    pub fn release(&mut self, committed: u64) {
+    pub(crate) fn release(&mut self, committed: u64) {
         while let Some(first) = self.held.front()
             && first.required_seq <= committed
         {
@@ -226,7 +226,7 @@ impl ReplyQueue {
     }
 
     /// The released bytes, or their first contiguous part if there are very many.
-    pub fn sendable(&self) -> &[u8] {
+    pub(crate) fn sendable(&self) -> &[u8] {
         let count = usize::try_from(self.released - self.sent).unwrap_or(0);
         let front = self.reply.front();
         front.get(..count).unwrap_or(front)
@@ -236,7 +236,7 @@ impl ReplyQueue {
     ///
     /// # Panics
     /// They had not been released.
-    pub fn advance(&mut self, count: usize) {
+    pub(crate) fn advance(&mut self, count: usize) {
         self.note_sent(count);
         self.reply.advance(count);
         self.shrink();
@@ -268,17 +268,17 @@ impl ReplyQueue {
     }
 
     /// Whether replies wait for a commit.
-    pub fn is_holding(&self) -> bool {
+    pub(crate) fn is_holding(&self) -> bool {
         !self.held.is_empty()
     }
 
     /// Whether nothing is left to send.
-    pub fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.reply.is_empty()
     }
 
     /// The number of unsent bytes, released or held.
-    pub fn len(&self) -> usize {
+    pub(crate) fn len(&self) -> usize {
         self.reply.len()
     }
 
@@ -331,7 +331,7 @@ impl ReplyQueue {
     ///
     /// # Panics
     /// Some output still waits for a commit.
-    pub fn release_all(&mut self) {
+    pub(crate) fn release_all(&mut self) {
         assert!(
             self.held.is_empty(),
             "held replies are released by commits only"

@@ -34,12 +34,12 @@ use io_state::IoState;
 use kept_scripts::KeptScripts;
 use login::Login;
 
-pub use crate::client::subscriptions::Subscriptions;
-pub use crate::client::transaction::{Requirements, Transaction, Watched};
-pub use crate::client::types::{OwnedCommand, SessionId};
+pub(crate) use crate::client::subscriptions::Subscriptions;
+pub(crate) use crate::client::transaction::{Requirements, Transaction, Watched};
+pub(crate) use crate::client::types::{OwnedCommand, SessionId};
 pub(crate) use origin::{Origin, ShardLink};
 pub(crate) use parts::WriterMark;
-pub use parts::{Blocked, Closing, Reads, ReplyMode};
+pub(crate) use parts::{Blocked, Closing, Reads, ReplyMode};
 pub(crate) use usage::{BufferLimit, Usage};
 
 /// What `cmd=` of CLIENT LIST shows before the first command and after an unknown one.
@@ -56,88 +56,88 @@ pub struct Session {
     pub(crate) usage: Usage,
     pub(crate) scripts: KeptScripts,
     /// The id that CLIENT ID reports.
-    pub id: SessionId,
+    pub(crate) id: SessionId,
     /// The socket.
-    pub stream: Rc<Stream>,
+    pub(crate) stream: Rc<Stream>,
     /// Replies and push messages that have not been sent yet.
-    pub out: ReplyQueue,
+    pub(crate) out: ReplyQueue,
     /// The batch that the current reply depends on. Set by the handlers of server commands.
-    pub need: u64,
+    pub(crate) need: u64,
     /// The selected database.
-    pub database: DatabaseIndex,
+    pub(crate) database: DatabaseIndex,
     /// The name given by `CLIENT SETNAME`.
-    pub name: Box<[u8]>,
+    pub(crate) name: Box<[u8]>,
     /// `CLIENT SETINFO LIB-NAME` and `LIB-VER`.
-    pub library: (Box<[u8]>, Box<[u8]>),
+    pub(crate) library: (Box<[u8]>, Box<[u8]>),
     /// The ACL user.
-    pub user: Rc<User>,
+    pub(crate) user: Rc<User>,
     /// Whether the client has authenticated, or connected without needing to.
-    pub is_authenticated: bool,
+    pub(crate) is_authenticated: bool,
     /// Whether the client has sent a password, even one that was not needed.
     pub(crate) has_sent_password: bool,
     /// `CLIENT NO-EVICT`.
-    pub no_evict: bool,
+    pub(crate) no_evict: bool,
     /// `CLIENT NO-TOUCH`.
-    pub no_touch: bool,
+    pub(crate) no_touch: bool,
     /// Whether this session runs the commands of a script instead of a connection's.
-    pub is_script: bool,
+    pub(crate) is_script: bool,
     /// Whether the client is in MONITOR mode.
-    pub is_monitor: bool,
+    pub(crate) is_monitor: bool,
     /// Set if the client is a Redis replica.
-    pub replica: Option<Box<Replica>>,
+    pub(crate) replica: Option<Box<Replica>>,
     /// Whether SYNC sends only the function libraries.
-    pub syncs_functions_only: bool,
+    pub(crate) syncs_functions_only: bool,
     /// `CLIENT REPLY`.
-    pub reply_mode: ReplyMode,
+    pub(crate) reply_mode: ReplyMode,
     /// The open transaction, between MULTI and EXEC.
-    pub transaction: Option<Transaction>,
+    pub(crate) transaction: Option<Transaction>,
     /// The database that is selected after its commands, if it has any.
     pub(crate) queued_database: DatabaseIndex,
     /// Where reads are executed when this node is a follower.
-    pub reads: Reads,
+    pub(crate) reads: Reads,
     /// On a follower: the link over which commands are forwarded to the leader.
-    pub upstream: Option<Box<Upstream>>,
+    pub(crate) upstream: Option<Box<Upstream>>,
     /// On the leader: set if a follower forwards this session's commands.
-    pub passed: Option<Rc<ForwardedClient>>,
+    pub(crate) passed: Option<Rc<ForwardedClient>>,
     /// The keys of WATCH.
-    pub watched: Vec<Watched>,
+    pub(crate) watched: Vec<Watched>,
     /// The options of CLIENT TRACKING.
     pub(crate) tracking: Option<Rc<TrackingOptions>>,
     /// Pub/sub subscriptions.
-    pub subscriptions: Subscriptions,
+    pub(crate) subscriptions: Subscriptions,
     /// Whether the running command may block. Inside EXEC and scripts it may not.
-    pub may_block: bool,
+    pub(crate) may_block: bool,
     /// The command in which the session is blocked.
-    pub blocked: Option<Blocked>,
+    pub(crate) blocked: Option<Blocked>,
     /// Whether and when the connection is closed.
-    pub closing: Closing,
+    pub(crate) closing: Closing,
     /// Whether the client has closed its sending side. It may still wait for replies.
-    pub has_hung_up: bool,
+    pub(crate) has_hung_up: bool,
     /// When the client connected.
-    pub since: Instant,
+    pub(crate) since: Instant,
     /// When input last arrived.
-    pub active: Instant,
+    pub(crate) active: Instant,
     /// Lets the group commit count this client once among those that pipeline writes.
     pub(crate) writer_mark: WriterMark,
     /// The last command's name.
-    pub last_command: &'static str,
+    pub(crate) last_command: &'static str,
     /// The number of commands dispatched.
-    pub commands_count: u64,
+    pub(crate) commands_count: u64,
     /// Bytes read and not executed, as `CLIENT LIST` shows them.
-    pub input_bytes: usize,
+    pub(crate) input_bytes: usize,
     /// Unused capacity of the input buffer.
-    pub input_free_bytes: usize,
+    pub(crate) input_free_bytes: usize,
     /// Asks the connection's task to free the input buffer, because the client is idle.
-    pub gives_input_back: bool,
+    pub(crate) gives_input_back: bool,
     /// Since when the queued output has exceeded the soft limit.
-    pub over_soft_limit_since: Option<Instant>,
+    pub(crate) over_soft_limit_since: Option<Instant>,
     /// Wakes the connection's task.
-    pub waker: Option<Waker>,
+    pub(crate) waker: Option<Waker>,
 }
 
 impl Session {
     /// A session for a newly accepted connection.
-    pub fn new(id: SessionId, stream: Rc<Stream>, user: Rc<User>) -> Self {
+    pub(crate) fn new(id: SessionId, stream: Rc<Stream>, user: Rc<User>) -> Self {
         Self::new_at(clock::now(), id, stream, user)
     }
 
@@ -213,14 +213,14 @@ impl Session {
     }
 
     /// Schedules the connection's task, for example because it has output or must close.
-    pub fn wake(&self) {
+    pub(crate) fn wake(&self) {
         if let Some(waker) = &self.waker {
             waker.wake_by_ref();
         }
     }
 
     /// Schedules the connection's task after a delay.
-    pub fn wake_in(&self, pause: Duration) {
+    pub(crate) fn wake_in(&self, pause: Duration) {
         if let Some(waker) = self.waker.clone() {
             tokio::task::spawn_local(async move {
                 tokio::time::sleep(pause).await;
@@ -230,7 +230,7 @@ impl Session {
     }
 
     /// The client's address, as `CLIENT LIST` shows it.
-    pub fn address(&self) -> String {
+    pub(crate) fn address(&self) -> String {
         if let Some(forwarded) = &self.passed {
             return forwarded.address.clone();
         }
@@ -285,7 +285,7 @@ impl Session {
     }
 
     /// Whether the client is a Redis replica, fed either by this node or by the leader through it.
-    pub fn is_replica(&self) -> bool {
+    pub(crate) fn is_replica(&self) -> bool {
         self.replica.is_some() || self.link().is_some_and(|link| link.replica.is_some())
     }
 
@@ -316,7 +316,7 @@ impl Session {
     }
 
     /// Whether the client is a RESP2 subscriber, which may only change its subscriptions.
-    pub fn is_in_subscriber_mode(&self) -> bool {
+    pub(crate) fn is_in_subscriber_mode(&self) -> bool {
         self.out.reply.protocol() == Protocol::Resp2 && !self.subscriptions.is_empty()
     }
 
@@ -324,7 +324,7 @@ impl Session {
     ///
     /// # Errors
     /// The connection is broken.
-    pub fn send(&mut self, traffic: &mut Traffic) -> std::io::Result<bool> {
+    pub(crate) fn send(&mut self, traffic: &mut Traffic) -> std::io::Result<bool> {
         if let Some(pipe) = self.io.pipe() {
             return pipe.send(&mut self.out, traffic);
         }

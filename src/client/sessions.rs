@@ -21,7 +21,7 @@ pub(crate) const TOO_MANY_CLIENTS: &[u8] = b"-ERR max number of clients reached\
 
 /// The sessions by id.
 #[derive(Debug, Default)]
-pub struct Sessions {
+pub(crate) struct Sessions {
     // Boxed, so that taking a session out moves only a pointer.
     all: HashMap<SessionId, Option<Box<Session>>, std::hash::BuildHasherDefault<IdHasher>>,
     newest: u64,
@@ -34,7 +34,7 @@ pub struct Sessions {
 /// A multiplicative hash for session ids. Clients cannot choose ids, so they cannot force
 /// collisions.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct IdHasher(u64);
+struct IdHasher(u64);
 
 impl std::hash::Hasher for IdHasher {
     fn finish(&self) -> u64 {
@@ -61,7 +61,7 @@ impl Sessions {
     }
 
     /// Allocates the id for a new session.
-    pub fn next_id(&mut self) -> SessionId {
+    pub(crate) fn next_id(&mut self) -> SessionId {
         self.newest += 1;
         SessionId(self.newest)
     }
@@ -72,24 +72,24 @@ impl Sessions {
     }
 
     /// Adds a session.
-    pub fn add(&mut self, session: Session) {
+    pub(crate) fn add(&mut self, session: Session) {
         self.all.insert(session.id, Some(Box::new(session)));
     }
 
     /// Takes a session out. Its id stays in the table.
-    pub fn take(&mut self, id: SessionId) -> Option<Box<Session>> {
+    pub(crate) fn take(&mut self, id: SessionId) -> Option<Box<Session>> {
         self.all.get_mut(&id)?.take()
     }
 
     /// Puts back a session that was taken out.
-    pub fn put_back(&mut self, session: Box<Session>) {
+    pub(crate) fn put_back(&mut self, session: Box<Session>) {
         if let Some(entry) = self.all.get_mut(&session.id) {
             *entry = Some(session);
         }
     }
 
     /// Removes a session and its id.
-    pub fn remove(&mut self, id: SessionId) -> Option<Box<Session>> {
+    pub(crate) fn remove(&mut self, id: SessionId) -> Option<Box<Session>> {
         let removed = self.all.remove(&id)?;
         if let Some(session) = &removed {
             self.counted_bytes -= session.usage.counted_bytes();
@@ -98,39 +98,39 @@ impl Sessions {
     }
 
     /// The session with this id, unless it is taken out.
-    pub fn get_mut(&mut self, id: SessionId) -> Option<&mut Session> {
+    pub(crate) fn get_mut(&mut self, id: SessionId) -> Option<&mut Session> {
         self.all.get_mut(&id)?.as_deref_mut()
     }
 
     /// The session with this id, unless it is taken out.
-    pub fn get(&self, id: SessionId) -> Option<&Session> {
+    pub(crate) fn get(&self, id: SessionId) -> Option<&Session> {
         self.all.get(&id)?.as_deref()
     }
 
     /// Whether the session exists, even if it is taken out.
-    pub fn contains(&self, id: SessionId) -> bool {
+    pub(crate) fn contains(&self, id: SessionId) -> bool {
         self.all.contains_key(&id)
     }
 
     /// The number of sessions, including those that are taken out.
-    pub fn len(&self) -> usize {
+    pub(crate) fn len(&self) -> usize {
         self.all.len()
     }
 
     /// All ids, oldest first, including those of sessions that are taken out.
-    pub fn ids(&self) -> Vec<SessionId> {
+    pub(crate) fn ids(&self) -> Vec<SessionId> {
         let mut ids: Vec<_> = self.all.keys().copied().collect();
         ids.sort_unstable();
         ids
     }
 
     /// The sessions that are not taken out, in no particular order.
-    pub fn iter(&self) -> impl Iterator<Item = &Session> {
+    pub(crate) fn iter(&self) -> impl Iterator<Item = &Session> {
         self.all.values().filter_map(|entry| entry.as_deref())
     }
 
     /// The sessions that are not taken out, in no particular order.
-    pub fn iter_mut(&mut self) -> impl Iterator<Item = &mut Session> {
+    pub(crate) fn iter_mut(&mut self) -> impl Iterator<Item = &mut Session> {
         self.all
             .values_mut()
             .filter_map(|entry| entry.as_deref_mut())

@@ -35,33 +35,33 @@ const ERROR_CODE_BYTES_MAX: usize = 256;
 
 /// Counters since the process started or since `CONFIG RESETSTAT`.
 #[derive(Debug)]
-pub struct Stats {
+pub(crate) struct Stats {
     /// When the process started.
-    pub since: Instant,
+    pub(crate) since: Instant,
     /// Connections accepted.
-    pub connections: u64,
+    pub(crate) connections: u64,
     /// Connections refused by `maxclients`.
-    pub connections_rejected: u64,
+    pub(crate) connections_rejected: u64,
     /// Connections closed by `maxmemory-clients`.
-    pub evicted_clients: u64,
+    pub(crate) evicted_clients: u64,
     /// Commands executed.
-    pub commands: u64,
+    pub(crate) commands: u64,
     /// Commands and bytes per second.
-    pub rates: Rates,
+    pub(crate) rates: Rates,
     /// Error replies by error code.
-    pub errors: HashMap<Box<str>, u64>,
+    pub(crate) errors: HashMap<Box<str>, u64>,
     /// Error replies in total.
-    pub errors_count: u64,
+    pub(crate) errors_count: u64,
     /// Network traffic of client connections.
-    pub traffic: Traffic,
+    pub(crate) traffic: Traffic,
     /// Time spent on active expiry.
-    pub expiry_took: Duration,
+    pub(crate) expiry_took: Duration,
     /// The longest time that one task has occupied the command thread, in microseconds.
-    pub longest_turn_micros: u64,
+    pub(crate) longest_turn_micros: u64,
     /// Memory in use before the first command, in bytes.
-    pub used_at_start_bytes: usize,
+    pub(crate) used_at_start_bytes: usize,
     /// The slow log.
-    pub slowlog: CommandLog,
+    pub(crate) slowlog: CommandLog,
     pub(crate) large_requests: CommandLog,
     pub(crate) large_replies: CommandLog,
     pub(crate) slow_calls: SlowCalls,
@@ -154,7 +154,7 @@ pub(crate) struct StrictViolations {
 
 impl Stats {
     /// Creates zeroed counters and empty command logs.
-    pub fn new(config: &Config) -> Self {
+    pub(crate) fn new(config: &Config) -> Self {
         let mut stats = Self {
             since: clock::now(),
             connections: 0,
@@ -182,7 +182,7 @@ impl Stats {
     }
 
     /// Counts an error reply under its error code.
-    pub fn count_error(&mut self, text: &str) {
+    pub(crate) fn count_error(&mut self, text: &str) {
         self.errors_count += 1;
         let code = text.split(' ').next().unwrap_or("ERR");
         // A script chooses its own error codes, and they are kept until CONFIG RESETSTAT.
@@ -198,7 +198,7 @@ impl Stats {
 
     /// Counts an error reply to a session, and reports it to the follower if the session is
     /// forwarded.
-    pub fn count_error_for(&mut self, session: &Session, text: &str) {
+    pub(crate) fn count_error_for(&mut self, session: &Session, text: &str) {
         self.count_error(text);
         if let Some(passed) = &session.passed {
             passed.note_refusal(text);
@@ -207,7 +207,7 @@ impl Stats {
 
     /// Counts a command's error and returns its text. Returns `None` for a script error that is
     /// already counted.
-    pub fn count_error_of(&mut self, error: &CommandError) -> Option<String> {
+    pub(crate) fn count_error_of(&mut self, error: &CommandError) -> Option<String> {
         let was_counted = matches!(error, CommandError::Script { counted: true, .. });
         let text = (!was_counted).then(|| error.to_string())?;
         self.count_error(&text);
@@ -299,13 +299,13 @@ impl Stats {
     }
 
     /// Samples the rates. Called several times a second.
-    pub fn sample_rates(&mut self) {
+    pub(crate) fn sample_rates(&mut self) {
         self.rates
             .sample(clock::now(), self.commands, &self.traffic);
     }
 
     /// Resets the counters for `CONFIG RESETSTAT`.
-    pub fn reset(&mut self) {
+    pub(crate) fn reset(&mut self) {
         self.connections = 0;
         self.connections_rejected = 0;
         self.evicted_clients = 0;

@@ -7,13 +7,13 @@ pub(crate) const INVALIDATION_CHANNEL: &[u8] = b"__redis__:invalidate";
 
 /// What a session is subscribed to.
 #[derive(Debug, Default)]
-pub struct Subscriptions {
+pub(crate) struct Subscriptions {
     /// Channels, in order of subscription.
-    pub channels: IndexSet<Box<[u8]>>,
+    pub(crate) channels: IndexSet<Box<[u8]>>,
     /// Patterns, in order of subscription.
-    pub patterns: IndexSet<Box<[u8]>>,
+    pub(crate) patterns: IndexSet<Box<[u8]>>,
     /// Shard channels, in order of subscription.
-    pub shard_channels: IndexSet<Box<[u8]>>,
+    pub(crate) shard_channels: IndexSet<Box<[u8]>>,
 }
 
 /// The channels, the patterns and the shard channels of a session, as they travel between nodes.
@@ -37,7 +37,7 @@ impl Subscriptions {
     }
 
     /// The number of channels and patterns, as replies to SUBSCRIBE report it.
-    pub fn count(&self) -> usize {
+    pub(crate) fn count(&self) -> usize {
         self.channels.len() + self.patterns.len()
     }
 
@@ -47,7 +47,7 @@ impl Subscriptions {
     }
 
     /// Whether there is no subscription of any kind.
-    pub fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.count() == 0 && self.shard_channels.is_empty()
     }
 }

@@ -8,15 +8,15 @@ use crate::client::types::OwnedCommand;
 
 /// The commands between MULTI and EXEC.
 #[derive(Debug, Default)]
-pub struct Transaction {
+pub(crate) struct Transaction {
     /// The queued commands.
-    pub commands: Vec<OwnedCommand>,
+    pub(crate) commands: Vec<OwnedCommand>,
     /// Whether a command was refused while being queued. EXEC then fails.
-    pub is_broken: bool,
+    pub(crate) is_broken: bool,
     /// The size of the commands, counted against `holdfast-transaction-bytes-max`.
-    pub bytes: usize,
+    pub(crate) bytes: usize,
     /// The requirements of all commands. EXEC is refused if any of them would be.
-    pub needs: Requirements,
+    pub(crate) needs: Requirements,
 }
 
 impl Transaction {
@@ -32,15 +32,15 @@ impl Transaction {
 
 /// What a command requires of the node's state.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Requirements {
+pub(crate) struct Requirements {
     /// Memory use is below `maxmemory`.
-    pub memory: bool,
+    pub(crate) memory: bool,
     /// The node accepts writes.
-    pub writing: bool,
+    pub(crate) writing: bool,
     /// The link to the primary, if there is one, is up.
-    pub fresh_data: bool,
+    pub(crate) fresh_data: bool,
     /// No import is loading.
-    pub whole_data: bool,
+    pub(crate) whole_data: bool,
 }
 
 impl Requirements {
@@ -57,11 +57,11 @@ impl Requirements {
 
 /// A watched key.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Watched {
+pub(crate) struct Watched {
     /// The key's database.
-    pub database: DatabaseIndex,
+    pub(crate) database: DatabaseIndex,
     /// The key.
-    pub key: Box<[u8]>,
+    pub(crate) key: Box<[u8]>,
     /// Whether the key existed when it was watched. If so, its expiry counts as a change.
-    pub was_alive: bool,
+    pub(crate) was_alive: bool,
 }

@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 /// Identifies a session. A process never reuses an id.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
-pub struct SessionId(pub u64);
+pub(crate) struct SessionId(pub(crate) u64);
 
 /// A command line that owns its arguments.
-pub type OwnedCommand = Vec<Box<[u8]>>;
+pub(crate) type OwnedCommand = Vec<Box<[u8]>>;

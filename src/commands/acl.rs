@@ -30,7 +30,7 @@ use crate::node::files::{self, outputs};
 use crate::storage::users_file;
 
 /// The commands of this module.
-pub const COMMANDS: &[Command<ServerHandler>] = &[ACL];
+pub(crate) const COMMANDS: &[Command<ServerHandler>] = &[ACL];
 
 const ACL: Command<ServerHandler> =
     Command::<ServerHandler>::new("acl", Group::Server, no_subcommand)

@@ -27,7 +27,7 @@ use crate::node::core::Core;
 use crate::node::exec::blocking;
 
 /// The commands of this module.
-pub const COMMANDS: &[Command<ServerHandler>] = &[CLIENT];
+pub(crate) const COMMANDS: &[Command<ServerHandler>] = &[CLIENT];
 
 const CLIENT: Command<ServerHandler> =
     Command::<ServerHandler>::new("client", Group::Connection, no_subcommand)

@@ -20,7 +20,7 @@ use crate::client::session::Session;
 use crate::node::core::Core;
 
 /// The commands of this module.
-pub const COMMANDS: &[Command<ServerHandler>] = &[COMMAND];
+pub(crate) const COMMANDS: &[Command<ServerHandler>] = &[COMMAND];
 
 const fn command(name: &'static str, run: ServerHandler) -> Command<ServerHandler> {
     Command::new(name, Group::Server, run)

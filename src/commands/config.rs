@@ -16,7 +16,7 @@ use crate::node::files::outputs;
 use crate::node::settings::{self, change};
 
 /// The commands of this module.
-pub const COMMANDS: &[Command<ServerHandler>] = &[CONFIG];
+pub(crate) const COMMANDS: &[Command<ServerHandler>] = &[CONFIG];
 
 const CONFIG: Command<ServerHandler> = command("config", no_subcommand)
     .arity(AtLeast(2))

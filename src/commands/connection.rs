@@ -20,7 +20,8 @@ use crate::node::sharding;
 use crate::raft_group::watch;
 
 /// The commands of this module.
-pub const COMMANDS: &[Command<ServerHandler>] = &[PING, ECHO, SELECT, QUIT, RESET, AUTH, HELLO];
+pub(crate) const COMMANDS: &[Command<ServerHandler>] =
+    &[PING, ECHO, SELECT, QUIT, RESET, AUTH, HELLO];
 
 const FLAGS: Flags = Flags::LOADING
     .with(Flags::STALE)

@@ -22,7 +22,7 @@ use crate::client::session::Session;
 use crate::node::core::Core;
 
 /// The commands of this module.
-pub const COMMANDS: &[Command<ServerHandler>] = &[DEBUG];
+pub(crate) const COMMANDS: &[Command<ServerHandler>] = &[DEBUG];
 
 const DEBUG: Command<ServerHandler> = Command::<ServerHandler>::new("debug", Group::Server, debug)
     .arity(AtLeast(2))

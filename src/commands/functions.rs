@@ -24,7 +24,7 @@ use crate::node::exec::scripts::run::{self, ScriptFlags, Start};
 use crate::node::exec::scripts::{sync_libraries, take, with_vm};
 
 /// The function commands.
-pub const COMMANDS: &[Command<ServerHandler>] = &[FCALL, FCALL_RO, FUNCTION];
+pub(crate) const COMMANDS: &[Command<ServerHandler>] = &[FCALL, FCALL_RO, FUNCTION];
 
 const COST: &str = "Depends on the function that is executed.";
 

@@ -18,7 +18,7 @@ use crate::node::sharding::plans::import::start_here;
 use crate::raft_group::purges;
 
 /// The commands of this module.
-pub const COMMANDS: &[Command<ServerHandler>] = &[HOLDFAST];
+pub(crate) const COMMANDS: &[Command<ServerHandler>] = &[HOLDFAST];
 
 const HOLDFAST: Command<ServerHandler> =
     Command::<ServerHandler>::new("holdfast", Group::Server, no_subcommand)

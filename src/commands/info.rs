@@ -1,13 +1,13 @@
 //! The INFO command. `sections` selects the sections, and the other submodules write them.
 
-pub(crate) mod activity;
+mod activity;
 mod changes;
-pub(crate) mod counters;
+mod counters;
 mod history;
 pub(crate) mod leader_counts;
 pub(crate) mod node;
 pub(crate) mod replication;
-pub mod sections;
+pub(crate) mod sections;
 mod threads;
 
 use holdfast_engine::command::Arity::AtLeast;
@@ -19,7 +19,7 @@ use crate::client::session::Session;
 use crate::node::core::Core;
 
 /// The commands of this module.
-pub const COMMANDS: &[Command<ServerHandler>] = &[INFO];
+pub(crate) const COMMANDS: &[Command<ServerHandler>] = &[INFO];
 
 const INFO: Command<ServerHandler> = Command::<ServerHandler>::new("info", Group::Server, info)
     .tips(&[

@@ -13,7 +13,7 @@ use crate::node::core::Core;
 use crate::platform::latency::{Event, History, LatencyMonitor, Summary};
 
 /// The commands of this module.
-pub const COMMANDS: &[Command<ServerHandler>] = &[LATENCY];
+pub(crate) const COMMANDS: &[Command<ServerHandler>] = &[LATENCY];
 
 const FLAGS: Flags = super::ANYTIME.with(Flags::ADMIN).with(Flags::UNAUDITED);
 /// The height of a graph.

@@ -13,7 +13,7 @@ use crate::node::core::Core;
 use crate::platform::allocator::{self, Footprint};
 
 /// The commands of this module.
-pub const COMMANDS: &[Command<ServerHandler>] = &[MEMORY];
+pub(crate) const COMMANDS: &[Command<ServerHandler>] = &[MEMORY];
 
 const fn command(name: &'static str, run: ServerHandler) -> Command<ServerHandler> {
     Command::new(name, Group::Server, run)

@@ -19,7 +19,7 @@ use crate::node::exec::{blocking, internal};
 use crate::node::jobs::migrating_keys::{Existing, Login, MigrationRequest, Originals, Target};
 
 /// The commands of this module.
-pub const COMMANDS: &[Command<ServerHandler>] = &[MIGRATE];
+pub(crate) const COMMANDS: &[Command<ServerHandler>] = &[MIGRATE];
 
 const MIGRATE: Command<ServerHandler> =
     Command::<ServerHandler>::new("migrate", Group::Generic, migrate)

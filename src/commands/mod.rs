@@ -1,34 +1,34 @@
 //! The handlers of server commands: those that need sessions, configuration or node state. Each
 //! module holds one command family. Data commands are in `holdfast_engine::commands`.
 
-pub mod acl;
+pub(crate) mod acl;
 mod atomic;
 mod changes;
-pub mod client;
+pub(crate) mod client;
 mod cluster;
-pub mod command;
-pub mod config;
-pub mod connection;
-pub mod debug;
+pub(crate) mod command;
+pub(crate) mod config;
+pub(crate) mod connection;
+pub(crate) mod debug;
 pub(crate) mod file_inputs;
-pub mod functions;
-pub mod holdfast;
+mod functions;
+pub(crate) mod holdfast;
 mod hotkeys;
-pub mod info;
-pub mod latency;
-pub mod memory;
-pub mod migrate;
+pub(crate) mod info;
+pub(crate) mod latency;
+pub(crate) mod memory;
+pub(crate) mod migrate;
 mod once;
-pub mod persistence;
-pub mod pubsub;
-pub mod raft;
-pub mod replica;
-pub mod scripting;
-pub mod sentinel;
-pub mod server;
+mod persistence;
+pub(crate) mod pubsub;
+mod raft;
+pub(crate) mod replica;
+mod scripting;
+pub(crate) mod sentinel;
+pub(crate) mod server;
 mod shard;
-pub mod slowlog;
-pub mod transactions;
+mod slowlog;
+mod transactions;
 
 pub use crate::node::core::execution::ServerHandler;
 
@@ -72,13 +72,13 @@ pub const FAMILIES: &[&[Command<ServerHandler>]] = &[
 ];
 
 /// The flags of most server commands: not allowed in scripts, but allowed at any time on any node.
-pub(crate) const ANYTIME: Flags = Flags::NO_SCRIPT
+const ANYTIME: Flags = Flags::NO_SCRIPT
     .with(Flags::LOADING)
     .with(Flags::STALE)
     .with(Flags::LOCAL);
 
 /// Writes the reply of a HELP subcommand: a heading, the lines, and HELP itself.
-pub(crate) fn write_help(session: &mut Session, container: &str, lines: &[&str]) {
+fn write_help(session: &mut Session, container: &str, lines: &[&str]) {
     write_help_to(&mut session.out.reply, container, lines);
 }
 
@@ -97,17 +97,13 @@ fn write_help_to(reply: &mut Reply, container: &str, lines: &[&str]) {
 
 /// The handler of a container command. It never runs, because the arity check rejects a call
 /// without a subcommand.
-pub(crate) fn no_subcommand(
-    _: &mut Core,
-    _: &mut Session,
-    _: &mut Args<'_>,
-) -> Result<(), CommandError> {
+fn no_subcommand(_: &mut Core, _: &mut Session, _: &mut Args<'_>) -> Result<(), CommandError> {
     Err(CommandError::Syntax)
 }
 
 impl Registry {
     /// Creates a registry of all engine and server commands.
-    pub fn new() -> Self {
+    pub(crate) fn new() -> Self {
         Self::with_server_commands(FAMILIES).0
     }
 }

@@ -13,7 +13,7 @@ use crate::raft_group::snapshots::cancel::{self, Cancelled};
 use crate::raft_group::snapshots::{self, AfterSave, Purpose};
 
 /// The commands of this module.
-pub const COMMANDS: &[Command<ServerHandler>] = &[SAVE, BGSAVE, BGREWRITEAOF, LASTSAVE];
+pub(crate) const COMMANDS: &[Command<ServerHandler>] = &[SAVE, BGSAVE, BGREWRITEAOF, LASTSAVE];
 
 const FLAGS: Flags = Flags::ADMIN
     .with(Flags::NO_SCRIPT)

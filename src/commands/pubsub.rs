@@ -14,7 +14,7 @@ use crate::node::core::Core;
 use crate::node::push::publish;
 
 /// The commands of this module.
-pub const COMMANDS: &[Command<ServerHandler>] = &[
+pub(crate) const COMMANDS: &[Command<ServerHandler>] = &[
     SUBSCRIBE,
     UNSUBSCRIBE,
     PSUBSCRIBE,

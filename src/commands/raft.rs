@@ -29,7 +29,7 @@ use crate::raft_group::leadership::{self, TransferRequest};
 use crate::raft_group::{format_level, peer_options};
 
 /// The commands of this module.
-pub const COMMANDS: &[Command<ServerHandler>] = &[RAFT];
+pub(crate) const COMMANDS: &[Command<ServerHandler>] = &[RAFT];
 
 const RAFT: Command<ServerHandler> =
     Command::<ServerHandler>::new("raft", Group::Cluster, no_subcommand)

@@ -26,7 +26,7 @@ use crate::platform::random;
 use crate::raft_group::snapshots::{self, Purpose};
 
 /// The commands of this module.
-pub const COMMANDS: &[Command<ServerHandler>] = &[SYNC, PSYNC, REPLCONF, REPLICAOF, SLAVEOF];
+pub(crate) const COMMANDS: &[Command<ServerHandler>] = &[SYNC, PSYNC, REPLCONF, REPLICAOF, SLAVEOF];
 
 const SYNC_FLAGS: Flags = Flags::ADMIN
     .with(Flags::NO_SCRIPT)

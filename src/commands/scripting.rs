@@ -17,7 +17,8 @@ use crate::node::exec::scripts::{kept, sandbox_limits};
 use crate::node::routing::busy;
 
 /// The scripting commands.
-pub const COMMANDS: &[Command<ServerHandler>] = &[EVAL, EVALSHA, EVAL_RO, EVALSHA_RO, SCRIPT];
+pub(crate) const COMMANDS: &[Command<ServerHandler>] =
+    &[EVAL, EVALSHA, EVAL_RO, EVALSHA_RO, SCRIPT];
 
 pub(super) const CALLING: Flags = Flags::NO_SCRIPT
     .with(Flags::STALE)

@@ -23,7 +23,7 @@ use crate::raft_group::leadership::{self, TransferRequest};
 use crate::raft_group::peer_options::healthy_voters;
 
 /// The commands of this module.
-pub const COMMANDS: &[Command<ServerHandler>] = &[SENTINEL];
+pub(crate) const COMMANDS: &[Command<ServerHandler>] = &[SENTINEL];
 
 const SENTINEL: Command<ServerHandler> =
     Command::<ServerHandler>::new("sentinel", Group::Sentinel, no_subcommand)

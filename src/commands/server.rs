@@ -31,7 +31,7 @@ use crate::raft_group::snapshots::AfterSave;
 use crate::raft_group::sync_waits;
 
 /// The commands of this module.
-pub const COMMANDS: &[Command<ServerHandler>] = &[
+pub(crate) const COMMANDS: &[Command<ServerHandler>] = &[
     TIME,
     ROLE,
     WAIT,

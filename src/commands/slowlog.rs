@@ -14,7 +14,7 @@ use crate::client::stats::command_log::{CommandLog, Entry};
 use crate::node::core::Core;
 
 /// The commands of this module.
-pub const COMMANDS: &[Command<ServerHandler>] = &[SLOWLOG, COMMANDLOG];
+pub(crate) const COMMANDS: &[Command<ServerHandler>] = &[SLOWLOG, COMMANDLOG];
 
 /// How many entries SLOWLOG GET returns without a count.
 const SHOWN_BY_DEFAULT: usize = 10;

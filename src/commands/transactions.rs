@@ -13,7 +13,7 @@ use crate::node::exec::{conditions, transaction};
 use crate::raft_group::watch;
 
 /// The commands of this module.
-pub const COMMANDS: &[Command<ServerHandler>] = &[MULTI, EXEC, DISCARD, WATCH, UNWATCH];
+pub(crate) const COMMANDS: &[Command<ServerHandler>] = &[MULTI, EXEC, DISCARD, WATCH, UNWATCH];
 
 const FLAGS: Flags = Flags::NO_SCRIPT
     .with(Flags::LOADING)

@@ -32,7 +32,7 @@ mod identity;
 mod indexes;
 pub(crate) mod initial;
 mod libraries;
-pub(crate) mod modules;
+mod modules;
 pub(crate) mod online;
 pub(crate) mod outdated;
 pub(crate) mod primary;
@@ -84,7 +84,7 @@ const MARGIN_BYTES: usize = 16 << 20;
 
 /// Why an import failed.
 #[derive(Debug, Error)]
-pub enum ImportError {
+pub(crate) enum ImportError {
     /// The files cannot be read, or hold unsupported data.
     #[error(transparent)]
     Source(#[from] SourceError),
@@ -178,7 +178,7 @@ impl ImportError {
 }
 
 /// Whether the last import into this directory is unfinished.
-pub fn is_unfinished(dir: &Path) -> bool {
+fn is_unfinished(dir: &Path) -> bool {
     Marker::UNFINISHED.is_set(dir)
 }
 

@@ -7,8 +7,8 @@
 //! - `migrate`: MIGRATE.
 //! - `takeover`: reports a backup location that belongs to another database.
 
-pub mod export;
-pub mod import;
-pub mod migrate;
-pub mod requests;
+pub(crate) mod export;
+pub(crate) mod import;
+pub(crate) mod migrate;
+pub(crate) mod requests;
 pub(crate) mod takeover;

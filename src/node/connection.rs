@@ -11,7 +11,7 @@
 mod commands;
 pub(crate) mod idle;
 pub(crate) mod listeners;
-pub mod memory_limit;
+pub(crate) mod memory_limit;
 pub(crate) mod survey;
 
 use std::future::Future;
@@ -50,7 +50,7 @@ const REUSED_INPUT_BYTES_MAX: usize = 8 << 20;
 const SENT_AT_ONCE_BYTES_MIN: usize = 16 * 1024;
 
 /// The task of one connection. It ends when the connection does.
-pub struct Connection {
+pub(crate) struct Connection {
     core: Shared,
     id: SessionId,
     stream: Rc<Stream>,
@@ -80,7 +80,7 @@ enum Next {
 
 impl Connection {
     /// The task for a session that is already in the session table.
-    pub fn new(core: Shared, id: SessionId, stream: Rc<Stream>) -> Self {
+    pub(crate) fn new(core: Shared, id: SessionId, stream: Rc<Stream>) -> Self {
         Self::with_input(core, id, stream, BytesMut::new())
     }
 

@@ -24,7 +24,7 @@ use crate::raft_group::RaftGroup;
 use crate::raft_group::role::Space;
 
 /// The core as the tasks of the command thread share it. No borrow is held across an `await`.
-pub type Shared = Rc<RefCell<Core>>;
+pub(crate) type Shared = Rc<RefCell<Core>>;
 
 /// All state of the command thread.
 #[derive(Debug)]

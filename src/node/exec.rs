@@ -14,17 +14,17 @@
 
 pub(crate) mod assertion;
 pub(crate) mod atomic;
-pub mod blocking;
+pub(crate) mod blocking;
 pub(crate) mod call;
 pub(crate) mod changes;
 pub(crate) mod completion;
 pub(crate) mod conditions;
 mod costs;
-pub mod dispatch;
+pub(crate) mod dispatch;
 pub(crate) mod hiding;
 pub(crate) mod inspect;
-pub mod internal;
+pub(crate) mod internal;
 pub(crate) mod once;
-pub mod scripts;
+pub(crate) mod scripts;
 mod tentative;
 pub(crate) mod transaction;

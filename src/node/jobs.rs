@@ -8,9 +8,9 @@
 //! - `state`: logs users, rules and other state that come from outside the group.
 //! - `uploads`: drops the pieces of values that nobody will finish.
 
-pub mod migrating_keys;
+pub(crate) mod migrating_keys;
 pub(crate) mod primary_link;
-pub mod queue;
+pub(crate) mod queue;
 pub(crate) mod source;
 pub(crate) mod state;
 pub(crate) mod uploads;
@@ -45,7 +45,7 @@ impl RunningJobs {
         self.is_import_interrupted && !self.is_loading_import
     }
 
-    pub(crate) const fn set_import_interrupted(&mut self, is_interrupted: bool) {
+    const fn set_import_interrupted(&mut self, is_interrupted: bool) {
         self.is_import_interrupted = is_interrupted;
     }
 

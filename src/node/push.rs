@@ -9,7 +9,7 @@
 //! `receipts` keeps a failover from repeating a message.
 
 pub(crate) mod briefing;
-pub mod monitor;
+pub(crate) mod monitor;
 pub(crate) mod publish;
 pub(crate) mod receipts;
 pub(crate) mod replicas;

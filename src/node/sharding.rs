@@ -162,7 +162,7 @@ pub(crate) fn may_withhold_keys(core: &Core) -> bool {
 
 /// The digest of the users, the function libraries and the rules of change streams, which should be
 /// the same on all shards.
-pub(crate) fn definitions_digest(core: &Core) -> u64 {
+fn definitions_digest(core: &Core) -> u64 {
     let users = compared_users(core);
     let libraries = core.group.keyspace().scripts.libraries();
     let libraries = libraries.map(|library| &*library.code);

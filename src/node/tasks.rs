@@ -21,7 +21,7 @@ pub(crate) mod commit;
 pub(crate) mod defrag;
 pub(crate) mod disk_check;
 pub(crate) mod events;
-pub mod eviction;
+pub(crate) mod eviction;
 pub(crate) mod expiry;
 pub(crate) mod history;
 pub(crate) mod indexing;

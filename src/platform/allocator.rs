@@ -2,11 +2,12 @@
 
 use std::time::Duration;
 
-pub use holdfast_memory::{Counting, peak_bytes, used_bytes};
+pub use holdfast_memory::Counting;
 pub(crate) use holdfast_memory::{
     Exemption, Footprint, collect, counted_bytes, exempt, page_of, purge, set_purge_at_once,
     thread_bytes, with_exemption,
 };
+pub(crate) use holdfast_memory::{peak_bytes, used_bytes};
 use holdfast_resp::Reply;
 
 /// Shorter than mimalloc's `purge_delay`, so that other threads never find pages due for purging.
@@ -52,7 +53,7 @@ impl Trimmer {
 }
 
 /// The resident set size, if the operating system reports it.
-pub fn resident_bytes() -> Option<usize> {
+pub(crate) fn resident_bytes() -> Option<usize> {
     let text = std::fs::read_to_string("/proc/self/statm").ok()?;
     let pages: usize = text.split(' ').nth(1)?.parse().ok()?;
     pages.checked_mul(rustix::param::page_size())

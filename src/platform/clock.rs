@@ -29,7 +29,7 @@ pub(crate) fn monotonic_us() -> i64 {
 }
 
 /// The wall clock, in milliseconds since the Unix epoch.
-pub fn wall_ms() -> i64 {
+pub(crate) fn wall_ms() -> i64 {
     wall_us() / 1000
 }
 

@@ -5,7 +5,7 @@
 //! Dispatch records commands. `node::tasks::timed` records background work under any name, and the
 //! cron task the Raft log's slowest fsync.
 
-pub mod histogram;
+pub(crate) mod histogram;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -15,7 +15,7 @@ const SAMPLES_MAX: usize = 160;
 
 /// The monitored events, in the order in which they are reported.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Event {
+pub(crate) enum Event {
     /// A command.
     Command,
     /// A command that runs in constant or logarithmic time.
@@ -38,7 +38,7 @@ impl Event {
     ];
 
     /// The name in replies: that of the closest Redis event.
-    pub const fn name(self) -> &'static str {
+    pub(crate) const fn name(self) -> &'static str {
         match self {
             Self::Command => "command",
             Self::FastCommand => "fast-command",
@@ -49,7 +49,7 @@ impl Event {
     }
 
     /// Finds an event by name, ignoring case.
-    pub fn from_name(name: &[u8]) -> Option<Self> {
+    pub(crate) fn from_name(name: &[u8]) -> Option<Self> {
         let mut all = Self::ALL.into_iter();
         all.find(|event| name.eq_ignore_ascii_case(event.name().as_bytes()))
     }
@@ -57,42 +57,42 @@ impl Event {
 
 /// The longest duration of an event within one second.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Sample {
+pub(crate) struct Sample {
     /// The time in Unix seconds.
-    pub at_seconds: i64,
+    pub(crate) at_seconds: i64,
     /// The duration in milliseconds.
-    pub ms: u64,
+    pub(crate) ms: u64,
 }
 
 /// The recent samples of one event.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct History {
+pub(crate) struct History {
     /// Oldest first.
-    pub samples: VecDeque<Sample>,
+    pub(crate) samples: VecDeque<Sample>,
     /// The longest duration since the last reset.
-    pub max_ms: u64,
+    pub(crate) max_ms: u64,
 }
 
 /// Statistics of one event, for LATENCY DOCTOR.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Summary {
+pub(crate) struct Summary {
     /// The number of samples.
-    pub count: u64,
+    pub(crate) count: u64,
     /// The shortest sample.
-    pub min_ms: u64,
+    pub(crate) min_ms: u64,
     /// The longest duration since the last reset.
-    pub max_ms: u64,
+    pub(crate) max_ms: u64,
     /// The mean of the samples.
-    pub mean_ms: u64,
+    pub(crate) mean_ms: u64,
     /// The mean absolute deviation of the samples.
-    pub deviation_ms: u64,
+    pub(crate) deviation_ms: u64,
     /// Seconds between the first and the last sample.
-    pub period_seconds: u64,
+    pub(crate) period_seconds: u64,
 }
 
 /// The history of each event.
 #[derive(Debug, Default)]
-pub struct LatencyMonitor {
+pub(crate) struct LatencyMonitor {
     events: BTreeMap<Event, History>,
     /// The background work that Redis has no event for.
     others: BTreeMap<&'static str, History>,
@@ -104,7 +104,7 @@ pub struct LatencyMonitor {
 impl LatencyMonitor {
     /// Records an event that reached the threshold. A threshold of 0 disables the monitor.
     #[inline]
-    pub fn note(&mut self, event: Event, micros: u64, threshold_ms: u64) {
+    pub(crate) fn note(&mut self, event: Event, micros: u64, threshold_ms: u64) {
         if threshold_ms > 0 && micros >= threshold_ms.saturating_mul(1000) {
             self.add(
                 event,
@@ -138,7 +138,7 @@ impl LatencyMonitor {
     }
 
     /// Records the Raft log's longest fsync if it has grown since the previous check.
-    pub fn note_longest_fsync(&mut self, micros: u64, threshold_ms: u64) {
+    pub(crate) fn note_longest_fsync(&mut self, micros: u64, threshold_ms: u64) {
         let before = self.fsync_max_micros.replace(micros);
         if before.is_some_and(|before| micros > before) {
             self.note(Event::Fsync, micros, threshold_ms);
@@ -171,23 +171,23 @@ impl LatencyMonitor {
     }
 
     /// The events that have samples.
-    pub fn iter(&self) -> impl ExactSizeIterator<Item = (Event, &History)> {
+    fn iter(&self) -> impl ExactSizeIterator<Item = (Event, &History)> {
         self.events.iter().map(|(event, history)| (*event, history))
     }
 
     /// The history of an event, if it has samples.
     #[cfg(test)]
-    pub(crate) fn history(&self, event: Event) -> Option<&History> {
+    fn history(&self, event: Event) -> Option<&History> {
         self.events.get(&event)
     }
 
     /// Clears an event's history. Returns whether it had any.
-    pub fn reset(&mut self, event: Event) -> bool {
+    fn reset(&mut self, event: Event) -> bool {
         self.events.remove(&event).is_some()
     }
 
     /// Clears all histories. Returns how many there were.
-    pub fn reset_all(&mut self) -> usize {
+    pub(crate) fn reset_all(&mut self) -> usize {
         let count = self.events.len() + self.others.len();
         self.events.clear();
         self.others.clear();
@@ -212,7 +212,7 @@ impl History {
     }
 
     /// Computes the statistics of the samples.
-    pub fn summary(&self) -> Summary {
+    pub(crate) fn summary(&self) -> Summary {
         let count = self.samples.len() as u64;
         let all = || self.samples.iter().map(|sample| sample.ms);
         let mean_ms = all().sum::<u64>().checked_div(count).unwrap_or(0);

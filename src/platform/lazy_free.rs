@@ -16,7 +16,7 @@ use super::{simulation, thread};
 
 /// A handle to the lazy-free thread.
 #[derive(Debug)]
-pub struct LazyFree {
+pub(crate) struct LazyFree {
     sender: Sender<Vec<Discarded>>,
     sent_count: u64,
     freed_count: Arc<AtomicU64>,
@@ -27,7 +27,7 @@ pub struct LazyFree {
 
 impl LazyFree {
     /// Starts the thread. It exits when the handle is dropped.
-    pub fn start() -> Self {
+    pub(crate) fn start() -> Self {
         let (sender, receiver) = mpsc::channel::<Vec<Discarded>>();
         let freed_count = Arc::new(AtomicU64::new(0));
         let counter = Arc::clone(&freed_count);
@@ -57,7 +57,7 @@ impl LazyFree {
     }
 
     /// Queues values to be freed.
-    pub fn free(&mut self, values: Vec<Discarded>) {
+    pub(crate) fn free(&mut self, values: Vec<Discarded>) {
         let count = objects_count(&values);
         self.sent_count += count;
         // If the thread is not running, the failed send drops the values here.
@@ -67,7 +67,7 @@ impl LazyFree {
     }
 
     /// The number of objects waiting to be freed.
-    pub fn pending_count(&self) -> u64 {
+    pub(crate) fn pending_count(&self) -> u64 {
         self.sent_count.saturating_sub(self.total_freed_count())
     }
 
@@ -77,12 +77,12 @@ impl LazyFree {
     }
 
     /// The number of objects freed since the last reset.
-    pub fn freed_count(&self) -> u64 {
+    pub(crate) fn freed_count(&self) -> u64 {
         self.total_freed_count() - self.freed_before_reset_count
     }
 
     /// Resets the count of freed objects.
-    pub fn reset(&mut self) {
+    pub(crate) fn reset(&mut self) {
         self.freed_before_reset_count = self.total_freed_count();
     }
 

@@ -1,7 +1,7 @@
 //! Random numbers from the operating system, for identifiers and hash seeds.
 
 /// A random number from the operating system.
-pub fn random_u64() -> u64 {
+pub(crate) fn random_u64() -> u64 {
     use std::hash::{BuildHasher, Hasher};
     #[cfg(feature = "simulation")]
     if super::simulation::is_running() {
@@ -12,7 +12,7 @@ pub fn random_u64() -> u64 {
 }
 
 /// Forty random hexadecimal digits, the format of Redis's run and replication ids.
-pub fn random_hex() -> String {
+pub(crate) fn random_hex() -> String {
     let digits: String = (0..3).map(|_| format!("{:016x}", random_u64())).collect();
     digits.chars().take(40).collect()
 }

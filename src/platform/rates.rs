@@ -8,15 +8,15 @@ const SAMPLE_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Network traffic of client connections.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Traffic {
+pub(crate) struct Traffic {
     /// Bytes from clients.
-    pub received_bytes: u64,
+    pub(crate) received_bytes: u64,
     /// Bytes to clients.
-    pub sent_bytes: u64,
+    pub(crate) sent_bytes: u64,
     /// Socket reads that returned data.
-    pub reads_count: u64,
+    pub(crate) reads_count: u64,
     /// Socket writes that sent data.
-    pub writes_count: u64,
+    pub(crate) writes_count: u64,
 }
 
 /// A counter's growth per second, averaged over the last [`SAMPLES_COUNT`] samples.
@@ -47,7 +47,7 @@ impl Rate {
 
 /// The per-second rates that INFO reports.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Rates {
+pub(crate) struct Rates {
     sampled_at: Option<Instant>,
     commands: Rate,
     received: Rate,
@@ -68,17 +68,17 @@ impl Rates {
     }
 
     /// Commands per second.
-    pub fn commands(&self) -> u64 {
+    pub(crate) fn commands(&self) -> u64 {
         self.commands.per_second()
     }
 
     /// KiB per second received from clients.
-    pub fn received_kib(&self) -> f64 {
+    pub(crate) fn received_kib(&self) -> f64 {
         self.received.per_second() as f64 / 1024.0
     }
 
     /// KiB per second sent to clients.
-    pub fn sent_kib(&self) -> f64 {
+    pub(crate) fn sent_kib(&self) -> f64 {
         self.sent.per_second() as f64 / 1024.0
     }
 }

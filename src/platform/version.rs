@@ -3,7 +3,7 @@
 use holdfast_engine::options::Compatibility;
 
 /// The oldest Redis version that loads a snapshot, and the one that clients are told by default.
-pub const REDIS_VERSION: &str = Compatibility::Seven.redis_version();
+pub(crate) const REDIS_VERSION: &str = Compatibility::Seven.redis_version();
 
 /// The warning of a build with features that only tests may have; `None` in any other build.
 pub(crate) const TEST_BUILD_WARNING: Option<&str> = match (

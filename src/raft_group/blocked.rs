@@ -16,7 +16,7 @@ pub(crate) type DatabaseKey = (DatabaseIndex, Box<[u8]>);
 
 /// The wait queue of each key that a session is blocked on.
 #[derive(Debug, Default)]
-pub struct BlockedKeys {
+pub(crate) struct BlockedKeys {
     queues: HashMap<DatabaseKey, BTreeMap<Place, SessionId>>,
     places: HashMap<SessionId, Place>,
     last_ticket: Ticket,
@@ -49,12 +49,12 @@ impl Waiter {
 
 impl BlockedKeys {
     /// The number of blocked sessions.
-    pub fn sessions_count(&self) -> usize {
+    pub(crate) fn sessions_count(&self) -> usize {
         self.places.len()
     }
 
     /// The number of keys with blocked sessions.
-    pub fn keys_count(&self) -> usize {
+    pub(crate) fn keys_count(&self) -> usize {
         self.queues.len()
     }
 

@@ -41,7 +41,7 @@ const CHECK_INTERVAL_US: i64 = 1_000_000;
 
 /// The clock of a leader.
 #[derive(Debug)]
-pub struct LeaderClock {
+pub(crate) struct LeaderClock {
     /// Its wall clock is the one that has won the vote.
     anchor: Reading,
     /// The log's time at `anchor`, in microseconds. Truncating to milliseconds would leave this clock
@@ -56,7 +56,7 @@ pub struct LeaderClock {
 
 impl LeaderClock {
     /// Starts at the wall clock's time.
-    pub fn start() -> Self {
+    pub(crate) fn start() -> Self {
         let anchor = Reading::now();
         Self {
             anchor,
@@ -69,7 +69,7 @@ impl LeaderClock {
     }
 
     /// Sets the clocks of the other nodes, from which this one learns the log's time.
-    pub fn set_peer_clocks(&mut self, peers: PeerClocks) {
+    pub(crate) fn set_peer_clocks(&mut self, peers: PeerClocks) {
         self.vote.set_peers(peers.clone());
         self.estimate.set_peers(peers);
     }
@@ -87,19 +87,19 @@ impl LeaderClock {
     }
 
     /// Advances the clock to `floor_ms`, the latest time in the log, if it is behind.
-    pub fn advance_to(&mut self, floor_ms: i64) {
+    pub(crate) fn advance_to(&mut self, floor_ms: i64) {
         self.read_clocks();
         self.anchor_us = self.anchor_us.max(floor_ms.saturating_mul(US_PER_MS));
         self.set_anchor(self.anchor);
     }
 
     /// The time in milliseconds since the Unix epoch.
-    pub fn now_ms(&mut self) -> i64 {
+    fn now_ms(&mut self) -> i64 {
         self.now_us() / US_PER_MS
     }
 
     /// The time, and its relation to the wall clock. `None` while this node has no term of its own.
-    pub(super) fn in_term(&mut self) -> Option<(i64, ClockRecord)> {
+    fn in_term(&mut self) -> Option<(i64, ClockRecord)> {
         self.record?;
         Some((self.now_ms(), self.record?))
     }

@@ -12,13 +12,13 @@ const INTERVAL: Duration = Duration::from_secs(1);
 
 /// The progress of the check through the keyspace.
 #[derive(Debug)]
-pub struct ConsistencyCheck {
+pub(crate) struct ConsistencyCheck {
     /// When the last digest was logged.
-    pub at: Instant,
+    at: Instant,
     /// The batch that holds it.
-    pub batch: u64,
+    pub(crate) batch: u64,
     /// Where the next digest starts.
-    pub cursor: Cursor,
+    cursor: Cursor,
 }
 
 impl Default for ConsistencyCheck {

@@ -30,16 +30,16 @@ pub(crate) struct Leadership {
 
 /// A leadership transfer in progress.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct LeadershipTransfer {
+struct LeadershipTransfer {
     /// How far it has come.
-    pub stage: TransferStage,
+    stage: TransferStage,
     /// It ends at the next step, unless the successor has been told already.
-    pub is_aborted: bool,
+    is_aborted: bool,
 }
 
 /// The stages of a leadership transfer.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum TransferStage {
+pub(crate) enum TransferStage {
     /// Looking for a successor. Writes wait, and reads are served.
     #[default]
     Seeking,

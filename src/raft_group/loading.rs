@@ -24,32 +24,32 @@ const REPORT_INTERVAL: Duration = Duration::from_secs(2);
 
 /// The state of the current or the last load.
 #[derive(Debug)]
-pub struct Loading {
+pub(crate) struct Loading {
     /// The progress of the thread that reads the snapshot.
-    pub progress: Arc<LoadProgress>,
+    pub(crate) progress: Arc<LoadProgress>,
     /// When the load started, as Unix time in seconds.
-    pub start_seconds: i64,
+    pub(crate) start_seconds: i64,
     /// When the current stage started: the snapshot, or the replay.
     started: Instant,
     reported: Instant,
     /// The first entry to replay.
     first_index: u64,
     /// Why the snapshot could not be read.
-    pub failure: Option<InstallError>,
+    pub(crate) failure: Option<InstallError>,
 }
 
 /// How much of a stage is done, in bytes or in entries.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Fraction {
+pub(crate) struct Fraction {
     /// The part that is done.
-    pub done: u64,
+    pub(crate) done: u64,
     /// The whole.
-    pub total: u64,
+    pub(crate) total: u64,
 }
 
 impl Fraction {
     /// The part that is done, in percent.
-    pub fn percent(self) -> f64 {
+    pub(crate) fn percent(self) -> f64 {
         self.done as f64 / self.total.max(1) as f64 * 100.0
     }
 

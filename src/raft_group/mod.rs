@@ -19,22 +19,22 @@
 //! | `blocked`, `watch` | which sessions wait for a key, or watch one |
 //! | `sync_waits`, `read_index` | which sessions wait for followers, or for this node to catch up |
 
-pub mod blocked;
-pub mod clock;
-pub mod consistency;
+pub(crate) mod blocked;
+pub(crate) mod clock;
+pub(crate) mod consistency;
 pub(crate) mod format_level;
 pub(crate) mod group_commit;
-pub mod leadership;
-pub mod loading;
-pub mod peer_options;
+pub(crate) mod leadership;
+pub(crate) mod loading;
+pub(crate) mod peer_options;
 pub(crate) mod purges;
 pub(crate) mod read_index;
 pub mod replication;
 pub(crate) mod role;
 pub mod savepoint;
-pub mod snapshots;
-pub mod sync_waits;
-pub mod watch;
+pub(crate) mod snapshots;
+pub(crate) mod sync_waits;
+pub(crate) mod watch;
 
 use holdfast_engine::commands::CommandTable;
 use holdfast_engine::{Engine, Keyspace};

@@ -271,7 +271,7 @@ pub(crate) fn open_peer_port(config: &Config, port: u16) -> Result<Transport, St
 ///
 /// # Errors
 /// The entry could not be replayed.
-pub fn check_payload(payload: &Bytes) -> io::Result<()> {
+fn check_payload(payload: &Bytes) -> io::Result<()> {
     static TABLE: LazyLock<CommandTable> = LazyLock::new(CommandTable::default);
     check_entry(&TABLE, payload).map_err(io::Error::other)
 }

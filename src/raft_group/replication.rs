@@ -62,7 +62,7 @@ use receipts::Receipts;
 use reload::Reload;
 use timing::BatchTimes;
 
-pub use errors::ReplicationError;
+pub(crate) use errors::ReplicationError;
 pub(crate) use errors::write_refusal;
 
 /// This node's role in the Raft group.
@@ -81,7 +81,7 @@ pub enum Phase {
 
 /// A state change that the caller must act on.
 #[derive(Debug, PartialEq, Eq)]
-pub enum Change {
+pub(crate) enum Change {
     /// Replies that require at most [`Replication::committed`] may be sent.
     Committed,
     /// This node has started or resumed serving as leader.
@@ -105,7 +105,7 @@ struct InFlight {
 
 /// The replication state of the command thread.
 #[derive(Debug)]
-pub struct Replication {
+pub(crate) struct Replication {
     raft: Raft,
     lease: Lease,
     phase: Phase,
@@ -113,7 +113,7 @@ pub struct Replication {
     epoch: Epoch,
     lineage: Lineage,
     /// The effects of the open batch.
-    pub effects: Effects,
+    pub(crate) effects: Effects,
     pub(crate) receipts: Receipts,
     holders: Holders,
     in_flight: VecDeque<InFlight>,
@@ -155,7 +155,7 @@ pub struct Replication {
 
 impl Replication {
     /// The state before the first Raft event. `dir` holds the snapshots of `owner`'s log.
-    pub fn new(raft: Raft, limits: ReplicationLimits, dir: PathBuf, owner: Owner) -> Self {
+    pub(crate) fn new(raft: Raft, limits: ReplicationLimits, dir: PathBuf, owner: Owner) -> Self {
         Self {
             lease: raft.lease(),
             log_end_at_start: raft.log_end(),
@@ -192,7 +192,7 @@ impl Replication {
     }
 
     /// This node's role in the group.
-    pub const fn phase(&self) -> Phase {
+    pub(crate) const fn phase(&self) -> Phase {
         self.phase
     }
 
@@ -208,7 +208,7 @@ impl Replication {
     }
 
     /// Whether this node is the leader and holds a valid lease.
-    pub fn may_serve(&self) -> bool {
+    pub(crate) fn may_serve(&self) -> bool {
         self.phase == Phase::Leading && self.lease.is_valid_in(self.term)
     }
 
@@ -220,7 +220,7 @@ impl Replication {
 
     /// Whether this node is the leader and its log has only the reserve left. Client writes are
     /// then refused.
-    pub fn is_log_full(&self) -> bool {
+    pub(crate) fn is_log_full(&self) -> bool {
         self.log_shortage().is_some()
     }
 
@@ -237,7 +237,7 @@ impl Replication {
     }
 
     /// The leader's id and addresses, if the leader is another node that was heard from recently.
-    pub fn live_leader(&self) -> Option<&(u64, Node)> {
+    pub(crate) fn live_leader(&self) -> Option<&(u64, Node)> {
         self.leader.live(&self.raft)
     }
 
@@ -247,12 +247,12 @@ impl Replication {
     }
 
     /// How long no other leader has been known or heard from.
-    pub fn leaderless_for(&self) -> Duration {
+    pub(crate) fn leaderless_for(&self) -> Duration {
         self.leader.absent_for(&self.raft)
     }
 
     /// Whether this node has been elected and will serve once it has applied its log.
-    pub fn is_about_to_lead(&self) -> bool {
+    pub(crate) fn is_about_to_lead(&self) -> bool {
         self.leader.is_self() && self.phase != Phase::Leading
     }
 
@@ -264,17 +264,17 @@ impl Replication {
     }
 
     /// The last term in which this node started to lead.
-    pub const fn term(&self) -> u64 {
+    pub(crate) const fn term(&self) -> u64 {
         self.term
     }
 
     /// The node or cluster that this log belongs to.
-    pub const fn owner(&self) -> Owner {
+    pub(crate) const fn owner(&self) -> Owner {
         self.owner
     }
 
     /// The handle of the Raft node.
-    pub const fn raft(&self) -> &Raft {
+    pub(crate) const fn raft(&self) -> &Raft {
         &self.raft
     }
 }

@@ -20,7 +20,7 @@ impl Savepoint {
     }
 
     /// Keeps the changes.
-    pub fn release(self, keyspace: &mut Keyspace) {
+    pub(crate) fn release(self, keyspace: &mut Keyspace) {
         keyspace.close_undo_log();
     }
 

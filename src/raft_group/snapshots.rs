@@ -43,7 +43,7 @@ use disk_space::SizeSample;
 
 /// Why a client asked for a snapshot. Redis has two operations, and INFO reports each separately.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Purpose {
+pub(crate) enum Purpose {
     /// SAVE or BGSAVE.
     Save,
     /// BGREWRITEAOF.
@@ -61,44 +61,44 @@ pub(crate) enum AfterSave {
 
 /// The snapshot statistics that INFO and LASTSAVE report.
 #[derive(Clone, Debug)]
-pub struct SaveStats {
+pub(crate) struct SaveStats {
     /// The Unix time in seconds of the last success; before the first, of the process start.
-    pub last_save_seconds: i64,
+    pub(crate) last_save_seconds: i64,
     /// Whether the last snapshot succeeded.
-    pub last_succeeded: bool,
+    pub(crate) last_succeeded: bool,
     /// Why the last snapshot failed.
-    pub last_error: Option<String>,
+    pub(crate) last_error: Option<String>,
     /// How long the last snapshot took.
-    pub last_duration: Option<Duration>,
+    pub(crate) last_duration: Option<Duration>,
     /// When the last snapshot was requested.
-    pub last_begun: Instant,
+    last_begun: Instant,
     /// When the snapshot in progress was requested.
-    pub since: Option<Instant>,
+    pub(crate) since: Option<Instant>,
     /// The purpose of the snapshot in progress, or else of the last one.
-    pub purpose: Purpose,
+    purpose: Purpose,
     /// The purpose of a snapshot that was requested while another was in progress.
-    pub scheduled: Option<Purpose>,
+    pub(crate) scheduled: Option<Purpose>,
     /// Snapshots that have ended, successfully or not.
-    pub ended_count: u64,
+    pub(crate) ended_count: u64,
     /// Snapshots that have succeeded.
-    pub saves_count: u64,
+    pub(crate) saves_count: u64,
     /// Failures since the last success.
-    pub failed_in_a_row_count: u64,
+    pub(crate) failed_in_a_row_count: u64,
     /// `Keyspace::changes_count` at the start of the last successful snapshot.
-    pub changes_saved: u64,
+    pub(crate) changes_saved: u64,
     /// The bytes written to the log up to the same moment.
-    pub log_bytes_saved: u64,
+    pub(crate) log_bytes_saved: u64,
     /// The last snapshot that was published.
-    pub last_published: Option<Published>,
+    pub(crate) last_published: Option<Published>,
     /// The CPU time of the longest capture step on the command thread.
-    pub longest_step: Duration,
+    pub(crate) longest_step: Duration,
 }
 
 /// The snapshots that are kept, and the one in progress.
 #[derive(Debug)]
-pub struct Snapshots {
+pub(crate) struct Snapshots {
     /// Their statistics.
-    pub facts: SaveStats,
+    pub(crate) facts: SaveStats,
     /// A snapshot starts at the next batch boundary.
     is_requested: bool,
     capture: Option<Capture>,
@@ -165,17 +165,17 @@ impl Default for Snapshots {
 
 impl Snapshots {
     /// Whether a snapshot is requested or in progress.
-    pub const fn is_busy(&self) -> bool {
+    pub(crate) const fn is_busy(&self) -> bool {
         self.facts.since.is_some()
     }
 
     /// The purpose of the snapshot that is requested or in progress.
-    pub fn underway_for(&self) -> Option<Purpose> {
+    pub(crate) fn underway_for(&self) -> Option<Purpose> {
         self.facts.since.map(|_| self.facts.purpose)
     }
 
     /// The keys that the snapshot in progress has written, and its total of keys.
-    pub fn progress(&self) -> (u64, u64) {
+    pub(crate) fn progress(&self) -> (u64, u64) {
         self.capture.as_ref().map_or((0, 0), Capture::keys_progress)
     }
 

@@ -13,7 +13,7 @@ use crate::raft_group::replication::Replication;
 
 /// The sessions that wait.
 #[derive(Debug, Default)]
-pub struct SyncWaits {
+pub(crate) struct SyncWaits {
     waits: Vec<Wait>,
     added: Rc<Notify>,
 }

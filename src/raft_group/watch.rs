@@ -15,7 +15,7 @@ type QualifiedKey = (DatabaseIndex, Box<[u8]>);
 
 /// The watched keys, and the sessions for which one of them has changed.
 #[derive(Debug, Default)]
-pub struct Watches {
+pub(crate) struct Watches {
     watchers: HashMap<QualifiedKey, HashMap<SessionId, Watcher>>,
     failed: HashSet<SessionId>,
 }

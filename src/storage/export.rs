@@ -16,22 +16,22 @@ use losses::Losses;
 
 /// A finished export.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Exported {
+pub(crate) struct Exported {
     /// The file or directory that was written.
-    pub path: PathBuf,
+    pub(crate) path: PathBuf,
     /// The index of the last log entry that the export contains.
-    pub index: u64,
+    pub(crate) index: u64,
     /// The number of keys.
-    pub keys_count: u64,
+    pub(crate) keys_count: u64,
     /// The size of the RDB file.
-    pub bytes: u64,
+    pub(crate) bytes: u64,
     /// The data that the target server cannot store.
-    pub losses: Losses,
+    pub(crate) losses: Losses,
 }
 
 /// Why an export failed.
 #[derive(Debug, Error)]
-pub enum ExportError {
+pub(crate) enum ExportError {
     /// The output path is taken.
     #[error("{} exists already", .0.display())]
     Exists(PathBuf),

@@ -31,11 +31,11 @@ const REMEDY: &str = "on a single node, put back a copy of that file alone, or i
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Identity {
     /// This node's id in its cluster.
-    pub node_id: u64,
+    pub(crate) node_id: u64,
     /// Random per data directory; every segment of its log carries it.
     pub log_id: [u8; 16],
     /// The seed of the keyspace's hash: part of the replicated state.
-    pub hash_seed: u64,
+    pub(crate) hash_seed: u64,
     /// The node's cluster, once it has joined one.
     pub cluster_id: Option<[u8; 16]>,
     /// The node's cluster before `--force-new-cluster`.
@@ -44,24 +44,24 @@ pub struct Identity {
 
 /// The node or cluster that a log and its snapshots belong to.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Owner {
+pub(crate) struct Owner {
     /// The id of this data directory's log.
-    pub log_id: [u8; 16],
+    pub(crate) log_id: [u8; 16],
     /// The node's cluster.
-    pub cluster_id: Option<[u8; 16]>,
+    pub(crate) cluster_id: Option<[u8; 16]>,
     /// The node's previous cluster, whose snapshots remain valid here.
-    pub former_cluster_id: Option<[u8; 16]>,
+    pub(crate) former_cluster_id: Option<[u8; 16]>,
 }
 
 impl Owner {
     /// The id that new snapshots carry. In a cluster it is the cluster's, so that members can
     /// exchange snapshots.
-    pub fn name(&self) -> [u8; 16] {
+    pub(crate) fn name(&self) -> [u8; 16] {
         self.cluster_id.unwrap_or(self.log_id)
     }
 
     /// Whether a snapshot with this id belongs to this log. A snapshot may predate the cluster.
-    pub fn has_name(&self, name: [u8; 16]) -> bool {
+    pub(crate) fn has_name(&self, name: [u8; 16]) -> bool {
         name == self.log_id || [self.cluster_id, self.former_cluster_id].contains(&Some(name))
     }
 }
@@ -196,7 +196,7 @@ impl Identity {
     }
 
     /// The owner of the directory's log and snapshots.
-    pub fn owner(&self) -> Owner {
+    pub(crate) fn owner(&self) -> Owner {
         Owner {
             log_id: self.log_id,
             cluster_id: self.cluster_id,
@@ -210,7 +210,7 @@ impl Identity {
     /// # Errors
     /// See [`IdentityError`]. Nothing was changed.
     #[cfg(test)]
-    pub(crate) fn load_or_create(dir: &Path, node_id: Option<u64>) -> Result<Self, IdentityError> {
+    fn load_or_create(dir: &Path, node_id: Option<u64>) -> Result<Self, IdentityError> {
         Self::load_or_create_at(dir, node_id, FormatLevel::ONE)
     }
 

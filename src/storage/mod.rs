@@ -17,7 +17,7 @@
 
 pub(crate) mod clock_file;
 pub(crate) mod data_files;
-pub mod export;
+pub(crate) mod export;
 pub(crate) mod first_log;
 pub(crate) mod history;
 pub mod identity;

@@ -21,12 +21,12 @@ pub(crate) mod aux_fields;
 mod damage;
 pub(crate) mod decoder;
 pub(crate) mod dump;
-pub mod files;
+pub(crate) mod files;
 pub(crate) mod image;
-pub mod position;
-pub mod reader;
+pub(crate) mod position;
+pub(crate) mod reader;
 mod sections;
-pub mod writer;
+pub(crate) mod writer;
 
 use std::io::{self, Read, Write};
 
@@ -152,7 +152,7 @@ pub enum InstallError {
 ///
 /// # Errors
 /// The stream fails.
-pub fn write<W: Write>(keyspace: &Keyspace, stream: W, compression: Compression) -> io::Result<W> {
+fn write<W: Write>(keyspace: &Keyspace, stream: W, compression: Compression) -> io::Result<W> {
     let mut writer = RdbWriter::new(stream, compression)?;
     write_head(&mut writer, false)?;
     writer.aux(position::IMAGE.as_bytes(), b"1")?;
@@ -218,7 +218,7 @@ fn attributes(keyspace: &Keyspace, entry: &Entry) -> KeyAttributes {
 ///
 /// # Errors
 /// The image is corrupt or does not fit this node. The replacement must then be dropped.
-pub fn read<R: Read>(
+fn read<R: Read>(
     stream: R,
     size: Option<u64>,
     encodings: &Encodings,

@@ -14,7 +14,7 @@ const INDEX_DENIED: &str =
 
 /// The reason for a denial. If several selectors deny a command, the greatest reason is reported.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Denied {
+pub(crate) enum Denied {
     /// The database at this argument index is not allowed. 0 stands for one that is not named.
     Database(usize),
     /// The command is not allowed.

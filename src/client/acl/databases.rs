@@ -29,7 +29,7 @@ impl DatabaseScope {
     }
 
     /// The database that an argument names, if it exists.
-    pub(crate) fn named(self, argument: &[u8]) -> Option<DatabaseIndex> {
+    fn named(self, argument: &[u8]) -> Option<DatabaseIndex> {
         let index = u32::try_from(number::parse_i64(argument)?).ok()?;
         (index < self.count).then_some(DatabaseIndex(index))
     }

@@ -50,8 +50,8 @@ struct KeyPattern {
 /// Read and write access to a key.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Access {
-    pub(super) reads: bool,
-    pub(super) writes: bool,
+    reads: bool,
+    writes: bool,
 }
 
 impl Access {

@@ -23,9 +23,9 @@ use crate::client::subscriptions::Subscriptions;
 
 /// An ACL user, shared by its sessions.
 #[derive(Debug)]
-pub struct User {
+pub(crate) struct User {
     /// The user name.
-    pub name: Box<[u8]>,
+    pub(crate) name: Box<[u8]>,
     /// Whether it is the server itself, and no ACL user.
     pub(crate) is_internal: bool,
     /// Lets the permission check return early for a user who may do everything.
@@ -132,7 +132,7 @@ impl User {
 
 /// The user table.
 #[derive(Debug)]
-pub struct Users {
+pub(crate) struct Users {
     by_name: BTreeMap<Box<[u8]>, Rc<User>>,
     default: Rc<User>,
     /// The version of the stored rules that the table was built from.

@@ -15,9 +15,9 @@ const KEPT_BYTES_MAX: usize = 1 << 10;
 
 /// What the leader's session knows about a forwarded client.
 #[derive(Debug)]
-pub struct ForwardedClient {
+pub(crate) struct ForwardedClient {
     /// The client's own address.
-    pub address: String,
+    pub(crate) address: String,
     /// The only term in which the channel's commands may execute. In a later one, the follower may
     /// have concluded that they never will.
     pub(crate) term: u64,

@@ -21,8 +21,8 @@ const HEADER_BYTES: usize = 28;
 pub(crate) struct Receipt<'a> {
     pub(crate) trunk: TrunkId,
     pub(crate) channel: u64,
-    pub(crate) offset: u64,
-    pub(crate) bytes: &'a [u8],
+    offset: u64,
+    bytes: &'a [u8],
 }
 
 impl<'a> Receipt<'a> {

@@ -13,23 +13,23 @@ pub(super) const MISSES: &str = "-";
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct ReportedCall<'a> {
     /// The command's full name. Empty if there is only an error to count.
-    pub name: &'a str,
+    pub(crate) name: &'a str,
     /// The execution time.
-    pub nanos: u64,
-    pub how: CallFlags,
+    pub(crate) nanos: u64,
+    pub(crate) how: CallFlags,
     /// The error code to count, or empty.
-    pub error: &'a str,
+    pub(crate) error: &'a str,
 }
 
 /// How a command ran.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct CallFlags {
     /// A script called it.
-    pub in_script: bool,
+    pub(crate) in_script: bool,
     /// It replied with an error.
-    pub failed: bool,
+    pub(crate) failed: bool,
     /// It was rejected before execution.
-    pub rejected: bool,
+    pub(crate) rejected: bool,
 }
 
 impl ReportedCall<'_> {

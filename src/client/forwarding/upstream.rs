@@ -30,7 +30,7 @@ const BACKOFF_MAX: Duration = Duration::from_millis(50);
 
 /// One client's link to the leader, and what the follower knows of the session there.
 #[derive(Debug, Default)]
-pub struct Upstream {
+pub(crate) struct Upstream {
     pub(crate) link: Option<Box<Link>>,
     /// The last node that was unreachable or not the leader.
     backoff: Option<Backoff>,

@@ -7,7 +7,7 @@ use crate::platform::allocator::Exemption;
 
 /// One replica.
 #[derive(Debug)]
-pub struct Replica {
+pub(crate) struct Replica {
     pub(super) stage: Stage,
     pub(super) handshake: SyncCommand,
     pub(super) format: StreamFormat,
@@ -21,7 +21,7 @@ pub struct Replica {
     /// What to add to an offset of the stream to get its own.
     pub(super) offset_shift: i64,
     /// The offset that it has acknowledged.
-    pub acknowledged: u64,
+    pub(crate) acknowledged: u64,
 }
 
 /// The command with which a replica asked for the stream.
@@ -56,7 +56,7 @@ impl Replica {
     }
 
     /// Its state as INFO shows it.
-    pub const fn state(&self) -> &'static str {
+    pub(crate) const fn state(&self) -> &'static str {
         match self.stage {
             Stage::AwaitingSnapshot | Stage::SnapshotStarted | Stage::SnapshotSaved => {
                 "wait_bgsave"

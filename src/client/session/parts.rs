@@ -9,7 +9,7 @@ use crate::client::types::OwnedCommand;
 
 /// Whether and when the connection is closed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Closing {
+pub(crate) enum Closing {
     /// The connection stays open.
     #[default]
     No,
@@ -21,7 +21,7 @@ pub enum Closing {
 
 /// The mode set by CLIENT REPLY.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum ReplyMode {
+pub(crate) enum ReplyMode {
     /// Replies are sent.
     #[default]
     On,
@@ -35,7 +35,7 @@ pub enum ReplyMode {
 
 /// Where a session's reads are executed when its node is a follower.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Reads {
+pub(crate) enum Reads {
     /// On the leader.
     #[default]
     Leader,
@@ -47,20 +47,20 @@ pub enum Reads {
 
 /// A command that is blocked on keys or on background work.
 #[derive(Debug)]
-pub struct Blocked {
+pub(crate) struct Blocked {
     /// The command to retry.
-    pub command: OwnedCommand,
+    pub(crate) command: OwnedCommand,
     /// The database that was selected when the command blocked.
-    pub database: DatabaseIndex,
+    pub(crate) database: DatabaseIndex,
     /// The keys that the command waits for.
-    pub keys: Vec<Box<[u8]>>,
+    pub(crate) keys: Vec<Box<[u8]>>,
     /// When the command times out.
-    pub deadline: Option<Instant>,
+    pub(crate) deadline: Option<Instant>,
     /// The reply on timeout.
-    pub on_timeout: OnTimeout,
+    pub(crate) on_timeout: OnTimeout,
     /// Whether the command waits for background work, such as a save, which needs no other client
     /// to finish.
-    pub is_work: bool,
+    pub(crate) is_work: bool,
 }
 
 /// The period and the batch in which a pipelining writer was last counted.

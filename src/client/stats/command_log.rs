@@ -13,38 +13,38 @@ const FRAMING_BYTES_MAX: usize = 25;
 
 /// One log. Its public fields are named after the slow log; the other logs hold bytes in them.
 #[derive(Debug, Default)]
-pub struct CommandLog {
+pub(crate) struct CommandLog {
     /// Newest first.
-    pub entries: VecDeque<Entry>,
+    pub(crate) entries: VecDeque<Entry>,
     next_id: u64,
     /// The threshold. A negative value disables the log.
-    pub slower_than_micros: i64,
+    slower_than_micros: i64,
     /// The maximum number of entries.
-    pub length_max: usize,
+    length_max: usize,
     entry_limits: EntryLimits,
 }
 
 /// One logged command.
 #[derive(Clone, Debug)]
-pub struct Entry {
+pub(crate) struct Entry {
     /// A unique, increasing id.
-    pub id: u64,
+    pub(crate) id: u64,
     /// When the command ran, in Unix seconds.
-    pub at_seconds: i64,
+    pub(crate) at_seconds: i64,
     /// The execution time, or the size in a log of large requests or replies.
-    pub micros: u64,
+    pub(crate) micros: u64,
     /// The arguments, truncated and with secrets redacted.
-    pub command: OwnedCommand,
+    pub(crate) command: OwnedCommand,
     /// The client's address.
-    pub address: String,
+    pub(crate) address: String,
     /// The client's name.
-    pub name: Box<[u8]>,
+    pub(crate) name: Box<[u8]>,
 }
 
 impl CommandLog {
     /// Whether a command of this duration or size belongs in the log.
     #[inline]
-    pub fn takes(&self, amount: u64) -> bool {
+    pub(crate) fn takes(&self, amount: u64) -> bool {
         u64::try_from(self.slower_than_micros).is_ok_and(|threshold| amount >= threshold)
     }
 

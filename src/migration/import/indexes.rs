@@ -71,7 +71,7 @@ pub(super) fn apply(
 }
 
 /// Creates an index, unless an equal one exists.
-pub(super) fn create(
+fn create(
     engine: &mut Engine<'_>,
     table: &CommandTable,
     definition: &Definition,

@@ -63,7 +63,7 @@ impl ValueSink for ModuleFilter<'_> {
 /// Data that is neither supported nor to be skipped, or a command whose meaning is in doubt.
 #[derive(Debug, thiserror::Error)]
 #[error("{problem}; {remedy}")]
-pub struct Unsupported {
+pub(crate) struct Unsupported {
     problem: String,
     remedy: &'static str,
 }

@@ -143,7 +143,7 @@ pub(super) enum Batch {
 
 /// Something to execute.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Item {
+pub(crate) enum Item {
     /// A function library.
     Library(Vec<u8>),
     /// A loaded script.
@@ -178,7 +178,7 @@ pub enum Item {
 
 /// Why the files cannot be read.
 #[derive(Debug, Error)]
-pub enum SourceError {
+pub(crate) enum SourceError {
     /// A file is missing or cannot be read.
     #[error("cannot read {}: {source}", path.display())]
     Io {

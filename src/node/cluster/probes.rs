@@ -44,7 +44,7 @@ pub(crate) struct Probes {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct MemberHealth {
     pub(crate) id: u64,
-    pub(crate) is_voter: bool,
+    is_voter: bool,
     pub(crate) is_down: bool,
     /// How many entries it lacks. Only the leader knows.
     pub(crate) lag_entries: Option<u64>,

@@ -52,18 +52,18 @@ pub(crate) struct Process {
 
 /// Why the process exits.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Shutdown {
+pub(crate) struct Shutdown {
     /// The exit status.
-    pub exit_code: i32,
+    pub(crate) exit_code: i32,
     /// The reason for the last line of the server log.
-    pub reason: String,
+    pub(crate) reason: String,
 }
 
 /// Background work that the DEBUG command has switched off.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct DebugSwitches {
+pub(crate) struct DebugSwitches {
     /// `DEBUG PAUSE-CRON 1`: the cron task does nothing but check the lease.
-    pub cron_is_paused: bool,
+    pub(crate) cron_is_paused: bool,
 }
 
 impl Process {

@@ -30,7 +30,7 @@ use crate::raft_group::{RaftGroup, watch};
 
 /// What the connection does after a command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Flow {
+pub(crate) enum Flow {
     /// It continues with the next command.
     Go,
     /// It stops reading commands: the session is blocked or closing.

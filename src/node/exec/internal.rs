@@ -15,7 +15,7 @@ use crate::raft_group::RaftGroup;
 
 /// What an import does with the existing data.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Present {
+pub(crate) enum Present {
     /// It is flushed first.
     Flushed,
     /// It is kept. Imported keys replace those with the same name.
@@ -26,7 +26,11 @@ pub enum Present {
 ///
 /// # Errors
 /// A write failed. The writes before it stay in effect.
-pub fn import(core: &mut Core, from: &Replacement, present: Present) -> Result<(), CommandError> {
+pub(crate) fn import(
+    core: &mut Core,
+    from: &Replacement,
+    present: Present,
+) -> Result<(), CommandError> {
     if present == Present::Flushed {
         execute(core, DatabaseIndex(0), &[b"FLUSHALL"])?;
         record(&mut core.group, &[b"FUNCTION", b"FLUSH"])?;
@@ -74,7 +78,7 @@ fn restore(core: &mut Core, database: DatabaseIndex, entry: &Entry) -> Result<()
 ///
 /// # Errors
 /// The command failed.
-pub fn execute(
+pub(crate) fn execute(
     core: &mut Core,
     database: DatabaseIndex,
     command: &[&[u8]],

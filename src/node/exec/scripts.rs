@@ -33,7 +33,7 @@ use suspended::Suspended;
 
 /// The scripting state that is local to this node.
 #[derive(Debug, Default)]
-pub struct Scripts {
+pub(crate) struct Scripts {
     eval: Option<Box<Vm>>,
     functions: Option<Box<Vm>>,
     /// The flags of each compiled script.
@@ -48,7 +48,7 @@ pub struct Scripts {
     /// The script that has exceeded `busy-reply-threshold`, if any.
     pub(crate) suspended: Option<Suspended>,
     /// Wakes the task that resumes it.
-    pub(crate) waker: Option<Waker>,
+    waker: Option<Waker>,
     /// Whether the last script wrote or published something that its failure would not roll back.
     pub(crate) last_kept_changes: bool,
     /// Lets scripts call `noscript` commands. Set by DEBUG, for tests.
@@ -57,7 +57,7 @@ pub struct Scripts {
 
 impl Scripts {
     /// Whether a script is suspended, so that most commands are answered with BUSY.
-    pub const fn is_busy(&self) -> bool {
+    pub(crate) const fn is_busy(&self) -> bool {
         self.suspended.is_some()
     }
 
@@ -221,7 +221,7 @@ pub(crate) const fn sandbox_limits(config: &Config) -> Limits {
 }
 
 /// The flags of a script that is compiled or stored.
-pub(crate) fn known_flags(core: &Core, sha: &ScriptSha) -> Option<ScriptFlags> {
+fn known_flags(core: &Core, sha: &ScriptSha) -> Option<ScriptFlags> {
     let of_loaded = |body: &Arc<[u8]>| ScriptFlags::of_script(body).ok();
     let loaded = || {
         core.group

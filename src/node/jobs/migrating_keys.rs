@@ -31,7 +31,7 @@ pub(crate) enum Originals {
 #[derive(Debug)]
 pub(crate) struct MigrationRequest {
     pub(crate) id: SessionId,
-    pub(crate) database: DatabaseIndex,
+    database: DatabaseIndex,
     pub(crate) keys: CapturedKeys,
     /// It follows `keys`, so that it ends after they are freed.
     _keys_memory: Exemption,
@@ -40,8 +40,8 @@ pub(crate) struct MigrationRequest {
     /// The batch that must commit before the keys may leave this node.
     pub(crate) required_seq: u64,
     /// When the keys were captured, by the leader clock and by the monotonic clock.
-    pub(crate) captured_ms: i64,
-    pub(crate) captured_at: Instant,
+    captured_ms: i64,
+    captured_at: Instant,
     clock: ClockRecord,
 }
 
@@ -97,7 +97,7 @@ pub(crate) struct Migration {
 
 /// The running migrations, and the sessions that wait for them.
 #[derive(Debug, Default)]
-pub struct Migrations {
+pub(crate) struct Migrations {
     running: HashMap<SessionId, Migration>,
     waiting: BTreeSet<SessionId>,
     requests: Mailbox<MigrationRequest>,

@@ -19,7 +19,7 @@ use crate::storage::export::Exported;
 
 /// An import or export that a client has requested.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Job {
+pub(crate) enum Job {
     /// HOLDFAST EXPORT.
     Export(ExportOptions),
     /// HOLDFAST IMPORT.
@@ -29,7 +29,7 @@ pub enum Job {
 impl Job {
     /// The file or directory to read or write.
     #[must_use]
-    pub const fn path(&self) -> &PathBuf {
+    pub(crate) const fn path(&self) -> &PathBuf {
         match self {
             Self::Export(options) => &options.path,
             Self::Import(options) => &options.path,
@@ -39,15 +39,15 @@ impl Job {
 
 /// The running job, and the results of the last ones.
 #[derive(Debug, Default)]
-pub struct Jobs {
+pub(crate) struct Jobs {
     /// The running job and its start time.
-    pub underway: Option<(Job, Instant)>,
+    pub(crate) underway: Option<(Job, Instant)>,
     /// The result of the last export.
-    pub last_export: Option<Result<Exported, String>>,
+    pub(crate) last_export: Option<Result<Exported, String>>,
     /// The result of the last import.
-    pub last_import: Option<Result<Imported, String>>,
+    pub(crate) last_import: Option<Result<Imported, String>>,
     /// The keys and commands that the running or last import has executed.
-    pub items_count: u64,
+    pub(crate) items_count: u64,
     /// The keys of other shards that it has skipped.
     pub(crate) foreign_count: Arc<AtomicU64>,
     /// The slots whose dump seems to be missing from its files.
@@ -156,7 +156,7 @@ impl Input for Location {
 
 /// What an import does with existing data.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Present {
+pub(crate) enum Present {
     /// The keyspace must be empty.
     #[default]
     Absent,
@@ -181,35 +181,35 @@ impl Present {
 
 /// The arguments of HOLDFAST IMPORT.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct ImportOptions {
+pub(crate) struct ImportOptions {
     /// A file or a directory.
-    pub path: PathBuf,
+    pub(crate) path: PathBuf,
     /// What to do with existing data.
-    pub present: Present,
+    pub(crate) present: Present,
 }
 
 /// The result of a successful import.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Imported {
+pub(crate) struct Imported {
     /// The file or directory that was read.
-    pub path: PathBuf,
+    pub(crate) path: PathBuf,
     /// What was read and verified.
-    pub counts: Counts,
+    pub(crate) counts: Counts,
 }
 
 /// Totals of what an import has read.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Counts {
+pub(crate) struct Counts {
     /// Keys read from RDB data.
-    pub keys: u64,
+    pub(crate) keys: u64,
     /// Keys in RDB data that had already expired.
-    pub expired: u64,
+    pub(crate) expired: u64,
     /// Values and key metadata of unsupported modules, skipped on request.
-    pub skipped: u64,
+    pub(crate) skipped: u64,
     /// Commands read from append-only files.
-    pub commands: u64,
+    pub(crate) commands: u64,
     /// The digest of the keys read from RDB data.
-    pub digest: Digest,
+    pub(crate) digest: Digest,
     /// The database that is selected when a primary's stream resumes after its RDB file.
-    pub stream_database: i64,
+    pub(crate) stream_database: i64,
 }

@@ -244,7 +244,7 @@ fn replicated_values(core: &Core, pairs: &[Pair<'_>], changed: &Config) -> Value
 ///
 /// # Errors
 /// An option or a value is refused.
-pub(crate) fn validate_local(
+fn validate_local(
     core: &Core,
     session: &Session,
     pairs: &[Pair<'_>],
@@ -357,7 +357,7 @@ pub(crate) fn check_installable(
 ///
 /// # Errors
 /// The certificates cannot be loaded, or an address cannot be bound. Nothing has changed.
-pub(crate) fn install(
+fn install(
     core: &mut Core,
     session: &Session,
     pairs: &[Pair<'_>],

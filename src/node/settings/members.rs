@@ -16,11 +16,11 @@ use crate::node::core::Core;
 #[serde(default)]
 pub(crate) struct MemberOptions {
     /// The values of the options that must agree, and a digest for `requirepass`.
-    pub(crate) values: BTreeMap<String, String>,
+    values: BTreeMap<String, String>,
     /// The databases that it has, which are more than `databases` if it holds keys in further ones.
-    pub(crate) databases_count: Option<u32>,
+    databases_count: Option<u32>,
     /// The replicated options in which it differs from the leader.
-    pub(crate) differing: Vec<String>,
+    differing: Vec<String>,
     /// Its own password or the one that it has borrowed, for the members that have none.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) lent_password: Option<LentPassword>,

@@ -49,7 +49,7 @@ pub(crate) struct View {
     /// The time of its last write, once it has answered.
     pub(super) written_ms: Option<i64>,
     /// The digest of its users and libraries.
-    pub(crate) definitions: Option<u64>,
+    definitions: Option<u64>,
     /// Empty until a node has answered.
     pub(crate) nodes: Vec<NodeReport>,
     /// The digest of its map.

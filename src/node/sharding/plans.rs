@@ -165,7 +165,7 @@ pub(crate) fn takers(map: &SlotMap) -> Vec<u32> {
 }
 
 /// This node's map, for a task.
-pub(crate) fn current_map(shared: &Shared) -> Result<SlotMap, String> {
+fn current_map(shared: &Shared) -> Result<SlotMap, String> {
     let core = shared.borrow();
     let map = sharding::slot_map(&core).map(std::borrow::Cow::into_owned);
     map.ok_or_else(|| ClusterError::NoShard.to_string())

@@ -17,7 +17,7 @@ const BOUNDARY_WIDTH_BITS: u32 = 7;
 
 /// The execution times of one command.
 #[derive(Debug, Default)]
-pub struct Histogram {
+pub(crate) struct Histogram {
     buckets: OnceCell<Box<[Cell<u32>]>>,
     count: Cell<u64>,
 }
@@ -25,7 +25,7 @@ pub struct Histogram {
 impl Histogram {
     /// Records one duration.
     #[inline]
-    pub fn note(&self, nanos: u64) {
+    pub(crate) fn note(&self, nanos: u64) {
         let buckets = self
             .buckets
             .get_or_init(|| vec![Cell::new(0); BUCKETS_COUNT].into_boxed_slice());
@@ -36,12 +36,12 @@ impl Histogram {
     }
 
     /// The number of recorded durations.
-    pub fn count(&self) -> u64 {
+    pub(crate) fn count(&self) -> u64 {
         self.count.get()
     }
 
     /// Clears the histogram.
-    pub fn reset(&self) {
+    pub(crate) fn reset(&self) {
         if let Some(buckets) = self.buckets.get() {
             buckets.iter().for_each(|bucket| bucket.set(0));
         }
@@ -50,7 +50,7 @@ impl Histogram {
 
     /// The `(microseconds, cumulative count)` pairs of LATENCY HISTOGRAM. Boundaries double, and
     /// one at which the count does not grow is omitted.
-    pub fn cumulative(&self) -> Vec<(u64, u64)> {
+    pub(crate) fn cumulative(&self) -> Vec<(u64, u64)> {
         let mut pairs = Vec::new();
         let (mut seen, mut shown) = (0, 0);
         let mut power = FIRST_BOUNDARY_POWER;
@@ -72,7 +72,7 @@ impl Histogram {
     }
 
     /// The given percentile, in microseconds.
-    pub fn percentile_micros(&self, percent: f64) -> f64 {
+    pub(crate) fn percentile_micros(&self, percent: f64) -> f64 {
         let wanted = (self.count() as f64 * percent / 100.0).ceil().max(1.0);
         let mut seen = 0.0;
         let buckets = self.buckets.get().map(AsRef::as_ref).unwrap_or_default();

@@ -21,7 +21,7 @@ const OVERLAPPING_BATCHES_MAX: usize = 16;
 
 impl Replication {
     /// Whether the open batch is large enough to be sealed before the event-loop iteration ends.
-    pub fn batch_is_large(&self) -> bool {
+    pub(crate) fn batch_is_large(&self) -> bool {
         self.effects.bytes() >= self.limits.tuning().batch_bytes_target
     }
 
@@ -55,7 +55,7 @@ impl Replication {
 
     /// Seals and proposes the open batch, unless too many batches are in flight. In that case the
     /// batch keeps growing until one of them commits.
-    pub fn seal(&mut self, keyspace: &mut Keyspace) {
+    pub(crate) fn seal(&mut self, keyspace: &mut Keyspace) {
         if self.may_seal() {
             self.seal_and_propose(keyspace);
         }
@@ -168,7 +168,7 @@ impl Replication {
 
     /// Proposes all batches in flight again under the same ids, if a proposal was rejected and this
     /// node still leads. The batch chain check makes any duplicate stale.
-    pub fn propose_again(&mut self) {
+    pub(crate) fn propose_again(&mut self) {
         if self.must_propose_again && self.may_serve() {
             self.must_propose_again = false;
             if !self.in_flight.is_empty() {

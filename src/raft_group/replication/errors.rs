@@ -8,7 +8,7 @@ use thiserror::Error;
 
 /// A fatal replication error: the process must exit.
 #[derive(Debug, Error)]
-pub enum ReplicationError {
+pub(crate) enum ReplicationError {
     /// Raft or its log has failed.
     #[error("{0}")]
     Raft(#[from] RaftError),

@@ -19,7 +19,7 @@ const FENCE_AFTER_PERCENT: u32 = 40;
 impl Replication {
     /// Fences a leader whose lease has expired, and resumes it when the lease is renewed. Called
     /// several times a second.
-    pub fn check_lease(&mut self, keyspace: &Keyspace) -> Option<Change> {
+    pub(crate) fn check_lease(&mut self, keyspace: &Keyspace) -> Option<Change> {
         if self.lease.is_valid_in(self.term) {
             self.lease_expired_since = None;
             return match self.phase {

@@ -9,7 +9,7 @@ use super::Replication;
 
 impl Replication {
     /// The sequence number of the last committed batch. Replies that require no more may be sent.
-    pub fn committed(&self) -> u64 {
+    pub(crate) fn committed(&self) -> u64 {
         if has(Mutant::AcknowledgedEarly) {
             return u64::MAX;
         }
@@ -23,7 +23,7 @@ impl Replication {
     }
 
     /// The sequence number of the last sealed batch that the keyspace contains.
-    pub fn executed_seq(&self, keyspace: &Keyspace) -> u64 {
+    pub(crate) fn executed_seq(&self, keyspace: &Keyspace) -> u64 {
         if self.in_flight.is_empty() {
             self.committed_seq
         } else {
@@ -32,13 +32,13 @@ impl Replication {
     }
 
     /// Whether the keyspace contains no write that could still be rolled back.
-    pub fn is_all_committed(&self, keyspace: &Keyspace) -> bool {
+    pub(crate) fn is_all_committed(&self, keyspace: &Keyspace) -> bool {
         self.effects.is_empty() && self.executed_seq(keyspace) <= self.committed()
     }
 
     /// Whether Raft has delivered all batches up to `seq`, so that their log indexes are known. The
     /// caller waits for that, so the delivery of locally committed batches is expedited.
-    pub fn is_applied_through(&self, seq: u64) -> bool {
+    pub(crate) fn is_applied_through(&self, seq: u64) -> bool {
         let is_applied = self.committed_seq >= seq;
         if !is_applied && self.local_commit_seq >= seq {
             self.raft.hurry();
@@ -61,7 +61,7 @@ impl Replication {
     }
 
     /// The size of the open batch and of the batches in flight.
-    pub fn uncommitted_bytes(&self) -> usize {
+    pub(crate) fn uncommitted_bytes(&self) -> usize {
         self.in_flight_bytes + self.effects.bytes()
     }
 
@@ -71,17 +71,17 @@ impl Replication {
     }
 
     /// Whether too much is uncommitted, so that write commands must wait.
-    pub fn is_full(&self) -> bool {
+    pub(crate) fn is_full(&self) -> bool {
         self.uncommitted_bytes() >= self.limits.uncommitted_bytes_max
     }
 
     /// The latest time in the log, in milliseconds since the Unix epoch.
-    pub const fn log_time_ms(&self) -> i64 {
+    pub(crate) const fn log_time_ms(&self) -> i64 {
         self.log_time_ms
     }
 
     /// The index of the last applied entry.
-    pub const fn applied_index(&self) -> Option<u64> {
+    pub(crate) const fn applied_index(&self) -> Option<u64> {
         self.applied_index
     }
 

@@ -8,7 +8,7 @@ use crate::storage::snapshot::position::LogPosition;
 impl Replication {
     /// Whether the keyspace matches the log up to the end of some batch, so that a snapshot may
     /// start.
-    pub fn is_at_boundary(&self) -> bool {
+    pub(crate) fn is_at_boundary(&self) -> bool {
         match self.phase {
             Phase::Leading => self.effects.is_empty() && self.may_serve(),
             Phase::Following => !self.has_uncommitted() && self.lineage.is_between_batches(),

@@ -78,26 +78,26 @@ impl MissingModules {
 
 /// One kind of loss.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Loss {
+pub(crate) struct Loss {
     /// What is lost.
-    pub name: &'static str,
+    pub(crate) name: &'static str,
     /// The number of affected keys, scripts or users.
-    pub count: u64,
+    pub(crate) count: u64,
     /// The first affected keys, escaped.
-    pub keys: Vec<String>,
+    keys: Vec<String>,
 }
 
 impl Loss {
     /// The named keys, separated by spaces.
     #[must_use]
-    pub fn named(&self) -> String {
+    pub(crate) fn named(&self) -> String {
         self.keys.join(" ")
     }
 }
 
 /// The losses, by kind.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Losses(BTreeMap<&'static str, Loss>);
+pub(crate) struct Losses(BTreeMap<&'static str, Loss>);
 
 impl Losses {
     /// Counts an affected key.
@@ -131,20 +131,20 @@ impl Losses {
     }
 
     /// The losses, ordered by name.
-    pub fn iter(&self) -> impl Iterator<Item = &Loss> {
+    pub(crate) fn iter(&self) -> impl Iterator<Item = &Loss> {
         self.0.values()
     }
 
     /// The total number of affected keys, scripts and users. Settings are listed, but are not data.
     #[must_use]
-    pub fn count(&self) -> u64 {
+    pub(crate) fn count(&self) -> u64 {
         let is_data = |loss: &&Loss| Kind::all().all(|it| it.is_data() || it.name() != loss.name);
         self.iter().filter(is_data).map(|loss| loss.count).sum()
     }
 
     /// All losses on one line, for INFO.
     #[must_use]
-    pub fn in_one_line(&self) -> String {
+    pub(crate) fn in_one_line(&self) -> String {
         let parts = self.iter().map(|loss| {
             let (name, count, keys) = (loss.name, loss.count, loss.named());
             format!("{name}={count} {keys}").trim_end().to_owned()

@@ -36,11 +36,11 @@ pub(crate) const IMPORT_FOLDER: &str = "import.tmp";
 
 /// One snapshot of a data directory.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Generation {
+pub(crate) struct Generation {
     /// The index of the snapshot's last entry, taken from the file name.
-    pub index: u64,
+    pub(crate) index: u64,
     /// The snapshot's file.
-    pub path: PathBuf,
+    pub(crate) path: PathBuf,
 }
 
 /// The file that a snapshot is written to.
@@ -57,7 +57,7 @@ pub(crate) fn path_of(dir: &Path, index: u64) -> PathBuf {
 ///
 /// # Errors
 /// The directory cannot be read.
-pub fn list(dir: &Path) -> io::Result<Vec<Generation>> {
+pub(crate) fn list(dir: &Path) -> io::Result<Vec<Generation>> {
     let mut found = Vec::new();
     for entry in fs::read_dir(dir)? {
         let path = entry?.path();
@@ -101,7 +101,7 @@ pub(crate) fn is_own_dump(dir: &Path, name: &str) -> bool {
 ///
 /// # Errors
 /// A file cannot be removed.
-pub fn remove_temporaries(dir: &Path) -> io::Result<()> {
+pub(crate) fn remove_temporaries(dir: &Path) -> io::Result<()> {
     for name in [TEMPORARY, LINK, IMAGE] {
         remove_if_exists(&dir.join(name))?;
     }
@@ -158,7 +158,7 @@ pub(crate) fn check_position(
 ///
 /// # Errors
 /// An I/O error.
-pub fn adopt(dir: &Path, received: &Path, index: u64) -> io::Result<Generation> {
+pub(crate) fn adopt(dir: &Path, received: &Path, index: u64) -> io::Result<Generation> {
     let path = path_of(dir, index);
     fs::rename(received, &path)?;
     sync_directory(dir)?;
@@ -187,7 +187,7 @@ pub(crate) fn link(dir: &Path, generation: &Generation, name: &str) -> io::Resul
 ///
 /// # Errors
 /// An I/O error.
-pub fn restore_from_dump(dir: &Path, dump: &str, owner: Owner) -> io::Result<()> {
+pub(crate) fn restore_from_dump(dir: &Path, dump: &str, owner: Owner) -> io::Result<()> {
     let dump = dir.join(dump);
     let Ok(stored) = read_position(&dump) else {
         return Ok(()); // The file is missing, or is not a snapshot.
@@ -343,7 +343,7 @@ pub(crate) fn remove_kept_dumps(dir: &Path, dump: &str, owner: Owner) -> io::Res
 ///
 /// # Errors
 /// The file is not a snapshot, or its position contradicts its name.
-pub fn position_of(generation: &Generation) -> Result<LogPosition, InstallError> {
+pub(crate) fn position_of(generation: &Generation) -> Result<LogPosition, InstallError> {
     let stored = read_position(&generation.path)?;
     if stored.position.index == generation.index {
         Ok(stored)

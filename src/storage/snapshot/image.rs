@@ -12,7 +12,7 @@ use super::InstallError;
 ///
 /// # Errors
 /// The copy differs. The keyspace is unchanged.
-pub fn round_trip(
+pub(crate) fn round_trip(
     keyspace: &mut Keyspace,
     compression: Compression,
 ) -> Result<Vec<u8>, InstallError> {

@@ -28,26 +28,26 @@ const HEAD_FIELDS_MAX: usize = 64;
 
 /// A snapshot's position in the log, and the identity of that log.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct LogPosition {
+pub(crate) struct LogPosition {
     /// The log's identity.
-    pub log_id: [u8; 16],
+    pub(crate) log_id: [u8; 16],
     /// The snapshot's last entry, and the membership at that entry.
-    pub position: SnapshotPosition,
+    pub(crate) position: SnapshotPosition,
     /// The last valid batch in the snapshot.
     pub(crate) batch: BatchId,
     /// The log's time at that entry.
-    pub log_time_ms: i64,
+    pub(crate) log_time_ms: i64,
     /// The seed of the keyspace's hash.
-    pub hash_seed: u64,
+    pub(crate) hash_seed: u64,
 }
 
 /// The count and digest of a snapshot's keys.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Summary {
+pub(crate) struct Summary {
     /// The number of keys.
-    pub keys_count: u64,
+    pub(crate) keys_count: u64,
     /// The digest of the keys and their values.
-    pub digest: String,
+    pub(crate) digest: String,
 }
 
 /// Holdfast's auxiliary fields, by name.

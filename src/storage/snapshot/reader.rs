@@ -29,13 +29,13 @@ const CONTAINER_BYTES_PER_THREAD: usize = 256 << 20;
 
 /// The progress of a load, for INFO and the server log.
 #[derive(Debug, Default)]
-pub struct LoadProgress {
+pub(crate) struct LoadProgress {
     /// The size of the file; 0 while nothing is being loaded.
-    pub total_bytes: AtomicU64,
+    pub(crate) total_bytes: AtomicU64,
     /// Bytes read.
-    pub read_bytes: AtomicU64,
+    pub(crate) read_bytes: AtomicU64,
     /// Keys read.
-    pub keys_count: AtomicU64,
+    pub(crate) keys_count: AtomicU64,
 }
 
 impl LoadProgress {
@@ -64,7 +64,7 @@ impl<R: Read> Read for ProgressReader<'_, R> {
 
 /// The priority with which a snapshot is read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum ReadMode {
+pub(crate) enum ReadMode {
     /// On all cores, because clients are waiting.
     Start,
     /// On one thread, at low priority and bypassing the page cache. The leader that sent the snapshot
@@ -77,7 +77,7 @@ pub enum ReadMode {
 ///
 /// # Errors
 /// The snapshot is corrupt, incomplete, or belongs to another log.
-pub fn load(
+pub(crate) fn load(
     path: &Path,
     mode: ReadMode,
     encodings: &Encodings,

@@ -95,24 +95,24 @@ pub(crate) struct Job {
 
 /// A snapshot that has been verified and published.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Published {
+pub(crate) struct Published {
     /// The snapshot's index and file.
-    pub generation: Generation,
+    pub(crate) generation: Generation,
     /// The number of keys.
-    pub keys_count: u64,
+    pub(crate) keys_count: u64,
     /// The size of the file.
-    pub bytes: u64,
+    pub(crate) bytes: u64,
     /// The data in the snapshot that Redis 7.0 could not load.
-    pub losses: Losses,
+    pub(crate) losses: Losses,
     /// How long writing and syncing took.
-    pub wrote_in: Duration,
+    pub(crate) wrote_in: Duration,
     /// How long the verification took.
-    pub verified_in: Duration,
+    pub(crate) verified_in: Duration,
 }
 
 /// Why a snapshot failed. The log is not purged then.
 #[derive(Debug, Error)]
-pub enum SaveError {
+pub(crate) enum SaveError {
     /// An I/O error.
     #[error("cannot {action} {}: {source}", path.display())]
     Io {
@@ -169,10 +169,7 @@ pub(crate) fn run(job: &Job, messages: &Receiver<Message>) -> Result<Published, 
 }
 
 /// Like [`run`], but keeps the thread's priority and leaves a partial file behind.
-pub(crate) fn write_and_publish(
-    job: &Job,
-    messages: &Receiver<Message>,
-) -> Result<Published, SaveError> {
+fn write_and_publish(job: &Job, messages: &Receiver<Message>) -> Result<Published, SaveError> {
     let path = files::temporary(&job.dir);
     let failed = |action| {
         let path = path.clone();

@@ -46,12 +46,12 @@ const ARGUMENTS_INLINE: usize = 16;
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct ScriptFlags {
     /// The script has no shebang, so only the checks of each command apply.
-    pub is_plain: bool,
-    pub no_writes: bool,
-    pub allow_oom: bool,
-    pub allow_stale: bool,
-    pub no_cluster: bool,
-    pub allow_cross_slot_keys: bool,
+    is_plain: bool,
+    pub(crate) no_writes: bool,
+    allow_oom: bool,
+    allow_stale: bool,
+    no_cluster: bool,
+    allow_cross_slot_keys: bool,
 }
 
 impl ScriptFlags {
@@ -89,38 +89,38 @@ impl ScriptFlags {
 
 /// A script or function call that is ready to start.
 pub(crate) struct Start<'a> {
-    pub kind: Kind,
-    pub vm: Box<Vm>,
-    pub job: Job,
+    pub(crate) kind: Kind,
+    pub(crate) vm: Box<Vm>,
+    pub(crate) job: Job,
     /// Its name in error messages.
-    pub name: &'a str,
-    pub flags: ScriptFlags,
+    pub(crate) name: &'a str,
+    pub(crate) flags: ScriptFlags,
     /// Whether a `_RO` command called the script.
-    pub is_read_only: bool,
+    pub(crate) is_read_only: bool,
     /// Keys and arguments.
-    pub arguments: &'a [&'a [u8]],
+    pub(crate) arguments: &'a [&'a [u8]],
     /// The whole command.
-    pub command: &'a [&'a [u8]],
+    pub(crate) command: &'a [&'a [u8]],
     /// The batch that the script's source depends on.
-    pub required_seq: u64,
+    pub(crate) required_seq: u64,
 }
 
 /// The state of a running script.
 #[derive(Debug)]
 pub(crate) struct Running {
-    pub kind: Kind,
+    pub(crate) kind: Kind,
     /// The session that called the script.
-    pub caller: SessionId,
+    pub(crate) caller: SessionId,
     /// The session for its commands, with its own database and protocol.
-    pub session: Session,
+    pub(crate) session: Session,
     /// The batch that its reply depends on.
-    pub required_seq: u64,
+    pub(crate) required_seq: u64,
     /// Whether the script has called a write command. Only a rollback can stop it then.
-    pub wrote: bool,
+    pub(crate) wrote: bool,
     /// Whether it has called a command that writes or publishes. ATOMIC comes too late then.
     has_acted: bool,
     first_change: Option<Change>,
-    pub started: Instant,
+    pub(crate) started: Instant,
     is_read_only: bool,
     /// The memory limit that it has reached and must obey until its first write.
     memory_limit: Option<MemoryLimit>,
