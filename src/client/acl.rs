@@ -36,9 +36,8 @@ mod selector;
 pub(crate) mod shared_password;
 pub(crate) mod users;
 
-pub use check::Denied;
 pub(crate) use databases::DatabaseScope;
-pub use users::{User, Users};
+pub(crate) use users::{User, Users};
 
 /// The user of a connection that has not authenticated.
 pub(crate) const DEFAULT_USER: &[u8] = b"default";

@@ -143,13 +143,11 @@ pub(super) enum Batch {
 
 /// Something to execute.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Item {
+pub(crate) enum Item {
     /// A function library.
     Library(Vec<u8>),
     /// A loaded script.
     Script(Vec<u8>),
-    /// A user and its rules. No longer sent: all users travel together.
-    User(Vec<u8>, Vec<u8>),
     /// A key from RDB data.
     Key {
         /// Its database.
@@ -180,7 +178,7 @@ pub enum Item {
 
 /// Why the files cannot be read.
 #[derive(Debug, Error)]
-pub enum SourceError {
+pub(crate) enum SourceError {
     /// A file is missing or cannot be read.
     #[error("cannot read {}: {source}", path.display())]
     Io {
@@ -223,16 +221,6 @@ pub enum SourceError {
         path: PathBuf,
         /// The key and the kind of data.
         source: Unsupported,
-    },
-    /// No longer returned: [`Self::Files`] reports a much newer RDB file.
-    #[error("{} was written {later_seconds} s after {}: give the path of the one to import, either `dump.rdb` or the append-only file or its manifest", dump.display(), files.display())]
-    TwoAges {
-        /// The RDB file.
-        dump: PathBuf,
-        /// The last of the append-only files.
-        files: PathBuf,
-        /// How much newer the RDB file is.
-        later_seconds: u64,
     },
     /// A file is damaged, or holds an unsupported value.
     #[error("{}: {source}; look at it with `holdfast-doctor check {}`", path.display(), path.display())]
@@ -456,7 +444,6 @@ impl Reader<'_> {
             Item::Key { key, payload, .. } => key.len() + payload.len(),
             Item::Command { arguments, .. } => arguments.iter().map(Vec::len).sum(),
             Item::Library(text) | Item::Script(text) => text.len(),
-            Item::User(name, rules) => name.len() + rules.len(),
         };
         self.batch_bytes += bytes + ITEM_BYTES;
         self.batch.push(item);
