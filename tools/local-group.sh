@@ -39,7 +39,8 @@ start_node() { # PREFIX FIRST_PORT NODE [OPTION...]
         printf ' >>%q 2>&1\n' "$path.log"
     } >"$path.start"
     chmod +x "$path.start"
-    "${command[@]}" >>"$path.log" 2>&1 &
+    # The script above lacks this, so a node that it restarts creates no cluster.
+    HOLDFAST_INIT=yes "${command[@]}" >>"$path.log" 2>&1 &
     pids+=("$!") paths+=("$path") ports+=("$port")
 }
 

@@ -38,7 +38,7 @@ pub use transport::repair::{Applicant, Condition, RepairRequest, Survivor, Verdi
 pub use transport::standing::{COPY_FILE, FORCED_OUT_FILE};
 pub use transport::starting::StartNotice;
 pub use transport::{
-    Accept, ClientLink, Dial, Dialing, Incoming, Listed, LogTime, PeerCheck, PeerClocks,
+    Accept, ClientLink, Dial, Dialing, Founding, Incoming, Listed, LogTime, PeerCheck, PeerClocks,
     PeerOptions, PeerStream, ProbeAnswer, ProbeFailure, SentinelPorts, SnapshotFiles, TcpAccept,
     TcpDial, is_incoming_snapshot,
 };

@@ -59,6 +59,7 @@ pub(crate) mod standing;
 pub(crate) mod starting;
 pub(crate) mod vote_gate;
 
+pub(crate) use announced::Init;
 pub use clocks::{LogTime, PeerClocks};
 pub use forwarding::ClientLink;
 pub use holdfast_net::peer::{
@@ -66,7 +67,7 @@ pub use holdfast_net::peer::{
 };
 pub(crate) use local_node::LocalNode;
 pub(crate) use membership_status::MembershipStatus;
-pub use options::{PeerOptions, SnapshotFiles};
+pub use options::{Founding, PeerOptions, SnapshotFiles};
 pub use peer_check::PeerCheck;
 pub use probe::{ProbeAnswer, ProbeFailure, SentinelPorts};
 pub use snapshot::is_incoming_snapshot;

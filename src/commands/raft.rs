@@ -98,7 +98,7 @@ const STATUS: Command<ServerHandler> = command("status", status)
 const INIT: Command<ServerHandler> = change(
     "init",
     init,
-    "Bootstraps a new cluster of one or two empty nodes.",
+    "Creates a new cluster of the listed nodes, which must all be empty.",
     &[],
 )
 .arity(Exactly(2))
@@ -540,7 +540,7 @@ fn help(_core: &mut Core, session: &mut Session, _args: &mut Args<'_>) -> Result
         "STATUS",
         "    Returns this node's view of the cluster.",
         "INIT",
-        "    Bootstraps a new cluster of one or two empty nodes.",
+        "    Creates a new cluster of the listed nodes, which must all be empty.",
         "ADD <id> <host>:<port>[:<peer-port>]",
         "    Adds an empty node as a learner, which has no vote.",
         "PROMOTE <id>",

@@ -89,8 +89,14 @@ pub(crate) const CHECKS: &[Check] = &[
         },
     },
     Check {
+        name: "init",
+        advice: "Nodes that lose their disks would create an empty database. Remove `--init` or `HOLDFAST_INIT`.",
+        page: "docs/cluster.md#bootstrap",
+        fails: |config, _| config.once.init,
+    },
+    Check {
         name: "backup-location",
-        advice: "Nodes that lose their disks would serve an empty database. Set `holdfast-backup-location` to the uploader's `--to`.",
+        advice: "A node that loses its disk would not know of the backup. Set `holdfast-backup-location` to the uploader's `--to`.",
         page: "docs/backup.md#empty-disks",
         fails: |config, facts| config.backup_location.is_none() || facts.is_backup_elsewhere,
     },
@@ -159,6 +165,10 @@ mod tests {
             .split(", ")
             .chain(options.split_terminator(", "))
         {
+            if option == "--init" {
+                config.once.init = true;
+                continue;
+            }
             let (name, value) = option.split_once('=').expect("a name and a value");
             let set = config.set(name.as_bytes(), &[value.as_bytes()], Origin::Command);
             assert_eq!(set, Ok(()), "{option}");
@@ -185,6 +195,7 @@ mod tests {
             ("cluster-secret-optional=yes", same, "cluster-secret"),
             ("cluster-secret=one", same, "distinct-secrets"),
             ("sentinel-requirepass=two", same, "distinct-secrets"),
+            ("--init", same, "init"),
             ("holdfast-backup-location=", same, "backup-location"),
             ("", |it| it.is_backup_elsewhere = true, "backup-location"),
             ("", |it| it.lacks_uploader = true, "backup"),

@@ -15,8 +15,8 @@ use holdfast_net::bind::{BindError, listen_on_all};
 use holdfast_net::tls::{HandshakeThread, TlsAccept, TlsDial};
 use holdfast_net::{Address, Port, ResolvingDial};
 use holdfast_raft::{
-    Accept, Belonging, ClusterId, Dial, FormatLevels, InitialImport, Listed, Node, PeerClocks,
-    PeerOptions, PeerStatus, Raft, Status, TcpAccept, TcpDial,
+    Accept, Belonging, ClusterId, Dial, FormatLevels, Founding, InitialImport, Listed, Node,
+    PeerClocks, PeerOptions, PeerStatus, Raft, Status, TcpAccept, TcpDial,
 };
 use tracing::warn;
 
@@ -167,7 +167,11 @@ pub(crate) fn peers(
     }
     Ok(Some(PeerOptions {
         list,
-        may_form: !config.once.rejoin,
+        founding: match (config.once.rejoin, config.once.init) {
+            (true, _) => Founding::Refuses,
+            (false, false) => Founding::Consents,
+            (false, true) => Founding::Asks,
+        },
         secret: config.cluster_secret.clone().into_bytes(),
         belonging: Arc::new(belonging),
         accept: Some(accept),

@@ -27,6 +27,7 @@ class Cluster:
         self.peers = {node: FIRST_PORT + 10 + node for node in self.ports}
         self.processes = {}
         self.is_kept = False
+        self._started: set[int] = set()
 
     def __enter__(self):
         for node in self.ports:
@@ -50,6 +51,9 @@ class Cluster:
         command = [self.binary, "--port", str(self.ports[node]), "--bind", "127.0.0.1"]
         command += ["--dir", str(self.directory / f"node{node}"), "--node-id", str(node)]
         command += ["--cluster", " ".join(listed), "--cluster-secret", "a secret of this test", *self.options, *once]
+        if len(listed) >= 3 and node not in self._started:
+            command.append("--init")
+        self._started.add(node)
         (self.directory / f"node{node}").mkdir(exist_ok=True)
         with open(self.log(node), "ab") as log:
             self.processes[node] = subprocess.Popen(command, stdout=log, stderr=subprocess.STDOUT, stdin=subprocess.DEVNULL)

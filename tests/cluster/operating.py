@@ -190,7 +190,7 @@ def peer_ports_need_not_be_listed(binary):
             cluster.kill(node)
             shutil.rmtree(cluster.directory / f"node{node}")
         for node, port in cluster.peers.items():
-            cluster.start(node, "--cluster", listed, "--peer-port", str(port))
+            cluster.start(node, "--cluster", listed, "--peer-port", str(port), "--init")
         cluster.all_follow()
 
 

@@ -56,6 +56,7 @@ class Node:
         options = [
             *("--port", str(PORT), "--bind", self.host, "--dir", str(self.directory), "--protected-mode", "no"),
             *("--node-id", str(self.number), "--cluster", members, "--cluster-secret", "faults"),
+            *(["--init"] if self.process is None else []),
             *("--wal-method", "fdatasync", "--save", "", *self.cluster.sizes, *self.cluster.options, *extra),
         ]
         settings = {**self.shim.environment(), **self.cluster.mutant}

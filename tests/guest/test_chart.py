@@ -1,6 +1,7 @@
 """Follows docs/kubernetes.md under a real kubelet, with writers at the release's Service."""
 
 import base64
+import concurrent.futures
 import contextlib
 import json
 import os
@@ -70,7 +71,11 @@ def test_install_and_lose_the_leader(release):
 
 def test_upgrade_from_the_released_chart(release, files):
     unpack_release(_RELEASED, files)
-    release.helm("install", files / "tools/chart")
+    # That chart does not initialize the present programs.
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        installing = pool.submit(release.helm, "install", files / "tools/chart")
+        eventually(lambda: "this node is in cluster" in release.redis_cli("raft init"), "RAFT INIT")
+        installing.result()
     assert release.images() == {f"holdfast:{_RELEASED}"}
     load = release.load()
     with load.running(release.service()):

@@ -4,6 +4,7 @@ mod alarms;
 mod balancer_port;
 mod configured_users;
 mod connection_state;
+mod creation;
 mod degraded_status;
 mod failover;
 mod follower_reads;

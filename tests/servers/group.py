@@ -41,7 +41,12 @@ class Node(Server):
         return f"{self.address}:{self.peer_port}"
 
     def join(self, members, tls=()):
-        """Configures it as one of `members`, whose ids count from 1. Its own options take precedence."""
+        """Configures it as one of `members`, whose ids count from 1. Its own options take precedence.
+
+        Three or more form a cluster when they start empty. Fewer need `initialize`.
+        """
+        # Older releases would refuse the flag.
+        self.flag_variables = {"HOLDFAST_INIT": "yes"} if len(members) >= 3 else {}
         self.id = members.index(self) + 1
         listed = " ".join(
             f"{node_id}={node.member_address}" + (f"/{node.tls_port}" if tls else "")
@@ -49,6 +54,19 @@ class Node(Server):
         )
         self.extra = ("--node-id", str(self.id), "--cluster", listed, "--cluster-secret", "shards", *self.extra)
         self.extra += ("--tls-port", str(self.tls_port), *tls) if tls else ()
+
+    def initialize(self) -> None:
+        """Creates its cluster, unless an import or a backup has done so."""
+
+        def is_created() -> bool:
+            try:
+                return self.call("RAFT", "INIT") == "OK"
+            except ReplyError as error:
+                if "this node is in cluster" not in str(error):
+                    raise
+                return True
+
+        wait_for(is_created, "RAFT INIT")
 
     def enable_http(self):
         """Opens `http_port` from the next start on."""
@@ -119,7 +137,7 @@ class Group:
     def bootstrap(self):
         """Waits for the first leader. A single node elects itself only on request."""
         if len(self.nodes) == 1:
-            wait_for(lambda: self.nodes[0].call("RAFT", "INIT"), "RAFT INIT")
+            self.nodes[0].initialize()
         self.leader()
 
     def kill(self):

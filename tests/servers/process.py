@@ -70,6 +70,8 @@ class Server:
         self.owned = directory is None if owned is None else owned
         self.directory = pathlib.Path(directory) if directory else temporary_directory(flavour.name)
         self.environment = {**os.environ, **flavour.environment, **(environment or {})}
+        # Added to `environment`, which a test may replace.
+        self.flag_variables: dict[str, str] = {}
         self.process = None
         self.log_path = self.directory.with_name(self.directory.name + ".log")
 
@@ -96,9 +98,10 @@ class Server:
     def launch(self, cwd=None):
         """Starts the process and returns at once."""
         command = self.flavour.command(self.port, self.directory, self.mode, self.extra)
+        variables = {**self.environment, **self.flag_variables}
         with open(self.log_path, "ab") as log:
             self.process = subprocess.Popen(
-                command, stdout=log, stderr=subprocess.STDOUT, stdin=subprocess.DEVNULL, env=self.environment, cwd=cwd
+                command, stdout=log, stderr=subprocess.STDOUT, stdin=subprocess.DEVNULL, env=variables, cwd=cwd
             )
         _running.add(self)
         return self

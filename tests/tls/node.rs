@@ -68,6 +68,7 @@ impl Node {
             ];
             let mut options = authority.options();
             options.extend(more.iter().chain(overrides).map(|&word| word.to_owned()));
+            options.extend((count >= 3).then(|| "--init".to_owned()));
             let folder = Arc::new(tempfile::tempdir().expect("a folder"));
             Self::run(folder, options, port, tls_port)
         };

@@ -46,6 +46,22 @@ services:
     hostname: node3
     ports: ["127.0.0.1:7003:6379", "127.0.0.1:8003:7379"]
     volumes: ["node3:/data", "backup:/backup"]
+  # Creates the cluster once. Its own volume remembers that, so nodes that have lost theirs serve no empty database.
+  init:
+    <<: *container
+    hostname: init
+    restart: "no"
+    entrypoint:
+      - sh
+      - -c
+      - |
+        export REDISCLI_AUTH="$$(cat /run/secrets/password)"
+        until [ -e /data/initialized ]; do
+          redis-cli -h node1 raft init | grep -E '^OK|this node is in cluster' && touch /data/initialized || sleep 1
+        done
+    secrets: [password]
+    volumes: ["initialized:/data"]
+    stop_grace_period: 1s
   # For S3, set BACKUP_TO and give all services the AWS_* variables. HOLDFAST_BACKUP_KEY_FILE turns encryption on.
   backup:
     <<: *container
@@ -53,6 +69,7 @@ services:
     entrypoint: [holdfast-doctor]
     command: [backup, /data, --follow, --to, "${BACKUP_TO:-/backup}"]
     depends_on:
+      init: {condition: service_completed_successfully}
       node1: {condition: service_healthy}
     # It leaves its status in /data, for the node's metrics.
     volumes: ["node1:/data", "backup:/backup"]
@@ -61,6 +78,7 @@ services:
 
 volumes:
   backup: {}
+  initialized: {}
   node1: {}
   node2: {}
   node3: {}

@@ -28,6 +28,9 @@ rules:
   - {apiGroups: [""], resources: [pods/eviction], verbs: [create], resourceNames: ["holdfast-0","holdfast-1","holdfast-2","holdfast-3","holdfast-4"]}
   - {apiGroups: [""], resources: [persistentvolumeclaims], verbs: [get, delete], resourceNames: ["data-holdfast-3","data-holdfast-4"]}
   - {apiGroups: [""], resources: [persistentvolumeclaims], verbs: [get], resourceNames: [data-holdfast-shard2-0]}
+  - {apiGroups: [""], resources: [configmaps], verbs: [get, delete], resourceNames: ["holdfast-initialized"]}
+  # Kubernetes cannot limit this one to names.
+  - {apiGroups: [""], resources: [configmaps], verbs: [create]}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
@@ -115,6 +118,7 @@ spec:
               #
               # PHASE=always   is the Deployment. It runs `settle` for ever, and is ready while that succeeds.
               # PHASE=after    is Helm's last hook. It runs `settle` until that succeeds.
+              # PHASE=init     is a Job beside the hooks. It runs `initialize`, because `helm --wait` runs no hook before the pods are ready.
               # PHASE=before   is Helm's first hook. It runs `prepare`, so that Helm stops no pod that is still needed.
               #
               # SHARDS groups have REPLICAS pods each. The first ACTIVE_SHARDS groups are to own the slots, and the first VOTERS
@@ -126,6 +130,7 @@ spec:
                   case $PHASE in
                       always) keep_settled ;;
                       after) repeat settle 1800 ;;
+                      init) repeat initialize 1800 ;;
                       # Members must not be removed long after Helm has reported a failure.
                       before) repeat prepare 60 ;;
                   esac
@@ -157,16 +162,28 @@ spec:
               }
               # One group at a time, so that a broken release costs one pod in all.
               settle() {
-                  local number
+                  local number uninitialized=
                   no_group_is_too_old || return
+                  # A group may need its pods replaced before it can be initialized.
+                  initialize || uninitialized=$waiting
                   for number in $$(seq "$ACTIVE_SHARDS"); do
                       settle_group "$number" || { introduce_shards; return 1; }
                   done
+                  waiting=$uninitialized
+                  [[ -z $uninitialized ]] || return
                   if ((SHARDS == 1)); then
                       # The chart leaves cluster mode to the operator of a release that never had a second group.
                       api GET "$claims/data-$$(group_name 2)-0" || { ((status == 404)); return; }
                   fi
                   settle_shards
+              }
+              initialize() {
+                  local number reason=
+                  for number in $$(seq "$ACTIVE_SHARDS"); do
+                      initialize_group "$number" || reason=$waiting
+                  done
+                  waiting=$reason
+                  [[ -z $reason ]]
               }
               prepare() {
                   local number
@@ -229,6 +246,19 @@ spec:
                       fi
                   done
                   are_ready_except none
+              }
+              # Empty volumes may be new or lost. So a ConfigMap, which belongs to no release, records that the group has had a cluster.
+              initialize_group() { # NUMBER
+                  local reply
+                  select_group "$1"
+                  api GET "$config_maps/$group-initialized" && return
+                  ((status == 404)) || return
+                  if ! read_members; then
+                      reply=$$(redis 1 raft init)
+                      waiting="RAFT INIT in $group: $reply"
+                      [[ $reply == OK || $reply == *'this node is in cluster'* ]] || return
+                  fi
+                  api POST "$config_maps" "{\"metadata\": {\"name\": \"$group-initialized\"}}" && did "$group is initialized"
               }
               # Removes the members whose pods the release is about to stop.
               shrink_group() { # NUMBER
@@ -300,11 +330,13 @@ spec:
               # Sets `leader`, `voters`, `learners` and `repairing`, as the leader knows them.
               # Fails with `is_too_old` set if this release cannot join the group, so that no step changes it.
               read_members() {
-                  local id info refusal=
+                  local id info refusal= is_empty=
                   is_too_old=
                   for id in $$(seq $replicas_max); do
                       info=$$(redis "$id" info raft)
                       [[ $info != *NOAUTH* ]] || refusal="the nodes refuse the Secret's password"
+                      [[ $info != *raft_last_log_index:-1* ]] || is_empty=${is_empty:-yes}
+                      [[ $info != *raft_last_log_index:[0-9]* ]] || is_empty=no
                       [[ $info == *raft_phase:leading* ]] || continue
                       check_format_level "$info" || { is_too_old=yes; return 1; }
                       leader=$id
@@ -315,6 +347,7 @@ spec:
                       return 0
                   done
                   waiting=${refusal:-no node of $group leads}
+                  [[ $refusal || $is_empty != yes ]] || waiting+=", and its volumes are empty: see docs/kubernetes.md#all-volumes-lost"
                   return 1
               }
               # A node refuses to start beside older releases below format level 8, so each replaced pod would be a lost vote.
@@ -434,7 +467,7 @@ spec:
               # These groups get their repairs, but are not waited for, because one may never have started.
               drain_shards() {
                   local number
-                  [[ $others ]] || return 0
+                  [[ $others ]] || { forget_drained_groups; return; }
                   for number in $draining; do
                       settle_group "$number"
                   done
@@ -445,6 +478,13 @@ spec:
                       return 1
                   done
                   has_no_other_shards
+              }
+              # They have no keys to lose, and may come back with new volumes.
+              forget_drained_groups() {
+                  local number
+                  for number in $draining; do
+                      api DELETE "$config_maps/$$(group_name "$number")-initialized" || ((status == 404)) || return
+                  done
               }
               has_no_other_shards() {
                   waiting="shard ${others//$'\n'/, } is not drained: keep the former value of shards, and set drainTo.shards first"
@@ -470,6 +510,7 @@ spec:
               account=/var/run/secrets/kubernetes.io/serviceaccount
               pods=api/v1/namespaces/$NAMESPACE/pods
               claims=api/v1/namespaces/$NAMESPACE/persistentvolumeclaims
+              config_maps=api/v1/namespaces/$NAMESPACE/configmaps
               stateful_sets=apis/apps/v1/namespaces/$NAMESPACE/statefulsets
               # Prints the HTTP status, or 000. Like the kubelet's probes, it sends no secret and verifies no certificate.
               probe() { # ID

@@ -1,24 +1,20 @@
 //! Bootstrap: how nodes that have only a node list become a cluster.
 //!
-//! The goal is that voters that lost their disks never elect an empty cluster while any listed node
-//! still has its data. See "Node identity and bootstrap" in `docs/internals/invariants.md`.
+//! Empty nodes cannot tell a first start from lost disks, so they create a database only on
+//! purpose. See "Node identity and bootstrap" in `docs/internals/invariants.md`.
 //!
+//! - A listed node must ask for it ([`Init`]), or have data to import or restore.
 //! - Every listed node must report that it is uninitialized and has the same list. Then only the
-//!   node with the lowest id writes the first membership.
+//!   node with the lowest id writes the first membership, whichever has asked.
 //! - If a listed node is already in a cluster, an uninitialized node waits for that cluster's
 //!   leader, which connects only if the membership names this exact data directory.
 //! - A node that a cluster knows by another directory stops. With `--rejoin` or self-repair it
 //!   waits instead, and never bootstraps.
-//! - The cluster may have grown beyond the list, and unlisted members cannot be asked. So the
-//!   listed nodes wait for a grace period, in which those members can connect.
-//! - Fewer than [`LISTED_COUNT_MIN`] nodes are too easily lost together, so they bootstrap only on
-//!   request ([`run_on_request`]). That is a command because an option would still be set after the
-//!   disks are lost.
-//!
-//! If all listed nodes are uninitialized and no voter connects in time, the situation cannot be
-//! told from a first start.
+//! - A flag may be left over, and the cluster may have grown beyond the list. So unless a command
+//!   asks, the listed nodes wait for a grace period, in which unlisted members can connect.
 
 use std::collections::BTreeMap;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use openraft::errors::{InitializeError, RaftError as OpenRaftError};
@@ -26,7 +22,7 @@ use tokio::time::Instant;
 
 use crate::node::change::refused;
 use crate::storage::state_machine::OpenRaft;
-use crate::transport::{Listed, LocalNode, Purpose};
+use crate::transport::{Init, Listed, LocalNode, Purpose};
 use crate::types::Members;
 use crate::types::error::fatal;
 use crate::{
@@ -34,12 +30,25 @@ use crate::{
     SourceKind,
 };
 
-/// The smallest node list that bootstraps automatically.
-const LISTED_COUNT_MIN: usize = 3;
 /// The pause between two rounds of probes.
 const PROBE_INTERVAL: Duration = Duration::from_millis(200);
 /// How often the reasons for waiting are logged.
 const LOG_INTERVAL: Duration = Duration::from_secs(5);
+/// How long a node asks the one with the lowest id to carry out its `RAFT INIT`.
+const REQUEST_MAX: Duration = Duration::from_secs(3);
+
+/// The listed nodes, all of which are ready to bootstrap.
+struct Founders {
+    members: BTreeMap<u64, Node>,
+    /// The strongest request among them.
+    init: Option<Init>,
+}
+
+impl Founders {
+    fn lowest_id(&self) -> u64 {
+        *self.members.keys().next().expect("this node is listed")
+    }
+}
 
 /// Why there is no cluster yet.
 #[derive(Debug, PartialEq, Eq)]
@@ -58,7 +67,7 @@ enum Wait {
     OtherSource,
     /// It was started to rejoin a cluster.
     Rejoins,
-    /// This node would bootstrap, but its list is too short to do so without `RAFT INIT`.
+    /// Nobody has asked for a cluster.
     NeedsInit,
     /// It does not know whether the cluster may start empty.
     Undecided,
@@ -85,8 +94,8 @@ impl Wait {
             ),
             Self::Rejoins => format!("node {id} is waiting to rejoin a cluster (run RAFT REPLACE)"),
             Self::NeedsInit => format!(
-                "node {id} lists fewer than {LISTED_COUNT_MIN} nodes and cannot tell a first start \
-                 from lost disks (run RAFT INIT here to create a new, empty cluster)"
+                "node {id} and all that it lists are empty; if you expected data, check their disks \
+                 or restore a backup; otherwise run RAFT INIT here to create a new, empty cluster"
             ),
             Self::Undecided => format!("node {id} cannot tell yet whether a backup exists"),
             Self::NoLogYet(cluster) => format!(
@@ -97,9 +106,9 @@ impl Wait {
     }
 }
 
-/// Bootstraps once all listed nodes have been ready for `grace_period`, within which any voter of
-/// an existing cluster would have connected. Otherwise waits to be added to a cluster. Returns once
-/// this node has a membership.
+/// Bootstraps once all listed nodes are ready and one has a reason to, or waits to be added to a
+/// cluster. Within `grace_period`, any voter of an existing cluster would have connected. Returns
+/// once this node has a membership.
 ///
 /// # Errors
 /// openraft or the data directory failed, or this node lost its disk and was not started with
@@ -109,10 +118,8 @@ pub(crate) async fn run(
     raft: &OpenRaft,
     grace_period: Duration,
 ) -> Result<(), RaftError> {
-    let mut log_at = Instant::now();
-    if !needs_init(local) {
-        log_at += LOG_INTERVAL;
-    }
+    let mut log_at = Instant::now() + LOG_INTERVAL;
+    let mut has_advised = false;
     let (mut ready_since, mut was_in_repair) = (None, false);
     loop {
         if raft.is_initialized().await.map_err(fatal)? {
@@ -120,25 +127,26 @@ pub(crate) async fn run(
         }
         let is_wiped = local.membership_status.former_cluster().is_some()
             && local.options.belonging.cluster().is_none();
-        if is_wiped && local.options.may_form && !local.options.belonging.awaits_repair {
+        if is_wiped && local.options.may_form() && !local.options.belonging.awaits_repair {
             return Err(RaftError::Wiped { node: local.id });
         }
-        let waits = match probe_all(local).await {
-            Ok(_) if needs_init(local) => {
-                let begun = local.options.belonging.cluster();
-                vec![(local.id, begun.map_or(Wait::NeedsInit, Wait::NoLogYet))]
+        let waits = match probe_all(local).await.and_then(|it| if_due(local, it)) {
+            Ok(founders) => {
+                let ready_for = ready_since.get_or_insert_with(Instant::now).elapsed();
+                if founders.init == Some(Init::Command) || ready_for >= grace_period {
+                    return initialize(local, raft, founders.members).await;
+                }
+                Vec::new()
             }
-            Ok(members)
-                if ready_since.get_or_insert_with(Instant::now).elapsed() >= grace_period =>
-            {
-                return initialize(local, raft, members).await;
-            }
-            Ok(_) => Vec::new(),
             Err(waits) => {
                 ready_since = None;
                 waits
             }
         };
+        if matches!(waits[..], [(_, Wait::NeedsInit)]) && !std::mem::replace(&mut has_advised, true)
+        {
+            log_at = Instant::now();
+        }
         // The server reports how the repair is going.
         let is_in_repair = is_wiped && local.options.belonging.awaits_repair;
         if is_in_repair && !std::mem::replace(&mut was_in_repair, true) {
@@ -154,31 +162,45 @@ pub(crate) async fn run(
     }
 }
 
-/// Bootstraps a cluster that is too small to do so automatically.
+/// The founders, if it is for this node to bootstrap them without a command of its own.
+fn if_due(local: &LocalNode, founders: Founders) -> Result<Founders, Vec<(u64, Wait)>> {
+    let wait = if founders.init.is_none() && !requires_import(local, &founders.members) {
+        (local.id, Wait::NeedsInit)
+    } else if founders.lowest_id() != local.id {
+        (founders.lowest_id(), Wait::Bootstraps)
+    } else {
+        return Ok(founders);
+    };
+    Err(vec![wait])
+}
+
+/// `RAFT INIT`. Returns once this node has a membership.
 ///
 /// # Errors
-/// The list is long enough to bootstrap automatically; a listed node is not ready or is in a
-/// cluster; another node has the lowest id; or the directory cannot be written.
+/// A listed node is not ready or is in a cluster; the node with the lowest id does not act in time;
+/// or the directory cannot be written.
 pub(crate) async fn run_on_request(local: &LocalNode, raft: &OpenRaft) -> Result<(), ChangeError> {
     let probed = probe_all(local).await;
     let is_initialized = raft.is_initialized().await.map_err(refused)?;
-    match local.options.belonging.cluster() {
-        Some(cluster) if is_initialized => {
-            Err(refused(format!("this node is in cluster {cluster}")))
-        }
-        Some(cluster) => Err(refused(Wait::NoLogYet(cluster).describe(local.id))),
-        None if local.options.may_form && !needs_init(local) => {
-            Err(refused("the listed nodes bootstrap automatically"))
-        }
-        None => {
-            let members = probed.map_err(|waits| refused(describe_all(&waits)))?;
-            initialize(local, raft, members).await.map_err(refused)
-        }
+    if let Some(cluster) = local.options.belonging.cluster().filter(|_| is_initialized) {
+        return Err(refused(format!("this node is in cluster {cluster}")));
     }
-}
-
-fn needs_init(local: &LocalNode) -> bool {
-    local.options.list.len() < LISTED_COUNT_MIN
+    let founders = probed.map_err(|waits| refused(describe_all(&waits)))?;
+    if founders.lowest_id() == local.id {
+        let initialized = initialize(local, raft, founders.members).await;
+        return initialized.map_err(refused);
+    }
+    // If this node wrote the membership, commands at two nodes could create two clusters.
+    local.init_commands_count.fetch_add(1, Ordering::Relaxed);
+    let joining = async {
+        while !raft.is_initialized().await.map_err(refused)? {
+            tokio::time::sleep(PROBE_INTERVAL / 10).await;
+        }
+        Ok(())
+    };
+    let joined = tokio::time::timeout(local.election_timeout.scale(REQUEST_MAX), joining).await;
+    local.init_commands_count.fetch_sub(1, Ordering::Relaxed);
+    joined.unwrap_or(Err(ChangeError::Unknown))
 }
 
 /// Warns about members missing from the node list, which this node could not ask after losing its
@@ -204,14 +226,18 @@ fn describe_all(waits: &[(u64, Wait)]) -> String {
     describe.join("; ")
 }
 
-/// The members of the cluster that this node should bootstrap, or the reasons to wait.
-async fn probe_all(local: &LocalNode) -> Result<BTreeMap<u64, Node>, Vec<(u64, Wait)>> {
-    let mut members = BTreeMap::new();
+/// The members of a new cluster, or the reasons why there can be none now.
+async fn probe_all(local: &LocalNode) -> Result<Founders, Vec<(u64, Wait)>> {
+    let (mut members, mut init) = (BTreeMap::new(), local.init());
     let mut waits = Vec::new();
+    // It may have been added to that cluster, whose members it cannot ask.
+    if let (Some(cluster), [_]) = (local.options.belonging.cluster(), &local.options.list[..]) {
+        waits.push((local.id, Wait::NoLogYet(cluster)));
+    }
     if let Some(cluster) = local.membership_status.former_cluster() {
         waits.push((local.id, Wait::Replaced(cluster)));
     }
-    if !local.options.may_form {
+    if !local.options.may_form() {
         waits.push((local.id, Wait::Rejoins));
     }
     let others: Vec<&Listed> = local
@@ -226,8 +252,9 @@ async fn probe_all(local: &LocalNode) -> Result<BTreeMap<u64, Node>, Vec<(u64, W
         .zip(futures_util::future::join_all(probes).await)
     {
         match probed {
-            Ok(member) => {
+            Ok((member, asked)) => {
                 members.insert(listed.id, member);
+                init = init.max(asked);
             }
             Err(wait) => waits.push((listed.id, wait)),
         }
@@ -235,9 +262,6 @@ async fn probe_all(local: &LocalNode) -> Result<BTreeMap<u64, Node>, Vec<(u64, W
     waits.extend(conflicting_sources(local, members.keys().copied()));
     if !waits.is_empty() {
         return Err(waits);
-    }
-    if let Some(lowest) = members.keys().next().filter(|lowest| **lowest < local.id) {
-        return Err(vec![(*lowest, Wait::Bootstraps)]);
     }
     if let Some(own) = local.listed(local.id) {
         let itself = Node {
@@ -253,7 +277,7 @@ async fn probe_all(local: &LocalNode) -> Result<BTreeMap<u64, Node>, Vec<(u64, W
     if !waits.is_empty() && !requires_import(local, &members) {
         return Err(waits);
     }
-    Ok(members)
+    Ok(Founders { members, init })
 }
 
 /// Whether any founder has a source, or knows of data to restore.
@@ -286,23 +310,26 @@ fn conflicting_sources(local: &LocalNode, peers: impl Iterator<Item = u64>) -> V
         .collect()
 }
 
-/// The listed node's member record, if it is ready to bootstrap.
-async fn probe(local: &LocalNode, listed: &Listed) -> Result<Node, Wait> {
+/// The listed node's member record and its request, if it is ready to bootstrap.
+async fn probe(local: &LocalNode, listed: &Listed) -> Result<(Node, Option<Init>), Wait> {
     let probed = local
         .connect(listed.id, &listed.peer_address, None, Purpose::Probe)
         .await;
-    let (_, info) = probed.map_err(|error| Wait::Unreachable(error.to_string()))?;
+    let (link, info) = probed.map_err(|error| Wait::Unreachable(error.to_string()))?;
     match (info.cluster, info.former_cluster) {
         (Some(cluster), _) => Err(Wait::InCluster(cluster)),
         (None, Some(cluster)) => Err(Wait::Replaced(cluster)),
         (None, None) if info.rejoins => Err(Wait::Rejoins),
         (None, None) if info.list != local.list_checksum() => Err(Wait::OtherList),
-        (None, None) => Ok(Node {
-            address: listed.peer_address.clone(),
-            // Each node is the authority on its own client address.
-            client_address: info.client_address,
-            dir_id: info.dir_id,
-        }),
+        (None, None) => {
+            let member = Node {
+                address: listed.peer_address.clone(),
+                // Each node is the authority on its own client address.
+                client_address: info.client_address,
+                dir_id: info.dir_id,
+            };
+            Ok((member, link.announced().init))
+        }
     }
 }
 
@@ -314,7 +341,7 @@ async fn initialize(
 ) -> Result<(), RaftError> {
     // Either mistake could create an empty cluster next to one that has data.
     assert!(
-        local.options.may_form,
+        local.options.may_form(),
         "a rejoining node must not bootstrap"
     );
     for listed in &local.options.list {

@@ -7,7 +7,7 @@ use thiserror::Error;
 /// A change to the cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Change {
-    /// Bootstraps the listed nodes, which are uninitialized and too few to bootstrap automatically.
+    /// Bootstraps the listed nodes, which must all be uninitialized. Any of them takes it.
     Init,
     /// Adds the uninitialized node at `peer_address` as a learner.
     Add {

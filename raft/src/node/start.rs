@@ -331,6 +331,7 @@ fn local_node_of(
         },
         terms: TermHistory::open(store, (&peers.dir, options.wal.log_id), snapshot_index),
         is_shard: Arc::default(),
+        init_commands_count: Arc::default(),
         address_book: AddressBook::default(),
         id: options.node_id,
         dir_id: options.wal.log_id,

@@ -26,6 +26,7 @@ mod refused_peers;
 mod slow_network;
 mod timeouts;
 
+use crate::Founding;
 use partitions::{PartitionedDial, Partitions};
 
 const TIMEOUT: Duration = Duration::from_secs(30);
@@ -95,7 +96,8 @@ struct Cluster {
     list: Vec<Listed>,
     partitions: Partitions,
     secret: Vec<u8>,
-    may_form: bool,
+    /// Without it, three or more listed nodes ask for a cluster, and fewer consent.
+    founding: Option<Founding>,
     /// For the nodes that do not use the default.
     election_timeouts: BTreeMap<u64, Duration>,
     format_levels: BTreeMap<u64, crate::FormatLevels>,
@@ -150,7 +152,7 @@ impl Cluster {
             list: (1..=count).map(listed).collect(),
             partitions: Partitions::default(),
             secret: b"secret".to_vec(),
-            may_form: true,
+            founding: None,
             election_timeouts: BTreeMap::new(),
             format_levels: BTreeMap::new(),
             dial: None,
@@ -196,9 +198,13 @@ impl Cluster {
         options.wal.segment_bytes = 1 << 20;
         options.wal.spares_count = 0;
         options.wal.reserve_count = 1;
+        let usual = match list.len() {
+            1 | 2 => Founding::Consents,
+            _ => Founding::Asks,
+        };
         options.peers = Some(PeerOptions {
             list,
-            may_form: self.may_form,
+            founding: self.founding.unwrap_or(usual),
             secret: self.secret.clone(),
             belonging: Arc::new(
                 Belonging::new(cluster, Box::new(persist))
@@ -362,7 +368,7 @@ impl Cluster {
     fn replace_disk(&mut self, id: u64) {
         self.stop(id);
         self.disks.insert(id, Disk::new(77));
-        self.may_form = false;
+        self.founding = Some(Founding::Refuses);
         self.start(id);
         let listed = self.list.iter().find(|listed| listed.id == id);
         let peer_address = listed.expect("listed").peer_address.clone();
@@ -553,7 +559,7 @@ fn two_leases_never_hold_at_once() {
 #[test]
 fn rejoining_nodes_do_not_bootstrap() {
     let mut cluster = Cluster::of(3);
-    cluster.may_form = false;
+    cluster.founding = Some(Founding::Refuses);
     for id in 1..=3 {
         cluster.start(id);
     }

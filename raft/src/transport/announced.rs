@@ -15,6 +15,16 @@ use crate::{FORMAT_LEVEL_MAX, FORMAT_LEVEL_MIN, ImportExpectation, SourceKind};
 pub const UPGRADE_ADVICE: &str = "stop all nodes and start them with this release, or first upgrade \
     them one by one to 0.7.0 and run RAFT UPGRADE (docs/releases.md)";
 
+/// How a node asks for a new, empty cluster.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub(crate) enum Init {
+    /// It was started with `--init`.
+    Flag,
+    /// It is running `RAFT INIT`.
+    Command,
+}
+
 /// A node's announcement. The default describes a node that announces nothing, and is refused.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
@@ -40,6 +50,9 @@ pub(crate) struct Announced {
     /// Why a node that is in no cluster objects to an empty one.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) expectation: Option<ImportExpectation>,
+    /// Whether a node that is in no cluster asks for one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) init: Option<Init>,
     /// In HELLO: the caller's wall clock at its start, which tells its processes apart.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) started_ms: Option<i64>,

@@ -2,11 +2,12 @@
 
 use std::io;
 use std::path::PathBuf;
-use std::sync::atomic::AtomicBool;
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use crate::storage::term_history::TermHistory;
+use crate::transport::Init;
 use crate::transport::address_book::AddressBook;
 use crate::transport::announced::Announced;
 use crate::transport::frame::Link;
@@ -23,8 +24,8 @@ use crate::transport::{CONNECT_MAX, Listed, MembershipStatus, PeerCheck, PeerOpt
 use crate::types::ElectionTimeout;
 use crate::types::queue::EventQueue;
 use crate::{
-    ClusterId, Event, FORMAT_LEVEL_MAX, FormatLevels, ImportExpectation, InitialImport, Node,
-    RaftError, SnapshotPosition,
+    ClusterId, Event, FORMAT_LEVEL_MAX, FormatLevels, Founding, ImportExpectation, InitialImport,
+    Node, RaftError, SnapshotPosition,
 };
 
 /// The pause after an authentication failure. Each retry costs both nodes a handshake, and possibly
@@ -57,6 +58,8 @@ pub(crate) struct LocalNode {
     pub(crate) terms: TermHistory,
     /// Whether it has called another shard.
     pub(crate) is_shard: Arc<AtomicBool>,
+    /// How many `RAFT INIT` commands wait for the node with the lowest id.
+    pub(crate) init_commands_count: Arc<AtomicUsize>,
     /// Notified when this node's snapshot could not be read, or was rejected by its receiver.
     pub(crate) snapshot_suspected: Arc<tokio::sync::Notify>,
 }
@@ -116,6 +119,14 @@ impl LocalNode {
             .note_peer(id, announced.source, expectation);
     }
 
+    /// How this node asks for a new cluster, if it does.
+    pub(crate) fn init(&self) -> Option<Init> {
+        match self.init_commands_count.load(Ordering::Relaxed) {
+            0 => (self.options.founding == Founding::Asks).then_some(Init::Flag),
+            _ => Some(Init::Command),
+        }
+    }
+
     /// What this node announces in every handshake.
     pub(super) fn announced(&self) -> Announced {
         let import = self.initial_import();
@@ -125,6 +136,7 @@ impl LocalNode {
             initial_import: import.is_required(),
             expectation: Some(import.expectation())
                 .filter(|it| is_uninitialized && *it != ImportExpectation::None),
+            init: self.init().filter(|_| is_uninitialized),
             level: FORMAT_LEVEL_MAX,
             required_level: self.format_levels().directory(),
             election_timeout_ms: Some(self.election_timeout.as_millis()),
@@ -144,7 +156,7 @@ impl LocalNode {
                 .and_then(|expected| self.membership_status.confirmed_by(&expected)),
             cluster: self.options.belonging.cluster(),
             former_cluster: self.membership_status.former_cluster(),
-            rejoins: !self.options.may_form,
+            rejoins: !self.options.may_form(),
             named_at: self.membership_status.named_at(),
             list: self.list_checksum(),
             client_address: own.map_or_else(String::new, |own| own.client_address.clone()),

@@ -15,8 +15,8 @@ use crate::{Belonging, ClusterId, SnapshotPosition};
 pub struct PeerOptions {
     /// All nodes that form the cluster at its first start, this one included.
     pub list: Vec<Listed>,
-    /// Whether this node may bootstrap a cluster. If not, it waits to be added to one.
-    pub may_form: bool,
+    /// What this node does about a new cluster, while it is in none.
+    pub founding: Founding,
     /// The shared secret that authenticates peers.
     pub secret: Vec<u8>,
     /// The cluster that the data directory belongs to.
@@ -40,6 +40,17 @@ pub struct PeerOptions {
     pub clocks: PeerClocks,
 }
 
+/// The part that an uninitialized node takes in a bootstrap.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Founding {
+    /// It waits to be added to a cluster.
+    Refuses,
+    /// It takes part if [`Change::Init`](crate::Change::Init), another node or an import asks for one.
+    Consents,
+    /// It asks for one.
+    Asks,
+}
+
 /// The operations on snapshot files that snapshot transfer needs from the server.
 #[derive(Clone, Copy, Debug)]
 pub struct SnapshotFiles {
@@ -53,6 +64,10 @@ pub struct SnapshotFiles {
 }
 
 impl PeerOptions {
+    pub(crate) fn may_form(&self) -> bool {
+        self.founding != Founding::Refuses
+    }
+
     pub(crate) fn secrets(&self) -> Secrets<'_> {
         Secrets {
             current: &self.secret,

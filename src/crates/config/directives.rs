@@ -16,11 +16,12 @@ const NO_MODULES: &str =
     "Modules are not supported; JSON, Bloom filters and time series are built in.";
 
 /// The flags that take no value.
-const SWITCHES: [&str; 6] = [
+const SWITCHES: [&str; 7] = [
     "accept-data-loss",
     "check-config",
     "force-new-cluster",
     "help",
+    "init",
     "rejoin",
     "version",
 ];

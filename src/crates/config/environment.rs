@@ -40,6 +40,8 @@ pub(super) struct Environment {
     pub(super) lines: Vec<Line>,
     /// The variables with the prefix that name no option.
     pub(super) unknown: Vec<String>,
+    /// `HOLDFAST_INIT`, which stands for `--init`.
+    pub(super) init: bool,
     pub(super) errors: Vec<StartError>,
 }
 
@@ -58,6 +60,10 @@ impl Environment {
             };
             let is_known = |start: &&str| name.starts_with(start);
             if is_service_link(name, value) {
+                continue;
+            }
+            if name == "INIT" {
+                environment.read_init(variable, value);
                 continue;
             }
             let Some((directive, definition)) = directive_of(name) else {
@@ -82,6 +88,17 @@ impl Environment {
             });
         }
         environment
+    }
+
+    fn read_init(&mut self, variable: &str, value: &[u8]) {
+        match &value.trim_ascii().to_ascii_lowercase()[..] {
+            b"yes" => self.init = true,
+            b"no" | b"" => {}
+            _ => {
+                let reason = format!("{variable} must be yes or no");
+                self.errors.push(StartError::Arguments(reason));
+            }
+        }
     }
 }
 

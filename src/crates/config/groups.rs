@@ -86,6 +86,8 @@ pub enum ChannelDefault {
 pub struct StartupFlags {
     /// `--accept-data-loss`: a single node starts even if part of its log is lost.
     pub accept_data_loss: bool,
+    /// `--init`: create a new, empty cluster if all listed nodes are empty.
+    pub init: bool,
     /// `--rejoin`: set the old data aside and join the cluster as an empty node.
     pub rejoin: bool,
     /// `--force-new-cluster`: form a new cluster with this node as its only member.

@@ -22,7 +22,7 @@ Examples:
     holdfast --dir new --import dump.rdb     Start with the data of Redis
     holdfast --generate config               Print a commented sample file
     holdfast --node-id 1 --cluster '1=a:6379 2=b:6379 3=c:6379' \\
-        --bind a --cluster-secret-file key   Run one node of three
+        --bind a --cluster-secret-file key   Run one of three; then RAFT INIT
 
 Common options, also as lines of FILE or variables such as HOLDFAST_DIR:
     --dir PATH                 Data directory
@@ -60,6 +60,12 @@ Environment and secrets:
             holdfast-leader-wait-ms. It overrides the file, and the command line overrides it.
     HOLDFAST_<OPTION>_FILE, --<option>-file PATH
             Reads a password or a cluster secret from a file, as in --requirepass-file.
+
+A new database:
+    --init
+            Create a new, empty cluster if all listed nodes are empty, as RAFT INIT does. For
+            throwaway clusters, because it does so again after the loss of all disks.
+            HOLDFAST_INIT=yes is the same.
 
 Import and export:
     --import PATH [--import-time TIME]

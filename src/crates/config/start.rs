@@ -119,6 +119,7 @@ pub fn start(
     let mut errors: Vec<StartError> = reader.errors.into_iter().map(Into::into).collect();
     let environment = Environment::read(variables);
     errors.extend(environment.errors);
+    config.once.init |= environment.init;
     config.unknown_variables = environment.unknown;
     let sources = [
         (Source::Written, file_lines.as_slice()),
@@ -311,7 +312,7 @@ fn option_lines(arguments: &[Vec<u8>], config: &mut Config) -> Result<Vec<Line>,
             config.once.export.get_or_insert_default().target = target;
             continue;
         }
-        if let Some(is_given) = recovery_flag(argument, config) {
+        if let Some(is_given) = switch(argument, config) {
             *is_given = true;
             continue;
         }
@@ -344,8 +345,9 @@ fn stray(argument: &[u8]) -> StartError {
     StartError::Arguments(format!("{shown:?} is not an option; {advice}"))
 }
 
-fn recovery_flag<'c>(argument: &[u8], config: &'c mut Config) -> Option<&'c mut bool> {
+fn switch<'c>(argument: &[u8], config: &'c mut Config) -> Option<&'c mut bool> {
     match argument {
+        b"--init" => Some(&mut config.once.init),
         b"--rejoin" => Some(&mut config.once.rejoin),
         b"--force-new-cluster" => Some(&mut config.once.force_new_cluster),
         b"--accept-data-loss" => Some(&mut config.once.accept_data_loss),

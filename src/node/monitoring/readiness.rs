@@ -125,6 +125,10 @@ fn check_replication(core: &Core, status: &Status, raft: &RaftState) -> Result<(
         {
             Ok(())
         }
+        _ if is_leaderless && status.voters.is_empty() => fail(
+            "no-leader",
+            "the node is in no cluster yet; RAFT ADD adds it to one, and RAFT INIT creates an empty one".to_owned(),
+        ),
         _ if is_leaderless => fail("no-leader", "the node hears from no leader".to_owned()),
         Phase::Frozen => fail(
             "no-leader",

@@ -30,7 +30,7 @@ class _Nodes:
 
     def start(self, at):
         """Starts one."""
-        options = ["--node-id", str(at + 1), "--cluster-secret", "secret" * 6, "--cluster", *self.listed]
+        options = ["--init", "--node-id", str(at + 1), "--cluster-secret", "secret" * 6, "--cluster", *self.listed]
         command = self.flavour.command(self.ports[at], self.directories[at], extra=options)
         quiet = subprocess.DEVNULL
         self.processes[at] = subprocess.Popen(command, stdin=quiet, stdout=quiet, stderr=quiet)

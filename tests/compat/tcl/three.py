@@ -20,7 +20,7 @@ def follower_of_three(flavour, port, memory, copy):
     ports = [port + _APART * number for number in range(3)]
     listed = " ".join(f"{number + 1}=127.0.0.1:{one}:{one + 3 * _APART}" for number, one in enumerate(ports))
     servers = [
-        Server(flavour, extra=("--node-id", str(number + 1), "--cluster", listed), directory=memory(), port=one, owned=True)
+        Server(flavour, extra=("--init", "--node-id", str(number + 1), "--cluster", listed), directory=memory(), port=one, owned=True)
         for number, one in enumerate(ports)
     ]
     try:

@@ -40,7 +40,8 @@ pub(super) fn start_cluster(options: &[&str]) -> [Member; 3] {
     let member = |at: usize| format!("{}=127.0.0.1:{}:{}", at + 1, ports[at], ports[at + 3]);
     let list = [0, 1, 2].map(member).join(" ");
     let start = |at: usize| {
-        let cluster = ["--node-id", &(at + 1).to_string(), "--cluster", &list];
+        let id = (at + 1).to_string();
+        let cluster = ["--node-id", &id, "--cluster", &list, "--init"];
         start_member(ports[at], ports[at + 6], &[&cluster[..], options].concat())
     };
     let mut members = std::thread::scope(|scope| {

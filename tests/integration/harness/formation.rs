@@ -1,10 +1,10 @@
-//! Forms a cluster with RAFT INIT, ADD and PROMOTE. A bootstrap would first wait for two election timeouts.
+//! Forms a cluster with RAFT INIT, ADD and PROMOTE. `--init` would first wait for two election timeouts.
 
 use super::{Host, eventually};
 
 /// Starts the members of a new cluster, which are in the order of their ids, and waits until all vote.
 ///
-/// Only the first process of node 1 has a node list of itself alone, which RAFT INIT needs.
+/// Only the first process of node 1 has a node list of itself alone, so that it leads without an election.
 pub(super) fn form(hosts: &mut [Host]) {
     let (founder, others) = hosts.split_first_mut().expect("a member");
     let at = founder.options.iter().position(|word| word == "--cluster");

@@ -49,7 +49,6 @@ impl Group {
             for host in &mut hosts {
                 host.spawn(&[]);
             }
-            // Fewer than three nodes do not bootstrap without RAFT INIT.
             eventually("it forms a cluster", || {
                 let mut client = hosts[0].client();
                 client.ask("RAFT INIT") == "OK" || client.ask("PING") == "PONG"

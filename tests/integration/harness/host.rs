@@ -65,7 +65,7 @@ impl Host {
         host
     }
 
-    /// Three members of a new cluster, not started yet.
+    /// Three members of a new cluster, with `--init`, not started yet.
     pub(crate) fn members(prelude: &'static str, options: &[&str]) -> [Self; 3] {
         let ports = free_ports::<3>();
         let member = |id: usize| format!("{id}=127.0.0.1:{id}:{}", ports[id - 1]);
@@ -79,6 +79,7 @@ impl Host {
                 &members,
                 "--bind",
                 "127.0.0.1",
+                "--init",
             ];
             host.options
                 .extend(own.iter().chain(options).map(|&it| it.to_owned()));
@@ -93,7 +94,7 @@ impl Host {
         Self::leader_first(hosts)
     }
 
-    /// Like [`Self::cluster`], but slower: the members bootstrap by themselves.
+    /// Like [`Self::cluster`], but slower: `--init` forms the cluster.
     pub(crate) fn bootstrap(options: &[&str]) -> [Self; 3] {
         let mut hosts = Self::members("true", options);
         for host in &mut hosts {

@@ -162,7 +162,7 @@ fn a_node_without_a_quorum_lives_but_is_not_ready() {
     let start = |id: usize| {
         Server::start_on(
             ports[id - 1],
-            &["--node-id", &id.to_string(), "--cluster", &list],
+            &["--node-id", &id.to_string(), "--cluster", &list, "--init"],
         )
     };
     let [one, two, three] = std::thread::scope(|scope| {

@@ -46,7 +46,13 @@ fn wipe(host: &mut Host) {
 fn start_anew(group: &mut Group, options: &[&str]) {
     wipe(&mut group.hosts[0]);
     group.hosts[0].spawn(options);
-    group.await_reply("RAFT INIT", "OK");
+    // An import creates the cluster without the command.
+    eventually("it is in a cluster", || {
+        group
+            .client()
+            .ask("RAFT INIT")
+            .contains("this node is in cluster")
+    });
 }
 
 fn stop_and_copy(host: &mut Host) {
@@ -370,7 +376,7 @@ fn a_member_is_a_stranger_only_if_its_leader_knows_no_other_shard() {
     for host in &mut two.hosts {
         // Drops `cluster-enabled`.
         host.options.truncate(host.options.len() - 2);
-        host.spawn(&[]);
+        host.spawn(&["--init"]);
     }
     for host in &two.hosts {
         let refuses = || host.client().ask("CLUSTER SLOTS").starts_with(STRANGER);

@@ -305,7 +305,7 @@ def test_a_copy_of_one_shard_is_refused(scene, place, start_deployment):
     copy = Node(scene, "copy", ("--import", "shard.rdb", "--holdfast-import-as-shard", "yes", "--cluster-secret", "tests"))
     copy.join([copy])
     copy.launch()
-    wait_for(lambda: copy.call("RAFT", "INIT"), "RAFT INIT")
+    copy.initialize()
     wait_for(lambda: copy.info().get("shard_fenced") == "1", "the fence")
     archive.url = f"redis://{copy.address}"
     output = archive.run("--timeout", 5, status=4)

@@ -78,4 +78,4 @@ class Shards:
 
 def bootstrap(node: Node) -> None:
     node.launch()
-    wait_for(lambda: node.call("RAFT", "INIT"), "RAFT INIT")
+    node.initialize()

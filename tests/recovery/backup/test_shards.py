@@ -122,7 +122,7 @@ def test_no_shard_imports_the_files_of_all_at_its_old_address(scene):
     first, second, third = shards.nodes
 
     first.extra += ("--import", "all")
-    bootstrap(first)
+    first.launch()
     assert first.process.wait(WAIT_SECONDS_MAX) == 1, "shard 1 has imported all shards"
     assert "--import all/shard-1.rdb" in first.log_path.read_text()
 

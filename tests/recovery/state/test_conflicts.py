@@ -110,7 +110,7 @@ def test_a_second_attempt_has_no_setting_of_the_first(scene, stack):
     usual = node.extra
     node.extra += ("--import-setting", "maxmemory", "1")
     node.start()
-    wait_for(lambda: not node.alive() or not node.call("RAFT", "INIT"), "the failure")
+    wait_for(lambda: not node.alive(), "the failure")
     node.extra = usual
     group.start()
     assert (group.leader().call("DBSIZE"), node.info()["maxmemory"]) == (2, "0")

@@ -276,7 +276,7 @@ def record_recovery(arguments, files, scratch):
 
     with start(1, "--import", files / "shard-1.rdb") as first, start(2, "--import", files / "shard-2.rdb") as second:
         for nodes in (first, second):
-            wait_for(lambda nodes=nodes: nodes.nodes[0].call("RAFT", "INIT"), "a new cluster")
+            nodes.nodes[0].initialize()
         [client] = first.clients()
         wait_for(lambda: client("EXISTS", "{stays}int") and client("SHARD", "STATUS")["state"] == "stable", "the shards")
         reads = shard_reads(client)

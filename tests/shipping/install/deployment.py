@@ -93,6 +93,11 @@ class Deployment:
         """Only for a command that may be repeated."""
         return eventually(lambda: [self.client(self.pods()[0]).execute_command(*command)], str(command))[0]
 
+    def initialize(self) -> None:
+        """For the files of a release whose nodes needed no RAFT INIT."""
+        eventually(self.pods, "a pod starts")
+        eventually(lambda: self.voters() or self.client(self.pods()[0]).execute_command("RAFT", "INIT"), "RAFT INIT")
+
     def voters(self) -> list[int]:
         return self.call("INFO", "raft")["raft_voters"]
 

@@ -198,11 +198,23 @@ def test_hooks_get_what_they_need_and_no_more():
     weights = {kind: int(it.get("helm.sh/hook-weight", 0)) for kind, it in hooks if "pre-upgrade" in it.get("helm.sh/hook", "")}
     assert weights == {"Secret": -1, "ServiceAccount": -1, "Role": -1, "RoleBinding": -1, "Job": 0}
     jobs = [it["spec"].get("jobTemplate", it) for it in objects if it["kind"] in ("Job", "CronJob")]
-    assert len(jobs) == 3
+    assert len(jobs) == 4
     for job in jobs:
         [volume] = (it for it in job["spec"]["template"]["spec"]["volumes"] if it["name"] == "tls")
         assert [it["key"] for it in volume["secret"]["items"]] == ["ca.crt"]
         assert "tls.key" not in str(job)
+
+
+def test_no_hook_stands_between_new_pods_and_their_initialization() -> None:
+    """`helm --wait` and Flux run the last hook only when the pods are ready."""
+    ordinary = {
+        (it["kind"], it["metadata"]["name"]): it
+        for it in _render("holdfast", "--set", "reconciler=hooks")
+        if "helm.sh/hook" not in it["metadata"].get("annotations", {})
+    }
+    [pod] = (it["spec"]["template"]["spec"] for (kind, _), it in ordinary.items() if kind == "Job")
+    assert {"name": "PHASE", "value": "init"} in pod["containers"][0]["env"]
+    assert {(kind, pod["serviceAccountName"]) for kind in ("ServiceAccount", "Role", "RoleBinding")} <= ordinary.keys()
 
 
 def test_a_secret_without_a_location_stops_only_jobs_and_empty_nodes(scratch):

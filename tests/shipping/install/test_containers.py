@@ -20,11 +20,13 @@ from .manifests import SECRETS, Compose, Kubernetes
 def test_compose(packages, scratch):
     engine = Engine(packages, scratch)
     compose = Compose(engine)
-    first, *others = (name for name in compose.services if name != "backup")
+    first, *others = (name for name in compose.services if name not in ("backup", "init"))
     nodes = {first: compose.start(first)}
     wait_for(lambda: engine.dns.denied >= set(others), "the first node looks for the others")
     assert not compose.is_healthy(first, nodes[first])
+    init = compose.start("init")
     nodes |= {name: compose.start(name) for name in others}
+    assert init.wait() == 0
 
     def await_health():
         for name, node in nodes.items():
@@ -55,6 +57,8 @@ def test_compose(packages, scratch):
     for name, node in nodes.items():
         node.vanish()
         shutil.rmtree(scratch / f"volume-{name}")
+    # It would wait for the nodes if it meant to create another cluster.
+    assert compose.start("init").wait() == 0
     compose = Compose(engine, START_FLAGS="--import /backup", BACKUP_TO="/backup/2")
     nodes = {name: compose.start(name) for name in nodes}
     assert wait_for(lambda: _client(nodes[first], 6379).mget("backed-up"), "the import", tolerated=NOT_READY) == ["yes"]
@@ -193,6 +197,9 @@ class Pods:
             assert self._kubernetes.probe(pod, "readiness") == 503
         for pod in self.running.values():
             self._kubernetes.publish(pod)
+        # As the reconciler does.
+        first = self.client(self._kubernetes.pod_names[0])
+        wait_for(lambda: first.info("raft")["raft_voters"] or first.execute_command("RAFT", "INIT"), "RAFT INIT", tolerated=NOT_READY)
         for number, (name, pod) in enumerate(self.running.items(), 1):
             self._await(name, "readiness")
             _check_identity(pod, self._kubernetes.ports["redis"], number)

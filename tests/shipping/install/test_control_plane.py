@@ -71,6 +71,7 @@ def test_manifest(packages, scratch):
     _put_secret("holdfast", {"password": "for-clients", "cluster-secret": "between-nodes"})
     kubelet.images.add(f"holdfast:{_RELEASED}")
     kubectl("apply", "--filename", "-", input=run("git", "-C", ROOT, "show", f"{COMMITS[_RELEASED]}:tools/container/kubernetes.yaml"))
+    cluster.initialize()
     cluster.await_ready(3)
     _wait("poddisruptionbudget/holdfast", "--for=jsonpath={.status.disruptionsAllowed}=1")
     load = Load(cluster)
@@ -108,7 +109,10 @@ def test_shards(packages: Path, scratch: Path) -> None:
     os.environ.update(bucket.variables)
     ledger.chart = scratch / "tools/chart"
     ledger.values = {"image.tag": VERSION, "memory": "512Mi", "cpu": "100m", "backup.secret": "backup"}
-    run(*ledger.helm("install"))
+    # The released chart does not initialize the present programs.
+    install = subprocess.Popen(ledger.helm("install"), stdout=subprocess.DEVNULL)
+    ledger.initialize()
+    assert install.wait() == 0
     load = Load(ledger)
     load.await_progress()
     ledger.chart = CHART

@@ -11,10 +11,18 @@ from .harness import CHART, run
 # They replace the functions of requests.sh that use the network, and answer from files. Node 1 of each group leads.
 _STAND_INS = r"""
 probe() { echo 200; }
-redis() { (($1 != 1)) || cat "$group.info"; }
+redis() {
+    if [[ $2 == raft ]]; then
+        echo "$group: ${*:2}" >>changes
+        echo "${RAFT_REPLY:-OK}"
+    elif (($1 == 1)); then
+        cat "$group.info"
+    fi
+}
 api() {
     status=404 answer=
-    [[ -e ${2##*/}.json || $2 == */eviction ]] || return
+    [[ $2 != */configmaps ]] || touch "$group-initialized.json"
+    [[ -e ${2##*/}.json || $2 == */eviction || $2 == */configmaps ]] || return
     status=200
     [[ $1 == GET ]] && answer=$(<"${2##*/}.json") || echo "$1 $2" >>changes
 }
@@ -28,22 +36,30 @@ _POD = {
     "metadata": {"uid": "1", "labels": {"controller-revision-hash": "old"}},
     "status": {"conditions": [{"type": "Ready", "status": "True"}]},
 }
+_EMPTY = "raft_phase:loading\nraft_last_log_index:-1\nraft_voters:\n"
+_RECORD = "POST api/v1/namespaces/shop/configmaps"
 
 
 def _leader(level: int, level_max: int) -> str:
     return f"raft_phase:leading\nraft_voters:1,2,3\nraft_format_level:{level}\nraft_format_level_max:{level_max}\n"
 
 
-def _run_round(directory: Path, step: str, *infos: str) -> tuple[str, list[str]]:
+@pytest.fixture(autouse=True)
+def _initialized(scratch: Path) -> None:
+    """The first group has had a cluster."""
+    (scratch / "holdfast-initialized.json").touch()
+
+
+def _run_round(directory: Path, step: str, *infos: str, **settings: str) -> tuple[str, list[str]]:
     """Takes the INFO of each group's first node. Returns what the step waits for, and its requests for changes."""
     for group, info in zip(("holdfast", "holdfast-shard2"), infos, strict=False):
         (directory / f"{group}.info").write_text(info)
         for name, definition in {group: _STATEFUL_SET, **{f"{group}-{ordinal}": _POD for ordinal in range(3)}}.items():
             (directory / f"{name}.json").write_text(json.dumps(definition, indent=2))
-    (directory / "changes").touch()
+    (directory / "changes").write_text("")
     script = "".join((CHART / f"files/reconcile/{name}.sh").read_text() for name in ("main", "group", "shards", "requests"))
     variables = {"NAME": "holdfast", "NAMESPACE": "shop", "CHECKSUM": "new", "REPLICAS": "3", "VOTERS": "3"}
-    variables |= {"SHARDS": str(len(infos)), "ACTIVE_SHARDS": str(len(infos)), "PATH": os.environ["PATH"]}
+    variables |= {"SHARDS": str(len(infos)), "ACTIVE_SHARDS": str(len(infos)), "PATH": os.environ["PATH"], **settings}
     output = run("bash", "-c", f'{script}{_STAND_INS}{step} && echo done || echo "$waiting"', env=variables, cwd=directory)
     return output.splitlines()[-1], (directory / "changes").read_text().splitlines()
 
@@ -76,3 +92,19 @@ def test_any_other_group_loses_one_follower_first(scratch, level, level_max):
 def test_a_group_without_a_leader_gets_the_release_but_keeps_its_running_pods(scratch):
     assert _run_round(scratch, "prepare", "") == ("done", [])
     assert _run_round(scratch, "settle", "") == ("no node of holdfast leads", [])
+
+
+@pytest.mark.parametrize("step", ["initialize", "settle"])
+def test_a_new_shard_is_initialized_once_and_lost_volumes_never(scratch: Path, step: str) -> None:
+    assert _run_round(scratch, step, _EMPTY, _EMPTY)[1] == ["holdfast-shard2: raft init", _RECORD]
+    assert _run_round(scratch, step, _EMPTY, _EMPTY)[1] == []
+    assert _run_round(scratch, "settle", _EMPTY, _EMPTY)[0].endswith("docs/kubernetes.md#all-volumes-lost")
+
+
+def test_a_refused_initialization_is_not_recorded(scratch: Path) -> None:
+    waiting, changes = _run_round(scratch, "initialize", _leader(9, 9), _EMPTY, RAFT_REPLY="ERR node 2 does not answer")
+    assert (waiting, changes) == ("RAFT INIT in holdfast-shard2: ERR node 2 does not answer", ["holdfast-shard2: raft init"])
+
+
+def test_a_group_of_an_earlier_release_is_only_recorded(scratch: Path) -> None:
+    assert _run_round(scratch, "initialize", _leader(8, 8), _leader(8, 8)) == ("done", [_RECORD])

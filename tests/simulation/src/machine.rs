@@ -105,6 +105,8 @@ pub(crate) struct Machine {
     pub(crate) flags: Vec<String>,
     /// The options and flags of its last start.
     given: BTreeMap<String, String>,
+    /// Its starts have `--init` until it has been in a cluster.
+    has_joined: bool,
     pub(crate) trouble: Trouble,
     /// World milliseconds per 1,000 local milliseconds. Above 1,000 the clock is slow.
     pub(crate) rate_permille: u64,
@@ -150,6 +152,7 @@ impl Machine {
             options: BTreeMap::new(),
             flags: Vec::new(),
             given: BTreeMap::new(),
+            has_joined: false,
             trouble: Trouble::default(),
             rate_permille: 1000,
             wall_offset_ms: 0,
@@ -295,6 +298,10 @@ impl Machine {
 
     fn read_identity(&mut self) {
         self.identity = identity_of(&self.disk.path());
+        self.has_joined |= self
+            .identity
+            .as_ref()
+            .is_some_and(|it| it.cluster_id.is_some());
     }
 
     /// Steps its wall clock to this offset from the true time.

@@ -27,7 +27,7 @@
 spec:
   {{- include "holdfast.pod" . | nindent 2 }}
   restartPolicy: {{ eq $phase "always" | ternary "Always" "Never" }}
-  serviceAccountName: {{ include "holdfast.reconcilerName" . }}
+  serviceAccountName: {{ eq $phase "init" | ternary (printf "%s-init" $name) (include "holdfast.reconcilerName" .) }}
   containers:
     - name: reconcile
       {{- include "holdfast.container" . | nindent 6 }}

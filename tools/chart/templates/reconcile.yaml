@@ -4,8 +4,10 @@
 {{- $sets := list (include "holdfast.group" (list . (add1 $shards))) -}}
 {{- $pods := list -}}
 {{- $claims := list -}}
+{{- $records := list -}}
 {{- range $group := include "holdfast.groups" . | fromJsonArray -}}
   {{- $sets = append $sets $group -}}
+  {{- $records = append $records (printf "%s-initialized" $group) -}}
   {{- range until 5 }}{{ $pods = append $pods (printf "%s-%d" $group .) }}{{ end -}}
   {{- range list 3 4 }}{{ $claims = append $claims (printf "data-%s-%d" $group .) }}{{ end -}}
 {{- end -}}
@@ -32,6 +34,9 @@ rules:
   - {apiGroups: [""], resources: [pods/eviction], verbs: [create], resourceNames: {{ toJson $pods }}}
   - {apiGroups: [""], resources: [persistentvolumeclaims], verbs: [get, delete], resourceNames: {{ toJson $claims }}}
   - {apiGroups: [""], resources: [persistentvolumeclaims], verbs: [get], resourceNames: [data-{{ include "holdfast.group" (list . 2) }}-0]}
+  - {apiGroups: [""], resources: [configmaps], verbs: [get, delete], resourceNames: {{ toJson $records }}}
+  # Kubernetes cannot limit this one to names.
+  - {apiGroups: [""], resources: [configmaps], verbs: [create]}
   {{- if $hasHooks }}
   - {apiGroups: [batch], resources: [jobs], verbs: [delete], resourceNames: [{{ $name }}-reconcile]}
   {{- else if .Values.monitoring.podMonitor }}
@@ -72,6 +77,39 @@ spec:
   backoffLimit: 2
   template:
     {{- include "holdfast.reconcilerPod" (list . "after") | nindent 4 }}
+---
+# These four are no hooks, because Helm may wait for the new pods first.
+apiVersion: v1
+kind: ServiceAccount
+metadata:
+  name: {{ $name }}-init
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: {{ $name }}-init
+rules:
+  - {apiGroups: [""], resources: [configmaps], verbs: [get], resourceNames: {{ toJson $records }}}
+  - {apiGroups: [""], resources: [configmaps], verbs: [create]}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: {{ $name }}-init
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: {{ $name }}-init}
+subjects:
+  - {kind: ServiceAccount, name: {{ $name }}-init}
+---
+{{- $pod := include "holdfast.reconcilerPod" (list . "init") }}
+apiVersion: batch/v1
+kind: Job
+metadata:
+  # Kubernetes refuses to change a Job.
+  name: {{ $name }}-init-{{ printf "%d %s" .Release.Revision $pod | sha256sum | trunc 8 }}
+spec:
+  ttlSecondsAfterFinished: 3600
+  template:
+    {{- $pod | nindent 4 }}
 {{- else }}
 ---
 # Each change of the values replaces this pod, so its rollout ends when the nodes match the release.

@@ -112,15 +112,37 @@ fn a_single_listed_node_bootstraps_only_on_request_and_only_once() {
 }
 
 #[test]
-fn init_is_refused_with_three_listed_nodes_or_when_rejoining() {
+fn any_listed_node_creates_the_cluster_on_request_and_lost_disks_create_none() {
+    let mut cluster = Cluster::of(3);
+    cluster.founding = Some(Founding::Consents);
+    (1..=3).for_each(|id| cluster.start(id));
+    cluster.assert_that_nothing_is_formed();
+    let outcome = cluster.change_at(3, Change::Init);
+    assert!(
+        matches!(outcome, Ok(()) | Err(crate::ChangeError::Unknown)),
+        "{outcome:?}"
+    );
+    cluster.write("precious", &[1, 2, 3]);
+    assert!(cluster.refusal_to_form(2).contains("is in cluster"));
+    for id in 1..=3 {
+        cluster.stop(id);
+        let disk = Disk::new(u8::try_from(100 + id).expect("small"));
+        cluster.disks.insert(id, disk);
+    }
+    (1..=3).for_each(|id| cluster.start(id));
+    cluster.assert_that_nothing_is_formed();
+}
+
+#[test]
+fn init_is_refused_while_a_listed_node_is_down_or_rejoins() {
     let mut cluster = Cluster::of(3);
     cluster.start(1);
     assert!(
         cluster
             .refusal_to_form(1)
-            .contains("bootstrap automatically")
+            .contains("node 2 does not answer")
     );
-    cluster.may_form = false;
+    cluster.founding = Some(Founding::Refuses);
     cluster.start_with(2, cluster.list[1..2].to_vec());
     assert!(cluster.refusal_to_form(2).contains("is waiting to rejoin"));
     cluster.assert_that_nothing_is_formed();
@@ -130,7 +152,7 @@ fn init_is_refused_with_three_listed_nodes_or_when_rejoining() {
 fn rejoining_nodes_do_not_count_as_uninitialized() {
     let mut cluster = Cluster::of(3);
     cluster.start(1);
-    cluster.may_form = false;
+    cluster.founding = Some(Founding::Refuses);
     cluster.start(2);
     cluster.start(3);
     cluster.assert_that_nothing_is_formed();

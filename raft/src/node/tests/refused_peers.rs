@@ -65,7 +65,7 @@ impl FakePeer {
         let own = cluster.disks[&1].dir.path().to_owned();
         let options = PeerOptions {
             list: cluster.list.clone(),
-            may_form: true,
+            founding: Founding::Asks,
             secret: self.secret.to_vec(),
             belonging: Arc::new(
                 Belonging::new(self.cluster, Box::new(|_| Ok(())))
@@ -101,6 +101,7 @@ impl FakePeer {
             standing: crate::transport::standing::Standing::default(),
             terms: crate::storage::term_history::TermHistory::default(),
             is_shard: Arc::default(),
+            init_commands_count: Arc::default(),
         }
     }
 }

@@ -25,8 +25,8 @@ pub(super) const OPTIONS: &[Definition] = &[
         },
     ),
     words("cluster", parsers::plain, "").at_start_unlike_redis().sets(
-        "All nodes, including this one, each as `id=host:port[:peer-port][/tls-port]`. Three or more nodes bootstrap \
-         automatically; fewer need RAFT INIT. Empty runs a single node.",
+        "All nodes, including this one, each as `id=host:port[:peer-port][/tls-port]`. RAFT INIT creates \
+         their cluster. Empty runs a single node.",
         |config, value| {
             // Only the ids are needed here. Default peer ports depend on `peer-port`, which may be set later.
             let list = parse_list(&value.string(), 0)?;

@@ -30,6 +30,9 @@ impl Machine {
         self.given = self.options.clone();
         self.given
             .extend(self.flags.drain(..).map(|it| (it, String::new())));
+        if !self.has_joined {
+            self.given.insert("init".to_owned(), String::new());
+        }
         self.advance_clock(now_ms);
         let _span = self.select(now_ms);
         let progress = self.setup(now_ms).start();

@@ -24,6 +24,20 @@ settle_group() { # NUMBER
     are_ready_except none
 }
 
+# Empty volumes may be new or lost. So a ConfigMap, which belongs to no release, records that the group has had a cluster.
+initialize_group() { # NUMBER
+    local reply
+    select_group "$1"
+    api GET "$config_maps/$group-initialized" && return
+    ((status == 404)) || return
+    if ! read_members; then
+        reply=$(redis 1 raft init)
+        waiting="RAFT INIT in $group: $reply"
+        [[ $reply == OK || $reply == *'this node is in cluster'* ]] || return
+    fi
+    api POST "$config_maps" "{\"metadata\": {\"name\": \"$group-initialized\"}}" && did "$group is initialized"
+}
+
 # Removes the members whose pods the release is about to stop.
 shrink_group() { # NUMBER
     select_group "$1"
@@ -102,11 +116,13 @@ evict() { # ID
 # Sets `leader`, `voters`, `learners` and `repairing`, as the leader knows them.
 # Fails with `is_too_old` set if this release cannot join the group, so that no step changes it.
 read_members() {
-    local id info refusal=
+    local id info refusal= is_empty=
     is_too_old=
     for id in $(seq $replicas_max); do
         info=$(redis "$id" info raft)
         [[ $info != *NOAUTH* ]] || refusal="the nodes refuse the Secret's password"
+        [[ $info != *raft_last_log_index:-1* ]] || is_empty=${is_empty:-yes}
+        [[ $info != *raft_last_log_index:[0-9]* ]] || is_empty=no
         [[ $info == *raft_phase:leading* ]] || continue
         check_format_level "$info" || { is_too_old=yes; return 1; }
         leader=$id
@@ -117,6 +133,7 @@ read_members() {
         return 0
     done
     waiting=${refusal:-no node of $group leads}
+    [[ $refusal || $is_empty != yes ]] || waiting+=", and its volumes are empty: see docs/kubernetes.md#all-volumes-lost"
     return 1
 }
 

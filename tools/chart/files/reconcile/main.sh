@@ -5,6 +5,7 @@
 #
 # PHASE=always   is the Deployment. It runs `settle` for ever, and is ready while that succeeds.
 # PHASE=after    is Helm's last hook. It runs `settle` until that succeeds.
+# PHASE=init     is a Job beside the hooks. It runs `initialize`, because `helm --wait` runs no hook before the pods are ready.
 # PHASE=before   is Helm's first hook. It runs `prepare`, so that Helm stops no pod that is still needed.
 #
 # SHARDS groups have REPLICAS pods each. The first ACTIVE_SHARDS groups are to own the slots, and the first VOTERS
@@ -17,6 +18,7 @@ main() {
     case $PHASE in
         always) keep_settled ;;
         after) repeat settle 1800 ;;
+        init) repeat initialize 1800 ;;
         # Members must not be removed long after Helm has reported a failure.
         before) repeat prepare 60 ;;
     esac
@@ -51,16 +53,29 @@ repeat() { # STEP IDLE_SECONDS_MAX
 
 # One group at a time, so that a broken release costs one pod in all.
 settle() {
-    local number
+    local number uninitialized=
     no_group_is_too_old || return
+    # A group may need its pods replaced before it can be initialized.
+    initialize || uninitialized=$waiting
     for number in $(seq "$ACTIVE_SHARDS"); do
         settle_group "$number" || { introduce_shards; return 1; }
     done
+    waiting=$uninitialized
+    [[ -z $uninitialized ]] || return
     if ((SHARDS == 1)); then
         # The chart leaves cluster mode to the operator of a release that never had a second group.
         api GET "$claims/data-$(group_name 2)-0" || { ((status == 404)); return; }
     fi
     settle_shards
+}
+
+initialize() {
+    local number reason=
+    for number in $(seq "$ACTIVE_SHARDS"); do
+        initialize_group "$number" || reason=$waiting
+    done
+    waiting=$reason
+    [[ -z $reason ]]
 }
 
 prepare() {

@@ -2,6 +2,7 @@
 account=/var/run/secrets/kubernetes.io/serviceaccount
 pods=api/v1/namespaces/$NAMESPACE/pods
 claims=api/v1/namespaces/$NAMESPACE/persistentvolumeclaims
+config_maps=api/v1/namespaces/$NAMESPACE/configmaps
 stateful_sets=apis/apps/v1/namespaces/$NAMESPACE/statefulsets
 
 # Prints the HTTP status, or 000. Like the kubelet's probes, it sends no secret and verifies no certificate.

@@ -69,7 +69,7 @@ add_shards() {
 # These groups get their repairs, but are not waited for, because one may never have started.
 drain_shards() {
     local number
-    [[ $others ]] || return 0
+    [[ $others ]] || { forget_drained_groups; return; }
     for number in $draining; do
         settle_group "$number"
     done
@@ -80,6 +80,14 @@ drain_shards() {
         return 1
     done
     has_no_other_shards
+}
+
+# They have no keys to lose, and may come back with new volumes.
+forget_drained_groups() {
+    local number
+    for number in $draining; do
+        api DELETE "$config_maps/$(group_name "$number")-initialized" || ((status == 404)) || return
+    done
 }
 
 has_no_other_shards() {
