@@ -20,7 +20,7 @@ use crate::storage::identity::Identity;
 use crate::storage::links;
 
 /// `holdfast.service` creates these when it starts.
-const SERVICE_FOLDERS: [&str; 2] = ["/run/holdfast", "/var/log/holdfast"];
+const SERVICE_FOLDERS: [&str; 3] = ["/run/holdfast", "/var/lib/holdfast", "/var/log/holdfast"];
 /// No empty node uses less memory. A start measures its own use.
 const EMPTY_NODE_BYTES_MIN: usize = 7_000_000;
 
@@ -80,6 +80,12 @@ fn start_errors(config: &Config) -> Vec<String> {
         && let Err(error) = holdfast_files::refuse_unmounted(&config.dir)
     {
         warn!(%error, "the node cannot create `dir` until its file system is mounted");
+    } else if !is_awaited_from_service(&config.dir) {
+        errors.extend(
+            start::refuse_missing_directory(config)
+                .err()
+                .map(|it| it.to_string()),
+        );
     }
     let certificate = config.settings.text("tls-cert-file").unwrap_or_default();
     if !certificate.is_empty() && config.tls.port == 0 && !config.tls.is_between_nodes() {
@@ -135,12 +141,20 @@ fn check_writable(path: &Path) -> io::Result<()> {
         _ => &path,
     };
     links::refuse_dangling(checked)?;
-    if SERVICE_FOLDERS.map(Path::new).contains(&checked) && !checked.exists() {
-        warn!(
-            "{} does not exist; only the systemd service creates it",
-            checked.display()
-        );
+    if is_awaited_from_service(checked) {
         return Ok(());
     }
     Ok(access(checked, Access::WRITE_OK)?)
+}
+
+/// Whether this is a missing folder that the service will create. Warns if so.
+fn is_awaited_from_service(folder: &Path) -> bool {
+    let is_awaited = SERVICE_FOLDERS.map(Path::new).contains(&folder) && !folder.exists();
+    if is_awaited {
+        warn!(
+            "{} does not exist; only the systemd service creates it",
+            folder.display()
+        );
+    }
+    is_awaited
 }

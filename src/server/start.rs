@@ -32,6 +32,7 @@ use crate::platform::anchor::Anchor;
 use crate::raft_group::peer_options::{self, Transport};
 use crate::storage::data_files::LOG_DIRECTORY;
 use crate::storage::identity::{self, Identity, IdentityError, Owner, failed};
+use crate::storage::links;
 use crate::storage::marker::{Marker, Markers};
 use decision::{Plan, Question, Refusal, Stop, decide};
 use facts::{Facts, Flags};
@@ -78,6 +79,7 @@ impl Claim {
         // The lock needs the directory, and a refused start must not create it.
         if !config.dir.exists() {
             settle(config, &mut facts, survey)?;
+            refuse_missing_directory(config)?;
         }
         let (lock, anchor) = lock(&config.dir)?;
         facts.directory = Directory::observe(config)?;
@@ -182,6 +184,17 @@ pub(super) fn check_source(config: &Config) -> Result<(), ServerError> {
             Err(messages::error(config, Refusal::MissingSource(why)))
         }
         _ => Ok(()),
+    }
+}
+
+/// A mistyped `dir`, or one on a missing volume, must not become an empty database. A path that cannot
+/// be created either has an error of its own.
+pub(super) fn refuse_missing_directory(config: &Config) -> Result<(), IdentityError> {
+    let dir = &config.dir;
+    let is_missing = matches!(dir.try_exists(), Ok(false)) && links::refuse_dangling(dir).is_ok();
+    match is_missing && !config.may_create_dir {
+        true => Err(IdentityError::NoDirectory(dir.clone())),
+        false => Ok(()),
     }
 }
 

@@ -109,6 +109,9 @@ pub enum IdentityError {
         /// The stored node id.
         found: u64,
     },
+    /// The configured directory is not there.
+    #[error("the data directory {} does not exist; check `dir` and its volume, or create the directory for a new node", .0.display())]
+    NoDirectory(PathBuf),
     /// Another process has locked the directory.
     #[error("{} is in use by another process", .0.display())]
     InUse(PathBuf),

@@ -140,7 +140,7 @@ class _Trial:
             number=0
             for disk in /dev/vd[c-z]; do
                 number=$((number + 1)); mkdir /data$number
-                (mount -t {self._file_system} $disk /data$number &&
+                (mount -t {self._file_system} $disk /data$number && mkdir -p /data$number/node && sync &&
                     /mnt/holdfast --dir /data$number/node --port 700$number {options}; echo {_EXIT}) &
             done
             exec sleep infinity

@@ -123,6 +123,7 @@ impl Nodes {
     /// Starts a node, with the fixture's `node.conf` if it has one.
     fn spawn(&self, id: usize) -> Child {
         let (ports, config_file) = (&self.ports[id - 1], self.folder.path().join("node.conf"));
+        std::fs::create_dir_all(self.path("node", id)).expect("a data directory");
         let mut command = Command::new(env!("CARGO_BIN_EXE_holdfast"));
         command
             .args(config_file.exists().then_some(&config_file))

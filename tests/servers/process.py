@@ -98,6 +98,7 @@ class Server:
     def launch(self, cwd=None):
         """Starts the process and returns at once."""
         command = self.flavour.command(self.port, self.directory, self.mode, self.extra)
+        (pathlib.Path(cwd or "") / self.directory).mkdir(parents=True, exist_ok=True)
         variables = {**self.environment, **self.flag_variables}
         with open(self.log_path, "ab") as log:
             self.process = subprocess.Popen(

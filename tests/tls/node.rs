@@ -93,6 +93,7 @@ impl Node {
             .append(true)
             .open(folder.path().join("log"))
             .expect("a log");
+        std::fs::create_dir_all(folder.path().join("data")).expect("a data directory");
         let process = Command::new(env!("CARGO_BIN_EXE_holdfast"))
             .args([
                 "--port",

@@ -25,7 +25,7 @@ Examples:
         --bind a --cluster-secret-file key   Run one of three; then RAFT INIT
 
 Common options, also as lines of FILE or variables such as HOLDFAST_DIR:
-    --dir PATH                 Data directory
+    --dir PATH                 Data directory, which must exist
     --bind ADDRESS ...         Addresses to listen on
     --requirepass-file PATH    File with the clients' password
     --maxmemory SIZE           Memory limit, such as 4gb
@@ -65,7 +65,7 @@ A new database:
     --init
             Create a new, empty cluster if all listed nodes are empty, as RAFT INIT does. For
             throwaway clusters, because it does so again after the loss of all disks.
-            HOLDFAST_INIT=yes is the same.
+            HOLDFAST_INIT=yes is the same. Like --import and --rejoin, it creates a missing `dir`.
 
 Import and export:
     --import PATH [--import-time TIME]

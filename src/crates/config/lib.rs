@@ -229,6 +229,8 @@ pub struct Config {
     pub dir: PathBuf,
     /// Nobody has chosen `dir`.
     pub has_default_dir: bool,
+    /// Whether a start creates `dir`: it has its default value, or a flag says that the node is new.
+    pub may_create_dir: bool,
     /// `rdbcompression`.
     pub rdb_compression: bool,
     /// `databases`.
@@ -427,6 +429,7 @@ impl Config {
             passwords: Vec::new(),
             dir: PathBuf::new(),
             has_default_dir: false,
+            may_create_dir: false,
             databases_count: 0,
             bulk_bytes_max: 0,
             command_output_bytes_max: 0,

@@ -249,6 +249,9 @@ fn combined(errors: Vec<StartError>) -> StartError {
 /// Stores the absolute path, which `CONFIG GET dir` returns.
 fn set_dir(config: &mut Config, dir: &Path) -> Result<(), StartError> {
     config.has_default_dir = config.settings.given_text("dir").is_none();
+    let once = &config.once;
+    let is_new = once.init || once.rejoin || once.import.is_some();
+    config.may_create_dir = is_new || config.dir == Config::default().dir;
     let words: [&[u8]; 1] = [dir.as_os_str().as_encoded_bytes()];
     config
         .set(b"dir", &words, Origin::First)

@@ -94,6 +94,7 @@ impl Node {
 }
 
 fn command(folder: &Path, options: &[&str]) -> Command {
+    std::fs::create_dir_all(folder.join(DATA)).expect("a data directory");
     let mut command = Command::new(env!("CARGO_BIN_EXE_holdfast"));
     command
         .args(["--port", "0", "--save", "", "--wal-segment-bytes", "1mb"])

@@ -134,9 +134,33 @@ fn a_new_node_starts_at_the_top_of_a_volume_and_rejoin_moves_only_its_files() {
 }
 
 #[test]
-fn missing_parents_of_the_data_directory_are_created() {
+fn a_missing_data_directory_is_an_error_until_it_is_made() {
     let mut host = Host::new("true");
-    host.options.extend(["--dir", "a/b/c"].map(String::from));
+    host.options.extend(["--dir", "a/b"].map(String::from));
+    for flags in [
+        &[][..],
+        &["--check-config"],
+        &["--cluster", "1=127.0.0.1:1"],
+    ] {
+        let log = host.refusal(flags);
+        assert!(log.contains("a/b does not exist"), "{log}");
+        assert!(!host.path("a").exists());
+    }
+    host.put("a/b/lost+found/file", "");
     assert_eq!(host.start(&[]).ask("SET k v"), "OK");
-    assert!(host.path("a/b/c/identity").exists());
+}
+
+#[test]
+fn the_flags_of_a_new_node_create_the_data_directory_and_its_parents() {
+    let [peer_port, other_port] = free_ports();
+    let list = format!("1=127.0.0.1:1:{peer_port} 2=127.0.0.1:2:{other_port}");
+    let rejoin = ["--rejoin", "--bind", "127.0.0.1", "--cluster", &list];
+    for flags in [&["--init"][..], &["--import", "source.aof"], &rejoin] {
+        let mut host = Host::new("true");
+        host.put("source.aof", "*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$1\r\nv\r\n");
+        host.options.extend(["--dir", "a/b/c"].map(String::from));
+        host.spawn(flags);
+        host.client();
+        assert!(host.path("a/b/c/identity").exists(), "{flags:?}");
+    }
 }

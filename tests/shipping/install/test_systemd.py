@@ -73,7 +73,7 @@ def _crashes_and_passing_faults_restart_the_node(machine: Machine) -> None:
         machine.run(f"kill -{signal} {pid}")
         wait_for(lambda pid=pid: _show(machine, "MainPID") not in (pid, "0"), "a new process")
         _await_value(machine, "balance", "100")
-    machine.run("systemctl stop holdfast; systemd-run --unit squatter --service-type notify holdfast --dir /tmp/other --supervised systemd")
+    machine.run("systemctl stop holdfast; systemd-run --unit squatter --service-type notify holdfast --init --dir /tmp/other --supervised systemd")
     machine.run("systemctl --no-block start holdfast")
     wait_for(lambda: int(_show(machine, "NRestarts")) >= 2, "restarts while the port is in use")
     machine.run("systemctl stop squatter")

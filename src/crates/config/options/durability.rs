@@ -23,7 +23,7 @@ const SNAPSHOT: &str = "Snapshots are always checksummed and fsynced.";
 
 pub(super) const OPTIONS: &[Definition] = &[
     text("dir", "data").protected().sets(
-        "Data directory, which holds the log, the snapshots and the node's identity. It cannot change while the node runs.",
+        "Data directory, which holds the log, the snapshots and the node's identity. Any but the default must exist. It cannot change while the node runs.",
         |config, value| {
             let dir = std::path::PathBuf::from(value.string());
             if config.is_running && dir != config.dir {
