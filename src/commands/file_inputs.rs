@@ -4,7 +4,7 @@
 use holdfast_config::nodes::parse_primary;
 
 use crate::client::registry::{Found, Registered};
-use crate::migration::import::primary::{own_data, promotion};
+use crate::migration::import::primary::{self, promotion};
 use crate::node::access::users::marker;
 use crate::node::files::inputs::{Contents, Plan};
 use crate::node::jobs::queue::Location;
@@ -54,7 +54,7 @@ pub(crate) fn declare(plan: &mut Plan<'_>, command: &Registered, line: &[&[u8]])
             marker::declare(plan);
         }
         ("replicaof" | "slaveof", [host, port]) => match parse_primary(host, port) {
-            Ok(Some(address)) => own_data::declare(plan, &address),
+            Ok(Some(address)) => primary::declare(plan, &address),
             Ok(None) => promotion::declare(plan),
             Err(_) => {}
         },

@@ -28,6 +28,7 @@ use holdfast_raft::{FormatLevels, InitialImport, PeerOptions, SourceKind};
 use tracing::warn;
 
 use super::ServerError;
+use crate::node::jobs::source::role;
 use crate::platform::anchor::Anchor;
 use crate::raft_group::peer_options::{self, Transport};
 use crate::storage::data_files::LOG_DIRECTORY;
@@ -93,6 +94,10 @@ impl Claim {
             step.take(config, &mut directory)?;
         }
         drop_ignored_flags(config, plan.flags);
+        if plan.flags.replicaof && !facts.flags.replicaof {
+            let note = directory.primary.as_deref().unwrap_or_default();
+            config.set_primary(Some(role::primary_in(note)));
+        }
         let mut identity = Identity::load_existing(&config.dir)?;
         if plan.flags.force {
             identity.leave_cluster();

@@ -64,9 +64,12 @@ impl Marker {
     pub(crate) const CLUSTER_COPY: Self = Self(holdfast_raft::COPY_FILE, 21);
     /// A member was forced out of the cluster. Its note has the ids of both. Raft sets it.
     pub(crate) const FORCED_OUT: Self = Self(holdfast_raft::FORCED_OUT_FILE, 22);
+    /// A single node is a replica until REPLICAOF NO ONE. Its note has the primary's address.
+    pub(crate) const REPLICA: Self = Self("replica-of", 23);
 
     /// Every marker of the data directory. `--rejoin` leaves behind a file that is not listed here.
-    pub(crate) const ALL: [Self; 21] = [
+    pub(crate) const ALL: [Self; 22] = [
+        Self::REPLICA,
         Self::CLUSTER_COPY,
         Self::FORCED_OUT,
         Self::DIVERGED,

@@ -21,7 +21,7 @@ mod block;
 pub(crate) mod hand_over;
 mod link;
 mod masters;
-pub(crate) mod own_data;
+mod own_data;
 pub(crate) mod promotion;
 mod remote;
 mod stream;
@@ -39,8 +39,10 @@ use super::execute::can_execute;
 use super::{ImportError, in_directory, wait_until};
 use crate::client::session::Session;
 use crate::node::core::{Core, Shared};
+use crate::node::files::inputs::{self, Plan};
 use crate::node::jobs::primary_link::{Feed, LinkState};
 use crate::node::jobs::source;
+use crate::node::jobs::source::role::{self, Following};
 use crate::node::sharding;
 use crate::storage::marker::Marker;
 use apply::{Replicator, Resumption};
@@ -99,6 +101,8 @@ async fn replicate(shared: &Shared, resumption: Option<Resumption>) -> Result<()
     if is_own && source::holds_data(shared.borrow().group.keyspace()) {
         return Err(ImportError::OwnData);
     }
+    // The option `replicaof` lasts only from here on, so removing a leftover one is enough.
+    role::record(&shared.borrow());
     if source::cluster_nodes(&shared.borrow().group).is_some() {
         return masters::replicate(shared, address).await;
     }
@@ -109,6 +113,14 @@ async fn replicate(shared: &Shared, resumption: Option<Resumption>) -> Result<()
     Replicator::new(shared, feed, Rc::default())?
         .run(resumption)
         .await
+}
+
+/// Declares the inputs of [`follow`].
+pub(crate) fn declare(plan: &mut Plan<'_>, address: &Address) {
+    own_data::declare(plan, address);
+    if let Some(following) = Following::of(plan.core, address) {
+        plan.add(following);
+    }
 }
 
 /// Makes this node or cluster the replica of one server.
@@ -143,6 +155,10 @@ pub(crate) fn follow(
         ));
     }
     own_data::check(core, session, &address)?;
+    if let Some(following) = Following::of(core, &address) {
+        let stored = inputs::value(core, session, &following);
+        stored.map_err(|error| refusal(&format!("cannot record the primary: {error}")))?;
+    }
     info!(
         host = address.host,
         port = address.port,

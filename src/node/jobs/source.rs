@@ -2,13 +2,14 @@
 //! and which primary the leader replicates. `migration::import` moves the data.
 //!
 //! A single node logs only the stage of an `online` import, a promotion, and the copy of a whole Redis Cluster.
-//! Otherwise it uses marker files and its own configuration. See "Initial
+//! Otherwise it uses marker files. See "Initial
 //! import" in `docs/internals/invariants.md`.
 
 pub(crate) mod copy;
 pub(crate) mod finding;
 pub(crate) mod online;
 pub(crate) mod restore;
+pub(crate) mod role;
 pub(crate) mod sentinels;
 
 use std::time::{Duration, Instant};
@@ -148,6 +149,7 @@ pub(crate) fn sync(core: &mut Core) {
 /// Ends this node's link to a primary. If the node leads, it opens one to `address`.
 pub(crate) fn use_primary(core: &mut Core, address: Option<Address>) {
     core.config.set_primary(address);
+    role::record(core);
     core.jobs.primary_mut().restart();
     hiding::update(core);
 }

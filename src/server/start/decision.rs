@@ -3,7 +3,7 @@
 //! A flag that was left in a service file must be harmless. Each has a marker, which says that the
 //! previous start had it too, and keeps it from acting. A start without the flag removes the marker.
 
-use std::mem::take;
+use std::mem::{replace, take};
 use std::path::PathBuf;
 
 use holdfast_raft::{ImportExpectation, Loss, Survivor};
@@ -87,7 +87,7 @@ pub(super) enum Refusal {
     ExportOfMember,
     NothingToForce,
     UnfinishedImport,
-    ReplicaWithCluster,
+    StillReplica,
     /// This peer runs an older release below the oldest format level that this version writes.
     OlderGroup(u64),
     ForeignData(String),
@@ -131,6 +131,7 @@ pub(super) enum Notice {
     ForceWithoutData,
     OtherCluster(u64),
     NewDatabase,
+    StillReplica,
 }
 
 /// Decides what a start does at this stage. The facts stay the same from stage to stage, and so does
@@ -144,6 +145,7 @@ pub(super) fn decide(facts: &Facts, stage: Stage) -> Result<Plan, Stop> {
     check_older_group(facts)?;
     plan.set_files_aside(facts)?;
     plan.ignore_leftover_flags(facts);
+    plan.resume_replication(facts)?;
     plan.check_directory(facts)?;
     plan.check_source(facts)?;
     plan.prepare_new_directory(facts)?;
@@ -230,6 +232,20 @@ impl Plan {
         }
     }
 
+    /// Only REPLICAOF NO ONE makes a replica a primary.
+    fn resume_replication(&mut self, facts: &Facts) -> Result<(), Stop> {
+        if self.directory.has(Marker::REPLICA) && !self.flags.export {
+            refuse_if(
+                facts.role.is_member() || self.flags.import,
+                Refusal::StillReplica,
+            )?;
+            if !replace(&mut self.flags.replicaof, true) {
+                self.notices.push(Notice::StillReplica);
+            }
+        }
+        Ok(())
+    }
+
     /// Refuses a directory that contradicts the options.
     fn check_directory(&self, facts: &Facts) -> Result<(), Stop> {
         let (dir, flags) = (&self.directory, self.flags);
@@ -247,7 +263,7 @@ impl Plan {
         let is_partial = dir.has(Marker::UNFINISHED);
         refuse_if(is_partial && !can_finish, Refusal::UnfinishedImport)?;
         if facts.role.is_member() && flags.replicaof && !flags.rejoin {
-            refuse_if(dir.has(Marker::COPY), Refusal::ReplicaWithCluster)?;
+            refuse_if(dir.has(Marker::COPY), Refusal::StillReplica)?;
         }
         // The operator expects that data to be served, unless it was there when the node's own was.
         match &dir.foreign_data {
@@ -394,7 +410,7 @@ impl Plan {
         if given.export {
             return;
         }
-        let has_source = self.flags.import || given.replicaof;
+        let has_source = self.flags.import || self.flags.replicaof;
         let has_own_data = is_single && !has_source || !self.directory.is_new();
         let record = |is_given, marker| {
             if is_given {
@@ -409,7 +425,7 @@ impl Plan {
         self.push(record(given.accept_loss, Marker::LOSS_ACCEPTED));
         self.push_if(has_own_data, Remove(Marker::UNUSED));
         // Clients may write from now on, so no full synchronization may replace the data.
-        if !(is_single && given.replicaof) {
+        if !(is_single && self.flags.replicaof) {
             self.protects_copy =
                 self.directory.has(Marker::COPY) || self.directory.has(Marker::PROMOTED);
             self.push_if(self.protects_copy, Set(Marker::PROMOTED));

@@ -74,6 +74,8 @@ pub(in crate::server) struct Directory {
     pub(super) earlier_data: Option<PathBuf>,
     /// The note of [`Marker::CONFIG_PENDING`].
     pub(in crate::server) pending_options: Option<Vec<u8>>,
+    /// The note of [`Marker::REPLICA`].
+    pub(super) primary: Option<String>,
     pub(super) findings: Findings,
 }
 
@@ -159,6 +161,7 @@ impl Directory {
         found.earlier_data = earlier_data(dir);
         found.pending_options = fs::read(Marker::CONFIG_PENDING.path(dir)).ok();
         let note = |marker: Marker| marker.note(dir).map_err(failed("read", &marker.path(dir)));
+        found.primary = note(Marker::REPLICA)?.filter(|it| !it.is_empty());
         found.findings = Findings {
             copy: note(Marker::CLUSTER_COPY)?,
             forced_out: note(Marker::FORCED_OUT)?,

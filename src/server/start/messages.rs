@@ -55,8 +55,8 @@ pub(super) fn error(config: &Config, refusal: Refusal) -> ServerError {
         Refusal::UnfinishedImport => {
             "this single node has an unfinished import; finish it without `cluster`, or empty the data directory"
         }
-        Refusal::ReplicaWithCluster => {
-            "this single node is a replica; run REPLICAOF NO ONE before you add `cluster`, or empty the data directory"
+        Refusal::StillReplica => {
+            "this single node is a replica; run REPLICAOF NO ONE before you add `cluster` or --import, or empty the data directory"
         }
         Refusal::OlderGroup(id) => &format!(
             "node {id} runs an older release, and has not shown that it is at format level {}; \
@@ -190,6 +190,9 @@ pub(super) fn announce(config: &Config, plan: &Plan) {
             Notice::OtherCluster(id) => warn!(
                 "node {id} runs in another cluster, which is a second database; find out which of the two has \
                  the writes that you need before you give either up"
+            ),
+            Notice::StillReplica => warn!(
+                "this node was a replica when it stopped, and still is; REPLICAOF NO ONE makes it a primary"
             ),
             // A mistyped `dir` would otherwise look like a database that has lost its data.
             Notice::NewDatabase => warn!(

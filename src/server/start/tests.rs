@@ -26,6 +26,7 @@ fn every_start_of_every_reachable_directory_keeps_the_rules() {
             a_leftover_flag_does_no_harm(&run);
             own_data_needs_nobody(&run);
             no_data_is_guessed(&run);
+            a_replica_stays_one(&run);
             an_old_directory_is_raised_alone(&run);
             outcomes.extend(run.outcomes());
             let next = run.crashes.iter().cloned().chain(run.futures());
@@ -102,12 +103,28 @@ fn own_data_needs_nobody(run: &Run) {
     if is_intact {
         assert_ne!(run.asked, Some(Question::Backup), "{run:#?}");
         assert!(rejoin || run.after.data == Data::Own, "{run:#?}");
-        let is_plain = !(rejoin || force || import || export || replicaof);
+        let is_growing_replica = directory.has(Marker::REPLICA) && run.start.role.is_member();
+        let is_plain = !(rejoin || force || import || export || replicaof || is_growing_replica);
         // An old directory asks for older peers, and starts if none answers.
         let is_asking_due = directory.old_level.is_some() && run.asked == Some(Question::Peers);
         let serves = run.serves() || matches!(run.end, End::Refused(Refusal::OlderGroup(_)));
         let is_unhindered = serves && (run.asked.is_none() || is_asking_due);
         assert!(!is_plain || is_unhindered, "{run:#?}");
+    }
+}
+
+/// No start lets it take writes beside its primary.
+fn a_replica_stays_one(run: &Run) {
+    if let End::Serves(plan) = &run.end
+        && run.after.directory.has(Marker::REPLICA)
+        && !plan.flags.export
+    {
+        assert!(
+            plan.flags.replicaof && !run.start.role.is_member(),
+            "{run:#?}"
+        );
+        let is_copy = |world: &World| world.directory.has(Marker::COPY);
+        assert_eq!(is_copy(&run.after), is_copy(&run.before), "{run:#?}");
     }
 }
 

@@ -82,7 +82,10 @@ fn a_single_node_looks_for_its_backup_until_it_has_served() {
     let [closed] = crate::harness::free_ports();
     let replica = ["--replicaof", "127.0.0.1", &closed.to_string()];
     host.spawn(&replica);
-    host.client();
+    eventually("it follows", || host.path("data/replica-of").exists());
+    // A crash before that marker is written leaves a node that has not served.
+    host.kill();
+    fs::remove_file(host.path("data/replica-of")).expect("removed");
     expect_refusal(&mut host);
 
     host.spawn(&replica);

@@ -247,12 +247,42 @@ fn a_copy_is_not_promoted_while_that_would_evict_keys() {
 }
 
 #[test]
+fn a_single_node_stays_a_replica_across_restarts_until_it_is_promoted() {
+    let (_node, mut writer, port) = primary(10);
+    let mut host = Host::new("true");
+    let [closed] = free_ports();
+    let line = format!("REPLICAOF 127.0.0.1 {closed}");
+    assert_eq!(host.start(&[]).ask(&line), "OK");
+    // It has copied nothing yet.
+    assert!(first_answer(&mut host.start(&[]), "SET a 1").starts_with("READONLY"));
+
+    start_copy(&host, &port);
+    wait_for_info(&host, "master_link_status:up");
+    host.kill();
+    assert_eq!(writer.ask("SET later 1"), "OK");
+    let mut client = host.start(&["--masterauth", "secret"]);
+    assert!(first_answer(&mut client, "SET a 1").starts_with("READONLY"));
+    eventually("it follows again", || client.ask("GET later") == "1");
+    let refusal = host.refusal(&["--cluster", "1=127.0.0.1:1"]);
+    assert!(refusal.contains("REPLICAOF NO ONE"), "{refusal}");
+
+    host.put("data/replica-of", "127.0.0.1 1");
+    let mut client = host.start(&[]);
+    assert!(first_answer(&mut client, "SET a 1").starts_with("READONLY"));
+    assert_eq!(first_answer(&mut client, "REPLICAOF NO ONE"), "OK");
+    assert_eq!(first_answer(&mut host.start(&[]), "INCR later"), "2");
+}
+
+#[test]
 fn a_copy_that_a_restart_promotes_is_not_evicted_before_it_has_fit() {
     let (_node, _writer, port) = primary(100);
     let mut host = Host::new("true");
     host.start(&[]);
     start_copy(&host, &port);
     wait_for_info(&host, "master_link_status:up");
+    // As 0.7.0 has left it.
+    host.kill();
+    std::fs::remove_file(host.path("data/replica-of")).expect("removed");
     let limit = ["--maxmemory", "1", "--maxmemory-policy", "allkeys-lru"];
     for _ in 0..2 {
         host.kill();

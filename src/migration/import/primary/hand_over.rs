@@ -131,6 +131,8 @@ async fn hand_over(shared: &Shared, request: &FailoverRequest) -> Result<Resumpt
     if is_deposed(&shared.borrow()) {
         return Err(IN_DOUBT.into());
     }
+    // Redis may take writes only once the file thread has recorded the new role of a single node.
+    in_directory(shared, |_| ()).await;
     let told = position.clone();
     let answer = thread::run("failover", move || target.tell(&told)).await;
     let answer = answer

@@ -19,7 +19,7 @@ use crate::node::jobs::source;
 const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Declares the input of REPLICAOF with an address.
-pub(crate) fn declare(plan: &mut Plan<'_>, address: &Address) {
+pub(super) fn declare(plan: &mut Plan<'_>, address: &Address) {
     if plan.session.transaction.is_none()
         && let Some(probe) = Probe::of(plan.core, address)
     {

@@ -206,7 +206,8 @@ impl Promotion {
             Marker::PROMOTED.set(&self.dir)?;
         }
         let was_copy = Marker::COPY.is_set(&self.dir);
-        Marker::COPY.remove(&self.dir).map(|()| was_copy)
+        Marker::COPY.remove(&self.dir)?;
+        Marker::REPLICA.remove(&self.dir).map(|()| was_copy)
     }
 }
 
@@ -222,6 +223,7 @@ impl Input for Promotion {
     }
 
     fn revert(&self, was_copy: &Self::Value, core: &Core) {
+        source::role::record(core);
         if !matches!(was_copy, Ok(true)) || core.jobs.promotions_count() != self.earlier_count {
             return;
         }

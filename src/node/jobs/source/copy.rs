@@ -38,7 +38,7 @@ fn primary(core: &Core) -> Option<(&str, u16)> {
     }
 }
 
-/// The state without a primary. A restart promotes a single node as well as a command does.
+/// The state without a primary. Up to 0.7.0, a restart promoted a single node as well as a command does.
 fn ended(core: &Core) -> CopyState {
     let keyspace = core.group.keyspace();
     let mut state = keyspace.copy.clone();

@@ -354,6 +354,9 @@ impl Run {
             return futures;
         };
         let is_empty = self.after.data != Data::Own;
+        if !self.start.role.is_member() {
+            futures.push(settled.clone().after(&[Set(Marker::REPLICA)]));
+        }
         if self.start.role.is_member() {
             let marked = |marker| settled.clone().after(&[Set(marker)]);
             futures.extend([
