@@ -122,7 +122,8 @@ spec:
               # PHASE=before   is Helm's first hook. It runs `prepare`, so that Helm stops no pod that is still needed.
               #
               # SHARDS groups have REPLICAS pods each. The first ACTIVE_SHARDS groups are to own the slots, and the first VOTERS
-              # nodes of each are to be its members.
+              # nodes of each are to be its members. The manifest leaves REPLICAS and VOTERS empty, because its user edits the StatefulSet.
+              # All its pods are then to be members, and no member is removed.
               set -uo pipefail
               trap 'exit 1' TERM
               shown=
@@ -225,7 +226,6 @@ spec:
               show() { [[ $1 == "$shown" ]] || echo "$1"; shown=$1; }
               # One group's members and pods. Node N runs in the pod $group-(N - 1).
               replicas_max=5
-              nodes=$$(seq "$VOTERS")
               declare -A uid is_outdated is_ready is_down last_voters
               settle_group() { # NUMBER
                   local id
@@ -234,7 +234,7 @@ spec:
                   waiting="the StatefulSet $group is not of this release"
                   [[ $$(field 3 holdfast.checksum) == "$CHECKSUM" ]] || return
                   waiting="the StatefulSet $group has $replicas replicas, not $REPLICAS"
-                  ((replicas == REPLICAS)) || return
+                  ((replicas == ${REPLICAS:-replicas})) || return
                   waiting="Kubernetes has not seen the new StatefulSet $group"
                   [[ $revision ]] || return
                   observe_pods && replace_down_pods && read_members && add_missing && remove_surplus || return
@@ -271,11 +271,12 @@ spec:
                   group=$$(group_name "$1")
                   voters=${last_voters[$group]:-}
               }
-              # Sets `replicas`, and `revision` if the status is current.
+              # Sets `replicas`, the ids of the wanted members in `nodes`, and `revision` if the status is current.
               read_stateful_set() {
                   replicas=0 revision=
                   api GET "$stateful_sets/$group" || { ((status == 404)); return; }
                   replicas=$$(field 2 replicas | head -n 1)
+                  nodes=$$(seq "${VOTERS:-$replicas}")
                   [[ $$(field 2 generation) != "$$(field 2 observedGeneration)" ]] || revision=$$(field 2 updateRevision)
               }
               # A pod's status and the disruption budget can be stale, so a node counts as ready only if it says so too.
@@ -386,7 +387,9 @@ spec:
               remove_surplus() {
                   local id
                   for id in $repairing $learners $voters; do
-                      ((id > VOTERS && id <= replicas_max)) || continue
+                      ((id > ${VOTERS:-replicas} && id <= replicas_max)) || continue
+                      waiting="node $id is a member, but $group has only $replicas replicas: restore them, or set VOTERS to remove it"
+                      [[ $VOTERS ]] || return
                       are_ready_except none || return
                       api DELETE "$claims/data-$$(pod "$id")" || ((status == 404)) || return
                       raft remove "$id"
@@ -546,8 +549,9 @@ spec:
             - {name: NAME, value: holdfast}
             - {name: NAMESPACE, valueFrom: {fieldRef: {fieldPath: metadata.namespace}}}
             - {name: CHECKSUM, value: "7f5420a589960b59"}
-            - {name: REPLICAS, value: "3"}
-            - {name: VOTERS, value: "3"}
+            # Both follow the StatefulSet. Set VOTERS only to remove members: see docs/kubernetes.md.
+            - {name: REPLICAS, value: ""}
+            - {name: VOTERS, value: ""}
             - {name: SHARDS, value: "1"}
             - {name: ACTIVE_SHARDS, value: "1"}
             - {name: METRICS_SECRET, value: ""}

@@ -440,13 +440,13 @@ def _edit_the_manifest(cluster: Deployment) -> None:
     """To five nodes, and back in two steps."""
     last = "3=holdfast-2.holdfast-peers.$(POD_NAMESPACE).svc:6379"
     more = (f"{number}=holdfast-{number - 1}.holdfast-peers.$(POD_NAMESPACE).svc:6379" for number in (4, 5))
-    five_pods = {"replicas: 3": "replicas: 5", last: " ".join([last, *more]), 'REPLICAS, value: "3"': 'REPLICAS, value: "5"'}
+    five_pods = {"replicas: 3": "replicas: 5", last: " ".join([last, *more])}
     with _one_at_a_time(cluster) as stopped:
-        _apply_manifest(five_pods | {'VOTERS, value: "3"': 'VOTERS, value: "5"'})
+        _apply_manifest(five_pods)
     assert len(stopped) == 3
     assert cluster.voters() == [1, 2, 3, 4, 5]
     pods = cluster.pods()
-    _apply_manifest(five_pods)
+    _apply_manifest(five_pods | {'VOTERS, value: ""': 'VOTERS, value: "3"'})
     assert (cluster.voters(), cluster.pods()) == ([1, 2, 3], pods)
     _apply_manifest({})
     cluster.await_ready(3)

@@ -5,7 +5,9 @@ import os
 from pathlib import Path
 
 import pytest
+import yaml
 
+from .engine import FILES
 from .harness import CHART, run
 
 # They replace the functions of requests.sh that use the network, and answer from files. Node 1 of each group leads.
@@ -29,7 +31,6 @@ api() {
 """
 _STATEFUL_SET = {
     "metadata": {"annotations": {"holdfast/checksum": "new"}, "generation": 2},
-    "spec": {"replicas": 3},
     "status": {"observedGeneration": 2, "updateRevision": "new"},
 }
 _POD = {
@@ -50,11 +51,13 @@ def _initialized(scratch: Path) -> None:
     (scratch / "holdfast-initialized.json").touch()
 
 
-def _run_round(directory: Path, step: str, *infos: str, **settings: str) -> tuple[str, list[str]]:
+def _run_round(directory: Path, step: str, *infos: str, replicas: int = 3, **settings: str) -> tuple[str, list[str]]:
     """Takes the INFO of each group's first node. Returns what the step waits for, and its requests for changes."""
     for group, info in zip(("holdfast", "holdfast-shard2"), infos, strict=False):
         (directory / f"{group}.info").write_text(info)
-        for name, definition in {group: _STATEFUL_SET, **{f"{group}-{ordinal}": _POD for ordinal in range(3)}}.items():
+        objects = {f"{group}-{ordinal}": _POD for ordinal in range(replicas)}
+        objects |= {f"data-{group}-{ordinal}": {} for ordinal in range(5)}
+        for name, definition in {group: _STATEFUL_SET | {"spec": {"replicas": replicas}}, **objects}.items():
             (directory / f"{name}.json").write_text(json.dumps(definition, indent=2))
     (directory / "changes").write_text("")
     script = "".join((CHART / f"files/reconcile/{name}.sh").read_text() for name in ("main", "group", "shards", "requests"))
@@ -108,3 +111,23 @@ def test_a_refused_initialization_is_not_recorded(scratch: Path) -> None:
 
 def test_a_group_of_an_earlier_release_is_only_recorded(scratch: Path) -> None:
     assert _run_round(scratch, "initialize", _leader(8, 8), _leader(8, 8)) == ("done", [_RECORD])
+
+
+@pytest.mark.parametrize(
+    ("replicas", "voters", "edits", "wanted"),
+    [
+        (5, "1,2,3,4,5", {}, ["POST api/v1/namespaces/shop/pods/holdfast-1/eviction"]),
+        (3, "1,2,3,4,5", {}, []),
+        (5, "1,2,3", {}, ["holdfast: raft add 4 holdfast-3.holdfast-peers.shop.svc:6379"]),
+        (5, "1,2,3,4,5", {"VOTERS": "3"}, ["DELETE api/v1/namespaces/shop/persistentvolumeclaims/data-holdfast-3", "holdfast: raft remove 4"]),
+    ],
+    ids=["edits repeated", "edits forgotten", "growth", "drain"],
+)
+def test_the_manifest_removes_members_only_on_request(
+    scratch: Path, replicas: int, voters: str, edits: dict[str, str], wanted: list[str]
+) -> None:
+    [controller] = (it for it in yaml.safe_load_all((FILES / "kubernetes.yaml").read_text()) if it["kind"] == "Deployment")
+    variables = controller["spec"]["template"]["spec"]["containers"][0]["env"]
+    counts = {it["name"]: it["value"] for it in variables if it["name"] in ("REPLICAS", "VOTERS")}
+    info = _leader(9, 9).replace("1,2,3", voters)
+    assert _run_round(scratch, "settle", info, replicas=replicas, **counts | edits)[1] == wanted

@@ -44,8 +44,14 @@ spec:
         - {name: NAME, value: {{ $name }}}
         - {name: NAMESPACE, valueFrom: {fieldRef: {fieldPath: metadata.namespace}}}
         - {name: CHECKSUM, value: {{ include "holdfast.checksum" . }}}
+        {{- if .Values.plainManifest }}
+        # Both follow the StatefulSet. Set VOTERS only to remove members: see docs/kubernetes.md.
+        - {name: REPLICAS, value: ""}
+        - {name: VOTERS, value: ""}
+        {{- else }}
         - {name: REPLICAS, value: {{ quote .Values.replicas }}}
         - {name: VOTERS, value: {{ include "holdfast.voters" . | quote }}}
+        {{- end }}
         - {name: SHARDS, value: {{ quote .Values.shards }}}
         - {name: ACTIVE_SHARDS, value: {{ include "holdfast.activeShards" . | quote }}}
         - {name: METRICS_SECRET, value: "{{ if .Values.monitoring.podMonitor }}{{ $name }}-metrics{{ end }}"}

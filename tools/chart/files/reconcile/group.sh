@@ -1,6 +1,5 @@
 # One group's members and pods. Node N runs in the pod $group-(N - 1).
 replicas_max=5
-nodes=$(seq "$VOTERS")
 declare -A uid is_outdated is_ready is_down last_voters
 
 settle_group() { # NUMBER
@@ -10,7 +9,7 @@ settle_group() { # NUMBER
     waiting="the StatefulSet $group is not of this release"
     [[ $(field 3 holdfast.checksum) == "$CHECKSUM" ]] || return
     waiting="the StatefulSet $group has $replicas replicas, not $REPLICAS"
-    ((replicas == REPLICAS)) || return
+    ((replicas == ${REPLICAS:-replicas})) || return
     waiting="Kubernetes has not seen the new StatefulSet $group"
     [[ $revision ]] || return
     observe_pods && replace_down_pods && read_members && add_missing && remove_surplus || return
@@ -51,11 +50,12 @@ select_group() { # NUMBER
     voters=${last_voters[$group]:-}
 }
 
-# Sets `replicas`, and `revision` if the status is current.
+# Sets `replicas`, the ids of the wanted members in `nodes`, and `revision` if the status is current.
 read_stateful_set() {
     replicas=0 revision=
     api GET "$stateful_sets/$group" || { ((status == 404)); return; }
     replicas=$(field 2 replicas | head -n 1)
+    nodes=$(seq "${VOTERS:-$replicas}")
     [[ $(field 2 generation) != "$(field 2 observedGeneration)" ]] || revision=$(field 2 updateRevision)
 }
 
@@ -175,7 +175,9 @@ add_missing() {
 remove_surplus() {
     local id
     for id in $repairing $learners $voters; do
-        ((id > VOTERS && id <= replicas_max)) || continue
+        ((id > ${VOTERS:-replicas} && id <= replicas_max)) || continue
+        waiting="node $id is a member, but $group has only $replicas replicas: restore them, or set VOTERS to remove it"
+        [[ $VOTERS ]] || return
         are_ready_except none || return
         api DELETE "$claims/data-$(pod "$id")" || ((status == 404)) || return
         raft remove "$id"

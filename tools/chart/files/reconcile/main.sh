@@ -9,7 +9,8 @@
 # PHASE=before   is Helm's first hook. It runs `prepare`, so that Helm stops no pod that is still needed.
 #
 # SHARDS groups have REPLICAS pods each. The first ACTIVE_SHARDS groups are to own the slots, and the first VOTERS
-# nodes of each are to be its members.
+# nodes of each are to be its members. The manifest leaves REPLICAS and VOTERS empty, because its user edits the StatefulSet.
+# All its pods are then to be members, and no member is removed.
 set -uo pipefail
 trap 'exit 1' TERM
 shown=
