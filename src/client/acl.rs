@@ -14,7 +14,7 @@
 //! - `accounts`: a copy of it for the HTTP thread
 //! - `configured`: users defined in configuration files
 //! - `edits`: what an edit of those files changes
-//! - `shared_password`: the `requirepass` that the nodes of a cluster share
+//! - `shared_password`: who may log in as the default user
 //! - `level`: the rules that older nodes do not understand
 //! - `log`: the ACL LOG
 //!

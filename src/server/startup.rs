@@ -11,10 +11,9 @@ use tracing::warn;
 
 use super::ServerError;
 use super::start::{Claim, Stage};
-use crate::client::acl::configured::{ConfiguredUsers, Reading};
-use crate::client::acl::edits::Edits;
+use crate::client::acl::configured::ConfiguredUsers;
 use crate::commands;
-use crate::node::access::users::loan;
+use crate::node::access::users::edits;
 use crate::node::core::Core;
 use crate::node::core::execution::Execution;
 use crate::node::jobs::source;
@@ -29,7 +28,6 @@ use crate::storage::identity::Identity;
 use crate::storage::marker::Marker;
 use crate::storage::snapshot::files::{self, Generation};
 use crate::storage::snapshot::reader;
-use crate::storage::users_file;
 use crate::storage::{data_files, first_log};
 
 /// The stored data that a node starts from.
@@ -202,13 +200,7 @@ pub(super) fn build_core(
     core.clients.users_mut().has_marker_file = has_users;
     core.process.topology_mut().is_rewound = markers.has(Marker::REWOUND);
     core.process.topology_mut().repair_work.must_invite = markers.has(Marker::INVITATION_DUE);
-    let previous = users_file::CONFIGURED
-        .read(&config.dir)
-        .and_then(|text| Reading::decode(&text));
-    let mut edits = Edits::new(users, previous);
-    edits.standing = crate::node::access::users::edits::standing_at_start(&core);
-    core.clients.users_mut().edits = edits;
-    core.clients.users_mut().shared_password.loan = loan::remembered(&core.config);
+    edits::start(&mut core, users);
     reconfigure::apply(&mut core);
     core
 }

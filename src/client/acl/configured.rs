@@ -18,8 +18,8 @@ use super::users::{RulesByUser, Users};
 use crate::client::redaction::REDACTED;
 use crate::client::registry::Registry;
 
-/// As in Redis, an ACL file without a default user gives it all permissions and no password.
-const OPEN_RULES: &[u8] = b"on nopass ~* &* +@all";
+/// What releases up to 0.7.0 read for the default user of an ACL file that lacks it.
+const IMPLIED_DEFAULT: &[u8] = b"on nopass ~* &* +@all";
 
 /// The users defined in this node's configuration.
 #[derive(Clone, Debug, Default)]
@@ -27,8 +27,8 @@ pub(crate) struct ConfiguredUsers {
     source: Source,
     /// Each with the digest of its line, or of the whole file.
     definitions: Vec<(String, UserDefinition)>,
-    /// Whether `aclfile` leaves out the default user.
-    lacks_default: bool,
+    /// The digest of `aclfile`, which may define no user.
+    file_digest: Option<String>,
 }
 
 /// Where a configuration defines its users.
@@ -57,6 +57,16 @@ impl Reading {
             text.extend([name, b" ".as_slice(), rules, b"\n"].concat());
         }
         text
+    }
+
+    /// Whether it has left the default user open, perhaps only because an ACL file lacked it.
+    pub(crate) fn implies_open_default(&self) -> bool {
+        let rules = self.rules.get(DEFAULT_USER);
+        self.source == Source::AclFile && rules.is_some_and(|it| **it == *IMPLIED_DEFAULT)
+    }
+
+    pub(super) fn has_default_line(&self) -> bool {
+        self.rules.contains_key(DEFAULT_USER) && !self.implies_open_default()
     }
 
     pub(crate) fn decode(text: &[u8]) -> Option<Self> {
@@ -146,33 +156,24 @@ impl ConfiguredUsers {
         Self {
             source: Source::Lines,
             definitions,
-            lacks_default: false,
+            file_digest: None,
         }
     }
 
     /// The users of an ACL file with this text.
-    pub(crate) fn of_file(text: &[u8], mut users: Vec<UserDefinition>) -> Self {
-        let lacks_default = !users.iter().any(|user| *user.name == *DEFAULT_USER);
-        if lacks_default {
-            let (name, rules) = (DEFAULT_USER.into(), OPEN_RULES.into());
-            users.push(UserDefinition { name, rules });
-        }
+    pub(crate) fn of_file(text: &[u8], users: Vec<UserDefinition>) -> Self {
         let digest = digest_of(text);
         Self {
             source: Source::AclFile,
             definitions: users.into_iter().map(|it| (digest.clone(), it)).collect(),
-            lacks_default,
+            file_digest: Some(digest),
         }
     }
 
     /// Warns if the definitions leave the default user without a password, which the configuration
     /// probably does not intend. As in Redis, they win over `requirepass`.
     pub(crate) fn warn_if_open(&self, config: &Config, registry: &Registry) {
-        if self.lacks_default {
-            warn!(
-                "`aclfile` does not define the default user, so that user needs no password on a single node, in a new cluster and after ACL LOAD, whatever `requirepass` says"
-            );
-        } else if !config.passwords.is_empty() && self.is_open(registry) {
+        if !config.passwords.is_empty() && self.is_open(registry) {
             warn!("the default user is defined with `nopass`, so `requirepass` has no effect");
         }
     }
@@ -192,8 +193,18 @@ impl ConfiguredUsers {
         }
     }
 
-    pub(super) const fn lacks_default(&self) -> bool {
-        self.lacks_default
+    pub(crate) fn defines_default(&self) -> bool {
+        self.named(DEFAULT_USER).is_some()
+    }
+
+    /// The digests of an ACL file: that of its text, and one for its lack of a default user.
+    pub(super) fn file_digests(&self) -> impl Iterator<Item = String> {
+        let lacks_default = self.source == Source::AclFile && !self.defines_default();
+        let implied = || digest_of(&[DEFAULT_USER, IMPLIED_DEFAULT].join(&b'\n'));
+        self.file_digest
+            .clone()
+            .into_iter()
+            .chain(lacks_default.then(implied))
     }
 
     pub(super) const fn source(&self) -> Source {
@@ -228,8 +239,9 @@ impl ConfiguredUsers {
 
     /// Whether this is an ACL file that any node has read or written before.
     pub(super) fn is_known_file(&self, store: &UserStore) -> bool {
-        let is_known = |(digest, _): &(String, _)| store.has_seeded(digest.as_bytes());
-        self.source == Source::AclFile && self.definitions.first().is_some_and(is_known)
+        self.file_digest
+            .as_ref()
+            .is_some_and(|it| store.has_seeded(it.as_bytes()))
     }
 
     pub(crate) fn reading(&self) -> Reading {

@@ -21,6 +21,8 @@ use self::history::{History, known_digest};
 use super::DEFAULT_USER;
 use super::configured::{ConfiguredUsers, Reading, Source};
 use super::older_words::is_older_form;
+use super::rule::PasswordHash;
+use super::shared_password::{is_shared, rules_for};
 use super::users::RulesByUser;
 use crate::client::registry::Registry;
 
@@ -35,6 +37,10 @@ pub(crate) struct Edits {
     pub(crate) configured: ConfiguredUsers,
     previous: Option<Reading>,
     pub(crate) standing: Standing,
+    /// What the default user returns to when its line is removed.
+    pub(crate) requirepass: Option<PasswordHash>,
+    /// Whether RAFT UPGRADE had run when the node caught up.
+    pub(crate) is_upgraded: bool,
     stage: Stage,
     /// Whether the node has had the cluster's current users since its start.
     has_caught_up: bool,
@@ -48,7 +54,7 @@ pub(crate) struct Edits {
 pub(crate) enum Standing {
     /// A single node, or one of a cluster that has logged nothing yet. Its file may, as in Redis.
     Founder,
-    /// It started with a Raft log. Only an explicit `nopass` removes the password.
+    /// It started with a Raft log. Its file may too.
     #[default]
     Member,
     /// It started without a Raft log. Its file never removes the password.
@@ -84,9 +90,11 @@ enum Verdict {
 
 const CHANGED_MEANWHILE: &str = "the user was changed after this node's start";
 const APPLIED_BEFORE: &str = "it was read before, and the user has been changed since";
-const DEFAULT_STAYS: &str = "the default user cannot be removed";
+const DEFAULT_STAYS: &str = "without `requirepass`, the default user would need no password";
 const OPENS_CLUSTER: &str =
-    "neither a missing line nor a new node may leave the cluster's default user without a password";
+    "a new node may not leave the cluster's default user without a password";
+const REMOVED_EARLIER: &str =
+    "the last `user` line may have been removed under release 0.7.0, which kept its users";
 
 /// What the leader has to log, in this order.
 #[derive(Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -101,7 +109,7 @@ impl UserChanges {
         self.users.is_empty() && self.digests.is_empty()
     }
 
-    fn note(&mut self, digests: impl IntoIterator<Item = String>, store: &UserStore) {
+    pub(super) fn note(&mut self, digests: impl IntoIterator<Item = String>, store: &UserStore) {
         for digest in digests {
             if !store.has_seeded(digest.as_bytes()) && !self.digests.contains(&digest) {
                 self.digests.push(digest);
@@ -180,7 +188,14 @@ impl Edits {
             new: new.get(name).cloned(),
             at_start: store.rules(name).cloned(),
         };
-        differing(&old, &new).map(edit).collect()
+        // A default user that nobody has defined is left to `requirepass`.
+        let had_line = self
+            .previous
+            .as_ref()
+            .is_some_and(Reading::has_default_line);
+        let is_edit =
+            |name: &&[u8]| *name != DEFAULT_USER || had_line || self.configured.defines_default();
+        differing(&old, &new).filter(is_edit).map(edit).collect()
     }
 
     /// Makes the next [`Self::begin`] find the edits again.
@@ -195,12 +210,15 @@ impl Edits {
         let previous = self.previous.as_ref();
         let is_new = |name: &[u8]| !self.configured.is_known(name, store);
         match (previous.map(|it| it.source), self.configured.source()) {
-            // A node that is started without its file or all its lines says nothing about their users.
-            _ if self.configured.names().next().is_none() => RulesByUser::new(),
+            // A node that is started without its file says nothing about its users, which ACL SAVE may have put there.
             (Some(Source::AclFile), Source::Lines) => RulesByUser::new(),
             // The first ACL file replaces all users.
             (None | Some(Source::Lines), Source::AclFile)
-                if self.configured.names().all(is_new) =>
+                if self.configured.names().all(is_new)
+                    && !self
+                        .configured
+                        .file_digests()
+                        .any(|it| store.has_seeded(it.as_bytes())) =>
             {
                 let users = store.iter();
                 users.map(|(it, of)| (it.into(), Arc::clone(of))).collect()
@@ -217,11 +235,6 @@ impl Edits {
     /// Whether the outcome of the edits has yet to be committed.
     pub(crate) const fn is_waiting(&self) -> bool {
         matches!(self.stage, Stage::Waiting(_))
-    }
-
-    /// Whether nothing is left to log.
-    pub(crate) const fn is_complete(&self) -> bool {
-        self.is_noted
     }
 
     fn waiting(&self) -> &[Edit] {
@@ -241,11 +254,18 @@ impl Edits {
         if is_stored_as(registry, edit.new.as_ref(), stored) {
             return Verdict::InForce;
         }
+        let removes_default = edit.new.is_none() && *edit.name == *DEFAULT_USER;
+        if removes_default && stored.is_some_and(|it| is_shared(DEFAULT_USER, it)) {
+            return Verdict::InForce;
+        }
         if stored != edit.at_start.as_ref() {
             return Verdict::Ignored(CHANGED_MEANWHILE);
         }
-        if edit.new.is_none() && *edit.name == *DEFAULT_USER {
+        if removes_default && self.requirepass.is_none() {
             return Verdict::Ignored(DEFAULT_STAYS);
+        }
+        if self.has_no_source() && !self.is_upgraded {
+            return Verdict::Ignored(REMOVED_EARLIER);
         }
         if *edit.name == *DEFAULT_USER && self.opens_cluster(registry) {
             return Verdict::Ignored(OPENS_CLUSTER);
@@ -261,12 +281,23 @@ impl Edits {
         }
     }
 
+    /// Whether the configuration has neither `user` lines nor an ACL file.
+    fn has_no_source(&self) -> bool {
+        self.configured.source() == Source::Lines && self.configured.names().next().is_none()
+    }
+
+    /// The rules that an edit leaves its user with.
+    fn outcome(&self, edit: &Edit) -> Option<Arc<[u8]>> {
+        let password = self.requirepass.filter(|_| *edit.name == *DEFAULT_USER);
+        edit.new
+            .clone()
+            .or_else(|| Some(rules_for(password?).into()))
+    }
+
     /// Whether this node's default user needs no password, and must not become that of the others.
     fn opens_cluster(&self, registry: &Registry) -> bool {
         match self.standing {
-            Standing::Founder => false,
-            _ if self.configured.lacks_default() => true,
-            Standing::Member => false,
+            Standing::Founder | Standing::Member => false,
             // Until then its line applies here, because it may allow less than no line would.
             Standing::Newcomer => self.has_caught_up && self.configured.is_open(registry),
         }
@@ -320,8 +351,8 @@ impl Edits {
     ) -> bool {
         let due = self.due(store, registry);
         for edit in &due {
-            match &edit.new {
-                Some(rules) => rules_by_user.insert(edit.name.clone(), Arc::clone(rules)),
+            match self.outcome(edit) {
+                Some(rules) => rules_by_user.insert(edit.name.clone(), rules),
                 None => rules_by_user.remove(&edit.name),
             };
         }
@@ -335,7 +366,7 @@ impl Edits {
             return changes;
         }
         for edit in self.due(store, registry) {
-            let rules = edit.new.as_deref().map(Vec::from);
+            let rules = self.outcome(edit).as_deref().map(Vec::from);
             changes.users.push((edit.name.to_vec(), rules));
         }
         for edit in self.waiting().iter().take(STEP_COUNT_MAX) {
@@ -344,6 +375,7 @@ impl Edits {
         for (source_digest, user) in self.configured.definitions().take(NOTED_COUNT_MAX) {
             changes.note([user.digest(), source_digest.to_owned()], store);
         }
+        changes.note(self.configured.file_digests(), store);
         changes
     }
 
@@ -360,11 +392,14 @@ impl Edits {
         }
         self.stage = Stage::Settled;
         let (previous, reading) = (self.previous.take(), self.configured.reading());
-        if reading.rules.is_empty() {
+        let had_lines = previous
+            .as_ref()
+            .is_some_and(|it| it.source == Source::Lines);
+        if self.has_no_source() && !had_lines {
             let previous = previous?;
             let names = previous.rules.keys().map(|name| &**name);
             let kept = names.filter(|name| store.rules(name).is_some());
-            warn_of_kept_users(kept, "no longer defines any users");
+            warn_of_kept_users(kept, "no longer has `aclfile`");
             return None;
         }
         if previous.is_none() {
@@ -389,7 +424,7 @@ impl Edits {
                 "ignored what this node's configuration says about a user; use ACL SETUSER or ACL DELUSER, or give its line a new password"
             ),
             _ if was(&edit.new) => {}
-            _ if edit.new.is_none() => {
+            _ if self.outcome(edit).is_none() => {
                 warn!(%user, "removed a user, because this node's configuration does not define it");
             }
             _ if at_start.is_some() && !was_as_left => warn!(

@@ -1,14 +1,13 @@
-//! The *shared password*: the `requirepass` of the cluster's nodes that have none of their own.
+//! The *shared password*: `requirepass` in the Raft log, and so the same on all nodes and in backups.
 //!
-//! The Raft log holds its hash as rules of the default user. These
-//! rules have a redundant word that no ACL command stores. Any such
-//! command on the default user therefore makes it an ordinary replicated user.
+//! The log holds its hash as rules of the default user. These rules have a redundant word that no ACL
+//! command stores. Any such command on the default user therefore makes it an ordinary replicated user.
 //!
-//! A running node keeps the password that it has taken, as it would keep its own. Passwords can so
-//! be changed node by node, each time with a login by the old one.
-//!
-//! A password in a configuration file is not logged. A node without one *borrows* that of another
-//! member, which wins over the shared password because files may have replaced that since.
+//! This file observes the facts for `decision`, and turns its result into rules and changes of the log.
+//! What a node must remember for its next start is in the log too, as digests in the batch of the change.
+//! A crash therefore leaves all of a change or none.
+
+mod decision;
 
 use std::sync::Arc;
 
@@ -16,16 +15,21 @@ use holdfast_config::Config;
 use holdfast_engine::users::UserStore;
 use serde::{Deserialize, Serialize};
 
+pub(crate) use self::decision::Group;
+use self::decision::{Configured, Decision, Facts, Logged, OptionState, Previous, decide};
 use super::DEFAULT_USER;
+use super::edits::UserChanges;
 use super::permissions::Permissions;
-use super::rule::PasswordHash;
+use super::rule::{PasswordHash, digest_of};
 
 const PREFIX: &str = "on resetpass #";
+/// Releases up to 0.7.0 write `~*` for `allkeys`, and read both.
+const SUFFIX: &str = " allkeys &* +@all";
+const NOPASS: &[u8] = b"nopass";
 
 /// The default user's rules that share this password.
-pub(crate) fn rules_for(password: &[u8]) -> Vec<u8> {
-    let hash = PasswordHash::of(password).to_hex();
-    format!("{PREFIX}{hash} ~* &* +@all").into_bytes()
+pub(crate) fn rules_for(password: PasswordHash) -> Vec<u8> {
+    format!("{PREFIX}{}{SUFFIX}", password.to_hex()).into_bytes()
 }
 
 /// Whether a stored user stands for the shared password.
@@ -41,31 +45,33 @@ pub(crate) fn stored(store: &UserStore) -> Option<&Arc<[u8]>> {
 
 /// Whether the stored rules of the default user have the password that is in force on this node.
 pub(crate) fn is_logged_as(store: &UserStore, in_force: &Permissions) -> bool {
-    let is_in_force = |rules: &Arc<[u8]>| {
-        let hash = &rules[PREFIX.len()..];
-        in_force
-            .password_texts()
-            .iter()
-            .any(|it| hash.starts_with(it.as_bytes()))
-    };
-    is_overruled(store) || stored(store).is_some_and(is_in_force)
+    is_overruled(store) || logged_passwords(store).any(|it| in_force.passwords.contains(&it))
 }
 
-/// Whether ACL rules define the default user, so that it is the same on all nodes.
+/// Whether ACL rules define the default user.
 pub(crate) fn is_overruled(store: &UserStore) -> bool {
     store.rules(DEFAULT_USER).is_some() && stored(store).is_none()
 }
 
-/// This node's use of the shared password.
+/// The hash of a node's `requirepass`.
+pub(crate) fn option_of(config: &Config) -> Option<PasswordHash> {
+    config.passwords.first().map(|it| PasswordHash::of(it))
+}
+
+/// What this node knows about the default user, apart from the log and its present options.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct SharedPassword {
-    /// Until the node has caught up once, a password that it replays may be long out of use.
-    has_caught_up: bool,
-    kept: Option<Arc<[u8]>>,
+    group: Group,
+    log_id: [u8; 16],
+    /// The `requirepass` of this start.
+    configured: Option<PasswordHash>,
+    /// Whether the committed log has its outcome.
+    is_settled: bool,
+    pub(crate) is_upgraded: bool,
+    /// Whether this node's configuration defines the default user by rules.
+    pub(crate) has_line: bool,
     /// This node was open and has got a password, which it may not have been able to share yet.
     pub(crate) is_owed: bool,
-    /// The stored password that this node no longer uses, with the version that created it.
-    dropped: Option<(Arc<[u8]>, Option<u64>)>,
     /// CONFIG SET has given this node its `requirepass`, so even an empty one is meant.
     pub(crate) is_chosen: bool,
     pub(crate) loan: Loan,
@@ -92,96 +98,228 @@ pub(crate) struct LentPassword {
 }
 
 impl SharedPassword {
-    /// Returns whether that is news.
-    pub(crate) const fn note_caught_up(&mut self) -> bool {
-        !std::mem::replace(&mut self.has_caught_up, true)
+    /// The state of a node that starts in this directory with this `requirepass`.
+    pub(crate) fn new(group: Group, log_id: [u8; 16], configured: Option<PasswordHash>) -> Self {
+        Self {
+            group,
+            log_id,
+            configured,
+            ..Self::default()
+        }
     }
 
-    /// `requirepass` was set on this node. The log may not show that yet.
-    pub(crate) fn drop_current(&mut self, store: &UserStore) {
-        (self.kept, self.dropped, self.is_chosen) = (None, identify(store), true);
+    /// The `requirepass` of this start.
+    pub(crate) const fn configured(&self) -> Option<PasswordHash> {
+        self.configured
+    }
+
+    /// Whether this node takes a user from a backup or another shard. A password that it has wins over their `requirepass`.
+    pub(crate) fn takes(&self, store: &UserStore, name: &[u8], rules: &[u8]) -> bool {
+        let has_password =
+            self.configured.is_some() || stored(store).is_some() || logged(store).closes_all();
+        !(has_password && is_shared(name, rules))
     }
 
     /// The changes of `requirepass` since `earlier` are undone.
-    pub(crate) fn return_to(&mut self, earlier: Self) {
-        *self = Self {
-            has_caught_up: self.has_caught_up,
-            loan: self.loan.clone(),
-            ..earlier
-        };
+    pub(crate) const fn return_to(&mut self, earlier: &Self) {
+        (self.is_owed, self.is_chosen) = (earlier.is_owed, earlier.is_chosen);
     }
 
-    /// The default user's rules, unless ACL rules define it.
-    pub(super) fn default_rules(&mut self, store: &UserStore, config: &Config) -> Arc<[u8]> {
-        if !config.passwords.is_empty() {
-            return own_rules(config);
-        }
-        let offered = identify(store).filter(|it| Some(it) != self.dropped.as_ref());
-        let rules = self.kept.take().or(offered.map(|(rules, _)| rules));
-        if self.has_caught_up {
-            self.kept.clone_from(&rules);
-        }
-        let rules = self.borrowed(config).map(Arc::from).or(rules);
-        rules.unwrap_or_else(|| own_rules(config))
-    }
-
-    /// The lent rules, if this node goes by them.
-    pub(crate) fn borrowed(&self, config: &Config) -> Option<&[u8]> {
-        match &self.loan {
-            Loan::Held(lent) if config.passwords.is_empty() && !self.is_chosen => {
-                Some(lent.rules.as_bytes())
-            }
+    /// The default user's rules at this node, unless an edit of its line is about to replace them.
+    pub(crate) fn default_rules(
+        &self,
+        store: &UserStore,
+        option: Option<PasswordHash>,
+    ) -> Arc<[u8]> {
+        let rules = match (self.decide(store, option), &self.loan) {
+            (Decision::Log, _) => store.rules(DEFAULT_USER).cloned(),
+            (Decision::LogConfigured, _) => self.configured.map(|it| replaced(store, it).into()),
+            (Decision::Loan, Loan::Held(lent)) => Some(lent.rules.as_bytes().into()),
             _ => None,
+        };
+        rules.unwrap_or_else(|| own_rules(option))
+    }
+
+    /// Whether this node goes by the password of another member.
+    pub(crate) fn borrows(&self, store: &UserStore, option: Option<PasswordHash>) -> bool {
+        self.decide(store, option) == Decision::Loan
+    }
+
+    /// Whether this start has yet to replace the logged password.
+    pub(crate) fn replaces(&self, store: &UserStore, option: Option<PasswordHash>) -> bool {
+        logged(store).closes_all() && self.decide(store, option) == Decision::LogConfigured
+    }
+
+    /// What a log with these users lacks.
+    pub(crate) fn changes(&self, store: &UserStore, option: Option<PasswordHash>) -> UserChanges {
+        let mut changes = UserChanges::default();
+        let rules = match self.decide(store, option) {
+            Decision::LogConfigured => Some(self.configured.map(|it| replaced(store, it))),
+            Decision::LogOption => {
+                changes.note(option.and_then(|it| self.claim(store, it)), store);
+                Some(option.map(rules_for))
+            }
+            Decision::LogRemoval => Some(None),
+            Decision::Log | Decision::Option | Decision::Loan | Decision::Open => None,
+        };
+        if let Some(rules) = rules {
+            changes.note(logged_passwords(store).map(known_digest), store);
+            changes.users.push((DEFAULT_USER.to_vec(), rules));
         }
+        // The log drops its oldest digests, so a running node adds its own again.
+        if let Some(password) = self.configured.filter(|_| !self.has_line) {
+            let count = self.starts_count(store);
+            if !self.is_last_start(store, count, password) {
+                let digests = [None, Some(password)].map(|it| self.start_digest(count, it));
+                changes.note(digests, store);
+            }
+            changes.note([known_digest(password)], store);
+        }
+        changes
+    }
+
+    /// The change by which CONFIG SET gives the default user these rules. No outdated file undoes it.
+    pub(crate) fn command(&self, store: &UserStore, rules: Option<Vec<u8>>) -> UserChanges {
+        let mut changes = UserChanges::default();
+        let new = Vec::from_iter(rules.as_deref().into_iter().flat_map(passwords_in));
+        changes.note(new.iter().filter_map(|it| self.claim(store, *it)), store);
+        changes.note(logged_passwords(store).chain(new).map(known_digest), store);
+        changes.users.push((DEFAULT_USER.to_vec(), rules));
+        changes
+    }
+
+    /// Ends the effect of this start's `requirepass`, once the committed `store` has its outcome.
+    pub(crate) fn settle(&mut self, store: &UserStore, option: Option<PasswordHash>) {
+        self.is_settled = (self.is_upgraded || logged(store).closes_all())
+            && self.decide(store, option) != Decision::LogConfigured;
+    }
+
+    pub(crate) const fn is_waiting(&self) -> bool {
+        self.configured.is_some() && !self.is_settled
+    }
+
+    fn decide(&self, store: &UserStore, option: Option<PasswordHash>) -> Decision {
+        let is_logged = |it| stored(store).is_some_and(|rules| **rules == *rules_for(it));
+        let configured = self.configured.filter(|_| !self.is_settled);
+        decide(&Facts {
+            group: self.group,
+            is_upgraded: self.is_upgraded,
+            logged: logged(store),
+            has_line: self.has_line,
+            configured: configured.map(|it| self.observe(store, it)),
+            option: match option {
+                Some(password) if is_logged(password) => OptionState::Logged,
+                Some(_) => OptionState::Unlogged,
+                None if self.is_chosen => OptionState::Cleared,
+                None => OptionState::Unset,
+            },
+            has_loan: matches!(self.loan, Loan::Held(_)),
+            has_logged_it: self.has_logged_it(store),
+        })
+    }
+
+    fn observe(&self, store: &UserStore, password: PasswordHash) -> Configured {
+        let count = self.starts_count(store);
+        let was_last = |it| self.is_last_start(store, count, it);
+        Configured {
+            is_accepted: logged_passwords(store).any(|it| it == password),
+            has_others: logged_passwords(store).any(|it| it != password),
+            is_known: store.has_seeded(known_digest(password).as_bytes()),
+            previous: match count {
+                0 => Previous::None,
+                _ if was_last(password) => Previous::Same,
+                _ if logged_passwords(store).any(was_last) => Previous::InForce,
+                _ => Previous::Replaced,
+            },
+        }
+    }
+
+    /// The log holds only a set of digests, so the starts that had another password than the last are numbered.
+    fn starts_count(&self, store: &UserStore) -> usize {
+        let is_noted =
+            |number: &usize| store.has_seeded(self.start_digest(*number, None).as_bytes());
+        (0..=store.seeded().len()).take_while(is_noted).count()
+    }
+
+    fn is_last_start(&self, store: &UserStore, count: usize, password: PasswordHash) -> bool {
+        let digest = |last| self.start_digest(last, Some(password));
+        let last = count.checked_sub(1);
+        last.is_some_and(|it| store.has_seeded(digest(it).as_bytes()))
+    }
+
+    fn start_digest(&self, number: usize, password: Option<PasswordHash>) -> String {
+        digest(
+            &[b"start", &self.log_id, number.to_string().as_bytes()],
+            password,
+        )
+    }
+
+    fn has_logged_it(&self, store: &UserStore) -> bool {
+        let is_own = |it| store.has_seeded(self.own_digest(it).as_bytes());
+        self.group == Group::Single && logged_passwords(store).any(is_own)
+    }
+
+    /// The digest by which a single node's password ends with its option. One that replaces a restored
+    /// password gets none, because that node has never needed the option.
+    fn claim(&self, store: &UserStore, password: PasswordHash) -> Option<String> {
+        let is_restored = stored(store).is_some() && !self.has_logged_it(store);
+        (self.group == Group::Single && !is_restored).then(|| self.own_digest(password))
+    }
+
+    fn own_digest(&self, password: PasswordHash) -> String {
+        digest(&[b"own", &self.log_id], Some(password))
     }
 }
 
-fn identify(store: &UserStore) -> Option<(Arc<[u8]>, Option<u64>)> {
-    Some((Arc::clone(stored(store)?), store.created_at(DEFAULT_USER)))
+fn known_digest(password: PasswordHash) -> String {
+    digest(&[b"known"], Some(password))
 }
 
-/// The default user's rules by this node's `requirepass`.
-pub(crate) fn own_rules(config: &Config) -> Arc<[u8]> {
-    let passwords: Vec<String> = config
-        .passwords
-        .iter()
-        .map(|password| format!("#{}", PasswordHash::of(password).to_hex()))
-        .collect();
-    let passwords = if passwords.is_empty() {
-        "nopass".to_owned()
-    } else {
-        passwords.join(" ")
+fn digest(parts: &[&[u8]], password: Option<PasswordHash>) -> String {
+    let hash = password.map(PasswordHash::to_hex).unwrap_or_default();
+    digest_of(&[b"requirepass", &*parts.join(&b'\n'), hash.as_bytes()].join(&b'\n'))
+}
+
+fn logged(store: &UserStore) -> Logged {
+    match (stored(store), store.rules(DEFAULT_USER)) {
+        (Some(rules), _) if rules.ends_with(SUFFIX.as_bytes()) => Logged::Shared,
+        (Some(_), _) => Logged::Earlier,
+        (None, Some(rules)) if words(rules).any(|it| it == NOPASS) => Logged::OpenRules,
+        (None, Some(_)) => Logged::ClosedRules,
+        (None, None) => Logged::Nothing,
+    }
+}
+
+fn words(rules: &[u8]) -> impl Iterator<Item = &[u8]> {
+    rules.split(|byte| *byte == b' ')
+}
+
+fn passwords_in(rules: &[u8]) -> impl Iterator<Item = PasswordHash> {
+    words(rules).filter_map(|it| PasswordHash::from_hex(it.strip_prefix(b"#")?).ok())
+}
+
+fn logged_passwords(store: &UserStore) -> impl Iterator<Item = PasswordHash> {
+    let rules = store.rules(DEFAULT_USER).into_iter();
+    rules.flat_map(|it| passwords_in(it))
+}
+
+/// The default user's logged rules, with this as its only password.
+fn replaced(store: &UserStore, password: PasswordHash) -> Vec<u8> {
+    let Some(rules) = store.rules(DEFAULT_USER).filter(|_| is_overruled(store)) else {
+        return rules_for(password);
     };
-    format!("on {passwords} ~* &* +@all").into_bytes().into()
+    let hash = format!("#{}", password.to_hex());
+    let mut kept = Vec::from_iter(words(rules).filter(|it| *it != NOPASS && !it.starts_with(b"#")));
+    // The first word is `on` or `off`.
+    kept.insert(kept.len().min(1), hash.as_bytes());
+    kept.join(&b' ')
+}
+
+/// The default user's rules by a `requirepass` that is not logged.
+pub(crate) fn own_rules(option: Option<PasswordHash>) -> Arc<[u8]> {
+    let password = option.map_or_else(|| "nopass".to_owned(), |it| format!("#{}", it.to_hex()));
+    format!("on {password} ~* &* +@all").into_bytes().into()
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::client::registry::Registry;
-
-    #[test]
-    fn an_acl_command_never_stores_a_shared_password() {
-        let rules = rules_for(b"word");
-        let permissions = Permissions::parse(&Registry::new(), &rules).expect("valid rules");
-        assert!(permissions.accepts(b"word") && permissions.is_unrestricted());
-        assert!(is_shared(DEFAULT_USER, &rules));
-        assert!(!is_shared(DEFAULT_USER, &permissions.text()));
-    }
-
-    #[test]
-    fn a_node_follows_the_log_until_it_has_caught_up_and_then_keeps_its_password() {
-        let (config, mut store) = (Config::default(), UserStore::default());
-        let mut shared = SharedPassword::default();
-        let mut after = |shared: &mut SharedPassword, password: &[u8]| {
-            store.set(DEFAULT_USER, &rules_for(password));
-            shared.default_rules(&store, &config).to_vec()
-        };
-        assert_eq!(after(&mut shared, b"one"), rules_for(b"one"));
-        shared.note_caught_up();
-        assert_eq!(after(&mut shared, b"two"), rules_for(b"two"));
-        assert_eq!(after(&mut shared, b"three"), rules_for(b"two"));
-        shared.drop_current(&store);
-        assert_eq!(shared.default_rules(&store, &config), own_rules(&config));
-    }
-}
+mod tests;

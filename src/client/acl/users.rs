@@ -16,7 +16,7 @@ use super::check::Denied;
 use super::edits::Edits;
 use super::log::AclLog;
 use super::permissions::Permissions;
-use super::shared_password::{self, SharedPassword};
+use super::shared_password::{self, SharedPassword, option_of};
 use super::{DEFAULT_USER, DatabaseScope, claims};
 use crate::client::registry::{Registered, Registry};
 use crate::client::subscriptions::Subscriptions;
@@ -145,8 +145,8 @@ pub(crate) struct Users {
     /// Whether the table was built from `unreplayed`.
     is_read_ahead: bool,
     has_unlogged_definitions: bool,
-    /// Whether `requirepass` or the shared password defines the default user, and no ACL rules do.
-    uses_requirepass: bool,
+    /// Whether an edit that the Raft log does not have yet defines the default user.
+    is_default_edited: bool,
     pub(crate) shared_password: SharedPassword,
     /// Whether the data directory says that users exist, or is about to.
     pub(crate) has_marker_file: bool,
@@ -162,7 +162,7 @@ pub(super) type RulesByUser = BTreeMap<Box<[u8]>, Arc<[u8]>>;
 impl Users {
     /// Creates a table with only the default user.
     pub(crate) fn new(registry: &Registry, config: &Config) -> Self {
-        let text = shared_password::own_rules(config);
+        let text = shared_password::own_rules(option_of(config));
         let permissions = parse_or_deny_all(registry, DEFAULT_USER, &text);
         let default = Rc::new(User::new(DEFAULT_USER, text, permissions));
         Self {
@@ -173,7 +173,7 @@ impl Users {
             unreplayed: None,
             is_read_ahead: false,
             has_unlogged_definitions: false,
-            uses_requirepass: true,
+            is_default_edited: false,
             shared_password: SharedPassword::default(),
             has_marker_file: false,
             edits: Edits::default(),
@@ -262,15 +262,16 @@ impl Users {
         }
         let mut rules_by_user: RulesByUser = store
             .iter()
-            .filter(|(name, text)| !shared_password::is_shared(name, text))
             .map(|(name, text)| (name.into(), Arc::clone(text)))
             .collect();
         self.edits.begin(store);
-        self.has_unlogged_definitions = self.edits.apply(store, registry, &mut rules_by_user);
-        self.uses_requirepass = !rules_by_user.contains_key(DEFAULT_USER);
-        rules_by_user
-            .entry(DEFAULT_USER.into())
-            .or_insert_with(|| self.shared_password.default_rules(store, config));
+        let has_edits = self.edits.apply(store, registry, &mut rules_by_user);
+        let (shared, option) = (&self.shared_password, option_of(config));
+        self.has_unlogged_definitions = has_edits || shared.replaces(store, option);
+        self.is_default_edited = rules_by_user.get(DEFAULT_USER) != store.rules(DEFAULT_USER);
+        if !self.is_default_edited {
+            rules_by_user.insert(DEFAULT_USER.into(), shared.default_rules(store, option));
+        }
         rules_by_user
     }
 
@@ -280,12 +281,14 @@ impl Users {
         replayed: &UserStore,
         registry: &Registry,
         config: &Config,
-        mut shared: SharedPassword,
+        earlier: &SharedPassword,
     ) -> Rc<Permissions> {
-        if !self.uses_requirepass {
+        if self.is_default_edited || self.is_loading {
             return self.default.permissions();
         }
-        let text = shared.default_rules(self.logged(replayed), config);
+        let mut shared = self.shared_password.clone();
+        shared.return_to(earlier);
+        let text = shared.default_rules(self.logged(replayed), option_of(config));
         Rc::new(parse_or_deny_all(registry, DEFAULT_USER, &text))
     }
 

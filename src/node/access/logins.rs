@@ -157,6 +157,9 @@ fn update_rules(core: &mut Core, session: &mut Session, line: &[&[u8]]) -> Resul
     };
     match check::advance(core, session, need) {
         Outcome::Current if !matches!(need, Need::Login(_)) => confirm(core, session),
+        Outcome::Unknown if !matches!(need, Need::Login(_)) && replays_password(core, session) => {
+            Err(Stop::Refuse(Refusal::Loading))
+        }
         // This node may have learned of a change since the login, and lost its quorum again.
         Outcome::Unknown if !matches!(need, Need::Login(_)) => judge(core, session),
         Outcome::Current | Outcome::Unknown => Ok(()),
@@ -165,6 +168,16 @@ fn update_rules(core: &mut Core, session: &mut Session, line: &[&[u8]]) -> Resul
         Outcome::Outdated if opens_transaction(core, line) => Ok(()),
         Outcome::Outdated => Err(Stop::Refuse(Refusal::Loading)),
     }
+}
+
+/// Whether a client without a login meets a password in the log of a node that is being rebuilt. A later
+/// entry may remove it.
+fn replays_password(core: &Core, session: &Session) -> bool {
+    is_unchecked(core, session)
+        && core.group.hears_leader()
+        && logged_rules(core, DEFAULT_USER).is_some()
+        && !session.login.has_credentials()
+        && !users::is_open(core)
 }
 
 fn opens_transaction(core: &Core, line: &[&[u8]]) -> bool {

@@ -9,13 +9,16 @@ use std::rc::Rc;
 
 use holdfast_engine::CommandError;
 use holdfast_engine::command::Flags;
+use holdfast_engine::level::FormatLevel;
 use tracing::error;
 
+use crate::client::acl::DEFAULT_USER;
 use crate::client::acl::check::Denied;
 use crate::client::acl::configured::ConfiguredUsers;
 use crate::client::acl::edits::Edits;
 use crate::client::acl::log::{Denial, DenialContext};
 use crate::client::acl::permissions::split_rules;
+use crate::client::acl::shared_password::{option_of, rules_for};
 use crate::client::acl::users::must_close;
 use crate::client::describe::describe;
 use crate::client::registry::Registered;
@@ -64,6 +67,11 @@ fn is_read_ahead_over(core: &Core) -> bool {
         && core.group.replication().has_replayed_log()
 }
 
+/// Whether no node of release 0.7.0 can be left.
+fn is_upgraded(core: &Core) -> bool {
+    core.group.keyspace().format_level() >= FormatLevel(9)
+}
+
 pub(super) fn is_open(core: &Core) -> bool {
     core.clients.users().default_user().is_passwordless()
 }
@@ -97,6 +105,7 @@ fn log_out_anonymous(core: &mut Core) {
 /// reply first.
 pub(crate) fn refresh_users(core: &mut Core, running: Option<&mut Session>) {
     marker::write_if_due(core);
+    core.clients.users_mut().shared_password.is_upgraded = is_upgraded(core);
     let changed = core.clients.users_mut().sync(
         &core.group.keyspace().users,
         core.execution.registry(),
@@ -223,7 +232,8 @@ fn add_denial(core: &mut Core, session: &Session, denial: Denial) {
         .add(denial, client, now_ms, length_max);
 }
 
-/// Replaces all users with those of an ACL file, and records the change in the Raft log.
+/// Replaces all users with those of an ACL file, and records the change in the Raft log. A file without
+/// the default user never opens the node.
 ///
 /// # Errors
 /// The engine rejects a change.
@@ -233,11 +243,15 @@ pub(crate) fn replace_all(core: &mut Core, file: ConfiguredUsers) -> Result<(), 
         .keyspace()
         .users
         .iter()
-        .filter(|(name, _)| !file.names().any(|known| known == *name))
+        .filter(|(name, _)| *name != DEFAULT_USER && !file.names().any(|known| known == *name))
         .map(|(name, _)| name.into())
         .collect();
     for name in deleted {
         record_removal(core, &name)?;
+    }
+    let has_lost_line = core.clients.users().shared_password.has_line && !file.defines_default();
+    if let Some(password) = option_of(&core.config).filter(|_| has_lost_line) {
+        record_user(core, DEFAULT_USER, &rules_for(password))?;
     }
     for (_, user) in file.definitions() {
         record_user(core, &user.name, &user.rules)?;

@@ -23,6 +23,10 @@ pub(crate) fn record(core: &mut Core, entry: &Entry) -> Result<(), CommandError>
         Kind::Libraries => &[b"FUNCTION", b"LOAD", b"REPLACE", value],
         Kind::UserDigests => &[b"ACL", b"SEEDED", value],
         Kind::Users if let Some((name, rules)) = split_field(value) => {
+            let shared = &core.clients.users().shared_password;
+            if !shared.takes(&core.group.keyspace().users, name, rules) {
+                return Ok(());
+            }
             return users::record_user(core, name, rules);
         }
         Kind::Indexes if let Some(index) = Definition::decode(value) => {

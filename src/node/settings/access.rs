@@ -45,16 +45,16 @@ impl Finding {
                 "ALARM: these nodes have no password, so their clients can read and change all data and users without a login; set `requirepass` on each, with CONFIG SET and in its configuration"
             ),
             Self::OpenDefaultUser => error!(
-                "ALARM: anyone can log in despite `requirepass`, because the default user has `nopass` or is missing from `aclfile`; run ACL SETUSER default resetpass >PASSWORD, and correct the file"
+                "ALARM: anyone can log in despite `requirepass`, because the default user has `nopass`; run ACL SETUSER default resetpass >PASSWORD, and correct any file that says `nopass`. If none does, the option applies again at the next start, or at a pending RAFT UPGRADE"
             ),
             Self::Differing => warn!(
-                "the nodes accept different passwords, so an old one may still work, or one has none of its own; set the same `requirepass` on each, with CONFIG SET and in its configuration"
+                "the nodes accept different passwords, so an old one may still work, or one has none of its own; set one for all with CONFIG SET requirepass, and in each configuration. Otherwise one of them replaces the others at a pending RAFT UPGRADE"
             ),
             Self::Borrowed => warn!(
                 "this node has no `requirepass`, so it asks for the password of another member; add it to this node's configuration"
             ),
             Self::Overruled => warn!(
-                "`requirepass` is not the password in force, although CONFIG GET shows it, because ACL rules define the default user; change that with ACL SETUSER default resetpass >PASSWORD"
+                "`requirepass` is not the password in force, although CONFIG GET shows it, because a command, a `user` line or another node's configuration has replaced it; correct this node's configuration, or use CONFIG SET requirepass"
             ),
         }
     }

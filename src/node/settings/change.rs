@@ -70,7 +70,7 @@ pub(crate) fn set(
 ) -> Result<(), CommandError> {
     let changed = validate(core, session, pairs)?;
     let values = replicated_values(core, pairs, &changed);
-    let password = password::change_for(core, session, pairs, &changed)?;
+    let password = password::change_for(core, pairs, &changed)?;
     let names = || pairs.iter().map(|[name, _]| *name);
     let is_for_all = applies_to_all_nodes(core, session, names())?;
     if is_for_all || password.is_some() {
@@ -250,6 +250,7 @@ fn validate_local(
     pairs: &[Pair<'_>],
 ) -> Result<Config, CommandError> {
     check_may_set(core, session, pairs.iter().map(|[name, _]| *name))?;
+    password::check_local(core, pairs, "use CONFIG SET")?;
     match pairs
         .iter()
         .find(|[name, _]| password::is_named(name) && password::is_replicated(core))

@@ -1,12 +1,7 @@
 //! What `CONFIG SET requirepass` logs. Only a hash of the password enters the Raft log.
 //!
-//! | The default user is | The command |
-//! |---|---|
-//! | Defined by ACL rules | Changes that user on all nodes |
-//! | Open on a cluster's node, or has a shared password | Changes this node's password, and the shared one |
-//! | Protected by each node's own `requirepass` | Changes this node's password |
-//!
-//! `client::acl::shared_password` says which nodes use the shared password.
+//! It changes the default user on all nodes. A cluster's node that cannot log the change refuses it,
+//! because the old password would still work elsewhere. Only a first password then applies to it alone.
 
 use holdfast_config::Config;
 use holdfast_engine::CommandError;
@@ -15,11 +10,13 @@ use tracing::warn;
 use super::are_replicated;
 use super::change::{Pair, log_obstacle, refused};
 use crate::client::acl::permissions::Permissions;
+use crate::client::acl::shared_password::option_of;
 use crate::client::acl::{DEFAULT_USER, shared_password};
 use crate::client::session::Session;
 use crate::node::access::users;
 use crate::node::core::Core;
 use crate::node::sharding;
+use crate::raft_group::role::Space;
 
 pub(crate) const NAME: &str = "requirepass";
 
@@ -61,9 +58,7 @@ pub(super) fn compared_value(core: &Core) -> Option<(&'static str, String)> {
 
 /// Whether setting the password on this node is a write.
 pub(super) fn is_logged(core: &Core) -> bool {
-    let table = core.clients.users();
-    let is_first = table.default_user().is_passwordless() || table.shared_password.is_owed;
-    core.group.keyspace().users.rules(DEFAULT_USER).is_some() || is_first && are_replicated(core)
+    are_replicated(core) || is_replicated(core)
 }
 
 /// A user who may have been turned off must not get hold of the default user, or lock it out.
@@ -93,20 +88,18 @@ pub(super) fn check_login(
 /// The default user is replicated, and this node does not lead.
 pub(super) fn change_for(
     core: &Core,
-    session: &Session,
     pairs: &[Pair<'_>],
     changed: &Config,
 ) -> Result<Option<PasswordChange>, CommandError> {
     let Some([name, _]) = pairs.iter().find(|[name, _]| is_named(name)) else {
         return Ok(None);
     };
-    let password = changed.passwords.first().map(AsRef::as_ref);
     if !is_replicated(core) {
-        // A follower may be open although this node is not.
-        let is_shared = is_logged(core) || session.is_forwarded() && are_replicated(core);
-        return Ok(is_shared.then(|| shared_change(core, password)).flatten());
+        return shared_change(core, pairs, changed);
     }
-    if changed.passwords == core.config.passwords {
+    // As in Redis, the value that CONFIG GET shows changes nothing. In a cluster it may be outdated.
+    let password = changed.passwords.first().map(AsRef::as_ref);
+    if changed.passwords == core.config.passwords && (password.is_none() || !are_replicated(core)) {
         return Ok(None);
     }
     if !core.group.is_leading() {
@@ -118,20 +111,55 @@ pub(super) fn change_for(
     Ok(Some(PasswordChange::Rules(permissions.text())))
 }
 
-fn shared_change(core: &Core, password: Option<&[u8]>) -> Option<PasswordChange> {
-    let rules = password.map(shared_password::rules_for);
+fn shared_change(
+    core: &Core,
+    pairs: &[Pair<'_>],
+    changed: &Config,
+) -> Result<Option<PasswordChange>, CommandError> {
+    let rules = option_of(changed).map(shared_password::rules_for);
     let stored = shared_password::stored(&core.group.keyspace().users);
-    if stored.map(AsRef::as_ref) == rules.as_deref() {
-        return None;
+    let is_new = stored.map(AsRef::as_ref) != rules.as_deref();
+    let change = is_new.then_some(PasswordChange::Shared(rules));
+    // A single node otherwise logs its option later.
+    if !are_replicated(core) {
+        return Ok(change.filter(|_| core.may_log_decision(Space::Ordinary)));
     }
-    if let Some(reason) = log_obstacle(core) {
+    let Some(reason) = log_obstacle(core) else {
+        return Ok(change);
+    };
+    check_local(core, pairs, reason)?;
+    if change.is_some() {
         warn!(
             reason,
             "CONFIG SET changed `requirepass` on one node only; repeat it when the cluster accepts writes"
         );
-        return None;
     }
-    Some(PasswordChange::Shared(rules))
+    Ok(None)
+}
+
+/// Checks a change of this node alone, which is so for `reason`.
+///
+/// # Errors
+/// `pairs` would replace a password that the other nodes accept too.
+pub(super) fn check_local(
+    core: &Core,
+    pairs: &[Pair<'_>],
+    reason: &str,
+) -> Result<(), CommandError> {
+    let table = core.clients.users();
+    let is_logged = table
+        .logged(&core.group.keyspace().users)
+        .rules(DEFAULT_USER)
+        .is_some();
+    let is_own = !are_replicated(core) || table.shared_password.is_owed && !is_logged;
+    let in_force = table.default_user().permissions();
+    match pairs.iter().find(|[name, _]| is_named(name)) {
+        Some([name, password]) if !is_own && !in_force.accepts(password) => Err(refused(
+            name,
+            &format!("the old password would still work on the other nodes: {reason}"),
+        )),
+        _ => Ok(()),
+    }
 }
 
 impl PasswordChange {
@@ -140,24 +168,24 @@ impl PasswordChange {
     /// # Errors
     /// The engine rejects it.
     pub(super) fn record(self, core: &mut Core) -> Result<(), CommandError> {
-        match self {
-            Self::Rules(rules) | Self::Shared(Some(rules)) => {
-                users::record_user(core, DEFAULT_USER, &rules)
-            }
-            Self::Shared(None) => users::record_removal(core, DEFAULT_USER),
-        }
+        let rules = match self {
+            Self::Rules(rules) => Some(rules),
+            Self::Shared(rules) => rules,
+        };
+        let shared = &core.clients.users().shared_password;
+        let changes = shared.command(&core.group.keyspace().users, rules);
+        users::edits::record(core, &changes)
     }
 }
 
-/// Makes this node go by its own `requirepass`, even an empty one, if `pairs` set that.
+/// Notes that this node's `requirepass` is meant, even an empty one, if `pairs` set that.
 pub(super) fn on_install(core: &mut Core, pairs: &[Pair<'_>]) {
     if pairs.iter().any(|[name, _]| is_named(name)) {
         let is_open = core.clients.users().default_user().is_passwordless()
             || core.config.passwords.is_empty();
         core.jobs.source_mut().restores.was_open |= is_open;
-        let (table, replayed) = (core.clients.users_mut(), &core.group.keyspace().users);
-        let logged = table.unreplayed.as_ref().unwrap_or(replayed);
-        table.shared_password.drop_current(logged);
+        let table = core.clients.users_mut();
+        table.shared_password.is_chosen = true;
         table.shared_password.is_owed |= table.default_user().is_passwordless();
     }
 }

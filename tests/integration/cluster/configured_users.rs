@@ -46,6 +46,18 @@ fn an_edit_on_a_follower_reaches_all_nodes_at_once_and_only_once() {
 }
 
 #[test]
+fn removing_the_last_line_revokes_its_user_on_all_nodes() {
+    let mut hosts = cluster(&OPTIONS);
+    restart(&mut hosts[1], "user app on >word\n");
+    await_reading(&hosts[1], |text| text.contains("app"));
+    restart(&mut hosts[1], "");
+    await_reading(&hosts[1], |text| !text.contains("app"));
+    for host in &hosts {
+        assert!(!accepts(host, "app word"));
+    }
+}
+
+#[test]
 fn an_edit_of_an_outdated_acl_file_changes_only_the_edited_user() {
     let mut hosts = cluster(&OPTIONS);
     let users = format!("{OPEN}user app on >old\nuser intern on >word\n");

@@ -1,6 +1,7 @@
 //! Logins at followers and without a quorum, and `requirepass` in a cluster.
 
 mod provisional;
+mod requirepass;
 
 use rustix::process::Signal;
 
@@ -207,45 +208,27 @@ fn a_new_node_shows_no_secret_to_a_login_that_it_cannot_check() {
 }
 
 #[test]
-fn a_password_is_set_changed_and_removed_node_by_node() {
+fn a_script_for_redis_sets_changes_and_removes_a_password_on_each_node() {
     let hosts = cluster(&OPTIONS);
-    for host in &hosts {
-        let get = ("CONFIG GET requirepass", "[requirepass one]");
-        expect(
-            &mut host.client(),
-            &[("CONFIG SET requirepass one", "OK"), get],
-        );
-    }
-    for (old, new) in [("one", "two"), ("two", "\"\"")] {
-        for host in hosts.iter().rev() {
-            let set = format!("CONFIG SET requirepass {new}");
-            expect(&mut logged_in(host, old), &[(&set, "OK")]);
+    for (old, new) in [(None, "one"), (Some("one"), "two")] {
+        let set = format!("CONFIG SET requirepass {new}");
+        let mut first = old.map_or_else(|| hosts[2].client(), |it| logged_in(&hosts[2], it));
+        expect(&mut first, &[(&set, "OK")]);
+        for host in &hosts {
+            assert!(old.is_none_or(|it| !accepts(host, it)));
+            let shown = format!("[requirepass {new}]");
+            let lines = [(&*set, "OK"), ("CONFIG GET requirepass", &*shown)];
+            expect(&mut host.client(), &lines);
         }
+    }
+    await_differences(&mut logged_in(&hosts[0], "two"), "");
+    for host in hosts.iter().rev() {
+        let remove = [("CONFIG SET requirepass \"\"", "OK")];
+        expect(&mut logged_in(host, "two"), &remove);
     }
     for host in &hosts {
         expect(&mut host.client(), &[("GET k", "nil")]);
     }
-}
-
-#[test]
-fn a_node_keeps_the_shared_password_until_its_turn_or_its_restart() {
-    let [leader, follower, mut other] = cluster(&OPTIONS);
-    let mut admin = leader.client();
-    expect(&mut admin, &[("CONFIG SET requirepass one", "OK")]);
-    assert!(accepts(&follower, "one") && accepts(&other, "one"));
-    expect(&mut admin, &[("CONFIG SET requirepass two", "OK")]);
-    assert!(accepts(&follower, "one") && !accepts(&leader, "one"));
-    await_differences(&mut admin, "requirepass");
-    await_differences(&mut logged_in(&follower, "one"), "requirepass");
-    other.spawn(&[]);
-    eventually("it has the new one", || {
-        other.client().ask("AUTH two") == "OK"
-    });
-    assert!(!accepts(&other, "one"));
-    let set = [("CONFIG SET requirepass two", "OK")];
-    expect(&mut logged_in(&follower, "one"), &set);
-    assert!(accepts(&follower, "two") && !accepts(&follower, "one"));
-    await_differences(&mut admin, "");
 }
 
 #[test]
@@ -301,7 +284,7 @@ fn a_first_password_without_a_quorum_is_shared_when_it_is_repeated() {
 }
 
 #[test]
-fn without_a_quorum_only_the_default_user_replaces_or_removes_the_password() {
+fn without_a_quorum_nobody_replaces_or_removes_the_password() {
     let [leader, mut alone, other] = cluster(&OPTIONS);
     let set_up = [
         ("ACL SETUSER operator on >word ~* +@all", "OK"),
@@ -314,9 +297,16 @@ fn without_a_quorum_only_the_default_user_replaces_or_removes_the_password() {
     let refusal = operator.ask("CONFIG SET requirepass mine");
     assert!(refusal.contains("only the default user"), "{refusal}");
     assert!(!accepts(&alone, "mine"));
-    let remove = [("CONFIG SET requirepass \"\"", "OK")];
-    expect(&mut logged_in(&alone, "shared"), &remove);
-    expect(&mut alone.client(), &[("ECHO open", "open")]);
+    let mut default = logged_in(&alone, "shared");
+    for line in [
+        "SET requirepass mine",
+        "SET requirepass \"\"",
+        "SET-LOCAL requirepass mine",
+    ] {
+        let refusal = default.ask(&format!("CONFIG {line}"));
+        assert!(refusal.contains("would still work"), "{refusal}");
+    }
+    expect(&mut alone.client(), &[("ECHO open", NOAUTH)]);
 }
 
 #[test]

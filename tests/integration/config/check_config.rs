@@ -64,11 +64,13 @@ fn the_checks_for_production_follow_the_verdict() {
         failed_checks(&host, &[]).join(" "),
         "memory-limit password backup-location voters self-repair compatibility audit-logins"
     );
-    host.put("open.acl", "user app on >x\n");
+    host.put("open.acl", "user default on nopass\n");
+    host.put("app.acl", "user app on >x\n");
     for (line, name, fails) in [
         ("--requirepass x", "password", false),
         ("--user default off", "password", false),
         ("--requirepass x --aclfile open.acl", "password", true),
+        ("--requirepass x --aclfile app.acl", "password", false),
         ("--maxmemory 1000000gb", "memory-room", true),
     ] {
         let failed = failed_checks(&host, &line.split(' ').collect::<Vec<_>>());

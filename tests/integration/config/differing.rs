@@ -140,12 +140,13 @@ fn values_move_to_a_shard_with_lower_limits() {
 #[test]
 fn a_member_whose_password_is_removed_raises_an_alarm_on_every_node() {
     let mut hosts = cluster(&["--cluster-secret", "the-secret", "--logfile", "server.log"]);
-    for host in &mut hosts[..2] {
-        host.spawn(&["--requirepass", "word"]);
-    }
     let [port] = free_ports();
-    hosts[2].spawn(&["--http-port", &port.to_string()]);
-    hosts[2].await_log("asks for the password of another member");
+    restart(&mut hosts[2], &["--http-port", &port.to_string()]);
+    for host in &hosts[..2] {
+        eventually("it has the password", || {
+            host.client().ask("CONFIG SET requirepass word") == "OK"
+        });
+    }
     let removal = [("AUTH word", "OK"), ("CONFIG SET requirepass \"\"", "OK")];
     expect(&mut hosts[2].client(), &removal);
     let open = format!("nodes=[{}]", hosts[2].node_id());
@@ -155,13 +156,14 @@ fn a_member_whose_password_is_removed_raises_an_alarm_on_every_node() {
     }
     await_bypass(&hosts[2], port);
     hosts[2].spawn(&["--requirepass", "other"]);
-    hosts[2].await_log("the nodes accept different passwords");
+    hosts[0].await_log("the alarm about a missing password has ended");
 }
 
 #[test]
 fn a_requirepass_that_is_not_in_force_is_reported() {
     let (mut hosts, ports) = ([(); 2].map(|()| Host::new("true")), free_ports::<2>());
-    for (at, users) in ["", "user default on >other"].into_iter().enumerate() {
+    let files = ["user default on nopass ~* +@all", "user default on >other"];
+    for (at, users) in files.into_iter().enumerate() {
         hosts[at].put("users.acl", users);
         let options = format!(
             "--aclfile users.acl --requirepass word --logfile server.log --http-port {}",

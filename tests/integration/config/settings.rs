@@ -355,20 +355,12 @@ fn an_acl_file_from_another_server_or_editor_loads() {
 }
 
 #[test]
-fn an_acl_file_that_is_empty_or_mistyped_is_explained() {
+fn an_acl_file_that_is_open_or_mistyped_is_explained() {
     let mut host = Host::new("true");
     let options = ["--aclfile", "users.acl", "--requirepass", "secret"];
-    for (users, warning) in [
-        ("", "does not define the default user"),
-        (
-            "user default on nopass +@all",
-            "`requirepass` has no effect",
-        ),
-    ] {
-        host.put("users.acl", users);
-        host.start(&[&options[..], &LOGGED].concat());
-        await_log(&host, warning);
-    }
+    host.put("users.acl", "user default on nopass +@all");
+    host.start(&[&options[..], &LOGGED].concat());
+    await_log(&host, "`requirepass` has no effect");
     host.put("users.acl", "user\u{a0}app on\n");
     let log = host.refusal(&options);
     assert!(log.contains("invisible character U+00A0"), "{log}");

@@ -172,7 +172,13 @@ fn a_leftover_replicaof_option_does_not_defeat_an_import() {
         log.contains("node 1 has `replicaof`, but another node has --import")
     });
     hosts[0].spawn(&[]);
-    assert_eq!(first_answer(&mut hosts[0].client(), "DBSIZE"), "3");
+    // The snapshot has the primary's password.
+    eventually("the import", || {
+        hosts[0].client().ask("DBSIZE").starts_with("NOAUTH")
+    });
+    let mut client = hosts[0].client();
+    assert_eq!(first_answer(&mut client, "AUTH secret"), "OK");
+    assert_eq!(first_answer(&mut client, "DBSIZE"), "3");
 }
 
 #[test]

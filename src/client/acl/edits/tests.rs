@@ -20,6 +20,8 @@ struct Cluster {
     readings: [Option<Reading>; 4],
     /// That of the nodes which start.
     standing: Standing,
+    requirepass: Option<PasswordHash>,
+    is_upgraded: bool,
 }
 
 impl Cluster {
@@ -31,6 +33,8 @@ impl Cluster {
             store: UserStore::default(),
             readings: Default::default(),
             standing: Standing::Founder,
+            requirepass: None,
+            is_upgraded: true,
         };
         (0..3).for_each(|node| cluster.restart(node, users));
         cluster.standing = Standing::Member;
@@ -62,6 +66,7 @@ impl Cluster {
     fn start_with_log(&self, node: usize, users: &str, own: &UserStore) -> Edits {
         let mut edits = Edits::new(self.configured(users), self.readings[node].clone());
         edits.standing = self.standing;
+        (edits.requirepass, edits.is_upgraded) = (self.requirepass, self.is_upgraded);
         edits.begin(own);
         edits.catch_up(&self.store);
         edits
@@ -353,13 +358,23 @@ fn an_edit_of_a_saved_file_applies_and_opens_no_way_back() {
 }
 
 #[test]
-fn a_start_without_any_lines_removes_nobody_and_keeps_the_reading() {
-    let mut cluster = Cluster::new(Source::Lines, "app:1 intern:1");
+fn removing_the_last_line_removes_its_user_once() {
+    let mut cluster = Cluster::new(Source::Lines, "app:1");
+    cluster.restart(0, "");
+    cluster.expect("");
+    cluster.command("app:2");
     cluster.restart(1, "");
-    cluster.expect("app:1 intern:1");
-    assert_eq!(cluster.readings[1], cluster.readings[0]);
-    cluster.restart(1, "app:1");
-    cluster.expect("app:1");
+    cluster.expect("app:2");
+}
+
+#[test]
+fn an_upgrade_removes_nobody_whose_line_has_gone_earlier() {
+    let mut cluster = Cluster::new(Source::Lines, "app:1");
+    for is_upgraded in [false, true] {
+        cluster.is_upgraded = is_upgraded;
+        cluster.restart(0, "");
+        cluster.expect("app:1");
+    }
 }
 
 #[test]
@@ -393,10 +408,16 @@ fn the_first_acl_file_replaces_all_users_and_a_start_without_it_none() {
 }
 
 #[test]
-fn the_default_user_outlives_its_line() {
-    let mut cluster = Cluster::new(Source::Lines, "default:1");
-    cluster.restart(0, "app:1");
-    assert!(cluster.store.rules(DEFAULT_USER).is_some());
+fn the_default_user_returns_to_requirepass_or_else_outlives_its_line() {
+    for requirepass in [None, Some(PasswordHash::of(b"word"))] {
+        for mut cluster in clusters("default:1") {
+            let before = cluster.store.rules(DEFAULT_USER).map(|it| it.to_vec());
+            cluster.requirepass = requirepass;
+            cluster.restart(0, "");
+            let after = cluster.store.rules(DEFAULT_USER).map(|it| it.to_vec());
+            assert_eq!(after, requirepass.map(rules_for).or(before));
+        }
+    }
 }
 
 #[test]
@@ -428,12 +449,12 @@ fn a_member_opens_its_cluster_only_with_nopass() {
 }
 
 #[test]
-fn a_file_without_the_default_user_opens_a_new_cluster_or_a_single_node() {
-    assert!(Cluster::new(Source::AclFile, "app:1").is_open());
+fn a_file_without_the_default_user_opens_nothing() {
+    assert!(!Cluster::new(Source::AclFile, "app:1").is_open());
     let mut single = Cluster::new(Source::AclFile, "default:1");
     single.standing = Standing::Founder;
     single.restart(0, "app:1");
-    assert!(single.is_open());
+    assert!(!single.is_open());
 }
 
 #[test]

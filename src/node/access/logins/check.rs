@@ -8,7 +8,7 @@
 use std::time::Duration;
 
 use super::provisional::{self, Known};
-use super::{has_authority, logged_rules, restart};
+use super::{has_authority, logged_rules};
 use crate::client::acl::DEFAULT_USER;
 use crate::client::acl::rule::digest_of;
 use crate::client::forwarding::questions::{Answer, UserAnswer};
@@ -116,9 +116,6 @@ pub(super) fn advance(core: &mut Core, session: &mut Session, need: Need<'_>) ->
     if outcome == Outcome::Current {
         session.requests.current_mut().login_check = LoginCheck::Passed;
         provisional::settle(core, Known::User(&check.user), check.began, Some(session));
-        if *check.user == *DEFAULT_USER {
-            restart::note_caught_up(core);
-        }
     }
     session.login.check = Some(check);
     outcome

@@ -260,7 +260,7 @@ impl Judge {
                 &core.group.keyspace().users,
                 core.execution.registry(),
                 &undo::with_values(core.config.clone(), [(password::NAME, &*first.before.text)]),
-                first.shared_password_before.clone(),
+                &first.shared_password_before,
             ),
         };
         let passwords = Vec::new();
@@ -348,7 +348,7 @@ fn revert(core: &mut Core, mut undone: BTreeMap<String, Change>) {
     for (name, mut change) in undone {
         if change.is_of_password() {
             let shared = &mut core.clients.users_mut().shared_password;
-            shared.return_to(change.shared_password_before);
+            shared.return_to(&change.shared_password_before);
         }
         // Otherwise the log has set the option since, which ends the earlier local value too.
         change.before.is_local &= core.config.settings.text(&name) == Some(change.after.as_slice());

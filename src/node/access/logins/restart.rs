@@ -69,17 +69,9 @@ async fn await_catch_up(shared: &Shared) {
         tokio::time::sleep(POLL_INTERVAL).await;
     }
     let core = &mut *shared.borrow_mut();
-    note_caught_up(core);
     users::edits::catch_up(core);
     users::edits::submit(core);
     memory_limit::check_replicated(core);
-}
-
-/// This node has the current default user, so it keeps the shared password from now on.
-pub(super) fn note_caught_up(core: &mut Core) {
-    if core.clients.users_mut().shared_password.note_caught_up() {
-        users::refresh_users(core, None);
-    }
 }
 
 /// Whether this node has applied a read index that it has asked for with `ticket`. Call it until then.

@@ -1,5 +1,5 @@
-//! Takes the edits of this node's configured users to the Raft log, as soon as there is a leader.
-//! `client::acl::edits` decides which of them apply.
+//! Takes the edits of this node's configured users and `requirepass` to the Raft log, as soon as there is a
+//! leader. `client::acl::edits` and `client::acl::shared_password` decide which of them apply.
 //!
 //! A follower judges them by its own users, and submits the result with a digest of those. The leader
 //! logs it only if its users are the same, so a submission may be stale, late or repeated. Nothing
@@ -9,11 +9,16 @@ use std::rc::Rc;
 
 use holdfast_engine::CommandError;
 use holdfast_engine::users::UserStore;
-use tracing::error;
+use tracing::{error, warn};
 
-use super::{is_open, log_out_anonymous, record_removal, record_user, refresh_users, sync_users};
+use super::{
+    is_open, is_upgraded, loan, log_out_anonymous, record_removal, record_user, refresh_users,
+    sync_users,
+};
+use crate::client::acl::configured::{ConfiguredUsers, Reading};
 use crate::client::acl::edits::{Edits, Standing, UserChanges};
 use crate::client::acl::rule::digest_of;
+use crate::client::acl::shared_password::{Group, SharedPassword, option_of};
 use crate::client::forwarding::trunk::Message;
 use crate::node::access::logins::provisional::{self, Known};
 use crate::node::access::logins::restart;
@@ -21,10 +26,35 @@ use crate::node::core::Core;
 use crate::node::exec::{completion, internal};
 use crate::node::files;
 use crate::node::routing::send;
+use crate::node::settings::password;
 use crate::platform::clock;
 use crate::raft_group::replication::Phase;
 use crate::raft_group::role::Space;
 use crate::storage::users_file;
+
+/// Gives a starting node its configured users and password, and what it remembers of the earlier ones.
+pub(crate) fn start(core: &mut Core, users: ConfiguredUsers) {
+    let config = &core.config;
+    // An export needs no configuration, so what that lacks means nothing.
+    let is_export = config.once.export.is_some();
+    let says_nothing = is_export && users.names().next().is_none();
+    let previous = users_file::CONFIGURED.read(&config.dir);
+    let previous = previous.and_then(|it| Reading::decode(&it).filter(|_| !says_nothing));
+    // A provisional password may be a stranger's.
+    let is_provisional = core.process.settings().provisional.has(password::NAME);
+    let configured = option_of(config).filter(|_| !is_provisional);
+    let group = match config.cluster.is_empty() && !is_export {
+        true => Group::Single,
+        false => Group::Cluster,
+    };
+    let mut shared =
+        SharedPassword::new(group, core.group.replication().owner().log_id, configured);
+    (shared.has_line, shared.loan) = (users.defines_default(), loan::remembered(config));
+    let mut edits = Edits::new(users, previous);
+    (edits.standing, edits.requirepass) = (standing_at_start(core), configured);
+    let table = core.clients.users_mut();
+    (table.edits, table.shared_password) = (edits, shared);
+}
 
 /// Logs the edits, and judges the provisional changes, before a new leader executes a command.
 pub(crate) fn start_leading(core: &mut Core) {
@@ -49,17 +79,25 @@ pub(crate) fn catch_up(core: &mut Core) {
         true => standing_in_existing_cluster(core),
         false => Standing::Founder,
     };
+    let is_upgraded = is_upgraded(core);
     let edits = &mut core.clients.users_mut().edits;
-    edits.standing = standing;
+    (edits.standing, edits.is_upgraded) = (standing, is_upgraded);
     edits.catch_up(&core.group.keyspace().users);
     refresh_users(core, None);
+    let (shared, store) = (
+        &core.clients.users().shared_password,
+        &core.group.keyspace().users,
+    );
+    if shared.replaces(store, option_of(&core.config)) {
+        warn!("this node's new `requirepass` replaces the default user's passwords on all nodes");
+    }
     if was_open && !is_open(core) {
         log_out_anonymous(core);
     }
 }
 
 /// The standing that a node assumes until it has caught up.
-pub(crate) fn standing_at_start(core: &Core) -> Standing {
+fn standing_at_start(core: &Core) -> Standing {
     match standing_in_existing_cluster(core) {
         // It waits for RAFT INIT.
         Standing::Newcomer if core.config.cluster.len() == 1 => Standing::Founder,
@@ -79,8 +117,11 @@ fn standing_in_existing_cluster(core: &Core) -> Standing {
 
 /// Submits what the log lacks. Called once the node has caught up, and on each cron tick.
 pub(crate) fn submit(core: &mut Core) {
-    if core.clients.users().edits.is_complete() || !has_committed_users(core) {
+    if !has_committed_users(core) {
         return;
+    }
+    if core.clients.users().shared_password.is_upgraded != is_upgraded(core) {
+        refresh_users(core, None);
     }
     sync_users(core);
     settle(core);
@@ -107,6 +148,10 @@ pub(crate) fn log_if_current(core: &mut Core, basis: &str, changes: &UserChanges
 
 /// Once the outcome of the edits is committed, saves the definitions for the next start.
 pub(crate) fn settle(core: &mut Core) {
+    if core.clients.users().shared_password.is_waiting() && has_committed_users(core) {
+        let shared = &mut core.clients.users_mut().shared_password;
+        shared.settle(&core.group.keyspace().users, option_of(&core.config));
+    }
     let (table, store) = (core.clients.users(), &core.group.keyspace().users);
     if !table.edits.is_waiting()
         || table.has_unlogged_definitions()
@@ -134,7 +179,9 @@ pub(crate) fn replace(core: &mut Core, edits: Edits) -> Result<(), CommandError>
         .edits
         .breaks_for(&edits.configured, store);
     record(core, &breaks)?;
-    core.clients.users_mut().edits = edits;
+    let table = core.clients.users_mut();
+    table.shared_password.has_line = edits.configured.defines_default();
+    table.edits = edits;
     record(core, &own_changes(core))
 }
 
@@ -153,8 +200,14 @@ fn has_committed_users(core: &Core) -> bool {
 }
 
 fn own_changes(core: &Core) -> UserChanges {
-    let edits = &core.clients.users().edits;
-    edits.changes(&core.group.keyspace().users, core.execution.registry())
+    let (table, store) = (core.clients.users(), &core.group.keyspace().users);
+    let mut changes = table
+        .shared_password
+        .changes(store, option_of(&core.config));
+    let edits = table.edits.changes(store, core.execution.registry());
+    changes.users.extend(edits.users);
+    changes.digests.extend(edits.digests);
+    changes
 }
 
 fn digest_of_users(store: &UserStore) -> String {
@@ -168,7 +221,11 @@ fn record_or_report(core: &mut Core, changes: &UserChanges) {
     }
 }
 
-fn record(core: &mut Core, changes: &UserChanges) -> Result<(), CommandError> {
+/// Logs changes on the leader.
+///
+/// # Errors
+/// The engine rejects one.
+pub(crate) fn record(core: &mut Core, changes: &UserChanges) -> Result<(), CommandError> {
     for (name, rules) in &changes.users {
         match rules {
             Some(rules) => record_user(core, name, rules)?,

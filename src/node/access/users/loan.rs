@@ -1,5 +1,5 @@
-//! Closes a node whose configuration lacks `requirepass` with the password of another member. See
-//! "Borrowed passwords" in `docs/internals/access.md`.
+//! Closes a node that lacks `requirepass` with the password of another member, while its log has none.
+//! See "Borrowed passwords" in `docs/internals/access.md`.
 
 use std::io;
 
@@ -7,7 +7,7 @@ use holdfast_config::Config;
 use tracing::warn;
 
 use super::{is_open, log_out_anonymous, refresh_users};
-use crate::client::acl::shared_password::{self, LentPassword, Loan};
+use crate::client::acl::shared_password::{self, LentPassword, Loan, option_of};
 use crate::node::core::Core;
 use crate::node::files;
 use crate::node::settings::password;
@@ -58,9 +58,15 @@ fn offer(core: &Core) -> Option<LentPassword> {
     let is_lent = !core.config.passwords.is_empty()
         && !goes_through_log
         && !core.process.settings().provisional.has(password::NAME);
+    // The log may have replaced the option.
+    let store = core.clients.users().logged(&core.group.keyspace().users);
+    let rules = || match shared_password::is_overruled(store) {
+        true => shared_password::own_rules(option_of(&core.config)),
+        false => own.default_rules(store, option_of(&core.config)),
+    };
     is_lent.then(|| LentPassword {
         lender: core.group.raft().id(),
-        rules: String::from_utf8_lossy(&shared_password::own_rules(&core.config)).into_owned(),
+        rules: String::from_utf8_lossy(&rules()).into_owned(),
     })
 }
 
@@ -71,8 +77,9 @@ pub(crate) fn is_awaited(core: &Core) -> bool {
 
 /// Whether this node asks its clients for a borrowed password.
 pub(crate) fn is_in_force(core: &Core) -> bool {
-    let own = &core.clients.users().shared_password;
-    own.borrowed(&core.config).is_some() && !password::is_replicated(core)
+    let (table, option) = (core.clients.users(), option_of(&core.config));
+    let store = table.logged(&core.group.keyspace().users);
+    table.shared_password.borrows(store, option)
 }
 
 /// Applies the members' offers, and saves the result for the next start.

@@ -5,6 +5,8 @@ use std::path::PathBuf;
 
 use tracing::{error, warn};
 
+use crate::client::acl::DEFAULT_USER;
+use crate::client::acl::shared_password::{option_of, rules_for};
 use crate::node::core::Core;
 use crate::node::files;
 use crate::node::files::inputs::{Input, Plan};
@@ -45,9 +47,16 @@ pub(crate) fn declare(plan: &mut Plan<'_>) {
     }
 }
 
-/// Writes the marker once the log has a user.
+/// Writes the marker once the log has a user that `requirepass` would not stand in for at the next start.
 pub(super) fn write_if_due(core: &mut Core) {
-    if core.clients.users().has_marker_file || core.group.keyspace().users.iter().len() == 0 {
+    let (table, store) = (core.clients.users(), &core.group.keyspace().users);
+    let own = match core.config.cluster.is_empty() {
+        true => option_of(&core.config),
+        false => table.shared_password.configured(),
+    };
+    let own = own.map(rules_for);
+    let is_own = |name: &[u8], rules: &[u8]| name == DEFAULT_USER && own.as_deref() == Some(rules);
+    if table.has_marker_file || store.iter().all(|(name, rules)| is_own(name, rules)) {
         return;
     }
     core.clients.users_mut().has_marker_file = true;

@@ -500,6 +500,7 @@ const LENT_PASSWORD: &str = "+0 await ready group
     heal
     unset n1 requirepass
     start n1
+    +0 await reply n1 AUTH word ; CONFIG SET requirepass \"\" => OK
     +0 await reply group GET far-key => nil
     set-up";
 
