@@ -28,10 +28,12 @@ use holdfast_raft::{FormatLevels, InitialImport, PeerOptions, SourceKind};
 use tracing::warn;
 
 use super::ServerError;
+use crate::node::jobs::source::role;
 use crate::platform::anchor::Anchor;
 use crate::raft_group::peer_options::{self, Transport};
 use crate::storage::data_files::LOG_DIRECTORY;
 use crate::storage::identity::{self, Identity, IdentityError, Owner, failed};
+use crate::storage::links;
 use crate::storage::marker::{Marker, Markers};
 use decision::{Plan, Question, Refusal, Stop, decide};
 use facts::{Facts, Flags};
@@ -78,6 +80,7 @@ impl Claim {
         // The lock needs the directory, and a refused start must not create it.
         if !config.dir.exists() {
             settle(config, &mut facts, survey)?;
+            refuse_missing_directory(config)?;
         }
         let (lock, anchor) = lock(&config.dir)?;
         facts.directory = Directory::observe(config)?;
@@ -91,6 +94,10 @@ impl Claim {
             step.take(config, &mut directory)?;
         }
         drop_ignored_flags(config, plan.flags);
+        if plan.flags.replicaof && !facts.flags.replicaof {
+            let note = directory.primary.as_deref().unwrap_or_default();
+            config.set_primary(Some(role::primary_in(note)));
+        }
         let mut identity = Identity::load_existing(&config.dir)?;
         if plan.flags.force {
             identity.leave_cluster();
@@ -182,6 +189,17 @@ pub(super) fn check_source(config: &Config) -> Result<(), ServerError> {
             Err(messages::error(config, Refusal::MissingSource(why)))
         }
         _ => Ok(()),
+    }
+}
+
+/// A mistyped `dir`, or one on a missing volume, must not become an empty database. A path that cannot
+/// be created either has an error of its own.
+pub(super) fn refuse_missing_directory(config: &Config) -> Result<(), IdentityError> {
+    let dir = &config.dir;
+    let is_missing = matches!(dir.try_exists(), Ok(false)) && links::refuse_dangling(dir).is_ok();
+    match is_missing && !config.may_create_dir {
+        true => Err(IdentityError::NoDirectory(dir.clone())),
+        false => Ok(()),
     }
 }
 

@@ -132,7 +132,7 @@ class _Trial:
         options = f"--bind 0.0.0.0 --protected-mode no --wal-method {method} --wal-segment-bytes 1mb"
         if len(self._addresses) > 1:
             members = " ".join(f"{number}=127.0.0.1:{port}" for number, (_, port) in enumerate(self._addresses, 1))
-            options += f" --cluster '{members}' --cluster-secret between-the-three-nodes --node-id $number"
+            options += f" --init --cluster '{members}' --cluster-secret between-the-three-nodes --node-id $number"
             options += "".join(f" --holdfast-{name} {value}" for name, value in SLOW_TIMERS.items())
         return f"""#!/bin/sh
             export PATH=/usr/sbin:/usr/bin {self._variables}
@@ -140,7 +140,7 @@ class _Trial:
             number=0
             for disk in /dev/vd[c-z]; do
                 number=$((number + 1)); mkdir /data$number
-                (mount -t {self._file_system} $disk /data$number &&
+                (mount -t {self._file_system} $disk /data$number && mkdir -p /data$number/node && sync &&
                     /mnt/holdfast --dir /data$number/node --port 700$number {options}; echo {_EXIT}) &
             done
             exec sleep infinity

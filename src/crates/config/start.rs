@@ -119,6 +119,7 @@ pub fn start(
     let mut errors: Vec<StartError> = reader.errors.into_iter().map(Into::into).collect();
     let environment = Environment::read(variables);
     errors.extend(environment.errors);
+    config.once.init |= environment.init;
     config.unknown_variables = environment.unknown;
     let sources = [
         (Source::Written, file_lines.as_slice()),
@@ -248,6 +249,9 @@ fn combined(errors: Vec<StartError>) -> StartError {
 /// Stores the absolute path, which `CONFIG GET dir` returns.
 fn set_dir(config: &mut Config, dir: &Path) -> Result<(), StartError> {
     config.has_default_dir = config.settings.given_text("dir").is_none();
+    let once = &config.once;
+    let is_new = once.init || once.rejoin || once.import.is_some();
+    config.may_create_dir = is_new || config.dir == Config::default().dir;
     let words: [&[u8]; 1] = [dir.as_os_str().as_encoded_bytes()];
     config
         .set(b"dir", &words, Origin::First)
@@ -311,7 +315,7 @@ fn option_lines(arguments: &[Vec<u8>], config: &mut Config) -> Result<Vec<Line>,
             config.once.export.get_or_insert_default().target = target;
             continue;
         }
-        if let Some(is_given) = recovery_flag(argument, config) {
+        if let Some(is_given) = switch(argument, config) {
             *is_given = true;
             continue;
         }
@@ -344,8 +348,9 @@ fn stray(argument: &[u8]) -> StartError {
     StartError::Arguments(format!("{shown:?} is not an option; {advice}"))
 }
 
-fn recovery_flag<'c>(argument: &[u8], config: &'c mut Config) -> Option<&'c mut bool> {
+fn switch<'c>(argument: &[u8], config: &'c mut Config) -> Option<&'c mut bool> {
     match argument {
+        b"--init" => Some(&mut config.once.init),
         b"--rejoin" => Some(&mut config.once.rejoin),
         b"--force-new-cluster" => Some(&mut config.once.force_new_cluster),
         b"--accept-data-loss" => Some(&mut config.once.accept_data_loss),

@@ -71,6 +71,7 @@ def test_manifest(packages, scratch):
     _put_secret("holdfast", {"password": "for-clients", "cluster-secret": "between-nodes"})
     kubelet.images.add(f"holdfast:{_RELEASED}")
     kubectl("apply", "--filename", "-", input=run("git", "-C", ROOT, "show", f"{COMMITS[_RELEASED]}:tools/container/kubernetes.yaml"))
+    cluster.initialize()
     cluster.await_ready(3)
     _wait("poddisruptionbudget/holdfast", "--for=jsonpath={.status.disruptionsAllowed}=1")
     load = Load(cluster)
@@ -108,7 +109,10 @@ def test_shards(packages: Path, scratch: Path) -> None:
     os.environ.update(bucket.variables)
     ledger.chart = scratch / "tools/chart"
     ledger.values = {"image.tag": VERSION, "memory": "512Mi", "cpu": "100m", "backup.secret": "backup"}
-    run(*ledger.helm("install"))
+    # The released chart does not initialize the present programs.
+    install = subprocess.Popen(ledger.helm("install"), stdout=subprocess.DEVNULL)
+    ledger.initialize()
+    assert install.wait() == 0
     load = Load(ledger)
     load.await_progress()
     ledger.chart = CHART
@@ -436,13 +440,13 @@ def _edit_the_manifest(cluster: Deployment) -> None:
     """To five nodes, and back in two steps."""
     last = "3=holdfast-2.holdfast-peers.$(POD_NAMESPACE).svc:6379"
     more = (f"{number}=holdfast-{number - 1}.holdfast-peers.$(POD_NAMESPACE).svc:6379" for number in (4, 5))
-    five_pods = {"replicas: 3": "replicas: 5", last: " ".join([last, *more]), 'REPLICAS, value: "3"': 'REPLICAS, value: "5"'}
+    five_pods = {"replicas: 3": "replicas: 5", last: " ".join([last, *more])}
     with _one_at_a_time(cluster) as stopped:
-        _apply_manifest(five_pods | {'VOTERS, value: "3"': 'VOTERS, value: "5"'})
+        _apply_manifest(five_pods)
     assert len(stopped) == 3
     assert cluster.voters() == [1, 2, 3, 4, 5]
     pods = cluster.pods()
-    _apply_manifest(five_pods)
+    _apply_manifest(five_pods | {'VOTERS, value: ""': 'VOTERS, value: "3"'})
     assert (cluster.voters(), cluster.pods()) == ([1, 2, 3], pods)
     _apply_manifest({})
     cluster.await_ready(3)

@@ -1,6 +1,5 @@
 # One group's members and pods. Node N runs in the pod $group-(N - 1).
 replicas_max=5
-nodes=$(seq "$VOTERS")
 declare -A uid is_outdated is_ready is_down last_voters
 
 settle_group() { # NUMBER
@@ -10,7 +9,7 @@ settle_group() { # NUMBER
     waiting="the StatefulSet $group is not of this release"
     [[ $(field 3 holdfast.checksum) == "$CHECKSUM" ]] || return
     waiting="the StatefulSet $group has $replicas replicas, not $REPLICAS"
-    ((replicas == REPLICAS)) || return
+    ((replicas == ${REPLICAS:-replicas})) || return
     waiting="Kubernetes has not seen the new StatefulSet $group"
     [[ $revision ]] || return
     observe_pods && replace_down_pods && read_members && add_missing && remove_surplus || return
@@ -22,6 +21,20 @@ settle_group() { # NUMBER
         fi
     done
     are_ready_except none
+}
+
+# Empty volumes may be new or lost. So a ConfigMap, which belongs to no release, records that the group has had a cluster.
+initialize_group() { # NUMBER
+    local reply
+    select_group "$1"
+    api GET "$config_maps/$group-initialized" && return
+    ((status == 404)) || return
+    if ! read_members; then
+        reply=$(redis 1 raft init)
+        waiting="RAFT INIT in $group: $reply"
+        [[ $reply == OK || $reply == *'this node is in cluster'* ]] || return
+    fi
+    api POST "$config_maps" "{\"metadata\": {\"name\": \"$group-initialized\"}}" && did "$group is initialized"
 }
 
 # Removes the members whose pods the release is about to stop.
@@ -37,11 +50,12 @@ select_group() { # NUMBER
     voters=${last_voters[$group]:-}
 }
 
-# Sets `replicas`, and `revision` if the status is current.
+# Sets `replicas`, the ids of the wanted members in `nodes`, and `revision` if the status is current.
 read_stateful_set() {
     replicas=0 revision=
     api GET "$stateful_sets/$group" || { ((status == 404)); return; }
     replicas=$(field 2 replicas | head -n 1)
+    nodes=$(seq "${VOTERS:-$replicas}")
     [[ $(field 2 generation) != "$(field 2 observedGeneration)" ]] || revision=$(field 2 updateRevision)
 }
 
@@ -102,11 +116,13 @@ evict() { # ID
 # Sets `leader`, `voters`, `learners` and `repairing`, as the leader knows them.
 # Fails with `is_too_old` set if this release cannot join the group, so that no step changes it.
 read_members() {
-    local id info refusal=
+    local id info refusal= is_empty=
     is_too_old=
     for id in $(seq $replicas_max); do
         info=$(redis "$id" info raft)
         [[ $info != *NOAUTH* ]] || refusal="the nodes refuse the Secret's password"
+        [[ $info != *raft_last_log_index:-1* ]] || is_empty=${is_empty:-yes}
+        [[ $info != *raft_last_log_index:[0-9]* ]] || is_empty=no
         [[ $info == *raft_phase:leading* ]] || continue
         check_format_level "$info" || { is_too_old=yes; return 1; }
         leader=$id
@@ -117,6 +133,7 @@ read_members() {
         return 0
     done
     waiting=${refusal:-no node of $group leads}
+    [[ $refusal || $is_empty != yes ]] || waiting+=", and its volumes are empty: see docs/kubernetes.md#all-volumes-lost"
     return 1
 }
 
@@ -158,7 +175,9 @@ add_missing() {
 remove_surplus() {
     local id
     for id in $repairing $learners $voters; do
-        ((id > VOTERS && id <= replicas_max)) || continue
+        ((id > ${VOTERS:-replicas} && id <= replicas_max)) || continue
+        waiting="node $id is a member, but $group has only $replicas replicas: restore them, or set VOTERS to remove it"
+        [[ $VOTERS ]] || return
         are_ready_except none || return
         api DELETE "$claims/data-$(pod "$id")" || ((status == 404)) || return
         raft remove "$id"
