@@ -1,4 +1,4 @@
-//! Reports a torn tail, and copies the intact frames behind it before recovery erases them.
+//! Reports a torn tail, and copies it before recovery erases it.
 //!
 //! A crash leaves such frames unacknowledged. Damage to the last frames before a crash looks the same, and those may
 //! have been acknowledged.
@@ -21,30 +21,39 @@ pub const TORN_TAIL_TARGET: &str = module_path!();
 
 const PREFIX: &str = "torn-";
 const SUFFIX: &str = ".frames";
+/// Only the newest copies are kept.
+const COPIES_MAX: u32 = 8;
+/// A longer tail is copied only in part.
+const COPY_BYTES_MAX: u64 = 32 << 20;
+/// How much is copied of a frame whose header is lost, and with it its length.
+const UNKNOWN_FRAME_BYTES: u64 = 1 << 20;
+/// What a copy leaves of the free space, for the small files that a start writes.
+const LEFT_FREE_BYTES: u64 = 1 << 20;
 
 /// Whether a file in a log's directory is the copy of a torn tail, judged by its name.
 pub fn is_torn_copy(name: &str) -> bool {
-    let stem = name.strip_prefix(PREFIX);
-    let number = stem.and_then(|it| it.strip_suffix(SUFFIX));
-    number.is_some_and(|it| it.parse::<u32>().is_ok())
+    number_of(name).is_some()
+}
+
+fn number_of(name: &str) -> Option<u32> {
+    name.strip_prefix(PREFIX)?
+        .strip_suffix(SUFFIX)?
+        .parse()
+        .ok()
 }
 
 /// A failed copy is only logged: a crash on a full disk must not prevent the start.
 pub(crate) fn report(storage: &dyn Storage, scan: &Scan, end: &ScanEnd) {
-    let has_frames = end.evidence_end > end.chain.lsn;
-    let directory = storage.directory().filter(|_| has_frames);
-    let behind = match directory.map(|directory| keep(directory, scan, end)) {
+    let copied = storage.directory().map(|it| keep(storage, it, scan, end));
+    let copy = match copied {
         None => String::new(),
-        Some(Ok(path)) => format!(
-            "; it and the frames behind it are kept in {}",
-            path.display()
-        ),
-        Some(Err(error)) => format!("; the frames behind it cannot be copied: {error}"),
+        Some(Ok(path)) => format!("; the tail is kept in {}", path.display()),
+        Some(Err(error)) => format!("; the tail cannot be copied: {error}"),
     };
     let (file, offset) = &end.place;
     warn!(
         target: TORN_TAIL_TARGET,
-        "the log ends in a torn frame, and is truncated at byte {offset} of {file}{behind}; writes that a crash \
+        "the log ends in a torn frame, and is truncated at byte {offset} of {file}{copy}; writes that a crash \
          interrupted were not acknowledged, but writes that the disk has damaged since may have been"
     );
 }
@@ -58,15 +67,23 @@ pub(crate) fn report_accepted(end: &ScanEnd) {
     );
 }
 
-/// An earlier copy is never replaced: a crash may have interrupted the erasure that followed it.
-fn keep(directory: &Path, scan: &Scan, end: &ScanEnd) -> io::Result<PathBuf> {
-    let mut paths = (1..=u32::MAX).map(|n| directory.join(format!("{PREFIX}{n}{SUFFIX}")));
-    let path = paths.find(|it| !it.exists());
-    let path = path.ok_or(io::ErrorKind::AlreadyExists)?;
+/// The previous copy is never replaced: a crash may have interrupted the erasure that followed it.
+fn keep(
+    storage: &dyn Storage,
+    directory: &Path,
+    scan: &Scan,
+    end: &ScanEnd,
+) -> io::Result<PathBuf> {
+    let tail_end = end_of_copy(scan, end);
+    let needed_bytes = tail_end.0 - end.chain.lsn.0 + LEFT_FREE_BYTES;
+    if storage.free_bytes().is_ok_and(|it| it < needed_bytes) {
+        return Err(io::ErrorKind::StorageFull.into());
+    }
+    let path = next_path(directory)?;
     let written = Staged::write_with(&path, |copy| {
         let mut block = [0; BLOCK];
         for found in &scan.files {
-            let until = found.end().min(end.evidence_end);
+            let until = found.end().min(tail_end);
             let mut lsn = end.chain.lsn.max(found.base);
             while lsn < until {
                 let count = in_memory(until.0 - lsn.0).min(BLOCK);
@@ -87,4 +104,32 @@ fn keep(directory: &Path, scan: &Scan, end: &ScanEnd) -> io::Result<PathBuf> {
     }
     sync_directory(directory)?;
     Ok(path)
+}
+
+/// The end of the torn frame, or of the last frame behind it.
+fn end_of_copy(scan: &Scan, end: &ScanEnd) -> Lsn {
+    let after = |bytes| Lsn(end.chain.lsn.0.saturating_add(bytes));
+    let announced = scan.run.announced_end(&scan.log_id, &end.chain).ok();
+    let frame_end = announced.filter(|it| *it > end.chain.lsn);
+    let frame_end = frame_end.unwrap_or_else(|| after(UNKNOWN_FRAME_BYTES));
+    frame_end.max(end.evidence_end).min(after(COPY_BYTES_MAX))
+}
+
+/// Names the next copy, and removes those that it displaces.
+fn next_path(directory: &Path) -> io::Result<PathBuf> {
+    let mut copies = Vec::new();
+    for entry in std::fs::read_dir(directory)? {
+        let entry = entry?;
+        let number = entry.file_name().to_str().and_then(number_of);
+        copies.extend(number.map(|it| (it, entry.path())));
+    }
+    let last = copies.iter().map(|(number, _)| *number).max();
+    let next = last.unwrap_or(0).checked_add(1);
+    let next = next.ok_or(io::ErrorKind::AlreadyExists)?;
+    for (number, path) in copies {
+        if next - number >= COPIES_MAX {
+            std::fs::remove_file(path)?;
+        }
+    }
+    Ok(directory.join(format!("{PREFIX}{next}{SUFFIX}")))
 }

@@ -41,11 +41,11 @@ fn tear(host: &Host, torn: &str, last: &str) -> usize {
 }
 
 #[test]
-fn a_torn_tail_is_reported_and_the_frames_behind_it_are_kept_until_a_purge() {
+fn a_torn_tail_is_reported_and_kept_until_a_purge() {
     let mut host = host_with_shim(SLOW_WARNING);
     let copies = |host: &Host| files_with(&host.path("data/wal"), "torn-");
     expect(&mut host.start(&LOGGED), &[("SET kept 1", "OK")]);
-    for (round, last, copies_count) in [(1, "torn", 0), (2, "behind", 1), (3, "behind", 2)] {
+    for (round, last) in [(1, "torn"), (2, "behind"), (3, "behind")] {
         let mut client = host.start(&LOGGED);
         assert_eq!(client.ask(&format!("SET a torn-{round}")), "OK");
         assert_eq!(client.ask(&format!("SET b behind-{round}")), "OK");
@@ -58,11 +58,24 @@ fn a_torn_tail_is_reported_and_the_frames_behind_it_are_kept_until_a_purge() {
         let line = format!("{WARNING} {offset} of 0000000000000001.seg");
         assert!(host.log().contains(&line), "{}", host.log());
         assert_eq!(host.log().matches(WARNING).count(), round);
-        assert_eq!(copies(&host).len(), copies_count);
+        assert_eq!(copies(&host).len(), round);
     }
-    for (copy, text) in copies(&host).iter().zip(["behind-2", "behind-3"]) {
+    for (copy, text) in copies(&host).iter().zip(["orn-1", "behind-2", "behind-3"]) {
         assert!(position_in(&fs::read(copy).expect("a copy"), text).is_some());
     }
     expect(&mut host.client(), &[("HOLDFAST HISTORY PURGE", "OK")]);
     assert_eq!(copies(&host).len(), 0);
+}
+
+#[test]
+fn a_new_copy_displaces_the_oldest_of_eight() {
+    let mut host = Host::new("true");
+    expect(&mut host.start(&[]), &[("SET a torn-write", "OK")]);
+    host.kill();
+    let name = |number: usize| format!("data/wal/torn-{number}.frames");
+    (1..=8).for_each(|number| host.put(&name(number), "earlier"));
+    tear(&host, "torn-write", "torn-write");
+    expect(&mut host.start(&[]), &[("GET a", "nil")]);
+    let kept = (1..=10).filter(|number| host.path(&name(*number)).exists());
+    assert_eq!(Vec::from_iter(kept), Vec::from_iter(2..=9));
 }
