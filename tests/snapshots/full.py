@@ -99,6 +99,7 @@ def full(flavour, dice):
     _transactions(flavour)
     _little_data(flavour, dice)
     _no_inodes(flavour)
+    _idle(flavour, dice)
 
 
 def _too_large(flavour):
@@ -377,3 +378,29 @@ def _no_inodes(flavour: Flavour) -> None:
             other.unlink()
         _until("the history resumes", lambda: link.info("persistence")["history_state"] == "on")
         expect("ALARM" in server.log_path.read_text(), False, "an alarm in the log")
+
+
+def _idle(flavour: Flavour, dice: random.Random) -> None:
+    """When another program fills the disk, the history stays until writes need its room."""
+    with _small_disk(64) as place, Server(flavour, extra=("--save", "", "--wal-segment-bytes", "1mb"), directory=place / "data") as server:
+        link = client(server)
+
+        def info(field: str) -> int:
+            return link.info("persistence")[f"history_{field}"]
+
+        for _ in range(8):
+            for _ in range(10):
+                link.set("key", dice.randbytes(100_000))
+            link.save()
+        _until("a history", lambda: info("bytes") > 4 << 20)
+        kept = {*place.glob("data/history/*/base-*"), *place.glob("data/history/*/*.zst")}
+        with open(place / "other", "ab", buffering=0) as other, contextlib.suppress(OSError):
+            while True:
+                other.write(bytes(1 << 16))
+        # Its share of the disk is half of itself now. A round publishes that figure when it has pruned.
+        _until("a round on the full disk", lambda: info("available_bytes") < info("bytes") or info("state") != "on")
+        expect((info("state"), [path for path in kept if not path.exists()]), ("on", []), "the history of an idle node")
+        before = info("bytes")
+        for number in range(30):
+            link.set(f"new:{number}", dice.randbytes(100_000))
+        _until("the history gives way", lambda: info("bytes") < before)

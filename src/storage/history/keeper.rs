@@ -26,7 +26,7 @@ use super::origin::{self, Origin};
 use super::retention::{
     Candidate, Cut, Reason, Retention, Window, oldest_part, redundant_base, trusted_time,
 };
-use super::space::Disk;
+use super::space::{Disk, Pressure};
 use super::{Board, GROUP, State, archive_of, lock};
 use crate::platform::clock::wall_ms;
 use crate::storage::data_files::LOG_DIRECTORY;
@@ -66,6 +66,9 @@ pub(super) struct Keeper {
     removed_until_ms: Option<i64>,
     /// The size limit in force.
     bytes_max: Option<u64>,
+    /// The limits of the last round.
+    limits: HistoryLimits,
+    pressure: Option<Pressure>,
     rate: WriteRate,
     /// The end of the log at the last sample of `rate`.
     sampled_through: Lsn,
@@ -123,6 +126,8 @@ impl Keeper {
             gave_way_at: None,
             removed_until_ms: None,
             bytes_max: None,
+            limits: config.history,
+            pressure: None,
             rate: WriteRate::default(),
             sampled_through: Lsn(0),
             forecast: Forecast::default(),
@@ -144,6 +149,7 @@ impl Keeper {
         let disk = Disk::of(&self.dir)?;
         let retention = self.retention(limits, &disk);
         self.bytes_max = retention.bytes_max;
+        let retention = self.ease(retention, limits, &disk);
         self.update_forecast(limits, disk);
         if self.is_protected() && !limits.window.is_zero() {
             return Err(io::Error::other(
@@ -245,7 +251,37 @@ impl Keeper {
         }
     }
 
-    /// Whether the default history can be kept. Prunes it until the log and the next snapshot have room.
+    /// Under [`Pressure`], lets the default history exceed its share of the disk. Limits that have just changed apply at once.
+    fn ease(&mut self, retention: Retention, limits: HistoryLimits, disk: &Disk) -> Retention {
+        let begun = Pressure {
+            history_bytes: self.folder.catalog.bytes(),
+            log_end: self.control.durable_end(),
+        };
+        let is_short = disk.free_bytes < self.reserved_bytes()
+            || retention
+                .bytes_max
+                .is_some_and(|it| begun.history_bytes > it);
+        let is_unchanged = std::mem::replace(&mut self.limits, limits) == limits;
+        self.pressure = (is_short && is_unchanged).then(|| self.pressure.unwrap_or(begun));
+        let (Kind::Default, Some(pressure)) = (&self.kind, self.pressure) else {
+            return retention;
+        };
+        let left_bytes = pressure.left_bytes(begun.log_end, self.segment_bytes);
+        let configured = limits.bytes_max(disk.size_bytes).unwrap_or(u64::MAX);
+        let kept_bytes = left_bytes.unwrap_or(u64::MAX).min(configured);
+        Retention {
+            bytes_max: retention.bytes_max.max(Some(kept_bytes)),
+            ..retention
+        }
+    }
+
+    /// Whether the disk is short of space, and the log has grown since.
+    fn is_pressed(&self) -> bool {
+        let log_end = self.control.durable_end();
+        (self.pressure).is_some_and(|it| it.left_bytes(log_end, self.segment_bytes).is_some())
+    }
+
+    /// Whether the default history can be kept. While the log grows, prunes it until the log and the next snapshot have room.
     fn state_within(
         &mut self,
         limits: HistoryLimits,
@@ -268,6 +304,9 @@ impl Keeper {
         loop {
             let missing_bytes = wanted_bytes.saturating_sub(Disk::of(&self.dir)?.free_bytes);
             if missing_bytes == 0 || missing_bytes <= self.control.release_surplus() {
+                break;
+            }
+            if !self.is_pressed() {
                 break;
             }
             if !self.free_space()? {
@@ -453,7 +492,7 @@ impl Keeper {
     /// Removes the default history from before `log-archive-dir`, once it has left the window or its space is needed.
     fn expire_leftover(&mut self, limits: HistoryLimits, disk: &Disk) -> io::Result<()> {
         let now = UNIX_EPOCH + Duration::from_millis(self.window_end_ms().unsigned_abs());
-        let is_short = disk.free_bytes < self.reserved_bytes();
+        let is_short = disk.free_bytes < self.reserved_bytes() && self.is_pressed();
         let Kind::Archive { leftover, .. } = &mut self.kind else {
             return Ok(());
         };

@@ -7,6 +7,7 @@ use std::io;
 use std::path::Path;
 
 use holdfast_config::HistoryLimits;
+use holdfast_wal::Lsn;
 
 /// A file system.
 #[derive(Clone, Copy, Debug)]
@@ -31,6 +32,24 @@ impl Disk {
         let left_free_bytes = limits.free_bytes_min(self.size_bytes).min(unused_bytes / 2);
         let configured = limits.bytes_max(self.size_bytes);
         (unused_bytes - left_free_bytes).min(configured.unwrap_or(u64::MAX))
+    }
+}
+
+/// A lack of disk space. Another program may have caused it, and may end it, so the history yields only to writes.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Pressure {
+    /// The size of the history when the lack began.
+    pub(super) history_bytes: u64,
+    /// The end of the log at that time.
+    pub(super) log_end: Lsn,
+}
+
+impl Pressure {
+    /// What the log has left of the history, now that it ends at `log_end`. `None` while it has grown by less than a
+    /// segment, for which it has its spares.
+    pub(super) fn left_bytes(self, log_end: Lsn, segment_bytes: u64) -> Option<u64> {
+        let written_bytes = log_end.0.saturating_sub(self.log_end.0);
+        (written_bytes >= segment_bytes).then(|| self.history_bytes.saturating_sub(written_bytes))
     }
 }
 

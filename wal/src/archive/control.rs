@@ -77,6 +77,11 @@ impl Control {
         self.preallocator.needed_bytes()
     }
 
+    /// The durable end of the log.
+    pub fn durable_end(&self) -> Lsn {
+        self.shared.lock().counters.durable_through
+    }
+
     /// The durable end of the log, and the estimated size in an archive of everything from `start` to there.
     ///
     /// # Errors
