@@ -38,6 +38,11 @@ pub(crate) fn machine_bytes() -> usize {
     meminfo("MemTotal:")
 }
 
+/// The memory that programs can still get without swapping.
+pub(crate) fn available_bytes() -> Option<usize> {
+    bytes_in(&fs::read_to_string("/proc/meminfo").ok()?, "MemAvailable:")
+}
+
 /// The machine's unused swap space.
 pub(crate) fn free_swap_bytes() -> usize {
     meminfo("SwapFree:")

@@ -305,7 +305,7 @@ pub struct Config {
     pub maxmemory_policy: EvictionPolicy,
     /// `holdfast-maxmemory-users`.
     pub user_limits: UserLimits,
-    /// `holdfast-process-memory-max`. A percentage is of the container's limit.
+    /// `holdfast-process-memory-max`. A percentage is of the container's limit, or else of the machine's memory.
     process_bound: ClientsBound,
     /// The container's memory limit at the start, without swap. It is not an option.
     pub container_bytes: Option<usize>,

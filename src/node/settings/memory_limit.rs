@@ -47,7 +47,7 @@ impl MemoryLimit {
 pub(crate) fn read_at_start(config: &mut Config) {
     let limit = MemoryLimit::read(config);
     config.container_bytes = limit.cgroup_bytes;
-    if config.process_bytes_max(limit.cgroup_bytes).is_none()
+    if config.process_bytes_max(limit.bytes()).is_none()
         && let Some(limit_bytes) = limit.exceeded_by(config.maxmemory)
     {
         warn!(

@@ -1,5 +1,5 @@
 //! `holdfast-process-memory-max`: keeps a node that `maxmemory` does not protect within the memory
-//! of its container. Near that limit, a leader refuses the writes that need memory. Nothing is
+//! of its container or machine. Near that limit, a leader refuses the writes that need memory. Nothing is
 //! evicted, and a node that applies the log only ever pauses.
 //!
 //! Memory is measured on each cron tick, and whenever the allocated bytes have moved by a part of
@@ -36,6 +36,7 @@ const STEP_DIVISOR: usize = 8;
 /// The limit, and how close the process is to it.
 #[derive(Debug, Default)]
 pub(crate) struct ProcessMemory {
+    /// The container's limit, or else the machine's.
     cgroup: Option<cgroup::Limit>,
     /// `None` while no limit is in force.
     bytes_max: Option<usize>,
@@ -116,7 +117,10 @@ pub(super) async fn pace_replay(shared: &Shared) {
 /// The task that follows the cgroup's limit.
 pub(crate) async fn watch_cgroup(shared: Shared) {
     loop {
-        let limit = files::run(&shared, cgroup::Limit::read).await;
+        let limit = files::run(&shared, || {
+            cgroup::Limit::read().or_else(cgroup::Limit::of_machine)
+        })
+        .await;
         set_cgroup(&mut shared.borrow_mut(), limit);
         tokio::time::sleep(CGROUP_INTERVAL).await;
     }
@@ -129,7 +133,7 @@ fn set_cgroup(core: &mut Core, limit: Option<cgroup::Limit>) {
         let swap_bytes = limit.map(|it| it.swap_bytes);
         info!(
             limit_bytes,
-            swap_bytes, "read the memory limit of the container"
+            swap_bytes, "read the memory limit of the container or machine"
         );
     }
     measure(core);
@@ -151,7 +155,13 @@ pub(crate) fn measure(core: &mut Core) {
         return;
     };
     let data_bytes_max = decision::data_bytes_max(limit_bytes);
-    if !had_limit {
+    // A first try on a whole machine needs no advice.
+    let is_plain = core.config.maxmemory == 0
+        && core
+            .config
+            .process_bytes_max(core.config.container_bytes)
+            .is_none();
+    if !had_limit && !is_plain {
         warn!(
             limit_bytes,
             data_bytes_max,
@@ -176,7 +186,7 @@ pub(crate) fn measure(core: &mut Core) {
             data_bytes = usage.data_bytes,
             resident_bytes = usage.resident_bytes,
             "memory is near holdfast-process-memory-max: writes that need memory are refused; delete keys, or \
-             raise the container's limit"
+             give the node more memory"
         );
     }
 }

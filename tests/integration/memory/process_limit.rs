@@ -119,3 +119,12 @@ fn a_start_with_a_long_log_stays_within_twice_maxmemory() {
     let bytes = peak_bytes(&host);
     assert!(bytes < 48 << 20, "{bytes}");
 }
+
+#[test]
+fn a_node_without_options_has_a_limit_in_or_outside_a_container() {
+    let mut host = Host::new("true");
+    let mut client = host.start(&[]);
+    eventually("a limit is in force", || {
+        client.info("process_memory_max") > 0
+    });
+}

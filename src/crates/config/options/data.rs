@@ -159,7 +159,7 @@ pub(super) const OPTIONS: &[Definition] = &[
         },
     ),
     Definition::new("holdfast-process-memory-max", Kind::MemoryOrPercent, "100%").sets(
-        "Memory limit of the whole process, in bytes or as a percentage of its container's limit. Near it, writes that need \
+        "Memory limit of the whole process, in bytes or as a percentage of its container's or machine's memory. Near it, writes that need \
          memory are refused, unless `maxmemory` is at least 24 MiB lower; 0 means no limit.",
         |config, value| {
             config.process_bound = process_bound(value)?;
