@@ -1,12 +1,10 @@
 //! Turns environment variables into configuration lines: `HOLDFAST_MAXMEMORY=1gb` is `maxmemory 1gb`.
 //!
-//! Other software shares the prefix, so a variable that names no option is never an error. No message shows a variable's value.
+//! A variable that names no option is an error, unless other software is known to set it. No message shows a variable's value.
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::os::unix::ffi::OsStringExt as _;
-
-use tracing::warn;
 
 use crate::file::Line;
 use crate::options::{self, Definition};
@@ -23,14 +21,20 @@ const NOT_OPTIONS: &[&str] = &[
     "COMPAT_CACHE",
     "CONFIG_ERROR_STATUS",
     "DOCTOR",
+    "GENERATORS",
+    "IGNORE_SIGHUP",
     "INSTANCE_CREDENTIALS",
+    "KVROCKS",
     "LUA_LIST_INTO",
     "MUTANT",
+    "POWER_CUTS",
     "PROOF_PORT",
+    "REDIS_8",
     "RELOAD_REPORT",
     "S3_RETRY_TIME",
     "SAMPLES",
     "SEED",
+    "VALKEY_9",
 ];
 
 /// What the environment sets.
@@ -38,8 +42,6 @@ const NOT_OPTIONS: &[&str] = &[
 pub(super) struct Environment {
     /// Each has one value, and the variable's name as its place.
     pub(super) lines: Vec<Line>,
-    /// The variables with the prefix that name no option.
-    pub(super) unknown: Vec<String>,
     /// `HOLDFAST_INIT`, which stands for `--init`.
     pub(super) init: bool,
     pub(super) errors: Vec<StartError>,
@@ -67,8 +69,8 @@ impl Environment {
                 continue;
             }
             let Some((directive, definition)) = directive_of(name) else {
-                if !NOT_OPTIONS.iter().any(is_known) {
-                    environment.unknown.push(variable.clone());
+                if !NOT_OPTIONS.iter().any(is_known) && !value.is_empty() {
+                    environment.errors.push(unknown(variable, name));
                 }
                 continue;
             };
@@ -102,18 +104,15 @@ impl Environment {
     }
 }
 
-/// Warns that a variable names no option.
-pub(super) fn warn_of_unknown(variable: &str) {
-    let upper = variable.to_ascii_uppercase();
-    let name = upper.strip_prefix(PREFIX).unwrap_or_default();
+/// The error for a variable that names no option. `name` is what follows its prefix.
+fn unknown(variable: &str, name: &str) -> StartError {
     let advice = match spelling::nearest_option(name) {
         Some(option) => format!("did you mean {PREFIX}{}?", variable_name(&option)),
-        None => "see --help".to_owned(),
+        None => "unset it, or see --help".to_owned(),
     };
-    warn!(
-        variable,
-        "this environment variable names no option and has no effect; {advice}"
-    );
+    StartError::Arguments(format!(
+        "{variable}: this environment variable names no option; {advice}"
+    ))
 }
 
 /// The variable of an option, after the prefix. Options that start with `holdfast-` do not repeat it.
@@ -149,6 +148,9 @@ fn is_service_link(name: &str, value: &[u8]) -> bool {
         .is_some_and(|(scheme, _)| is_protocol(scheme));
     let words: Vec<&str> = name.split('_').collect();
     words.last() == Some(&"PORT") && is_url
+        // A link of Docker also passes on the other container's name and environment.
+        || words.last() == Some(&"NAME") && value.starts_with('/')
+        || words.contains(&"ENV")
         || words
             .windows(2)
             .any(|it| matches!(it, ["SERVICE", "HOST" | "PORT"]))

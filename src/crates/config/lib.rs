@@ -143,8 +143,6 @@ pub struct Config {
     pub settings: Settings,
     /// Ignored options that were set and not yet logged, each with the reason.
     pending_warnings: Vec<(String, &'static str)>,
-    /// Environment variables that name no option, and were not yet logged.
-    unknown_variables: Vec<String>,
     /// The configuration file, which `CONFIG REWRITE` updates.
     pub file: Option<PathBuf>,
     /// The commit from which the running program was built, if it is known. It is not an option.
@@ -389,7 +387,6 @@ impl Config {
         Self {
             settings: Settings::default(),
             pending_warnings: Vec::new(),
-            unknown_variables: Vec::new(),
             commit: None,
             file: None,
             is_called_redis_server: false,
@@ -555,9 +552,6 @@ impl Config {
 
     /// Warns about the ignored options that were set since the last call, with one line per reason.
     pub fn warn_of_unfollowed(&mut self) {
-        for variable in self.unknown_variables.drain(..) {
-            environment::warn_of_unknown(&variable);
-        }
         let mut by_reason = BTreeMap::<_, Vec<_>>::new();
         for (name, why) in self.pending_warnings.drain(..) {
             by_reason.entry(why).or_default().push(name);

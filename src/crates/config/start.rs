@@ -120,7 +120,6 @@ pub fn start(
     let environment = Environment::read(variables);
     errors.extend(environment.errors);
     config.once.init |= environment.init;
-    config.unknown_variables = environment.unknown;
     let sources = [
         (Source::Written, file_lines.as_slice()),
         (Source::External, environment.lines.as_slice()),

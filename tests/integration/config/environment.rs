@@ -31,25 +31,23 @@ fn the_environment_overrides_the_file_and_the_command_line_overrides_both() {
 }
 
 #[test]
-fn service_variables_are_skipped_and_a_misspelling_is_named() {
+fn the_variables_of_other_software_are_skipped() {
     let mut host = Host::new(
-        "unset HOLDFAST_REDIS_8 HOLDFAST_VALKEY_9; \
-         export HOLDFAST_PORT=tcp://127.0.0.1:1 HOLDFAST_TLS_PORT=tcp://127.0.0.1:1 \
+        "export HOLDFAST_PORT=tcp://127.0.0.1:1 HOLDFAST_TLS_PORT=tcp://127.0.0.1:1 \
          HOLDFAST_PORT_6379_TCP=tcp://127.0.0.1:1 HOLDFAST_FOO_PORT_6379_TCP_PORT=6379 \
          HOLDFAST_SERVICE_HOST=127.0.0.1 HOLDFAST_FOO_SERVICE_PORT_HTTP=1 HOLDFAST_DOCTOR=x \
-         HOLDFAST_REQUIREPAS=hunter2",
+         HOLDFAST_NAME=/app/holdfast HOLDFAST_ENV_HOLDFAST_DIR=/data HOLDFAST_REDIS_8=x HOLDFAST_EMPTY=",
     );
-    host.start(&WITH_LOG);
-    host.await_log("ready to accept commands");
-    let log = host.log();
-    assert_eq!(log.matches("names no option").count(), 1, "{log}");
-    assert!(log.contains("did you mean HOLDFAST_REQUIREPASS?"), "{log}");
-    assert!(!log.contains("hunter2"), "{log}");
+    assert_eq!(host.start(&[]).ask("PING"), "PONG");
 }
 
 #[test]
 fn a_bad_variable_is_named_and_no_secret_is_shown() {
     for (prelude, error) in [
+        (
+            "export HOLDFAST_REQUIRE_PASS=hunter2",
+            "HOLDFAST_REQUIRE_PASS: this environment variable names no option; did you mean HOLDFAST_REQUIREPASS?",
+        ),
         (
             "export HOLDFAST_MAXMEMORY=lots",
             "HOLDFAST_MAXMEMORY: maxmemory: argument must be",
