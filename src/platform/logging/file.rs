@@ -3,7 +3,7 @@
 
 use std::fs::{File, OpenOptions, Permissions};
 use std::io::{self, Write};
-use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _};
+use std::os::unix::fs::{MetadataExt as _, OpenOptionsExt as _, PermissionsExt as _};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
@@ -12,6 +12,9 @@ use rustix::process::umask;
 
 /// How often to check whether the path still refers to the open file.
 const ROTATION_CHECK_INTERVAL: Duration = Duration::from_secs(1);
+
+/// The log names users, addresses and keys, so it keeps other users out, like the data files.
+const MODE_MAX: u32 = 0o640;
 
 /// An append-only file that is reopened after rotation.
 #[derive(Debug)]
@@ -33,7 +36,7 @@ impl LogFile {
         // The umask can only be read by setting it.
         let inherited = umask(Mode::RWXG | Mode::RWXO);
         umask(inherited);
-        let mode = 0o666 & !inherited.as_raw_mode();
+        let mode = MODE_MAX & !inherited.as_raw_mode();
         Ok(Self {
             path: path.to_owned(),
             file: append_to(path, mode)?,
@@ -51,9 +54,19 @@ impl LogFile {
 
 fn append_to(path: &Path, mode: u32) -> io::Result<File> {
     let is_new = !path.exists();
-    let file = OpenOptions::new().create(true).append(true).open(path)?;
-    if is_new {
-        // Best effort: some file systems have no modes.
+    let file = OpenOptions::new()
+        .create(true)
+        .append(true)
+        .mode(mode)
+        .open(path)?;
+    // Not a device, a pipe, or what a link such as /dev/stdout leads to.
+    let found = path
+        .symlink_metadata()
+        .ok()
+        .filter(std::fs::Metadata::is_file);
+    let closed = found.map(|it| it.mode() & !Mode::RWXO.as_raw_mode());
+    if let Some(mode) = is_new.then_some(mode).or(closed) {
+        // Best effort: some file systems have no modes, and the file may be another user's.
         drop(file.set_permissions(Permissions::from_mode(mode)));
     }
     Ok(file)
@@ -83,6 +96,14 @@ impl Write for LogFile {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn an_existing_log_is_closed_to_other_users() {
+        let file = tempfile::NamedTempFile::new().expect("a file");
+        std::fs::set_permissions(&file, Permissions::from_mode(0o664)).expect("changed");
+        let log = append_to(file.path(), MODE_MAX).expect("opened");
+        assert_eq!(log.metadata().expect("a file").mode() & 0o777, 0o660);
+    }
 
     #[test]
     fn a_renamed_log_is_reopened() {

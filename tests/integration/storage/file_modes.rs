@@ -70,7 +70,8 @@ fn data_files_follow_the_setting_and_other_files_follow_the_umask() {
             host.path("log").metadata().is_ok_and(|log| log.len() > 0)
         });
         let others = ["pid", "log.1", "log", "socket"].map(|name| mode_of(&host.path(name)));
-        assert_eq!(others, [pid_file, pid_file, pid_file, socket], "{umask}");
+        let log = pid_file & 0o640;
+        assert_eq!(others, [pid_file, log, log, socket], "{umask}");
         host.kill();
         let export = [&setting[..], &["--export", "out.rdb"]].concat();
         let exported = host.command(&export).output().expect("the server starts");
