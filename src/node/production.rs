@@ -132,7 +132,7 @@ pub(crate) const CHECKS: &[Check] = &[
     },
     Check {
         name: "audit-logins",
-        advice: "Successful logins are not recorded. Set `holdfast-audit-logins yes`.",
+        advice: "Successful logins are not recorded. Remove `holdfast-audit-logins no`.",
         page: "docs/audit.md#in-the-server-log",
         fails: |config, _| !config.audits_logins,
     },

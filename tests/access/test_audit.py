@@ -119,7 +119,7 @@ def test_no_mistake_reveals_a_secret_or_forges_a_line(start_group, log_format):
 
 
 def test_failures_are_limited_and_counted(server):
-    group = Group(server, [0], (*JSON, "--holdfast-audit-failures-per-second", "2", "--holdfast-audit-logins", "yes"))
+    group = Group(server, [0], (*JSON, "--holdfast-audit-failures-per-second", "2"))
     [node] = group.nodes
     node.enable_http()
 
@@ -139,6 +139,17 @@ def test_failures_are_limited_and_counted(server):
         client("ACL", "SETUSER", "default", "+info")
         wanted = {"holdfast_login_failures_total 500", "holdfast_denied_commands_total 1"}
         wait_for(lambda: wanted <= set(web.get(node.http_port, "/metrics").splitlines()), "the metrics")
+
+
+def test_logins_are_recorded_at_a_limited_rate(server) -> None:
+    group = Group(server, [0], JSON)
+    [node] = group.nodes
+    with group, Client(node.port) as client:
+        client("ACL", "SETUSER", "busy", "on", ">secret")
+        with socket.create_connection(("127.0.0.1", node.port)) as busy:
+            busy.sendall(b"AUTH busy secret\r\n" * 500)
+            wait_for(lambda: len(lines(node, "login")) + sum(it["logins"] for it in lines(node, "omitted")) == 500, "all logins")
+        assert 10 <= len(lines(node, "login")) < 500
 
 
 def test_a_purge_leaves_its_own_record_even_if_its_client_has_left(node):

@@ -1,11 +1,11 @@
-//! [`Failures`]: writes failed logins and denied commands to the server log, at a limited rate.
-//! Anyone who can connect can cause them. The HTTP thread shares it with the command thread.
+//! [`Failures`]: writes failed logins and denied commands to the server log, at a limited rate, and
+//! successful logins too. Clients can cause any number of them. The HTTP thread shares it with the command thread.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use holdfast_http::report::Refusals;
-use tracing::warn;
+use tracing::{info, warn};
 
 use super::text;
 use crate::platform::clock;
@@ -25,6 +25,7 @@ struct State {
     /// Each kind has the whole limit, so that strangers cannot hide what users are denied.
     logins: Limiter,
     denials: Limiter,
+    successes: Limiter,
 }
 
 #[derive(Debug, Default)]
@@ -50,6 +51,14 @@ impl Failures {
         }
     }
 
+    /// Reports a successful login.
+    pub(crate) fn success(&self, user: &[u8], address: &str, method: &str) {
+        let state = &mut *self.state();
+        if state.successes.admits(state.lines_max, clock::now()) {
+            info!(target: AUDIT, event = "login", user = text(user), address, method);
+        }
+    }
+
     /// Reports a denied command, with the reason and the object as ACL LOG has them.
     pub(crate) fn denial(&self, user: &[u8], address: &str, command: &str, why: (&str, &[u8])) {
         let state = &mut *self.state();
@@ -64,8 +73,11 @@ impl Failures {
         let state = &mut *self.state();
         let failed_logins = std::mem::take(&mut state.logins.omitted_count);
         let denials = std::mem::take(&mut state.denials.omitted_count);
+        let logins = std::mem::take(&mut state.successes.omitted_count);
         if failed_logins + denials > 0 {
-            warn!(target: AUDIT, event = "omitted", failed_logins, denials);
+            warn!(target: AUDIT, event = "omitted", failed_logins, denials, logins);
+        } else if logins > 0 {
+            info!(target: AUDIT, event = "omitted", failed_logins, denials, logins);
         }
     }
 

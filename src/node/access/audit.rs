@@ -7,13 +7,11 @@ use holdfast_engine::command::Flags;
 use holdfast_engine::control::AUDIT;
 use holdfast_engine::effects::Mark;
 use holdfast_engine::keyspace::DatabaseIndex;
-use tracing::info;
 
 use crate::client::audit::{self, Record, Sender, Status};
 use crate::client::registry::{Found, Registered};
 use crate::client::session::Session;
 use crate::node::core::Core;
-use crate::platform::logging;
 use crate::raft_group::role::Space;
 
 /// On a link between shards, this word, a user and an address may precede a command.
@@ -82,8 +80,8 @@ pub(crate) fn on_reported(session: &Session, command: &Registered, line: &[&[u8]
 /// Writes the line for a successful login, if those are wanted.
 pub(super) fn on_login(core: &Core, session: &Session, method: &str) {
     if core.config.audits_logins {
-        let (user, address) = (audit::text(&session.user.name), session.address());
-        info!(target: logging::AUDIT, event = "login", user, address, method);
+        let failures = core.clients.failures();
+        failures.success(&session.user.name, &session.address(), method);
     }
 }
 

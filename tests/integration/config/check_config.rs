@@ -62,7 +62,7 @@ fn the_checks_for_production_follow_the_verdict() {
     let host = Host::new("true");
     assert_eq!(
         failed_checks(&host, &[]).join(" "),
-        "memory-limit password backup-location voters self-repair compatibility audit-logins"
+        "memory-limit password backup-location voters self-repair compatibility"
     );
     host.put("open.acl", "user app on >x\n");
     for (line, name, fails) in [

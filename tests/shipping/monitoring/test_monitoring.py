@@ -151,8 +151,10 @@ def check_catalog(browser: Browser, port: int) -> None:
 
 
 def check_production(browser: Browser, port: int) -> None:
+    with redis.Redis("127.0.0.1", port, password=PASSWORD) as client:
+        client.config_set("holdfast-audit-logins", "no")
     wait_for(lambda: "audit-logins: " in browser.texts("#production b"), "the page lists a failed check")
-    assert "holdfast-audit-logins yes" in browser.texts("#production code")
+    assert "holdfast-audit-logins no" in browser.texts("#production code")
     assert "Not ready for production" in browser.evaluate("select('header').innerText")
     with redis.Redis("127.0.0.1", port, password=PASSWORD) as client:
         client.config_set("holdfast-audit-logins", "yes")

@@ -301,7 +301,7 @@ pub(super) const OPTIONS: &[Definition] = &[
             Ok(())
         },
     ),
-    yes_no("holdfast-audit-logins", "no").sets(
+    yes_no("holdfast-audit-logins", "yes").sets(
         "Write a line to the server log for each successful login too.",
         |config, value| {
             config.audits_logins = value.is_yes();
@@ -309,7 +309,7 @@ pub(super) const OPTIONS: &[Definition] = &[
         },
     ),
     integer("holdfast-audit-failures-per-second", 0, LONG_MAX, "10").sets(
-        "How many failed logins, and how many denied commands, get a line in the server log each second. The rest are counted.",
+        "How many failed logins, how many successful ones, and how many denied commands get a line in the server log each second. The rest are counted.",
         |config, value| {
             config.audit_failures_max = value.size();
             Ok(())
