@@ -9,7 +9,7 @@ use holdfast::platform::logging;
 use holdfast::server::{banner, check_config, command_line, mistakes, production, unwritable};
 use holdfast_config::kind::Origin;
 use holdfast_config::start::Start;
-use holdfast_config::{Config, descriptors};
+use holdfast_config::{Config, descriptors, process_list};
 use tempfile::TempDir;
 use tracing::{error, warn};
 
@@ -32,14 +32,24 @@ fn main() -> ExitCode {
     if let Err(reason) = enable_mutant() {
         return fail_early(&reason);
     }
-    match command_line::parse(std::env::args_os().skip(1), COMMIT) {
+    let arguments = Vec::from_iter(std::env::args_os());
+    if let Err(error) = process_list::hide_secrets(&arguments) {
+        let _ = writeln!(
+            std::io::stderr(),
+            "holdfast: cannot hide the secrets in the process list: {error}"
+        );
+    }
+    match command_line::parse(arguments.iter().skip(1).cloned(), COMMIT) {
         Ok(Start::Print(text)) => {
             // A closed pipe, as with `--help | head`, is not an error.
             let _ = std::io::stdout().write_all(text.as_bytes());
             ExitCode::SUCCESS
         }
         Ok(Start::Serve(config)) if config.is_check_only => check(*config),
-        Ok(Start::Serve(config)) => serve_on_core_thread(*config),
+        Ok(Start::Serve(mut config)) => {
+            config.arguments = arguments;
+            serve_on_core_thread(*config)
+        }
         Err(error) => {
             let failure = fail_early(&error.to_string());
             let status = mistake_status().filter(|_| mistakes::is_in_options(&error));

@@ -84,9 +84,10 @@ const TASKS_PER_POLL: u32 = 61;
 /// The node could not start, and has served no data.
 pub fn run(config: Config) -> Result<i32, ServerError> {
     let (file, umask) = (config.file.clone(), permissions::current_umask());
+    let arguments = config.arguments.clone();
     let code = run_supervised(config)?;
     if code == RESTART_CODE {
-        self_repair::restart(file.as_deref(), umask);
+        self_repair::restart(&arguments, file.as_deref(), umask);
     }
     Ok(code)
 }

@@ -1,6 +1,7 @@
 //! The part of a self-repair that runs without Raft: a member that cannot use its directory asks to
 //! be removed, and its next start sets the files aside. `node::cluster::repair` has the rest.
 
+use std::ffi::OsString;
 use std::io;
 use std::os::unix::process::CommandExt as _;
 use std::path::Path;
@@ -109,8 +110,7 @@ pub(super) async fn await_removal(
 
 /// Replaces this process by a new start with the same arguments and `umask`, so that no thread or memory
 /// of the old directory is left. Returns only if that is impossible.
-pub(super) fn restart(file: Option<&Path>, umask: Mode) {
-    let arguments: Vec<_> = std::env::args_os().collect();
+pub(super) fn restart(arguments: &[OsString], file: Option<&Path>, umask: Mode) {
     let exec = |program: &Path| {
         let mut command = Command::new(program);
         command.arg0(arguments.first().map_or(program.as_os_str(), |it| it));

@@ -8,6 +8,7 @@
 //! - `file`, `rewrite`    read the configuration file; `CONFIG REWRITE`
 //! - `start`, `help`      the command line; `--help`
 //! - `environment`, `secret_file`  options from environment variables; secrets from files
+//! - `process_list`       hides the secrets among the arguments
 //! - `directives`         applies the lines of all these sources
 //! - `spelling`           suggests a name for a mistyped one
 //! - `layers`             local, replicated and configured values of an option
@@ -42,6 +43,7 @@ mod memory;
 pub mod nodes;
 pub mod options;
 mod parsers;
+pub mod process_list;
 mod renames;
 pub mod rewrite;
 mod secret_file;
@@ -143,6 +145,8 @@ pub struct Config {
     pub settings: Settings,
     /// Ignored options that were set and not yet logged, each with the reason.
     pending_warnings: Vec<(String, &'static str)>,
+    /// The program's name and arguments, with the secrets that the process list no longer has. It is not an option.
+    pub arguments: Vec<std::ffi::OsString>,
     /// The configuration file, which `CONFIG REWRITE` updates.
     pub file: Option<PathBuf>,
     /// The commit from which the running program was built, if it is known. It is not an option.
@@ -387,6 +391,7 @@ impl Config {
         Self {
             settings: Settings::default(),
             pending_warnings: Vec::new(),
+            arguments: Vec::new(),
             commit: None,
             file: None,
             is_called_redis_server: false,

@@ -125,3 +125,18 @@ fn a_failed_start_says_why_on_standard_error_despite_a_log_file() {
     assert!(refusal.starts_with("holdfast: cannot start: "), "{refusal}");
     assert!(host.log().contains("cannot start"));
 }
+
+#[test]
+fn the_process_list_shows_no_secret() {
+    let mut host = Host::new("true");
+    let mut client = host.start(&["--masterauth", "hunter2", "--hz", "20"]);
+    let path = format!("/proc/{}/cmdline", client.info("process_id"));
+    let shown = std::fs::read_to_string(path)
+        .expect("a process")
+        .replace('\0', " ");
+    assert!(
+        shown.contains(" --masterauth * --hz 20 ") && !shown.contains("hunter2"),
+        "{shown}"
+    );
+    assert_eq!(client.ask("CONFIG GET masterauth"), "[masterauth hunter2]");
+}

@@ -3,6 +3,7 @@
 use std::process::ExitCode;
 
 use clap::ArgMatches;
+use holdfast_config::process_list;
 use holdfast_doctor::base::os_memory::Counting;
 use holdfast_doctor::base::stdio::note;
 use holdfast_doctor::cli;
@@ -17,7 +18,13 @@ const PANIC_STATUS: i32 = 101;
 
 fn main() -> ExitCode {
     exit_on_panic();
-    match cli::run(&parse_command_line()) {
+    let matches = parse_command_line();
+    if let Err(error) = process_list::hide_secrets(&Vec::from_iter(std::env::args_os())) {
+        note(&format!(
+            "holdfast-doctor: cannot hide the secrets in the process list: {error}"
+        ));
+    }
+    match cli::run(&matches) {
         Ok(outcome) => outcome.into(),
         Err(error) => {
             note(&format!("holdfast-doctor: {}", error.with_causes()));

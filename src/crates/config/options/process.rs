@@ -204,13 +204,13 @@ pub(super) const OPTIONS: &[Definition] = &[
         .only_default("There is no logo."),
     yes_no("set-proc-title", "yes")
         .at_start()
-        .ignored("The process title is never changed."),
+        .ignored("The process list shows the arguments, without their secrets."),
     words(
         "proc-title-template",
         parsers::title,
         "{title} {listen-addr} {server-mode}",
     )
-    .ignored("The process title is never changed."),
+    .ignored("The process list shows the arguments, without their secrets."),
     yes_no("disable-thp", "yes")
         .at_start()
         .only_default("Transparent huge pages are always disabled, because clearing one would stall all clients."),
