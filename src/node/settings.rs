@@ -29,6 +29,7 @@ use std::time::{Duration, Instant};
 use holdfast_config::Config;
 use holdfast_config::layers::{Layers, Replay};
 use holdfast_config::options::PRIMARY_LOGIN;
+use holdfast_config::sealed;
 use holdfast_engine::options::Compatibility;
 use holdfast_engine::settings::{self, Change, Values};
 use tracing::{info, warn};
@@ -166,7 +167,10 @@ pub(crate) fn note_saved(core: &mut Core, saved: &holdfast_config::options::Sett
 }
 
 /// On the leader, logs a change and applies it.
-pub(crate) fn log(core: &mut Core, change: Change) {
+pub(crate) fn log(core: &mut Core, mut change: Change) {
+    if let Change::Set(values) = &mut change {
+        sealed::seal(values, &core.config, core.group.keyspace().format_level());
+    }
     let engine = core.group.engine();
     let (seq, before) = (engine.keyspace.dirty.filling(), &engine.keyspace.settings);
     let pending = &mut core.process.settings_mut().pending;

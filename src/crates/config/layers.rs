@@ -13,12 +13,14 @@ use tracing::{info, warn};
 use crate::Config;
 use crate::kind::{Origin, Value};
 use crate::options::{self, Definition, Scope};
+use crate::sealed::Secrets;
 
 /// The values of all replicated options, by source.
 #[derive(Debug)]
 pub struct Layers {
     options: Vec<Sources>,
     store: SettingStore,
+    secrets: Secrets,
 }
 
 /// Whether a node has applied the log that it had at startup.
@@ -60,6 +62,7 @@ impl Layers {
         Self {
             options: replicated.map(sources).collect(),
             store: SettingStore::default(),
+            secrets: Secrets::of(config),
         }
     }
 
@@ -74,7 +77,7 @@ impl Layers {
             let problem = match (option, value) {
                 (_, None) => None,
                 (None, Some(_)) => Some("this version does not replicate the option".to_owned()),
-                (Some(option), Some(value)) => option.parse(value).err(),
+                (Some(option), Some(value)) => option.parse_logged(value, &self.secrets).err(),
             };
             if let Some(reason) = problem {
                 let option = String::from_utf8_lossy(name).into_owned();
@@ -85,7 +88,7 @@ impl Layers {
             }
         }
         for option in &mut self.options {
-            option.follow(store, replay);
+            option.follow(store, replay, &self.secrets);
         }
         self.store = store.clone();
     }
@@ -215,7 +218,11 @@ impl Sources {
         self.definition.kind.read(b"", &[text], Origin::Command)
     }
 
-    fn follow(&mut self, store: &SettingStore, replay: Replay) {
+    fn parse_logged(&self, text: &[u8], secrets: &Secrets) -> Result<Value, String> {
+        self.parse(&secrets.open(self.definition.name, text)?)
+    }
+
+    fn follow(&mut self, store: &SettingStore, replay: Replay, secrets: &Secrets) {
         let setting = store.get(self.definition.name.as_bytes());
         let revision = setting.map_or(0, |setting| setting.revision);
         // A rollback lowers the revision, and keeps the local value.
@@ -224,7 +231,7 @@ impl Sources {
         }
         self.revision = (replay == Replay::Done).then_some(revision);
         let text = setting.and_then(|setting| setting.value.as_deref());
-        let replicated = text.and_then(|text| self.parse(text).ok());
+        let replicated = text.and_then(|text| self.parse_logged(text, secrets).ok());
         if replicated != self.replicated {
             self.replicated = replicated;
             self.log_change();

@@ -12,6 +12,7 @@
 //! - `directives`         applies the lines of all these sources
 //! - `spelling`           suggests a name for a mistyped one
 //! - `layers`             local, replicated and configured values of an option
+//! - `sealed`             encrypts a replicated password
 //! - `groups`, `limits`, `logging`, `command_log`, `defrag`, `export`, `user_limits`  the typed parts of [`Config`]
 //! - `tuning`             the fixed sizes of the write path
 //! - `memory`             the limit on the process; the buffers that scale with a limit
@@ -46,6 +47,7 @@ mod parsers;
 pub mod process_list;
 mod renames;
 pub mod rewrite;
+pub mod sealed;
 mod secret_file;
 mod spelling;
 pub mod start;

@@ -3,7 +3,7 @@
 use std::fs;
 
 use super::initial_import::{LIBRARY, first_answer, import, is_not_ready};
-use crate::harness::{Client, Host, Node, eventually, free_ports};
+use crate::harness::{Client, Host, Node, eventually, files_with, free_ports, position_in};
 
 /// A primary with `count` keys and the password `secret`, a client of it, and its port.
 fn primary(count: usize) -> (Node, Client, String) {
@@ -87,6 +87,31 @@ fn a_copy_survives_a_failover_and_ends_at_any_node() {
     let mut client = hosts[0].client();
     assert_eq!(first_answer(&mut client, "DBSIZE"), "102");
     assert_eq!(client.ask("CONFIG GET masterauth"), "[masterauth ]");
+}
+
+#[test]
+fn no_file_of_a_copy_has_the_password_for_its_primary() {
+    let (_node, _writer, port) = primary(3);
+    let hosts = Host::cluster("true", &["--cluster-secret", "made-up"]);
+    start_copy(&hosts[1], &port);
+    for host in &hosts {
+        assert_eq!(first_answer(&mut host.client(), "DBSIZE"), "3");
+    }
+    assert_eq!(answer_of(&hosts[2], "CONFIG SET masterauth hunter2"), "OK");
+    for host in &hosts {
+        let mut client = host.client();
+        eventually("it has the password", || {
+            client.ask("CONFIG GET masterauth") == "[masterauth hunter2]"
+        });
+        eventually("a snapshot is taken", || client.ask("SAVE") == "OK");
+        let files = ["data", "data/wal"].map(|it| files_with(&host.path(it), ""));
+        for file in files.concat() {
+            let bytes = fs::read(&file).unwrap_or_default();
+            for password in ["secret", "hunter2"] {
+                assert_eq!(position_in(&bytes, password), None, "{file:?}");
+            }
+        }
+    }
 }
 
 #[test]
