@@ -86,6 +86,8 @@ pub(crate) struct SaveStats {
     pub(crate) failed_in_a_row_count: u64,
     /// `Keyspace::changes_count` at the start of the last successful snapshot.
     pub(crate) changes_saved: u64,
+    /// A shutdown has waited for a snapshot, which has succeeded.
+    pub(crate) precedes_shutdown: bool,
     /// The bytes written to the log up to the same moment.
     pub(crate) log_bytes_saved: u64,
     /// The last snapshot that was published.
@@ -141,6 +143,7 @@ impl Default for Snapshots {
                 saves_count: 0,
                 failed_in_a_row_count: 0,
                 changes_saved: 0,
+                precedes_shutdown: false,
                 log_bytes_saved: 0,
                 last_published: None,
                 longest_step: Duration::ZERO,

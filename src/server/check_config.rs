@@ -13,7 +13,7 @@ use rustix::fs::{Access, access};
 use tracing::warn;
 
 use super::unwritable::explain_path;
-use super::{command_line, start, validation};
+use super::{command_line, recovery, start, validation};
 use crate::node::tasks::eviction;
 use crate::storage::data_files::LOG_DIRECTORY;
 use crate::storage::identity::Identity;
@@ -36,6 +36,9 @@ pub fn errors(config: &Config) -> Vec<String> {
         );
     }
     let mut errors = start_errors(config);
+    if config.once.import.is_none() && Identity::exists(&config.dir) {
+        errors.extend(recovery::check_dump(config).err().map(|it| it.to_string()));
+    }
     let fault = validation::peer_fault(config);
     let fault = fault.filter(|it| it.is_certain() && config.cluster.len() > 1);
     errors.extend(fault.map(|it| format!("TLS: {it}")));

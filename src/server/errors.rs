@@ -61,6 +61,13 @@ pub enum ServerError {
     /// The data directory cannot be changed.
     #[error("cannot write to the data directory: {0}")]
     Directory(io::Error),
+    /// `dbfilename` names a file that the node did not leave there.
+    #[error(
+        "{} is not this node's own, and would not be loaded; move it out of the directory to start with the node's \
+         data, or start on an empty directory with --import and its path to use its data",
+        .0.display()
+    )]
+    ForeignDump(PathBuf),
     /// The snapshots cannot be listed.
     #[error("cannot list the snapshots in {}: {source}", path.display())]
     Snapshots {

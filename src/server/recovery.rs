@@ -30,12 +30,21 @@ pub(super) fn list_snapshots(
     // It is missing, or empty and meaningless.
     drop(std::fs::remove_dir(staging_folder(&config.dir)));
     files::remove_temporaries(&config.dir).map_err(failed)?;
-    files::restore_from_dump(&config.dir, &config.dump_file, identity.owner()).map_err(failed)?;
     // The file may be the source of the import.
     if config.once.import.is_none() {
-        dump::check_at_start(&config.dir, &config.dump_file).map_err(failed)?;
+        check_dump(config)?;
+        dump::settle_at_start(&config.dir, &config.dump_file).map_err(failed)?;
     }
+    files::restore_from_dump(&config.dir, &config.dump_file, identity.owner()).map_err(failed)?;
     files::list(&config.dir).map_err(failed)
+}
+
+/// Refuses a dump that was put into the directory, as one would to restore Redis.
+pub(super) fn check_dump(config: &Config) -> Result<(), ServerError> {
+    match dump::is_foreign(&config.dir, &config.dump_file) {
+        true => Err(ServerError::ForeignDump(config.dir.join(&config.dump_file))),
+        false => Ok(()),
+    }
 }
 
 /// Starts from the newest snapshot, and falls back as far as the options allow.

@@ -22,10 +22,12 @@ use tracing::{info, warn};
 use crate::client::session::{Closing, Session};
 use crate::node::core::process::Shutdown;
 use crate::node::core::{Core, Shared};
+use crate::node::files;
 use crate::node::routing::leased_reads;
 use crate::node::tasks::{admin, commit, snapshot};
 use crate::platform::clock;
-use crate::raft_group::snapshots::{self, AfterSave, Purpose};
+use crate::raft_group::snapshots::{self, AfterSave, Purpose, capture};
+use crate::storage::snapshot::dump;
 
 /// How long shutdown waits for pending replies, and for messages to other shards.
 const DELIVERY_TIMEOUT: Duration = Duration::from_secs(10);
@@ -117,11 +119,14 @@ pub(super) async fn run(shared: &Shared, unix_acceptor: Option<JoinHandle<()>>) 
     // Stop executing only now, so that commands which waited for the transfer are forwarded to the
     // new leader.
     shared.borrow_mut().process.begin_exit();
-    save_at_exit(shared).await;
+    let is_saved = save_at_exit(shared).await;
     let deadline = clock::now() + DELIVERY_TIMEOUT;
     deliver_replies(shared, deadline).await;
     linger(shared, half_closed, deadline).await;
     relay_messages(shared, deadline).await;
+    if !is_saved {
+        remove_stale_dump(shared).await;
+    }
     exit_code_min
 }
 
@@ -158,24 +163,52 @@ fn drain_period(core: &Core) -> Duration {
     }
 }
 
-/// Takes the final snapshot, if one was requested. A failure loses nothing, because the log holds
-/// all writes.
-async fn save_at_exit(shared: &Shared) {
+/// Takes the final snapshot, if one was requested, and returns whether it exists. A failure loses
+/// nothing, because the log holds all writes.
+async fn save_at_exit(shared: &Shared) -> bool {
     {
         let mut core = shared.borrow_mut();
+        let facts = &core.group.snapshots().facts;
+        // Clients were served during and after the snapshot that preceded the shutdown.
+        if facts.precedes_shutdown && core.group.keyspace().changes_count == facts.changes_saved {
+            return true;
+        }
         if !may_save_at_exit(&core) {
-            return;
+            return false;
         }
         snapshots::request(&mut core.group, Purpose::Save);
     }
     loop {
         {
             let core = shared.borrow();
-            if !core.group.snapshots().is_busy() || !may_save_at_exit(&core) {
-                return;
+            let snapshots = core.group.snapshots();
+            if !snapshots.is_busy() || !may_save_at_exit(&core) {
+                return !snapshots.is_busy() && snapshots.facts.last_succeeded;
             }
         }
         tokio::time::sleep(Duration::from_millis(5)).await;
+    }
+}
+
+/// Redis saves when it stops, so operators take the dump of a stopped server for current.
+async fn remove_stale_dump(shared: &Shared) {
+    let remove = {
+        let core = &mut *shared.borrow_mut();
+        // After a failure, the directory may be damaged or another's, and stays as it is.
+        if core.process.shutdown().is_some_and(|it| it.exit_code != 0) {
+            return;
+        }
+        capture::cancel(&mut core.group);
+        let log_end = core
+            .group
+            .raft()
+            .log_end()
+            .max(core.group.replication().applied_end());
+        let (dir, name) = (core.config.dir.clone(), core.config.dump_file.clone());
+        move || dump::remove_if_stale(&dir, &name, log_end)
+    };
+    if let Err(error) = files::run(shared, remove).await {
+        warn!(%error, "cannot remove the dump; it may lack later writes");
     }
 }
 

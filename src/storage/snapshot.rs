@@ -11,7 +11,7 @@
 //! | `reader`, `damage` | load or check a snapshot; locate its corruption |
 //! | `decoder`, `sections` | decode its keys; do that on several threads |
 //! | `files` | names, lists and removes snapshot files |
-//! | `dump` | sets aside a file that was put in place of the `dbfilename` link |
+//! | `dump` | the copy that `dbfilename` names: whose it is, and whether it is current |
 //! | `position`, `aux_fields` | the log position and summary; scripts, functions and users |
 //! | `image` | RDB files without a log position, for DEBUG RELOAD |
 //!

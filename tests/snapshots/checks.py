@@ -147,7 +147,8 @@ def damage(flavour, dice):
         refuses(server, str(newest))
         older.unlink()
         newest.unlink()
-        # What is left is its second name, which is damaged, too.
+        # What is left is its copy, which is damaged, too.
+        flip(server.directory / "dump.rdb", whole, len(whole) // 2)
         refuses(server, "look at it with")
         newest.unlink()
         (server.directory / "dump.rdb").unlink()

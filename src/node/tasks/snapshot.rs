@@ -143,14 +143,9 @@ fn after_success(core: &mut Core, after: AfterSave) {
         // A second signal or a SHUTDOWN NOSAVE came first.
         AfterSave::Shutdown(_) if core.process.shutdown().is_some() => {}
         AfterSave::Shutdown(_) => {
-            // Clients were served during the snapshot, so it may be out of date already.
-            let changes_saved = core.group.snapshots().facts.changes_saved;
-            let another = if core.group.keyspace().changes_count == changes_saved {
-                LastSnapshot::None
-            } else {
-                LastSnapshot::Tried
-            };
-            core.process.request_clean_shutdown(another, "SHUTDOWN");
+            core.group.snapshots_mut().facts.precedes_shutdown = true;
+            core.process
+                .request_clean_shutdown(LastSnapshot::Tried, "SHUTDOWN");
         }
     }
 }

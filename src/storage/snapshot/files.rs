@@ -4,7 +4,7 @@
 //! |---|---|
 //! | `snapshot-<last index, 20 digits>.rdb` | a verified snapshot |
 //! | `snapshot.tmp` | a snapshot being written; removed after a crash |
-//! | `dbfilename` | a hard link to the newest snapshot, for backup tools |
+//! | `dbfilename` | a copy of the newest snapshot, for backup tools |
 //!
 //! Every file is written, synced and renamed, and then the directory is synced.
 
@@ -20,7 +20,7 @@ use tracing::warn;
 
 use super::position::LogPosition;
 use super::{InstallError, dump};
-use crate::storage::identity::{Identity, Owner};
+use crate::storage::identity::Owner;
 
 const PREFIX: &str = "snapshot-";
 const SUFFIX: &str = ".rdb";
@@ -46,6 +46,11 @@ pub(crate) struct Generation {
 /// The file that a snapshot is written to.
 pub(crate) fn temporary(dir: &Path) -> PathBuf {
     dir.join(TEMPORARY)
+}
+
+/// The file that becomes the dump.
+pub(super) fn staged_dump(dir: &Path) -> PathBuf {
+    dir.join(LINK)
 }
 
 /// The file of the snapshot that ends with this entry.
@@ -117,7 +122,7 @@ pub(crate) fn remove_temporaries(dir: &Path) -> io::Result<()> {
     Ok(())
 }
 
-fn remove_if_exists(path: &Path) -> io::Result<()> {
+pub(super) fn remove_if_exists(path: &Path) -> io::Result<()> {
     match fs::remove_file(path) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
         _ => Ok(()),
@@ -165,25 +170,7 @@ pub(crate) fn adopt(dir: &Path, received: &Path, index: u64) -> io::Result<Gener
     Ok(Generation { index, path })
 }
 
-/// Makes `name` a hard link to a snapshot. An existing file that this node did not put there is set
-/// aside, because it may be an operator's only copy of something.
-///
-/// # Errors
-/// An I/O error.
-pub(crate) fn link(dir: &Path, generation: &Generation, name: &str) -> io::Result<()> {
-    set_aside_if_foreign(dir, name, Some(&generation.path))?;
-    let link = dir.join(LINK);
-    remove_if_exists(&link)?;
-    fs::hard_link(&generation.path, &link)?;
-    fs::rename(&link, dir.join(name))?;
-    // Renaming does nothing if both names link to the same file, which leaves the temporary link
-    // behind.
-    remove_if_exists(&link)?;
-    dump::note_link(dir, name);
-    sync_directory(dir)
-}
-
-/// Restores the newest snapshot's indexed name if only its `dbfilename` link is left.
+/// Restores the newest snapshot's indexed name if only its dump is left.
 ///
 /// # Errors
 /// An I/O error.
@@ -200,12 +187,12 @@ pub(crate) fn restore_from_dump(dir: &Path, dump: &str, owner: Owner) -> io::Res
         return Ok(());
     }
     let indexed = path_of(dir, index);
-    warn!(missing = %indexed.display(), found = %dump.display(), "restoring the newest snapshot from its `dbfilename` link");
+    warn!(missing = %indexed.display(), found = %dump.display(), "restoring the newest snapshot from the file that `dbfilename` names");
     fs::hard_link(&dump, &indexed)?;
     sync_directory(dir)
 }
 
-/// Renames the snapshots after `kept_index`, and their `dbfilename` link, to `*.lost-N`. A new log
+/// Renames the snapshots after `kept_index`, and their dump, to `*.lost-N`. A new log
 /// that starts there would contradict them.
 ///
 /// # Errors
@@ -227,38 +214,6 @@ pub(crate) fn set_aside_newer(dir: &Path, kept_index: u64, dump: &str) -> io::Re
     sync_directory(dir)
 }
 
-/// Sets the file `name` aside, unless it is a DEBUG RELOAD image or this node's link. Without a note
-/// of the link, it must belong to the same log as `snapshot`.
-fn set_aside_if_foreign(dir: &Path, name: &str, snapshot: Option<&Path>) -> io::Result<()> {
-    let named = dir.join(name);
-    let is_ours = || {
-        dump::matches_note(dir, name).unwrap_or_else(|| {
-            snapshot.is_some_and(|it| is_of_same_log(&named, it)) || predates_cluster(dir, &named)
-        })
-    };
-    if named.exists() && !LogPosition::is_image(&named) && !is_ours() {
-        dump::set_aside(dir, name)?;
-    }
-    Ok(())
-}
-
-/// Whether this node wrote the file before it joined or forced its cluster, which changed the id
-/// that its snapshots carry.
-fn predates_cluster(dir: &Path, file: &Path) -> bool {
-    match (Identity::load(dir, None), read_position(file)) {
-        (Ok(Some(identity)), Ok(stored)) => identity.owner().has_name(stored.log_id),
-        _ => false,
-    }
-}
-
-/// Whether both files belong to the same log.
-fn is_of_same_log(one: &Path, other: &Path) -> bool {
-    match (read_position(one), read_position(other)) {
-        (Ok(one), Ok(other)) => one.log_id == other.log_id,
-        _ => false,
-    }
-}
-
 /// The path `name-N` with the lowest N that is unused.
 pub(super) fn unused_path(dir: &Path, name: &str) -> PathBuf {
     let names = (1_u32..).map(|number| dir.join(format!("{name}-{number}")));
@@ -273,12 +228,7 @@ pub(super) fn unused_path(dir: &Path, name: &str) -> PathBuf {
 pub(crate) fn write_image(dir: &Path, name: &str, image: &[u8]) -> io::Result<()> {
     let unfinished = dir.join(IMAGE);
     let staged = Staged::write(&unfinished, image)?;
-    let newest = list(dir)?.into_iter().next();
-    set_aside_if_foreign(
-        dir,
-        name,
-        newest.as_ref().map(|newest| newest.path.as_path()),
-    )?;
+    dump::make_way(dir, name)?;
     Ok(staged.rename_to(&dir.join(name))?)
 }
 
@@ -383,25 +333,19 @@ mod tests {
             found.iter().map(|one| one.index).collect()
         };
         assert_eq!(indexes(dir), [1000, 30, 7]);
-        let newest = list(dir).expect("a directory").remove(0);
-        link(dir, &newest, "dump.rdb").expect("linked");
-        link(dir, &newest, "dump.rdb").expect("the same link once more");
         remove_temporaries(dir).expect("removed");
         assert!(!temporary(dir).exists());
         remove_before(dir, 30).expect("removed");
         assert_eq!(indexes(dir), [1000, 30]);
-        assert_eq!(fs::read(dir.join("dump.rdb")).expect("a file"), b"x");
     }
 
     #[test]
     fn a_foreign_dump_is_set_aside() {
         let dir = tempfile::tempdir().expect("a temporary directory");
         let dir = dir.path();
-        fs::write(path_of(dir, 7), b"ours").expect("written");
-        let newest = list(dir).expect("a directory").remove(0);
         for number in 1..=2 {
             fs::write(dir.join("dump.rdb"), b"theirs").expect("written");
-            link(dir, &newest, "dump.rdb").expect("linked");
+            write_image(dir, "dump.rdb", b"ours").expect("written");
             let kept = dir.join(format!("dump.rdb.kept-{number}"));
             assert_eq!(fs::read(kept).expect("a file"), b"theirs");
             assert_eq!(fs::read(dir.join("dump.rdb")).expect("a file"), b"ours");

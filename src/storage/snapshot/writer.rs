@@ -5,8 +5,8 @@
 //! has committed. No file is published until it has been read back and matches the capture.
 
 use std::fs::File;
-use std::io::{self, Write};
-use std::path::PathBuf;
+use std::io::{self, BufReader, Write};
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::mpsc::{Receiver, SyncSender};
@@ -25,11 +25,14 @@ use tracing::{info, warn};
 use super::aux_fields::AuxFields;
 use super::files::{self, Generation};
 use super::position::{LogPosition, Summary};
-use super::{InstallError, reader};
+use super::{InstallError, dump, reader};
 use crate::platform::allocator::{self, Exemption};
 use crate::storage::export::losses::Losses;
 use crate::storage::history::History;
 
+/// The disk space that a copy of a snapshot leaves to the log.
+const DUMP_LEAVES_FREE_BYTES: u64 = 256 << 20;
+const COPY_BUFFER_BYTES: usize = 256 << 10;
 /// The file is synced at this interval, because a sync of the log waits behind pending writes to
 /// the same disk.
 const SYNC_INTERVAL_BYTES: u64 = 1 << 20;
@@ -81,7 +84,7 @@ impl Progress {
 #[derive(Debug)]
 pub(crate) struct Job {
     pub(crate) dir: PathBuf,
-    /// The name of the hard link to the newest snapshot; empty for none.
+    /// The name of the copy of the newest snapshot; empty for none.
     pub(crate) dump_file: String,
     pub(crate) compression: Compression,
     pub(crate) encodings: Encodings,
@@ -214,13 +217,17 @@ fn write_and_publish(job: &Job, messages: &Receiver<Message>) -> Result<Publishe
         source,
     })?;
     let verified_in = started.elapsed();
+    let has_dump = !job.dump_file.is_empty();
+    if has_dump {
+        stage_dump(job, &path, bytes).map_err(failed("copy"))?;
+    }
     if job.progress.is_cancelled() {
         return Err(SaveError::GivenUp);
     }
 
     let generation = files::publish(&job.dir, position.position.index).map_err(failed("rename"))?;
-    if !job.dump_file.is_empty() {
-        files::link(&job.dir, &generation, &job.dump_file).map_err(failed("link"))?;
+    if has_dump {
+        dump::publish(&job.dir, &job.dump_file).map_err(failed("rename the copy of"))?;
     }
     Ok(Published {
         generation,
@@ -230,6 +237,36 @@ fn write_and_publish(job: &Job, messages: &Receiver<Message>) -> Result<Publishe
         wrote_in,
         verified_in,
     })
+}
+
+/// Prepares the next dump. It is a file of its own, so that a `cp` over it reaches neither the snapshot nor the history.
+/// Only a disk without room for that gets a hard link.
+fn stage_dump(job: &Job, snapshot: &Path, bytes: u64) -> io::Result<()> {
+    let staged = files::staged_dump(&job.dir);
+    let disk = rustix::fs::statvfs(&job.dir)?;
+    // The next snapshot needs as much again.
+    let has_room =
+        disk.f_bavail.saturating_mul(disk.f_frsize) >= 2 * bytes + DUMP_LEAVES_FREE_BYTES;
+    files::remove_if_exists(&staged)?;
+    if has_room {
+        copy(snapshot, &staged, &job.progress)?;
+    } else {
+        std::fs::hard_link(snapshot, &staged)?;
+    }
+    dump::make_way(&job.dir, &job.dump_file)
+}
+
+fn copy(from: &Path, to: &Path, progress: &Arc<Progress>) -> io::Result<()> {
+    let source = File::open(from)?;
+    let mut target = ThrottledFile::new(File::create_new(to)?, Arc::clone(progress));
+    // XFS and btrfs can share the blocks until one of the files changes.
+    if rustix::fs::ioctl_ficlone(&target.file, &source).is_err() {
+        io::copy(
+            &mut BufReader::with_capacity(COPY_BUFFER_BYTES, source),
+            &mut target,
+        )?;
+    }
+    durable::sync(&target.file)
 }
 
 /// Encodes what the command thread sends, up to the end of its capture.
@@ -468,7 +505,7 @@ impl Write for ThrottledFile {
         let progress = &self.progress;
         progress
             .bytes_written
-            .store(self.written, Ordering::Relaxed);
+            .fetch_max(self.written, Ordering::Relaxed);
         if self.written - self.synced >= SYNC_INTERVAL_BYTES {
             self.file.sync_data()?;
             // A failure is logged once, when the file is complete.

@@ -79,7 +79,7 @@ proc every_node::translated {port own words} {
     return [lreplace $words 3 3 $limit]
 }
 
-# Copies dump.rdb of the node with this port to the others. Theirs is a second name of a snapshot, so it is not written over.
+# Copies dump.rdb of the node with this port to the others. Theirs may be a second name of a snapshot, so it is not written over.
 proc every_node::share_dump {own} {
     foreach port $::every_node::others {
         set target [dict get $::every_node::directories $port]/dump.rdb

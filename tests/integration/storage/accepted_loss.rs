@@ -39,9 +39,11 @@ fn change_segment(host: &Host, number: u64, change: impl Fn(&mut Vec<u8>)) {
 }
 
 fn damage_newest_snapshot(host: &Host) {
-    let mut newest = fs::read(host.path("data/dump.rdb")).expect("a snapshot");
+    let snapshots = crate::harness::files_with(&host.path("data"), "snapshot-");
+    let path = snapshots.iter().max().expect("a snapshot");
+    let mut newest = fs::read(path).expect("a snapshot");
     newest.truncate(newest.len() - 20);
-    fs::write(host.path("data/dump.rdb"), newest).expect("written");
+    fs::write(path, newest).expect("written");
 }
 
 #[test]

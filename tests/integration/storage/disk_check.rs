@@ -184,7 +184,7 @@ fn a_damaged_snapshot_makes_room_if_no_other_can_be_saved_and_a_start_can_do_wit
             continue;
         }
         eventually("it is gone", || !damaged.exists());
-        assert!(!host.path("data/dump.rdb").exists());
+        assert!(host.path("data/dump.rdb").exists(), "the copy is intact");
         host.kill();
         fs::remove_dir(obstacle).expect("removed");
         expect(&mut host.start(&options), &[("GET count", "600")]);

@@ -1,8 +1,8 @@
-//! A saved `dump.rdb` that is put back, as one would to restore Redis.
+//! A `dump.rdb` that is copied from a stopped node, or put back, as one would with Redis.
 
 use std::fs;
 
-use crate::harness::{Host, expect, files_with};
+use crate::harness::{Host, eventually, expect, files_with};
 
 const LOGGED: [&str; 2] = ["--logfile", "server.log"];
 const DUMP: &str = "data/dump.rdb";
@@ -41,30 +41,85 @@ fn expect_kept(host: &Host, bytes: &[u8]) {
     host.await_log(&kept[0].file_name().expect("a name").to_string_lossy());
 }
 
+/// Checks that `bytes` stop the start and stay, and that the node has all its data without them.
+fn expect_refused(host: &mut Host, bytes: &[u8]) {
+    for flags in [&[][..], &["--check-config"]] {
+        let log = host.refusal(flags);
+        assert!(log.contains("dump.rdb is not this node's own"), "{log}");
+    }
+    assert!(fs::read(host.path(DUMP)).expect("a dump") == bytes);
+    fs::remove_file(host.path(DUMP)).expect("removed");
+    expect(&mut host.start(&LOGGED), &[("GET balance", "0")]);
+    assert!(!host.log().contains("ALARM"), "{}", host.log());
+}
+
+fn stop(host: &mut Host) {
+    host.terminate();
+    host.await_exit();
+}
+
 #[test]
-fn a_file_that_is_moved_in_is_set_aside_at_the_start() {
+fn an_orderly_stop_leaves_a_current_dump_or_none() {
+    let (mut host, saved) = node_with_saved_dump(0);
+    stop(&mut host);
+    assert!(!host.path(DUMP).exists());
+    move_in(&host, &saved);
+    expect_refused(&mut host, &saved);
+    expect(&mut host.client(), &[("SAVE", "OK")]);
+    let current = fs::read(host.path(DUMP)).expect("a dump");
+    stop(&mut host);
+    assert!(fs::read(host.path(DUMP)).expect("a dump") == current);
+
+    let mut client = host.start(&["--shutdown-on-sigterm", "save"]);
+    expect(&mut client, &[("SET balance 7", "OK")]);
+    stop(&mut host);
+    let mut copy = Host::new("true");
+    let path = host.path(DUMP);
+    expect(
+        &mut copy.start(&["--import", &path.to_string_lossy()]),
+        &[("GET balance", "7")],
+    );
+}
+
+#[test]
+fn a_file_that_is_moved_in_stops_the_start() {
     for later_count in [1, 3] {
         let (mut host, saved) = node_with_saved_dump(later_count);
         host.kill();
         move_in(&host, &saved);
-        host.start(&LOGGED);
-        assert!(!host.path(DUMP).exists());
-        expect_kept(&host, &saved);
+        expect_refused(&mut host, &saved);
     }
 }
 
 #[test]
-fn a_file_that_is_copied_over_the_link_costs_no_write() {
-    for is_foreign in [false, true] {
-        let (mut host, saved) = node_with_saved_dump(3);
+fn a_file_that_is_copied_over_the_dump_stops_the_start_and_harms_nothing() {
+    let (_other, of_other_node) = node_with_saved_dump(0);
+    for (later_count, foreign) in [(3, None), (3, Some(FOREIGN)), (0, Some(&of_other_node[..]))] {
+        let (mut host, saved) = node_with_saved_dump(later_count);
         host.kill();
-        let bytes = if is_foreign { FOREIGN } else { &saved };
+        let bytes = foreign.unwrap_or(&saved);
         fs::write(host.path(DUMP), bytes).expect("written");
-        host.put("server.log", "");
-        host.spawn(&LOGGED);
-        host.await_log("ready to accept commands");
-        expect_kept(&host, bytes);
+        expect_refused(&mut host, bytes);
     }
+}
+
+#[test]
+fn a_running_node_sets_such_a_file_aside() {
+    let (host, saved) = node_with_saved_dump(3);
+    fs::write(host.path(DUMP), &saved).expect("written");
+    expect_kept(&host, &saved);
+}
+
+#[test]
+fn the_file_that_a_node_has_imported_from_its_directory_stops_no_start() {
+    let mut host = Host::new("true");
+    host.put(DUMP, "");
+    fs::write(host.path(DUMP), FOREIGN).expect("written");
+    let mut client = host.start(&["--import", DUMP]);
+    eventually("the import ends", || client.ask("SET balance 0") == "OK");
+    stop(&mut host);
+    host.start(&LOGGED);
+    expect_kept(&host, FOREIGN);
 }
 
 #[test]

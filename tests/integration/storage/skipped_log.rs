@@ -70,7 +70,12 @@ fn check_damage_is_replaced(text: &[u8]) {
     });
     expect(&mut client, &[("SET other 1", "OK")]);
     host.kill();
-    fs::write(host.path("data/dump.rdb"), "not a snapshot").expect("written");
+    let snapshots = crate::harness::files_with(&host.path("data"), "snapshot-");
+    fs::write(
+        snapshots.iter().max().expect("a snapshot"),
+        "not a snapshot",
+    )
+    .expect("written");
     host.spawn(&LOGGED);
     host.await_log("falling back to older data");
     await_all_items(&host);

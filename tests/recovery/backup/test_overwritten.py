@@ -1,4 +1,4 @@
-"""`cp` over dump.rdb also overwrites the newest snapshot and its base. Their new contents are never taken."""
+"""`cp` over the newest snapshot, or over a dump.rdb that is a link to it, also overwrites its base. Their new contents are never taken."""
 
 import shutil
 
@@ -43,7 +43,7 @@ def test_a_foreign_dump_is_reported_and_skipped(scene, source):
     scene.run("check", "node")
 
     name = "export.rdb" if source == "export" else "dump.rdb"
-    shutil.copyfile(scene.directory / "other" / name, node.directory / "dump.rdb")
+    shutil.copyfile(scene.directory / "other" / name, node.directory / own)
     said = scene.run("check", "node", status=1)
     assert own in said and "/base-" in said and "another RDB file" in said, said
     assert "another RDB file" in scene.run("check", "node/history", status=1)

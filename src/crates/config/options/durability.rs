@@ -46,7 +46,7 @@ pub(super) const OPTIONS: &[Definition] = &[
         },
     ),
     text("dbfilename", "dump.rdb").protected().sets(
-        "Additional file name for the newest snapshot, in `dir`; empty disables it.",
+        "Name of a copy of the newest snapshot, in `dir`; empty saves its disk space and writes.",
         |config, value| {
             if value.text.contains(&b'/') {
                 return Err("dbfilename can't be a path, just a filename".to_owned());
