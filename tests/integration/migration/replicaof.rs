@@ -95,7 +95,7 @@ fn no_file_of_a_copy_has_the_password_for_its_primary() {
     let hosts = Host::cluster("true", &["--cluster-secret", "made-up"]);
     start_copy(&hosts[1], &port);
     for host in &hosts {
-        assert_eq!(first_answer(&mut host.client(), "DBSIZE"), "3");
+        eventually("it is copied", || host.client().ask("DBSIZE") == "3");
     }
     assert_eq!(answer_of(&hosts[2], "CONFIG SET masterauth hunter2"), "OK");
     for host in &hosts {

@@ -115,7 +115,7 @@ fn the_file_that_a_node_has_imported_from_its_directory_stops_no_start() {
     let mut host = Host::new("true");
     host.put(DUMP, "");
     fs::write(host.path(DUMP), FOREIGN).expect("written");
-    let mut client = host.start(&["--import", DUMP]);
+    let mut client = host.start(&[LOGGED, ["--import", DUMP]].concat());
     eventually("the import ends", || client.ask("SET balance 0") == "OK");
     stop(&mut host);
     host.start(&LOGGED);
