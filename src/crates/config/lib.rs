@@ -8,9 +8,11 @@
 //! - `file`, `rewrite`    read the configuration file; `CONFIG REWRITE`
 //! - `start`, `help`      the command line; `--help`
 //! - `environment`, `secret_file`  options from environment variables; secrets from files
+//! - `process_list`       hides the secrets among the arguments
 //! - `directives`         applies the lines of all these sources
 //! - `spelling`           suggests a name for a mistyped one
 //! - `layers`             local, replicated and configured values of an option
+//! - `sealed`             encrypts a replicated password
 //! - `groups`, `limits`, `logging`, `command_log`, `defrag`, `export`, `user_limits`  the typed parts of [`Config`]
 //! - `tuning`             the fixed sizes of the write path
 //! - `memory`             the limit on the process; the buffers that scale with a limit
@@ -42,8 +44,10 @@ mod memory;
 pub mod nodes;
 pub mod options;
 mod parsers;
+pub mod process_list;
 mod renames;
 pub mod rewrite;
+pub mod sealed;
 mod secret_file;
 mod spelling;
 pub mod start;
@@ -143,8 +147,8 @@ pub struct Config {
     pub settings: Settings,
     /// Ignored options that were set and not yet logged, each with the reason.
     pending_warnings: Vec<(String, &'static str)>,
-    /// Environment variables that name no option, and were not yet logged.
-    unknown_variables: Vec<String>,
+    /// The program's name and arguments, with the secrets that the process list no longer has. It is not an option.
+    pub arguments: Vec<std::ffi::OsString>,
     /// The configuration file, which `CONFIG REWRITE` updates.
     pub file: Option<PathBuf>,
     /// The commit from which the running program was built, if it is known. It is not an option.
@@ -305,7 +309,7 @@ pub struct Config {
     pub maxmemory_policy: EvictionPolicy,
     /// `holdfast-maxmemory-users`.
     pub user_limits: UserLimits,
-    /// `holdfast-process-memory-max`. A percentage is of the container's limit.
+    /// `holdfast-process-memory-max`. A percentage is of the container's limit, or else of the machine's memory.
     process_bound: ClientsBound,
     /// The container's memory limit at the start, without swap. It is not an option.
     pub container_bytes: Option<usize>,
@@ -389,7 +393,7 @@ impl Config {
         Self {
             settings: Settings::default(),
             pending_warnings: Vec::new(),
-            unknown_variables: Vec::new(),
+            arguments: Vec::new(),
             commit: None,
             file: None,
             is_called_redis_server: false,
@@ -555,9 +559,6 @@ impl Config {
 
     /// Warns about the ignored options that were set since the last call, with one line per reason.
     pub fn warn_of_unfollowed(&mut self) {
-        for variable in self.unknown_variables.drain(..) {
-            environment::warn_of_unknown(&variable);
-        }
         let mut by_reason = BTreeMap::<_, Vec<_>>::new();
         for (name, why) in self.pending_warnings.drain(..) {
             by_reason.entry(why).or_default().push(name);

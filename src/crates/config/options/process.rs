@@ -204,13 +204,13 @@ pub(super) const OPTIONS: &[Definition] = &[
         .only_default("There is no logo."),
     yes_no("set-proc-title", "yes")
         .at_start()
-        .ignored("The process title is never changed."),
+        .ignored("The process list shows the arguments, without their secrets."),
     words(
         "proc-title-template",
         parsers::title,
         "{title} {listen-addr} {server-mode}",
     )
-    .ignored("The process title is never changed."),
+    .ignored("The process list shows the arguments, without their secrets."),
     yes_no("disable-thp", "yes")
         .at_start()
         .only_default("Transparent huge pages are always disabled, because clearing one would stall all clients."),
@@ -301,7 +301,7 @@ pub(super) const OPTIONS: &[Definition] = &[
             Ok(())
         },
     ),
-    yes_no("holdfast-audit-logins", "no").sets(
+    yes_no("holdfast-audit-logins", "yes").sets(
         "Write a line to the server log for each successful login too.",
         |config, value| {
             config.audits_logins = value.is_yes();
@@ -309,7 +309,7 @@ pub(super) const OPTIONS: &[Definition] = &[
         },
     ),
     integer("holdfast-audit-failures-per-second", 0, LONG_MAX, "10").sets(
-        "How many failed logins, and how many denied commands, get a line in the server log each second. The rest are counted.",
+        "How many failed logins, how many successful ones, and how many denied commands get a line in the server log each second. The rest are counted.",
         |config, value| {
             config.audit_failures_max = value.size();
             Ok(())
