@@ -162,9 +162,6 @@ pub(crate) fn peers(
     if config.once.export.is_some() {
         belonging = belonging.exporting();
     }
-    if config.has_strict_addresses {
-        belonging = belonging.with_strict_addresses();
-    }
     Ok(Some(PeerOptions {
         list,
         may_form: !config.once.rejoin,

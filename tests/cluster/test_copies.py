@@ -8,7 +8,6 @@ from servers.group import Group, Node
 from servers.polling import wait_for
 from servers.resp3 import ReplyError
 
-STRICT = ("--holdfast-strict-addresses", "yes")
 COPY_FILE = "copy-of-cluster"
 
 
@@ -71,6 +70,16 @@ def test_a_copy_names_no_node_of_the_original(cluster, copy_of):
     assert {int(it["port"]) for it in replicas} <= {copy.port + offset for offset in range(3)}
 
 
+def test_a_copy_stays_out_while_its_original_is_down(cluster, copy_of):
+    cluster.leader().call("SET", "balance", 100)
+    copy = copy_of(cluster, 3).nodes[2]
+    for node in (*cluster.nodes[:2], copy):
+        node.start()
+    copy.await_log("names no address that the node at .* knows")
+    assert re.search("CLUSTERDOWN|LOADING", error_of(copy, "FLUSHALL"))
+    assert wait_for(lambda: cluster.nodes[0].call("GET", "balance"), "a read") == "100"
+
+
 def test_a_copy_whose_list_names_the_original_stops_even_once_that_is_down(cluster, copy_of, server, stack):
     copied = copy_of(cluster, 3).nodes[0]
     cluster.start()
@@ -84,12 +93,11 @@ def test_a_copy_whose_list_names_the_original_stops_even_once_that_is_down(clust
         cluster.nodes[0].kill()
 
 
-@pytest.mark.parametrize("options", [(), STRICT], ids=["default", "strict"])
-def test_the_leftover_of_a_move_does_not_displace_the_moved_node(start_group, server, stack, options):
-    group = start_group(*options)
+def test_the_leftover_of_a_move_does_not_displace_the_moved_node(start_group, server, stack):
+    group = start_group()
     leader, (witness, old) = group.leader(), group.followers()
     old.stop()
-    moved = Node(server, 3, options)
+    moved = Node(server, 3)
     stack.callback(moved.kill)
     shutil.copytree(old.directory, moved.directory, dirs_exist_ok=True)
     moved.join([moved if it is old else it for it in group.nodes])
@@ -110,9 +118,8 @@ def test_the_leftover_of_a_move_does_not_displace_the_moved_node(start_group, se
     assert not (moved.directory / COPY_FILE).exists()
 
 
-@pytest.mark.parametrize("options", [(), STRICT], ids=["default", "strict"])
-def test_names_in_place_of_ips_need_two_steps_only_with_strict_addresses(start_group, options):
-    group = start_group(*options)
+def test_names_in_place_of_ips_need_two_steps(start_group):
+    group = start_group()
     node = group.followers()[0]
     by_ip = node.extra
     listed = by_ip[by_ip.index("--cluster") + 1]
@@ -123,10 +130,9 @@ def test_names_in_place_of_ips_need_two_steps_only_with_strict_addresses(start_g
         node.start()
 
     restart_with(listed.replace("127.0.0.1", "localhost"))
-    if options:
-        node.await_log("names no address that the node at .* knows")
-        assert "CLUSTERDOWN" in wait_for(lambda: "LOADING" not in (it := error_of(node, "SET", "k", 1)) and it, "a refusal")
-        restart_with(listed.replace(node.address, f"localhost:{node.port}"))
+    node.await_log("names no address that the node at .* knows")
+    assert "CLUSTERDOWN" in wait_for(lambda: "LOADING" not in (it := error_of(node, "SET", "k", 1)) and it, "a refusal")
+    restart_with(listed.replace(node.address, f"localhost:{node.port}"))
     assert wait_for(lambda: node.call("SET", "k", 1), "a write through the node") == "OK"
 
 
@@ -146,26 +152,24 @@ def test_the_copy_of_a_shard_takes_no_slots_and_names_no_original(start_deployme
     assert "is a copy" in error_of(first.leader(), "SHARD", "ADD", copy.nodes[0].address)
 
 
-@pytest.mark.parametrize("options", [(), STRICT], ids=["default", "strict"])
-def test_a_whole_shard_moves(start_deployment, copy_of, options):
-    shards = start_deployment(2, *options, size=1)
+def test_a_whole_shard_moves(start_deployment, copy_of):
+    shards = start_deployment(2, size=1)
     shards.join_all()
     shards.call_by_key("SET", "{a}balance", 100)
     first, second = shards.groups
-    moved = copy_of(second, 2, *options)
+    moved = copy_of(second, 2)
     moved.start()
-    if options:
-        moved.nodes[0].await_log("another shard has no reachable leader.*COPY")
-        assert shards.shard("ADD", moved.nodes[0].address, "NOREBALANCE") == [2]
+    moved.nodes[0].await_log("another shard has no reachable leader.*COPY")
+    assert shards.shard("ADD", moved.nodes[0].address, "NOREBALANCE") == [2]
     expected = {first.nodes[0].port, moved.nodes[0].port}
     wait_for(lambda: ports_in_slots(first.leader()) == ports_in_slots(moved.leader()) == expected, "the new address")
     assert moved.leader().call("GET", "{a}balance") == "100"
 
 
 def test_a_clone_of_all_shards_with_its_own_secret_is_joined_by_shard_add(start_deployment, copy_of):
-    shards = start_deployment(2, *STRICT, size=1)
+    shards = start_deployment(2, size=1)
     shards.join_all()
-    options = (*STRICT, "--cluster-secret", "staging")
+    options = ("--cluster-secret", "staging")
     clones = [copy_of(group, 2 + number, *options) for number, group in enumerate(shards.groups)]
     for group in (*shards.groups, *clones):
         group.start()

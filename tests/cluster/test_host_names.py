@@ -35,7 +35,7 @@ def test_an_election_needs_no_name_server(server, tmp_path):
 
 
 def test_nodes_that_restart_without_a_name_server_say_so_and_give_nothing_up(server, tmp_path):
-    group, silence = named_group(server, tmp_path, "--holdfast-strict-addresses", "yes")
+    group, silence = named_group(server, tmp_path)
     with group:
         leader, followers = group.leader(), group.followers()
         silence.touch()

@@ -19,7 +19,6 @@ x-node: &node
     HOLDFAST_REQUIREPASS_FILE: /run/secrets/password
     HOLDFAST_SELF_REPAIR: "yes"
     HOLDFAST_SHUTDOWN_DRAIN_MS: "3000"
-    HOLDFAST_STRICT_ADDRESSES: "yes"
   secrets: [cluster-secret, password]
   healthcheck:
     test: [CMD, curl, --fail, --silent, --output, /dev/null, "http://127.0.0.1:7379/ready"]

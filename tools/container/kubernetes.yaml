@@ -669,7 +669,6 @@ spec:
             - {name: HOLDFAST_REQUIREPASS_FILE, value: "/run/secrets/holdfast/password"}
             - {name: HOLDFAST_SELF_REPAIR, value: "yes"}
             - {name: HOLDFAST_SHUTDOWN_DRAIN_MS, value: "3000"}
-            - {name: HOLDFAST_STRICT_ADDRESSES, value: "yes"}
           ports:
             - {name: redis, containerPort: 6379}
             - {name: balancer, containerPort: 6378}

@@ -57,8 +57,7 @@ impl PeerCheck {
         }
     }
 
-    /// Admits a peer whose node list names an address in this node's list or in `known`. Any other
-    /// may have moved.
+    /// Admits a peer whose node list names an address in this node's list or in `known`.
     ///
     /// # Errors
     /// The reason why the peer is refused.
@@ -127,7 +126,6 @@ impl PeerCheck {
         let facts = Facts {
             own: &own,
             list: &self.peers.list,
-            is_strict: self.process().is_strict,
             originals: originals.as_deref(),
             replies: &self.process().inquiry().replies,
         };

@@ -136,13 +136,6 @@ impl Belonging {
         self
     }
 
-    /// Refuses every peer whose addresses could be those of a copy, although it may only have moved.
-    #[must_use]
-    pub const fn with_strict_addresses(mut self) -> Self {
-        self.process.is_strict = true;
-        self
-    }
-
     /// The cluster, if this node has ever been in one.
     pub fn cluster(&self) -> Option<ClusterId> {
         *self.cluster.lock().unwrap_or_else(PoisonError::into_inner)

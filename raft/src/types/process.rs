@@ -13,8 +13,6 @@ pub(crate) struct Process {
     /// Its node id and its directory, for the answers that it gives before its log is open.
     pub(crate) member: Option<(u64, [u8; 16])>,
     pub(crate) was_forced: bool,
-    /// Whether it refuses the moves that look like a copy.
-    pub(crate) is_strict: bool,
     /// Whether it only reads its data, and so may run beside its original.
     pub(crate) is_exporting: bool,
     /// The text of the marker that records a forced member, as the start has found it.

@@ -281,8 +281,6 @@ pub struct Config {
     pub uses_read_leases: bool,
     /// `holdfast-self-repair`.
     pub repairs_itself: bool,
-    /// `holdfast-strict-addresses`.
-    pub has_strict_addresses: bool,
     /// `holdfast-self-repairs-per-day`.
     pub repairs_per_day_max: usize,
     /// `dbfilename`.
@@ -451,7 +449,6 @@ impl Config {
             disk_check_period: Duration::ZERO,
             disk_check_rate_bytes_max: 0,
             repairs_itself: false,
-            has_strict_addresses: false,
             certificate_user: None,
             audits_logins: false,
             audit_failures_max: 0,

@@ -288,6 +288,7 @@ fn a_shard_is_found_again_after_all_its_addresses_have_changed() {
         .extend(["--cluster".to_owned(), listed]);
     one.hosts[0].start(&[]);
     two.hosts[0].start(&[]);
+    two.await_reply(&format!("SHARD ADD 127.0.0.1:19:{port} NOREBALANCE"), "[1]");
     two.await_reply("GET a", "MOVED 15495 127.0.0.1:19");
     two.await_reply("SHARD EACH ACL USERS", "[1 [default] 2 [default]]");
 }

@@ -141,7 +141,6 @@ securityContext:
 {{- $options := dict
   "maxmemory" (printf "%dmb" (div (include "holdfast.mebibytes" .) 2))
   "self-repair" "yes"
-  "strict-addresses" "yes"
   "shutdown-drain-ms" "3000" -}}
 {{- /* The reconciler turns cluster mode on only after a restore, which must not make one shard a whole database. */ -}}
 {{- if gt (int .Values.shards) 1 -}}

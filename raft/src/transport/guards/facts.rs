@@ -18,7 +18,6 @@ pub(super) type Addresses<'a> = BTreeSet<&'a str>;
 pub(crate) struct Facts<'a> {
     pub(crate) own: &'a Presence,
     pub(crate) list: &'a [Listed],
-    pub(crate) is_strict: bool,
     /// If its directory is marked as a copy: the addresses of the original cluster.
     pub(crate) originals: Option<&'a [String]>,
     pub(crate) replies: &'a Replies,
@@ -61,11 +60,11 @@ pub(crate) struct Peer<'a> {
 /// What a peer has to pass.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Test<'a> {
-    /// Its list names a known address, or it has moved.
+    /// Its list names a known address.
     Listed,
-    /// The same for a caller. With strict addresses it also answers at its own address, or at one of these.
+    /// The same for a caller, which also answers at its own address, or at one of these.
     Caller(&'a [String]),
-    /// It has moved, whatever the options say.
+    /// It has moved, as an operator or a recovery says.
     Moved,
 }
 

@@ -12,8 +12,7 @@ pub(super) fn decide(facts: &Facts<'_>, peer: &Peer<'_>) -> Decision {
     }
     let is_original = facts.originals.is_some_and(|it| presence.lists_any(it));
     let is_listed = presence.lists_any(peer.known) || lists_any(presence, &facts.listed());
-    let is_known = is_listed && !is_original;
-    if !is_known && (facts.is_strict || own.is_copy || presence.is_copy) {
+    if !is_listed || is_original {
         let [peer, own] = [presence, own].map(|it| it.address().to_owned());
         return Verdict::Refuse(Refusal::Stranger { peer, own }).into();
     }
@@ -21,8 +20,7 @@ pub(super) fn decide(facts: &Facts<'_>, peer: &Peer<'_>) -> Decision {
         return Verdict::Refuse(refusal).into();
     }
     match peer.test {
-        _ if !is_known => judge_move(facts, peer),
-        Test::Caller(others) if facts.is_strict => call_back(facts, peer, others),
+        Test::Caller(others) => call_back(facts, peer, others),
         _ => Verdict::Proceed.into(),
     }
 }

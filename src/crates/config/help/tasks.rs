@@ -11,7 +11,7 @@ const TASKS: &[(&str, &str)] = &[
     ),
     (
         "Run a cluster",
-        "cluster node-id* peer-port holdfast-self-repair* holdfast-strict-addresses holdfast-heartbeat-* \
+        "cluster node-id* peer-port holdfast-self-repair* holdfast-heartbeat-* \
          holdfast-election-* holdfast-leader-wait-ms holdfast-read-leases replica-priority min-replicas-*",
     ),
     (

@@ -122,13 +122,6 @@ pub(super) const OPTIONS: &[Definition] = &[
             Ok(())
         },
     ),
-    yes_no("holdfast-strict-addresses", "no").at_start_unlike_redis().sets(
-        "Refuse a peer whose `cluster` list names no address that this node knows. It may run on a copy of a disk whose original is down.",
-        |config, value| {
-            config.has_strict_addresses = value.is_yes();
-            Ok(())
-        },
-    ),
     text("announce-ip", "").at_start_unlike_redis().sets(
         "Host that this node advertises to clients; empty uses the host in `cluster`.",
         |config, value| {

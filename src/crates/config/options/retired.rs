@@ -1,6 +1,6 @@
 //! Options that earlier releases of Holdfast had. None has an effect; they are known so that existing files load.
 
-use super::{Definition, INT_MAX, LONG_MAX, integer, memory};
+use super::{Definition, INT_MAX, LONG_MAX, integer, memory, yes_no};
 
 const FIXED: &str = "It tuned an internal value of Holdfast that is now fixed.";
 
@@ -24,4 +24,9 @@ pub(super) const OPTIONS: &[Definition] = &[
     integer("holdfast-move-wait-max-ms", 1, INT_MAX, "1000")
         .ignored("Commands wait as long as `holdfast-move-freeze-max-ms` says."),
     integer("holdfast-move-aborts-max", 0, INT_MAX, "10").only_default(FIXED),
+    yes_no("holdfast-strict-addresses", "yes")
+        .at_start_unlike_redis()
+        .only_default(
+            "A node always refuses a peer whose `cluster` list names no address that it knows.",
+        ),
 ];

@@ -29,11 +29,10 @@ const FOR_ONE_START: [&str; 11] = [
 ];
 
 /// Guards, each with the values that lift it. Only `CONFIG SET` gets such a value saved in place of the file's.
-const GUARDS: [(&str, &[&str]); 10] = [
+const GUARDS: [(&str, &[&str]); 9] = [
     ("aclfile", &[""]),
     ("cluster-secret", &[""]),
     ("holdfast-backup-location", &[""]),
-    ("holdfast-strict-addresses", &["no"]),
     ("http-tls", &["no"]),
     ("requirepass", &[""]),
     ("sentinel-requirepass", &[""]),

@@ -12,7 +12,7 @@ use crate::node::sharding::{self, claims, peers};
 /// What the peer's list is checked against.
 enum Test {
     None,
-    /// It must name one of these addresses, or be a move that the options allow.
+    /// It must name one of these addresses.
     Listed(Vec<String>),
     /// The shard must not run at these addresses too.
     Moved(Vec<String>),

@@ -111,11 +111,9 @@ pub(crate) fn own_record(core: &Core, state: ShardState) -> ShardRecord {
     let (config, raft) = (&core.config, core.group.raft());
     let mut nodes = peer_options::addressed_members(config, raft);
     // The other shards compare the text, and the membership keeps an older spelling that works.
-    if config.has_strict_addresses {
-        for listed in peer_options::listed(config, raft.id()) {
-            let node = nodes.entry(listed.id);
-            node.and_modify(|it| it.address = listed.peer_address);
-        }
+    for listed in peer_options::listed(config, raft.id()) {
+        let node = nodes.entry(listed.id);
+        node.and_modify(|it| it.address = listed.peer_address);
     }
     ShardRecord {
         version: 1,

@@ -99,11 +99,6 @@ pub(super) const FEATURES: &[Feature] = &[
         &["option all holdfast-self-repair yes\n[|option all holdfast-self-repairs-per-day 1]"],
     ),
     setting(
-        "strict-addresses",
-        40,
-        &["option all holdfast-strict-addresses yes"],
-    ),
-    setting(
         "short-log",
         50,
         &[

@@ -5,22 +5,19 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::World;
 use super::faults::{Effect, Fault};
-use crate::hosts::{COPIES_FROM, Group, group_of};
+use crate::hosts::{Group, group_of};
 use crate::machine::Machine;
 use crate::oracle::Excuse;
 use crate::plan::{Action, Change, NodeAction, Plan, Step};
 use crate::rules::Rule;
 use crate::workloads::{Period, Workload};
 
-const STRICT_ADDRESSES: &str = "holdfast-strict-addresses";
 /// The time that sessions need to reach their leader after a planned event.
 const REST_MS: u64 = 300;
 /// A pause that outlasts a lease.
 const LONG_PAUSE_MS: u64 = 1000;
 /// A node that hears its leader has saved its clock's distance after this.
 const SAVING_MS: u64 = 1300;
-/// A copy has asked for its original within this time after its start.
-const LOOKING_MS: u64 = 1500;
 /// A node may take its disk for full this long after space has returned.
 const FULL_DISK_MS: u64 = 3000;
 /// A CLIENT PAUSE may wait for a leader, and then lasts.
@@ -40,8 +37,6 @@ pub(super) struct Promises {
     unsure: BTreeMap<u64, u64>,
     /// The hosts that have changed their address.
     moved: BTreeSet<u64>,
-    /// Whether a copy without strict addresses has started while a fault hid its original. It then counts as a move.
-    has_hidden_original: bool,
     /// Whether a start may have taken the steps of most clocks for downtime, and some have yet to save theirs.
     may_jump: bool,
 }
@@ -59,15 +54,9 @@ impl Promises {
             wrong_clocks: BTreeSet::new(),
             unsure: BTreeMap::new(),
             moved: BTreeSet::new(),
-            has_hidden_original: false,
             may_jump: false,
         }
     }
-}
-
-pub(super) fn is_strict(machine: &Machine) -> bool {
-    let value = machine.options.get(STRICT_ADDRESSES);
-    value.is_some_and(|it| it == "yes")
 }
 
 impl World<'_> {
@@ -136,7 +125,7 @@ impl World<'_> {
         self.promises.disturbed_ms = now_ms;
     }
 
-    /// Two shards that both have only new addresses may not find each other. With strict addresses, one is enough.
+    /// A shard that has only new addresses waits for an operator's SHARD ADD.
     fn note_moves(&mut self, hosts: &[u64]) {
         self.promises.moved.extend(hosts);
         let has_moved = |group: &Group| {
@@ -144,30 +133,9 @@ impl World<'_> {
                 .filter(|it| self.is_member(it))
                 .all(|it| self.promises.moved.contains(&it.id))
         };
-        let is_strict = self.is_sharded() && self.machines.values().any(is_strict);
-        if self.groups().filter(has_moved).count() > usize::from(!is_strict) {
+        if self.is_sharded() && self.groups().any(|it| has_moved(&it)) {
             self.waive(&[Rule::Liveness]);
         }
-    }
-
-    /// Whether a copy that looks for its original now may not find it.
-    fn hides_original(&self) -> bool {
-        let is_hidden = |copy: &Machine| {
-            let original = &self.machines[&(copy.id - COPIES_FROM)];
-            let is_looking = self.now_ms < self.hosts[&copy.id].started_ms + LOOKING_MS;
-            // The membership has replaced its address, so it can be told from the original.
-            let is_old = self
-                .faults
-                .iter()
-                .any(|it| (it.host, it.effect) == (original.id, Effect::OldMachine));
-            let has_fault = self
-                .faults
-                .iter()
-                .any(|it| [copy.id, original.id].contains(&it.host));
-            is_looking && !copy.is_off() && !is_old && (has_fault || !original.is_up())
-        };
-        self.machines.range(COPIES_FROM..).any(|it| is_hidden(it.1))
-            && !self.machines.values().all(is_strict)
     }
 
     /// Called in every tick.
@@ -212,15 +180,13 @@ impl World<'_> {
         {
             self.excuse(Excuse::FullDisk, FULL_DISK_MS);
         }
-        self.promises.has_hidden_original |= self.hides_original();
         self.admit_split();
     }
 
-    /// The manual admits that old copies, or a copy that counts as a move, can split a database. If the plan
+    /// The manual admits that old copies can split a database. If the plan
     /// has made that possible and it happens, nothing more can be judged. Otherwise all rules stay in force.
     pub(super) fn admit_split(&mut self) {
         let is_admitted = match self.oracle.violation.as_ref().map(|it| it.rule) {
-            Some(Rule::Copies) => self.promises.has_hidden_original,
             Some(Rule::Log | Rule::OneDatabase | Rule::LeaderIdentity) => {
                 let mut databases = self.hosts.values().filter_map(|it| it.directory.database);
                 databases.any(|it| self.may_lose_entries(it))

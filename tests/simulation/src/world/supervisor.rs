@@ -9,7 +9,6 @@ use holdfast_wal::storage::Crash;
 use super::World;
 use super::directories::{Directory, Flags, Kept};
 use super::faults::Effect;
-use super::promises::is_strict;
 use crate::chance::Chance;
 use crate::disk::Image;
 use crate::hosts::{COPIES_FROM, TWIN, group_of, host_of, is_copy, member_of};
@@ -102,10 +101,10 @@ impl World<'_> {
         }
     }
 
-    /// Whether moves have left another member's list without any address of this one's. With strict
-    /// addresses it refuses that member, so "Change an address" in the manual says to update its list.
+    /// Whether moves have left another member's list without any address of this one's. It
+    /// refuses that member, so "Change an address" in the manual says to update its list.
     fn needs_new_list(&self, machine: &Machine) -> bool {
-        let may_refuse = is_strict(machine) && machine.is_up() && !machine.is_paused();
+        let may_refuse = machine.is_up() && !machine.is_paused();
         if !may_refuse || machine.list.is_empty() || is_copy(machine.id) || !self.is_member(machine)
         {
             return false;

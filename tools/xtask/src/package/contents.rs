@@ -19,18 +19,13 @@ const CHANGED_LINES: [(&str, &str); 2] = [
 
 const SELF_REPAIR_LINE: &str = "\n#holdfast-self-repair no\n";
 /// For the tarball, whose sample only a first installation copies.
-pub(super) const FIRST_INSTALL_ON: &[(&str, &str)] = &[
-    (SELF_REPAIR_LINE, "\nholdfast-self-repair yes\n"),
-    (
-        "\n#holdfast-strict-addresses no\n",
-        "\nholdfast-strict-addresses yes\n",
-    ),
-];
+pub(super) const FIRST_INSTALL_ON: &[(&str, &str)] =
+    &[(SELF_REPAIR_LINE, "\nholdfast-self-repair yes\n")];
 /// For the Debian package. An upgrade replaces an unedited file, and must not turn these options on.
 pub(super) const FIRST_INSTALL_INCLUDED: &[(&str, &str)] = &[(
     SELF_REPAIR_LINE,
     "
-# A first installation of the package turns this and `holdfast-strict-addresses` on in the included file. Lines below override that.
+# A first installation of the package turns this on in the included file. Lines below override that.
 include /etc/holdfast/first-install*.conf
 #holdfast-self-repair no
 ",

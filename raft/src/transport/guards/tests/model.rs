@@ -39,7 +39,6 @@ pub(super) const ORDERS: [Order; 2] = [Order::Ascending, Order::Descending];
 #[derive(Clone, Debug)]
 pub(super) struct Process {
     pub(super) presence: Presence,
-    pub(super) is_strict: bool,
     pub(super) state: State,
     pub(super) has_served: bool,
     pub(super) start: Start,
@@ -70,7 +69,6 @@ pub(super) fn process(list: &str, log: &str) -> Process {
             process: list.to_owned(),
             list: list.split(' ').map(str::to_owned).collect(),
         },
-        is_strict: false,
         state: State::Checking,
         has_served: false,
         start: Start {
@@ -254,7 +252,6 @@ impl Process {
         let facts = Facts {
             own: &self.presence,
             list: &self.list,
-            is_strict: self.is_strict,
             originals: self.originals.as_deref(),
             replies: &self.replies,
         };

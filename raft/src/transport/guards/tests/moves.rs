@@ -9,20 +9,16 @@ use super::model::{FOUNDED, Process, State, handshake, members, network, process
 type Plan = Vec<Vec<String>>;
 
 #[test]
-fn every_move_that_works_without_the_guards_still_does() {
+fn every_move_that_the_manual_allows_works() {
     let mut moves_count = 0;
     // The fourth member was added later, and is in no other list.
     for log in [FOUNDED, "A1 A2 A3 A4"] {
-        for plan in plans() {
-            for is_strict in [false, true] {
-                if !is_strict || is_allowed_with_option(&plan, log) {
-                    moves_count += usize::from(run(&plan, log, is_strict));
-                }
-            }
+        for plan in plans().iter().filter(|it| is_allowed(it, log)) {
+            moves_count += usize::from(run(plan, log));
         }
     }
     println!("{moves_count} moves");
-    assert!(moves_count > 2000, "only {moves_count} moves have ended");
+    assert!(moves_count > 600, "only {moves_count} moves have ended");
 }
 
 fn plans() -> Vec<Plan> {
@@ -49,7 +45,7 @@ fn plans() -> Vec<Plan> {
 }
 
 /// All nodes move at once, or each changes only its own entry, or each new list has a member that stays.
-fn is_allowed_with_option(plan: &Plan, log: &str) -> bool {
+fn is_allowed(plan: &Plan, log: &str) -> bool {
     let mut now = Vec::from_iter(log.split(' '));
     if plan[0].len() == now.len() || plan.concat().iter().all(|it| !it[1..].contains('B')) {
         return true;
@@ -65,18 +61,13 @@ fn is_allowed_with_option(plan: &Plan, log: &str) -> bool {
 }
 
 /// Fails if the guards stop a node, or keep a move from ending. Returns whether the nodes have found each other.
-fn run(plan: &Plan, log: &str, is_strict: bool) -> bool {
-    let start = |list: &str, log: &str| {
-        let mut node = process(list, log);
-        node.is_strict = is_strict;
-        node
-    };
+fn run(plan: &Plan, log: &str) -> bool {
     let lists = ["A1 A2 A3", "A2 A1 A3", "A3 A1 A2", "A4 A1 A2 A3"];
     let lists = lists.into_iter().filter(|it| log.contains(&it[..2]));
-    let mut nodes = BTreeMap::from_iter(lists.map(|it| (&it[1..2], start(it, log))));
+    let mut nodes = BTreeMap::from_iter(lists.map(|it| (&it[1..2], process(it, log))));
     let mut log = log.to_owned();
     for step in plan {
-        nodes.extend(step.iter().map(|it| (&it[1..2], start(it, &log))));
+        nodes.extend(step.iter().map(|it| (&it[1..2], process(it, &log))));
         let running = network(nodes.values());
         for list in step {
             let node = nodes.get_mut(&list[1..2]).expect("a member");
@@ -92,10 +83,7 @@ fn run(plan: &Plan, log: &str, is_strict: bool) -> bool {
                 other.heard.insert(one.address().to_owned());
                 true
             };
-            assert!(
-                !meet(&mut all, unguarded),
-                "stuck: {plan:?} {log} {is_strict}"
-            );
+            assert!(!meet(&mut all, unguarded), "stuck: {plan:?} {log}");
             return false;
         }
         log = Vec::from_iter(nodes.values().map(Process::address)).join(" ");

@@ -4,12 +4,9 @@ use super::model::{FOUNDED, ORDERS, Process, State, handshake, network, process,
 use crate::transport::guards::{Refusal, Test, is_of_guard};
 
 /// The three members at one place, each with a list of that place.
-fn group(place: char, is_strict: bool) -> [Process; 3] {
-    ["_1 _2 _3", "_2 _1 _3", "_3 _1 _2"].map(|list| {
-        let mut member = process(&list.replace('_', &place.to_string()), FOUNDED);
-        member.is_strict = is_strict;
-        member
-    })
+fn group(place: char) -> [Process; 3] {
+    ["_1 _2 _3", "_2 _1 _3", "_3 _1 _2"]
+        .map(|list| process(&list.replace('_', &place.to_string()), FOUNDED))
 }
 
 fn chosen<'a>(all: &'a [Process], choice: &'a [bool]) -> impl Iterator<Item = &'a Process> {
@@ -31,26 +28,25 @@ fn outcomes(one: &Process, other: &Process, running: &[&Process]) -> Vec<Result<
 
 /// Any directories are copied. Any originals run when the copies start, and any when they meet.
 #[test]
-fn a_copy_gets_in_only_without_the_option_and_if_no_directory_is_ever_seen_twice() {
+fn a_copy_with_its_own_list_never_gets_in() {
     let subsets = products(&[false, true], 3);
-    for (is_strict, choice) in [false, true].into_iter().flat_map(|strict| {
-        let choices = products(&[0, 1, 2, 3, 4, 5, 6, 7], 3);
-        choices.into_iter().map(move |it| (strict, it))
-    }) {
+    for choice in products(&[0, 1, 2, 3, 4, 5, 6, 7], 3) {
         let [copied, before, after] = [0, 1, 2].map(|at| &subsets[choice[at]]);
-        let (originals, mut copies) = (group('A', is_strict), group('C', is_strict));
+        let (originals, mut copies) = (group('A'), group('C'));
         let at_start = network(chosen(&originals, before).chain(chosen(&copies, copied)));
         (copies.iter_mut()).for_each(|it| it.start_in(&at_start));
         let running = Vec::from_iter(chosen(&originals, after).chain(chosen(&copies, copied)));
         let is_double = |up: &[bool]| (0..3).any(|at| up[at] && copied[at]);
-        let is_kept_out = is_strict || is_double(before) || is_double(after);
         for copy in chosen(&copies, copied) {
             assert_eq!(copy.presence.is_copy, is_double(before), "{copy:#?}");
             assert_eq!(copy.state, State::Serving);
             for original in chosen(&originals, after) {
                 for outcome in outcomes(original, copy, &running) {
-                    assert_eq!(outcome.is_err(), is_kept_out, "{original:#?} {copy:#?}");
+                    assert!(outcome.is_err(), "{original:#?} {copy:#?}");
                 }
+                let moved = (original.clone()).admits(copy, Test::Moved, &network(running.clone()));
+                let is_known_copy = is_double(before) || is_double(after);
+                assert_eq!(moved.is_err(), is_known_copy, "{original:#?} {copy:#?}");
             }
         }
         for side in [chosen(&originals, after), chosen(&copies, copied)].map(Vec::from_iter) {
@@ -63,7 +59,7 @@ fn a_copy_gets_in_only_without_the_option_and_if_no_directory_is_ever_seen_twice
 
 #[test]
 fn a_copy_that_has_only_inherited_its_mark_stays_out_too() {
-    let ([original, ..], [_, mut copy, _]) = (group('A', false), group('C', false));
+    let ([original, ..], [_, mut copy, _]) = (group('A'), group('C'));
     copy.mark(Vec::new());
     assert!(outcomes(&original, &copy, &[]).iter().all(Result::is_err));
     let refusal = original.clone().admits(&copy, Test::Moved, &network([]));
@@ -72,7 +68,7 @@ fn a_copy_that_has_only_inherited_its_mark_stays_out_too() {
 
 #[test]
 fn a_call_back_admits_the_process_that_answers_and_names_the_cause_otherwise() {
-    let [own, caller, _] = group('A', true);
+    let [own, caller, _] = group('A');
     let unconfirmed = |failure: Option<&str>| {
         let (address, failure) = ("A2".to_owned(), failure.map(str::to_owned));
         Err(Refusal::Unconfirmed { address, failure })
@@ -128,14 +124,10 @@ fn a_process_is_refused_only_at_an_address_that_a_committed_membership_has_repla
             false,
         ),
     ] {
-        for is_strict in [false, true] {
-            let (mut member, mut third) = (member.clone(), third.clone());
-            (member.is_strict, third.is_strict) = (is_strict, is_strict);
-            for outcome in outcomes(&member, &third, &[&member, &third]) {
-                match outcome {
-                    Err(Refusal::Leftover { old, .. }) => assert!(is_refused && old == "A3"),
-                    outcome => assert!(!is_refused && outcome.is_ok(), "{outcome:?} {third:#?}"),
-                }
+        for outcome in outcomes(&member, &third, &[&member, &third]) {
+            match outcome {
+                Err(Refusal::Leftover { old, .. }) => assert!(is_refused && old == "A3"),
+                outcome => assert!(!is_refused && outcome.is_ok(), "{outcome:?} {third:#?}"),
             }
         }
     }
