@@ -117,7 +117,7 @@ const HELP: Command<ServerHandler> = command("help", help)
 fn get(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<(), CommandError> {
     let patterns = args.take_rest();
     // Self-repair rebuilds nodes unattended. Without it, programs may rely on an answer before the cluster forms.
-    let is_unchecked = core.config.repairs_itself && logins::is_unchecked(core, session);
+    let is_unchecked = core.config.repairs_itself() && logins::is_unchecked(core, session);
     let is_withheld = |definition: &Definition, text: &[u8]| {
         is_unchecked && definition.is_secret() && !text.is_empty()
     };

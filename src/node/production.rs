@@ -108,7 +108,7 @@ pub(crate) const CHECKS: &[Check] = &[
     },
     Check {
         name: "self-repair",
-        advice: "A lost disk needs an operator. Set `holdfast-self-repair yes` and `node-id` on each node of a cluster.",
+        advice: "A lost disk needs an operator. Run a cluster, give each node its `node-id`, and remove `holdfast-self-repair no` and `cluster-secret-optional`.",
         page: "docs/cluster.md#self-repair",
         fails: |config, _| !peer_options::is_applicant(config),
     },
@@ -141,7 +141,7 @@ mod tests {
     use super::*;
 
     const READY_OPTIONS: &str = "maxmemory=500, cluster=1=a:1 2=b:1 3=c:1, node-id=1, requirepass=one, \
-        cluster-secret=two, holdfast-backup-location=/backup, holdfast-self-repair=yes, \
+        cluster-secret=two, holdfast-backup-location=/backup, \
         holdfast-compatibility=8, holdfast-audit-logins=yes";
     const READY: Facts = Facts {
         memory_bytes: Some(1000),
@@ -182,7 +182,11 @@ mod tests {
             ("cluster-secret=", same, "cluster-secret"),
             ("cluster-secret-previous=two", same, "cluster-secret"),
             ("cluster-secret-previous=old", same, "cluster-secret"),
-            ("cluster-secret-optional=yes", same, "cluster-secret"),
+            (
+                "cluster-secret-optional=yes",
+                same,
+                "cluster-secret self-repair",
+            ),
             ("cluster-secret=one", same, "distinct-secrets"),
             ("sentinel-requirepass=two", same, "distinct-secrets"),
             ("holdfast-backup-location=", same, "backup-location"),

@@ -11,7 +11,7 @@ use holdfast_config::Config;
 use holdfast_config::nodes::{PEER_PORT_OFFSET, parse_list, read_port};
 use holdfast_engine::commands::CommandTable;
 use holdfast_engine::replay::check_entry;
-use holdfast_net::bind::{BindError, listen_on_all};
+use holdfast_net::bind::{BindError, listen_on_all, resolve};
 use holdfast_net::tls::{HandshakeThread, TlsAccept, TlsDial};
 use holdfast_net::{Address, Port, ResolvingDial};
 use holdfast_raft::{
@@ -37,14 +37,17 @@ pub(crate) struct Findings {
 /// The error for a client password in a cluster that [`is_open_to_peers`].
 pub(crate) const OPEN_TO_PEERS: &str = "clients need a password, but the peer port is unauthenticated: set the same `cluster-secret` on all nodes";
 
+const NEEDS_SECRET: &str = "the peer port is open beyond loopback, so it needs the same `cluster-secret` on all nodes; \
+    if the cluster already runs without one, also set `cluster-secret-optional yes` until every node has it \
+    (docs/runbooks/rotate-secret.md#set-the-first-secret)";
+
 /// Whether the peer port is unauthenticated, so that anyone who reaches it can act as any user.
 pub(crate) fn is_open_to_peers(config: &Config) -> bool {
     !config.cluster.is_empty() && accepts_no_secret(config) && !config.tls.is_between_nodes()
 }
 
 fn accepts_no_secret(config: &Config) -> bool {
-    let previous = config.previous_cluster_secret();
-    config.cluster_secret.is_empty() || previous.is_some_and(|secret| secret.is_empty())
+    config.cluster_secret.is_empty() || config.is_secret_optional()
 }
 
 /// Whether the configuration may require a password from clients.
@@ -180,7 +183,7 @@ pub(crate) fn peers(
 
 /// Whether this node asks for its own repair. It must know its id without its directory.
 pub(crate) fn is_applicant(config: &Config) -> bool {
-    config.repairs_itself && config.cluster.len() > 1 && config.node_id.is_some()
+    config.repairs_itself() && config.cluster.len() > 1 && config.node_id.is_some()
 }
 
 /// Validates the options of a member. Its id is `None` if the data directory has it and is unreadable.
@@ -197,6 +200,9 @@ pub(crate) fn check(config: &Config, id: Option<u64>) -> Result<(), String> {
 
 /// Refuses secrets that protect less than they seem to, and warns while a rotation is unfinished.
 fn check_secrets(config: &Config) -> Result<(), String> {
+    if config.cluster_secret.is_empty() && !config.bind.iter().all(|it| is_loopback(it)) {
+        return Err(NEEDS_SECRET.to_owned());
+    }
     let is_open = is_open_to_peers(config) && has_password(config);
     let Some(previous) = config.previous_cluster_secret() else {
         return if is_open {
@@ -206,7 +212,10 @@ fn check_secrets(config: &Config) -> Result<(), String> {
         };
     };
     let (option, accepted) = match previous.is_empty() {
-        true => ("cluster-secret-optional", "nodes without a secret"),
+        true => (
+            "cluster-secret-optional",
+            "nodes without a secret, so self-repair is off",
+        ),
         false => ("cluster-secret-previous", "the previous secret"),
     };
     if config.cluster_secret.is_empty() {
@@ -228,19 +237,18 @@ fn check_secrets(config: &Config) -> Result<(), String> {
     Ok(())
 }
 
+/// Whether a word of `bind` is known to be out of other machines' reach.
+fn is_loopback(word: &str) -> bool {
+    let address = resolve(word.trim_start_matches('-'), 0);
+    address.is_ok_and(|it| it.ip().to_canonical().is_loopback())
+}
+
 /// Listens for peers, over TCP or TLS.
 ///
 /// # Errors
 /// The port is in use.
 pub(crate) fn open_peer_port(config: &Config, port: u16) -> Result<Transport, String> {
-    let listeners = listen(config, port)?;
-    if config.cluster_secret.is_empty() && !listeners.iter().all(listener_is_local) {
-        warn!(
-            "`cluster-secret` is empty: anyone who reaches peer port {port} can join this cluster; \
-             set the same secret on all nodes"
-        );
-    }
-    let sockets = TcpAccept(listeners);
+    let sockets = TcpAccept(listen(config, port)?);
     if config.tls.is_between_nodes() {
         // Separate threads, so that a new leader can dial its followers while they all connect to
         // it to forward their clients.
@@ -335,12 +343,6 @@ fn listen(config: &Config, port: u16) -> Result<Vec<TcpListener>, String> {
         ));
     }
     Ok(listeners)
-}
-
-fn listener_is_local(listener: &TcpListener) -> bool {
-    listener
-        .local_addr()
-        .is_ok_and(|address| address.ip().is_loopback())
 }
 
 fn cluster_identity(dir: &Path, identity: &Identity) -> Belonging {

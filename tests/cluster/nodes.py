@@ -48,7 +48,7 @@ class Cluster:
         """Starts one node; its data directory is the one of its last run. `once` are options of this start."""
         listed = [f"{one}=127.0.0.1:{port}:{self.peers[one]}" for one, port in self.ports.items()]
         command = [self.binary, "--port", str(self.ports[node]), "--bind", "127.0.0.1"]
-        command += ["--dir", str(self.directory / f"node{node}"), "--node-id", str(node)]
+        command += ["--dir", str(self.directory / f"node{node}"), "--node-id", str(node), "--holdfast-self-repair", "no"]
         command += ["--cluster", " ".join(listed), "--cluster-secret", "a secret of this test", *self.options, *once]
         (self.directory / f"node{node}").mkdir(exist_ok=True)
         with open(self.log(node), "ab") as log:

@@ -55,7 +55,7 @@ class Node:
         members = " ".join(f"{number}={self.cluster.network.host(number)}:{PORT}" for number in self.cluster.group_of(self.number))
         options = [
             *("--port", str(PORT), "--bind", self.host, "--dir", str(self.directory), "--protected-mode", "no"),
-            *("--node-id", str(self.number), "--cluster", members, "--cluster-secret", "faults"),
+            *("--node-id", str(self.number), "--cluster", members, "--cluster-secret", "faults", "--holdfast-self-repair", "no"),
             *("--wal-method", "fdatasync", "--save", "", *self.cluster.sizes, *self.cluster.options, *extra),
         ]
         settings = {**self.shim.environment(), **self.cluster.mutant}

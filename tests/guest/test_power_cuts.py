@@ -132,7 +132,7 @@ class _Trial:
         options = f"--bind 0.0.0.0 --protected-mode no --wal-method {method} --wal-segment-bytes 1mb"
         if len(self._addresses) > 1:
             members = " ".join(f"{number}=127.0.0.1:{port}" for number, (_, port) in enumerate(self._addresses, 1))
-            options += f" --cluster '{members}' --cluster-secret between-the-three-nodes --node-id $number"
+            options += f" --cluster '{members}' --cluster-secret between-the-three-nodes --node-id $number --holdfast-self-repair no"
             options += "".join(f" --holdfast-{name} {value}" for name, value in SLOW_TIMERS.items())
         return f"""#!/bin/sh
             export PATH=/usr/sbin:/usr/bin {self._variables}

@@ -149,6 +149,8 @@ impl Nodes {
             command.args(["--node-id", &id.to_string()]);
             command.args(["--cluster", &members.join(" ")]);
             command.args(["--cluster-secret", "fixture"]);
+            // A repair would hide that a node cannot read its files.
+            command.args(["--holdfast-self-repair", "no"]);
         }
         command.spawn().expect("the server starts")
     }

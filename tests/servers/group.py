@@ -16,6 +16,8 @@ NODES_COUNT_MAX = 20
 HTTP_PORT_OFFSET = 3 * NODES_COUNT_MAX
 # For groups whose leader must outlast a stall of the machine.
 STABLE = ("--holdfast-election-timeout-ms", "3000")
+# A repair would hide a node that cannot start, so a test has to ask for it.
+BY_HAND = ("--holdfast-self-repair", "no")
 _FIRST_PORT = int(os.environ.get("HOLDFAST_PROOF_PORT", "7821")) + 100
 
 
@@ -40,14 +42,14 @@ class Node(Server):
         """Its address in `--cluster`, RAFT ADD and RAFT REPLACE."""
         return f"{self.address}:{self.peer_port}"
 
-    def join(self, members, tls=()):
+    def join(self, members, tls=(), repair=BY_HAND):
         """Configures it as one of `members`, whose ids count from 1. Its own options take precedence."""
         self.id = members.index(self) + 1
         listed = " ".join(
             f"{node_id}={node.member_address}" + (f"/{node.tls_port}" if tls else "")
             for node_id, node in enumerate(members, 1)
         )
-        self.extra = ("--node-id", str(self.id), "--cluster", listed, "--cluster-secret", "shards", *self.extra)
+        self.extra = ("--node-id", str(self.id), "--cluster", listed, "--cluster-secret", "shards", *repair, *self.extra)
         self.extra += ("--tls-port", str(self.tls_port), *tls) if tls else ()
 
     def enable_http(self):

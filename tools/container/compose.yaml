@@ -17,7 +17,6 @@ x-node: &node
     HOLDFAST_NODE_ID_FROM_HOSTNAME: "yes"
     HOLDFAST_CLUSTER_SECRET_FILE: /run/secrets/cluster-secret
     HOLDFAST_REQUIREPASS_FILE: /run/secrets/password
-    HOLDFAST_SELF_REPAIR: "yes"
     HOLDFAST_SHUTDOWN_DRAIN_MS: "3000"
   secrets: [cluster-secret, password]
   healthcheck:

@@ -667,7 +667,6 @@ spec:
             - {name: HOLDFAST_MAXMEMORY, value: "1024mb"}
             - {name: HOLDFAST_NODE_ID_FROM_HOSTNAME, value: "yes"}
             - {name: HOLDFAST_REQUIREPASS_FILE, value: "/run/secrets/holdfast/password"}
-            - {name: HOLDFAST_SELF_REPAIR, value: "yes"}
             - {name: HOLDFAST_SHUTDOWN_DRAIN_MS, value: "3000"}
           ports:
             - {name: redis, containerPort: 6379}

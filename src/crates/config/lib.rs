@@ -280,7 +280,7 @@ pub struct Config {
     /// `holdfast-read-leases`.
     pub uses_read_leases: bool,
     /// `holdfast-self-repair`.
-    pub repairs_itself: bool,
+    allows_self_repair: bool,
     /// `holdfast-self-repairs-per-day`.
     pub repairs_per_day_max: usize,
     /// `dbfilename`.
@@ -448,7 +448,7 @@ impl Config {
             snapshot_generations: 1,
             disk_check_period: Duration::ZERO,
             disk_check_rate_bytes_max: 0,
-            repairs_itself: false,
+            allows_self_repair: false,
             certificate_user: None,
             audits_logins: false,
             audit_failures_max: 0,
@@ -578,6 +578,17 @@ impl Config {
         let previous = text("cluster-secret-previous");
         let is_rotating = !previous.is_empty() || text("cluster-secret-optional") == b"yes";
         is_rotating.then(|| String::from_utf8_lossy(previous).into_owned())
+    }
+
+    /// Whether `cluster-secret-optional` is in force.
+    pub fn is_secret_optional(&self) -> bool {
+        self.previous_cluster_secret()
+            .is_some_and(|it| it.is_empty())
+    }
+
+    /// Whether self-repair is on. While the secret is optional, it would hand the data to anyone who asks.
+    pub fn repairs_itself(&self) -> bool {
+        self.allows_self_repair && !self.is_secret_optional()
     }
 
     /// The number of a client port; 0 if it is disabled.

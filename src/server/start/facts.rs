@@ -108,7 +108,7 @@ impl Facts {
     pub(super) fn of(config: &Config) -> Self {
         let role = Role {
             listed_count: config.cluster.len(),
-            has_self_repair: config.repairs_itself,
+            has_self_repair: config.repairs_itself(),
             is_applicant: is_applicant(config),
             has_backup_location: config.backup_location.is_some(),
         };

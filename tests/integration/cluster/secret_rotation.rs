@@ -102,6 +102,30 @@ fn an_optional_secret_does_not_protect_a_password() {
 }
 
 #[test]
+fn a_peer_port_beyond_loopback_needs_the_secret() {
+    let host = Host::new("true");
+    for (options, is_valid) in [
+        ("--bind 127.0.0.2 ::1", true),
+        ("--bind 127.0.0.1 192.0.2.1", false),
+        ("--bind 127.0.0.1 -::*", false),
+        ("--bind *", false),
+        ("--bind * --cluster-secret s", true),
+        (
+            "--bind * --cluster-secret s --cluster-secret-optional yes",
+            true,
+        ),
+    ] {
+        let line = format!("--check-config --cluster 1=127.0.0.1:1 {options}");
+        let output = host.command(&Vec::from_iter(line.split(' '))).output();
+        let output = output.expect("it runs");
+        let log = String::from_utf8_lossy(&output.stderr);
+        assert_eq!(output.status.success(), is_valid, "{options}: {log}");
+        let names_the_step = log.contains("also set `cluster-secret-optional yes`");
+        assert_eq!(names_the_step, !is_valid, "{options}: {log}");
+    }
+}
+
+#[test]
 fn a_rotation_that_keeps_the_old_secret_gets_a_warning() {
     let [host, ..] = Host::members("true", &["--check-config"]);
     let lines = "cluster-secret new\ncluster-secret-previous old\n";

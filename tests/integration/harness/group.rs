@@ -36,7 +36,7 @@ impl Group {
             let id = id.to_string();
             let own = ["--node-id", &id, "--cluster", &listed];
             let common = "--bind 127.0.0.1 --holdfast-leader-wait-ms 50000 \
-                          --holdfast-shard-link-timeout-ms 20000";
+                          --holdfast-shard-link-timeout-ms 20000 --holdfast-self-repair no";
             let words = own.into_iter().chain(common.split(' '));
             host.options
                 .extend(words.chain(options.iter().copied()).map(String::from));

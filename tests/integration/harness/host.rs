@@ -65,7 +65,7 @@ impl Host {
         host
     }
 
-    /// Three members of a new cluster, not started yet.
+    /// Three members of a new cluster, not started yet. The test replaces nodes itself, unless it turns self-repair on.
     pub(crate) fn members(prelude: &'static str, options: &[&str]) -> [Self; 3] {
         let ports = free_ports::<3>();
         let member = |id: usize| format!("{id}=127.0.0.1:{id}:{}", ports[id - 1]);
@@ -79,6 +79,8 @@ impl Host {
                 &members,
                 "--bind",
                 "127.0.0.1",
+                "--holdfast-self-repair",
+                "no",
             ];
             host.options
                 .extend(own.iter().chain(options).map(|&it| it.to_owned()));

@@ -7,7 +7,7 @@ pub(crate) fn leader_and_follower(options: &[&str]) -> [Host; 2] {
     let [one, two] = free_ports();
     let members = format!("1=127.0.0.1:1:{one} 2=127.0.0.1:2:{two}");
     let common = "--bind 127.0.0.1 --holdfast-election-timeout-ms 10000 \
-                  --holdfast-leader-wait-ms 50000";
+                  --holdfast-leader-wait-ms 50000 --holdfast-self-repair no";
     let hosts = ["1", "2"].map(|id| {
         let mut host = Host::new("true");
         let own = ["--node-id", id, "--cluster", &members];

@@ -81,11 +81,9 @@ def test_deb(packages, scratch):
     _dpkg("--install", deb)
     _check_configuration_is_private()
     Path("/etc/default/holdfast").write_text(f"HOLDFAST_LOGFILE={LOG}\n")
-    # As if an earlier release had been installed first, whose unedited file an upgrade replaces.
-    CONFIGURATION.with_name("first-install.conf").unlink()
     _dpkg("--install", deb)
     service = Service(unit, scratch)
-    assert _self_repair() == "no"
+    assert _self_repair() == "yes"
     assert _client().mget(written) == list(written.values())
     run("logrotate", "--force", "/etc/logrotate.d/holdfast")
     assert Path(f"{LOG}.1").read_text()

@@ -18,7 +18,8 @@ class Cluster:
         self.folder = folder
         self.nodes = {it: Node("holdfast", it, OPTIONS, directory=folder / f"node-{it}") for it in (*IDS, NEWCOMER)}
         for node_id, node in self.nodes.items():
-            node.join([self.nodes[it] for it in sorted({*IDS, node_id})])
+            # Each release has its own default, and the first ones lack the option.
+            node.join([self.nodes[it] for it in sorted({*IDS, node_id})], repair=())
 
     def __enter__(self):
         return self

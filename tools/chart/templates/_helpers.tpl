@@ -140,7 +140,6 @@ securityContext:
 {{- /* The drain lets the Service drop a pod before it stops accepting connections. */ -}}
 {{- $options := dict
   "maxmemory" (printf "%dmb" (div (include "holdfast.mebibytes" .) 2))
-  "self-repair" "yes"
   "shutdown-drain-ms" "3000" -}}
 {{- /* The reconciler turns cluster mode on only after a restore, which must not make one shard a whole database. */ -}}
 {{- if gt (int .Values.shards) 1 -}}

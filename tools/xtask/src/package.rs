@@ -191,10 +191,7 @@ fn tarball(release: &Release, scratch: &Path) -> io::Result<PathBuf> {
     let top = scratch.join(&name);
     contents::write(release, &top, "/usr/local")?;
     let sample = top.join("share/doc/holdfast/holdfast.conf");
-    programs::put(
-        &sample,
-        contents::configuration(release, contents::FIRST_INSTALL_ON)?,
-    )?;
+    programs::put(&sample, contents::configuration(release)?)?;
     archive(release, scratch, &name, &format!("{name}.tar.gz"))
 }
 

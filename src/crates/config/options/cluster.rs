@@ -43,7 +43,8 @@ pub(super) const OPTIONS: &[Definition] = &[
         },
     ),
     text("cluster-secret", "").at_start_unlike_redis().sets(
-        "Shared secret with which nodes authenticate each other. It must be the same on all nodes.",
+        "Shared secret with which nodes authenticate each other. It must be the same on all nodes. Required unless the node \
+         listens on loopback only.",
         |config, value| {
             config.cluster_secret = value.string();
             Ok(())
@@ -108,10 +109,11 @@ pub(super) const OPTIONS: &[Definition] = &[
             Ok(())
         },
     ),
-    yes_no("holdfast-self-repair", "no").at_start_unlike_redis().sets(
-        "Ask the leader to replace this node if its data directory is empty, damaged or outdated; as the leader, do so for others.",
+    yes_no("holdfast-self-repair", "yes").at_start_unlike_redis().sets(
+        "Ask the leader to replace this node if its data directory is empty, damaged or outdated; as the leader, do so for others. \
+         It is off during `cluster-secret-optional`.",
         |config, value| {
-            config.repairs_itself = value.is_yes();
+            config.allows_self_repair = value.is_yes();
             Ok(())
         },
     ),

@@ -113,7 +113,7 @@ impl Reports {
         let members: BTreeSet<_> = voters.iter().chain(learners).collect();
         let configured: BTreeSet<_> = view.core.config.cluster.iter().collect();
         // A node that catches up sees a removal before the record of its repair.
-        let is_catching_up = view.core.config.repairs_itself && !self.was_ready;
+        let is_catching_up = view.core.config.repairs_itself() && !self.was_ready;
         let mut absent = configured.difference(&members);
         let has_lost_node = !is_catching_up && absent.any(|id| !repair::is_open(view.core, **id));
         let advice = if !members.contains(&view.status.id) {

@@ -96,8 +96,8 @@ fn check_leader(core: &Core) -> Result<(), Verdict> {
     let (group, by_hand) = (&core.group, "follow the runbook \"Dead node\"");
     let reason = if !may_log(core) || group.raft().is_changing() || super::must_invite(core) {
         return Err(LATER);
-    } else if !core.config.repairs_itself {
-        format!("`holdfast-self-repair` is off on the leader; {by_hand}")
+    } else if !core.config.repairs_itself() {
+        format!("`holdfast-self-repair` is off on the leader, or its secret is optional; {by_hand}")
     } else if group.replication().is_quorum_out_of_space() {
         "the other nodes' disks are full".to_owned()
     } else {

@@ -17,20 +17,6 @@ const CHANGED_LINES: [(&str, &str); 2] = [
     ),
 ];
 
-const SELF_REPAIR_LINE: &str = "\n#holdfast-self-repair no\n";
-/// For the tarball, whose sample only a first installation copies.
-pub(super) const FIRST_INSTALL_ON: &[(&str, &str)] =
-    &[(SELF_REPAIR_LINE, "\nholdfast-self-repair yes\n")];
-/// For the Debian package. An upgrade replaces an unedited file, and must not turn these options on.
-pub(super) const FIRST_INSTALL_INCLUDED: &[(&str, &str)] = &[(
-    SELF_REPAIR_LINE,
-    "
-# A first installation of the package turns this on in the included file. Lines below override that.
-include /etc/holdfast/first-install*.conf
-#holdfast-self-repair no
-",
-)];
-
 /// Writes the files into `top`. `prefix` is where they will be installed.
 pub(super) fn write(release: &Release, top: &Path, prefix: &str) -> io::Result<()> {
     for (name, built) in release.binaries() {
@@ -63,15 +49,9 @@ pub(super) fn write(release: &Release, top: &Path, prefix: &str) -> io::Result<(
 }
 
 /// The sample configuration, with the service's settings.
-pub(super) fn configuration(
-    release: &Release,
-    first_install: &[(&str, &str)],
-) -> io::Result<String> {
+pub(super) fn configuration(release: &Release) -> io::Result<String> {
     let mut sample = generated(release, "config")?;
-    for (default, packaged) in CHANGED_LINES
-        .into_iter()
-        .chain(first_install.iter().copied())
-    {
+    for (default, packaged) in CHANGED_LINES {
         if !sample.contains(default) {
             let reason = format!("the sample configuration lacks the line {default:?}");
             return Err(io::Error::other(reason));

@@ -23,7 +23,7 @@ pub(super) fn package(release: &Release, scratch: &Path) -> io::Result<PathBuf> 
     let conffiles = [
         (
             "etc/holdfast/holdfast.conf",
-            contents::configuration(release, contents::FIRST_INSTALL_INCLUDED)?,
+            contents::configuration(release)?,
         ),
         (
             "etc/logrotate.d/holdfast",
