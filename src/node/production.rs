@@ -89,6 +89,14 @@ pub(crate) const CHECKS: &[Check] = &[
         },
     },
     Check {
+        name: "tls-replication",
+        advice: "Clients use TLS, but the nodes replicate in clear text. Restart all nodes together with `tls-replication yes`.",
+        page: "docs/security.md#tls",
+        fails: |config, _| {
+            !config.cluster.is_empty() && config.tls.port != 0 && !config.tls.is_between_nodes()
+        },
+    },
+    Check {
         name: "backup-location",
         advice: "Nodes that lose their disks would serve an empty database. Set `holdfast-backup-location` to the uploader's `--to`.",
         page: "docs/backup.md#empty-disks",
@@ -189,6 +197,8 @@ mod tests {
             ),
             ("cluster-secret=one", same, "distinct-secrets"),
             ("sentinel-requirepass=two", same, "distinct-secrets"),
+            ("tls-port=2, tls-replication=no", same, "tls-replication"),
+            ("tls-port=2, tls-cluster=yes", same, ""),
             ("holdfast-backup-location=", same, "backup-location"),
             ("", |it| it.is_backup_elsewhere = true, "backup-location"),
             ("", |it| it.lacks_uploader = true, "backup"),

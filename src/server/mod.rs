@@ -4,6 +4,7 @@
 //! |---|---|
 //! | `command_line`, `banner` | parse the options; write the first log line |
 //! | `validation`, `check_config` | check the options together, for a start and for `--check-config` |
+//! | `peer_tls` | keeps the default of TLS between nodes from splitting a running cluster |
 //! | `production` | says what the configuration lacks for production |
 //! | `start` | claims the data directory, and makes every decision of a start |
 //! | `permissions` | keeps the data files private |
@@ -28,6 +29,7 @@ mod errors;
 mod file_system;
 mod listeners;
 pub mod mistakes;
+mod peer_tls;
 mod permissions;
 pub mod production;
 mod recovery;
@@ -108,6 +110,7 @@ fn run_with(mut config: Config, systemd: Option<&Rc<Systemd>>) -> Result<i32, Se
     production::log_summary(&config, &users);
     let claim = Claim::acquire(&mut config, peer_options::open_peer_port, &start::survey)?;
     loan::check_file(&config).map_err(ServerError::Cluster)?;
+    peer_tls::record(&config);
     // Before the log is opened, which can take longer than a liveness probe waits.
     let http = monitoring::start(&config)?;
     let generations = recovery::list_snapshots(&config, &claim.identity)?;

@@ -9,8 +9,8 @@ use holdfast_config::Config;
 use holdfast_net::tls::PeerFault;
 use tracing::warn;
 
-use super::ServerError;
 use super::start::{Directory, EXPORT_OF_MEMBER};
+use super::{ServerError, peer_tls};
 use crate::client::acl::configured::ConfiguredUsers;
 use crate::client::registry::Registry;
 use crate::migration::import::backup;
@@ -21,22 +21,28 @@ use crate::storage::marker::Marker;
 type Check = fn(&Config) -> Result<(), ServerError>;
 
 /// Of the options against each other.
-const CHECKS: [Check; 4] = [check_sources, check_cluster, check_timeouts, check_ports];
+const CHECKS: [Check; 5] = [
+    peer_tls::check,
+    check_sources,
+    check_cluster,
+    check_timeouts,
+    check_ports,
+];
 
 /// Validates the configuration of a start, loads its certificates, and returns its users.
 ///
 /// # Errors
 /// The first of [`all_errors`].
 pub(super) fn run(config: &Config) -> Result<ConfiguredUsers, ServerError> {
-    load_certificates(config)?;
     CHECKS.iter().try_for_each(|check| check(config))?;
+    load_certificates(config)?;
     read_users(config)
 }
 
 /// The error of each check that fails.
 pub(super) fn all_errors(config: &Config) -> Vec<ServerError> {
-    let mut errors = Vec::from_iter(load_certificates(config).err());
-    errors.extend(CHECKS.iter().filter_map(|check| check(config).err()));
+    let mut errors = Vec::from_iter(CHECKS.iter().filter_map(|check| check(config).err()));
+    errors.extend(load_certificates(config).err());
     errors.extend(read_users(config).err());
     errors
 }

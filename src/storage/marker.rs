@@ -64,9 +64,12 @@ impl Marker {
     pub(crate) const CLUSTER_COPY: Self = Self(holdfast_raft::COPY_FILE, 21);
     /// A member was forced out of the cluster. Its note has the ids of both. Raft sets it.
     pub(crate) const FORCED_OUT: Self = Self(holdfast_raft::FORCED_OUT_FILE, 22);
+    /// The node last ran with TLS between nodes.
+    pub(crate) const PEER_TLS: Self = Self("peer-tls", 31);
 
     /// Every marker of the data directory. `--rejoin` leaves behind a file that is not listed here.
-    pub(crate) const ALL: [Self; 21] = [
+    pub(crate) const ALL: [Self; 22] = [
+        Self::PEER_TLS,
         Self::CLUSTER_COPY,
         Self::FORCED_OUT,
         Self::DIVERGED,

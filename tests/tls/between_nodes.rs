@@ -1,4 +1,5 @@
-//! Which certificates a member takes at a reload, and what `--check-config` says of them.
+//! When members use TLS with each other, which certificates a member takes at a reload,
+//! and what `--check-config` says of them.
 
 use std::process::Command;
 use std::time::{Duration, UNIX_EPOCH};
@@ -8,7 +9,7 @@ use rcgen::ExtendedKeyUsagePurpose::{ClientAuth, ServerAuth};
 
 use crate::authority::{Authority, Signed};
 use crate::client::Client;
-use crate::node::Node;
+use crate::node::{Node, eventually};
 
 fn settings(own: &Signed, trusted: &str) -> Settings {
     Settings {
@@ -188,4 +189,36 @@ fn the_check_fails_only_for_a_certificate_that_no_node_can_accept() {
         assert!(errors.contains(text), "{text}: {errors}");
         assert_eq!(errors.is_empty(), text.is_empty(), "{errors}");
     }
+}
+
+#[test]
+fn members_with_a_tls_port_use_tls_unless_told_otherwise() {
+    let authority = Authority::new();
+    let mut nodes = Node::members(&authority, 3, &[]);
+    nodes[2].end();
+    nodes[2].again(&[""; 0]).await_service();
+    let _plain = nodes[2].again(&["--tls-replication", "no"]);
+    eventually("a plain node is refused", || {
+        nodes[0].log().contains("does not speak TLS")
+    });
+}
+
+#[test]
+fn the_default_does_not_switch_one_node_of_a_running_cluster() {
+    let authority = Authority::new();
+    let mut nodes = Node::members(&authority, 3, &["--tls-replication", "no"]);
+    nodes[2].end();
+    let refused = nodes[2].again_without("--tls-replication");
+    eventually("it names the step", || {
+        refused.log().contains("set `tls-replication no`")
+    });
+    drop(refused);
+    nodes[2].again(&[""; 0]).await_service();
+
+    nodes.iter_mut().for_each(Node::end);
+    let switch = |it: &Node| it.again(&["--tls-replication", "yes"]);
+    let mut switched = Vec::from_iter(nodes.iter().map(switch));
+    switched.iter().for_each(Node::await_service);
+    switched[2].end();
+    nodes[2].again_without("--tls-replication").await_service();
 }

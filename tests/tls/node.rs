@@ -46,6 +46,12 @@ impl Node {
 
     /// Nodes that speak TLS with each other and with clients.
     pub(crate) fn cluster(authority: &Authority, count: usize, overrides: &[&str]) -> Vec<Self> {
+        let options = [&["--tls-replication", "yes"], overrides].concat();
+        Self::members(authority, count, &options)
+    }
+
+    /// The nodes of a cluster, each with a TLS port.
+    pub(crate) fn members(authority: &Authority, count: usize, overrides: &[&str]) -> Vec<Self> {
         let ports: Vec<[u16; 3]> = (0..count)
             .map(|_| [free_port(), free_port(), free_port()])
             .collect();
@@ -57,8 +63,6 @@ impl Node {
         let start = |(&[port, _, tls_port], id): (&[u16; 3], u64)| {
             let id = id.to_string();
             let more = [
-                "--tls-replication",
-                "yes",
                 "--cluster",
                 &listed,
                 "--node-id",
@@ -83,6 +87,14 @@ impl Node {
     pub(crate) fn again(&self, more: &[impl AsRef<str>]) -> Self {
         let mut options = self.options.clone();
         options.extend(more.iter().map(|word| word.as_ref().to_owned()));
+        Self::run(Arc::clone(&self.folder), options, self.port, self.tls_port)
+    }
+
+    /// Restarts this node after `end`, without an option and its value.
+    pub(crate) fn again_without(&self, option: &str) -> Self {
+        let mut options = self.options.clone();
+        let at = options.iter().position(|it| it == option).expect("given");
+        options.drain(at..at + 2);
         Self::run(Arc::clone(&self.folder), options, self.port, self.tls_port)
     }
 
@@ -126,7 +138,7 @@ impl Node {
     }
 
     /// PING would not do: a new member answers it before it has a leader, and then loads.
-    fn await_service(&self) {
+    pub(crate) fn await_service(&self) {
         eventually("the node serves", || self.replies("DBSIZE", b':'));
     }
 

@@ -522,8 +522,12 @@ impl Config {
         self.pending_warnings.retain(|(known, _)| known != name);
         self.pending_warnings
             .extend(definition.warning(&value).map(|why| (name.to_owned(), why)));
+        // To repeat a default must not count as giving it.
+        if is_fixed {
+            return Ok(());
+        }
         self.settings.set(index, value);
-        if self.is_running && !is_fixed {
+        if self.is_running {
             self.settings.note_changed(index);
         }
         Ok(())

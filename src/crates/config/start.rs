@@ -194,6 +194,10 @@ fn names_file(argument: &[u8]) -> bool {
 /// Applies what depends on several options.
 fn finish(mut config: Config) -> Result<Box<Config>, StartError> {
     hostname::set_node_id(&mut config).map_err(StartError::Arguments)?;
+    config.tls.is_implied_between_nodes = !config.cluster.is_empty()
+        && config.tls.port != 0
+        && !config.tls.secures_cluster
+        && config.settings.given_text("tls-replication").is_none();
     if let Some(export) = &config.once.export {
         if export.path.as_os_str().is_empty() {
             return Err(StartError::Arguments(

@@ -98,6 +98,8 @@ pub struct Tls {
     pub secures_replication: bool,
     /// `tls-cluster`.
     pub secures_cluster: bool,
+    /// The node has started as a member with a `tls-port`, and no option says whether nodes use TLS.
+    pub is_implied_between_nodes: bool,
     /// The other `tls-*` options.
     pub settings: Settings,
     /// The context for new connections. Clones share it.
@@ -108,7 +110,7 @@ impl Tls {
     /// Whether nodes use TLS with each other. A peer connection carries what Redis splits between replication and the cluster
     /// bus, so either option enables it.
     pub const fn is_between_nodes(&self) -> bool {
-        self.secures_replication || self.secures_cluster
+        self.secures_replication || self.secures_cluster || self.is_implied_between_nodes
     }
 
     /// The client configuration for MIGRATE, which uses TLS if `tls-cluster` is set, as in Redis.

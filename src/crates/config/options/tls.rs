@@ -64,7 +64,8 @@ pub(super) const OPTIONS: &[Definition] = &[
     yes_no("tls-replication", "no")
         .at_start_unlike_redis()
         .sets(
-            "Use mutual TLS between nodes and TLS for REPLICAOF, and advertise TLS ports to all clients.",
+            "Use mutual TLS between nodes and TLS for REPLICAOF, and advertise TLS ports to all clients. Members with \
+             a `tls-port` use TLS with each other even without this option, unless it is set to `no`.",
             |config, value| {
                 config.tls.secures_replication = value.is_yes();
                 Ok(())

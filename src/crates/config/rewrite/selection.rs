@@ -6,8 +6,9 @@ use std::collections::BTreeSet;
 use crate::options::{self, Definition, Settings};
 
 /// Options that act differently once they are set, even to their default.
-const KEPT_IF_GIVEN: [&str; 4] = [
+const KEPT_IF_GIVEN: [&str; 5] = [
     "save",
+    "tls-replication",
     "holdfast-replica-format",
     "holdfast-snapshot-log-bytes",
     "wal-segment-bytes",
@@ -84,6 +85,10 @@ fn would_lift_guard(name: &str, running: &Settings, file: &Settings, index: usiz
     if name == "replicaof" {
         // A member has its primary from the log. In the file, it would stand in for the backup after a loss of all disks.
         return !value.is_empty() && running.text("cluster").is_some_and(|it| !it.is_empty());
+    }
+    if name == "tls-replication" && running.given_text(name).is_none() {
+        // Written out, its default turns TLS between nodes off.
+        return true;
     }
     let is_lifted = |(guard, values): &(&str, &[&str])| {
         *guard == name && values.iter().any(|it| it.as_bytes() == value)

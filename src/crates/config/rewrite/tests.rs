@@ -155,6 +155,21 @@ fn a_guard_that_waits_in_the_file_for_a_restart_stays() {
 }
 
 #[test]
+fn a_rewrite_does_not_switch_tls_between_nodes() {
+    let file = "cluster 1=a:1\ntls-port 1\n";
+    for (flags, uses_tls) in [(&[][..], true), (&["--tls-replication", "no"], false)] {
+        let folder = Folder::with(file, "");
+        let mut config = folder.start(flags, &[]);
+        folder.rewrite(&mut config, &[("tls-replication", "no")]);
+        let next = folder.start(&[], &[]);
+        assert_eq!(
+            [config, next].map(|it| it.tls.is_between_nodes()),
+            [uses_tls; 2]
+        );
+    }
+}
+
+#[test]
 fn the_check_sees_the_new_file_in_the_same_environment() {
     let folder = Folder::with("hz 5\n", "");
     let variables = [("HOLDFAST_CLUSTER_SECRET", "x"), ("HOLDFAST_DIR", "own")];

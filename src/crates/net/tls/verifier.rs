@@ -34,7 +34,7 @@ impl Verifier {
         if trust.roots.is_empty() {
             return Err(TlsError::Missing {
                 option: FILE_OPTION,
-                needed_for: "tls-auth-clients, tls-replication and tls-cluster need CA certificates, from this option or \
+                needed_for: "tls-auth-clients and TLS between nodes need CA certificates, from this option or \
                              from tls-ca-cert-dir",
             });
         }
