@@ -116,7 +116,7 @@ pub(crate) const CHECKS: &[Check] = &[
     },
     Check {
         name: "self-repair",
-        advice: "A lost disk needs an operator. Run a cluster, give each node its `node-id`, and remove `holdfast-self-repair no` and `cluster-secret-optional`.",
+        advice: "A lost disk needs an operator. Run a cluster without `holdfast-self-repair no` and `cluster-secret-optional`. Set `node-id` if the server log asks for it.",
         page: "docs/cluster.md#self-repair",
         fails: |config, _| !peer_options::is_applicant(config),
     },

@@ -13,7 +13,7 @@ use rustix::fs::{Access, access};
 use tracing::warn;
 
 use super::unwritable::explain_path;
-use super::{command_line, start, validation};
+use super::{command_line, own_entry, start, validation};
 use crate::node::tasks::eviction;
 use crate::storage::data_files::LOG_DIRECTORY;
 use crate::storage::identity::Identity;
@@ -92,7 +92,10 @@ fn start_errors(config: &Config) -> Vec<String> {
 pub(super) fn rewrite(path: &Path, settings: &Settings, added: Added) -> io::Result<()> {
     let program = command_line::program(None);
     rewrite::rewrite(path, settings, added, &program, |next| match next {
-        Ok(config) => start_errors(&config),
+        Ok(mut config) => match own_entry::complete(&mut config) {
+            Ok(()) => start_errors(&config),
+            Err(error) => vec![error],
+        },
         Err(error) => vec![error.to_string()],
     })
 }

@@ -6,6 +6,7 @@ use std::path::Path;
 
 use holdfast_config::start::{self, Program, Start, StartError};
 
+use super::own_entry;
 use crate::client::acl::configured::ConfiguredUsers;
 use crate::client::registry::Registry;
 use crate::platform::version::{REDIS_VERSION, TEST_BUILD_WARNING};
@@ -27,6 +28,7 @@ pub fn parse(
     if let Start::Serve(config) = &mut start {
         config.commit = commit;
         config.is_called_redis_server = is_called_redis_server();
+        own_entry::complete(config).map_err(StartError::Arguments)?;
     }
     Ok(start)
 }

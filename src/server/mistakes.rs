@@ -10,14 +10,19 @@ use holdfast_net::tls::TlsError;
 use holdfast_raft::RaftError;
 
 use super::start::Directory;
-use super::{ServerError, validation};
+use super::{ServerError, own_entry, validation};
 use crate::client::acl::configured::UserConfigError;
 use crate::storage::identity::IdentityError;
 use crate::storage::marker::Marker;
 
 /// In the messages about an unreadable file, a secret's file that is not filled yet, and
-/// `node-id-from-hostname`. A list of several errors keeps only their text.
-const PASSING_PHRASES: [&str; 3] = ["cannot read ", ": the file ", " for the host name "];
+/// a node's own entry in `cluster`. A list of several errors keeps only their text.
+const PASSING_PHRASES: [&str; 4] = [
+    "cannot read ",
+    ": the file ",
+    " for the host name ",
+    own_entry::NOT_FOUND,
+];
 
 /// Whether the options are rejected until someone corrects them.
 #[must_use]

@@ -3,6 +3,7 @@
 //! | module | job |
 //! |---|---|
 //! | `command_line`, `banner` | parse the options; write the first log line |
+//! | `own_entry` | finds the node's id and address in `cluster` |
 //! | `validation`, `check_config` | check the options together, for a start and for `--check-config` |
 //! | `peer_tls` | keeps the default of TLS between nodes from splitting a running cluster |
 //! | `production` | says what the configuration lacks for production |
@@ -29,6 +30,7 @@ mod errors;
 mod file_system;
 mod listeners;
 pub mod mistakes;
+mod own_entry;
 mod peer_tls;
 mod permissions;
 pub mod production;

@@ -77,7 +77,8 @@ pub(super) fn peer_fault(config: &Config) -> Option<PeerFault> {
 fn warn_of_unknown_id(config: &Config) {
     if config.repairs_itself() && config.cluster.len() > 1 && config.node_id.is_none() {
         warn!(
-            "this node cannot repair itself, because only its data directory has its id; set `node-id`"
+            "this node cannot repair itself, because only its data directory has its id, and its address does not lead to that \
+             entry in `cluster`; set `node-id`"
         );
     }
 }

@@ -14,6 +14,7 @@ mod info;
 mod kept_scripts;
 mod logins;
 mod moving_sessions;
+mod own_entry;
 mod priority;
 mod read_leases;
 mod reload;

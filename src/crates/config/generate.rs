@@ -18,7 +18,7 @@ const CONFIG_INTRODUCTION: &str = "\
 # After an edit, validate this file with: holdfast FILE --check-config
 #
 # Before you let `bind` name another address than loopback, set `requirepass`. Before the first
-# start of a cluster's node, set `node-id`, `cluster` and `cluster-secret`.
+# start of a cluster's node, set `cluster` and `cluster-secret`.
 
 # Answer like Redis 8.8. Remove this line for programs that depend on the error texts or encoding
 # names of Redis 7.0. All nodes of a cluster need the same value.

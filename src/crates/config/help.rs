@@ -21,8 +21,8 @@ Examples:
     holdfast holdfast.conf --check-config    Validate it without starting
     holdfast --dir new --import dump.rdb     Start with the data of Redis
     holdfast --generate config               Print a commented sample file
-    holdfast --node-id 1 --cluster '1=a:6379 2=b:6379 3=c:6379' \\
-        --bind a --cluster-secret-file key   Run one node of three
+    holdfast --cluster '1=a:6379 2=b:6379 3=c:6379' \\
+        --cluster-secret-file key            Run one node of three
 
 Common options, also as lines of FILE or variables such as HOLDFAST_DIR:
     --dir PATH                 Data directory

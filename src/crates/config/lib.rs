@@ -533,6 +533,22 @@ impl Config {
         Ok(())
     }
 
+    /// Sets an option to a value that only this machine has, and that `CONFIG REWRITE` therefore does not save.
+    ///
+    /// # Errors
+    /// The option is unknown, or the value is invalid.
+    pub fn set_derived(&mut self, name: &str, text: &str) -> Result<(), SetError> {
+        let (index, definition) = options::find(name.as_bytes()).ok_or(SetError::Unknown)?;
+        let value = definition
+            .kind
+            .read(b"", &[text.as_bytes()], Origin::Command);
+        let value = value.map_err(SetError::Refused)?;
+        self.apply(definition, &value).map_err(SetError::Refused)?;
+        self.settings.set_external(index, Some(value.clone()));
+        self.settings.set(index, value);
+        Ok(())
+    }
+
     /// Sets `replicaof`. At run time only the REPLICAOF command changes it.
     pub fn set_primary(&mut self, address: Option<Address>) {
         let (index, _) = options::find(b"replicaof").expect("it is in the table");

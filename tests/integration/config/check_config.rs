@@ -139,7 +139,11 @@ fn the_check_and_a_start_refuse_alike_before_the_directory_exists() {
             "--tls-port 1 --tls-auth-clients no --tls-cert-file crt --tls-key-file other-key",
             "TLS: ",
         ),
-        ("--cluster 2=127.0.0.1:1", "no entry for this one"),
+        (
+            "--node-id 1 --cluster 2=127.0.0.1:1",
+            "no entry for this one",
+        ),
+        ("--cluster 1=192.0.2.1:1", "is no address of this machine"),
         ("--cluster 1=127.0.0.1:1 --requirepass x", "unauthenticated"),
         (
             "--cluster 1=127.0.0.1:1:2 --port 2",

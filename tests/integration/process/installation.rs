@@ -121,7 +121,7 @@ fn a_node_finds_its_id_by_its_host_name() {
     let upper = own.to_uppercase();
     let id = |cluster: &str, more: &[&str]| {
         let arguments = ["--node-id-from-hostname", "yes", "--cluster", cluster];
-        config(&[&arguments[..], more].concat()).map(|config| config.node_id)
+        config(&[&arguments[..], &["--bind", "127.0.0.1"], more].concat()).map(|it| it.node_id)
     };
     for cluster in [
         format!("1=x{own}:1 7={own}:1"),
@@ -131,9 +131,10 @@ fn a_node_finds_its_id_by_its_host_name() {
     ] {
         assert_eq!(id(&cluster, &[]), Ok(Some(7)), "{cluster}");
         assert_eq!(id(&cluster, &["--node-id", "2"]), Ok(Some(2)), "{cluster}");
-        let turned_off = id(&cluster, &["--node-id-from-hostname", "no"]);
-        assert_eq!(turned_off, Ok(None), "{cluster}");
     }
+    let turned_off = ["--node-id-from-hostname", "no", "--port", "2"];
+    let cluster = format!("1=127.0.0.1:2 7={own}:1");
+    assert_eq!(id(&cluster, &turned_off), Ok(Some(1)));
     for (cluster, reason) in [
         (String::new(), "no entry"),
         (format!("1={short}0:1 2=x{short}.{own}:1"), "no entry"),

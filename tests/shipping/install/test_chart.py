@@ -145,7 +145,7 @@ def test_the_manuals_values_pass_the_checks_for_production(server: str, scratch:
     assert (variables["HOLDFAST_TLS_REPLICATION"], variables["HOLDFAST_MAXMEMORY"]) == ("yes", "4096mb")
     variables = {name: value for name, value in variables.items() if not re.search("_TLS_|_PORT$|_FILE$|_HOSTNAME$", name)}
     # In a pod, these come from the image and the Secrets.
-    flags = "--holdfast-compatibility 8 --node-id 1 --requirepass one --cluster-secret two --holdfast-backup-location backup"
+    flags = "--holdfast-compatibility 8 --node-id 1 --bind 0.0.0.0 --requirepass one --cluster-secret two --holdfast-backup-location backup"
     report = run(server, "--check-config", "--maxmemory", "64mb", *flags.split(), env=variables, cwd=scratch)
     assert "it passes the checks for production" in report
 

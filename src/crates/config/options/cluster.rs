@@ -11,7 +11,8 @@ const NO_REPLICAS: &str = "Nodes replicate through Raft. A Redis replica always 
 
 pub(super) const OPTIONS: &[Definition] = &[
     integer("node-id", 0, LONG_MAX, "0").at_start_unlike_redis().sets(
-        "This node's id in `cluster`, starting at 1; 0 uses the id stored in the data directory.",
+        "This node's id in `cluster`, starting at 1; 0 uses the id stored in the data directory, or else that of the \
+         entry with this machine's address.",
         |config, value| {
             config.node_id = Some(value.unsigned(u64::MAX)).filter(|id| *id > 0);
             Ok(())

@@ -10,7 +10,7 @@ use crate::{Permission, parsers};
 pub(super) const OPTIONS: &[Definition] = &[
     words("bind", parsers::bind, "127.0.0.1 -::1").sets(
         "Addresses to listen on, for clients and peers. `*` means all IPv4 addresses and `::*` all IPv6 addresses. An address \
-         with a leading `-` is skipped if it is unavailable.",
+         with a leading `-` is skipped if it is unavailable. By default, a member listens on its address in `cluster` too.",
         |config, value| {
             let text = value.string();
             let addresses = text.split(' ').filter(|address| !address.is_empty());
