@@ -95,6 +95,14 @@ pub(crate) const CHECKS: &[Check] = &[
         fails: |config, _| config.once.init,
     },
     Check {
+        name: "tls-replication",
+        advice: "Clients use TLS, but the nodes replicate in clear text. Restart all nodes together with `tls-replication yes`.",
+        page: "docs/security.md#tls",
+        fails: |config, _| {
+            !config.cluster.is_empty() && config.tls.port != 0 && !config.tls.is_between_nodes()
+        },
+    },
+    Check {
         name: "backup-location",
         advice: "A node that loses its disk would not know of the backup. Set `holdfast-backup-location` to the uploader's `--to`.",
         page: "docs/backup.md#empty-disks",
@@ -114,7 +122,7 @@ pub(crate) const CHECKS: &[Check] = &[
     },
     Check {
         name: "self-repair",
-        advice: "A lost disk needs an operator. Set `holdfast-self-repair yes` and `node-id` on each node of a cluster.",
+        advice: "A lost disk needs an operator. Run a cluster without `holdfast-self-repair no` and `cluster-secret-optional`. Set `node-id` if the server log asks for it.",
         page: "docs/cluster.md#self-repair",
         fails: |config, _| !peer_options::is_applicant(config),
     },
@@ -147,7 +155,7 @@ mod tests {
     use super::*;
 
     const READY_OPTIONS: &str = "maxmemory=500, cluster=1=a:1 2=b:1 3=c:1, node-id=1, requirepass=one, \
-        cluster-secret=two, holdfast-backup-location=/backup, holdfast-self-repair=yes, \
+        cluster-secret=two, holdfast-backup-location=/backup, \
         holdfast-compatibility=8, holdfast-audit-logins=yes";
     const READY: Facts = Facts {
         memory_bytes: Some(1000),
@@ -192,10 +200,16 @@ mod tests {
             ("cluster-secret=", same, "cluster-secret"),
             ("cluster-secret-previous=two", same, "cluster-secret"),
             ("cluster-secret-previous=old", same, "cluster-secret"),
-            ("cluster-secret-optional=yes", same, "cluster-secret"),
+            (
+                "cluster-secret-optional=yes",
+                same,
+                "cluster-secret self-repair",
+            ),
             ("cluster-secret=one", same, "distinct-secrets"),
             ("sentinel-requirepass=two", same, "distinct-secrets"),
             ("--init", same, "init"),
+            ("tls-port=2, tls-replication=no", same, "tls-replication"),
+            ("tls-port=2, tls-cluster=yes", same, ""),
             ("holdfast-backup-location=", same, "backup-location"),
             ("", |it| it.is_backup_elsewhere = true, "backup-location"),
             ("", |it| it.lacks_uploader = true, "backup"),

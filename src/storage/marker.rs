@@ -66,10 +66,13 @@ impl Marker {
     pub(crate) const FORCED_OUT: Self = Self(holdfast_raft::FORCED_OUT_FILE, 22);
     /// A single node is a replica until REPLICAOF NO ONE. Its note has the primary's address.
     pub(crate) const REPLICA: Self = Self("replica-of", 23);
+    /// The node last ran with TLS between nodes.
+    pub(crate) const PEER_TLS: Self = Self("peer-tls", 24);
 
     /// Every marker of the data directory. `--rejoin` leaves behind a file that is not listed here.
-    pub(crate) const ALL: [Self; 22] = [
+    pub(crate) const ALL: [Self; 23] = [
         Self::REPLICA,
+        Self::PEER_TLS,
         Self::CLUSTER_COPY,
         Self::FORCED_OUT,
         Self::DIVERGED,

@@ -15,6 +15,7 @@ mod info;
 mod kept_scripts;
 mod logins;
 mod moving_sessions;
+mod own_entry;
 mod priority;
 mod read_leases;
 mod reload;

@@ -286,9 +286,7 @@ pub struct Config {
     /// `holdfast-read-leases`.
     pub uses_read_leases: bool,
     /// `holdfast-self-repair`.
-    pub repairs_itself: bool,
-    /// `holdfast-strict-addresses`.
-    pub has_strict_addresses: bool,
+    allows_self_repair: bool,
     /// `holdfast-self-repairs-per-day`.
     pub repairs_per_day_max: usize,
     /// `dbfilename`.
@@ -457,8 +455,7 @@ impl Config {
             snapshot_generations: 1,
             disk_check_period: Duration::ZERO,
             disk_check_rate_bytes_max: 0,
-            repairs_itself: false,
-            has_strict_addresses: false,
+            allows_self_repair: false,
             certificate_user: None,
             audits_logins: false,
             audit_failures_max: 0,
@@ -532,10 +529,30 @@ impl Config {
         self.pending_warnings.retain(|(known, _)| known != name);
         self.pending_warnings
             .extend(definition.warning(&value).map(|why| (name.to_owned(), why)));
+        // To repeat a default must not count as giving it.
+        if is_fixed {
+            return Ok(());
+        }
         self.settings.set(index, value);
-        if self.is_running && !is_fixed {
+        if self.is_running {
             self.settings.note_changed(index);
         }
+        Ok(())
+    }
+
+    /// Sets an option to a value that only this machine has, and that `CONFIG REWRITE` therefore does not save.
+    ///
+    /// # Errors
+    /// The option is unknown, or the value is invalid.
+    pub fn set_derived(&mut self, name: &str, text: &str) -> Result<(), SetError> {
+        let (index, definition) = options::find(name.as_bytes()).ok_or(SetError::Unknown)?;
+        let value = definition
+            .kind
+            .read(b"", &[text.as_bytes()], Origin::Command);
+        let value = value.map_err(SetError::Refused)?;
+        self.apply(definition, &value).map_err(SetError::Refused)?;
+        self.settings.set_external(index, Some(value.clone()));
+        self.settings.set(index, value);
         Ok(())
     }
 
@@ -585,6 +602,17 @@ impl Config {
         let previous = text("cluster-secret-previous");
         let is_rotating = !previous.is_empty() || text("cluster-secret-optional") == b"yes";
         is_rotating.then(|| String::from_utf8_lossy(previous).into_owned())
+    }
+
+    /// Whether `cluster-secret-optional` is in force.
+    pub fn is_secret_optional(&self) -> bool {
+        self.previous_cluster_secret()
+            .is_some_and(|it| it.is_empty())
+    }
+
+    /// Whether self-repair is on. While the secret is optional, it would hand the data to anyone who asks.
+    pub fn repairs_itself(&self) -> bool {
+        self.allows_self_repair && !self.is_secret_optional()
     }
 
     /// The number of a client port; 0 if it is disabled.

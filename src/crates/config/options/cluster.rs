@@ -11,7 +11,8 @@ const NO_REPLICAS: &str = "Nodes replicate through Raft. A Redis replica always 
 
 pub(super) const OPTIONS: &[Definition] = &[
     integer("node-id", 0, LONG_MAX, "0").at_start_unlike_redis().sets(
-        "This node's id in `cluster`, starting at 1; 0 uses the id stored in the data directory.",
+        "This node's id in `cluster`, starting at 1; 0 uses the id stored in the data directory, or else that of the \
+         entry with this machine's address.",
         |config, value| {
             config.node_id = Some(value.unsigned(u64::MAX)).filter(|id| *id > 0);
             Ok(())
@@ -43,7 +44,8 @@ pub(super) const OPTIONS: &[Definition] = &[
         },
     ),
     text("cluster-secret", "").at_start_unlike_redis().sets(
-        "Shared secret with which nodes authenticate each other. It must be the same on all nodes.",
+        "Shared secret with which nodes authenticate each other. It must be the same on all nodes. Required unless the node \
+         listens on loopback only.",
         |config, value| {
             config.cluster_secret = value.string();
             Ok(())
@@ -108,10 +110,11 @@ pub(super) const OPTIONS: &[Definition] = &[
             Ok(())
         },
     ),
-    yes_no("holdfast-self-repair", "no").at_start_unlike_redis().sets(
-        "Ask the leader to replace this node if its data directory is empty, damaged or outdated; as the leader, do so for others.",
+    yes_no("holdfast-self-repair", "yes").at_start_unlike_redis().sets(
+        "Ask the leader to replace this node if its data directory is empty, damaged or outdated; as the leader, do so for others. \
+         It is off during `cluster-secret-optional`.",
         |config, value| {
-            config.repairs_itself = value.is_yes();
+            config.allows_self_repair = value.is_yes();
             Ok(())
         },
     ),
@@ -119,13 +122,6 @@ pub(super) const OPTIONS: &[Definition] = &[
         "How often `holdfast-self-repair` may replace the same node within 24 hours. A further request raises an alarm.",
         |config, value| {
             config.repairs_per_day_max = value.size();
-            Ok(())
-        },
-    ),
-    yes_no("holdfast-strict-addresses", "no").at_start_unlike_redis().sets(
-        "Refuse a peer whose `cluster` list names no address that this node knows. It may run on a copy of a disk whose original is down.",
-        |config, value| {
-            config.has_strict_addresses = value.is_yes();
             Ok(())
         },
     ),
