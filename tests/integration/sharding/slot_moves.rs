@@ -102,6 +102,32 @@ fn fill(client: &mut Client) {
 }
 
 #[test]
+fn a_scan_of_a_key_that_moves_omits_no_element() {
+    let hosts = two_shards(&[]);
+    let mut client = hosts[0].client();
+    let fill = "EVAL \"for i = 1, 1000 do redis.call('HSET', KEYS[1], 'e' .. i, 1) \
+                redis.call('SADD', KEYS[2], 'e' .. i) redis.call('ZADD', KEYS[3], 1, 'e' .. i) end\" \
+                3 {a}h {a}s {a}z";
+    run(&mut client, &[fill]);
+    let words = |reply: &str| Vec::from_iter(reply.split([' ', '[', ']']).map(str::to_owned));
+    let scans = ["HSCAN {a}h", "SSCAN {a}s", "ZSCAN {a}z"];
+    let firsts = scans.map(|scan| words(&client.ask(&format!("{scan} 0 COUNT 500"))));
+    move_to(&hosts, 1);
+    for (scan, mut seen) in scans.into_iter().zip(firsts) {
+        assert_ne!(seen[1], "0", "{scan}");
+        let rest = hosts[1]
+            .client()
+            .ask(&format!("{scan} {} COUNT 10000", seen[1]));
+        assert!(rest.starts_with("[0 "), "{scan}");
+        seen.extend(words(&rest));
+        seen.retain(|it| it.starts_with('e'));
+        seen.sort();
+        seen.dedup();
+        assert_eq!(seen.len(), 1000, "{scan}");
+    }
+}
+
+#[test]
 fn a_stream_moves_with_its_idempotent_ids_and_released_entries() {
     let hosts = two_shards(&[]);
     let mut client = hosts[0].client();

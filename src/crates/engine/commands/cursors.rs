@@ -1,7 +1,10 @@
 //! The cursors of SCAN, HSCAN, SSCAN and ZSCAN.
 //!
 //! A scan position has up to 53 bits. Programs keep cursors in 32-bit integers, so a cursor is
-//! *short*: the first bits of a position, and check bits. Any other number is taken for a position.
+//! *short*: the first bits of a position, and check bits. A longer number is taken for a position.
+//!
+//! Each shard has its own hash seed, and so its own order. The check bits of an element's cursor name
+//! the shard. A cursor whose check bits fail starts again, as after the move of its key.
 
 use std::cell::Cell;
 
@@ -44,18 +47,33 @@ impl Scanned {
         }
     }
 
-    /// The short cursor of a position, which is rounded down.
-    const fn shorten(self, position: u64) -> u64 {
-        let (all_bits, kept_bits) = self.bits();
-        let (kept, check_bits) = (position >> (all_bits - kept_bits), SHORT_BITS - kept_bits);
-        kept << check_bits | kept.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> (u64::BITS - check_bits)
+    /// What this shard adds to the check bits. A key leaves its shard, but a scan of keys does not.
+    fn shard_tag(self, keyspace: &Keyspace) -> u64 {
+        match (self, &keyspace.slots) {
+            (Self::Elements, Some(map)) => u64::from(map.shard.saturating_sub(1)),
+            _ => 0,
+        }
     }
 
-    /// The position of a short cursor, if its check bits hold.
-    fn lengthen(self, cursor: u64) -> Option<u64> {
+    /// The short cursor of a position, which is rounded down.
+    const fn shorten(self, position: u64, tag: u64) -> u64 {
+        let (all_bits, kept_bits) = self.bits();
+        let (kept, check_bits) = (position >> (all_bits - kept_bits), SHORT_BITS - kept_bits);
+        let check = kept.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> (u64::BITS - check_bits);
+        kept << check_bits | (check ^ tag) & ((1 << check_bits) - 1)
+    }
+
+    /// The position at which a cursor continues.
+    const fn lengthen(self, cursor: u64, tag: u64) -> u64 {
         let (all_bits, kept_bits) = self.bits();
         let position = cursor >> (SHORT_BITS - kept_bits) << (all_bits - kept_bits);
-        (cursor >> SHORT_BITS == 0 && self.shorten(position) == cursor).then_some(position)
+        if cursor >> SHORT_BITS != 0 {
+            cursor
+        } else if self.shorten(position, tag) == cursor {
+            position
+        } else {
+            0
+        }
     }
 
     /// Visits one page of about `count` elements, and returns the next cursor, or `None` at the end.
@@ -67,7 +85,8 @@ impl Scanned {
         scan: &mut dyn FnMut(u64, usize, Admit<'_>) -> Option<u64>,
     ) -> Option<u64> {
         let position = |name: &[u8]| self.position(keyspace, name);
-        let from = self.lengthen(cursor).unwrap_or(cursor);
+        let tag = self.shard_tag(keyspace);
+        let from = self.lengthen(cursor, tag);
         let last = Cell::new(from);
         let mut next = scan(from, count, &|name| {
             last.set(position(name));
@@ -80,7 +99,7 @@ impl Scanned {
             next = scan(next, EXTENSION_COUNT, &|name| position(name) < end)
                 .map_or(end, |it| it.min(end));
         }
-        (next >> all_bits == 0).then(|| self.shorten(next))
+        (next >> all_bits == 0).then(|| self.shorten(next, tag))
     }
 }
 
@@ -150,6 +169,18 @@ mod tests {
     }
 
     #[test]
+    fn the_cursor_of_any_other_shard_starts_again() {
+        let position = 12_345 << (POSITION_BITS - Scanned::Elements.bits().1);
+        for issuer in 0..512 {
+            let cursor = Scanned::Elements.shorten(position, issuer);
+            for reader in 0..512 {
+                let expected = if reader == issuer { position } else { 0 };
+                assert_eq!(Scanned::Elements.lengthen(cursor, reader), expected);
+            }
+        }
+    }
+
+    #[test]
     fn a_cursor_that_is_not_short_continues_at_its_position() {
         for ((adding, scan), scanned) in SCANS
             .into_iter()
@@ -160,7 +191,7 @@ mod tests {
             let position = |name: &str| scanned.position(&harness.keyspace, name.as_bytes());
             let names = (0..20).map(|number| format!("{{06S}}{number}"));
             let mut starts = Vec::from_iter(names.map(|name| (position(&name), name)));
-            starts.retain(|(cursor, _)| scanned.lengthen(*cursor).is_none());
+            starts.retain(|(cursor, _)| cursor >> SHORT_BITS != 0);
             assert!(!starts.is_empty(), "{scan}");
             for (cursor, name) in starts {
                 assert_eq!(page(&mut harness, scan, cursor, 1).1[0], name, "{scan}");
