@@ -225,7 +225,6 @@ fn reset_statistics(
     _args: &mut Args<'_>,
 ) -> Result<(), CommandError> {
     core.process.stats_mut().reset();
-    core.process.settings_mut().pending.forget_dropped();
     core.clients.users_mut().log.counts = Default::default();
     core.group.snapshots_mut().facts.longest_step = std::time::Duration::ZERO;
     core.clients.io_threads().reset_stats();

@@ -1,6 +1,6 @@
 //! Keeps the node's configuration in step with the replicated settings in the Raft log, and reports
 //! where it differs from the leader's. `holdfast_config::layers` defines the precedence, and
-//! `change` implements CONFIG SET. `pending` completes one that had no quorum, `members` compares the
+//! `change` implements CONFIG SET. `submitted` logs one of an older node, `members` compares the
 //! options that must agree, and `compatibility` notices a start in another mode. `renewal` reloads
 //! the certificates, and `access` reports a password that is not in force. `network` switches
 //! sockets and certificates for `change`, and for `undo`, which takes a change back. `memory_limit`
@@ -18,9 +18,9 @@ pub(crate) mod members;
 pub(crate) mod memory_limit;
 mod network;
 pub(crate) mod password;
-pub(crate) mod pending;
 pub(crate) mod reconfigure;
 pub(crate) mod renewal;
+pub(crate) mod submitted;
 pub(crate) mod undo;
 mod user_limits;
 
@@ -42,7 +42,6 @@ use crate::node::tasks::eviction;
 use crate::platform::clock;
 use crate::raft_group::replication::Phase;
 use crate::raft_group::role::Space;
-use pending::PendingChanges;
 
 /// How long a difference lasts before it is logged. A new leader announces its values sooner.
 const REPORT_DELAY: Duration = Duration::from_secs(2);
@@ -54,7 +53,6 @@ const RISK: &str = "a failover would change how commands behave; CONFIG SET sets
 #[derive(Debug)]
 pub(crate) struct Settings {
     pub(crate) layers: Layers,
-    pub(crate) pending: PendingChanges,
     pub(crate) provisional: UndoLog,
     access: access::Findings,
     pub(crate) memory_limit: memory_limit::MemoryLimit,
@@ -79,7 +77,6 @@ impl Settings {
     pub(crate) fn new(config: &Config) -> Self {
         let layers = Layers::new(config);
         Self {
-            pending: PendingChanges::new(&config.dir),
             provisional: UndoLog::start(config),
             access: access::Findings::default(),
             memory_limit: memory_limit::MemoryLimit::read(config),
@@ -125,7 +122,6 @@ fn replicated_differing(core: &Core) -> &[&'static str] {
 pub(crate) fn sync(core: &mut Core) {
     if !core.config.cluster.is_empty() {
         follow_log(core);
-        pending::note_progress(core);
     }
     compatibility::track(core);
 }
@@ -168,9 +164,6 @@ pub(crate) fn note_saved(core: &mut Core, saved: &holdfast_config::options::Sett
 /// On the leader, logs a change and applies it.
 pub(crate) fn log(core: &mut Core, change: Change) {
     let engine = core.group.engine();
-    let (seq, before) = (engine.keyspace.dirty.filling(), &engine.keyspace.settings);
-    let pending = &mut core.process.settings_mut().pending;
-    pending.note_logged(seq, before.clone());
     settings::log(engine.keyspace, engine.effects, change);
     sync(core);
 }
@@ -220,7 +213,7 @@ fn announce(core: &mut Core) -> bool {
     is_due
 }
 
-/// Completes pending changes, announces the leader's values, and reports differences. Called on each
+/// Announces the leader's values, and reports differences. Called on each
 /// cron tick.
 pub(crate) fn compare_with_leader(core: &mut Core) {
     // The keyspace is empty while a snapshot is being installed.
@@ -229,7 +222,6 @@ pub(crate) fn compare_with_leader(core: &mut Core) {
     }
     sync(core);
     provisional::advance(core);
-    pending::advance(core);
     if are_replicated(core) && core.may_log_in_background(Space::Reserve) && announce(core) {
         completion::propagate(core);
     }

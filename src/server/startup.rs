@@ -192,9 +192,6 @@ pub(super) fn build_core(
     core.group
         .snapshots_mut()
         .set_log_start(raft.wal().first_lsn());
-    if let Some(note) = &claim.directory.borrow().pending_options {
-        core.process.settings_mut().pending.report_lost(note);
-    }
     core.process.settings_mut().is_from_first_release = claim.is_from_first_release();
     let markers = claim.markers();
     let has_users = markers.has(Marker::USERS);

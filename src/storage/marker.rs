@@ -46,8 +46,8 @@ impl Marker {
     pub(crate) const COMPATIBILITY_7: Self = Self("compatibility-7", 12);
     /// The node last ran with `holdfast-compatibility 8`.
     pub(crate) const COMPATIBILITY_8: Self = Self("compatibility-8", 13);
-    /// A CONFIG SET is pending. Its note names the options.
-    pub(crate) const CONFIG_PENDING: Self = Self("config-pending", 14);
+    /// Releases up to 0.7.0 may have left it. It has no effect.
+    const CONFIG_PENDING: Self = Self("config-pending", 14);
     /// The log lacks entries which this node had acknowledged.
     pub(crate) const OUTDATED: Self = Self("outdated", 15);
     /// A leader lacks committed entries of this log, which may be their only copy.

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use serde_json::Value as Json;
 
-use crate::fixtures::{NEWEST_RELEASE, json_lines, lines, words};
+use crate::fixtures::{NEWEST_RELEASE, json_lines, kept_names, words};
 use crate::nodes::Nodes;
 
 #[test]
@@ -43,7 +43,7 @@ fn check_names(mut nodes: Nodes, role: &str) {
     for mut client in nodes.clients() {
         assert_eq!(client.ask(&["SAVE"]), "OK");
     }
-    let recorded = lines(&format!("{NEWEST_RELEASE}/http-{role}.txt"));
+    let recorded = kept_names(&format!("http-{role}.txt"));
     // The pages lag behind the node, and the charts need a few seconds for their first point.
     nodes.wait_for(|nodes| {
         let mut client = nodes.try_clients()?.remove(0);

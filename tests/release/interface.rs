@@ -4,7 +4,9 @@ use std::collections::BTreeSet;
 use std::process::{Command, Output};
 
 use crate::client::Client;
-use crate::fixtures::{FIRST_RELEASE, NEWEST_RELEASE, RELEASES, json_lines, lines, words};
+use crate::fixtures::{
+    FIRST_RELEASE, NEWEST_RELEASE, RELEASES, json_lines, kept_names, lines, words,
+};
 use crate::nodes::Nodes;
 
 const UNKNOWN_OPTION: &str = "no-such-option";
@@ -174,7 +176,7 @@ fn leaders_and_followers_report_every_info_field() {
 
 /// `list` is a file of the last release.
 fn assert_none_missing(list: &str, mut exists: impl FnMut(&str) -> bool) {
-    let mut missing = lines(&format!("{NEWEST_RELEASE}/{list}"));
+    let mut missing = kept_names(list);
     missing.retain(|name| !exists(name));
     assert!(missing.is_empty(), "missing from {list}: {missing:?}");
 }

@@ -52,10 +52,6 @@ tests:
       - {series: 'holdfast_config_differing_options{job="holdfast", instance="good"}', values: "0x27 1 0x30"}
       - {series: 'holdfast_config_password_bypasses{job="holdfast", instance="bad"}', values: "1x60"}
       - {series: 'holdfast_config_password_bypasses{job="holdfast", instance="good"}', values: "0x27 1 0x30"}
-      - {series: 'holdfast_config_pending_options{job="holdfast", instance="bad"}', values: "1x60"}
-      - {series: 'holdfast_config_pending_options{job="holdfast", instance="good"}', values: "0x27 1 0x30"}
-      - {series: 'holdfast_config_dropped_options{job="holdfast", instance="bad"}', values: "1x60"}
-      - {series: 'holdfast_config_dropped_options{job="holdfast", instance="good"}', values: "0x27 1 0x30"}
     alert_rule_test:
       - eval_time: 30m
         alertname: HoldfastOptionsDiffer
@@ -71,20 +67,6 @@ tests:
             exp_annotations:
               summary: "bad sees a way to get in without the password"
               description: "An ALARM in its server log says what is open, and how to close it: docs/security.md."
-      - eval_time: 30m
-        alertname: HoldfastOptionPending
-        exp_alerts:
-          - exp_labels: {job: "holdfast", instance: "bad", severity: "warning"}
-            exp_annotations:
-              summary: "A CONFIG SET on bad has not reached the other nodes"
-              description: "It waits for a quorum or for disk space, and a restart drops it: docs/cluster.md#settings."
-      - eval_time: 30m
-        alertname: HoldfastOptionDropped
-        exp_alerts:
-          - exp_labels: {job: "holdfast", instance: "bad", severity: "warning"}
-            exp_annotations:
-              summary: "A CONFIG SET on bad was dropped"
-              description: "The server log says why. Set the option again, or run CONFIG RESETSTAT: docs/cluster.md#settings."
   - interval: 1m
     input_series:
       - {series: 'holdfast_raft_has_leader{job="holdfast", instance="bad"}', values: "0x60"}

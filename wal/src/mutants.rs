@@ -101,10 +101,6 @@ pub enum Mutant {
     MemberLacksDatabase,
     /// `forwarded-select-fails`: a leader that lacks the database of a follower's client runs its commands in another.
     ForwardedSelectFails,
-    /// `pending-setting-forgotten`: a CONFIG SET without a quorum stays on its node.
-    PendingSettingForgotten,
-    /// `pending-setting-unchecked`: a leader logs a pending CONFIG SET that was judged by an older state.
-    PendingSettingUnchecked,
     /// `term-starts-at-wall-clock`: a new leader starts at its wall clock instead of continuing the log's time.
     TermStartsAtWallClock,
     /// `deadlines-in-log-time`: absolute expiry times are taken to be in the log's time.
@@ -272,8 +268,6 @@ const MUTANTS: &[(&str, Mutant)] = &[
     ("cache-skips-gap", Mutant::CacheSkipsGap),
     ("member-lacks-database", Mutant::MemberLacksDatabase),
     ("forwarded-select-fails", Mutant::ForwardedSelectFails),
-    ("pending-setting-forgotten", Mutant::PendingSettingForgotten),
-    ("pending-setting-unchecked", Mutant::PendingSettingUnchecked),
     ("term-starts-at-wall-clock", Mutant::TermStartsAtWallClock),
     ("deadlines-in-log-time", Mutant::DeadlinesInLogTime),
     ("leader-keeps-own-clock", Mutant::LeaderKeepsOwnClock),

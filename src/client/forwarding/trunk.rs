@@ -68,7 +68,7 @@ pub(crate) enum Message {
     CheckUser(Vec<u8>, Option<String>),
     /// The answer to the oldest `CheckUser`.
     UserChecked(UserAnswer),
-    /// From the follower: a CONFIG change that it accepted without a quorum.
+    /// From a follower of release 0.7.0: a CONFIG change that it accepted without a quorum.
     Submit(Submission),
     /// From the follower: it wants a read lease, or a renewal.
     AskForLease,

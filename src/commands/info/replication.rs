@@ -238,7 +238,6 @@ fn repairs(core: &Core, text: &mut Text) {
 
 fn options(core: &Core, text: &mut Text) {
     let own = core.process.settings();
-    let dropped = own.pending.dropped().map(|(name, _)| name).collect();
     for (field, names) in [
         ("config_replicated", own.layers.replicated()),
         ("config_local", own.layers.local()),
@@ -247,8 +246,6 @@ fn options(core: &Core, text: &mut Text) {
             "config_differs_between_nodes",
             settings::members::differences(core),
         ),
-        ("config_pending", own.pending.names()),
-        ("config_dropped", dropped),
     ] {
         text.line(field, names.join(","));
     }

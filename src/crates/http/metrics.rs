@@ -193,20 +193,10 @@ fn options(out: &mut Writer<'_>, states: &OptionStates) -> fmt::Result {
     )
     .is(states.differing.len() as u64)?;
     out.gauge(
-        "holdfast_config_pending_options",
-        "Options that this node has changed, and waits to log.",
-    )
-    .is(states.pending.len() as u64)?;
-    out.gauge(
         "holdfast_config_password_bypasses",
         "Ways to get in without the password: an open member, default user or peer port.",
     )
-    .is(states.password_bypasses_count)?;
-    out.gauge(
-        "holdfast_config_dropped_options",
-        "Options whose pending change was dropped, and that have not been set since.",
-    )
-    .is(states.dropped.len() as u64)
+    .is(states.password_bypasses_count)
 }
 
 fn production(out: &mut Writer<'_>, checks: &[ProductionCheck]) -> fmt::Result {

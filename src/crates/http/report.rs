@@ -371,21 +371,8 @@ pub struct DiskFaults {
 pub struct OptionStates {
     /// They should be the same on all members, and are not.
     pub differing: Vec<&'static str>,
-    /// This node has changed them, and waits to log that.
-    pub pending: Vec<&'static str>,
-    /// The pending changes that were given up.
-    pub dropped: Vec<DroppedChange>,
     /// The ways to get in without the password that is set.
     pub password_bypasses_count: u64,
-}
-
-/// A change of an option that was accepted, but not logged.
-#[derive(Clone, Debug, Default, Serialize)]
-pub struct DroppedChange {
-    /// The option's name.
-    pub option: &'static str,
-    /// Why, as a clause.
-    pub reason: String,
 }
 
 /// One of the checks for production.

@@ -2,7 +2,7 @@
 //! replicated options as an ordinary write, and applies the node-local ones if that succeeds.
 //!
 //! An election only delays the command. Once this node has been without a leader for longer than
-//! commands wait, it runs the command itself, so that an operator can always change a stuck node.
+//! commands wait, it runs the command itself, which then refuses replicated options.
 
 use std::time::Duration;
 

@@ -10,11 +10,10 @@ use holdfast_config::options::{self, Changes};
 use holdfast_config::{Config, SetError, descriptors};
 use holdfast_engine::CommandError;
 use holdfast_engine::settings::{Change, Values};
-use tracing::warn;
 
 use super::network::{self, addresses, bind_failed, reload_certificates};
 use super::password::{self, PasswordChange};
-use super::{announce, are_replicated, log, pending, refresh};
+use super::{announce, are_replicated, log, refresh};
 use crate::client::session::Session;
 use crate::node::access::logins::provisional;
 use crate::node::access::users;
@@ -59,10 +58,10 @@ pub(crate) fn is_logged(core: &Core, name: &[u8]) -> bool {
         || are_replicated(core) && is_replicated(core, name)
 }
 
-/// CONFIG SET. If the replicated options cannot be logged, they change on this node and are pending.
+/// CONFIG SET.
 ///
 /// # Errors
-/// An option or a value is refused. Nothing has changed.
+/// An option or a value is refused, or a replicated option cannot be logged. Nothing has changed.
 pub(crate) fn set(
     core: &mut Core,
     session: &mut Session,
@@ -72,7 +71,7 @@ pub(crate) fn set(
     let values = replicated_values(core, pairs, &changed);
     let password = password::change_for(core, session, pairs, &changed)?;
     let names = || pairs.iter().map(|[name, _]| *name);
-    let is_for_all = applies_to_all_nodes(core, session, names())?;
+    let is_for_all = applies_to_all_nodes(core, names())?;
     if is_for_all || password.is_some() {
         log_space::admit(core, pairs.iter().map(|[_, value]| value.len()).sum())?;
     }
@@ -86,16 +85,12 @@ pub(crate) fn set(
         install(core, session, &own, changed)?;
     }
     if is_for_all {
-        log_for_all_nodes(core, Change::Set(values.clone()));
+        log_for_all_nodes(core, Change::Set(values));
     }
     if let Some(change) = password {
         change.record(core)?;
     }
     users::refresh_users(core, Some(session));
-    if !is_for_all {
-        let values = values.iter().map(|(name, it)| (&**name, Some(&**it)));
-        defer(core, session, values);
-    }
     Ok(())
 }
 
@@ -125,17 +120,14 @@ pub(crate) fn set_local(
 ) -> Result<(), CommandError> {
     let changed = validate_local(core, session, pairs)?;
     install(core, session, pairs, changed)?;
-    for [name, _] in pairs {
-        pending::drop_for(core, name, pending::Reason::Replaced);
-    }
     users::refresh_users(core, Some(session));
     Ok(())
 }
 
-/// CONFIG UNSET. If it cannot be logged, this node returns to its configured values, and it is pending.
+/// CONFIG UNSET. A single node returns to its configured values.
 ///
 /// # Errors
-/// An option is not replicated. Nothing has changed.
+/// An option is not replicated, or the change cannot be logged. Nothing has changed.
 pub(crate) fn unset(
     core: &mut Core,
     session: &Session,
@@ -149,7 +141,7 @@ pub(crate) fn unset(
     let main_names = names.iter().map(main_name).collect::<Result<_, _>>()?;
     let names = || names.iter().copied();
     check_may_set(core, session, names())?;
-    if applies_to_all_nodes(core, session, names())? {
+    if applies_to_all_nodes(core, names())? {
         log_for_all_nodes(core, Change::Unset(main_names));
         return Ok(());
     }
@@ -159,7 +151,6 @@ pub(crate) fn unset(
     }
     refresh(core, core.config.maxmemory);
     provisional::add(core, changes);
-    defer(core, session, names().map(|name| (name, None)));
     Ok(())
 }
 
@@ -176,21 +167,22 @@ pub(super) fn log_obstacle(core: &Core) -> Option<&'static str> {
     }
 }
 
-/// Whether a change of these options is logged. A forwarded command cannot fall back to one node,
-/// because its client is connected to another.
+/// Whether a change of these options is logged.
+///
+/// # Errors
+/// It has to be, and cannot.
 fn applies_to_all_nodes<'a>(
     core: &Core,
-    session: &Session,
     mut names: impl Iterator<Item = &'a [u8]>,
 ) -> Result<bool, CommandError> {
     let name = names.find(|name| is_replicated(core, name));
     match (name.filter(|_| are_replicated(core)), log_obstacle(core)) {
         (None, _) => Ok(false),
-        (Some(name), Some(obstacle)) if session.is_forwarded() => Err(refused(
+        (Some(name), Some(obstacle)) => Err(refused(
             name,
             &format!("{obstacle}; use CONFIG SET-LOCAL on each node"),
         )),
-        (Some(_), obstacle) => Ok(obstacle.is_none()),
+        (Some(_), None) => Ok(true),
     }
 }
 
@@ -204,26 +196,6 @@ pub(super) fn log_for_all_nodes(core: &mut Core, change: Change) {
     }
     log(core, change);
     announce(core);
-}
-
-/// Makes the changes of replicated options pending, if they would have been logged but for an obstacle.
-fn defer<'a>(
-    core: &mut Core,
-    session: &Session,
-    values: impl Iterator<Item = (&'a [u8], Option<&'a [u8]>)>,
-) {
-    let values = values.filter(|(name, _)| are_replicated(core) && is_replicated(core, name));
-    let named = |(name, value)| Some((options::find(name)?.1.name, value));
-    let values: Vec<_> = values.filter_map(named).collect();
-    if let Some(reason) = log_obstacle(core).filter(|_| !values.is_empty()) {
-        let names: Vec<_> = values.iter().map(|(name, _)| *name).collect();
-        warn!(
-            options = names.join(" "),
-            reason,
-            "CONFIG changed these options on this node only; the change is pending until the cluster accepts writes"
-        );
-        pending::add(core, session, &values);
-    }
 }
 
 /// The replicated options among `pairs`, in canonical form.

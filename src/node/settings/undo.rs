@@ -27,7 +27,7 @@ impl Earlier {
         let own = core.process.settings();
         Self {
             text: core.config.settings.text(name).unwrap_or_default().to_vec(),
-            is_local: own.layers.local().contains(&name) && !own.pending.names().contains(&name),
+            is_local: own.layers.local().contains(&name),
         }
     }
 }

@@ -132,7 +132,6 @@ fn apply(core: &mut Core, events: impl IntoIterator<Item = Event>) -> Result<(),
         let change = core.group.apply(event)?;
         if let Some((term, index)) = position {
             core.clients.backlog_mut().note_entry(term, index);
-            settings::pending::note_applied(core, settings::pending::Position { term, index });
         }
         on_change(core, change);
         step_down::end_wait_if_due(core);

@@ -75,7 +75,6 @@ pub(crate) async fn at_startup(shared: &Shared, startup: StartupLoad) -> bool {
         Ok((data, position)) => {
             loading::install(&mut core.group, data, &position, startup.generation);
             users::sync_users(core);
-            settings::pending::note_applied(core, settings::pending::Position::default());
             settings::sync(core);
             true
         }

@@ -72,8 +72,6 @@ pub(in crate::server) struct Directory {
     pub(super) foreign_data: Option<String>,
     /// The newest set-aside folder with the data of a node.
     pub(super) earlier_data: Option<PathBuf>,
-    /// The note of [`Marker::CONFIG_PENDING`].
-    pub(in crate::server) pending_options: Option<Vec<u8>>,
     pub(super) findings: Findings,
 }
 
@@ -157,7 +155,6 @@ impl Directory {
             found.foreign_data = identity::foreign_data(dir)?;
         }
         found.earlier_data = earlier_data(dir);
-        found.pending_options = fs::read(Marker::CONFIG_PENDING.path(dir)).ok();
         let note = |marker: Marker| marker.note(dir).map_err(failed("read", &marker.path(dir)));
         found.findings = Findings {
             copy: note(Marker::CLUSTER_COPY)?,

@@ -228,69 +228,33 @@ fn a_local_value_is_reported_and_does_not_affect_replay() {
 }
 
 #[test]
-fn without_a_quorum_a_change_is_pending_until_it_returns() {
+fn without_a_quorum_a_replicated_option_changes_only_by_set_local() {
     for survivor in [0, 1] {
         let mut hosts = cluster(&[]);
         hosts.swap(0, survivor);
         let [alone, others @ ..] = &mut hosts;
         others.iter_mut().for_each(Host::kill);
-        eventually("the quorum is lost", || {
-            alone.client().ask("GET k").starts_with("CLUSTERDOWN")
-        });
+        await_info(alone, "raft_quorum:0");
+        let mut client = alone.client();
+        for line in [
+            "CONFIG SET maxmemory-samples 7",
+            "CONFIG SET tcp-keepalive 7 maxmemory-samples 7",
+            "CONFIG UNSET maxmemory-samples",
+        ] {
+            let reply = client.ask(line);
+            assert!(reply.contains("no quorum; use CONFIG SET-LOCAL"), "{reply}");
+        }
         expect(
-            &mut alone.client(),
+            &mut client,
             &[
-                ("CONFIG SET maxmemory-samples 7", "OK"),
+                ("CONFIG GET maxmemory-samples", "[maxmemory-samples 5]"),
+                ("CONFIG GET tcp-keepalive", "[tcp-keepalive 300]"),
+                ("CONFIG SET tcp-keepalive 7", "OK"),
+                ("CONFIG SET-LOCAL maxmemory-samples 7", "OK"),
                 ("CONFIG GET maxmemory-samples", "[maxmemory-samples 7]"),
             ],
         );
-        await_log(alone, "on this node only");
-        await_info(alone, "config_pending:maxmemory-samples");
-        others[0].spawn(&[]);
-        eventually("the quorum is back", || {
-            others[0].client().ask("GET k") == "nil"
-        });
-        await_value(&others[0], "maxmemory-samples", "7");
-        for line in ["config_pending:", "config_local:", "config_dropped:"] {
-            await_info(alone, line);
-        }
     }
-}
-
-#[test]
-fn a_pending_unset_is_completed_and_a_restart_drops_a_pending_change() {
-    let [mut alone, mut other, mut third] = cluster(&[]);
-    expect(
-        &mut alone.client(),
-        &[("CONFIG SET lfu-log-factor 3", "OK")],
-    );
-    third.kill();
-    other.kill();
-    await_info(&alone, "raft_quorum:0");
-    expect(&mut alone.client(), &[("CONFIG SET maxmemory 1gb", "OK")]);
-    let marker = alone.path("data/config-pending");
-    eventually("it is recorded", || {
-        fs::read(&marker).is_ok_and(|names| names == b"maxmemory")
-    });
-    alone.kill();
-    alone.spawn(&[]);
-    await_info(&alone, "config_dropped:maxmemory");
-    await_log(&alone, "the node was restarted");
-    await_info(&alone, "raft_quorum:0");
-    expect(
-        &mut alone.client(),
-        &[("CONFIG UNSET lfu-log-factor", "OK")],
-    );
-    await_info(&alone, "config_pending:lfu-log-factor");
-    other.spawn(&[]);
-    await_info(&alone, "config_pending:");
-    await_value(&other, "lfu-log-factor", "10");
-    await_info(&alone, "config_replicated:");
-    assert_eq!(value(&mut alone.client(), "maxmemory"), "0");
-    await_info(&alone, "config_dropped:maxmemory");
-    expect(&mut other.client(), &[("CONFIG SET maxmemory 2gb", "OK")]);
-    await_info(&alone, "config_dropped:");
-    eventually("the marker is removed", || !marker.exists());
 }
 
 #[test]

@@ -229,20 +229,6 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} sees a way to get in without the password"
           description: "An ALARM in its server log says what is open, and how to close it: docs/security.md."
-      - alert: HoldfastOptionPending
-        expr: holdfast_config_pending_options > 0
-        for: 5m
-        labels: {severity: warning}
-        annotations:
-          summary: "A CONFIG SET on {{ $labels.instance }} has not reached the other nodes"
-          description: "It waits for a quorum or for disk space, and a restart drops it: docs/cluster.md#settings."
-      - alert: HoldfastOptionDropped
-        expr: holdfast_config_dropped_options > 0
-        for: 1m
-        labels: {severity: warning}
-        annotations:
-          summary: "A CONFIG SET on {{ $labels.instance }} was dropped"
-          description: "The server log says why. Set the option again, or run CONFIG RESETSTAT: docs/cluster.md#settings."
       - alert: HoldfastSelfRepairHalted
         expr: holdfast_self_repair_halted_nodes > 0
         for: 1m

@@ -98,12 +98,6 @@ function problems({ not_ready: notReady, report, history_forecast: forecast, bac
   if (options.differing.length > 0) {
     found.push(["warn", "The nodes differ in their options.", `Give them the same ${options.differing.join(", ")}.`]);
   }
-  if (options.pending.length > 0) {
-    found.push(["warn", "A change of options is pending.", `Only this node has the new ${options.pending.join(", ")}.`]);
-  }
-  for (const { option, reason } of options.dropped) {
-    found.push(["warn", `A change of ${option} was dropped.`, `${capitalized(reason)}. Set it again, or dismiss this with CONFIG RESETSTAT.`]);
-  }
   if (report.storage.has_snapshot_failed) {
     found.push(["warn", "The last snapshot failed.", "The server log has the cause."]);
   }

@@ -28,8 +28,8 @@ use crate::client::session::login::Certificate;
 use crate::node::access::users;
 use crate::node::admission::pause;
 use crate::node::core::Core;
+use crate::node::settings::password;
 use crate::node::settings::undo::{self, Earlier};
-use crate::node::settings::{password, pending};
 use crate::platform::clock;
 
 /// Further changes are refused until these have been judged.
@@ -352,7 +352,6 @@ fn revert(core: &mut Core, mut undone: BTreeMap<String, Change>) {
         }
         // Otherwise the log has set the option since, which ends the earlier local value too.
         change.before.is_local &= core.config.settings.text(&name) == Some(change.after.as_slice());
-        pending::drop_for(core, name.as_bytes(), pending::Reason::Denied);
         values.push((name, change.before));
     }
     undo::restore(core, &values);

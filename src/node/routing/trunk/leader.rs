@@ -23,7 +23,7 @@ use crate::node::core::{Core, Shared};
 use crate::node::push::receipts;
 use crate::node::routing::accept::{self, ClientIdentity};
 use crate::node::routing::follower_reads;
-use crate::node::settings::pending;
+use crate::node::settings::submitted;
 use crate::raft_group::peer_options::is_responsive;
 use crate::raft_group::replication::holders::Holder;
 
@@ -168,7 +168,7 @@ fn on_message(core: &mut Core, trunk: TrunkId, grantor: &mut Grantor, json: &[u8
         Some(Message::CheckUser(name, digest)) => {
             Message::UserChecked(check::answer(core, &name, digest.as_deref())).send(&origin.1);
         }
-        Some(Message::Submit(submission)) => pending::log_if_current(core, &submission),
+        Some(Message::Submit(submission)) => submitted::log_if_current(core, &submission),
         Some(Message::EditUsers(basis, changes)) => edits::log_if_current(core, &basis, &changes),
         Some(Message::NoListeners) => core.clients.trunks_mut().note_no_listeners(origin.0),
         Some(Message::Waiver) => {

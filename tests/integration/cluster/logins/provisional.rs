@@ -67,7 +67,10 @@ fn a_password_that_a_stranger_gives_an_empty_node_ends_with_all_that_it_allowed(
     let ([leader, empty, other], mut stranger) = with_empty_node();
     expect_ok(&mut stranger, &["CONFIG SET requirepass mine"]);
     let mut second = logged_in(&empty, "mine");
-    expect_ok(&mut second, &["CONFIG SET timeout 900 maxmemory-samples 9"]);
+    expect_ok(
+        &mut second,
+        &["CONFIG SET-LOCAL timeout 900 maxmemory-samples 9"],
+    );
     resume([&leader, &other]);
     let mut operator = await_repair(&empty);
     assert!(!accepts(&empty, "mine"));
@@ -83,8 +86,12 @@ fn a_password_that_a_stranger_gives_an_empty_node_ends_with_all_that_it_allowed(
 #[test]
 fn a_rewrite_and_a_restart_do_not_keep_a_strangers_password() {
     let ([leader, mut empty, other], mut stranger) = with_empty_node();
-    let set = "CONFIG SET requirepass strangers maxmemory-policy allkeys-lru";
-    expect_ok(&mut stranger, &[set, "CONFIG REWRITE"]);
+    let changes = [
+        "CONFIG SET-LOCAL maxmemory-policy allkeys-lru",
+        "CONFIG SET requirepass strangers",
+        "CONFIG REWRITE",
+    ];
+    expect_ok(&mut stranger, &changes);
     empty.spawn(&[]);
     expect(&mut empty.client(), &[("ECHO open", NOAUTH)]);
     resume([&leader, &other]);
@@ -145,7 +152,7 @@ fn the_changes_of_revoked_logins_are_undone_and_an_operators_stay() {
     );
     let changes = [
         "CONFIG SET-LOCAL maxmemory-policy allkeys-random maxmemory-samples 8 timeout 800",
-        "CONFIG UNSET lfu-log-factor",
+        "CONFIG SET-LOCAL lfu-log-factor 10",
         "CONFIG REWRITE",
     ];
     let mut leaver = logged_in(&alone, "leaver word");
