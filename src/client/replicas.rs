@@ -36,6 +36,10 @@ use position::Position;
 use replica::{Replica, Stage, SyncCommand};
 use stream::{Stream, Unit};
 
+/// How long a format that would lose data gets no full sync. Redis asks each second, and each
+/// attempt takes a snapshot.
+const REFUSAL_TIME: Duration = Duration::from_secs(30);
+
 /// All replicas, and the position of the replication stream.
 #[derive(Debug, Default)]
 pub(crate) struct ReplicaLinks {
@@ -47,6 +51,8 @@ pub(crate) struct ReplicaLinks {
     /// The PUBLISH commands of the running command, transaction or script.
     published: Vec<Bytes>,
     grouping: Grouping,
+    /// The format that could not hold the data when a replica was last disconnected for that.
+    refused: Option<(StreamFormat, Instant)>,
     pinged: Option<Instant>,
     kept_alive: Option<Instant>,
     /// The clock by which the replicas have their expiry times.
@@ -141,6 +147,25 @@ impl ReplicaLinks {
         if let Some(stream) = self.streams.iter_mut().find(|it| it.sessions.contains(&id)) {
             stream.incomplete.push(id);
         }
+    }
+
+    /// Detaches the replicas that lack data, and returns them.
+    pub(crate) fn refuse_incomplete(&mut self) -> Vec<SessionId> {
+        let mut refused = Vec::new();
+        for stream in self.streams.iter().filter(|it| !it.incomplete.is_empty()) {
+            self.refused = Some((stream.format, clock::now()));
+            refused.extend(&stream.incomplete);
+        }
+        for &id in &refused {
+            self.forget(id);
+        }
+        refused
+    }
+
+    /// Whether this format has just failed to hold the data.
+    pub(crate) fn has_refused(&self, format: StreamFormat) -> bool {
+        self.refused
+            .is_some_and(|(refused, at)| refused == format && clock::elapsed(at) < REFUSAL_TIME)
     }
 
     /// The position at which a replica has all of this node's data.

@@ -52,6 +52,7 @@ const EXPORT: Command<ServerHandler> = command("export", export)
         &[
             Argument::string("path"),
             Argument::string("version").token("TARGET").optional(),
+            Argument::word("allowloss", "ALLOWLOSS").optional(),
         ],
     );
 
@@ -121,12 +122,13 @@ fn export(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result
     } else {
         ExportTarget::default()
     };
+    let options = ExportOptions {
+        path,
+        target,
+        allows_loss: args.accept("ALLOWLOSS"),
+    };
     args.finish()?;
-    if !core
-        .jobs
-        .queue_mut()
-        .begin(Job::Export(ExportOptions { path, target }))
-    {
+    if !core.jobs.queue_mut().begin(Job::Export(options)) {
         return Err(CommandError::TransferUnderway);
     }
     session.out.reply.simple("Background export started");
@@ -198,7 +200,7 @@ fn history(
 
 fn help(_: &mut Core, session: &mut Session, _: &mut Args<'_>) -> Result<(), CommandError> {
     let lines = [
-        "EXPORT <path> [TARGET <7.0|7.4|8|8.8|stack|valkey9>]",
+        "EXPORT <path> [TARGET <7.0|7.4|8|8.8|stack|valkey9>] [ALLOWLOSS]",
         "    Exports all data to <path> in holdfast-files-dir: an RDB file if the name ends in .rdb,",
         "    otherwise an append-only directory. INFO persistence shows the status.",
         "IMPORT <path> [FLUSH|REPLACE]",

@@ -10,7 +10,7 @@ use holdfast_engine::{Args, CommandError, Keyspace, number};
 use holdfast_formats::rdb::{Compression, RdbWriter};
 
 use super::ServerHandler;
-use crate::client::replicas::options::ReplicaOptions;
+use crate::client::replicas::options::{ReplicaOptions, StreamFormat};
 use crate::client::replicas::position::{self, Reader};
 use crate::client::replicas::replconf;
 use crate::client::replicas::replica::SyncCommand;
@@ -21,6 +21,7 @@ use crate::node::core::Core;
 use crate::node::jobs::primary_link::LinkState;
 use crate::node::jobs::source;
 use crate::node::push::replicas;
+use crate::node::push::replicas::LOSSY_FORMAT;
 use crate::node::sharding;
 use crate::platform::random;
 use crate::raft_group::snapshots::{self, Purpose};
@@ -152,6 +153,10 @@ fn start_full_sync(
         let reason = "NOMASTERLINK Can't SYNC while not connected with my master";
         return Err(ClusterError::Refused(reason.into()).into());
     }
+    let format = format_for(core, session, known);
+    if !core.config.replica_allows_loss && core.clients.replicas().has_refused(format) {
+        return Err(ClusterError::Refused(format!("ERR {LOSSY_FORMAT}").into()).into());
+    }
     attach(core, session, handshake, known);
     snapshots::request(&mut core.group, Purpose::Save);
     Ok(())
@@ -189,7 +194,7 @@ pub(super) fn replication_id(core: &Core) -> String {
 }
 
 /// `known` is the format of a server that was this group's primary.
-fn attach(core: &mut Core, session: &mut Session, handshake: SyncCommand, known: Option<Reader>) {
+fn format_for(core: &Core, session: &mut Session, known: Option<Reader>) -> StreamFormat {
     let format = match (
         known,
         core.config.settings.given_text("holdfast-replica-format"),
@@ -198,7 +203,11 @@ fn attach(core: &mut Core, session: &mut Session, handshake: SyncCommand, known:
         _ => core.config.replica_format,
     };
     let options = session.capabilities.replica_options_mut();
-    let format = options.format(format, known.unwrap_or_default().missing);
+    options.format(format, known.unwrap_or_default().missing)
+}
+
+fn attach(core: &mut Core, session: &mut Session, handshake: SyncCommand, known: Option<Reader>) {
+    let format = format_for(core, session, known);
     let group = sharding::group_id(&core.group);
     let id = match known {
         Some(_) => position::id_for(known, group, &random::random_hex()),

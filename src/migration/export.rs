@@ -3,7 +3,7 @@
 //!
 //! An export takes a snapshot, which `storage::export` converts for the target server on another
 //! thread. It never overwrites a file, and the output gets its final name only after it has been
-//! synced and read back. Data that the target cannot hold is named and counted.
+//! synced and read back. A key that the target cannot hold fails it, unless the user allows the loss.
 
 use std::fs::File;
 use std::io;
@@ -14,7 +14,7 @@ use holdfast_config::ExportOptions;
 use holdfast_engine::imports;
 use tracing::{error, info, warn};
 
-use crate::node::core::Shared;
+use crate::node::core::{Core, Shared};
 use crate::node::files;
 use crate::node::jobs::queue::Jobs;
 use crate::raft_group::RaftGroup;
@@ -41,6 +41,16 @@ pub(crate) async fn run_and_exit(shared: Shared, options: ExportOptions) {
     let mut core = shared.borrow_mut();
     record_result(core.jobs.queue_mut(), result);
     core.process.request_shutdown(exit_code, "export finished");
+}
+
+/// The lowest exit status of a process that stops now. A signal may have interrupted `--export`.
+pub(crate) fn exit_code_min(core: &Core) -> i32 {
+    let result = &core.jobs.queue().last_export;
+    if core.config.once.export.is_some() && result.is_none() {
+        error!("the export was interrupted");
+        return 1;
+    }
+    i32::from(core.config.once.export.is_some() && matches!(result, Some(Err(_))))
 }
 
 fn record_result(jobs: &mut Jobs, result: Result<Exported, ExportError>) {
@@ -104,6 +114,7 @@ fn prepare(
             size,
             encodings,
             target: options.target,
+            allows_loss: options.allows_loss,
             output: Output::at(&options.path),
         })
     })

@@ -55,6 +55,7 @@ use tracing::info;
 
 use crate::client::acl::configured::ConfiguredUsers;
 use crate::client::io_threads::IoThreads;
+use crate::migration::export;
 use crate::node::access::users::loan;
 use crate::node::admission::log_space;
 use crate::node::cluster::repair::RESTART_CODE;
@@ -248,7 +249,8 @@ async fn serve(
         }
     }
     let exit_code_min = shutdown::run(shared, unix_acceptor).await;
-    shutdown.exit_code = shutdown.exit_code.max(exit_code_min);
+    let of_export = export::exit_code_min(&shared.borrow());
+    shutdown.exit_code = shutdown.exit_code.max(exit_code_min).max(of_export);
     event_task.abort();
     if shutdown.exit_code == RESTART_CODE {
         self_repair::exit_on_signals().await;

@@ -35,6 +35,11 @@ pub(crate) enum ExportError {
     /// The output path is taken.
     #[error("{} exists already", .0.display())]
     Exists(PathBuf),
+    /// The target cannot hold some keys whole, and the user has not accepted that.
+    #[error(
+        "the target cannot hold {0}; choose a newer target, or accept the loss with --allow-loss or ALLOWLOSS"
+    )]
+    Loss(String),
     /// There is no snapshot to export from.
     #[error("no snapshot could be taken: {0}")]
     NoSnapshot(String),

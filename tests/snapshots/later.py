@@ -31,7 +31,7 @@ def later(flavour, dice):
             if target == "8":
                 # It would keep them, and Debian builds Redis 8 without their modules.
                 link.delete(*(key for _, key in modules))
-            link.execute_command("HOLDFAST", "EXPORT", f"{target}.rdb", "TARGET", target)
+            link.execute_command("HOLDFAST", "EXPORT", f"{target}.rdb", "TARGET", target, "ALLOWLOSS")
             facts = wait(link)
             expect((facts["export_last_status"], facts["export_last_losses_count"]), ("ok", losses), f"for {target}")
             saved = _loaded(later_flavour, server.directory / f"redis-{target}", files / f"{target}.rdb", wanted, deadlines)

@@ -79,7 +79,7 @@ def exported(flavour, dice):
         only_here(link)
         wanted = _stock(contents.read(link))
         for name in ("out.rdb", "out"):
-            link.execute_command("HOLDFAST", "EXPORT", name)
+            link.execute_command("HOLDFAST", "EXPORT", name, "ALLOWLOSS")
             facts = wait(link)
             expect(facts["export_last_status"], "ok", str(facts))
             expect(facts["export_last_keys"], len(wanted), "keys exported")
@@ -123,7 +123,7 @@ def _fails(link, words, *command):
 def _offline(server, wanted, before):
     """--export, without serving."""
     path = server.directory / "offline.rdb"
-    command = [server.flavour.binary, "--dir", str(server.directory), "--export", str(path), "--save", ""]
+    command = [server.flavour.binary, "--dir", str(server.directory), "--export", str(path), "--allow-loss", "--save", ""]
     subprocess.run(command, check=True, capture_output=True, timeout=120)
     again = subprocess.run(command, check=False, capture_output=True, timeout=120)
     expect(again.returncode, 1, "the status of an export to a name that is taken")

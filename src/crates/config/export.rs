@@ -1,4 +1,4 @@
-//! The options of an export: `--export`, `--target` and HOLDFAST EXPORT.
+//! The options of an export: `--export`, `--target`, `--allow-loss` and HOLDFAST EXPORT.
 
 use std::path::PathBuf;
 
@@ -9,6 +9,8 @@ pub struct ExportOptions {
     pub path: PathBuf,
     /// The server that must be able to load it.
     pub target: ExportTarget,
+    /// The user accepts that keys which the target cannot hold are left out or changed.
+    pub allows_loss: bool,
 }
 
 /// A server version that an export is written for.

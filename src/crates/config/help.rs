@@ -70,9 +70,10 @@ Import and export:
             Use this value in place of the replicated setting that --import would restore, such
             as maxmemory on smaller machines. May be repeated.
     --export PATH [--target 7.0|7.4|8|8.8|stack|valkey9]
-            Write a single node's data for the given Redis version, report what that version
-            cannot store, and exit. PATH becomes an RDB file if it ends in .rdb, and otherwise an
-            append-only directory.
+            Write a single node's data for the given Redis version, and exit. PATH becomes an RDB
+            file if it ends in .rdb, and otherwise an append-only directory.
+    --allow-loss
+            Let --export leave out what that version cannot store. Otherwise it fails.
 
 Recovery (each flag applies to one start):
     --rejoin

@@ -345,6 +345,8 @@ pub struct Config {
     pub copy: CopyOptions,
     /// `holdfast-replica-format`.
     pub replica_format: ReplicaFormat,
+    /// `holdfast-replica-allow-loss`.
+    pub replica_allows_loss: bool,
     /// `node-id`; `None` uses the id in the data directory.
     pub node_id: Option<u64>,
     /// `node-id-from-hostname`.
@@ -488,6 +490,7 @@ impl Config {
             redis_replication: RedisReplication::default(),
             copy: CopyOptions::default(),
             replica_format: ReplicaFormat::Native,
+            replica_allows_loss: false,
             node_id: None,
             has_id_from_hostname: false,
             cluster: Vec::new(),

@@ -197,7 +197,7 @@ fn finish(mut config: Config) -> Result<Box<Config>, StartError> {
     if let Some(export) = &config.once.export {
         if export.path.as_os_str().is_empty() {
             return Err(StartError::Arguments(
-                "--target requires --export".to_owned(),
+                "--target and --allow-loss require --export".to_owned(),
             ));
         }
         // An export serves no clients, and the process exits when it is done.
@@ -300,6 +300,10 @@ fn option_lines(arguments: &[Vec<u8>], config: &mut Config) -> Result<Vec<Line>,
             let path = std::path::absolute(PathBuf::from(OsString::from_vec(path)));
             let path = path.map_err(|error| StartError::Arguments(format!("--export: {error}")))?;
             config.once.export.get_or_insert_default().path = path;
+            continue;
+        }
+        if argument == b"--allow-loss" {
+            config.once.export.get_or_insert_default().allows_loss = true;
             continue;
         }
         if argument == b"--target" {

@@ -34,6 +34,10 @@ const FILE_CHUNK_BYTES: usize = 256 * 1024;
 /// How long the transfer pauses when the replica is slower than the disk.
 const PAUSE: Duration = Duration::from_millis(2);
 
+/// Why a replica is refused.
+pub(crate) const LOSSY_FORMAT: &str = "the replica's format cannot hold all data; \
+    correct holdfast-replica-format, or accept the loss with holdfast-replica-allow-loss";
+
 /// Asks a replica for its offset. Redis does not count this command in its answer.
 pub(crate) const GETACK: &[u8] = b"*3\r\n$8\r\nREPLCONF\r\n$6\r\nGETACK\r\n$1\r\n*\r\n";
 
@@ -61,9 +65,24 @@ pub(crate) fn feed(core: &mut Core) {
         core.clients
             .replicas_mut()
             .encode(engine.keyspace, database, effects, buffer_bytes_max);
+    disconnect_incomplete(core);
     match chunks {
         Ok(chunks) => broadcast(core, &chunks, required_seq),
         Err(NeedsFullSync) => delivery::force_full_sync(&mut core.clients),
+    }
+}
+
+/// Disconnects the replicas whose format cannot hold some data, unless the user allows that loss.
+/// They keep a complete, earlier state, and report that their link is down.
+fn disconnect_incomplete(core: &mut Core) {
+    if core.config.replica_allows_loss {
+        return;
+    }
+    for id in core.clients.replicas_mut().refuse_incomplete() {
+        if let Some(session) = core.clients.sessions_mut().get_mut(id) {
+            warn!(address = %session.address(), "disconnecting a replica: {LOSSY_FORMAT}");
+            session.close_now();
+        }
     }
 }
 
@@ -170,11 +189,12 @@ pub(crate) async fn send_snapshot(
         match &opened {
             Ok((file, size, losses_count)) => {
                 if *losses_count > 0 {
-                    shared
-                        .borrow_mut()
-                        .clients
-                        .replicas_mut()
-                        .note_incomplete(id);
+                    let core = &mut *shared.borrow_mut();
+                    core.clients.replicas_mut().note_incomplete(id);
+                    disconnect_incomplete(core);
+                    if !core.config.replica_allows_loss {
+                        continue;
+                    }
                 }
                 let (file, size) = (Arc::clone(file), *size);
                 spawn_local(async move {

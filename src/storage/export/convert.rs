@@ -41,6 +41,7 @@ pub(crate) struct Job {
     pub(crate) size: u64,
     pub(crate) encodings: Encodings,
     pub(crate) target: ExportTarget,
+    pub(crate) allows_loss: bool,
     pub(crate) output: Output,
 }
 
@@ -119,6 +120,7 @@ fn write_all(job: Job) -> Result<Exported, ExportError> {
         size,
         encodings,
         target,
+        allows_loss,
         output,
     } = job;
     let (temporary, image) = (output.temporary(), output.image());
@@ -132,6 +134,9 @@ fn write_all(job: Job) -> Result<Exported, ExportError> {
     let is_base = matches!(output, Output::AppendOnly(_));
     write_head(&mut converter.writer, is_base).map_err(failed("write", &image))?;
     let mut written = converter.convert(snapshot, size, &encodings, &image)?;
+    if written.losses.count() > 0 && !allows_loss {
+        return Err(ExportError::Loss(written.losses.in_one_line()));
+    }
     file.sync_all().map_err(failed("sync", &image))?;
     written.bytes = file.metadata().map_err(failed("stat", &image))?.len();
     for kind in Kind::all().filter(|kind| !kind.takes(Route::Export)) {

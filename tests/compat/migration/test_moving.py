@@ -141,7 +141,7 @@ def test_redis_stays_the_primary_unless_the_copy_is_allowed_and_whole(sources, n
 @each_pairing((REDIS_8, 1))
 def test_holdfast_stays_the_primary_unless_the_replica_takes_everything(sources, nodes, reference):
     leader = leader_of(nodes)
-    leader.call("CONFIG", "SET", "holdfast-replica-format", "8.8")
+    leader.call("CONFIG", "SET", "holdfast-replica-format", "8.8", "holdfast-replica-allow-loss", "yes")
     redis = sources.replica(leader)
     command = ("FAILOVER", "TO", HOST, redis.port)
 

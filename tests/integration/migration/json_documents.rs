@@ -86,7 +86,12 @@ fn an_export_has_the_module_form_or_names_the_loss() {
     let id = module_id(JSON_TYPE, 3).to_be_bytes();
     for (target, is_kept) in [("7.0", false), ("valkey9", false), ("8", true)] {
         let export = format!("HOLDFAST EXPORT {target}.rdb TARGET {target}");
-        let info = transfer(&mut client, &export);
+        if !is_kept {
+            let info = transfer(&mut client, &export);
+            assert!(info.contains("cannot hold JSON documents=1 doc"), "{info}");
+            assert!(!host.path(&format!("files/{target}.rdb")).exists());
+        }
+        let info = transfer(&mut client, &format!("{export} ALLOWLOSS"));
         assert!(info.contains("export_last_status:ok"), "{info}");
         let mut losses = info.lines().filter(|line| line.starts_with("export_"));
         assert_ne!(
@@ -98,6 +103,52 @@ fn an_export_has_the_module_form_or_names_the_loss() {
     }
     transfer(&mut client, "HOLDFAST IMPORT 8.rdb FLUSH");
     expect(&mut client, &[("JSON.GET doc", TEXT), ("DBSIZE", "2")]);
+}
+
+#[test]
+fn an_offline_export_succeeds_only_with_all_keys_or_an_accepted_loss() {
+    let mut host = Host::new("true");
+    expect(&mut host.start(&[]), &[("JSON.SET doc $ 1", "OK")]);
+    host.kill();
+    for (name, flags, is_written) in [
+        ("refused.rdb", &[][..], false),
+        ("lossy.rdb", &["--allow-loss"], true),
+        ("whole.rdb", &["--target", "8"], true),
+    ] {
+        let output = host
+            .command(&[&["--export", name], flags].concat())
+            .output();
+        assert_eq!(
+            output.expect("it runs").status.success(),
+            is_written,
+            "{name}"
+        );
+        assert_eq!(host.path(name).exists(), is_written, "{name}");
+    }
+}
+
+#[test]
+fn an_interrupted_export_fails() {
+    let mut host = Host::new("true");
+    // At this rate, the export's snapshot takes minutes.
+    let fill = "EVAL \"for i = 1, 20000 do redis.call('SET', i, redis.sha1hex(i)) end\" 0";
+    expect(&mut host.start(&[]), &[(fill, "nil")]);
+    let slow = [
+        "--holdfast-snapshot-rate-limit",
+        "1kb",
+        "--logfile",
+        "server.log",
+    ];
+    host.spawn(&[&["--export", "out.rdb"], &slow[..]].concat());
+    host.await_log("ready to accept commands");
+    crate::harness::signal(&host, rustix::process::Signal::TERM);
+    let status = host
+        .process
+        .take()
+        .expect("it ran")
+        .wait()
+        .expect("it ends");
+    assert_eq!(status.success(), host.path("out.rdb").exists(), "{status}");
 }
 
 #[test]

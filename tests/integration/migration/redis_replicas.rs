@@ -13,6 +13,7 @@ use crate::atomic::transact;
 use crate::harness::{Client, Host, RespClient, eventually};
 
 const FAR: &str = "4000000000000";
+const LOSSY: [&str; 2] = ["--holdfast-replica-allow-loss", "yes"];
 
 struct Replica(RespClient<UnixStream>);
 
@@ -94,7 +95,7 @@ fn run(client: &mut Client, lines: &[&str]) {
 #[test]
 fn a_replica_gets_newer_stream_commands_as_old_ones() {
     let mut host = Host::new("true");
-    let mut client = host.start(&[]);
+    let mut client = host.start(&LOSSY);
     crate::commands::streams::fill(&mut client, "s");
     let mut replica = Replica::attach(&host, &["capa eof"]);
     assert_eq!(replica.snapshot(), "REDIS0010 s");
@@ -156,7 +157,7 @@ fn a_replica_of_redis_8_8_gets_the_stream_state() {
 #[test]
 fn only_a_replica_with_the_module_is_sent_documents() {
     let mut host = Host::new("true");
-    let mut client = host.start(&[]);
+    let mut client = host.start(&LOSSY);
     let (set, rename) = ("JSON.SET new $ [1]", "RENAME new plain");
     for (format, snapshot, writes) in [
         ("7.0", "REDIS0010 plain", [rename, "DEL plain"]),
@@ -176,7 +177,7 @@ fn only_a_replica_with_the_module_is_sent_documents() {
 #[test]
 fn each_replica_is_sent_what_its_format_can_load() {
     let mut host = Host::new("true");
-    let mut client = host.start(&["--logfile", "server.log"]);
+    let mut client = host.start(&[&LOSSY[..], &["--logfile", "server.log"]].concat());
     let hash = format!("HSETEX hash PXAT {FAR} FIELDS 1 f v");
     run(&mut client, &[&hash, "BF.ADD bloom x"]);
     let (timed, kept) = (
@@ -243,6 +244,39 @@ fn each_replica_is_sent_what_its_format_can_load() {
     });
 }
 
+#[test]
+fn a_replica_is_disconnected_before_it_would_miss_data() {
+    let timed = format!("HSETEX h PXAT {FAR} FIELDS 1 f timed");
+    for write in [timed.as_str(), "JSON.SET timed $ 1"] {
+        for is_online in [true, false] {
+            let mut host = Host::new("true");
+            let mut client = host.start(&[]);
+            let online = is_online.then(|| {
+                let mut replica = Replica::attach(&host, &[]);
+                assert_eq!(replica.snapshot(), "REDIS0010 ");
+                replica
+            });
+            run(&mut client, &[write]);
+            let mut replica = online.unwrap_or_else(|| Replica::attach(&host, &[]));
+            let mut rest = String::new();
+            replica
+                .0
+                .stream
+                .read_to_string(&mut rest)
+                .expect("no file, and then the end");
+            assert!(!rest.contains("timed"), "{rest}");
+            let refusal = Replica::attach(&host, &[]).line();
+            assert!(refusal.contains("holdfast-replica-allow-loss"), "{refusal}");
+            run(&mut client, &["CONFIG SET holdfast-replica-format 8"]);
+            assert!(
+                Replica::attach(&host, &[])
+                    .snapshot()
+                    .starts_with("REDIS0012")
+            );
+        }
+    }
+}
+
 /// The form of the last disputed back length that was read.
 struct Form(Option<BackLength>);
 
@@ -259,7 +293,7 @@ impl ValueSink for Form {
 #[test]
 fn the_version_of_valkey_chooses_the_back_lengths_of_streams() {
     let mut host = Host::new("true");
-    let mut client = host.start(&["--holdfast-replica-format", "valkey9"]);
+    let mut client = host.start(&[&LOSSY[..], &["--holdfast-replica-format", "valkey9"]].concat());
     let add = format!("XADD s 1 f {}", "x".repeat(16_378));
     let restore = "EVAL \"redis.call('RESTORE', 's', 0, redis.call('DUMP', 's'), 'REPLACE')\" 0";
     let cases = [

@@ -34,7 +34,7 @@ const TASKS: &[(&str, &str)] = &[
     (
         "Move data from and to Redis",
         "replicaof master* holdfast-accept-failover holdfast-files-dir holdfast-import-* holdfast-dump-format \
-         holdfast-replica-format holdfast-psync-command repl* holdfast-migrations-max",
+         holdfast-replica-* holdfast-psync-command repl* holdfast-migrations-max",
     ),
     (
         "Run shards",

@@ -308,6 +308,13 @@ pub(super) const OPTIONS: &[Definition] = &[
             Ok(())
         },
     ),
+    yes_no("holdfast-replica-allow-loss", "no").must_agree().sets(
+        "Whether a Redis replica goes on without the data that its format cannot hold. Otherwise it is disconnected.",
+        |config, value| {
+            config.replica_allows_loss = value.is_yes();
+            Ok(())
+        },
+    ),
     integer("repl-timeout", 1, INT_MAX, "60").sets("Seconds of silence after which the link to the `replicaof` primary is dropped. Also the longest pause after a failed full sync.", |config, value| {
         config.redis_replication.timeout = Duration::from_secs(value.unsigned(u64::MAX));
         Ok(())
