@@ -24,6 +24,7 @@ pub(crate) mod dispatch;
 pub(crate) mod hiding;
 pub(crate) mod inspect;
 pub(crate) mod internal;
+pub(crate) mod limits;
 pub(crate) mod once;
 pub(crate) mod scripts;
 mod tentative;

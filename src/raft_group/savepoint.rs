@@ -5,7 +5,9 @@ use holdfast_engine::effects::Mark;
 use holdfast_engine::{Engine, Keyspace};
 use holdfast_wal::mutants::{Mutant, has};
 
-use super::replication::receipts;
+use super::RaftGroup;
+use super::replication::{ReplicationError, receipts};
+use super::snapshots::capture;
 
 /// The state before an atomic transaction or script. No batch may be sealed while it exists.
 #[derive(Debug)]
@@ -42,4 +44,26 @@ impl Savepoint {
             receipts::open_batch(Engine { keyspace, effects });
         }
     }
+}
+
+/// Takes back the changes after `mark` without an undo log: drops their effects, and rebuilds the
+/// keyspace from the others.
+///
+/// # Errors
+/// The log cannot be replayed. The process must exit.
+pub(crate) fn roll_back_by_replay(
+    group: &mut RaftGroup,
+    mark: Mark,
+) -> Result<(), ReplicationError> {
+    // A snapshot in progress would keep the old keys in memory.
+    capture::cancel(group);
+    let Engine { keyspace, effects } = group.engine();
+    effects.fault_tap();
+    effects.truncate(mark);
+    keyspace.discard_pending_changes();
+    keyspace.notices.clear();
+    group.replication.rebuild_in_place(&mut group.keyspace)?;
+    // The keys are still dirty, and an empty batch would never be sealed.
+    receipts::open_batch(group.engine());
+    Ok(())
 }

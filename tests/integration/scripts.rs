@@ -1,6 +1,7 @@
 //! Scripts that would crash, hang or exhaust an unprotected server.
 
 mod functions;
+mod limits;
 mod memory;
 mod slow_log;
 

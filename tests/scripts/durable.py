@@ -39,7 +39,7 @@ def loaded(client, sha):
 
 
 def limit(flavour):
-    """A script that writes too much is told so; what it wrote until then is there as a whole after a kill."""
+    """A script that writes too much is told so; none of its writes stays, also after a kill."""
     options = ("--save", "", "--holdfast-script-effects-max", "2mb")
     with Server(flavour, extra=options) as server:
         client = redis.Redis(port=server.port)
@@ -56,7 +56,7 @@ def limit(flavour):
         if not client.eval(caught, 0).endswith(b"allows1"):
             raise AssertionError("a write that is too large cannot be caught")
         count, digest = client.dbsize(), client.execute_command("DEBUG", "DIGEST")
-        if not 15 <= count <= 22 or client.eval("return redis.call('set', 'after', 1)", 0) != b"OK":
+        if count != 1 or client.eval("return redis.call('set', 'after', 1)", 0) != b"OK":
             raise AssertionError(f"{count} keys after a script that reached its limit")
         client.delete("after")
         server.kill()

@@ -178,7 +178,7 @@ def _every_request(flavour: Flavour) -> None:
         expect(digest(server), before, "the data after the refusals")
         publishing = ("ONCE", "request", 60_000, "EVAL", f"redis.call('publish', 'c', 'm') {script[1]}", 0)
         expect(_is_misconf(link, *publishing), True, "a refusal of a script that has published")
-        expect(link.delete("request"), 1, "the records that keep it from publishing again")
+        expect(link.delete("request"), 0, "the records of a script whose message was dropped")
 
         _until("a refusal", lambda: _is_full(link, place))
         for command in (("SCRIPT LOAD", "return 2"), ("SCRIPT FLUSH",), ("ACL SETUSER", "u"), ("ACL DELUSER", "u")):

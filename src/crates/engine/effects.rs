@@ -144,6 +144,11 @@ impl Effects {
         self.count == 0
     }
 
+    /// The batch body so far.
+    pub fn body(&self) -> &[u8] {
+        &self.body
+    }
+
     /// The end of the effects so far. It is valid until [`Self::take`].
     pub fn mark(&self) -> Mark {
         Mark {

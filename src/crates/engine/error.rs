@@ -148,6 +148,8 @@ pub enum CommandError {
     OutputTooLarge,
     #[error("ERR the effects of this command are larger than holdfast-script-memory-max allows")]
     ScriptEffectsTooLarge,
+    #[error("{0}")]
+    SearchTooLong(Box<str>),
     #[error("ERR invalid first DB index")]
     InvalidFirstDatabase,
     #[error("ERR invalid second DB index")]
@@ -786,5 +788,19 @@ pub enum CommandError {
 impl From<ClusterError> for CommandError {
     fn from(error: ClusterError) -> Self {
         Self::Cluster(Box::new(error))
+    }
+}
+
+impl CommandError {
+    /// Whether a limit on work or size has stopped a command that Redis would have run.
+    #[must_use]
+    pub const fn is_own_limit(&self) -> bool {
+        matches!(
+            self,
+            Self::OutputTooLarge
+                | Self::ScriptEffectsTooLarge
+                | Self::SearchTooLong(_)
+                | Self::Json(JsonError::TooLarge | JsonError::TooManySteps)
+        )
     }
 }

@@ -60,6 +60,9 @@ impl From<SearchError> for ClusterError {
 
 impl From<SearchError> for CommandError {
     fn from(error: SearchError) -> Self {
-        ClusterError::from(error).into()
+        match error {
+            SearchError::TooManySteps(_) => Self::SearchTooLong(error.to_string().into()),
+            _ => ClusterError::from(error).into(),
+        }
     }
 }

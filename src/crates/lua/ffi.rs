@@ -39,6 +39,9 @@ pub trait Host {
         usize::MAX
     }
 
+    /// Called when a command's arguments exceed that size.
+    fn on_arguments_too_large(&self) {}
+
     /// The mode, which decides the text of a number that is passed to a command.
     fn compatibility(&self) -> Compatibility {
         Compatibility::Seven
@@ -350,6 +353,7 @@ unsafe fn execute(state: *mut lua_State, bridge: &Bridge<'_>) -> Result<(), Refu
                     let text = ffi::lua_tolstring(state, place, &raw mut bytes);
                     if !words.try_push(std::slice::from_raw_parts(text.cast(), bytes), bytes_max) {
                         words.clear();
+                        bridge.host.on_arguments_too_large();
                         return Err(Refusal::Arguments(ARGUMENTS_TOO_LARGE));
                     }
                 }

@@ -206,6 +206,11 @@ impl<'l> Interpreter<'l> {
     fn perform(&mut self, job: Job) -> Outcome {
         let outcome = self.try_perform(job);
         let outcome = outcome.unwrap_or_else(|error| Outcome::failed(self.uncaught(&error)));
+        if let Outcome::Failed { text, .. } = &outcome
+            && (!self.mailbox.has_returned.get() || self.mailbox.abort_reason.get().is_some())
+        {
+            self.mailbox.note_error(text.as_bytes());
+        }
         self.mailbox.abort_reason.set(None);
         self.mailbox.argv.borrow_mut().clear();
         hook::reset(self.lua, self.mailbox);
@@ -331,7 +336,11 @@ impl<'l> Interpreter<'l> {
         let written = result::write(self.lua, &value, &mut reply, self.mailbox.protocol.get());
         Ok(match written {
             Ok(()) => Outcome::Done,
-            Err(error) => Outcome::failed(format!("ERR {}", redis::message(self.lua, &error))),
+            Err(error) => {
+                let text = format!("ERR {}", redis::message(self.lua, &error));
+                self.mailbox.note_error(text.as_bytes());
+                Outcome::failed(text)
+            }
         })
     }
 

@@ -13,6 +13,8 @@ use mlua::Lua;
 const MESSAGE_DIVISOR: usize = 16;
 /// The most that [`prepaid`] accepts. No table reaches Lua's limit of 2^26 elements with it.
 const PREPAID_BYTES_MAX: usize = 256 << 20;
+/// How much of an error may precede the end of a limit's text.
+const REPORT_BYTES_MAX: usize = 256;
 
 /// What a script may use.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -53,6 +55,19 @@ pub(crate) fn prepaid<R>(lua: &Lua, bytes_max: usize, work: impl FnOnce() -> R) 
     let result = work();
     drop(lua.set_memory_limit(limit));
     result
+}
+
+/// Whether an error stands for one of these limits. Inside Lua, an error is only its text.
+pub(crate) fn is_reported_by(error: &[u8]) -> bool {
+    const TEXTS: [&[u8]; 3] = [
+        b"not enough memory",
+        b"holdfast-script-",
+        b"pattern too complex",
+    ];
+    let start = error.get(..REPORT_BYTES_MAX).unwrap_or(error);
+    TEXTS
+        .iter()
+        .any(|text| start.windows(text.len()).any(|it| it == *text))
 }
 
 /// The largest buffer that Rust code may build for a script.

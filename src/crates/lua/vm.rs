@@ -19,7 +19,7 @@ use holdfast_resp::{Protocol, Reply};
 
 use crate::hook::Interval;
 use crate::stdlib::random;
-use crate::{Argv, FunctionInfo, Limits, interpreter};
+use crate::{Argv, FunctionInfo, Limits, interpreter, limits};
 
 /// Room for Lua's nested C calls and the libraries' recursion, both of which are bounded. Untouched
 /// pages cost nothing.
@@ -208,6 +208,23 @@ impl Vm {
         self.mailbox.has_returned.get()
     }
 
+    /// Whether the script has reached a limit that Redis lacks, even if it has caught the error.
+    #[must_use]
+    pub fn has_reached_limit(&self) -> bool {
+        self.mailbox.has_reached_limit.get()
+    }
+
+    /// The name of the last script or function.
+    #[must_use]
+    pub fn script_name(&self) -> Ref<'_, String> {
+        self.mailbox.name.borrow()
+    }
+
+    /// Records that the script has reached a limit that the server enforces.
+    pub fn note_limit(&self) {
+        self.mailbox.has_reached_limit.set(true);
+    }
+
     /// Runs the job until it needs the server.
     pub fn resume(&mut self) -> Request {
         if self.coroutine.done() {
@@ -299,6 +316,7 @@ impl Vm {
     fn submit(&self, job: Job) {
         self.mailbox.abort_reason.set(None);
         self.mailbox.has_returned.set(false);
+        self.mailbox.has_reached_limit.set(false);
         self.mailbox.deadline.set(None);
         self.mailbox.steps_left.set(None);
         self.mailbox.outcome.replace(None);
@@ -344,6 +362,7 @@ pub(crate) struct Mailbox {
     /// Set whenever the instruction hook runs.
     pub has_computed: Cell<bool>,
     pub has_returned: Cell<bool>,
+    pub has_reached_limit: Cell<bool>,
     /// The state of `math.random`.
     pub random: Rc<Cell<u64>>,
     pub used_bytes: Cell<usize>,
@@ -370,6 +389,7 @@ impl Mailbox {
             position: RefCell::default(),
             has_computed: Cell::new(false),
             has_returned: Cell::new(false),
+            has_reached_limit: Cell::new(false),
             random: Rc::new(Cell::new(random::UNSEEDED)),
             used_bytes: Cell::new(0),
         }
@@ -381,6 +401,14 @@ impl Mailbox {
         if reply.has_overflowed() {
             *reply = Reply::default();
             reply.error(REPLY_TOO_LARGE);
+            self.has_reached_limit.set(true);
+        }
+    }
+
+    /// Looks at an error that was raised, whether or not the script catches it.
+    pub(crate) fn note_error(&self, text: &[u8]) {
+        if limits::is_reported_by(text) {
+            self.has_reached_limit.set(true);
         }
     }
 }

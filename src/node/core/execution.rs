@@ -9,7 +9,8 @@ use holdfast_engine::{Args, CommandError};
 use crate::client::registry::{HandlerIndex, Registry};
 use crate::client::session::Session;
 use crate::node::core::Core;
-use crate::node::exec::atomic::{Block, Scope};
+use crate::node::exec::atomic::{Block, Held, Scope};
+use crate::node::exec::limits::Limits;
 use crate::node::exec::scripts::Scripts;
 use crate::platform::clock;
 
@@ -30,6 +31,7 @@ pub(crate) struct Execution {
     atomic_block_time: Option<i64>,
     /// What can roll back, the outermost first.
     blocks: Vec<Block>,
+    limits: Limits,
     messages_count: u64,
     lacks_room_for_expiry: bool,
 }
@@ -47,6 +49,7 @@ impl Execution {
             is_atomic_block_open: false,
             atomic_block_time: None,
             blocks: Vec::new(),
+            limits: Limits::default(),
             messages_count: 0,
             lacks_room_for_expiry: false,
         }
@@ -124,9 +127,26 @@ impl Execution {
         &mut self.lacks_room_for_expiry
     }
 
-    /// See [`Block::delivery_bytes`].
+    /// See [`Held::delivery_bytes`].
     pub(crate) fn delivery_bytes(&self) -> usize {
-        self.blocks.last().map_or(0, Block::delivery_bytes)
+        let innermost = self.blocks.last().map(|it| &it.held);
+        innermost
+            .or_else(|| self.limits.held())
+            .map_or(0, Held::delivery_bytes)
+    }
+
+    /// Where publications wait, while a transaction or script may roll back.
+    pub(crate) fn held_mut(&mut self) -> Option<&mut Held> {
+        let innermost = self.blocks.last_mut().map(|it| &mut it.held);
+        innermost.or_else(|| self.limits.held_mut())
+    }
+
+    pub(crate) const fn limits(&self) -> &Limits {
+        &self.limits
+    }
+
+    pub(crate) const fn limits_mut(&mut self) -> &mut Limits {
+        &mut self.limits
     }
 
     pub(crate) const fn blocks_mut(&mut self) -> &mut Vec<Block> {

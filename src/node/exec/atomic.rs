@@ -21,7 +21,8 @@ use crate::raft_group::savepoint::Savepoint;
 pub(crate) enum Scope {
     Transaction,
     Script,
-    /// A script on a tight disk. It only rolls back if the log has no room for its effects.
+    /// A script on a tight disk, or one that has reached a limit before. It only rolls back if the
+    /// log has no room for its effects, or at a limit.
     TentativeScript,
     /// The same for one command.
     TentativeCommand,
@@ -34,12 +35,28 @@ pub(crate) enum Scope {
 pub(crate) struct Block {
     pub(crate) scope: Scope,
     savepoint: Savepoint,
-    /// In order. They are delivered if the block succeeds.
+    pub(crate) held: Held,
+}
+
+/// What a transaction or script has published. It is delivered unless that rolls back.
+#[derive(Debug, Default)]
+pub(crate) struct Held {
+    /// In order.
     publications: Vec<Publication>,
     delivery_bytes: usize,
 }
 
-impl Block {
+impl Held {
+    pub(super) const fn is_empty(&self) -> bool {
+        self.publications.is_empty()
+    }
+
+    pub(super) fn deliver(self, core: &mut Core) {
+        for publication in self.publications {
+            publish::send(core, publication);
+        }
+    }
+
     /// Keeps a publication whose receivers' copies will take `delivery_bytes`.
     pub(crate) fn hold(&mut self, publication: Publication, delivery_bytes: usize) {
         self.publications.push(publication);
@@ -63,8 +80,7 @@ pub(crate) fn begin(core: &mut Core, scope: Scope) {
     core.execution.blocks_mut().push(Block {
         scope,
         savepoint,
-        publications: Vec::new(),
-        delivery_bytes: 0,
+        held: Held::default(),
     });
 }
 
@@ -74,17 +90,15 @@ pub(crate) fn commit(core: &mut Core, scope: Scope) {
         return;
     };
     block.savepoint.release(core.group.keyspace_mut());
-    if let Some(outer) = core.execution.blocks_mut().last_mut() {
-        outer.delivery_bytes += block.delivery_bytes;
-        return outer.publications.extend(block.publications);
+    if let Some(outer) = core.execution.held_mut() {
+        outer.delivery_bytes += block.held.delivery_bytes;
+        return outer.publications.extend(block.held.publications);
     }
     assert!(
         !core.group.keyspace().has_undo_log(),
         "{scope:?} publishes while its changes can still be rolled back"
     );
-    for publication in block.publications {
-        publish::send(core, publication);
-    }
+    block.held.deliver(core);
 }
 
 /// Ends the block of this scope, if there is one: takes back its changes and drops its messages.

@@ -1,21 +1,22 @@
 //! Queues the commands of a transaction, and runs them for EXEC. All their effects go into one
 //! batch, so a crash keeps all of them or none. With ATOMIC or ASSERT, the first error ends the
-//! transaction and rolls it back. A lack of disk space does that to any transaction: see `disk`.
+//! transaction and rolls it back. A lack of disk space, or a limit that Redis lacks, does that to any
+//! transaction: see `disk` and `limits`.
 
 mod disk;
 
 use std::rc::Rc;
 
-use holdfast_engine::Caller;
 use holdfast_engine::command::Flags;
 use holdfast_engine::error::AtomicError;
 use holdfast_engine::keyspace::DatabaseIndex;
+use holdfast_engine::{Caller, CommandError};
 use smallvec::SmallVec;
 
 use super::assertion::{self, Assertion};
 use super::atomic::{self, Scope};
 use super::once::{self, actions_count};
-use super::{blocking, call, dispatch, inspect};
+use super::{blocking, call, dispatch, inspect, limits};
 use crate::client::acl::log::DenialContext;
 use crate::client::refusal::Refusal;
 use crate::client::registry::{Found, Registered, Registry};
@@ -138,9 +139,18 @@ pub(crate) fn execute(
             write_rolled_back(core, session, position, error.to_string().as_bytes());
             return Ending::Ran;
         }
+    }
+    limits::begin(core, Scope::Transaction);
+    if is_atomic {
         atomic::begin(core, Scope::Transaction);
-    } else if log_space::limits_transactions(core) {
-        foreseen_bytes = disk::begin(core, session, &commands);
+    } else {
+        if log_space::limits_transactions(core) {
+            foreseen_bytes = disk::begin(core, session, &commands);
+        }
+        let is_suspect = core.execution.limits().is_suspect(limits::TRANSACTION);
+        if is_suspect && core.execution.outer_scope().is_none() {
+            atomic::begin(core, Scope::TentativeTransaction);
+        }
     }
     log_space::begin_transaction(core, foreseen_bytes);
     let reply_start = session.out.reply.len();
@@ -228,6 +238,7 @@ fn run_remaining(
         "a transaction ends before all its commands have run"
     );
     atomic::commit(core, progress.scope());
+    limits::end(core, Scope::Transaction);
     log_space::end_transaction(core);
     session.need = progress.required_seq;
     match progress.has_refusal && actions_count(core) == progress.idle_actions_count {
@@ -244,11 +255,13 @@ fn roll_back(
     reply_start: usize,
     error: &[u8],
 ) -> Ending {
-    assert!(
-        core.execution.outer_scope().is_some(),
-        "a transaction reports a rollback without a savepoint"
-    );
-    atomic::roll_back(core, progress.scope());
+    limits::drop_held(core);
+    if core.execution.outer_scope().is_some() {
+        atomic::roll_back(core, progress.scope());
+    } else if actions_count(core) != progress.idle_actions_count {
+        limits::roll_back(core, Scope::Transaction, limits::TRANSACTION);
+    }
+    limits::end(core, Scope::Transaction);
     log_space::end_transaction(core);
     session.database = progress.database;
     session.out.reply.truncate(reply_start);
@@ -297,7 +310,17 @@ impl Progress {
             return refuse(core, session, command, &text);
         }
         if let Err(text) = self.check_limits(core, session, command, &arguments) {
+            core.execution.limits_mut().note_reached();
             return refuse(core, session, command, &text);
+        }
+        let holds_messages = core
+            .execution
+            .limits()
+            .held()
+            .is_some_and(|it| !it.is_empty());
+        if holds_messages && !command.has(Flags::WRITE) && !disk::keeps_savepoint(session, command)
+        {
+            limits::deliver_held(core);
         }
         let caller = Caller {
             may_block: false,
@@ -310,6 +333,13 @@ impl Progress {
         let executed = call::execute(core, session, command, &arguments, caller);
         call::record(core, session, command, &arguments, &executed);
         self.required_seq = self.required_seq.max(executed.required_seq);
+        if executed
+            .error
+            .as_ref()
+            .is_some_and(CommandError::is_own_limit)
+        {
+            core.execution.limits_mut().note_reached();
+        }
         if executed.error.is_some_and(|it| once::is_refusal(core, &it)) {
             self.note_refusal(core);
         } else if command.has(Flags::READONLY) {
@@ -385,10 +415,11 @@ impl Progress {
 
     /// The text of the error that ends the transaction, if the reply at `start` is one.
     fn failure(&self, core: &Core, session: &Session, start: usize) -> Option<Vec<u8>> {
-        let may_end = core.execution.outer_scope().is_some();
+        let is_at_limit = core.execution.limits().is_reached();
+        let may_end = is_at_limit || core.execution.outer_scope().is_some();
         let reply = may_end.then(|| session.out.reply.bytes_from(start))?;
         let error = reply.strip_prefix(b"-")?;
-        (self.is_atomic || error.starts_with(NO_SPACE)).then(|| error.to_vec())
+        (self.is_atomic || is_at_limit || error.starts_with(NO_SPACE)).then(|| error.to_vec())
     }
 }
 

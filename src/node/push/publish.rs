@@ -26,7 +26,7 @@ pub(crate) fn notifications(core: &mut Core) {
     if notices.is_empty() {
         return;
     }
-    let Some(block) = core.execution.blocks_mut().last_mut() else {
+    let Some(block) = core.execution.held_mut() else {
         return send(core, Publication::Notifications(notices));
     };
     let (classes, mut delivery_bytes) = (core.group.keyspace().notify, 0);
@@ -72,7 +72,7 @@ pub(crate) fn message(
         receipts::before_publishing(core, session);
     }
     core.execution.count_message();
-    match core.execution.blocks_mut().last_mut() {
+    match core.execution.held_mut() {
         Some(block) => {
             let message = Publication::Message {
                 kind,

@@ -49,7 +49,7 @@ pub(crate) fn feed(core: &mut Core) {
         return;
     }
     // The effects of a suspended script may still be dropped.
-    if core.execution.outer_scope().is_some() {
+    if core.execution.outer_scope().is_some() || core.execution.limits().is_open() {
         return;
     }
     let buffer_bytes_max = core.config.output_limits.replica.hard_bytes;

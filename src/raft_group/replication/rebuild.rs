@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
+use bytes::Bytes;
 use holdfast_engine::commands::CommandTable;
 use holdfast_engine::keyspace::Replacement;
 use holdfast_engine::lineage::{Lineage, Verdict};
@@ -102,6 +103,20 @@ impl Rebuild {
                 return Ok(self);
             }
         }
+    }
+
+    /// Replays an entry that this node has proposed.
+    pub(super) fn replay_own(
+        &mut self,
+        term: u64,
+        payload: Bytes,
+        table: &CommandTable,
+    ) -> Result<(), ReplicationError> {
+        let (index, kind) = (
+            self.backlog.end.load(Ordering::Relaxed),
+            EntryKind::Normal(payload),
+        );
+        self.replay(Entry { term, index, kind }, table)
     }
 
     /// Whether the result is useless, because another reload has begun.

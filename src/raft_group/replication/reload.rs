@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use holdfast_engine::Keyspace;
+use holdfast_engine::commands::CommandTable;
 use holdfast_engine::control::{MOVE, SLOTS};
 use holdfast_engine::effects::next_piece;
 use holdfast_engine::level::FormatLevel;
@@ -17,8 +18,9 @@ use holdfast_raft::Event;
 use tokio::sync::Notify;
 use tracing::{info, warn};
 
+use super::apply::replay_failed;
 use super::rebuild::{Backlog, Rebuild};
-use super::{Change, Phase, Replication};
+use super::{Change, Phase, Replication, ReplicationError};
 use crate::platform::rare::Rare;
 use crate::storage::snapshot::position::LogPosition;
 use crate::storage::snapshot::reader::{LoadProgress, ReadMode};
@@ -156,18 +158,62 @@ impl Replication {
         progress: Arc<LoadProgress>,
     ) -> Option<Rebuild> {
         let reload = self.reload.as_ref()?;
+        let backlog = Arc::clone(&reload.backlog);
+        Some(self.new_rebuild(keyspace, reload.mode, progress, backlog))
+    }
+
+    fn new_rebuild(
+        &self,
+        keyspace: &Keyspace,
+        mode: ReadMode,
+        progress: Arc<LoadProgress>,
+        backlog: Arc<Backlog>,
+    ) -> Rebuild {
         let mut data = keyspace.replacement();
         data.put_format_level(FormatLevel::ONE);
-        Some(Rebuild {
+        Rebuild {
             raft: self.raft.clone(),
             dir: self.dir.clone(),
             owner: self.owner,
-            mode: reload.mode,
+            mode,
             progress,
-            backlog: Arc::clone(&reload.backlog),
+            backlog,
             data,
             lineage: Lineage::default(),
-        })
+        }
+    }
+
+    /// On the leader, replaces the keyspace with what its followers will have: the committed log,
+    /// the batches in flight and the open batch. That undoes the changes whose effects were dropped.
+    /// It blocks the calling thread. No batch, phase or reply changes.
+    ///
+    /// # Errors
+    /// The log cannot be read or replayed. The keyspace is empty then.
+    pub(crate) fn rebuild_in_place(&self, keyspace: &mut Keyspace) -> Result<(), ReplicationError> {
+        let backlog = Backlog {
+            end: self.applied_index.map_or(0, |index| index + 1).into(),
+            ..Backlog::default()
+        };
+        let rebuild = self.new_rebuild(keyspace, ReadMode::Start, Arc::default(), backlog.into());
+        keyspace.install(keyspace.replacement());
+        keyspace.discarded.clear();
+        let mut rebuild = rebuild.load_snapshot().replay_log()?;
+        let table = CommandTable::default();
+        for entry in self.in_flight.iter().flat_map(|batch| &batch.entries) {
+            rebuild.replay_own(self.term, entry.clone(), &table)?;
+        }
+        assert_eq!(
+            rebuild.lineage.last(),
+            self.tip,
+            "a rebuild must end at the newest batch"
+        );
+        let replayed = rebuild
+            .data
+            .replay(&table, self.effects.body(), keyspace.now_ms());
+        let index = self.applied_index.unwrap_or(0);
+        replayed.map_err(|source| replay_failed(index, self.term, source))?;
+        keyspace.install(rebuild.data);
+        Ok(())
     }
 
     /// Ends the reload with a rebuild that has replayed every checked entry. Returns the event that
@@ -202,10 +248,7 @@ impl Replication {
 
     /// Completes a reload that has just begun, on the calling thread.
     #[cfg(test)]
-    pub(crate) fn reload_now(
-        &mut self,
-        keyspace: &mut Keyspace,
-    ) -> Result<(), super::ReplicationError> {
+    pub(crate) fn reload_now(&mut self, keyspace: &mut Keyspace) -> Result<(), ReplicationError> {
         if let Some(rebuild) = self.begin_rebuild(keyspace, Arc::default()) {
             self.finish_rebuild(keyspace, rebuild.load_snapshot().replay_log()?);
         }

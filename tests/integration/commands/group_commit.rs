@@ -39,7 +39,7 @@ fn a_large_transaction_is_one_batch_whatever_it_calls() {
 }
 
 #[test]
-fn a_transaction_begins_no_write_beyond_its_limit() {
+fn a_transaction_rolls_back_at_a_write_beyond_its_limit() {
     let node = Node::start_with(&["--holdfast-transaction-effects-max", "1mb"]);
     let mut client = node.client();
     expect(&mut client, &[("MULTI", "OK")]);
@@ -48,8 +48,12 @@ fn a_transaction_begins_no_write_beyond_its_limit() {
         assert_eq!(client.ask(line), "QUEUED");
     }
     let refused = "ERR the writes of this transaction are larger than holdfast-transaction-effects-max allows";
-    assert_eq!(client.ask("EXEC"), format!("[OK OK {refused} {refused} 2]"));
-    expect(&mut client, &[("SET d 1", "OK")]);
+    let reply = client.ask("EXEC");
+    assert!(
+        reply.starts_with("EXECABORT") && reply.ends_with(&refused[4..]),
+        "{reply}"
+    );
+    expect(&mut client, &[("EXISTS a b c d", "0"), ("SET d 1", "OK")]);
 }
 
 #[test]

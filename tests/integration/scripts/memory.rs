@@ -131,7 +131,7 @@ fn effects_that_repeat_names_are_refused_before_anything_changes() {
 }
 
 #[test]
-fn keyspace_growth_is_limited_and_earlier_writes_stay() {
+fn keyspace_growth_is_limited_and_rolled_back() {
     let node = start();
     let mut client = node.client();
     for command in [
@@ -148,8 +148,7 @@ fn keyspace_growth_is_limited_and_earlier_writes_stay() {
         let script =
             format!("local s = ('x'):rep(2^20) for i = 1, 100 do redis.call({command}) end");
         assert_fails(&mut client, &script, GROWTH_MAX);
-        let keys: usize = client.ask("DBSIZE").parse().expect("a number");
-        assert!((2..=6).contains(&keys), "{command}: {keys} keys");
+        assert_eq!(client.ask("KEYS *"), "[source]", "{command}");
     }
 }
 

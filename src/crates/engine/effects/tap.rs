@@ -77,6 +77,13 @@ impl Effects {
         }
     }
 
+    /// Fails the slot move that reads these effects, if there is one.
+    pub fn fault_tap(&mut self) {
+        if let Some(tap) = &mut self.tap {
+            tap.fault.get_or_insert(MoveError::Changed);
+        }
+    }
+
     /// Appends the removal of something that has expired.
     pub(crate) fn push_expiry(&mut self, database: DatabaseIndex, command: &[&[u8]]) {
         let Some(mut tap) = self.tap.take_if(|tap| tap.skips_expiry) else {

@@ -41,12 +41,22 @@ local function protect(content)
     return proxy
 end
 
+-- The host rolls back a script that has reached a limit, even if the script catches the error.
+local function noted(problem)
+    if type(problem) == "string" then
+        native.note_error(problem)
+    end
+    return problem
+end
+
 -- Native functions raise userdata, which must become a string or table before a script sees it.
 -- They are not wrapped in Lua functions, because a tail call would then lose the script's line.
 local function caught(ok, ...)
     local problem = ...
     if not ok and type(problem) == "userdata" then
-        return false, native.unwrap(problem)
+        return false, noted(native.unwrap(problem))
+    elseif not ok then
+        noted(problem)
     end
     return ok, ...
 end
@@ -70,7 +80,7 @@ local function caught_text(ok, ...)
                 problem = text
             end
         end
-        return false, problem
+        return false, noted(problem)
     end
     return ok, ...
 end
@@ -87,12 +97,12 @@ globals.xpcall = function(...)
         native.expect("aa", ...)
     end
     local run, handler = ...
-    return xpcall(run, function(problem)
+    return caught(xpcall(run, function(problem)
         if type(problem) == "userdata" then
             problem = native.unwrap(problem)
         end
-        return handler(problem)
-    end)
+        return handler(noted(problem))
+    end))
 end
 globals.rawequal, globals.select, globals.tonumber, globals.tostring, globals.type = rawequal, select, tonumber, tostring, type
 globals.gcinfo, globals._VERSION = gcinfo, _VERSION

@@ -61,6 +61,12 @@ pub(crate) fn register(
         other => Ok(other),
     };
     into.raw_set("unwrap", lua.create_function(unwrap)?)?;
+    let shared = Rc::clone(mailbox);
+    let note_error = move |_: &Lua, text: LuaString| {
+        shared.note_error(&text.as_bytes());
+        Ok(())
+    };
+    into.raw_set("note_error", lua.create_function(note_error)?)?;
     let error_text = |lua: &Lua, text: LuaString| lua.create_string(error_text(&text.as_bytes()));
     into.raw_set("error_text", lua.create_function(error_text)?)
 }
@@ -101,6 +107,10 @@ impl Host for Commands<'_> {
 
     fn arguments_bytes_max(&self) -> usize {
         self.mailbox.limits.get().memory_bytes_max
+    }
+
+    fn on_arguments_too_large(&self) {
+        self.mailbox.has_reached_limit.set(true);
     }
 
     fn compatibility(&self) -> Compatibility {

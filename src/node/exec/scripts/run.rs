@@ -25,7 +25,7 @@ use crate::node::cluster::topology;
 use crate::node::core::Core;
 use crate::node::core::execution::Execution;
 use crate::node::exec::atomic::{self, Scope};
-use crate::node::exec::{blocking, call, once};
+use crate::node::exec::{blocking, call, limits, once};
 use crate::node::push::tracking;
 use crate::node::routing::busy;
 use crate::node::sharding;
@@ -36,8 +36,8 @@ const TOO_LARGE: &str =
     "ERR the writes of this script are larger than holdfast-script-effects-max allows";
 const GROWN_TOO_MUCH: &str =
     "ERR the commands of this script allocate more memory than holdfast-script-growth-max allows";
-const DISK_FILLED: &str =
-    "ERR the disk is nearly full: the log has no room for more writes of this script";
+const CAUGHT_LIMIT: &str =
+    "ERR this script has caught the error of a limit that Redis lacks, and was rolled back";
 const OTHER_MEANING: &str = "ERR this command may have had another result at the import's source";
 /// Arguments that fit on the stack.
 const ARGUMENTS_INLINE: usize = 16;
@@ -119,7 +119,10 @@ pub(crate) struct Running {
     pub(crate) wrote: bool,
     /// Whether it has called a command that writes or publishes. ATOMIC comes too late then.
     has_acted: bool,
-    first_change: Option<Change>,
+    /// Whether a command has had an effect, or has published a message.
+    has_changed: bool,
+    /// Whether it has reached a limit before, and so takes a savepoint.
+    is_suspect: bool,
     pub(crate) started: Instant,
     is_read_only: bool,
     /// The memory limit that it has reached and must obey until its first write.
@@ -133,15 +136,6 @@ pub(crate) struct Running {
     disk: DiskGuard,
     /// In cluster mode, the slot of its keys, unless it may use several.
     placement: Option<Placement>,
-}
-
-/// An effect of a write command, or a published message.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Change {
-    /// An overflow takes it back. After the block's release, the script ends in another way.
-    InBlock,
-    /// No block was open.
-    Irreversible,
 }
 
 /// How a script is kept from stopping halfway on a full disk.
@@ -192,6 +186,7 @@ pub(crate) fn start(
     if let Some(options) = &session.tracking {
         tracking::declare_keys(core, options, start.command);
     }
+    limits::begin(core, Scope::Script);
     let mut running = Running {
         kind: start.kind,
         caller: session.id,
@@ -199,7 +194,8 @@ pub(crate) fn start(
         required_seq: start.required_seq,
         wrote: false,
         has_acted: false,
-        first_change: None,
+        has_changed: false,
+        is_suspect: core.execution.limits().is_suspect(start.name),
         started: core.execution.command_began(),
         is_read_only: start.is_read_only || start.flags.no_writes,
         memory_limit,
@@ -289,26 +285,44 @@ pub(super) fn finish(
     vm: &Vm,
     outcome: Outcome,
 ) -> Result<(), CommandError> {
-    if running.disk == DiskGuard::Overflowed {
-        atomic::roll_back(core, Scope::TentativeScript);
-        atomic::roll_back(core, Scope::Script);
+    let has_failed = matches!(outcome, Outcome::Failed { .. });
+    let result = if running.disk == DiskGuard::Overflowed {
+        roll_back_at_limit(core, running, vm);
+        Err(error(Outcome::failed(NO_ROOM)))
+    } else if vm.has_reached_limit() && (has_failed || running.wrote) {
+        roll_back_at_limit(core, running, vm);
+        Err(error(if has_failed {
+            outcome
+        } else {
+            Outcome::failed(CAUGHT_LIMIT)
+        }))
+    } else {
         core.execution.scripts_mut().last_kept_changes =
-            running.first_change == Some(Change::Irreversible);
-        return Err(error(Outcome::failed(NO_ROOM)));
-    }
-    core.execution.scripts_mut().last_kept_changes =
-        running.first_change.is_some() && !running.is_atomic(&core.execution);
-    atomic::commit(core, Scope::TentativeScript);
-    match outcome {
-        Outcome::Done | Outcome::Loaded(_) => {
+            running.has_changed && !running.is_atomic(&core.execution);
+        atomic::commit(core, Scope::TentativeScript);
+        if has_failed {
+            atomic::roll_back(core, Scope::Script);
+            Err(error(outcome))
+        } else {
             atomic::commit(core, Scope::Script);
             vm.take_result(&mut session.out.reply);
             Ok(())
         }
-        failed @ Outcome::Failed { .. } => {
-            atomic::roll_back(core, Scope::Script);
-            Err(error(failed))
-        }
+    };
+    limits::end(core, Scope::Script);
+    result
+}
+
+/// Takes back all that the script has done. In a transaction, that is then rolled back too.
+fn roll_back_at_limit(core: &mut Core, running: &Running, vm: &Vm) {
+    core.execution.scripts_mut().last_kept_changes = false;
+    core.execution.limits_mut().note_reached();
+    let has_savepoint = core.execution.outer_scope().is_some();
+    limits::drop_held(core);
+    atomic::roll_back(core, Scope::TentativeScript);
+    atomic::roll_back(core, Scope::Script);
+    if running.wrote && !has_savepoint {
+        limits::roll_back(core, Scope::Script, &vm.script_name());
     }
 }
 
@@ -403,11 +417,7 @@ impl Running {
                 self.grown_bytes +=
                     allocator::thread_bytes_besides(&reply).wrapping_sub(bytes_before);
                 let has_changed = acts && once::actions_count(core) != actions_before;
-                if has_changed {
-                    let scope = core.execution.outer_scope();
-                    self.first_change
-                        .get_or_insert(scope.map_or(Change::Irreversible, |_| Change::InBlock));
-                }
+                self.has_changed |= has_changed;
                 // No limit stops a script halfway. For `maxmemory`, Redis counts even an idle write.
                 self.memory_limit.take_if(|limit| match limit {
                     MemoryLimit::Node | MemoryLimit::Process => {
@@ -416,8 +426,10 @@ impl Running {
                     }
                     MemoryLimit::User => has_changed,
                 });
-                if executed.error.is_some_and(|it| log_space::is_refusal(&it)) {
-                    self.overflow(core, vm);
+                match &executed.error {
+                    Some(error) if log_space::is_refusal(error) => _ = self.overflow(vm),
+                    Some(error) if error.is_own_limit() => vm.note_limit(),
+                    _ => {}
                 }
             }
             Err(text) => {
@@ -440,7 +452,9 @@ impl Running {
         let Found::Command(command) = registry.find(arguments) else {
             return Err("ERR Unknown Redis command called from script".into());
         };
-        if self.is_tentative(&core.execution) && self.check_size(core, command, arguments).is_err()
+        // The savepoint's copies count as growth.
+        if self.is_tentative(&core.execution)
+            && self.check_size(core, command, arguments) == Err(GROWN_TOO_MUCH)
         {
             self.release_savepoint(core, vm)?;
         }
@@ -521,8 +535,8 @@ impl Running {
             return Err(AtomicError::AfterWrite.to_string().into());
         }
         if let Err(text) = self.check_size(core, command, arguments) {
-            if can_roll_back {
-                // Otherwise `pcall` could keep the writes that came before the limit.
+            vm.note_limit();
+            if can_roll_back || self.wrote {
                 vm.abort(text);
             }
             return Err(text.into());
@@ -579,11 +593,12 @@ impl Running {
             let batch_bytes = core.group.open_batch_bytes() + bytes;
             if batch_bytes > self.room_bytes {
                 if !log_space::admits(core, bytes + SMALL_WRITE_BYTES) {
-                    return Err(self.overflow(core, vm));
+                    return Err(self.overflow(vm));
                 }
                 self.room_bytes = batch_bytes + SMALL_WRITE_BYTES;
             }
-            if !self.wrote && log_space::is_tight(core) && !core.execution.can_roll_back() {
+            let needs_savepoint = self.is_suspect || log_space::is_tight(core);
+            if !self.wrote && needs_savepoint && !core.execution.can_roll_back() {
                 atomic::begin(core, Scope::TentativeScript);
                 self.disk = DiskGuard::Tentative;
             }
@@ -600,7 +615,7 @@ impl Running {
     /// copies make the script fail. This is the last chance to refuse its transaction whole.
     fn release_savepoint(&mut self, core: &mut Core, vm: &Vm) -> Result<(), &'static str> {
         if !log_space::lets_script_release(core) {
-            return Err(self.overflow(core, vm));
+            return Err(self.overflow(vm));
         }
         let bytes_before = allocator::thread_bytes();
         let discarded_count = core.group.keyspace().discarded.len();
@@ -616,17 +631,11 @@ impl Running {
         Ok(())
     }
 
-    /// Ends a script whose effects do not fit. MISCONF promises that nothing was written, so a script
-    /// that keeps its earlier writes gets another error.
-    fn overflow(&mut self, core: &Core, vm: &Vm) -> &'static str {
-        let text = if self.wrote && core.execution.outer_scope().is_none() {
-            DISK_FILLED
-        } else {
-            self.disk = DiskGuard::Overflowed;
-            NO_ROOM
-        };
-        vm.abort(text);
-        text
+    /// Ends a script whose effects do not fit.
+    fn overflow(&mut self, vm: &Vm) -> &'static str {
+        self.disk = DiskGuard::Overflowed;
+        vm.abort(NO_ROOM);
+        NO_ROOM
     }
 
     /// Answers `redis.acl_check_cmd`.
