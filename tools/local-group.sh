@@ -5,9 +5,6 @@
 # The HTTP port of the node with the first client port, or 0 for none.
 first_http=${FIRST_HTTP_PORT:-$((first + 1000))}
 
-# A variable and not an argument, because older releases refuse an option that they do not know.
-export HOLDFAST_COMPATIBILITY=${HOLDFAST_COMPATIBILITY:-8}
-
 pids=()
 paths=()
 ports=()
@@ -34,7 +31,7 @@ start_node() { # PREFIX FIRST_PORT NODE [OPTION...]
         --dir "$path" --node-id "$node" --cluster "$cluster" --pidfile "$path.pid" "$@")
     mkdir -p "$path"
     {
-        printf '#!/usr/bin/env bash\ncd %q || exit\nHOLDFAST_COMPATIBILITY=%q exec' "$PWD" "$HOLDFAST_COMPATIBILITY"
+        printf '#!/usr/bin/env bash\ncd %q || exit\nexec' "$PWD"
         printf ' %q' "${command[@]}"
         printf ' >>%q 2>&1\n' "$path.log"
     } >"$path.start"

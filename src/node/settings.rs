@@ -1,18 +1,18 @@
 //! Keeps the node's configuration in step with the replicated settings in the Raft log, and reports
 //! where it differs from the leader's. `holdfast_config::layers` defines the precedence, and
 //! `change` implements CONFIG SET. `submitted` logs one of an older node, `members` compares the
-//! options that must agree, and `compatibility` notices a start in another mode. `renewal` reloads
+//! options that must agree, and `compatibility` keeps the mode with the data. `renewal` reloads
 //! the certificates, and `access` reports a password that is not in force. `network` switches
 //! sockets and certificates for `change`, and for `undo`, which takes a change back. `memory_limit`
 //! compares `maxmemory` with the memory that the node has, and `user_limits` reports memory limits
 //! that apply to nobody.
 //!
 //! A single node neither logs settings nor uses logged ones: as with Redis, its file and command
-//! line decide at each start.
+//! line decide at each start. Only its compatibility mode is logged.
 
 pub(crate) mod access;
 pub(crate) mod change;
-mod compatibility;
+pub(crate) mod compatibility;
 pub(crate) mod inputs;
 pub(crate) mod members;
 pub(crate) mod memory_limit;
@@ -29,7 +29,6 @@ use std::time::{Duration, Instant};
 use holdfast_config::Config;
 use holdfast_config::layers::{Layers, Replay};
 use holdfast_config::options::PRIMARY_LOGIN;
-use holdfast_engine::options::Compatibility;
 use holdfast_engine::settings::{self, Change, Values};
 use tracing::{info, warn};
 
@@ -67,10 +66,7 @@ pub(crate) struct Settings {
     differing_since: Instant,
     /// The differences that the server log last named.
     reported: Vec<&'static str>,
-    /// The compatibility mode that this process has last recorded in the data directory.
-    recorded_mode: Option<Compatibility>,
-    /// Release 0.1.0 has left the directory. It had mode 7, and recorded none.
-    pub(crate) is_from_first_release: bool,
+    mode: compatibility::Mode,
 }
 
 impl Settings {
@@ -87,8 +83,7 @@ impl Settings {
             differing: layers.differing_from_leader(),
             differing_since: clock::now(),
             reported: Vec::new(),
-            recorded_mode: None,
-            is_from_first_release: false,
+            mode: compatibility::Mode::read(config),
             layers,
         }
     }
@@ -204,11 +199,14 @@ fn is_replicated(core: &Core, name: &str) -> bool {
 
 /// On the leader, logs its own values unless the log has them. Returns whether it did.
 fn announce(core: &mut Core) -> bool {
-    let values = &core.process.settings().leader_values;
-    let is_due = values != core.group.keyspace().settings.leader_values();
+    if !are_replicated(core) {
+        return compatibility::log_if_due(core);
+    }
+    let mut values = core.process.settings().leader_values.clone();
+    compatibility::add_to(core, &mut values);
+    let is_due = values != *core.group.keyspace().settings.leader_values();
     if is_due {
-        let change = Change::Leader(values.clone());
-        log(core, change);
+        log(core, Change::Leader(values));
     }
     is_due
 }
@@ -222,7 +220,7 @@ pub(crate) fn compare_with_leader(core: &mut Core) {
     }
     sync(core);
     provisional::advance(core);
-    if are_replicated(core) && core.may_log_in_background(Space::Reserve) && announce(core) {
+    if core.may_log_in_background(Space::Reserve) && announce(core) {
         completion::propagate(core);
     }
     report_differences(core);

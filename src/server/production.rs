@@ -11,6 +11,7 @@ use tracing::info;
 use crate::client::acl::configured::ConfiguredUsers;
 use crate::client::registry::Registry;
 use crate::node::production::{CHECKS, Check, Facts};
+use crate::node::settings::compatibility;
 use crate::node::settings::memory_limit::MemoryLimit;
 use crate::storage::identity::{self, Identity};
 
@@ -58,8 +59,10 @@ fn failed_checks(
             false => identity::format_level(&config.dir).unwrap_or_default(),
         },
     };
+    let mut config = config.clone();
+    config.engine.compatibility = compatibility::expected(&config);
     CHECKS
         .iter()
-        .filter(|it| (it.fails)(config, &facts))
+        .filter(|it| (it.fails)(&config, &facts))
         .collect()
 }

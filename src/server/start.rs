@@ -129,11 +129,6 @@ impl Claim {
         }
     }
 
-    /// Whether release 0.1.0 wrote the directory as the start has found it.
-    pub(super) fn is_from_first_release(&self) -> bool {
-        self.facts.directory.old_level == Some(FormatLevel::ONE.0)
-    }
-
     /// The markers after the steps so far.
     pub(super) fn markers(&self) -> Markers {
         self.directory.borrow().markers

@@ -192,7 +192,6 @@ pub(super) fn build_core(
     core.group
         .snapshots_mut()
         .set_log_start(raft.wal().first_lsn());
-    core.process.settings_mut().is_from_first_release = claim.is_from_first_release();
     let markers = claim.markers();
     let has_users = markers.has(Marker::USERS);
     core.clients.users_mut().is_loading = has_users;
@@ -207,6 +206,7 @@ pub(super) fn build_core(
     core.clients.users_mut().edits = edits;
     core.clients.users_mut().shared_password.loan = loan::remembered(&core.config);
     reconfigure::apply(&mut core);
+    crate::node::settings::compatibility::track(&mut core);
     core
 }
 

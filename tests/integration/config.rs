@@ -5,6 +5,6 @@ mod check_config;
 mod differing;
 mod environment;
 mod mixed_config_set;
-mod mode_change_warning;
+mod mode_of_data;
 mod rewrite;
 mod settings;

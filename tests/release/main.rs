@@ -11,7 +11,7 @@ mod function_libraries;
 mod http;
 mod interface;
 mod ledgers;
-mod mode_change_warning;
+mod mode_of_data;
 mod nodes;
 mod replies;
 #[path = "../integration/harness/resp_client.rs"]

@@ -47,4 +47,5 @@ def flavour_of(binary):
         # Holdfast has no other mode than a durable one.
         debug=("--enable-debug-command", "yes", "--maxclients", "12000"),
         write_methods=(("--wal-method", "fdatasync"), ("--wal-method", "auto")),
+        environment={"HOLDFAST_COMPATIBILITY": "7"},
     )

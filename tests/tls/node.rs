@@ -93,6 +93,7 @@ impl Node {
             .open(folder.path().join("log"))
             .expect("a log");
         let process = Command::new(env!("CARGO_BIN_EXE_holdfast"))
+            .env("HOLDFAST_COMPATIBILITY", "7")
             .args([
                 "--port",
                 &port.to_string(),

@@ -19,10 +19,6 @@ const CONFIG_INTRODUCTION: &str = "\
 #
 # Before you let `bind` name another address than loopback, set `requirepass`. Before the first
 # start of a cluster's node, set `node-id`, `cluster` and `cluster-secret`.
-
-# Answer like Redis 8.8. Remove this line for programs that depend on the error texts or encoding
-# names of Redis 7.0. All nodes of a cluster need the same value.
-holdfast-compatibility 8
 ";
 
 /// The file of this kind, or `None` if it is not one of [`KINDS`].
@@ -37,7 +33,7 @@ pub(super) fn text(kind: &[u8], version: &str) -> Option<String> {
     }
 }
 
-/// A configuration file that describes every option with an effect, and sets only the compatibility mode.
+/// A configuration file that describes every option with an effect, and sets none.
 fn sample_config() -> String {
     let mut text = CONFIG_INTRODUCTION.to_owned();
     for (title, definitions) in options::SECTIONS {

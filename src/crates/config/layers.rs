@@ -112,6 +112,15 @@ impl Layers {
         }
     }
 
+    /// Replaces the configured value of an option, if `text` is valid for it.
+    pub fn configure(&mut self, name: &[u8], text: &[u8]) {
+        if let Some(option) = self.named(name)
+            && let Ok(value) = option.parse(text)
+        {
+            option.configured = value;
+        }
+    }
+
     /// Removes the local value of an option.
     pub fn remove_local(&mut self, name: &[u8]) {
         if let Some(option) = self.named(name) {

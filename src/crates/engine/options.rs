@@ -18,6 +18,28 @@ pub enum Compatibility {
 }
 
 impl Compatibility {
+    /// The name of the option.
+    pub const OPTION: &str = "holdfast-compatibility";
+
+    /// Parses a value of the option.
+    #[must_use]
+    pub const fn of_text(text: &[u8]) -> Option<Self> {
+        match text {
+            b"7" => Some(Self::Seven),
+            b"8" => Some(Self::Eight),
+            _ => None,
+        }
+    }
+
+    /// The value of the option.
+    #[must_use]
+    pub const fn text(self) -> &'static [u8] {
+        match self {
+            Self::Seven => b"7",
+            Self::Eight => b"8",
+        }
+    }
+
     /// Whether the behaviour of Redis 8.8 applies.
     #[must_use]
     pub const fn is_eight(self) -> bool {

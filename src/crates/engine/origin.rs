@@ -24,6 +24,7 @@ pub use search::IndexChange;
 
 use crate::keyspace::{DatabaseIndex, Entry, Keyspace};
 use crate::newer::{self, Omitted, Translation};
+use crate::options::Compatibility;
 use module::Server;
 
 const SAMPLE_TIME: Omitted = Omitted::Detail("the time of a sample, which the source did not log");
@@ -71,6 +72,16 @@ impl Origin {
         match self.server {
             Server::Redis(version) => Some(version),
             _ => None,
+        }
+    }
+
+    /// The mode in which scripts pass numbers as this server's did. Holdfast records mode 8 itself.
+    #[must_use]
+    pub const fn compatibility(self) -> Option<Compatibility> {
+        match self.server {
+            Server::Unknown => None,
+            Server::Redis(70200..) | Server::Valkey => Some(Compatibility::Eight),
+            Server::Redis(_) | Server::Holdfast => Some(Compatibility::Seven),
         }
     }
 

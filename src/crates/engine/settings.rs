@@ -7,6 +7,7 @@ use std::sync::Arc;
 use crate::control::CONFIG;
 use crate::effects::Effects;
 use crate::keyspace::{DatabaseIndex, Keyspace};
+use crate::options::Compatibility;
 
 /// The snapshot field of one setting: `name revision`, and ` value` unless it was removed.
 pub(crate) const SETTING_FIELD: &[u8] = b"hf-config";
@@ -111,6 +112,20 @@ impl SettingStore {
     /// each node can tell where it differs from the leader.
     pub fn leader_values(&self) -> &Values {
         &self.0.leader
+    }
+
+    /// The mode in which the data was last served, unless the log has never left mode 7.
+    pub fn compatibility(&self) -> Option<Compatibility> {
+        let name = Compatibility::OPTION.as_bytes();
+        let set = || self.get(name)?.value.as_ref();
+        Compatibility::of_text(self.0.leader.get(name).or_else(set)?)
+    }
+
+    /// The mode that a field of a snapshot states. Of several, the last one counts.
+    pub fn compatibility_in(field: &[u8], text: &[u8]) -> Option<Compatibility> {
+        let mut store = Self::default();
+        Self::is_field(field).then(|| store.put_field(field, text))??;
+        store.compatibility()
     }
 
     /// Applies a change without logging it.

@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 use holdfast_engine::digest::{self, Digest};
 use holdfast_engine::error::ClusterError;
 use holdfast_engine::keyspace::DatabaseIndex;
+use holdfast_engine::options::Compatibility;
 use holdfast_engine::state::Entries;
 use smallvec::SmallVec;
 use tokio::sync::mpsc;
@@ -30,6 +31,7 @@ use crate::node::exec::internal;
 use crate::node::exec::scripts::sandbox_limits;
 use crate::node::exec::{blocking, completion};
 use crate::node::jobs::queue::{Counts, Present};
+use crate::node::settings::compatibility;
 use crate::node::tasks::{eviction, process_memory};
 use crate::platform::allocator::{self, Exemption};
 use crate::platform::{clock, thread};
@@ -92,6 +94,15 @@ pub(super) async fn read_and_execute(
     let (counts, _) = reader.await.map_err(|_| SourceError::Died)?;
     let mut counts = counts?;
     counts.skipped += replayer.omissions.skipped;
+    let mode = counts
+        .compatibility
+        .or_else(|| replayer.origin().compatibility());
+    if let Some(mode) = mode.filter(|_| present != Present::Replaced) {
+        wait_until(shared, can_execute).await;
+        let core = &mut *shared.borrow_mut();
+        compatibility::adopt(core, mode);
+        completion::propagate(core);
+    }
     tally.indexes = replayer.indexes;
     tally.state = state.get().cloned().unwrap_or_default();
     verify_totals(&counts, tally.keys, tally.digest)?;
@@ -284,6 +295,10 @@ fn execute_item(
         } => {
             let command: Vec<&[u8]> = arguments.iter().map(Vec::as_slice).collect();
             if scripts::is_call(&command) {
+                // Only Redis up to 6.2 logs a script in place of its effects.
+                if present != Present::Replaced {
+                    compatibility::adopt(core, Compatibility::Seven);
+                }
                 scripts::run(core, replayer.origin(), DatabaseIndex(*database), &command)?;
             } else {
                 let (mut engine, table) = core.group.engine_with_replay_table();

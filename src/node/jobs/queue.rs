@@ -7,6 +7,7 @@ use std::time::Instant;
 
 use holdfast_config::{Config, ExportOptions};
 use holdfast_engine::digest::Digest;
+use holdfast_engine::options::Compatibility;
 use holdfast_engine::origin::Origin;
 use holdfast_engine::{Args, CommandError};
 use tokio::sync::mpsc::UnboundedReceiver;
@@ -206,6 +207,8 @@ pub(crate) struct Counts {
     pub(crate) expired: u64,
     /// Values and key metadata of unsupported modules, skipped on request.
     pub(crate) skipped: u64,
+    /// The mode of the source, if it is known.
+    pub(crate) compatibility: Option<Compatibility>,
     /// Commands read from append-only files.
     pub(crate) commands: u64,
     /// The digest of the keys read from RDB data.

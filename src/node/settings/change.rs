@@ -87,6 +87,9 @@ pub(crate) fn set(
     if is_for_all {
         log_for_all_nodes(core, Change::Set(values));
     }
+    if !are_replicated(core) && log_obstacle(core).is_none() {
+        announce(core);
+    }
     if let Some(change) = password {
         change.record(core)?;
     }

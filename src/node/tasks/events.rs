@@ -201,6 +201,7 @@ fn start_leading(core: &mut Core) {
     let found_level = format_level::start_leading(&mut core.group);
     briefing::start_leading(core);
     settings::sync(core);
+    settings::compatibility::log_if_due(core);
     source::sync(core);
     sharding::start_leading(core);
     hiding::update(core);

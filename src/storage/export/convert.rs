@@ -12,6 +12,7 @@ use holdfast_engine::digest::Digest;
 use holdfast_engine::digest::streamed::{Digests, StreamedDigest};
 use holdfast_engine::keyspace::STAGING;
 use holdfast_engine::saved::{self, ArrivingDeadlines, Beyond, KeyPrefix, ValueCopier};
+use holdfast_engine::settings::SettingStore;
 use holdfast_engine::state::{Entries, Kind, Route};
 use holdfast_engine::value::Value;
 use holdfast_engine::values::encodings::Encodings;
@@ -289,7 +290,11 @@ impl<'a> Converter<'a> {
         }
         let read = decoder.end_file(size)?;
         for field in &read.aux.state {
-            if field.kind().takes(self.route) {
+            // Redis skips the mode, and an import of the file needs it.
+            let name = field.kind().field().as_bytes();
+            let has_mode = field.kind() == Kind::LeaderSettings
+                && SettingStore::compatibility_in(name, field.value()).is_some();
+            if field.kind().takes(self.route) || has_mode {
                 field.write(&mut self.writer).map_err(write())?;
             }
         }

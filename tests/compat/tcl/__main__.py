@@ -132,6 +132,7 @@ def run_all(options, place, units):
     """Runs the units, several jobs at a time if each starts its own server."""
     # The suite expects one order of commands across connections, which several I/O threads do not keep.
     os.environ.setdefault("HOLDFAST_IO_THREADS", "1")
+    os.environ.setdefault("HOLDFAST_COMPATIBILITY", "7")
     jobs = 1 if options.port else max(1, options.jobs)
     copies = queue.Queue()
     with tempfile.TemporaryDirectory(dir=suite.cache_directory()) as scratch:

@@ -144,6 +144,7 @@ impl Host {
             .args(before)
             .args(&self.options);
         command
+            .env("HOLDFAST_COMPATIBILITY", "7")
             .current_dir(self.folder.path())
             .stdin(binary)
             .stdout(Stdio::null());

@@ -97,6 +97,7 @@ fn command(folder: &Path, options: &[&str]) -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_holdfast"));
     command
         .args(["--port", "0", "--save", "", "--wal-segment-bytes", "1mb"])
+        .env("HOLDFAST_COMPATIBILITY", "7")
         .args(["--enable-debug-command", "yes"])
         .args(options)
         .arg("--unixsocket")

@@ -83,7 +83,7 @@ fn help_describes_each_option_once_and_only_names_the_ignored_ones() {
 }
 
 #[test]
-fn the_sample_configuration_shows_the_defaults_and_sets_only_the_mode() {
+fn the_sample_configuration_shows_the_defaults_and_sets_nothing() {
     let sample = generate("config");
     let uncommented: Vec<&str> = sample
         .lines()
@@ -93,11 +93,10 @@ fn the_sample_configuration_shows_the_defaults_and_sets_only_the_mode() {
     assert!(uncommented.contains(&"port 6379"), "{uncommented:?}");
     let folder = tempfile::tempdir().expect("a folder");
     let path = folder.path().join("holdfast.conf");
-    let mode = ["--holdfast-compatibility", "8"];
-    for (text, options) in [(&sample, &mode[..]), (&uncommented.join("\n"), &[])] {
+    for text in [&sample, &uncommented.join("\n")] {
         std::fs::write(&path, text).expect("written");
         let read = config(&[path.to_str().expect("UTF-8")]).expect("valid");
-        assert_eq!(read.settings, config(options).expect("valid").settings);
+        assert_eq!(read.settings, config(&[]).expect("valid").settings);
     }
 }
 

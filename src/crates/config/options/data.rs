@@ -23,7 +23,7 @@ pub(super) const OPTIONS: &[Definition] = &[
         },
     ),
     choice("holdfast-compatibility", &["7", "8"], "7").replicated().sets(
-        "Whose error texts, encoding names and script rules apply: those of Redis 7.0 or 8.8. It also sets `redis_version`.",
+        "Whose error texts, encoding names and script rules apply: those of Redis 7.0 or 8.8. It also sets `redis_version`. Unless it is set, the data decides: a new database gets 8, a copy gets its source's mode, and any other keeps its own.",
         |config, value| {
             config.engine.compatibility = match value.number {
                 0 => Compatibility::Seven,

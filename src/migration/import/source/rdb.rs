@@ -8,6 +8,7 @@ use holdfast_engine::imports;
 use holdfast_engine::level::{FormatLevel, NewerFormat};
 use holdfast_engine::saved::KeyPrefix;
 use holdfast_engine::search::{self, Definition};
+use holdfast_engine::settings::SettingStore;
 use holdfast_engine::slots::{self, SlotMap, SlotMode};
 use holdfast_engine::source::{self, Source};
 use holdfast_engine::state::{Added, Entry, Field, Kind, Route};
@@ -127,6 +128,9 @@ impl Reader<'_> {
         value: Vec<u8>,
         unsupported: impl Fn(&'static str) -> SourceError,
     ) -> Result<(), SourceError> {
+        if let Some(mode) = SettingStore::compatibility_in(name, &value) {
+            self.counts.compatibility = Some(mode);
+        }
         match name {
             // A compressed snapshot has not been checked for this before.
             b"hf-format" => refuse_newer_level(path, &value)?,

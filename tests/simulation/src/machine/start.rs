@@ -10,8 +10,9 @@ use super::{EPOCH_MS, Machine, News, Process, State, tune};
 use crate::network::SimulatedAccept;
 
 /// What every node is started with, unless the plan says otherwise.
-const OPTIONS: [(&str, &str); 5] = [
+const OPTIONS: [(&str, &str); 6] = [
     ("cluster-secret", "simulated"),
+    ("holdfast-compatibility", "7"),
     // The second one holds the keys of an incoming move.
     ("databases", "2"),
     // Short enough for many faults to outlast it.
