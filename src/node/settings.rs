@@ -1,26 +1,26 @@
 //! Keeps the node's configuration in step with the replicated settings in the Raft log, and reports
 //! where it differs from the leader's. `holdfast_config::layers` defines the precedence, and
-//! `change` implements CONFIG SET. `pending` completes one that had no quorum, `members` compares the
-//! options that must agree, and `compatibility` notices a start in another mode. `renewal` reloads
+//! `change` implements CONFIG SET. `submitted` logs one of an older node, `members` compares the
+//! options that must agree, and `compatibility` keeps the mode with the data. `renewal` reloads
 //! the certificates, and `access` reports a password that is not in force. `network` switches
 //! sockets and certificates for `change`, and for `undo`, which takes a change back. `memory_limit`
 //! compares `maxmemory` with the memory that the node has, and `user_limits` reports memory limits
 //! that apply to nobody.
 //!
 //! A single node neither logs settings nor uses logged ones: as with Redis, its file and command
-//! line decide at each start.
+//! line decide at each start. Only its compatibility mode is logged.
 
 pub(crate) mod access;
 pub(crate) mod change;
-mod compatibility;
+pub(crate) mod compatibility;
 pub(crate) mod inputs;
 pub(crate) mod members;
 pub(crate) mod memory_limit;
 mod network;
 pub(crate) mod password;
-pub(crate) mod pending;
 pub(crate) mod reconfigure;
 pub(crate) mod renewal;
+pub(crate) mod submitted;
 pub(crate) mod undo;
 mod user_limits;
 
@@ -30,7 +30,6 @@ use holdfast_config::Config;
 use holdfast_config::layers::{Layers, Replay};
 use holdfast_config::options::PRIMARY_LOGIN;
 use holdfast_config::sealed;
-use holdfast_engine::options::Compatibility;
 use holdfast_engine::settings::{self, Change, Values};
 use tracing::{info, warn};
 
@@ -43,7 +42,6 @@ use crate::node::tasks::eviction;
 use crate::platform::clock;
 use crate::raft_group::replication::Phase;
 use crate::raft_group::role::Space;
-use pending::PendingChanges;
 
 /// How long a difference lasts before it is logged. A new leader announces its values sooner.
 const REPORT_DELAY: Duration = Duration::from_secs(2);
@@ -55,7 +53,6 @@ const RISK: &str = "a failover would change how commands behave; CONFIG SET sets
 #[derive(Debug)]
 pub(crate) struct Settings {
     pub(crate) layers: Layers,
-    pub(crate) pending: PendingChanges,
     pub(crate) provisional: UndoLog,
     access: access::Findings,
     pub(crate) memory_limit: memory_limit::MemoryLimit,
@@ -70,17 +67,13 @@ pub(crate) struct Settings {
     differing_since: Instant,
     /// The differences that the server log last named.
     reported: Vec<&'static str>,
-    /// The compatibility mode that this process has last recorded in the data directory.
-    recorded_mode: Option<Compatibility>,
-    /// Release 0.1.0 has left the directory. It had mode 7, and recorded none.
-    pub(crate) is_from_first_release: bool,
+    mode: compatibility::Mode,
 }
 
 impl Settings {
     pub(crate) fn new(config: &Config) -> Self {
         let layers = Layers::new(config);
         Self {
-            pending: PendingChanges::new(&config.dir),
             provisional: UndoLog::start(config),
             access: access::Findings::default(),
             memory_limit: memory_limit::MemoryLimit::read(config),
@@ -91,8 +84,7 @@ impl Settings {
             differing: layers.differing_from_leader(),
             differing_since: clock::now(),
             reported: Vec::new(),
-            recorded_mode: None,
-            is_from_first_release: false,
+            mode: compatibility::Mode::read(config),
             layers,
         }
     }
@@ -126,7 +118,6 @@ fn replicated_differing(core: &Core) -> &[&'static str] {
 pub(crate) fn sync(core: &mut Core) {
     if !core.config.cluster.is_empty() {
         follow_log(core);
-        pending::note_progress(core);
     }
     compatibility::track(core);
 }
@@ -172,9 +163,6 @@ pub(crate) fn log(core: &mut Core, mut change: Change) {
         sealed::seal(values, &core.config, core.group.keyspace().format_level());
     }
     let engine = core.group.engine();
-    let (seq, before) = (engine.keyspace.dirty.filling(), &engine.keyspace.settings);
-    let pending = &mut core.process.settings_mut().pending;
-    pending.note_logged(seq, before.clone());
     settings::log(engine.keyspace, engine.effects, change);
     sync(core);
 }
@@ -215,16 +203,19 @@ fn is_replicated(core: &Core, name: &str) -> bool {
 
 /// On the leader, logs its own values unless the log has them. Returns whether it did.
 fn announce(core: &mut Core) -> bool {
-    let values = &core.process.settings().leader_values;
-    let is_due = values != core.group.keyspace().settings.leader_values();
+    if !are_replicated(core) {
+        return compatibility::log_if_due(core);
+    }
+    let mut values = core.process.settings().leader_values.clone();
+    compatibility::add_to(core, &mut values);
+    let is_due = values != *core.group.keyspace().settings.leader_values();
     if is_due {
-        let change = Change::Leader(values.clone());
-        log(core, change);
+        log(core, Change::Leader(values));
     }
     is_due
 }
 
-/// Completes pending changes, announces the leader's values, and reports differences. Called on each
+/// Announces the leader's values, and reports differences. Called on each
 /// cron tick.
 pub(crate) fn compare_with_leader(core: &mut Core) {
     // The keyspace is empty while a snapshot is being installed.
@@ -233,8 +224,7 @@ pub(crate) fn compare_with_leader(core: &mut Core) {
     }
     sync(core);
     provisional::advance(core);
-    pending::advance(core);
-    if are_replicated(core) && core.may_log_in_background(Space::Reserve) && announce(core) {
+    if core.may_log_in_background(Space::Reserve) && announce(core) {
         completion::propagate(core);
     }
     report_differences(core);

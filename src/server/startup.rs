@@ -190,10 +190,6 @@ pub(super) fn build_core(
     core.group
         .snapshots_mut()
         .set_log_start(raft.wal().first_lsn());
-    if let Some(note) = &claim.directory.borrow().pending_options {
-        core.process.settings_mut().pending.report_lost(note);
-    }
-    core.process.settings_mut().is_from_first_release = claim.is_from_first_release();
     let markers = claim.markers();
     let has_users = markers.has(Marker::USERS);
     core.clients.users_mut().is_loading = has_users;
@@ -202,6 +198,7 @@ pub(super) fn build_core(
     core.process.topology_mut().repair_work.must_invite = markers.has(Marker::INVITATION_DUE);
     edits::start(&mut core, users);
     reconfigure::apply(&mut core);
+    crate::node::settings::compatibility::track(&mut core);
     core
 }
 

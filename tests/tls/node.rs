@@ -107,6 +107,7 @@ impl Node {
             .expect("a log");
         std::fs::create_dir_all(folder.path().join("data")).expect("a data directory");
         let process = Command::new(env!("CARGO_BIN_EXE_holdfast"))
+            .env("HOLDFAST_COMPATIBILITY", "7")
             .args([
                 "--port",
                 &port.to_string(),

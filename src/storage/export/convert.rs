@@ -12,6 +12,7 @@ use holdfast_engine::digest::Digest;
 use holdfast_engine::digest::streamed::{Digests, StreamedDigest};
 use holdfast_engine::keyspace::STAGING;
 use holdfast_engine::saved::{self, ArrivingDeadlines, Beyond, KeyPrefix, ValueCopier};
+use holdfast_engine::settings::SettingStore;
 use holdfast_engine::state::{Entries, Kind, Route};
 use holdfast_engine::value::Value;
 use holdfast_engine::values::encodings::Encodings;
@@ -41,6 +42,7 @@ pub(crate) struct Job {
     pub(crate) size: u64,
     pub(crate) encodings: Encodings,
     pub(crate) target: ExportTarget,
+    pub(crate) allows_loss: bool,
     pub(crate) output: Output,
 }
 
@@ -119,6 +121,7 @@ fn write_all(job: Job) -> Result<Exported, ExportError> {
         size,
         encodings,
         target,
+        allows_loss,
         output,
     } = job;
     let (temporary, image) = (output.temporary(), output.image());
@@ -132,6 +135,9 @@ fn write_all(job: Job) -> Result<Exported, ExportError> {
     let is_base = matches!(output, Output::AppendOnly(_));
     write_head(&mut converter.writer, is_base).map_err(failed("write", &image))?;
     let mut written = converter.convert(snapshot, size, &encodings, &image)?;
+    if written.losses.count() > 0 && !allows_loss {
+        return Err(ExportError::Loss(written.losses.in_one_line()));
+    }
     file.sync_all().map_err(failed("sync", &image))?;
     written.bytes = file.metadata().map_err(failed("stat", &image))?.len();
     for kind in Kind::all().filter(|kind| !kind.takes(Route::Export)) {
@@ -284,7 +290,11 @@ impl<'a> Converter<'a> {
         }
         let read = decoder.end_file(size)?;
         for field in &read.aux.state {
-            if field.kind().takes(self.route) {
+            // Redis skips the mode, and an import of the file needs it.
+            let name = field.kind().field().as_bytes();
+            let has_mode = field.kind() == Kind::LeaderSettings
+                && SettingStore::compatibility_in(name, field.value()).is_some();
+            if field.kind().takes(self.route) || has_mode {
                 field.write(&mut self.writer).map_err(write())?;
             }
         }

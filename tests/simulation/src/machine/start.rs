@@ -14,6 +14,7 @@ const OPTIONS: [(&str, &str); 6] = [
     ("cluster-secret", "simulated"),
     // The operator replaces nodes, unless a plan turns this on.
     ("holdfast-self-repair", "no"),
+    ("holdfast-compatibility", "7"),
     // The second one holds the keys of an incoming move.
     ("databases", "2"),
     // Short enough for many faults to outlast it.
