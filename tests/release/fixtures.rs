@@ -43,19 +43,6 @@ pub(crate) fn lines(name: &str) -> Vec<String> {
     text.lines().map(str::to_owned).collect()
 }
 
-/// The lines of a list of the last release, without the fields and metrics that are gone since.
-pub(crate) fn kept_names(list: &str) -> Vec<String> {
-    const GONE: [&str; 4] = [
-        "config_pending",
-        "config_dropped",
-        "status.options.pending",
-        "status.options.dropped",
-    ];
-    let mut names = lines(&format!("{NEWEST_RELEASE}/{list}"));
-    names.retain(|name| !GONE.iter().any(|it| name.contains(it)));
-    names
-}
-
 /// A fixture file with one JSON value on each line.
 pub(crate) fn json_lines(name: &str) -> Vec<Json> {
     let parse = |line: &String| serde_json::from_str(line).expect("the fixture is JSON");

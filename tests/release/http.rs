@@ -4,7 +4,8 @@ use std::collections::BTreeSet;
 
 use serde_json::Value as Json;
 
-use crate::fixtures::{NEWEST_RELEASE, json_lines, kept_names, words};
+use crate::fixtures::{NEWEST_RELEASE, json_lines, words};
+use crate::interface::kept_names;
 use crate::nodes::Nodes;
 
 #[test]

@@ -4,9 +4,7 @@ use std::collections::BTreeSet;
 use std::process::{Command, Output};
 
 use crate::client::Client;
-use crate::fixtures::{
-    FIRST_RELEASE, NEWEST_RELEASE, RELEASES, json_lines, kept_names, lines, words,
-};
+use crate::fixtures::{FIRST_RELEASE, NEWEST_RELEASE, RELEASES, json_lines, lines, words};
 use crate::nodes::Nodes;
 
 const UNKNOWN_OPTION: &str = "no-such-option";
@@ -179,6 +177,19 @@ fn assert_none_missing(list: &str, mut exists: impl FnMut(&str) -> bool) {
     let mut missing = kept_names(list);
     missing.retain(|name| !exists(name));
     assert!(missing.is_empty(), "missing from {list}: {missing:?}");
+}
+
+/// The lines of a list of the last release, without the fields and metrics that are gone since.
+pub(crate) fn kept_names(list: &str) -> Vec<String> {
+    const GONE: [&str; 4] = [
+        "config_pending",
+        "config_dropped",
+        "status.options.pending",
+        "status.options.dropped",
+    ];
+    let mut names = lines(&format!("{NEWEST_RELEASE}/{list}"));
+    names.retain(|name| !GONE.iter().any(|it| name.contains(it)));
+    names
 }
 
 /// Adds an unknown option, so that no server starts. If that is the only error, the other arguments

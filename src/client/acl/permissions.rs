@@ -235,13 +235,6 @@ impl Permissions {
                 .any(|known| known.constant_time_eq(hash))
     }
 
-    /// Whether every login that `earlier` accepted would still succeed.
-    pub(crate) fn accepts_logins_of(&self, earlier: &Self) -> bool {
-        let is_kept = |hash| self.passwords.contains(hash);
-        self.is_enabled
-            && (self.is_nopass || !earlier.is_nopass && earlier.passwords.iter().all(is_kept))
-    }
-
     /// Whether `nopass` is set, even if the user is disabled.
     pub(crate) const fn needs_no_password(&self) -> bool {
         self.is_nopass

@@ -10,7 +10,9 @@ const ADD_PRICE: &str = "EVAL \"return redis.call('sadd', KEYS[1], 19.99)\" 1 pr
 const SEVEN: &[&str] = &["--holdfast-compatibility", "7"];
 
 fn mode(client: &mut Client) -> String {
-    client.info("redis_version")[..1].to_owned()
+    let info = client.ask("INFO server");
+    let (_, version) = info.split_once("redis_version:").expect("a version");
+    version[..1].to_owned()
 }
 
 #[test]

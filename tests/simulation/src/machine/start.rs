@@ -10,7 +10,7 @@ use super::{EPOCH_MS, Machine, News, Process, State, tune};
 use crate::network::SimulatedAccept;
 
 /// What every node is started with, unless the plan says otherwise.
-const OPTIONS: [(&str, &str); 6] = [
+const OPTIONS: [(&str, &str); 7] = [
     ("cluster-secret", "simulated"),
     // The operator replaces nodes, unless a plan turns this on.
     ("holdfast-self-repair", "no"),
