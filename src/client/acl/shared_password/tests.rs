@@ -246,7 +246,7 @@ fn rules(before: &World, step: Step, after: &World) -> Vec<(&'static str, bool)>
             rules.push(("a command revokes", after.all_accept_only(word)));
         }
         Step::ConfigSet(_, None) | Step::SetUser(None) => {
-            rules.push(("it opens", new[0].is_none()))
+            rules.push(("it opens", new[0].is_none()));
         }
         Step::Start(at, Some(word)) if before.nodes[at].last.is_some_and(|it| it != word) => {
             let last = before.nodes[at].last.map(|it| vec![it]);

@@ -6,16 +6,16 @@ type Set = fn(&mut Tuning, usize);
 
 const SIZES: [(&str, Set); 4] = [
     ("holdfast-batch-bytes-target", |tuning, bytes| {
-        tuning.batch_bytes_target = bytes
+        tuning.batch_bytes_target = bytes;
     }),
     ("holdfast-batches-in-flight-max", |tuning, count| {
-        tuning.batches_in_flight_max = (count > 0).then_some(count)
+        tuning.batches_in_flight_max = (count > 0).then_some(count);
     }),
     ("holdfast-held-bytes-max", |tuning, bytes| {
-        tuning.held_bytes_max = bytes
+        tuning.held_bytes_max = bytes;
     }),
     ("holdfast-receipt-bytes-max", |tuning, bytes| {
-        tuning.receipt_bytes_max = bytes
+        tuning.receipt_bytes_max = bytes;
     }),
 ];
 

@@ -12,6 +12,16 @@ use holdfast_doctor::ops::selection::Selection;
 use crate::samples;
 use crate::samples::{bundled_or_external, rows};
 
+const FORMS: [Form; 7] = [
+    Form::Rdb9,
+    Form::Rdb10,
+    Form::Rdb11,
+    Form::Rdb12,
+    Form::Valkey80,
+    Form::Aof,
+    Form::Json,
+];
+
 #[test]
 fn every_form_holds_the_same_keys() {
     let (mut compared, mut unreadable) = (0, Vec::new());
@@ -20,15 +30,7 @@ fn every_form_holds_the_same_keys() {
     let rows = rows(&["fixture", "generated", "aof-base"]);
     for (number, row) in rows.iter().enumerate() {
         let file = &samples::path(&row["file"]);
-        for form in [
-            Form::Rdb9,
-            Form::Rdb10,
-            Form::Rdb11,
-            Form::Rdb12,
-            Form::Valkey80,
-            Form::Aof,
-            Form::Json,
-        ] {
+        for form in FORMS {
             let output = folder.path().join(format!("{number}-{form:?}"));
             let conversion = Conversion {
                 inputs: &[file],

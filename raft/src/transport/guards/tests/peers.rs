@@ -124,7 +124,7 @@ fn a_process_is_refused_only_at_an_address_that_a_committed_membership_has_repla
             false,
         ),
     ] {
-        for outcome in outcomes(&member, &third, &[&member, &third]) {
+        for outcome in outcomes(member, &third, &[member, &third]) {
             match outcome {
                 Err(Refusal::Leftover { old, .. }) => assert!(is_refused && old == "A3"),
                 outcome => assert!(!is_refused && outcome.is_ok(), "{outcome:?} {third:#?}"),
