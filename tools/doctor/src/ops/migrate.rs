@@ -169,7 +169,6 @@ impl Migration<'_> {
             fence: self.source.fence(),
             sentinels: self.source.sentinels(),
             holdfast,
-            is_promoted_by_restart: self.group.members.len() == 1 && !self.group.copies_cluster(),
             is_armed: leader.options.text("holdfast-accept-failover") == "yes",
             is_last_copy: copied > 0
                 && (self.source.lacks_slots || !is_current && kept * 2 < copied),

@@ -9,8 +9,6 @@ pub(super) struct Facts {
     /// Whether the file holds the settings of Sentinels that have yet to get them back.
     pub(super) has_saved_sentinels: bool,
     pub(super) holdfast: Holdfast,
-    /// Whether a restart of Holdfast promotes the copy too, whatever it lacks.
-    pub(super) is_promoted_by_restart: bool,
     /// Whether `holdfast-accept-failover` is on.
     pub(super) is_armed: bool,
     /// Whether the source seems to have lost keys that Holdfast still has.

@@ -109,8 +109,6 @@ impl Migration<'_> {
                  and keep its data. `holdfast-doctor diff` shows what each side lacks"
             ),
             Finding::MayRestart => format!("point the clients at Holdfast, and stop {}, replicas first: after a restart they could take writes. Then run this again", names(nodes.iter())),
-            Finding::MayLackWrites => "the source does not follow Holdfast. A restart promotes a single node too, which may then lack the last writes. \
-                 Check that with `holdfast-doctor diff`; then stop the source, keep its data, and run this again".to_owned(),
             Finding::NotFollowing => "the source does not follow Holdfast. Stop it, or see docs/migration.md#let-redis-follow-holdfast, and run this again".to_owned(),
             Finding::Undecided => format!(
                 "the source may have taken over ({source_error}). Run this again when it answers. \

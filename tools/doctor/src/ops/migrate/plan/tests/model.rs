@@ -57,7 +57,6 @@ impl World {
             sentinels: self.sentinels,
             has_saved_sentinels: self.has_file,
             holdfast: self.holdfast,
-            is_promoted_by_restart: self.kind == Kind::Primary,
             is_armed: self.is_armed,
             is_last_copy: self.is_source_emptied,
         };
