@@ -16,7 +16,7 @@ const TRANSIENT_ERRORS: [&str; 3] = ["LOADING", "CLUSTERDOWN", "UNKNOWN"];
 fn a_new_group_starts_at_the_newest_level() {
     for count in [1, 3] {
         let mut nodes = Nodes::empty(count);
-        nodes.restart();
+        nodes.restart_with(&["--init"]);
         open_ledger(&mut nodes, LEDGERS[0]);
         check_level(&mut nodes, NEWEST_LEVEL);
     }

@@ -56,7 +56,11 @@ fn assert_no_copy(add: &str, change: &str) {
     host.kill();
     let mut client = host.start(&options);
     expect(&mut client, &[("DEBUG DIGEST-VALUE key", &digest)]);
-    assert!(client.ask("HOLDFAST EXPORT out.rdb").ends_with("started"));
+    assert!(
+        client
+            .ask("HOLDFAST EXPORT out.rdb ALLOWLOSS")
+            .ends_with("started")
+    );
     let exporting = most_used_until(&mut client, "export_last_status:ok");
     assert!(exporting < bytes_max, "{exporting} of {bytes_max}");
 }

@@ -2,7 +2,9 @@
 
 use std::fs;
 
-use crate::harness::{Client, Host, cluster, eventually, expect, files_with, hand_over};
+use crate::harness::{
+    Client, Host, cluster, eventually, expect, files_with, hand_over, position_in,
+};
 
 const OPTIONS: &[&str] = &["--holdfast-files-dir", "../files"];
 const INTERRUPTED: &str = "LOADING an import has stopped halfway";
@@ -112,12 +114,14 @@ fn a_single_node_remembers_an_interruption_in_its_log_and_its_snapshots() {
         if mode.is_empty() {
             expect(&mut client, &[("DEL old", "1")]);
         }
-        let (dump, index) = (
-            fs::read(host.path("data/dump.rdb")).expect("a dump"),
-            client.info("log_last_index"),
-        );
+        let dump = fs::read(host.path("data/dump.rdb")).expect("a dump");
         begin_import(&mut client, mode);
-        eventually("it is logged", || client.info("log_last_index") > index);
+        // The audit record comes first, in an entry of its own.
+        eventually("it is logged", || {
+            files_with(&host.path("data/wal"), ".seg").iter().any(|it| {
+                position_in(&fs::read(it).unwrap_or_default(), "HOLDFAST.IMPORT").is_some()
+            })
+        });
         expect(&mut client, &[("SAVE", "OK")]);
         assert_eq!(fs::read(host.path("data/dump.rdb")).expect("a dump"), dump);
         assert!(

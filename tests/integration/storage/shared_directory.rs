@@ -154,7 +154,15 @@ fn a_missing_data_directory_is_an_error_until_it_is_made() {
 fn the_flags_of_a_new_node_create_the_data_directory_and_its_parents() {
     let [peer_port, other_port] = free_ports();
     let list = format!("1=127.0.0.1:1:{peer_port} 2=127.0.0.1:2:{other_port}");
-    let rejoin = ["--rejoin", "--bind", "127.0.0.1", "--cluster", &list];
+    let rejoin = [
+        "--rejoin",
+        "--node-id",
+        "1",
+        "--bind",
+        "127.0.0.1",
+        "--cluster",
+        &list,
+    ];
     for flags in [&["--init"][..], &["--import", "source.aof"], &rejoin] {
         let mut host = Host::new("true");
         host.put("source.aof", "*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$1\r\nv\r\n");
