@@ -186,16 +186,16 @@ def test_neither_an_empty_name_nor_an_ended_wait_falsifies_the_trail(node):
         assert [it["status"] for it in await_records(node, ("ok", "FLUSHALL"), "")] == ["started", "ok"]
 
 
-def test_a_setting_that_has_waited_for_a_quorum_names_its_sender(start_group):
+def test_a_setting_that_is_refused_without_a_quorum_names_its_sender(start_group):
     group = start_group("--holdfast-leader-wait-ms", 500)
     node = group.followers()[0]
     with log_in(node) as client:
         for other in group.others(node):
             other.kill()
         wait_for(lambda: "connected" not in client("ROLE"), "the loss of the leader")
-        client("CONFIG", "SET", "maxmemory", "1000000000")
-        group.start()
-        assert await_records(node, ("ok", "CONFIG SET maxmemory 1000000000"))[-1]["address"] == address_of(client)
+        with pytest.raises(ReplyError, match="there is no quorum"):
+            client("CONFIG", "SET", "maxmemory", "1000000000")
+        node.await_log(f'user="ops" address="{address_of(client)}".*status="failed" command="CONFIG SET maxmemory')
 
 
 def test_every_shard_names_the_sender_of_shard_each(start_deployment):

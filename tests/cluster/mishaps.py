@@ -111,7 +111,8 @@ def the_end_of_a_leader_is_handed_over_amid_a_script(binary):
     """One that ends in time is answered, and one that does not is given up."""
     waits = "local began = redis.call('time')[1] while redis.call('time')[1] - began < tonumber(ARGV[1]) do end return 'done'"
     for seconds in (1, 1000):
-        with Cluster(binary, options=("--busy-reply-threshold", "10")) as cluster:
+        # Only in mode 7 does TIME advance within a script.
+        with Cluster(binary, options=("--busy-reply-threshold", "10", "--holdfast-compatibility", "7")) as cluster:
             cluster.all_follow()
             old, link = cluster.leader(), cluster.client(cluster.follower()).connection_pool.get_connection("EVAL")
             time.sleep(1.05 - time.time() % 1)

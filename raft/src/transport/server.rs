@@ -143,7 +143,15 @@ impl Service {
                 .await
                 .map(|()| None);
         }
+        let announced = link.announced();
+        let supported = self
+            .local
+            .announced()
+            .check_peer(self.local.id, caller.id, &announced)
+            .and_then(|()| announced.check_directory(caller.id, &caller.info));
         if let Err(reason) = self.admission.check_process(&caller).await {
+            // An old release fails that check because of its age, which is what the operator must hear.
+            let reason = supported.err().unwrap_or(reason);
             self.log_refusal(caller.id, &reason);
             return answer.refuse(link, &reason).await.map(|()| None);
         }
@@ -152,12 +160,6 @@ impl Service {
             answer.welcome(link, self.local.info(None)).await?;
             return Ok(Some(caller));
         }
-        let announced = link.announced();
-        let supported = self
-            .local
-            .announced()
-            .check_peer(self.local.id, caller.id, &announced)
-            .and_then(|()| announced.check_directory(caller.id, &caller.info));
         let admitted = match supported.and_then(|()| self.admission.admit(&caller, &announced)) {
             Ok(()) => self.admission.check_removal(&caller).await,
             refused => refused,

@@ -74,7 +74,7 @@ fn run(options: &PeerOptions, stopped: oneshot::Receiver<()>) -> io::Result<()> 
     })
 }
 
-async fn listen(options: &PeerOptions) -> io::Result<()> {
+pub(crate) async fn listen(options: &PeerOptions) -> io::Result<()> {
     let Some(accept) = &options.accept else {
         return Ok(());
     };

@@ -207,13 +207,17 @@ def test_redis_stays_the_primary_while_the_copy_exceeds_maxmemory(sources, nodes
     assert redis.call("INCR", "count") == 1
 
 
-def test_a_former_primary_gets_no_values_of_the_modules_that_it_lacks(sources, nodes):
+def test_a_former_primary_follows_without_the_values_of_modules_only_if_that_loss_is_accepted(sources, nodes):
     redis = sources.server()
     node = cut_over(nodes, redis)
     node.call("JSON.SET", "document", "$", "1")
     node.call("BF.ADD", "filter", "a")
     node.call("TS.ADD", "series", 1, 1)
     node.call("XADD", "stream", "IDMP", "producer", "id", "*", "f", "v")
+    node.await_log("disconnecting a replica")
+    assert redis.call("KEYS", "*") == []
+    for it in nodes:
+        it.call("CONFIG", "SET", "holdfast-replica-allow-loss", "yes")
     await_listed(kill_leader(nodes), redis)
     await_link(redis)
     assert redis.call("KEYS", "*") == ["stream"]

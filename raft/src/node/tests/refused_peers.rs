@@ -1,12 +1,14 @@
 //! Which peers are refused, and the reason that the operator sees.
 
+use std::cell::OnceCell;
+
 use super::*;
 use crate::transport::address_book::AddressBook;
 use crate::transport::frame::Link;
 use crate::transport::link_pool::LinkPool;
 use crate::transport::refusal_log::RefusalLog;
 use crate::transport::vote_gate::VoteGate;
-use crate::transport::{LocalNode, MembershipStatus, Purpose};
+use crate::transport::{LocalNode, MembershipStatus, Purpose, starting};
 use crate::types::ElectionTimeout;
 use crate::types::queue;
 use crate::types::{LogId, Members, StoredMembers};
@@ -20,6 +22,8 @@ pub(super) struct FakePeer {
     cluster: Option<ClusterId>,
     format_levels: FormatLevels,
     pub(super) membership_status: MembershipStatus,
+    /// Those of its first connection, so that all come from one process.
+    options: OnceCell<PeerOptions>,
 }
 
 impl FakePeer {
@@ -32,6 +36,7 @@ impl FakePeer {
             cluster: *cluster.disks[&1].cluster.lock().expect("no panic"),
             format_levels: FormatLevels::default(),
             membership_status: MembershipStatus::default(),
+            options: OnceCell::new(),
         }
     }
 
@@ -58,20 +63,33 @@ impl FakePeer {
         let local = self.local_node(cluster);
         let address = &local.listed(called).expect("a listed node").peer_address;
         let connecting = local.connect(to, address, Some(expected), purpose);
-        connecting.await.map(|(link, _)| link)
+        tokio::select! {
+            connected = connecting => connected.map(|(link, _)| link),
+            ended = starting::listen(&local.options) => panic!("no call back: {ended:?}"),
+        }
     }
 
-    fn local_node(&self, cluster: &Cluster) -> LocalNode {
+    /// It listens at an address of its own, where it can be called back.
+    fn new_options(&self, cluster: &Cluster) -> PeerOptions {
         let own = cluster.disks[&1].dir.path().to_owned();
-        let options = PeerOptions {
-            list: cluster.list.clone(),
+        let listener = std::net::TcpListener::bind("127.0.0.1:0").expect("a free port");
+        let mut list = cluster.list.clone();
+        list.retain(|it| it.id != self.id);
+        list.push(Listed {
+            id: self.id,
+            peer_address: listener.local_addr().expect("an address").to_string(),
+            client_address: format!("client-{}:1", self.id),
+        });
+        PeerOptions {
+            list,
             founding: Founding::Asks,
             secret: self.secret.to_vec(),
             belonging: Arc::new(
                 Belonging::new(self.cluster, Box::new(|_| Ok(())))
+                    .with_member(self.id, self.dir_id)
                     .with_format_levels(self.format_levels.clone()),
             ),
-            accept: None,
+            accept: Some(Arc::new(TcpAccept(vec![listener]))),
             dial: Arc::new(crate::TcpDial),
             seed: 0,
             dir: own,
@@ -79,7 +97,14 @@ impl FakePeer {
             snapshots: SNAPSHOTS,
             transfer_bytes_per_second: 0,
             clocks: PeerClocks::new(|| 0),
-        };
+        }
+    }
+
+    fn local_node(&self, cluster: &Cluster) -> LocalNode {
+        let options = self
+            .options
+            .get_or_init(|| self.new_options(cluster))
+            .clone();
         let (queue, _events) = queue::events(1 << 20);
         LocalNode {
             id: self.id,
@@ -95,7 +120,7 @@ impl FakePeer {
             election_timeout: ElectionTimeout::DEFAULT,
             vote_gate: VoteGate::new(Duration::ZERO),
             link_pool: LinkPool::default(),
-            starting_peers: crate::transport::starting::StartingPeers::default(),
+            starting_peers: starting::StartingPeers::default(),
             repair_queue: crate::transport::repair::RepairQueue::default(),
             snapshot_suspected: Arc::default(),
             standing: crate::transport::standing::Standing::default(),
