@@ -216,9 +216,10 @@ def test_a_former_primary_follows_without_the_values_of_modules_only_if_that_los
     node.call("XADD", "stream", "IDMP", "producer", "id", "*", "f", "v")
     node.await_log("disconnecting a replica")
     assert redis.call("KEYS", "*") == []
+    leader = kill_leader(nodes)
     for it in nodes:
         it.call("CONFIG", "SET", "holdfast-replica-allow-loss", "yes")
-    await_listed(kill_leader(nodes), redis)
+    await_listed(leader, redis)
     await_link(redis)
     assert redis.call("KEYS", "*") == ["stream"]
     assert dict(redis.call("XINFO", "STREAM", "stream"))["iids-tracked"] == 1

@@ -168,13 +168,13 @@ fn corruption_of_the_last_unsealed_frame_looks_like_a_torn_tail() {
     let unsealed = disk.copy();
     let before = run.model.after.len() - 2;
     // The last frame is that of `wait`; the one before it holds the entry or both were one group.
-    let name = unsealed.files()[0].0.clone();
-    let last_block = unsealed
-        .bytes(&name)
-        .iter()
-        .rposition(|b| *b != 0)
-        .expect("not empty")
-        / 4096;
+    // If each write had a frame of its own, the last one is in the second segment.
+    let last_in = |(name, _): (String, _)| {
+        let last_byte = unsealed.bytes(&name).iter().rposition(|b| *b != 0)?;
+        Some((name, last_byte / 4096))
+    };
+    let used = unsealed.files().into_iter().filter_map(last_in);
+    let (name, last_block) = used.max().expect("not empty");
     unsealed.rot(&name, last_block * 4096 + 70, |byte| byte ^ 1, 1);
     let (wal, recovery) = open(&unsealed).expect("cut, not refused: nobody can know");
     assert!(recovery.cut.is_some());
