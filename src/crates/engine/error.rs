@@ -10,6 +10,7 @@ mod data;
 mod eight;
 mod json;
 mod ledger;
+mod limits;
 mod moves;
 mod streams;
 mod time_series;
@@ -788,19 +789,5 @@ pub enum CommandError {
 impl From<ClusterError> for CommandError {
     fn from(error: ClusterError) -> Self {
         Self::Cluster(Box::new(error))
-    }
-}
-
-impl CommandError {
-    /// Whether a limit on work or size has stopped a command that Redis would have run.
-    #[must_use]
-    pub const fn is_own_limit(&self) -> bool {
-        matches!(
-            self,
-            Self::OutputTooLarge
-                | Self::ScriptEffectsTooLarge
-                | Self::SearchTooLong(_)
-                | Self::Json(JsonError::TooLarge | JsonError::TooManySteps)
-        )
     }
 }
