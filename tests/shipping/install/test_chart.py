@@ -98,8 +98,12 @@ def test_the_charts_copies_are_current_and_no_links(scratch: Path) -> None:
 def test_the_server_reads_the_listed_options_and_no_others_from_files(server: str, scratch: Path) -> None:
     listed = {f"HOLDFAST_{name.upper().replace('-', '_')}" for name in (CHART / "files/options.txt").read_text().splitlines()[1:]}
     tried = listed | {f"{name}_FILE" for name in listed}
-    done = subprocess.run([server, "--check-config"], env=dict.fromkeys(tried, ""), cwd=scratch, capture_output=True, text=True, check=True)
-    assert set(re.findall(r'variable="?(\w+)', done.stdout + done.stderr)) == tried - listed
+
+    def is_unknown(variable: str) -> bool:
+        done = subprocess.run([server, "--check-config"], env={variable: "1"}, cwd=scratch, capture_output=True, text=True, check=False)
+        return f"{variable}: this environment variable names no option" in done.stderr
+
+    assert set(filter(is_unknown, tried)) == tried - listed
 
 
 @pytest.mark.parametrize("reconciler", ["", "hooks"])
