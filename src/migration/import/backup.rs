@@ -31,8 +31,8 @@ const BACKUP_FILE: &str = "holdfast-backup";
 const GENERATIONS_FOLDER: &str = "generations";
 /// Begins the doctor's warning that it has not restored the newest generation.
 const SUPERSEDED_PREFIX: &str = "WARNING: another database has taken";
-/// Begins its warning that the database had no keys yet.
-const TOO_EARLY_PREFIX: &str = "WARNING: this time is before the first write";
+/// Begins each line about a part that it has left undone.
+const NOT_DONE_PREFIX: &str = "NOT DONE: ";
 /// Begins the line with the time of the restored state, which ends at a comma.
 const MOMENT_PREFIX: &str = "the chosen moment is ";
 const KEY_FILE_VARIABLE: &str = "HOLDFAST_BACKUP_KEY_FILE";
@@ -90,21 +90,23 @@ impl Input {
         let output = output.map_err(ImportError::Mark)?;
         let output = String::from_utf8_lossy(&output);
         let said = last_lines(&output);
-        if !status.success() {
+        let superseded = output.lines().find(|it| it.starts_with(SUPERSEDED_PREFIX));
+        let not_done = Vec::from_iter(
+            output
+                .lines()
+                .filter_map(|it| it.strip_prefix(NOT_DONE_PREFIX)),
+        );
+        // The caller decides about a superseded backup, because the other database may be this one.
+        let is_only_superseded =
+            status.code() == Some(1) && superseded.is_some() && not_done.len() == 1;
+        if !status.success() && !is_only_superseded {
             let reason = format!("{DOCTOR} failed ({status}): {said}");
             return Err(ImportError::Backup(reason));
-        }
-        if let Some(warning) = output.lines().find(|it| it.starts_with(TOO_EARLY_PREFIX)) {
-            let reason = warning.trim_start_matches("WARNING: ");
-            return Err(ImportError::Backup(format!(
-                "{reason}; give a later time, or none"
-            )));
         }
         info!(report = said, "restored the backup");
         for warning in output.lines().filter_map(|it| it.strip_prefix("WARNING: ")) {
             warn!(warning, "the restored backup may not be the intended state");
         }
-        let superseded = output.lines().find(|it| it.starts_with(SUPERSEDED_PREFIX));
         let moment = output
             .lines()
             .find_map(|it| it.strip_prefix(MOMENT_PREFIX)?.split(',').next());

@@ -2,7 +2,7 @@
 //!
 //! | file | job |
 //! |---|---|
-//! | `error`, `outcome` | why a subcommand failed, and its exit status |
+//! | `error`, `outcome` | why a subcommand failed; what it has left undone, and its exit status |
 //! | `report`, `target` | the findings about an input, and what each server would do with it |
 //! | `output_file`, `output_folder` | atomic creation of outputs |
 //! | `stdio`, `progress` | printing, the progress bar, and interruption by signals |

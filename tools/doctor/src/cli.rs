@@ -37,7 +37,7 @@ use std::path::PathBuf;
 use clap::{ArgMatches, CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
 
 use crate::base::error::DoctorError;
-use crate::base::outcome::Outcome;
+use crate::base::outcome::Shortfall;
 use crate::base::progress::Interrupt;
 use crate::base::stdio::{note, print};
 
@@ -60,11 +60,11 @@ Examples:
   holdfast-doctor memory dump.rdb --as html --output memory.html
 
 Exit status:
-  0  the input is intact, or nothing was lost
-  1  the input is damaged, or data was lost
+  0  all that was asked for is done
+  1  a part is not done, data was lost, or the input is damaged
   2  invalid command line
   3  unsupported file type or version
-  4  the operation failed";
+  4  the operation failed or was refused";
 
 /// The subcommands.
 #[derive(Debug, Subcommand)]
@@ -125,11 +125,11 @@ pub fn grammar() -> clap::Command {
     Cli::command()
 }
 
-/// Runs what [`command`] has parsed.
+/// Runs what [`command`] has parsed, and returns what it has left undone.
 ///
 /// # Errors
 /// If it could not do its work at all.
-pub fn run(matches: &ArgMatches) -> Result<Outcome, DoctorError> {
+pub fn run(matches: &ArgMatches) -> Result<Shortfall, DoctorError> {
     let cli =
         Cli::from_arg_matches(matches).map_err(|error| DoctorError::Usage(error.to_string()))?;
     let times = times::explain(matches);
@@ -145,7 +145,7 @@ pub fn run(matches: &ArgMatches) -> Result<Outcome, DoctorError> {
             last_words += &next_step::with_rivals(input);
         }
     }
-    let outcome = run_subcommand(&cli.command, times)?;
+    let shortfall = run_subcommand(&cli.command, times)?;
     match &cli.command {
         _ if last_words.is_empty() => {}
         Command::Check(check::CheckArguments { json: false, .. }) | Command::Repair(_) => {
@@ -154,30 +154,30 @@ pub fn run(matches: &ArgMatches) -> Result<Outcome, DoctorError> {
         // Standard output may hold data.
         _ => note(last_words.trim_end()),
     }
-    Ok(outcome)
+    Ok(shortfall)
 }
 
-fn run_subcommand(command: &Command, times: Vec<String>) -> Result<Outcome, DoctorError> {
+fn run_subcommand(command: &Command, times: Vec<String>) -> Result<Shortfall, DoctorError> {
     let interrupt = Interrupt::install;
     match command {
-        Command::Check(arguments) => check::run(arguments, &interrupt()?),
-        Command::Inspect(arguments) => inspect::run(arguments, &interrupt()?),
+        Command::Check(arguments) => check::run(arguments, &interrupt()?).map(Into::into),
+        Command::Inspect(arguments) => inspect::run(arguments, &interrupt()?).map(Into::into),
         Command::Convert(arguments) => convert::run(arguments, &interrupt()?),
         Command::Split(arguments) => merge::split(arguments, &interrupt()?),
         Command::Merge(arguments) => merge::merge(arguments, &interrupt()?),
         Command::Diff(arguments) => diff::run(arguments, &interrupt()?),
-        Command::Memory(arguments) => memory::run(arguments, &interrupt()?),
+        Command::Memory(arguments) => memory::run(arguments, &interrupt()?).map(Into::into),
         Command::History(arguments) => history::run(arguments, times, &interrupt()?),
-        Command::Man(arguments) => man::man(arguments),
-        Command::Completions(arguments) => man::completions(arguments),
+        Command::Man(arguments) => man::man(arguments).map(Into::into),
+        Command::Completions(arguments) => man::completions(arguments).map(Into::into),
         Command::Repair(arguments) => repair::run(arguments, &interrupt()?),
         Command::Restore(arguments) => restore::run(arguments, &interrupt()?),
         Command::Backup(arguments) => backup::run(arguments, &interrupt()?),
-        Command::Keygen(arguments) => keys::keygen(arguments),
+        Command::Keygen(arguments) => keys::keygen(arguments).map(Into::into),
         Command::Journal(command) => journal::run(command),
-        Command::Ledger(command) => ledger::run(command, &interrupt()?),
-        Command::Migrate(arguments) => migrate::run(arguments, &interrupt()?),
-        Command::Recover(arguments) => recover::run(arguments, &interrupt()?),
+        Command::Ledger(command) => ledger::run(command, &interrupt()?).map(Into::into),
+        Command::Migrate(arguments) => migrate::run(arguments, &interrupt()?).map(Into::into),
+        Command::Recover(arguments) => recover::run(arguments, &interrupt()?).map(Into::into),
         Command::Trial(arguments) => trial::run(arguments, &interrupt()?),
     }
 }

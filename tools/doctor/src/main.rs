@@ -25,7 +25,10 @@ fn main() -> ExitCode {
         ));
     }
     match cli::run(&matches) {
-        Ok(outcome) => outcome.into(),
+        Ok(shortfall) => {
+            shortfall.say();
+            shortfall.outcome().into()
+        }
         Err(error) => {
             note(&format!("holdfast-doctor: {}", error.with_causes()));
             error.outcome().into()

@@ -6,6 +6,7 @@
 use std::fmt::{self, Write as _};
 use std::path::{Path, PathBuf};
 
+use serde::ser::SerializeMap as _;
 use serde::{Serialize, Serializer};
 
 use super::outcome::Outcome;
@@ -45,23 +46,35 @@ pub enum Trust {
 }
 
 /// A key, with its database.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct KeyName {
     /// The database's number.
     pub database: u64,
-    /// Its name; in JSON each byte is one character.
-    #[serde(serialize_with = "bytes_as_characters")]
+    /// Its name.
     pub key: Vec<u8>,
+}
+
+/// As in JSON lines, a name that is not ASCII says whether it is text, or has one character per byte.
+impl Serialize for KeyName {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let (key, charset) = match std::str::from_utf8(&self.key) {
+            Ok(text) => (text.to_owned(), "utf-8"),
+            Err(_) => (characters(&self.key), "bytes"),
+        };
+        let mut members = serializer.serialize_map(None)?;
+        members.serialize_entry("database", &self.database)?;
+        members.serialize_entry("key", &key)?;
+        if !key.is_ascii() {
+            members.serialize_entry("charset", charset)?;
+        }
+        members.end()
+    }
 }
 
 /// Bytes one to one as the characters U+0000 to U+00FF, which JSON can hold without loss.
 #[must_use]
 pub fn characters(bytes: &[u8]) -> String {
     bytes.iter().map(|byte| char::from(*byte)).collect()
-}
-
-fn bytes_as_characters<S: Serializer>(bytes: &[u8], serializer: S) -> Result<S::Ok, S::Error> {
-    serializer.serialize_str(&characters(bytes))
 }
 
 /// The inverse of `characters`.

@@ -1,22 +1,17 @@
-//! The flags that control how bytes are encoded in JSON lines and CSV.
+//! The flag that controls how bytes are encoded in JSON lines and CSV.
 
 use clap::Args;
-
-/// How JSON lines are read and written.
-#[derive(Args, Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct JsonOptions {
-    /// JSON lines hold UTF-8 text, not one character per byte
-    #[arg(long)]
-    pub utf8: bool,
-}
 
 /// How text formats are read and written.
 #[derive(Args, Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct TextOptions {
-    #[command(flatten)]
-    #[allow(missing_docs)]
-    pub json: JsonOptions,
-    /// In CSV, put ' before cells that a spreadsheet would run as formulas
+    /// Bytes in place of UTF-8 text: JSON lines have one character per byte, and CSV escapes nothing
     #[arg(long)]
+    pub raw: bool,
+    /// Read JSON lines without `charset` as UTF-8 text, whatever they look like
+    #[arg(long, hide = true, conflicts_with = "raw")]
+    pub utf8: bool,
+    /// The default, which older command lines name
+    #[arg(long, hide = true, conflicts_with = "raw")]
     pub escape_formulas: bool,
 }

@@ -1,6 +1,6 @@
 //! `backup`: copies a node's history to a directory or to S3.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::Args;
@@ -8,10 +8,10 @@ use clap::Args;
 use super::flags::{Shared as _, Takes};
 use super::keys::Encryption;
 use crate::base::error::DoctorError;
-use crate::base::outcome::Outcome;
+use crate::base::outcome::Shortfall;
 use crate::base::progress::Interrupt;
-use crate::base::stdio::{note, print};
-use crate::inputs::backup::store::Access;
+use crate::base::stdio::print;
+use crate::inputs::backup::store::{Access, is_s3};
 use crate::ops::backup::{self, BackupOptions};
 
 const EXAMPLES: &str = "Uploads the base snapshots and committed log entries that the backup lacks, reads them back, and
@@ -84,7 +84,7 @@ fn duration(text: &str) -> Result<Duration, String> {
 pub(crate) fn run(
     arguments: &BackupArguments,
     interrupt: &Interrupt,
-) -> Result<Outcome, DoctorError> {
+) -> Result<Shortfall, DoctorError> {
     let access = Access {
         outlasts_outages: !arguments.follow,
         ..arguments.encryption.access(interrupt)?
@@ -101,19 +101,30 @@ pub(crate) fn run(
         base_interval: arguments.base_interval,
         chunk_bytes: arguments.chunk_bytes,
     };
+    if is_inside(&options.to, &options.source) {
+        return Err(DoctorError::NothingDone {
+            path: options.to,
+            what: "this is inside the data directory, and would be lost with it; choose another location".to_owned(),
+        });
+    }
     if arguments.take_over {
         print(&backup::take_over(&options, interrupt)?)?;
-        return Ok(Outcome::Good);
+        return Ok(Shortfall::default());
     }
     let report = backup::backup(&options, interrupt)?;
-    if let (Ok(source), Ok(to)) = (options.source.canonicalize(), options.to.canonicalize())
-        && to.starts_with(source)
-    {
-        note("warning: this backup is inside the data directory, and would be lost with it");
-    }
     print(&match arguments.json {
         true => serde_json::to_string_pretty(&report).expect("a report has no odd keys") + "\n",
         false => report.to_text(),
     })?;
-    Ok(report.outcome())
+    Ok(report.shortfall())
+}
+
+/// Whether a location, which need not exist yet, is below a directory.
+fn is_inside(location: &Path, directory: &Path) -> bool {
+    let resolved = || {
+        let absolute = std::path::absolute(location).ok()?;
+        absolute.ancestors().find_map(|it| it.canonicalize().ok())
+    };
+    let both = resolved().zip(directory.canonicalize().ok());
+    !is_s3(location) && both.is_some_and(|(location, directory)| location.starts_with(directory))
 }

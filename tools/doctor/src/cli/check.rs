@@ -108,7 +108,7 @@ pub(crate) fn run(
     };
     input.complete(&mut report);
     if input.is_copy() {
-        refuse_encoded(&mut report);
+        refuse_encoded(&input, &mut report);
     }
     if kind == InputKind::AofDirectory {
         report.findings.extend(image_beside(path));
@@ -289,10 +289,10 @@ fn examine(
     Ok((report, LostKeys::Counted))
 }
 
-/// Only Holdfast decompresses a file or restores its line ends.
-fn refuse_encoded(report: &mut Report) {
+/// Only Holdfast decompresses a file or restores its line ends. No server skips blank lines.
+fn refuse_encoded(input: &Input, report: &mut Report) {
     let others = report.verdicts.iter_mut();
-    for verdict in others.filter(|verdict| verdict.target != Target::Holdfast) {
+    for verdict in others.filter(|it| it.target != Target::Holdfast || input.has_blank_lines) {
         if let Action::Loads { .. } | Action::Loses { .. } = verdict.action {
             let reason = "it needs the decoded file, which `convert` writes".to_owned();
             verdict.action = Action::Refuses { reason };

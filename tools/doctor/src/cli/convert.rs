@@ -8,23 +8,23 @@ use holdfast_files::OnlyPart;
 
 use super::flags::{Shared as _, Takes};
 use super::next_step;
-use super::output::warn_of_name;
+use super::output::form_for;
 use super::server_folder::{Server, ServerParser};
 use crate::base::error::DoctorError;
 use crate::base::memory_bound::MemoryBound;
-use crate::base::outcome::Outcome;
+use crate::base::outcome::{Outcome, Shortfall};
 use crate::base::progress::Interrupt;
 use crate::base::stdio::{OUTPUT, note, print};
 use crate::base::text_options::TextOptions;
-use crate::encode::format::Form;
+use crate::encode::format::{Form, Wanted};
 use crate::encode::loss_text;
 use crate::ops::convert::{Changes, Conversion, Converted, TtlChange};
 use crate::ops::exclusions::Exclusions;
 use crate::ops::selection::{Selection, is_standard_output};
 
 const EXAMPLES: &str = "\
-Data that the format cannot hold is listed, and the exit status is then 1. In JSON, each byte
-becomes one character from U+0000 to U+00FF, unless --utf8 is given. Module values are kept in RDB
+Data that the format cannot hold is listed, and the exit status is then 1. So it is if no key
+matches a filter. Text is UTF-8, and formulas in CSV are escaped, unless --raw is given. Module values are kept in RDB
 files, which a server can load only with that module.
 
 Examples:
@@ -40,9 +40,9 @@ Examples:
 pub(super) struct ConvertArguments {
     /// The file or directory to read
     pub(super) input: PathBuf,
-    /// The output format
-    #[arg(long, value_enum, default_value_t = Form::Rdb9)]
-    pub(super) to: Form,
+    /// The output format [default: by the output's name, or rdb9]
+    #[arg(long, value_enum)]
+    pub(super) to: Option<Form>,
     /// Write --output as a data directory that this server can start from, with or without appendonly
     #[arg(long = "for", value_parser = ServerParser, conflicts_with = "to", requires = "output")]
     server: Option<Server>,
@@ -64,11 +64,14 @@ pub(super) struct ConvertArguments {
 pub(crate) fn run(
     arguments: &ConvertArguments,
     interrupt: &Interrupt,
-) -> Result<Outcome, DoctorError> {
+) -> Result<Shortfall, DoctorError> {
     let conversion = Conversion {
         inputs: &[&arguments.input],
         selection: &arguments.selection,
-        form: arguments.server.map_or(arguments.to, Server::form),
+        form: match arguments.server {
+            Some(server) => server.form(),
+            None => form_for(&arguments.output, arguments.to, Form::Rdb9)?,
+        },
         bound: arguments.bound,
         interrupt,
     };
@@ -81,7 +84,7 @@ pub(crate) fn run(
     let Some(server) = arguments.server else {
         return convert(&arguments.output);
     };
-    let (outcome, last_database) =
+    let (shortfall, last_database) =
         server.write_folder(&arguments.input, &arguments.output, interrupt, convert)?;
     if OnlyPart::of(&arguments.input).is_none() {
         print(&next_step::start(
@@ -91,7 +94,7 @@ pub(crate) fn run(
             last_database,
         ))?;
     }
-    Ok(outcome)
+    Ok(shortfall)
 }
 
 /// Writes keys to a file or to standard output, and says what was written and lost.
@@ -100,17 +103,27 @@ pub(super) fn write(
     text: TextOptions,
     changes: &Changes,
     output: &Path,
-) -> Result<Outcome, DoctorError> {
+) -> Result<Shortfall, DoctorError> {
     let converted = if is_standard_output(output) {
         let stream = BufWriter::new(io::stdout().lock());
         conversion
             .to_stream(text, changes, stream, OUTPUT.as_ref())?
             .1
     } else {
-        warn_of_name(output, conversion.form.ending(), "--to");
         conversion.to_file(text, changes, output)?
     };
-    Ok(say(&converted))
+    let wanted = changes.exclusions.wanted_with(conversion.selection);
+    Ok(say(&converted).and(unmatched(wanted, [&converted])))
+}
+
+/// A filter that matches no key is likely mistyped.
+pub(super) fn unmatched<'c>(
+    wanted: Wanted,
+    outputs: impl IntoIterator<Item = &'c Converted>,
+) -> Shortfall {
+    let is_empty = |it: &Converted| it.keys == 0 && it.losses.is_empty();
+    let is_unmatched = wanted == Wanted::SelectedKeys && outputs.into_iter().all(is_empty);
+    Shortfall::default().with(is_unmatched.then(|| "no key matches the filters".to_owned()))
 }
 
 /// Says on standard error which commands and keys a result lacks.
@@ -125,7 +138,7 @@ pub(super) fn say_skipped(skipped: &[String]) -> Outcome {
 }
 
 /// Says on standard error what was written and what was lost.
-pub(super) fn say(converted: &Converted) -> Outcome {
+pub(super) fn say(converted: &Converted) -> Shortfall {
     note(&format!("{} keys written", converted.keys));
     for (what, lost) in &converted.losses {
         note(&loss_text::line(what, lost));
@@ -133,8 +146,8 @@ pub(super) fn say(converted: &Converted) -> Outcome {
             note(&format!("  of key {key}"));
         }
     }
-    match converted.losses.is_empty() {
+    Shortfall::from(match converted.losses.is_empty() {
         true => Outcome::Good,
         false => Outcome::Damaged,
-    }
+    })
 }

@@ -10,16 +10,16 @@ use serde::Serialize;
 use self::servers::ServerArguments;
 use crate::base::error::DoctorError;
 use crate::base::memory_bound::MemoryBound;
-use crate::base::outcome::Outcome;
+use crate::base::outcome::{Outcome, Shortfall};
 use crate::base::progress::Interrupt;
 use crate::base::stdio::print;
-use crate::base::text_options::JsonOptions;
+use crate::base::text_options::TextOptions;
 use crate::ops::diff::{self, Detailed, LISTED_MAX, Request};
 use crate::ops::exclusions::Exclusions;
 use crate::ops::selection::Selection;
 
 const EXAMPLES: &str = "\
-The exit status is 1 if the inputs differ, or hold commands that cannot be replayed.
+The exit status is 1 if the inputs differ, hold commands that cannot be replayed, or have no selected key.
 
 Two URLs compare running servers, with all their shards and databases: redis://[[user]:password@]host[:port][/database],
 or rediss:// for TLS. A key that differs is read again, since a write may still be in transit.
@@ -51,7 +51,7 @@ pub(super) struct DiffArguments {
     #[command(flatten)]
     exclusions: Exclusions,
     #[command(flatten)]
-    pub(super) lines: JsonOptions,
+    pub(super) lines: TextOptions,
     #[command(flatten)]
     pub(super) bound: MemoryBound,
     #[command(flatten, next_help_heading = "Running servers")]
@@ -79,7 +79,7 @@ impl DiffArguments {
 pub(crate) fn run(
     arguments: &DiffArguments,
     interrupt: &Interrupt,
-) -> Result<Outcome, DoctorError> {
+) -> Result<Shortfall, DoctorError> {
     let is_equal = match (url_of(&arguments.first), url_of(&arguments.second)) {
         (None, None) => compare_files(arguments, interrupt)?,
         (Some(first), Some(second)) => compare_servers(arguments, [first, second], interrupt)?,
@@ -89,11 +89,11 @@ pub(crate) fn run(
             return Err(DoctorError::Usage(what.to_owned()));
         }
     };
-    Ok(if is_equal {
+    Ok(Shortfall::from(if is_equal {
         Outcome::Good
     } else {
         Outcome::Damaged
-    })
+    }))
 }
 
 fn url_of(input: &Path) -> Option<&str> {

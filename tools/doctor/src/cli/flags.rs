@@ -13,8 +13,8 @@ use crate::ops::restore::parse_moment;
 use crate::ops::selection::{Selection, is_standard_output};
 
 /// The forms of a time, as the end of a help text.
-const TIME_FORMS: &str = "Write \"10m ago\", 2026-11-25T04:30:00+01:00, 2026-11-25 \
-    for midnight at its start, or Unix seconds or milliseconds. Without an offset, a time is UTC";
+const TIME_FORMS: &str = "Write \"10m ago\", 2026-11-25T04:30:00+01:00, 2026-11-25T03:30:00Z, \
+    or Unix seconds or milliseconds. A time needs its offset";
 
 /// The kinds of values.
 #[derive(Clone, Copy, Debug)]
@@ -86,6 +86,5 @@ fn without_stream(path: PathBuf, why: &str) -> Result<PathBuf, String> {
 }
 
 fn unix_second(text: &str) -> Result<i64, String> {
-    let second = parse_moment(text).map(|ms| ms / 1000);
-    second.or_else(|expected| text.parse().map_err(|_| expected))
+    parse_moment(text).map(|ms| ms / 1000)
 }

@@ -9,18 +9,18 @@ use super::flags::{Shared as _, Takes};
 use super::keys::KeyFile;
 use super::output;
 use crate::base::error::DoctorError;
-use crate::base::outcome::Outcome;
+use crate::base::outcome::Shortfall;
 use crate::base::progress::Interrupt;
 use crate::base::report::unprintable;
 use crate::base::stdio::note;
-use crate::base::text_options::JsonOptions;
+use crate::base::text_options::TextOptions;
 use crate::ops::history::{self, Filter, Format, Length, Query, Window};
 
 const EXAMPLES: &str = "\
 Each line has the log index, the wall time, the database and the command as it was logged.
 FLUSHALL, FLUSHDB and SWAPDB are listed for every key. Write KEY as it is printed: \\x00 stands for
-one byte. The range that was searched, and any gaps in it, go to standard error. The node may be
-running.
+one byte. The range that was searched, and any gaps in it, go to standard error. After a gap,
+the exit status is 1. The node may be running.
 
 Examples:
   holdfast-doctor history /var/lib/holdfast acct:42
@@ -68,7 +68,7 @@ pub(super) struct HistoryArguments {
     #[arg(long)]
     pub(super) json: bool,
     #[command(flatten)]
-    lines: JsonOptions,
+    lines: TextOptions,
 }
 
 /// `times` says how the times were understood, for a summary in JSON.
@@ -76,7 +76,7 @@ pub(crate) fn run(
     arguments: &HistoryArguments,
     times: Vec<String>,
     interrupt: &Interrupt,
-) -> Result<Outcome, DoctorError> {
+) -> Result<Shortfall, DoctorError> {
     let query = query_of(arguments)?;
     let access = arguments.key_file.access(interrupt);
     if arguments.audit && !arguments.json {
@@ -84,17 +84,16 @@ pub(crate) fn run(
             "a database from release 0.5.0 or older has audit records only since its RAFT UPGRADE",
         );
     }
-    let utf8 = arguments.json && arguments.lines.utf8;
     let (input, archive) = (&arguments.input, arguments.archive.as_deref());
-    let listed = output::stream(JsonOptions { utf8 }, |out| {
+    let listed = output::stream(arguments.json.then_some(arguments.lines), |out| {
         history::list(input, archive, &access, &query, interrupt, out)
     })?;
     let Some(mut coverage) = listed else {
-        return Ok(Outcome::Good);
+        return Ok(Shortfall::default());
     };
     coverage.times = times;
     note(&coverage.summary(query.format));
-    Ok(coverage.outcome())
+    Ok(coverage.shortfall())
 }
 
 fn query_of(arguments: &HistoryArguments) -> Result<Query, DoctorError> {

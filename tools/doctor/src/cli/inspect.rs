@@ -15,7 +15,7 @@ use crate::base::outcome::Outcome;
 use crate::base::progress::Interrupt;
 use crate::base::report::{Finding, printable, unprintable};
 use crate::base::stdio::{OUTPUT, note};
-use crate::base::text_options::JsonOptions;
+use crate::base::text_options::TextOptions;
 use crate::encode::{loss_text, write_key};
 use crate::inputs::detect::InputKind;
 use crate::inputs::open::Input;
@@ -86,7 +86,7 @@ pub(super) struct InspectArguments {
     #[command(flatten)]
     exclusions: Exclusions,
     #[command(flatten)]
-    pub(super) lines: JsonOptions,
+    pub(super) lines: TextOptions,
     #[command(flatten)]
     pub(super) bound: MemoryBound,
 }
@@ -112,8 +112,7 @@ pub(crate) fn run(
         input.warn_of_part();
     }
     let is_json_lines = arguments.json && (arguments.keys || arguments.key.is_some());
-    let utf8 = is_json_lines && arguments.lines.utf8;
-    let shown = output::stream(JsonOptions { utf8 }, |out| {
+    let shown = output::stream(is_json_lines.then_some(arguments.lines), |out| {
         show(arguments, path, kind, interrupt, out)
     });
     Ok(shown
@@ -316,7 +315,7 @@ fn show_key(
         });
     };
     let written = match arguments.json {
-        true => out.write_all(&convert::json_of(&key)),
+        true => out.write_all(&convert::json_of(&key, arguments.lines)),
         false => write_key(&key, out),
     };
     written.map_err(not_taken())?;

@@ -11,7 +11,7 @@ use super::flags::{Shared as _, Takes};
 use super::keys::{Encryption, KeyFile};
 use super::times::Period;
 use crate::base::error::DoctorError;
-use crate::base::outcome::Outcome;
+use crate::base::outcome::{Outcome, Shortfall};
 use crate::base::progress::Interrupt;
 use crate::base::report::printable;
 use crate::base::stdio::note;
@@ -31,7 +31,7 @@ Examples:
 
 Exit status:
   0  done
-  1  a file is damaged or missing, or `archive` found lost entries or trimmed unread ones
+  1  a file is damaged or missing, entries are lost or were trimmed unread, or the archive ends before the period
   2  invalid command line
   3  a newer version wrote the archive
   4  no such stream, an outage, a wrong key, another deployment's archive, or a refused stream";
@@ -107,10 +107,10 @@ pub(super) struct ReadArguments {
     login: Login,
 }
 
-pub(super) fn run(command: &JournalCommand) -> Result<Outcome, DoctorError> {
+pub(super) fn run(command: &JournalCommand) -> Result<Shortfall, DoctorError> {
     let interrupt = Interrupt::install()?;
     match command {
-        JournalCommand::Archive(arguments) => run_archive(arguments, &interrupt),
+        JournalCommand::Archive(arguments) => run_archive(arguments, &interrupt).map(Into::into),
         JournalCommand::Read(arguments) => run_read(arguments, &interrupt),
     }
 }
@@ -156,7 +156,7 @@ fn run_archive(
     )
 }
 
-fn run_read(arguments: &ReadArguments, interrupt: &Interrupt) -> Result<Outcome, DoctorError> {
+fn run_read(arguments: &ReadArguments, interrupt: &Interrupt) -> Result<Shortfall, DoctorError> {
     let endpoint = |url: &str| Endpoint::new("--live", url, &arguments.login);
     let live = arguments.live.as_deref().map(endpoint).transpose()?;
     let of_url = live.as_ref().and_then(|live| live.address().database);
@@ -182,6 +182,6 @@ fn run_read(arguments: &ReadArguments, interrupt: &Interrupt) -> Result<Outcome,
     let result = read::read(&*store, live.as_ref(), range, &mut out, interrupt);
     Ok(result.unwrap_or_else(|error| {
         note(&format!("holdfast-doctor: {}: {error}", printable(key)));
-        error.outcome()
+        error.outcome().into()
     }))
 }

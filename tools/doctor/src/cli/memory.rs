@@ -16,7 +16,7 @@ use crate::base::outcome::Outcome;
 use crate::base::output_file::OutputFile;
 use crate::base::progress::Interrupt;
 use crate::base::stdio::{OUTPUT, note};
-use crate::base::text_options::JsonOptions;
+use crate::base::text_options::TextOptions;
 use crate::ops::exclusions::Exclusions;
 use crate::ops::memory::{
     KEY_COLUMNS, MemoryReport, Settings, Writer, for_each_estimate, key_line, tally, to_csv,
@@ -45,16 +45,29 @@ pub(super) enum Format {
     Html,
 }
 
+impl Format {
+    const ALL: [Self; 4] = [Self::Text, Self::Csv, Self::Json, Self::Html];
+
+    const fn ending(self) -> &'static str {
+        match self {
+            Self::Text => "text",
+            Self::Csv => "csv",
+            Self::Json => "json",
+            Self::Html => "html",
+        }
+    }
+}
+
 /// Arguments of `memory`.
 #[derive(Args, Debug)]
 #[command(after_help = EXAMPLES)]
 pub(super) struct MemoryArguments {
     /// The file or directory to read
     pub(super) input: PathBuf,
-    /// The report format
-    #[arg(long = "as", value_enum, default_value_t = Format::Text)]
+    /// The report format [default: by the output's name, or text]
+    #[arg(long = "as", value_enum)]
     #[arg(default_value_if("json", "true", "json"))]
-    pub(super) format: Format,
+    pub(super) format: Option<Format>,
     /// The same as --as json
     #[arg(id = "json", long = "json", conflicts_with = "format")]
     _json: bool,
@@ -78,7 +91,7 @@ pub(super) struct MemoryArguments {
     #[command(flatten)]
     exclusions: Exclusions,
     #[command(flatten)]
-    pub(super) lines: JsonOptions,
+    pub(super) lines: TextOptions,
     #[command(flatten)]
     pub(super) bound: MemoryBound,
 }
@@ -95,7 +108,14 @@ pub(crate) fn run(
     arguments: &MemoryArguments,
     interrupt: &Interrupt,
 ) -> Result<Outcome, DoctorError> {
-    if arguments.keys && matches!(arguments.format, Format::Json | Format::Html) {
+    let name = arguments.output.clone().unwrap_or_default();
+    let format = output::choose(
+        &name,
+        ("--as", arguments.format),
+        &Format::ALL,
+        Format::ending,
+    )?;
+    if arguments.keys && matches!(format, Format::Json | Format::Html) {
         let what = "--keys writes CSV; `inspect --keys --json` lists keys as JSON";
         return Err(DoctorError::Usage(what.to_owned()));
     }
@@ -107,25 +127,19 @@ pub(crate) fn run(
         .as_ref()
         .filter(|it| !is_standard_output(it))
     else {
-        let written = output::stream(JsonOptions::default(), |out| {
-            write(arguments, &source, interrupt, out)
+        let written = output::stream(None, |out| {
+            write(arguments, format, &source, interrupt, out)
         });
         return Ok(written?.unwrap_or(Outcome::Good));
     };
-    let ending = match arguments.format {
-        Format::Text if !arguments.keys => "text",
-        Format::Text | Format::Csv => "csv",
-        Format::Json => "json",
-        Format::Html => "html",
-    };
-    output::warn_of_name(path, ending, "--as");
     let mut file = OutputFile::create(path)?;
-    let outcome = write(arguments, &source, interrupt, &mut file)?;
+    let outcome = write(arguments, format, &source, interrupt, &mut file)?;
     file.finish().map(|()| outcome)
 }
 
 fn write(
     arguments: &MemoryArguments,
+    format: Format,
     source: &Source,
     interrupt: &Interrupt,
     out: &mut dyn Write,
@@ -141,7 +155,7 @@ fn write(
         (&arguments.selection, &arguments.exclusions),
         Writer::of(source),
     );
-    let is_csv = arguments.keys || arguments.format == Format::Csv;
+    let is_csv = arguments.keys || format == Format::Csv;
     if is_csv && !matches!(writer, Writer::Unknown) {
         note(&writer.text());
     }
@@ -158,7 +172,7 @@ fn write(
         })?
     } else {
         let (report, skipped) = tally(source, filters, &settings, interrupt)?;
-        put(&match arguments.format {
+        put(&match format {
             Format::Text => format!("{}\n{}", writer.text(), to_text(&report)),
             Format::Csv => to_csv(&report),
             Format::Json => {

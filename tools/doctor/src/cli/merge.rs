@@ -4,11 +4,12 @@ use std::path::{Path, PathBuf};
 
 use clap::{ArgGroup, Args};
 
-use super::convert::{say, write};
+use super::convert::{say, unmatched, write};
 use super::flags::{Shared as _, Takes};
+use super::output::form_for;
 use crate::base::error::DoctorError;
 use crate::base::memory_bound::MemoryBound;
-use crate::base::outcome::Outcome;
+use crate::base::outcome::Shortfall;
 use crate::base::progress::Interrupt;
 use crate::base::report::shown_path;
 use crate::base::stdio::note;
@@ -40,9 +41,9 @@ pub(super) struct MergeArguments {
     /// The files or directories to read
     #[arg(required = true)]
     pub(super) inputs: Vec<PathBuf>,
-    /// The output format
-    #[arg(long, value_enum, default_value_t = Form::Rdb9)]
-    pub(super) to: Form,
+    /// The output format [default: by the output's name, or rdb9]
+    #[arg(long, value_enum)]
+    pub(super) to: Option<Form>,
     /// The file to write
     #[arg(long, takes = Takes::Output)]
     pub(super) output: PathBuf,
@@ -94,12 +95,12 @@ pub(super) struct SplitArguments {
 pub(crate) fn merge(
     arguments: &MergeArguments,
     interrupt: &Interrupt,
-) -> Result<Outcome, DoctorError> {
+) -> Result<Shortfall, DoctorError> {
     let inputs: Vec<&Path> = arguments.inputs.iter().map(PathBuf::as_path).collect();
     let conversion = Conversion {
         inputs: &inputs,
         selection: &arguments.selection,
-        form: arguments.to,
+        form: form_for(&arguments.output, arguments.to, Form::Rdb9)?,
         bound: arguments.bound,
         interrupt,
     };
@@ -113,7 +114,7 @@ pub(crate) fn merge(
 pub(crate) fn split(
     arguments: &SplitArguments,
     interrupt: &Interrupt,
-) -> Result<Outcome, DoctorError> {
+) -> Result<Shortfall, DoctorError> {
     let division = match arguments.parts {
         Some(count) => Division::Slots(count),
         None if arguments.by_type => Division::Types,
@@ -132,12 +133,11 @@ pub(crate) fn split(
         &division,
         &arguments.output_prefix,
     )?;
-    let mut outcome = Outcome::Good;
+    let wanted = arguments.exclusions.wanted_with(&arguments.selection);
+    let mut shortfall = unmatched(wanted, written.iter().map(|(_, converted)| converted));
     for (output, converted) in &written {
         note(&format!("{}:", shown_path(output)));
-        if say(converted) == Outcome::Damaged {
-            outcome = Outcome::Damaged;
-        }
+        shortfall = shortfall.and(say(converted));
     }
-    Ok(outcome)
+    Ok(shortfall)
 }

@@ -78,6 +78,25 @@ pub(super) fn about_rival_dump(place: &Path) -> String {
     }
 }
 
+/// The command that gets a server running on the repair of `dump`, which `append_only` would override.
+pub(super) fn instead_of_dump(append_only: &Path, dump: &Path, output: &Path) -> String {
+    let server = Server::of_file(output).or_else(|| Server::of_file(dump));
+    let server = server.unwrap_or(Server::Redis7_0).to_possible_value();
+    let to = Destination::near(output, 2 * room_for(output));
+    format!(
+        "do not put it in the input's place: with `appendonly yes`, a server loads {} and ignores the dump. \
+         Check which of the two has your data.\n\
+         {}to write a directory that the server can start from, with or without appendonly (--for also takes other versions):\n\
+         {RUN}{}holdfast-doctor convert {} --for {} --output {}\n",
+        shown_path(append_only),
+        to.note,
+        to.setup,
+        quoted(output, ""),
+        server.expect("every server has a name").get_name(),
+        to.path(".server")
+    )
+}
+
 /// What to do if it is a guess which append-only files of `place` belong together.
 pub(super) fn after_guess(place: &Place, omitted: &[PathBuf]) -> String {
     let mut text =

@@ -8,13 +8,13 @@ use holdfast_files::OnlyPart;
 
 use super::flags::{Shared as _, Takes};
 use super::next_step;
-use super::output::warn_of_name;
+use super::output::{fits, form_for, promised};
 use super::replacement::Place;
 use super::server_folder::{Server, ServerParser};
 use super::staging::Staged;
 use crate::base::error::DoctorError;
 use crate::base::memory_bound::MemoryBound;
-use crate::base::outcome::Outcome;
+use crate::base::outcome::{Outcome, Shortfall};
 use crate::base::output_file::{OutputFile, folder_of, give_to_owner_of, refuse_existing};
 use crate::base::progress::Interrupt;
 use crate::base::report::{KeyCounts, shown_path, suspects_text};
@@ -62,7 +62,7 @@ pub(super) struct RepairArguments {
     /// The file to write the loss report to, as JSON
     #[arg(long, takes = Takes::File)]
     pub(super) report: Option<PathBuf>,
-    /// Convert the output to this format, to load it into a different server
+    /// Convert the output to this format, to load it into a different server [default: by the output's name, or the input's format]
     #[arg(long, value_enum)]
     pub(super) to: Option<Form>,
     /// Write --output as a data directory that this server can start from, with or without appendonly
@@ -87,9 +87,9 @@ pub(super) struct RepairArguments {
 pub(crate) fn run(
     arguments: &RepairArguments,
     interrupt: &Interrupt,
-) -> Result<Outcome, DoctorError> {
+) -> Result<Shortfall, DoctorError> {
     refuse_outputs(arguments)?;
-    let (outcome, next) = match (arguments.server, &arguments.output) {
+    let (shortfall, next) = match (arguments.server, &arguments.output) {
         (Some(server), Some(output)) => repair_for(server, output, arguments, interrupt)?,
         _ => repair(arguments, interrupt)?,
     };
@@ -97,7 +97,7 @@ pub(crate) fn run(
         print("dry run: no data was written; --output writes the repaired data to a new path\n")?;
     }
     print(&next)?;
-    Ok(outcome)
+    Ok(shortfall)
 }
 
 /// Like `repair`, into a directory that `server` starts from.
@@ -106,9 +106,9 @@ fn repair_for(
     output: &Path,
     arguments: &RepairArguments,
     interrupt: &Interrupt,
-) -> Result<(Outcome, String), DoctorError> {
+) -> Result<(Shortfall, String), DoctorError> {
     let part = OnlyPart::of(&arguments.input);
-    let ((outcome, _), last_database) =
+    let (shortfall, last_database) =
         server.write_folder(&arguments.input, output, interrupt, |dump| {
             let (output, to) = (Some(dump.to_path_buf()), Some(server.form()));
             repair(
@@ -119,36 +119,32 @@ fn repair_for(
                 },
                 interrupt,
             )
+            .map(|(shortfall, _)| shortfall)
         })?;
     let next = match output.exists() {
         true if part.is_some() => String::new(),
         true => next_step::start(server, &arguments.input, output, last_database),
         false => "no key is good, so no directory was written; --keep-suspects includes the suspect ones\n".to_owned(),
     };
-    let lacks_writes = part.is_some_and(|part| part.folder.is_some());
-    match outcome {
-        Outcome::Good if lacks_writes => Ok((Outcome::Damaged, next)),
-        _ => Ok((outcome, next)),
-    }
+    Ok((shortfall, next))
 }
 
 /// Repairs any input and prints the report. Also returns the suggested next step.
 fn repair(
     arguments: &RepairArguments,
     interrupt: &Interrupt,
-) -> Result<(Outcome, String), DoctorError> {
+) -> Result<(Shortfall, String), DoctorError> {
     let input = Input::open(&arguments.input)?;
     let (path, kind) = (&input.path, input.kind);
     if input.is_beyond_repair() {
         input.refuse_damage()?;
     }
     refuse_options(arguments, path, kind)?;
-    // A part can be repaired, but is no data set for another server.
-    if arguments.to.is_some() {
-        input.refuse_part()?;
-    }
     if let Some(undone) = Undone::of_kind(path, kind)? {
-        return Ok((repair_payload(path, &undone, arguments)?, String::new()));
+        return Ok((
+            repair_payload(path, &undone, arguments)?.into(),
+            String::new(),
+        ));
     }
     let repair = match kind {
         InputKind::Aof | InputKind::AofDirectory => repair_aof,
@@ -169,13 +165,13 @@ fn repair(
             });
         }
     };
-    if let (Some(output), None) = (&arguments.output, arguments.to) {
-        let form = if kind.is_append_only() {
-            Form::Aof
-        } else {
-            Form::Rdb9
-        };
-        warn_of_name(output, form.ending(), "--to");
+    let arguments = &RepairArguments {
+        to: converted_form(&input, arguments)?,
+        ..arguments.clone()
+    };
+    // A part can be repaired, but is no data set for another server.
+    if arguments.to.is_some() {
+        input.refuse_part()?;
     }
     let wanted = RepairPaths {
         output: arguments.output.clone(),
@@ -197,14 +193,42 @@ fn repair(
             };
             staged.finish(&changes, arguments.bound, interrupt)?
         }
+        None => Shortfall::default(),
+    };
+    // The report has it as a finding.
+    let decoded = match input.decoding_error {
+        Some(_) => Outcome::Damaged,
         None => Outcome::Good,
     };
-    let outcome = match repaired {
-        Outcome::Good if input.decoding_error.is_some() => Outcome::Damaged,
-        Outcome::Good => converted,
-        damaged => damaged,
+    Ok((repaired.and(converted).and(decoded.into()), next))
+}
+
+/// The format that the outputs are converted to. `None` if they keep that of the repair.
+fn converted_form(input: &Input, arguments: &RepairArguments) -> Result<Option<Form>, DoctorError> {
+    let own = if input.kind.is_append_only() {
+        "aof"
+    } else {
+        "rdb"
     };
-    Ok((outcome, next))
+    // A server gives the ending `.aof` to RDB files too.
+    let keeps = |output: &Path| fits(output, own) || promised(output) == promised(&input.shown);
+    let form = match &arguments.output {
+        Some(output) if arguments.to.is_some() || !keeps(output) => {
+            Some(form_for(output, arguments.to, Form::Rdb9)?)
+        }
+        _ => arguments.to,
+    };
+    let ending = form.map_or("rdb", Form::ending);
+    match &arguments.suspects {
+        Some(suspects) if arguments.to.is_none() && !fits(suspects, ending) => {
+            Err(DoctorError::Usage(format!(
+                "{} would be written as {}; choose another name, or give --to",
+                shown_path(suspects),
+                ending.to_ascii_uppercase()
+            )))
+        }
+        _ => Ok(form),
+    }
 }
 
 /// Whether the output can take the place of the input. One in another format is for another server,
@@ -288,7 +312,7 @@ fn repair_rdb(
     arguments: &RepairArguments,
     paths: &RepairPaths,
     interrupt: &Interrupt,
-) -> Result<(Outcome, String), DoctorError> {
+) -> Result<(Shortfall, String), DoctorError> {
     let place = Place::of(input);
     let mut report = rdb::repair(&input.path, paths, interrupt)?;
     input.complete(&mut report.report);
@@ -332,7 +356,7 @@ fn repair_rdb(
     } else {
         String::new()
     };
-    Ok((report.outcome(), next))
+    Ok((report.outcome().into(), next))
 }
 
 /// Like `repair_rdb`, for append-only files.
@@ -341,7 +365,7 @@ fn repair_aof(
     arguments: &RepairArguments,
     paths: &RepairPaths,
     interrupt: &Interrupt,
-) -> Result<(Outcome, String), DoctorError> {
+) -> Result<(Shortfall, String), DoctorError> {
     let options = SalvageOptions {
         past_damage: arguments.past_damage,
         before_flush: arguments.before_flush,
@@ -357,10 +381,13 @@ fn repair_aof(
         write_report(path, &repair)?;
     }
     print(&(repair.to_text() + &rival))?;
+    let missed = repair.missed_end.as_ref();
+    let missed = missed.map(|_| "the output does not end where it was asked to".to_owned());
+    let shortfall = Shortfall::from(repair.outcome()).with(missed);
     if repair.is_guess {
         // Printed here, because `--for` replaces the next step.
         print(&next_step::after_guess(&place, &repair.omitted_files))?;
-        return Ok((repair.outcome(), String::new()));
+        return Ok((shortfall, String::new()));
     }
     let is_usable = is_replaced(input, arguments) && repair.outcome() != Outcome::Unsupported;
     let KeyCounts { good, suspect, .. } = repair.report.keys;
@@ -381,26 +408,26 @@ fn repair_aof(
         }
         Some(output) => place.put(output),
     };
-    Ok((repair.outcome(), next))
+    Ok((shortfall, next))
 }
 
 /// Repairs Holdfast's own files by writing the state before the first damage.
 fn repair_log(
     arguments: &RepairArguments,
     interrupt: &Interrupt,
-) -> Result<(Outcome, String), DoctorError> {
+) -> Result<(Shortfall, String), DoctorError> {
     let path = &arguments.input;
     let origin = Origin::open(path, arguments.archive.as_deref(), &[])?;
     let options = restore::RestoreOptions {
         until: Until::End,
         on_damage: OnDamage::KeepWhatIsBefore,
         output: arguments.output.clone(),
-        form: arguments.to.unwrap_or(Form::Rdb12),
+        form: match &arguments.output {
+            Some(output) => form_for(output, arguments.to, Form::Rdb12)?,
+            None => arguments.to.unwrap_or(Form::Rdb12),
+        },
         bound: arguments.bound,
     };
-    if let Some(output) = &options.output {
-        warn_of_name(output, options.form.ending(), "--to");
-    }
     let restored = restore::restore(&origin, &options, interrupt)?;
     if let Some(path) = &arguments.report {
         write_report(path, &restored)?;
@@ -412,7 +439,7 @@ fn repair_log(
     }
     let is_imported = |_: &&Path| options.form.version().is_some() || options.form == Form::Aof;
     let next = output.filter(is_imported).map(next_step::after_rebuild);
-    Ok((restored.outcome(), next.unwrap_or_default()))
+    Ok((restored.shortfall(), next.unwrap_or_default()))
 }
 
 fn text_of(report: &RepairReport, input: &Input) -> String {

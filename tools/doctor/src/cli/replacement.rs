@@ -11,12 +11,12 @@ use std::path::{Path, PathBuf};
 use rustix::fs::{AtFlags, CWD, StatxFlags, statx};
 
 use super::free_path::{lack_of_room, named, room_for, unused};
-use super::next_step::RUN;
+use super::next_step::{RUN, instead_of_dump};
 use crate::base::error::DoctorError;
 use crate::base::output_file::folder_of;
 use crate::base::report::shown_path;
 use crate::base::shell::quoted;
-use crate::inputs::aof::layout::Layout;
+use crate::inputs::aof::layout::{Layout, is_named_as_aof};
 use crate::inputs::open::Input;
 
 const FAILURE: &str = "FAILED: check the data before you start the server";
@@ -28,6 +28,8 @@ const READABLE_BY_ALL: u32 = 0o004;
 pub(super) struct Place {
     /// The file, or the directory of a multi-part AOF. It is no symbolic link.
     path: PathBuf,
+    /// The path as the server knows it, which may be a link.
+    named: PathBuf,
     pub(super) layout: Layout,
     /// The existing files of the data set.
     files: Vec<PathBuf>,
@@ -52,6 +54,7 @@ impl Place {
             let files: Vec<_> = files.iter().map(|it| resolved(it)).collect();
             return Ok(Self {
                 path,
+                named: input.shown.clone(),
                 test_unchanged: test_unchanged(&files),
                 files,
                 layout,
@@ -75,6 +78,7 @@ impl Place {
                 || entries_of(&path).iter().any(is_foreign),
             prefix: Some(inside(layout.manifest_path()).with_extension("")),
             path,
+            named: input.shown.clone(),
             files,
             test_unchanged,
             layout,
@@ -95,6 +99,9 @@ impl Place {
 
     /// The command that replaces the data set by `output`, or why there is none.
     pub(super) fn put(&self, output: &Path) -> String {
+        if let Some(other) = self.append_only_beside() {
+            return instead_of_dump(&other, &self.path, output);
+        }
         let absolute = |path: &Path| path.canonicalize().unwrap_or_else(|_| named(path));
         let is_inside = absolute(output).starts_with(absolute(&self.path));
         // A working directory that is moved to another volume no longer exists.
@@ -152,6 +159,20 @@ impl Place {
             word(&kept),
             word(home),
         )
+    }
+
+    /// The append-only files that a server may load in place of this dump, even if they are empty.
+    fn append_only_beside(&self) -> Option<PathBuf> {
+        let is_base = self.named.to_string_lossy().ends_with(".base.rdb");
+        if self.is_append_only || is_base || is_named_as_aof(&self.named) {
+            return None;
+        }
+        let is_manifest = |file: &PathBuf| file.extension().is_some_and(|it| it == "manifest");
+        let is_other =
+            |path: &PathBuf| is_named_as_aof(path) || entries_of(path).iter().any(is_manifest);
+        entries_of(folder_of(&self.named))
+            .into_iter()
+            .find(is_other)
     }
 
     /// Whether `output` fits into `home` once the data set has moved to the output's volume.

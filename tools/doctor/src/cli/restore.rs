@@ -9,11 +9,11 @@ use serde::Serialize;
 
 use super::flags::{Shared as _, Takes};
 use super::keys::KeyFile;
-use super::output::warn_of_name;
+use super::output::form_for;
 use crate::base::clock::{now_ms, utc_text};
 use crate::base::error::DoctorError;
 use crate::base::memory_bound::MemoryBound;
-use crate::base::outcome::Outcome;
+use crate::base::outcome::Shortfall;
 use crate::base::progress::Interrupt;
 use crate::base::report::shown_path;
 use crate::base::stdio::{note, print};
@@ -21,13 +21,15 @@ use crate::encode::format::Form;
 use crate::inputs::timeline::wall_clock::{self, WallClock};
 use crate::inputs::timeline::{self, Timeline};
 use crate::ops::live::server::{Endpoint, Login};
-use crate::ops::restore::into::{self, Named, OnExisting, OnSurplus, Others, Plan, Tally};
+use crate::ops::restore::into::{
+    self, NO_MATCH, Named, OnExisting, OnSurplus, Others, Plan, Tally,
+};
 use crate::ops::restore::skip_flush::{
     DeletedStreams, OnDoubt, Repair, before_deletion, check_earlier_flushes,
 };
 use crate::ops::restore::{
     IfNothingRemoved, Moment, OnDamage, Rebuilt, RestoreOptions, Restored, Target, Until,
-    before_flush, output, warning_if_too_early,
+    before_flush, output, why_too_early,
 };
 use crate::ops::selection::{Selection, is_standard_output};
 
@@ -37,7 +39,8 @@ server's own code. Without --to-index, --to-time or --before-flush, the target i
 If it cannot be reached, nothing is changed; `repair` writes the last reachable state.
 
 --into puts the keys back into a running server, through any node of any shard. It keeps keys that
-exist unless --replace is given, deletes keys only with --exact, and lists those that differ. --output
+exist unless --replace is given, and deletes keys only with --exact. The exit status is 1 if a kept key
+differs, or no key matches. --output
 writes a file instead, with users and functions; with `--output -`, the report goes to standard
 error. Without either, this only checks that the target can
 be reached.
@@ -94,8 +97,9 @@ pub(super) struct RestoreArguments {
     #[arg(long, takes = Takes::Output)]
     pub(super) output: Option<PathBuf>,
     /// The output format; rdb14 keeps all of Holdfast's data, rdb12 all but the XNACK and IDMP state of streams
-    #[arg(long, value_enum, default_value_t = Form::Rdb12)]
-    pub(super) to: Form,
+    /// [default: by the output's name, or rdb12]
+    #[arg(long, value_enum)]
+    pub(super) to: Option<Form>,
     /// The server to restore the keys into: redis://[[user]:password@]host[:port][/database], or rediss:// for TLS
     #[arg(long, value_name = "URL", conflicts_with_all = ["output", "to"])]
     into: Option<String>,
@@ -108,6 +112,9 @@ pub(super) struct RestoreArguments {
     /// Go on even if the server evicts keys to make room
     #[arg(long, requires = "into")]
     allow_eviction: bool,
+    /// Overwrite or delete keys even if the input is from another database than the server's
+    #[arg(long, requires = "into")]
+    allow_other_database: bool,
     /// Where to list the keys that need attention, as JSON lines. Without it, a long list goes to TMPDIR
     #[arg(long, takes = Takes::File, requires = "into")]
     keys_file: Option<PathBuf>,
@@ -139,14 +146,15 @@ struct Report<'r> {
 pub(crate) fn run(
     arguments: &RestoreArguments,
     interrupt: &Interrupt,
-) -> Result<Outcome, DoctorError> {
+) -> Result<Shortfall, DoctorError> {
     let parse = |url: &String| Endpoint::new("--into", url, &arguments.login);
     let endpoint = arguments.into.as_ref().map(parse).transpose()?;
     arguments.check(endpoint.as_ref())?;
-    if let Some(output) = &arguments.output {
-        warn_of_name(output, arguments.to.ending(), "--to");
-    }
-    let future = arguments.future_warning();
+    let form = match &arguments.output {
+        Some(output) => form_for(output, arguments.to, Form::Rdb12)?,
+        None => arguments.to.unwrap_or(Form::Rdb12),
+    };
+    let future = arguments.about_future();
     let timeline = timeline::open(
         &arguments.input,
         arguments.to_time,
@@ -164,6 +172,7 @@ pub(crate) fn run(
         arguments,
         timeline: &*timeline,
         until,
+        form,
         interrupt,
     };
     let (mut state, moment, tally) = match &endpoint {
@@ -172,8 +181,16 @@ pub(crate) fn run(
     };
     let clock = WallClock::of(&*timeline, interrupt)?;
     state.restored.time_ms = state.restored.time_ms.map(|it| clock.wall_ms(it));
-    state.warnings.extend(future);
-    state.warn_of_foreign_slots(&arguments.selection);
+    // A later change shows that the leader's clock has passed that time.
+    match arguments.undoes_flush() || moment.first_change_after.is_some() {
+        true => state.warnings.extend(future),
+        false => state.not_done.extend(future),
+    }
+    state.name_foreign_slots(&arguments.selection);
+    if timeline.is_superseded() {
+        let what = "this is not the state of the database that has the location now";
+        state.not_done.push(what.to_owned());
+    }
     let report = Report {
         state: &state.restored,
         moment,
@@ -181,11 +198,8 @@ pub(crate) fn run(
         into: tally.as_ref(),
     };
     report.print(arguments)?;
-    let failure = report
-        .into
-        .map(Tally::outcome)
-        .filter(|it| *it != Outcome::Good);
-    Ok(failure.unwrap_or_else(|| state.restored.outcome()))
+    let of_keys = tally.as_ref().map(Tally::shortfall).unwrap_or_default();
+    Ok(state.restored.shortfall().with(state.not_done).and(of_keys))
 }
 
 impl RestoreArguments {
@@ -201,10 +215,10 @@ impl RestoreArguments {
         }
     }
 
-    fn future_warning(&self) -> Option<String> {
+    fn about_future(&self) -> Option<String> {
         let time = utc_text(self.to_time.filter(|time_ms| *time_ms > now_ms())?);
         Some(format!(
-            "{time} is in the future by this machine's clock, so --to-time may exclude no write; a time without an offset is UTC"
+            "{time} is in the future by this machine's clock, so --to-time may exclude no write"
         ))
     }
 
@@ -247,7 +261,7 @@ impl RestoreArguments {
                 "--skip-flush repairs keys in their own database, but --into names another",
             );
         }
-        if let Some(what) = self.future_warning().filter(|_| !self.undoes_flush()) {
+        if let Some(what) = self.about_future().filter(|_| !self.undoes_flush()) {
             return refuse(&what);
         }
         endpoint
@@ -263,6 +277,7 @@ struct Run<'r> {
     timeline: &'r dyn Timeline,
     /// The target. A time is log time, not wall time.
     until: Until,
+    form: Form,
     interrupt: &'r Interrupt,
 }
 
@@ -277,7 +292,7 @@ impl<'r> Run<'r> {
             until: self.until,
             on_damage: OnDamage::Refuse,
             output: None,
-            form: self.arguments.to,
+            form: self.form,
             bound: self.arguments.bound,
         };
         let mut needed = self.arguments.selection.clone();
@@ -306,15 +321,25 @@ impl<'r> Run<'r> {
         let moment = Moment::of(&state, arguments.to_time)?;
         match &arguments.output {
             Some(path) if arguments.dry_run => {
-                output::dry_run(&mut state, selection, path, arguments.to)?;
+                output::dry_run(&mut state, selection, path, self.form)?;
             }
-            Some(path) => output::write(&mut state, selection, path, arguments.to)?,
+            Some(path) => output::write(&mut state, selection, path, self.form)?,
             None => state.for_each_part(&mut |_, _| Ok(()))?,
         }
-        let is_empty = arguments.output.is_some() && selection.is_all() && state.restored.keys == 0;
-        if is_empty && arguments.to_time.is_some() {
-            let warning = warning_if_too_early(&state)?;
-            state.warnings.extend(warning);
+        if arguments.output.is_some() && state.restored.keys == 0 {
+            let why = match selection.is_all() {
+                true if arguments.to_time.is_some() => why_too_early(&state)?,
+                true => None,
+                false => state
+                    .restored
+                    .losses
+                    .is_empty()
+                    .then(|| NO_MATCH.to_owned()),
+            };
+            state.not_done.extend(why);
+        }
+        if let (Until::TimeMs(time_ms), false) = (self.until, arguments.before_flush) {
+            state.not_done.extend(state.doubt_about(time_ms)?);
         }
         if arguments.output.is_some() && !state.other_shards(selection).is_empty() {
             let note =
@@ -351,6 +376,7 @@ impl<'r> Run<'r> {
             endpoint,
             changes_database: !arguments.selection.databases.is_empty(),
             allows_eviction: arguments.allow_eviction,
+            allows_other_database: arguments.allow_other_database,
             on_surplus: arguments.on_surplus(),
             is_newest_state: self.until == Until::End && !arguments.undoes_flush(),
             is_dry_run: arguments.dry_run,
@@ -359,6 +385,7 @@ impl<'r> Run<'r> {
         let mut tally = self.put(plan, named, &mut state, &selection, deleted)?;
         tally.undoes_flush = arguments.undoes_flush();
         state.warnings.append(&mut tally.warnings);
+        state.not_done.append(&mut tally.not_done);
         state.restored.missing.append(&mut tally.missing);
         if arguments.undoes_flush() || plan.on_surplus.is_some() || tally.has_undone_nothing() {
             let target = arguments.target_on_other_shards(&moment);
@@ -414,8 +441,11 @@ impl<'r> Run<'r> {
         let (arguments, selection) = (self.arguments, &self.arguments.selection);
         if !arguments.undoes_flush() {
             let state = self.target().rebuild()?;
-            if let Until::TimeMs(time_ms) = self.until {
-                state.check_is_certain(time_ms)?;
+            // It would overwrite good keys.
+            if let Until::TimeMs(time_ms) = self.until
+                && let Some(doubt) = state.doubt_about(time_ms)?
+            {
+                return Err(state.failed(doubt));
             }
             return Ok((state, selection.clone(), None));
         }

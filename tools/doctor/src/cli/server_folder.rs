@@ -10,10 +10,12 @@ use std::path::Path;
 
 use clap::builder::{PossibleValue, TypedValueParser};
 use clap::{Arg, Command, ValueEnum};
+use holdfast_files::OnlyPart;
 use holdfast_formats::aof::{Manifest, ManifestFile};
 
 use super::cluster_file;
 use crate::base::error::DoctorError;
+use crate::base::outcome::Shortfall;
 use crate::base::output_file::{OutputFile, give_to_owner_of};
 use crate::base::output_folder::OutputFolder;
 use crate::base::progress::Interrupt;
@@ -110,13 +112,13 @@ impl Server {
 
     /// Calls `write` with the path for the RDB file, and completes the directory if it creates one.
     /// It gets the owner of `input`. Also returns the highest database in it.
-    pub(super) fn write_folder<T>(
+    pub(super) fn write_folder(
         self,
         input: &Path,
         output: &Path,
         interrupt: &Interrupt,
-        write: impl FnOnce(&Path) -> Result<T, DoctorError>,
-    ) -> Result<(T, u64), DoctorError> {
+        write: impl FnOnce(&Path) -> Result<Shortfall, DoctorError>,
+    ) -> Result<(Shortfall, u64), DoctorError> {
         if is_standard_output(output) {
             return Err(DoctorError::Usage(
                 "--for writes a directory, so --output needs a path".into(),
@@ -124,33 +126,45 @@ impl Server {
         }
         let (data, folder) = (place_of(input)?, OutputFolder::create(output)?);
         let dump = folder.temporary_path().join(RDB_NAME);
-        let written = write(&dump)?;
+        let mut shortfall = write(&dump)?;
+        if OnlyPart::of(input).is_some_and(|part| part.folder.is_some()) {
+            shortfall = shortfall
+                .with(["the directory lacks the writes of the input's other files".to_owned()]);
+        }
         let mut last_database = 0;
         if dump.exists() {
             let (verdicts, last) = rdb::verdicts_and_last_database(&dump, interrupt)?;
             last_database = last;
-            self.warn_of(&verdicts);
+            // The command that starts the server raises the number of databases.
+            let refusal = self.refusal_in(&verdicts);
+            match last < rdb::DATABASES {
+                true => shortfall = shortfall.with(refusal),
+                false => refusal
+                    .iter()
+                    .for_each(|it| note(&format!("warning: {it}"))),
+            }
             let base = File::open(&dump).map_err(DoctorError::io("open", &dump))?;
             match self {
                 Self::Redis6_2 => put(&dump.with_file_name(AOF), base)?,
                 _ => write_aof_folder(&dump.with_file_name(AOF_FOLDER), base)?,
             }
-            self.copy_cluster_file(&data, folder.temporary_path())?;
+            shortfall = shortfall.with(self.copy_cluster_file(&data, folder.temporary_path())?);
             give_to_owner_of(input, folder.temporary_path())?;
             folder.finish()?;
         }
-        Ok((written, last_database))
+        Ok((shortfall, last_database))
     }
 
     /// Without this file, a cluster node starts with a new id, and without its slots and peers.
-    fn copy_cluster_file(self, data: &Path, folder: &Path) -> Result<(), DoctorError> {
+    /// Returns why files were not copied.
+    fn copy_cluster_file(self, data: &Path, folder: &Path) -> Result<Vec<String>, DoctorError> {
         let layout = Layout::of(data).ok();
         let base = layout
             .as_ref()
             .and_then(|it| Some(it.path(it.believed().first()?)));
         let multi_part = layout.filter(Layout::is_multi_part).map(|it| it.folder);
         let Some(data) = multi_part.or_else(|| base.clone()) else {
-            return Ok(());
+            return Ok(Vec::new());
         };
         match &cluster_file::beside(&data)[..] {
             [(path, text)] => {
@@ -167,36 +181,40 @@ impl Server {
                      slots in the cluster, so stop that node first",
                     shown_path(path)
                 ));
+Ok(Vec::new())
             }
-            several => {
-                for (path, _) in several {
-                    note(&format!(
-                        "warning: {} is not copied, because there are several; a cluster node needs \
-                         its own to keep its id and slots",
-                        shown_path(path)
-                    ));
-                }
-            }
+            several => Ok(Vec::from_iter(several.iter().map(|(path, _)| {
+                format!(
+                    "{} is not copied, because there are several; a cluster node needs its own to keep its id and slots",
+                    shown_path(path)
+                )
+            }))),
         }
-        Ok(())
     }
 
-    fn warn_of(self, verdicts: &[Verdict]) {
-        let own = verdicts.iter().find(|it| it.target == self.target());
-        match own.map(|it| &it.action) {
-            Some(Action::Refuses { reason }) => note(&format!(
-                "warning: with default settings the server does not start: {reason}"
-            )),
-            Some(Action::Loads {
+    /// Why this server does not start. Also says if it would drop keys.
+    fn refusal_in(self, verdicts: &[Verdict]) -> Option<String> {
+        match &verdicts
+            .iter()
+            .find(|it| it.target == self.target())?
+            .action
+        {
+            Action::Refuses { reason } => {
+                return Some(format!(
+                    "with default settings the server does not start: {reason}"
+                ));
+            }
+            Action::Loads {
                 keys,
                 expired: expired @ 1..,
                 ..
-            }) => note(&format!(
+            } => note(&format!(
                 "{expired} of the keys have expired, so the server keeps only {keys}; \
                  `convert` with --shift-ttls or --drop-ttls keeps them all"
             )),
             _ => {}
         }
+        None
     }
 }
 

@@ -10,7 +10,7 @@ use tempfile::TempDir;
 use super::convert::write;
 use crate::base::error::DoctorError;
 use crate::base::memory_bound::MemoryBound;
-use crate::base::outcome::Outcome;
+use crate::base::outcome::Shortfall;
 use crate::base::output_file::{folder_of, refuse_existing};
 use crate::base::progress::Interrupt;
 use crate::base::text_options::TextOptions;
@@ -73,9 +73,9 @@ impl Staged {
         changes: &Changes,
         bound: MemoryBound,
         interrupt: &Interrupt,
-    ) -> Result<Outcome, DoctorError> {
+    ) -> Result<Shortfall, DoctorError> {
         let repaired = self.paths();
-        let mut outcome = Outcome::Good;
+        let mut shortfall = Shortfall::default();
         for (from, to) in [
             (&repaired.output, &self.wanted.output),
             (&repaired.suspects, &self.wanted.suspects),
@@ -95,10 +95,8 @@ impl Staged {
                 bound,
                 interrupt,
             };
-            if write(conversion, TextOptions::default(), changes, to)? != Outcome::Good {
-                outcome = Outcome::Damaged;
-            }
+            shortfall = shortfall.and(write(conversion, TextOptions::default(), changes, to)?);
         }
-        Ok(outcome)
+        Ok(shortfall)
     }
 }

@@ -1,7 +1,6 @@
 //! Says how the times of a command line were understood, and declares a period of stream entries.
 //!
-//! A time without an offset is UTC, while a server's log has local time. So each time is repeated,
-//! on standard error.
+//! Each time is repeated on standard error, in UTC and in local time.
 
 use chrono::{DateTime, Local, NaiveDate, TimeZone as _};
 use clap::{ArgMatches, Args};
@@ -9,9 +8,8 @@ use holdfast_formats::rdb::StreamId;
 
 use crate::base::clock::{local_text, utc_text};
 use crate::base::error::DoctorError;
-use crate::base::stdio::note;
 use crate::inputs::journal::line::parse_id;
-use crate::ops::restore::{lacks_offset, parse_moment};
+use crate::ops::restore::parse_moment;
 
 /// The id and the name of each flag that takes a time, and its unit in milliseconds.
 const TIME_FLAGS: [(&str, &str, i64); 5] = [
@@ -22,13 +20,13 @@ const TIME_FLAGS: [(&str, &str, i64); 5] = [
     ("to_time", "--to-time", 1),
 ];
 
-/// A line for each time on the command line, and a warning if local time may have been meant.
+/// A line for each time on the command line.
 pub(super) fn explain(matches: &ArgMatches) -> Vec<String> {
     if let Some((_, matches)) = matches.subcommand() {
         return explain(matches);
     }
     let lines = TIME_FLAGS.iter().filter_map(|(id, flag, unit_ms)| {
-        let text = matches.try_get_raw(id).ok()??.next()?.to_str()?;
+        matches.try_get_raw(id).ok()??.next()?;
         let time_ms = match matches.try_get_one::<StreamId>(id) {
             // With a sequence number, it names an entry.
             Ok(bound) => bound
@@ -38,39 +36,25 @@ pub(super) fn explain(matches: &ArgMatches) -> Vec<String> {
                 .ok()?,
             Err(_) => matches.get_one::<i64>(id)?.saturating_mul(*unit_ms),
         };
-        explain_one(flag, text.trim(), time_ms)
+        explain_one(flag, time_ms)
     });
-    lines.flatten().collect()
+    lines.collect()
 }
 
-fn explain_one(flag: &str, text: &str, time_ms: i64) -> Option<Vec<String>> {
+fn explain_one(flag: &str, time_ms: i64) -> Option<String> {
     let time = DateTime::from_timestamp_millis(time_ms)?.naive_utc();
     let mut line = format!("time: {flag} is {}", utc_text(time_ms));
-    if text.parse::<NaiveDate>().is_ok() {
-        line += ", the start of that day";
+    if Local.offset_from_utc_datetime(&time).local_minus_utc() != 0 {
+        line += &format!(", or {} in local time", local_text(time_ms));
     }
-    let zone = Local.offset_from_utc_datetime(&time);
-    if zone.local_minus_utc() == 0 {
-        return Some(vec![line]);
-    }
-    line += &format!(", or {} in local time", local_text(time_ms));
-    let warning = lacks_offset(text).then(|| {
-        // Around a change of daylight saving time, the same digits have another offset as local time.
-        let offset = Local.offset_from_local_datetime(&time).earliest();
-        format!(
-            "warning: {flag} has no offset, so it is read as UTC, but this machine has another \
-             time zone; for local time, write {time:?}{}",
-            offset.unwrap_or(zone)
-        )
-    });
-    Some([line].into_iter().chain(warning).collect())
+    Some(line)
 }
 
 /// Which entries of a stream are wanted.
 #[derive(Args, Debug)]
 pub(super) struct Period {
     /// Start after this entry or time. Write a stream id, Unix milliseconds, "10m ago",
-    /// 2026-11-25T04:30:00+01:00, or 2026-11-25 for midnight at its start. Without an offset, a time is UTC
+    /// 2026-11-25T04:30:00+01:00 or 2026-11-25T03:30:00Z. A time needs its offset
     #[arg(long, value_name = "ID|TIME", value_parser = bound)]
     after: Option<StreamId>,
     /// End with this entry or time. It has the forms of --after, and a time covers its whole millisecond
@@ -91,7 +75,7 @@ impl Period {
 }
 
 /// The last id that a bound covers, so that equal bounds split a stream without an overlap.
-fn bound(text: &str) -> Result<StreamId, &'static str> {
+fn bound(text: &str) -> Result<StreamId, String> {
     let text = text.trim();
     let whole = |ms| StreamId {
         ms,
@@ -103,18 +87,17 @@ fn bound(text: &str) -> Result<StreamId, &'static str> {
         .map(whole)
         .or_else(|| parse_id(text.as_bytes()))
     {
-        if looks_like_time(text) {
-            note(&format!(
-                "warning: {text} is read as a stream id, in milliseconds since 1970; write a date as in 2026-11-25"
-            ));
-        }
-        return Ok(id);
+        return match looks_like_time(text) {
+            true => Err(format!(
+                "this may be a time or a stream id, which counts milliseconds since 1970; \
+                 write a time as in 2026-11-25T00:00:00Z, or the id as 0{text}"
+            )),
+            false => Ok(id),
+        };
     }
-    let time_ms = parse_moment(text).ok().and_then(|ms| ms.try_into().ok());
-    time_ms.map(whole).ok_or(
-        "expected a stream id such as 1798000000123-0, its milliseconds alone, or a time such as \
-         2026-11-25, 2026-11-25T04:30:00+01:00 or \"10m ago\"",
-    )
+    let time_ms = parse_moment(text)
+        .map_err(|why| format!("{why}; a stream id such as 1798000000123-0 works too"))?;
+    Ok(whole(time_ms.unsigned_abs()))
 }
 
 /// Whether a valid id may be meant as a year, as a month, as a date without hyphens or as Unix seconds.
@@ -124,7 +107,7 @@ fn looks_like_time(id: &str) -> bool {
         4 => id.starts_with("20") && is_date(&format!("{id}-01-01"), "%Y-%m-%d"),
         7 => is_date(&format!("{id}-01"), "%Y-%m-%d"),
         8 => id.starts_with("20") && is_date(id, "%Y%m%d"),
-        10 => id.bytes().all(|byte| byte.is_ascii_digit()),
+        10 => !id.starts_with('0') && id.bytes().all(|byte| byte.is_ascii_digit()),
         _ => false,
     }
 }
@@ -140,12 +123,15 @@ mod tests {
             ("1700006400000-2", Some((1_700_006_400_000, 2))),
             ("7", Some((7, u64::MAX))),
             ("1700006400000", midnight),
-            ("2023-11-15", midnight),
-            (" 2023-11-15 00:00:00\r\n", midnight),
+            ("2023-11-15", None),
+            ("2023-11-15 00:00:00", None),
+            ("2023-11", None),
+            ("02023-11", Some((2023, 11))),
+            (" 2023-11-15 00:00:00Z\r\n", midnight),
             ("2023-11-15T01:00:00+01:00", midnight),
             ("2023-02-30", None),
             ("01/02/2023", None),
-            ("1969-12-31", None),
+            ("1969-12-31T00:00Z", None),
             ("", None),
         ] {
             let found = bound(text).ok().map(|id| (id.ms, id.sequence));

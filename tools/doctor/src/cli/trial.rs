@@ -10,7 +10,7 @@ use super::keys::KeyFile;
 use crate::base::clock::now_ms;
 use crate::base::error::DoctorError;
 use crate::base::memory_bound::MemoryBound;
-use crate::base::outcome::Outcome;
+use crate::base::outcome::{Outcome, Shortfall};
 use crate::base::output_file::private_folder;
 use crate::base::progress::Interrupt;
 use crate::base::report::shown_path;
@@ -64,14 +64,14 @@ pub(super) struct TrialArguments {
 pub(super) fn run(
     arguments: &TrialArguments,
     interrupt: &Interrupt,
-) -> Result<Outcome, DoctorError> {
+) -> Result<Shortfall, DoctorError> {
     let (location, mut access) = (&arguments.backup, arguments.key_file.access(interrupt));
     access.outlasts_outages = !arguments.exists && !arguments.span && !arguments.owner;
     if arguments.exists {
-        return has_backup(location, &access);
+        return has_backup(location, &access).map(Into::into);
     }
     if arguments.owner {
-        return print_owner(location, &access);
+        return print_owner(location, &access).map(Into::into);
     }
     let choice = Choice::at(location, arguments.to_time, &access)?;
     let store = Arc::clone(&choice.store);
@@ -79,7 +79,7 @@ pub(super) fn run(
         let span = Span::of(&*store)?.map(|it| it.until(arguments.to_time));
         let json = serde_json::to_string(&span);
         print(&(json.expect("a span has no odd keys") + "\n"))?;
-        return Ok(Outcome::Good);
+        return Ok(Shortfall::default());
     }
     choice.note_others();
     let backup = Backup::open(choice.store)?;
@@ -106,16 +106,17 @@ pub(super) fn run(
         && let Some(why) = node::staleness(path, (&*store, &backup), interrupt)?
     {
         print(&format!("{} is stale: {why}\n", shown_path(location)))?;
-        return Ok(Outcome::Damaged);
+        return Ok(Outcome::Damaged.into());
     }
     if choice.warning.is_some() {
         print(&format!(
             "{} is stale: the database that has taken it over has no backup yet\n",
             shown_path(location)
         ))?;
-        return Ok(Outcome::Damaged);
+        return Ok(Outcome::Damaged.into());
     }
-    if state.restored.outcome() == Outcome::Good {
+    let shortfall = state.restored.shortfall();
+    if shortfall.outcome() == Outcome::Good {
         trial::record(&*store, now_ms())?;
         print(&format!(
             "{} restores {} keys\n",
@@ -123,7 +124,7 @@ pub(super) fn run(
             state.restored.keys
         ))?;
     }
-    Ok(state.restored.outcome())
+    Ok(shortfall)
 }
 
 fn has_backup(location: &Path, access: &store::Access) -> Result<Outcome, DoctorError> {

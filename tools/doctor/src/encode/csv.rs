@@ -1,7 +1,7 @@
-//! Writes keys as CSV, one element per line. Bytes are written unchanged, quoted where necessary.
+//! Writes keys as CSV, one element per line, so that a spreadsheet shows them as they are.
 //!
-//! Quotes do not stop a spreadsheet from running a cell such as `=1+1`. A leading `'` does, but changes
-//! the data, so it is written only on request.
+//! Quotes do not stop a spreadsheet from running a cell such as `=1+1`, or from making a number of `007`.
+//! A leading `'` does. A byte that is not UTF-8 is written like `\xe9`. `--raw` only quotes.
 
 use std::borrow::Cow;
 use std::io::{self, Write};
@@ -20,15 +20,13 @@ const OTHER_SEPARATORS: &[u8] = b";\t\r\n";
 /// A spreadsheet rounds a number with more digits.
 const DIGITS_MAX: usize = 15;
 
-/// Writes the lines of a key. Returns how many cells a spreadsheet would take for formulas.
+/// Writes the lines of a key.
 ///
 /// # Errors
 /// If a write fails.
-pub(crate) fn lines<W: Write>(key: &Key, options: TextOptions, stream: &mut W) -> io::Result<u64> {
-    let mut formulas_count = 0;
-    let mut cell = |bytes: &[u8], safe: &[u8], stream: &mut W| {
-        formulas_count += u64::from(safe.len() > bytes.len());
-        cell(if options.escape_formulas { safe } else { bytes }, stream)
+pub(crate) fn lines<W: Write>(key: &Key, options: TextOptions, stream: &mut W) -> io::Result<()> {
+    let cell = |bytes: &[u8], safe: &[u8], stream: &mut W| {
+        cell(if options.raw { bytes } else { safe }, stream)
     };
     let name = as_text(&key.name);
     let mut line = |element: &[u8], value: &[u8]| -> io::Result<()> {
@@ -73,18 +71,47 @@ pub(crate) fn lines<W: Write>(key: &Key, options: TextOptions, stream: &mut W) -
                 document::text_of(&key.value).as_ref().unwrap_or(payload),
             ),
         },
-    }?;
-    Ok(formulas_count)
+    }
 }
 
-/// A name or other text, with `'` wherever a spreadsheet would find a formula or a signed number.
+/// A name or other text as UTF-8, with `'` wherever a spreadsheet would find a formula, or would change a number or a date.
 pub(crate) fn as_text(bytes: &[u8]) -> Cow<'_, [u8]> {
-    marked(bytes, has_sign)
+    as_utf8(marked(bytes, |cell| has_sign(cell) || is_reformatted(cell)))
 }
 
-/// Like `as_text`, but a negative number stays a number.
+/// Like `as_text`, but negative numbers and fractions stay numbers.
 fn as_value(bytes: &[u8]) -> Cow<'_, [u8]> {
-    marked(bytes, is_formula)
+    as_utf8(marked(bytes, |cell| is_formula(cell) || loses_digits(cell)))
+}
+
+/// One stray byte would make a spreadsheet refuse or garble the whole file.
+fn as_utf8(bytes: Cow<'_, [u8]>) -> Cow<'_, [u8]> {
+    if std::str::from_utf8(&bytes).is_ok() {
+        return bytes;
+    }
+    let chunks = bytes.utf8_chunks();
+    let escaped = chunks.flat_map(|it| it.valid().bytes().chain(it.invalid().escape_ascii()));
+    Cow::Owned(escaped.collect())
+}
+
+/// Whether a cell is an integer with a leading zero, or with too many digits.
+fn loses_digits(cell: &[u8]) -> bool {
+    let is_padded = matches!(cell, [b'0', _, ..]);
+    (is_padded || cell.len() > DIGITS_MAX) && cell.iter().all(u8::is_ascii_digit)
+}
+
+/// Whether a cell looks like a number, a date or a time, and is no integer that is shown as it is.
+fn is_reformatted(cell: &[u8]) -> bool {
+    let is_numeric = |byte: &u8| byte.is_ascii_digit() || b".,-+/:eE% ".contains(byte);
+    match cell.iter().all(u8::is_ascii_digit) {
+        true => loses_digits(cell),
+        false => {
+            matches!(
+                cell.trim_ascii(),
+                [b'0'..=b'9', ..] | [b'.', b'0'..=b'9', ..]
+            ) && cell.iter().all(is_numeric)
+        }
+    }
 }
 
 fn marked(bytes: &[u8], first_needs_mark: fn(&[u8]) -> bool) -> Cow<'_, [u8]> {
@@ -151,10 +178,22 @@ mod tests {
             ("a;=1;b\t@c", "a;'=1;b\t'@c", "a;'=1;b\t'@c"),
             ("a;\"=1", "a;'\"=1", "a;'\"=1"),
             ("a;-5", "a;-5", "a;-5"),
+            ("0", "0", "0"),
+            ("417", "417", "417"),
+            ("000417", "'000417", "'000417"),
+            ("4111111111111111", "'4111111111111111", "'4111111111111111"),
+            ("1.50", "'1.50", "1.50"),
+            ("12e3", "'12e3", "12e3"),
+            ("2026-11", "'2026-11", "2026-11"),
         ] {
             assert_eq!(as_text(bytes.as_bytes()), text.as_bytes());
             assert_eq!(as_value(bytes.as_bytes()), value.as_bytes());
         }
+    }
+
+    #[test]
+    fn only_the_stray_bytes_of_a_text_are_escaped() {
+        assert_eq!(as_text(b"=f\xc3\xbcr M\xc3"), r"'=für M\xc3".as_bytes());
     }
 
     #[test]

@@ -165,8 +165,6 @@ pub struct FormWriter<W: Write> {
     /// A reusable line buffer.
     line: Vec<u8>,
     text: TextOptions,
-    /// How many CSV cells a spreadsheet would run.
-    formulas_count: u64,
 }
 
 enum Stream<W: Write> {
@@ -207,7 +205,6 @@ impl<W: Write> FormWriter<W> {
             unwanted: BTreeSet::new(),
             line: Vec::new(),
             text: TextOptions::default(),
-            formulas_count: 0,
         })
     }
 
@@ -323,13 +320,13 @@ impl<W: Write> FormWriter<W> {
             }
             Stream::Text(stream) if self.form == Form::Json => {
                 self.line.clear();
-                json::line(key, self.text.json, &mut self.line);
-                match self.text.json.utf8 {
-                    true => stream.write_all(&json_text::as_text(&self.line))?,
-                    false => stream.write_all(&self.line)?,
+                json::line(key, self.text, &mut self.line);
+                match self.text.raw {
+                    true => stream.write_all(&self.line)?,
+                    false => stream.write_all(&json_text::as_text(&self.line))?,
                 }
             }
-            Stream::Text(stream) => self.formulas_count += csv::lines(key, self.text, stream)?,
+            Stream::Text(stream) => csv::lines(key, self.text, stream)?,
         }
         if let (Value::Stream(stream), Form::Csv) = (&key.value, self.form) {
             lost.extend(rdb_value::newest_losses(stream));
@@ -409,12 +406,6 @@ impl<W: Write> FormWriter<W> {
     /// # Errors
     /// If a write fails.
     pub fn finish(self) -> io::Result<(W, u64, Losses)> {
-        if self.formulas_count > 0 && !self.text.escape_formulas {
-            note(&format!(
-                "warning: a spreadsheet would run {} cells as formulas; `convert --escape-formulas` prevents that",
-                self.formulas_count
-            ));
-        }
         if !self.unwanted.is_empty() {
             let names = Vec::from_iter(self.unwanted.iter().map(|kind| kind.name()));
             note(&format!(

@@ -7,12 +7,12 @@ use serde_json::{Value as Json, json};
 
 use super::commands::score_text;
 use crate::base::report::characters;
-use crate::base::text_options::JsonOptions;
+use crate::base::text_options::TextOptions;
 use crate::model::{Field, Group, Key, Stream, Value, document, entries};
 
 /// Appends a key as one line. It is serialized directly, except for consumer groups and IDMP state,
 /// which are rare and go through a JSON tree.
-pub(crate) fn line(key: &Key, options: JsonOptions, out: &mut Vec<u8>) {
+pub(crate) fn line(key: &Key, options: TextOptions, out: &mut Vec<u8>) {
     number(
         b"{\"db\":",
         i64::try_from(key.database).unwrap_or(i64::MAX),
@@ -49,7 +49,7 @@ pub(crate) fn line(key: &Key, options: JsonOptions, out: &mut Vec<u8>) {
     out.extend_from_slice(key.value.type_name().as_bytes());
     out.push(b'"');
     // A document's payload is binary, and would keep its line from being UTF-8 text.
-    if document.is_none() || !options.utf8 {
+    if document.is_none() || options.raw {
         out.extend_from_slice(b",\"value\":");
         value(&key.value, out);
     }
@@ -264,7 +264,7 @@ mod tests {
             ),
         ] {
             let mut out = Vec::new();
-            line(&key(value), JsonOptions::default(), &mut out);
+            line(&key(value), TextOptions::default(), &mut out);
             let found: Json = serde_json::from_slice(&out).expect("JSON");
             let name: Vec<u8> = (0..=255).collect();
             assert_eq!(found["key"], characters(&name));

@@ -6,6 +6,7 @@
 //! | `choice` | chooses those that belong together, where the manifest does not say |
 //! | `sections` | decides where a file's image ends and its commands begin |
 //! | `line_ends`, `mend` | restore converted line ends, and repair a damaged image |
+//! | `blank_lines` | recognizes the blank lines of a file for `redis-cli --pipe` |
 //! | `item`, `scan` | parse a file into commands and damaged ranges |
 //! | `command_names` | which server knows which command, and where its keys are |
 //! | `replay` | executes commands on the engine, and the scripts in files from before Redis 7.0 |
@@ -22,6 +23,7 @@
 //! | `torn` | finds the writes behind a torn transaction |
 //! | `check`, `inspect`, `show`, `repair` | the subcommands |
 
+pub(crate) mod blank_lines;
 pub mod build;
 mod check;
 mod choice;

@@ -25,6 +25,8 @@ const SUMMED_BYTES: usize = 1 << 20;
 const PAYLOAD_BYTES_MAX: usize = 600 * 1024 * 1024;
 /// Type byte, one byte of value, version and checksum.
 const PAYLOAD_BYTES_MIN: usize = 12;
+/// How much of a beginning must look like text for a file to count as that.
+const TEXT_BYTES_MIN: usize = 12;
 /// The default name of a server's RDB file.
 pub(crate) const RDB_NAME: &str = holdfast_files::RDB_NAME;
 const MANIFEST_ENDING: &str = ".manifest";
@@ -194,6 +196,13 @@ fn recognise_any_version(path: &Path) -> Result<InputKind, DoctorError> {
             what: "this file is encrypted; give the whole backup with --key-file, or decrypt a base with `age -d -i KEY_FILE FILE | zstd -d > base.rdb`".to_owned(),
         });
     }
+    // What a server's file has suffered that way is reported as damage.
+    if is_utf16(&bytes) && Cause::of_beginning(&bytes).is_none() {
+        return Err(DoctorError::Unsupported {
+            path: path.to_path_buf(),
+            what: "this is UTF-16 text, as `>` of Windows PowerShell writes it; save it as UTF-8, as with `iconv -f UTF-16 -t UTF-8`".to_owned(),
+        });
+    }
     Ok(of_file(&bytes, Expected::by_name(path)))
 }
 
@@ -227,6 +236,17 @@ fn of_file(bytes: &FileBytes, expected: Expected) -> InputKind {
     }
 }
 
+/// Whether a file begins with ASCII characters in UTF-16, with or without a byte order mark.
+fn is_utf16(bytes: &[u8]) -> bool {
+    let text = match bytes {
+        [0xff, 0xfe, text @ ..] | [0xfe, 0xff, 0, text @ ..] | [0, text @ ..] => text,
+        text => text,
+    };
+    let is_ascii = |pair: &[u8]| matches!(pair, [b' '..=b'~' | b'\t' | b'\r' | b'\n', 0]);
+    text.get(..TEXT_BYTES_MIN)
+        .is_some_and(|start| start.chunks(2).all(is_ascii))
+}
+
 /// Whether the file ends with the CRC-64 of its other bytes, as a DUMP payload does.
 fn is_payload(bytes: &FileBytes) -> bool {
     let has_size = (PAYLOAD_BYTES_MIN..=PAYLOAD_BYTES_MAX).contains(&bytes.len());
@@ -241,12 +261,15 @@ fn is_payload(bytes: &FileBytes) -> bool {
     crc == u64::from_le_bytes(*stored)
 }
 
-/// Whether an RDB record may start at offset 0, or after a damaged 9-byte header.
+/// Whether an RDB record may start at offset 0, or after a damaged 9-byte header. Tabs and line
+/// ends are type codes too.
 fn begins_like_records(beginning: &[u8]) -> bool {
     let is_record = |byte: &u8| *byte <= TYPE_CODE_MAX || *byte >= OPCODE_MIN;
-    [0, 9]
-        .iter()
-        .any(|at| beginning.get(*at).is_some_and(is_record))
+    let is_text = |byte: &u8| byte.is_ascii_graphic() || byte.is_ascii_whitespace();
+    !beginning.iter().take(2 * TEXT_BYTES_MIN).all(is_text)
+        && [0, 9]
+            .iter()
+            .any(|at| beginning.get(*at).is_some_and(is_record))
 }
 
 fn recognise_directory(path: &Path) -> Result<InputKind, DoctorError> {
@@ -319,6 +342,7 @@ mod tests {
             (b"{\"db\":0,\"key\":\"a\"}\n", InputKind::JsonLines),
             (b"\x1f\x8b\x08\0", InputKind::Packed),
             (b"<html></html>", InputKind::Unknown),
+            (b"SET a 100\nSET b 200\n", InputKind::Unknown),
         ] {
             assert_eq!(kind_of(bytes), want, "{bytes:?}");
         }

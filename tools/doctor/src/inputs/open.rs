@@ -1,17 +1,20 @@
 //! `Input`: what a path on the command line stands for, as a plain file or a directory.
 //!
 //! The readers seek and map their files, so a compressed or CRLF-converted file is first decoded into
-//! a temporary directory in TMPDIR, which lasts as long as the `Input`.
+//! a temporary directory in TMPDIR, which lasts as long as the `Input`. So is a file of commands with blank lines.
 
 use std::fs::File;
-use std::io::{Read as _, Write as _};
+use std::io::{BufWriter, Read as _, Write as _};
 use std::path::{Path, PathBuf};
 
 use holdfast_files::{Cause, Decoding, FilesError, OnlyPart, Opened};
 use tempfile::TempDir;
 
+use super::aof::blank_lines;
+use super::aof::sections::Expected;
 use super::detect::{InputKind, kind_of, place_of, recognise};
 use crate::base::error::DoctorError;
+use crate::base::os_memory::FileBytes;
 use crate::base::report::{Finding, Report, Severity, without_controls};
 use crate::base::stdio::note;
 
@@ -33,6 +36,8 @@ pub(crate) struct Input {
     pub(crate) decoding_error: Option<String>,
     /// Set if it is one file of a multi-part AOF whose other files hold data too.
     pub(crate) part: Option<OnlyPart>,
+    /// Whether the copy lacks blank lines that were between the commands.
+    pub(crate) has_blank_lines: bool,
     copy: Option<TempDir>,
 }
 
@@ -51,6 +56,7 @@ impl Input {
             decodings: Vec::new(),
             cause: None,
             decoding_error: None,
+            has_blank_lines: false,
             copy: None,
         };
         // Segments of an archive are compressed too, but only their directory can be read.
@@ -72,15 +78,32 @@ impl Input {
                 }
                 Err(error) => return Err(error.into()),
             }
+            input.leave_out_blank_lines()?;
         }
         input.kind = kind_of(&input.path, input.kind)?;
         Ok(input)
     }
 
+    /// In a file that is named like a server's, they are damage.
+    fn leave_out_blank_lines(&mut self) -> Result<(), DoctorError> {
+        let bytes = FileBytes::open(&self.path)?;
+        if Expected::by_name(&self.shown) != Expected::Anything
+            || !blank_lines::are_between_commands(&bytes)
+        {
+            return Ok(());
+        }
+        let dir = temporary_folder()?;
+        let path = dir.path().join(self.path.file_name().unwrap_or_default());
+        let file = File::create(&path).map_err(DoctorError::io("create", &path))?;
+        blank_lines::leave_out(&bytes, &mut BufWriter::new(file))
+            .map_err(DoctorError::io("write to", &path))?;
+        (self.path, self.copy) = (path, Some(dir));
+        (self.kind, self.has_blank_lines) = (InputKind::Aof, true);
+        Ok(())
+    }
+
     fn decode(&mut self, mut opened: Opened) -> Result<(), DoctorError> {
-        let temporary = std::env::temp_dir();
-        let dir =
-            tempfile::tempdir().map_err(DoctorError::io("create a directory in", &temporary))?;
+        let dir = temporary_folder()?;
         let name = match opened.decodings[..] {
             [Decoding::CrlfUndone] => self.shown.file_name(),
             _ => self.shown.file_stem(),
@@ -177,6 +200,11 @@ impl Input {
                 format!("{decoding}; decompress it for Redis or Valkey"),
             ),
         });
+        let blank_lines = "it has blank lines, which `redis-cli --pipe` takes, but no server in an append-only file";
+        let decodings = decodings.chain(
+            self.has_blank_lines
+                .then(|| (Severity::Note, blank_lines.to_owned())),
+        );
         // The reader of commands reports converted line ends itself.
         let is_told = |cause: &Cause| {
             self.kind == InputKind::Aof && matches!(cause, Cause::CrlfToLf | Cause::LfToCrlf)
@@ -204,6 +232,13 @@ impl Input {
         }
         report.findings.splice(..0, findings);
     }
+}
+
+fn temporary_folder() -> Result<TempDir, DoctorError> {
+    tempfile::tempdir().map_err(DoctorError::io(
+        "create a directory in",
+        &std::env::temp_dir(),
+    ))
 }
 
 /// Whether a server's file was damaged, as opposed to a file of another kind.

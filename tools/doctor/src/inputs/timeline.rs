@@ -49,6 +49,7 @@ pub(crate) fn open(
         choice.note_others();
         let mut backup = Backup::open(choice.store)?;
         backup.generation = choice.earlier;
+        backup.is_superseded = choice.warning.is_some();
         Backup::refuse_additions(location, archive, snapshots)?;
         return Ok(Box::new(backup));
     }
@@ -63,6 +64,16 @@ pub(crate) trait Timeline {
     /// The path that names it, if it is a generation of a backup, but not the newest.
     fn generation(&self) -> Option<&Path> {
         None
+    }
+
+    /// Whether it is a backup whose location belongs to another database, which has no backup yet.
+    fn is_superseded(&self) -> bool {
+        false
+    }
+
+    /// Whether it is the directory of a stopped node, whose cluster may have gone on without it.
+    fn is_stopped_member(&self) -> bool {
+        self.is_current() && !self.is_live() && self.data_set_id() != self.log_id()
     }
 
     /// The id of the log in hexadecimal, for reports.

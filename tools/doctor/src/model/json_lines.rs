@@ -34,7 +34,7 @@ impl TryFrom<String> for Bytes {
         let bytes = text.chars().map(u8::try_from).collect::<Result<_, _>>();
         bytes
             .map(Self)
-            .map_err(|_| "a character beyond U+00FF (give --utf8 for UTF-8 text)")
+            .map_err(|_| "a character beyond U+00FF, in a line that has one character per byte")
     }
 }
 
@@ -276,8 +276,9 @@ fn put(line: &Line<'_>, builder: &mut ValueBuilder) -> Result<(), String> {
 fn document_text(raw: &RawValue) -> Result<Vec<u8>, &'static str> {
     let (line, mut text, mut copied) = (raw.get().as_bytes(), Vec::new(), 0);
     for (range, string) in json_text::strings(line) {
-        let string = String::from_utf8(Bytes::try_from(string)?.0)
-            .map_err(|_| "a document whose bytes are not UTF-8 (give --utf8 for UTF-8 text)")?;
+        let string = String::from_utf8(Bytes::try_from(string)?.0).map_err(
+            |_| "a document whose bytes are not UTF-8, in a line that has one character per byte",
+        )?;
         text.extend_from_slice(&line[copied..range.start]);
         serde_json::to_writer(&mut text, &string).expect("memory takes every write");
         copied = range.end;

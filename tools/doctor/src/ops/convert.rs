@@ -20,7 +20,7 @@ use crate::base::output_file::OutputFile;
 use crate::base::progress::{Interrupt, Progress};
 use crate::base::report::printable;
 use crate::base::target::Target;
-use crate::base::text_options::{JsonOptions, TextOptions};
+use crate::base::text_options::TextOptions;
 use crate::encode::format::{Form, FormWriter, Losses};
 use crate::encode::{json, time_series};
 use crate::inputs::detect::InputKind;
@@ -34,9 +34,9 @@ pub(crate) use ttls::TtlChange;
 
 /// A key as one line of JSON.
 #[must_use]
-pub fn json_of(key: &Key) -> Vec<u8> {
+pub fn json_of(key: &Key, options: TextOptions) -> Vec<u8> {
     let mut line = Vec::new();
-    json::line(key, JsonOptions::default(), &mut line);
+    json::line(key, options, &mut line);
     line
 }
 
@@ -111,7 +111,7 @@ impl Conversion<'_> {
         let (file, converted) = match written {
             Some(written) => written,
             None => {
-                let mut names = WrittenKeys::new(&self, &changes.exclusions, text.json);
+                let mut names = WrittenKeys::new(&self, &changes.exclusions, text);
                 write(&mut |key| names.note(key))?
             }
         };
@@ -131,7 +131,7 @@ impl Conversion<'_> {
         stream: W,
         name: &Path,
     ) -> Result<(W, Converted), DoctorError> {
-        let mut names = WrittenKeys::new(&self, &changes.exclusions, text.json);
+        let mut names = WrittenKeys::new(&self, &changes.exclusions, text);
         let note: KeyObserver<'_> = match self.has_distinct_keys()? {
             true => &mut |_| Ok(Occurrence::New),
             false => &mut |key| names.note(key),
@@ -176,7 +176,7 @@ impl Conversion<'_> {
         for input in self.inputs {
             Source::open(input)?
                 .within(self.bound)
-                .reading(text.json)
+                .reading(text)
                 .for_each_wanted(self.interrupt, &wants, &mut |mut item| {
                     let occurrence = match &item {
                         Item::Key(key) if !self.selection.wants(key) => return Ok(()),

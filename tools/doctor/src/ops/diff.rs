@@ -20,7 +20,7 @@ use crate::base::memory_bound::MemoryBound;
 use crate::base::progress::Interrupt;
 use crate::base::report::{KeyName, printable, shown_path};
 use crate::base::stdio::note;
-use crate::base::text_options::JsonOptions;
+use crate::base::text_options::TextOptions;
 use crate::model::key_stats::KeyInfo;
 use crate::model::{Item, Key, digest};
 pub(crate) use partitions::Partitions;
@@ -173,7 +173,7 @@ pub fn diff(
         shows_values: false,
     };
     let (found, _) = diff_with(
-        JsonOptions::default(),
+        TextOptions::default(),
         [first, second],
         request,
         bound,
@@ -184,7 +184,7 @@ pub fn diff(
 
 /// Like `diff`, and also lists the commands and keys that could not be replayed or compared.
 pub(crate) fn diff_with(
-    json: JsonOptions,
+    json: TextOptions,
     paths: [&Path; 2],
     request: Request<'_>,
     bound: MemoryBound,
@@ -240,7 +240,7 @@ pub(crate) fn diff_with(
         difference.add(first?.into_table(bound)?, second?, request.listed_max)?;
     }
     if difference.is_none() && difference.equal == 0 && !request.wants_all() {
-        note("warning: NOTHING was compared: neither input has a selected key");
+        not_compared.push("NOTHING was compared: neither input has a selected key".to_owned());
     }
     let (sources, names) = ([first_source, second_source], &difference.different.named);
     let values = match request.shows_values && !names.is_empty() {

@@ -117,6 +117,9 @@ fn search(
         visitor(&Change { time_ms, ..*change })
     })?;
     coverage.warning = warning;
+    if since_ms.is_some() {
+        coverage.note_since();
+    }
     coverage.convert_to_wall_time(clock);
     // A purge does not reach backups, whose bases would have to be downloaded.
     if query.filter.is_audit && timeline.is_current() {

@@ -49,10 +49,9 @@ use crate::model::key_stats::{KeyInfo, Wants};
 
 pub(crate) use base::ValueLoad;
 pub(crate) use flush::{IfNothingRemoved, before_flush};
-pub(crate) use moment::{Moment, warning_if_too_early};
+pub(crate) use moment::{Moment, why_too_early};
 pub use report::{Restored, Snapshot};
 pub(crate) use target::{Rebuilt, Target};
-pub(crate) use timestamp::lacks_offset;
 pub use timestamp::parse as parse_moment;
 
 /// The point up to which the log is replayed.

@@ -23,7 +23,7 @@ use crate::base::os_memory::FileBytes;
 use crate::base::progress::{Interrupt, Progress};
 use crate::base::report::{Finding, printable, shown_path};
 use crate::base::stdio::note;
-use crate::base::text_options::JsonOptions;
+use crate::base::text_options::TextOptions;
 use crate::inputs::aof::build::Build;
 use crate::inputs::aof::item::Item as AofItem;
 use crate::inputs::aof::layout::Layout;
@@ -34,6 +34,7 @@ use crate::inputs::backup::is_backup;
 use crate::inputs::detect::InputKind;
 use crate::inputs::open::Input;
 use crate::inputs::rdb::{has_magic, refuse_unsupported};
+use crate::model::json_text::Charset;
 use crate::model::key_stats::Wants;
 use crate::model::stored::Stored;
 use crate::model::{
@@ -44,13 +45,15 @@ use crate::model::{
 /// The number of records between progress updates.
 const RECORDS_PER_STEP: u64 = 1024;
 const BUFFER_BYTES: usize = 1 << 20;
+const UNKNOWN_CHARSET: &str = "its characters may be text, or one byte each, as releases before 0.8.0 wrote them. \
+    For text, add \"charset\":\"utf-8\" to this line; for bytes, give --raw";
 
 /// An input whose keys can be read.
 #[derive(Debug)]
 pub struct Source {
     input: Input,
     bound: MemoryBound,
-    json: JsonOptions,
+    json: TextOptions,
 }
 
 impl Source {
@@ -87,7 +90,7 @@ impl Source {
             | InputKind::Empty => Ok(Self {
                 input,
                 bound: MemoryBound::NONE,
-                json: JsonOptions::default(),
+                json: TextOptions::default(),
             }),
             InputKind::RdbWithoutHeader => Err(DoctorError::NothingDone {
                 path: path.to_path_buf(),
@@ -116,7 +119,7 @@ impl Source {
     }
 
     /// Sets the options for reading JSON lines.
-    pub(crate) fn reading(mut self, json: JsonOptions) -> Self {
+    pub(crate) fn reading(mut self, json: TextOptions) -> Self {
         self.json = json;
         self
     }
@@ -238,6 +241,9 @@ impl Source {
         let progress = Progress::new("Reading", metadata.len(), interrupt);
         let mut stream = BufReader::with_capacity(BUFFER_BYTES, file);
         let (mut line, mut at) = (Vec::new(), 0u64);
+        let given =
+            (self.json.raw.then_some(Charset::Bytes)).or(self.json.utf8.then_some(Charset::Utf8));
+        let mut of_file = None;
         for number in 1u64.. {
             line.clear();
             let read = stream.read_until(b'\n', &mut line);
@@ -251,12 +257,19 @@ impl Source {
             if line.trim_ascii().is_empty() {
                 continue;
             }
-            let key = json_lines::key(&json_text::as_bytes(line, self.json)).map_err(|what| {
-                DoctorError::NothingDone {
-                    path: path.clone(),
-                    what: format!("line {number}: {}", printable(what.as_bytes())),
+            let invalid = |what: &str| DoctorError::NothingDone {
+                path: path.clone(),
+                what: format!("line {number}: {}", printable(what.as_bytes())),
+            };
+            let charset = match given.or_else(|| Charset::of_line(line)).or(of_file) {
+                Some(charset) => charset,
+                None => {
+                    let found = Charset::of_file(&FileBytes::open(path)?);
+                    *of_file.insert(found.ok_or_else(|| invalid(UNKNOWN_CHARSET))?)
                 }
-            })?;
+            };
+            let key = json_lines::key(&json_text::as_bytes(line, charset))
+                .map_err(|what| invalid(&what))?;
             sink(Item::Key(key))?;
         }
         Ok(())

@@ -31,6 +31,8 @@ pub(crate) struct Backup {
     pub(super) root_damage: Option<BackupError>,
     /// See `Timeline::generation`.
     pub(crate) generation: Option<PathBuf>,
+    /// See `Timeline::is_superseded`.
+    pub(crate) is_superseded: bool,
     catalog: RefCell<Catalog>,
     /// Damage found in bases so far.
     notes: RefCell<Vec<String>>,
@@ -83,6 +85,7 @@ impl Backup {
             log_id,
             root_damage,
             generation: None,
+            is_superseded: false,
             catalog: RefCell::new(catalog),
             notes: RefCell::default(),
             wall_clock: wall_clock::Cache::new(),
@@ -123,6 +126,10 @@ impl Timeline for Backup {
 
     fn generation(&self) -> Option<&Path> {
         self.generation.as_deref()
+    }
+
+    fn is_superseded(&self) -> bool {
+        self.is_superseded
     }
 
     fn log_id(&self) -> String {

@@ -9,9 +9,8 @@ use holdfast_formats::rdb::StreamId;
 use serde::Deserialize;
 
 use crate::base::report::bytes_of;
-use crate::base::text_options::JsonOptions;
 use crate::encode::json::text;
-use crate::model::json_text;
+use crate::model::json_text::{self, Charset};
 
 /// It cannot occur within the key, whose quotes are escaped.
 const BEFORE_ID: &[u8] = br#","id":""#;
@@ -59,7 +58,7 @@ pub(super) fn key_of(line: &[u8]) -> Option<Vec<u8>> {
     struct Named {
         key: String,
     }
-    let line = json_text::as_bytes(line, JsonOptions::default());
+    let line = json_text::as_bytes(line, Charset::Bytes);
     let named: Named = serde_json::from_slice(&line).ok()?;
     Some(bytes_of(&named.key))
 }
@@ -68,7 +67,7 @@ pub(super) fn key_of(line: &[u8]) -> Option<Vec<u8>> {
 pub(crate) fn words_of(line: &[u8]) -> Vec<Vec<u8>> {
     /// `key`, the key, `id`, the id, and `fields` or `pairs`.
     const STRINGS_BEFORE: usize = 5;
-    let bytes = json_text::as_bytes(line, JsonOptions::default());
+    let bytes = json_text::as_bytes(line, Charset::Bytes);
     let strings = json_text::strings(&bytes).skip(STRINGS_BEFORE);
     let mut words: Vec<_> = strings.map(|(_, text)| bytes_of(&text)).collect();
     // Only the member `charset` ends a line with a string.

@@ -53,24 +53,19 @@ pub(super) fn moved_directory(node: &Path, old: &Path) -> Option<PathBuf> {
     (named != old && is_used(&named) && !is_used(old)).then_some(named)
 }
 
-/// Why the backup is stale, if this node shows that it is.
+/// Why the backup is stale, if this node shows that it is. Fails if there is no such node.
 pub(crate) fn staleness(
     node: &Path,
     (store, backup): (&dyn Store, &dyn Timeline),
     interrupt: &Interrupt,
 ) -> Result<Option<String>, DoctorError> {
-    // The trial may run on a machine without a node.
-    let not_compared = |why: String| {
-        note(&format!("{why}, so the backup is not compared with a node"));
-        Ok(None)
-    };
-    let directory = match directory(node) {
-        Ok(directory) => directory,
-        Err(error) => return not_compared(error.to_string()),
-    };
+    let directory = directory(node)?;
     let shown = shown_path(&directory);
     if is_vacant(&directory) {
-        return not_compared(format!("{shown} has no data"));
+        return Err(DoctorError::NothingDone {
+            path: directory,
+            what: "no node has its data there, so the backup is not compared with one; correct --node, or leave it out".to_owned(),
+        });
     }
     let source = Origin::open(&directory, None, &[])?;
     if source.data_set_id() != backup.data_set_id() {

@@ -9,7 +9,7 @@ use serde::Serialize;
 use super::BackupOptions;
 use super::status::StatusFile;
 use crate::base::clock::{now_ms, utc_text};
-use crate::base::outcome::Outcome;
+use crate::base::outcome::{Outcome, Shortfall};
 use crate::base::report::{FINDINGS_MAX, shown_path};
 use crate::base::stdio::note;
 use crate::inputs::backup::catalog::Catalog;
@@ -40,6 +40,9 @@ pub(crate) struct BackupReport {
     /// Whether the source is a data directory without a running node.
     source_is_stopped: bool,
     restorable: Option<Restorable>,
+    /// Whether the source is a stopped node of a cluster.
+    #[serde(skip)]
+    may_be_stale: bool,
     #[serde(skip)]
     is_following: bool,
     /// When a log line said that the backup is up to date, unless it has failed since.
@@ -74,6 +77,7 @@ impl Gap {
 const STATUS_PERIOD: Duration = Duration::from_secs(600);
 const STOPPED: &str =
     "warning: the node is not running; if its cluster is, the backup lacks the newer writes";
+const STALE: &str = "the node is not running, so the backup may lack newer writes of its cluster; back up a running node";
 const BEHIND: &str = "the backup is ahead of this node, so there is nothing to upload";
 
 impl BackupReport {
@@ -86,11 +90,17 @@ impl BackupReport {
         }
     }
 
-    pub(crate) fn outcome(&self) -> Outcome {
-        match self.damage.is_empty() {
+    pub(crate) fn shortfall(&self) -> Shortfall {
+        let found = Shortfall::from(match self.damage.is_empty() {
             true => Outcome::Good,
             false => Outcome::Damaged,
+        });
+        // `--follow` is asked to outlast these, and has logged them.
+        if self.is_following {
+            return found;
         }
+        let gaps = self.gaps.iter().map(|gap| gap.text());
+        found.with(gaps.chain(self.may_be_stale.then(|| STALE.to_owned())))
     }
 
     /// Writes a line to standard error, with `--follow` only.
@@ -145,6 +155,7 @@ impl BackupReport {
 
     /// Warns when the node stops, because its cluster may go on without it.
     pub(super) fn note_source(&mut self, source: &dyn Timeline) {
+        self.may_be_stale = source.is_stopped_member();
         let is_stopped = source.is_current() && !source.is_live();
         if std::mem::replace(&mut self.source_is_stopped, is_stopped) != is_stopped {
             self.note_pause(if is_stopped {
@@ -272,10 +283,8 @@ impl BackupReport {
             }
         }
         let behind = self.source_is_behind.then(|| BEHIND.to_owned());
-        let stopped = self.source_is_stopped.then(|| STOPPED.to_owned());
-        let gaps = self.gaps.iter().map(|gap| gap.text());
         let damage = self.damage.iter().map(|what| format!("damage: {what}"));
-        for line in behind.into_iter().chain(stopped).chain(gaps).chain(damage) {
+        for line in behind.into_iter().chain(damage) {
             let _ = writeln!(text, "{line}");
         }
         text.extend(self.restorable.as_ref().map(Restorable::to_string));

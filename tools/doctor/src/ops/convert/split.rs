@@ -96,11 +96,11 @@ impl Conversion<'_> {
         }
         let are_distinct = self.has_distinct_keys()?;
         let (mut keys, mut state) = (
-            WrittenKeys::new(self, exclusions, text.json),
+            WrittenKeys::new(self, exclusions, text),
             WrittenState::new(self.inputs.len()),
         );
         for input in inputs {
-            let source = Source::open(input)?.within(bound).reading(text.json);
+            let source = Source::open(input)?.within(bound).reading(text);
             source.for_each_wanted(interrupt, &exclusions.with(selection), &mut |mut item| {
                 time_series::for_redis(&mut item);
                 let Item::Key(key) = &item else {

@@ -15,7 +15,7 @@ use crate::base::error::DoctorError;
 use crate::base::memory_bound::MemoryBound;
 use crate::base::progress::Interrupt;
 use crate::base::report::KeyName;
-use crate::base::text_options::JsonOptions;
+use crate::base::text_options::TextOptions;
 use crate::encode::format::FormWriter;
 use crate::inputs::rdb::FirstBytes;
 use crate::model::{Item, Key, digest as value_digest, name_digest};
@@ -59,7 +59,7 @@ pub(super) struct WrittenKeys<'i> {
     exclusions: &'i Exclusions,
     bound: MemoryBound,
     interrupt: &'i Interrupt,
-    json: JsonOptions,
+    json: TextOptions,
     /// The digests of names.
     written: Digests,
     /// Value digests by name digest, used when there are several inputs.
@@ -73,7 +73,7 @@ impl<'i> WrittenKeys<'i> {
     pub(super) fn new(
         conversion: &Conversion<'i>,
         exclusions: &'i Exclusions,
-        json: JsonOptions,
+        json: TextOptions,
     ) -> Self {
         Self {
             inputs: conversion.inputs,

@@ -8,7 +8,7 @@ use serde::Serialize;
 
 use super::line::{Change, Format};
 use crate::base::clock::utc_text;
-use crate::base::outcome::Outcome;
+use crate::base::outcome::{Outcome, Shortfall};
 use crate::base::report::{FINDINGS_MAX, shown_path};
 use crate::inputs::aof::command_names::is_flush;
 use crate::inputs::timeline::ranges::{Moment, Range};
@@ -30,12 +30,18 @@ pub(crate) struct Coverage {
     /// Why a time of the query is ambiguous. As text, this precedes the listing.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) warning: Option<String>,
+    /// Whether the query begins at a time that the history does not reach back to.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    begins_too_early: bool,
     /// How the times of the query were understood. As text, this precedes the listing too.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) times: Vec<String>,
     /// The index of the last FLUSHALL or FLUSHDB that was listed.
     #[serde(skip)]
     last_flush: Option<u64>,
+    /// Whether entries before the first batch that was searched are gone.
+    #[serde(skip)]
+    lacks_start: bool,
 }
 
 #[derive(Debug, Serialize)]
@@ -114,6 +120,7 @@ impl Coverage {
     ) {
         // Entries before the start of the retained history are not a gap.
         let is_start = first_index == 1 && damage.is_none();
+        self.lacks_start |= is_start;
         if !is_start && self.gaps.len() < FINDINGS_MAX {
             self.gaps.push(Gap {
                 first_index,
@@ -128,6 +135,7 @@ impl Coverage {
     pub(super) fn add_generation(&mut self, path: &Path, own: Self) {
         let generation = shown_path(path);
         self.changes += own.changes;
+        self.begins_too_early |= own.begins_too_early && self.generations.is_empty();
         self.warning = self.warning.take().or(own.warning);
         self.gaps.extend(own.gaps.into_iter().map(|gap| Gap {
             generation: Some(generation.clone()),
@@ -184,6 +192,7 @@ impl Coverage {
     pub(super) fn skip_gaps_before_start(&mut self) {
         if self.searched.is_none() {
             self.gaps.clear();
+            self.lacks_start = false;
         }
     }
 
@@ -198,11 +207,17 @@ impl Coverage {
         self.gaps.last().map(|gap| gap.first_index)
     }
 
-    pub(crate) fn outcome(&self) -> Outcome {
-        match self.gaps.iter().any(|gap| gap.damage.is_some()) {
-            true => Outcome::Damaged,
-            false => Outcome::Good,
-        }
+    /// Records that the query has a first time. Without one, it asks only for what is kept.
+    pub(super) const fn note_since(&mut self) {
+        self.begins_too_early = self.lacks_start;
+    }
+
+    /// The summary names what is missing, because it may have to be JSON.
+    pub(crate) fn shortfall(&self) -> Shortfall {
+        Shortfall::from(match self.gaps.is_empty() && !self.begins_too_early {
+            true => Outcome::Good,
+            false => Outcome::Damaged,
+        })
     }
 
     pub(crate) fn summary(&self, format: Format) -> String {
@@ -222,6 +237,10 @@ impl Coverage {
         if let Some(LastPurge { time, sender }) = &self.last_purge {
             let sender = sender.as_deref().unwrap_or("a client").escape_debug();
             let _ = write!(text, "\n{sender} purged the earlier records at {time}");
+        }
+        if self.begins_too_early {
+            text +=
+                "\ngap: the history does not reach back to --since, so earlier changes are unknown";
         }
         for gap in &self.gaps {
             let _ = write!(text, "\ngap: {gap}");

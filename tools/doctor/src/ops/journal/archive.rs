@@ -340,7 +340,7 @@ impl Tally {
     /// Prints a problem. The highest exit status wins.
     pub(super) fn report(&mut self, outcome: Outcome, text: &str) {
         note(&format!("holdfast-doctor: {text}"));
-        self.outcome = std::cmp::max_by_key(self.outcome, outcome, |it| it.status());
+        self.outcome = self.outcome.max(outcome);
     }
 
     /// Lines and not a bar, because most runs write to the log of a timer.

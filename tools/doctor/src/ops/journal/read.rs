@@ -15,7 +15,7 @@ use super::mark::Mark;
 use super::{gone, rewound, set_aside};
 use crate::base::clock::utc_text;
 use crate::base::error::DoctorError;
-use crate::base::outcome::Outcome;
+use crate::base::outcome::{Outcome, Shortfall};
 use crate::base::progress::Interrupt;
 use crate::base::report::shown_path;
 use crate::base::stdio::{OUTPUT, has_reader_gone, note};
@@ -61,7 +61,7 @@ pub(crate) fn read(
     range: Range<'_>,
     out: &mut dyn Write,
     interrupt: &Interrupt,
-) -> Result<Outcome, JournalError> {
+) -> Result<Shortfall, JournalError> {
     let is_set_aside = set_aside::is_folder(store)?;
     let outcome = match root::exists(store) {
         _ if is_set_aside => Outcome::Good,
@@ -83,6 +83,7 @@ pub(crate) fn read(
         range,
         first_number: 1,
         last_file: None,
+        lacks: Vec::new(),
         out,
         interrupt,
     };
@@ -94,14 +95,17 @@ pub(crate) fn read(
         Some(mut client) => reader.print_live(&mut client),
         None => reader.print_archive(),
     };
-    match result.and(reader.out.flush().map_err(output_error)) {
-        Err(JournalError::Store(BackupError::Doctor(error))) if has_reader_gone(&error) => {
-            Ok(outcome)
+    let result = result.and(reader.out.flush().map_err(output_error));
+    let shortfall = Shortfall::from(outcome).with(reader.lacks);
+    match result {
+        Ok(()) => reader.printed.note(bounds),
+        Err(JournalError::Store(BackupError::Doctor(error))) if has_reader_gone(&error) => {}
+        Err(error) => {
+            shortfall.say();
+            return Err(error);
         }
-        result => result
-            .inspect(|()| reader.printed.note(bounds))
-            .map(|()| outcome),
     }
+    Ok(shortfall)
 }
 
 struct Reader<'r> {
@@ -111,6 +115,8 @@ struct Reader<'r> {
     first_number: u64,
     last_file: Option<Summary>,
     printed: Printed,
+    /// Why entries of the range may be missing.
+    lacks: Vec<String>,
     out: &'r mut dyn Write,
     interrupt: &'r Interrupt,
 }
@@ -124,15 +130,15 @@ impl Reader<'_> {
             ))
         };
         let last = self.chain.numbers()?.pop().ok_or_else(unknown)?;
+        let Range { after, until, .. } = self.range;
         self.print_files(last, None)?;
-        let until = self.range.until;
-        if let Some(file) = &self.last_file
-            && file.last_id < until
-            && until < StreamId::MAX
-        {
-            note(&format!(
-                "warning: the archive ends at {}, before --until, so entries that are not archived yet are left out; add --live URL",
-                file.last_id
+        let Some(end) = self.last_file.as_ref().map(|file| file.last_id) else {
+            return Ok(());
+        };
+        // Without --until, the range ends with the archive.
+        if (end < until && until < StreamId::MAX) || end.ms < after.ms {
+            self.lacks.push(format!(
+                "the archive ends at {end}, before the period does, so entries that are not archived yet are left out; add --live URL"
             ));
         }
         Ok(())
@@ -173,8 +179,8 @@ impl Reader<'_> {
         // The file that counts a deletion can lie before the range that lacks the entry.
         let deleted_id = page.state.deleted_id;
         if StreamId::MIN < after && after < deleted_id {
-            note(&format!(
-                "warning: entries up to {deleted_id} were deleted from the stream, so this range may lack some; `check` counts the lost ones"
+            self.lacks.push(format!(
+                "entries up to {deleted_id} were deleted from the stream, so this range may lack some; `check` counts the lost ones"
             ));
         }
         self.range.until = until.min(page.state.last_id.max(page.state.mark.id));
@@ -205,8 +211,10 @@ impl Reader<'_> {
                 .map_or(0, |file| file.header.counted),
         ) {
             Some(0) => {}
-            Some(lost) => note(&format!("warning: {}", loss_text(lost))),
-            None => note(&format!("warning: an accepted gap follows {}", mark.id)),
+            Some(lost) => self.lacks.push(loss_text(lost)),
+            None => self
+                .lacks
+                .push(format!("an accepted gap follows {}", mark.id)),
         }
         Ok(())
     }
@@ -250,7 +258,7 @@ impl Reader<'_> {
             self.print_file(&file)?;
             if next.summary.first_id > self.range.until {
                 if file.summary.last_id < self.range.until {
-                    self.warn_of_loss(&next.summary);
+                    self.note_loss(&next.summary);
                 }
                 let Some(mark) = mark else {
                     return Ok(());
@@ -290,15 +298,15 @@ impl Reader<'_> {
     }
 
     fn print_file(&mut self, file: &File) -> Result<(), JournalError> {
-        self.warn_of_loss(&file.summary);
+        self.note_loss(&file.summary);
         file.entries()
             .try_for_each(|(id, line)| self.print(id, line))
     }
 
-    fn warn_of_loss(&self, file: &Summary) {
+    fn note_loss(&mut self, file: &Summary) {
         if let Some(loss) = file.loss() {
-            note(&format!(
-                "warning: {} records {loss}",
+            self.lacks.push(format!(
+                "{} records {loss}",
                 shown_path(&self.chain.path(file.number))
             ));
         }

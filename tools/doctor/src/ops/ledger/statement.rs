@@ -150,7 +150,7 @@ impl Query<'_> {
 fn write_csv(cells: &[&[u8]], out: &mut impl Write) -> io::Result<()> {
     for (index, cell) in cells.iter().enumerate() {
         match COLUMNS[index] {
-            "amount" | "balance" => csv::cell(cell, out),
+            "entry" | "time" | "amount" | "balance" => csv::cell(cell, out),
             _ => csv::cell(&csv::as_text(cell), out),
         }?;
         out.write_all(if index + 1 < cells.len() { b"," } else { b"\n" })?;

@@ -12,7 +12,7 @@ use serde::{Serialize, Serializer};
 use super::estimator::for_each_estimate;
 use crate::base::error::DoctorError;
 use crate::base::progress::Interrupt;
-use crate::base::report::characters;
+use crate::base::report::{bytes_of, characters};
 use crate::model::{Key, Value};
 use crate::ops::exclusions::Exclusions;
 use crate::ops::selection::Selection;
@@ -79,7 +79,7 @@ pub struct Large {
     /// Its database.
     pub database: u64,
     /// Its name.
-    #[serde(serialize_with = "as_characters")]
+    #[serde(serialize_with = "as_text")]
     pub key: Vec<u8>,
     /// The type of its value.
     pub value_type: Cow<'static, str>,
@@ -102,8 +102,24 @@ impl Large {
     }
 }
 
-fn as_characters<S: Serializer>(bytes: &[u8], serializer: S) -> Result<S::Ok, S::Error> {
-    serializer.serialize_str(&characters(bytes))
+fn as_text<S: Serializer>(bytes: &[u8], serializer: S) -> Result<S::Ok, S::Error> {
+    serializer.serialize_str(&text_of(bytes))
+}
+
+fn prefixes_as_text<S: Serializer>(
+    prefixes: &[(String, Sum)],
+    serializer: S,
+) -> Result<S::Ok, S::Error> {
+    serializer.collect_seq(
+        prefixes
+            .iter()
+            .map(|(prefix, sum)| (text_of(&bytes_of(prefix)), sum)),
+    )
+}
+
+/// A name that is not UTF-8 has one character per byte.
+fn text_of(name: &[u8]) -> String {
+    String::from_utf8(name.to_vec()).unwrap_or_else(|_| characters(name))
 }
 
 /// The estimated memory use of an input.
@@ -116,6 +132,7 @@ pub struct MemoryReport {
     /// By database.
     pub databases: BTreeMap<u64, Sum>,
     /// By prefix, the largest first. A prefix's bytes are characters U+0000 to U+00FF.
+    #[serde(serialize_with = "prefixes_as_text")]
     pub prefixes: Vec<(String, Sum)>,
     /// The largest keys.
     pub largest: Vec<Large>,

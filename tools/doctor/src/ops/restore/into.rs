@@ -9,7 +9,7 @@
 //! | `memory` | keeps a restore from evicting keys |
 //! | `surplus`, `undone` | find the keys that only the server has; the ONCE records of undone requests |
 //! | `join`, `change_streams` | keep `--exact` from deleting keys that the state knows nothing about |
-//! | `source` | warns of a source that is probably the wrong one |
+//! | `source` | refuses a source that is probably the wrong one |
 //! | `others` | brings search indexes back, and names what else is still gone |
 //! | `tally`, `named` | count what became of each key; list those that need attention |
 
@@ -24,6 +24,7 @@ mod surplus;
 mod tally;
 mod undone;
 
+use self::source::Relation;
 use super::target::Rebuilt;
 use crate::base::clock::now_ms;
 use crate::base::error::DoctorError;
@@ -34,7 +35,7 @@ use crate::ops::selection::Selection;
 pub(crate) use named::{Named, Reason};
 pub(crate) use others::Others;
 pub(crate) use restorer::{OnExisting, OnSurplus, Plan, Restorer};
-pub(crate) use tally::Tally;
+pub(crate) use tally::{NO_MATCH, Tally};
 
 /// Gives all keys to a restorer. It may be called twice.
 pub(crate) type Keys<'k> =
@@ -48,21 +49,16 @@ pub(crate) fn restore(
     (state, selection): (&mut Rebuilt<'_>, &Selection),
     keys: Keys<'_>,
 ) -> Tally {
-    // A restore that would evict keys is refused before its first write.
-    let mut trial = Restorer::new(
-        Plan {
-            is_dry_run: true,
-            ..plan
-        },
-        Named::discarding(),
-    );
-    if trial.may_evict() {
-        let result = keys(state, &mut trial);
-        if let Some(why) = trial.finish(result).stopped {
-            let mut nothing = Restorer::new(plan, named).finish(Ok(()));
-            (nothing.stopped, nothing.is_refused) = (Some(why), true);
-            return nothing;
-        }
+    let dry_run = Plan {
+        is_dry_run: true,
+        ..plan
+    };
+    let mut trial = Restorer::new(dry_run, Named::discarding());
+    let relation = Relation::of(state, &mut trial.nodes);
+    if let Some(why) = refusal(trial, relation, (state, selection), keys) {
+        let mut nothing = Restorer::new(plan, named).finish(Ok(()));
+        (nothing.stopped, nothing.is_refused) = (Some(why), true);
+        return nothing;
     }
     let (mut restorer, untouched_ms) = (Restorer::new(plan, named), now_ms() - 1);
     let checked = surplus::check_can_delete(state, selection, &mut restorer);
@@ -71,11 +67,38 @@ pub(crate) fn restore(
         .and_then(|()| keys(state, &mut restorer))
         .and_then(|()| check_result(state, selection, &mut restorer))
         .and_then(|()| verify(state, selection, &mut restorer))
-        .map(|()| source::warn(state, &mut restorer, untouched_ms));
+        .map(|()| relation.comment(state, &mut restorer, untouched_ms));
     restorer.finish(result)
 }
 
-/// Finds what the server has beyond the restored keys. A user who may not look gets a warning.
+/// Why the restore must not begin. Evicted and overwritten keys do not come back, so a dry run
+/// goes first wherever the restore may cost keys that the user has not given up.
+fn refusal(
+    mut trial: Restorer<'_>,
+    relation: Relation,
+    (state, selection): (&mut Rebuilt<'_>, &Selection),
+    keys: Keys<'_>,
+) -> Option<String> {
+    let plan = trial.plan;
+    if relation.is_pointless(state, &plan) {
+        return Some(source::undoes_nothing(state, &trial.tally));
+    }
+    let must_destroy_nothing = relation.must_destroy_nothing(&plan);
+    if !must_destroy_nothing && !trial.may_evict() {
+        return None;
+    }
+    let mut result = keys(state, &mut trial);
+    if must_destroy_nothing && plan.on_surplus == Some(OnSurplus::Delete) {
+        result = result.and_then(|()| surplus::settle(state, selection, &mut trial));
+    }
+    let tally = trial.finish(result);
+    match must_destroy_nothing && tally.destroyed_count() > 0 {
+        true => Some(source::would_destroy(state, &tally)),
+        false => tally.stopped,
+    }
+}
+
+/// Finds what the server has beyond the restored keys.
 fn check_result(
     state: &mut Rebuilt<'_>,
     selection: &Selection,
@@ -90,16 +113,19 @@ fn check_result(
         result => result,
     };
     let records = undone::name_records(state, selection, restorer);
-    for (what, result) in [
-        ("keys that were created since", keys),
-        ("ONCE records of undone requests", records),
+    let tally = &mut restorer.tally;
+    // `--replace` only names the newer keys, but a record that remains makes a retry fail.
+    for (what, result, list) in [
+        ("keys that were created since", keys, &mut tally.warnings),
+        (
+            "ONCE records of undone requests",
+            records,
+            &mut tally.not_done,
+        ),
     ] {
         if let Err(error) = result {
             state.interrupt.check()?;
-            restorer
-                .tally
-                .warnings
-                .push(format!("cannot list the {what}: {}", error.with_causes()));
+            list.push(format!("cannot list the {what}: {}", error.with_causes()));
         }
     }
     Ok(())
@@ -125,10 +151,9 @@ fn verify(
     (tally.expired, tally.other_databases) = counted;
     if tally.unverified > 0 {
         let count = tally.unverified;
-        let warning = format!(
+        tally.not_done.push(format!(
             "{count} keys cannot be read back, so a write to them during the restore would not show"
-        );
-        tally.warnings.push(warning);
+        ));
     }
     result
 }

@@ -23,7 +23,7 @@ pub(crate) struct Moment {
     local: Option<String>,
     /// As `history` prints them.
     last_change_before: Option<String>,
-    first_change_after: Option<String>,
+    pub(crate) first_change_after: Option<String>,
     /// The last wall time before that change.
     #[serde(skip)]
     pub(crate) last_ms: Option<i64>,
@@ -101,8 +101,8 @@ impl Moment {
     }
 }
 
-/// A warning for a state without keys, if the first change of any key comes after it.
-pub(crate) fn warning_if_too_early(state: &Rebuilt<'_>) -> Result<Option<String>, DoctorError> {
+/// Explains a state without keys, if the first change of any key comes after it.
+pub(crate) fn why_too_early(state: &Rebuilt<'_>) -> Result<Option<String>, DoctorError> {
     let any_key = Filter {
         pattern: Some(b"*".to_vec()),
         ..Filter::default()
@@ -117,11 +117,10 @@ pub(crate) fn warning_if_too_early(state: &Rebuilt<'_>) -> Result<Option<String>
         if found.is_err() {
             let clock = WallClock::of(state.timeline, state.interrupt)?;
             let time = utc_text(clock.wall_ms(batch.time_ms));
-            // The server recognizes this warning by its first words.
-            let warning = format!(
-                "this time is before the first write, which was at {time}, so the state has no keys"
+            let why = format!(
+                "this time is before the first write, which was at {time}, so the state has no keys; give a later time, or none"
             );
-            return Ok((batch.index > state.restored.last_index).then_some(warning));
+            return Ok((batch.index > state.restored.last_index).then_some(why));
         }
     }
     Ok(None)

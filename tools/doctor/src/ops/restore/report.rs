@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 use serde::Serialize;
 
-use crate::base::outcome::Outcome;
+use crate::base::outcome::Shortfall;
 use crate::base::report::shown_path;
 use crate::encode::format::Losses;
 use crate::encode::loss_text;
@@ -71,13 +71,11 @@ impl Restored {
         format!("{}; {reached}", self.missing.join("; "))
     }
 
-    /// The outcome that determines the exit status.
-    #[must_use]
-    pub fn outcome(&self) -> Outcome {
-        match self.is_complete() && self.losses.is_empty() {
-            true => Outcome::Good,
-            false => Outcome::Damaged,
-        }
+    /// What the state or its output lacks. The report has the details.
+    pub fn shortfall(&self) -> Shortfall {
+        let lacks = !self.is_complete() || !self.losses.is_empty();
+        Shortfall::default()
+            .with(lacks.then(|| "the result lacks data that the report names".to_owned()))
     }
 
     /// Renders the report as text.

@@ -126,6 +126,7 @@ impl<'t> Target<'t> {
                 restored,
                 next_batch: None,
                 warnings: Vec::new(),
+                not_done: Vec::new(),
             });
         }
     }
@@ -148,6 +149,8 @@ pub(crate) struct Rebuilt<'t> {
     pub(crate) restored: Restored,
     /// Why it may not be what the user wants.
     pub(crate) warnings: Vec<String>,
+    /// What the user has asked for and does not get.
+    pub(crate) not_done: Vec<String>,
 }
 
 /// Receives a partition of the state, and whether it is the first.
@@ -254,38 +257,38 @@ impl<'t> Rebuilt<'t> {
     }
 
     /// Names the selected slots whose keys were on other shards.
-    pub(crate) fn warn_of_foreign_slots(&mut self, selection: &Selection) {
+    pub(crate) fn name_foreign_slots(&mut self, selection: &Selection) {
         let (Some(map), Some((first, last))) = (&self.slots, selection.slots) else {
             return;
         };
         let foreign = slots_text((first..=last).filter(|slot| !map.owns(*slot)));
         if !foreign.is_empty() {
-            self.warnings.push(format!(
-                "slots {foreign} are NOT restored, because shard {} did not own them at that moment; `recover --shard` finds each slot's last state",
+            self.not_done.push(format!(
+ "slots {foreign} are NOT restored, because shard {} did not own them at that moment; `recover --shard` finds each slot's last state",
                 map.shard
             ));
         }
     }
 
-    /// Refuses a time for which the log may not have the state. In a file that is only worth a
-    /// note, but on a server it would overwrite good keys.
-    pub(crate) fn check_is_certain(&self, time_ms: i64) -> Result<(), DoctorError> {
+    /// Why the log may not have the state of this time.
+    pub(crate) fn doubt_about(&self, time_ms: i64) -> Result<Option<String>, DoctorError> {
         let (timeline, last_index) = (self.timeline, self.restored.last_index);
-        let is_stopped_member = !timeline.is_live() && timeline.data_set_id() != timeline.log_id();
-        if !is_stopped_member || self.restored.time_ms == Some(time_ms) {
-            return Ok(());
+        if !timeline.is_stopped_member() || self.restored.time_ms == Some(time_ms) {
+            return Ok(None);
         }
-        match timeline.entries(last_index + 1)?.next(self.interrupt)? {
-            Next::Entry(_) => Ok(()),
-            _ => Err(self.failed(format!(
-                "this node is stopped and its log ends before {}, so it may lack writes; \
+        Ok(
+            match timeline.entries(last_index + 1)?.next(self.interrupt)? {
+                Next::Entry(_) => None,
+                _ => Some(format!(
+                    "this node is stopped and its log ends before {}, so it may lack writes; \
                  use a running node's directory, or --to-index {last_index}",
-                utc_text(WallClock::of(timeline, self.interrupt)?.wall_ms(time_ms))
-            ))),
-        }
+                    utc_text(WallClock::of(timeline, self.interrupt)?.wall_ms(time_ms))
+                )),
+            },
+        )
     }
 
-    fn failed(&self, what: String) -> DoctorError {
+    pub(crate) fn failed(&self, what: String) -> DoctorError {
         let path = self.timeline.location().to_path_buf();
         DoctorError::NothingDone { path, what }
     }

@@ -1,7 +1,9 @@
 //! Parses a point in time: Unix seconds, Unix milliseconds as reports print them, a date and time,
 //! or a time span before now.
+//!
+//! A time without an offset is refused on every machine, because its writer may be in another zone.
 
-use chrono::{FixedOffset, Local, NaiveDate, NaiveDateTime, NaiveTime};
+use chrono::{FixedOffset, Local, NaiveDate, NaiveDateTime, NaiveTime, SecondsFormat};
 
 use crate::base::clock::now_ms;
 
@@ -14,31 +16,59 @@ const EXPECTED: &str = "expected a time such as \"10m ago\", 2026-11-25T03:30:00
                         2026-11-25T04:30:00+01:00, or Unix seconds";
 
 /// Reads `1764027000`, `1764027000123`, `1764027000.250`, `2026-11-25T03:30:00Z`, `2026-11-25 04:30+01:00`, `1h 10m ago`
-/// or `now`, as Unix milliseconds. A time without an offset is UTC.
+/// or `now`, as Unix milliseconds.
 ///
 /// # Errors
 /// It is none of these.
 pub fn parse(text: &str) -> Result<i64, String> {
     let text = text.trim();
-    parse_at(text, now_ms())
-        .ok_or_else(|| about_redis_log(text).unwrap_or_else(|| EXPECTED.to_owned()))
+    parse_at(text, now_ms()).ok_or_else(|| advice(text).unwrap_or_else(|| EXPECTED.to_owned()))
 }
 
-/// How to write a time that was copied from Redis's log. It is not accepted as it is, because the
-/// server may have another time zone than this machine.
-fn about_redis_log(text: &str) -> Option<String> {
-    let time = NaiveDateTime::parse_from_str(text, "%d %b %Y %H:%M:%S%.f").ok()?;
-    let local = time.and_local_timezone(Local).earliest()?;
+/// The spellings to choose from, for a day or for a time without an offset.
+fn advice(text: &str) -> Option<String> {
+    if let Some(day) = day(text) {
+        let (first, last) = (
+            day.and_time(NaiveTime::MIN),
+            day.and_hms_milli_opt(23, 59, 59, 999)?,
+        );
+        return Some(format!(
+            "a date is a whole day; for its start write {}, and for its end {}",
+            spellings(first),
+            spellings(last)
+        ));
+    }
+    if let Ok(time) = NaiveDateTime::parse_from_str(text, "%d %b %Y %H:%M:%S%.f") {
+        return Some(format!(
+            "Redis's log has local time without an offset; write {}",
+            spellings(time)
+        ));
+    }
+    let text = text.to_ascii_uppercase();
+    let (time, _) = date_and_zone(&text).filter(|(_, zone)| zone.is_empty())?;
     Some(format!(
-        "Redis's log has local time without an offset; if the server has this machine's time zone, \
-         write {}",
-        local.to_rfc3339()
+        "this time has no offset; write {}",
+        spellings(time)
     ))
 }
 
-/// Whether a text is a date or a time of day that does not name its time zone.
-pub(crate) fn lacks_offset(text: &str) -> bool {
-    date_and_zone(&text.to_ascii_uppercase()).is_some_and(|(_, zone)| zone.is_empty())
+fn spellings(time: NaiveDateTime) -> String {
+    let utc = time.and_utc().to_rfc3339_opts(SecondsFormat::AutoSi, true);
+    match time.and_local_timezone(Local).earliest() {
+        Some(local) if local.naive_utc() != time => {
+            format!(
+                "{} (this machine's time zone) or {utc} (UTC)",
+                local.to_rfc3339()
+            )
+        }
+        _ => format!("{utc} (UTC), or that with your offset, such as +01:00, for the Z"),
+    }
+}
+
+/// A bare date. Without hyphens, it would otherwise pass for a second in 1970.
+fn day(text: &str) -> Option<NaiveDate> {
+    let is_compact = text.len() == 8 && text.starts_with("20") && number(text).is_some();
+    NaiveDate::parse_from_str(text, if is_compact { "%Y%m%d" } else { "%Y-%m-%d" }).ok()
 }
 
 fn parse_at(text: &str, now_ms: i64) -> Option<i64> {
@@ -46,7 +76,7 @@ fn parse_at(text: &str, now_ms: i64) -> Option<i64> {
     ms.or_else(|| seconds(text))
         .or_else(|| date(&text.to_ascii_uppercase()))
         .or_else(|| now_ms.checked_sub(age_ms(&text.to_ascii_lowercase())?))
-        .filter(|ms| *ms >= 0)
+        .filter(|ms| *ms >= 0 && day(text).is_none())
 }
 
 /// Parses Unix seconds with up to three decimals into milliseconds.
@@ -80,21 +110,16 @@ fn date(text: &str) -> Option<i64> {
 
 fn date_and_zone(text: &str) -> Option<(NaiveDateTime, &str)> {
     let (day, rest) = NaiveDate::parse_and_remainder(text, "%Y-%m-%d").ok()?;
-    let (time, zone) = match rest {
-        "" => (NaiveTime::MIN, ""),
-        _ => {
-            let clock = rest.strip_prefix(['T', ' '])?;
-            let read = |format| NaiveTime::parse_and_remainder(clock, format).ok();
-            read("%H:%M:%S%.f").or_else(|| read("%H:%M"))?
-        }
-    };
+    let clock = rest.strip_prefix(['T', ' '])?;
+    let read = |format| NaiveTime::parse_and_remainder(clock, format).ok();
+    let (time, zone) = read("%H:%M:%S%.f").or_else(|| read("%H:%M"))?;
     Some((day.and_time(time), zone.trim()))
 }
 
 fn offset(zone: &str) -> Option<FixedOffset> {
     // chrono ignores whatever follows an offset.
     match (zone, zone.replacen(':', "", 1).len()) {
-        ("" | "Z" | "UTC", _) => FixedOffset::east_opt(0),
+        ("Z" | "UTC", _) => FixedOffset::east_opt(0),
         (_, 3) => format!("{zone}:00").parse().ok(),
         (_, 5) => zone.parse().ok(),
         _ => None,
@@ -117,8 +142,7 @@ mod tests {
             ("1764027000250", 1_764_027_000_250),
             ("1970-01-01T00:00:00Z", 0),
             ("2000-02-29T12:00Z", 951_825_600_000),
-            ("2024-12-31 23:59:59.999", 1_735_689_599_999),
-            ("2026-11-25", NOW_MS - 12_600_000),
+            ("2024-12-31 23:59:59.999Z", 1_735_689_599_999),
             ("2026-11-25T03:30:00Z", NOW_MS),
             ("2026-11-25t03:30:00.123456789z", NOW_MS + 123),
             ("2026-11-25 03:30:00 UTC", NOW_MS),
@@ -143,6 +167,10 @@ mod tests {
             "-5",
             "1.2345",
             "yesterday",
+            "2026-11-25",
+            "20261125",
+            "2026-11-25 03:30",
+            "2026-11-25T03:30:00.250",
             "10m",
             "10 ago",
             "ago",

@@ -81,8 +81,8 @@ impl Others {
                 // FT._LIST needs more permissions than FT.CREATE.
                 Err(error) if error.ends_with("Index already exists") => {}
                 Err(error) if listed.is_err() && code_of(&error) == "NOPERM" => {
-                    tally.warnings.push(format!(
-                        "cannot check or recreate the search index {name}, so it may still be gone: {error}"
+                    tally.not_done.push(format!(
+ "cannot check or recreate the search index {name}, so it may still be gone: {error}"
                     ));
                 }
                 Err(error) => tally

@@ -37,6 +37,8 @@ pub(crate) struct Plan<'p> {
     /// Whether keys of another database go into the one that the URL names. Else they are skipped.
     pub(crate) changes_database: bool,
     pub(crate) allows_eviction: bool,
+    /// Whether a source from another database may overwrite and delete keys.
+    pub(crate) allows_other_database: bool,
     /// `None` if the restore only adds keys.
     pub(crate) on_surplus: Option<OnSurplus>,
     /// Whether no flag has chosen a moment.

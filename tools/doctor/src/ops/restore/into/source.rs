@@ -1,12 +1,13 @@
-//! Warns if a restore has probably read the wrong source: another database, or the server's own
+//! Recognizes a source that is probably the wrong one: another database, or the server's own
 //! newest state.
 //!
-//! Another database is no error: keys are also copied between databases on purpose, and a server
-//! that was restored from the source cannot always tell.
+//! Another database may add keys, because keys are also copied between databases on purpose. To
+//! overwrite or delete any, it needs `--allow-other-database`.
 
 use holdfast_engine::slots::SlotMap;
 
-use super::restorer::Restorer;
+use super::restorer::{Plan, Restorer};
+use super::tally::Tally;
 use crate::base::clock::utc_text;
 use crate::base::report::shown_path;
 use crate::inputs::journal::owner::Group;
@@ -16,54 +17,89 @@ use crate::ops::restore::target::Rebuilt;
 
 /// What the source is to the server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Relation {
+pub(super) enum Relation {
     /// One of its Raft groups.
     Own,
     /// A group that it continues, or a shard that has no slots now.
     Earlier,
     Foreign,
+    /// The server does not tell.
+    Unknown,
 }
 
-/// Runs after the last key. `untouched_ms` is a time before the first write.
-pub(super) fn warn(state: &Rebuilt<'_>, restorer: &mut Restorer<'_>, untouched_ms: i64) {
-    let Restorer {
-        plan, nodes, tally, ..
-    } = restorer;
-    let destroyed = tally.destroyed_count();
-    let is_in_place = plan.endpoint.address().database.is_none() || !plan.changes_database;
-    let is_current = is_in_place && state.timeline.is_live();
-    let may_be_current = plan.is_newest_state && (tally.restored + destroyed == 0 || is_current);
-    if tally.stopped.is_some() || (destroyed == 0 && !may_be_current) {
-        return;
+impl Relation {
+    pub(super) fn of(state: &Rebuilt<'_>, nodes: &mut Nodes<'_>) -> Self {
+        groups(nodes).map_or(Self::Unknown, |groups| {
+            relation(&state.timeline.data_set_id(), state.slots.as_ref(), &groups)
+        })
     }
-    let Some(groups) = groups(nodes) else {
-        return;
-    };
-    let (source, server) = (shown_path(state.timeline.location()), &tally.server);
-    match relation(&state.timeline.data_set_id(), state.slots.as_ref(), &groups) {
-        Relation::Foreign if destroyed > 0 => {
-            let outcome = match plan.is_dry_run {
-                true => "would be overwritten or deleted".to_owned(),
-                false => format!(
-                    "were overwritten or deleted. If that was a mistake, restore them from the server's own data \
-                     directory, with --exact --to-time {}",
+
+    /// Whether a server would get its own current state, which can only undo the writes made meanwhile.
+    pub(super) fn is_pointless(self, state: &Rebuilt<'_>, plan: &Plan<'_>) -> bool {
+        let is_in_place = plan.endpoint.address().database.is_none() || !plan.changes_database;
+        self == Self::Own && plan.is_newest_state && is_in_place && state.timeline.is_live()
+    }
+
+    /// Whether the plan can overwrite or delete keys, and has no right to.
+    pub(super) fn must_destroy_nothing(self, plan: &Plan<'_>) -> bool {
+        self == Self::Foreign && plan.on_surplus.is_some() && !plan.allows_other_database
+    }
+
+    /// Runs after the last key. `untouched_ms` is a time before the first write.
+    pub(super) fn comment(
+        self,
+        state: &Rebuilt<'_>,
+        restorer: &mut Restorer<'_>,
+        untouched_ms: i64,
+    ) {
+        let Restorer { plan, tally, .. } = restorer;
+        let destroyed = tally.destroyed_count();
+        match self {
+            _ if tally.stopped.is_some() => {}
+            Self::Own if plan.is_newest_state && tally.restored + destroyed == 0 => {
+                tally.warnings.push(undoes_nothing(state, tally));
+            }
+            Self::Foreign if destroyed > 0 && !plan.is_dry_run => {
+                let text = format!(
+                    "{} were overwritten or deleted. If that was a mistake, restore them from the server's own \
+                     data directory, with --exact --to-time {}",
+                    about_other_database(state, tally),
                     utc_text(untouched_ms)
-                ),
-            };
-            tally.warnings.push(format!(
-                "{source} is from ANOTHER DATABASE than {server}, unless that server was restored from it; \
-                 {destroyed} of the server's keys {outcome}"
-            ));
+                );
+                // A client may have written them since the dry run.
+                match self.must_destroy_nothing(plan) {
+                    true => tally.not_done.push(text),
+                    false => tally.warnings.push(text),
+                }
+            }
+            _ => {}
         }
-        Relation::Own if may_be_current => {
-            tally.warnings.push(format!(
-                "this undoes NO mistake, because it restores the newest state of {source}, which is that of {server} itself; \
-                 choose a moment with --to-time, --to-index or --before-flush"
-            ));
-            tally.is_pointless = is_current;
-        }
-        _ => {}
     }
+}
+
+pub(super) fn undoes_nothing(state: &Rebuilt<'_>, tally: &Tally) -> String {
+    format!(
+        "this undoes NO mistake, because it restores the newest state of {}, which is that of {} itself; \
+         choose a moment with --to-time, --to-index or --before-flush",
+        shown_path(state.timeline.location()),
+        tally.server
+    )
+}
+
+pub(super) fn would_destroy(state: &Rebuilt<'_>, tally: &Tally) -> String {
+    format!(
+        "{} would be overwritten or deleted. Check the source and the URL; if both are right, add --allow-other-database",
+        about_other_database(state, tally)
+    )
+}
+
+fn about_other_database(state: &Rebuilt<'_>, tally: &Tally) -> String {
+    format!(
+        "{} is from ANOTHER DATABASE than {}, unless that server was restored from it; {} of the server's keys",
+        shown_path(state.timeline.location()),
+        tally.server,
+        tally.destroyed_count()
+    )
 }
 
 /// The server's shards that have slots. `None` if any does not tell, like Redis or release 0.4.0.

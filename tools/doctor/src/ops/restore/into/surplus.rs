@@ -62,7 +62,7 @@ pub(super) fn settle(
     restorer: &mut Restorer<'_>,
 ) -> Result<(), DoctorError> {
     if restorer.plan.on_surplus == Some(OnSurplus::Name) && join::is_ahead(state, restorer)? {
-        restorer.tally.warnings.push(join::NOT_JOINED.to_owned());
+        restorer.tally.not_done.push(join::NOT_JOINED.to_owned());
         return Ok(());
     }
     let began_ms = WallClock::of(state.timeline, state.interrupt)?.later_log_ms(now_ms());
@@ -113,7 +113,7 @@ fn scan(
                 if !streams.was_filled(nodes, &name) {
                     names.push(source, &name)?;
                 } else if plan.on_surplus == Some(OnSurplus::Delete) {
-                    tally.warnings.push(format!(
+                    tally.not_done.push(format!(
                         "{} (db {database}) is not deleted, because it is a change stream of an earlier shard; \
                          read it to its end, and then delete it",
                         printable(&name)

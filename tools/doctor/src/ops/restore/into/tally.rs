@@ -6,9 +6,11 @@ use serde::Serialize;
 
 use super::named::{Named, Reason, SHOWN_MAX};
 use crate::base::error::DoctorError;
-use crate::base::outcome::Outcome;
+use crate::base::outcome::{Outcome, Shortfall};
 use crate::base::report::printable;
 
+pub(crate) const NO_MATCH: &str =
+    "no key of the restored state matches the selection; `history` shows when a key existed";
 const WRITERS_REMEDY: &str = "keys were CHANGED during the restore, so the result is not exact; pause all writers and run the command again";
 
 /// A key that the server refused.
@@ -76,15 +78,15 @@ pub(crate) struct Tally {
     /// How many of the kept keys differ from the restored ones, or may.
     #[serde(skip)]
     pub(crate) differing: u64,
-    /// Whether a flush is undone. A kept key that differs has then lost its old value.
+    /// Whether a flush is undone.
     #[serde(skip)]
     pub(crate) undoes_flush: bool,
     /// How many keys had another value before they were overwritten, or may have.
     #[serde(skip)]
     pub(crate) overwritten: u64,
-    /// Whether a server has got its own current state.
+    /// What is not done, apart from the keys that are counted.
     #[serde(skip)]
-    pub(crate) is_pointless: bool,
+    pub(crate) not_done: Vec<String>,
     #[serde(skip)]
     pub(crate) warnings: Vec<String>,
 }
@@ -146,14 +148,30 @@ impl Tally {
         self.restored + self.replaced + self.surplus.deleted == 0 && !is_right
     }
 
-    pub(crate) const fn outcome(&self) -> Outcome {
-        let lost = if self.undoes_flush { self.differing } else { 0 };
-        let wrong = self.refused + self.unrepaired + self.written_meanwhile + self.lost_groups;
-        match (&self.stopped, wrong + lost + self.surplus.once_records) {
-            (Some(_), _) => Outcome::NothingDone,
-            (None, 0) if !self.is_pointless => Outcome::Good,
-            (None, _) => Outcome::Damaged,
+    /// Whether the selection had neither a key of the state, nor one to delete.
+    const fn has_matched_nothing(&self) -> bool {
+        let written = self.restored + self.replaced + self.surplus.deleted;
+        written + self.kept + self.expired + self.refused + self.unrepaired == 0
+    }
+
+    /// What the counts show to be left undone. The report names the keys.
+    pub(crate) fn shortfall(&self) -> Shortfall {
+        if self.stopped.is_some() {
+            return Outcome::NothingDone.into();
         }
+        let wrong = self.differing + self.refused + self.unrepaired + self.written_meanwhile;
+        let counts = [
+            (wrong, "keys do not have their restored values"),
+            (
+                self.surplus.once_records,
+                "ONCE records of undone requests remain",
+            ),
+            (self.lost_groups, "consumer groups have lost changes"),
+        ];
+        let counts = counts.into_iter().filter(|(count, _)| *count > 0);
+        Shortfall::default()
+            .with(counts.map(|(count, what)| format!("{count} {what}")))
+            .with(self.has_matched_nothing().then(|| NO_MATCH.to_owned()))
     }
 
     pub(crate) fn to_text(&self) -> String {
@@ -206,9 +224,6 @@ impl Tally {
                 "keys were EVICTED by the server meanwhile".to_owned(),
             ),
         ];
-        if restored == 0 && others.iter().all(|(count, _)| *count == 0) && self.stopped.is_none() {
-            text.push_str("no key of the restored state matches the selection; `history` shows when a key existed\n");
-        }
         for (count, what) in others.iter().filter(|(count, _)| *count > 0) {
             let _ = writeln!(text, "{count} {what}");
         }
