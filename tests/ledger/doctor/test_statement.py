@@ -102,6 +102,9 @@ def test_text_stays_text_and_amounts_stay_numbers(wallet):
     wallet("TRANSFER", "+15555550100", "cash", "@shop", "1", "MEMO", "a;=1+1")
     output, _ = wallet.run("ledger", "statement", wallet.url, wallet.name, "cash", *wallet.archived)
     assert output.endswith(""",'+15555550100,'@shop,-1.00,-103.50,"a;'=1+1"\n""")
+    wallet("TRANSFER", "000417", "cash", "@shop", "1", "MEMO", "für".encode()[:2].decode("latin-1"))
+    output, _ = wallet.run("ledger", "statement", wallet.url, wallet.name, "cash", *wallet.archived)
+    assert output.endswith(",'000417,'@shop,-1.00,-104.50,f\\xc3\n")
 
 
 def test_bad_input_is_an_error(wallet):

@@ -166,13 +166,15 @@ def test_adjacent_ranges_share_no_entry(archive, client):
     for it in ids:
         client.xadd(KEY, {"value": "x"}, id=it)
     archive.run(*ONE_ENTRY_A_FILE)
-    for bound in (midnight, "2023-11-15", "2023-11-15T01:00:00+01:00"):
+    for bound in (midnight, "2023-11-15T00:00Z", "2023-11-15T01:00:00+01:00"):
         ranges = [[line["id"] for line in archive.read(flag, bound)] for flag in ("--until", "--after")]
         assert ranges == [ids[:3], ids[3:]], (bound, ranges)
     assert [line["id"] for line in archive.read("--after", "2023-11-14T23:59:59.999Z")] == ids[1:]
-    assert len(archive.read("--until", "2023-12-01", message=f"the archive ends at {ids[-1]}")) == len(ids)
-    assert len(archive.read("--until", ids[-1])) == len(archive.times("--until", "2023-12-01")) == len(ids)
-    assert archive.read("--after", 2023, "--until", 2024, message="2023 is read as a stream id") == []
+    assert len(archive.read("--until", "2023-12-01T00:00Z", status=1, message=f"the archive ends at {ids[-1]}")) == len(ids)
+    assert len(archive.read("--until", ids[-1])) == len(archive.times("--until", "2023-12-01T00:00Z")) == len(ids)
+    assert archive.read("--after", 2023, "--until", 2024, status=2, message="or the id as 02023") == []
+    assert archive.read("--until", "2023-12-01", status=2, message="2023-12-01T23:59:59.999Z") == []
+    assert archive.read("--after", "2023-12-01T00:00Z", status=1, message="the archive ends at") == []
 
 
 @in_ci(Place.ENCRYPTED_S3)

@@ -351,8 +351,8 @@ def test_the_trial_compares_a_node_that_has_no_uploader(scene):
     for directory, status, text in (
         ("other", 1, "holds another database"),
         ("remains", 3, "neither a data directory"),
-        ("empty", 0, "not compared"),
-        ("absent", 0, "not compared"),
+        ("empty", 4, "not compared"),
+        ("absent", 4, "not compared"),
     ):
         output = scene.run("trial", scene.url, "--node", directory, status=status)
         assert text in output, output

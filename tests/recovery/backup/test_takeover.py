@@ -206,6 +206,8 @@ def test_a_time_before_the_first_write_is_refused_and_a_restore_reports_its_stat
     bootstrap(node)
     await_restore_advice(node)
     assert "before the first write" in restore(node, "TIME", too_early, "TAKEOVER")
+    assert full[:19] in (refusal := restore(node, "TIME", full.removesuffix("Z"), "TAKEOVER"))
+    assert "has no offset" in refusal
     assert "generations/2" not in scene.run("check", scene.url), "a refused restore has taken the location over"
     assert restore(node, "TIME", full) == "OK"
     assert (node.info()["restore_moment"], node.info()["restore_keys"]) == (full, "1")

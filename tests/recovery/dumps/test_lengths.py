@@ -65,7 +65,7 @@ def test_the_log_has_the_form_that_earlier_releases_read(server):
     with valkey.server() as new, oldest.server() as old, holdfast(server) as node:
         connect(new).xadd("s", {"f": "x" * 16_378}, "1-0")
         copy(connect(new), connect(node))
-        logged = doctor.history(node.directory, "s", "--full")[-1]
+        logged = doctor.history(node.directory, "s", "--full", "--raw")[-1]
         connect(old).restore("s", 0, logged["command"][3].encode("latin-1"))
         assert connect(old).xrange("s") == connect(new).xrange("s")
 

@@ -57,11 +57,12 @@ def test_the_moment_has_both_times_and_its_neighbors(scene, client):
     assert re.search("SET balance -999$", moment["first_change_after"])
 
 
-def test_a_future_time_gets_a_warning_where_it_is_not_refused(scene, client, files):
+def test_a_future_time_is_not_reached_but_may_limit_the_search_for_a_flush(scene, client, files):
     run_lines(client, "SET a 1", "FLUSHALL")
-    for options in ([], ["--output", files / "a.rdb"], ["--before-flush", "--into", scene.url]):
-        done = doctor.run("restore", scene.directory, "--to-time", "2099-01-01 12:00", *options)
-        assert re.search("^WARNING: 2099.* is in the future", done.stdout.splitlines()[-1])
+    words = ["restore", scene.directory, "--to-time", "2099-01-01 12:00Z"]
+    for options in ([], ["--output", files / "a.rdb"]):
+        assert re.search("(?m)^NOT DONE: 2099.* is in the future", doctor.run(*words, *options, status=1).stderr)
+    assert re.search("(?m)^WARNING: 2099.* is in the future", doctor.run(*words, "--before-flush", "--into", scene.url).stdout)
 
 
 def test_a_dry_run_predicts_the_keys_losses_and_errors_of_a_file(scene, client, files):

@@ -119,7 +119,7 @@ def test_a_time_that_the_log_cannot_vouch_for_is_refused(scene, start_group):
     scene.directory = stopped.directory
     assert "may lack writes" in scene.restore(moment, "--replace", status=4).stderr
     scene.directory = running.directory
-    assert "in the future" in scene.restore("2099-01-01 12:00", "--replace", status=2).stderr
+    assert "in the future" in scene.restore("2099-01-01 12:00Z", "--replace", status=2).stderr
     assert scene.counts(moment, "--replace", "--pattern", "a") == {"replaced": 1}
     assert running.redis_py().get("a") == "2"
 

@@ -99,7 +99,7 @@ def test_other_shards_are_named_and_left_alone(scene, start_deployment):
     assert "the keys of shard 2 are not restored" in scene.restore("now", "--before-flush").stdout
     assert reasons(scene.predicted("--to-time", moment, "--exact")) == {"mine": "deleted"}
     assert two.call("KEYS", "*") == ["theirs"]
-    assert "the keys of shard 2 are not restored" in scene.restore(moment, "--pattern", "theirs").stdout
+    assert "the keys of shard 2 are not restored" in scene.restore(moment, "--pattern", "theirs", status=1).stdout
 
 
 @pytest.mark.parametrize("first_command", ["PING", "SHARD INIT"])
@@ -123,9 +123,9 @@ def test_exact_deletes_only_in_slots_that_its_source_owned(scene, start_deployme
         for selection in selections:
             said = scene.restore(alone, "--exact", *selection, status=4).stdout
             assert "had not joined" in said and "nothing was changed" in said and "command again" not in said
-            assert "shard 1 are not restored" in scene.restore(joined, "--exact", *selection).stdout
-        said = scene.restore(alone, "--replace", "--pattern", "*theirs*").stdout
-        assert "had not joined" in said and "--exact deletes" not in said
+            assert "shard 1 are not restored" in scene.restore(joined, "--exact", *selection, status=1).stdout
+        done = scene.restore(alone, "--replace", "--pattern", "*theirs*", status=1)
+        assert "had not joined" in done.stderr and "--exact deletes" not in done.stdout
         assert deployment.call_by_key("EXISTS", "theirs", "{theirs}new") == 2
 
     check_that_nothing_is_deleted()
@@ -151,9 +151,9 @@ def test_exact_keeps_the_change_stream_of_a_removed_shard(scene, start_deploymen
     one.call("XADD", "feed:{app}", "*", "op", "put")
     one.call("SET", "feed:{text}", 1)
     scene.directory, scene.url = one.directory, f"redis://{one.address}"
-    report = scene.predicted("--to-time", moment, "--exact")
+    report = scene.predicted("--to-time", moment, "--exact", status=1)
     assert reasons(report) == dict.fromkeys(["theirs", "feed:{app}", "feed:{text}"], "deleted")
-    assert any(it.startswith(f"{stream} (db 0) is not deleted") for it in report["warnings"])
+    assert f"NOT DONE: {stream} (db 0) is not deleted" in scene.restore(moment, "--exact", status=1).stderr
     assert one.call("XLEN", stream) == 1
 
 
@@ -176,29 +176,35 @@ def test_the_advice_for_another_shard_names_the_same_moment(scene, start_deploym
     assert (one.call("GET", "mine"), two.call("GET", "theirs")) == ("1", "2")
 
 
-def test_a_source_of_another_database_is_named_if_it_destroys_keys(scene, client):
+def test_a_source_of_another_database_destroys_keys_only_on_request(scene, client):
     client.set("acct:test", 1)
     staging, production = scene.directory, scene.start()
     restore = functools.partial(doctor.run, "restore", staging, "--into", scene.url)
     assert "WARNING" not in restore("--exact").stdout
-    production.set("acct:test", 2)
-    assert "ANOTHER DATABASE" in restore("--replace").stdout
-    production.mset({"acct:test": 3, "acct:ann": 100})
+    production.set("acct:ann", 100)
+    assert "1 of the server's keys would be" in restore("--exact", status=4).stdout
+    production.set("acct:test", 3)
     mark_time()
-    assert "2 of the server's keys would be" in restore("--exact", "--dry-run").stdout
-    before = re.search(r"ANOTHER DATABASE.* --exact --to-time (\S+)", restore("--exact").stdout)[1]
+    for options in ["--replace"], ["--exact"], ["--exact", "--dry-run"]:
+        assert re.search("(?s)ANOTHER DATABASE.*nothing was changed", restore(*options, status=4).stdout)
+    assert production.mget("acct:test", "acct:ann") == [b"3", b"100"]
+    before = re.search(r"ANOTHER DATABASE.* --exact --to-time (\S+)", restore("--exact", "--allow-other-database").stdout)[1]
+    assert production.mget("acct:test", "acct:ann") == [b"1", None]
     assert "WARNING" not in scene.restore(before, "--exact").stdout
     assert production.mget("acct:test", "acct:ann") == [b"3", b"100"]
 
 
-def test_a_restore_that_undoes_nothing_says_so(scene, client):
+def test_a_restore_that_undoes_nothing_fails(scene, client, files):
     client.set("a", 100)
     moment = mark_time()
     client.set("a", 0)
     for options in [], ["--replace"], ["--exact"]:
-        assert "undoes NO mistake" in scene.predicted(*options, status=1)["warnings"][0]
-    assert "1 of them DIFFER" in scene.restore(moment).stdout
-    assert "names another database" in scene.restore(moment, url=f"{scene.url}/5").stdout
+        assert "undoes NO mistake" in scene.predicted(*options, status=4)["into"]["stopped"]
+    assert "1 of them DIFFER" in scene.restore(moment, status=1).stdout
+    assert "names another database" in scene.restore(moment, url=f"{scene.url}/5", status=1).stdout
+    for target in ["--into", scene.url], ["--exact", "--into", scene.url], ["--output", files / "none.rdb"]:
+        done = doctor.run("restore", scene.directory, "--to-time", moment, "--pattern", "typo", *target, status=1)
+        assert "NOT DONE: no key" in done.stderr
     doctor.run("restore", scene.directory, "--db", 0, "--into", f"{scene.url}/5")
     for options in ["--replace"], ["--replace"], []:
         scene.restore(moment, *options)

@@ -363,7 +363,7 @@ def record_keys(arguments, client, directory, folder):
     client("SAVE")
     pack(directory / "dump.rdb", folder / "expected.rdb")
     # The doctor reports that JSON has no place for users and scripts, so it exits with 1.
-    keys = doctor(arguments, "convert", directory / "dump.rdb", "--to", "json", "--output", "-", status=1)
+    keys = doctor(arguments, "convert", directory / "dump.rdb", "--to", "json", "--raw", "--output", "-", status=1)
     write_lines(folder / "keys.jsonl.zst", sorted(keys.split("\n")[:-1]))
 
 

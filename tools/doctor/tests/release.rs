@@ -67,7 +67,7 @@ fn check_journal(fixture: &str) {
     for archive in [&["plain"][..], &["encrypted", "--key-file", "test.key"]] {
         let read = [&["journal", "read"][..], archive, &["journal"]].concat();
         let read = doctor(&read, &fixture);
-        assert_eq!((read.status.code(), &read.stdout), (Some(0), &expected));
+        assert_eq!((read.status.code(), &read.stdout), (Some(1), &expected));
         let checked = doctor(&[&["check"][..], archive].concat(), &fixture);
         let report = String::from_utf8_lossy(&checked.stdout);
         for text in ["is intact", "entries: 5", "1 lost", "gap before 9-0"] {
@@ -170,7 +170,10 @@ fn the_history_has_every_audit_record_and_the_sender_of_a_purge() {
 fn check_audit_records(fixture: &str) {
     let scratch = tempfile::tempdir().expect("a temporary folder");
     unpack(fixture, scratch.path());
-    let ran = doctor(&["history", "node-1", "--audit", "--json"], scratch.path());
+    let ran = doctor(
+        &["history", "node-1", "--audit", "--json", "--raw"],
+        scratch.path(),
+    );
     assert!(ran.status.success(), "{ran:?}");
     let text = String::from_utf8(ran.stdout).expect("JSON is text");
     let recorded = json_lines(&format!("{fixture}/audit.jsonl"));
@@ -394,7 +397,15 @@ fn check_restore_against(fixture: &str, inputs: &[&str], snapshot: &str) {
     assert_eq!(expected.len(), others_count, "{expected:?}");
     assert_eq!(other_than_keys(&folder.join("restored.rdb")), expected);
 
-    let convert = ["convert", "restored.rdb", "--to", "json", "--output", "-"];
+    let convert = [
+        "convert",
+        "restored.rdb",
+        "--to",
+        "json",
+        "--raw",
+        "--output",
+        "-",
+    ];
     let text = String::from_utf8(doctor(&convert, folder).stdout).expect("JSON is text");
     let parse = |line| serde_json::from_str(line).expect("each line is JSON");
     let found = normalized(text.lines().map(parse).collect());

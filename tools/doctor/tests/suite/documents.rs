@@ -31,7 +31,7 @@ fn a_document_is_shown_as_its_text() {
             r#"0,doc,ReJSON-RL,,,"{""z"":[1,2.0,null],""a"":""é\""""}""#,
         ),
         (
-            "convert in --to json --utf8 --output -",
+            "convert in --to json --output -",
             &format!(r#"{{"db":0,"document":{TEXT},"key":"doc","#),
         ),
         (
@@ -49,7 +49,7 @@ fn a_document_survives_every_format_that_is_an_input_too() {
     let spaced = TEXT.replace(',', " , ").replace("2.0", "20e-1");
     let (cbor, text) = (rdb(4, CBOR), rdb(3, spaced.as_bytes()));
     let folder = folder_of(&[("cbor", &cbor), ("text", &text)]);
-    let forms = ["rdb9", "rdb14", "valkey80", "aof", "json", "json --utf8"];
+    let forms = ["rdb9", "rdb14", "valkey80", "aof", "json", "json --raw"];
     for (number, form) in forms.into_iter().enumerate() {
         for line in [
             format!("convert cbor --to {form} --output out{number}"),
@@ -114,8 +114,8 @@ fn a_typed_document_is_checked() {
         ("expected", &rdb(3, b"null")),
     ]);
     assert_eq!(run(folder.path(), "diff null expected").0, 0);
-    let (status, said) = run(folder.path(), "convert latin --output out");
-    assert!(status != 0 && said.contains("--utf8"), "{said}");
+    let (status, said) = run(folder.path(), "convert latin --output out --raw");
+    assert!(status != 0 && said.contains("not UTF-8"), "{said}");
 }
 
 #[test]

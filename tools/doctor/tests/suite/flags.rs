@@ -162,28 +162,40 @@ fn a_dash_is_standard_output_or_is_refused() {
 }
 
 #[test]
-fn a_name_that_promises_another_format_gets_a_warning() {
+fn a_name_chooses_the_format() {
     let folder = folder_of(&[("in", &commands(&["SET a 1"]))]);
-    for (line, format) in [
-        ("convert in --output keys.csv", Some("RDB")),
-        ("merge in --output keys.JSONL", Some("RDB")),
-        ("repair in --output dump.rdb", Some("AOF")),
-        ("memory in --output memory.html", Some("TEXT")),
-        ("convert in --to csv --output right.csv", None),
-        ("convert in --to resp --output right.aof", None),
-        ("memory in --keys --output memory.csv", None),
+    let backup = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/fixtures/clock-steps");
+    std::os::unix::fs::symlink(backup, folder.path().join("backup")).expect("a link");
+    for (line, name, start) in [
+        ("convert in", "keys.csv", Some("db,key")),
+        ("convert in", "keys", Some("REDIS0009")),
+        ("convert in --to rdb10", "keys.rdb", Some("REDIS0010")),
+        ("convert in --to resp", "keys.aof", Some("*2")),
+        ("merge in", "keys.JSONL", Some("{")),
+        ("repair in", "dump.rdb", Some("REDIS0009")),
+        ("repair in", "repaired", Some("*3")),
+        ("restore backup", "restored.csv", Some("db,key")),
+        ("memory in", "memory.json", Some("{")),
+        ("memory in --keys", "memory.csv", Some("db,key")),
+        ("memory in --keys", "memory.html", None),
+        ("memory in", "memory.rdb", None),
+        ("convert in", "keys.xlsx", None),
+        ("convert in", "keys.rdb.gz", None),
+        ("repair in --suspects suspects.csv", "good", None),
     ] {
-        let (status, said) = run(folder.path(), line);
-        let warned = said
-            .split_once("is written as ")
-            .and_then(|it| it.1.split(',').next());
-        assert_eq!((status, warned), (0, format), "{line}: {said}");
+        let (status, said) = run(folder.path(), &format!("{line} --output {name}"));
+        let written = fs::read(folder.path().join(name)).ok();
+        let found = written
+            .as_ref()
+            .map(|it| it.starts_with(start.unwrap_or_default().as_bytes()));
+        let want = start.map_or((2, None), |_| (0, Some(true)));
+        assert_eq!((status, found), want, "{line} {name}: {said}");
     }
-    assert_eq!(keys_of(folder.path(), "keys.csv")["a"]["value"], "1");
+    assert_eq!(keys_of(folder.path(), "dump.rdb")["a"]["value"], "1");
 }
 
 #[test]
-fn every_time_is_repeated_with_a_warning_in_another_zone() {
+fn every_time_needs_its_offset_and_is_repeated() {
     let folder = folder_of(&[]);
     // Each command fails before it would connect.
     let operands = BTreeMap::from([
@@ -210,22 +222,35 @@ fn every_time_is_repeated_with_a_warning_in_another_zone() {
                 let line = format!("{name} {} --{long} {time}", operands[&*name]);
                 run_with(("TZ", zone), &line, folder.path()).1
             };
-            let day = said("EST5", "2026-11-25");
-            let want = format!("--{long} is 2026-11-25T00:00:00.000Z, the start of that day");
-            assert!(
-                day.contains(&want) && day.contains("write 2026-11-25T00:00:00-05:00"),
-                "{name}: {day}"
-            );
-            for (zone, time) in [
-                ("EST5", "2026-11-24T22:30-05:00"),
-                ("UTC0", "2026-11-25T03:30"),
+            for (zone, time, spellings) in [
+                (
+                    "EST5",
+                    "2026-11-25",
+                    ["2026-11-25T00:00:00-05:00", "2026-11-25T23:59:59.999Z"],
+                ),
+                (
+                    "EST5",
+                    "2026-11-25T03:30",
+                    ["2026-11-25T03:30:00-05:00", "2026-11-25T03:30:00Z"],
+                ),
+                (
+                    "UTC0",
+                    "2026-11-25T03:30",
+                    ["your offset", "2026-11-25T03:30:00Z"],
+                ),
             ] {
                 let said = said(zone, time);
                 assert!(
-                    said.contains("is 2026-11-25T03:30:00.000Z") && !said.contains("warning"),
+                    said.starts_with("error: invalid value")
+                        && spellings.iter().all(|it| said.contains(it)),
                     "{name}: {said}"
                 );
             }
+            let said = said("EST5", "2026-11-24T22:30-05:00");
+            assert!(
+                said.contains("is 2026-11-25T03:30:00.000Z"),
+                "{name}: {said}"
+            );
             flags_count += 1;
         }
     }
@@ -237,9 +262,9 @@ fn the_moment_that_was_reached_is_printed_and_json_stays_whole() {
     let write = |second| [format!("#TS:{second}\r\n").into(), commands(&["INCR n"])].concat();
     let folder = folder_of(&[("in", &[1_795_577_400, 1_795_581_000].map(write).concat())]);
     for (time, want) in [
-        ("2026-11-25T04:00", "are from 2026-11-25T03:30:00.000Z"),
-        ("2026-11-26", "are from 2026-11-25T04:30:00.000Z"),
-        ("2026-11-25", "before the first timestamp"),
+        ("2026-11-25T04:00Z", "are from 2026-11-25T03:30:00.000Z"),
+        ("2026-11-26T00:00Z", "are from 2026-11-25T04:30:00.000Z"),
+        ("2026-11-25T00:00Z", "before the first timestamp"),
     ] {
         let (_, said) = run(folder.path(), &format!("repair in --until {time}"));
         assert!(said.contains(want), "{time}: {said}");
@@ -247,14 +272,14 @@ fn the_moment_that_was_reached_is_printed_and_json_stays_whole() {
     let fixtures = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/fixtures");
     let in_est = |line| run_with(("TZ", "EST5"), line, &fixtures);
     let json = |text: &str| serde_json::from_str::<serde_json::Value>(text).expect("JSON");
-    let (report, said) = in_est("restore clock-steps --json --to-time 2026-12-28T11:01:59.305");
+    let (report, said) = in_est("restore clock-steps --json --to-time 2026-12-28T11:01:59.305Z");
     assert_eq!(json(&report)["moment"]["utc"], "2026-12-28T11:01:59.305Z");
-    assert!(said.contains("read as UTC"), "{said}");
-    let (_, summary) = in_est("history clock-steps --json --since 2026-12-28");
+    assert!(said.contains("in local time"), "{said}");
+    let (_, summary) = in_est("history clock-steps --json --since 2026-12-28T00:00Z");
     assert!(
-        json(&summary)["times"][1]
+        json(&summary)["times"][0]
             .to_string()
-            .contains("read as UTC"),
+            .contains("in local time"),
         "{summary}"
     );
 }

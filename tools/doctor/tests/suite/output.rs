@@ -83,7 +83,9 @@ fn utf8_keys_are_shown_as_text() {
         "memory in --as csv",
         "memory in --as html",
         "inspect in --keys",
-        "inspect in --keys --json --utf8",
+        "inspect in --keys --json",
+        "memory in --json",
+        "convert in --to json --output -",
         "inspect in --commands",
     ] {
         let (_, said) = run(folder.path(), line);
@@ -96,18 +98,143 @@ fn utf8_keys_are_shown_as_text() {
 }
 
 #[test]
-fn json_is_read_as_bytes_unless_utf8_is_given() {
-    for value in ["Zoë", r"Zo\u00eb"] {
-        let line = format!(r#"{{"db":0,"key":"k","type":"string","value":"{value}"}}"#);
-        let folder = folder_of(&[("in", line.as_bytes())]);
-        let (status, said) = run(folder.path(), "convert in --to resp --output -");
-        assert_eq!(status, 0, "{said}");
-        assert!(said.contains("$3\r\nZo\u{fffd}\r\n"), "{said}");
-        let (_, said) = run(folder.path(), "convert in --to resp --output - --utf8");
+fn json_lines_are_text_or_earlier_bytes_and_never_a_guess() {
+    let line = |key, value| {
+        format!(r#"{{"db":0,"key":"{key}","type":"string","value":"{value}"}}"#) + "\n"
+    };
+    let zoe = line("k", "Zoë");
+    let (text, bytes) = (Some("Zoë".as_bytes()), Some(&b"Zo\xeb"[..]));
+    for (file, flags, want) in [
+        (zoe.clone(), "", None),
+        (zoe.clone(), " --raw", bytes),
+        (zoe.clone(), " --utf8", text),
+        (zoe.replace('}', r#","charset":"utf-8"}"#), "", text),
+        (zoe.replace(':', ": "), "", text),
+        (line("k", r"Zo\u00eb"), "", text),
+        (line("k", "ZoÃ«"), "", text),
+        (zoe.clone() + &line("typed", "商品"), "", text),
+        (zoe.clone() + &line("earlier", "ZoÃ«"), "", bytes),
+        (zoe.clone() + &line("earlier", r"\u0000ÿ"), "", bytes),
+        (
+            zoe.clone() + &line("earlier", "ZoÃ«") + &line("typed", "商品"),
+            "",
+            None,
+        ),
+    ] {
+        let folder = folder_of(&[("in", file.as_bytes())]);
+        let (status, said) = run(
+            folder.path(),
+            &format!("convert in --pattern k --output out.resp{flags}"),
+        );
+        let written = fs::read(folder.path().join("out.resp")).ok();
+        let value = written
+            .as_deref()
+            .and_then(|it| it.trim_ascii_end().rsplit(|byte| *byte == b'\n').next());
+        assert_eq!(
+            (status, value),
+            (if want.is_some() { 0 } else { 4 }, want),
+            "{file}{flags}: {said}"
+        );
+    }
+}
+
+#[test]
+fn a_report_in_json_says_how_a_name_is_encoded() {
+    let names = b"\x00\x04Zo\xc3\xab\x01a\x00\x03Zo\xeb\x01b";
+    let folder = folder_of(&[("in", &image("REDIS0009", names)), ("empty", b"")]);
+    let (_, said) = run(folder.path(), "diff in empty --json");
+    let report: serde_json::Value = serde_json::from_str(&said).expect("JSON");
+    let name = |charset| serde_json::json!({"database": 0, "key": "Zoë", "charset": charset});
+    assert_eq!(
+        report["only_first"]["named"],
+        serde_json::json!([name("utf-8"), name("bytes")])
+    );
+}
+
+#[test]
+fn a_file_for_a_pipe_may_have_blank_lines() {
+    let [one, two] = ["SET a 1", "RPUSH b 2"].map(|line| commands(&[line]));
+    let plain = [&one[..], &two].concat();
+    for (before, blank) in [("", "\n"), ("", "\r\n"), ("\r\n", "\n\n")] {
+        let file = [
+            before.as_bytes(),
+            &one,
+            blank.as_bytes(),
+            &two,
+            blank.as_bytes(),
+        ]
+        .concat();
+        let folder = folder_of(&[
+            ("load.resp", &file),
+            ("appendonly.aof", &file),
+            ("plain", &plain),
+        ]);
+        let (status, said) = run(folder.path(), "diff load.resp plain");
+        assert!(status == 0 && said.contains("2 keys are equal"), "{said}");
+        let (status, said) = run(folder.path(), "check load.resp");
         assert!(
-            said.contains("$4\r\nZoë\r\n") && !said.contains("warning"),
+            status == 0 && said.contains("Holdfast: does not start"),
             "{said}"
         );
+        assert_eq!(run(folder.path(), "check appendonly.aof").0, 1);
+    }
+}
+
+#[test]
+fn utf16_text_is_named() {
+    let line = r#"{"db":0,"key":"k","type":"string","value":"v"}"#;
+    for text in [line.to_owned(), format!("\u{feff}{line}")] {
+        for order in [u16::to_le_bytes, u16::to_be_bytes] {
+            let folder = folder_of(&[("in", &Vec::from_iter(text.encode_utf16().flat_map(order)))]);
+            let (status, said) = run(folder.path(), "convert in --output out");
+            assert!(status == 3 && said.contains("UTF-16"), "{said}");
+        }
+    }
+}
+
+#[test]
+fn a_filter_that_matches_nothing_is_no_success() {
+    let folder = folder_of(&[("in", &commands(&["SET journal 1"]))]);
+    for line in [
+        "diff in in",
+        "convert in --output -",
+        "merge in in --output -",
+        "split in --by-type --output-prefix",
+    ] {
+        for (pattern, want) in [("journal", 0), ("jornal", 1)] {
+            let prefix = if line.starts_with("split") {
+                format!(" {pattern}")
+            } else {
+                String::new()
+            };
+            let (status, said) = run(
+                folder.path(),
+                &format!("{line}{prefix} --pattern {pattern}"),
+            );
+            assert_eq!(status, want, "{line} {pattern}: {said}");
+        }
+    }
+}
+
+#[test]
+fn a_dump_is_not_replaced_beside_append_only_files() {
+    let mut dump = image("REDIS0009", b"\x00\x01a\x01b");
+    dump[13] ^= 1;
+    for other in ["appendonly.aof", "appendonlydir/appendonly.aof.manifest"] {
+        let folder = folder_of(&[("dump.rdb", &dump)]);
+        let other = folder.path().join(other);
+        fs::create_dir_all(other.parent().expect("a folder")).expect("a folder");
+        fs::write(other, b"").expect("a file");
+        let (_, said) = run(folder.path(), "repair dump.rdb --output saved.rdb");
+        let [command] = Vec::from_iter(said.lines().filter_map(|it| it.strip_prefix("run: ")))[..]
+        else {
+            panic!("{said}");
+        };
+        let (status, said) = run(
+            folder.path(),
+            command.strip_prefix("holdfast-doctor ").expect("no mv"),
+        );
+        assert!(status == 0 && said.contains("--appendonly yes"), "{said}");
     }
 }
 
@@ -120,10 +247,10 @@ fn json_written_as_utf8_keeps_binary_values_and_reads_back_either_way() {
     ]
     .concat();
     let folder = folder_of(&[("in", &image("REDIS0009", &records))]);
-    run(folder.path(), "convert in --to json --output out --utf8");
+    run(folder.path(), "convert in --to json --output out");
     let written = fs::read_to_string(folder.path().join("out")).expect("text");
     assert!(written.contains(r#""value":"商品""#), "{written}");
-    for line in ["diff in out", "diff in out --utf8"] {
+    for line in ["diff in out", "diff in out --raw"] {
         let (status, said) = run(folder.path(), line);
         assert_eq!(status, 0, "{said}");
         assert!(!said.contains("warning"), "{said}");
@@ -131,27 +258,23 @@ fn json_written_as_utf8_keeps_binary_values_and_reads_back_either_way() {
 }
 
 #[test]
-fn formulas_are_escaped_in_reports_and_on_request_in_data() {
+fn formulas_are_escaped_unless_raw_is_given() {
     let folder = folder_of(&[("in", &commands(&["SET =1+1:x -5"]))]);
     let (_, said) = run(folder.path(), "memory in --as csv");
     assert!(
         said.contains("prefix,\"'=1+1:\"") && said.contains("key,\"'=1+1:x\""),
         "{said}"
     );
-    let (status, said) = run(folder.path(), "convert in --to csv --output -");
-    assert_eq!(status, 0, "{said}");
-    assert!(
-        said.contains("0,=1+1:x,string,,,-5\n") && said.contains("--escape-formulas"),
-        "{said}"
-    );
-    let (_, said) = run(
-        folder.path(),
-        "convert in --to csv --output - --escape-formulas",
-    );
-    assert!(
-        said.contains("0,'=1+1:x,string,,,-5\n") && !said.contains("warning"),
-        "{said}"
-    );
+    for (flags, row) in [
+        ("", "0,'=1+1:x,string,,,-5\n"),
+        (" --raw", "0,=1+1:x,string,,,-5\n"),
+    ] {
+        let (status, said) = run(
+            folder.path(),
+            &format!("convert in --to csv --output -{flags}"),
+        );
+        assert!(status == 0 && said.contains(row), "{said}");
+    }
 }
 
 #[test]
