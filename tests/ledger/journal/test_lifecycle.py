@@ -117,12 +117,12 @@ def test_entries_that_others_remove_are_counted(archive, client):
     archive.add([3, 4])
     client.xtrim(KEY, 0, approximate=False)
     assert "2 lost entries" in archive.run(status=1)
-    assert archive.times(message="2 lost entries") == [1, 2]
+    assert archive.times(status=1, message="2 lost entries") == [1, 2]
     archive.add([5, 6, 7])
     client.xdel(KEY, 6)
     assert "3 lost entries" in archive.run(status=1)
     archive.run()
-    assert archive.times(message="3 lost entries") == [1, 2, 5, 7]
+    assert archive.times(status=1, message="3 lost entries") == [1, 2, 5, 7]
     assert "3 lost entries" in archive.check()
     assert archive.times("--after", 5, message="up to 6-0 were deleted") == [7]
     client.xadd("capped", {"value": "x"}, maxlen=0, approximate=False)
@@ -184,7 +184,7 @@ def test_a_flush_is_undone_or_accepted(archive, client):
     archive.add([7])
     archive.run(*ONE_ENTRY_A_FILE)
     assert [archive.header(number)["lost"] for number in (3, 4)] == [None, 0]
-    assert archive.times(message="gap") == [1, 2, 3, 4, 6, 7]
+    assert archive.times(status=1, message="gap") == [1, 2, 3, 4, 6, 7]
     assert "gap before 6-0" in archive.check()
 
     client.flushall()

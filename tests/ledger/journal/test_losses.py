@@ -126,7 +126,7 @@ def test_a_stream_may_end_and_begin_again(archive, client):
         archive.add([time])
         archive.refuse("no mark")
         archive.run("--accept-gap", pattern=KEY)
-    assert archive.times(message="gap") == [1, 2, 3]
+    assert archive.times(status=1, message="gap") == [1, 2, 3]
 
 
 def test_an_undone_loss_hides_no_later_one(archive, client):

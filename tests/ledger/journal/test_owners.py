@@ -256,7 +256,7 @@ def test_an_older_archive_is_repaired_without_a_takeover(archive, client):
     client.delete(KEY)
     archive.add([4])
     archive.run("--accept-gap")
-    assert archive.times(message="gap") == [1, 3, 4]
+    assert archive.times(status=1, message="gap") == [1, 3, 4]
     archive.run()
     assert "owner" in manifest(archive)
 

@@ -42,7 +42,7 @@ def test_existing_keys_are_compared_without_dump(scene):
     assert scene.counts(moment) == {"kept": 5}
     run_lines(client, "LSET list 699 x", "SPOP set", "SADD set x", "HPERSIST hash FIELDS 1 7", "ZPOPMAX zset", "ZADD zset 1 x")
     run_lines(client, "XACK stream group 1", "XCLAIM stream group worker 0 20 FORCE")
-    assert reasons(scene.predicted("--to-time", moment)) == dict.fromkeys(NAMES, "kept-differs")
+    assert reasons(scene.predicted("--to-time", moment, status=1)) == dict.fromkeys(NAMES, "kept-differs")
     assert reasons(scene.predicted("--to-time", moment, "--replace")) == dict.fromkeys(NAMES, "replaced")
     assert digests(client) == before
     assert "cmdstat_dump" not in client.info("commandstats")

@@ -49,7 +49,7 @@ def test_the_moment_has_both_times_and_its_neighbors(scene, client):
     run_lines(client, "SET balance 1", "SET balance 100", "SAVE")
     good = mark_time()
     run_lines(client, "SET balance -999", "SET balance 2")
-    moment = json.loads(scene.restore(good, "--json", TZ="IST-5:30").stdout)["moment"]
+    moment = json.loads(scene.restore(good, "--json", status=1, TZ="IST-5:30").stdout)["moment"]
     for name, ending in {"utc": "Z", "local": "+05:30"}.items():
         assert moment[name].endswith(ending), moment
         assert round(datetime.fromisoformat(moment[name]).timestamp() * 1000) == int(good)

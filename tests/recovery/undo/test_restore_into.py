@@ -56,7 +56,7 @@ def test_other_keys_and_later_writes_stay(scene, client):
     client.delete("acct:1", "other")
     client.mset({"acct:2": 21, "acct:3": 30})
     names = ["acct:1", "acct:2", "acct:3", "other"]
-    assert "1 existing keys were kept" in scene.restore(before, "--pattern", "acct:*").stdout
+    assert "1 existing keys were kept" in scene.restore(before, "--pattern", "acct:*", status=1).stdout
     assert client.mget(names) == [b"10", b"21", b"30", None]
     assert scene.counts(before, "--pattern", "acct:*", "--replace", "--dry-run") == {"replaced": 2}
     assert client.get("acct:2") == b"21"

@@ -33,7 +33,7 @@ def test_newer_keys_are_named_and_deleted_on_request(scene, client):
     other.rpush("list", 1)
     newer = ["acct:b", "transfer", "unrelated", "visits", "list"]
     assert reasons(scene.predicted(*then, "--replace")) == {"acct:a": "replaced"} | dict.fromkeys(newer, "created-since")
-    assert reasons(scene.predicted(*then, "--replace", "--type", "list", "--db", 2)) == {"list": "created-since"}
+    assert reasons(scene.predicted(*then, "--replace", "--type", "list", "--db", 2, status=1)) == {"list": "created-since"}
     assert reasons(scene.predicted(*then, "--exact", "--pattern", "acct:*", status=1)) == {"acct:b": "deleted", "transfer": "undone-once"}
     assert reasons(scene.predicted(*then, "--exact")) == dict.fromkeys(newer[1:], "deleted")
     assert (sorted(client.keys()), other.keys()) == ([b"acct:a", b"feed"], [])

@@ -162,7 +162,7 @@ def record_migration(arguments, scratch):
     snapshot = (directories[0] / "dump.rdb").read_bytes()
     assert all(field in snapshot for field in (b"hf-source", b"hf-purge", b"hf-copy"))
     assert any(b"HOLDFAST.COPY" in segment.read_bytes() for segment in directories[0].glob("wal/*.seg"))
-    write(folder / "audit.jsonl", doctor(arguments, "history", directories[0], "--audit", "--json").encode())
+    write(folder / "audit.jsonl", doctor(arguments, "history", directories[0], "--audit", "--json", "--raw").encode())
     for directory in directories:
         pack(directory, folder / directory.name)
     with Nodes(arguments.server, arguments.port, directories) as nodes:

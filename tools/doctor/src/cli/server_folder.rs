@@ -15,7 +15,7 @@ use holdfast_formats::aof::{Manifest, ManifestFile};
 
 use super::cluster_file;
 use crate::base::error::DoctorError;
-use crate::base::outcome::Shortfall;
+use crate::base::outcome::{Outcome, Shortfall};
 use crate::base::output_file::{OutputFile, give_to_owner_of};
 use crate::base::output_folder::OutputFolder;
 use crate::base::progress::Interrupt;
@@ -127,9 +127,9 @@ impl Server {
         let (data, folder) = (place_of(input)?, OutputFolder::create(output)?);
         let dump = folder.temporary_path().join(RDB_NAME);
         let mut shortfall = write(&dump)?;
+        // The last words of every command name a part.
         if OnlyPart::of(input).is_some_and(|part| part.folder.is_some()) {
-            shortfall = shortfall
-                .with(["the directory lacks the writes of the input's other files".to_owned()]);
+            shortfall = shortfall.and(Outcome::Damaged.into());
         }
         let mut last_database = 0;
         if dump.exists() {

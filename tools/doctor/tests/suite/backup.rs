@@ -263,7 +263,7 @@ fn a_gap_is_reported_and_begins_a_new_range() {
     // Without its archive the node reaches back only to its last snapshots.
     let report = scene.json(
         &["backup", "late/data", "--to", "backup", "--keep", "100y"],
-        0,
+        1,
     );
     let [(1, end), (start, last)] = scene.ranges(0)[..] else {
         panic!("not two ranges: {report}");

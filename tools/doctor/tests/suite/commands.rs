@@ -272,7 +272,7 @@ fn help_has_examples_and_explains_the_json_byte_encoding() {
         let text = help(command);
         assert!(text.contains("Examples:\n  holdfast-doctor"), "{text}");
     }
-    assert!(help("convert").contains("U+0000"));
+    assert!(help("convert").contains("one character per byte"));
 }
 
 #[test]
@@ -370,7 +370,7 @@ fn filters_parts_and_merged_files_keep_users_and_scripts_once() {
         "--pattern",
         "none*",
     ];
-    assert_eq!(status(&filter, folder), Some(0));
+    assert_eq!(status(&filter, folder), Some(1));
     let split = [
         "split",
         "in.rdb",

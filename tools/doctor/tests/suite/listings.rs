@@ -111,12 +111,16 @@ fn a_diff_shows_only_the_elements_that_differ() {
 }
 
 #[test]
-fn a_diff_warns_if_its_filter_selects_nothing() {
+fn a_diff_fails_if_its_filter_selects_nothing() {
     let log = commands(&["SET k v"]);
     let folder = folder_of(&[("a", &log), ("b", &log)]);
-    for (filter, warns) in [("--db 1", true), ("--exclude k", true), ("--db 0", false)] {
+    for (filter, fails) in [("--db 1", true), ("--exclude k", true), ("--db 0", false)] {
         let (status, said) = run(folder.path(), &format!("diff a b {filter}"));
-        assert_eq!((status, said.contains("NOTHING")), (0, warns), "{filter}");
+        assert_eq!(
+            (status, said.contains("NOTHING")),
+            (fails.into(), fails),
+            "{filter}"
+        );
     }
 }
 

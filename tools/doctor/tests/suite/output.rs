@@ -176,7 +176,7 @@ fn a_file_for_a_pipe_may_have_blank_lines() {
             status == 0 && said.contains("Holdfast: does not start"),
             "{said}"
         );
-        assert_eq!(run(folder.path(), "check appendonly.aof").0, 1);
+        assert_ne!(run(folder.path(), "check appendonly.aof").0, 0);
     }
 }
 

@@ -135,7 +135,7 @@ fn exactly_the_stated_ranges_can_be_restored() {
         }
     }
     let (status, _, summary) = node.run("history data");
-    assert_eq!(status, 0);
+    assert_eq!(status, 1);
     let gap = format!("gap: entries {} to ", before + 1);
     assert!(summary.contains(&gap), "{summary}");
 }

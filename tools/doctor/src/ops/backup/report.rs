@@ -91,16 +91,13 @@ impl BackupReport {
     }
 
     pub(crate) fn shortfall(&self) -> Shortfall {
-        let found = Shortfall::from(match self.damage.is_empty() {
+        // `--follow` is asked to outlast gaps and stops, and has logged them.
+        let is_once = !self.is_following;
+        let reported = match self.damage.is_empty() && (self.gaps.is_empty() || !is_once) {
             true => Outcome::Good,
             false => Outcome::Damaged,
-        });
-        // `--follow` is asked to outlast these, and has logged them.
-        if self.is_following {
-            return found;
-        }
-        let gaps = self.gaps.iter().map(|gap| gap.text());
-        found.with(gaps.chain(self.may_be_stale.then(|| STALE.to_owned())))
+        };
+        Shortfall::from(reported).with((is_once && self.may_be_stale).then(|| STALE.to_owned()))
     }
 
     /// Writes a line to standard error, with `--follow` only.
@@ -283,8 +280,9 @@ impl BackupReport {
             }
         }
         let behind = self.source_is_behind.then(|| BEHIND.to_owned());
+        let gaps = self.gaps.iter().map(|gap| gap.text());
         let damage = self.damage.iter().map(|what| format!("damage: {what}"));
-        for line in behind.into_iter().chain(damage) {
+        for line in behind.into_iter().chain(gaps).chain(damage) {
             let _ = writeln!(text, "{line}");
         }
         text.extend(self.restorable.as_ref().map(Restorable::to_string));

@@ -61,10 +61,7 @@ pub(crate) fn restore(
         return nothing;
     }
     let (mut restorer, untouched_ms) = (Restorer::new(plan, named), now_ms() - 1);
-    let checked = surplus::check_can_delete(state, selection, &mut restorer);
-    restorer.tally.is_refused = checked.is_err();
-    let result = checked
-        .and_then(|()| keys(state, &mut restorer))
+    let result = keys(state, &mut restorer)
         .and_then(|()| check_result(state, selection, &mut restorer))
         .and_then(|()| verify(state, selection, &mut restorer))
         .map(|()| relation.comment(state, &mut restorer, untouched_ms));
@@ -82,6 +79,9 @@ fn refusal(
     let plan = trial.plan;
     if relation.is_pointless(state, &plan) {
         return Some(source::undoes_nothing(state, &trial.tally));
+    }
+    if let Err(error) = surplus::check_can_delete(state, selection, &mut trial) {
+        return trial.finish(Err(error)).stopped;
     }
     let must_destroy_nothing = relation.must_destroy_nothing(&plan);
     if !must_destroy_nothing && !trial.may_evict() {
