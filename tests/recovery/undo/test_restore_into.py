@@ -63,7 +63,7 @@ def test_other_keys_and_later_writes_stay(scene, client):
     assert scene.counts(before, "--pattern", "acct:*", "--replace") == {"replaced": 2}
     assert client.mget(names) == [b"10", b"20", b"30", None]
     assert "2 keys restored" in scene.restore(before, "--pattern", "acct:*", "--replace").stdout
-    assert "no key of the restored state matches" in scene.restore(before, "--pattern", "acct").stdout
+    assert "no key of the restored state matches" in scene.restore(before, "--pattern", "acct", status=1).stderr
 
 
 def test_before_flush_finds_the_last_flush_and_keeps_the_writes_of_its_batch(scene, client):
