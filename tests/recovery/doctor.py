@@ -42,6 +42,15 @@ def report(*words, **settings):
     return json.loads(run(*words, "--json", **settings).stdout)
 
 
+def listing(*words):
+    """Runs `history`, which may find gaps but no damage, and must fail exactly if it does."""
+    done = run("history", *words, "--json", status=(0, 1))
+    summary = json.loads(done.stderr.splitlines()[-1])
+    assert not any(gap["damage"] for gap in summary["gaps"]), done.stderr
+    assert done.returncode == bool(summary["gaps"] or summary.get("begins_too_early")), done.stderr
+    return done
+
+
 def history(*words):
     """The changes that `history` lists."""
-    return [json.loads(line) for line in run("history", *words, "--json").stdout.split("\n") if line]
+    return [json.loads(line) for line in listing(*words).stdout.split("\n") if line]

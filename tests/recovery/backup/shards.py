@@ -33,7 +33,8 @@ class Shards:
 
     def back_up(self, *shards: int) -> None:
         for shard in shards:
-            self.scene.run("backup", f"shard{shard}", "--to", f"backup{shard}")
+            is_stopped = self.nodes[shard - 1].process.poll() is not None
+            self.scene.run("backup", f"shard{shard}", "--to", f"backup{shard}", status=int(is_stopped))
 
     def recover(self, *words: str, status: int = 0) -> Any:
         said = self.scene.run("recover", *words, "--json", "--output", f"run{next(self.runs)}", status=status)

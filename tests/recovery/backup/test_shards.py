@@ -177,7 +177,7 @@ def test_shards_give_a_lost_one_the_last_state_of_each_slot(scene):
     three.call("INCR", "a")
     shards.move(15495, 2)
     one.call("SAVE")
-    output = scene.run("restore", "shard1", "--slots", "3160-3170")
+    output = scene.run("restore", "shard1", "--slots", "3160-3170", status=1)
     assert "slots 3168-3168 are NOT restored" in output, output
 
     def report_of(*inputs: str) -> str:

@@ -148,7 +148,7 @@ def test_an_interrupted_takeover_loses_nothing_and_the_earlier_backups_expire(sc
     assert "now belongs" in scene.run("backup", "second", "--to", "store", "--take-over")
     said = scene.run("backup", "second", "--to", "store", "--take-over")
     assert re.search(r"already belongs to this database \([0-9a-f]{32}, in second\), so nothing was changed", said), said
-    assert "WARNING: another database has taken" in scene.run("restore", "store")
+    assert "WARNING: another database has taken" in scene.run("restore", "store", status=1)
 
     scene.run("backup", "second", "--to", "store")
     said = scene.run("restore", "store", "--to-time", end, "--replace", "--dry-run", "--into", f"redis://{third.address}")
@@ -363,12 +363,12 @@ def test_the_audit_trail_has_all_generations(scene):
     end = scene.latest("store")
     new = database(scene, "new", 100)
     scene.run("backup", "new", "--to", "store", "--take-over")
-    commands, said = audited(scene, "store")
+    commands, said = audited(scene, "store", status=1)
     assert commands == ["FLUSHALL"] and "gap: store/generations/2: its first upload is unfinished" in said, said
 
     new.client.swapdb(0, 1)
     scene.run("backup", "new", "--to", "store")
-    commands, said = audited(scene, "store", "--since", "7d ago")
+    commands, said = audited(scene, "store", "--since", "7d ago", status=1)
     assert commands == ["FLUSHALL", "SWAPDB"] and f"gap: store/generations/1: it ends at {end}" in said, said
     assert audited(scene, "store", "--until", end)[0] == ["FLUSHALL"]
     assert audited(scene, "store/generations/1")[0] == ["FLUSHALL"]
@@ -381,8 +381,8 @@ def test_the_audit_trail_has_all_generations(scene):
     new.launch().wait_until_serving().insist("FLUSHDB")
     scene.run("backup", "new", "--to", "store", "--take-over")
     scene.run("backup", "new", "--to", "store")
-    assert audited(scene, "store")[0] == ["FLUSHALL", "SWAPDB", "FLUSHDB"]
-    summary = json.loads(audited(scene, "store", "--json")[1].splitlines()[-1])
+    assert audited(scene, "store", status=1)[0] == ["FLUSHALL", "SWAPDB", "FLUSHDB"]
+    summary = json.loads(audited(scene, "store", "--json", status=1)[1].splitlines()[-1])
     assert (summary["changes"], len(summary["generations"])) == (3, 3), summary
     assert [it["generation"] for it in summary["gaps"]] == ["store/generations/1"], summary
 

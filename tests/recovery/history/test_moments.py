@@ -102,7 +102,7 @@ def read_until(stopped: threading.Event, cluster: Group) -> set[str]:
         for data in (node.directory for node in cluster.nodes):
             doctor.report("check", data)
             digests.add(doctor.report("restore", data)["digest"])
-            listed = doctor.run("history", data, "step", "--json")
+            listed = doctor.listing(data, "step")
             steps = [int(json.loads(line)["command"][2]) for line in listed.stdout.splitlines()]
             assert steps == sorted(set(steps)), f"{data} lists a step twice or out of order"
             assert json.loads(listed.stderr)["gaps"] or steps == list(range(1, len(steps) + 1)), f"{data} skips a step"
