@@ -354,7 +354,7 @@ def record_journal(arguments, scratch):
             client("XADD", "journal", 9, "amount", "12")
             doctor(arguments, *archive, "--accept-gap")
             client("DEL", "journal")
-    (scratch / "expected.jsonl").write_bytes(doctor(arguments, "journal", "read", scratch / "plain", "journal").encode())
+    (scratch / "expected.jsonl").write_bytes(doctor(arguments, "journal", "read", scratch / "plain", "journal", status=1).encode())
     shutil.copytree(scratch, arguments.output / "journal", ignore=shutil.ignore_patterns("node-1*"))
 
 
