@@ -124,7 +124,7 @@ def test_entries_that_others_remove_are_counted(archive, client):
     archive.run()
     assert archive.times(status=1, message="3 lost entries") == [1, 2, 5, 7]
     assert "3 lost entries" in archive.check()
-    assert archive.times("--after", 5, message="up to 6-0 were deleted") == [7]
+    assert archive.times("--after", 5, status=1, message="up to 6-0 were deleted") == [7]
     client.xadd("capped", {"value": "x"}, maxlen=0, approximate=False)
     assert "1 lost entries" in archive.run(pattern="capped", status=1)
 

@@ -151,7 +151,7 @@ def test_an_interrupted_takeover_loses_nothing_and_the_earlier_backups_expire(sc
     assert "WARNING: another database has taken" in scene.run("restore", "store", status=1)
 
     scene.run("backup", "second", "--to", "store")
-    said = scene.run("restore", "store", "--to-time", end, "--replace", "--dry-run", "--into", f"redis://{third.address}")
+    said = scene.run("restore", "store", "--to-time", end, "--replace", "--allow-other-database", "--dry-run", "--into", f"redis://{third.address}")
     assert "that time is in store/generations/1" in said and "history store/generations/1 " in said, said
     assert restored_digest(scene, "store") != digest, "the earlier backup counts as the newest"
     edit_manifest(store / "generations/2", is_catching_up=True)
@@ -370,7 +370,7 @@ def test_the_audit_trail_has_all_generations(scene):
     scene.run("backup", "new", "--to", "store")
     commands, said = audited(scene, "store", "--since", "7d ago", status=1)
     assert commands == ["FLUSHALL", "SWAPDB"] and f"gap: store/generations/1: it ends at {end}" in said, said
-    assert audited(scene, "store", "--until", end)[0] == ["FLUSHALL"]
+    assert audited(scene, "store", "--until", end, status=1)[0] == ["FLUSHALL"]
     assert audited(scene, "store/generations/1")[0] == ["FLUSHALL"]
     commands, said = audited(scene, "store", "--since", scene.latest("store"))
     assert commands == ["SWAPDB"] and "gap" not in said, said

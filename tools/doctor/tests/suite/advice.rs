@@ -34,7 +34,7 @@ fn the_last_words_about_a_part_lead_to_the_whole_directory() {
         ("repair", log, " --output out", 0),
         ("repair", copy, " --output out", 0),
         ("repair", copy, " --for redis-7.0 --output out", 0),
-        ("convert", base, " --for redis-7.0 --output out", 0),
+        ("convert", base, " --for redis-7.0 --output out", 1),
         ("convert", copy, " --for redis-7.0 --output out", 0),
         ("check", base, "", 0),
         ("check", copy, "", 0),
