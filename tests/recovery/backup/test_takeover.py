@@ -18,8 +18,8 @@ from .seaweedfs import next_port
 from .shards import Shards, bootstrap
 
 
-def restored_digest(scene, location, *options):
-    return re.search(r'"digest": "(\w+)"', scene.run("restore", location, "--json", *options))[1]
+def restored_digest(scene, location, *options, status=0):
+    return re.search(r'"digest": "(\w+)"', scene.run("restore", location, "--json", *options, status=status))[1]
 
 
 def database(scene, name, balance):
@@ -155,7 +155,7 @@ def test_an_interrupted_takeover_loses_nothing_and_the_earlier_backups_expire(sc
     assert "that time is in store/generations/1" in said and "history store/generations/1 " in said, said
     assert restored_digest(scene, "store") != digest, "the earlier backup counts as the newest"
     edit_manifest(store / "generations/2", is_catching_up=True)
-    assert restored_digest(scene, "store") == digest, "an unfinished first upload counts as the newest"
+    assert restored_digest(scene, "store", status=1) == digest, "an unfinished first upload counts as the newest"
 
     scene.run("backup", "third", "--to", "store", "--take-over")
     scene.run("backup", "third", "--to", "store")
