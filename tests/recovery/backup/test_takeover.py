@@ -18,8 +18,8 @@ from .seaweedfs import next_port
 from .shards import Shards, bootstrap
 
 
-def restored_digest(scene, location, *options):
-    return re.search(r'"digest": "(\w+)"', scene.run("restore", location, "--json", *options))[1]
+def restored_digest(scene, location, *options, status=0):
+    return re.search(r'"digest": "(\w+)"', scene.run("restore", location, "--json", *options, status=status))[1]
 
 
 def database(scene, name, balance):
@@ -148,14 +148,14 @@ def test_an_interrupted_takeover_loses_nothing_and_the_earlier_backups_expire(sc
     assert "now belongs" in scene.run("backup", "second", "--to", "store", "--take-over")
     said = scene.run("backup", "second", "--to", "store", "--take-over")
     assert re.search(r"already belongs to this database \([0-9a-f]{32}, in second\), so nothing was changed", said), said
-    assert "WARNING: another database has taken" in scene.run("restore", "store")
+    assert "WARNING: another database has taken" in scene.run("restore", "store", status=1)
 
     scene.run("backup", "second", "--to", "store")
-    said = scene.run("restore", "store", "--to-time", end, "--replace", "--dry-run", "--into", f"redis://{third.address}")
+    said = scene.run("restore", "store", "--to-time", end, "--replace", "--allow-other-database", "--dry-run", "--into", f"redis://{third.address}")
     assert "that time is in store/generations/1" in said and "history store/generations/1 " in said, said
     assert restored_digest(scene, "store") != digest, "the earlier backup counts as the newest"
     edit_manifest(store / "generations/2", is_catching_up=True)
-    assert restored_digest(scene, "store") == digest, "an unfinished first upload counts as the newest"
+    assert restored_digest(scene, "store", status=1) == digest, "an unfinished first upload counts as the newest"
 
     scene.run("backup", "third", "--to", "store", "--take-over")
     scene.run("backup", "third", "--to", "store")
@@ -206,6 +206,8 @@ def test_a_time_before_the_first_write_is_refused_and_a_restore_reports_its_stat
     bootstrap(node)
     await_restore_advice(node)
     assert "before the first write" in restore(node, "TIME", too_early, "TAKEOVER")
+    assert full[:19] in (refusal := restore(node, "TIME", full.removesuffix("Z"), "TAKEOVER"))
+    assert "has no offset" in refusal
     assert "generations/2" not in scene.run("check", scene.url), "a refused restore has taken the location over"
     assert restore(node, "TIME", full) == "OK"
     assert (node.info()["restore_moment"], node.info()["restore_keys"]) == (full, "1")
@@ -361,14 +363,14 @@ def test_the_audit_trail_has_all_generations(scene):
     end = scene.latest("store")
     new = database(scene, "new", 100)
     scene.run("backup", "new", "--to", "store", "--take-over")
-    commands, said = audited(scene, "store")
+    commands, said = audited(scene, "store", status=1)
     assert commands == ["FLUSHALL"] and "gap: store/generations/2: its first upload is unfinished" in said, said
 
     new.client.swapdb(0, 1)
     scene.run("backup", "new", "--to", "store")
-    commands, said = audited(scene, "store", "--since", "7d ago")
+    commands, said = audited(scene, "store", "--since", "7d ago", status=1)
     assert commands == ["FLUSHALL", "SWAPDB"] and f"gap: store/generations/1: it ends at {end}" in said, said
-    assert audited(scene, "store", "--until", end)[0] == ["FLUSHALL"]
+    assert audited(scene, "store", "--until", end, status=1)[0] == ["FLUSHALL"]
     assert audited(scene, "store/generations/1")[0] == ["FLUSHALL"]
     commands, said = audited(scene, "store", "--since", scene.latest("store"))
     assert commands == ["SWAPDB"] and "gap" not in said, said
@@ -379,8 +381,8 @@ def test_the_audit_trail_has_all_generations(scene):
     new.launch().wait_until_serving().insist("FLUSHDB")
     scene.run("backup", "new", "--to", "store", "--take-over")
     scene.run("backup", "new", "--to", "store")
-    assert audited(scene, "store")[0] == ["FLUSHALL", "SWAPDB", "FLUSHDB"]
-    summary = json.loads(audited(scene, "store", "--json")[1].splitlines()[-1])
+    assert audited(scene, "store", status=1)[0] == ["FLUSHALL", "SWAPDB", "FLUSHDB"]
+    summary = json.loads(audited(scene, "store", "--json", status=1)[1].splitlines()[-1])
     assert (summary["changes"], len(summary["generations"])) == (3, 3), summary
     assert [it["generation"] for it in summary["gaps"]] == ["store/generations/1"], summary
 

@@ -56,14 +56,14 @@ def test_other_keys_and_later_writes_stay(scene, client):
     client.delete("acct:1", "other")
     client.mset({"acct:2": 21, "acct:3": 30})
     names = ["acct:1", "acct:2", "acct:3", "other"]
-    assert "1 existing keys were kept" in scene.restore(before, "--pattern", "acct:*").stdout
+    assert "1 existing keys were kept" in scene.restore(before, "--pattern", "acct:*", status=1).stdout
     assert client.mget(names) == [b"10", b"21", b"30", None]
     assert scene.counts(before, "--pattern", "acct:*", "--replace", "--dry-run") == {"replaced": 2}
     assert client.get("acct:2") == b"21"
     assert scene.counts(before, "--pattern", "acct:*", "--replace") == {"replaced": 2}
     assert client.mget(names) == [b"10", b"20", b"30", None]
     assert "2 keys restored" in scene.restore(before, "--pattern", "acct:*", "--replace").stdout
-    assert "no key of the restored state matches" in scene.restore(before, "--pattern", "acct").stdout
+    assert "no key of the restored state matches" in scene.restore(before, "--pattern", "acct", status=1).stderr
 
 
 def test_before_flush_finds_the_last_flush_and_keeps_the_writes_of_its_batch(scene, client):
@@ -119,7 +119,7 @@ def test_a_time_that_the_log_cannot_vouch_for_is_refused(scene, start_group):
     scene.directory = stopped.directory
     assert "may lack writes" in scene.restore(moment, "--replace", status=4).stderr
     scene.directory = running.directory
-    assert "in the future" in scene.restore("2099-01-01 12:00", "--replace", status=2).stderr
+    assert "in the future" in scene.restore("2099-01-01 12:00Z", "--replace", status=2).stderr
     assert scene.counts(moment, "--replace", "--pattern", "a") == {"replaced": 1}
     assert running.redis_py().get("a") == "2"
 

@@ -162,7 +162,7 @@ def record_migration(arguments, scratch):
     snapshot = (directories[0] / "dump.rdb").read_bytes()
     assert all(field in snapshot for field in (b"hf-source", b"hf-purge", b"hf-copy"))
     assert any(b"HOLDFAST.COPY" in segment.read_bytes() for segment in directories[0].glob("wal/*.seg"))
-    write(folder / "audit.jsonl", doctor(arguments, "history", directories[0], "--audit", "--json").encode())
+    write(folder / "audit.jsonl", doctor(arguments, "history", directories[0], "--audit", "--json", "--raw").encode())
     for directory in directories:
         pack(directory, folder / directory.name)
     with Nodes(arguments.server, arguments.port, directories) as nodes:
@@ -354,7 +354,7 @@ def record_journal(arguments, scratch):
             client("XADD", "journal", 9, "amount", "12")
             doctor(arguments, *archive, "--accept-gap")
             client("DEL", "journal")
-    (scratch / "expected.jsonl").write_bytes(doctor(arguments, "journal", "read", scratch / "plain", "journal").encode())
+    (scratch / "expected.jsonl").write_bytes(doctor(arguments, "journal", "read", scratch / "plain", "journal", status=1).encode())
     shutil.copytree(scratch, arguments.output / "journal", ignore=shutil.ignore_patterns("node-1*"))
 
 
@@ -363,7 +363,7 @@ def record_keys(arguments, client, directory, folder):
     client("SAVE")
     pack(directory / "dump.rdb", folder / "expected.rdb")
     # The doctor reports that JSON has no place for users and scripts, so it exits with 1.
-    keys = doctor(arguments, "convert", directory / "dump.rdb", "--to", "json", "--output", "-", status=1)
+    keys = doctor(arguments, "convert", directory / "dump.rdb", "--to", "json", "--raw", "--output", "-", status=1)
     write_lines(folder / "keys.jsonl.zst", sorted(keys.split("\n")[:-1]))
 
 
