@@ -18,6 +18,7 @@ mod stream;
 mod translate;
 pub(crate) mod uploads;
 
+use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
 use bytes::{Bytes, BytesMut};
@@ -53,6 +54,8 @@ pub(crate) struct ReplicaLinks {
     grouping: Grouping,
     /// The format that could not hold the data when a replica was last disconnected for that.
     refused: Option<(StreamFormat, Instant)>,
+    /// The replicas that may have had keys when this group had none, newest first.
+    pub(crate) turned_away: VecDeque<String>,
     pinged: Option<Instant>,
     kept_alive: Option<Instant>,
     /// The clock by which the replicas have their expiry times.

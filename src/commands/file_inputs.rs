@@ -4,7 +4,7 @@
 use holdfast_config::nodes::parse_primary;
 
 use crate::client::registry::{Found, Registered};
-use crate::migration::import::primary::{self, promotion};
+use crate::migration::import::primary::{self, promotion, replica_data};
 use crate::node::access::users::marker;
 use crate::node::files::inputs::{Contents, Plan};
 use crate::node::jobs::queue::Location;
@@ -64,6 +64,7 @@ pub(crate) fn declare(plan: &mut Plan<'_>, command: &Registered, line: &[&[u8]])
         {
             promotion::declare(plan);
         }
+        ("psync", [id, ..]) => replica_data::declare(plan, id),
         ("debug", [name, options @ ..])
             if is(name, "reload") && options.iter().any(|it| is(it, "nosave")) =>
         {

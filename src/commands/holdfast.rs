@@ -1,5 +1,5 @@
-//! The HOLDFAST command: import, export, restore, and purging the history. Paths are relative to
-//! `holdfast-files-dir` and cannot leave it. Without that option, import and export are disabled.
+//! The HOLDFAST command: import, export, restore, purging the history, and the note of a copy. Paths are
+//! relative to `holdfast-files-dir` and cannot leave it. Without that option, import and export are disabled.
 
 use holdfast_config::{ExportOptions, ExportTarget, Permission};
 use holdfast_engine::command::Arity::{AtLeast, Exactly};
@@ -13,6 +13,7 @@ use crate::node::access::audit;
 use crate::node::core::Core;
 use crate::node::exec::blocking;
 use crate::node::jobs::queue::{ImportOptions, Job, Present, resolve_path};
+use crate::node::jobs::source::copy;
 use crate::node::jobs::source::restore::{Request, has_configured_password, may_be_awaited};
 use crate::node::sharding::plans::import::start_here;
 use crate::raft_group::purges;
@@ -23,7 +24,7 @@ pub(crate) const COMMANDS: &[Command<ServerHandler>] = &[HOLDFAST];
 const HOLDFAST: Command<ServerHandler> =
     Command::<ServerHandler>::new("holdfast", Group::Server, no_subcommand)
         .arity(AtLeast(2))
-        .subcommands(&[EXPORT, IMPORT, RESTORE, HISTORY, HELP])
+        .subcommands(&[EXPORT, IMPORT, RESTORE, HISTORY, NOTE, HELP])
         .doc(
             "0.1.0",
             "Depends on the subcommand",
@@ -108,6 +109,18 @@ const HISTORY: Command<ServerHandler> = command("history", history)
         "O(N) in the keys, since it takes a snapshot",
         "Erases the history, old snapshots and the old log, so that deleted data is gone from the disk.",
         &[Argument::word("purge", "PURGE")],
+    );
+
+const NOTE: Command<ServerHandler> = command("note", note)
+    .arity(Exactly(3))
+    .flags(Flags::ADMIN.with(Flags::NO_SCRIPT).with(Flags::NO_MULTI))
+    .flags(Flags::LOGGED.with(Flags::STALE))
+    .flags(Flags::ALLOW_FULL_SYNC)
+    .doc(
+        "0.8.0",
+        "O(1)",
+        "Stores what holdfast-doctor migrate keeps between its runs.",
+        &[Argument::string("text")],
     );
 
 const HELP: Command<ServerHandler> = command("help", help)
@@ -198,6 +211,13 @@ fn history(
     Ok(())
 }
 
+fn note(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<(), CommandError> {
+    copy::set_note(core, args.next()?).map_err(|why| CommandError::Raft(why.into()))?;
+    session.need = core.group.keyspace().dirty.need_of_all();
+    session.out.reply.ok();
+    Ok(())
+}
+
 fn help(_: &mut Core, session: &mut Session, _: &mut Args<'_>) -> Result<(), CommandError> {
     let lines = [
         "EXPORT <path> [TARGET <7.0|7.4|8|8.8|stack|valkey9>] [ALLOWLOSS]",
@@ -212,6 +232,8 @@ fn help(_: &mut Core, session: &mut Session, _: &mut Args<'_>) -> Result<(), Com
         "HISTORY PURGE",
         "    Erases the history, old snapshots and the old log on every node, so that deleted data is",
         "    gone from their disks. Replies when the leader is done. INFO persistence shows the status.",
+        "NOTE <text>",
+        "    Stores what holdfast-doctor migrate keeps between its runs. INFO replication shows it.",
     ];
     write_help(session, "HOLDFAST", &lines);
     Ok(())

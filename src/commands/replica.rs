@@ -10,13 +10,12 @@ use holdfast_engine::{Args, CommandError, Keyspace, number};
 use holdfast_formats::rdb::{Compression, RdbWriter};
 
 use super::ServerHandler;
-use crate::client::replicas::options::{ReplicaOptions, StreamFormat};
+use crate::client::replicas::options::StreamFormat;
 use crate::client::replicas::position::{self, Reader};
 use crate::client::replicas::replconf;
 use crate::client::replicas::replica::SyncCommand;
 use crate::client::session::{Closing, Session};
-use crate::migration::import::primary::{self, promotion};
-use crate::node::cluster::predecessors;
+use crate::migration::import::primary::{self, promotion, replica_data};
 use crate::node::core::Core;
 use crate::node::jobs::primary_link::LinkState;
 use crate::node::jobs::source;
@@ -174,20 +173,6 @@ fn may_overwrite_primary(core: &Core, session: &Session) -> bool {
         && (has_its_port || !source::holds_data(core.group.keyspace()))
 }
 
-/// Whether a Redis has its data from another group, such as the one whose directories were emptied
-/// to make this one. It may have the last copy.
-fn has_followed_another(core: &Core, session: &Session, id: &[u8]) -> bool {
-    let Some(group) = position::group_in(id) else {
-        return false;
-    };
-    let mut own = predecessors::of_group(core);
-    own.insert(format!("{:032x}", sharding::group_id(&core.group)));
-    let options = session.capabilities.replica_options();
-    !(own.iter().any(|it| it.as_bytes().starts_with(group))
-        || options.is_some_and(ReplicaOptions::is_holdfast)
-        || source::copy::has_outside_data(core))
-}
-
 /// The replication id of the replicas that were not this group's primary.
 pub(super) fn replication_id(core: &Core) -> String {
     position::id_for(None, sharding::group_id(&core.group), core.process.run_id())
@@ -254,12 +239,7 @@ fn psync(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<
         return Ok(());
     }
     if !args.accept("FAILOVER") {
-        if has_followed_another(core, session, id) {
-            // After an error with another code, Redis would try SYNC.
-            let reason = "NOMASTERLINK this replica has the data of another Holdfast group, which a full sync would delete; \
-                          run REPLICAOF NO ONE there, and follow again only to discard that data";
-            return Err(ClusterError::Refused(reason.into()).into());
-        }
+        replica_data::check(core, session, id)?;
         // There is no replication backlog.
         return start_full_sync(core, session, SyncCommand::Psync, position::reader_in(id));
     }

@@ -35,7 +35,7 @@ pub(crate) enum SentState {
 }
 
 /// A replica's REPLCONF options.
-#[derive(Debug, Default)]
+#[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct ReplicaOptions {
     /// The port on which it serves clients; 0 if it has not said.
     pub(super) listening_port: u16,
@@ -77,6 +77,25 @@ impl ReplicaOptions {
         Ok(())
     }
 
+    /// The REPLCONF command that gives another session these options.
+    pub(crate) fn command(&self) -> Vec<String> {
+        let flag = |is_set: bool, value: &str| is_set.then(|| value.to_owned());
+        let version = |(major, minor)| format!("{major}.{minor}");
+        let options = [
+            ("listening-port", Some(self.listening_port.to_string())),
+            ("ip-address", self.host.clone()),
+            ("version", self.valkey_version.map(version)),
+            ("capa", flag(self.is_holdfast, NATIVE_CAPABILITY)),
+            ("capa", flag(self.state == SentState::All, STATE_CAPABILITY)),
+            ("rdb-only", flag(self.is_rdb_only, "1")),
+        ];
+        let mut words = vec!["REPLCONF".to_owned()];
+        for (name, value) in options {
+            words.extend(value.into_iter().flat_map(|it| [name.to_owned(), it]));
+        }
+        words
+    }
+
     /// Whether it has said that it is Holdfast.
     pub(crate) const fn is_holdfast(&self) -> bool {
         self.is_holdfast
@@ -107,6 +126,30 @@ impl ReplicaOptions {
             back_length,
             missing,
             state: self.state,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_command_reproduces_every_option() {
+        let all = ReplicaOptions {
+            listening_port: 7001,
+            host: Some("replica.test".to_owned()),
+            valkey_version: Some((9, 1)),
+            is_holdfast: true,
+            state: SentState::All,
+            is_rdb_only: true,
+        };
+        for options in [ReplicaOptions::default(), all] {
+            let mut copy = ReplicaOptions::default();
+            for pair in options.command()[1..].chunks(2) {
+                copy.set(pair[0].as_bytes(), pair[1].as_bytes()).unwrap();
+            }
+            assert_eq!(copy, options);
         }
     }
 }

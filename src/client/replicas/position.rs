@@ -5,6 +5,7 @@
 //! knows both without stored state.
 
 use holdfast_config::ExportTarget;
+pub(crate) use holdfast_engine::copies::Position;
 
 use crate::storage::export::losses::MissingModules;
 
@@ -21,15 +22,6 @@ const FORMATS: [ExportTarget; 5] = [
     ExportTarget::Redis8,
     ExportTarget::Redis8_8,
 ];
-
-/// A position in a replication stream.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Position {
-    /// The replication id.
-    pub(crate) id: String,
-    /// The replication offset.
-    pub(crate) offset: u64,
-}
 
 /// What a former primary reads.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

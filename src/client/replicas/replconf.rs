@@ -19,16 +19,6 @@ pub(crate) fn set(session: &mut Session, name: &[u8], value: &[u8]) -> Result<()
     session.capabilities.replica_options_mut().set(name, value)
 }
 
-/// Records, on a follower, the options of a REPLCONF command that it forwards.
-pub(crate) fn mirror(session: &mut Session, command: &[&[u8]]) {
-    for pair in command.get(1..).unwrap_or_default().chunks_exact(2) {
-        // The leader replies with the error.
-        if set(session, pair[0], pair[1]).is_err() {
-            return;
-        }
-    }
-}
-
 /// Where a replica serves its own clients. `None` if it is connected through a Unix socket and has
 /// announced no host.
 pub(crate) fn listening_address(session: &Session) -> Option<Address> {

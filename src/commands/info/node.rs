@@ -245,6 +245,8 @@ pub(super) fn memory(core: &Core, session: &Session, text: &mut Text) {
 fn allocation(core: &Core, text: &mut Text) {
     let limit_bytes = core.process.memory().bytes_max();
     text.line("process_memory_max", limit_bytes.unwrap_or(0));
+    let data_bytes_max = core.process.memory().data_bytes_max();
+    text.line("process_memory_data_max", data_bytes_max.unwrap_or(0));
     let is_full = process_memory::refuses_writes(core);
     text.line("process_memory_full", u8::from(is_full));
     text.line("mem_allocator", "mimalloc");

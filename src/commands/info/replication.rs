@@ -60,6 +60,12 @@ fn copy(core: &Core, text: &mut Text) {
         let has_skipped = state.skipping == Skipping::Done;
         text.line("holdfast_copy_skipped", u8::from(has_skipped));
     }
+    if !state.note.is_empty() {
+        text.line("holdfast_copy_note", &state.note);
+    }
+    if core.jobs.primary().has_last_copy() {
+        text.line("holdfast_copy_is_last", 1);
+    }
     if source::copy::is_in_doubt(core) {
         text.line("holdfast_copy_in_doubt", 1);
     }

@@ -24,6 +24,19 @@ pub struct CopyState {
     pub source: String,
     /// The slots that other masters of that server's cluster own.
     pub missing_slots: Option<String>,
+    /// Where each copied stream had its last write that is here. Only from format level 9.
+    pub positions: Vec<Position>,
+    /// What the doctor's `migrate` keeps between its runs, in ASCII. Only from format level 9.
+    pub note: String,
+}
+
+/// A position in a replication stream.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Position {
+    /// The replication id. It has no white space.
+    pub id: String,
+    /// The replication offset.
+    pub offset: u64,
 }
 
 /// How far a copy has come.
@@ -76,10 +89,18 @@ impl Stage {
 }
 
 impl CopyState {
-    /// Parses `stage skipping of-cluster imported source [missing-slots]`.
+    /// Parses `stage skipping of-cluster imported source [missing-slots]`. A line of `id:offset` words
+    /// and one with the note may follow.
     pub(crate) fn parse(text: &[u8]) -> Option<Self> {
         use Stage::{Complete, Copying, Failed, Promoted};
-        let mut words = std::str::from_utf8(text).ok()?.splitn(6, ' ');
+        let mut lines = std::str::from_utf8(text).ok()?.splitn(3, '\n');
+        let mut words = lines.next()?.splitn(6, ' ');
+        let positions = lines.next().unwrap_or_default().split_terminator(' ');
+        let position = |word: &str| {
+            let (id, offset) = word.rsplit_once(':')?;
+            let (id, offset) = (id.to_owned(), offset.parse().ok()?);
+            Some(Position { id, offset })
+        };
         let name = words.next()?;
         let mut stages = [Stage::None, Copying, Complete, Failed, Promoted].into_iter();
         Some(Self {
@@ -94,6 +115,8 @@ impl CopyState {
             is_imported: words.next()?.parse().ok()?,
             source: words.next()?.to_owned(),
             missing_slots: words.next().map(str::to_owned),
+            positions: positions.map(position).collect::<Option<_>>()?,
+            note: lines.next().unwrap_or_default().to_owned(),
         })
     }
 }
@@ -109,7 +132,13 @@ impl fmt::Display for CopyState {
         write!(formatter, "{} {} ", self.is_of_cluster, self.is_imported)?;
         formatter.write_str(&self.source)?;
         let mut slots = self.missing_slots.iter();
-        slots.try_for_each(|slots| write!(formatter, " {slots}"))
+        slots.try_for_each(|slots| write!(formatter, " {slots}"))?;
+        if self.positions.is_empty() && self.note.is_empty() {
+            return Ok(());
+        }
+        let word = |it: &Position| format!("{}:{}", it.id, it.offset);
+        let positions = Vec::from_iter(self.positions.iter().map(word));
+        write!(formatter, "\n{}\n{}", positions.join(" "), self.note)
     }
 }
 
@@ -125,11 +154,19 @@ mod tests {
             "complete skipped false false ::1:6379 0-10,8192-16383",
             "failed refuses false false a:1 unknown",
             "promoted refuses false false a:1",
+            "complete refuses true false a:1\n5e1f:0 ?:18446744073709551615\n",
+            "promoted refuses false false a:1 0-10\n\n7b7d",
         ] {
             let state = CopyState::parse(text.as_bytes()).expect(text);
             assert_eq!(state.to_string(), text);
         }
-        for text in ["", "none", "done skips true true a:1", "none skips 1 1 a:1"] {
+        for text in [
+            "",
+            "none",
+            "done skips true true a:1",
+            "none skips 1 1 a:1",
+            "none skips true true a:1\n5e1f\n",
+        ] {
             assert_eq!(CopyState::parse(text.as_bytes()), None, "{text}");
         }
     }

@@ -9,21 +9,25 @@
 //! - `backoff`: how long to wait before reconnecting.
 //! - `masters`, `survey`: one link to each master of a Redis Cluster, and the check that they have it all.
 //! - `own_data`: refuses a copy that a single node's data would prevent.
+//! - `history`: refuses a primary that has lost writes which the copy has.
+//! - `replica_data`: refuses a Redis replica whose data a full sync from here would delete.
 //! - `promotion`: ends the copy, for REPLICAOF NO ONE or for the primary's FAILOVER, or aborts it.
 //! - `hand_over`: FAILOVER in the other direction, after which this node is the copy.
 //!
 //! Clients cannot write meanwhile. Only durable offsets are acknowledged to the primary. A full
-//! synchronization replaces only replicated data, never writes that only this node has.
+//! synchronization replaces only replicated data, never writes that only this node still has.
 
 mod apply;
 mod backoff;
 mod block;
 pub(crate) mod hand_over;
+mod history;
 mod link;
 mod masters;
 mod own_data;
 pub(crate) mod promotion;
 mod remote;
+pub(crate) mod replica_data;
 mod stream;
 mod survey;
 

@@ -47,11 +47,19 @@ impl Primary {
         self.error = feeds().find_map(|it| it.error.clone());
         let offsets = feeds().filter_map(|it| Some(it.durable.as_ref()?.offset));
         self.offset = offsets.fold(0, u64::saturating_add);
+        if let Some(positions) = feeds().map(|it| it.written.clone()).collect() {
+            self.copy.positions = positions;
+        }
         if feeds().any(|it| it.has_skipped) {
             self.copy.skipping = Skipping::Done;
         } else if feeds().all(|it| it.durable.is_some()) {
             self.copy.skipping = self.copy.skipping.min(Skipping::Allowed);
         }
+    }
+
+    /// Whether a primary is refused because it lacks writes that are here.
+    pub(crate) fn has_last_copy(&self) -> bool {
+        self.feeds.iter().any(|it| it.borrow().is_last_copy)
     }
 
     /// Notes that a full sync begins to replace the data. Only its end makes up for a failure.
@@ -64,10 +72,12 @@ impl Primary {
     /// Ends the link. Nothing more from it is executed.
     pub(crate) fn restart(&mut self) {
         self.changed.notify_one();
+        let positions = std::mem::take(&mut self.copy.positions);
         *self = Self {
             changed: Rc::clone(&self.changed),
             ..Self::default()
         };
+        self.copy.positions = positions;
     }
 }
 
@@ -82,10 +92,16 @@ pub(crate) struct Feed {
     pub(crate) slots: Option<Slots>,
     pub(crate) link: LinkState,
     pub(crate) error: Option<String>,
+    /// Whether a full sync has been received and checked.
+    pub(crate) is_received: bool,
     /// Whether its last full sync has been loaded to the end.
     pub(crate) is_loaded: bool,
     /// Up to where it is durable on this node.
     pub(crate) durable: Option<Position>,
+    /// Up to where a primary must have the stream in order to have all its writes.
+    pub(crate) written: Option<Position>,
+    /// Whether its primary was last found to lack some of them.
+    pub(crate) is_last_copy: bool,
     /// Whether data was left out, in the last full sync or since.
     pub(crate) has_skipped: bool,
     /// What its server reads, if that is Redis.

@@ -204,8 +204,8 @@ fn overrides_local(
         return core.group.hears_leader();
     }
     match command.rules.routing {
-        // The leader feeds a Redis replica, so it needs its options and acknowledgements.
-        Routing::ConfiguresReplica => session.is_replica() || core.group.hears_leader(),
+        // The leader feeds a Redis replica, so it needs its acknowledgements. The options go with PSYNC.
+        Routing::ConfiguresReplica => session.is_replica(),
         Routing::SetsOptions | Routing::UnsetsOptions => {
             settings::needs_leader(core, session, command, arguments)
         }

@@ -13,7 +13,6 @@ use crate::client::forwarding::mirror::SessionChanges;
 use crate::client::forwarding::trunk::{Trunk, TrunkChannel};
 use crate::client::refusal::Refusal;
 use crate::client::registry::Registered;
-use crate::client::replicas;
 use crate::client::requests::outcome::Effect;
 use crate::client::requests::{Exec, Forwarded, Purpose, Wait};
 use crate::client::session::{ReplyMode, Session};
@@ -59,6 +58,9 @@ pub(super) fn forward(
         leaderless_since: request.and_then(|it| it.leaderless_since),
         ..Forwarded::default()
     };
+    if let Routing::FeedsReplica | Routing::FeedsReplicaOrFunctions = command.rules.routing {
+        push_replica_options(session);
+    }
     if command.has(Flags::RUNS_TRANSACTION) {
         push_transaction(core, session, forwarded, arguments);
     } else if command.rules.routing == Routing::SetsOptions {
@@ -82,6 +84,15 @@ fn push(session: &mut Session, forwarded: Forwarded, commands: &[&[&[u8]]]) {
         upstream.expect_tracking();
     }
     session.send_to_leader(Purpose::Command(forwarded), commands);
+}
+
+/// Sends what a replica has said about itself. It may have said that under another leader, or none.
+fn push_replica_options(session: &mut Session) {
+    if let Some(options) = session.capabilities.replica_options() {
+        let command = options.command();
+        let words = Vec::from_iter(command.iter().map(String::as_bytes));
+        session.send_to_leader(Purpose::Internal, &[&words]);
+    }
 }
 
 /// A CONFIG SET without its node-local options.
@@ -243,7 +254,6 @@ fn record_leader_state(
             link.has_feed = true;
             clients.add_monitor(session); // For the commands that run on this node.
         }
-        Routing::ConfiguresReplica => replicas::replconf::mirror(session, arguments),
         Routing::FeedsReplicaOrFunctions | Routing::FeedsReplica => {
             link.has_feed = true;
             link.replica = Some("wait_bgsave");

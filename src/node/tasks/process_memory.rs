@@ -51,6 +51,11 @@ impl ProcessMemory {
     pub(crate) const fn bytes_max(&self) -> Option<usize> {
         self.bytes_max
     }
+
+    /// The part of it that the data may take.
+    pub(crate) fn data_bytes_max(&self) -> Option<usize> {
+        self.bytes_max.map(decision::data_bytes_max)
+    }
 }
 
 /// Whether a write that needs memory is refused now.

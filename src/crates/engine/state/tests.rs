@@ -106,7 +106,12 @@ fn change(leader: &mut Harness, kind: Kind, sample: &Sample) {
             let state = CopyState {
                 stage: copies::Stage::Complete,
                 source: sample.name.clone(),
-                missing_slots: Some(sample.text.clone()),
+                missing_slots: Some(sample.text.replace('\n', " ")),
+                positions: vec![copies::Position {
+                    id: sample.name.clone(),
+                    offset: sample.number.into(),
+                }],
+                note: sample.text.clone(),
                 ..CopyState::default()
             };
             copies::log(keyspace, effects, state);

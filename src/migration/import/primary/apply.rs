@@ -25,6 +25,7 @@ use tracing::{info, warn};
 
 use super::backoff::Backoff;
 use super::block::execute_block;
+use super::history;
 use super::link::{self, Event, Settings};
 use super::remote::{Dialer, located};
 use super::stream::Block;
@@ -139,6 +140,7 @@ impl<'a> Replicator<'a> {
                 (Some(_), port @ 1..) => port,
                 _ => config.client_port(),
             },
+            protected: history::protected(&core, &self.feed.borrow()),
             block_bytes_max: config.query_buffer_bytes_max,
             dir: config.dir.clone(),
             file_thread: files::thread(&core).clone(),
@@ -206,7 +208,7 @@ impl<'a> Replicator<'a> {
                     target: format_of(self.origin, self.json_module),
                     missing: self.missing_modules,
                 };
-                self.update(|feed| feed.reader = reader);
+                self.update(|feed| (feed.reader, feed.written) = (reader, Some(position.clone())));
                 self.record_executed(position.offset);
                 self.position = Some(position);
             }
@@ -214,12 +216,18 @@ impl<'a> Replicator<'a> {
                 restore_original_names(&self.shared.borrow().config, &mut blocks);
                 self.execute_all(&blocks).await?;
                 self.record_executed(offset);
+                if history::has_writes(&blocks) {
+                    self.update(|feed| feed.written.clone_from(&self.position));
+                }
             }
-            Event::Broken(error) if self.slots.is_some() => {
-                let error = located(&self.feed.borrow().address, error);
+            Event::Broken(error) => {
+                self.update(|feed| feed.is_last_copy |= history::is_lost(&error));
+                let error = match self.slots {
+                    Some(_) => located(&self.feed.borrow().address, error),
+                    None => error.to_string(),
+                };
                 self.set_link_state(LinkState::Down, Some(error));
             }
-            Event::Broken(error) => self.set_link_state(LinkState::Down, Some(error.to_string())),
         }
         Ok(())
     }
@@ -236,7 +244,10 @@ impl<'a> Replicator<'a> {
                 "the link to the primary is down; retrying with backoff"
             );
         }
-        self.update(|feed| (feed.link, feed.error) = (link, error));
+        self.update(|feed| {
+            (feed.link, feed.error) = (link, error);
+            feed.is_last_copy &= link == LinkState::Down;
+        });
     }
 
     /// Records that the stream has been executed up to `offset`.
@@ -326,6 +337,8 @@ impl<'a> Replicator<'a> {
     /// Loads an RDB file between two log entries that tell every node not to serve the data. If
     /// this is cancelled, the next full sync ends that state.
     async fn load_between_entries(&mut self, image: Owned<TempPath>) -> Result<(), ImportError> {
+        self.update(|feed| feed.is_received = true);
+        wait_until(self.shared, history::may_replace).await;
         let loading = Rc::clone(&self.loading);
         let _turn = loading.lock().await;
         wait_until(self.shared, can_execute).await;

@@ -145,6 +145,7 @@ async fn hand_over(shared: &Shared, request: &FailoverRequest) -> Result<Resumpt
     write(shared, |core| {
         if answer.is_ok() && !is_deposed(core) {
             core.jobs.primary_mut().copy.stage = Stage::Complete;
+            source::copy::note_position(core, position.clone());
         }
         match (&answer, source::is_logged(core)) {
             // Another leader may have taken writes meanwhile.

@@ -16,7 +16,8 @@ use tempfile::{NamedTempFile, TempPath};
 use tokio::sync::mpsc::Sender;
 use tracing::info;
 
-use super::remote::{Dialer, Remote, unexpected};
+use super::history;
+use super::remote::{Dialer, Remote, field, unexpected};
 use super::stream::{Block, Stream};
 use crate::client::replicas::options::{NATIVE_CAPABILITY, STATE_CAPABILITY};
 use crate::client::replicas::position::Position;
@@ -40,6 +41,8 @@ pub(super) struct Settings {
     pub(super) dialer: Dialer,
     pub(super) options: CopyOptions,
     pub(super) own_port: u16,
+    /// The primary must continue one of these, unless there are none.
+    pub(super) protected: Vec<Position>,
     pub(super) block_bytes_max: usize,
     /// The directory for a received RDB file.
     pub(super) dir: PathBuf,
@@ -88,6 +91,9 @@ pub(super) fn run(
         let slots = link.missing_slots(&hello)?;
         link.emit(Event::MissingSlots(slots))?;
         let position = link.synchronize(position)?;
+        if !position.id.bytes().all(|it| it.is_ascii_graphic()) {
+            return Err(unexpected(&position.id));
+        }
         link.receive_stream(position)
     });
     if let Err(error) = ended {
@@ -183,6 +189,15 @@ impl<'a> Link<'a> {
     /// Sends PSYNC. Returns where the stream starts: at `known`, or after a full synchronization.
     fn synchronize(&mut self, known: Option<Position>) -> io::Result<Position> {
         let psync = self.settings.options.psync_command.as_str();
+        let protected = &self.settings.protected;
+        let info = match protected.is_empty() && psync.eq_ignore_ascii_case("psync") {
+            true => String::new(),
+            false => self.info()?,
+        };
+        // This spares the primary a fork for each attempt. One that loads its data has no id yet.
+        if let (Some(id), Some("0")) = (field(&info, "master_replid"), field(&info, "loading")) {
+            history::check(protected, id, &info)?;
+        }
         match &known {
             Some(Position { id, offset }) => {
                 self.remote
@@ -199,6 +214,7 @@ impl<'a> Link<'a> {
             }),
             (&["+FULLRESYNC", id, offset], _) => {
                 let offset = offset.parse().map_err(|_| unexpected(&answer))?;
+                history::check(protected, id, &info)?;
                 self.emit(Event::Syncing)?;
                 let header = self.read_line()?;
                 self.receive_rdb(&header)?;
@@ -207,13 +223,23 @@ impl<'a> Link<'a> {
             }
             // After `rename-command`, Redis takes PSYNC for SYNC, and names no position.
             _ if answer.starts_with('$') => {
+                let id = field(&info, "run_id").unwrap_or("?").to_owned();
+                history::check(protected, &id, &info)?;
                 self.emit(Event::Syncing)?;
                 self.receive_rdb(&answer)?;
-                let id = "?".to_owned();
                 Ok(Position { id, offset: 0 })
             }
             _ => Err(unexpected(&answer)),
         }
+    }
+
+    /// The primary's INFO. It is empty if the replica's user lacks that permission.
+    fn info(&mut self) -> io::Result<String> {
+        let reply = self.remote.ask(&["INFO"])?;
+        Ok(match tokens(&reply).next() {
+            Some(Token::Bulk(text)) => String::from_utf8_lossy(text).into_owned(),
+            _ => String::new(),
+        })
     }
 
     fn receive_rdb(&mut self, header: &str) -> io::Result<()> {

@@ -21,7 +21,7 @@ use crate::node::files;
 use crate::node::files::inputs::{self, Input, Plan};
 use crate::node::jobs::source;
 use crate::node::settings;
-use crate::node::tasks::eviction;
+use crate::node::tasks::{eviction, process_memory};
 use crate::storage::marker::Marker;
 
 /// PSYNC FAILOVER, with which the primary hands over. Returns its offset, and what it reads.
@@ -58,6 +58,9 @@ fn check_failover(
     match &feed.durable {
         _ if (1..eviction::counted_bytes(core)).contains(&core.config.maxmemory) => Err(
             "would evict keys or stop writes, because the copy exceeds maxmemory; raise that first",
+        ),
+        _ if process_memory::lacks_room_for_data(core, 0) => Err(
+            "would stop writes, because the copy fills the memory of the process; give it more first",
         ),
         _ if feed.has_skipped => Err("would lose the data that this copy has skipped"),
         Some(at) if at.id.as_bytes() != id => Err("replid must match my replid."),

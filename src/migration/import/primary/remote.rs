@@ -48,6 +48,15 @@ impl Dialer {
         }
     }
 
+    /// For a server that the operator has not named, and so gets no password.
+    pub(super) fn without_login(config: &Config, timeout: Duration) -> Self {
+        Self {
+            login: Vec::new(),
+            timeout,
+            ..Self::new(config)
+        }
+    }
+
     pub(super) fn connect(&self, address: &Address) -> io::Result<Remote> {
         let socket = open_socket(address, self.source.as_deref(), self.timeout)?;
         let connection = blocking::over(socket.try_clone()?, self.timeout, self.tls.as_ref())?;

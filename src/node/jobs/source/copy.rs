@@ -3,11 +3,16 @@
 //! The node that copies keeps it in `Primary::copy`, and logs each change. A
 //! later leader goes on from the logged state. A single node logs only a copy that has been complete.
 
-use holdfast_engine::copies::{self, CopyState, Skipping, Stage};
+use holdfast_engine::copies::{self, CopyState, Position, Skipping, Stage};
+use holdfast_engine::level::FormatLevel;
 use holdfast_engine::source::{Contents, Source};
 
 use super::{cluster_nodes, contents, holds_data, is_logged};
 use crate::node::core::Core;
+
+/// The level from which the log holds the positions and the note.
+const DETAILS_LEVEL: FormatLevel = FormatLevel(9);
+const NOTE_BYTES_MAX: usize = 64 << 10;
 
 /// The state, as far as this node knows.
 pub(crate) fn state(core: &Core) -> CopyState {
@@ -25,7 +30,11 @@ pub(crate) fn state(core: &Core) -> CopyState {
     }
     state.source = format!("{host}:{port}");
     state.is_of_cluster = cluster_nodes(&core.group).is_some();
-    state.is_imported = core.group.keyspace().copy.is_imported;
+    let logged = &core.group.keyspace().copy;
+    (state.is_imported, state.note) = (logged.is_imported, logged.note.clone());
+    if state.positions.is_empty() {
+        state.positions.clone_from(&logged.positions);
+    }
     state
 }
 
@@ -46,6 +55,7 @@ fn ended(core: &Core) -> CopyState {
         || state.stage != Stage::None && holds_data(keyspace)
     {
         state.stage = Stage::Promoted;
+        state.positions.clear();
     } else {
         state = CopyState::default();
         state.is_imported = keyspace.copy.is_imported;
@@ -84,6 +94,32 @@ pub(crate) fn note_import(core: &mut Core) {
     log(core, state);
 }
 
+/// On the leader, logs that the data is that of a primary at this position.
+pub(crate) fn note_position(core: &mut Core, position: Position) {
+    let mut state = core.group.keyspace().copy.clone();
+    state.positions = vec![position];
+    core.jobs.primary_mut().copy.positions = state.positions.clone();
+    log(core, state);
+}
+
+/// On the leader, logs the note of the doctor's `migrate`, which lasts as long as the state.
+///
+/// # Errors
+/// Why it cannot be kept.
+pub(crate) fn set_note(core: &mut Core, note: &[u8]) -> Result<(), &'static str> {
+    if core.group.keyspace().format_level() < DETAILS_LEVEL {
+        return Err("a note needs format level 9; run RAFT UPGRADE");
+    } else if state(core).stage == Stage::None {
+        return Err("a note belongs to a copy, and there is none");
+    } else if note.len() > NOTE_BYTES_MAX || !note.iter().all(u8::is_ascii_alphanumeric) {
+        return Err("a note has up to 65536 letters and digits");
+    }
+    let mut state = core.group.keyspace().copy.clone();
+    state.note = String::from_utf8_lossy(note).into_owned();
+    log(core, state);
+    Ok(())
+}
+
 /// Whether the group has been given data from elsewhere: by an import, a restore or a copy.
 pub(crate) fn has_outside_data(core: &Core) -> bool {
     let state = state(core);
@@ -101,8 +137,11 @@ pub(crate) fn is_in_doubt(core: &Core) -> bool {
 }
 
 /// On the leader, replaces the logged state.
-pub(crate) fn log(core: &mut Core, state: CopyState) {
+pub(crate) fn log(core: &mut Core, mut state: CopyState) {
     let engine = core.group.engine();
+    if engine.keyspace.format_level() < DETAILS_LEVEL {
+        state.positions.clear();
+    }
     if engine.keyspace.copy != state {
         copies::log(engine.keyspace, engine.effects, state);
     }

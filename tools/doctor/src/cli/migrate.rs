@@ -23,7 +23,7 @@ Examples:
   holdfast-doctor migrate redis://sentinel:26379 redis://new:6379 --name mymaster --go-back
 
 Exit status:
-  0  done
+  0  done; after a cut-over, no old node can take writes, even after a restart
   2  invalid command line
   4  not done; the last lines say which side takes writes, and what to do";
 
@@ -49,17 +49,20 @@ pub(super) struct MigrateArguments {
     #[arg(long, group = "goal")]
     go_back: bool,
     /// Create the source's ACL users that Holdfast lacks
-    #[arg(long, conflicts_with_all = ["check", "abort", "go_back"])]
+    #[arg(long, conflicts_with_all = ["abort", "go_back"])]
     copy_users: bool,
+    /// Go on despite a finding: about an old node that you keep from taking writes, an option or a user
+    #[arg(long, value_name = "HOST:PORT|OPTION|user:NAME")]
+    ignore: Vec<String>,
     /// How long a FAILOVER may take
     #[arg(long, value_name = "DURATION", default_value = "5s", value_parser = humantime::parse_duration)]
     pause_max: Duration,
     /// The primary's name, if the Sentinel watches several
     #[arg(long)]
     name: Option<String>,
-    /// Where the Sentinels' settings are kept for the way back
-    #[arg(long, takes = Takes::File, default_value = "sentinels.json")]
-    sentinel_file: PathBuf,
+    /// The file in which a cut-over of release 0.7.0 has saved the Sentinels' settings
+    #[arg(long, takes = Takes::File)]
+    sentinel_file: Option<PathBuf>,
     #[command(flatten, next_help_heading = "Connection")]
     login: Login,
     /// A file with the Sentinels' password, if it is not the source's
@@ -108,6 +111,7 @@ pub(super) fn run(
         name: arguments.name.clone(),
         sentinel_file: arguments.sentinel_file.clone(),
         copies_users: arguments.copy_users,
+        ignored: arguments.ignore.clone(),
         pause_max: arguments.pause_max,
         limits: arguments.limits.limits(),
     };

@@ -5,7 +5,10 @@
 //! |---|---|
 //! | `facts`, `plan` | where both sides stand, and the step that follows from it |
 //! | `deployment`, `sentinels`, `group` | read the source, its Sentinels, and Holdfast |
-//! | `steps`, `check`, `users` | perform a step |
+//! | `note` | what Holdfast keeps for later runs |
+//! | `steps`, `check` | perform a step |
+//! | `users`, `settings` | what the clients would miss at Holdfast |
+//! | `old_nodes` | which servers of the source could still take writes |
 //! | `messages` | the advice |
 //! | `peer` | one server |
 
@@ -14,9 +17,12 @@ mod deployment;
 mod facts;
 mod group;
 mod messages;
+mod note;
+mod old_nodes;
 mod peer;
 mod plan;
 mod sentinels;
+mod settings;
 mod steps;
 mod users;
 
@@ -29,8 +35,10 @@ use self::group::Group;
 use self::peer::Peer;
 pub(crate) use self::plan::Goal;
 use self::plan::{Finding, Next, Run, Step};
+use self::sentinels::Saved;
 use crate::base::outcome::Outcome;
 use crate::base::progress::{Interrupt, Progress};
+use crate::base::shell::quoted_word;
 use crate::base::stdio::print;
 use crate::ops::diff::servers::Limits;
 use crate::ops::live::server::Endpoint;
@@ -46,10 +54,24 @@ pub(crate) struct Options {
     pub(crate) holdfast: Endpoint,
     /// The primary's name at the Sentinels.
     pub(crate) name: Option<String>,
-    pub(crate) sentinel_file: PathBuf,
+    pub(crate) sentinel_file: Option<PathBuf>,
     pub(crate) copies_users: bool,
+    /// The old nodes, options and users that the user sees to.
+    pub(crate) ignored: Vec<String>,
     pub(crate) pause_max: Duration,
     pub(crate) limits: Limits,
+}
+
+impl Options {
+    fn ignores(&self, item: &str) -> bool {
+        self.ignored.iter().any(|it| it == item)
+    }
+
+    /// A finding that `--ignore item` overrules.
+    fn finding(&self, item: &str, text: &str) -> Option<String> {
+        let word = quoted_word(item.into());
+        (!self.ignores(item)).then(|| format!("{text}, or go on with --ignore {word}"))
+    }
 }
 
 struct Migration<'m> {
@@ -59,6 +81,8 @@ struct Migration<'m> {
     group: Group,
     /// A step that keeps failing says why only once.
     last_error: Option<String>,
+    /// How many clients the source had dropped for a full buffer when it was first read.
+    first_drops_count: Option<u64>,
 }
 
 pub(crate) fn run(options: &Options, interrupt: &Interrupt) -> Outcome {
@@ -68,11 +92,12 @@ pub(crate) fn run(options: &Options, interrupt: &Interrupt) -> Outcome {
         source: Deployment::new(options.source.clone()),
         group: Group::new(options.holdfast.clone()),
         last_error: None,
+        first_drops_count: None,
     };
     let (facts, last) = migration.pursue_goal();
     let (text, outcome) = match last {
-        Next::Done if migration.has_unrestored_sentinels() => (
-            messages::of_unrestored_sentinels(options),
+        Next::Done if migration.has_unrestored_sentinels(&facts) => (
+            messages::UNRESTORED_SENTINELS.to_owned(),
             Outcome::NothingDone,
         ),
         Next::Done => (migration.result(&facts), Outcome::Good),
@@ -96,6 +121,7 @@ impl Migration<'_> {
     /// Returns the last facts and what followed from them.
     fn pursue_goal(&mut self) -> (Facts, Next) {
         let (mut run, mut bar) = (Run::default(), None);
+        run.copies_users = self.options.copies_users;
         let (mut last, mut since) = (Next::Done, Instant::now());
         loop {
             let facts = self.observe();
@@ -140,12 +166,7 @@ impl Migration<'_> {
         run.note(step, &result);
         let error = result.err();
         if let Some(error) = error.as_ref().filter(|_| error != self.last_error) {
-            let label = if step == Step::Save {
-                "warning"
-            } else {
-                "failed"
-            };
-            say(&format!("{label}: {error}"));
+            say(&format!("failed: {error}"));
         }
         self.last_error = error;
     }
@@ -153,7 +174,7 @@ impl Migration<'_> {
     /// The source is read first. A change of roles in between then looks unfinished, not like a conflict.
     fn observe(&mut self) -> Facts {
         self.source.read(self.options, &mut self.group);
-        self.group.read(self.options.goal);
+        self.group.read(self.options);
         let is_syncing = |it: &Peer| it.is_syncing(self.group.leader());
         let holdfast = match (self.group).state(|host, port| self.source.is_at(host, port)) {
             // FAILOVER needs a replica that the source counts as online.
@@ -163,23 +184,35 @@ impl Migration<'_> {
         let (leader, is_promoted) = (self.group.leader(), holdfast == Holdfast::Promoted);
         let (kept, copied) = (self.source.keys_count(), leader.info.keys_count());
         let is_current = holdfast == Holdfast::InSync;
+        let seems_last =
+            copied > 0 && (self.source.lacks_slots || !is_current && kept * 2 < copied);
+        let drops_count = self.source.drops_count();
+        self.first_drops_count = self.first_drops_count.or(drops_count);
         Facts {
             is_cluster: self.source.is_cluster() || is_promoted && self.group.copies_cluster(),
             source: self.source.state(&self.group),
             fence: self.source.fence(),
             sentinels: self.source.sentinels(),
             holdfast,
-            is_promoted_by_restart: self.group.members.len() == 1 && !self.group.copies_cluster(),
             is_armed: leader.options.text("holdfast-accept-failover") == "yes",
-            is_last_copy: copied > 0
-                && (self.source.lacks_slots || !is_current && kept * 2 < copied),
-            has_saved_sentinels: self.source.watchers().is_some_and(|it| it.has_saved()),
+            is_last_copy: seems_last || leader.info.number("holdfast_copy_is_last") == 1,
+            has_full_buffer: drops_count > self.first_drops_count,
+            has_saved_sentinels: self.saved_sentinels().is_some(),
         }
     }
 
-    /// Whether the way back has ended without the file of the Sentinels that the URL names.
-    fn has_unrestored_sentinels(&mut self) -> bool {
-        self.options.goal == Goal::GoBack
+    /// The saved settings, unless they are of another deployment than the source.
+    fn saved_sentinels(&self) -> Option<&Saved> {
+        let is_of_source = |saved: &&Saved| {
+            self.source.is_at(&saved.primary.0, saved.primary.1)
+                || self.source.watchers().is_some_and(|it| it.is_among(saved))
+        };
+        self.group.note.sentinels.as_ref().filter(is_of_source)
+    }
+
+    /// Whether the source takes the writes, and the Sentinel that the URL names does not watch it.
+    fn has_unrestored_sentinels(&self, facts: &Facts) -> bool {
+        facts.holdfast != Holdfast::Promoted
             && self.source.watchers().is_some_and(|it| it.known_count == 0)
     }
 

@@ -5,21 +5,44 @@ use std::collections::BTreeMap;
 use super::facts::Sentinels;
 use super::peer::{Listed, Peer, ips_of};
 use super::plan::Goal;
-use super::{Migration, say};
+use super::{Migration, say, users};
 use crate::base::report::printable;
 use crate::ops::live::nodes::{ENTRY_NODE, Nodes, Request};
 
 const BY_HAND: &str = "cut over by hand, as in docs/migration-by-hand.md#cut-over-without-failover";
-/// The level from which a cluster logs the outcome of a copy.
-const FORMAT_LEVEL_MIN: u64 = 8;
+/// The level from which Holdfast logs how far its copy has come, and the note.
+const FORMAT_LEVEL_MIN: u64 = 9;
 /// What TYPE may answer. A key that has just gone has `none`.
 const TYPES: &str = "none string list set zset hash stream ReJSON-RL MBbloom-- TSDB-TYPE";
 /// The modules that have no data, or whose data is checked by its type or its indexes.
 const MODULES: &str = "ReJSON json bf timeseries search vectorset lua";
+/// The fields of INFO that bound Holdfast's data, each with what raises it.
+const MEMORY_LIMITS: [(&str, &str); 3] = [
+    ("maxmemory", "maxmemory"),
+    (
+        "process_memory_data_max",
+        "the memory of its container, or holdfast-process-memory-max",
+    ),
+    ("total_system_memory", "its machine's memory"),
+];
 
 impl Migration<'_> {
     pub(super) fn check(&mut self) -> Result<(), String> {
+        let findings = match self.group.leader().info.text("holdfast_copy_state") {
+            "promoted" => self.of_old_nodes_afterwards()?,
+            _ => self.of_move()?,
+        };
+        report(&findings)
+    }
+
+    /// Repeats the check of the memory, now that the copy's real size is known.
+    pub(super) fn check_room(&mut self) -> Result<(), String> {
+        report(&self.of_memory())
+    }
+
+    fn of_move(&mut self) -> Result<Vec<String>, String> {
         let mut findings = self.of_servers();
+        findings.extend(self.of_memory());
         findings.extend(self.of_rights_to_copy()?);
         findings.extend(self.of_sentinels());
         if self.group.leader().info.text("holdfast_copy_state") != "complete" {
@@ -31,13 +54,7 @@ impl Migration<'_> {
                 _ => findings.push(finding),
             }
         }
-        findings
-            .iter()
-            .for_each(|it| say(&format!("finding: {it}")));
-        match findings.len() {
-            0 => Ok(()),
-            count => Err(format!("the check has {count} finding(s)")),
-        }
+        Ok(findings)
     }
 
     fn of_servers(&self) -> Vec<String> {
@@ -48,18 +65,8 @@ impl Migration<'_> {
             let ips = ips_of(&it.endpoint.address().host);
             ips.iter().all(std::net::IpAddr::is_loopback)
         };
-        let sizes = self
-            .source
-            .masters()
-            .map(|it| it.info.number("used_memory_dataset"));
-        let needed: u64 = sizes.sum();
-        let (room, limit) = match leader.info.number("maxmemory") {
-            0 => (
-                leader.info.number("total_system_memory"),
-                "its machine's memory",
-            ),
-            room => (room, "maxmemory"),
-        };
+        let used = self.source.masters().flat_map(|it| it.info.numbered("db"));
+        let needed = used.map(|(database, _)| database + 1).max().unwrap_or(0);
         let uses_tls = leader.options.text("tls-replication") == "yes";
         found([
             (
@@ -67,7 +74,7 @@ impl Migration<'_> {
                 format!("Redis {version} is older than 7.0; follow docs/migration-by-hand.md"),
             ),
             (
-                self.group.members.len() > 1 && leader.info.number("raft_format_level") < FORMAT_LEVEL_MIN,
+                leader.info.number("raft_format_level") < FORMAT_LEVEL_MIN,
                 format!("Holdfast needs format level {FORMAT_LEVEL_MIN}; run RAFT UPGRADE"),
             ),
             (
@@ -83,10 +90,30 @@ impl Migration<'_> {
                 "the source needs a password, but anyone could read its keys and that password at Holdfast; set `requirepass` on every node".to_owned(),
             ),
             (
-                room != 0 && needed > room,
-                format!("the source's keys take {needed} bytes, but Holdfast has {room}; raise {limit}"),
+                needed > leader.options.number("databases"),
+                format!("the source has keys in a database that Holdfast lacks; set `databases` to at least {needed} on every node"),
             ),
         ])
+    }
+
+    /// A copy ignores these limits, so they would first show when the clients write. Any member may lead.
+    fn of_memory(&mut self) -> Vec<String> {
+        let info = &self.group.leader().info;
+        let sizes = self.source.masters();
+        let needed = match info.text("holdfast_copy_state") {
+            "complete" => info.number("used_memory_dataset"),
+            _ => sizes.map(|it| it.info.number("used_memory_dataset")).sum(),
+        };
+        let finding = |node: &mut Peer| {
+            node.read_info().ok()?;
+            let rooms = MEMORY_LIMITS.map(|(field, limit)| (node.info.number(field), limit));
+            let (room, limit) = rooms.into_iter().find(|it| (1..needed).contains(&it.0))?;
+            let name = node.name();
+            Some(format!(
+                "the keys take {needed} bytes, but {name} has room for {room}; raise {limit}"
+            ))
+        };
+        self.group.members.iter_mut().filter_map(finding).collect()
     }
 
     fn of_rights_to_copy(&mut self) -> Result<Vec<String>, String> {
@@ -96,6 +123,7 @@ impl Migration<'_> {
         let mut findings = refused(source, &[&psync, "REPLCONF ACK 0", "DUMP key"], advice)?;
         let commands = [
             "REPLICAOF NO ONE",
+            "HOLDFAST NOTE a",
             "CONFIG SET a b",
             "CLIENT LIST",
             "CLIENT KILL ID 1",
@@ -189,7 +217,8 @@ impl Migration<'_> {
     fn of_cut_over(&mut self) -> Result<Vec<String>, String> {
         let (is_cluster, sentinels) = (self.source.is_cluster(), self.source.sentinels());
         let is_sentinel = self.source.watchers().is_some();
-        let (source, leader) = (&mut self.source.nodes[0], self.group.leader());
+        let (source, leader) = (&mut self.source.nodes[0], self.group.leader_mut());
+        let users = users::compare(source, leader, self.options)?;
         let commands = [
             "CONFIG SET a b",
             "CLIENT LIST",
@@ -201,11 +230,12 @@ impl Migration<'_> {
         let mut findings = refused(source, &commands[..if is_cluster { 3 } else { 5 }], &advice)?;
         let login = ["masteruser", "masterauth"].map(|name| source.options.text(name));
         let is_rejected = || {
-            leader
-                .endpoint
-                .with_login(login[0], login[1])
-                .connect()
-                .is_err()
+            // A user that is yet to be copied will accept what it accepts at the source.
+            let judge = match users.copied.contains(login[0].as_bytes()) {
+                true => &source.endpoint,
+                false => &leader.endpoint,
+            };
+            judge.with_login(login[0], login[1]).connect().is_err()
         };
         let uses_tls = |it: &Peer| it.options.text("tls-replication") == "yes";
         let has_options = !source.options.0.is_empty();
@@ -231,7 +261,10 @@ impl Migration<'_> {
                 "Holdfast rejects the source's masteruser and masterauth; create that login at Holdfast, or change them".to_owned(),
             ),
         ]));
+        findings.extend(users.findings);
         findings.extend(self.of_sentinels_login());
+        findings.extend(self.of_settings()?);
+        findings.extend(self.of_old_nodes()?);
         Ok(findings)
     }
 
@@ -255,6 +288,17 @@ impl Migration<'_> {
             ))
         };
         replicas.filter_map(finding).collect()
+    }
+}
+
+/// Prints the findings, and fails if there are any.
+pub(super) fn report(findings: &[String]) -> Result<(), String> {
+    for finding in findings {
+        say(&format!("finding: {finding}"));
+    }
+    match findings.len() {
+        0 => Ok(()),
+        count => Err(format!("the check has {count} finding(s)")),
     }
 }
 

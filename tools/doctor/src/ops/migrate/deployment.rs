@@ -24,7 +24,7 @@ pub(super) struct Deployment {
     /// The nodes that have answered: the primary, or all of a Redis Cluster.
     pub(super) nodes: Vec<Peer>,
     /// The nodes that refuse connections, or that their cluster has given up.
-    stopped: Vec<Peer>,
+    pub(super) stopped: Vec<Peer>,
     /// Whether a master with slots is among them.
     pub(super) lacks_slots: bool,
     /// How many Sentinels are connected to the primary.
@@ -148,7 +148,14 @@ impl Deployment {
         matches!(self.kind, Some(Kind::Cluster))
     }
 
-    pub(super) fn watchers(&mut self) -> Option<&mut Watchers> {
+    pub(super) fn watchers(&self) -> Option<&Watchers> {
+        match &self.kind {
+            Some(Kind::Watched(watchers)) => Some(watchers),
+            _ => None,
+        }
+    }
+
+    pub(super) fn watchers_mut(&mut self) -> Option<&mut Watchers> {
         match &mut self.kind {
             Some(Kind::Watched(watchers)) => Some(watchers),
             _ => None,
@@ -169,6 +176,15 @@ impl Deployment {
         self.masters().map(|it| it.info.keys_count()).sum()
     }
 
+    /// How many clients its masters have dropped for a full output buffer. Redis 7.0 does not say.
+    pub(super) fn drops_count(&self) -> Option<u64> {
+        let name = "client_output_buffer_limit_disconnections";
+        let counts = self
+            .masters()
+            .filter_map(|it| it.info.text(name).parse().ok());
+        counts.reduce(u64::saturating_add)
+    }
+
     pub(super) fn fence(&self) -> Fence {
         match self.nodes.iter().filter(|it| is_fenced(it)).count() {
             0 => Fence::Off,
@@ -178,10 +194,7 @@ impl Deployment {
     }
 
     pub(super) fn sentinels(&self) -> Sentinels {
-        let known_count = match &self.kind {
-            Some(Kind::Watched(watchers)) => watchers.known_count,
-            _ => 0,
-        };
+        let known_count = self.watchers().map_or(0, |it| it.known_count);
         match known_count {
             _ if known_count < self.sentinels_count => Sentinels::Unknown,
             0 => Sentinels::None,

@@ -6,15 +6,15 @@ pub(super) struct Facts {
     pub(super) source: Source,
     pub(super) fence: Fence,
     pub(super) sentinels: Sentinels,
-    /// Whether the file holds the settings of Sentinels that have yet to get them back.
+    /// Whether Holdfast holds the settings of Sentinels that have yet to get them back.
     pub(super) has_saved_sentinels: bool,
     pub(super) holdfast: Holdfast,
-    /// Whether a restart of Holdfast promotes the copy too, whatever it lacks.
-    pub(super) is_promoted_by_restart: bool,
     /// Whether `holdfast-accept-failover` is on.
     pub(super) is_armed: bool,
-    /// Whether the source seems to have lost keys that Holdfast still has.
+    /// Whether the source seems to have lost writes that Holdfast still has.
     pub(super) is_last_copy: bool,
+    /// Whether the source has dropped a client for a full output buffer during this run.
+    pub(super) has_full_buffer: bool,
 }
 
 /// The source's primary, or a whole Redis Cluster.

@@ -1,6 +1,8 @@
 //! `Group`: finds Holdfast's leader, and reads its committed state.
 
+use super::Options;
 use super::facts::Holdfast;
+use super::note::{self, Note};
 use super::peer::{Peer, host_and_port};
 use super::plan::Goal;
 use crate::ops::live::nodes::code_of;
@@ -13,6 +15,8 @@ pub(super) struct Group {
     pub(super) members: Vec<Peer>,
     /// The group's id, once the node of the URL has answered.
     id: Option<String>,
+    /// As of the last reading of the leader.
+    pub(super) note: Note,
     /// Why the leader could not be read.
     pub(super) error: Option<String>,
 }
@@ -22,6 +26,7 @@ impl Group {
         Self {
             members: vec![Peer::new(entry.even_if_loading())],
             id: None,
+            note: Note::default(),
             error: None,
         }
     }
@@ -34,14 +39,19 @@ impl Group {
         &mut self.members[0]
     }
 
-    pub(super) fn read(&mut self, goal: Goal) {
+    pub(super) const fn has_answered(&self) -> bool {
+        self.id.is_some()
+    }
+
+    pub(super) fn read(&mut self, options: &Options) {
         self.error = self.find_members().err();
         if self.error.is_some() {
             return;
         }
         for _ in 0..self.members.len() {
-            self.error = self.read_leader(goal).err();
+            self.error = self.read_leader(options.goal).err();
             if self.error.is_none() {
+                self.error = self.read_note(options).err();
                 return;
             }
             // The leader lists a follower's connections too, so its claim would close this one.
@@ -100,6 +110,24 @@ impl Group {
             Ok(())
         } else {
             no_leader
+        }
+    }
+
+    fn read_note(&mut self, options: &Options) -> Result<(), String> {
+        let mut note = Note::decode(self.leader().info.text(note::FIELD))?;
+        if let (None, Some(path)) = (&note.sentinels, &options.sentinel_file) {
+            note.sentinels = note::sentinels_in(path)?;
+        }
+        self.note = note;
+        Ok(())
+    }
+
+    /// Makes a change of the note durable.
+    pub(super) fn write_note(&mut self) -> Result<(), String> {
+        let (text, leader) = (self.note.encode(), &mut self.members[0]);
+        match text == leader.info.text(note::FIELD) {
+            true => Ok(()),
+            false => leader.ask(&["HOLDFAST", "NOTE", &text]).map(drop),
         }
     }
 

@@ -1,17 +1,20 @@
 //! What a run prints for each step, finding and result. No advice deletes data.
 
+use super::Migration;
 use super::deployment::{FENCE_OPTION, FENCE_REPLICAS, is_fenced};
 use super::facts::{Facts, Fence, Holdfast, Source};
 use super::peer::Peer;
 use super::plan::{Finding, Goal, Step};
-use super::{Migration, Options};
-use crate::base::report::shown_path;
+
+pub(super) const UNRESTORED_SENTINELS: &str = "the source is the primary, but the Sentinel does not watch it, and Holdfast has no settings for it. \
+    Send SENTINEL MONITOR to each Sentinel, or give the --sentinel-file of a cut-over of release 0.7.0";
 
 pub(super) const fn of_step(step: Step) -> &'static str {
     match step {
         Step::Check => "Checking both sides",
         Step::Copy => "Starting the copy",
-        Step::Users => "Comparing the users",
+        Step::Users => "Copying the users",
+        Step::Prepare => "Copying the settings, and noting the source's nodes",
         Step::Compare => "Comparing the keys",
         Step::Unwatch => "Saving the Sentinels' settings, and removing the name from them",
         Step::Arm => "Turning holdfast-accept-failover on",
@@ -48,14 +51,6 @@ pub(super) fn of_writers(facts: &Facts) -> String {
     format!("The source {source}. Holdfast {holdfast}.")
 }
 
-pub(super) fn of_unrestored_sentinels(options: &Options) -> String {
-    format!(
-        "the source is the primary, but its Sentinels do not watch it, and {} is missing. \
-         Run this again with the --sentinel-file of the cut-over, or send SENTINEL MONITOR to each",
-        shown_path(&options.sentinel_file)
-    )
-}
-
 impl Migration<'_> {
     pub(super) fn advice(&self, finding: Finding, facts: &Facts) -> String {
         let (info, nodes) = (&self.group.leader().info, &self.source.nodes);
@@ -74,6 +69,7 @@ impl Migration<'_> {
         let unfenced = names(nodes.iter().filter(|it| !is_fenced(it)));
         let release =
             format!("subtract {FENCE_REPLICAS} from {FENCE_OPTION} at each node of the source");
+        let buffer = self.of_buffer();
         let failover_error = info.text("master_failover_error");
         match finding {
             Finding::NoHoldfast if facts.fence != Fence::Off => format!(
@@ -83,15 +79,15 @@ impl Migration<'_> {
             Finding::NoHoldfast => format!("cannot read Holdfast: {holdfast_error}. Check its URL, which comes second, and its login, or name another of its nodes"),
             Finding::NoSource => format!(
                 "cannot read the source: {source_error}. Check its URL and login, or name another of its nodes. \
-                 If it is lost for good, keep Holdfast's data: REPLICAOF NO ONE promotes a copy"
+                 If it is lost for good, or would restart with old data, keep Holdfast's data: REPLICAOF NO ONE promotes a copy"
             ),
             Finding::Syncing => "the copy goes on. Run this again to wait for it".to_owned(),
-            Finding::NoLink => format!("Holdfast cannot copy {copied}: {link_error}. It keeps trying; correct that, or use --abort"),
+            Finding::NoLink => format!("Holdfast cannot copy {copied}: {link_error}.{buffer} It keeps trying; correct that, or use --abort"),
             Finding::CopyFailed => format!("the copy has failed: {link_error}. Correct that, and run this again"),
             Finding::Occupied => "Holdfast has keys that no running copy has brought. Use a Holdfast with new data directories".to_owned(),
             Finding::Foreign => format!("Holdfast copies {copied}. Give that as the source, or send REPLICAOF to Holdfast if this source has replaced it with all its data"),
-            Finding::LastCopy => "the source lacks a master or most of the keys that Holdfast has, so Holdfast may have the last copy. \
-                 Save it first: docs/migration.md#export-to-redis".to_owned(),
+            Finding::LastCopy => "the source lacks a master or writes that Holdfast has, as after a restart, so Holdfast may have the last copy. \
+                 It is kept until you decide: docs/migration.md#if-redis-loses-data".to_owned(),
             Finding::SourceIsReplica => format!("the source is a replica of {its_primary}. Give the URL of its primary, and of the Holdfast that belongs to it"),
             Finding::Watched => "Sentinels watch the source, and could make it a primary. Send SENTINEL REMOVE to each, or stop them, and run this again".to_owned(),
             Finding::HandingOver => "the source's FAILOVER has not ended. Check that the source can connect to Holdfast, and run this again".to_owned(),
@@ -108,9 +104,15 @@ impl Migration<'_> {
                 "Holdfast was promoted, but the source can take writes too ({unfenced}). Stop the side that the clients do not use, \
                  and keep its data. `holdfast-doctor diff` shows what each side lacks"
             ),
-            Finding::MayRestart => format!("point the clients at Holdfast, and stop {}, replicas first: after a restart they could take writes. Then run this again", names(nodes.iter())),
-            Finding::MayLackWrites => "the source does not follow Holdfast. A restart promotes a single node too, which may then lack the last writes. \
-                 Check that with `holdfast-doctor diff`; then stop the source, keep its data, and run this again".to_owned(),
+            Finding::MayRestart => format!(
+                "the cut-over has happened, so point the clients at {}. But the old nodes that are named above could take writes. Correct that, and run this again",
+                names(self.group.members.iter())
+            ),
+            Finding::MayFollow => format!(
+                "the source is the primary, but would restart as a replica. Remove `replicaof` from its configuration, and run this again with --ignore {}",
+                names(nodes.iter())
+            ),
+            Finding::LacksUsers => "not all users were copied. Correct the cause, which is shown above, and run this again".to_owned(),
             Finding::NotFollowing => "the source does not follow Holdfast. Stop it, or see docs/migration.md#let-redis-follow-holdfast, and run this again".to_owned(),
             Finding::Undecided => format!(
                 "the source may have taken over ({source_error}). Run this again when it answers. \
@@ -125,7 +127,20 @@ impl Migration<'_> {
         }
     }
 
-    pub(super) fn result(&mut self, facts: &Facts) -> String {
+    /// A source that drops its replica for a full buffer just closes the connection.
+    fn of_buffer(&self) -> String {
+        let has_sent = |it: &Peer| it.info.number("sync_full") > 0;
+        let cause = match self.source.drops_count() {
+            None if self.source.masters().any(has_sent) => "may drop it".to_owned(),
+            None | Some(0) => return String::new(),
+            Some(count) => format!("has dropped {count} client(s)"),
+        };
+        format!(
+            " The source {cause} for a full buffer: raise its client-output-buffer-limit for replicas."
+        )
+    }
+
+    pub(super) fn result(&self, facts: &Facts) -> String {
         let nodes = names(self.group.members.iter());
         let sentinel_clients = match self.source.watchers() {
             Some(_) => {
@@ -134,22 +149,14 @@ impl Migration<'_> {
             None => "",
         };
         let or_sentinels = match self.source.watchers() {
-            Some(_) => ", or at its Sentinels.",
-            None => {
-                ". No Sentinel was changed: if it had any, repeat this command with the URL of one."
-            }
-        };
-        let unseen = match (facts.source, facts.is_cluster) {
-            (Source::Stopped, true) => {
-                " The source's node is stopped, so its cluster's other nodes were not checked."
-            }
-            _ => "",
+            Some(_) => ", or at its Sentinels",
+            None => "",
         };
         match (self.options.goal, facts.holdfast) {
-            (_, Holdfast::Promoted) => format!("the cut-over has happened. Point the clients at {nodes}.{sentinel_clients}{unseen}"),
+            (_, Holdfast::Promoted) => format!("the cut-over has happened. Point the clients at {nodes}.{sentinel_clients}"),
             (Goal::Check, _) => "the check has no findings.".to_owned(),
             (Goal::Abort, _) => "Holdfast copies nothing.".to_owned(),
-            (Goal::GoBack, _) => format!("the source is the primary. Point the clients at {}{or_sentinels}", names(self.source.masters())),
+            (Goal::GoBack, _) => format!("the source is the primary. Point the clients at {}{or_sentinels}.", names(self.source.masters())),
             _ => "Holdfast is a complete copy, and follows the source. Go on with --cut-over, or end with --abort.".to_owned(),
         }
     }

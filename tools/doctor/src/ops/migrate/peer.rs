@@ -148,12 +148,18 @@ impl Peer {
     }
 
     pub(super) fn read_options(&mut self) -> Result<(), String> {
-        let names = "CONFIG GET min-replicas-* replica-announce-* replica-priority tls-replication \
+        let names = "CONFIG GET min-replicas-* replica-announce-* replica-priority replica-read-only tls-replication \
                      tls-port tls-auth-clients masteruser masterauth holdfast-accept-failover holdfast-psync-command \
-                     holdfast-import-*";
+                     holdfast-import-* databases";
         let reply = self.try_ask(&Vec::from_iter(names.split(' ')))?;
         self.options = Fields::of_pairs(&reply.unwrap_or_default());
         Ok(())
+    }
+
+    /// Every option. Empty if the server refuses CONFIG GET.
+    pub(super) fn all_options(&mut self) -> Result<Fields, String> {
+        let reply = self.try_ask(&["CONFIG", "GET", "*"])?;
+        Ok(Fields::of_pairs(&reply.unwrap_or_default()))
     }
 
     /// Closes the earlier connections of this program. A command that got no reply on one of them

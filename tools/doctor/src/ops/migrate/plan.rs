@@ -2,6 +2,7 @@
 //!
 //! Two rules keep both sides from taking writes. Holdfast is promoted only while the source is fenced.
 //! The fence is released only while the source is a replica, or Holdfast cannot be promoted.
+//! After the promotion, a run is done only once `Save` has shown that this outlasts a restart of any old node.
 
 use super::facts::{Facts, Fence, Holdfast, Sentinels, Source};
 
@@ -20,6 +21,7 @@ pub(super) enum Step {
     Check,
     Copy,
     Users,
+    Prepare,
     Compare,
     Unwatch,
     Arm,
@@ -56,7 +58,8 @@ pub(super) enum Finding {
     GaveUp,
     BothTakeWrites,
     MayRestart,
-    MayLackWrites,
+    MayFollow,
+    LacksUsers,
     NotFollowing,
     Undecided,
     WentBack,
@@ -79,7 +82,9 @@ pub(super) enum Next {
 pub(super) struct Run {
     /// A bit for each step.
     tried: u32,
-    has_saved: bool,
+    /// A bit for each success of a step whose effect the facts do not show.
+    succeeded: u32,
+    pub(super) copies_users: bool,
     /// After a failed step, a timeout or a signal, the run only lets one side take writes again.
     pub(super) has_given_up: bool,
 }
@@ -87,7 +92,9 @@ pub(super) struct Run {
 impl Run {
     pub(super) fn note<E>(&mut self, step: Step, result: &Result<(), E>) {
         self.tried |= 1 << step as u32;
-        self.has_saved |= step == Step::Save && result.is_ok();
+        if let Step::Check | Step::Users | Step::Save = step {
+            self.succeeded |= u32::from(result.is_ok()) << step as u32;
+        }
         self.has_given_up |= result.is_err();
     }
 
@@ -97,6 +104,16 @@ impl Run {
 
     fn once(self, step: Step) -> Option<Next> {
         (!self.has_tried(step)).then_some(Next::Do(step))
+    }
+
+    /// `None` once the step has succeeded.
+    fn require(self, step: Step, failure: Finding) -> Option<Next> {
+        let is_due = self.succeeded & (1 << step as u32) == 0;
+        is_due.then(|| self.once(step).unwrap_or(Next::Stop(failure)))
+    }
+
+    fn users(self) -> Option<Next> {
+        (self.require(Step::Users, Finding::LacksUsers)).filter(|_| self.copies_users)
     }
 
     /// At the start, a server that does not answer is more likely a wrong URL than an outage.
@@ -124,12 +141,14 @@ pub(super) fn next(facts: &Facts, goal: Goal, run: Run) -> Next {
 }
 
 /// A rehearsal, up to its first change.
-fn check_only(facts: &Facts, run: Run) -> Next {
+fn check_only(facts: &Facts, mut run: Run) -> Next {
+    run.copies_users = false;
     match next(facts, Goal::Copy, run) {
         Next::Do(Step::Check) => Next::Do(Step::Check),
-        Next::Do(Step::Copy | Step::Users) | Next::Wait(Finding::Syncing) => Next::Done,
-        Next::Do(Step::Save) if facts.source == Source::Follower => Next::Done,
-        Next::Do(Step::Save) => Next::Stop(Finding::MayRestart),
+        Next::Do(Step::Copy | Step::Prepare) | Next::Wait(Finding::Syncing) => Next::Done,
+        Next::Do(Step::Save) => {
+            (run.require(Step::Check, Finding::MayRestart)).unwrap_or(Next::Done)
+        }
         Next::Do(_) => Next::Stop(Finding::Unfinished),
         other => other,
     }
@@ -199,14 +218,17 @@ fn before_promotion(facts: &Facts, goal: Goal, run: Run) -> Next {
         }
         (_, Holdfast::Foreign) => Next::Stop(Finding::Foreign),
         _ if facts.is_last_copy => Next::Stop(Finding::LastCopy),
-        (Goal::GoBack, _) => run.once(Step::Save).unwrap_or(Next::Done),
+        (Goal::GoBack, _) => end_way_back(run),
         // A single node refuses while it loads a full sync.
         (Goal::Abort, _) if run.has_tried(Step::Discard) || !has_failed => Next::Do(Step::Discard),
         _ if has_failed => Next::Stop(Finding::GaveUp),
         _ if !run.has_tried(Step::Check) => Next::Do(Step::Check),
         (_, Holdfast::Syncing) => Next::Wait(Finding::Syncing),
+        // Each further attempt would cost the source a fork, and end the same way.
+        (_, Holdfast::Unlinked) if facts.has_full_buffer => Next::Stop(Finding::NoLink),
         (_, Holdfast::Unlinked) => Next::Wait(Finding::NoLink),
-        (_, Holdfast::InSync) => (run.once(Step::Users))
+        (_, Holdfast::InSync) => (run.users())
+            .or(run.once(Step::Prepare))
             .or(run.once(Step::Compare))
             .unwrap_or(Next::Done),
         _ => (run.once(Step::Copy)).unwrap_or(Next::Stop(Finding::CopyFailed)),
@@ -225,19 +247,26 @@ fn after_promotion(facts: &Facts, goal: Goal, run: Run) -> Next {
         (Source::Unknown, _) | (Source::Stopped, Goal::GoBack) => {
             run.await_source(Finding::NoSource)
         }
-        (Source::Stopped, _) => Next::Done,
+        (Source::Stopped, _) => end_cut_over(run),
         (Source::Detached | Source::Replica, _) => Next::Wait(Finding::NotFollowing),
         _ if facts.sentinels != Sentinels::None => Next::Stop(Finding::Watched),
         (Source::Primary, Goal::GoBack) => Next::Stop(Finding::NotFollowing),
-        (Source::Primary, _) if facts.is_promoted_by_restart => Next::Stop(Finding::MayLackWrites),
-        (Source::Primary, _) if run.has_saved => Next::Done,
-        (Source::Primary, _) => (run.once(Step::Save)).unwrap_or(Next::Stop(Finding::MayRestart)),
         (Source::Follower, _) if facts.fence != Fence::Off => Next::Do(Step::Release),
         (Source::Follower, Goal::GoBack) => (run.once(Step::HandBack))
             .filter(|_| !run.has_given_up)
             .unwrap_or(Next::Stop(Finding::GaveUp)),
-        (Source::Follower, _) => run.once(Step::Save).unwrap_or(Next::Done),
+        (Source::Primary | Source::Follower, _) => end_cut_over(run),
     }
+}
+
+/// `Save` comes first, since missing users are no reason to leave an old node unsafe.
+fn end_cut_over(run: Run) -> Next {
+    let users = run.users().filter(|_| run.has_tried(Step::Save));
+    (users.or(run.require(Step::Save, Finding::MayRestart))).unwrap_or(Next::Done)
+}
+
+fn end_way_back(run: Run) -> Next {
+    (run.require(Step::Save, Finding::MayFollow)).unwrap_or(Next::Done)
 }
 
 /// Only the source's role tells whether it has taken over.
@@ -245,7 +274,7 @@ fn resolve_doubt(facts: &Facts, goal: Goal, run: Run) -> Next {
     match facts.source {
         Source::Primary if facts.is_last_copy => Next::Stop(Finding::LastCopy),
         Source::Primary => reopen_source(facts).unwrap_or_else(|| match goal {
-            Goal::GoBack => run.once(Step::Save).unwrap_or(Next::Done),
+            Goal::GoBack => end_way_back(run),
             _ => Next::Stop(Finding::WentBack),
         }),
         // The order to take over may still be on its way.

@@ -1,19 +1,17 @@
-//! `Watchers`: the Sentinels of the source's primary, and the file that keeps their settings.
+//! `Watchers`: the Sentinels of the source's primary.
 //!
-//! The file exists from before the first removal until the last Sentinel has its settings back.
+//! Holdfast's note has their settings from before the first removal until the last Sentinel has them back.
 
 use std::collections::BTreeMap;
-use std::io::{self, ErrorKind, Write as _};
-use std::path::Path;
 use std::time::{Duration, Instant};
 
 use serde::{Deserialize, Serialize};
 
 use super::group::Group;
 use super::peer::{Fields, Peer, host_and_port};
-use super::{Options, POLL_INTERVAL};
-use crate::base::output_file::{folder_of, sync_folder};
-use crate::base::report::{printable, shown_path};
+use super::{Options, POLL_INTERVAL, say};
+use crate::base::report::printable;
+use crate::ops::live::server::Endpoint;
 
 /// What SENTINEL MASTER shows and SENTINEL SET takes.
 const SETTINGS: [&str; 6] = [
@@ -28,20 +26,19 @@ const SETTINGS: [&str; 6] = [
 /// Sentinels greet each other every two seconds.
 const MEETING_MAX: Duration = Duration::from_secs(5);
 
-#[derive(Default, Deserialize, Serialize)]
-struct Saved {
+#[derive(Clone, Default, Deserialize, Serialize)]
+pub(super) struct Saved {
     name: String,
-    primary: (String, u16),
+    pub(super) primary: (String, u16),
     /// The settings of each Sentinel, by its address.
     sentinels: BTreeMap<String, BTreeMap<String, String>>,
 }
 
 pub(super) struct Watchers {
-    entry: Peer,
+    pub(super) entry: Peer,
     name: String,
     /// How many Sentinels watch the name, according to the entry.
     pub(super) known_count: usize,
-    saved: Option<Saved>,
 }
 
 impl Watchers {
@@ -50,12 +47,12 @@ impl Watchers {
             entry,
             name: String::new(),
             known_count: 0,
-            saved: None,
         }
     }
 
-    pub(super) const fn has_saved(&self) -> bool {
-        self.saved.is_some()
+    /// Whether these are the settings of the entry, for its name.
+    pub(super) fn is_among(&self, saved: &Saved) -> bool {
+        self.name == saved.name && saved.has(&self.entry)
     }
 
     /// Returns the primary's address.
@@ -64,16 +61,12 @@ impl Watchers {
         options: &Options,
         group: &mut Group,
     ) -> Result<(String, u16), String> {
-        self.saved = load(&options.sentinel_file)?;
-        let listing = self.entry.ask(&["SENTINEL", "MASTERS"])?;
-        let masters = records(&listing);
-        self.name = match (&options.name, &self.saved, &masters[..]) {
-            (Some(name), Some(saved), _) if *name != saved.name => {
-                let path = shown_path(&options.sentinel_file);
-                return Err(format!(
-                    "{path} is of another name; give another --sentinel-file"
-                ));
-            }
+        if !group.has_answered() {
+            group.read(options);
+        }
+        let saved = (group.note.sentinels.as_ref()).filter(|it| it.has(&self.entry));
+        let masters = records(&self.entry.ask(&["SENTINEL", "MASTERS"])?);
+        self.name = match (&options.name, saved, &masters[..]) {
             (Some(name), ..) | (_, Some(Saved { name, .. }), _) => name.clone(),
             (.., [only]) => only.text("name").to_owned(),
             (.., []) => String::new(),
@@ -82,30 +75,40 @@ impl Watchers {
         let master = masters.iter().find(|it| it.text("name") == self.name);
         let others_count = |it: &Fields| it.text("num-other-sentinels").parse().unwrap_or(0);
         self.known_count = master.map_or(0, |it| others_count(it) + 1);
-        let address = match (master, &self.saved) {
+        let address = match (master, saved.filter(|it| it.name == self.name)) {
             (Some(master), _) => address_in(master),
             (None, Some(saved)) => return Ok(saved.primary.clone()),
-            (None, None) => {
-                group.read(options.goal);
-                group.leader().info.text("holdfast_copy_source").to_owned()
-            }
+            (None, None) => group.leader().info.text("holdfast_copy_source").to_owned(),
         };
         let address = host_and_port(&address).map(|(host, port)| (host.to_owned(), port));
         address.ok_or_else(|| "the Sentinel watches no such primary".to_owned())
     }
 
-    /// Saves the settings of all Sentinels, and then removes the name from them.
-    pub(super) fn remove(&mut self, path: &Path, primary: &Peer) -> Result<(), String> {
+    /// The addresses of the replicas that the entry knows. A former primary that is down is among them.
+    pub(super) fn replicas(&mut self) -> Result<Vec<String>, String> {
+        if self.known_count == 0 {
+            return Ok(Vec::new());
+        }
+        let listing = self.entry.ask(&["SENTINEL", "REPLICAS", &self.name])?;
+        Ok(records(&listing).iter().map(address_in).collect())
+    }
+
+    /// Adds the settings of all Sentinels to those that are `saved`, and then removes the name from them.
+    pub(super) fn remove(
+        &mut self,
+        mut saved: Saved,
+        primary: &Endpoint,
+        group: &mut Group,
+    ) -> Result<(), String> {
         let listing = self.entry.ask(&["SENTINEL", "SENTINELS", &self.name])?;
         let mut addresses = Vec::from_iter(records(&listing).iter().map(address_in));
         // The entry comes last, so that another run still finds the others through it.
         addresses.push(self.entry.name());
-        let mut saved = self.saved.take().unwrap_or_default();
-        let address = primary.endpoint.address();
+        let address = primary.address();
         (saved.name, saved.primary) = (self.name.clone(), (address.host.clone(), address.port));
         let mut watching = Vec::new();
         for address in addresses {
-            let mut sentinel = self.sentinel_at(&address)?;
+            let mut sentinel = sentinel_at(&self.entry.endpoint, &address)?;
             let advice = "start it, or send SENTINEL RESET to the others if it is gone for good";
             let listing = sentinel.ask(&["SENTINEL", "MASTERS"]);
             let masters = records(&listing.map_err(|error| format!("{error}; {advice}"))?);
@@ -113,35 +116,57 @@ impl Watchers {
                 masters.into_iter().find(|it| it.text("name") == self.name)
             {
                 settings.retain(|name, _| SETTINGS.contains(&name.as_str()));
+                // Whoever loses Holdfast has to restore them by hand.
+                let shown = Vec::from_iter(settings.iter().map(|it| format!("{} {}", it.0, it.1)));
+                let line = format!("The Sentinel {address} has {}", shown.join(", "));
+                say(&printable(line.as_bytes()));
                 saved.sentinels.entry(address).or_insert(settings);
                 watching.push(sentinel);
             }
         }
-        store(path, &saved).map_err(|error| about(path, &error))?;
+        group.note.sentinels = Some(saved);
+        group.write_note()?;
         for sentinel in &mut watching {
             sentinel.ask(&["SENTINEL", "REMOVE", &self.name])?;
         }
         Ok(())
     }
+}
 
-    /// Makes them watch the primary again. They do not show their login, so they get the source's.
-    pub(super) fn restore(&mut self, path: &Path, primary: &Peer) -> Result<(), String> {
-        let (name, primary) = (self.name.as_str(), primary.endpoint.address());
-        let (host, port) = (primary.host.as_str(), primary.port.to_string());
-        for (address, settings) in self.saved.iter().flat_map(|it| &it.sentinels) {
-            let mut sentinel = self.sentinel_at(address)?;
+impl Saved {
+    fn has(&self, sentinel: &Peer) -> bool {
+        let mut addresses = self.sentinels.keys().filter_map(|it| host_and_port(it));
+        addresses.any(|(host, port)| sentinel.is_at(host, port))
+    }
+
+    /// Makes them watch the primary again. They do not show their login there, so they get the source's.
+    /// `login` is that for the Sentinels themselves.
+    pub(super) fn restore(&self, login: &Endpoint, primary: &Peer) -> Result<(), String> {
+        let (name, own) = (self.name.as_str(), primary.endpoint.address());
+        let (host, port) = (own.host.as_str(), own.port.to_string());
+        let mut restored = Vec::new();
+        for (address, settings) in &self.sentinels {
+            let mut sentinel = sentinel_at(login, address)?;
             let quorum = settings.get("quorum").map_or("", String::as_str);
             let mut all = Vec::from_iter(settings.iter().map(|it| (&it.0[..], it.1.as_bytes())));
-            if sentinel.try_ask(&["SENTINEL", "MASTER", name])?.is_err() {
-                sentinel.ask(&["SENTINEL", "MONITOR", name, host, &port, quorum])?;
+            match sentinel.try_ask(&["SENTINEL", "MASTER", name])? {
+                Ok(words) => {
+                    let watched = address_in(&Fields::of_pairs(&words));
+                    if !host_and_port(&watched).is_some_and(|it| primary.is_at(it.0, it.1)) {
+                        return Err(format!(
+                            "the Sentinel {address} has that name for another primary; send it SENTINEL REMOVE"
+                        ));
+                    }
+                }
+                Err(_) => _ = sentinel.ask(&["SENTINEL", "MONITOR", name, host, &port, quorum])?,
             }
-            all.extend(primary.user.as_deref().map(|it| ("auth-user", it)));
-            all.extend(primary.password.as_deref().map(|it| ("auth-pass", it)));
+            all.extend(own.user.as_deref().map(|it| ("auth-user", it)));
+            all.extend(own.password.as_deref().map(|it| ("auth-pass", it)));
             for (setting, value) in all {
                 let words = ["SENTINEL", "SET", name, setting].map(str::as_bytes);
                 match sentinel.exchange(&[&words[..], &[value]].concat())? {
                     // Sentinels accept scripts only from their own file, by default.
-                    Err(_) if setting.ends_with("-script") => super::say(&format!(
+                    Err(_) if setting.ends_with("-script") => say(&format!(
                         "note: set {setting} at {address} to {} yourself",
                         printable(value)
                     )),
@@ -149,37 +174,36 @@ impl Watchers {
                     Ok(_) => {}
                 }
             }
+            restored.push(sentinel);
         }
-        if let Some(user) = primary.user.as_deref().filter(|it| *it != b"default") {
-            super::say(&format!(
+        if let Some(user) = own.user.as_deref().filter(|it| *it != b"default") {
+            say(&format!(
                 "warning: the Sentinels now log in as {}. Before you delete that user, give each its own \
                  auth-user and auth-pass again, with SENTINEL SET",
                 printable(user)
             ));
         }
-        self.await_meeting()?;
-        std::fs::remove_file(path).map_err(|error| about(path, &error))
+        self.await_meeting(&mut restored)
     }
 
-    /// A cut-over that follows at once finds the other Sentinels only through the entry. If they have not
+    /// A cut-over that follows at once finds the other Sentinels only through its entry. If they have not
     /// met in time, it still counts their connections to the primary.
-    fn await_meeting(&mut self) -> Result<(), String> {
-        let count = self.saved.as_ref().map_or(0, |it| it.sentinels.len());
-        let began = Instant::now();
-        while began.elapsed() < MEETING_MAX {
-            let listing = self.entry.ask(&["SENTINEL", "SENTINELS", &self.name])?;
-            if records(&listing).len() + 1 >= count {
-                break;
+    fn await_meeting(&self, sentinels: &mut [Peer]) -> Result<(), String> {
+        let (began, others) = (Instant::now(), ["SENTINEL", "SENTINELS", &self.name]);
+        for sentinel in sentinels {
+            while records(&sentinel.ask(&others)?).len() + 1 < self.sentinels.len()
+                && began.elapsed() < MEETING_MAX
+            {
+                std::thread::sleep(POLL_INTERVAL);
             }
-            std::thread::sleep(POLL_INTERVAL);
         }
         Ok(())
     }
+}
 
-    fn sentinel_at(&self, address: &str) -> Result<Peer, String> {
-        let (host, port) = host_and_port(address).ok_or("a Sentinel has an invalid address")?;
-        Ok(Peer::new(self.entry.endpoint.recalled(host, port)))
-    }
+fn sentinel_at(login: &Endpoint, address: &str) -> Result<Peer, String> {
+    let (host, port) = host_and_port(address).ok_or("a Sentinel has an invalid address")?;
+    Ok(Peer::new(login.recalled(host, port)))
 }
 
 /// How many Sentinels watch a server. Each subscribes to the channel on which they find each other.
@@ -198,24 +222,4 @@ fn records(words: &[String]) -> Vec<Fields> {
 
 fn address_in(record: &Fields) -> String {
     format!("{}:{}", record.text("ip"), record.text("port"))
-}
-
-fn load(path: &Path) -> Result<Option<Saved>, String> {
-    match std::fs::read(path) {
-        Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
-        Err(error) => Err(about(path, &error)),
-        Ok(text) => (serde_json::from_slice(&text).map(Some)).map_err(|it| about(path, &it.into())),
-    }
-}
-
-fn store(path: &Path, saved: &Saved) -> io::Result<()> {
-    let mut file = tempfile::NamedTempFile::new_in(folder_of(path))?;
-    writeln!(file, "{}", serde_json::to_string_pretty(saved)?)?;
-    file.as_file().sync_all()?;
-    file.persist(path)?;
-    sync_folder(folder_of(path)).map_err(io::Error::other)
-}
-
-fn about(path: &Path, error: &io::Error) -> String {
-    format!("--sentinel-file {}: {error}", shown_path(path))
 }

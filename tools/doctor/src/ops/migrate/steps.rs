@@ -4,7 +4,7 @@
 use super::deployment::{FENCE_OPTION, FENCE_REPLICAS, is_fenced};
 use super::peer::Peer;
 use super::plan::{Goal, Step};
-use super::{Migration, say, users};
+use super::{Migration, note, say, users};
 use crate::ops::diff::{LISTED_MAX, Request, servers};
 use crate::ops::exclusions::Exclusions;
 use crate::ops::selection::Selection;
@@ -19,9 +19,14 @@ impl Migration<'_> {
         match step {
             Step::Check => self.check(),
             Step::Copy => self.copy(),
-            Step::Users => users::copy(&mut nodes[0], leader, self.options),
-            Step::Compare => self.compare(),
-            Step::Unwatch | Step::Rewatch => self.change_sentinels(step),
+            Step::Users => {
+                let source = nodes.first_mut().ok_or("the source is stopped")?;
+                users::copy(source, leader, self.options)
+            }
+            Step::Prepare => self.copy_settings().and_then(|()| self.note_old_nodes()),
+            Step::Compare => self.compare().and_then(|()| self.check_room()),
+            Step::Unwatch => self.unwatch(),
+            Step::Rewatch => self.rewatch(),
             Step::Arm => leader.ask(&accept("yes")).map(drop),
             Step::Disarm => leader.ask(&accept("no")).map(drop),
             Step::Fence => fence(nodes),
@@ -35,7 +40,10 @@ impl Migration<'_> {
                 .map(drop),
             Step::Discard => leader.ask(&["REPLICAOF", "NO", "ONE", "ABORT"]).map(drop),
             Step::HandBack => self.hand_back(),
-            Step::Save => self.forget_login().and_then(|()| self.save()),
+            Step::Save => self.forget_login().and_then(|()| match self.options.goal {
+                Goal::GoBack => self.save_primary(),
+                _ => self.secure_old_nodes(),
+            }),
         }
     }
 
@@ -71,12 +79,27 @@ impl Migration<'_> {
         }
     }
 
-    fn change_sentinels(&mut self, step: Step) -> Result<(), String> {
-        let primary = Peer::new(self.source.nodes[0].endpoint.clone());
-        let watchers = self.source.watchers().ok_or("the source is no Sentinel")?;
-        match step {
-            Step::Unwatch => watchers.remove(&self.options.sentinel_file, &primary),
-            _ => watchers.restore(&self.options.sentinel_file, &primary),
+    fn unwatch(&mut self) -> Result<(), String> {
+        let saved = self.saved_sentinels().cloned().unwrap_or_default();
+        let primary = self.source.nodes[0].endpoint.clone();
+        let watchers = self.source.watchers_mut();
+        (watchers.ok_or("the source is no Sentinel")?).remove(saved, &primary, &mut self.group)
+    }
+
+    fn rewatch(&mut self) -> Result<(), String> {
+        let entry = self.source.watchers().map(|it| &it.entry.endpoint);
+        let (login, primary) = (
+            entry.unwrap_or(&self.options.sentinel),
+            &self.source.nodes[0],
+        );
+        let saved = self.saved_sentinels().ok_or("no settings are saved")?;
+        saved.restore(login, primary)?;
+        // The settings come from a file only if Holdfast has none.
+        let is_from_file = !note::has_sentinels(self.group.leader());
+        self.group.note.sentinels = None;
+        match &self.options.sentinel_file {
+            Some(path) if is_from_file => note::remove_file(path),
+            _ => self.group.write_note(),
         }
     }
 
@@ -97,7 +120,9 @@ impl Migration<'_> {
 
     /// Takes Holdfast's login from a primary, whose own replicas would refuse it after a failover.
     fn forget_login(&mut self) -> Result<(), String> {
-        let node = &mut self.source.nodes[0];
+        let Some(node) = self.source.nodes.first_mut() else {
+            return Ok(());
+        };
         let set = Some(node.options.text("masterauth").as_bytes());
         let is_of = |peer: &Peer| peer.endpoint.address().password.as_deref() == set;
         match node.info.text("role") == "master" && is_of(self.group.leader()) && !is_of(node) {
@@ -106,16 +131,21 @@ impl Migration<'_> {
         }
     }
 
-    fn save(&mut self) -> Result<(), String> {
-        let restarts_as = match self.options.goal {
-            Goal::GoBack => "check that it would restart as a primary",
-            _ => "after a restart it would take writes",
-        };
-        let results = self.source.nodes.iter_mut().map(|node| {
-            let reply = node.ask(&["CONFIG", "REWRITE"]).map(drop);
-            reply.map_err(|error| format!("{error}; {restarts_as}"))
-        });
-        Vec::from_iter(results).into_iter().collect()
+    /// A file that the cut-over could not rewrite has never made it a replica.
+    fn save_primary(&mut self) -> Result<(), String> {
+        let node = &mut self.source.nodes[0];
+        let is_saved_as_replica = self.group.note.has_secured(node);
+        match node.ask(&["CONFIG", "REWRITE"]) {
+            Err(error) if is_saved_as_replica && !self.options.ignores(&node.name()) => {
+                return Err(error);
+            }
+            Err(error) => say(&format!(
+                "note: {error}; check that it would restart as a primary"
+            )),
+            Ok(_) => {}
+        }
+        self.group.note.secured.clear();
+        self.group.write_note()
     }
 }
 

@@ -1,4 +1,5 @@
-//! Creates the source's ACL users that Holdfast lacks, or offers to. It changes no existing user.
+//! Finds the source's ACL users who could not log in at Holdfast, and creates those that it lacks. It
+//! changes no existing user.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -6,48 +7,159 @@ use super::peer::Peer;
 use super::{Options, say};
 use crate::base::report::printable;
 
-pub(super) fn copy(source: &mut Peer, leader: &mut Peer, options: &Options) -> Result<(), String> {
-    let mut listings = Vec::new();
-    for server in [source, &mut *leader] {
-        match server.exchange(&[b"ACL", b"LIST"])? {
-            Ok(lines) => listings.push(lines),
-            Err(error) if options.copies_users => return Err(server.refusal("ACL LIST", &error)),
-            // The comparison notes that.
-            Err(_) => return Ok(()),
+/// The rules of each user, by name.
+type Users = BTreeMap<Vec<u8>, Vec<Vec<u8>>>;
+
+#[derive(Default)]
+pub(super) struct Comparison {
+    pub(super) findings: Vec<String>,
+    /// The users that [`copy`] is going to create.
+    pub(super) copied: BTreeSet<Vec<u8>>,
+}
+
+pub(super) fn compare(
+    source: &mut Peer,
+    leader: &mut Peer,
+    options: &Options,
+) -> Result<Comparison, String> {
+    let mut found = Comparison::default();
+    let (theirs, present) = match (list(source)?, list(leader)?) {
+        (Ok(theirs), Ok(present)) => (theirs, present),
+        (Err(refusal), _) | (_, Err(refusal)) => {
+            let text = format!("{refusal}, so the users cannot be compared; allow it");
+            found.findings.extend(options.finding("users", &text));
+            return Ok(found);
         }
-    }
-    let present = rules_by_name(&listings[1]);
-    for (name, rules) in rules_by_name(&listings[0]) {
-        let shown = printable(name);
-        match present.get(name) {
-            Some(own) if passwords(own) == passwords(&rules) => {}
-            Some(_) => say(&format!(
-                "note: the user {shown} has other passwords at Holdfast"
-            )),
+    };
+    for (name, rules) in theirs.into_iter().filter(|it| !is_ignored(&it.0, options)) {
+        let shown = printable(&name);
+        let text = match present.get(&name) {
             None if options.copies_users => {
-                let start: [&[u8]; 3] = [b"ACL", b"SETUSER", name];
-                let reply = leader.exchange(&[&start[..], &rules[..]].concat())?;
-                reply.map_err(|error| leader.refusal(&format!("the user {shown}"), &error))?;
-                say(&format!("Copied the user {shown}"));
+                found.copied.insert(name);
+                continue;
             }
-            None => say(&format!(
-                "note: Holdfast lacks the user {shown}; --copy-users copies it"
-            )),
+            _ if !has(&rules, b"on") => continue,
+            None => format!("Holdfast lacks the user {shown}; give --copy-users"),
+            Some(own) if accepts_logins(own, &rules) => continue,
+            // The clients get that password with Holdfast's address.
+            Some(_) if name == b"default" => {
+                say("note: the user default has other passwords at Holdfast");
+                continue;
+            }
+            Some(_) => format!(
+                "the user {shown} is off or has other passwords at Holdfast; correct that with ACL SETUSER"
+            ),
+        };
+        found.findings.extend(options.finding(&item(&name), &text));
+    }
+    Ok(found)
+}
+
+pub(super) fn copy(source: &mut Peer, leader: &mut Peer, options: &Options) -> Result<(), String> {
+    let present = list(leader)??;
+    for (name, rules) in list(source)?? {
+        if present.contains_key(&name) || is_ignored(&name, options) {
+            continue;
         }
+        let shown = printable(&name);
+        let set = |leader: &mut Peer, rules: &[Vec<u8>]| {
+            let mut command: Vec<&[u8]> = vec![b"ACL", b"SETUSER", &name];
+            command.extend(rules.iter().map(Vec::as_slice));
+            leader.exchange(&command)
+        };
+        if set(leader, &rules)?.is_err() {
+            let rules = Vocabulary::of(leader)?.translate(&rules, source)?;
+            set(leader, &rules)?
+                .map_err(|error| leader.refusal(&format!("the user {shown}"), &error))?;
+            say(&format!(
+                "note: the user {shown} has rules for commands that Holdfast lacks, which are left out"
+            ));
+        }
+        say(&format!("Copied the user {shown}"));
     }
     Ok(())
 }
 
-/// Each line is `user NAME RULE...`.
-fn rules_by_name(lines: &[Vec<u8>]) -> BTreeMap<&[u8], Vec<&[u8]>> {
-    let users = lines.iter().filter_map(|line| {
-        let mut words = line.split(|byte| *byte == b' ').skip(1);
-        Some((words.next()?, words.collect()))
-    });
-    users.collect()
+/// The commands and the `@categories` that Holdfast's rules may name.
+struct Vocabulary(BTreeSet<String>);
+
+impl Vocabulary {
+    fn of(leader: &mut Peer) -> Result<Self, String> {
+        let mut names = BTreeSet::from_iter(leader.ask(&["COMMAND", "LIST"])?);
+        let categories = leader.ask(&["ACL", "CAT"])?;
+        names.extend(categories.iter().map(|it| format!("@{it}")));
+        names.insert("@all".to_owned());
+        Ok(Self(names))
+    }
+
+    /// A rule may also name the first argument of a command without subcommands, as in `+select|0`.
+    fn has(&self, name: &str) -> bool {
+        let is_plain = |(command, _): (&str, &str)| {
+            let prefix = format!("{command}|");
+            self.0.contains(command) && !self.0.iter().any(|it| it.starts_with(&prefix))
+        };
+        self.0.contains(name) || name.split_once('|').is_some_and(is_plain)
+    }
+
+    /// Rules that allow the same of Holdfast's commands. An unknown category may have some of those.
+    fn translate(&self, words: &[Vec<u8>], source: &mut Peer) -> Result<Vec<Vec<u8>>, String> {
+        let mut translated = Vec::new();
+        for word in words {
+            // ACL LIST begins a selector with its keys or channels, and ends it with its commands.
+            let text = String::from_utf8_lossy(word);
+            let rule = text.strip_suffix(')').unwrap_or(&text);
+            let (sign, name) = match rule.split_at_checked(1) {
+                Some((sign @ ("+" | "-"), name)) if !self.has(name) => (sign, name),
+                _ => {
+                    translated.push(word.clone());
+                    continue;
+                }
+            };
+            if let Some(category) = name.strip_prefix('@') {
+                let commands = source.ask(&["ACL", "CAT", category])?;
+                let known = commands
+                    .iter()
+                    .map(|it| it.to_lowercase())
+                    .filter(|it| self.0.contains(it));
+                translated.extend(known.map(|it| format!("{sign}{it}").into_bytes()));
+            }
+            if let Some(last) = translated.last_mut().filter(|_| text.ends_with(')')) {
+                last.push(b')');
+            }
+        }
+        Ok(translated)
+    }
 }
 
-fn passwords<'r>(rules: &[&'r [u8]]) -> BTreeSet<&'r [u8]> {
-    let hashes = rules.iter().filter(|it| it.starts_with(b"#"));
-    hashes.copied().collect()
+/// The inner error is the server's refusal. Each line is `user NAME RULE...`.
+fn list(server: &mut Peer) -> Result<Result<Users, String>, String> {
+    let user = |line: &Vec<u8>| {
+        let mut words = line.split(|byte| *byte == b' ').skip(1).map(<[u8]>::to_vec);
+        Some((words.next()?, words.collect()))
+    };
+    Ok(match server.exchange(&[b"ACL", b"LIST"])? {
+        Ok(lines) => Ok(lines.iter().filter_map(user).collect()),
+        Err(error) => Err(server.refusal("ACL LIST", &error)),
+    })
+}
+
+/// A user's name for `--ignore`.
+fn item(name: &[u8]) -> String {
+    format!("user:{}", printable(name))
+}
+
+fn is_ignored(name: &[u8], options: &Options) -> bool {
+    options.ignores(&item(name))
+}
+
+fn has(rules: &[Vec<u8>], rule: &[u8]) -> bool {
+    rules.iter().any(|it| it == rule)
+}
+
+/// Whether a user with the rules `own` accepts each password of one with `theirs`.
+fn accepts_logins(own: &[Vec<u8>], theirs: &[Vec<u8>]) -> bool {
+    let mut passwords = theirs
+        .iter()
+        .filter(|it| it.starts_with(b"#") || *it == b"nopass");
+    has(own, b"on") && (has(own, b"nopass") || passwords.all(|it| has(own, it)))
 }

@@ -4,7 +4,7 @@ mod model;
 
 use std::collections::HashSet;
 
-use self::model::{Kind, World};
+use self::model::{Kind, Mishap, World};
 use super::super::facts::{Fence, Holdfast, Sentinels, Source};
 use super::{Finding, Goal, Next, Run, Step, next};
 
@@ -14,6 +14,14 @@ const GOALS: [Goal; 5] = [
     Goal::CutOver,
     Goal::Abort,
     Goal::GoBack,
+];
+const MISHAPS: [Mishap; 6] = [
+    Mishap::Stopped,
+    Mishap::OpenNode,
+    Mishap::NoFile,
+    Mishap::Unfit,
+    Mishap::BadUser,
+    Mishap::FullBuffer,
 ];
 /// More than any run needs.
 const STEPS_MAX: usize = 40;
@@ -32,7 +40,7 @@ fn reachable(kind: Kind) -> HashSet<World> {
         open.push((world, goal, given_up));
         open.extend(GOALS.map(|goal| (world, goal, Run::default())));
         open.extend(world.events().map(|world| (world, goal, run)));
-        open.extend(world.with_emptied_source().map(|it| (it, goal, run)));
+        open.extend(world.with_restarted_source().map(|it| (it, goal, run)));
         let Next::Do(step) = next(&world.facts(), goal, run) else {
             continue;
         };
@@ -87,6 +95,16 @@ fn check_every_course(kind: Kind) {
         check_interrupt(world);
         for goal in [Goal::Copy, Goal::CutOver, Goal::Abort, Goal::GoBack] {
             check_rerun(world, goal);
+            for mishap in MISHAPS {
+                check_mishap(world, goal, mishap);
+            }
+        }
+        if let Some(restarted) = world.with_restart_after_promotion() {
+            let (end, last) = finish(restarted, Goal::CutOver, Run::default());
+            assert!(
+                last != Next::Done || end.writers() == (false, true),
+                "{end:?}"
+            );
         }
     }
 }
@@ -102,6 +120,35 @@ fn check_interrupt(world: World) {
     assert!(is_decided || !world.is_whole(), "{world:?} to {end:?}");
 }
 
+/// A mishap that lasts never ends as a success, and stops a cut-over that has not begun.
+fn check_mishap(mut world: World, goal: Goal, mishap: Mishap) {
+    world.mishap = Some(mishap);
+    let run = Run {
+        copies_users: matches!(goal, Goal::Copy | Goal::CutOver),
+        ..Run::default()
+    };
+    let (end, last) = finish(world, goal, run);
+    let course = || format!("{goal:?} from {world:?} to {end:?}: {last:?}");
+    assert!(end.keeps_every_write(), "{}", course());
+    assert_ne!(end.writers(), (true, true), "{}", course());
+    let is_promoted = end.holdfast == Holdfast::Promoted;
+    let may_succeed = match mishap {
+        _ if !run.copies_users => true,
+        Mishap::Stopped | Mishap::OpenNode | Mishap::BadUser => false,
+        Mishap::NoFile => !is_promoted,
+        Mishap::Unfit => is_promoted,
+        Mishap::FullBuffer => is_promoted || end.holdfast == Holdfast::InSync,
+    };
+    assert!(last != Next::Done || may_succeed, "{}", course());
+    if world.holdfast == Holdfast::Empty {
+        assert!(!is_promoted || mishap == Mishap::NoFile, "{}", course());
+    }
+    if mishap == Mishap::Stopped && last != Next::Done {
+        let (end, last) = finish(world, goal, Run::default());
+        assert!(last != Next::Done || end.is_secured, "{}", course());
+    }
+}
+
 fn check_rerun(world: World, goal: Goal) {
     let (end, last) = finish(world, goal, Run::default());
     let course = format!("{goal:?} from {world:?} to {end:?}: {last:?}");
@@ -112,7 +159,7 @@ fn check_rerun(world: World, goal: Goal) {
         }
         (Goal::Abort | Goal::GoBack, Next::Done) => {
             assert_eq!(end.writers(), (true, false), "{course}");
-            assert!(!end.has_file, "{course}");
+            assert!(!end.has_settings, "{course}");
             assert!(goal == Goal::GoBack || end.holdfast == Holdfast::Empty);
         }
         (_, Next::Done) => assert_ne!(end.writers(), (false, false), "{course}"),
@@ -128,6 +175,10 @@ fn check_rerun(world: World, goal: Goal) {
         _ => panic!("{course}"),
     }
     assert!(last != Next::Done || !end.is_armed, "{course}");
+    assert!(end.keeps_every_write(), "{course}");
+    if last == Next::Done && end.holdfast == Holdfast::Promoted {
+        assert!(end.is_secured, "{course}");
+    }
 }
 
 #[test]

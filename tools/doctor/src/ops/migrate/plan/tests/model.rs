@@ -10,21 +10,42 @@ pub(super) enum Kind {
     Cluster,
 }
 
+/// What is wrong until a person corrects it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub(super) enum Mishap {
+    /// The source is stopped.
+    Stopped,
+    /// Another old node is down, is a master, or is a writable replica.
+    OpenNode,
+    /// An old node cannot save its configuration.
+    NoFile,
+    /// Holdfast lacks a setting, a database or memory.
+    Unfit,
+    /// Holdfast refuses a user of the source.
+    BadUser,
+    /// The source drops each full sync for a full buffer.
+    FullBuffer,
+}
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) struct World {
     kind: Kind,
     pub(super) source: Source,
     pub(super) fence: Fence,
     pub(super) sentinels: Sentinels,
-    pub(super) has_file: bool,
+    /// Whether Holdfast has the Sentinels' settings.
+    pub(super) has_settings: bool,
+    /// Whether the old nodes would restart without taking writes.
+    pub(super) is_secured: bool,
+    pub(super) mishap: Option<Mishap>,
     pub(super) holdfast: Holdfast,
     pub(super) is_armed: bool,
     /// Whether a PSYNC FAILOVER is on its way to Holdfast, and to the source.
     orders: (bool, bool),
     /// Whether the source, and Holdfast, has every acknowledged write or is being sent it.
     has_all: (bool, bool),
-    /// Whether the source has restarted empty, which leaves Holdfast with the last copy.
-    is_source_emptied: bool,
+    /// Whether the source has restarted with an old dump, which leaves Holdfast with the last copy.
+    has_source_lost: bool,
     /// Whether the source, and Holdfast, cannot be read.
     is_hidden: (bool, bool),
 }
@@ -39,12 +60,14 @@ impl World {
                 Kind::Watched => Sentinels::Known,
                 Kind::Primary | Kind::Cluster => Sentinels::None,
             },
-            has_file: false,
+            has_settings: false,
+            is_secured: false,
+            mishap: None,
             holdfast: Holdfast::Empty,
             is_armed: false,
             orders: (false, false),
             has_all: (true, false),
-            is_source_emptied: false,
+            has_source_lost: false,
             is_hidden: (false, false),
         }
     }
@@ -55,14 +78,17 @@ impl World {
             source: self.source,
             fence: self.fence,
             sentinels: self.sentinels,
-            has_saved_sentinels: self.has_file,
+            has_saved_sentinels: self.has_settings,
             holdfast: self.holdfast,
-            is_promoted_by_restart: self.kind == Kind::Primary,
             is_armed: self.is_armed,
-            is_last_copy: self.is_source_emptied,
+            is_last_copy: self.has_source_lost,
+            has_full_buffer: self.mishap == Some(Mishap::FullBuffer),
         };
         if self.is_hidden.0 {
             (facts.source, facts.fence) = (Source::Unknown, Fence::Off);
+        }
+        if self.mishap == Some(Mishap::Stopped) {
+            (facts.source, facts.fence) = (Source::Stopped, Fence::Off);
         }
         if self.is_hidden.1 {
             facts.holdfast = Holdfast::Leaderless;
@@ -77,13 +103,15 @@ impl World {
     }
 
     pub(super) fn is_whole(self) -> bool {
-        self.is_hidden == (false, false) && !self.is_source_emptied
+        self.is_hidden == (false, false)
+            && !self.has_source_lost
+            && self.mishap != Some(Mishap::Stopped)
     }
 
     /// Some side has every write, and so does the one that takes writes.
     pub(super) fn keeps_every_write(self) -> bool {
         match self.writers() {
-            (true, _) if !self.is_source_emptied => self.has_all.0,
+            (true, _) if !self.has_source_lost => self.has_all.0,
             (_, true) => self.has_all.1,
             _ => self.has_all != (false, false),
         }
@@ -91,13 +119,19 @@ impl World {
 
     /// `None` if the servers refuse the step. They check no more than the real ones do.
     pub(super) fn after(mut self, step: Step) -> Option<Self> {
+        if self.mishap.is_some_and(|it| self.fails(step, it)) {
+            return None;
+        }
         match (step, self.source, self.holdfast) {
-            (Step::Check | Step::Users | Step::Compare | Step::Save, ..) => {}
+            (Step::Check | Step::Users | Step::Compare, ..) => {}
+            (Step::Prepare | Step::Save, ..) => {
+                self.is_secured = self.holdfast == Holdfast::Promoted
+            }
             (Step::Copy | Step::Discard, _, Holdfast::Promoted | Holdfast::InDoubt) => return None,
             (Step::Copy, ..) => (self.holdfast, self.has_all.1) = (Holdfast::Syncing, false),
             (Step::Discard, ..) => (self.holdfast, self.has_all.1) = (Holdfast::Empty, false),
-            (Step::Unwatch, ..) => (self.sentinels, self.has_file) = (Sentinels::None, true),
-            (Step::Rewatch, ..) => (self.sentinels, self.has_file) = (Sentinels::Known, false),
+            (Step::Unwatch, ..) => (self.sentinels, self.has_settings) = (Sentinels::None, true),
+            (Step::Rewatch, ..) => (self.sentinels, self.has_settings) = (Sentinels::Known, false),
             (Step::Arm, ..) => self.is_armed = true,
             // The model lets no order be under way from one cut-over until the next.
             (Step::Disarm, ..) => (self.is_armed, self.orders.0) = (false, false),
@@ -117,6 +151,19 @@ impl World {
         Some(self)
     }
 
+    fn fails(self, step: Step, mishap: Mishap) -> bool {
+        let is_promoted = self.holdfast == Holdfast::Promoted;
+        match (mishap, step) {
+            (Mishap::Stopped, Step::Save | Step::Check) => !self.is_secured,
+            (Mishap::OpenNode | Mishap::NoFile, Step::Save) => is_promoted,
+            (Mishap::Unfit, Step::Check) => !is_promoted,
+            (Mishap::OpenNode, Step::Check) | (Mishap::Stopped | Mishap::BadUser, Step::Users) => {
+                true
+            }
+            _ => false,
+        }
+    }
+
     /// The steps that go to several servers may reach only some.
     pub(super) fn after_half_of(mut self, step: Step) -> Option<Self> {
         match step {
@@ -124,7 +171,7 @@ impl World {
                 self.fence = Fence::Partial;
             }
             Step::Unwatch | Step::Rewatch => {
-                (self.sentinels, self.has_file) = (Sentinels::Known, true);
+                (self.sentinels, self.has_settings) = (Sentinels::Known, true);
             }
             _ => return None,
         }
@@ -146,6 +193,14 @@ impl World {
             (Source::Follower, Holdfast::HandingBack) if self.orders.1 => {
                 (self.source, self.orders.1) = (Source::Primary, false);
             }
+            (Source::Primary, Holdfast::Syncing) if self.mishap == Some(Mishap::FullBuffer) => {
+                self.holdfast = Holdfast::Unlinked;
+            }
+            (Source::Primary, Holdfast::Unlinked) if self.mishap == Some(Mishap::FullBuffer) => {
+                self.holdfast = Holdfast::Syncing;
+            }
+            // Holdfast refuses a source that has lost writes.
+            (Source::Primary, Holdfast::Unlinked) if self.has_source_lost => return None,
             (Source::Primary, Holdfast::HandingBack | Holdfast::Syncing | Holdfast::Unlinked) => {
                 (self.holdfast, self.has_all.1) = (Holdfast::InSync, self.has_all.0);
             }
@@ -154,12 +209,26 @@ impl World {
         Some(self)
     }
 
-    /// The source restarts without its data, while Holdfast has it all and copies no more.
-    pub(super) fn with_emptied_source(mut self) -> Option<Self> {
-        let has_stopped = matches!(self.holdfast, Holdfast::Failed | Holdfast::InDoubt);
+    /// The source restarts with an old dump and without its fence, while Holdfast has every write.
+    pub(super) fn with_restarted_source(mut self) -> Option<Self> {
+        self.holdfast = match self.holdfast {
+            Holdfast::InSync | Holdfast::Unlinked => Holdfast::Unlinked,
+            state @ (Holdfast::Failed | Holdfast::InDoubt) => state,
+            _ => return None,
+        };
         (self.source, self.fence, self.has_all.0) = (Source::Primary, Fence::Off, false);
-        (self.is_source_emptied, self.orders) = (true, (false, false));
-        (has_stopped && self.has_all.1).then_some(self)
+        (self.has_source_lost, self.orders) = (true, (false, false));
+        self.has_all.1.then_some(self)
+    }
+
+    /// The source restarts after the promotion. Unless its role was saved, it takes writes too.
+    pub(super) fn with_restart_after_promotion(mut self) -> Option<Self> {
+        match self.source {
+            _ if !self.is_secured => (self.source, self.fence) = (Source::Primary, Fence::Off),
+            Source::Follower => self.source = Source::Detached,
+            _ => {}
+        }
+        (self.holdfast == Holdfast::Promoted).then_some(self)
     }
 
     pub(super) fn events(self) -> impl Iterator<Item = Self> {
@@ -172,7 +241,7 @@ impl World {
         let (source_writes, holdfast_writes) = self.writers();
         let is_linked = is_in(&[Holdfast::InSync, Holdfast::HandingBack]);
         let is_replica = matches!(self.source, Source::Follower | Source::Detached);
-        let is_source_written = source_writes && !self.is_source_emptied;
+        let is_source_written = source_writes && !self.has_source_lost;
         let events = [
             self.progress(),
             // A client's write reaches only a side that is linked.
