@@ -34,9 +34,14 @@ class Sources:
     def __init__(self, reference, stack):
         self.binary, self.stack = reference.binary(), stack
 
-    def server(self, *options):
+    def server(self, *options, has_file=True):
         options = ("--repl-diskless-sync-delay", "0", *map(str, options))
-        return self.stack.enter_context(Node(self.binary, options=options, mode="volatile", port=free_port()))
+        node = Node(self.binary, options=options, mode="volatile", port=free_port())
+        if has_file:
+            file = node.directory / "redis.conf"
+            file.touch()
+            node.flavour = dataclasses.replace(node.flavour, config_file=str(file))
+        return self.stack.enter_context(node)
 
     def replica(self, primary, *options):
         replica = self.server("--replicaof", HOST, primary.port, *options)

@@ -11,6 +11,7 @@ from servers.resp3 import Client, ReplyError
 from .deployments import BANKS, HOST, await_link, leader_of
 
 KINDS = ("primary", "sentinel", "cluster")
+NOT_DONE = 4
 REFUSALS = (OSError, ReplyError)
 
 

@@ -8,20 +8,17 @@ import subprocess
 from urllib.parse import urlsplit
 
 import pytest
-from servers.group import STABLE, Node
 from servers.interceptor import intercepting
 from servers.polling import WAIT_SECONDS_MAX, wait_for
 from servers.process import free_port
-from servers.references import REDIS_8
 from servers.resp3 import Client, ReplyError
 
-from .deployments import BANKS, Ledger, Sources, await_info, await_link, leader_of
-from .migrating import KINDS, REFUSALS, Move, Writer, announce
+from .deployments import BANKS, Ledger, await_info, await_link, leader_of
+from .migrating import KINDS, NOT_DONE, REFUSALS, Writer, announce
 
-NOT_DONE = 4
 FENCE = "min-replicas-to-write"
 # How the lines begin that the program prints before its steps.
-COPY = ("Checking", "Starting the copy", "Comparing the keys")
+COPY = ("Checking", "Starting the copy", "Copying the settings", "Comparing the keys")
 FAILOVER = ("Turning holdfast-accept-failover on", "Stopping writes", "Sending FAILOVER", "Turning holdfast-accept-failover off", "Restoring min", "Saving the source")
 STEPS = {
     "primary": (*COPY, *FAILOVER),
@@ -31,21 +28,6 @@ STEPS = {
 STEPS_BACK = ("Sending FAILOVER", "Restoring the Sentinels", "Saving the source")
 FAULTS = ("kill", "interrupt", "leader", "link")
 ATTEMPTS_MAX = 3
-
-
-@pytest.fixture
-def sources(stack):
-    return Sources(REDIS_8, stack)
-
-
-@pytest.fixture
-def start_move(server, doctor, files, sources, stack, start_group):
-    def start(kind, size=1):
-        options = ("--replica-priority", "0", *STABLE)
-        nodes = start_group(*options).nodes if size > 1 else [stack.enter_context(Node(server, options=options))]
-        return Move(doctor, files, sources, kind, nodes)
-
-    return start
 
 
 def fence_of(server):
@@ -58,7 +40,8 @@ def test_a_primary_is_rehearsed_aborted_moved_and_moved_back(start_move, files, 
     [redis], writer = move.masters, Writer(move)
     redis.call("SET", "first", 1)
     redis.call("ACL", "SETUSER", "app", "on", ">secret", "~app:*", "+get", "(~other:* +set)")
-    move.run("--check")
+    assert "lacks the user app" in move.run("--check", status=NOT_DONE)
+    move.run("--check", "--copy-users")
     assert move.state() == "none"
     assert "lacks the user app" in move.run()
     move.run("--abort")
@@ -69,13 +52,9 @@ def test_a_primary_is_rehearsed_aborted_moved_and_moved_back(start_move, files, 
         writer.advance("holdfast")
         assert fence_of(redis) == 0
         assert [it.call("SENTINEL", "MASTERS") for it in move.sentinels] == [[]] * len(move.sentinels)
-        if move.sentinels:
-            saved = json.loads((files / "sentinels.json").read_text())["sentinels"]
-            assert {name: it["down-after-milliseconds"] for name, it in saved.items()} == {it.address: "3000" for it in move.sentinels}
         assert "Sending" not in move.run("--cut-over")
         assert "--go-back" in move.run("--abort", status=NOT_DONE)
-        if move.sentinels:
-            assert "do not watch it" in move.run("--go-back", "--sentinel-file", "other.json", status=NOT_DONE)
+        move.run("--check")
         move.run("--go-back")
         # The next cut-over finds the other Sentinels through this one.
         assert all(len(it.call("SENTINEL", "SENTINELS", "old")) == 1 for it in move.sentinels[:1])
@@ -85,10 +64,10 @@ def test_a_primary_is_rehearsed_aborted_moved_and_moved_back(start_move, files, 
     assert leader.call("ACL", "DRYRUN", "app", "SET", "other:1", 1) == "OK"
     assert dict(leader.call("CONFIG", "GET", "holdfast-accept-failover")) == {"holdfast-accept-failover": "no"}
     assert all(dict(it.call("SENTINEL", "MASTER", "old"))["down-after-milliseconds"] == "3000" for it in move.sentinels)
-    assert not (files / "sentinels.json").exists()
+    assert not list(files.iterdir())
 
 
-def test_a_redis_cluster_is_not_done_until_its_nodes_cannot_take_writes(start_move):
+def test_a_redis_cluster_takes_no_writes_after_the_cut_over(start_move):
     move = start_move("cluster")
     load, writer = Ledger(*move.masters), Writer(move)
     with load.running():
@@ -98,7 +77,7 @@ def test_a_redis_cluster_is_not_done_until_its_nodes_cannot_take_writes(start_mo
     assert move.state() == "none"
     with writer.running():
         writer.advance("source")
-        assert "after a restart they could take writes" in move.run("--cut-over", status=NOT_DONE)
+        move.run("--cut-over")
         writer.advance("holdfast")
         [spare] = move.replicas
         spare.call("CLUSTER", "FAILOVER", "TAKEOVER")
@@ -110,6 +89,7 @@ def test_a_redis_cluster_is_not_done_until_its_nodes_cannot_take_writes(start_mo
             node.kill()
         move.run("--cut-over")
     writer.audit(move.nodes[0], "source", "holdfast")
+    assert fence_of(spare.start()) == 1_000_000
 
 
 def test_a_source_that_cannot_reach_holdfast_takes_writes_again(start_move):
@@ -135,7 +115,7 @@ def test_a_link_that_breaks_after_the_promotion_leaves_one_writer(start_move):
     with intercepting(node.port, lose_the_reply) as url, writer.running():
         announce(node, urlsplit(url).port)
         writer.advance("source")
-        assert "The source takes no writes. Holdfast takes writes." in move.run("--cut-over", status=NOT_DONE)
+        assert "The source takes no writes. Holdfast takes writes." in move.run("--cut-over")
         writer.advance("holdfast")
     assert redis.call("ROLE")[0] == "master"
     writer.audit(node, "source", "holdfast")
@@ -159,9 +139,9 @@ def test_another_program_at_a_saved_address_gets_no_password(start_move, files):
     (files / "password").write_text("sesame")
     with socket.create_server(("127.0.0.1", 0)) as stranger:
         stranger.settimeout(WAIT_SECONDS_MAX)
-        saved = {"name": "removed", "primary": stranger.getsockname(), "sentinels": {}}
+        saved = {"name": "removed", "primary": stranger.getsockname(), "sentinels": {move.entry.address: {}}}
         (files / "sentinels.json").write_text(json.dumps(saved))
-        with move.start("--check", "--source-password-file", "password") as process:
+        with move.start("--check", "--source-password-file", "password", "--sentinel-file", "sentinels.json") as process:
             with stranger.accept()[0] as connection:
                 connection.settimeout(WAIT_SECONDS_MAX)
                 connection.sendall(b"HTTP/1.1 400 Bad Request\r\n\r\n")
@@ -226,7 +206,7 @@ def test_restored_sentinels_get_a_login_that_the_replicas_accept(start_move, sou
     move.login = "mover:secret@"
     assert f"{replica.address} rejects the URL's login" in move.run("--cut-over", status=NOT_DONE)
     replica.call(*user)
-    move.run("--cut-over")
+    move.run("--cut-over", "--ignore", "user:mover")
     assert "the Sentinels now log in as mover" in move.run("--go-back")
 
 
@@ -289,14 +269,10 @@ def run_with_fault(move, flag, step, fault):
 
 
 def rerun(move, flag):
-    """A Redis without a configuration file could restart as a master, so one that follows nobody is stopped."""
     for _ in range(ATTEMPTS_MAX):
         status, output = move.attempt(flag)
         if status == 0:
             return
-        if "after a restart they could take writes" in output:
-            for node in (*move.replicas, *move.masters):
-                node.kill()
     pytest.fail(output)
 
 

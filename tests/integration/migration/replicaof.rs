@@ -159,6 +159,8 @@ fn a_partial_copy_is_neither_served_nor_promoted() {
             assert!(is_not_ready(&reply), "{reply}");
             reply.contains("only a part")
         });
+    } else {
+        assert_eq!(answer_of(&hosts[2], "REPLICAOF NO ONE ABORT"), "OK");
     }
     let (_node, _writer, port) = primary(3);
     start_copy(&hosts[2], &port);

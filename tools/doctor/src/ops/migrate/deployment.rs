@@ -9,6 +9,7 @@ use super::{Options, sentinels};
 use crate::ops::live::server::Endpoint;
 
 pub(super) const FENCE_OPTION: &str = "min-replicas-to-write";
+pub(super) const READ_ONLY_OPTION: &str = "replica-read-only";
 /// A fence adds this to the option, so that the former value can be restored from it.
 pub(super) const FENCE_REPLICAS: u64 = 1_000_000;
 
@@ -232,6 +233,11 @@ impl Deployment {
 
 pub(super) fn is_fenced(node: &Peer) -> bool {
     node.options.number(FENCE_OPTION) >= FENCE_REPLICAS
+}
+
+/// Whether it takes writes as a replica, which ignores the fence.
+pub(super) fn is_writable(node: &Peer) -> bool {
+    node.options.text(READ_ONLY_OPTION) == "no"
 }
 
 /// Keeps the connection to a node that is known.

@@ -22,6 +22,8 @@ pub(super) struct Note {
     pub(super) nodes: BTreeSet<String>,
     /// Those whose saved configuration lets them take no writes.
     pub(super) secured: BTreeSet<String>,
+    /// Those that had `replica-read-only no`, and get it again on the way back.
+    pub(super) writable: BTreeSet<String>,
 }
 
 impl Note {

@@ -2,7 +2,7 @@
 //! restart. Only steps outside the pause of the writers read them, since one may be slow to answer.
 
 use super::check::report;
-use super::deployment::is_fenced;
+use super::deployment::{READ_ONLY_OPTION, is_fenced, is_writable};
 use super::peer::{Listed, Peer, host_and_port};
 use super::{Migration, say};
 
@@ -39,9 +39,11 @@ impl Migration<'_> {
             let text = match node.hazard() {
                 _ if is_secured && node.error.is_some() => return None,
                 Some(text) => text,
-                None if is_secured => return None,
+                None if is_secured && !is_writable(&node.peer) => return None,
                 None => {
-                    format!("{name} could take writes after a restart; run this without --check")
+                    format!(
+                        "{name} could take writes, now or after a restart; run this without --check"
+                    )
                 }
             };
             self.options.finding(&name, &text)
@@ -55,6 +57,8 @@ impl Migration<'_> {
         let note = &mut self.group.note;
         note.nodes = nodes.iter().map(|it| it.peer.name()).collect();
         note.secured.clear();
+        let writable = nodes.iter().filter(|it| is_writable(&it.peer));
+        note.writable.extend(writable.map(|it| it.peer.name()));
         self.group.write_note()
     }
 
@@ -67,8 +71,11 @@ impl Migration<'_> {
                 continue;
             }
             let hazard = node.hazard().or_else(|| {
-                let error = node.peer.ask(&["CONFIG", "REWRITE"]).err()?;
-                Some(format!("{error}, so after a restart it could take writes; let it save its configuration"))
+                if is_writable(&node.peer) {
+                    note.writable.insert(name.clone());
+                }
+                let error = save_read_only(&mut node.peer, "yes").err()?;
+                Some(format!("{error}, so it could take writes after a restart; let it save its configuration"))
             });
             match hazard {
                 Some(text) => {
@@ -80,6 +87,18 @@ impl Migration<'_> {
             note.nodes.insert(name);
         }
         self.group.write_note().and(report(&findings))
+    }
+
+    /// On the way back, lets the replicas take the writes that they took before. One that fails is only named.
+    pub(super) fn reopen_replicas(&mut self) {
+        for address in std::mem::take(&mut self.group.note.writable) {
+            let node = host_and_port(&address).map(|it| self.options.source.recalled(it.0, it.1));
+            if let Some(Err(error)) = node.map(|it| save_read_only(&mut Peer::new(it), "no")) {
+                say(&format!(
+                    "note: {error}; check that it has `{READ_ONLY_OPTION} no` again"
+                ));
+            }
+        }
     }
 
     /// The nodes that the source, its Sentinel or the note names, and their replicas.
@@ -152,6 +171,11 @@ impl Migration<'_> {
     }
 }
 
+fn save_read_only(node: &mut Peer, value: &str) -> Result<(), String> {
+    node.ask(&["CONFIG", "SET", READ_ONLY_OPTION, value])?;
+    node.ask(&["CONFIG", "REWRITE"]).map(drop)
+}
+
 impl OldNode {
     fn read(mut peer: Peer) -> Self {
         let error = peer.read_options().and_then(|()| peer.read_info()).err();
@@ -184,10 +208,6 @@ impl OldNode {
             Some(error) => format!(
                 "cannot read an old node, which could come back and take writes ({error}); start it as a replica"
             ),
-            // A replica ignores the fence.
-            None if peer.options.text("replica-read-only") == "no" => {
-                format!("{name} takes writes even as a replica; set `replica-read-only yes` there")
-            }
             None if peer.info.text("role") == "master" && !self.is_current && !is_fenced(peer) => {
                 format!("the old node {name} is a master too, and takes writes; make it a replica")
             }

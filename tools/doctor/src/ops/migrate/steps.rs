@@ -1,7 +1,7 @@
 //! Performs one step. It relies on the facts that were read just before, and never reports an outcome:
 //! the next reading does.
 
-use super::deployment::{FENCE_OPTION, FENCE_REPLICAS, is_fenced};
+use super::deployment::{FENCE_OPTION, FENCE_REPLICAS, READ_ONLY_OPTION, is_fenced, is_writable};
 use super::peer::Peer;
 use super::plan::{Goal, Step};
 use super::{Migration, note, say, users};
@@ -105,6 +105,9 @@ impl Migration<'_> {
 
     fn fail_over(&mut self) -> Result<(), String> {
         let (leader, primary) = (self.group.leader(), &mut self.source.nodes[0]);
+        if is_writable(primary) {
+            primary.ask(&["CONFIG", "SET", READ_ONLY_OPTION, "yes"])?;
+        }
         // A login that is set may be needed for its own replicas. The check has tried it at Holdfast.
         if primary.options.text("masterauth").is_empty() {
             give_login(primary, leader)?;
@@ -144,6 +147,7 @@ impl Migration<'_> {
             )),
             Ok(_) => {}
         }
+        self.reopen_replicas();
         self.group.note.secured.clear();
         self.group.write_note()
     }
