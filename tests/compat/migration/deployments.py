@@ -35,7 +35,8 @@ class Sources:
         self.binary, self.stack = reference.binary(), stack
 
     def server(self, *options, has_file=True):
-        options = ("--repl-diskless-sync-delay", "0", *map(str, options))
+        # A member of a cluster has room for fewer clients than a single server.
+        options = ("--repl-diskless-sync-delay", "0", "--maxclients", "1000", *map(str, options))
         node = Node(self.binary, options=options, mode="volatile", port=free_port())
         if has_file:
             file = node.directory / "redis.conf"

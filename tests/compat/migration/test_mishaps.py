@@ -72,13 +72,12 @@ def test_a_master_that_restarts_empty_costs_the_copy_of_its_cluster_no_key(start
     assert set(node.call("KEYS", "*")) == set(BANKS)
 
 
-@pytest.mark.parametrize("options", [(), ("--appendonly", "yes"), ("--appendonly", "yes", "--requirepass", "made-up")])
-def test_a_new_holdfast_does_not_empty_a_redis_with_a_leftover_replicaof(start_move, sources, options):
-    [node], redis = start_move("primary").nodes, sources.server(*options)
-    client = redis.redis_py(password="made-up" if "made-up" in options else None)
-    client.set("last", 1)
-    client.save()
-    redis.extra += ("--replicaof", HOST, str(node.port))
+@pytest.mark.parametrize(("has_aof", "password"), [("no", ""), ("yes", ""), ("yes", "made-up")])
+def test_a_new_holdfast_does_not_empty_a_redis_with_a_leftover_replicaof(start_move, sources, has_aof, password):
+    [node], redis = start_move("primary").nodes, sources.server("--appendonly", has_aof, "--appendfsync", "always")
+    redis.call("SET", "last", 1)
+    redis.call("SAVE")
+    redis.extra += ("--replicaof", HOST, str(node.port), "--requirepass", password)
     redis.kill()
     redis.launch()
 
@@ -88,7 +87,7 @@ def test_a_new_holdfast_does_not_empty_a_redis_with_a_leftover_replicaof(start_m
     count = wait_for(refusals, "a refusal")
     node.call("SET", "new", 1)
     wait_for(lambda: refusals() > count + 1, "a refusal after the first write")
-    client.connection_pool.disconnect()
+    client = redis.redis_py(password=password or None)
     assert client.keys() == ["last"]
     client.replicaof("no", "one")
     client.replicaof(HOST, node.port)
@@ -208,9 +207,10 @@ def test_databases_memory_and_the_settings_of_a_single_node_are_findings(start_m
     with Client(move.entry.port) as client:
         client("SELECT", 40)
         client("SETRANGE", "large", 50_000_000, "x")
-    move.nodes[0].call("CONFIG", "SET", "holdfast-process-memory-max", "60mb")
-    output = move.run("--check", status=NOT_DONE)
-    for advice in ("`databases` to at least 41", "holdfast-process-memory-max", "--ignore notify-keyspace-events"):
+    move.nodes[0].call("CONFIG", "SET", "holdfast-process-memory-max", "60mb", "maxclients", 3)
+    with Client(move.entry.port), Client(move.entry.port), Client(move.entry.port):
+        output = move.run("--check", status=NOT_DONE)
+    for advice in ("but Holdfast takes only 3", "`databases` to at least 41", "holdfast-process-memory-max", "--ignore notify-keyspace-events"):
         assert advice in output
 
 

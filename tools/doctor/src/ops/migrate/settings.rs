@@ -51,6 +51,21 @@ impl Migration<'_> {
                 }
             }
         }
+        // The limit on open files lowers Holdfast's, without anyone's choice.
+        let counts = self
+            .source
+            .masters()
+            .map(|it| it.info.number("connected_clients"));
+        let (count, room) = (
+            counts.max().unwrap_or(0),
+            self.group.leader().info.number("maxclients"),
+        );
+        if count > room {
+            let text = format!(
+                "the source has {count} clients, but Holdfast takes only {room}; raise that and its limit on open files"
+            );
+            findings.extend(self.options.finding("maxclients", &text));
+        }
         if self.source.is_cluster() && self.group.leader().info.number("cluster_enabled") == 0 {
             say("note: cluster clients need a Holdfast with `cluster-enabled yes`");
         }
