@@ -197,7 +197,9 @@ impl World {
                 self.holdfast = Holdfast::Unlinked;
             }
             (Source::Primary, Holdfast::Unlinked) if self.mishap == Some(Mishap::FullBuffer) => {
+                // The attempts never end, but a run that cannot see them times out.
                 self.holdfast = Holdfast::Syncing;
+                return self.is_whole().then_some(self);
             }
             // Holdfast refuses a source that has lost writes.
             (Source::Primary, Holdfast::Unlinked) if self.has_source_lost => return None,
