@@ -64,6 +64,7 @@ pub(crate) fn declare(plan: &mut Plan<'_>, command: &Registered, line: &[&[u8]])
         {
             promotion::declare(plan);
         }
+        ("sync", []) => replica_data::declare(plan, b"?"),
         ("psync", [id, ..]) => replica_data::declare(plan, id),
         ("debug", [name, options @ ..])
             if is(name, "reload") && options.iter().any(|it| is(it, "nosave")) =>

@@ -207,7 +207,11 @@ fn sync(core: &mut Core, session: &mut Session, _: &mut Args<'_>) -> Result<(), 
     match session.replica {
         Some(_) => {}
         None if session.syncs_functions_only => send_functions(core.group.keyspace(), session),
-        None => start_full_sync(core, session, SyncCommand::Sync, None)?,
+        None => {
+            // Redis falls back to SYNC after most errors of PSYNC.
+            replica_data::check(core, session, b"?")?;
+            start_full_sync(core, session, SyncCommand::Sync, None)?;
+        }
     }
     Ok(())
 }

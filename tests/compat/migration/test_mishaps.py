@@ -85,6 +85,9 @@ def test_a_new_holdfast_does_not_empty_a_redis_with_a_leftover_replicaof(start_m
         return redis.log_path.read_text().count("has met an empty Holdfast")
 
     count = wait_for(refusals, "a refusal")
+    with Client(node.port) as client, pytest.raises(ReplyError, match="NOMASTERLINK"):
+        client("REPLCONF", "listening-port", redis.port)
+        client("SYNC")
     node.call("SET", "new", 1)
     wait_for(lambda: refusals() > count + 1, "a refusal after the first write")
     client = redis.redis_py(password=password or None)

@@ -55,7 +55,7 @@ pub(super) fn check(protected: &[Position], id: &str, info: &str) -> io::Result<
 
 /// Whether this is the error of [`check`].
 pub(super) fn is_lost(error: &io::Error) -> bool {
-    error.get_ref().is_some_and(|it| it.is::<LostHistory>())
+    matches!(error.get_ref(), Some(it) if it.is::<LostHistory>())
 }
 
 /// Whether a full sync may be loaded. The first one deletes the keys of all masters of a Redis Cluster,

@@ -64,12 +64,9 @@ impl Migration<'_> {
             .error
             .as_deref()
             .unwrap_or("it does not follow Holdfast");
-        let of_source = |name| nodes.first().map_or("", |it| it.info.text(name));
-        let its_primary = format!("{}:{}", of_source("master_host"), of_source("master_port"));
         let unfenced = names(nodes.iter().filter(|it| !is_fenced(it)));
         let release =
             format!("subtract {FENCE_REPLICAS} from {FENCE_OPTION} at each node of the source");
-        let buffer = self.of_buffer();
         let failover_error = info.text("master_failover_error");
         match finding {
             Finding::NoHoldfast if facts.fence != Fence::Off => format!(
@@ -82,13 +79,13 @@ impl Migration<'_> {
                  If it is lost for good, or would restart with old data, keep Holdfast's data: REPLICAOF NO ONE promotes a copy"
             ),
             Finding::Syncing => "the copy goes on. Run this again to wait for it".to_owned(),
-            Finding::NoLink => format!("Holdfast cannot copy {copied}: {link_error}.{buffer} It keeps trying; correct that, or use --abort"),
+            Finding::NoLink => format!("Holdfast cannot copy {copied}: {link_error}.{} It keeps trying; correct that, or use --abort", self.of_buffer()),
             Finding::CopyFailed => format!("the copy has failed: {link_error}. Correct that, and run this again"),
             Finding::Occupied => "Holdfast has keys that no running copy has brought. Use a Holdfast with new data directories".to_owned(),
             Finding::Foreign => format!("Holdfast copies {copied}. Give that as the source, or send REPLICAOF to Holdfast if this source has replaced it with all its data"),
             Finding::LastCopy => "the source lacks a master or writes that Holdfast has, as after a restart, so Holdfast may have the last copy. \
                  It is kept until you decide: docs/migration.md#if-redis-loses-data".to_owned(),
-            Finding::SourceIsReplica => format!("the source is a replica of {its_primary}. Give the URL of its primary, and of the Holdfast that belongs to it"),
+            Finding::SourceIsReplica => format!("the source is a replica of {}. Give the URL of its primary, and of the Holdfast that belongs to it", primary_of(nodes)),
             Finding::Watched => "Sentinels watch the source, and could make it a primary. Send SENTINEL REMOVE to each, or stop them, and run this again".to_owned(),
             Finding::HandingOver => "the source's FAILOVER has not ended. Check that the source can connect to Holdfast, and run this again".to_owned(),
             Finding::HandingBack => "Holdfast's FAILOVER has not ended. Check that Holdfast can connect to the source, and run this again".to_owned(),
@@ -160,6 +157,12 @@ impl Migration<'_> {
             _ => "Holdfast is a complete copy, and follows the source. Go on with --cut-over, or end with --abort.".to_owned(),
         }
     }
+}
+
+/// The address that the first node follows.
+fn primary_of(nodes: &[Peer]) -> String {
+    let field = |name| nodes.first().map_or("", |it| it.info.text(name));
+    format!("{}:{}", field("master_host"), field("master_port"))
 }
 
 fn names<'p>(nodes: impl Iterator<Item = &'p Peer>) -> String {

@@ -4,6 +4,7 @@
 use super::check::report;
 use super::deployment::{READ_ONLY_OPTION, is_fenced, is_writable};
 use super::peer::{Listed, Peer, host_and_port};
+use super::sentinels::Watchers;
 use super::{Migration, say};
 
 struct OldNode {
@@ -103,7 +104,7 @@ impl Migration<'_> {
 
     /// The nodes that the source, its Sentinel or the note names, and their replicas.
     fn find_old_nodes(&mut self) -> Result<Vec<OldNode>, String> {
-        let watched = self.source.watchers_mut().map(|it| it.replicas());
+        let watched = self.source.watchers_mut().map(Watchers::replicas);
         let mut addresses = watched.transpose()?.unwrap_or_default();
         addresses.extend(self.source.stopped.iter().map(Peer::name));
         addresses.extend(self.group.note.nodes.iter().cloned());
