@@ -217,7 +217,7 @@ def test_a_former_primary_follows_without_the_values_of_modules_only_if_that_los
     node.await_log("disconnecting a replica")
     assert redis.call("KEYS", "*") == []
     for it in nodes:
-        it.extra += ("--holdfast-replica-allow-loss", "yes")
+        it.call("CONFIG", "SET", "holdfast-replica-allow-loss", "yes")
     await_listed(kill_leader(nodes), redis)
     await_link(redis)
     assert redis.call("KEYS", "*") == ["stream"]

@@ -102,20 +102,7 @@ fn change(leader: &mut Harness, kind: Kind, sample: &Sample) {
             let stages = [imports::Stage::Running, imports::Stage::Interrupted];
             imports::log(keyspace, effects, stages[name.len() % 2]);
         }
-        Kind::CopyState => {
-            let state = CopyState {
-                stage: copies::Stage::Complete,
-                source: sample.name.clone(),
-                missing_slots: Some(sample.text.replace('\n', " ")),
-                positions: vec![copies::Position {
-                    id: sample.name.clone(),
-                    offset: sample.number.into(),
-                }],
-                note: sample.text.clone(),
-                ..CopyState::default()
-            };
-            copies::log(keyspace, effects, state);
-        }
+        Kind::CopyState => copies::log(keyspace, effects, copy_of(sample)),
         Kind::Slots => slots::log(keyspace, effects, slots_of(sample)),
         Kind::Repairs => repairs::log(keyspace, effects, repair_of(sample)),
         Kind::IndexBuilds => {
@@ -136,6 +123,20 @@ fn repair_of(sample: &Sample) -> Repair {
         role: [Role::Voter, Role::Learner][sample.name.len() % 2],
         lost_dir_id: u128::from(sample.number) << 96,
         began_ms: sample.bytes.iter().map(|it| i64::from(*it)).collect(),
+    }
+}
+
+fn copy_of(sample: &Sample) -> CopyState {
+    CopyState {
+        stage: copies::Stage::Complete,
+        source: sample.name.clone(),
+        missing_slots: Some(sample.text.replace('\n', " ")),
+        positions: vec![copies::Position {
+            id: sample.name.clone(),
+            offset: sample.number.into(),
+        }],
+        note: sample.text.clone(),
+        ..CopyState::default()
     }
 }
 

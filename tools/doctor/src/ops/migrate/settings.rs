@@ -182,81 +182,42 @@ mod tests {
 
     #[test]
     fn a_difference_is_copied_where_that_lasts_and_stops_the_move_where_clients_notice() {
-        use Remedy::{Copy, Note, Stop};
-        let (cluster, cache) = (
-            ",cluster,1=a:1",
-            ",maxmemory,9,maxmemory-policy,allkeys-lru",
-        );
-        let buffers = "normal 0 0 0 slave 1 1 1 pubsub 33554432 8388608 60";
-        for (name, theirs, source, own, member, want) in [
-            ("notify-keyspace-events", "gxE", "", "Exg", "", None),
-            ("notify-keyspace-events", "xE", "", "", "", Some(Stop)),
-            ("notify-keyspace-events", "xE", "", "", cluster, Some(Copy)),
-            (
-                "notify-keyspace-events",
-                "xE",
-                "",
-                "gK",
-                cluster,
-                Some(Stop),
-            ),
-            ("notify-keyspace-events", "", "", "gK", cluster, Some(Note)),
-            ("timeout", "60", "", "0", cluster, Some(Stop)),
-            ("databases", "64", "", "16", "", Some(Stop)),
-            ("databases", "1", "", "16", "", None),
-            ("hash-max-listpack-entries", "1", "", "512", "", Some(Note)),
-            ("maxmemory", "9", cache, "0", cluster, Some(Stop)),
-            ("maxmemory", "9", cache, "99", "", None),
-            (
-                "maxmemory",
-                "9",
-                ",maxmemory-policy,noeviction",
-                "0",
-                "",
-                None,
-            ),
-            (
-                "maxmemory-policy",
-                "allkeys-lru",
-                cache,
-                "noeviction",
-                cluster,
-                Some(Stop),
-            ),
-            (
-                "maxmemory-policy",
-                "allkeys-lru",
-                "",
-                "noeviction",
-                cluster,
-                Some(Note),
-            ),
-            ("lua-enable-insecure-api", "yes", "", "yes", "", Some(Stop)),
-            (
-                "client-output-buffer-limit",
-                buffers,
-                "",
-                &buffers.replace("1 1 1", "2 2 2"),
-                "",
-                None,
-            ),
-            (
-                "client-output-buffer-limit",
-                &buffers.replace("60", "99"),
-                "",
-                buffers,
-                "",
-                Some(Stop),
-            ),
-        ] {
+        // The option, its values at the source and at Holdfast, what the two are, and the remedy.
+        let table = "
+            notify-keyspace-events|gxE|Exg||None
+            notify-keyspace-events|xE|||Some(Stop)
+            notify-keyspace-events|xE||cluster|Some(Copy)
+            notify-keyspace-events|xE|gK|cluster|Some(Stop)
+            notify-keyspace-events||gK|cluster|Some(Note)
+            timeout|60|0|cluster|Some(Stop)
+            databases|64|16||Some(Stop)
+            databases|1|16||None
+            hash-max-listpack-entries|1|512||Some(Note)
+            maxmemory|9|0|cache cluster|Some(Stop)
+            maxmemory|9|99|cache|None
+            maxmemory|9|0||None
+            maxmemory-policy|allkeys-lru|noeviction|cache cluster|Some(Stop)
+            maxmemory-policy|allkeys-lru|noeviction|cluster|Some(Note)
+            lua-enable-insecure-api|yes|yes||Some(Stop)
+            client-output-buffer-limit|normal 0 0 0 slave 1 1 1|normal 0 0 0 slave 2 2 2||None
+            client-output-buffer-limit|pubsub 1 1 1|pubsub 2 2 2||Some(Stop)";
+        for row in table.lines().skip(1) {
+            let cells = Vec::from_iter(row.trim().split('|'));
+            let [name, theirs, own, kinds, want] = cells[..].try_into().expect(row);
+            let source = match kinds.contains("cache") {
+                true => "maxmemory,9,maxmemory-policy,allkeys-lru",
+                false => "maxmemory-policy,noeviction",
+            };
+            let cluster = if kinds.contains("cluster") {
+                "1=a:1"
+            } else {
+                ""
+            };
+            let source = fields(&format!("{source},{name},{theirs}"));
+            let member = fields(&format!("cluster,{cluster},{name},{own}"));
             let (_, option) = options::find(name.as_bytes()).expect(name);
-            let source = fields(&format!("{name},{theirs}{source}"));
-            let member = fields(&format!("{name},{own}{member}"));
-            assert_eq!(
-                remedy(option, &source, &member),
-                want,
-                "{name} {theirs} {own}"
-            );
+            let found = remedy(option, &source, &member);
+            assert_eq!(format!("{found:?}"), want, "{row}");
         }
     }
 }

@@ -125,7 +125,7 @@ impl World {
         match (step, self.source, self.holdfast) {
             (Step::Check | Step::Users | Step::Compare, ..) => {}
             (Step::Prepare | Step::Save, ..) => {
-                self.is_secured = self.holdfast == Holdfast::Promoted
+                self.is_secured = self.holdfast == Holdfast::Promoted;
             }
             (Step::Copy | Step::Discard, _, Holdfast::Promoted | Holdfast::InDoubt) => return None,
             (Step::Copy, ..) => (self.holdfast, self.has_all.1) = (Holdfast::Syncing, false),
