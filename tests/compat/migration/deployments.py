@@ -34,9 +34,15 @@ class Sources:
     def __init__(self, reference, stack):
         self.binary, self.stack = reference.binary(), stack
 
-    def server(self, *options):
-        options = ("--repl-diskless-sync-delay", "0", *map(str, options))
-        return self.stack.enter_context(Node(self.binary, options=options, mode="volatile", port=free_port()))
+    def server(self, *options, has_file=True):
+        # A member of a cluster has room for fewer clients than a single server.
+        options = ("--repl-diskless-sync-delay", "0", "--maxclients", "1000", *map(str, options))
+        node = Node(self.binary, options=options, mode="volatile", port=free_port())
+        if has_file:
+            file = node.directory / "redis.conf"
+            file.touch()
+            node.flavour = dataclasses.replace(node.flavour, config_file=str(file))
+        return self.stack.enter_context(node)
 
     def replica(self, primary, *options):
         replica = self.server("--replicaof", HOST, primary.port, *options)
