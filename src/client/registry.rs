@@ -9,7 +9,7 @@ use std::hash::{BuildHasherDefault, Hasher};
 
 use holdfast_engine::Handler;
 use holdfast_engine::command::{
-    Arity, Categories, Command, Databases, Flags, Group, Needs, Rules, Spec,
+    Arity, Categories, Command, Databases, Flags, Group, Needs, Reach, Rules, Spec,
 };
 use holdfast_engine::options::Compatibility;
 
@@ -211,8 +211,7 @@ impl Registered {
             rules.databases = rules.databases.or(inherited.databases);
             rules.needs = rules.needs.or(inherited.needs);
         }
-        let categories = command.spec.all_categories();
-        let checks_memory = categories.has(Categories::LEDGER) && categories.has(Categories::WRITE);
+        let checks_memory = rules.reach == Reach::Ledger && command.spec.flags.has(Flags::WRITE);
         let id = ids.start;
         ids.start += 1;
         Self {

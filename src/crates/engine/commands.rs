@@ -84,6 +84,7 @@ impl Default for CommandTable {
     fn default() -> Self {
         let all = FAMILIES.iter().flat_map(|family| family.iter());
         let all = all.chain(scripts::EFFECTS).chain(users::EFFECTS);
+        let all = all.chain(ledger::EFFECTS);
         Self {
             by_name: all
                 .map(|command| (command.spec.name.as_bytes(), command))

@@ -5,7 +5,8 @@
 //! [`WriteContext::log_as_given`] if the command is deterministic, and [`WriteContext::log`] with
 //! the resolved result if randomness, time or iteration order played a part.
 
-use holdfast_resp::Reply;
+use bytes::BytesMut;
+use holdfast_resp::{Reply, encode_command};
 
 use crate::args::Args;
 use crate::effects::Effects;
@@ -598,9 +599,22 @@ impl<'a> WriteContext<'a> {
 
     /// Records the command as the client gave it. Redis does not know it, so its replicas get `substitute`.
     pub(crate) fn log_with_substitute(&mut self, substitute: &[&[u8]]) {
+        self.log_with_substitutes(self.given, || {
+            let mut encoded = BytesMut::new();
+            encode_command(substitute, &mut encoded);
+            encoded
+        });
+    }
+
+    /// Records a command that Redis does not know. Its replicas get the encoded `substitutes`.
+    pub(crate) fn log_with_substitutes(
+        &mut self,
+        command: &[&[u8]],
+        substitutes: impl FnOnce() -> BytesMut,
+    ) {
         if self.keyspace.mode() == Mode::Execute {
             self.effects
-                .push_with_substitute(self.database, self.given, substitute);
+                .push_with_substitutes(self.database, command, substitutes);
         }
     }
 

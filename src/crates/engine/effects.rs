@@ -41,6 +41,7 @@ pub struct Effects {
     unit_database: Option<DatabaseIndex>,
     /// The effects after `unit_at` that Redis does not know, and what its replicas get for each.
     substitutes: Vec<(Range<usize>, BytesMut)>,
+    skips_substitutes: bool,
     /// The last unit, if it had substitutes.
     substituted: Vec<u8>,
     /// The offset at which the last transaction ended.
@@ -65,18 +66,25 @@ impl Effects {
         self.count += 1;
     }
 
-    /// Appends a command that Redis does not know. [`Self::take_unit`] has `substitute` in its place.
-    pub(crate) fn push_with_substitute(
+    /// Appends a command that Redis does not know. [`Self::take_unit`] has other encoded commands in its place.
+    pub(crate) fn push_with_substitutes(
         &mut self,
         database: DatabaseIndex,
         command: &[&[u8]],
-        substitute: &[&[u8]],
+        substitutes: impl FnOnce() -> BytesMut,
     ) {
         self.select(database);
-        let (start, mut encoded) = (self.body.len(), BytesMut::new());
+        let start = self.body.len();
         self.push(database, command);
-        encode_command(substitute, &mut encoded);
-        self.substitutes.push((start..self.body.len(), encoded));
+        if !self.skips_substitutes {
+            self.substitutes
+                .push((start..self.body.len(), substitutes()));
+        }
+    }
+
+    /// Says whether [`Self::take_unit`] will be called for the next effects. If not, they need no substitutes.
+    pub const fn set_has_replicas(&mut self, has_replicas: bool) {
+        self.skips_substitutes = !has_replicas;
     }
 
     fn select(&mut self, database: DatabaseIndex) {

@@ -214,6 +214,9 @@ pub struct Keyspace {
     /// The rules of change streams.
     pub change_rules: Rules,
     pub(crate) pending_changes: Pending,
+    /// Who sends the running ledger command.
+    pub ledger_sender: crate::ledger::Sender,
+    pub(crate) ledger_refusals: Vec<crate::ledger::refusals::Refusal>,
     /// The replicated settings.
     pub settings: SettingStore,
     /// The state of a cluster's import or REPLICAOF, if it ever had one.
@@ -288,6 +291,8 @@ impl Keyspace {
             users: UserStore::default(),
             change_rules: Rules::default(),
             pending_changes: Pending::default(),
+            ledger_sender: crate::ledger::Sender::default(),
+            ledger_refusals: Vec::new(),
             settings: SettingStore::default(),
             source: None,
             slots: None,

@@ -1,38 +1,60 @@
-//! The built-in ledger: double-entry books in a few keys of the ordinary types.
+//! The built-in ledger: double-entry books in a few keys that only its own commands change.
 //!
-//! A call reads the [`books::Books`], which have verified that their keys belong together, and
-//! collects its changes in an [`update::Update`]. Only then is anything stored, and logged as
-//! ordinary effects. See "The ledger" in `docs/internals/state.md`.
+//! A call reads the [`books::Books`] and decides on a [`fact::Fact`]. Booking that fact gives an
+//! [`update::Update`], and only then is anything stored. The log holds the fact alone, and every
+//! other node books it with the same code. See "The ledger" in `docs/internals/state.md`.
 //!
 //! | modules | job |
 //! |---|---|
-//! | `amount` | exact amounts |
-//! | `keys`, `head` | the keys of a ledger, and the one that vouches for the others |
-//! | `account`, `record`, `codec` | what is stored of an account and of an id, and how |
-//! | `journal` | the entries of the journal |
-//! | `books`, `update` | reading a ledger, and changing it |
-//! | `terms`, `payments` | the rules of OPEN and SET; of transfers and holds |
-//! | `statement` | statements and past balances |
-//! | `upkeep` | expiring holds and forgetting ids |
+//! | `amount`, `id`, `moments` | exact amounts; the spellings of an id; the times of entries |
+//! | `keys`, `head`, `generations` | the keys of a ledger, the one that describes the others, and those of UUIDv7 ids |
+//! | `account`, `record`, `journal`, `codec` | what is stored of an account, an id and a change, and how |
+//! | `books`, `statement` | reading a ledger; statements and past balances |
+//! | `terms`, `payments`, `upkeep` | decide: on OPEN and SET; on transfers and holds; on expiry and forgetting |
+//! | `fact`, `booking`, `parties`, `update` | what was decided, what follows from it, and storing that |
+//! | `call` | takes a call or a logged fact through these steps |
+//! | `guard`, `refusals`, `whole` | keep other commands away; keep refusals through a rollback; drop and restore |
+//! | `old_data`, `level8` | read and convert a ledger of release 0.7.0; write one until the upgrade |
 
 pub(crate) mod account;
 pub(crate) mod amount;
+mod booking;
 pub(crate) mod books;
+pub(crate) mod call;
 mod codec;
+pub(crate) mod fact;
+mod generations;
+pub mod guard;
 pub(crate) mod head;
+mod id;
 pub mod journal;
 mod keys;
+mod level8;
+mod moments;
+mod old_data;
+mod parties;
 pub(crate) mod payments;
 pub(crate) mod record;
+pub mod refusals;
 pub(crate) mod statement;
 pub(crate) mod terms;
 pub(crate) mod update;
 mod upkeep;
+pub(crate) mod whole;
 
 pub use amount::Money;
 pub use head::is_head;
-pub use keys::{KEY_PREFIX, journal_key, owner_of};
-pub use upkeep::{is_upkeep_due, take_upkeep_step};
+pub use keys::{KEY_PREFIX, journal_key, keys_of, owner_of, staged_key};
+pub use moments::time_of;
+pub use upkeep::{damage, is_upkeep_due, take_upkeep_step};
+
+use crate::level::FormatLevel;
+
+/// The name of the effect that holds a fact. It names only the ledger, but changes its other keys too.
+pub const EFFECT: &[u8] = b"LEDGER.BOOK";
+
+/// From this format level on, ledgers are guarded, and are converted to the current format.
+pub const LEVEL: FormatLevel = FormatLevel(9);
 
 /// The `holdfast-ledger-*` options. They apply to what is new, so lowering one fails no repeat.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -45,8 +67,6 @@ pub struct Limits {
     pub name_bytes_max: usize,
     /// A memo.
     pub memo_bytes_max: usize,
-    /// The caller may not add to the memory in use. The server sets it before each command.
-    pub is_out_of_memory: bool,
 }
 
 impl Default for Limits {
@@ -56,7 +76,15 @@ impl Default for Limits {
             legs_max: 64,
             name_bytes_max: 256,
             memo_bytes_max: 1024,
-            is_out_of_memory: false,
         }
     }
+}
+
+/// Who sends a ledger command. The server sets it before each one.
+#[derive(Debug, Default)]
+pub struct Sender {
+    /// The name of the ACL user.
+    pub user: Vec<u8>,
+    /// The user may not add to the memory in use.
+    pub is_out_of_memory: bool,
 }

@@ -159,9 +159,9 @@ fn run_without_memory(
     limit: MemoryLimit,
 ) -> (u64, Option<CommandError>) {
     let reply_start = session.out.reply.len();
-    core.group.keyspace_mut().options.ledger.is_out_of_memory = true;
+    core.group.keyspace_mut().ledger_sender.is_out_of_memory = true;
     let (required_seq, error) = run(core, session, command, arguments, caller);
-    core.group.keyspace_mut().options.ledger.is_out_of_memory = false;
+    core.group.keyspace_mut().ledger_sender.is_out_of_memory = false;
     if error == Some(CommandError::OutOfMemory) {
         session.out.reply.truncate(reply_start);
         session.out.reply.error(limit.text());

@@ -4,7 +4,6 @@ use super::rule::Rules;
 use crate::command::{Databases, Flags, Spec};
 use crate::error::{ChangesError, CommandError};
 use crate::keyspace::DatabaseIndex;
-use crate::number::parse_i64;
 
 impl Rules {
     /// Checks a command line that is about to run in `database`.
@@ -20,8 +19,10 @@ impl Rules {
         let ([_, arguments @ ..], true) = (words, spec.flags.has(Flags::WRITE)) else {
             return Ok(());
         };
-        let has_rule = |word: &&[u8]| self.iter().any(|it| Some(it.database) == database_of(word));
-        if spec.rules().databases == Some(Databases::Swaps) && arguments.iter().any(has_rule) {
+        let has_rule = |database| self.iter().any(|it| it.database == database);
+        if spec.rules().databases == Some(Databases::Swaps)
+            && spec.named_databases(words).any(has_rule)
+        {
             return Err(ChangesError::Swap.into());
         }
         let is_refused = self.is_named_in(arguments)
@@ -59,20 +60,9 @@ fn written_keys<'a>(
     spec: &Spec,
     words: &[&'a [u8]],
 ) -> Vec<(DatabaseIndex, &'a [u8])> {
-    let rules = spec.rules();
-    let named = rules.database_positions(words).last();
-    let target = named
-        .and_then(|at| database_of(words[at]))
-        .unwrap_or(selected);
-    let source = (rules.databases == Some(Databases::Moves)).then_some(selected);
-    let accesses = spec.key_accesses(words).into_iter();
-    let written = accesses.filter(|(_, access)| access.change.is_some());
-    written
-        .filter_map(|(at, _)| words.get(at))
-        .flat_map(|key| source.into_iter().chain([target]).map(|it| (it, *key)))
-        .collect()
-}
-
-fn database_of(word: &[u8]) -> Option<DatabaseIndex> {
-    parse_i64(word)?.try_into().ok().map(DatabaseIndex)
+    let mut keys = Vec::new();
+    spec.for_each_written_key(selected, words, &mut |database, key| {
+        keys.push((database, key))
+    });
+    keys
 }

@@ -5,9 +5,9 @@
 //! whether the other end of a compaction rule still exists. `commands/key_access_tests.rs` checks
 //! this for every command.
 
-use super::{Flags, KeySpec};
-use super::{KeyAccess, Spec};
+use super::{Databases, Flags, KeyAccess, KeySpec, Spec};
 use crate::keyspace::{DatabaseIndex, Keyspace};
+use crate::number::parse_i64;
 
 /// Returns the position of each key in a command line (0 is the command name), with its access.
 ///
@@ -66,5 +66,32 @@ impl Spec {
             found.extend(positions.map(|position| (position, keys.access)));
         }
         found
+    }
+
+    /// The databases that a line names.
+    pub(crate) fn named_databases(&self, words: &[&[u8]]) -> impl Iterator<Item = DatabaseIndex> {
+        let numbers = self
+            .rules
+            .database_positions(words)
+            .map(|at| parse_i64(words[at]));
+        numbers.filter_map(|number| number?.try_into().ok().map(DatabaseIndex))
+    }
+
+    /// Visits each named key that a line may change, with its database.
+    pub(crate) fn for_each_written_key<'a>(
+        &self,
+        selected: DatabaseIndex,
+        words: &[&'a [u8]],
+        visit: &mut dyn FnMut(DatabaseIndex, &'a [u8]),
+    ) {
+        let target = self.named_databases(words).last().unwrap_or(selected);
+        for (at, access) in self.key_accesses(words) {
+            if let Some(key) = words.get(at).filter(|_| access.change.is_some()) {
+                if self.rules.databases == Some(Databases::Moves) {
+                    visit(selected, key);
+                }
+                visit(target, key);
+            }
+        }
     }
 }

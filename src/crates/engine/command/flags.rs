@@ -128,6 +128,8 @@ impl Flags {
     pub const ALLOW_INTERRUPTED_IMPORT: Self = Self::bit(44);
     /// A write that consumers need, so it is allowed on the stream of a change rule.
     pub const ALLOW_CHANGE_STREAM: Self = Self::bit(57);
+    /// Changes only consumer groups, so it is allowed on the journal of a ledger.
+    pub const ALLOW_JOURNAL: Self = Self::bit(63);
     /// Allowed in SHARD EACH.
     pub const ALLOW_EACH_SHARD: Self = Self::bit(58);
     /// Allowed on a group that stands in the place of a lost shard, to empty it for SHARD ADD.

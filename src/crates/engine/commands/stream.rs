@@ -36,8 +36,9 @@ mod read;
 mod reading;
 mod references;
 mod release;
-mod trimming;
+pub(crate) mod trimming;
 
+use holdfast_formats::Element;
 use holdfast_resp::Reply;
 
 pub(crate) use idempotence::{content_id, due_expiry};
@@ -46,6 +47,7 @@ use crate::command::Command;
 use crate::commands::element::write_element;
 use crate::error::CommandError;
 use crate::execute::Handler;
+use crate::ledger;
 use crate::values::stream::Entry;
 
 /// The stream commands.
@@ -80,6 +82,13 @@ fn write_entry(reply: &mut Reply, entry: &Entry<'_>) {
 
 fn write_id_and_fields(reply: &mut Reply, entry: &Entry<'_>) {
     ids::write(reply, entry.id);
+    if entry.len() == 1
+        && let Some((Element::Text(field), Element::Text(value))) = entry.pairs().next()
+        && let Some(words) = ledger::journal::shown(entry.id, field, value)
+    {
+        reply.array_of(|reply| words.iter().skip(1).inspect(|it| reply.bulk(it)).count());
+        return;
+    }
     reply.array(entry.len() * 2);
     for (field, value) in entry.pairs() {
         write_element(reply, field);

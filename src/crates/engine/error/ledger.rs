@@ -4,7 +4,7 @@ use thiserror::Error;
 
 use super::CommandError;
 
-/// Only `Refused` may follow a change.
+/// Only `Refused` may follow a change of its call.
 #[derive(Clone, Debug, Error, PartialEq, Eq)]
 pub(crate) enum LedgerError {
     /// The leg counts from 1, and is 0 if the call has only one.
@@ -30,6 +30,10 @@ pub(crate) enum LedgerError {
     Archived,
     #[error("BROKEN the ledger's keys do not belong together: {0}; see docs/ledger.md#broken")]
     Broken(String),
+    #[error("TRYAGAIN the ledger is still releasing holds that have expired, so nothing was done")]
+    Overdue,
+    #[error("TRYAGAIN this moment has not passed yet")]
+    NotPast,
     #[error("{0}")]
     General(CommandError),
 
@@ -37,6 +41,16 @@ pub(crate) enum LedgerError {
         "ERR a ledger's name cannot be empty, start with hf-ledger: or have a brace without a hash tag"
     )]
     InvalidName,
+    #[error(
+        "ERR this would change the ledger '{0}', which only LEDGER commands do; LEDGER.DROP deletes it"
+    )]
+    Protected(String),
+    #[error("ERR this ledger has the format of a later level, and changes only after RAFT UPGRADE")]
+    NeedsUpgrade,
+    #[error("ERR the prefix cannot be empty, start with hf-ledger: or have a brace")]
+    InvalidPrefix,
+    #[error("ERR no ledger is staged under this prefix")]
+    NothingStaged,
     #[error("ERR the {0} is empty")]
     Empty(&'static str),
     #[error("ERR the {0} exceeds holdfast-ledger-{1}-max")]
@@ -45,6 +59,8 @@ pub(crate) enum LedgerError {
         "ERR an amount is a positive decimal number such as 12.50, with up to 19 digits before the point and 18 after it"
     )]
     InvalidAmount,
+    #[error("ERR an amount can have an exponent only after RAFT UPGRADE")]
+    EarlyExponent,
     #[error("ERR the amount has more decimals than the asset")]
     TooManyDecimals,
     #[error("ERR DECIMALS must be between 0 and 18")]
@@ -53,12 +69,22 @@ pub(crate) enum LedgerError {
     SameAccount,
     #[error("ERR the amount is more than the hold")]
     MoreThanHeld,
-    #[error("ERR the time in this UUIDv7 is more than a day ahead; check the client's clock")]
+    #[error(
+        "ERR the time in this UUIDv7 is more than a day ahead; check the client's clock, and that its generator follows RFC 9562 and not a draft"
+    )]
     IdAhead,
     #[error("ERR invalid expire time in 'ledger.hold' command")]
     InvalidLifetime,
     #[error("ERR this time looks like seconds; give Unix milliseconds")]
     TimeInSeconds,
+    #[error("ERR this time looks like microseconds or nanoseconds; give Unix milliseconds")]
+    TimeTooFine,
+    #[error("ERR this moment is more than a second ahead of the server's clock")]
+    TimeAhead,
+    #[error(
+        "ERR the server's clock was wrong around this moment; give one before {0} or after {1}"
+    )]
+    WrongClock(i64, i64),
     #[error("ERR invalid cursor, or its entry was deleted from the journal")]
     InvalidCursor,
     #[error("ERR a ledger needs maxmemory-policy noeviction, or a volatile one")]
@@ -101,7 +127,7 @@ pub(crate) enum Reason {
 }
 
 impl Reason {
-    pub(crate) const ALL: [Self; 8] = [
+    const ALL: [Self; 8] = [
         Self::NoFunds,
         Self::NoAccount,
         Self::Frozen,
@@ -111,6 +137,10 @@ impl Reason {
         Self::Voided,
         Self::Expired,
     ];
+
+    pub(crate) fn of_number(number: usize) -> Option<Self> {
+        Self::ALL.get(number).copied()
+    }
 
     pub(crate) const fn word(self) -> &'static str {
         self.words().0

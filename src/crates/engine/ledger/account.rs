@@ -3,7 +3,6 @@
 //! Invariant: its open holds can all be captured without an overflow.
 
 use holdfast_formats::rdb::StreamId;
-use smallvec::SmallVec;
 
 use super::amount::{DECIMALS_MAX, Money, UNITS_MAX};
 use super::codec::{Reader, Writer};
@@ -11,8 +10,8 @@ use super::journal::Links;
 
 /// All amounts are in the asset's smallest unit.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Account {
-    pub(crate) asset: SmallVec<[u8; 16]>,
+pub(crate) struct Account<'a> {
+    pub(crate) asset: &'a [u8],
     pub(crate) decimals: u8,
     pub(crate) balance: i128,
     /// The sum of its open holds as a payer.
@@ -24,10 +23,10 @@ pub(crate) struct Account {
     /// The overdraft that a repeated OPEN names.
     pub(super) first_overdraft: Option<i128>,
     pub(crate) is_frozen: bool,
-    pub(super) trail: Trail,
+    pub(super) trail: Trail<'a>,
 }
 
-impl Account {
+impl<'a> Account<'a> {
     pub(crate) const fn money(&self, units: i128) -> Money {
         Money {
             units,
@@ -53,9 +52,9 @@ impl Account {
             && self.balance <= UNITS_MAX - self.incoming
     }
 
-    pub(super) fn encode(&self) -> Writer {
-        let mut writer = Writer::default();
-        writer.text(&self.asset);
+    pub(super) fn write(&self, writer: &mut Writer) {
+        assert!(self.is_in_range(), "an account is out of range: {self:?}");
+        writer.text(self.asset);
         writer.number(self.decimals);
         for units in [self.balance, self.held, self.incoming] {
             writer.signed(units);
@@ -63,13 +62,12 @@ impl Account {
         writer.optional(self.overdraft);
         writer.optional(self.first_overdraft);
         writer.number(self.is_frozen);
-        self.trail.write(&mut writer);
-        writer
+        self.trail.write(writer);
     }
 
-    pub(super) fn read(reader: &mut Reader<'_>) -> Option<Self> {
+    pub(super) fn read(reader: &mut Reader<'a>) -> Option<Self> {
         let account = Self {
-            asset: SmallVec::from_slice(reader.text()?),
+            asset: reader.text()?,
             decimals: reader.number().filter(|&it| it <= DECIMALS_MAX)?,
             balance: reader.signed()?,
             held: reader.signed()?,
@@ -77,7 +75,10 @@ impl Account {
             overdraft: reader.optional()?,
             first_overdraft: reader.optional()?,
             is_frozen: reader.flag()?,
-            trail: Trail::read(reader)?,
+            trail: Trail {
+                stored: reader.rest(),
+                added: None,
+            },
         };
         account.is_in_range().then_some(account)
     }
@@ -88,46 +89,66 @@ impl Account {
 ///
 /// The links are the jump pointers of Myers, "An applicative random-access stack" (1983): the
 /// entries form complete binary trees, and this is the list of their roots with their heights.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) struct Trail(SmallVec<[(StreamId, u8); 4]>);
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) struct Trail<'a> {
+    /// Encoded roots. Each has its time as the distance from the one before.
+    stored: &'a [u8],
+    /// The root that follows them, in the same form.
+    added: Option<(StreamId, u8)>,
+}
 
-impl Trail {
-    /// The last entry that has moved the balance.
-    pub(super) fn last(&self) -> Option<StreamId> {
-        self.0.last().map(|root| root.0)
+#[derive(Clone, Copy)]
+struct Root {
+    entry: StreamId,
+    height: u8,
+    /// Where its encoding starts.
+    at: usize,
+}
+
+impl Trail<'_> {
+    /// The last stored entry that has moved the balance.
+    pub(super) fn last(self) -> Option<StreamId> {
+        self.last_roots()[2].map(|root| root.entry)
     }
 
-    /// Adds an entry, and returns its links.
+    /// Adds one entry to a trail that was read, and returns its links.
     pub(super) fn push(&mut self, entry: StreamId) -> Links {
-        let (previous, mut skip, mut height) = (self.last(), None, 0);
-        if let [.., (_, left), (_, right)] = self.0[..]
-            && left == right
-        {
-            self.0.truncate(self.0.len() - 2);
-            (skip, height) = (self.last(), left.saturating_add(1));
+        assert!(self.added.is_none(), "a call has one entry");
+        let [third, second, last] = self.last_roots();
+        let (before, skip, height) = match (second, last) {
+            (Some(left), Some(right)) if left.height == right.height => {
+                self.stored = &self.stored[..left.at];
+                (third, third, left.height.saturating_add(1))
+            }
+            _ => (last, None, 0),
+        };
+        let ms = entry.ms.wrapping_sub(before.map_or(0, |it| it.entry.ms));
+        self.added = Some((StreamId { ms, ..entry }, height));
+        Links {
+            previous: last.map(|it| it.entry),
+            skip: skip.map(|it| it.entry),
         }
-        self.0.push((entry, height));
-        Links { previous, skip }
     }
 
-    fn write(&self, writer: &mut Writer) {
-        let mut before_ms = 0;
-        for &(entry, height) in &self.0 {
-            writer.number(entry.ms.wrapping_sub(before_ms));
-            writer.number(entry.sequence);
+    fn last_roots(self) -> [Option<Root>; 3] {
+        let (mut reader, mut roots, mut ms) = (Reader(self.stored), [None; 3], 0_u64);
+        loop {
+            let at = self.stored.len() - reader.0.len();
+            let (Some(relative), Some(height)) = (reader.entry(), reader.number()) else {
+                return roots;
+            };
+            ms = ms.wrapping_add(relative.ms);
+            let entry = StreamId { ms, ..relative };
+            roots = [roots[1], roots[2], Some(Root { entry, height, at })];
+        }
+    }
+
+    fn write(self, writer: &mut Writer) {
+        writer.bytes(self.stored);
+        if let Some((relative, height)) = self.added {
+            writer.entry(relative);
             writer.number(height);
-            before_ms = entry.ms;
         }
-    }
-
-    fn read(reader: &mut Reader<'_>) -> Option<Self> {
-        let (mut trail, mut ms) = (Self::default(), 0_u64);
-        while !reader.0.is_empty() {
-            ms = ms.wrapping_add(reader.number()?);
-            let sequence = reader.number()?;
-            trail.0.push((StreamId { ms, sequence }, reader.number()?));
-        }
-        Some(trail)
     }
 }
 
@@ -137,17 +158,24 @@ mod tests {
 
     #[test]
     fn links_reach_any_of_a_million_entries_in_few_steps() {
-        let mut trail = Trail::default();
-        let entries = (0..1_000_000).map(|ms| StreamId { ms, sequence: 0 });
-        let links: Vec<Links> = entries.map(|entry| trail.push(entry)).collect();
-        assert!(trail.0.len() <= 20);
+        let mut stored = Vec::new();
+        let push = |ms| {
+            let (mut trail, mut writer) = (Trail::default(), Writer::default());
+            trail.stored = &stored;
+            let links = trail.push(StreamId { ms, sequence: 0 });
+            trail.write(&mut writer);
+            stored = writer.0;
+            links
+        };
+        let links: Vec<Links> = (0..1_000_000).map(push).collect();
+        assert!(stored.len() <= 20 * 5);
         for wanted_ms in (0..1_000_000).step_by(997) {
-            let (mut at, mut steps) = (trail.last().unwrap(), 0);
-            while at.ms > wanted_ms {
-                at = links[at.ms as usize].towards(wanted_ms).unwrap();
-                steps += 1;
+            let (mut at_ms, mut steps) = (999_999, 0);
+            while at_ms > wanted_ms {
+                let next = links[at_ms as usize].towards(|it| it.ms > wanted_ms);
+                (at_ms, steps) = (next.unwrap().ms, steps + 1);
             }
-            assert_eq!(at.ms, wanted_ms);
+            assert_eq!(at_ms, wanted_ms);
             assert!(steps <= 60, "{steps} steps to {wanted_ms}");
         }
     }

@@ -18,14 +18,35 @@ pub(crate) struct Amount(pub(super) i128);
 impl Amount {
     pub(crate) const ZERO: Self = Self(0);
 
-    /// Parses decimal text without a sign.
+    /// Parses decimal text without a sign. It may have an exponent, as in `4.3E-7`.
     pub(crate) fn parse(text: &[u8]) -> Option<Self> {
-        let whole = text.split(|&byte| byte == b'.').next()?;
+        let mut halves = text.splitn(2, |&byte| byte == b'e' || byte == b'E');
+        let (digits, exponent) = (halves.next()?, halves.next());
+        let whole = digits.split(|&byte| byte == b'.').next()?;
         if whole.len() > WHOLE_DIGITS_MAX || text.starts_with(b"-") {
             return None;
         }
-        let money = Money::parse(text)?;
-        Some(Self(money.units * unit_of(money.decimals)))
+        let money = Money::parse(digits)?;
+        let plain = Self(money.units * unit_of(money.decimals));
+        match exponent {
+            None => Some(plain),
+            Some(text) => plain.shifted(str::from_utf8(text).ok()?.parse().ok()?),
+        }
+    }
+
+    /// Whether a valid amount is written with an exponent.
+    pub(crate) fn has_exponent(text: &[u8]) -> bool {
+        text.iter().any(|byte| matches!(byte, b'e' | b'E'))
+    }
+
+    /// `None` if a digit would be lost, or the result is too large.
+    fn shifted(self, exponent: i8) -> Option<Self> {
+        let factor = 10_i128.checked_pow(exponent.unsigned_abs().into())?;
+        let number = match exponent {
+            0.. => self.0.checked_mul(factor)?,
+            _ => Some(self.0 / factor).filter(|it| it * factor == self.0)?,
+        };
+        (number <= UNITS_MAX / 10).then_some(Self(number))
     }
 
     /// `None` for a number that no payment can have.
@@ -44,7 +65,7 @@ impl Amount {
 }
 
 fn unit_of(decimals: u8) -> i128 {
-    10_i128.pow(u32::from(DECIMALS_MAX - decimals))
+    10_i64.pow(u32::from(DECIMALS_MAX - decimals)).into()
 }
 
 /// An amount of an asset, as replies and the journal show it.
@@ -114,17 +135,31 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_amount_is_plain_decimal_text() {
+    fn an_amount_is_exact_decimal_text() {
         let units = |text: &str| Amount::parse(text.as_bytes()).map(|it| it.in_units(2));
         for (text, wanted) in [("10", 1000), ("10.000", 1000), ("007.5", 750), ("0", 0)] {
             assert_eq!(units(text), Some(Some(wanted)), "{text}");
         }
+        for (text, wanted) in [
+            ("1e2", 10_000),
+            ("1E+2", 10_000),
+            ("4.3E-1", 43),
+            ("0E-8", 0),
+        ] {
+            assert_eq!(units(text), Some(Some(wanted)), "{text}");
+        }
+        for text in [
+            "1e", "e1", "1e19", "1e-19", "1e1.5", "1e1e1", "1e99", "1e999",
+        ] {
+            assert_eq!(units(text), None, "{text}");
+        }
+        assert_eq!(units("1E-3"), Some(None));
         assert_eq!(units("0.001"), Some(None));
         let largest = format!("{}.{}", "9".repeat(19), "9".repeat(18));
         assert_eq!(units(&largest), Some(None));
         let (longer, finer) = (format!("9{largest}"), format!("{largest}9"));
         for text in [
-            "", "-1", "+1", "1e2", "1,00", " 1", ".5", "5.", "1.2.3", "٣", &longer, &finer,
+            "", "-1", "+1", "1,00", " 1", ".5", "5.", "1.2.3", "٣", &longer, &finer,
         ] {
             assert_eq!(units(text), None, "{text}");
         }

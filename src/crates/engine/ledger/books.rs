@@ -1,22 +1,26 @@
-//! `Books`: read access to one ledger whose keys were found to belong together.
+//! `Books`: read access to one ledger. Each key is compared with the head before it is used.
+
+use std::cell::OnceCell;
 
 use holdfast_formats::Element;
 use holdfast_formats::rdb::StreamId;
-use smallvec::SmallVec;
 
-use super::Limits;
 use super::account::Account;
 use super::amount::{DECIMALS_MAX, Money};
 use super::codec::Reader;
-use super::head::{Due, Head, MARK_FIELD, Stamp};
+use super::fact::Occasion;
+use super::head::{Due, Head};
+use super::id::Id;
 use super::keys::{Name, Part};
-use super::record::{Hold, Id, Record};
-use crate::clock::Now;
+use super::moments::{Step, TOLERANCE_MS, signed_time_of};
+use super::record::{Hold, Record};
+use super::{LEVEL, Limits, level8, old_data};
+use crate::clock::ClockRecord;
 use crate::context::ReadContext;
 use crate::error::{CommandError, LedgerError};
-use crate::keyspace::Entry;
-use crate::number::DecimalBuffer;
+use crate::keyspace::{DatabaseIndex, Entry, Keyspace};
 use crate::value::{Collection as _, ValueRef};
+use crate::values::direction::Direction;
 use crate::values::hash::{HashRef, HashValue};
 use crate::values::stream::StreamValue;
 
@@ -24,13 +28,15 @@ use crate::values::stream::StreamValue;
 const ID_AHEAD_MS_MAX: i64 = 24 * 3_600_000;
 
 pub(crate) struct Books<'a> {
+    pub(super) keyspace: &'a Keyspace,
+    database: DatabaseIndex,
     pub(super) name: Name<'a>,
     pub(super) head: Head,
-    /// `None`, like all tables, for a ledger that OPEN is about to create.
+    /// `None` for a ledger that OPEN is about to create.
     pub(super) journal: Option<&'a StreamValue>,
-    tables: SmallVec<[(Part, ValueRef<'a>); 16]>,
-    pub(super) limits: Limits,
-    pub(crate) now: Now,
+    /// Most calls read two of them.
+    accounts: OnceCell<Option<HashRef<'a>>>,
+    pub(super) now: Occasion<'a>,
 }
 
 /// What LEDGER.SCAN lists.
@@ -40,70 +46,83 @@ pub(crate) enum Listing {
     Holds,
 }
 
+impl Listing {
+    /// The id of a listed hold as its entry has it, unless that is its field.
+    pub(crate) fn spelling_in(self, value: Element<'_>) -> Option<Vec<u8>> {
+        match (self, value) {
+            (Self::Holds, Element::Text(bytes)) => match Reader::whole(bytes, Record::read)? {
+                Record::Held(hold) => hold.spelling.map(<[u8]>::to_vec),
+                _ => None,
+            },
+            _ => None,
+        }
+    }
+}
+
 impl<'a> Books<'a> {
     /// The books of a ledger that exists.
     pub(crate) fn open(context: &ReadContext<'a>, name: &'a [u8]) -> Result<Self, LedgerError> {
-        let books = Self::open_or_new(context, name)?;
+        let books = Self::open_or_new(context, Name::new(name)?)?;
         books.check_exists()?;
         Ok(books)
     }
 
-    /// Like [`Self::open`], but gives empty books if none of the ledger's keys exists.
+    /// Like [`Self::open`], but gives empty books if there is nothing of the ledger.
     pub(super) fn open_or_new(
         context: &ReadContext<'a>,
-        name: &'a [u8],
+        name: Name<'a>,
     ) -> Result<Self, LedgerError> {
-        let keyspace = context.keyspace;
         let mut books = Self {
-            name: Name::new(name)?,
+            keyspace: context.keyspace,
+            database: context.database,
+            name,
             head: Head::default(),
             journal: None,
-            tables: SmallVec::new(),
-            limits: keyspace.options.ledger,
-            now: keyspace.now(),
+            accounts: OnceCell::new(),
+            now: Occasion::of(context.keyspace),
         };
-        let find = |key: &[u8]| keyspace.peek(context.database, keyspace.key(key));
-        let name = books.name;
-        let found = find(name.bytes);
-        let Some(entry) = found.filter(|it| Due::of(it.value()).is_some()) else {
-            return match Part::all().find(|&part| find(&name.key(part)).is_some()) {
-                Some(part) => Err(LedgerError::Broken(format!(
-                    "the key with its name was deleted or replaced, but the one that ends with `:{part}` is left"
-                ))),
-                None if found.is_some() => Err(CommandError::WrongType.into()),
-                None => Ok(books),
-            };
-        };
+        match books.find(&name.head_key()) {
+            Some(entry) if Due::of(entry.value()).is_some() => books.read_head(entry)?,
+            other => books.begin(other)?,
+        }
+        Ok(books)
+    }
+
+    fn read_head(&mut self, entry: &Entry) -> Result<(), LedgerError> {
         let problem = |text: &str| LedgerError::Broken(format!("the key with its name {text}"));
-        books.head = Head::decode(entry.value(), name.bytes)
+        self.head = Head::decode(entry.value(), self.name.bytes)
             .ok_or_else(|| problem("was renamed or edited"))?;
         if entry.has_deadline() {
             return Err(problem(HAS_TTL));
         }
-        books.verify(|part| find(&name.key(part)))?;
-        Ok(books)
-    }
-
-    /// Compares each key with its stamp.
-    fn verify(&mut self, find: impl Fn(Part) -> Option<&'a Entry>) -> Result<(), LedgerError> {
-        let value_of = |part| match find(part) {
-            None => Err(broken(part, "is missing")),
-            Some(entry) if entry.has_deadline() => Err(broken(part, HAS_TTL)),
-            Some(entry) => Ok(entry.value()),
-        };
         let end = (self.head.journal.last, self.head.journal.added_count);
-        self.journal = match value_of(Part::Journal)? {
+        self.journal = match self.value(Part::Journal)? {
             ValueRef::Stream(it) if (it.last_id(), it.entries_added()) == end => Some(it),
             _ => return Err(broken(Part::Journal, DIFFERS)),
         };
-        for (part, stamp) in self.head.stamps() {
-            let value = value_of(part)?;
-            if stamp_of(part, value) != Some(stamp) {
-                return Err(broken(part, DIFFERS));
-            }
-            self.tables.push((part, value));
+        match &self.head.marks {
+            Some(marks) => old_data::verify_marks(self, marks),
+            None => Ok(()),
         }
-        Ok(())
+    }
+
+    /// Consumers may have created the journal already, for their groups.
+    fn begin(&mut self, at_name: Option<&Entry>) -> Result<(), LedgerError> {
+        let is_left = |&part: &Part| match self.find(&self.name.key(part)) {
+            Some(entry) if part == Part::Journal && !entry.has_deadline() => {
+                StreamValue::of(entry.value()).is_none_or(|it| it.last_id() != StreamId::MIN)
+            }
+            found => found.is_some(),
+        };
+        if let Some(part) = Part::all().find(is_left) {
+            return Err(LedgerError::Broken(format!(
+                "the key with its name was deleted or replaced, but the one that ends with `:{part}` is left"
+            )));
+        }
+        if self.keyspace.format_level() < LEVEL {
+            self.head = level8::new_head();
+        }
+        at_name.map_or(Ok(()), |_| Err(CommandError::WrongType.into()))
     }
 
     pub(super) const fn check_exists(&self) -> Result<(), LedgerError> {
@@ -113,13 +132,24 @@ impl<'a> Books<'a> {
         }
     }
 
+    pub(super) const fn limits(&self) -> &'a Limits {
+        &self.keyspace.options.ledger
+    }
+
     /// The id of the journal's last entry.
     pub(crate) const fn last_entry(&self) -> StreamId {
         self.head.journal.last
     }
 
-    pub(crate) fn account(&self, name: &[u8]) -> Result<Option<Account>, LedgerError> {
-        self.field(Part::Accounts, name, Account::read)
+    pub(crate) fn account(&self, name: &[u8]) -> Result<Option<Account<'a>>, LedgerError> {
+        let accounts = match self.accounts.get() {
+            Some(&accounts) => accounts,
+            None => {
+                let accounts = self.hash(Part::Accounts)?;
+                *self.accounts.get_or_init(|| accounts)
+            }
+        };
+        field_of(Part::Accounts, accounts, name, Account::read)
     }
 
     pub(super) fn decimals(&self, asset: &[u8]) -> Result<Option<u8>, LedgerError> {
@@ -128,82 +158,170 @@ impl<'a> Books<'a> {
         })
     }
 
-    /// The record of an id. `None` means that the id was never used.
-    pub(crate) fn record(&self, id: &Id<'_>) -> Result<Option<Record>, LedgerError> {
-        if let Some(hold) = self.field(Part::Holds, &id.text, Record::read)? {
-            return Ok(Some(hold));
+    /// The id that a text names. A spelling that has a record of its own from release 0.7.0 is an id
+    /// of its own.
+    pub(crate) fn id<'t>(&self, text: &'t [u8]) -> Result<Id<'t>, LedgerError> {
+        let id = Id::parse(text)?;
+        if id.is_standard() {
+            return Ok(id);
         }
-        let Some(uuid) = id.uuid else {
-            return self.field(Part::Ids, &id.text, Record::read);
-        };
-        let time_ms = uuid.time_ms();
-        for generation in &self.head.generations {
-            let ((oldest_ms, newest_ms), part) =
-                (generation.ids_ms, Part::Generation(generation.number));
-            if (oldest_ms..=newest_ms).contains(&time_ms)
-                && let Some(record) = self.field(part, &uuid.field(), Record::read)?
-            {
-                return Ok(Some(record));
-            }
-        }
-        if Some(time_ms) <= self.head.forgotten_ms {
-            Err(LedgerError::TooOld)
-        } else if time_ms - ID_AHEAD_MS_MAX > self.now.wall_ms() {
-            Err(LedgerError::IdAhead)
-        } else {
-            Ok(None)
+        let exact = id.clone().exact();
+        match self.head.is_old() || self.stored_record(&exact)?.is_some() {
+            true => Ok(exact),
+            false => Ok(id),
         }
     }
 
+    /// The record of an id. `None` means that the id was never used.
+    pub(crate) fn record(&self, id: &Id<'_>) -> Result<Option<Record<'a>>, LedgerError> {
+        let record = self.stored_record(id)?;
+        match id.timed().map(|uuid| uuid.time_ms()) {
+            Some(_) if record.is_some() => Ok(record),
+            Some(ms) if self.head.generations.is_too_old(ms, &self.now) => Err(LedgerError::TooOld),
+            Some(ms) if ms - ID_AHEAD_MS_MAX > self.now.wall_ms => Err(LedgerError::IdAhead),
+            _ => Ok(record),
+        }
+    }
+
+    /// Like [`Self::record`], but `None` may also mean that the id was forgotten.
+    pub(super) fn stored_record(&self, id: &Id<'_>) -> Result<Option<Record<'a>>, LedgerError> {
+        if let Some(hold) = self.field(Part::Holds, id.field(), Record::read)? {
+            return Ok(Some(hold));
+        }
+        if let Some(uuid) = id.uuid7 {
+            for number in self.head.generations.covering(uuid.time_ms()) {
+                let record = self.field(Part::Generation(number), &uuid.field(), Record::read)?;
+                if record.is_some() {
+                    return Ok(record);
+                }
+            }
+        }
+        self.field(Part::Ids, id.field(), Record::read)
+    }
+
     /// A hold's amount, with the decimals of its asset.
-    pub(crate) fn amount_of(&self, hold: &Hold) -> Result<Money, LedgerError> {
-        let payer = self.account(&hold.from)?;
+    pub(crate) fn amount_of(&self, hold: &Hold<'_>) -> Result<Money, LedgerError> {
+        let payer = self.account(hold.from)?;
         let amount = payer.and_then(|it| Some(it.money(hold.amount.in_units(it.decimals)?)));
         amount.ok_or_else(|| broken(Part::Holds, EDITED))
     }
 
-    /// The id of the hold that expires first.
-    pub(super) fn first_to_expire(&self) -> Option<Vec<u8>> {
-        match self.table(Part::Deadlines)? {
-            ValueRef::SortedSet(set) => Some(set.at_rank(1)?.0.to_vec()),
-            _ => None,
+    pub(super) fn has_overdue_hold(&self) -> bool {
+        self.head
+            .deadline_ms
+            .is_some_and(|ms| ms <= self.now.log_ms)
+    }
+
+    /// The hash whose fields are the names.
+    pub(crate) fn listed(&self, listing: Listing) -> Result<Option<HashRef<'a>>, LedgerError> {
+        self.hash(match listing {
+            Listing::Accounts => Part::Accounts,
+            Listing::Holds => Part::Holds,
+        })
+    }
+
+    /// The steps of the clock that the head lacks, each with the log time that follows it.
+    pub(super) fn new_steps(&self) -> Vec<(Step, i64)> {
+        let (logged, newest) = (&self.keyspace.clock_records, self.keyspace.wall_clock);
+        let mut steps = Vec::new();
+        if self.journal.is_some() && newest.log_ms >= self.head.clock_ms {
+            let unlogged = Some(&newest).filter(|it| **it != logged.last());
+            let is_new = |it: &&ClockRecord| {
+                it.log_ms >= self.head.clock_ms && it.step_ms.abs() > TOLERANCE_MS
+            };
+            for it in logged.as_slice().iter().chain(unlogged).filter(is_new) {
+                steps.push((
+                    self.step(it.wall_ms - it.step_ms, it.wall_ms),
+                    it.log_ms + 1,
+                ));
+            }
+        }
+        // The ledger may have come from a group with another clock.
+        let last = steps.last().map(|it| &it.0).or(self.head.steps.last());
+        let last = last.filter(|it| it.last == self.last_entry());
+        let known_ms = last.map_or(signed_time_of(self.last_entry()), |it| it.after_ms);
+        if known_ms > self.now.wall_ms.saturating_add(TOLERANCE_MS) {
+            steps.push((self.step(known_ms, self.now.wall_ms), self.now.log_ms));
+        }
+        steps
+    }
+
+    fn step(&self, before_ms: i64, after_ms: i64) -> Step {
+        let mut step = Step {
+            last: self.last_entry(),
+            before_ms,
+            after_ms,
+            sure_until_ms: before_ms.min(after_ms),
+        };
+        if after_ms < before_ms && signed_time_of(step.last) > after_ms {
+            // Entries from the future have wrong times. The first one may have been archived.
+            let ms = u64::try_from(after_ms).unwrap_or(0);
+            let from = StreamId { ms, sequence: 0 };
+            let journal = self.journal.filter(|it| it.first_id() < from);
+            let first = journal.and_then(|it| it.range(from, step.last, Direction::Forward).next());
+            let first_ms = first.map_or(after_ms, |it| signed_time_of(it.id));
+            let written_ms = first_ms.saturating_add(step.size_ms() - TOLERANCE_MS);
+            step.sure_until_ms = written_ms.min(after_ms);
+        }
+        step
+    }
+
+    /// `None` if it is empty.
+    pub(super) fn table(&self, part: Part) -> Result<Option<ValueRef<'a>>, LedgerError> {
+        let len = self.head.len(part);
+        if len == 0 {
+            return Ok(None);
+        }
+        let value = self.value(part)?;
+        let found_len = match value {
+            ValueRef::SortedSet(set) if part == Part::Deadlines => set.len(),
+            ValueRef::Hash(hash) if part != Part::Deadlines => hash.len(),
+            _ => 0,
+        };
+        match found_len as u64 == len {
+            true => Ok(Some(value)),
+            false => Err(broken(part, DIFFERS)),
         }
     }
 
-    /// The hash whose fields are the names, apart from the empty one.
-    pub(crate) fn listed(&self, listing: Listing) -> Option<HashRef<'a>> {
-        HashValue::of(self.table(match listing {
-            Listing::Accounts => Part::Accounts,
-            Listing::Holds => Part::Holds,
-        })?)
+    /// Checks that a table is as the head says, even if it should be empty.
+    pub(super) fn verify(&self, part: Part) -> Result<(), LedgerError> {
+        match self.table(part)? {
+            None if self.find(&self.name.key(part)).is_some() => Err(broken(part, DIFFERS)),
+            _ => Ok(()),
+        }
     }
 
-    fn table(&self, part: Part) -> Option<ValueRef<'a>> {
-        self.tables.iter().find(|it| it.0 == part).map(|it| it.1)
+    pub(super) fn hash(&self, part: Part) -> Result<Option<HashRef<'a>>, LedgerError> {
+        Ok(self.table(part)?.and_then(HashValue::of))
     }
 
-    fn field<T>(
+    pub(super) fn field<T>(
         &self,
         part: Part,
         name: &[u8],
-        read: impl FnOnce(&mut Reader<'_>) -> Option<T>,
+        read: impl FnOnce(&mut Reader<'a>) -> Option<T>,
     ) -> Result<Option<T>, LedgerError> {
-        let found = match self.table(part) {
-            Some(ValueRef::Hash(hash)) if name != MARK_FIELD => hash.get(name),
-            _ => None,
-        };
-        let decode =
-            |value: Element<'_>| Reader::whole(value.to_bytes(&mut DecimalBuffer::new()), read);
-        found
-            .map(|value| decode(value).ok_or_else(|| broken(part, EDITED)))
-            .transpose()
+        field_of(part, self.hash(part)?, name, read)
+    }
+
+    fn value(&self, part: Part) -> Result<ValueRef<'a>, LedgerError> {
+        match self.find(&self.name.key(part)) {
+            None => Err(broken(part, "is missing")),
+            Some(entry) if entry.has_deadline() => Err(broken(part, HAS_TTL)),
+            Some(entry) => Ok(entry.value()),
+        }
+    }
+
+    fn find(&self, key: &[u8]) -> Option<&'a Entry> {
+        self.keyspace.peek(self.database, self.keyspace.key(key))
     }
 
     /// Checks a new name or id against its limit.
     pub(super) fn check_name(&self, what: &'static str, name: &[u8]) -> Result<(), LedgerError> {
         match name.len() {
             0 => Err(LedgerError::Empty(what)),
-            len if len > self.limits.name_bytes_max => {
+            len if len > self.limits().name_bytes_max => {
                 Err(LedgerError::Exceeds(what, "name-bytes"))
             }
             _ => Ok(()),
@@ -212,29 +330,37 @@ impl<'a> Books<'a> {
 
     /// Checks that there is memory for something new.
     pub(super) fn check_memory(&self) -> Result<(), LedgerError> {
-        match self.limits.is_out_of_memory {
+        match self.keyspace.ledger_sender.is_out_of_memory {
             true => Err(CommandError::OutOfMemory.into()),
             false => Ok(()),
         }
     }
 }
 
-const HAS_TTL: &str = "has a TTL; remove it with PERSIST or HPERSIST";
-const DIFFERS: &str = "was changed by another command, or is of another moment";
-pub(super) const EDITED: &str = "was edited by another command";
-
-pub(super) fn broken(part: Part, problem: &str) -> LedgerError {
-    LedgerError::Broken(format!("its key that ends with `:{part}` {problem}"))
+/// No value of a ledger is the text of an integer.
+fn field_of<'a, T>(
+    part: Part,
+    hash: Option<HashRef<'a>>,
+    name: &[u8],
+    read: impl FnOnce(&mut Reader<'a>) -> Option<T>,
+) -> Result<Option<T>, LedgerError> {
+    match hash
+        .filter(|_| !name.is_empty())
+        .and_then(|it| it.get(name))
+    {
+        None => Ok(None),
+        Some(Element::Text(bytes)) if let Some(value) = Reader::whole(bytes, read) => {
+            Ok(Some(value))
+        }
+        Some(_) => Err(broken(part, EDITED)),
+    }
 }
 
-/// The stamp of a hash or of the deadlines. There the mark is a negative score, and so comes first.
-fn stamp_of(part: Part, value: ValueRef<'_>) -> Option<Stamp> {
-    let (mark, len) = match (part, value) {
-        (Part::Deadlines, ValueRef::SortedSet(set)) => (-set.score(MARK_FIELD)? as i64, set.len()),
-        (Part::Deadlines, _) => return None,
-        (_, ValueRef::Hash(hash)) => (hash.get(MARK_FIELD)?.as_integer()?, hash.len()),
-        _ => return None,
-    };
-    let len = len as u64;
-    Some(Stamp { mark, len })
+const HAS_TTL: &str = "has a TTL; remove it with PERSIST or HPERSIST";
+pub(super) const DIFFERS: &str = "was changed by another command, or is of another moment";
+pub(super) const EDITED: &str = "was edited by another command";
+
+#[cold]
+pub(super) fn broken(part: Part, problem: &str) -> LedgerError {
+    LedgerError::Broken(format!("its key that ends with `:{part}` {problem}"))
 }

@@ -1,17 +1,38 @@
-//! The encoding of heads, accounts and records: a row of LEB128 numbers and counted texts.
+//! The encoding of all that a ledger stores and logs: a row of LEB128 numbers, words and counted texts.
 //!
-//! Anybody who may write a key can store other bytes in it, so reading never trusts them.
+//! The bytes may come from a file or from another server, so reading never trusts them.
+
+use std::ops::Range;
 
 use holdfast_formats::rdb::StreamId;
-use smallvec::SmallVec;
+use uuid::Uuid;
 
 use super::amount::UNITS_MAX;
+use super::id::{self, UuidText};
 
-/// An encoded value.
+/// Encoded values.
 #[derive(Debug, Default)]
-pub(super) struct Writer(pub(super) SmallVec<[u8; 128]>);
+pub(super) struct Writer(pub(super) Vec<u8>);
 
 impl Writer {
+    pub(super) fn with_capacity(bytes: usize) -> Self {
+        Self(Vec::with_capacity(bytes))
+    }
+
+    /// Returns where the bytes of `write` lie.
+    #[inline]
+    pub(super) fn span(&mut self, write: impl FnOnce(&mut Self)) -> Range<usize> {
+        let start = self.0.len();
+        write(self);
+        start..self.0.len()
+    }
+
+    #[inline]
+    pub(super) fn bytes(&mut self, bytes: &[u8]) {
+        self.0.extend_from_slice(bytes);
+    }
+
+    #[inline]
     pub(super) fn number(&mut self, number: impl Into<u128>) {
         let mut rest = number.into();
         while rest >= 0x80 {
@@ -22,25 +43,47 @@ impl Writer {
     }
 
     /// A number whose lowest bit is its sign.
+    #[inline]
     pub(super) fn signed(&mut self, number: impl Into<i128>) {
         let number = number.into();
         self.number(number.unsigned_abs() << 1 | u128::from(number < 0));
     }
 
     /// A number that is not negative, or -1 for none.
+    #[inline]
     pub(super) fn optional(&mut self, number: Option<impl Into<i128>>) {
         self.signed(number.map_or(-1, Into::into));
     }
 
-    pub(super) fn checksum(&mut self, checksum: u64) {
-        self.0.extend_from_slice(&checksum.to_le_bytes());
+    /// Eight bytes, which are faster than a number.
+    #[inline]
+    pub(super) fn word(&mut self, word: u64) {
+        self.bytes(&word.to_le_bytes());
     }
 
+    #[inline]
+    pub(super) fn time(&mut self, ms: i64) {
+        self.word(ms.cast_unsigned());
+    }
+
+    #[inline]
     pub(super) fn text(&mut self, text: &[u8]) {
         self.number(text.len() as u64);
-        self.0.extend_from_slice(text);
+        self.bytes(text);
     }
 
+    /// A text that is not empty. A UUID in its standard spelling is an empty text and 16 bytes.
+    pub(super) fn id(&mut self, text: &[u8]) {
+        match id::standard_uuid(text) {
+            Some(uuid) => {
+                self.text(b"");
+                self.bytes(uuid.as_bytes());
+            }
+            None => self.text(text),
+        }
+    }
+
+    #[inline]
     pub(super) fn entry(&mut self, id: StreamId) {
         self.number(id.ms);
         self.number(id.sequence);
@@ -53,6 +96,7 @@ pub(super) struct Reader<'a>(pub(super) &'a [u8]);
 
 impl<'a> Reader<'a> {
     /// Reads all of `bytes` with `read`.
+    #[inline]
     pub(super) fn whole<T>(
         bytes: &'a [u8],
         read: impl FnOnce(&mut Self) -> Option<T>,
@@ -61,19 +105,36 @@ impl<'a> Reader<'a> {
         read(&mut reader).filter(|_| reader.0.is_empty())
     }
 
+    #[inline]
+    pub(super) fn rest(&mut self) -> &'a [u8] {
+        std::mem::take(&mut self.0)
+    }
+
+    #[inline]
     pub(super) fn number<T: TryFrom<u128>>(&mut self) -> Option<T> {
-        let mut number = 0;
-        for shift in (0..u128::BITS).step_by(7) {
+        match *self.0.split_off_first()? {
+            byte @ ..0x80 => u128::from(byte),
+            byte => self.long_number(byte)?,
+        }
+        .try_into()
+        .ok()
+    }
+
+    fn long_number(&mut self, first: u8) -> Option<u128> {
+        let (mut number, mut shift) = (u128::from(first & 0x7f), 7);
+        while shift < u128::BITS {
             let byte = *self.0.split_off_first()?;
             number |= u128::from(byte & 0x7f) << shift;
             if byte < 0x80 {
-                return number.try_into().ok();
+                return Some(number);
             }
+            shift += 7;
         }
         None
     }
 
     /// It has at most 38 digits.
+    #[inline]
     pub(super) fn signed<T: TryFrom<i128>>(&mut self) -> Option<T> {
         let number: u128 = self.number()?;
         let size = i128::try_from(number >> 1)
@@ -82,6 +143,7 @@ impl<'a> Reader<'a> {
         if number & 1 == 0 { size } else { -size }.try_into().ok()
     }
 
+    #[inline]
     pub(super) fn optional<T: TryFrom<i128>>(&mut self) -> Option<Option<T>> {
         match self.signed::<i128>()? {
             -1 => Some(None),
@@ -90,19 +152,39 @@ impl<'a> Reader<'a> {
         }
     }
 
+    #[inline]
     pub(super) fn flag(&mut self) -> Option<bool> {
         Some(self.number::<u8>()? != 0)
     }
 
-    pub(super) fn checksum(&mut self) -> Option<u64> {
+    #[inline]
+    pub(super) fn word(&mut self) -> Option<u64> {
         Some(u64::from_le_bytes(self.0.split_off(..8)?.try_into().ok()?))
     }
 
+    #[inline]
+    pub(super) fn time(&mut self) -> Option<i64> {
+        self.word().map(u64::cast_signed)
+    }
+
+    #[inline]
     pub(super) fn text(&mut self) -> Option<&'a [u8]> {
         let len: usize = self.number()?;
         self.0.split_off(..len)
     }
 
+    /// A UUID is spelled out in `room`.
+    pub(super) fn id(&mut self, room: &'a mut UuidText) -> Option<&'a [u8]> {
+        match self.text()? {
+            b"" => {
+                *room = id::spell(Uuid::from_slice(self.0.split_off(..16)?).ok()?);
+                Some(room)
+            }
+            text => Some(text),
+        }
+    }
+
+    #[inline]
     pub(super) fn entry(&mut self) -> Option<StreamId> {
         Some(StreamId {
             ms: self.number()?,

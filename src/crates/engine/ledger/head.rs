@@ -1,34 +1,36 @@
 //! The head: the string at a ledger's name. Every change rewrites it, because reads, leases and
 //! WATCH see only the key that a command names.
 //!
-//! It has a stamp of each other key, so a key that was deleted or restored alone is noticed in
-//! constant time.
+//! It has the length of each table and the end of the journal. A table that is empty has no key.
 
 use holdfast_formats::rdb::StreamId;
-use smallvec::SmallVec;
 
 use super::codec::{Reader, Writer};
+use super::generations::{Generation, Generations};
 use super::keys::{GENERATIONS_MAX, Part};
+use super::moments::Step;
+use super::old_data::{self, Marks};
 use crate::value::ValueRef;
 use crate::values::string::StringRef;
 
-/// Starts every head. The last byte is the version of the ledger's format.
-const TAG: &[u8] = b"\xffLEDGER1";
-
-/// The field or member that holds a table's mark. No name or id is empty.
-pub(super) const MARK_FIELD: &[u8] = b"";
+/// Starts every head. The version of the ledger's format follows.
+pub(super) const TAG: &[u8] = b"\xffLEDGER";
+const VERSION: u8 = b'2';
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Head {
     /// When the first open hold expires, in the log's time.
     pub(super) deadline_ms: Option<i64>,
-    /// The newest time in an id that was forgotten.
-    pub(super) forgotten_ms: Option<i64>,
     pub(super) journal: JournalEnd,
-    /// In the order of [`Part::TABLES`].
-    tables: [Stamp; Part::TABLES.len()],
+    /// By [`Part::table_index`].
+    pub(super) lens: [u64; Part::TABLES_MAX],
+    pub(super) generations: Generations,
     /// Oldest first.
-    pub(super) generations: SmallVec<[Generation; 8]>,
+    pub(super) steps: Vec<Step>,
+    /// The clock records before this log time are of no concern, or are among the steps.
+    pub(super) clock_ms: i64,
+    /// Only a ledger in the format of release 0.7.0 has them.
+    pub(super) marks: Option<Box<Marks>>,
 }
 
 /// What trimming leaves alone.
@@ -40,136 +42,130 @@ pub(super) struct JournalEnd {
     pub(super) check: u64,
 }
 
-/// One state of a hash or sorted set.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) struct Stamp {
-    /// A random number that each change also stores in the key.
-    pub(super) mark: i64,
-    pub(super) len: u64,
-}
-
-/// The records of UUIDv7 ids that were made during one period, and are forgotten together.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Generation {
-    pub(super) number: u8,
-    pub(super) stamp: Stamp,
-    pub(super) started_ms: i64,
-    /// When its last record was made.
-    pub(super) changed_ms: i64,
-    /// The oldest and the newest time in its ids.
-    pub(super) ids_ms: (i64, i64),
-}
-
-impl Generation {
-    /// The time from which its age counts.
-    pub(super) fn latest_ms(&self) -> i64 {
-        self.changed_ms.max(self.ids_ms.1)
-    }
-}
-
 impl Head {
-    /// The stamp of a table or of a generation that exists.
-    pub(super) fn stamp_mut(&mut self, part: Part) -> &mut Stamp {
-        let generations = self.generations.iter_mut();
-        let generations = generations.map(|it| (Part::Generation(it.number), &mut it.stamp));
-        let mut all = Part::TABLES
-            .into_iter()
-            .zip(&mut self.tables)
-            .chain(generations);
-        all.find(|it| it.0 == part).expect("the part has a stamp").1
+    pub(super) const fn is_old(&self) -> bool {
+        self.marks.is_some()
     }
 
-    pub(super) fn stamps(&self) -> impl Iterator<Item = (Part, Stamp)> {
-        let generations = self.generations.iter();
-        let generations = generations.map(|it| (Part::Generation(it.number), it.stamp));
-        Part::TABLES.into_iter().zip(self.tables).chain(generations)
+    pub(super) const fn len(&self, table: Part) -> u64 {
+        self.lens[table.table_index()]
     }
 
-    pub(super) fn encode(&self, name: &[u8]) -> Writer {
-        let mut writer = Writer(TAG.into());
-        writer.optional(self.deadline_ms);
-        writer.optional(self.generations.iter().map(Generation::latest_ms).min());
+    /// Its hashes and its sorted set.
+    pub(super) fn tables(&self) -> impl Iterator<Item = Part> {
+        let generations = self.generations.kept.iter();
+        let generations = generations.map(|it| Part::Generation(it.number));
+        Part::TABLES.into_iter().chain(generations)
+    }
+
+    /// Each call reads and writes a head, so it is made of words.
+    pub(super) fn write(&self, name: &[u8], writer: &mut Writer) {
+        writer.bytes(TAG);
+        writer.number(VERSION);
+        writer.time(self.deadline_ms.unwrap_or(-1));
+        writer.time(self.generations.changed_ms_min().unwrap_or(-1));
         writer.text(name);
-        writer.optional(self.forgotten_ms);
-        writer.entry(self.journal.last);
-        writer.number(self.journal.added_count);
-        writer.checksum(self.journal.check);
-        self.tables
-            .iter()
-            .for_each(|stamp| stamp.write(&mut writer));
-        for generation in &self.generations {
-            writer.number(generation.number);
-            generation.stamp.write(&mut writer);
-            let (oldest_ms, newest_ms) = generation.ids_ms;
-            for ms in [
-                generation.started_ms,
-                generation.changed_ms,
-                oldest_ms,
-                newest_ms,
-            ] {
-                writer.signed(ms);
+        let end = self.journal;
+        for word in [end.last.ms, end.last.sequence, end.added_count, end.check] {
+            writer.word(word);
+        }
+        writer.time(self.clock_ms);
+        writer.number(self.generations.kept.len() as u64);
+        for it in &self.generations.kept {
+            writer.number(it.number);
+            for ms in [it.started_ms, it.changed_ms, it.ids_ms.0, it.ids_ms.1] {
+                writer.time(ms);
             }
         }
-        writer
+        self.tables().for_each(|table| writer.word(self.len(table)));
+        writer.number(self.generations.forgotten.len() as u64);
+        for &(oldest_ms, newest_ms) in &self.generations.forgotten {
+            writer.time(oldest_ms);
+            writer.time(newest_ms);
+        }
+        self.steps.iter().for_each(|step| write_step(step, writer));
     }
 
     /// `None` unless it is the head of the ledger with this name.
     pub(super) fn decode(value: ValueRef<'_>, name: &[u8]) -> Option<Self> {
         let reader = &mut Reader(after_tag(value)?);
-        let deadline_ms = Due::read(reader)?.deadline_ms;
+        let due = Due::read(reader)?;
         reader.text().filter(|&own| own == name)?;
         let mut head = Self {
-            deadline_ms,
-            forgotten_ms: reader.optional()?,
-            journal: JournalEnd {
-                last: reader.entry()?,
-                added_count: reader.number()?,
-                check: reader.checksum()?,
-            },
+            deadline_ms: due.deadline_ms,
             ..Self::default()
         };
-        for stamp in &mut head.tables {
-            *stamp = Stamp::read(reader)?;
-        }
-        while !reader.0.is_empty() {
-            let is_new = |number: &u8| head.generations.iter().all(|it| it.number != *number);
-            let generation = Generation {
-                number: reader
-                    .number()
-                    .filter(|&it| it < GENERATIONS_MAX)
-                    .filter(is_new)?,
-                stamp: Stamp::read(reader)?,
-                started_ms: reader.signed()?,
-                changed_ms: reader.signed()?,
-                ids_ms: (reader.signed()?, reader.signed()?),
-            };
-            head.generations.push(generation);
+        match due.is_old {
+            true => old_data::read_head(&mut head, reader)?,
+            false => head.read(reader)?,
         }
         Some(head)
     }
-}
 
-impl Stamp {
-    fn write(self, writer: &mut Writer) {
-        writer.signed(self.mark);
-        writer.number(self.len);
+    fn read(&mut self, reader: &mut Reader<'_>) -> Option<()> {
+        let (ms, sequence) = (reader.word()?, reader.word()?);
+        self.journal = JournalEnd {
+            last: StreamId { ms, sequence },
+            added_count: reader.word()?,
+            check: reader.word()?,
+        };
+        self.clock_ms = reader.time()?;
+        for _ in 0..reader.number::<u8>()? {
+            self.add_generation(Generation {
+                number: reader.number()?,
+                started_ms: reader.time()?,
+                changed_ms: reader.time()?,
+                ids_ms: (reader.time()?, reader.time()?),
+            })?;
+        }
+        let mut lens = self.lens;
+        for table in self.tables() {
+            lens[table.table_index()] = reader.word()?;
+        }
+        self.lens = lens;
+        for _ in 0..reader.number::<u8>()? {
+            let times = (reader.time()?, reader.time()?);
+            self.generations.forgotten.push(times);
+        }
+        while !reader.0.is_empty() {
+            self.steps.push(read_step(reader)?);
+        }
+        Some(())
     }
 
-    fn read(reader: &mut Reader<'_>) -> Option<Self> {
-        Some(Self {
-            mark: reader.signed()?,
-            len: reader.number()?,
-        })
+    /// `None` if its number is invalid or taken.
+    pub(super) fn add_generation(&mut self, new: Generation) -> Option<()> {
+        let kept = &mut self.generations.kept;
+        let is_free = new.number < GENERATIONS_MAX && kept.iter().all(|it| it.number != new.number);
+        is_free.then(|| kept.push(new))
     }
 }
 
-/// The times at the start of a head, by which each node indexes it.
+pub(super) fn write_step(step: &Step, writer: &mut Writer) {
+    writer.entry(step.last);
+    for ms in [step.before_ms, step.after_ms, step.sure_until_ms] {
+        writer.time(ms);
+    }
+}
+
+pub(super) fn read_step(reader: &mut Reader<'_>) -> Option<Step> {
+    Some(Step {
+        last: reader.entry()?,
+        before_ms: reader.time()?,
+        after_ms: reader.time()?,
+        sure_until_ms: reader.time()?,
+    })
+}
+
+/// The start of a head, by which each node indexes it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Due {
     /// When the first hold expires.
     pub(crate) deadline_ms: Option<i64>,
     /// The time from which the age of the oldest generation counts.
     pub(crate) ids_ms: Option<i64>,
+    /// It has the format of release 0.7.0.
+    pub(crate) is_old: bool,
 }
 
 impl Due {
@@ -180,9 +176,16 @@ impl Due {
     }
 
     fn read(reader: &mut Reader<'_>) -> Option<Self> {
+        let time = |reader: &mut Reader<'_>| reader.time().map(|ms| (ms >= 0).then_some(ms));
+        let (deadline_ms, ids_ms, is_old) = match reader.number()? {
+            old_data::VERSION => (reader.optional()?, reader.optional()?, true),
+            VERSION => (time(reader)?, time(reader)?, false),
+            _ => return None,
+        };
         Some(Self {
-            deadline_ms: reader.optional()?,
-            ids_ms: reader.optional()?,
+            deadline_ms,
+            ids_ms,
+            is_old,
         })
     }
 }
@@ -190,7 +193,7 @@ impl Due {
 /// Whether a string is the head of a ledger.
 #[must_use]
 pub fn is_head(string: &[u8]) -> bool {
-    string.starts_with(TAG)
+    Due::of(ValueRef::String(StringRef::Whole(string))).is_some()
 }
 
 #[inline]

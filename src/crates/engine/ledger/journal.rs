@@ -1,17 +1,24 @@
 //! The entries of a ledger's journal, which alone suffice to rebuild its books. The server writes
 //! them; statements and the doctor read them.
 //!
-//! Every entry ends with the field `check`, a checksum of itself and of the previous entry's.
+//! The journal stores an entry `packed` into one value, and a reader gets it as `text`. Release 0.7.0
+//! stored the text. Every entry ends with a checksum of itself and of the previous entry's.
 
-use std::borrow::Cow;
+mod packed;
+mod text;
 
+use holdfast_formats::Element;
 use holdfast_formats::rdb::StreamId;
 use smallvec::SmallVec;
-use twox_hash::XxHash3_64;
+
+pub use packed::PACKED_FIELD;
+pub(super) use packed::pack;
+pub use text::Words;
 
 use super::amount::Money;
-use crate::commands::stream::ids;
-use crate::number::{DecimalBuffer, parse_i64};
+use super::codec::Writer;
+use crate::number::parse_i64;
+use crate::values::stream::Entry;
 
 /// What an entry records.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -51,7 +58,7 @@ pub struct Payment<'a> {
     /// Empty if there is none.
     pub memo: &'a [u8],
     /// In the order in which they ran.
-    pub legs: Vec<Leg<'a>>,
+    pub legs: SmallVec<[Leg<'a>; 1]>,
 }
 
 /// An amount that has moved from one account to another.
@@ -107,47 +114,7 @@ pub struct Reservation<'a> {
 /// How an unlimited overdraft is shown.
 pub(crate) const UNLIMITED: &[u8] = b"unlimited";
 
-/// The fields of a leg. From the second leg on, `.2` and so on follows each name.
-const LEG_FIELDS: [&str; 8] = [
-    "asset",
-    "from",
-    "to",
-    "amount",
-    "from-balance",
-    "to-balance",
-    "from-links",
-    "to-links",
-];
-
 impl<'a> Change<'a> {
-    /// Parses an entry's names and values, which alternate. `None` if no ledger has written them.
-    #[must_use]
-    pub fn parse(entry: StreamId, words: &'a [impl AsRef<[u8]>]) -> Option<Self> {
-        let source = &mut Source {
-            entry,
-            words: words.iter().map(AsRef::as_ref).collect(),
-            at: 0,
-        };
-        let change = match source.take("kind")? {
-            b"open" => Self::Open(
-                source.terms()?,
-                parse_i64(source.take("decimals")?)?.try_into().ok()?,
-            ),
-            b"set" => Self::Set(source.terms()?, source.take("frozen")? == b"yes"),
-            b"transfer" => Self::Transfer(source.payment()?),
-            b"capture" => Self::Capture(source.payment()?, source.money("held")?),
-            b"hold" => Self::Hold(
-                source.reservation()?,
-                source.take("memo")?,
-                parse_i64(source.take("deadline")?),
-            ),
-            b"void" => Self::Void(source.reservation()?),
-            b"expire" => Self::Expire(source.reservation()?),
-            _ => return None,
-        };
-        source.take("check").map(|_| change)
-    }
-
     /// The money that it has moved.
     #[must_use]
     pub const fn payment(&self) -> Option<&Payment<'a>> {
@@ -156,37 +123,41 @@ impl<'a> Change<'a> {
             _ => None,
         }
     }
+}
 
-    /// The entry with this id, and its check.
-    pub(super) fn to_entry(&self, entry: StreamId, previous_check: u64) -> (Words, u64) {
-        let mut words = Words::new(entry);
-        match self {
-            Self::Open(terms, decimals) => {
-                words.terms("open", terms);
-                words.field("decimals", DecimalBuffer::new().format((*decimals).into()));
-            }
-            Self::Set(terms, is_frozen) => {
-                words.terms("set", terms);
-                words.field("frozen", if *is_frozen { b"yes" } else { b"no" });
-            }
-            Self::Transfer(payment) => words.payment("transfer", payment, entry),
-            Self::Capture(payment, held) => {
-                words.payment("capture", payment, entry);
-                words.field("held", &held.text());
-            }
-            Self::Hold(reservation, memo, deadline_ms) => {
-                words.reservation("hold", reservation);
-                words.field("memo", memo);
-                let deadline = deadline_ms.map(|ms| ms.to_string()).unwrap_or_default();
-                words.field("deadline", deadline.as_bytes());
-            }
-            Self::Void(reservation) => words.reservation("void", reservation),
-            Self::Expire(reservation) => words.reservation("expire", reservation),
-        }
-        let check = words.check(previous_check);
-        words.field("check", DecimalBuffer::new().format(check.cast_signed()));
-        (words, check)
+impl Links {
+    /// The link to follow in a search for the last entry that is not later than some moment.
+    pub(super) fn towards(self, is_later: impl Fn(StreamId) -> bool) -> Option<StreamId> {
+        self.skip.filter(|&skip| is_later(skip)).or(self.previous)
     }
+}
+
+/// The text of an entry that is stored as this one field and value. `None` if no ledger has packed it.
+#[must_use]
+pub fn shown(entry: StreamId, field: &[u8], value: &[u8]) -> Option<Words> {
+    let room = &mut [0; _];
+    let unpacked = (field == PACKED_FIELD).then(|| packed::unpack(entry, value, room))?;
+    let (change, user, check) = unpacked?;
+    let mut words = Words::of(entry, &change);
+    words.end(Some(user), check);
+    Some(words)
+}
+
+/// Calls `read` with what a stored entry records, in either form.
+pub(super) fn read<T>(entry: &Entry<'_>, read: impl FnOnce(&Change<'_>) -> T) -> Option<T> {
+    if let Some((Element::Text(PACKED_FIELD), Element::Text(value))) = entry.pairs().next() {
+        return Some(read(&packed::unpack(entry.id, value, &mut [0; _])?.0));
+    }
+    let elements = entry.pairs().flat_map(<[_; 2]>::from);
+    let words: Vec<_> = elements.map(|it| it.to_vec()).collect();
+    Some(read(&Change::parse(entry.id, &words)?))
+}
+
+/// The user in the text of an entry. Those of release 0.7.0 have none.
+#[must_use]
+pub fn user_of(words: &[impl AsRef<[u8]>]) -> Option<&[u8]> {
+    let [name, user, _, _] = words.last_chunk()?;
+    (name.as_ref() == b"user").then(|| user.as_ref())
 }
 
 /// Returns an entry's check if it follows from the previous entry's, which is 0 before the first.
@@ -195,210 +166,19 @@ pub fn verify(previous_check: u64, entry: StreamId, words: &[impl AsRef<[u8]>]) 
     let [fields @ .., name, stated] = words else {
         return None;
     };
-    let mut words = Words::new(entry);
-    fields.iter().for_each(|word| words.push(word.as_ref()));
-    let check = words.check(previous_check);
+    let check = match user_of(words) {
+        None => Words::from_fields(entry, fields).check(previous_check),
+        Some(user) => {
+            let change = Change::parse(entry, words)?;
+            let check = pack(entry, &change, user, previous_check, &mut Writer::default());
+            // Parsing accepts other spellings too.
+            let mut own = Words::of(entry, &change);
+            own.end(Some(user), check);
+            let is_exact = own.iter().skip(1).eq(words.iter().map(AsRef::as_ref));
+            is_exact.then_some(check)?
+        }
+    };
     let is_valid =
         name.as_ref() == b"check" && parse_i64(stated.as_ref()) == Some(check.cast_signed());
     is_valid.then_some(check)
-}
-
-impl Links {
-    /// The link to follow in a search for the last entry of the millisecond `ms` or before.
-    pub(super) fn towards(self, ms: u64) -> Option<StreamId> {
-        self.skip.filter(|skip| skip.ms > ms).or(self.previous)
-    }
-
-    /// Each link is an id whose time counts backwards from `entry`.
-    fn text(self, entry: StreamId) -> SmallVec<[u8; 40]> {
-        let mut text = SmallVec::new();
-        for link in [self.previous, self.skip].into_iter().flatten() {
-            if !text.is_empty() {
-                text.push(b' ');
-            }
-            let ms = entry.ms.wrapping_sub(link.ms);
-            text.extend_from_slice(&ids::text(StreamId { ms, ..link }));
-        }
-        text
-    }
-
-    fn parse(text: &[u8], entry: StreamId) -> Option<Self> {
-        let mut links = [None; 2];
-        let words = text.split(|&byte| byte == b' ').filter(|it| !it.is_empty());
-        for (link, word) in links.iter_mut().zip(words) {
-            let relative = ids::parse(word, 0).ok()?;
-            let ms = entry.ms.checked_sub(relative.ms)?;
-            *link = Some(Some(StreamId { ms, ..relative }).filter(|&it| it < entry)?);
-        }
-        let [previous, skip] = links;
-        Some(Self { previous, skip })
-    }
-}
-
-/// An entry's id, names and values. Each follows its length, which makes them the input of `check`.
-#[derive(Debug)]
-pub(super) struct Words(Vec<u8>);
-
-impl Words {
-    fn new(entry: StreamId) -> Self {
-        let mut words = Self(Vec::with_capacity(512));
-        words.push(&ids::text(entry));
-        words
-    }
-
-    pub(super) fn iter(&self) -> impl Iterator<Item = &[u8]> {
-        let mut rest = &self.0[..];
-        std::iter::from_fn(move || {
-            let len = u32::from_le_bytes(rest.split_off(..4)?.try_into().ok()?);
-            rest.split_off(..len as usize)
-        })
-    }
-
-    /// It has 63 bits, so that a stream stores it as an integer.
-    fn check(&self, previous_check: u64) -> u64 {
-        XxHash3_64::oneshot_with_seed(previous_check, &self.0) >> 1
-    }
-
-    fn push(&mut self, word: &[u8]) {
-        self.0.extend_from_slice(&(word.len() as u32).to_le_bytes());
-        self.0.extend_from_slice(word);
-    }
-
-    fn field(&mut self, name: &str, value: &[u8]) {
-        self.push(name.as_bytes());
-        self.push(value);
-    }
-
-    fn terms(&mut self, kind: &str, terms: &Terms<'_>) {
-        self.field("kind", kind.as_bytes());
-        self.field("account", terms.account);
-        self.field("asset", terms.asset);
-        let overdraft = terms.overdraft.map(Money::text);
-        self.field("overdraft", overdraft.as_deref().unwrap_or(UNLIMITED));
-    }
-
-    fn payment(&mut self, kind: &str, payment: &Payment<'_>, entry: StreamId) {
-        self.field("kind", kind.as_bytes());
-        self.field("id", payment.id);
-        self.field("memo", payment.memo);
-        for (
-            index,
-            Leg {
-                asset,
-                from,
-                to,
-                amount,
-            },
-        ) in payment.legs.iter().enumerate()
-        {
-            let values: [&[u8]; 8] = [
-                asset,
-                from.account,
-                to.account,
-                &amount.text(),
-                &from.balance.text(),
-                &to.balance.text(),
-                &from.links.text(entry),
-                &to.links.text(entry),
-            ];
-            for (name, value) in LEG_FIELDS.into_iter().zip(values) {
-                self.field(&leg_field(name, index), value);
-            }
-        }
-    }
-
-    fn reservation(&mut self, kind: &str, reservation: &Reservation<'_>) {
-        self.field("kind", kind.as_bytes());
-        self.field("id", reservation.id);
-        self.field("asset", reservation.asset);
-        self.field("from", reservation.from);
-        self.field("to", reservation.to);
-        self.field("amount", &reservation.amount.text());
-        self.field("held", &reservation.held.text());
-    }
-}
-
-fn leg_field(name: &str, index: usize) -> Cow<'_, str> {
-    match index {
-        0 => name.into(),
-        _ => format!("{name}.{}", index + 1).into(),
-    }
-}
-
-/// An entry that is being parsed.
-struct Source<'a> {
-    entry: StreamId,
-    words: SmallVec<[&'a [u8]; 32]>,
-    at: usize,
-}
-
-impl<'a> Source<'a> {
-    /// Takes the next field, if it has this name.
-    fn take(&mut self, name: &str) -> Option<&'a [u8]> {
-        let &[found, value] = self.words.get(self.at..)?.first_chunk()?;
-        (found == name.as_bytes()).then(|| self.at += 2)?;
-        Some(value)
-    }
-
-    fn money(&mut self, name: &str) -> Option<Money> {
-        Money::parse(self.take(name)?)
-    }
-
-    fn terms(&mut self) -> Option<Terms<'a>> {
-        Some(Terms {
-            account: self.take("account")?,
-            asset: self.take("asset")?,
-            overdraft: match self.take("overdraft")? {
-                UNLIMITED => None,
-                amount => Some(Money::parse(amount)?),
-            },
-        })
-    }
-
-    fn payment(&mut self) -> Option<Payment<'a>> {
-        let (id, memo) = (self.take("id")?, self.take("memo")?);
-        let mut legs = vec![self.leg(0)?];
-        while self.words.get(self.at)?.starts_with(b"asset.") {
-            legs.push(self.leg(legs.len())?);
-        }
-        Some(Payment { id, memo, legs })
-    }
-
-    fn leg(&mut self, index: usize) -> Option<Leg<'a>> {
-        let values = LEG_FIELDS.map(|name| self.take(&leg_field(name, index)));
-        let [
-            asset,
-            from,
-            to,
-            amount,
-            from_balance,
-            to_balance,
-            from_links,
-            to_links,
-        ] = values;
-        let side = |account: Option<&'a [u8]>, balance: Option<&[u8]>, links: Option<&[u8]>| {
-            Some(Side {
-                account: account?,
-                balance: Money::parse(balance?)?,
-                links: Links::parse(links?, self.entry)?,
-            })
-        };
-        Some(Leg {
-            asset: asset?,
-            from: side(from, from_balance, from_links)?,
-            to: side(to, to_balance, to_links)?,
-            amount: Money::parse(amount?)?,
-        })
-    }
-
-    fn reservation(&mut self) -> Option<Reservation<'a>> {
-        Some(Reservation {
-            id: self.take("id")?,
-            asset: self.take("asset")?,
-            from: self.take("from")?,
-            to: self.take("to")?,
-            amount: self.money("amount")?,
-            held: self.money("held")?,
-        })
-    }
 }

@@ -44,6 +44,22 @@ impl Part {
         Self::Ids,
     ];
 
+    /// How many hashes and sorted sets a ledger may have.
+    pub(super) const TABLES_MAX: usize = Self::TABLES.len() + GENERATIONS_MAX as usize;
+
+    /// A number below [`Self::TABLES_MAX`] for each but the journal.
+    pub(super) const fn table_index(self) -> usize {
+        match self {
+            Self::Journal => panic!("the journal is no table"),
+            Self::Accounts => 0,
+            Self::Assets => 1,
+            Self::Holds => 2,
+            Self::Deadlines => 3,
+            Self::Ids => 4,
+            Self::Generation(number) => Self::TABLES.len() + number as usize,
+        }
+    }
+
     pub(super) fn all() -> impl Iterator<Item = Self> {
         let generations = (0..GENERATIONS_MAX).map(Self::Generation);
         [Self::Journal]
@@ -83,6 +99,8 @@ pub(super) type KeyName = SmallVec<[u8; 64]>;
 pub(crate) struct Name<'a> {
     pub(super) bytes: &'a [u8],
     has_tag: bool,
+    /// Precedes all its keys while they wait for LEDGER.RESTORE, and is empty otherwise.
+    staging: &'a [u8],
 }
 
 impl<'a> Name<'a> {
@@ -92,21 +110,51 @@ impl<'a> Name<'a> {
         let has_brace = bytes.iter().any(|byte| matches!(byte, b'{' | b'}'));
         match bytes.is_empty() || bytes.starts_with(KEY_PREFIX) || has_brace && !has_tag {
             true => Err(LedgerError::InvalidName),
-            false => Ok(Self { bytes, has_tag }),
+            false => Ok(Self {
+                bytes,
+                has_tag,
+                staging: b"",
+            }),
         }
     }
 
-    /// The second colon keeps the keys of `{a}` apart from those of `a`.
+    /// `None` unless the prefix keeps the keys in their slot, and apart from those of any ledger.
+    pub(super) fn staged(self, staging: &'a [u8]) -> Option<Self> {
+        let is_valid = !staging.is_empty() && !staging.contains(&b'{');
+        (is_valid && !staging.starts_with(KEY_PREFIX)).then_some(Self { staging, ..self })
+    }
+
+    pub(super) fn head_key(self) -> KeyName {
+        if self.staging.is_empty() {
+            return KeyName::from_slice(self.bytes);
+        }
+        let mut key = self.key_start();
+        key.extend_from_slice(b"head");
+        key
+    }
+
     pub(super) fn key(self, part: Part) -> KeyName {
+        let mut key = self.key_start();
+        part.write_suffix(&mut key);
+        key
+    }
+
+    /// All keys that it may have. The head is the last.
+    pub(super) fn keys(self) -> impl Iterator<Item = KeyName> {
+        let parts = Part::all().map(move |part| self.key(part));
+        parts.chain([self.head_key()])
+    }
+
+    /// The second colon keeps the keys of `{a}` apart from those of `a`.
+    fn key_start(self) -> KeyName {
         let (before, after): (&[u8], &[u8]) = match self.has_tag {
             true => (b":", b":"),
             false => (b"{", b"}:"),
         };
         let mut key = KeyName::new();
-        for piece in [KEY_PREFIX, before, self.bytes, after] {
+        for piece in [self.staging, KEY_PREFIX, before, self.bytes, after] {
             key.extend_from_slice(piece);
         }
-        part.write_suffix(&mut key);
         key
     }
 }
@@ -115,6 +163,26 @@ impl<'a> Name<'a> {
 #[must_use]
 pub fn journal_key(ledger: &[u8]) -> Option<Vec<u8>> {
     Some(Name::new(ledger).ok()?.key(Part::Journal).to_vec())
+}
+
+/// All keys that a ledger may have. `None` if no ledger can have this name.
+#[must_use]
+pub fn keys_of(ledger: &[u8]) -> Option<Vec<Vec<u8>>> {
+    Some(
+        Name::new(ledger)
+            .ok()?
+            .keys()
+            .map(|it| it.to_vec())
+            .collect(),
+    )
+}
+
+/// Where `LEDGER.RESTORE ledger prefix` takes a key of that ledger from.
+#[must_use]
+pub fn staged_key(ledger: &[u8], prefix: &[u8], key: &[u8]) -> Option<Vec<u8>> {
+    let name = Name::new(ledger).ok()?;
+    let mut pairs = name.keys().zip(name.staged(prefix)?.keys());
+    Some(pairs.find(|it| *it.0 == *key)?.1.to_vec())
 }
 
 /// The name of the ledger that a key other than a head belongs to.
@@ -145,6 +213,11 @@ mod tests {
                 assert_eq!(hash_slot(&key), hash_slot(name.as_bytes()), "{name}");
                 assert_eq!(owner_of(&key), Some(name.as_bytes()));
                 assert!(seen.insert(key), "{name} {part}");
+            }
+            for key in keys_of(name.as_bytes()).unwrap() {
+                let staged = staged_key(name.as_bytes(), b"new:", &key).unwrap();
+                assert_eq!(hash_slot(&staged), hash_slot(name.as_bytes()), "{name}");
+                assert!(seen.insert(staged.into()), "{name}");
             }
         }
         for name in ["", "a}", "{a", "{}a", "hf-ledger:a"] {

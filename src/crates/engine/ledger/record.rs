@@ -1,60 +1,10 @@
-//! An id, and what a ledger remembers of it. Only the record of an open hold ever changes.
-
-use std::borrow::Cow;
+//! What a ledger remembers of an id. Only the record of an open hold ever changes.
 
 use holdfast_formats::rdb::StreamId;
 
 use super::amount::Amount;
 use super::codec::{Reader, Writer};
 use crate::error::{LedgerError, Reason};
-
-/// The id of a transfer or a hold.
-#[derive(Clone, Debug)]
-pub(crate) struct Id<'a> {
-    /// A UUIDv7 is in lower case, since either case means the same UUID.
-    pub(super) text: Cow<'a, [u8]>,
-    pub(super) uuid: Option<Uuid>,
-}
-
-/// A UUID of version 7 (RFC 9562).
-#[derive(Clone, Copy, Debug)]
-pub(super) struct Uuid(u128);
-
-impl<'a> Id<'a> {
-    pub(crate) fn parse(text: &'a [u8]) -> Result<Self, LedgerError> {
-        let uuid = Uuid::parse(text);
-        let text = match uuid {
-            Some(_) if text.iter().any(u8::is_ascii_uppercase) => text.to_ascii_lowercase().into(),
-            None if text.is_empty() => return Err(LedgerError::Empty("id")),
-            _ => text.into(),
-        };
-        Ok(Self { text, uuid })
-    }
-}
-
-impl Uuid {
-    fn parse(text: &[u8]) -> Option<Self> {
-        let mut bits = 0;
-        for (at, &byte) in <&[u8; 36]>::try_from(text).ok()?.iter().enumerate() {
-            match at {
-                8 | 13 | 18 | 23 if byte == b'-' => {}
-                8 | 13 | 18 | 23 => return None,
-                _ => bits = bits << 4 | u128::from(char::from(byte).to_digit(16)?),
-            }
-        }
-        let (version, variant) = (bits >> 76 & 0xf, bits >> 62 & 0b11);
-        (version == 7 && variant == 0b10).then_some(Self(bits))
-    }
-
-    pub(super) const fn time_ms(self) -> i64 {
-        (self.0 >> 80) as i64
-    }
-
-    /// Its field in a generation.
-    pub(super) const fn field(self) -> [u8; 16] {
-        self.0.to_be_bytes()
-    }
-}
 
 /// A digest of a call's terms, which tells a repeat from another use of its id.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -68,9 +18,9 @@ pub(crate) struct Accepted {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Record {
+pub(crate) enum Record<'a> {
     Booked(Accepted),
-    Held(Hold),
+    Held(Hold<'a>),
     Captured {
         hold: Accepted,
         entry: StreamId,
@@ -95,17 +45,19 @@ pub(crate) enum Record {
 
 /// An open hold.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Hold {
+pub(crate) struct Hold<'a> {
     pub(crate) accepted: Accepted,
-    pub(crate) from: Vec<u8>,
-    pub(crate) to: Vec<u8>,
+    pub(crate) from: &'a [u8],
+    pub(crate) to: &'a [u8],
     pub(crate) amount: Amount,
     /// In the log's time.
     pub(crate) deadline_ms: Option<i64>,
-    pub(super) memo: Vec<u8>,
+    pub(super) memo: &'a [u8],
+    /// Its id as its entry has it, unless that is the standard spelling.
+    pub(super) spelling: Option<&'a [u8]>,
 }
 
-impl Record {
+impl<'a> Record<'a> {
     /// The reply to a TRANSFER or HOLD with this record's id.
     pub(super) fn repeat(&self, given: Call) -> Result<StreamId, LedgerError> {
         let (call, reply) = match *self {
@@ -136,30 +88,17 @@ impl Record {
         }
     }
 
-    pub(super) fn encode(&self) -> Writer {
-        let mut writer = Writer::default();
-        let mut begin = |kind: u8, accepted: Accepted| {
-            writer.number(kind);
-            writer.checksum(accepted.call.0);
-            writer.entry(accepted.entry);
-        };
+    pub(super) fn write(&self, writer: &mut Writer) {
         match *self {
-            Self::Booked(accepted) => begin(b'b', accepted),
-            Self::Held(ref hold) => {
-                begin(b'h', hold.accepted);
-                writer.text(&hold.from);
-                writer.text(&hold.to);
-                writer.signed(hold.amount.0);
-                writer.optional(hold.deadline_ms);
-                writer.text(&hold.memo);
-            }
+            Self::Booked(accepted) => accepted.write(b'b', writer),
+            Self::Held(ref hold) => hold.write(writer),
             Self::Captured {
                 hold,
                 entry,
                 amount,
                 is_whole,
             } => {
-                begin(b'c', hold);
+                hold.write(b'c', writer);
                 writer.entry(entry);
                 writer.signed(amount.0);
                 writer.number(is_whole);
@@ -169,36 +108,36 @@ impl Record {
                 entry,
                 reason,
             } => {
-                begin(b'l', hold);
+                hold.write(b'l', writer);
                 writer.entry(entry);
                 writer.number(reason as u8);
             }
             Self::Refused { call, reason, leg } => {
                 writer.number(b'r');
-                writer.checksum(call.0);
+                writer.word(call.0);
                 writer.number(reason as u8);
                 writer.number(leg);
             }
             Self::Voided => writer.number(b'v'),
         }
-        writer
     }
 
-    pub(super) fn read(reader: &mut Reader<'_>) -> Option<Self> {
-        let reason = |reader: &mut Reader<'_>| Reason::ALL.get(reader.number::<usize>()?).copied();
+    pub(super) fn read(reader: &mut Reader<'a>) -> Option<Self> {
+        let reason = |reader: &mut Reader<'_>| Reason::of_number(reader.number()?);
         let accepted = |reader: &mut Reader<'_>| {
-            let (call, entry) = (Call(reader.checksum()?), reader.entry()?);
+            let (call, entry) = (Call(reader.word()?), reader.entry()?);
             Some(Accepted { call, entry })
         };
         Some(match reader.number()? {
             b'b' => Self::Booked(accepted(reader)?),
             b'h' => Self::Held(Hold {
                 accepted: accepted(reader)?,
-                from: reader.text()?.to_vec(),
-                to: reader.text()?.to_vec(),
+                from: reader.text()?,
+                to: reader.text()?,
                 amount: Amount::stored(reader.signed()?)?,
                 deadline_ms: reader.optional()?,
-                memo: reader.text()?.to_vec(),
+                memo: reader.text()?,
+                spelling: Some(reader.rest()).filter(|it| !it.is_empty()),
             }),
             b'c' => Self::Captured {
                 hold: accepted(reader)?,
@@ -212,12 +151,32 @@ impl Record {
                 reason: reason(reader)?,
             },
             b'r' => Self::Refused {
-                call: Call(reader.checksum()?),
+                call: Call(reader.word()?),
                 reason: reason(reader)?,
                 leg: reader.number()?,
             },
             b'v' => Self::Voided,
             _ => return None,
         })
+    }
+}
+
+impl Accepted {
+    fn write(self, kind: u8, writer: &mut Writer) {
+        writer.number(kind);
+        writer.word(self.call.0);
+        writer.entry(self.entry);
+    }
+}
+
+impl Hold<'_> {
+    pub(super) fn write(&self, writer: &mut Writer) {
+        self.accepted.write(b'h', writer);
+        writer.text(self.from);
+        writer.text(self.to);
+        writer.signed(self.amount.0);
+        writer.optional(self.deadline_ms);
+        writer.text(self.memo);
+        writer.bytes(self.spelling.unwrap_or_default());
     }
 }

@@ -1,20 +1,25 @@
 //! Statements and past balances. They follow the links between an account's entries, so they need
 //! no index, and read only entries that are later than the moment which they look for.
 
-use std::borrow::Cow;
 use std::fmt;
+use std::rc::Rc;
 
-use holdfast_formats::Element;
 use holdfast_formats::rdb::StreamId;
 
 use super::account::Account;
 use super::amount::Money;
 use super::books::{Books, EDITED, broken};
-use super::journal::{Change, Links};
+use super::journal::{self, Links, Payment};
 use super::keys::Part;
+use super::moments::{Moment, Step};
 use crate::commands::stream::ids;
 use crate::error::LedgerError;
 use crate::number::parse_i64;
+
+/// A page ends at about this size, whatever COUNT says.
+const PAGE_BYTES_MAX: usize = 1 << 20;
+/// About what a line takes beside its texts.
+const LINE_BYTES: usize = 200;
 
 /// Where a page begins: at an entry, after so many of its lines.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -56,8 +61,8 @@ impl fmt::Display for Cursor {
 /// The options of LEDGER.STATEMENT. The period includes both ends.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Query {
-    pub(crate) from_ms: u64,
-    pub(crate) to_ms: u64,
+    pub(crate) from_ms: i64,
+    pub(crate) to_ms: i64,
     pub(crate) count: usize,
     pub(crate) cursor: Option<Cursor>,
 }
@@ -66,33 +71,38 @@ pub(crate) struct Query {
 #[derive(Debug)]
 pub(crate) struct Line {
     pub(crate) entry: StreamId,
-    pub(crate) id: Vec<u8>,
+    pub(crate) id: Rc<[u8]>,
     pub(crate) other: Vec<u8>,
     pub(crate) amount: Money,
     pub(crate) balance: Money,
-    pub(crate) memo: Vec<u8>,
+    pub(crate) memo: Rc<[u8]>,
 }
 
 /// The entries of one account.
 pub(crate) struct History<'a, 'k> {
     books: &'a Books<'k>,
     name: &'a [u8],
-    account: Account,
+    account: Account<'k>,
+    steps: Vec<Step>,
 }
 
 impl<'a, 'k> History<'a, 'k> {
     pub(crate) fn of(books: &'a Books<'k>, name: &'a [u8]) -> Result<Self, LedgerError> {
         let account = books.account(name)?.ok_or(LedgerError::NoAccount)?;
+        let mut steps = books.head.steps.clone();
+        steps.extend(books.new_steps().into_iter().map(|it| it.0));
         Ok(Self {
             books,
             name,
             account,
+            steps,
         })
     }
 
     /// The balance at the end of a millisecond.
-    pub(crate) fn balance_at(&self, ms: u64) -> Result<Money, LedgerError> {
-        let (_, balance_before) = self.rewind(self.account.trail.last(), ms)?;
+    pub(crate) fn balance_at(&self, ms: i64) -> Result<Money, LedgerError> {
+        let moment = Moment::find(ms, &self.steps)?;
+        let (_, balance_before) = self.rewind(self.account.trail.last(), moment)?;
         Ok(self
             .account
             .money(balance_before.unwrap_or(self.account.balance)))
@@ -109,47 +119,49 @@ impl<'a, 'k> History<'a, 'k> {
             .cursor
             .map(|it| it.entry)
             .or(self.account.trail.last());
-        let (first, _) = self.rewind(start, query.to_ms)?;
+        let before = Moment::find(query.from_ms - 1, &self.steps)?;
+        let (first, _) = self.rewind(start, Moment::find(query.to_ms, &self.steps)?)?;
         let mut next = query
             .cursor
             .filter(|it| Some(it.entry) == first)
             .or(first.map(Cursor::at));
-        let mut page = Vec::new();
+        let (mut page, mut bytes) = (Vec::new(), 0);
+        let has_room = |page: &[Line], bytes| page.len() < query.count && bytes < PAGE_BYTES_MAX;
         loop {
-            next = next.filter(|it| it.entry.ms >= query.from_ms);
-            let Some(cursor) = next.filter(|_| page.len() < query.count) else {
+            next = next.filter(|it| before.precedes(it.entry));
+            let Some(mut cursor) = next.filter(|_| has_room(&page, bytes)) else {
                 return Ok((next, page));
             };
             let (lines, links) = match self.lines(cursor.entry) {
                 Err(LedgerError::Archived) if !page.is_empty() => return Ok((next, page)),
                 found => found?,
             };
-            let (lines_count, room) = (lines.len(), query.count - page.len());
-            page.extend(lines.into_iter().rev().skip(cursor.shown_count).take(room));
-            next = match cursor.shown_count.saturating_add(room) {
-                shown_count if shown_count < lines_count => Some(Cursor {
-                    shown_count,
-                    ..cursor
-                }),
-                _ => links.previous.map(Cursor::at),
-            };
+            for line in lines.into_iter().rev().skip(cursor.shown_count) {
+                if !has_room(&page, bytes) {
+                    return Ok((Some(cursor), page));
+                }
+                bytes += LINE_BYTES + line.id.len() + line.other.len() + line.memo.len();
+                page.push(line);
+                cursor.shown_count += 1;
+            }
+            next = links.previous.map(Cursor::at);
         }
     }
 
-    /// Goes back from `start` to the last entry of the millisecond `ms` or before. If it passes an
-    /// entry, it also returns the balance before the earliest.
+    /// Goes back from `start` to the last entry before a moment. If it passes an entry,
+    /// it also returns the balance before the earliest.
     fn rewind(
         &self,
         start: Option<StreamId>,
-        ms: u64,
+        moment: Moment,
     ) -> Result<(Option<StreamId>, Option<i128>), LedgerError> {
         let (mut next, mut balance_before) = (start, None);
-        while let Some(entry) = next.filter(|it| it.ms > ms) {
+        while let Some(entry) = next.filter(|&it| moment.precedes(it)) {
             let (lines, links) = self.lines(entry)?;
             balance_before = lines
                 .first()
                 .map(|it| it.balance.units.saturating_sub(it.amount.units));
-            next = links.towards(ms);
+            next = links.towards(|it| moment.precedes(it));
         }
         Ok((next, balance_before))
     }
@@ -163,17 +175,12 @@ impl<'a, 'k> History<'a, 'k> {
                 false => broken(Part::Journal, &format!("has lost the entry {entry}")),
             });
         };
-        let words: Vec<_> = found
-            .pairs()
-            .flat_map(|(name, value)| [bytes_of(name), bytes_of(value)])
-            .collect();
-        let (change, edited) = (Change::parse(entry, &words), || {
-            broken(Part::Journal, EDITED)
-        });
-        let payment = change
-            .as_ref()
-            .and_then(Change::payment)
-            .ok_or_else(edited)?;
+        let lines = journal::read(&found, |change| self.lines_of(entry, change.payment()?));
+        lines.flatten().ok_or_else(|| broken(Part::Journal, EDITED))
+    }
+
+    fn lines_of(&self, entry: StreamId, payment: &Payment<'_>) -> Option<(Vec<Line>, Links)> {
+        let (id, memo) = (Rc::from(payment.id), Rc::from(payment.memo));
         let (mut lines, mut links) = (Vec::new(), None);
         for leg in &payment.legs {
             let (own, other, units) = match self.name {
@@ -184,23 +191,16 @@ impl<'a, 'k> History<'a, 'k> {
             links = Some(own.links);
             lines.push(Line {
                 entry,
-                id: payment.id.to_vec(),
+                id: Rc::clone(&id),
                 other: other.account.to_vec(),
                 amount: Money {
                     units,
                     ..leg.amount
                 },
                 balance: own.balance,
-                memo: payment.memo.to_vec(),
+                memo: Rc::clone(&memo),
             });
         }
-        Ok((lines, links.ok_or_else(edited)?))
-    }
-}
-
-fn bytes_of(element: Element<'_>) -> Cow<'_, [u8]> {
-    match element {
-        Element::Text(text) => text.into(),
-        Element::Integer(_) => element.to_vec().into(),
+        Some((lines, links?))
     }
 }

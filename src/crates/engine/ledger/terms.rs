@@ -1,12 +1,13 @@
 //! The rules of LEDGER.OPEN and LEDGER.SET.
 
-use smallvec::SmallVec;
+use holdfast_formats::DecimalBuffer;
 
-use super::account::Account;
 use super::amount::Amount;
 use super::books::Books;
-use super::journal::{Change, Terms};
+use super::fact::Fact;
+use super::keys::Part;
 use super::update::Update;
+use super::{LEVEL, booking};
 use crate::error::LedgerError;
 use crate::keyspace::EvictionPolicy;
 
@@ -56,7 +57,6 @@ pub(crate) fn open(
     books: &Books<'_>,
     update: &mut Update,
     opening: Opening<'_>,
-    policy: EvictionPolicy,
 ) -> Result<bool, LedgerError> {
     let known_decimals = books.decimals(opening.asset)?;
     let decimals = known_decimals
@@ -69,7 +69,7 @@ pub(crate) fn open(
     }
     let overdraft = opening.overdraft.in_units(decimals)?;
     if let Some(account) = books.account(opening.account)? {
-        return match *account.asset == *opening.asset && account.first_overdraft == overdraft {
+        return match account.asset == opening.asset && account.first_overdraft == overdraft {
             true => Ok(false),
             false => Err(LedgerError::Conflict(
                 "the account was opened with other terms",
@@ -77,6 +77,7 @@ pub(crate) fn open(
         };
     }
     books.check_name("account's name", opening.account)?;
+    let policy = books.keyspace.access.policy;
     // Holdfast would spare the keys, but a replica or a copy with this configuration would not.
     if policy != EvictionPolicy::NoEviction && !policy.is_volatile() {
         return Err(LedgerError::EvictingPolicy);
@@ -84,22 +85,33 @@ pub(crate) fn open(
     books.check_memory()?;
     if books.journal.is_none() {
         books.check_name("ledger's name", books.name.bytes)?;
-        update.create_tables();
     }
     if known_decimals.is_none() {
-        books.check_name("asset", opening.asset)?;
-        update.put_asset(opening.asset, decimals);
+        check_new_asset(books, opening.asset)?;
     }
-    let account = Account {
-        asset: SmallVec::from_slice(opening.asset),
+    let fact = Fact::Open {
+        account: opening.account,
+        asset: opening.asset,
         decimals,
         overdraft,
-        first_overdraft: overdraft,
-        ..Account::default()
     };
-    update.record_change(&Change::Open(terms_of(opening.account, &account), decimals));
-    update.put_account(opening.account, &account);
-    Ok(true)
+    booking::book(books, update, &fact).map(|()| true)
+}
+
+/// `eur` beside `EUR` would be an account that nobody can pay, and whose name is taken for good.
+fn check_new_asset(books: &Books<'_>, asset: &[u8]) -> Result<(), LedgerError> {
+    books.check_name("asset", asset)?;
+    let assets = books.hash(Part::Assets)?;
+    let assets = assets.filter(|_| books.keyspace.format_level() >= LEVEL);
+    let folded = |name: &[u8]| str::from_utf8(name).ok().map(str::to_lowercase);
+    let (own, buffer) = (folded(asset), &mut DecimalBuffer::new());
+    let mut known = assets.iter().flat_map(|it| it.iter());
+    match known.any(|(name, _)| own.is_some() && folded(name.to_bytes(buffer)) == own) {
+        true => Err(LedgerError::Conflict(
+            "the ledger has this asset in another letter case",
+        )),
+        false => Ok(()),
+    }
 }
 
 /// The arguments of LEDGER.SET.
@@ -116,28 +128,24 @@ pub(crate) fn set(
     setting: Setting<'_>,
 ) -> Result<(), LedgerError> {
     books.check_exists()?;
-    let mut account = books
-        .account(setting.account)?
-        .ok_or(LedgerError::NoAccount)?;
-    let before = (account.overdraft, account.is_frozen);
-    if let Some(overdraft) = setting.overdraft {
-        account.overdraft = overdraft.in_units(account.decimals)?;
+    let account = books.account(setting.account)?;
+    let account = account.ok_or(LedgerError::NoAccount)?;
+    let overdraft = match setting.overdraft {
+        Some(overdraft) => overdraft.in_units(account.decimals)?,
+        None => account.overdraft,
+    };
+    let is_frozen = setting.is_frozen.unwrap_or(account.is_frozen);
+    if (overdraft, is_frozen) == (account.overdraft, account.is_frozen) {
+        return Ok(());
     }
-    account.is_frozen = setting.is_frozen.unwrap_or(account.is_frozen);
-    if (account.overdraft, account.is_frozen) != before {
-        update.record_change(&Change::Set(
-            terms_of(setting.account, &account),
-            account.is_frozen,
-        ));
-        update.put_account(setting.account, &account);
+    // A full memory must not keep anybody from stopping a fraud.
+    if account.is_frozen || !is_frozen {
+        books.check_memory()?;
     }
-    Ok(())
-}
-
-fn terms_of<'a>(name: &'a [u8], account: &'a Account) -> Terms<'a> {
-    Terms {
-        account: name,
-        asset: &account.asset,
-        overdraft: account.overdraft.map(|units| account.money(units)),
-    }
+    let fact = Fact::Set {
+        account: setting.account,
+        overdraft,
+        is_frozen,
+    };
+    booking::book(books, update, &fact)
 }

@@ -1,16 +1,25 @@
-//! `Update`: the changes that one call makes to a ledger. They are collected while the books are
-//! read, and then stored and logged together, with fresh stamps.
+//! `Update`: the changes that one fact makes to a ledger's keys. They are collected while the books are
+//! read, and then stored together, which cannot fail.
 
+use std::ops::Range;
+
+use bytes::BytesMut;
 use holdfast_formats::rdb::StreamId;
+use holdfast_resp::encode_command;
 use smallvec::SmallVec;
 
 use super::account::Account;
 use super::books::Books;
 use super::codec::Writer;
-use super::head::{Generation, Head, MARK_FIELD, Stamp};
-use super::journal::{Change, Words};
-use super::keys::{GENERATIONS_MAX, Name, Part};
-use super::record::{Hold, Id, Record, Uuid};
+use super::fact::{Fact, Occasion};
+use super::generations::Times;
+use super::head::Head;
+use super::id::Id;
+use super::journal::{self, Change};
+use super::keys::{Name, Part};
+use super::record::{Hold, Record};
+use super::{EFFECT, level8, moments};
+use crate::commands::stream::ids;
 use crate::context::WriteContext;
 use crate::error::{CommandError, LedgerError};
 use crate::keyspace::{self, Expiry, Key};
@@ -20,166 +29,157 @@ use crate::values::hash::HashValue;
 use crate::values::sorted_set::SortedSet;
 use crate::values::stream::StreamValue;
 
-/// A generation takes new records for this share of the time that ids are remembered.
-const GENERATIONS_PER_PERIOD: i64 = 7;
+/// Enough for all values of an ordinary transfer.
+const BYTES_EXPECTED: usize = 1024;
 
 const VERIFIED: &str = "the books have verified the type";
 
-/// Runs a call on a ledger, which need not exist. Its update is stored if it succeeds or is refused.
-pub(crate) fn run<T>(
-    context: &mut WriteContext<'_>,
-    name: &[u8],
-    call: impl FnOnce(&Books<'_>, &mut Update) -> Result<T, LedgerError>,
-) -> Result<T, CommandError> {
-    let (result, update) = {
-        let books = Books::open_or_new(&context.looking(), name)?;
-        let mut update = Update::new(&books)?;
-        (call(&books, &mut update), update)
-    };
-    if matches!(result, Ok(_) | Err(LedgerError::Refused(..))) {
-        update.store(context, Name::new(name)?);
-    }
-    Ok(result?)
-}
+/// A place in [`Update::bytes`].
+type Span = Range<usize>;
 
 pub(crate) struct Update {
-    head: Head,
-    now_ms: i64,
-    generation_ms: i64,
+    pub(super) head: Head,
     /// The id that its entry gets.
     pub(super) entry: StreamId,
-    words: Option<Words>,
-    /// Generations that are deleted before the edits.
-    dropped: Vec<Part>,
-    /// Adjacent ones of a table share an effect.
-    edits: Vec<Edit>,
+    bytes: Writer,
+    /// Empty until a fact is booked.
+    fact: Span,
+    /// The names and values of its entry, if it has one.
+    entry_words: SmallVec<[Span; 2]>,
+    /// A generation that is deleted before the edits.
+    dropped: Option<Part>,
+    edits: SmallVec<[Edit; 4]>,
 }
 
 struct Edit {
     part: Part,
-    field: SmallVec<[u8; 40]>,
+    field: Span,
     action: Action,
 }
 
 enum Action {
-    Set(Writer),
+    Set(Span),
     Score(i64),
     Remove,
-    /// The table only gets a new stamp.
-    Stamp,
 }
 
 impl Update {
-    fn new(books: &Books<'_>) -> Result<Self, CommandError> {
-        let entry = StreamValue::next_id(books.last_entry(), books.now.wall_ms());
+    pub(super) fn new(books: &Books<'_>) -> Result<Self, CommandError> {
+        let entry = match books.head.is_old() {
+            true => StreamValue::next_id(books.last_entry(), books.now.wall_ms),
+            false => moments::next_entry(books.last_entry(), books.now.wall_ms),
+        };
         Ok(Self {
             head: books.head.clone(),
-            now_ms: books.now.log_ms,
-            generation_ms: books.limits.id_ms / GENERATIONS_PER_PERIOD,
             entry: entry.ok_or(CommandError::StreamExhausted)?,
-            words: None,
-            dropped: Vec::new(),
-            edits: Vec::with_capacity(4),
+            bytes: Writer::with_capacity(BYTES_EXPECTED),
+            fact: 0..0,
+            entry_words: SmallVec::new(),
+            dropped: None,
+            edits: SmallVec::new(),
         })
     }
 
-    /// Creates the tables of a new ledger. Their marks keep them from ever being empty.
-    pub(super) fn create_tables(&mut self) {
-        for part in Part::TABLES {
-            self.edit(part, MARK_FIELD, Action::Stamp);
-        }
+    pub(super) fn is_empty(&self) -> bool {
+        self.fact.is_empty()
     }
 
-    /// Adds the call's one entry to the journal.
-    pub(super) fn record_change(&mut self, change: &Change<'_>) {
+    pub(super) fn changes(&self, table: Part) -> bool {
+        self.edits.iter().any(|it| it.part == table)
+    }
+
+    pub(super) const fn drops_generation(&self) -> bool {
+        self.dropped.is_some()
+    }
+
+    /// Adds the fact's one entry to the journal.
+    pub(super) fn add_entry(&mut self, change: &Change<'_>, now: &Occasion<'_>) {
+        let mut check = self.head.journal.check;
+        if self.head.is_old() {
+            check = level8::add_entry(self, change);
+        } else {
+            self.add_entry_word(journal::PACKED_FIELD);
+            let id = self.entry;
+            let pack = |it: &mut Writer| check = journal::pack(id, change, now.user, check, it);
+            self.entry_words.push(self.bytes.span(pack));
+        }
         let end = &mut self.head.journal;
-        let (words, check) = change.to_entry(self.entry, end.check);
         (end.last, end.added_count, end.check) =
             (self.entry, end.added_count.saturating_add(1), check);
-        self.words = Some(words);
+        self.head.clock_ms = self.head.clock_ms.max(now.log_ms);
     }
 
-    pub(super) fn put_account(&mut self, name: &[u8], account: &Account) {
-        self.edit(Part::Accounts, name, Action::Set(account.encode()));
+    pub(super) fn add_entry_word(&mut self, word: &[u8]) {
+        self.entry_words.push(self.bytes.span(|it| it.bytes(word)));
     }
 
-    pub(super) fn put_asset(&mut self, asset: &[u8], decimals: u8) {
-        let mut value = Writer::default();
-        value.number(decimals);
-        self.edit(Part::Assets, asset, Action::Set(value));
+    pub(super) fn put_account(&mut self, name: &[u8], account: &Account<'_>) {
+        self.set(Part::Accounts, name, |it| account.write(it));
     }
 
-    pub(super) fn put_record(&mut self, id: &Id<'_>, record: &Record) {
-        let set = Action::Set(record.encode());
-        match (record, id.uuid) {
-            (Record::Held(hold), _) => {
-                self.edit(Part::Holds, &id.text, set);
-                if let Some(deadline_ms) = hold.deadline_ms {
-                    self.edit(Part::Deadlines, &id.text, Action::Score(deadline_ms));
-                }
-            }
-            (_, None) => self.edit(Part::Ids, &id.text, set),
-            (_, Some(uuid)) => {
-                let part = self.generation_for(uuid);
-                self.edit(part, &uuid.field(), set);
-            }
+    pub(super) fn put_hold(&mut self, id: &Id<'_>, hold: &Hold<'_>) {
+        self.set(Part::Holds, id.field(), |it| hold.write(it));
+        if let Some(deadline_ms) = hold.deadline_ms {
+            self.schedule(id.field(), deadline_ms);
         }
     }
 
-    /// Replaces an open hold by its final record.
-    pub(super) fn close_hold(&mut self, id: &Id<'_>, hold: &Hold, record: &Record) {
-        self.edit(Part::Holds, &id.text, Action::Remove);
+    pub(super) fn remove_hold(&mut self, id: &Id<'_>, hold: &Hold<'_>) {
+        self.remove(Part::Holds, id.field());
         if hold.deadline_ms.is_some() {
-            self.edit(Part::Deadlines, &id.text, Action::Remove);
+            self.remove(Part::Deadlines, id.field());
         }
-        self.put_record(id, record);
     }
 
-    /// Drops a generation. From now on an unknown id of its time or before is too old.
-    pub(super) fn forget(&mut self, generation: &Generation) {
-        self.head.forgotten_ms = self.head.forgotten_ms.max(Some(generation.ids_ms.1));
-        self.head
-            .generations
-            .retain(|it| it.number != generation.number);
-        self.drop_generation(generation.number);
-    }
-
-    /// The newest generation, or a new one if its period has ended and a number is free.
-    fn generation_for(&mut self, uuid: Uuid) -> Part {
-        let (now_ms, time_ms, generations) = (self.now_ms, uuid.time_ms(), &self.head.generations);
-        let has_ended = |it: &Generation| now_ms.saturating_sub(it.started_ms) > self.generation_ms;
-        let is_free = |number: &u8| generations.iter().all(|it| it.number != *number);
-        if generations.last().is_none_or(has_ended)
-            && let Some(number) = (0..GENERATIONS_MAX).find(is_free)
-        {
-            // A restore of the whole ledger may have left a later generation under this number.
+    /// Stores a final record.
+    pub(super) fn put_record(&mut self, id: &Id<'_>, record: &Record<'_>, now: &Occasion<'_>) {
+        let Some(uuid) = id.timed() else {
+            return self.keep_record(id, record);
+        };
+        let (number, is_new) = self.head.generations.add(uuid.time_ms(), now);
+        if is_new {
+            // An import over an older state of the ledger may have left a key with this number.
             self.drop_generation(number);
-            self.head.generations.push(Generation {
-                number,
-                stamp: Stamp::default(),
-                started_ms: now_ms,
-                changed_ms: now_ms,
-                ids_ms: (time_ms, time_ms),
-            });
         }
-        let newest = self
-            .head
-            .generations
-            .last_mut()
-            .expect("there was one, or a free number");
-        newest.changed_ms = newest.changed_ms.max(now_ms);
-        newest.ids_ms = (newest.ids_ms.0.min(time_ms), newest.ids_ms.1.max(time_ms));
-        Part::Generation(newest.number)
+        self.set(Part::Generation(number), &uuid.field(), |it| {
+            record.write(it)
+        });
     }
 
-    /// A table that every head knows changes too, or a head from before could pass for the current one.
+    /// Stores a final record for good.
+    pub(super) fn keep_record(&mut self, id: &Id<'_>, record: &Record<'_>) {
+        self.set(Part::Ids, id.field(), |it| record.write(it));
+    }
+
+    pub(super) fn forget(&mut self, times: Times, generation: Option<u8>) {
+        self.head.generations.forget(times);
+        if let Some(number) = generation {
+            self.head.generations.kept.retain(|it| it.number != number);
+            self.drop_generation(number);
+        }
+    }
+
     fn drop_generation(&mut self, number: u8) {
-        self.dropped.push(Part::Generation(number));
-        self.edit(Part::Ids, MARK_FIELD, Action::Stamp);
+        let part = Part::Generation(number);
+        self.head.lens[part.table_index()] = 0;
+        assert!(self.dropped.replace(part).is_none(), "a fact drops one");
+    }
+
+    pub(super) fn set(&mut self, part: Part, field: &[u8], write: impl FnOnce(&mut Writer)) {
+        let value = self.bytes.span(write);
+        self.edit(part, field, Action::Set(value));
+    }
+
+    pub(super) fn schedule(&mut self, member: &[u8], score: i64) {
+        self.edit(Part::Deadlines, member, Action::Score(score));
+    }
+
+    pub(super) fn remove(&mut self, part: Part, field: &[u8]) {
+        self.edit(part, field, Action::Remove);
     }
 
     fn edit(&mut self, part: Part, field: &[u8], action: Action) {
-        let field = SmallVec::from_slice(field);
+        let field = self.bytes.span(|it| it.bytes(field));
         self.edits.push(Edit {
             part,
             field,
@@ -187,136 +187,153 @@ impl Update {
         });
     }
 
-    fn store(mut self, context: &mut WriteContext<'_>, name: Name<'_>) {
-        if self.edits.is_empty() {
-            return;
-        }
-        for &part in &self.dropped {
-            let key = name.key(part);
-            if context.remove(context.key(&key)) {
-                context.changed_quietly(context.key(&key));
-                context.log(&[b"DEL", &key]);
+    /// Ends the booking of a fact. Storing relies on the check of the tables that it will touch.
+    pub(super) fn finish(
+        &mut self,
+        books: &Books<'_>,
+        fact: &Fact<'_>,
+        now: &Occasion<'_>,
+    ) -> Result<(), LedgerError> {
+        assert!(self.is_empty(), "an update has one fact");
+        for edits in self.edits.chunk_by(|one, next| one.part == next.part) {
+            match edits[0].part {
+                // Whoever changes an account has read it, or at least their table.
+                Part::Accounts if books.journal.is_some() => {}
+                part if self.dropped == Some(part) => {}
+                part => books.verify(part)?,
             }
         }
-        if let Some(words) = &self.words {
-            append(
-                context,
-                context.key(&name.key(Part::Journal)),
-                self.entry,
-                words,
-            );
+        self.fact = self.bytes.span(|writer| {
+            now.write(writer);
+            fact.write(writer);
+        });
+        Ok(())
+    }
+
+    pub(super) fn store(&mut self, context: &mut WriteContext<'_>, name: Name<'_>) {
+        if self.head.is_old() {
+            level8::mark_tables(self, context.keyspace.random());
         }
-        // Positive, and exact as a score.
-        let mark = (context.keyspace.random() >> 16).cast_signed() + 1;
+        if let Some(part) = self.dropped {
+            delete(context, context.key(&name.key(part)));
+        }
+        if !self.entry_words.is_empty() {
+            self.append(context, context.key(&name.key(Part::Journal)));
+        }
         for edits in self.edits.chunk_by(|one, next| one.part == next.part) {
-            let part = edits[0].part;
-            let bytes = name.key(part);
-            let key = context.key(&bytes);
-            let len = if part == Part::Deadlines {
-                let (len, first_ms) = edit_deadlines(context, key, edits, mark);
-                self.head.deadline_ms = first_ms;
-                len
-            } else {
-                edit_hash(context, key, edits, mark)
+            let (part, bytes) = (edits[0].part, &self.bytes.0);
+            let key = name.key(part);
+            let key = context.key(&key);
+            let len = match part {
+                Part::Deadlines => edit_deadlines(context, key, (edits, bytes), &mut self.head),
+                _ => edit_hash(context, key, (edits, bytes)),
             };
-            context.changed_quietly(key);
-            *self.head.stamp_mut(part) = Stamp {
-                mark,
-                len: len as u64,
-            };
+            self.head.lens[part.table_index()] = len as u64;
+            match len {
+                0 => delete(context, key),
+                _ => context.changed_quietly(key),
+            }
         }
-        let (key, head) = (context.key(name.bytes), self.head.encode(name.bytes));
-        context.put_string(key, &head.0, Expiry::Never);
+        let head = self.bytes.span(|writer| match &self.head.marks {
+            Some(marks) => level8::write_head(&self.head, marks, name.bytes, writer),
+            None => self.head.write(name.bytes, writer),
+        });
+        let (key, head) = (context.key(name.bytes), self.at(&head));
+        context.put_string(key, head, Expiry::Never);
         context.changed(key, NotifyClasses::MODULE, "ledger.change");
-        context.log(&[b"SET", name.bytes, &head.0]);
+        if self.head.is_old() {
+            return self.for_each_command(name, head, &mut |it| context.log(it));
+        }
+        context.log_with_substitutes(&[EFFECT, name.bytes, self.at(&self.fact)], || {
+            let mut commands = BytesMut::new();
+            self.for_each_command(name, head, &mut |it| encode_command(it, &mut commands));
+            commands
+        });
+    }
+
+    fn append(&self, context: &mut WriteContext<'_>, key: Key<'_>) {
+        let words: SmallVec<[_; 2]> = self.entry_words.iter().map(|it| self.at(it)).collect();
+        let encodings = context.encodings();
+        let journal = context.part_or_create::<StreamValue>(key, keyspace::Part::StreamEnd);
+        journal
+            .expect(VERIFIED)
+            .append(self.entry, &words, &encodings);
+        context.changed(key, NotifyClasses::STREAM, "xadd");
+    }
+
+    /// The ordinary commands that make the same changes.
+    fn for_each_command(&self, name: Name<'_>, head: &[u8], each: &mut dyn FnMut(&[&[u8]])) {
+        if let Some(part) = self.dropped {
+            each(&[b"DEL", &name.key(part)]);
+        }
+        if !self.entry_words.is_empty() {
+            let (key, id) = (name.key(Part::Journal), ids::text(self.entry));
+            let mut command = vec![&b"XADD"[..], &key, &id];
+            command.extend(self.entry_words.iter().map(|it| self.at(it)));
+            each(&command);
+        }
+        for edit in &self.edits {
+            let (key, field) = (&name.key(edit.part), self.at(&edit.field));
+            match edit.action {
+                Action::Set(ref value) => each(&[b"HSET", key, field, self.at(value)]),
+                Action::Score(it) => each(&[b"ZADD", key, DecimalBuffer::new().format(it), field]),
+                Action::Remove if edit.part == Part::Deadlines => each(&[b"ZREM", key, field]),
+                Action::Remove => each(&[b"HDEL", key, field]),
+            }
+        }
+        each(&[b"SET", name.bytes, head]);
+    }
+
+    fn at(&self, span: &Span) -> &[u8] {
+        &self.bytes.0[span.clone()]
     }
 }
 
-type Effect<'a> = SmallVec<[&'a [u8]; 32]>;
+/// Edits of one table, and the bytes that their spans refer to.
+type Edits<'a> = (&'a [Edit], &'a [u8]);
 
-fn append(context: &mut WriteContext<'_>, key: Key<'_>, entry: StreamId, words: &Words) {
-    let mut effect = Effect::from_slice(&[b"XADD", key.bytes]);
-    effect.extend(words.iter());
-    let encodings = context.encodings();
-    let journal = context.part_or_create::<StreamValue>(key, keyspace::Part::StreamEnd);
-    journal
-        .expect(VERIFIED)
-        .append(entry, &effect[3..], &encodings);
-    context.changed(key, NotifyClasses::STREAM, "xadd");
-    context.log(&effect);
+fn fields<'a>((edits, bytes): Edits<'a>) -> impl Iterator<Item = &'a [u8]> {
+    edits.iter().map(|edit| &bytes[edit.field.clone()])
 }
 
-fn fields(edits: &[Edit]) -> impl Iterator<Item = &[u8]> {
-    edits.iter().map(|edit| &edit.field[..]).chain([MARK_FIELD])
+fn delete(context: &mut WriteContext<'_>, key: Key<'_>) {
+    if context.remove(key) {
+        context.changed_quietly(key);
+    }
 }
 
 /// Returns the new number of fields.
-fn edit_hash(context: &mut WriteContext<'_>, key: Key<'_>, edits: &[Edit], mark: i64) -> usize {
-    let (encodings, mut buffer) = (context.encodings(), DecimalBuffer::new());
-    let mark = buffer.format(mark);
-    let mut setting = Effect::from_slice(&[b"HSET", key.bytes, MARK_FIELD, mark]);
-    let mut hash = context
-        .elements_or_create::<HashValue>(key, fields(edits))
-        .expect(VERIFIED);
-    hash.set(MARK_FIELD, mark, &encodings);
-    for Edit { field, action, .. } in edits {
-        if let Action::Set(value) = action {
-            hash.set(field, &value.0, &encodings);
-            setting.extend_from_slice(&[field, &value.0]);
+fn edit_hash(context: &mut WriteContext<'_>, key: Key<'_>, edits: Edits<'_>) -> usize {
+    let encodings = context.encodings();
+    let hash = context.elements_or_create::<HashValue>(key, fields(edits));
+    let mut hash = hash.expect(VERIFIED);
+    for (edit, field) in edits.0.iter().zip(fields(edits)) {
+        if let Action::Set(value) = &edit.action {
+            hash.set(field, &edits.1[value.clone()], &encodings);
+        } else {
+            hash.remove(field);
         }
     }
-    for field in removed(edits) {
-        hash.remove(field);
-    }
-    let len = hash.as_ref().len();
-    drop(hash);
-    context.log(&setting);
-    removed(edits).for_each(|field| context.log(&[b"HDEL", key.bytes, field]));
-    len
+    hash.as_ref().len()
 }
 
-/// Returns the new number of members, and the first deadline.
+/// Returns the new number of members, and gives the head the first deadline.
 fn edit_deadlines(
     context: &mut WriteContext<'_>,
     key: Key<'_>,
-    edits: &[Edit],
-    mark: i64,
-) -> (usize, Option<i64>) {
+    edits: Edits<'_>,
+    head: &mut Head,
+) -> usize {
     let encodings = context.encodings();
-    let scores = edits.iter().filter_map(|edit| match edit.action {
-        Action::Score(deadline_ms) => Some((&edit.field[..], deadline_ms)),
-        _ => None,
-    });
-    let scores = [(MARK_FIELD, -mark)].into_iter().chain(scores);
-    let mut set = context
-        .elements_or_create::<SortedSet>(key, fields(edits))
-        .expect(VERIFIED);
-    for (member, score) in scores.clone() {
-        set.insert(member, score as f64, &encodings);
+    let set = context.elements_or_create::<SortedSet>(key, fields(edits));
+    let mut set = set.expect(VERIFIED);
+    for (edit, member) in edits.0.iter().zip(fields(edits)) {
+        if let Action::Score(score) = edit.action {
+            set.insert(member, score as f64, &encodings);
+        } else {
+            set.remove(member);
+        }
     }
-    for member in removed(edits) {
-        set.remove(member);
-    }
-    let (len, first) = (
-        set.as_ref().len(),
-        set.as_ref().at_rank(1).map(|it| it.1.max(0.0) as i64),
-    );
-    drop(set);
-    for (member, score) in scores {
-        context.log(&[
-            b"ZADD",
-            key.bytes,
-            DecimalBuffer::new().format(score),
-            member,
-        ]);
-    }
-    removed(edits).for_each(|member| context.log(&[b"ZREM", key.bytes, member]));
-    (len, first)
-}
-
-fn removed(edits: &[Edit]) -> impl Iterator<Item = &[u8]> {
-    let removals = edits
-        .iter()
-        .filter(|it| matches!(it.action, Action::Remove));
-    removals.map(|edit| &edit.field[..])
+    head.deadline_ms = super::upkeep::first_to_expire(set.as_ref()).map(|it| it.1.max(0.0) as i64);
+    set.as_ref().len()
 }

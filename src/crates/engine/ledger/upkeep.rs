@@ -1,19 +1,23 @@
-//! What a leader does for ledgers without a call: it releases the holds that have expired, and
-//! forgets old ids.
+//! What a leader does for ledgers without a call: it converts old ones, releases the holds that have
+//! expired, and forgets old ids.
 
+use holdfast_formats::Element;
 use holdfast_resp::{Protocol, Reply};
 
 use super::books::{Books, EDITED, broken};
-use super::keys::Part;
-use super::payments;
-use super::record::{Id, Record};
-use super::update::{self, Update};
+use super::fact::Fact;
+use super::keys::{Name, Part};
+use super::record::Record;
+use super::update::Update;
+use super::{LEVEL, booking, call, guard, payments};
 use crate::args::Args;
-use crate::context::{Caller, WriteContext};
-use crate::error::{CommandError, LedgerError};
+use crate::context::{Caller, ReadContext, WriteContext};
+use crate::error::{CommandError, LedgerError, Reason};
 use crate::execute::{Engine, Handler};
 use crate::hashing::hash_slot;
-use crate::keyspace::Keyspace;
+use crate::keyspace::{DatabaseIndex, Keyspace};
+use crate::value::Collection as _;
+use crate::values::sorted_set::{SortedSet, SortedSetRef};
 
 /// Whether some ledger may need a step.
 #[must_use]
@@ -21,8 +25,8 @@ pub fn is_upkeep_due(keyspace: &Keyspace) -> bool {
     keyspace.first_due_ledger().is_some()
 }
 
-/// Releases one hold or drops one generation of ids, and returns whether a ledger was due. One that
-/// is broken, or in a slot that is not writable, is tried again later.
+/// Converts a ledger, releases one hold or drops one generation of ids, and returns whether a ledger was
+/// due. One that is broken, or in a slot that is not writable, is tried again later.
 pub fn take_upkeep_step(engine: &mut Engine<'_>, is_writable: impl Fn(u16) -> bool) -> bool {
     let Some((database, name)) = engine.keyspace.first_due_ledger() else {
         return false;
@@ -39,35 +43,79 @@ pub fn take_upkeep_step(engine: &mut Engine<'_>, is_writable: impl Fn(u16) -> bo
     true
 }
 
+/// Why the keys of a ledger do not belong together. It takes constant time.
+#[must_use]
+pub fn damage(keyspace: &Keyspace, database: DatabaseIndex, name: &[u8]) -> Option<String> {
+    let name = Name::new(name).ok()?;
+    let context = ReadContext {
+        keyspace,
+        database,
+        caller: Caller::default(),
+    };
+    let verify = |books: Books<'_>| books.head.tables().try_for_each(|it| books.verify(it));
+    match Books::open_or_new(&context, name).and_then(verify) {
+        Err(LedgerError::Broken(problem)) if guard::has_parts(keyspace, database, name) => {
+            Some(problem)
+        }
+        _ => None,
+    }
+}
+
 fn step(
     context: &mut WriteContext<'_>,
     args: &mut Args<'_>,
     _: &mut Reply,
 ) -> Result<(), CommandError> {
-    update::run(context, args.next()?, |books, update| {
-        if books
-            .head
-            .deadline_ms
-            .is_some_and(|at_ms| at_ms <= books.now.log_ms)
-        {
+    let name = args.next()?;
+    let books = Books::open(&context.looking(), name)?;
+    if is_to_convert(&books) {
+        let mut update = Update::new(&books)?;
+        booking::book(&books, &mut update, &Fact::Convert)?;
+        drop(books);
+        update.store(context, Name::new(name)?);
+        return Ok(());
+    }
+    drop(books);
+    Ok(call::run(context, name, |books, update| {
+        if books.has_overdue_hold() {
             return expire_first(books, update);
         }
-        let kept_from_ms = books.now.log_ms.saturating_sub(books.limits.id_ms);
-        let mut generations = books.head.generations.iter();
-        if let Some(old) = generations.find(|it| it.latest_ms() < kept_from_ms) {
-            update.forget(old);
+        match books.head.generations.first_due(&books.now) {
+            Some(it) => booking::book(books, update, &Fact::Forget(it.ids_ms, Some(it.number))),
+            None => Ok(()),
         }
-        Ok(())
-    })
+    })?)
 }
 
-fn expire_first(books: &Books<'_>, update: &mut Update) -> Result<(), LedgerError> {
-    let text = books.first_to_expire().unwrap_or_default();
-    let id = Id::parse(&text)?;
-    match books.record(&id)? {
+/// What has to be booked before the ledger changes in any other way.
+pub(super) fn before_change(books: &Books<'_>) -> Option<Fact<'static>> {
+    if books.head.is_old() {
+        return is_to_convert(books).then_some(Fact::Convert);
+    }
+    let steps = books.new_steps();
+    steps
+        .first()
+        .map(|&(step, log_ms)| Fact::Step(step, log_ms))
+}
+
+fn is_to_convert(books: &Books<'_>) -> bool {
+    books.head.is_old() && books.keyspace.format_level() >= LEVEL
+}
+
+pub(super) fn expire_first(books: &Books<'_>, update: &mut Update) -> Result<(), LedgerError> {
+    let deadlines = books.table(Part::Deadlines)?.and_then(SortedSet::of);
+    let id = deadlines.and_then(first_to_expire).map(|it| it.0.to_vec());
+    let id = id.unwrap_or_default();
+    match books.field(Part::Holds, &id, Record::read)? {
         Some(Record::Held(hold)) if payments::is_due(books, &hold) => {
-            payments::release(books, update, &id, &hold)
+            booking::book(books, update, &Fact::Release(&id, Reason::Expired))
         }
         _ => Err(broken(Part::Deadlines, EDITED)),
     }
+}
+
+/// In a ledger of release 0.7.0, the mark comes before it.
+pub(super) fn first_to_expire(deadlines: SortedSetRef<'_>) -> Option<(Element<'_>, f64)> {
+    let mut first_two = (0..2).filter_map(|rank| deadlines.at_rank(rank));
+    first_two.find(|it| it.0 != Element::Text(b""))
 }

@@ -14,10 +14,15 @@ use crate::error::{CommandError, LedgerError};
 use crate::execute::Handler;
 use crate::ledger::books::{Books, Listing};
 use crate::ledger::journal::UNLIMITED;
-use crate::ledger::record::{Hold, Id, Record};
+use crate::ledger::record::{Hold, Record};
 use crate::ledger::statement::{Cursor, History, Query};
+use crate::number::parse_i64;
 
 const LINES_COUNT_DEFAULT: usize = 100;
+/// LEDGER.SCAN takes any higher COUNT for this one.
+const NAMES_COUNT_MAX: usize = 10_000;
+/// How long BALANCE AT waits for its moment.
+pub const WAIT_MS_MAX: i64 = 1000;
 
 const COUNT: Argument = Argument::integer("count").token("COUNT").optional();
 
@@ -100,9 +105,8 @@ fn get(
     args: &mut Args<'_>,
     reply: &mut Reply,
 ) -> Result<(), CommandError> {
-    let (name, id) = (args.next()?, Id::parse(args.next()?)?);
-    let books = Books::open(context, name)?;
-    let Some(record) = books.record(&id)? else {
+    let books = Books::open(context, args.next()?)?;
+    let Some(record) = books.record(&books.id(args.next()?)?)? else {
         reply.null();
         return Ok(());
     };
@@ -116,20 +120,25 @@ fn get(
     reply.bulk(b"entry");
     reply.bulk_or_null(entry.map(ids::text).as_deref());
     match record {
-        Record::Held(hold) => write_hold(&books, &hold, reply)?,
+        Record::Held(hold) => write_hold(context, &books, &hold, reply)?,
         Record::Refused { reason, .. } => field(reply, "reason", reason.word().as_bytes()),
         _ => {}
     }
     Ok(())
 }
 
-fn write_hold(books: &Books<'_>, hold: &Hold, reply: &mut Reply) -> Result<(), LedgerError> {
-    field(reply, "from", &hold.from);
-    field(reply, "to", &hold.to);
+fn write_hold(
+    context: &ReadContext<'_>,
+    books: &Books<'_>,
+    hold: &Hold<'_>,
+    reply: &mut Reply,
+) -> Result<(), LedgerError> {
+    field(reply, "from", hold.from);
+    field(reply, "to", hold.to);
     field(reply, "amount", &books.amount_of(hold)?.text());
     reply.bulk(b"deadline");
     match hold.deadline_ms {
-        Some(ms) => reply.integer(books.now.clock.shown_deadline(ms)),
+        Some(ms) => reply.integer(context.keyspace.now().clock.shown_deadline(ms)),
         None => reply.null(),
     }
     Ok(())
@@ -141,15 +150,32 @@ fn balance(
     reply: &mut Reply,
 ) -> Result<(), CommandError> {
     let (name, account) = (args.next()?, args.next()?);
-    let at_ms = if args.accept("AT") {
-        time(args)?
-    } else {
-        u64::MAX
-    };
+    let at_ms = args.accept("AT").then(|| time(args)).transpose()?;
     args.finish()?;
     let books = Books::open(context, name)?;
-    reply.bulk(&History::of(&books, account)?.balance_at(at_ms)?.text());
+    let balance = match at_ms.map(|ms| (ms, ms - context.keyspace.now().wall_ms())) {
+        None => {
+            let account = books.account(account)?.ok_or(LedgerError::NoAccount)?;
+            account.money(account.balance)
+        }
+        Some((ms, ..0)) => History::of(&books, account)?.balance_at(ms)?,
+        Some((_, 0..=WAIT_MS_MAX)) => return Err(LedgerError::NotPast.into()),
+        Some(_) => return Err(LedgerError::TimeAhead.into()),
+    };
+    reply.bulk(&balance.text());
     Ok(())
+}
+
+/// The moment that must have passed before a command line can be answered, in wall time. The line need not be
+/// well-formed. The handler fails until then, so the server lets it wait for up to [`WAIT_MS_MAX`].
+#[must_use]
+pub fn awaited_ms(words: &[&[u8]]) -> Option<i64> {
+    let [name, _, _, option, ms] = words else {
+        return None;
+    };
+    let is_moment =
+        name.eq_ignore_ascii_case(b"LEDGER.BALANCE") && option.eq_ignore_ascii_case(b"AT");
+    is_moment.then(|| parse_i64(ms))?
 }
 
 fn account(
@@ -161,7 +187,7 @@ fn account(
     let account = books.account(args.next()?)?.ok_or(LedgerError::NoAccount)?;
     let text = |units| account.money(units).text();
     reply.map(7);
-    field(reply, "asset", &account.asset);
+    field(reply, "asset", account.asset);
     field(reply, "balance", &text(account.balance));
     field(reply, "held", &text(account.held));
     field(reply, "available", &text(account.available()));
@@ -184,7 +210,7 @@ fn statement(
     let (name, account) = (args.next()?, args.next()?);
     let mut query = Query {
         from_ms: 0,
-        to_ms: u64::MAX,
+        to_ms: i64::MAX,
         count: LINES_COUNT_DEFAULT,
         cursor: None,
     };
@@ -236,17 +262,20 @@ fn scan(
         return Err(CommandError::Syntax);
     };
     if args.accept("COUNT") {
-        options.count = count(args)?;
+        options.count = count(args)?.min(NAMES_COUNT_MAX);
     }
     args.finish()?;
     let mut names = Vec::new();
-    let hash = Books::open(context, name)?.listed(listing);
+    let hash = Books::open(context, name)?.listed(listing)?;
     let next = Scanned::Elements.page(
         context.keyspace,
         (options.from, options.count),
         &mut |from, count, admit| {
-            hash?.scan(from, count, &mut |name, _| {
-                names.extend(Some(name.to_vec()).filter(|name| admit(name) && !name.is_empty()));
+            hash?.scan(from, count, &mut |field, value| {
+                let field = field.to_vec();
+                if admit(&field) && !field.is_empty() {
+                    names.push(listing.spelling_in(value).unwrap_or(field));
+                }
             })
         },
     );
@@ -254,11 +283,13 @@ fn scan(
     Ok(())
 }
 
-/// Seconds would give the believable answer for a moment before the first entry.
-fn time(args: &mut Args<'_>) -> Result<u64, CommandError> {
-    match u64::try_from(args.next_i64()?) {
-        Ok(1_000_000_000..10_000_000_000) => Err(LedgerError::TimeInSeconds.into()),
-        time => time.map_err(|_| CommandError::NotPositive),
+/// Other units would give the believable answer for a moment before the first entry, or after the last.
+fn time(args: &mut Args<'_>) -> Result<i64, CommandError> {
+    match args.next_i64()? {
+        ..0 => Err(CommandError::NotPositive),
+        1_000_000_000..10_000_000_000 => Err(LedgerError::TimeInSeconds.into()),
+        100_000_000_000_000.. => Err(LedgerError::TimeTooFine.into()),
+        ms => Ok(ms),
     }
 }
 

@@ -11,10 +11,9 @@ use crate::context::WriteContext;
 use crate::error::{CommandError, LedgerError};
 use crate::execute::Handler;
 use crate::ledger::amount::{Amount, DECIMALS_MAX};
-use crate::ledger::payments::{self, Booking, Kind, Order};
-use crate::ledger::record::Id;
+use crate::ledger::fact::{Booking, Kind, Order};
 use crate::ledger::terms::{self, Opening, Overdraft, Setting};
-use crate::ledger::update;
+use crate::ledger::{LEVEL, call, payments, refusals};
 
 pub(super) const LEDGER: Argument = Argument::key("ledger");
 pub(super) const ACCOUNT: Argument = Argument::string("account");
@@ -150,7 +149,7 @@ fn open(
                 .filter(|&it| it <= DECIMALS_MAX);
             decimals = Some(given.ok_or(LedgerError::InvalidDecimals)?);
         } else if overdraft.is_none() && args.accept("OVERDRAFT") {
-            overdraft = Some(Overdraft::parse(args.next()?)?);
+            overdraft = Some(overdraft_of(context, args.next()?)?);
         } else {
             return Err(CommandError::Syntax);
         }
@@ -161,9 +160,8 @@ fn open(
         decimals,
         overdraft: overdraft.unwrap_or(Overdraft::NONE),
     };
-    let policy = context.keyspace.access.policy;
-    let is_new = update::run(context, name, |books, update| {
-        terms::open(books, update, opening, policy)
+    let is_new = call::run(context, name, |books, update| {
+        terms::open(books, update, opening)
     })?;
     reply.integer(is_new.into());
     Ok(())
@@ -182,7 +180,7 @@ fn set(
     };
     while !args.is_done() {
         if setting.overdraft.is_none() && args.accept("OVERDRAFT") {
-            setting.overdraft = Some(Overdraft::parse(args.next()?)?);
+            setting.overdraft = Some(overdraft_of(context, args.next()?)?);
         } else if setting.is_frozen.is_none()
             && args.accept("FROZEN")
             && (args.next_is("YES") || args.next_is("NO"))
@@ -192,7 +190,7 @@ fn set(
             return Err(CommandError::Syntax);
         }
     }
-    update::run(context, name, |books, update| {
+    call::run(context, name, |books, update| {
         terms::set(books, update, setting)
     })?;
     reply.ok();
@@ -204,10 +202,10 @@ fn transfer(
     args: &mut Args<'_>,
     reply: &mut Reply,
 ) -> Result<(), CommandError> {
-    let (name, id) = (args.next()?, Id::parse(args.next()?)?);
-    let mut orders = smallvec![order(args)?];
+    let (name, id) = (args.next()?, args.next()?);
+    let mut orders = smallvec![order(context, args)?];
     while args.accept("AND") {
-        orders.push(order(args)?);
+        orders.push(order(context, args)?);
     }
     let memo = if args.accept("MEMO") {
         args.next()?
@@ -234,11 +232,7 @@ fn hold(
     args: &mut Args<'_>,
     reply: &mut Reply,
 ) -> Result<(), CommandError> {
-    let (name, id, orders) = (
-        args.next()?,
-        Id::parse(args.next()?)?,
-        smallvec![order(args)?],
-    );
+    let (name, id, orders) = (args.next()?, args.next()?, smallvec![order(context, args)?]);
     let (mut lifetime_ms, mut memo) = (None, None);
     while !args.is_done() {
         let unit_ms = if args.next_is("EX") { 1000 } else { 1 };
@@ -271,10 +265,11 @@ fn book(
     booking: &Booking<'_>,
     reply: &mut Reply,
 ) -> Result<(), CommandError> {
-    let entry = update::run(context, name, |books, update| {
+    let entry = call::run(context, name, |books, update| {
         payments::book(books, update, booking)
-    })?;
-    ids::write(reply, entry);
+    });
+    refusals::note(context, (name, booking.id), Some(booking), &entry);
+    ids::write(reply, entry?);
     Ok(())
 }
 
@@ -283,13 +278,14 @@ fn capture(
     args: &mut Args<'_>,
     reply: &mut Reply,
 ) -> Result<(), CommandError> {
-    let (name, id) = (args.next()?, Id::parse(args.next()?)?);
-    let wanted = args.next().ok().map(amount).transpose()?;
+    let (name, id) = (args.next()?, args.next()?);
+    let wanted = args.next().ok().map(|it| amount(context, it)).transpose()?;
     args.finish()?;
-    let entry = update::run(context, name, |books, update| {
-        payments::capture(books, update, &id, wanted)
-    })?;
-    ids::write(reply, entry);
+    let entry = call::run(context, name, |books, update| {
+        payments::capture(books, update, id, wanted)
+    });
+    refusals::note(context, (name, id), None, &entry);
+    ids::write(reply, entry?);
     Ok(())
 }
 
@@ -298,24 +294,37 @@ fn void(
     args: &mut Args<'_>,
     reply: &mut Reply,
 ) -> Result<(), CommandError> {
-    let (name, id) = (args.next()?, Id::parse(args.next()?)?);
-    update::run(context, name, |books, update| {
-        payments::void(books, update, &id)
+    let (name, id) = (args.next()?, args.next()?);
+    call::run(context, name, |books, update| {
+        payments::void(books, update, id)
     })?;
     reply.ok();
     Ok(())
 }
 
-fn order<'a>(args: &mut Args<'a>) -> Result<Order<'a>, CommandError> {
-    let (from, to, amount) = (args.next()?, args.next()?, amount(args.next()?)?);
+fn order<'a>(context: &WriteContext<'_>, args: &mut Args<'a>) -> Result<Order<'a>, CommandError> {
+    let (from, to, amount) = (args.next()?, args.next()?, amount(context, args.next()?)?);
     match from == to {
         true => Err(LedgerError::SameAccount.into()),
         false => Ok(Order { from, to, amount }),
     }
 }
 
-fn amount(text: &[u8]) -> Result<Amount, LedgerError> {
-    Amount::parse(text)
-        .filter(|&it| it != Amount::ZERO)
-        .ok_or(LedgerError::InvalidAmount)
+fn amount(context: &WriteContext<'_>, text: &[u8]) -> Result<Amount, LedgerError> {
+    let amount = Amount::parse(text).filter(|&it| it != Amount::ZERO);
+    check_exponent(context, amount.and(Some(text)))?;
+    amount.ok_or(LedgerError::InvalidAmount)
+}
+
+fn overdraft_of(context: &WriteContext<'_>, text: &[u8]) -> Result<Overdraft, LedgerError> {
+    check_exponent(context, Amount::parse(text).and(Some(text)))?;
+    Overdraft::parse(text)
+}
+
+/// A resend may reach a leader of release 0.7.0, which knows no exponents.
+fn check_exponent(context: &WriteContext<'_>, amount: Option<&[u8]>) -> Result<(), LedgerError> {
+    match context.keyspace.format_level() < LEVEL && amount.is_some_and(Amount::has_exponent) {
+        true => Err(LedgerError::EarlyExponent),
+        false => Ok(()),
+    }
 }

@@ -31,7 +31,7 @@ pub(super) const XCLAIM: Command<Handler> =
         .arity(AtLeast(6))
         .keys(&[KeySpec::CHANGE])
         .fast()
-        .flags(Flags::ALLOW_CHANGE_STREAM)
+        .flags(Flags::ALLOW_CHANGE_STREAM.with(Flags::ALLOW_JOURNAL))
         .doc(
             "5.0.0",
             "O(log(N)) for each entry, with N entries pending",
@@ -59,7 +59,7 @@ pub(super) const XAUTOCLAIM: Command<Handler> =
         .arity(AtLeast(6))
         .keys(&[KeySpec::DELETE])
         .fast()
-        .flags(Flags::ALLOW_CHANGE_STREAM)
+        .flags(Flags::ALLOW_CHANGE_STREAM.with(Flags::ALLOW_JOURNAL))
         .doc(
             "6.2.0",
             "O(1) if COUNT is small",

@@ -42,7 +42,7 @@ const CREATE: Command<Handler> = Command::write("create", CommandGroup::Stream, 
     .arity(AtLeast(5))
     .flags(Flags::DENY_OOM)
     .keys(&[KeySpec::INSERT.index(2)])
-    .flags(Flags::ALLOW_CHANGE_STREAM)
+    .flags(Flags::ALLOW_CHANGE_STREAM.with(Flags::ALLOW_JOURNAL))
     .doc(
         "5.0.0",
         "O(1)",
@@ -59,7 +59,7 @@ const CREATE: Command<Handler> = Command::write("create", CommandGroup::Stream, 
 const SETID: Command<Handler> = Command::write("setid", CommandGroup::Stream, expiring!(setid))
     .arity(AtLeast(5))
     .keys(&[KeySpec::CHANGE.index(2)])
-    .flags(Flags::ALLOW_CHANGE_STREAM)
+    .flags(Flags::ALLOW_CHANGE_STREAM.with(Flags::ALLOW_JOURNAL))
     .doc(
         "5.0.0",
         "O(1)",
@@ -71,7 +71,7 @@ const DESTROY: Command<Handler> =
     Command::write("destroy", CommandGroup::Stream, expiring!(destroy))
         .arity(Exactly(4))
         .keys(&[KeySpec::DELETE.index(2)])
-        .flags(Flags::ALLOW_CHANGE_STREAM)
+        .flags(Flags::ALLOW_CHANGE_STREAM.with(Flags::ALLOW_JOURNAL))
         .doc(
             "5.0.0",
             "O(N) with N entries pending",
@@ -87,7 +87,7 @@ const CREATECONSUMER: Command<Handler> = Command::write(
 .arity(Exactly(5))
 .flags(Flags::DENY_OOM)
 .keys(&[KeySpec::INSERT.index(2)])
-.flags(Flags::ALLOW_CHANGE_STREAM)
+.flags(Flags::ALLOW_CHANGE_STREAM.with(Flags::ALLOW_JOURNAL))
 .doc(
     "6.2.0",
     "O(1)",
@@ -99,7 +99,7 @@ const DELCONSUMER: Command<Handler> =
     Command::write("delconsumer", CommandGroup::Stream, expiring!(delconsumer))
         .arity(Exactly(5))
         .keys(&[KeySpec::DELETE.index(2)])
-        .flags(Flags::ALLOW_CHANGE_STREAM)
+        .flags(Flags::ALLOW_CHANGE_STREAM.with(Flags::ALLOW_JOURNAL))
         .doc(
             "5.0.0",
             "O(N) with N entries pending",

@@ -17,7 +17,7 @@ pub(super) const XACK: Command<Handler> =
         .arity(AtLeast(4))
         .keys(&[KeySpec::CHANGE])
         .fast()
-        .flags(Flags::ALLOW_CHANGE_STREAM)
+        .flags(Flags::ALLOW_CHANGE_STREAM.with(Flags::ALLOW_JOURNAL))
         .doc(
             "5.0.0",
             "O(1) for each entry",

@@ -51,7 +51,7 @@ pub(super) const XREADGROUP: Command<Handler> =
         .flags(Flags::BLOCKING)
         .keys(&[KeySpec::READ.after("STREAMS", 4).share(2)])
         .key_finder(stream_keys)
-        .flags(Flags::ALLOW_CHANGE_STREAM)
+        .flags(Flags::ALLOW_CHANGE_STREAM.with(Flags::ALLOW_JOURNAL))
         .doc(
             "5.0.0",
             "O(M) with M entries returned",

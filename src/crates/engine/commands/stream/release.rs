@@ -18,7 +18,7 @@ pub(super) const XNACK: Command<Handler> = Command::write("xnack", Group::Stream
     .arity(AtLeast(7))
     .keys(&[KeySpec::CHANGE])
     .fast()
-    .flags(Flags::ALLOW_CHANGE_STREAM)
+    .flags(Flags::ALLOW_CHANGE_STREAM.with(Flags::ALLOW_JOURNAL))
     .doc(
         "8.8.0",
         "O(1) for each entry",

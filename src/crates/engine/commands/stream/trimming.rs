@@ -40,6 +40,13 @@ pub(super) const ARGUMENTS_OF_XTRIM: &[Argument] = &[
     references::ARGUMENT,
 ];
 
+/// The bound in a line of XTRIM. `None` if the line is malformed.
+pub(crate) fn bound_of(words: &[&[u8]]) -> Option<Bound> {
+    let (mut options, mut args) = (TrimOptions::default(), Args::new(words, 2));
+    while options.read_next(&mut args).ok()? {}
+    options.bound
+}
+
 /// The trim options parsed so far.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct TrimOptions {

@@ -1,0 +1,114 @@
+//! Where the records of UUIDv7 ids are kept, and which have been forgotten.
+//!
+//! Records that were made during one period form a *generation*, a hash that is deleted whole.
+//! Invariant: the time in an id that had a record is in the range of a generation, or in a forgotten range.
+
+use smallvec::SmallVec;
+
+use super::fact::Occasion;
+use super::keys::GENERATIONS_MAX;
+
+/// A generation takes new records for this share of the time that ids are remembered.
+const GENERATIONS_PER_PERIOD: i64 = 7;
+/// How many forgotten ranges are told apart.
+const FORGOTTEN_MAX: usize = 4;
+
+/// The oldest and the newest time in some ids.
+pub(super) type Times = (i64, i64);
+
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(super) struct Generations {
+    /// Oldest first.
+    pub(super) kept: SmallVec<[Generation; 8]>,
+    /// Sorted by their start. One time for all would not do: after a week of a clock that was far ahead,
+    /// it would cover the ids of the corrected clock.
+    pub(super) forgotten: SmallVec<[Times; FORGOTTEN_MAX]>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Generation {
+    pub(super) number: u8,
+    /// This and the next are in the log's time.
+    pub(super) started_ms: i64,
+    /// Its age counts from here: its last change, or the newest time in its ids.
+    pub(super) changed_ms: i64,
+    pub(super) ids_ms: Times,
+}
+
+impl Generations {
+    /// The numbers of those that may have an id of this time.
+    pub(super) fn covering(&self, time_ms: i64) -> impl Iterator<Item = u8> {
+        let covering = self
+            .kept
+            .iter()
+            .filter(move |it| covers(it.ids_ms, time_ms));
+        covering.map(|it| it.number)
+    }
+
+    /// Whether an id of this time that has no record is refused. Those between the forgotten ranges
+    /// are refused too, unless the clock says that they are recent.
+    pub(super) fn is_too_old(&self, time_ms: i64, now: &Occasion<'_>) -> bool {
+        let is_old = time_ms < now.wall_ms.saturating_sub(now.id_ms);
+        let refuses = |&times: &Times| covers(times, time_ms) || is_old && time_ms <= times.1;
+        self.forgotten.iter().any(refuses)
+    }
+
+    /// Notes a new record. Returns the number of its generation, and whether that is new.
+    pub(super) fn add(&mut self, time_ms: i64, now: &Occasion<'_>) -> (u8, bool) {
+        // Ids of a wrong clock stay apart from the others, so that no range spans both.
+        let takes_it = |it: &Generation| {
+            let (oldest_ms, newest_ms) = it.ids_ms;
+            let near = (
+                oldest_ms.saturating_sub(now.id_ms),
+                newest_ms.saturating_add(now.id_ms),
+            );
+            now.log_ms.saturating_sub(it.started_ms) <= now.id_ms / GENERATIONS_PER_PERIOD
+                && covers(near, time_ms)
+        };
+        let is_free = |number: &u8| self.kept.iter().all(|it| it.number != *number);
+        let open = self.kept.iter().rposition(takes_it);
+        let new = open.map_or_else(|| (0..GENERATIONS_MAX).find(is_free), |_| None);
+        self.kept.extend(new.map(|number| Generation {
+            number,
+            started_ms: now.log_ms,
+            changed_ms: now.log_ms,
+            ids_ms: (time_ms, time_ms),
+        }));
+        let at = open.unwrap_or(self.kept.len() - 1);
+        let chosen = &mut self.kept[at];
+        let ahead_ms = time_ms.saturating_sub(now.wall_ms).max(0);
+        chosen.changed_ms = chosen.changed_ms.max(now.log_ms.saturating_add(ahead_ms));
+        chosen.ids_ms = (chosen.ids_ms.0.min(time_ms), chosen.ids_ms.1.max(time_ms));
+        (chosen.number, new.is_some())
+    }
+
+    /// The time from which the age of the oldest counts.
+    pub(super) fn changed_ms_min(&self) -> Option<i64> {
+        self.kept.iter().map(|it| it.changed_ms).min()
+    }
+
+    /// One that is old enough by both clocks.
+    pub(super) fn first_due(&self, now: &Occasion<'_>) -> Option<&Generation> {
+        self.kept.iter().find(|it| {
+            it.changed_ms < now.log_ms.saturating_sub(now.id_ms)
+                && it.ids_ms.1 < now.wall_ms.saturating_sub(now.id_ms)
+        })
+    }
+
+    /// Adds a forgotten range. If there are too many, the two nearest become one.
+    pub(super) fn forget(&mut self, times: Times) {
+        let ranges = &mut self.forgotten;
+        ranges.insert(ranges.partition_point(|it| *it < times), times);
+        let gap_before = |&at: &usize| ranges[at].0.saturating_sub(ranges[at - 1].1);
+        if ranges.len() > FORGOTTEN_MAX
+            && let Some(at) = (1..ranges.len()).min_by_key(gap_before)
+        {
+            let (_, newest_ms) = ranges.remove(at);
+            ranges[at - 1].1 = ranges[at - 1].1.max(newest_ms);
+        }
+    }
+}
+
+fn covers((oldest_ms, newest_ms): Times, time_ms: i64) -> bool {
+    (oldest_ms..=newest_ms).contains(&time_ms)
+}
