@@ -41,7 +41,7 @@ pub struct Observed {
 
 impl Observed {
     /// Makes the reply wait for this batch too.
-    pub(super) fn depend_on(&self, batch: u64) {
+    pub(crate) fn depend_on(&self, batch: u64) {
         if batch > self.need.get() {
             self.need.set(batch);
         }

@@ -254,6 +254,8 @@ impl Keyspace {
             outgoing: _,
             loans: _,
             undo_log: _,
+            ledger_sender: _,
+            ledger_refusals: _,
             #[cfg(test)]
                 key_trace: _,
         } = fresh;

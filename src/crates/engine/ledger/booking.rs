@@ -55,7 +55,7 @@ pub(super) fn book(
             update.add_entry(&Change::Set(terms_of(name, &account), is_frozen), now);
             update.put_account(name, &account);
         }
-        Fact::Book(booking, deadline) => {
+        Fact::Book(ref booking, deadline) => {
             let identity = (&books.id(booking.id)?, booking.call());
             return accept(books, update, booking, identity, deadline);
         }
@@ -140,7 +140,7 @@ pub(super) fn accept(
         update.put_record(id, &Record::Booked(accepted), &books.now);
     }
     parties.store(update);
-    update.finish(books, &Fact::Book(booking, deadline), &books.now)
+    update.finish(books, &Fact::Book(*booking, deadline), &books.now)
 }
 
 fn capture(

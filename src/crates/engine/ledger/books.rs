@@ -1,7 +1,5 @@
 //! `Books`: read access to one ledger. Each key is compared with the head before it is used.
 
-use std::cell::OnceCell;
-
 use holdfast_formats::Element;
 use holdfast_formats::rdb::StreamId;
 
@@ -34,8 +32,7 @@ pub(crate) struct Books<'a> {
     pub(super) head: Head,
     /// `None` for a ledger that OPEN is about to create.
     pub(super) journal: Option<&'a StreamValue>,
-    /// Most calls read two of them.
-    accounts: OnceCell<Option<HashRef<'a>>>,
+    accounts: Option<HashRef<'a>>,
     pub(super) now: Occasion<'a>,
 }
 
@@ -78,7 +75,7 @@ impl<'a> Books<'a> {
             name,
             head: Head::default(),
             journal: None,
-            accounts: OnceCell::new(),
+            accounts: None,
             now: Occasion::of(context.keyspace),
         };
         match books.find(&name.head_key()) {
@@ -100,6 +97,7 @@ impl<'a> Books<'a> {
             ValueRef::Stream(it) if (it.last_id(), it.entries_added()) == end => Some(it),
             _ => return Err(broken(Part::Journal, DIFFERS)),
         };
+        self.accounts = self.hash(Part::Accounts)?;
         match &self.head.marks {
             Some(marks) => old_data::verify_marks(self, marks),
             None => Ok(()),
@@ -142,14 +140,7 @@ impl<'a> Books<'a> {
     }
 
     pub(crate) fn account(&self, name: &[u8]) -> Result<Option<Account<'a>>, LedgerError> {
-        let accounts = match self.accounts.get() {
-            Some(&accounts) => accounts,
-            None => {
-                let accounts = self.hash(Part::Accounts)?;
-                *self.accounts.get_or_init(|| accounts)
-            }
-        };
-        field_of(Part::Accounts, accounts, name, Account::read)
+        field_of(Part::Accounts, self.accounts, name, Account::read)
     }
 
     pub(super) fn decimals(&self, asset: &[u8]) -> Result<Option<u8>, LedgerError> {

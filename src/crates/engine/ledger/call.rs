@@ -4,7 +4,7 @@ use holdfast_resp::Reply;
 
 use super::books::Books;
 use super::codec::Reader;
-use super::fact::{Booking, Fact, Occasion};
+use super::fact::{Fact, Occasion, Orders};
 use super::head::Head;
 use super::keys::Name;
 use super::update::Update;
@@ -61,10 +61,10 @@ pub(crate) fn replay(
 ) -> Result<(), CommandError> {
     let (name, bytes) = (Name::new(args.next()?)?, args.next()?);
     let mut update = {
-        let (mut id, mut booking) = ([0; _], Booking::default());
+        let (mut id, mut orders) = ([0; _], Orders::new());
         let reader = &mut Reader(bytes);
         let now = Occasion::read(reader).ok_or(CommandError::Syntax)?;
-        let fact = Fact::read(reader, (&mut id, &mut booking)).filter(|_| reader.0.is_empty());
+        let fact = Fact::read(reader, (&mut id, &mut orders)).filter(|_| reader.0.is_empty());
         let fact = fact.ok_or(CommandError::Syntax)?;
         let mut books = Books::open_or_new(&context.looking(), name)?;
         books.now = now;

@@ -42,7 +42,7 @@ pub(super) enum Fact<'a> {
         is_frozen: bool,
     },
     /// A transfer or a hold. A deadline is in the log's time, and as its entry shows it.
-    Book(&'a Booking<'a>, Option<(i64, i64)>),
+    Book(Booking<'a>, Option<(i64, i64)>),
     Capture(&'a [u8], Amount),
     /// A hold is voided, or has expired.
     Release(&'a [u8], Reason),
@@ -57,14 +57,17 @@ pub(super) enum Fact<'a> {
 }
 
 /// The arguments of LEDGER.TRANSFER or LEDGER.HOLD.
-#[derive(Debug, Default)]
+#[derive(Clone, Copy, Debug)]
 pub(crate) struct Booking<'a> {
     pub(crate) id: &'a [u8],
     /// A hold has one.
-    pub(crate) orders: SmallVec<[Order<'a>; 2]>,
+    pub(crate) orders: &'a [Order<'a>],
     pub(crate) memo: &'a [u8],
     pub(crate) kind: Kind,
 }
+
+/// The legs of a call.
+pub(crate) type Orders<'a> = SmallVec<[Order<'a>; 2]>;
 
 /// A leg as a call gives it.
 #[derive(Clone, Copy, Debug)]
@@ -74,13 +77,10 @@ pub(crate) struct Order<'a> {
     pub(crate) amount: Amount,
 }
 
-#[derive(Clone, Copy, Debug, Default)]
+#[derive(Clone, Copy, Debug)]
 pub(crate) enum Kind {
-    #[default]
     Transfer,
-    Hold {
-        lifetime_ms: Option<i64>,
-    },
+    Hold { lifetime_ms: Option<i64> },
 }
 
 impl<'a> Occasion<'a> {
@@ -182,10 +182,10 @@ impl<'a> Fact<'a> {
         }
     }
 
-    /// The fact borrows what it needs of `room`.
+    /// The fact borrows room for a UUID and for legs.
     pub(super) fn read<'b: 'a>(
         reader: &mut Reader<'b>,
-        (id, booking): (&'b mut UuidText, &'a mut Booking<'b>),
+        (id, orders): (&'b mut UuidText, &'a mut Orders<'b>),
     ) -> Option<Self> {
         Some(match reader.number()? {
             b'o' => Self::Open {
@@ -200,13 +200,12 @@ impl<'a> Fact<'a> {
                 is_frozen: reader.flag()?,
             },
             b'b' => {
-                booking.id = reader.id(id)?;
+                let id = reader.id(id)?;
                 let deadline = match reader.optional()? {
                     Some(log_ms) => Some((log_ms, reader.signed()?)),
                     None => None,
                 };
-                booking.read_terms(reader)?;
-                Self::Book(booking, deadline)
+                Self::Book(Booking::read(id, reader, orders)?, deadline)
             }
             b'c' => Self::Capture(reader.id(id)?, Amount::stored(reader.signed()?)?),
             b'l' => Self::Release(reader.id(id)?, Reason::of_number(reader.number()?)?),
@@ -235,27 +234,36 @@ impl<'a> Booking<'a> {
             Kind::Hold { lifetime_ms } => Some(lifetime_ms.unwrap_or(0)),
         });
         writer.text(self.memo);
-        for order in &self.orders {
+        for order in self.orders {
             writer.text(order.from);
             writer.text(order.to);
             writer.signed(order.amount.0);
         }
     }
 
-    fn read_terms(&mut self, reader: &mut Reader<'a>) -> Option<()> {
-        self.kind = reader.optional()?.map_or(Kind::Transfer, |ms: i64| {
+    fn read<'b: 'a>(
+        id: &'a [u8],
+        reader: &mut Reader<'b>,
+        orders: &'a mut Orders<'b>,
+    ) -> Option<Self> {
+        let kind = reader.optional()?.map_or(Kind::Transfer, |ms: i64| {
             let lifetime_ms = (ms > 0).then_some(ms);
             Kind::Hold { lifetime_ms }
         });
-        self.memo = reader.text()?;
-        while self.orders.is_empty() || !reader.0.is_empty() {
+        let memo = reader.text()?;
+        while orders.is_empty() || !reader.0.is_empty() {
             let order = Order {
                 from: reader.text()?,
                 to: reader.text()?,
                 amount: Amount::stored(reader.signed()?)?,
             };
-            self.orders.push(Some(order).filter(|it| it.from != it.to)?);
+            orders.push(Some(order).filter(|it| it.from != it.to)?);
         }
-        Some(())
+        Some(Self {
+            id,
+            orders,
+            memo,
+            kind,
+        })
     }
 }

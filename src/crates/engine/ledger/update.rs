@@ -197,8 +197,8 @@ impl Update {
         assert!(self.is_empty(), "an update has one fact");
         for edits in self.edits.chunk_by(|one, next| one.part == next.part) {
             match edits[0].part {
-                // Whoever changes an account has read it, or at least their table.
-                Part::Accounts if books.journal.is_some() => {}
+                // Opening the books has verified them.
+                Part::Accounts => {}
                 part if self.dropped == Some(part) => {}
                 part => books.verify(part)?,
             }

@@ -1,16 +1,36 @@
 //! The rules of the ledger. The harness also replays each call's effects on a replica.
 
+mod clocks;
 mod damage;
+mod guard;
 mod history;
+mod spellings;
 mod time;
+mod whole;
 
 use crate::commands::testing::{Harness, START_MS};
-use crate::keyspace::EvictionPolicy;
+use crate::control;
+use crate::keyspace::{EvictionPolicy, Keyspace};
 use crate::ledger;
+use crate::level::FormatLevel;
 
 /// A ledger `w` in which `ann` has 100 and `bob` nothing.
 fn wallet() -> Harness {
+    with_wallet(Harness::new())
+}
+
+/// The same at the format level of release 0.7.0.
+fn old_wallet() -> Harness {
     let mut harness = Harness::new();
+    for keyspace in [&mut harness.keyspace, &mut harness.replica] {
+        *keyspace = Keyspace::new(16, keyspace.encodings, keyspace.random());
+        keyspace.raise_format_level(FormatLevel(8));
+    }
+    harness.keyspace.set_now_ms(START_MS);
+    with_wallet(harness)
+}
+
+fn with_wallet(mut harness: Harness) -> Harness {
     harness.expect(&[
         ("LEDGER.OPEN w cash EUR OVERDRAFT UNLIMITED", ":1"),
         ("LEDGER.OPEN w ann EUR", ":1"),
@@ -59,6 +79,11 @@ impl Harness {
         let reply = self.texts(&format!("LEDGER.ACCOUNT w {account}"));
         let words: Vec<&str> = reply.split(' ').collect();
         format!("{} held {} available {}", words[3], words[5], words[7])
+    }
+
+    fn upgrade(&mut self) {
+        control::log_level(&mut self.keyspace, &mut self.effects, ledger::LEVEL);
+        self.follow();
     }
 
     /// Lets time pass, and does all upkeep. Returns its number of steps.
@@ -116,17 +141,9 @@ fn opening_is_repeatable_with_the_first_terms() {
 }
 
 #[test]
-fn a_transfer_is_booked_once_and_logs_ordinary_effects() {
+fn a_transfer_is_booked_once() {
     let mut harness = wallet();
     let entry = harness.book("LEDGER.TRANSFER w t ann bob 10 MEMO rent");
-    let effects = harness
-        .logged
-        .split("; ")
-        .filter_map(|it| it.split(' ').next());
-    let effects: Vec<&str> = effects
-        .filter(|it| it.bytes().all(|it| it.is_ascii_uppercase()))
-        .collect();
-    assert_eq!(effects, ["XADD", "HSET", "HSET", "SET"]);
     harness.expect_starts(&[
         (
             "LEDGER.TRANSFER w t ann bob 10.000 MEMO rent",
@@ -149,6 +166,118 @@ fn a_transfer_is_booked_once_and_logs_ordinary_effects() {
         ),
         ("LEDGER.GET w other", "$-1", false),
         ("LEDGER.BALANCE w bob", "10.00", false),
+    ]);
+}
+
+#[test]
+fn a_change_logs_one_small_effect_and_replicas_get_ordinary_commands() {
+    let (mut harness, mut copy) = (wallet(), wallet());
+    harness.keyspace.ledger_sender.user = b"payments".into();
+    for line in [
+        "TRANSFER w ID ann bob 12.50",
+        "HOLD w h ann bob 1 EX 5",
+        "CAPTURE w h",
+        "TRANSFER w no bob ann 99",
+    ] {
+        let line = format!("LEDGER.{}", line.replace("ID", &uuid(0, 1)));
+        harness.execute_unreplicated(&line.split(' ').map(str::as_bytes).collect::<Vec<_>>());
+        assert_eq!(harness.effects.count(), 1);
+        assert!(harness.effects.bytes() < 120, "{line}");
+        let commands = harness.effects.take_unit().1.to_vec();
+        assert!(
+            !commands
+                .windows(ledger::EFFECT.len())
+                .any(|it| it == ledger::EFFECT)
+        );
+        let table = crate::commands::CommandTable::default();
+        crate::replay::replay(&mut copy.keyspace, &table, &commands, START_MS).unwrap();
+        harness.follow();
+    }
+    let digest = crate::digest::of_keyspace;
+    assert_eq!(digest(&copy.keyspace), digest(&harness.keyspace));
+}
+
+#[test]
+fn level_8_logs_only_commands_that_the_last_release_knows() {
+    let mut harness = old_wallet();
+    harness.book("LEDGER.TRANSFER w t ann bob 10");
+    assert!(harness.logged.starts_with("XADD") && !harness.logged.contains("LEDGER.BOOK"));
+    harness.expect_starts(&[
+        (
+            "LEDGER.TRANSFER w e ann bob 1e1",
+            "-ERR an amount can",
+            false,
+        ),
+        (
+            "LEDGER.SET w ann OVERDRAFT 1e1",
+            "-ERR an amount can",
+            false,
+        ),
+        ("LEDGER.OPEN w eve eur", ":1", true),
+    ]);
+}
+
+#[test]
+fn an_asset_has_one_letter_case_and_an_amount_may_have_an_exponent() {
+    wallet().expect_starts(&[
+        ("LEDGER.OPEN w eve eur", "-CONFLICT", false),
+        ("LEDGER.OPEN w eve EUR OVERDRAFT 1E+1", ":1", true),
+        ("LEDGER.OPEN w mia öre", ":1", true),
+        ("LEDGER.OPEN w tom ÖRE", "-CONFLICT", false),
+        ("LEDGER.TRANSFER w a eve bob 4.3E-1", "1", true),
+        ("LEDGER.TRANSFER w a eve bob 0.43", "1", false),
+        (
+            "LEDGER.TRANSFER w b eve bob 1E-3",
+            "-REFUSED decimals",
+            true,
+        ),
+        ("LEDGER.BALANCE w bob", "0.43", false),
+    ]);
+}
+
+#[test]
+fn a_consumer_may_come_before_the_ledger() {
+    let mut harness = Harness::new();
+    harness.run("XGROUP CREATE hf-ledger:{w}:journal mail 0 MKSTREAM");
+    harness.expect_starts(&[("LEDGER.BALANCE w ann", "-NOLEDGER", false)]);
+    let read = with_wallet(harness)
+        .texts("XREADGROUP GROUP mail c COUNT 1 STREAMS hf-ledger:{w}:journal >");
+    assert!(read.contains("kind open account cash"), "{read}");
+}
+
+#[test]
+fn a_refusal_outlives_a_rollback() {
+    let mut harness = wallet();
+    harness.book("LEDGER.HOLD w h ann bob 1");
+    let mut roll_back = |lines: &[&str]| {
+        let mark = harness.effects.mark();
+        harness.keyspace.open_undo_log();
+        for line in lines {
+            let line = format!("LEDGER.{line}");
+            harness.execute_unreplicated(&line.split(' ').map(str::as_bytes).collect::<Vec<_>>());
+        }
+        harness.effects.truncate(mark);
+        drop(harness.keyspace.undo());
+        let are_kept = ledger::refusals::keep(&mut harness.engine());
+        harness.follow();
+        are_kept
+    };
+    assert!(!roll_back(&["OPEN new a EUR", "TRANSFER new t a b 1"]));
+    assert!(roll_back(&[
+        "TRANSFER w a ann bob 80",
+        "TRANSFER w b ann bob 80"
+    ]));
+    assert!(roll_back(&[
+        "VOID w h",
+        "CAPTURE w h",
+        "VOID w v",
+        "HOLD w v ann bob 1"
+    ]));
+    harness.expect_starts(&[
+        ("LEDGER.TRANSFER w b ann bob 80", "-REFUSED nofunds", false),
+        ("LEDGER.CAPTURE w h", "-REFUSED voided", false),
+        ("LEDGER.HOLD w v ann bob 2", "-REFUSED voided", false),
+        ("LEDGER.TRANSFER w a ann bob 100", "1", true),
     ]);
 }
 
@@ -185,7 +314,7 @@ fn a_refusal_is_a_write_and_outlasts_its_cause() {
         let reply = harness.texts(&format!("LEDGER.TRANSFER w {reason} {leg}"));
         assert!(reply.starts_with(&format!("-REFUSED {reason} ")), "{reply}");
         assert_eq!(harness.outcome.need, harness.keyspace.dirty.filling());
-        assert!(!harness.logged.contains("XADD"));
+        assert_eq!(harness.texts("XLEN hf-ledger:{w}:journal"), ":7");
         reply
     });
     harness.book("LEDGER.TRANSFER w more cash bob 5");
@@ -305,7 +434,7 @@ fn limits_and_a_lack_of_memory_stop_only_what_is_new() {
         limits.name_bytes_max,
         limits.memo_bytes_max,
     ) = (1, 3, 3);
-    limits.is_out_of_memory = true;
+    harness.keyspace.ledger_sender.is_out_of_memory = true;
     harness.expect_starts(&[
         (line, &entry, false),
         (
@@ -329,6 +458,11 @@ fn limits_and_a_lack_of_memory_stop_only_what_is_new() {
         ("LEDGER.OPEN w ann EUR", ":0", false),
         ("LEDGER.CAPTURE w held1", "1", true),
         ("LEDGER.VOID w held2", "+OK", true),
+        ("LEDGER.VOID w new", "-OOM", false),
+        ("LEDGER.SET w ann OVERDRAFT 1", "-OOM", false),
+        ("LEDGER.SET w ann FROZEN YES", "+OK", true),
+        ("LEDGER.SET w ann FROZEN YES", "+OK", false),
+        ("LEDGER.SET w ann FROZEN NO", "-OOM", false),
     ]);
 }
 
@@ -339,7 +473,7 @@ fn bad_arguments_record_nothing() {
         "ann ann 1",
         "ann bob 0",
         "ann bob -1",
-        "ann bob 1e2",
+        "ann bob 1e",
         "ann bob 1 AND ann",
         "ann bob 1 MEMO",
         "ann bob 1 EX 5",

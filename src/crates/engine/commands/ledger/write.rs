@@ -11,7 +11,7 @@ use crate::context::WriteContext;
 use crate::error::{CommandError, LedgerError};
 use crate::execute::Handler;
 use crate::ledger::amount::{Amount, DECIMALS_MAX};
-use crate::ledger::fact::{Booking, Kind, Order};
+use crate::ledger::fact::{Booking, Kind, Order, Orders};
 use crate::ledger::terms::{self, Opening, Overdraft, Setting};
 use crate::ledger::{LEVEL, call, payments, refusals};
 
@@ -203,7 +203,7 @@ fn transfer(
     reply: &mut Reply,
 ) -> Result<(), CommandError> {
     let (name, id) = (args.next()?, args.next()?);
-    let mut orders = smallvec![order(context, args)?];
+    let mut orders: Orders<'_> = smallvec![order(context, args)?];
     while args.accept("AND") {
         orders.push(order(context, args)?);
     }
@@ -213,7 +213,7 @@ fn transfer(
         b""
     };
     args.finish()?;
-    let kind = Kind::Transfer;
+    let (orders, kind) = (&orders[..], Kind::Transfer);
     book(
         context,
         name,
@@ -232,7 +232,7 @@ fn hold(
     args: &mut Args<'_>,
     reply: &mut Reply,
 ) -> Result<(), CommandError> {
-    let (name, id, orders) = (args.next()?, args.next()?, smallvec![order(context, args)?]);
+    let (name, id, orders) = (args.next()?, args.next()?, &[order(context, args)?]);
     let (mut lifetime_ms, mut memo) = (None, None);
     while !args.is_done() {
         let unit_ms = if args.next_is("EX") { 1000 } else { 1 };

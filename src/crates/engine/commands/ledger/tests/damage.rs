@@ -1,12 +1,16 @@
-//! Other commands change a ledger's keys.
+//! Other commands change a ledger's keys, as they could in release 0.7.0, or its files are edited.
 
 use proptest::prelude::*;
 
-use super::{Harness, uuid, wallet};
+use super::{Harness, old_wallet, uuid, wallet};
+use crate::ledger;
 
 /// A wallet with something in each of its keys, and their names.
 fn full_wallet() -> (Harness, Vec<String>) {
-    let mut harness = wallet();
+    filled(old_wallet())
+}
+
+fn filled(mut harness: Harness) -> (Harness, Vec<String>) {
     use_all_keys(&mut harness, 1);
     let keys = harness
         .texts("KEYS *")
@@ -76,7 +80,7 @@ fn a_removed_record_a_foreign_entry_or_a_new_name_breaks_the_ledger() {
         harness.run(damage);
         assert_broken(&mut harness);
     }
-    let mut harness = wallet();
+    let mut harness = old_wallet();
     harness.run("COPY w v");
     harness.expect_starts(&[("LEDGER.BALANCE v ann", "-BROKEN", false)]);
 }
@@ -96,7 +100,7 @@ fn open_refuses_any_leftover() {
 
 #[test]
 fn a_head_from_before_a_refusal_passes_only_with_all_other_keys_of_then() {
-    let mut harness = wallet();
+    let mut harness = old_wallet();
     let (head, ids) = (harness.dumped("w"), harness.dumped("hf-ledger:{w}:ids"));
     let line = format!("LEDGER.TRANSFER w {} bob ann 1", uuid(0, 1));
     harness.expect_starts(&[(&line, "-REFUSED", true)]);
@@ -107,11 +111,42 @@ fn a_head_from_before_a_refusal_passes_only_with_all_other_keys_of_then() {
     assert_eq!(harness.texts("HLEN hf-ledger:{w}:ids-0"), ":2");
 }
 
+#[test]
+fn a_broken_ledger_is_reported_and_converted_only_once_it_is_whole() {
+    let (mut harness, _) = full_wallet();
+    let damage = |harness: &Harness| ledger::damage(&harness.keyspace, harness.database, b"w");
+    harness.run("EXPIRE hf-ledger:{w}:assets 100");
+    harness.upgrade();
+    assert_eq!((harness.pass_ms(0), &*harness.logged), (1, ""));
+    assert!(damage(&harness).unwrap().contains("`:assets` has a TTL"));
+    harness.run("PERSIST hf-ledger:{w}:assets");
+    assert_eq!((harness.pass_ms(200), damage(&harness)), (1, None));
+    assert!(harness.logged.starts_with("LEDGER.BOOK"));
+}
+
+#[test]
+fn a_partial_import_of_a_converted_ledger_answers_no_call_that_needs_the_missing_key() {
+    for lost in filled(wallet()).1 {
+        let (mut harness, _) = filled(wallet());
+        harness.run(&format!("DEL {lost}"));
+        assert!(ledger::damage(&harness.keyspace, harness.database, b"w").is_some());
+        let resend = format!("TRANSFER w {} ann bob 1", uuid(0, 1));
+        for line in [
+            &resend,
+            "TRANSFER w t1 ann bob 1",
+            "HOLD w h1 ann bob 1 EX 1",
+        ] {
+            harness.run(&format!("LEDGER.{line}"));
+            assert!(!harness.outcome.changed, "{line} without {lost}");
+        }
+    }
+}
+
 proptest! {
     /// An error or a wrong balance may result, but no panic.
     #[test]
-    fn edited_values_are_survived(which in 0..4_usize, at in any::<prop::sample::Index>(), bytes in prop::collection::vec(any::<u8>(), 1..20)) {
-        let (mut harness, _) = full_wallet();
+    fn edited_values_are_survived(is_old: bool, which in 0..4_usize, at in any::<prop::sample::Index>(), bytes in prop::collection::vec(any::<u8>(), 1..20)) {
+        let (mut harness, _) = filled(if is_old { old_wallet() } else { wallet() });
         let (key, field) = [("", ""), ("accounts", "ann"), ("holds", "h1"), ("ids", "t1")][which];
         let key = format!("hf-ledger:{{w}}:{key}");
         let (get, set): (&[&[u8]], &[&[u8]]) = match which {

@@ -1,6 +1,6 @@
 //! The journal, statements and past balances.
 
-use super::{Harness, START_MS, wallet};
+use super::{Harness, START_MS, old_wallet, wallet};
 use crate::ledger::journal::{self, Change};
 use crate::ledger::journal_key;
 use crate::value::ValueRef;
@@ -71,6 +71,24 @@ fn pages_of_any_size_give_the_lines_of_a_period() {
             "-ERR this time looks like seconds",
             false,
         ),
+        (
+            "LEDGER.BALANCE w bob AT 1700000000000000",
+            "-ERR this time looks like micro",
+            false,
+        ),
+        (
+            "LEDGER.STATEMENT w bob TO 1700000000000000000",
+            "-ERR this time looks like micro",
+            false,
+        ),
+        ("LEDGER.BALANCE w bob AT 1700000000049", "10.00", false),
+        ("LEDGER.BALANCE w bob AT 1700000000050", "-TRYAGAIN", false),
+        ("LEDGER.BALANCE w bob AT 1700000001050", "-TRYAGAIN", false),
+        (
+            "LEDGER.BALANCE w bob AT 1700000001051",
+            "-ERR this moment is more",
+            false,
+        ),
         ("LEDGER.BALANCE w bob AT 0", "0.00", false),
         ("LEDGER.STATEMENT w bob COUNT 0", "-ERR", false),
         ("LEDGER.STATEMENT w nobody", "-NOACCOUNT", false),
@@ -80,6 +98,7 @@ fn pages_of_any_size_give_the_lines_of_a_period() {
 #[test]
 fn a_past_balance_needs_only_the_entries_after_it() {
     let mut harness = with_payments(100);
+    harness.wait_ms(10);
     let balance_at = |harness: &mut Harness, ms: i64| {
         harness.texts(&format!("LEDGER.BALANCE w bob AT {}", START_MS + ms))
     };
@@ -89,7 +108,7 @@ fn a_past_balance_needs_only_the_entries_after_it() {
             START_MS + first_ms + 1
         ));
         for ms in first_ms..1010 {
-            let count = (ms / 10).min(100);
+            let count = ms / 10;
             assert_eq!(
                 balance_at(&mut harness, ms),
                 format!("{}.00", count * (count + 1) / 2)
@@ -119,10 +138,33 @@ fn a_part_of_a_statement_never_passes_for_the_whole() {
     assert_eq!(amounts(&mut harness, ""), ("7".into(), "-ARCHIVED".into()));
 }
 
+#[test]
+fn a_page_has_a_bounded_size_whatever_its_count() {
+    let (mut harness, memo) = (wallet(), "m".repeat(1024));
+    let legs = ["cash bob 1"; 64].join(" AND ");
+    for number in 0..30 {
+        harness.book(&format!("LEDGER.TRANSFER w {number} {legs} MEMO {memo}"));
+    }
+    assert!(harness.run("LEDGER.STATEMENT w bob COUNT 1000000").len() < 1 << 20);
+    let (amounts, end) = amounts(&mut harness, "COUNT 1000000");
+    assert_eq!((amounts.split(' ').count(), &*end), (30 * 64, "0"));
+}
+
 /// Programs read these fields, and archives keep the checks for years.
 #[test]
 fn the_journal_has_one_chained_entry_for_each_change() {
-    let mut harness = wallet();
+    assert_eq!(
+        journal_of(old_wallet()),
+        (304_394_894_551_207_158, vec![None; 12])
+    );
+    let users = ["", "", "", ""].into_iter().chain(["carol"; 7]).chain([""]);
+    let users = users.map(|it| Some(it.as_bytes().to_vec())).collect();
+    assert_eq!(journal_of(wallet()), (0, users));
+}
+
+/// Makes each kind of change, and compares their entries. Returns the last check, and the users.
+fn journal_of(mut harness: Harness) -> (u64, Vec<Option<Vec<u8>>>) {
+    harness.keyspace.ledger_sender.user = b"carol".into();
     for line in [
         "SET w bob OVERDRAFT 5 FROZEN NO",
         "TRANSFER w t ann bob 10 AND bob cash 0.5 MEMO rent",
@@ -143,16 +185,26 @@ fn the_journal_has_one_chained_entry_for_each_change() {
     let ValueRef::Stream(stream) = found.unwrap().value() else {
         panic!("no stream");
     };
-    let (mut lines, mut check) = (Vec::new(), 0);
+    let (mut lines, mut users, mut check) = (Vec::new(), Vec::new(), 0);
     for entry in stream.range(stream.first_id(), stream.last_id(), Direction::Forward) {
         let mut words: Vec<Vec<u8>> = entry
             .pairs()
             .flat_map(|it| [it.0.to_vec(), it.1.to_vec()])
             .collect();
+        if let Some(shown) = journal::shown(entry.id, &words[0], &words[1]) {
+            words = shown.iter().skip(1).map(<[u8]>::to_vec).collect();
+        }
+        for at in 0..words.len() {
+            let mut edited = words.clone();
+            edited[at].insert(0, b'0');
+            assert_eq!(journal::verify(check, entry.id, &edited), None);
+        }
         assert!(Change::parse(entry.id, &words).is_some());
         assert_eq!(journal::verify(check + 1, entry.id, &words), None);
         check = journal::verify(check, entry.id, &words).unwrap();
-        words.truncate(words.len() - 2);
+        let user = journal::user_of(&words).map(<[u8]>::to_vec);
+        words.truncate(words.len() - if user.is_some() { 4 } else { 2 });
+        users.push(user);
         lines.push(String::from_utf8(words.join(&b' ')).unwrap());
     }
     let wanted = [
@@ -174,5 +226,5 @@ fn the_journal_has_one_chained_entry_for_each_change() {
         "kind expire id h3 asset EUR from ann to bob amount 2.00 held 0.00",
     ];
     assert_eq!(lines, wanted);
-    assert_eq!(check, 304_394_894_551_207_158);
+    (check, users)
 }

@@ -45,6 +45,22 @@ fn a_hold_cannot_be_captured_from_its_deadline_on() {
 }
 
 #[test]
+fn an_overdue_hold_causes_no_refusal() {
+    let mut harness = wallet();
+    for number in 0..1500 {
+        harness.book(&format!("LEDGER.HOLD w {number} cash bob 1 PX 1"));
+    }
+    harness.book("LEDGER.HOLD w hotel ann bob 100 PX 2");
+    harness.wait_ms(2);
+    harness.expect_starts(&[
+        ("LEDGER.TRANSFER w t ann cash 5", "-TRYAGAIN", true),
+        ("LEDGER.GET w t", "$-1", false),
+        ("LEDGER.TRANSFER w t ann cash 5", "1", true),
+        ("LEDGER.TRANSFER w u ann cash 96", "-REFUSED nofunds", true),
+    ]);
+}
+
+#[test]
 fn upkeep_returns_to_a_ledger_that_was_frozen_broken_or_rolled_back() {
     let mut harness = wallet();
     harness.book("LEDGER.HOLD w h ann bob 10 PX 5");
@@ -57,9 +73,9 @@ fn upkeep_returns_to_a_ledger_that_was_frozen_broken_or_rolled_back() {
     harness.wait_ms(5);
     assert!(ledger::take_upkeep_step(&mut harness.engine(), |_| false));
     assert_eq!(harness.pass_ms(0), 0);
-    harness.run("RENAME hf-ledger:{w}:ids away");
+    harness.run("RENAME hf-ledger:{w}:holds away");
     assert_eq!((harness.pass_ms(1000), harness.logged.as_str()), (1, ""));
-    harness.run("RENAME away hf-ledger:{w}:ids");
+    harness.run("RENAME away hf-ledger:{w}:holds");
     assert_eq!(harness.pass_ms(1000), 1);
     assert_eq!(harness.funds("ann"), "100.00 held 0.00 available 100.00");
 }
@@ -73,13 +89,13 @@ fn a_forgotten_id_is_too_old_for_every_call() {
     harness.pass_ms(7 * DAY_MS);
     harness.expect_starts(&[(&line.replace("7abc", "7ABC"), &entry, false)]);
     assert_eq!(harness.pass_ms(1), 1);
-    // No clock takes part in it.
+    harness.expect_starts(&[(&format!("LEDGER.CAPTURE w {older}"), "-TOOOLD", false)]);
+    // No clock makes it pay again.
     harness.keyspace.go_back_to_ms(START_MS);
     harness.expect_starts(&[
         (&line, "-TOOOLD", false),
         (&format!("LEDGER.GET w {old}"), "-TOOOLD", false),
         (&format!("LEDGER.VOID w {old}"), "-TOOOLD", false),
-        (&format!("LEDGER.CAPTURE w {older}"), "-TOOOLD", false),
         (&format!("LEDGER.HOLD w {newer} ann bob 1"), "1", true),
         ("LEDGER.GET w in", "state booked", false),
     ]);
@@ -105,7 +121,7 @@ fn a_record_stays_for_a_week_after_its_time_and_its_last_change() {
 
 #[test]
 fn the_keys_of_ids_stay_few_even_if_none_can_go() {
-    for (ahead_ms, keys_max) in [(0, 7 + 9), (DAY_MS, 7 + 16)] {
+    for (ahead_ms, keys_max) in [(0, 5 + 9), (DAY_MS, 5 + 16)] {
         let mut harness = wallet();
         harness.keyspace.options.ledger.id_ms = 700;
         let line = |at_ms| format!("LEDGER.TRANSFER w {} cash bob 1", uuid(at_ms + ahead_ms, 0));
@@ -116,6 +132,6 @@ fn the_keys_of_ids_stay_few_even_if_none_can_go() {
             assert!(harness.keyspace.keys_count() <= keys_max);
         }
         harness.pass_ms(2 * DAY_MS);
-        assert_eq!(harness.keyspace.keys_count(), 7);
+        assert_eq!(harness.keyspace.keys_count(), 5);
     }
 }

@@ -1,0 +1,102 @@
+//! LEDGER.DROP and LEDGER.RESTORE.
+
+use super::{Harness, old_wallet, uuid, wallet};
+use crate::ledger;
+
+/// Stages the ledger as it is now.
+fn stage(harness: &mut Harness) {
+    for key in ledger::keys_of(b"w").unwrap() {
+        let staged = ledger::staged_key(b"w", b"then:", &key).unwrap();
+        harness.run_words(&[b"COPY", &key, &staged]);
+    }
+}
+
+#[test]
+fn drop_deletes_all_of_a_ledger_and_nothing_else() {
+    for mut harness in [wallet(), old_wallet()] {
+        harness.book(&format!("LEDGER.TRANSFER w {} ann bob 1", uuid(0, 1)));
+        harness.expect_starts(&[
+            ("SET text 1", "+OK", true),
+            ("LEDGER.DROP text", "-WRONGTYPE", false),
+            ("LEDGER.DROP w", ":1", true),
+            ("LEDGER.DROP w", ":0", false),
+            ("DBSIZE", ":1", false),
+            ("LEDGER.OPEN w ann EUR", ":1", true),
+            ("SET w other", "+OK", true),
+            ("LEDGER.DROP w", ":1", true),
+            ("DBSIZE", ":2", false),
+        ]);
+    }
+}
+
+#[test]
+fn a_restore_voids_every_id_whose_outcome_it_loses() {
+    for (mut harness, upgrades) in [
+        (wallet(), false),
+        (old_wallet(), false),
+        (old_wallet(), true),
+    ] {
+        let later = uuid(0, 1);
+        harness.book("LEDGER.HOLD w open ann bob 1");
+        harness.book("LEDGER.HOLD w ended ann bob 2");
+        stage(&mut harness);
+        if upgrades {
+            harness.upgrade();
+        }
+        harness.book(&format!("LEDGER.TRANSFER w {later} ann bob 30"));
+        harness.book("LEDGER.CAPTURE w ended");
+        harness.book("LEDGER.HOLD w new ann bob 4");
+        harness.run("LEDGER.TRANSFER w refused ann bob 90");
+        // A broken ledger still shows its ids.
+        harness.run("DEL hf-ledger:{w}:accounts");
+        let voided = harness.texts("LEDGER.RESTORE w then:");
+        assert_eq!(voided, format!(":4 {later} ended new refused"));
+        assert_eq!(harness.funds("ann"), "100.00 held 1.00 available 99.00");
+        harness.expect_starts(&[
+            (
+                &format!("LEDGER.TRANSFER w {later} ann bob 30"),
+                "-REFUSED voided",
+                false,
+            ),
+            (
+                "LEDGER.TRANSFER w refused ann bob 90",
+                "-REFUSED voided",
+                false,
+            ),
+            ("LEDGER.CAPTURE w ended", "-REFUSED voided", false),
+            ("LEDGER.CAPTURE w open", "1", true),
+            ("LEDGER.RESTORE w then:", "-ERR no ledger is staged", false),
+        ]);
+        assert_eq!(harness.texts("KEYS then:*"), "");
+    }
+}
+
+#[test]
+fn ids_that_were_forgotten_since_stay_too_old() {
+    let mut harness = wallet();
+    stage(&mut harness);
+    let line = format!("LEDGER.TRANSFER w {} ann bob 30", uuid(0, 1));
+    harness.book(&line);
+    harness.pass_ms(8 * 86_400_000);
+    harness.expect_starts(&[
+        ("LEDGER.RESTORE w then:", ":0", true),
+        (&line, "-TOOOLD", false),
+    ]);
+}
+
+#[test]
+fn only_a_whole_ledger_is_restored() {
+    for part in ["head", "journal", "accounts", "assets", "ids"] {
+        let mut harness = wallet();
+        stage(&mut harness);
+        assert_eq!(
+            harness.texts(&format!("DEL then:hf-ledger:{{w}}:{part}")),
+            ":1"
+        );
+        harness.expect_starts(&[
+            ("LEDGER.RESTORE w then:", "-BROKEN", false),
+            ("LEDGER.RESTORE w ''", "-ERR the prefix", false),
+            ("LEDGER.BALANCE w ann", "100.00", false),
+        ]);
+    }
+}
