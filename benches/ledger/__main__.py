@@ -1,16 +1,19 @@
-"""The built-in ledger beside a Lua script on Valkey 9.1 and pgledger on PostgreSQL, and what it costs in memory and pauses.
+"""The built-in ledger beside a Lua script on Valkey 9.1, pgledger and TigerBeetle, and what it costs in memory, log and pauses.
 
     git clone https://github.com/pgr0ss/pgledger ../pgledger
     python3 benches/ledger --pgledger ../pgledger                           about five minutes
     python3 benches/ledger --pgledger ../pgledger --rounds 1 --size 2000    a trial
     python3 benches/ledger --part costs                                     only Holdfast
+    python3 benches/ledger --part tigerbeetle --tigerbeetle BINARY --seconds 4
 
-Needs Valkey (python3 tests/servers/references.py), PostgreSQL 15 or later with pgbench, and for the cloud's delays Linux 6.6
-and a C compiler. Prints Markdown. Fails if the books do not match the acknowledged transfers, or a load generator was the limit.
+The parts fast and cloud need Valkey (python3 tests/servers/references.py), PostgreSQL 15 or later with pgbench, and for the
+cloud's delays Linux 6.6 and a C compiler. Prints Markdown.
+Fails if the books do not match the acknowledged transfers, or a load generator was the limit.
 """
 
 import argparse
 import contextlib
+import shutil
 import sys
 from collections import defaultdict
 from collections.abc import Callable, Iterable
@@ -22,6 +25,7 @@ sys.path[1:1] = [str(Path(__file__).resolve().parents[2] / it) for it in ("tests
 
 import costs
 import pgledger
+import tigerbeetle
 from imitation import Delays, imitated
 from resp_ledgers import BuiltIn, Scripted
 from runs import CLIENTS_COUNT, Run
@@ -29,7 +33,8 @@ from servers import Server, flavour_of, target_directory, temporary_directory
 from servers.generators import load_generator
 from servers.references import VALKEY_9
 
-_PARTS = ("fast", "cloud", "costs")
+_DEFAULT_PARTS = ("fast", "cloud", "costs")
+_PARTS = (*_DEFAULT_PARTS, "tigerbeetle")
 _DELAYS = Delays(sync_micros=1000, round_trip_micros=0)
 _HOT_ACCOUNTS_COUNT = 10
 # A pipeline of pgledger's transfers can take longer than a run.
@@ -50,6 +55,8 @@ def main() -> None:
     if "cloud" in options.part:
         with imitated(_DELAYS) as cloud:
             shares.append(print_throughput(f"Imitated syncs of {_DELAYS.write_ms_min(1):g} ms", cloud.volume, options))
+    if "tigerbeetle" in options.part:
+        shares.append(print_beside_tigerbeetle(options))
     if "costs" in options.part:
         print_table(f"Costs at a size of {options.size:,}", ("Figure", "Measured"), costs.measure(options.server, options.size))
     if max(shares, default=0) > _GENERATOR_SHARE_MAX:
@@ -60,14 +67,18 @@ def parse_options() -> argparse.Namespace:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--server", default=str(target_directory() / "release" / "holdfast"))
     parser.add_argument("--pgledger", type=Path, metavar="DIRECTORY", help="a checkout of pgledger")
-    parser.add_argument("--part", nargs="+", choices=_PARTS, default=_PARTS)
+    parser.add_argument("--tigerbeetle", type=Path, metavar="BINARY", help="TigerBeetle's program")
+    parser.add_argument("--part", nargs="+", choices=_PARTS, help="by default all; tigerbeetle only with its binary")
     parser.add_argument("--rounds", type=int, default=3)
     parser.add_argument("--seconds", type=int, default=1, help="of one run")
     parser.add_argument("--size", type=int, default=1_000_000, help="how many accounts, entries, ids and holds")
     options = parser.parse_args()
     if min(options.rounds, options.seconds) < 1 or options.size < costs.SIZE_MIN:
         parser.error(f"--rounds and --seconds must be positive, and --size at least {costs.SIZE_MIN}")
-    if set(options.part) != {"costs"} and not (options.pgledger and pgledger.is_checkout(options.pgledger)):
+    options.part = options.part or (_PARTS if options.tigerbeetle else _DEFAULT_PARTS)
+    if "tigerbeetle" in options.part and not (options.tigerbeetle and shutil.which(options.tigerbeetle.resolve())):
+        parser.error("--tigerbeetle must name an executable file")
+    if {"fast", "cloud"} & set(options.part) and not (options.pgledger and pgledger.is_checkout(options.pgledger)):
         parser.error(f"--pgledger must name a checkout of pgledger, with {', '.join(pgledger.FILES)}")
     return options
 
@@ -111,6 +122,33 @@ def alternate(volume: Volume, accounts_count: int, options: argparse.Namespace) 
         for system in systems.values():
             system.verify()
     return runs
+
+
+def print_beside_tigerbeetle(options: argparse.Namespace) -> float:
+    """Each run has a new node. Returns the highest share of a core that Holdfast's load generator has used."""
+    generator = load_generator("transfer-load")
+
+    def run_holdfast(load: tigerbeetle.Load) -> Run:
+        with Server(flavour_of(options.server)) as server:
+            ledger = BuiltIn(server.port, tigerbeetle.ACCOUNTS_COUNT, generator)
+            run = ledger.run(load.depth, options.seconds, load.clients_count)
+            ledger.verify()
+            return run
+
+    rows, shares = [], []
+    for load in tigerbeetle.LOADS:
+        name = f"{load.clients_count}×{load.depth}"
+        ours, theirs = [], []
+        for _ in range(options.rounds):
+            run = run_holdfast(load)
+            ours.append(run.per_second)
+            shares.append(run.generator_share)
+            theirs.append(tigerbeetle.transfers_per_second(options.tigerbeetle, load))
+            print(f"{name}: Holdfast {ours[-1]:,.0f}/s, TigerBeetle {theirs[-1]:,.0f}/s", file=sys.stderr)
+        rows.append((name, f"{median(ours):,.0f}", f"{median(theirs):,.0f}", f"{median(ours) / median(theirs):.2f}"))
+    title = f"Beside TigerBeetle, with {tigerbeetle.ACCOUNTS_COUNT:,} accounts: transfers a second"
+    print_table(title, ("Load", "Holdfast", "TigerBeetle", "Over TigerBeetle"), rows)
+    return max(shares)
 
 
 def print_table(title: str, columns: tuple[str, ...], rows: Iterable[tuple[str, ...]]) -> None:

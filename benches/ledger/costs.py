@@ -1,4 +1,4 @@
-"""What a ledger costs on one node: memory, the time of reads in a long history, and pauses."""
+"""What a ledger costs on one node: memory, log, the time of reads in a long history, and pauses."""
 
 import contextlib
 import random
@@ -6,14 +6,18 @@ import re
 import time
 from collections.abc import Callable, Iterator
 
-from resp_ledgers import JOURNAL, LEDGER, open_accounts, repeat
+from resp_ledgers import JOURNAL, LEDGER, BuiltIn, open_accounts, repeat
 from servers import Server, flavour_of
+from servers.generators import load_generator
 from servers.polling import wait_for
 from servers.probe import Probe
 from servers.resp3 import Client
 
 SIZE_MIN = 1000
 _BUCKETS = "hf-ledger:*:ids-*"
+_ARCHIVER_GROUP = "holdfast-journal"
+# The padding of the log's frames is small beside pipelines of this depth.
+_LOG_DEPTH = 200
 _READS_COUNT = 1000
 _PAGE_LINES_COUNT = 100
 _PROBES_PER_SECOND = 1000
@@ -30,6 +34,8 @@ Row = tuple[str, str]
 def measure(binary: str, size: int) -> Iterator[Row]:
     with _node(binary) as (_, client):
         yield from _memory(client, size)
+    with _node(binary) as (port, client):
+        yield _log_bytes(port, client)
     with _node(binary) as (port, client):
         open_accounts(client, 2)
         began = time.monotonic()
@@ -58,6 +64,12 @@ def _call(command: str, accounts_count: int, *options: str) -> str:
     return f"redis.call('LEDGER.{command}', KEYS[1], {', '.join(words)})"
 
 
+def _trim(client: Client, *bound: object) -> None:
+    """Only archived entries may be trimmed, so it first moves the archiver's mark to the end."""
+    client("XGROUP", "SETID" if client("XINFO", "GROUPS", JOURNAL) else "CREATE", JOURNAL, _ARCHIVER_GROUP, "$")
+    client("XTRIM", JOURNAL, *bound)
+
+
 def _memory(client: Client, size: int) -> Iterator[Row]:
     """The journal is trimmed after each step, which tells its entries from what stays."""
 
@@ -67,16 +79,26 @@ def _memory(client: Client, size: int) -> Iterator[Row]:
 
     empty = used_bytes()
     open_accounts(client, size)
-    client("XTRIM", JOURNAL, "MAXLEN", 0)
+    _trim(client, "MAXLEN", 0)
     opened = used_bytes()
     repeat(client, size, _call("TRANSFER", size))
     full = used_bytes()
-    client("XTRIM", JOURNAL, "MAXLEN", 0)
+    _trim(client, "MAXLEN", 0)
     trimmed = used_bytes()
     ids_bytes = sum(client("MEMORY", "USAGE", key, "SAMPLES", 0) for key in client("KEYS", _BUCKETS))
     yield "Bytes for an entry", f"{(full - trimmed) / size:.0f}"
     yield "Bytes for a remembered UUIDv7", f"{ids_bytes / size:.0f}"
     yield "Bytes for an account, new / after two entries", f"{(opened - empty) / size:.0f} / {(trimmed - empty - ids_bytes) / size:.0f}"
+
+
+def _log_bytes(port: int, client: Client) -> Row:
+    """Sends single commands, because the calls of a script need less log."""
+    ledger = BuiltIn(port, SIZE_MIN, load_generator("transfer-load"))
+    before = int(client.info()["wal_written_bytes"])
+    run = ledger.run(_LOG_DEPTH, seconds=1)
+    written = int(client.info()["wal_written_bytes"]) - before
+    ledger.verify()
+    return "Bytes of log for a transfer", f"{written / run.transfers_count:.0f}"
 
 
 def _history(client: Client) -> Iterator[Row]:
@@ -137,7 +159,7 @@ def _steady_memory(client: Client, size: int) -> Row:
     for tick in range(ticks_count):
         time.sleep(max(0, began + tick / _TICKS_PER_SECOND - time.monotonic()))
         repeat(client, each, _call("TRANSFER", SIZE_MIN))
-        client("XTRIM", JOURNAL, "MINID", int(1000 * time.time()) - 1000)
+        _trim(client, "MINID", int(1000 * time.time()) - 1000)
         used.append(int(client.info()["used_memory"]))
     rate = each * ticks_count / (time.monotonic() - began)
     step = ticks_count // _STEADY_SAMPLES_COUNT

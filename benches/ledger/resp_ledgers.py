@@ -2,7 +2,7 @@
 
 from abc import ABC, abstractmethod
 
-from runs import OPENING_BALANCE, Run, run_transfers, verify
+from runs import CLIENTS_COUNT, OPENING_BALANCE, Run, run_transfers, verify
 from servers.resp3 import Client
 
 LEDGER = "bank"
@@ -62,9 +62,9 @@ class _RespLedger(ABC):
         with Client(port) as client:
             self._transfer = self._open(client)
 
-    def run(self, depth: int, seconds: float) -> Run:
-        option = f"--transfer={self._transfer}"
-        self._runs.append(run_transfers(self._generator, self._port, self._accounts_count, depth, seconds, option))
+    def run(self, depth: int, seconds: float, clients_count: int = CLIENTS_COUNT) -> Run:
+        load = (self._generator, self._port, self._accounts_count, depth, seconds, f"--transfer={self._transfer}")
+        self._runs.append(run_transfers(*load, clients_count=clients_count))
         return self._runs[-1]
 
     def verify(self) -> None:

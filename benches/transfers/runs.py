@@ -22,9 +22,11 @@ class Run(NamedTuple):
     p99_ms: float = math.nan
 
 
-def run_transfers(generator: str, port: int, accounts_count: int, depth: int, seconds: float, *options: str) -> Run:
+def run_transfers(
+    generator: str, port: int, accounts_count: int, depth: int, seconds: float, *options: str, clients_count: int = CLIENTS_COUNT
+) -> Run:
     """Runs the program `transfer-load` with these further options."""
-    command = [generator, f"--port={port}", f"--accounts={accounts_count}", f"--clients={CLIENTS_COUNT}"]
+    command = [generator, f"--port={port}", f"--accounts={accounts_count}", f"--clients={clients_count}"]
     output, share = run_generator([*command, f"--depth={depth}", f"--seconds={seconds}", *options])
     count, elapsed, p99_ms = output.split()
     return Run(int(count), int(count) / float(elapsed), share, float(p99_ms))
