@@ -12,6 +12,7 @@
 //! | `books`, `statement` | reading a ledger; statements and past balances |
 //! | `terms`, `payments`, `upkeep` | decide: on OPEN and SET; on transfers and holds; on expiry and forgetting |
 //! | `fact`, `booking`, `parties`, `update` | what was decided, what follows from it, and storing that |
+//! | `wording` | a logged fact in words, for the doctor |
 //! | `call` | takes a call or a logged fact through these steps |
 //! | `guard`, `refusals`, `whole` | keep other commands away; keep refusals through a rollback; drop and restore |
 //! | `old_data`, `level8` | read and convert a ledger of release 0.7.0; write one until the upgrade |
@@ -41,12 +42,14 @@ pub(crate) mod terms;
 pub(crate) mod update;
 mod upkeep;
 pub(crate) mod whole;
+mod wording;
 
 pub use amount::Money;
 pub use head::is_head;
-pub use keys::{KEY_PREFIX, journal_key, keys_of, owner_of, staged_key};
-pub use moments::time_of;
+pub use keys::{KEY_PREFIX, journal_key, keys_of, later_ids_key, owner_of, staged_key};
+pub use moments::{Moment, SEQUENCES_PER_MS, time_of};
 pub use upkeep::{damage, is_upkeep_due, take_upkeep_step};
+pub use wording::words_of_fact;
 
 use crate::level::FormatLevel;
 

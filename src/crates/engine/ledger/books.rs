@@ -1,5 +1,7 @@
 //! `Books`: read access to one ledger. Each key is compared with the head before it is used.
 
+use std::cell::Cell;
+
 use holdfast_formats::Element;
 use holdfast_formats::rdb::StreamId;
 
@@ -33,6 +35,8 @@ pub(crate) struct Books<'a> {
     /// `None` for a ledger that OPEN is about to create.
     pub(super) journal: Option<&'a StreamValue>,
     accounts: Option<HashRef<'a>>,
+    /// A bit for each table that was found as the head says.
+    verified: Cell<u32>,
     pub(super) now: Occasion<'a>,
 }
 
@@ -76,6 +80,7 @@ impl<'a> Books<'a> {
             head: Head::default(),
             journal: None,
             accounts: None,
+            verified: Cell::new(0),
             now: Occasion::of(context.keyspace),
         };
         match books.find(&name.head_key()) {
@@ -269,14 +274,18 @@ impl<'a> Books<'a> {
             ValueRef::Hash(hash) if part != Part::Deadlines => hash.len(),
             _ => 0,
         };
-        match found_len as u64 == len {
-            true => Ok(Some(value)),
-            false => Err(broken(part, DIFFERS)),
+        if found_len as u64 != len {
+            return Err(broken(part, DIFFERS));
         }
+        self.verified.update(|bits| bits | 1 << part.table_index());
+        Ok(Some(value))
     }
 
     /// Checks that a table is as the head says, even if it should be empty.
     pub(super) fn verify(&self, part: Part) -> Result<(), LedgerError> {
+        if self.verified.get() & 1 << part.table_index() != 0 {
+            return Ok(());
+        }
         match self.table(part)? {
             None if self.find(&self.name.key(part)).is_some() => Err(broken(part, DIFFERS)),
             _ => Ok(()),

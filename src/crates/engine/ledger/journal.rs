@@ -143,6 +143,18 @@ pub fn shown(entry: StreamId, field: &[u8], value: &[u8]) -> Option<Words> {
     Some(words)
 }
 
+/// The inverse of [`shown`]: the value of [`PACKED_FIELD`] that has exactly these names and values.
+#[must_use]
+pub fn packed_from(entry: StreamId, words: &[impl AsRef<[u8]>]) -> Option<Vec<u8>> {
+    let (change, mut writer) = (Change::parse(entry, words)?, Writer::default());
+    pack(entry, &change, user_of(words)?, 0, &mut writer);
+    let mut value = writer.0.to_vec();
+    *value.last_chunk_mut()? = parse_i64(words.last()?.as_ref())?.to_le_bytes();
+    let own = shown(entry, PACKED_FIELD, &value)?;
+    let is_exact = own.iter().skip(1).eq(words.iter().map(AsRef::as_ref));
+    is_exact.then_some(value)
+}
+
 /// Calls `read` with what a stored entry records, in either form.
 pub(super) fn read<T>(entry: &Entry<'_>, read: impl FnOnce(&Change<'_>) -> T) -> Option<T> {
     if let Some((Element::Text(PACKED_FIELD), Element::Text(value))) = entry.pairs().next() {

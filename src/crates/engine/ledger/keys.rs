@@ -139,6 +139,13 @@ impl<'a> Name<'a> {
         key
     }
 
+    /// See [`later_ids_key`].
+    pub(super) fn later_ids_key(self) -> KeyName {
+        let mut key = self.key_start();
+        key.extend_from_slice(b"later");
+        key
+    }
+
     /// All keys that it may have. The head is the last.
     pub(super) fn keys(self) -> impl Iterator<Item = KeyName> {
         let parts = Part::all().map(move |part| self.key(part));
@@ -183,6 +190,14 @@ pub fn staged_key(ledger: &[u8], prefix: &[u8], key: &[u8]) -> Option<Vec<u8>> {
     let name = Name::new(ledger).ok()?;
     let mut pairs = name.keys().zip(name.staged(prefix)?.keys());
     Some(pairs.find(|it| *it.0 == *key)?.1.to_vec())
+}
+
+/// A hash of further ids that `LEDGER.RESTORE ledger prefix` voids. The value `held` marks a hold that
+/// has not ended, which stays open if the staged ledger has it.
+#[must_use]
+pub fn later_ids_key(ledger: &[u8], prefix: &[u8]) -> Option<Vec<u8>> {
+    let staged = Name::new(ledger).ok()?.staged(prefix)?;
+    Some(staged.later_ids_key().to_vec())
 }
 
 /// The name of the ledger that a key other than a head belongs to.

@@ -6,7 +6,10 @@
 
 use holdfast_formats::rdb::StreamId;
 
+use super::head::Head;
 use crate::error::LedgerError;
+use crate::value::ValueRef;
+use crate::values::string::StringRef;
 
 /// Clocks that differ by no more than this count as equal.
 pub(super) const TOLERANCE_MS: i64 = 1000;
@@ -17,7 +20,7 @@ const STEPS_MAX: usize = 32;
 const FAULT_MS_PER_STEP_MS: i64 = 1000;
 
 /// A sequence number that holds a time has this many values for each millisecond.
-const SEQUENCES_PER_MS: u64 = 1_000_000;
+pub const SEQUENCES_PER_MS: u64 = 1_000_000;
 /// The times that it can hold. The first is far above the entries of any millisecond.
 const DISPLACED_MS_MIN: u64 = 1_000_000_000;
 const DISPLACED_MS_MAX: u64 = i64::MAX as u64 / SEQUENCES_PER_MS - 1;
@@ -35,14 +38,17 @@ pub(super) fn signed_time_of(entry: StreamId) -> i64 {
     i64::try_from(time_of(entry)).unwrap_or(i64::MAX)
 }
 
-/// The id of the entry after `last`. `None` if there is none.
-pub(super) fn next_entry(last: StreamId, wall_ms: i64) -> Option<StreamId> {
+/// The id of the entry after `last`. `None` if there is none. If the clock is a little behind and has
+/// not jumped, the entry keeps the last one's time.
+pub(super) fn next_entry(last: StreamId, wall_ms: i64, steps: &[Step]) -> Option<StreamId> {
     let ms = u64::try_from(wall_ms).unwrap_or(0);
     if ms > last.ms {
         return Some(StreamId { ms, sequence: 0 });
     }
     let sequence = ms.clamp(DISPLACED_MS_MIN, DISPLACED_MS_MAX) * SEQUENCES_PER_MS;
-    if signed_time_of(last) > wall_ms.saturating_add(TOLERANCE_MS) {
+    let has_jumped = steps.last().is_some_and(|step| step.last == last);
+    let tolerance_ms = if has_jumped { 0 } else { TOLERANCE_MS };
+    if signed_time_of(last) > wall_ms.saturating_add(tolerance_ms) {
         let ms = last.ms.checked_add(1)?;
         return Some(StreamId { ms, sequence });
     }
@@ -95,7 +101,7 @@ impl Step {
 
 /// The end of a millisecond, as a place in the journal.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Moment {
+pub struct Moment {
     ms: i64,
     /// Only the entries after the first, and up to the second, are placed by their times.
     run: (StreamId, StreamId),
@@ -126,7 +132,25 @@ impl Moment {
         Ok(Self { ms, run })
     }
 
-    pub(super) fn precedes(self, entry: StreamId) -> bool {
+    /// Finds a moment by the head of a ledger, for a reader of its journal. Without a head, the clock counts as right.
+    ///
+    /// # Errors
+    /// The text that says when the clock was wrong.
+    pub fn in_ledger(ms: i64, name: &[u8], head: &[u8]) -> Result<Self, String> {
+        let head = Head::decode(ValueRef::String(StringRef::Whole(head)), name);
+        Self::find(ms, &head.unwrap_or_default().steps).map_err(|error| error.to_string())
+    }
+
+    /// An id up to which the moment precedes no entry.
+    #[must_use]
+    pub fn passed_id(self) -> StreamId {
+        let (ms, sequence) = (u64::try_from(self.ms).unwrap_or(0), u64::MAX);
+        StreamId { ms, sequence }.clamp(self.run.0.min(self.run.1), self.run.1)
+    }
+
+    /// Whether an entry was written after it.
+    #[must_use]
+    pub fn precedes(self, entry: StreamId) -> bool {
         entry > self.run.1 || entry > self.run.0 && signed_time_of(entry) > self.ms
     }
 }

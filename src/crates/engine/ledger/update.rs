@@ -67,7 +67,7 @@ impl Update {
     pub(super) fn new(books: &Books<'_>) -> Result<Self, CommandError> {
         let entry = match books.head.is_old() {
             true => StreamValue::next_id(books.last_entry(), books.now.wall_ms),
-            false => moments::next_entry(books.last_entry(), books.now.wall_ms),
+            false => moments::next_entry(books.last_entry(), books.now.wall_ms, &books.head.steps),
         };
         Ok(Self {
             head: books.head.clone(),
@@ -195,14 +195,9 @@ impl Update {
         now: &Occasion<'_>,
     ) -> Result<(), LedgerError> {
         assert!(self.is_empty(), "an update has one fact");
-        for edits in self.edits.chunk_by(|one, next| one.part == next.part) {
-            match edits[0].part {
-                // Opening the books has verified them.
-                Part::Accounts => {}
-                part if self.dropped == Some(part) => {}
-                part => books.verify(part)?,
-            }
-        }
+        let tables = self.edits.iter().map(|it| it.part);
+        let mut kept = tables.filter(|&it| self.dropped != Some(it));
+        kept.try_for_each(|table| books.verify(table))?;
         self.fact = self.bytes.span(|writer| {
             now.write(writer);
             fact.write(writer);

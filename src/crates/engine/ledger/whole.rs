@@ -1,6 +1,6 @@
 //! Deletes or replaces a whole ledger, in one step.
 
-use holdfast_formats::DecimalBuffer;
+use holdfast_formats::{DecimalBuffer, Element};
 use uuid::Uuid;
 
 use super::books::Books;
@@ -105,13 +105,28 @@ fn forgotten_by(context: &WriteContext<'_>, live: Name<'_>) -> Vec<Times> {
 }
 
 /// The ids that the staged books lack, and the holds that have ended since. The live ledger may be broken,
-/// so its keys are taken as they are.
+/// so its keys are taken as they are. The doctor lists those that only the history has.
 fn later_ids(
     context: &WriteContext<'_>,
     live: Name<'_>,
     staged: &Books<'_>,
 ) -> Result<Vec<Vec<u8>>, LedgerError> {
     let mut later = Vec::new();
+    let mut note = |text: &[u8], has_ended: bool| {
+        match staged.stored_record(&staged.id(text)?)? {
+            Some(Record::Held(_)) if has_ended => later.push(text.to_vec()),
+            None => later.push(text.to_vec()),
+            Some(_) => {}
+        }
+        Ok::<(), LedgerError>(())
+    };
+    let listed = context
+        .keyspace
+        .stored(context.database, context.key(&staged.name.later_ids_key()));
+    let listed = listed.and_then(|it| HashValue::of(it.value()));
+    for (id, state) in listed.iter().flat_map(|it| it.iter()) {
+        note(&id.to_vec(), state != Element::Text(b"held"))?;
+    }
     for part in Part::all().filter(|it| matches!(it, Part::Holds | Part::Ids | Part::Generation(_)))
     {
         let entry = context
@@ -128,11 +143,7 @@ fn later_ids(
                 }
                 (_, text) => text,
             };
-            match staged.stored_record(&staged.id(text)?)? {
-                Some(Record::Held(_)) if part != Part::Holds => later.push(text.to_vec()),
-                None => later.push(text.to_vec()),
-                Some(_) => {}
-            }
+            note(text, part != Part::Holds)?;
         }
     }
     later.sort_unstable();

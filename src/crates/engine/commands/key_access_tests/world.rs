@@ -252,7 +252,7 @@ fn types_for(spec: &Spec) -> &'static [&'static str] {
         Group::HyperLogLog => &[HYPERLOGLOG],
         Group::Stream => &[STREAM],
         Group::Module if spec.categories.has(Categories::JSON) => &[JSON, JSON, TEXT],
-        Group::Module if spec.categories.has(Categories::LEDGER) => &[LEDGER, LEDGER, TEXT],
+        Group::Module if spec.rules().reach == Reach::Ledger => &[LEDGER, LEDGER, TEXT],
         Group::Module => &[SERIES, SERIES, BLOOM],
         _ => &[
             TEXT, NUMBER, LIST, NUMBERS, SET, SORTED_SET, HASH, STREAM, SERIES,

@@ -355,6 +355,14 @@ pub(super) const LEDGER: &[&str] = &[
     "LEDGER.CAPTURE books p",
     "LEDGER.CAPTURE books p 0.5",
     "LEDGER.VOID books p",
+    "LEDGER.OPEN brief bank EUR",
+    "LEDGER.DROP brief",
+    "LEDGER.OPEN small bank EUR",
+    "COPY small then:hf-ledger:{small}:head",
+    "COPY hf-ledger:{small}:journal then:hf-ledger:{small}:journal",
+    "COPY hf-ledger:{small}:accounts then:hf-ledger:{small}:accounts",
+    "COPY hf-ledger:{small}:assets then:hf-ledger:{small}:assets",
+    "LEDGER.RESTORE small then:",
     "FLUSHDB",
 ];
 

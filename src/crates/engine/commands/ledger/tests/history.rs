@@ -159,7 +159,7 @@ fn the_journal_has_one_chained_entry_for_each_change() {
     );
     let users = ["", "", "", ""].into_iter().chain(["carol"; 7]).chain([""]);
     let users = users.map(|it| Some(it.as_bytes().to_vec())).collect();
-    assert_eq!(journal_of(wallet()), (0, users));
+    assert_eq!(journal_of(wallet()), (2_221_785_920_319_598_065, users));
 }
 
 /// Makes each kind of change, and compares their entries. Returns the last check, and the users.

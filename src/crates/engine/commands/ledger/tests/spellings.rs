@@ -86,10 +86,10 @@ fn a_hold_keeps_its_spelling_whichever_ends_it() {
 #[test]
 fn each_old_record_keeps_its_answer_and_no_new_spelling_pays() {
     let uses = [
-        "TRANSFER w ID ann bob 1",
-        "TRANSFER w ID ann bob 1000",
-        "HOLD w ID ann bob 1 EX 9",
-        "VOID w ID",
+        "TRANSFER w # ann bob 1",
+        "TRANSFER w # ann bob 1000",
+        "HOLD w # ann bob 1 EX 9",
+        "VOID w #",
     ];
     for ids in [spellings(RANDOM), spellings(&uuid(0, 0xabc))] {
         for used in [&[0][..], &[7], &[2, 5], &[0, 7], &[0, 3, 6]] {
@@ -98,7 +98,7 @@ fn each_old_record_keeps_its_answer_and_no_new_spelling_pays() {
                 let line = |(number, &at): (usize, &usize)| {
                     format!(
                         "LEDGER.{}",
-                        uses[(number + shift) % 4].replace("ID", &ids[at])
+                        uses[(number + shift) % 4].replace('#', &ids[at])
                     )
                 };
                 let lines: Vec<_> = used.iter().enumerate().map(line).collect();
