@@ -1,0 +1,86 @@
+//! A logged fact in words, for the doctor. They resemble the call that has caused it.
+
+use super::amount::{Amount, DECIMALS_MAX, Money};
+use super::codec::Reader;
+use super::fact::{Booking, Fact, Kind, Occasion, Orders};
+use super::record::Record;
+use crate::error::Reason;
+
+/// The words for the last argument of [`super::EFFECT`]. `None` if it is malformed.
+///
+/// The id follows TRANSFER, HOLD, CAPTURE, VOID, EXPIRE and REFUSE. The last also stands for a VOID of an unknown id.
+#[must_use]
+pub fn words_of_fact(bytes: &[u8]) -> Option<Vec<Vec<u8>>> {
+    let (reader, mut id, mut orders) = (&mut Reader(bytes), [0; _], Orders::new());
+    let now = Occasion::read(reader)?;
+    let mut words = Vec::new();
+    let mut add = |more: &[&[u8]]| words.extend(more.iter().map(|it| it.to_vec()));
+    match Fact::read(reader, (&mut id, &mut orders))? {
+        Fact::Open {
+            account,
+            asset,
+            decimals,
+            overdraft,
+        } => {
+            let limit = overdraft.map(|units| Money { units, decimals }.text());
+            let limit = limit.as_deref().unwrap_or(b"UNLIMITED");
+            add(&[b"OPEN", account, asset, b"OVERDRAFT", limit]);
+        }
+        Fact::Set {
+            account,
+            overdraft,
+            is_frozen,
+        } => {
+            // The fact does not have the decimals of the asset.
+            let units = overdraft.map_or_else(|| "UNLIMITED".to_owned(), |it| it.to_string());
+            add(&[b"SET", account, b"OVERDRAFT-UNITS", units.as_bytes()]);
+            add(&[b"FROZEN", if is_frozen { b"YES" } else { b"NO" }]);
+        }
+        Fact::Book(booking, _) => add_booking(&booking, &mut add),
+        Fact::Capture(id, amount) => add(&[b"CAPTURE", id, &text_of(amount)]),
+        Fact::Release(id, Reason::Expired) => add(&[b"EXPIRE", id]),
+        Fact::Release(id, _) => add(&[b"VOID", id]),
+        Fact::Refuse(id, Record::Refused { reason, .. }) => {
+            add(&[b"REFUSE", id, reason.word().as_bytes()]);
+        }
+        Fact::Refuse(id, _) => add(&[b"REFUSE", id, Reason::Voided.word().as_bytes()]),
+        Fact::Forget(..) => add(&[b"FORGET-OLD-IDS"]),
+        Fact::Step(..) => add(&[b"CLOCK-STEP"]),
+        Fact::Convert => add(&[b"CONVERT"]),
+    }
+    if !now.user.is_empty() {
+        add(&[b"USER", now.user]);
+    }
+    Some(words)
+}
+
+fn add_booking(booking: &Booking<'_>, add: &mut dyn FnMut(&[&[u8]])) {
+    match booking.kind {
+        Kind::Transfer => add(&[b"TRANSFER", booking.id]),
+        Kind::Hold { .. } => add(&[b"HOLD", booking.id]),
+    }
+    for (index, order) in booking.orders.iter().enumerate() {
+        if index > 0 {
+            add(&[b"AND"]);
+        }
+        add(&[order.from, order.to, &text_of(order.amount)]);
+    }
+    if let Kind::Hold {
+        lifetime_ms: Some(ms),
+    } = booking.kind
+    {
+        add(&[b"PX", ms.to_string().as_bytes()]);
+    }
+    if !booking.memo.is_empty() {
+        add(&[b"MEMO", booking.memo]);
+    }
+}
+
+/// With as few decimals as it needs.
+fn text_of(Amount(mut units): Amount) -> Vec<u8> {
+    let mut decimals = DECIMALS_MAX;
+    while decimals > 0 && units % 10 == 0 {
+        (units, decimals) = (units / 10, decimals - 1);
+    }
+    Money { units, decimals }.text().to_vec()
+}
