@@ -12,7 +12,7 @@ from servers.resp3 import Client
 
 SUMMARY = "is intact (entries: 13, accounts: 4, open holds: 2, assets: 2)"
 # As in docs/doctor.md.
-READER = "+ledger.account +ledger.get +ledger.scan +xrange +xrevrange +xinfo|stream"
+READER = "+ledger.account +ledger.get +ledger.scan +xrange +xrevrange +xinfo|stream +get"
 
 
 @contextlib.contextmanager
@@ -94,81 +94,81 @@ def test_a_failover_gives_no_false_verdict(cluster, wallet_at):
         ("yen", "SET yen FROZEN NO", "account yen: its frozen flag is 1, but the journal gives 0"),
     ],
 )
-def test_an_edited_account_is_named(wallet, account, change, finding):
-    earlier = wallet.call("HGET", wallet.accounts, account)
-    wallet(*change.split())
-    wallet.call("HSET", wallet.accounts, account, earlier)
-    assert finding in wallet.audit(status=1)
+def test_an_edited_account_is_named(old_wallet, account, change, finding):
+    earlier = old_wallet.call("HGET", old_wallet.accounts, account)
+    old_wallet(*change.split())
+    old_wallet.call("HSET", old_wallet.accounts, account, earlier)
+    assert finding in old_wallet.audit(status=1)
 
 
-def test_an_account_that_only_one_side_has_is_named(wallet):
-    wallet.call("HSET", wallet.accounts, "eve", wallet.call("HGET", wallet.accounts, "bob"))
-    wallet.call("HDEL", wallet.accounts, "bob")
-    report = wallet.audit(status=1)
+def test_an_account_that_only_one_side_has_is_named(old_wallet):
+    old_wallet.call("HSET", old_wallet.accounts, "eve", old_wallet.call("HGET", old_wallet.accounts, "bob"))
+    old_wallet.call("HDEL", old_wallet.accounts, "bob")
+    report = old_wallet.audit(status=1)
     assert "account eve: only the server has it" in report
     assert "account bob: only the journal has it" in report
 
 
-def test_an_edited_hold_is_named(wallet):
-    other = wallet.call("HGET", wallet.holds, "open-2")
-    wallet.call("HSET", wallet.holds, "open-1", other)
-    assert "hold open-1: its amount is 2.00, but the journal gives 1.00" in wallet.audit(status=1)
+def test_an_edited_hold_is_named(old_wallet):
+    other = old_wallet.call("HGET", old_wallet.holds, "open-2")
+    old_wallet.call("HSET", old_wallet.holds, "open-1", other)
+    assert "hold open-1: its amount is 2.00, but the journal gives 1.00" in old_wallet.audit(status=1)
 
 
-def test_a_hold_that_only_one_side_has_is_named(wallet):
-    record = wallet.call("HGET", wallet.holds, "open-1")
-    wallet("VOID", "open-1")
-    wallet.call("HDEL", wallet.holds, "open-2")
-    wallet.call("HSET", wallet.holds, "open-1", record)
-    report = wallet.audit(status=1)
+def test_a_hold_that_only_one_side_has_is_named(old_wallet):
+    record = old_wallet.call("HGET", old_wallet.holds, "open-1")
+    old_wallet("VOID", "open-1")
+    old_wallet.call("HDEL", old_wallet.holds, "open-2")
+    old_wallet.call("HSET", old_wallet.holds, "open-1", record)
+    report = old_wallet.audit(status=1)
     assert "hold open-1: only the server has it" in report
     assert "hold open-2: only the journal has it" in report
 
 
 @pytest.mark.parametrize("lost", [0, 6, 12])
-def test_a_lost_entry_is_found(wallet, lost):
-    ids = [entry for entry, _ in wallet.entries()]
-    wallet.call("XDEL", wallet.journal, ids[lost])
+def test_a_lost_entry_is_found(old_wallet, lost):
+    ids = [entry for entry, _ in old_wallet.entries()]
+    old_wallet.call("XDEL", old_wallet.journal, ids[lost])
     finding = f"entry {ids[lost + 1]}: its checksum" if lost < 12 else f"the last entries, up to {ids[lost]}, are lost"
-    assert finding in wallet.audit(status=1)
+    assert finding in old_wallet.audit(status=1)
 
 
-def test_an_entry_that_was_lost_before_the_archive_run_is_found(wallet):
-    ids = [entry for entry, _ in wallet.entries()]
-    wallet.call("XDEL", wallet.journal, ids[4])
-    wallet.archive(status=1)
-    report = wallet.audit(*wallet.archived, status=1)
+def test_an_entry_that_was_lost_before_the_archive_run_is_found(old_wallet):
+    ids = [entry for entry, _ in old_wallet.entries()]
+    old_wallet.call("XDEL", old_wallet.journal, ids[4])
+    old_wallet.archive(status=1)
+    report = old_wallet.audit(*old_wallet.archived, status=1)
     assert f"entry {ids[5]}: its checksum" in report
     assert "the balances of EUR add up to 100.00" in report
 
 
-def test_a_changed_entry_is_found(wallet):
-    entries = wallet.entries()
+def test_a_changed_entry_is_found(old_wallet):
+    entries = old_wallet.entries()
     changed, words = entries[4]
     words[words.index("memo") + 1] = "other"
-    wallet.rewrite_journal(entries)
-    report = wallet.audit(status=1)
+    old_wallet.rewrite_journal(entries)
+    report = old_wallet.audit(status=1)
     assert f"entry {changed}: its checksum" in report
     assert "(findings: 1)" in report
 
 
-def test_a_doubled_entry_is_found_although_the_ledger_is_broken(wallet):
-    copy = wallet.call("XADD", wallet.journal, "*", *wallet.entries()[4][1])
-    report = wallet.audit(status=1)
+def test_a_doubled_entry_is_found_although_the_ledger_is_broken(old_wallet):
+    copy = old_wallet.call("XADD", old_wallet.journal, "*", *old_wallet.entries()[4][1])
+    report = old_wallet.audit(status=1)
     assert "BROKEN" in report
     assert f"entry {copy}: its checksum" in report
     assert f"entry {copy}: the balance of ann is 100.00, but the entries add up to 174.75" in report
 
 
-def test_a_foreign_entry_is_found(wallet):
-    foreign = wallet.call("XADD", wallet.journal, "*", "amount", "30")
-    assert f"entry {foreign}: it is no entry of a ledger" in wallet.audit(status=1)
+def test_a_foreign_entry_is_found(old_wallet):
+    foreign = old_wallet.call("XADD", old_wallet.journal, "*", "amount", "30")
+    assert f"entry {foreign}: it is no entry of a ledger" in old_wallet.audit(status=1)
 
 
 @pytest.mark.parametrize("key", ["journal", "accounts"])
-def test_a_deleted_key_is_damage(wallet, key):
-    wallet.call("DEL", wallet.prefix + key)
-    assert "BROKEN" in wallet.audit(status=1)
+def test_a_deleted_key_is_damage(old_wallet, key):
+    old_wallet.call("DEL", old_wallet.prefix + key)
+    assert "BROKEN" in old_wallet.audit(status=1)
 
 
 def test_a_missing_file_is_damage(wallet):
@@ -189,7 +189,7 @@ def test_what_cannot_be_audited_gets_no_verdict(wallet):
     assert "no valid name" in wallet.audit(status=2)
 
 
-@pytest.mark.parametrize("commands", [READER, "+@read"])
+@pytest.mark.parametrize("commands", [READER, READER.removesuffix(" +get"), "+@read"])
 def test_a_user_who_may_only_read_gets_the_audit_and_statements(wallet, commands):
     wallet.archive()
     wallet("TRANSFER", "later", "cash", "bob", "1")
@@ -214,3 +214,16 @@ def test_any_shard_leads_to_the_ledger_and_its_archive_after_a_move(start_deploy
             wallet.url = f"redis://{node.address}"
             assert f"is intact (entries: {13 + shard}," in wallet.audit(*wallet.archived)
             assert wallet.statement("bob", *wallet.archived)[-1]["id"] == f"on-{shard}"
+
+
+def test_a_packed_entry_that_was_changed_in_a_file_is_found(wallet, shared_node, start_group, files):
+    wallet.run("restore", shared_node.directory, "--pattern", wallet.name, "--to", "json", "--output", "keys.json")
+    text = (files / "keys.json").read_text()
+    (files / "keys.json").write_text(text.replace('"memo","first"', '"memo","other"'))
+    wallet.run("convert", "keys.json", "--to", "rdb14", "--output", "edited.rdb")
+    node = start_group("--import", files / "edited.rdb", size=1).leader()
+    wait_for(lambda: node.call("DBSIZE"), "the import")
+    wallet.url = f"redis://{node.address}"
+    report = wallet.audit(status=1)
+    assert f"entry {wallet.entries()[4][0]}: its checksum" in report
+    assert "(findings: 1)" in report

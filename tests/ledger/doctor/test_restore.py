@@ -6,7 +6,7 @@ import uuid
 
 import pytest
 from servers.polling import wait_for
-from servers.resp3 import ReplyError
+from servers.resp3 import Client, ReplyError
 
 
 def uuid7(ms):
@@ -26,36 +26,245 @@ def keys_of(wallet):
     return sorted(wallet.call("KEYS", f"{wallet.prefix}*"))
 
 
+def later_file(wallet):
+    """The voided ids and the ONCE records that `--keys-file later.jsonl` lists."""
+    lines = [json.loads(line) for line in (wallet.directory / "later.jsonl").read_text().splitlines()]
+    ids = {bytes.fromhex(it["detail"]["hex"]).decode("latin-1") for it in lines if it["reason"] == "voided"}
+    return ids, {it["key"] for it in lines if it["reason"] == "undone-once"}
+
+
+def expect_voided(wallet, *ids):
+    for it in ids:
+        with pytest.raises(ReplyError, match="REFUSED voided"):
+            wallet("TRANSFER", it, "cash", "bob", "1")
+
+
+def make_later_calls(wallet):
+    """Adds 5 entries. Returns the ids that are new, apart from those of the holds that end."""
+    timed, binary = uuid7(time.time_ns() // 1_000_000), "\x00\xff\\x41 é\n"
+    wallet("TRANSFER", timed, "cash", "ann", "50")
+    wallet("TRANSFER", binary, "cash", "ann", "5")
+    wallet("HOLD", "new-hold", "ann", "bob", "4")
+    wallet("CAPTURE", "open-1")
+    wallet("OPEN", "eve", "EUR")
+    wallet("VOID", "given-up")
+    with pytest.raises(ReplyError, match="REFUSED nofunds"):
+        wallet("TRANSFER", "too-much", "eve", "bob", "9")
+    return {timed, binary, "new-hold", "given-up", "too-much"}
+
+
 def test_a_whole_ledger_returns_to_an_earlier_moment(node, wallet_at):
     wallet, neighbour = wallet_at(node), wallet_at(node, "wallet2")
     wallet.archive()
     wallet("HOLD", "brief", "ann", "bob", "4", "EX", 3)
-    index, keys = last_index(wallet, node, wallet.name), keys_of(wallet)
+    index = last_index(wallet, node, wallet.name)
     later = uuid7(time.time_ns() // 1_000_000)
-    wallet("VOID", "brief")
     wallet("OPEN", "eve", "EUR")
     wallet("TRANSFER", later, "cash", "eve", "50")
     neighbour("TRANSFER", "later", "cash", "bob", "1")
     wallet.archive()
-    assert set(keys_of(wallet)) > set(keys)
 
-    node.call("DEL", wallet.name)
     restore(wallet, node, "--to-index", index, "--exact", "--pattern", f"{wallet.prefix}*")
-    for words in (("TRANSFER", "between", "cash", "bob", "1"), ("OPEN", "between", "EUR")):
-        with pytest.raises(ReplyError, match=r"NOLEDGER|BROKEN"):
-            wallet(*words)
-    restore(wallet, node, "--to-index", index, "--pattern", wallet.name)
     wallet.archive("--rewind")
 
-    assert keys_of(wallet) == keys
-    assert wallet("GET", later) is None
+    expect_voided(wallet, later)
     wait_for(lambda: wallet("ACCOUNT", "ann")["held"] == "3.00", "the expiry of the restored hold")
     assert "is intact (entries: 15, accounts: 4, open holds: 2" in wallet.audit(*wallet.archived)
     wallet("OPEN", "eve", "EUR")
-    wallet("TRANSFER", later, "cash", "eve", "50")
+    wallet("TRANSFER", "again", "cash", "eve", "50")
     wallet.archive()
     assert "is intact (entries: 17, accounts: 5" in wallet.audit(*wallet.archived)
     assert neighbour("BALANCE", "bob") == "26.25"
+    assert node.call("KEYS", "hf-restore:*") == []
+
+
+@pytest.mark.parametrize("level", [8, 9])
+@pytest.mark.parametrize("is_dropped", [False, True], ids=["present", "dropped"])
+def test_the_later_ids_are_voided_and_listed(request, wallet_at, level, is_dropped):
+    node = request.getfixturevalue("node" if level == 9 else "old_node")
+    wallet = wallet_at(node)
+    flags = ("--to-index", last_index(wallet, node, wallet.name), "--pattern", wallet.name, "--keys-file", "later.jsonl")
+    later = make_later_calls(wallet)
+    if is_dropped:
+        assert wallet("DROP") == 1
+    else:
+        assert "1 of them DIFFER" in restore(wallet, node, *flags, status=(0, 1))
+        flags += ("--replace",)
+    before = node.call("DUMP", wallet.name)
+    assert "would be restored whole; later entries LOST: 5; later ids voided: 6" in restore(wallet, node, *flags, "--dry-run")
+    assert later_file(wallet) == (later | {"open-1"}, set())
+    assert node.call("DUMP", wallet.name) == before
+
+    assert "is restored whole; later entries LOST: 5; later ids voided: 6" in restore(wallet, node, *flags)
+    assert later_file(wallet) == (later | {"open-1"}, set())
+    expect_voided(wallet, *later)
+    with pytest.raises(ReplyError, match="REFUSED voided"):
+        wallet("CAPTURE", "open-1")
+    assert (wallet("BALANCE", "bob"), wallet("GET", "open-2")["state"]) == ("25.25", "held")
+    assert "is intact (entries: 14, accounts: 4, open holds: 1" in wallet.audit()
+    assert node.call("KEYS", "hf-restore:*") == []
+
+
+def test_the_server_voids_the_ids_that_a_backup_lacks_and_without_it_the_report_warns(node, wallet_at):
+    wallet = wallet_at(node)
+    wallet.run("backup", node.directory, "--to", "backup")
+    wallet("TRANSFER", "tail", "cash", "ann", "5")
+    report = "".join(wallet.run("restore", "backup", "--replace", "--into", wallet.url))
+    assert "later entries LOST: 1; later ids voided: 1" in report
+    assert "PAYS AGAIN" not in report
+    expect_voided(wallet, "tail")
+    wallet("DROP")
+    assert "PAYS AGAIN" in "".join(wallet.run("restore", "backup", "--into", wallet.url))
+
+
+@pytest.mark.parametrize("flags", [("--pattern", "wallet"), ("--pattern", "wallet", "--replace"), ("--replace",)])
+def test_the_once_records_of_undone_payments_are_named(node, wallet_at, flags):
+    wallet = wallet_at(node)
+
+    def pay(payment, ledger="wallet"):
+        with Client(node.port) as client:
+            client("MULTI")
+            client("ONCE", f"once:{payment}", 3_600_000)
+            client("LEDGER.TRANSFER", ledger, payment, "cash", "bob", "1")
+            return client("EXEC")
+
+    pay("kept")
+    index = last_index(wallet, node, wallet.name)
+    pay("undone")
+    wallet_at(node, "other")
+    pay("elsewhere", "other")
+    wallet("DROP")
+    restore(wallet, node, "--to-index", index, *flags, "--keys-file", "later.jsonl", status=1)
+    assert later_file(wallet) == ({"undone"}, {"once:undone"})
+    node.call("DEL", "once:undone")
+    with pytest.raises(ReplyError, match="REFUSED voided"):
+        pay("undone")
+
+
+@pytest.mark.parametrize(
+    "damage",
+    ["DEL wallet", "SET wallet text", "DEL hf-ledger:{wallet}:ids", "XTRIM hf-ledger:{wallet}:journal MAXLEN 1"],
+)
+@pytest.mark.parametrize("is_upgraded", [False, True], ids=["8", "9"])
+def test_a_ledger_that_release_0_7_0_has_damaged_is_restored(old_node, wallet_at, damage, is_upgraded):
+    wallet = wallet_at(old_node)
+    index = last_index(wallet, old_node, wallet.name)
+    wallet("TRANSFER", "later", "cash", "bob", "1")
+    old_node.call(*damage.split())
+    if is_upgraded:
+        wait_for(lambda: old_node.call("RAFT", "UPGRADE"), "RAFT UPGRADE")
+    wallet.audit(status=1)
+    report = restore(wallet, old_node, "--to-index", index, "--pattern", wallet.name, "--replace")
+    assert "later entries LOST: 1; later ids voided: 1" in report
+    expect_voided(wallet, "later")
+    assert "is intact (entries: 13," in wallet.audit()
+
+
+def test_a_moment_after_the_damage_changes_nothing(old_node, wallet_at):
+    wallet = wallet_at(old_node)
+    old_node.call("DEL", wallet.accounts)
+    index = last_index(wallet, old_node, wallet.accounts)
+    wallet("DROP")
+    assert "BROKEN at that moment too" in restore(wallet, old_node, "--to-index", index, "--pattern", wallet.name, status=1)
+    assert old_node.call("KEYS", "*wallet*") == []
+
+
+def test_exact_keeps_a_ledger_that_was_created_since(old_node, wallet_at):
+    old_node.call("SET", "wallet-count", 1)
+    wallet = wallet_at(old_node)
+    index = last_index(wallet, old_node, "wallet-count")
+    assert "only LEDGER.DROP deletes it" in restore(wallet, old_node, "--to-index", index, "--exact", "--pattern", "*wallet*", status=1)
+    assert "is intact" in wallet.audit()
+
+
+def test_a_refused_step_changes_nothing_and_the_next_run_removes_what_is_left(node, wallet_at):
+    wallet = wallet_at(node)
+    flags = ("--to-index", last_index(wallet, node, wallet.name), "--pattern", wallet.name, "--replace")
+    wallet("TRANSFER", "later", "cash", "bob", "1")
+    url, wallet.url = wallet.url, wallet.url.replace("//", "//operator:secret@")
+    for denied in (["-ledger.restore"], ["-hset"], ["-hset", "-unlink"]):
+        node.call("ACL", "SETUSER", "operator", "reset", "on", ">secret", "~*", "+@all", *denied)
+        assert "NOPERM" in restore(wallet, node, *flags, status=1)
+        assert wallet("BALANCE", "bob") == "26.25"
+        assert bool(node.call("KEYS", "hf-restore:*")) == ("-unlink" in denied)
+    wallet.url = url
+    restore(wallet, node, *flags)
+    assert (wallet("BALANCE", "bob"), node.call("KEYS", "hf-restore:*")) == ("25.25", [])
+
+
+def test_a_large_ledger_goes_in_pieces_from_a_state_in_partitions(node, wallet_at):
+    wallet = wallet_at(node)
+    script = "for n = ARGV[1], ARGV[2] do redis.call('LEDGER.TRANSFER', KEYS[1], 'id-' .. n, 'cash', 'bob', 1, 'MEMO', ARGV[3]) end"
+    node.call("EVAL", script, 1, wallet.name, 1, 3000, "m" * 1000)
+    for number in range(60):
+        node.call("SET", f"filler-{number}", "f" * 1_000_000)
+    wallet("TRANSFER", "last", "cash", "bob", "1")
+    index = last_index(wallet, node, wallet.name)
+    assert "DIFFER" not in restore(wallet, node, "--to-index", index, "--pattern", wallet.name)
+    node.call("EVAL", script, 1, wallet.name, 3001, 5500, "")
+    wallet("DROP")
+    report = restore(wallet, node, "--to-index", index, "--memory", "64mb", "--keys-file", "later.jsonl")
+    assert "partitions" in report
+    assert later_file(wallet)[0] == {f"id-{number}" for number in range(3001, 5501)}
+    assert "is intact (entries: 3014," in wallet.audit()
+
+
+def test_a_whole_database_with_ledgers_is_restored_into_shards(start_deployment, wallet_at):
+    deployment = start_deployment(2, size=1)
+    deployment.join_all()
+    entry = deployment.nodes[0]
+    wallets = [wallet_at(entry, f"{{{tag}}}wallet", deployment.call_by_key) for tag in ("eu", "us")]
+    for tag, shard in (("eu", 1), ("us", 2)):
+        deployment.move_slot(tag, shard)
+    sources = [group.leader() for group in deployment.groups]
+    indexes = [source.info()["raft_applied_index"] for source in sources]
+    for wallet in wallets:
+        wallet("TRANSFER", "later", "cash", "bob", "1")
+    wallets[1]("DROP")
+    for wallet, source, index in zip(wallets, sources, indexes, strict=True):
+        assert "later ids voided: 1" in restore(wallet, source, "--to-index", index, "--exact")
+        expect_voided(wallet, "later")
+        assert "is intact (entries: 13," in wallet.audit()
+
+
+@pytest.mark.parametrize("selection", ["--pattern wallet", "--pattern *:accounts", "--type zset"])
+def test_any_key_extracts_the_whole_ledger_from_a_snapshot_and_the_log(node, wallet_at, selection):
+    wallet = wallet_at(node)
+    node.call("SET", "unrelated", 1)
+    wait_for(lambda: node.call("SAVE"), "a snapshot")
+    wallet("TRANSFER", "logged", "cash", "bob", "1")
+    output, _ = wallet.run("restore", node.directory, *selection.split(), "--to", "json", "--output", "-")
+    keys = {it["key"]: it for it in map(json.loads, output.split("\n")[:-1])}
+    assert sorted(keys) == [*keys_of(wallet), wallet.name]
+    assert keys[wallet.journal]["value"] == wallet.entries()
+
+
+def test_conversions_keep_a_ledger_and_show_its_entries_as_text(node, wallet_at):
+    wallet = wallet_at(node)
+    for form, name in (("json", "keys.json"), ("aof", "keys.aof"), ("rdb14", "keys.rdb")):
+        wallet.run("convert", node.directory, "--pattern", "*wallet*", "--to", form, "--output", name)
+    for name in ("keys.json", "keys.aof"):
+        wallet.run("diff", name, "keys.rdb")
+    assert b"LEDGER.BOOK" not in (wallet.directory / "keys.aof").read_bytes()
+    output, _ = wallet.run("convert", "keys.rdb", "--pattern", wallet.journal, "--to", "csv", "--output", "-", status=1)
+    assert f"{wallet.entries()[4][0]} memo,first\n" in output
+    assert "memo: first" in wallet.run("inspect", "keys.rdb", "--key", wallet.journal)[0]
+    wallet.run("check", node.directory)
+
+
+def test_the_history_of_any_key_shows_the_calls_in_words(node, wallet_at):
+    wallet = wallet_at(node)
+    wallet_at(node, "other")
+    for words in (["history", wallet.name], ["history", wallet.accounts], ["inspect", "--commands", "--pattern", wallet.journal]):
+        output, _ = wallet.run(words[0], node.directory, *words[1:])
+        calls = [line.partition("LEDGER.BOOK ")[2] for line in output.splitlines() if "LEDGER.BOOK" in line]
+        assert len(calls) == 13
+        assert calls[5:9] == [
+            "wallet TRANSFER split ann bob 10.5 AND bob ann 0.25 USER default",
+            "wallet SET yen OVERDRAFT-UNITS 7 FROZEN YES USER default",
+            "wallet HOLD captured ann bob 20 MEMO hotel USER default",
+            "wallet CAPTURE captured 15 USER default",
+        ]
 
 
 def test_a_restored_ledger_that_lacks_archived_entries_is_not_intact(node, wallet_at):
@@ -65,9 +274,7 @@ def test_a_restored_ledger_that_lacks_archived_entries_is_not_intact(node, walle
     index = last_index(wallet, node, wallet.name)
     wallet("TRANSFER", "forgotten", "cash", "ann", "900")
     wallet.archive()
-    node.call("DEL", wallet.name)
-    restore(wallet, node, "--to-index", index, "--exact", "--pattern", f"{wallet.prefix}*")
-    restore(wallet, node, "--to-index", index, "--pattern", wallet.name)
+    restore(wallet, node, "--to-index", index, "--replace", "--pattern", wallet.name)
 
     for payment in ("first", "second"):
         assert "(findings: 1)" in wallet.audit(*wallet.archived, status=1)
@@ -78,53 +285,52 @@ def test_a_restored_ledger_that_lacks_archived_entries_is_not_intact(node, walle
     assert "is intact (entries: 16" in wallet.audit(*wallet.archived)
 
 
-def test_a_flush_is_noticed_before_the_archive_has_a_file(node, wallet_at):
-    wallet = wallet_at(node)
+def test_a_flush_is_noticed_before_the_archive_has_a_file(old_node, wallet_at):
+    wallet = wallet_at(old_node)
     wallet.run("journal", "archive", wallet.url, "--to", wallet.archived[1], "--pattern", wallet.journal)
     assert wallet.files() == []
     assert "is intact" in wallet.audit(*wallet.archived)
-    node.call("FLUSHALL")
+    old_node.call("FLUSHALL")
     wallet("OPEN", "ann", "EUR")
     assert "restore its whole ledger" in wallet.audit(*wallet.archived, status=4)
 
 
-def test_a_ledger_that_was_opened_again_after_a_flush_does_not_pass_for_the_archived_one(node, wallet_at):
-    wallet = wallet_at(node)
+def test_a_ledger_that_was_opened_again_after_a_flush_does_not_pass_for_the_archived_one(old_node, wallet_at):
+    wallet = wallet_at(old_node)
     wallet.archive()
-    node.call("FLUSHALL")
+    old_node.call("FLUSHALL")
     wallet("OPEN", "ann", "EUR")
     assert "opened again" in wallet.audit(*wallet.archived, status=4)
     for period in ([], ["--after", wallet.call("XRANGE", wallet.journal, "-", "+")[0][0]]):
         assert "opened again" in wallet.refused_statement("ann", *wallet.archived, *period, status=4)
 
 
-def test_skip_flush_refuses_each_key_of_a_ledger(node, wallet_at):
-    wallet = wallet_at(node)
-    node.call("SET", "counter", 1)
-    node.call("FLUSHALL")
+def test_skip_flush_refuses_each_key_of_a_ledger(old_node, wallet_at):
+    wallet = wallet_at(old_node)
+    old_node.call("SET", "counter", 1)
+    old_node.call("FLUSHALL")
     for pattern in ("*", wallet.name, wallet.accounts, wallet.journal):
-        assert "restore the whole ledger" in restore(wallet, node, "--skip-flush", "--pattern", pattern, status=4)
-        assert node.call("DBSIZE") == 0
-    restore(wallet, node, "--skip-flush", "--pattern", "counter")
-    assert node.call("KEYS", "*") == ["counter"]
-    for pattern in (f"{wallet.prefix}*", wallet.name):
-        restore(wallet, node, "--before-flush", "--exact", "--pattern", pattern)
+        assert "restore the whole ledger" in restore(wallet, old_node, "--skip-flush", "--pattern", pattern, status=4)
+        assert old_node.call("DBSIZE") == 0
+    restore(wallet, old_node, "--skip-flush", "--pattern", "counter")
+    assert old_node.call("KEYS", "*") == ["counter"]
+    restore(wallet, old_node, "--before-flush", "--pattern", wallet.name)
     assert "is intact (entries: 13," in wallet.audit()
 
 
-def test_skip_flush_refuses_a_ledger_that_a_later_flush_removed(node, wallet_at):
-    node.call("SET", "wallet-count", 1)
-    node.call("FLUSHALL")
-    wallet = wallet_at(node)
-    index = last_index(wallet, node, "wallet-count")
-    node.call("FLUSHALL")
+def test_skip_flush_refuses_a_ledger_that_a_later_flush_removed(old_node, wallet_at):
+    old_node.call("SET", "wallet-count", 1)
+    old_node.call("FLUSHALL")
+    wallet = wallet_at(old_node)
+    index = last_index(wallet, old_node, "wallet-count")
+    old_node.call("FLUSHALL")
     flags = ("--skip-flush", "--to-index", index, "--pattern", "wallet*")
-    assert "restore the whole ledger" in restore(wallet, node, *flags, status=4)
-    assert node.call("DBSIZE") == 0
+    assert "restore the whole ledger" in restore(wallet, old_node, *flags, status=4)
+    assert old_node.call("DBSIZE") == 0
 
 
-def test_skip_flush_refuses_a_deleted_journal(node, wallet_at):
-    wallet = wallet_at(node)
-    node.call("DEL", wallet.journal)
-    assert "restore the whole ledger" in restore(wallet, node, "--skip-flush", "--pattern", wallet.journal, status=4)
-    assert node.call("EXISTS", wallet.journal) == 0
+def test_skip_flush_refuses_a_deleted_journal(old_node, wallet_at):
+    wallet = wallet_at(old_node)
+    old_node.call("DEL", wallet.journal)
+    assert "restore the whole ledger" in restore(wallet, old_node, "--skip-flush", "--pattern", wallet.journal, status=4)
+    assert old_node.call("EXISTS", wallet.journal) == 0

@@ -12,12 +12,12 @@ def ms_of(line):
 
 
 def lines_of(wallet, account):
-    """What the server has in memory, oldest first, with the times that the doctor adds."""
+    """What the server has in memory, oldest first, with the times and users that the doctor adds."""
     cursor, lines = wallet("STATEMENT", account, "COUNT", 1000)
     assert str(cursor) == "0"
     epoch = datetime.datetime(1970, 1, 1)
     times = ((epoch + datetime.timedelta(milliseconds=ms_of(line))).isoformat(timespec="milliseconds") for line in lines)
-    return [{**line, "time": f"{time}Z"} for line, time in zip(lines, times, strict=True)][::-1]
+    return [{**line, "time": f"{time}Z", "user": "default"} for line, time in zip(lines, times, strict=True)][::-1]
 
 
 def pay(wallet, numbers):
@@ -55,15 +55,15 @@ def test_every_period_equals_the_servers_statement_from_before_the_archive_run(w
         assert wallet.statement("bob", *wallet.archived, "--after", after, "--until", until) == period
 
 
-def test_only_a_period_that_reaches_archived_entries_needs_the_archive(wallet):
-    archived = pay(wallet, range(2))
-    wallet.archive()
-    recent = pay(wallet, range(2, 4))
-    assert [line["entry"] for line in wallet.statement("bob", "--after", archived[1])] == recent
+def test_only_a_period_that_reaches_archived_entries_needs_the_archive(old_wallet):
+    archived = pay(old_wallet, range(2))
+    old_wallet.archive()
+    recent = pay(old_wallet, range(2, 4))
+    assert [line["entry"] for line in old_wallet.statement("bob", "--after", archived[1])] == recent
     for flags in ([], ["--after", archived[0]], ["--until", archived[0]]):
-        assert "--archive" in wallet.refused_statement("bob", *flags, status=4)
-    wallet.call("XDEL", wallet.journal, recent[0])
-    assert "--archive" in wallet.refused_statement("bob", "--after", archived[1], status=4)
+        assert "--archive" in old_wallet.refused_statement("bob", *flags, status=4)
+    old_wallet.call("XDEL", old_wallet.journal, recent[0])
+    assert "--archive" in old_wallet.refused_statement("bob", "--after", archived[1], status=4)
 
 
 def test_files_outside_the_period_are_not_needed(wallet):
@@ -78,14 +78,14 @@ def test_files_outside_the_period_are_not_needed(wallet):
     assert files[19].name in wallet.refused_statement("bob", *wallet.archived, "--after", entries[1], status=1)
 
 
-def test_a_gap_anywhere_in_the_period_is_an_error(wallet):
-    entries = pay(wallet, range(9))
-    wallet.call("XDEL", wallet.journal, entries[3], entries[8])
+def test_a_gap_anywhere_in_the_period_is_an_error(old_wallet):
+    entries = pay(old_wallet, range(9))
+    old_wallet.call("XDEL", old_wallet.journal, entries[3], entries[8])
     for after, until in ((2, 5), (1, 5), (1, 3), (7, 8)):
-        assert "lost" in wallet.refused_statement("bob", "--after", entries[after], "--until", entries[until], status=1)
-    assert len(wallet.statement("bob", "--after", entries[4], "--until", entries[6])) == 2
-    wallet.call("XTRIM", wallet.journal, "MINID", entries[0])
-    assert "lost" in wallet.refused_statement("bob", "--until", entries[1], status=1)
+        assert "lost" in old_wallet.refused_statement("bob", "--after", entries[after], "--until", entries[until], status=1)
+    assert len(old_wallet.statement("bob", "--after", entries[4], "--until", entries[6])) == 2
+    old_wallet.call("XTRIM", old_wallet.journal, "MINID", entries[0])
+    assert "lost" in old_wallet.refused_statement("bob", "--until", entries[1], status=1)
 
 
 def test_text_stays_text_and_amounts_stay_numbers(wallet):
@@ -104,8 +104,8 @@ def test_text_stays_text_and_amounts_stay_numbers(wallet):
     assert output.endswith(""",'+15555550100,'@shop,-1.00,-103.50,"a;'=1+1"\n""")
 
 
-def test_bad_input_is_an_error(wallet):
-    assert "NOACCOUNT" in wallet.refused_statement("nobody", status=4)
-    assert "--after is above --until" in wallet.refused_statement("bob", "--after", 9, "--until", 8, status=2)
-    wallet.call("DEL", wallet.accounts)
-    assert "BROKEN" in wallet.refused_statement("bob", status=1)
+def test_bad_input_is_an_error(old_wallet):
+    assert "NOACCOUNT" in old_wallet.refused_statement("nobody", status=4)
+    assert "--after is above --until" in old_wallet.refused_statement("bob", "--after", 9, "--until", 8, status=2)
+    old_wallet.call("DEL", old_wallet.accounts)
+    assert "BROKEN" in old_wallet.refused_statement("bob", status=1)

@@ -39,5 +39,6 @@ pub(crate) use image::{ImageError, Offer, read_image, read_image_except};
 pub use item::Item;
 pub(crate) use item::Sink;
 pub use kind::Kind;
+pub(crate) use stream::shown_entries;
 pub use stream::{Entry, entries};
 pub use value::{Consumer, Field, Group, Key, Pending, Stream, Value, ValueBuilder};

@@ -48,6 +48,9 @@ so keys that clients deleted after the flush come back, such as a session after 
 must therefore say which keys to repair. It also undoes the DEL of a stream, if --pattern is that
 stream's name or no flush has removed a selected key. It refuses the keys of a ledger.
 
+Any key of a ledger selects all of it. --into restores it in one step, and voids the ids of its later
+calls, so that no resend pays again. Those calls are lost; --dry-run lists their ids.
+
 Examples:
   holdfast-doctor restore /var/lib/holdfast --to-time '10m ago' --pattern 'acct:*' --into redis://127.0.0.1:6379
   holdfast-doctor restore /var/lib/holdfast --before-flush --into rediss://db1:6379 --cacert ca.crt --dry-run

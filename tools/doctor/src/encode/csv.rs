@@ -9,7 +9,7 @@ use std::io::{self, Write};
 use super::commands::score_text;
 use super::time_series::series_of;
 use crate::base::text_options::TextOptions;
-use crate::model::{Key, Value, document, entries};
+use crate::model::{Key, Value, document, shown_entries};
 
 /// The names of the columns.
 pub(crate) const HEAD: &[u8] = b"db,key,type,expires_at_ms,element,value\n";
@@ -57,7 +57,7 @@ pub(crate) fn lines<W: Write>(key: &Key, options: TextOptions, stream: &mut W) -
         Value::Zset(members) => members
             .iter()
             .try_for_each(|(member, score)| line(member, score_text(*score).as_bytes())),
-        Value::Stream(stream) => entries(stream).try_for_each(|entry| {
+        Value::Stream(stream) => shown_entries(&key.name, stream).try_for_each(|entry| {
             entry.pairs.iter().try_for_each(|(field, value)| {
                 let id = format!("{}-{} ", entry.id.ms, entry.id.sequence);
                 line(&[id.as_bytes(), field].concat(), value)

@@ -8,7 +8,7 @@ use serde_json::{Value as Json, json};
 use super::commands::score_text;
 use crate::base::report::characters;
 use crate::base::text_options::JsonOptions;
-use crate::model::{Field, Group, Key, Stream, Value, document, entries};
+use crate::model::{Field, Group, Key, Stream, Value, document, shown_entries};
 
 /// Appends a key as one line. It is serialized directly, except for consumer groups and IDMP state,
 /// which are rare and go through a JSON tree.
@@ -51,7 +51,7 @@ pub(crate) fn line(key: &Key, options: JsonOptions, out: &mut Vec<u8>) {
     // A document's payload is binary, and would keep its line from being UTF-8 text.
     if document.is_none() || !options.utf8 {
         out.extend_from_slice(b",\"value\":");
-        value(&key.value, out);
+        value(key, out);
     }
     out.extend_from_slice(b"}\n");
 }
@@ -112,8 +112,8 @@ fn all<T>(
     out.push(brackets[1]);
 }
 
-fn value(value: &Value, out: &mut Vec<u8>) {
-    match value {
+fn value(key: &Key, out: &mut Vec<u8>) {
+    match &key.value {
         Value::String(bytes) => text(bytes, out),
         Value::List(elements) | Value::Set(elements) => {
             all(*b"[]", elements, out, |element, out| text(element, out));
@@ -129,14 +129,19 @@ fn value(value: &Value, out: &mut Vec<u8>) {
             out.push(b':');
             text(score_text(*score).as_bytes(), out);
         }),
-        Value::Stream(stream) => all(*b"[]", entries(stream), out, |entry, out| {
-            id(b"[", entry.id, out);
-            let pairs = entry.pairs.iter();
-            let words = pairs.flat_map(|(field, value)| [field, value]);
-            out.push(b',');
-            all(*b"[]", words, out, |word, out| text(word, out));
-            out.push(b']');
-        }),
+        Value::Stream(stream) => all(
+            *b"[]",
+            shown_entries(&key.name, stream),
+            out,
+            |entry, out| {
+                id(b"[", entry.id, out);
+                let pairs = entry.pairs.iter();
+                let words = pairs.flat_map(|(field, value)| [field, value]);
+                out.push(b',');
+                all(*b"[]", words, out, |word, out| text(word, out));
+                out.push(b']');
+            },
+        ),
         Value::Module { payload, .. } => text(payload, out),
     }
 }

@@ -8,7 +8,7 @@ use holdfast_formats::rdb::ProducerState;
 use super::commands::score_text;
 use super::time_series::series_of;
 use crate::base::report::printable;
-use crate::model::{Group, Key, Stream, Value, document, entries};
+use crate::model::{Entry, Group, Key, Stream, Value, document, entries};
 
 /// Writes a key.
 ///
@@ -70,7 +70,7 @@ fn write_series(series: &TimeSeries, out: &mut dyn Write) -> io::Result<()> {
 }
 
 fn write_stream(stream: &Stream, out: &mut dyn Write) -> io::Result<()> {
-    for entry in entries(stream) {
+    for entry in entries(stream).map(Entry::shown) {
         writeln!(out, "  {}-{}", entry.id.ms, entry.id.sequence)?;
         for (field, value) in &entry.pairs {
             writeln!(out, "    {}: {}", printable(field), printable(value))?;

@@ -344,7 +344,7 @@ fn put_stream(line: &Line<'_>, value: &RawValue, builder: &mut ValueBuilder) -> 
         ids.push(id.0);
         let mut words = words.into_iter().map(|word| word.0);
         let pairs = std::iter::from_fn(|| Some((words.next()?, words.next()?))).collect();
-        packer.push(&Entry { id: id.0, pairs });
+        packer.push(&Entry { id: id.0, pairs }.stored_in(&line.key.0));
     }
     let mut part = |part: Part<'_>| builder.part(part).map_err(refused);
     for (master_id, entries) in packer.finish() {

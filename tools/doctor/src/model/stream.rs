@@ -3,6 +3,7 @@
 //! The readers have already validated the nodes. A malformed one still only ends the iteration and
 //! never panics.
 
+use holdfast_engine::ledger::{journal, owner_of};
 use holdfast_formats::rdb::StreamId;
 use holdfast_formats::{Element, Listpack, ListpackIter};
 
@@ -19,6 +20,36 @@ pub struct Entry {
     pub id: StreamId,
     /// Its fields and their values.
     pub pairs: Vec<(Vec<u8>, Vec<u8>)>,
+}
+
+impl Entry {
+    /// As XRANGE shows it: the packed entry of a ledger becomes text.
+    pub(crate) fn shown(mut self) -> Self {
+        if let [(field, value)] = &self.pairs[..]
+            && let Some(words) = journal::shown(self.id, field, value)
+        {
+            let mut words = words.iter().skip(1).map(<[u8]>::to_vec);
+            self.pairs = std::iter::from_fn(|| words.next().zip(words.next())).collect();
+        }
+        self
+    }
+
+    /// The inverse of [`shown_entries`].
+    pub(super) fn stored_in(mut self, key: &[u8]) -> Self {
+        let words = self.pairs.iter().flat_map(|(field, value)| [field, value]);
+        let pack = |_| journal::packed_from(self.id, &words.collect::<Vec<_>>());
+        if let Some(value) = owner_of(key).and_then(pack) {
+            self.pairs = vec![(journal::PACKED_FIELD.to_vec(), value)];
+        }
+        self
+    }
+}
+
+/// The entries of a key for a reader. Only a ledger's journal is unpacked, because only there can the
+/// text be told from an application's own entry when it is read back.
+pub(crate) fn shown_entries(key: &[u8], stream: &Stream) -> impl Iterator<Item = Entry> {
+    let is_journal = owner_of(key).is_some();
+    entries(stream).map(move |it| if is_journal { it.shown() } else { it })
 }
 
 /// A stream's entries in ascending id order, without the deleted ones.

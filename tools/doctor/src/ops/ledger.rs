@@ -9,10 +9,12 @@
 //! | `observation` | one reply of the server, and how it differs from the books |
 //! | `findings` | what is wrong with a ledger |
 //! | `statement` | prints a period of one account |
+//! | `bound` | places the ends of that period among the entries |
 //! | `checksums` | verifies that each entry follows the one before it |
 
 pub(crate) mod audit;
 mod books;
+mod bound;
 mod checksums;
 mod findings;
 mod observation;
@@ -55,7 +57,7 @@ impl<'l> Ledger<'l> {
         let found = self.feed.find_rewound(&mut self.client, period)?;
         Ok(found.map(|text| {
             format!(
-                "{text}, so the ledger lacks archived entries; see docs/ledger.md#repeat-calls-after-a-restore"
+                "{text}, so the ledger lacks archived entries; see docs/undo.md#restore-a-ledger"
             )
         }))
     }

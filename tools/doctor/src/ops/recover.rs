@@ -194,7 +194,7 @@ impl ShardPlan<'_> {
                 };
                 let target = Target::new(source.timeline, &options, &needed, interrupt);
                 let mut state = target.rebuild_keeping_slots(*source.indexes.end())?;
-                file.add_state(&mut state, &|key| {
+                file.add_state(&mut state, &|_, key| {
                     source.slots.contains(&hash_slot(key.name()))
                 })?;
                 if position == 0 {

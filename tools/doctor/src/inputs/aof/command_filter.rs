@@ -15,5 +15,7 @@ pub(crate) fn is_selected(selection: &Selection, database: u64, words: &[&[u8]])
     }
     let is_wanted = |key: &&[u8]| selection.wants_name(key);
     selection.wants_database(database)
-        && (command_names::is_flush(name) || command_names::keys(words).iter().any(is_wanted))
+        && (command_names::is_flush(name)
+            || command_names::books_into(words, |key| is_wanted(&key))
+            || command_names::keys(words).iter().any(is_wanted))
 }

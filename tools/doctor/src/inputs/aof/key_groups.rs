@@ -1,5 +1,5 @@
 //! `KeyGroups`: a union-find of the keys that must stay in one partition because a command uses
-//! them together.
+//! them together. All keys of a ledger count as its name.
 //!
 //! To bound memory it joins hash buckets rather than keys. Unrelated keys may therefore share a
 //! group; another seed separates them.
@@ -7,6 +7,7 @@
 use std::hash::BuildHasher as _;
 
 use foldhash::fast::FixedState;
+use holdfast_engine::ledger::owner_of;
 
 /// More buckets than any realistic file has joined keys. Each takes four bytes.
 const BUCKETS_MAX: u64 = 1 << 28;
@@ -57,7 +58,7 @@ impl KeyGroups {
     }
 
     fn root_of(&mut self, key: &[u8]) -> usize {
-        let hash = self.hashing.hash_one(key);
+        let hash = self.hashing.hash_one(owner_of(key).unwrap_or(key));
         let mut at = usize::try_from(hash).unwrap_or(0) & (self.buckets_count - 1);
         let next = &mut self.next;
         while let Some(after) = step(next, at) {

@@ -13,6 +13,7 @@ use crate::base::outcome::Outcome;
 use crate::base::progress::Interrupt;
 use crate::base::report::words_text;
 use crate::base::stdio::OUTPUT;
+use crate::inputs::aof::command_names::readable;
 use crate::inputs::aof::is_selected;
 use crate::inputs::log::Origin;
 use crate::inputs::newer;
@@ -97,7 +98,7 @@ fn print(entry: &Entry, filter: &Selection, out: &mut dyn Write) -> std::io::Res
             Piece::Command
                 if !is_shown(&words) || !is_selected(filter, database.into(), &words) => {}
             Piece::Command => {
-                let text = words_text(words.iter().copied());
+                let text = readable(&words, |it| words_text(it.iter().copied()));
                 writeln!(out, "{index} {time_ms} db {database}: {text}")?;
             }
         }

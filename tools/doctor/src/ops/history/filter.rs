@@ -5,7 +5,9 @@ use holdfast_engine::pattern;
 use holdfast_engine::pieces;
 use holdfast_engine::slots::moves::Step;
 
-use crate::inputs::aof::command_names::{changed_keys, is_flush, other_database, swapped};
+use crate::inputs::aof::command_names::{
+    books_into, changed_keys, is_flush, other_database, swapped,
+};
 use crate::inputs::timeline::batches::move_step;
 
 /// The wanted keys. The default selects every change, including those of users and functions.
@@ -43,7 +45,7 @@ impl Filter {
                 };
                 let mut keys = changed_keys(words);
                 if !keys.is_empty() {
-                    keys.retain(|key| self.wants(key));
+                    keys.retain(|key| self.wants(key) || books_into(words, |it| self.wants(it)));
                     return (is_in_database && !keys.is_empty()).then_some(keys);
                 }
                 self.key.is_none() && self.pattern.is_none() && self.database.is_none()

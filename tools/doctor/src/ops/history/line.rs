@@ -9,6 +9,7 @@ use serde::Serialize;
 use super::author::Author;
 use crate::base::clock::utc_text;
 use crate::base::report::{characters, printable};
+use crate::inputs::aof::command_names::readable;
 use crate::inputs::timeline::batches::move_step;
 
 /// A shortened command shows this many bytes of an argument, and this many arguments.
@@ -72,6 +73,12 @@ struct JsonAuthor {
 
 impl Change<'_> {
     pub(crate) fn line(&self, format: Format, length: Length) -> String {
+        readable(self.words, |words| {
+            Change { words, ..*self }.line_of_words(format, length)
+        })
+    }
+
+    fn line_of_words(&self, format: Format, length: Length) -> String {
         let name = self.words.first().map(|name| name.to_ascii_uppercase());
         let mut shown = self.shown(length);
         // The log keeps the client's letter case. Use upper case so that grep finds the command.

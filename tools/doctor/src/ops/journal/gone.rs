@@ -45,7 +45,7 @@ fn remedy_of_any(key: &[u8]) -> String {
 
 fn repair(key: &[u8]) -> String {
     if ledger::owner_of(key).is_some() {
-        return "restore its whole ledger to the moment before that, with `holdfast-doctor restore --exact`".to_owned();
+        return "restore its whole ledger to the moment before that, with `holdfast-doctor restore --replace`".to_owned();
     }
     format!(
         "bring it back with `holdfast-doctor restore DIRECTORY --skip-flush --pattern {} --into URL` \

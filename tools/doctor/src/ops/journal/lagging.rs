@@ -1,10 +1,11 @@
 //! Names the consumer groups that keep archived entries in a stream, or that have lost them to a trim.
 
+use holdfast_engine::ledger::guard::ARCHIVER_GROUP;
 use holdfast_formats::rdb::StreamId;
 
 use super::client::Client;
 use super::error::JournalError;
-use super::mark::{GROUP, Moved};
+use super::mark::Moved;
 use super::reply::Nested;
 use super::state::State;
 use crate::base::report::printable;
@@ -23,7 +24,7 @@ pub(super) fn warn(client: &mut Client<'_>, key: &[u8], state: &State) -> Result
     };
     let mut is_explained = false;
     for (group, id) in &state.groups {
-        if *id < state.mark.id && group != GROUP.as_bytes() {
+        if *id < state.mark.id && group != ARCHIVER_GROUP.as_bytes() {
             let group = printable(group);
             warn(&format!(
                 "the group {group} has read and acknowledged them only up to {id}"

@@ -1,6 +1,7 @@
 //! `Mark`: how far a stream is archived. It is a consumer group at the last archived id, whose only
 //! consumer is named `<file number>:<hash>`.
 
+use holdfast_engine::ledger::guard::ARCHIVER_GROUP;
 use holdfast_formats::rdb::StreamId;
 
 use super::client::Client;
@@ -10,7 +11,6 @@ use super::reply::Nested;
 use crate::inputs::journal::chain::Chain;
 use crate::inputs::journal::file::Summary;
 
-pub(super) const GROUP: &str = "holdfast-journal";
 const GAP_SUFFIX: &str = ":gap";
 const SCRIPT: &str = include_str!("mark.lua");
 
@@ -75,7 +75,7 @@ impl Mark {
         match found == expected {
             true => Ok(()),
             false => Err(JournalError::Refused(format!(
-                "its group {GROUP} is at {found}, but its last archived file ends at {expected}; move the group there with XGROUP SETID"
+                "its group {ARCHIVER_GROUP} is at {found}, but its last archived file ends at {expected}; move the group there with XGROUP SETID"
             ))),
         }
     }
@@ -120,7 +120,13 @@ impl Move<'_> {
             self.new.id.to_string(),
             self.counted.to_string(),
         ];
-        let mut command: Vec<&[u8]> = vec![b"EVAL", SCRIPT.as_bytes(), b"1", key, GROUP.as_bytes()];
+        let mut command: Vec<&[u8]> = vec![
+            b"EVAL",
+            SCRIPT.as_bytes(),
+            b"1",
+            key,
+            ARCHIVER_GROUP.as_bytes(),
+        ];
         command.extend(arguments.iter().map(String::as_bytes));
         command.push(match self.trim {
             Trim::Nothing => b"nothing",

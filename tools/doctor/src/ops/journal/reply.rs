@@ -11,7 +11,7 @@ pub(crate) struct Nested<'r>(pub(crate) &'r [u8]);
 
 impl<'r> Nested<'r> {
     /// Splits values that follow each other.
-    pub(super) fn sequence(mut rest: &'r [u8]) -> impl Iterator<Item = Self> {
+    pub(crate) fn sequence(mut rest: &'r [u8]) -> impl Iterator<Item = Self> {
         std::iter::from_fn(move || {
             let bytes = ReplyScanner::default().scan(rest).ok()??;
             rest.split_off(..bytes).map(Self)

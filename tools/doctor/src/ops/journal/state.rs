@@ -1,10 +1,11 @@
 //! `State`: a stream's counters, groups and mark at one moment.
 
+use holdfast_engine::ledger::guard::ARCHIVER_GROUP;
 use holdfast_formats::rdb::StreamId;
 
 use super::client::Client;
 use super::error::JournalError;
-use super::mark::{GROUP, Mark};
+use super::mark::Mark;
 use super::reply::Nested;
 
 pub(super) struct State {
@@ -44,11 +45,11 @@ impl State {
             .into_iter()
             .flatten();
         let is_mark = |group: &Nested<'_>| {
-            group.field("name").and_then(Nested::bytes) == Some(GROUP.as_bytes())
+            group.field("name").and_then(Nested::bytes) == Some(ARCHIVER_GROUP.as_bytes())
         };
         if let Some(group) = groups.find(is_mark) {
             state.mark = Mark::of_group(group).ok_or_else(|| {
-                JournalError::Refused(format!("another client has used its group {GROUP}; remove that consumer with XGROUP DELCONSUMER"))
+                JournalError::Refused(format!("another client has used its group {ARCHIVER_GROUP}; remove that consumer with XGROUP DELCONSUMER"))
             })?;
             state.counted_hint = group
                 .field("entries-read")
@@ -87,7 +88,9 @@ impl State {
 
     /// The group exists before it names a file.
     pub(super) fn has_mark_group(&self) -> bool {
-        self.groups.iter().any(|(name, _)| name == GROUP.as_bytes())
+        self.groups
+            .iter()
+            .any(|(name, _)| name == ARCHIVER_GROUP.as_bytes())
     }
 
     pub(super) fn may_have_lost_entries(&self) -> bool {

@@ -6,10 +6,11 @@
 use std::io::{self, BufWriter, Seek as _, Write};
 use std::ops::ControlFlow;
 
-use holdfast_engine::ledger::Money;
-use holdfast_engine::ledger::journal::Payment;
+use holdfast_engine::ledger::journal::{Payment, user_of};
+use holdfast_engine::ledger::{Money, time_of};
 use holdfast_formats::rdb::StreamId;
 
+use super::bound::Bound;
 use super::checksums::{Checksums, lost_end};
 use super::{BROKEN, Ledger};
 use crate::base::clock::utc_text;
@@ -24,7 +25,12 @@ use crate::ops::journal::feed::{Before, End};
 use crate::ops::journal::read::Printed;
 use crate::ops::live::nodes::code_of;
 
-const COLUMNS: [&str; 7] = ["entry", "time", "id", "other", "amount", "balance", "memo"];
+const COLUMNS: [&str; 8] = [
+    "entry", "time", "id", "other", "amount", "balance", "memo", "user",
+];
+/// CSV has no `user`, so that its columns stay the same for all entries and releases.
+const CSV_COLUMNS_COUNT: usize = 7;
+const NEEDS_HEAD: &str = "the server's clock was set back, so a period of times needs the permission to GET the ledger's name";
 /// A longer statement waits in an unnamed file.
 const MEMORY_BYTES_MAX: usize = 16 << 20;
 
@@ -48,10 +54,7 @@ pub(crate) fn print(mut ledger: Ledger<'_>, query: &Query<'_>) -> Result<Outcome
     let mut text = BufWriter::new(tempfile::spooled_tempfile(MEMORY_BYTES_MAX));
     let mut printed = Printed::default();
     let damage = match ledger.ask("LEDGER.ACCOUNT", &[query.account])? {
-        Ok(_) => match query.write(&mut ledger, &mut printed, &mut text)? {
-            None => ledger.find_rewound([query.after, query.until])?,
-            damage => damage,
-        },
+        Ok(_) => query.write(&mut ledger, &mut printed, &mut text)?,
         Err(error) if code_of(&error) == BROKEN => Some(error),
         Err(error) => return Err(JournalError::Refused(error)),
     };
@@ -76,40 +79,59 @@ impl Query<'_> {
     /// Returns the damage that has made it stop.
     fn write(
         &self,
-        Ledger { client, feed, .. }: &mut Ledger<'_>,
+        ledger: &mut Ledger<'_>,
         printed: &mut Printed,
         out: &mut impl Write,
     ) -> Result<Option<String>, JournalError> {
-        let mut checksums = match feed.skip_to(client, self.after)? {
+        let (after, until) = (
+            Bound::of(ledger, self.after)?,
+            Bound::of(ledger, self.until)?,
+        );
+        let mut period = [after.passed_id(), until.passed_id()];
+        let Ledger { client, feed, .. } = ledger;
+        let mut checksums = match feed.skip_to(client, period[0])? {
             Before::Nothing => Checksums::START,
             Before::Entry(words) => Checksums::after(&words),
             Before::Archived => Checksums::UNKNOWN,
         };
         if self.format == Format::Csv {
-            writeln!(out, "{}", COLUMNS.join(",")).map_err(spool_error)?;
+            writeln!(out, "{}", COLUMNS[..CSV_COLUMNS_COUNT].join(",")).map_err(spool_error)?;
         }
         let (mut damage, mut written) = (None, Ok(()));
+        let is_unchecked = after.is_unchecked() || until.is_unchecked();
         let end = feed.catch_up(client, &mut |entry, words| {
             let change;
             (change, damage) = checksums.take(entry, words);
-            if damage.is_some() || written.is_err() || entry > self.until {
+            if is_unchecked && time_of(entry) != entry.ms {
+                written = Err(JournalError::Refused(NEEDS_HEAD.to_owned()));
+            }
+            // Without the head, only the rest of the journal shows that no later entry is in the period.
+            let is_past = until.precedes(entry);
+            if damage.is_some() || written.is_err() || is_past && !until.is_unchecked() {
                 return ControlFlow::Break(());
             }
             if let Some(payment) = change.as_ref().and_then(|it| it.payment())
-                && entry > self.after
+                && after.precedes(entry)
+                && !is_past
             {
-                written = self.write_payment(entry, payment, printed, out);
+                period[1] = period[1].max(entry);
+                written = self
+                    .write_payment((entry, user_of(words)), payment, printed, out)
+                    .map_err(spool_error);
             }
             ControlFlow::Continue(())
         })?;
-        written.map_err(spool_error)?;
-        Ok(damage.or_else(|| (end == End::Lost).then(|| lost_end(feed.position()))))
+        written?;
+        match damage.or_else(|| (end == End::Lost).then(|| lost_end(feed.position()))) {
+            None => ledger.find_rewound(period),
+            damage => Ok(damage),
+        }
     }
 
     /// Writes a line for each leg of the account.
     fn write_payment(
         &self,
-        entry: StreamId,
+        (entry, user): (StreamId, Option<&[u8]>),
         payment: &Payment<'_>,
         printed: &mut Printed,
         out: &mut impl Write,
@@ -120,8 +142,9 @@ impl Query<'_> {
                 it if it == leg.to.account => (leg.to, leg.from, leg.amount.units),
                 _ => continue,
             };
-            printed.add(entry);
-            let time = utc_text(entry.ms.try_into().unwrap_or(i64::MAX));
+            let ms = time_of(entry);
+            printed.add(StreamId { ms, sequence: 0 });
+            let time = utc_text(ms.try_into().unwrap_or(i64::MAX));
             let amount = Money {
                 units,
                 ..leg.amount
@@ -136,9 +159,11 @@ impl Query<'_> {
                 amount.as_bytes(),
                 balance.as_bytes(),
                 payment.memo,
+                user.unwrap_or_default(),
             ];
             match self.format {
-                Format::Csv => write_csv(&cells, out),
+                Format::Csv => write_csv(&cells[..CSV_COLUMNS_COUNT], out),
+                Format::Json if user.is_none() => write_json(&cells[..CSV_COLUMNS_COUNT], out),
                 Format::Json => write_json(&cells, out),
             }?;
         }

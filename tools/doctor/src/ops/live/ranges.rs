@@ -151,8 +151,9 @@ impl Comparison<'_, '_> {
                 word(piece.meta.length),
             ];
             let words = entries(piece).flat_map(|entry| {
-                let pairs = entry.pairs.into_iter().flat_map(<[Word; 2]>::from);
-                std::iter::once(word(entry.id)).chain(pairs)
+                let id = word(entry.id);
+                let pairs = entry.shown().pairs.into_iter();
+                std::iter::once(id).chain(pairs.flat_map(<[Word; 2]>::from))
             });
             same(self.read("XRANGE", range)?, words)?;
         }

@@ -149,6 +149,7 @@ struct Loader<'l> {
 
 impl Loader<'_> {
     fn load_key(&mut self, key: &KeyRecord, scope: &mut Scope) -> Result<(), ImageError> {
+        scope.note_name(&key.key);
         let load = ValueLoad {
             build: self.build,
             interrupt: self.interrupt,

@@ -6,6 +6,7 @@
 //! | file | job |
 //! |---|---|
 //! | `restorer` | decides about each key, and writes it |
+//! | `ledgers` | finds the later ids of the selected ledgers, which are restored whole |
 //! | `memory` | keeps a restore from evicting keys |
 //! | `surplus`, `undone` | find the keys that only the server has; the ONCE records of undone requests |
 //! | `join`, `change_streams` | keep `--exact` from deleting keys that the state knows nothing about |
@@ -15,6 +16,7 @@
 
 mod change_streams;
 mod join;
+mod ledgers;
 mod memory;
 mod named;
 mod others;
@@ -83,7 +85,7 @@ fn check_result(
 ) -> Result<(), DoctorError> {
     restorer.flush();
     let (None, Some(on_surplus)) = (&restorer.tally.stopped, restorer.plan.on_surplus) else {
-        return Ok(());
+        return undone::name_records_of_ledgers(state, selection, restorer);
     };
     let keys = match surplus::settle(state, selection, restorer) {
         Err(error) if on_surplus == OnSurplus::Delete => return Err(error),
@@ -142,10 +144,15 @@ pub(crate) fn put_selected(
 ) -> Result<(), DoctorError> {
     let interrupt = state.interrupt;
     let clock = WallClock::of(state.timeline, interrupt)?;
+    let mut ledgers = std::collections::BTreeSet::new();
     state.for_each_part(&mut |part, _| {
         let (progress, mut seen) = (Progress::of_keys("Restoring", part.len(), interrupt), 0);
         part.for_each_stored(&mut |key| {
-            if selection.wants_stored(&key) {
+            let is_wanted =
+                selection.wants_stored(&key) && !key.name().starts_with(restorer::STAGING);
+            if let Some(name) = part.ledger_of(&key) {
+                ledgers.extend(is_wanted.then(|| (key.database(), name.to_vec())));
+            } else if is_wanted {
                 let on_existing = match part.is_change_stream(key.database(), key.name()) {
                     true if matches!(on_existing, OnExisting::Verify) => return progress.at(seen),
                     true => OnExisting::Skip,
@@ -159,5 +166,6 @@ pub(crate) fn put_selected(
             seen += 1;
             progress.at(seen)
         })
-    })
+    })?;
+    ledgers::put_all(state, ledgers, on_existing, restorer)
 }

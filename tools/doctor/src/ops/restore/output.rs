@@ -24,6 +24,7 @@ use crate::base::stdio::OUTPUT;
 use crate::encode::format::{Form, FormWriter, Losses};
 use crate::encode::rdb_value::Loss;
 use crate::encode::time_series;
+use crate::inputs::aof::replay::Replay;
 use crate::inputs::timeline::wall_clock::WallClock;
 use crate::model::stored::Stored;
 use crate::model::{AuxField, ImageError, Item, digest, name_digest, read_image_except};
@@ -149,7 +150,7 @@ impl Encoder<'_> {
             self.add_field(MOMENT_FIELD, &clock.wall_ms(state.moment_ms))?;
         }
         self.writer.want(selection.wanted());
-        self.add_state(state, &|key| selection.wants_stored(key))
+        self.add_state(state, &|part, key| part.is_selected(selection, key))
     }
 
     pub(crate) fn add_field(
@@ -166,7 +167,7 @@ impl Encoder<'_> {
     pub(crate) fn add_state(
         &mut self,
         state: &mut Rebuilt<'_>,
-        is_wanted: &dyn Fn(&Stored<'_>) -> bool,
+        is_wanted: &dyn Fn(&Replay, &Stored<'_>) -> bool,
     ) -> Result<(), DoctorError> {
         let Self {
             path,
@@ -184,7 +185,7 @@ impl Encoder<'_> {
             }
             part.for_each_stored(&mut |key| {
                 interrupt.check()?;
-                if !is_wanted(&key) {
+                if !is_wanted(part, &key) {
                     return Ok(());
                 }
                 key.with_deadlines(

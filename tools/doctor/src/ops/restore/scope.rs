@@ -3,6 +3,8 @@
 //! It starts as the selection. An effect that changes a key in scope and uses another one, such as
 //! RENAME, widens it. The replay then lacks that key's past: it only collects further keys, and must
 //! be repeated. Most restores take one pass.
+//!
+//! The keys of a ledger are in scope together: any of them brings its head, and the head all others.
 
 use std::borrow::Cow;
 use std::collections::HashSet;
@@ -11,13 +13,15 @@ use std::convert::Infallible;
 use holdfast_engine::control::{is_control, is_restored};
 use holdfast_engine::effects::Effects;
 use holdfast_engine::keyspace::DatabaseIndex;
+use holdfast_engine::ledger::owner_of;
 use holdfast_engine::replay::ReplayError;
 use holdfast_engine::slots::moves::Step;
 use holdfast_engine::value::Value;
 
 use crate::base::error::DoctorError;
 use crate::inputs::aof::command_names::{
-    changed_keys, for_each_independent, is_of_series, keys, other_database, reads_any_key, swapped,
+    books_into, changed_keys, for_each_independent, is_of_series, keys, other_database,
+    reads_any_key, swapped,
 };
 use crate::inputs::timeline::batches::{for_each_effect, move_step};
 use crate::ops::selection::Selection;
@@ -60,7 +64,16 @@ impl Scope {
     }
 
     fn has_name(&self, name: &[u8]) -> bool {
-        self.selection.wants_name(name) || self.dependencies.contains(name)
+        let has = |name: &[u8]| self.selection.wants_name(name) || self.dependencies.contains(name);
+        has(name) || owner_of(name).is_some_and(has)
+    }
+
+    /// Notes a key that the replay uses.
+    pub(super) fn note_name(&mut self, name: &[u8]) {
+        let name = owner_of(name).unwrap_or(name);
+        if !self.has_name(name) {
+            self.has_grown |= self.dependencies.insert(name.to_vec());
+        }
     }
 
     /// The scope for another pass, or `None` if this pass had all the keys that it needed.
@@ -114,7 +127,8 @@ impl Scope {
             }
             return true;
         }
-        if !changed.iter().any(|name| self.has_name(name)) {
+        let has_name = |name: &[u8]| self.has_name(name);
+        if !changed.iter().copied().any(has_name) && !books_into(words, has_name) {
             return false;
         }
         if other_database(words).is_some() {
@@ -124,9 +138,7 @@ impl Scope {
             return false;
         }
         for name in keys(words) {
-            if !self.has_name(name) {
-                self.has_grown |= self.dependencies.insert(name.to_vec());
-            }
+            self.note_name(name);
         }
         let uses_unnamed_keys =
             is_of_series(words) || words.first().is_some_and(|name| reads_any_key(name));

@@ -139,7 +139,7 @@ impl<'t> Repair<'t> {
             path: self.timeline.location().to_path_buf(),
             what: format!(
                 "--skip-flush cannot repair {}, which belongs to a ledger; restore the whole ledger to one moment \
-                 with --exact, and give --skip-flush a --pattern that leaves its keys out",
+                 without --skip-flush, and give --skip-flush a --pattern that leaves its keys out",
                 printable(key)
             ),
         })

@@ -1,12 +1,14 @@
 //! Questions about a replayed state that need no copy of a value.
 
-use holdfast_engine::Keyspace;
 use holdfast_engine::keyspace::Entry;
 use holdfast_engine::value::ValueRef;
+use holdfast_engine::{Keyspace, ledger};
 
 use super::Replay;
 use crate::base::clock::replay_ms;
 use crate::base::report::printable;
+use crate::model::selection::Selection;
+use crate::model::stored::Stored;
 
 impl Replay {
     pub(crate) const fn keyspace(&self) -> &Keyspace {
@@ -51,6 +53,48 @@ impl Replay {
             .groups()
             .filter(|(_, it)| it.pending_count() > 0 || Some(it.last_id) < last);
         groups.map(|(name, _)| printable(name)).collect()
+    }
+
+    /// The name of the ledger that a key belongs to. A head without any other key is an ordinary string.
+    pub(crate) fn ledger_of<'k>(&self, key: &'k Stored<'_>) -> Option<&'k [u8]> {
+        let name = key.is_of_ledger().then(|| key.name())?;
+        let name = ledger::owner_of(name).unwrap_or(name);
+        let keys = ledger::keys_of(name)?;
+        let is_part = |it: &Vec<u8>| it != name && self.has(key.database(), it);
+        (keys.iter().any(|it| it == key.name()) && keys.iter().any(is_part)).then_some(name)
+    }
+
+    /// The keys that a ledger has.
+    pub(crate) fn ledger_keys<'r>(
+        &'r self,
+        database: u64,
+        name: &[u8],
+    ) -> impl Iterator<Item = Stored<'r>> + use<'r> {
+        let names = ledger::keys_of(name).into_iter().flatten();
+        names.filter_map(move |it| self.key(database, &it))
+    }
+
+    /// Whether a key is selected. Any key of a ledger selects all of them.
+    pub(crate) fn is_selected(&self, selection: &Selection, key: &Stored<'_>) -> bool {
+        selection.wants_stored(key)
+            || self.ledger_of(key).is_some_and(|name| {
+                let mut keys = self.ledger_keys(key.database(), name);
+                keys.any(|it| selection.wants_stored(&it))
+            })
+    }
+
+    /// Why the keys of a ledger do not belong together.
+    pub(crate) fn ledger_damage(&self, database: u64, name: &[u8]) -> Option<String> {
+        let index = self.databases().nth(usize::try_from(database).ok()?)?;
+        ledger::damage(&self.keyspace, index, name)
+    }
+
+    /// How many entries a stream has ever had.
+    pub(crate) fn entries_added(&self, database: u64, name: &[u8]) -> u64 {
+        match self.entry(database, name).map(Entry::value) {
+            Some(ValueRef::Stream(stream)) => stream.entries_added(),
+            _ => 0,
+        }
     }
 
     fn entry(&self, database: u64, name: &[u8]) -> Option<&Entry> {

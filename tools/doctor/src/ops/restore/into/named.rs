@@ -34,8 +34,13 @@ pub(crate) enum Reason {
     Outlived,
     CreatedSince,
     Deleted,
-    /// An unselected ONCE record of a request that the restore has undone.
+    /// A remaining ONCE record of a request that the restore has undone.
     UndoneOnce,
+    /// An id that the restore of this ledger has voided: escaped like a key, and as hexadecimal digits.
+    Voided {
+        id: String,
+        hex: String,
+    },
     /// With the key that the transaction would have found otherwise, and its index.
     InDoubt(String),
     // The rest name the effect after the flush, and its index.
@@ -44,6 +49,19 @@ pub(crate) enum Reason {
     Derived(String),
     RepeatedOnce(String),
     Moved(String),
+}
+
+impl Reason {
+    pub(super) fn voided(id: &[u8]) -> Self {
+        Self::Voided {
+            id: printable(id),
+            hex: id
+                .iter()
+                .flat_map(|byte| [byte >> 4, byte & 15])
+                .filter_map(|digit| char::from_digit(digit.into(), 16))
+                .collect(),
+        }
+    }
 }
 
 impl fmt::Display for Reason {
@@ -66,7 +84,11 @@ impl fmt::Display for Reason {
             Self::Deleted => write!(f, "deleted, because the restored state does not have it"),
             Self::UndoneOnce => write!(
                 f,
-                "not selected, but it is the ONCE record of an undone request; delete it, or a retry of that request will not run"
+                "kept, but it is the ONCE record of an undone request; delete it, or a retry of that request will not run"
+            ),
+            Self::Voided { id, .. } => write!(
+                f,
+                "its id {id} is voided; pay under a new id if that call should stand"
             ),
             Self::InDoubt(cause) => write!(
                 f,

@@ -4,9 +4,11 @@
 //! checks permissions, redirects, memory and disk space as for the real ones, and changes nothing.
 
 mod large;
+mod ledger;
 
 use holdfast_formats::rdb::{Compression, DumpWriter, FileVersion};
 
+pub(super) use self::ledger::STAGING;
 use super::memory::{Memory, PIPELINE_BYTES};
 use super::named::{Named, Reason};
 use super::tally::Tally;

@@ -4,6 +4,7 @@
 //! shard's state says nothing about the slots of other shards.
 
 use clap::ValueEnum as _;
+use holdfast_engine::ledger::{journal_key, owner_of};
 use holdfast_formats::parse_i64;
 
 use super::change_streams::ChangeStreams;
@@ -22,6 +23,7 @@ use crate::ops::restore::target::Rebuilt;
 use crate::ops::selection::{Selection, Type};
 
 const SCAN_COUNT: &[u8] = b"1000";
+const OF_LEDGER: &str = "kept: it belongs to a ledger, whose ids would pay again after a deletion; only LEDGER.DROP deletes it";
 
 /// Refuses `--exact` before the first write, if it could not be finished or is likely a mistake.
 pub(super) fn check_can_delete(
@@ -73,7 +75,9 @@ pub(super) fn settle(
     })?;
     names.for_each_group(&mut |database, names| {
         state.interrupt.check()?;
-        settle_group(restorer, selection, database, names).map_err(|what| endpoint.failed(what))
+        without_ledgers(restorer, database, names)
+            .and_then(|names| settle_group(restorer, selection, database, &names))
+            .map_err(|what| endpoint.failed(what))
     })
 }
 
@@ -129,6 +133,36 @@ fn scan(
             "its slots or primaries changed during the scan".to_owned(),
         )),
     }
+}
+
+/// Leaves out the keys of the selected ledgers, and refuses to delete those of any other.
+fn without_ledgers<'n>(
+    Restorer {
+        plan, nodes, tally, ..
+    }: &mut Restorer<'_>,
+    source: u64,
+    names: &[&'n [u8]],
+) -> Result<Vec<&'n [u8]>, String> {
+    let ledger_of = |name: &[u8]| (source, owner_of(name).unwrap_or(name).to_vec());
+    let mut names = names.to_vec();
+    names.retain(|name| !tally.selected_ledgers.contains(&ledger_of(name)));
+    if plan.on_surplus != Some(OnSurplus::Delete) {
+        return Ok(names);
+    }
+    // Only its journal tells a head from another string.
+    let journals: Vec<_> = names.iter().filter_map(|it| journal_key(it)).collect();
+    let journals: Vec<&[u8]> = journals.iter().map(Vec::as_slice).collect();
+    let database = plan.database_for(source).unwrap_or(source);
+    let replies = keys::ask(nodes, database, b"EXISTS", &journals)?;
+    let existing = journals
+        .iter()
+        .zip(replies)
+        .filter(|it| keys::exists(&it.1));
+    let heads: Vec<&[u8]> = existing.filter_map(|it| owner_of(it.0)).collect();
+    for name in names.extract_if(.., |it| owner_of(it).is_some() || heads.contains(it)) {
+        tally.note(source, name, Reason::Refused(OF_LEDGER.to_owned()));
+    }
+    Ok(names)
 }
 
 fn settle_group(

@@ -1,9 +1,11 @@
 //! Counts what became of each key that `restore --into` selected, and reports it.
 
+use std::collections::BTreeSet;
 use std::fmt::Write as _;
 
 use serde::Serialize;
 
+use super::ledgers::{LedgerId, RestoredLedger};
 use super::named::{Named, Reason, SHOWN_MAX};
 use crate::base::error::DoctorError;
 use crate::base::outcome::Outcome;
@@ -25,7 +27,7 @@ pub(crate) struct Refusal {
 pub(crate) struct Surplus {
     kept: u64,
     deleted: u64,
-    /// The unselected ONCE records of undone requests.
+    /// The remaining ONCE records of undone requests.
     once_records: u64,
 }
 
@@ -61,6 +63,12 @@ pub(crate) struct Tally {
     /// Any keys that the server evicted meanwhile.
     pub(crate) evicted: u64,
     pub(crate) surplus: Surplus,
+    /// Each also counts as one key above.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) ledgers: Vec<RestoredLedger>,
+    /// These, and those that were kept or refused.
+    #[serde(skip)]
+    pub(crate) selected_ledgers: BTreeSet<LedgerId>,
     /// The search indexes that were created again.
     pub(crate) indexes: Vec<String>,
     /// What is still gone, apart from keys.
@@ -109,6 +117,7 @@ impl Tally {
             Reason::WrittenMeanwhile => self.written_meanwhile += 1,
             Reason::Deleted => self.surplus.deleted += 1,
             Reason::UndoneOnce => self.surplus.once_records += 1,
+            Reason::Voided { .. } => {}
             Reason::Refused(error) => {
                 self.refused += 1;
                 if self.refusals.len() < SHOWN_MAX {
@@ -184,7 +193,7 @@ impl Tally {
             ),
             (
                 self.surplus.once_records,
-                "ONCE records of undone requests REMAIN outside the selection".to_owned(),
+                "ONCE records of undone requests REMAIN".to_owned(),
             ),
             (
                 self.indexes.len() as u64,
@@ -212,6 +221,8 @@ impl Tally {
         for (count, what) in others.iter().filter(|(count, _)| *count > 0) {
             let _ = writeln!(text, "{count} {what}");
         }
+        let is = if self.dry_run { "would be" } else { "is" };
+        text.extend(self.ledgers.iter().map(|it| it.to_text(is)));
         text += &self.named.to_text();
         if let Some(why) = &self.stopped {
             let _ = writeln!(text, "STOPPED before the last key: {why}");

@@ -1,12 +1,15 @@
-//! Names the ONCE records of the requests that a restore has undone, if they are not selected
-//! themselves. While such a record exists, a retry gets the old reply and changes nothing.
+//! Names the ONCE records of the requests that a restore has undone, unless it rewinds them
+//! too. While such a record exists, a retry gets the old reply and changes nothing.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
 
 use holdfast_engine::keyspace::ONCE_RECORD_TAG;
+use holdfast_engine::ledger::owner_of;
 
+use super::ledgers::LedgerId;
 use super::named::Reason;
-use super::restorer::Restorer;
+use super::restorer::{OnSurplus, Restorer, STAGING};
 use crate::base::error::DoctorError;
 use crate::base::name_list::NameList;
 use crate::base::progress::Progress;
@@ -22,20 +25,27 @@ pub(super) fn name_records(
     selection: &Selection,
     restorer: &mut Restorer<'_>,
 ) -> Result<(), DoctorError> {
-    if selection.pattern.is_none() && selection.slots.is_none() && !selection.depends_on_values() {
-        return Ok(());
-    }
     let Restorer {
         plan, nodes, tally, ..
     } = restorer;
+    let is_partial =
+        selection.pattern.is_some() || selection.slots.is_some() || selection.depends_on_values();
+    if !(is_partial && plan.on_surplus.is_some()) && tally.ledgers.is_empty() {
+        return Ok(());
+    }
+    let ledgers = tally.ledgers.iter().map(|it| (&it.id, &it.staged_head[..]));
+    let mut undone = Undone {
+        selection,
+        on_surplus: plan.on_surplus,
+        selected_ledgers: &tally.selected_ledgers,
+        ledgers: ledgers.collect(),
+    };
     let mut batches = state.later_batches()?;
     let (last, mut records) = (state.timeline.horizon(plan.interrupt)?, NameList::new());
     let progress = Progress::of_entries("Reading the later changes", plan.interrupt);
     while let Some(batch) = batches.next(last, plan.interrupt)? {
         progress.at(batch.index)?;
-        for (database, name) in
-            transactions(&batch.body).flat_map(|body| records_in(body, selection))
-        {
+        for (database, name) in transactions(&batch.body).flat_map(|body| undone.records_in(body)) {
             if plan.database_for(database) == Some(database) {
                 records.push(database, &name)?;
             }
@@ -54,24 +64,67 @@ pub(super) fn name_records(
     batches.check_is_complete()
 }
 
-/// The unselected records that follow a change of a selected key.
-fn records_in(transaction: &[u8], selection: &Selection) -> Vec<(u64, Vec<u8>)> {
-    let (mut records, mut is_undone) = (Vec::new(), false);
-    let Ok(_) = for_each_change(transaction, &mut |database, words| {
-        let database = u64::from(database);
-        let is_selected =
-            |name: &[u8]| selection.wants_database(database) && selection.wants_name(name);
-        match words {
-            [b"SET", name, value, b"PXAT", _] if value.starts_with(ONCE_RECORD_TAG) => {
-                let is_covered = is_selected(name)
-                    && selection.wants_value(Type::String, Some(0), || value.len() as u64);
-                if std::mem::take(&mut is_undone) && !is_covered {
-                    records.push((database, name.to_vec()));
+/// For a restore that overwrites no key. A ledger that it brings back has lost its later calls all the same.
+pub(super) fn name_records_of_ledgers(
+    state: &Rebuilt<'_>,
+    selection: &Selection,
+    restorer: &mut Restorer<'_>,
+) -> Result<(), DoctorError> {
+    if restorer.tally.stopped.is_none()
+        && let Err(error) = name_records(state, selection, restorer)
+    {
+        state.interrupt.check()?;
+        let what = "cannot list the ONCE records of undone payments";
+        restorer
+            .tally
+            .missing
+            .push(format!("{what}: {}", error.with_causes()));
+    }
+    Ok(())
+}
+
+/// What the restore has undone.
+struct Undone<'u> {
+    selection: &'u Selection,
+    on_surplus: Option<OnSurplus>,
+    selected_ledgers: &'u BTreeSet<LedgerId>,
+    /// The restored ledgers, until the log shows their restore. Each has its staged head.
+    ledgers: BTreeMap<&'u LedgerId, &'u [u8]>,
+}
+
+impl Undone<'_> {
+    /// The remaining records that follow an undone change.
+    fn records_in(&mut self, transaction: &[u8]) -> Vec<(u64, Vec<u8>)> {
+        let (mut records, mut of_key, mut of_ledger) = (Vec::new(), false, false);
+        let (selection, deletes) = (self.selection, self.on_surplus == Some(OnSurplus::Delete));
+        let Ok(_) = for_each_change(transaction, &mut |database, words| {
+            let database = u64::from(database);
+            let is_selected =
+                |name: &[u8]| selection.wants_database(database) && selection.wants_name(name);
+            match *words {
+                [b"SET", name, value, b"PXAT", _] if value.starts_with(ONCE_RECORD_TAG) => {
+                    let is_covered = is_selected(name)
+                        && selection.wants_value(Type::String, Some(0), || value.len() as u64);
+                    if of_key && !is_covered || of_ledger && !(is_covered && deletes) {
+                        records.push((database, name.to_vec()));
+                    }
+                    (of_key, of_ledger) = (false, false);
+                }
+                [b"RENAME", from, _] if from.starts_with(STAGING) => {
+                    self.ledgers.retain(|_, head| *head != from);
+                }
+                _ => {
+                    for key in changed_keys(words) {
+                        let id = (database, owner_of(key).unwrap_or(key).to_vec());
+                        match self.selected_ledgers.contains(&id) {
+                            true => of_ledger |= self.ledgers.contains_key(&id),
+                            false => of_key |= self.on_surplus.is_some() && is_selected(key),
+                        }
+                    }
                 }
             }
-            _ => is_undone |= changed_keys(words).into_iter().any(is_selected),
-        }
-        Ok::<(), Infallible>(())
-    });
-    records
+            Ok::<(), Infallible>(())
+        });
+        records
+    }
 }

@@ -93,21 +93,13 @@ impl Restorer<'_> {
         if self.plan.is_dry_run {
             return self.count(subject, &found, probe);
         }
-        let mut reply = self.upload(key, subject, &live);
-        for _ in 1..ATTEMPTS_MAX {
-            if reply
-                .as_ref()
-                .is_err_and(|error| code_of(cause_of(error)) == "NOUPLOAD")
-            {
-                reply = self.upload(key, subject, &live);
-            }
-        }
+        let reply = self.upload(key, subject, &live);
         let counted = self.count(subject, &found, reply);
         counted.and(self.memory.count_evictions(&mut self.nodes, &self.plan))
     }
 
     /// Reads the server's whole value only for a conditional write, or as a last resort.
-    fn look_at(
+    pub(super) fn look_at(
         &mut self,
         key: LargeKey<'_>,
         subject: Subject<'_>,
@@ -140,7 +132,20 @@ impl Restorer<'_> {
         Ok((Found::of(subject.on_existing, &live, is_same), live))
     }
 
-    fn upload(&mut self, key: LargeKey<'_>, subject: Subject<'_>, live: &Live) -> Reply {
+    pub(super) fn upload(&mut self, key: LargeKey<'_>, subject: Subject<'_>, live: &Live) -> Reply {
+        let mut reply = self.upload_once(key, subject, live);
+        for _ in 1..ATTEMPTS_MAX {
+            if reply
+                .as_ref()
+                .is_err_and(|error| code_of(cause_of(error)) == "NOUPLOAD")
+            {
+                reply = self.upload_once(key, subject, live);
+            }
+        }
+        reply
+    }
+
+    fn upload_once(&mut self, key: LargeKey<'_>, subject: Subject<'_>, live: &Live) -> Reply {
         let (name, value) = (subject.name, key.shared());
         let (upload, length) = (new_upload(name), value.length());
         let staged = upload.stage(&value, |command| {
@@ -166,7 +171,7 @@ impl Restorer<'_> {
         reply
     }
 
-    fn send(&mut self, name: &[u8], command: &[&[u8]]) -> Reply {
+    pub(super) fn send(&mut self, name: &[u8], command: &[&[u8]]) -> Reply {
         let request = Request::new(name, &[command]);
         self.nodes
             .exchange(self.database, &[request])
