@@ -30,7 +30,7 @@ use crate::workloads::logins::UserHistory;
 use cells::Cells;
 pub(crate) use cells::{Batch, CAPTURED_PREFIX, Change, cell_of};
 use data::Data;
-pub(crate) use data::{JOURNAL, Position};
+pub(crate) use data::{JOURNAL, LEDGER, Position};
 pub(crate) use excuses::{Excuse, Excuses};
 use log::Effect;
 pub(crate) use log::{Log, Origin};
@@ -161,6 +161,11 @@ impl Oracle {
         &self.data.journal
     }
 
+    /// Whether the rules of format level 9 hold for the ledger.
+    pub(crate) const fn is_ledger_current(&self) -> bool {
+        self.data.is_ledger_current
+    }
+
     pub(crate) fn has_written(&self, key: &str) -> bool {
         self.data.written.contains(key.as_bytes())
     }
@@ -253,7 +258,7 @@ impl Oracle {
             }
             [b"ACL", ..] if group == 0 => self.user_history.apply(&words),
             _ if effect.database == 0 && names_keys(&words) => {
-                self.data.apply(at, &words);
+                self.data.apply(at, &words, replica);
                 Rule::Changes.forbid(self.cells.note(&words, replica).err())?;
             }
             _ => {}

@@ -73,7 +73,8 @@ pub enum Rule {
     ShardMessages,
     /// In planned events, PUBSUB NUMSUB and PUBLISH count every subscriber that stays connected.
     SubscriberCount,
-    /// A ledger books each acknowledged payment once, and none after `REFUSED` or VOID. Its replies agree with its journal.
+    /// A ledger books each acknowledged payment once, and none after `REFUSED` or VOID. Its replies agree with its journal,
+    /// and no plain command changes it.
     Ledger,
 }
 

@@ -2,7 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The journal of the workload `ledger`.
+use super::replica::Replica;
+
+/// The ledger of the workload `ledger`, and its journal.
+pub(crate) const LEDGER: &str = "{c}wallet";
 pub(crate) const JOURNAL: &str = "hf-ledger::{c}wallet:journal";
 
 /// The position of an effect: its entry's number among the committed entries of all groups, and its
@@ -19,22 +22,37 @@ pub(super) struct Data {
     pub(super) written: BTreeSet<Vec<u8>>,
     /// The entries of [`JOURNAL`].
     pub(super) journal: Vec<Vec<String>>,
+    /// Whether [`LEDGER`] has been created at format level 9, or converted to it.
+    pub(super) is_ledger_current: bool,
 }
 
 impl Data {
-    pub(super) fn apply(&mut self, at: Position, words: &[&[u8]]) {
+    /// Takes an effect that the replica has applied.
+    pub(super) fn apply(&mut self, at: Position, words: &[&[u8]], replica: &Replica) {
         if let [b"SET" | b"MSET" | b"SADD", key, value, ..] = *words {
             self.versions.entry(key.to_vec()).or_default().push(at);
             self.made.entry(value.to_vec()).or_default().push(at);
         }
-        if let [b"XADD", key, ref entry @ ..] = *words
-            && key == JOURNAL.as_bytes()
-        {
-            let texts = entry.iter().map(|it| it.escape_ascii().to_string());
-            self.journal.push(texts.collect());
+        match *words {
+            [b"XADD", key, ref entry @ ..] if key == JOURNAL.as_bytes() => {
+                self.journal.push(texts_of(entry.iter().copied()));
+            }
+            [b"LEDGER.BOOK", name, _] if name == LEDGER.as_bytes() => {
+                self.is_ledger_current = true;
+                // A refusal, for example, adds no entry.
+                let last = replica.last_ledger_entry(JOURNAL);
+                let last = last.map(|it| texts_of(it.iter()));
+                let added = last.filter(|it| self.journal.last() != Some(it));
+                self.journal.extend(added);
+            }
+            _ => {}
         }
         self.written.extend(words.get(1).map(|it| it.to_vec()));
     }
+}
+
+fn texts_of<'a>(words: impl Iterator<Item = &'a [u8]>) -> Vec<String> {
+    words.map(|it| it.escape_ascii().to_string()).collect()
 }
 
 /// The keys of an effect.

@@ -9,6 +9,7 @@ use holdfast_engine::commands::CommandTable;
 use holdfast_engine::digest::{self, Digest};
 use holdfast_engine::hashing::hash_slot;
 use holdfast_engine::keyspace::{DatabaseIndex, Entry, ONCE_RECORD_TAG};
+use holdfast_engine::ledger::journal::{self, Words};
 use holdfast_engine::value::ValueRef;
 use holdfast_engine::values::direction::Direction;
 use holdfast_engine::values::encodings::Encodings;
@@ -130,6 +131,16 @@ impl Replica {
     /// A key of database 0, in the model's terms.
     pub(super) fn item(&self, key: &str) -> Option<Item> {
         item_of(entry_of(&self.keyspace, 0, key.as_bytes())?)
+    }
+
+    /// The last entry of a journal in database 0, as a reader gets it. `None` unless it is packed.
+    pub(super) fn last_ledger_entry(&self, key: &str) -> Option<Words> {
+        let ValueRef::Stream(stream) = entry_of(&self.keyspace, 0, key.as_bytes())?.value() else {
+            return None;
+        };
+        let entry = stream.last()?;
+        let (field, value) = entry.pairs().next()?;
+        journal::shown(entry.id, &field.to_vec(), &value.to_vec())
     }
 }
 

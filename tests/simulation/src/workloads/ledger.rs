@@ -1,7 +1,8 @@
 //! The workload `ledger`: payments and holds in one ledger, by clients of all nodes.
 //!
 //! A client resends its call blindly after any error, and some give up while their call is still on its way. Copies of old
-//! calls arrive much later. `calls` draws the payments, and `books` judges the journal and the replies.
+//! calls arrive much later. From format level 9 on, they spell their ids in any way, and try to damage the ledger with plain
+//! commands. `calls` draws the payments, and `books` judges the journal and the replies.
 
 mod books;
 mod calls;
@@ -9,13 +10,13 @@ mod calls;
 use super::{Scene, Workload};
 use crate::chance::Chance;
 use crate::clients::{Console, PATIENCE_MS, Reply};
-use crate::machine::Machines;
-use crate::oracle::Excuse;
+use crate::machine::{EPOCH_MS, Machines};
+use crate::oracle::{Excuse, LEDGER};
 use crate::plan::{Action, NodeAction, Plan, Step};
 use crate::rules::{Rule, Violation};
 use crate::trace::Trace;
 use books::{Books, Sending, Timing};
-use calls::{ACCOUNTS, Call, LEDGER, Payment, any_account};
+use calls::{ACCOUNTS, Call, MISUSES, Payment, any_account};
 
 /// The option for the memory of ids, and its default.
 const ID_SECONDS: (&str, u64) = ("holdfast-ledger-id-seconds", 604_800);
@@ -27,6 +28,10 @@ const OPEN_COUNT_MAX: usize = 12;
 const DELAY_MS_MAX: u64 = 500;
 /// How long an impatient client waits for its reply, at most.
 const IMPATIENCE_MS_MAX: u64 = 20;
+/// How far the moment of a past balance lies before or after its call, at most.
+const MOMENT_MS_MAX: u64 = 200;
+/// A multiple of the number of spellings of each kind of id.
+const SPELLINGS_COUNT: u64 = 20;
 const SCRIPT: &str = "return(redis.pcall(unpack(ARGV)))";
 
 /// How a call is sent.
@@ -38,7 +43,9 @@ enum Wrapping {
     Script,
     Multi,
     Atomic,
-    /// A transaction whose last command fails, so that it must leave no trace.
+    /// A transaction that first writes another key, and does not ask for a rollback.
+    AfterWrite,
+    /// A transaction whose last command fails, so that it must leave no trace but a refusal.
     Doomed,
 }
 
@@ -46,7 +53,10 @@ enum Wrapping {
 #[derive(Debug)]
 struct Attempt {
     sending: Sending,
+    command: String,
     wrapping: Wrapping,
+    /// Whether the rules of format level 9 held when it was sent.
+    is_current: bool,
     node: u64,
     sent_ms: u64,
     console: Console,
@@ -89,8 +99,17 @@ impl Ledger {
         let calls = match self.chance.below(100) {
             0..70 if !missing.is_empty() => missing,
             0..50 => return self.draw_payment(now_ms),
-            50..80 => Vec::from_iter(self.chance.one_of(&self.answered)),
-            80..90 => vec![Call::Balance(any_account(&mut self.chance))],
+            50..75 => Vec::from_iter(self.chance.one_of(&self.answered)),
+            75..80 => vec![Call::Misuse(
+                self.chance.below(MISUSES.len() as u64) as usize
+            )],
+            80..88 if self.books.timing.has_true_clocks => {
+                let ms =
+                    (now_ms + self.chance.below(2 * MOMENT_MS_MAX)).saturating_sub(MOMENT_MS_MAX);
+                let account = any_account(&mut self.chance);
+                vec![Call::BalanceAt(account, EPOCH_MS + ms.cast_signed())]
+            }
+            80..94 => vec![Call::Balance(any_account(&mut self.chance))],
             _ => vec![Call::Account(any_account(&mut self.chance))],
         };
         self.due.extend(calls.into_iter().map(|it| (now_ms, it)));
@@ -122,6 +141,9 @@ impl Ledger {
     }
 
     fn send_due(&mut self, scene: Scene<'_>, machines: &mut Machines) {
+        if !scene.oracle.is_ledger_current() {
+            self.due.retain(|it| !matches!(it.1, Call::Misuse(_)));
+        }
         let due = Vec::from_iter(self.due.extract_if(.., |it| it.0 <= scene.now_ms));
         for (_, call) in due {
             match self.attempt(call, scene, machines) {
@@ -141,7 +163,9 @@ impl Ledger {
         let wrapping = match call.only_reads() {
             true => self.chance.any(&[Plain, Linearizable]),
             false if self.chance.percent(65) => Plain,
-            false => self.chance.any(&[Script, Multi, Atomic, Doomed]),
+            false => self
+                .chance
+                .any(&[Script, Multi, Atomic, AfterWrite, Doomed]),
         };
         let node = match wrapping {
             Linearizable => scene.reader_of(LEDGER, &mut self.chance)?,
@@ -151,13 +175,21 @@ impl Ledger {
             true => self.chance.below(IMPATIENCE_MS_MAX),
             false => PATIENCE_MS,
         };
-        let lines = wrapping.lines(&call.command(&self.books.payments));
+        let is_current = scene.oracle.is_ledger_current();
+        let spelling = match is_current {
+            true => self.chance.below(SPELLINGS_COUNT) as usize,
+            false => 0,
+        };
+        let command = call.command(&self.books.payments, spelling);
+        let lines = wrapping.lines(&command);
         if wrapping != Doomed {
             self.books.permit(call);
         }
         Some(Attempt {
             sending: self.books.sending(call),
+            command,
             wrapping,
+            is_current,
             node,
             sent_ms: scene.now_ms,
             console: Console::send_all(
@@ -172,7 +204,6 @@ impl Ledger {
     /// Judges how an attempt has ended, and resends its call unless it has an answer.
     fn judge(&mut self, attempt: &Attempt, reply: &Reply, scene: Scene<'_>) -> Result<(), String> {
         let call = attempt.sending.call;
-        // A rollback takes a refusal back too, so its error is not final.
         let cause = match reply {
             Reply::Error(text) if reply.code() == "ROLLEDBACK" => text.splitn(3, ' ').nth(2),
             _ => None,
@@ -184,10 +215,16 @@ impl Ledger {
                     return Err("the plan gives no cause for that".to_owned());
                 }
             }
-            error if cause.is_some() && matches!(error.code(), "REFUSED" | "ASSERT") => {}
+            error if cause.is_some() && error.code() == "ASSERT" => {}
+            // At format level 8, a rollback takes a refusal back too.
+            error if cause.is_some() && error.code() == "REFUSED" && !attempt.is_current => {}
+            _ if attempt.must_roll_back(reply) && cause.is_none() => {
+                return Err("the write beside it has stayed".to_owned());
+            }
             answer => {
                 self.books.answer(attempt.sending, answer, scene.now_ms)?;
-                self.answered.extend((!call.only_reads()).then_some(call));
+                let is_repeated = !call.only_reads() && !matches!(call, Call::Misuse(_));
+                self.answered.extend(is_repeated.then_some(call));
                 return Ok(());
             }
         }
@@ -196,12 +233,10 @@ impl Ledger {
     }
 
     fn explains(&self, error: &Reply, attempt: &Attempt, scene: Scene<'_>) -> bool {
-        let Sending {
-            call, is_repeat, ..
-        } = attempt.sending;
+        let call = attempt.sending.call;
         let time_ms = attempt.sent_ms..=scene.now_ms;
         let lacks = |excuse| !call.only_reads() && scene.oracle.excuses.has(excuse, time_ms);
-        let is_new = matches!(call, Call::Open(_) | Call::Pay(_)) && !is_repeat;
+        let is_new = self.books.may_need_memory(attempt.sending);
         match error.code() {
             "MISCONF" => lacks(Excuse::FullDisk),
             "OOM" => lacks(Excuse::MemoryLimit) && (is_new || attempt.wrapping != Wrapping::Plain),
@@ -227,7 +262,7 @@ impl Workload for Ledger {
         self.send_due(scene, machines);
         let waiting = self.attempts.iter().map(|it| it.sending.call);
         if let Some(call) = waiting.chain(self.due.iter().map(|it| it.1)).next() {
-            let command = call.command(&self.books.payments);
+            let command = call.command(&self.books.payments, 0);
             return Some(format!(
                 "a call to the ledger gets no answer; it is {command}"
             ));
@@ -235,7 +270,7 @@ impl Workload for Ledger {
         if let Some(hold) = self.books.expiring_hold() {
             return Some(format!(
                 "a hold of the ledger stays open; it is {}",
-                hold.id
+                hold.spellings[0]
             ));
         }
         if std::mem::replace(&mut self.has_last_reads, true) {
@@ -260,7 +295,7 @@ impl Workload for Ledger {
                 self.attempts.push(attempt);
                 continue;
             };
-            let command = attempt.sending.call.command(&self.books.payments);
+            let command = &attempt.command;
             let (node, wrapping, text) = (attempt.node, attempt.wrapping, reply.to_string());
             let what = format!("n{node} answers `{command}` ({wrapping:?}): {text:.200}");
             trace.add(scene.now_ms, format_args!("{what}"));
@@ -297,6 +332,7 @@ impl Wrapping {
             Self::Script => format!("EVAL {SCRIPT} 1 {LEDGER} {command}"),
             Self::Multi => format!("MULTI;{command};EXEC"),
             Self::Atomic => format!("MULTI;ATOMIC;{command};EXEC"),
+            Self::AfterWrite => format!("MULTI;SET {{c}}order paid;{command};EXEC"),
             Self::Doomed => format!("MULTI;{command};ASSERT {LEDGER} EXISTS EQ 2;EXEC"),
         };
         lines.split(';').map(str::to_owned).collect()
@@ -304,6 +340,13 @@ impl Wrapping {
 }
 
 impl Attempt {
+    /// Whether a ledger call has failed beside another write.
+    fn must_roll_back(&self, reply: &Reply) -> bool {
+        let is_of_ledger = !matches!(self.sending.call, Call::Misuse(_));
+        let has_write = self.wrapping == Wrapping::AfterWrite;
+        self.is_current && is_of_ledger && has_write && !reply.code().is_empty()
+    }
+
     /// The first error, or the reply to the call itself.
     fn receive(&mut self, now_ms: u64) -> Result<Option<Reply>, String> {
         while let Some(reply) = self.console.receive(now_ms)? {

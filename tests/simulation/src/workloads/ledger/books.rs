@@ -4,7 +4,7 @@
 //! and each reply must agree with the books when it arrives. Every posting stays within one asset, so the balances that
 //! the books accept add up to 0.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::calls::{ACCOUNTS, Call, Leg, Payment, amount};
 use crate::clients::Reply;
@@ -28,7 +28,7 @@ pub(super) struct Sending {
     /// How many entries had committed by then.
     position: usize,
     /// Whether the call had its final reply by then.
-    pub(super) is_repeat: bool,
+    is_repeat: bool,
 }
 
 #[derive(Debug)]
@@ -38,13 +38,17 @@ pub(super) struct Books {
     entries: Vec<Vec<String>>,
     /// Before the first entry, and after each.
     sums: Vec<Sums>,
-    /// The position at which each call was first sent.
-    sent: BTreeMap<Call, usize>,
+    /// The position at which each call was first sent. Even a rollback may have recorded its refusal.
+    tried: BTreeMap<Call, usize>,
+    /// Those that were sent in a way that may take effect.
+    sent: BTreeSet<Call>,
+    /// The latest moment for which each account's balance has been told.
+    told_until_ms: [i64; ACCOUNTS.len()],
     /// The position of each call's entry. That of an expiry counts as VOID's.
     entered: BTreeMap<Call, usize>,
     /// The final replies: an entry's id, OK, or REFUSED and its reason.
     finals: BTreeMap<Call, String>,
-    timing: Timing,
+    pub(super) timing: Timing,
 }
 
 /// What a leg does: the cents that it moves, and those that it adds to its payer's holds.
@@ -56,7 +60,9 @@ impl Books {
             payments: Vec::new(),
             entries: Vec::new(),
             sums: vec![Sums::default()],
-            sent: BTreeMap::new(),
+            tried: BTreeMap::new(),
+            sent: BTreeSet::new(),
+            told_until_ms: [0; _],
             entered: BTreeMap::new(),
             finals: BTreeMap::new(),
             timing,
@@ -67,7 +73,8 @@ impl Books {
     pub(super) fn forget_replies(&mut self) {
         let old = std::mem::replace(self, Self::new(self.timing));
         self.payments = old.payments;
-        self.sent = old.sent.into_keys().map(|it| (it, 0)).collect();
+        self.tried = old.tried.into_keys().map(|it| (it, 0)).collect();
+        self.sent = old.sent;
     }
 
     pub(super) fn has_entry(&self, call: Call) -> bool {
@@ -83,15 +90,32 @@ impl Books {
 
     /// Notes a call that is sent in a way that may take effect.
     pub(super) fn permit(&mut self, call: Call) {
-        self.sent.entry(call).or_insert(self.entries.len());
+        self.sent.insert(call);
     }
 
-    pub(super) fn sending(&self, call: Call) -> Sending {
+    pub(super) fn sending(&mut self, call: Call) -> Sending {
+        self.tried.entry(call).or_insert(self.entries.len());
         Sending {
             call,
             position: self.entries.len(),
             is_repeat: self.finals.contains_key(&call),
         }
+    }
+
+    /// Whether it may have had to store something new, and so may get `OOM`.
+    pub(super) fn may_need_memory(&self, sending: Sending) -> bool {
+        let is_new = match sending.call {
+            Call::Open(_) | Call::Pay(_) | Call::Misuse(_) => true,
+            Call::Void(number) => self.lacked(Call::Pay(number), sending),
+            _ => false,
+        };
+        is_new && !sending.is_repeat
+    }
+
+    /// Whether a call had no entry at a sending.
+    fn lacked(&self, call: Call, sending: Sending) -> bool {
+        let entered = self.entered.get(&call);
+        entered.is_none_or(|it| *it >= sending.position)
     }
 
     /// Judges the committed entries that it has not seen yet.
@@ -121,6 +145,10 @@ impl Books {
             sums = posting
                 .after(sums)
                 .ok_or("has a leg that must be refused")?;
+            let Posting(Leg { from, to, .. }, moved, _) = posting;
+            let told_until_ms = self.told_until_ms[from].max(self.told_until_ms[to]);
+            let is_later = moved == 0 || time_of(entry) > told_until_ms;
+            require(is_later, "changes a past balance that was told")?;
             for (name, wanted) in posting.fields(&sums) {
                 let name = match place {
                     1 => name.to_owned(),
@@ -138,7 +166,8 @@ impl Books {
 
     fn call_of(&self, entry: &[String]) -> Option<Call> {
         let has = |name, value: &str| field(entry, name) == Some(value);
-        let payment = || self.payments.iter().rposition(|it| has("id", &it.id));
+        let is_named = |it: &Payment| it.spellings.iter().any(|id| has("id", id));
+        let payment = || self.payments.iter().rposition(is_named);
         let call = match field(entry, "kind")? {
             "open" => Call::Open(ACCOUNTS.iter().position(|it| has("account", it.0))?),
             "transfer" | "hold" => Call::Pay(payment()?),
@@ -150,7 +179,7 @@ impl Books {
             }
             _ => return None,
         };
-        self.sent.contains_key(&call).then_some(call)
+        self.sent.contains(&call).then_some(call)
     }
 
     fn check_deadline(&self, number: usize, entry: &[String]) -> Result<(), String> {
@@ -158,9 +187,9 @@ impl Books {
             return Ok(());
         }
         let hold = &self.entries[self.entered[&Call::Pay(number)]];
-        let ms = |text: Option<&str>| text?.parse::<u64>().ok();
-        let times = ms(entry[0].split('-').next()).zip(ms(field(hold, "deadline")));
-        let (at_ms, deadline_ms) = times.ok_or("ends a hold that lacks its deadline")?;
+        let deadline_ms = field(hold, "deadline").and_then(|it| it.parse().ok());
+        let deadline_ms: i64 = deadline_ms.ok_or("ends a hold that lacks its deadline")?;
+        let at_ms = time_of(entry);
         match field(entry, "kind") {
             Some("expire") => require(at_ms >= deadline_ms, "precedes its hold's deadline"),
             Some("capture") => require(at_ms <= deadline_ms, "follows its hold's deadline"),
@@ -190,7 +219,7 @@ impl Books {
         now_ms: u64,
     ) -> Result<(), String> {
         let Sending { call, position, .. } = sending;
-        let lacked = |call| self.entered.get(&call).is_none_or(|it| *it >= position);
+        let lacked = |call| self.lacked(call, sending);
         let is_right = match (call, reply.code()) {
             (Call::Open(_), "") => match reply {
                 _ if !self.has_entry(call) => return Err("the journal lacks its entry".to_owned()),
@@ -201,8 +230,15 @@ impl Books {
                 let sums = self.sums[position..].iter().filter_map(|it| it[account]);
                 return require(shows_one_of(reply, sums), "the account had no such sums");
             }
+            (Call::BalanceAt(account, ms), "") => return self.check_past(account, ms, reply),
             (Call::Journal, "") => return self.check_journal(reply, position),
-            (Call::Balance(it) | Call::Account(it), "NOACCOUNT") => lacked(Call::Open(it)),
+            (Call::Misuse(_), _) => {
+                let is_refused = reply.to_string().contains("would change the ledger");
+                return require(is_refused, "only ledger commands may change it");
+            }
+            (Call::Balance(it) | Call::BalanceAt(it, _) | Call::Account(it), "NOACCOUNT") => {
+                lacked(Call::Open(it))
+            }
             (_, "NOLEDGER") => position == 0,
             (Call::Capture(it), "NOHOLD") => lacked(Call::Pay(it)) && !sending.is_repeat,
             (Call::Void(it), "CONFLICT") => self.is_paid(it),
@@ -238,7 +274,7 @@ impl Books {
     }
 
     fn may_refuse(&self, call: Call, number: usize) -> bool {
-        if self.sent.contains_key(&Call::Void(number)) {
+        if self.sent.contains(&Call::Void(number)) {
             return true;
         }
         if call == Call::Capture(number) {
@@ -248,7 +284,15 @@ impl Books {
         let postings = self.postings(call);
         let fails = |sums: &Sums| postings.iter().try_fold(*sums, |sums, it| it.after(sums));
         let since = |position: &usize| self.sums[*position..].iter().any(|it| fails(it).is_none());
-        self.sent.get(&call).is_some_and(since)
+        self.tried.get(&call).is_some_and(since)
+    }
+
+    /// The clocks are true. No later entry may change the answer.
+    fn check_past(&mut self, account: usize, ms: i64, reply: &Reply) -> Result<(), String> {
+        self.told_until_ms[account] = self.told_until_ms[account].max(ms);
+        let position = self.entries.partition_point(|it| time_of(it) <= ms);
+        let balance = amount(self.sums[position][account].unwrap_or_default().0);
+        require(reply.to_string() == balance, &format!("it was {balance}"))
     }
 
     fn check_journal(&self, reply: &Reply, position: usize) -> Result<(), String> {
@@ -324,6 +368,12 @@ fn shows_one_of(reply: &Reply, mut sums: impl Iterator<Item = (i64, i64)>) -> bo
         }
         _ => reply.to_string() == amount(balance),
     })
+}
+
+/// When an entry was written, if the clocks are true.
+fn time_of(entry: &[String]) -> i64 {
+    let ms = entry[0].split('-').next().and_then(|it| it.parse().ok());
+    ms.expect("an entry begins with its id")
 }
 
 fn field<'e>(entry: &'e [String], name: &str) -> Option<&'e str> {

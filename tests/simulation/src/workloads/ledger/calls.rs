@@ -2,9 +2,8 @@
 
 use crate::chance::Chance;
 use crate::machine::EPOCH_MS;
-use crate::oracle::JOURNAL;
+use crate::oracle::{JOURNAL, LEDGER};
 
-pub(super) const LEDGER: &str = "{c}wallet";
 /// The name, the asset and the overdraft in cents of each account. `None` is an unlimited one.
 pub(super) const ACCOUNTS: [(&str, &str, Option<i64>); 6] = [
     ("bank", "EUR", None),
@@ -14,10 +13,21 @@ pub(super) const ACCOUNTS: [(&str, &str, Option<i64>); 6] = [
     ("mint", "USD", None),
     ("joe", "USD", Some(0)),
 ];
+/// Plain commands that would damage the ledger. `@` is its name, and `#` begins its other keys.
+pub(super) const MISUSES: [&str; 8] = [
+    "DEL @",
+    "PEXPIRE @ 1",
+    "RENAME #accounts {c}stolen",
+    "HSET #accounts ann 1",
+    "UNLINK #ids #holds",
+    "ZREMRANGEBYRANK #deadlines 0 -1",
+    "XTRIM #journal MAXLEN 0",
+    "XADD #journal * kind transfer",
+];
 const CENTS_MAX: u64 = 3000;
 const LIFETIME_MS_MAX: u64 = 1200;
 
-/// A command, by the number of its account or payment. Each repeat has the same words.
+/// A command, by the number of its account or payment. Each repeat has the same terms.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Call {
     Open(usize),
@@ -26,8 +36,12 @@ pub(super) enum Call {
     Capture(usize),
     Void(usize),
     Balance(usize),
+    /// With a moment in Unix milliseconds.
+    BalanceAt(usize, i64),
     Account(usize),
     Journal,
+    /// One of [`MISUSES`].
+    Misuse(usize),
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -40,7 +54,8 @@ pub(super) struct Leg {
 /// The terms of one id.
 #[derive(Debug)]
 pub(super) struct Payment {
-    pub(super) id: String,
+    /// All spellings of the id. Only the first is safe below format level 9.
+    pub(super) spellings: Vec<String>,
     /// The world's time that a UUIDv7 holds.
     pub(super) made_ms: Option<u64>,
     pub(super) legs: Vec<Leg>,
@@ -56,27 +71,40 @@ pub(super) struct Hold {
 
 impl Call {
     pub(super) const fn only_reads(self) -> bool {
-        matches!(self, Self::Balance(_) | Self::Account(_) | Self::Journal)
+        matches!(
+            self,
+            Self::Balance(_) | Self::BalanceAt(..) | Self::Account(_) | Self::Journal
+        )
     }
 
-    pub(super) fn command(self, payments: &[Payment]) -> String {
+    /// Any number chooses a spelling of its id, and 0 the first.
+    pub(super) fn command(self, payments: &[Payment], spelling: usize) -> String {
+        let id_of = |number: usize| {
+            let all = &payments[number].spellings;
+            all[spelling % all.len()].clone()
+        };
         let (name, arguments) = match self {
             Self::Open(account) => {
                 let (name, asset, overdraft) = ACCOUNTS[account];
                 let overdraft = overdraft.map_or("UNLIMITED".to_owned(), amount);
                 ("OPEN", format!("{name} {asset} OVERDRAFT {overdraft}"))
             }
-            Self::Pay(number) => payments[number].command(),
+            Self::Pay(number) => payments[number].command(&id_of(number)),
             Self::Capture(number) => {
-                let Payment { id, hold, .. } = &payments[number];
+                let (id, hold) = (id_of(number), payments[number].hold);
                 let part = hold.and_then(|it| it.part).map(amount);
                 let with_part = part.map(|it| format!("{id} {it}"));
-                ("CAPTURE", with_part.unwrap_or_else(|| id.clone()))
+                ("CAPTURE", with_part.unwrap_or(id))
             }
-            Self::Void(number) => ("VOID", payments[number].id.clone()),
+            Self::Void(number) => ("VOID", id_of(number)),
             Self::Balance(account) => ("BALANCE", ACCOUNTS[account].0.to_owned()),
+            Self::BalanceAt(account, ms) => ("BALANCE", format!("{} AT {ms}", ACCOUNTS[account].0)),
             Self::Account(account) => ("ACCOUNT", ACCOUNTS[account].0.to_owned()),
             Self::Journal => return format!("XRANGE {JOURNAL} - +"),
+            Self::Misuse(number) => {
+                let start = JOURNAL.trim_end_matches("journal");
+                return MISUSES[number].replace('@', LEDGER).replace('#', start);
+            }
         };
         format!("LEDGER.{name} {LEDGER} {arguments}")
     }
@@ -84,12 +112,24 @@ impl Call {
 
 impl Payment {
     pub(super) fn draw(number: usize, now_ms: u64, chance: &mut Chance) -> Self {
-        let made_ms = chance.percent(70).then_some(now_ms);
-        let id = made_ms.map_or(format!("order:{number}"), |ms| {
-            let ms = EPOCH_MS + ms.cast_signed();
-            let (high, low) = (ms >> 16, ms & 0xffff);
-            format!("{high:08x}-{low:04x}-7000-8000-{number:012x}")
-        });
+        let made_ms = chance.percent(60).then_some(now_ms);
+        let mut spellings = match (made_ms, chance.below(3)) {
+            (Some(ms), _) => {
+                let ms = EPOCH_MS + ms.cast_signed();
+                let (high, low) = (ms >> 16, ms & 0xffff);
+                with_hyphens(&format!("{high:08x}-{low:04x}-7abc-8def-{number:012x}"))
+            }
+            (None, 0) => vec![format!("order:{number}")],
+            (None, 1) => ["01ARZ3NDEKTSV4", "01arz3ndektsv4"]
+                .map(|it| format!("{it}{number:012}"))
+                .into(),
+            (None, _) => {
+                let uuid = format!("c0ffee00-0000-4abc-8def-{number:012x}");
+                [with_hyphens(&uuid), vec![uuid.replace('-', "")]].concat()
+            }
+        };
+        let first = chance.below(spellings.len() as u64) as usize;
+        spellings.swap(0, first);
         let mut legs = vec![Leg::draw(chance)];
         let hold = chance.percent(45).then(|| {
             let lifetime_ms = chance.between(1, LIFETIME_MS_MAX);
@@ -103,7 +143,7 @@ impl Payment {
             legs.push(Leg::draw(chance));
         }
         Self {
-            id,
+            spellings,
             made_ms,
             legs,
             hold,
@@ -114,14 +154,14 @@ impl Payment {
         self.hold?.lifetime_ms
     }
 
-    fn command(&self) -> (&'static str, String) {
+    fn command(&self, id: &str) -> (&'static str, String) {
         let legs = self.legs.iter().map(|it| {
             let (from, to) = (ACCOUNTS[it.from].0, ACCOUNTS[it.to].0);
             format!("{from} {to} {}", amount(it.cents))
         });
         let legs = Vec::from_iter(legs).join(" AND ");
         let expiry = self.lifetime_ms().map(|ms| format!(" PX {ms}"));
-        let arguments = format!("{} {legs}{}", self.id, expiry.unwrap_or_default());
+        let arguments = format!("{id} {legs}{}", expiry.unwrap_or_default());
         (self.hold.map_or("TRANSFER", |_| "HOLD"), arguments)
     }
 }
@@ -141,6 +181,12 @@ impl Leg {
             cents: chance.between(1, CENTS_MAX).cast_signed(),
         }
     }
+}
+
+/// A UUIDv7 has only these spellings here. Without hyphens, the ledger cannot tell that it has forgotten it.
+fn with_hyphens(uuid: &str) -> Vec<String> {
+    let (braced, urn) = (format!("{{{uuid}}}"), format!("urn:uuid:{uuid}"));
+    vec![uuid.to_owned(), uuid.to_uppercase(), braced, urn]
 }
 
 pub(super) fn any_account(chance: &mut Chance) -> usize {

@@ -34,7 +34,7 @@ fn fault_of(events: &[Event]) -> Option<String> {
     for (id, from, hold) in [("pay", 0, None), ("hold", 0, Some(hold)), ("over", 1, None)] {
         let (to, cents) = (1 - from, 500);
         books.payments.push(Payment {
-            id: id.to_owned(),
+            spellings: vec![id.to_owned(), id.to_uppercase()],
             made_ms: Some(0),
             legs: vec![Leg { from, to, cents }],
             hold,
@@ -57,11 +57,13 @@ fn fault_of(events: &[Event]) -> Option<String> {
         }
         Sent(call) => {
             books.permit(call);
+            books.sending(call);
             Ok(())
         }
         Answer(call, text) => {
             books.permit(call);
-            books.answer(books.sending(call), &reply_of(text), 100)
+            let sending = books.sending(call);
+            books.answer(sending, &reply_of(text), 100)
         }
     });
     results.find_map(Result::err)
@@ -88,6 +90,9 @@ fn right_books_pass() {
         Entry(50, EXPIRED),
         Answer(Call::Capture(1), "REFUSED expired"),
         Answer(Call::Balance(1), "5.00"),
+        Answer(Call::BalanceAt(1, 2), "0.00"),
+        Answer(Call::BalanceAt(1, 3), "5.00"),
+        Answer(Call::Misuse(0), "ERR this would change the ledger"),
     ];
     assert_eq!(fault_of(&events), None);
 }
@@ -97,9 +102,14 @@ fn each_wrong_history_is_found() {
     let overdrawn = "kind transfer id over from ann to bank amount 5.00";
     let miscounted =
         "kind transfer id pay from bank to ann amount 5.00 from-balance -5.00 to-balance 6.00";
+    let respelled = "kind transfer id PAY from bank to ann amount 5.00";
     let refused = || Answer(OVERDRAW, "REFUSED nofunds");
     #[rustfmt::skip]
-    let cases: [(&[Event], &str); 17] = [
+    let cases: [(&[Event], &str); 21] = [
+        (&[Entry(3, PAID), Entry(4, respelled)], "repeats an earlier one"),
+        (&[Entry(3, PAID), Answer(Call::BalanceAt(1, 2), "5.00")], "it was 0.00"),
+        (&[Answer(Call::BalanceAt(1, 3), "0.00"), Entry(3, PAID)], "changes a past balance"),
+        (&[Answer(Call::Misuse(0), "OK")], "only ledger commands"),
         (&[Entry(3, PAID), Entry(4, PAID)], "repeats an earlier one"),
         (&[refused(), Entry(3, PAID), Entry(4, overdrawn)], "follows REFUSED"),
         (&[Answer(Call::Void(0), "OK"), Entry(3, PAID)], "or VOID's OK"),
