@@ -26,7 +26,9 @@ def at_level_8(server, number):
     folder = temporary_directory("level-8")
     unpack("release-0.7.0/single/node-1", folder)
     with Node(server, number, ("--holdfast-clock-ahead-max", "0"), directory=folder) as node:
-        wait_for(lambda: node.call("FLUSHALL"), "the first write")
+        for rule in wait_for(lambda: node.call("CHANGES", "LIST"), "the data"):
+            node.call("CHANGES", "DROP", rule["name"])
+        node.call("FLUSHALL")
         assert node.info()["raft_format_level"] == "8"
         yield node
     shutil.rmtree(folder, ignore_errors=True)

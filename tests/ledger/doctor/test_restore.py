@@ -27,8 +27,10 @@ def keys_of(wallet):
 
 
 def later_file(wallet):
-    """The voided ids and the ONCE records that `--keys-file later.jsonl` lists."""
-    lines = [json.loads(line) for line in (wallet.directory / "later.jsonl").read_text().splitlines()]
+    """The voided ids and the ONCE records that `--keys-file later.jsonl` lists. The file is removed."""
+    path = wallet.directory / "later.jsonl"
+    lines = [json.loads(line) for line in path.read_text().splitlines()]
+    path.unlink()
     ids = {bytes.fromhex(it["detail"]["hex"]).decode("latin-1") for it in lines if it["reason"] == "voided"}
     return ids, {it["key"] for it in lines if it["reason"] == "undone-once"}
 
@@ -89,6 +91,7 @@ def test_the_later_ids_are_voided_and_listed(request, wallet_at, level, is_dropp
         assert wallet("DROP") == 1
     else:
         assert "1 of them DIFFER" in restore(wallet, node, *flags, status=(0, 1))
+        assert later_file(wallet) == (set(), set())
         flags += ("--replace",)
     before = node.call("DUMP", wallet.name)
     assert "would be restored whole; later entries LOST: 5; later ids voided: 6" in restore(wallet, node, *flags, "--dry-run")
@@ -223,7 +226,7 @@ def test_a_whole_database_with_ledgers_is_restored_into_shards(start_deployment,
     wallets[1]("DROP")
     for wallet, source, index in zip(wallets, sources, indexes, strict=True):
         assert "later ids voided: 1" in restore(wallet, source, "--to-index", index, "--exact")
-        expect_voided(wallet, "later")
+        assert wallet("GET", "later")["state"] == "voided"
         assert "is intact (entries: 13," in wallet.audit()
 
 
