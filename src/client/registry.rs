@@ -62,9 +62,9 @@ pub(crate) struct Registered {
     pub(crate) has_one_key: bool,
     /// Whether the audit trail records it.
     pub(crate) is_audited: bool,
-    /// Whether it is a write whose handler decides if it may run without free memory.
-    pub(crate) checks_memory: bool,
-    /// Whether it is one of those two, or may use keys that it does not name. All others skip those checks.
+    /// Whether it may change a ledger. Its handler decides if it may run without free memory.
+    pub(crate) writes_ledger: bool,
+    /// Whether it is audited, is about a ledger, or may use keys that it does not name. All others skip those checks.
     pub(crate) is_guarded: bool,
     /// Its own declarations, and those that it inherits from its container.
     pub(crate) rules: Rules,
@@ -211,7 +211,7 @@ impl Registered {
             rules.databases = rules.databases.or(inherited.databases);
             rules.needs = rules.needs.or(inherited.needs);
         }
-        let checks_memory = rules.reach == Reach::Ledger && command.spec.flags.has(Flags::WRITE);
+        let writes_ledger = rules.reach == Reach::Ledger && command.spec.flags.has(Flags::WRITE);
         let id = ids.start;
         ids.start += 1;
         Self {
@@ -230,9 +230,9 @@ impl Registered {
             flags: Cell::new(command.spec.flags),
             arity: Cell::new(command.spec.arity),
             is_audited: is_audited(&command.spec),
-            checks_memory,
+            writes_ledger,
             is_guarded: is_audited(&command.spec)
-                || checks_memory
+                || rules.reach == Reach::Ledger
                 || command.spec.flags.has(Flags::TOUCHES_ARBITRARY_KEYS),
             has_one_key: command.spec.has_one_key() && rules.databases.is_none(),
             rules,

@@ -35,7 +35,7 @@ use kept_scripts::KeptScripts;
 use login::Login;
 
 pub(crate) use crate::client::subscriptions::Subscriptions;
-pub(crate) use crate::client::transaction::{Requirements, Transaction, Watched};
+pub(crate) use crate::client::transaction::{Requirements, Transaction, Watched, Writes};
 pub(crate) use crate::client::types::{OwnedCommand, SessionId};
 pub(crate) use origin::{Origin, ShardLink};
 pub(crate) use parts::WriterMark;

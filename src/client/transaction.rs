@@ -1,6 +1,6 @@
 //! A session's open transaction, and the keys that it watches.
 
-use holdfast_engine::command::Flags;
+use holdfast_engine::command::{ChannelUse, Flags};
 use holdfast_engine::keyspace::DatabaseIndex;
 
 use crate::client::registry::Registered;
@@ -17,6 +17,11 @@ pub(crate) struct Transaction {
     pub(crate) bytes: usize,
     /// The requirements of all commands. EXEC is refused if any of them would be.
     pub(crate) needs: Requirements,
+    pub(crate) writes: Writes,
+    /// Whether a script is among them that may write.
+    pub(crate) has_script: bool,
+    /// The latest moment that one of them asks a ledger about.
+    pub(crate) last_moment_ms: Option<i64>,
 }
 
 impl Transaction {
@@ -27,6 +32,41 @@ impl Transaction {
         self.needs.writing |= more.writing;
         self.needs.fresh_data |= more.fresh_data;
         self.needs.whole_data |= more.whole_data;
+        let writes = Writes::of(command);
+        self.writes.to_ledger |= writes.to_ledger;
+        self.writes.to_others |= writes.to_others;
+        self.has_script |= command.has(Flags::RUNS_SCRIPT) && !command.has(Flags::READONLY);
+    }
+}
+
+/// What commands may change, apart from their scripts.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Writes {
+    pub(crate) to_ledger: bool,
+    /// Other keys, or channels. The record of ONCE does not count.
+    pub(crate) to_others: bool,
+}
+
+impl Writes {
+    pub(crate) const LEDGER: Self = Self {
+        to_ledger: true,
+        to_others: false,
+    };
+
+    /// The writes of one command.
+    pub(crate) const fn of(command: &Registered) -> Self {
+        if command.writes_ledger {
+            return Self::LEDGER;
+        }
+        Self {
+            to_ledger: false,
+            to_others: command.has(Flags::WRITE) && !command.has(Flags::WRAPS_COMMAND)
+                || matches!(command.rules.channels, Some((ChannelUse::Publishes, _))),
+        }
+    }
+
+    pub(crate) const fn are_mixed(self) -> bool {
+        self.to_ledger && self.to_others
     }
 }
 

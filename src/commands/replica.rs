@@ -216,6 +216,7 @@ fn attach(core: &mut Core, session: &mut Session, handshake: SyncCommand, known:
     core.clients
         .replicas_mut()
         .attach(session, handshake, format, id);
+    core.group.replication_mut().effects.set_has_replicas(true);
 }
 
 fn sync(core: &mut Core, session: &mut Session, _: &mut Args<'_>) -> Result<(), CommandError> {

@@ -169,7 +169,7 @@ fn exec(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<(
         return Ok(());
     }
     let reply_start = session.out.reply.len();
-    let ending = transaction::execute(core, session, transaction.commands);
+    let ending = transaction::execute(core, session, transaction);
     if let (Some(attempt), transaction::Ending::Ran) = (attempt, ending) {
         let record_seq = once::complete(core, session, attempt, reply_start);
         session.need = session.need.max(record_seq);

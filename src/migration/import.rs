@@ -11,6 +11,7 @@
 //! - `data_directory`: refuses a node's snapshot without the log that continues it.
 //! - `execute`, `commands`, `libraries`, `scripts`: execute the input in short time slices.
 //! - `state`: users, settings and change rules, and what is left behind.
+//! - `ledgers`: keeps an import and the node's ledgers apart.
 //! - `upload`: stores large keys in pieces.
 //! - `shards`: directories with a dump of each shard, and what strict mode refuses.
 //! - `cluster_nodes`, `coverage`: the nodes of a Redis Cluster, and the slots that a copy of it lacks.
@@ -31,6 +32,7 @@ mod files;
 mod identity;
 mod indexes;
 pub(crate) mod initial;
+mod ledgers;
 mod libraries;
 mod modules;
 pub(crate) mod online;
@@ -123,6 +125,9 @@ pub(crate) enum ImportError {
         /// The key and the kind of data.
         source: modules::Unsupported,
     },
+    /// An older member could not replay the change of a ledger.
+    #[error("the source changes a ledger in a newer format; run RAFT UPGRADE first")]
+    NewerLedger,
     /// A function library does not compile, or conflicts with another.
     #[error("the function library `{name}` cannot be loaded: {error}")]
     Library {

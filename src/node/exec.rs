@@ -5,6 +5,7 @@
 //!    `costs` charges the call to COMMANDLOG, HOTKEYS and the slot statistics.
 //!    `atomic` rolls a failed transaction or script back, and `assertion` evaluates ASSERT.
 //!    `conditions` evaluates the arguments of EXEC.
+//!    `ledgers` guards the keys of ledgers, and `payments` makes the writes beside a payment atomic.
 //!    `tentative` rolls a command back if the disk has no room for its effects.
 //! 3. `completion` holds the reply until its batch commits, and propagates the effects.
 //!    `changes` fills and trims the change streams.
@@ -24,8 +25,10 @@ pub(crate) mod dispatch;
 pub(crate) mod hiding;
 pub(crate) mod inspect;
 pub(crate) mod internal;
+pub(crate) mod ledgers;
 pub(crate) mod limits;
 pub(crate) mod once;
+pub(crate) mod payments;
 pub(crate) mod scripts;
 mod tentative;
 pub(crate) mod transaction;

@@ -4,6 +4,7 @@
 //! - `report`: counters and state
 //! - `cluster`: the members and shards
 //! - `catalog`: the change streams and search indexes
+//! - `ledgers`: the alarm for broken ledgers
 //! - `settings`: options that differ, and changes that are pending or were dropped
 //! - `production`: the checks for production
 //! - `readiness`: whether this node can serve
@@ -16,6 +17,7 @@ mod backup_location;
 pub(crate) mod catalog;
 mod cluster;
 mod lag;
+pub(crate) mod ledgers;
 mod production;
 mod readiness;
 mod report;

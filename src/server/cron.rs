@@ -11,6 +11,7 @@ use crate::node::core::{Core, Shared};
 use crate::node::exec::{blocking, changes, completion};
 use crate::node::jobs::{source, uploads};
 use crate::node::monitoring::catalog::Warnings;
+use crate::node::monitoring::ledgers;
 use crate::node::push::{briefing, replicas, tracking};
 use crate::node::routing::trunk::resolve;
 use crate::node::routing::{retry, step_down};
@@ -85,6 +86,7 @@ fn run_once(core: &mut Core, last_idle_check: &mut Instant) {
     leadership::transfer_if_disk_is_bad(&mut core.group, core.config.laggards.leader_sync_max);
     snapshot::shut_down_if_isolated(core);
     expiry::expire_due(core);
+    ledgers::check_some(core);
     wake_timed_waiters(core);
     uploads::drop_abandoned(core);
     eviction::check_limit(core);

@@ -1,13 +1,28 @@
 //! The built-in ledger together with the rest of the server. The engine's tests have its own rules.
 
 mod access;
+mod alarm;
 mod blocks;
+mod guard;
+mod moments;
 mod replication;
 mod shortages;
+mod travels;
 
-use crate::harness::{Client, eventually, expect};
+use crate::harness::{Client, Node, eventually, expect};
 
 const JOURNAL_LENGTH: &str = "XLEN hf-ledger:{wallet}:journal";
+
+/// A part of the error for a write that would change the ledger `wallet`.
+const PROTECTED: &str = "ERR this would change the ledger 'wallet'";
+
+/// A node with the ledger of [`open_wallet`].
+fn wallet() -> (Node, Client) {
+    let node = Node::start();
+    let mut client = node.client();
+    open_wallet(&mut client);
+    (node, client)
+}
 
 /// Opens the ledger `wallet`, in which `ann` has 100 and `bob` nothing. Its journal has four entries.
 fn open_wallet(client: &mut Client) {

@@ -502,3 +502,15 @@ tests:
             exp_annotations:
               summary: "The clock of behind differs from the log's time"
               description: "Compare the clocks of all nodes, and correct the wrong ones. The distance then shrinks by itself: docs/server.md#clocks."
+  - interval: 1m
+    input_series:
+      - {series: 'holdfast_ledgers_broken{job="holdfast", instance="bad"}', values: "0x10 2x50"}
+      - {series: 'holdfast_ledgers_broken{job="holdfast", instance="good"}', values: "1x10 0x50"}
+    alert_rule_test:
+      - eval_time: 30m
+        alertname: HoldfastLedgerBroken
+        exp_alerts:
+          - exp_labels: {job: "holdfast", instance: "bad", severity: "critical"}
+            exp_annotations:
+              summary: "bad has a broken ledger"
+              description: "Its payments fail. An ALARM in the server log names it: docs/ledger.md#broken."

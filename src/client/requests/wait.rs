@@ -33,6 +33,8 @@ pub(crate) enum Wait {
     Expiry,
     /// A search index.
     Index,
+    /// The rest of the time until a moment that it asks a ledger about has passed.
+    Moment(Duration),
     /// A leader, or what it must know first. With a backoff, the command tries again after it.
     Leader(Option<Duration>),
     /// The entries before this read index.

@@ -4,6 +4,7 @@ use holdfast_engine::commands::generic::slots;
 use holdfast_engine::error::ClusterError;
 use holdfast_engine::hashing::hash_slot;
 use holdfast_engine::keyspace::DatabaseIndex;
+use holdfast_engine::ledger::guard;
 use holdfast_engine::slots::LAST_SLOT;
 use holdfast_engine::{Args, Caller, CommandError, Handler, Keyspace};
 
@@ -77,7 +78,10 @@ pub(super) fn flush(
     slot_map(core)?;
     // It cannot be rolled back, so its effects must be known to fit.
     if let Some(slot) = args.all().get(2).and_then(|word| slots::parse_slot(word)) {
-        let bytes = deletion_bytes(core.group.keyspace(), slot);
+        let keyspace = core.group.keyspace();
+        let mut databases = (0..keyspace.served_databases_count()).map(DatabaseIndex);
+        databases.try_for_each(|it| guard::check_slots(keyspace, it, slot..=slot))?;
+        let bytes = deletion_bytes(keyspace, slot);
         log_space::check_room(core, bytes).map_err(log_space::error)?;
     }
     run_in_engine(core, session, args, slots::FLUSHSLOT)

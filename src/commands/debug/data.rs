@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use holdfast_config::Config;
 use holdfast_engine::keyspace::DatabaseIndex;
+use holdfast_engine::ledger::guard;
 use holdfast_engine::{CommandError, Engine, digest, number};
 use holdfast_formats::FormatError;
 use holdfast_formats::rdb::Compression;
@@ -15,6 +16,7 @@ use crate::client::session::Session;
 use crate::node::admission::log_space;
 use crate::node::core::Core;
 use crate::node::exec::internal::{self, Present};
+use crate::node::exec::ledgers;
 use crate::node::files::inputs::{self, Contents};
 use crate::node::files::outputs;
 use crate::storage::snapshot::{InstallError, files, image};
@@ -116,6 +118,7 @@ const fn compression(config: &Config) -> Compression {
 }
 
 fn load_file(core: &mut Core, session: &mut Session, options: Options) -> Result<(), CommandError> {
+    ledgers::check_flush(core)?;
     let path = core.config.dir.join(&core.config.dump_file);
     let image = inputs::value(core, session, &Contents(path));
     let image = image.map_err(|error| io_failed(io::Error::other(error)))?;
@@ -184,6 +187,7 @@ fn put(
     size: Option<u64>,
 ) -> Result<(), CommandError> {
     let key = [prefix, b":", number.to_string().as_bytes()].concat();
+    guard::check_key(core.group.keyspace(), database, &key)?;
     let mut value = format!("value:{number}").into_bytes();
     if let Some(size) = size
         .and_then(|size| usize::try_from(size).ok())

@@ -33,6 +33,7 @@ use crate::control;
 use crate::error::{ChangesError, CommandError};
 use crate::execute::Engine;
 use crate::keyspace::DatabaseIndex;
+use crate::ledger;
 
 /// The snapshot field that holds the rules.
 pub const FIELD: &[u8] = b"hf-changes";
@@ -65,6 +66,7 @@ impl Default for Limits {
 pub fn create(engine: &mut Engine<'_>, rule: Rule) -> Result<(), CommandError> {
     let keyspace = &*engine.keyspace;
     keyspace.check_writable(rule.database)?;
+    ledger::guard::check_key(keyspace, rule.database, &rule.name)?;
     let (rules, limits) = (&keyspace.change_rules, keyspace.options.changes);
     match rules.named(rule.database, &rule.name) {
         Some(known) if known.unplaced() == rule => return Ok(()),

@@ -216,7 +216,7 @@ pub struct Keyspace {
     pub(crate) pending_changes: Pending,
     /// Who sends the running ledger command.
     pub ledger_sender: crate::ledger::Sender,
-    pub(crate) ledger_refusals: Vec<crate::ledger::refusals::Refusal>,
+    pub(crate) ledger_refusals: Option<Vec<crate::ledger::refusals::Refusal>>,
     /// The replicated settings.
     pub settings: SettingStore,
     /// The state of a cluster's import or REPLICAOF, if it ever had one.
@@ -292,7 +292,7 @@ impl Keyspace {
             change_rules: Rules::default(),
             pending_changes: Pending::default(),
             ledger_sender: crate::ledger::Sender::default(),
-            ledger_refusals: Vec::new(),
+            ledger_refusals: None,
             settings: SettingStore::default(),
             source: None,
             slots: None,

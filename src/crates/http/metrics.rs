@@ -159,6 +159,8 @@ fn data(out: &mut Writer<'_>, data: &Data) -> fmt::Result {
         .is(data.expired_count)?;
     out.counter("holdfast_keys_evicted", "Keys that were evicted.")
         .is(data.evicted_count)?;
+    out.gauge("holdfast_ledgers_broken", "Ledgers that answer BROKEN.")
+        .is(data.broken_ledgers_count)?;
     out.gauge("holdfast_memory_used_bytes", "Allocated memory.")
         .is(data.used_bytes)?;
     out.gauge(

@@ -161,6 +161,8 @@ pub struct Data {
     pub used_bytes_max: u64,
     /// Whether keys are evicted at that limit.
     pub evicts: bool,
+    /// The ledgers that this node knows to be broken.
+    pub broken_ledgers_count: u64,
 }
 
 /// The Raft log and the snapshots.

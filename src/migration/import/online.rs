@@ -14,8 +14,9 @@ use tracing::{error, info};
 use super::dry_run::validate;
 use super::execute::{read_and_execute, write};
 use super::source::{self, Commands};
-use super::{ImportError, as_long_as, identity, state, wait_until};
+use super::{ImportError, as_long_as, identity, ledgers, state, wait_until};
 use crate::node::core::{Core, Shared};
+use crate::node::exec::ledgers::check_flush;
 use crate::node::exec::{blocking, completion, hiding, internal};
 use crate::node::jobs::queue::{Counts, ImportOptions, Imported, Present};
 use crate::node::jobs::source::online as stage;
@@ -25,6 +26,7 @@ use crate::node::sharding::plans::import::{is_for_all_shards, note_added_rules};
 pub(crate) async fn run(shared: Shared, options: ImportOptions) {
     let result = import(&shared, &options).await;
     stage::stop(&mut shared.borrow_mut());
+    shared.borrow_mut().jobs.queue_mut().kept_ledgers = None;
     let path = options.path;
     let result = match result {
         Ok(counts) => {
@@ -87,7 +89,8 @@ async fn import(shared: &Shared, options: &ImportOptions) -> Result<Counts, Impo
             Present::Absent => stage::begin(&mut core, before),
             Present::Replaced => {}
             Present::Flushed => {
-                let flushed = internal::execute(&mut core, DatabaseIndex(0), &[b"FLUSHALL"]);
+                let flushed = check_flush(&core)
+                    .and_then(|()| internal::execute(&mut core, DatabaseIndex(0), &[b"FLUSHALL"]));
                 flushed.map_err(|source| ImportError::Failed {
                     name: "FLUSHALL".to_owned(),
                     source,
@@ -98,6 +101,7 @@ async fn import(shared: &Shared, options: &ImportOptions) -> Result<Counts, Impo
             }
         }
         completion::propagate(&mut core);
+        ledgers::note_kept(&mut core);
         core.jobs.queue_mut().replays_commands = options.present != Present::Replaced;
         hiding::update(&mut core);
         let settings = settings(&core, options);
@@ -106,6 +110,9 @@ async fn import(shared: &Shared, options: &ImportOptions) -> Result<Counts, Impo
         settings
     };
     let term = shared.borrow().group.replication().term();
+    // Settings of its own, because a read counts keys in them.
+    let for_check = self::settings(&shared.borrow(), options);
+    ledgers::check_kept(shared, for_check).await?;
     let is_same_term = |core: &Core| core.group.replication().term() == term;
     let executed = as_long_as(
         shared,

@@ -16,7 +16,7 @@ use super::ImportError;
 use super::modules::Unsupported;
 use crate::client::acl::users::User;
 use crate::client::registry::Found;
-use crate::client::session::Session;
+use crate::client::session::{self, Session};
 use crate::node::core::Core;
 use crate::node::exec::call;
 use crate::node::jobs::queue::LoggedScript;
@@ -33,6 +33,7 @@ pub(super) fn internal_session(core: &mut Core) -> Result<Session, ImportError> 
     let id = core.clients.sessions_mut().next_id();
     let mut session = Session::new(id, Rc::new(Stream::Unix(stream)), user);
     session.is_authenticated = true;
+    session.origin = session::Origin::Server;
     Ok(session)
 }
 

@@ -10,7 +10,7 @@ use crate::client::requests::Wait;
 use crate::client::session::Session;
 use crate::node::admission::{log_space, pause};
 use crate::node::core::Core;
-use crate::node::exec::{dispatch, inspect};
+use crate::node::exec::{dispatch, inspect, ledgers};
 use crate::node::push::sentinel::handover;
 use crate::node::routing::settings;
 use crate::node::tasks::eviction::Headroom;
@@ -55,6 +55,9 @@ pub(crate) fn before_execution(
         && !(has(Mutant::WriteWithoutLease) && dispatch::is_repeatable(&core.group, command))
     {
         return Some(Wait::Lease);
+    }
+    if let Some(wait) = ledgers::wait_for_moment(core, session, command, arguments) {
+        return Some(wait);
     }
     if expiry::holds(core, session, command, arguments) {
         return Some(Wait::Expiry);

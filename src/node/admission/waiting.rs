@@ -48,7 +48,7 @@ pub(crate) fn wake_after(core: &mut Core, session: &Session, wait: Wait) {
     match wait {
         // Its link wakes it, or the pause that has counted it.
         Wait::Replies | Wait::Pause => {}
-        Wait::SentinelHold(remaining) => session.wake_in(remaining),
+        Wait::SentinelHold(remaining) | Wait::Moment(remaining) => session.wake_in(remaining),
         Wait::Migration => core.jobs.migrations_mut().add_waiting(session.id),
         Wait::Applied(end) => read_index::wait_for(&mut core.group, end, session.id),
         Wait::Leader(Some(backoff)) => {

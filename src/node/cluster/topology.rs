@@ -17,6 +17,7 @@ use crate::node::cluster::probes::Probes;
 use crate::node::cluster::repair::RepairWork;
 use crate::node::core::Core;
 use crate::node::jobs::primary_link::LinkState;
+use crate::node::monitoring::ledgers::BrokenLedgers;
 use crate::node::push::sentinel::events::Events;
 use crate::node::push::sentinel::handover::Hold;
 use crate::node::sharding;
@@ -60,6 +61,8 @@ pub(crate) struct TopologyCache {
     pub(crate) log_space: LogSpace,
     /// What the checks of this disk have found.
     pub(crate) disk_checks: DiskChecks,
+    /// The ledgers that are known to be broken.
+    pub(crate) ledgers: BrokenLedgers,
     /// What the leader has yet to do for self-repairs.
     pub(crate) repair_work: RepairWork,
     /// The batch that tells change streams of a recovery, until it has committed.

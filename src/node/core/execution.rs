@@ -11,6 +11,7 @@ use crate::client::session::Session;
 use crate::node::core::Core;
 use crate::node::exec::atomic::{Block, Held, Scope};
 use crate::node::exec::limits::Limits;
+use crate::node::exec::payments::Payments;
 use crate::node::exec::scripts::Scripts;
 use crate::platform::clock;
 
@@ -32,6 +33,7 @@ pub(crate) struct Execution {
     /// What can roll back, the outermost first.
     blocks: Vec<Block>,
     limits: Limits,
+    payments: Payments,
     messages_count: u64,
     lacks_room_for_expiry: bool,
 }
@@ -50,6 +52,7 @@ impl Execution {
             atomic_block_time: None,
             blocks: Vec::new(),
             limits: Limits::default(),
+            payments: Payments::default(),
             messages_count: 0,
             lacks_room_for_expiry: false,
         }
@@ -147,6 +150,14 @@ impl Execution {
 
     pub(crate) const fn limits_mut(&mut self) -> &mut Limits {
         &mut self.limits
+    }
+
+    pub(crate) const fn payments(&self) -> &Payments {
+        &self.payments
+    }
+
+    pub(crate) const fn payments_mut(&mut self) -> &mut Payments {
+        &mut self.payments
     }
 
     pub(crate) const fn blocks_mut(&mut self) -> &mut Vec<Block> {

@@ -17,6 +17,7 @@ use crate::client::registry::{Found, Registered, Registry, Run};
 use crate::client::session::Session;
 use crate::node::access::users;
 use crate::node::core::Core;
+use crate::node::monitoring;
 
 /// The position of the command's name in an ASSERT line.
 pub(crate) const COMMAND_AT: usize = 2;
@@ -97,6 +98,8 @@ pub(crate) fn execute(
     );
     session.need = outcome.need;
     if let Some(error) = outcome.error {
+        let line = (assertion.command, &assertion.arguments[..]);
+        monitoring::ledgers::on_error(core, session.database, line, &error);
         return Err(error);
     }
     let value = scalar(reply.joined())?;

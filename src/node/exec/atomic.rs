@@ -21,8 +21,8 @@ use crate::raft_group::savepoint::Savepoint;
 pub(crate) enum Scope {
     Transaction,
     Script,
-    /// A script on a tight disk, or one that has reached a limit before. It only rolls back if the
-    /// log has no room for its effects, or at a limit.
+    /// A script on a tight disk, one that has reached a limit before, or one that may pay. It only rolls
+    /// back if the log has no room for its effects, at a limit, or beside a payment.
     TentativeScript,
     /// The same for one command.
     TentativeCommand,

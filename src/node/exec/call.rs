@@ -2,11 +2,12 @@
 //! scripts and unblocked commands all execute through here.
 
 use holdfast_engine::command::{Flags, UnnamedKeys};
+use holdfast_engine::ledger::guard;
 use holdfast_engine::pieces::Owner;
 use holdfast_engine::{Args, Caller, CommandError};
 
 use super::scripts::suspended;
-use super::{blocking, costs, once, tentative};
+use super::{blocking, costs, ledgers, once, tentative};
 use crate::client::acl::DatabaseScope;
 use crate::client::audit::Status;
 use crate::client::forwarding::report::CallFlags;
@@ -18,6 +19,7 @@ use crate::node::access::audit;
 use crate::node::admission::log_space;
 use crate::node::core::Core;
 use crate::node::exec::changes;
+use crate::node::monitoring;
 use crate::node::push::{monitor, publish, tracking};
 use crate::node::sharding::series;
 use crate::platform::clock;
@@ -95,7 +97,11 @@ pub(crate) fn execute(
     if is_in_atomic_block {
         core.execution.open_atomic_block();
     }
-    let (required_seq, error) = match command.is_guarded || changes::are_captured(core) {
+    let keyspace = core.group.keyspace();
+    let is_guarded = command.is_guarded
+        || changes::are_captured(core)
+        || guard::may_refuse(keyspace, session.database, command.spec, arguments);
+    let (required_seq, error) = match is_guarded {
         true => run_guarded(core, session, command, arguments, caller),
         false => run(core, session, command, arguments, caller),
     };
@@ -135,13 +141,19 @@ fn run_guarded(
         session.out.reply.error(error.text(core.compatibility()));
         return (core.group.keyspace().observed.take_need(), Some(error));
     }
+    if command.writes_ledger {
+        ledgers::name_sender(core, session);
+    }
     let before = core.group.replication().effects.mark();
     let (required_seq, error) = match session.usage.reached_memory_limit.get() {
-        Some(limit) if command.checks_memory => {
+        Some(limit) if command.writes_ledger => {
             run_without_memory(core, session, (command, arguments), caller, limit)
         }
         _ => run(core, session, command, arguments, caller),
     };
+    if let Some(error) = &error {
+        monitoring::ledgers::on_error(core, session.database, (command, arguments), error);
+    }
     if command.is_audited {
         let status = error.as_ref().map_or(Status::Ok, |_| Status::Failed);
         audit::on_executed(core, session, (command, arguments), before, status);
@@ -217,7 +229,7 @@ fn run(
     }
 }
 
-/// Why a command may not use its keys: they are on all shards, or one is a change stream.
+/// Why a command may not use its keys: they are on all shards, or one is a change stream or of a ledger.
 fn refusal(
     core: &Core,
     session: &Session,
@@ -231,6 +243,9 @@ fn refusal(
             .check_command(session.database, command.spec, arguments)
     {
         keyspace.observe_all();
+        return Some(error);
+    }
+    if let Err(error) = ledgers::check(core, session, command, arguments) {
         return Some(error);
     }
     let uses_any_key =

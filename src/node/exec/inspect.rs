@@ -30,7 +30,7 @@ pub(crate) fn may_use_memory(
     arguments: &[&[u8]],
 ) -> bool {
     command.has(Flags::DENY_OOM)
-        || command.checks_memory
+        || command.writes_ledger
         || scripts::may_write(core, command, arguments)
         || command.has(Flags::RUNS_TRANSACTION) && transaction_writes(core, session)
 }

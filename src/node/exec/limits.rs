@@ -1,4 +1,5 @@
-//! Rolls back a transaction or script that reaches a limit which Redis lacks.
+//! Rolls back a transaction or script that reaches a limit which Redis lacks, or that fails beside a payment
+//! which nothing has announced.
 //!
 //! An ordinary one saves nothing but its position in the open batch, and holds back what it
 //! publishes. Its rollback rebuilds the keyspace, which takes as long as a restart. So for a while
@@ -11,6 +12,7 @@ use holdfast_engine::effects::Mark;
 use tracing::{info, warn};
 
 use super::atomic::{Held, Scope};
+use super::payments;
 use crate::node::access::users;
 use crate::node::core::Core;
 use crate::node::push::publish;
@@ -28,7 +30,7 @@ const SUSPECTS_MAX: usize = 64;
 pub(crate) struct Limits {
     /// The outermost transaction or script that is running or suspended.
     open: Option<Open>,
-    /// The names that have caused a rebuild, and when. The oldest is first.
+    /// The names that have caused or risked a rebuild, and when. The oldest is first.
     suspects: VecDeque<(Box<str>, Instant)>,
 }
 
@@ -70,6 +72,14 @@ impl Limits {
         let mut suspects = self.suspects.iter();
         suspects.any(|(it, since)| **it == *name && clock::elapsed(*since) < SUSPECT_TIME)
     }
+
+    pub(super) fn suspect(&mut self, name: &str) {
+        self.suspects.retain(|(it, _)| **it != *name);
+        if self.suspects.len() == SUSPECTS_MAX {
+            self.suspects.pop_front();
+        }
+        self.suspects.push_back((name.into(), clock::now()));
+    }
 }
 
 /// Starts a transaction or script, unless it is inside another.
@@ -94,6 +104,9 @@ pub(super) fn begin(core: &mut Core, scope: Scope) {
 pub(super) fn end(core: &mut Core, scope: Scope) {
     if let Some(open) = take(core, scope) {
         open.held.deliver(core);
+    }
+    if !core.execution.limits().is_open() {
+        payments::end(core);
     }
 }
 
@@ -122,18 +135,14 @@ pub(super) fn roll_back(core: &mut Core, scope: Scope, name: &str) {
     }
     warn!(
         name,
-        "a script or transaction has reached a limit after a write; reloading the data to roll it back"
+        "a script or transaction has reached a limit after a write, or failed beside a payment; reloading the data to roll it back"
     );
     let began = clock::now();
     savepoint::roll_back_by_replay(&mut core.group, open.start)
         .expect("a leader can replay its own log");
     users::sync_users(core);
     info!(took = ?clock::elapsed(began), "data reloaded");
-    let suspects = &mut core.execution.limits_mut().suspects;
-    if suspects.len() == SUSPECTS_MAX {
-        suspects.pop_front();
-    }
-    suspects.push_back((name.into(), clock::now()));
+    core.execution.limits_mut().suspect(name);
 }
 
 fn take(core: &mut Core, scope: Scope) -> Option<Open> {

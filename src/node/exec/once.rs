@@ -13,6 +13,7 @@ use std::rc::Rc;
 
 use holdfast_engine::command::Flags;
 use holdfast_engine::keyspace::DatabaseIndex;
+use holdfast_engine::ledger::guard;
 use holdfast_engine::value::ValueRef;
 use holdfast_engine::values::string::IntegerText;
 use holdfast_engine::{Caller, CommandError};
@@ -33,7 +34,7 @@ use record::{Record, Request};
 pub(crate) const PREFIX_LEN: usize = 3;
 
 /// The codes of the temporary errors that a request can still meet after its admission.
-const REFUSAL_CODES: [&str; 7] = [
+const REFUSAL_CODES: [&str; 8] = [
     "CLUSTERDOWN",
     "LOADING",
     "MISCONF",
@@ -41,6 +42,7 @@ const REFUSAL_CODES: [&str; 7] = [
     "NOREPLICAS",
     "NOSCRIPT",
     "OOM",
+    "TRYAGAIN",
 ];
 
 /// A request without a record. Pass it to [`complete`] once it has run.
@@ -177,6 +179,7 @@ fn look_up(
     let &[_, key, ttl_ms, ..] = line else {
         return Err(CommandError::Syntax);
     };
+    guard::check_key(core.group.keyspace(), session.database, key)?;
     let Some(value) = value_at(&core.group, session.database, key) else {
         return Ok(Lookup::Missing(Attempt {
             database: session.database,

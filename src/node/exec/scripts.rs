@@ -19,6 +19,7 @@ use std::time::Duration;
 use holdfast_config::Config;
 use holdfast_engine::CommandError;
 use holdfast_engine::command::Flags;
+use holdfast_engine::keyspace::DatabaseIndex;
 use holdfast_engine::options::Compatibility;
 use holdfast_engine::scripts::{ScriptSha, ScriptStore};
 use holdfast_lua::{FunctionRegistry, Job, Kind, Limits, Outcome, Vm};
@@ -28,6 +29,7 @@ use crate::client::script_sources::ScriptSources;
 use crate::client::session::SessionId;
 use crate::client::session::kept_scripts::EVALUATED_MAX;
 use crate::node::core::Core;
+use crate::node::exec::payments;
 use run::ScriptFlags;
 use suspended::Suspended;
 
@@ -235,8 +237,25 @@ fn known_flags(core: &Core, sha: &ScriptSha) -> Option<ScriptFlags> {
 
 /// Whether a command line may lead to writes by a script (`CLIENT PAUSE … WRITE`).
 pub(crate) fn may_write(core: &Core, command: &Registered, arguments: &[&[u8]]) -> bool {
+    flags_of_writer(core, command, arguments).is_some()
+}
+
+/// Whether a command line runs a script that will probably change a ledger.
+pub(super) fn may_pay(
+    core: &Core,
+    database: DatabaseIndex,
+    command: &Registered,
+    arguments: &[&[u8]],
+) -> bool {
+    flags_of_writer(core, command, arguments).is_some_and(|flags| {
+        flags.mentions_ledger || payments::declares_ledger(core, database, arguments)
+    })
+}
+
+/// The flags of the script that a command line runs, if that may write.
+fn flags_of_writer(core: &Core, command: &Registered, arguments: &[&[u8]]) -> Option<ScriptFlags> {
     if !command.has(Flags::RUNS_SCRIPT) || command.has(Flags::READONLY) {
-        return false;
+        return None;
     }
     let wanted = arguments.get(1).copied().unwrap_or_default();
     let flags = if command.has(Flags::SENDS_SCRIPT) {
@@ -247,7 +266,7 @@ pub(crate) fn may_write(core: &Core, command: &Registered, arguments: &[&[u8]]) 
         let function = core.execution.scripts().libraries.function(wanted);
         function.and_then(|(_, info)| ScriptFlags::read(&info.flags).ok())
     };
-    !flags.unwrap_or_default().no_writes
+    Some(flags.unwrap_or_default()).filter(|it| !it.no_writes)
 }
 
 /// Takes out the function VM, or creates it. The caller puts it back.

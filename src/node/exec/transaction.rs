@@ -1,7 +1,7 @@
 //! Queues the commands of a transaction, and runs them for EXEC. All their effects go into one
 //! batch, so a crash keeps all of them or none. With ATOMIC or ASSERT, the first error ends the
-//! transaction and rolls it back. A lack of disk space, or a limit that Redis lacks, does that to any
-//! transaction: see `disk` and `limits`.
+//! transaction and rolls it back, as it does if a ledger and other keys change: see `payments`. A lack
+//! of disk space, or a limit that Redis lacks, does that to any transaction: see `disk` and `limits`.
 
 mod disk;
 
@@ -16,11 +16,11 @@ use smallvec::SmallVec;
 use super::assertion::{self, Assertion};
 use super::atomic::{self, Scope};
 use super::once::{self, actions_count};
-use super::{blocking, call, dispatch, inspect, limits};
+use super::{blocking, call, dispatch, inspect, ledgers, limits, payments, scripts};
 use crate::client::acl::log::DenialContext;
 use crate::client::refusal::Refusal;
 use crate::client::registry::{Found, Registered, Registry};
-use crate::client::session::{OwnedCommand, Session};
+use crate::client::session::{OwnedCommand, Session, Transaction};
 use crate::node::access::users;
 use crate::node::admission;
 use crate::node::admission::log_space;
@@ -57,6 +57,10 @@ pub(crate) struct Progress {
     effects_bytes_before: usize,
     /// Whether the transaction rolls back at its first error.
     is_atomic: bool,
+    /// Whether a script may yet show that it does, by changing a ledger or another key.
+    has_script: bool,
+    /// The first error in that case.
+    first_failure: Option<Failure>,
     /// The database that was selected when it began.
     database: DatabaseIndex,
     /// Whether a command could not start, for a reason that may pass.
@@ -71,6 +75,13 @@ pub(crate) struct Progress {
     pub(crate) required_seq: u64,
     /// The reply so far, while a script is suspended.
     pub(crate) partial: Vec<u8>,
+}
+
+/// The error of a command, and its position from 1.
+#[derive(Debug)]
+struct Failure {
+    position: usize,
+    error: Vec<u8>,
 }
 
 /// Queues a command inside MULTI.
@@ -99,6 +110,8 @@ pub(crate) fn queue(
         return;
     };
     transaction.note(command);
+    let moment_ms = ledgers::moment_of(core.execution.registry(), command, arguments);
+    transaction.last_moment_ms = transaction.last_moment_ms.max(moment_ms);
     transaction.bytes += arguments
         .iter()
         .map(|argument| argument.len() + ARGUMENT_OVERHEAD_BYTES)
@@ -124,23 +137,25 @@ pub(crate) fn is_watch_violated(core: &mut Core, session: &Session) -> bool {
 }
 
 /// Runs the queued commands of a transaction, and writes its reply.
-pub(crate) fn execute(
-    core: &mut Core,
-    session: &mut Session,
-    commands: Vec<OwnedCommand>,
-) -> Ending {
-    let is_atomic = commands.iter().any(makes_atomic);
+pub(crate) fn execute(core: &mut Core, session: &mut Session, queued: Transaction) -> Ending {
+    let (commands, has_script) = (queued.commands, queued.has_script);
+    let is_asked = commands.iter().any(makes_atomic);
+    let is_atomic = is_asked || queued.writes.are_mixed() && payments::apply(core);
     let mut foreseen_bytes = 0;
     if is_atomic {
         let registry = Rc::clone(core.execution.registry());
-        if let Some((position, command, error)) = first_irreversible(&registry, session, &commands)
-        {
+        if let Some((position, command)) = first_irreversible(&registry, session, &commands) {
+            let error = match is_asked {
+                true => AtomicError::Irreversible(command.full_name),
+                false => AtomicError::IrreversibleBesidePayment(command.full_name),
+            };
             session.count_rejected(command);
-            write_rolled_back(core, session, position, error.to_string().as_bytes());
+            write_rolled_back(core, session, position, &error.to_string());
             return Ending::Ran;
         }
     }
     limits::begin(core, Scope::Transaction);
+    let pays = payments::note(core, queued.writes);
     if is_atomic {
         atomic::begin(core, Scope::Transaction);
     } else {
@@ -148,7 +163,8 @@ pub(crate) fn execute(
             foreseen_bytes = disk::begin(core, session, &commands);
         }
         let is_suspect = core.execution.limits().is_suspect(limits::TRANSACTION);
-        if is_suspect && core.execution.outer_scope().is_none() {
+        let may_mix = has_script && (pays || has_paying_script(core, session, &commands));
+        if (is_suspect || may_mix) && core.execution.outer_scope().is_none() {
             atomic::begin(core, Scope::TentativeTransaction);
         }
     }
@@ -165,6 +181,8 @@ pub(crate) fn execute(
         queued_bytes,
         effects_bytes_before: core.group.open_batch_bytes(),
         is_atomic,
+        has_script,
+        first_failure: None,
         database: session.database,
         has_refusal: false,
         idle_actions_count: actions_count(core),
@@ -182,19 +200,25 @@ fn makes_atomic(line: &OwnedCommand) -> bool {
     name.is_some_and(|name| name.eq_ignore_ascii_case(b"atomic") || assertion::is_assert(name))
 }
 
+fn has_paying_script(core: &Core, session: &Session, commands: &[OwnedCommand]) -> bool {
+    let mut commands = disk::commands(core.execution.registry(), commands);
+    core.group.keyspace().may_have_ledgers(session.database)
+        && commands.any(|(it, line)| scripts::may_pay(core, session.database, it, &line))
+}
+
 /// The first command that a rollback could not take back, with its position from 1.
 fn first_irreversible<'r>(
     registry: &'r Registry,
     session: &Session,
     commands: &[OwnedCommand],
-) -> Option<(usize, &'r Registered, AtomicError)> {
+) -> Option<(usize, &'r Registered)> {
     commands.iter().zip(1..).find_map(|(line, position)| {
         let names: SmallVec<[&[u8]; 2]> = line.iter().take(2).map(AsRef::as_ref).collect();
         let Found::Command(command) = registry.find(&names) else {
             return None;
         };
-        let error = atomic::check_reversible(session, command).err()?;
-        Some((position, command, error))
+        let is_irreversible = atomic::check_reversible(session, command).is_err();
+        is_irreversible.then_some((position, command))
     })
 }
 
@@ -202,12 +226,12 @@ fn first_irreversible<'r>(
 pub(crate) fn resume(
     core: &mut Core,
     session: &mut Session,
-    progress: Progress,
+    mut progress: Progress,
     reply_start: usize,
 ) -> Ending {
     let script_start = reply_start + progress.partial.len();
     match progress.failure(core, session, script_start) {
-        Some(error) => roll_back(core, session, &progress, reply_start, &error),
+        Some(failure) => roll_back(core, session, &progress, reply_start, &failure),
         None => run_remaining(core, session, progress, reply_start),
     }
 }
@@ -229,8 +253,8 @@ fn run_remaining(
             suspended.set_transaction(progress);
             return Ending::Ran;
         }
-        if let Some(error) = progress.failure(core, session, command_start) {
-            return roll_back(core, session, &progress, reply_start, &error);
+        if let Some(failure) = progress.failure(core, session, command_start) {
+            return roll_back(core, session, &progress, reply_start, &failure);
         }
     }
     assert_eq!(
@@ -247,44 +271,47 @@ fn run_remaining(
     }
 }
 
-/// Takes back a transaction whose last command has failed, and replaces its reply.
+/// Takes back a transaction in which a command has failed, and replaces its reply.
 fn roll_back(
     core: &mut Core,
     session: &mut Session,
     progress: &Progress,
     reply_start: usize,
-    error: &[u8],
+    failure: &Failure,
 ) -> Ending {
+    let is_atomic = progress.is_atomic || core.execution.payments().are_mixed();
     limits::drop_held(core);
     if core.execution.outer_scope().is_some() {
         atomic::roll_back(core, progress.scope());
     } else if actions_count(core) != progress.idle_actions_count {
         limits::roll_back(core, Scope::Transaction, limits::TRANSACTION);
     }
-    limits::end(core, Scope::Transaction);
     log_space::end_transaction(core);
+    let error = String::from_utf8_lossy(failure.error.trim_ascii_end());
+    let error = payments::keep_refusals(core, 0, &error);
+    limits::end(core, Scope::Transaction);
     session.database = progress.database;
     session.out.reply.truncate(reply_start);
-    if progress.is_atomic {
-        write_rolled_back(core, session, progress.next, error);
+    if is_atomic {
+        write_rolled_back(core, session, failure.position, &error);
     } else {
-        let reason = Refusal::Denied(String::from_utf8_lossy(error.trim_ascii_end()).into());
+        let reason = Refusal::Denied(error);
         let text = Refusal::ExecRefused(Box::new(reason)).to_string();
         core.process.stats_mut().count_error_for(session, &text);
         session.out.reply.error(text);
     }
     // The error reveals what the commands have read.
     session.need = progress.required_seq;
-    match progress.has_refusal || error.starts_with(NO_SPACE) {
+    match progress.has_refusal || failure.error.starts_with(NO_SPACE) {
         true => Ending::Refused,
         false => Ending::Ran,
     }
 }
 
-fn write_rolled_back(core: &mut Core, session: &mut Session, position: usize, error: &[u8]) {
+fn write_rolled_back(core: &mut Core, session: &mut Session, position: usize, error: &str) {
     let start = format!("ROLLEDBACK {position} ");
     core.process.stats_mut().count_error_for(session, &start);
-    session.out.reply.error([start.as_bytes(), error].concat());
+    session.out.reply.error(start + error);
 }
 
 impl Progress {
@@ -413,13 +440,25 @@ impl Progress {
         Ok(())
     }
 
-    /// The text of the error that ends the transaction, if the reply at `start` is one.
-    fn failure(&self, core: &Core, session: &Session, start: usize) -> Option<Vec<u8>> {
-        let is_at_limit = core.execution.limits().is_reached();
-        let may_end = is_at_limit || core.execution.outer_scope().is_some();
+    /// The error that ends the transaction, given the last command's reply at `start`.
+    fn failure(&mut self, core: &Core, session: &Session, start: usize) -> Option<Failure> {
+        let (is_at_limit, payments) = (
+            core.execution.limits().is_reached(),
+            core.execution.payments(),
+        );
+        let may_end = is_at_limit || self.has_script || core.execution.outer_scope().is_some();
         let reply = may_end.then(|| session.out.reply.bytes_from(start))?;
-        let error = reply.strip_prefix(b"-")?;
-        (self.is_atomic || is_at_limit || error.starts_with(NO_SPACE)).then(|| error.to_vec())
+        let (error, position) = (reply.strip_prefix(b"-"), self.next);
+        let failure = |error: &[u8]| Failure {
+            position,
+            error: error.to_vec(),
+        };
+        if self.has_script && self.first_failure.is_none() {
+            self.first_failure = error.or(payments.error().map(str::as_bytes)).map(failure);
+        }
+        let ends = |it: &&[u8]| self.is_atomic || is_at_limit || it.starts_with(NO_SPACE);
+        let own = error.filter(ends).map(failure);
+        self.first_failure.take_if(|_| payments.are_mixed()).or(own)
     }
 }
 

@@ -1,5 +1,6 @@
 //! The imports and exports that clients request: one at a time, and the results that INFO shows.
 
+use std::collections::BTreeSet;
 use std::path::{Component, Path, PathBuf};
 use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, OnceLock};
@@ -7,6 +8,7 @@ use std::time::Instant;
 
 use holdfast_config::{Config, ExportOptions};
 use holdfast_engine::digest::Digest;
+use holdfast_engine::keyspace::DatabaseIndex;
 use holdfast_engine::options::Compatibility;
 use holdfast_engine::origin::Origin;
 use holdfast_engine::{Args, CommandError};
@@ -57,8 +59,13 @@ pub(crate) struct Jobs {
     pub(crate) script: Option<LoggedScript>,
     /// Whether an import is reading input that may contain commands.
     pub(crate) replays_commands: bool,
+    /// The ledgers that the running import is known to leave alone. `None` until it has begun.
+    pub(crate) kept_ledgers: Option<Arc<Ledgers>>,
     requests: Mailbox<Job>,
 }
+
+/// Names of ledgers, with their databases.
+pub(crate) type Ledgers = BTreeSet<(DatabaseIndex, Box<[u8]>)>;
 
 /// A script call from an append-only file.
 #[derive(Debug)]
@@ -70,6 +77,12 @@ pub(crate) struct LoggedScript {
 }
 
 impl Jobs {
+    /// Whether a running import may bring keys of this ledger.
+    pub(crate) fn may_import(&self, database: DatabaseIndex, ledger: &[u8]) -> bool {
+        let kept = self.kept_ledgers.as_ref();
+        kept.is_some_and(|it| !it.contains(&(database, ledger.into())))
+    }
+
     /// Whether this is the session of an imported script.
     pub(crate) fn runs_script_in(&self, session: SessionId) -> bool {
         self.script.as_ref().is_some_and(|it| it.session == session)

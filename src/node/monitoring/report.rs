@@ -144,6 +144,7 @@ fn data(core: &Core) -> Data {
         used_bytes: allocator::used_bytes() as u64,
         used_bytes_max: core.config.maxmemory as u64,
         evicts: core.config.maxmemory_policy != EvictionPolicy::NoEviction,
+        broken_ledgers_count: core.process.topology().ledgers.count() as u64,
     }
 }
 

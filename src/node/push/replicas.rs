@@ -45,7 +45,9 @@ pub(crate) const GETACK: &[u8] = b"*3\r\n$8\r\nREPLCONF\r\n$6\r\nGETACK\r\n$1\r\
 /// script, and before a batch is sealed.
 pub(crate) fn feed(core: &mut Core) {
     if core.clients.replicas().sessions().is_empty() {
-        core.group.replication_mut().effects.skip_unit();
+        let effects = &mut core.group.replication_mut().effects;
+        effects.skip_unit();
+        effects.set_has_replicas(false);
         return;
     }
     // The effects of a suspended script may still be dropped.

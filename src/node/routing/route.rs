@@ -15,7 +15,7 @@ use crate::client::session::{OwnedCommand, Reads, Session, Transaction};
 use crate::node::admission::waiting;
 use crate::node::core::Core;
 use crate::node::exec::dispatch::{self, Flow};
-use crate::node::exec::hiding;
+use crate::node::exec::{hiding, ledgers};
 use crate::node::push::sentinel;
 use crate::node::sharding;
 use crate::raft_group::watch;
@@ -132,6 +132,7 @@ fn route_data_command(
         // reads must see those writes. And the leader sends invalidations only for keys that were
         // read there.
         _ if is_observed || !command.only_reads() => {}
+        _ if ledgers::is_ahead_of_log(core, command, arguments) => {}
         // The keyspace may hold writes that will be rolled back, or is empty during a reload.
         _ if core.group.is_stepping_down() || core.group.is_reloading() => {}
         Reads::Stale if !core.group.replication().has_regained_data() => {

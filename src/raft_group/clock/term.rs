@@ -56,11 +56,12 @@ pub(crate) fn start(
     let mut start_ms = time.ms.max(first_ms);
     let peers_wall_ms = group.clock.estimate.peers_wall_ms();
     let gap = Duration::from_millis(start_ms.abs_diff(first_ms));
-    let may_harm = time.error_ms.is_none() && logged.time_ms > 0 && group.keyspace.has_deadlines();
+    let may_expire = group.keyspace.has_deadlines() || group.keyspace.has_expiring_holds();
+    let may_harm = time.error_ms.is_none() && logged.time_ms > 0 && may_expire;
     if may_harm && gap > ahead_max && guessers == Guessers::SingleNode {
         error!(
             ahead_seconds = gap.as_secs(),
-            "the system clock is so far ahead of the log that keys could expire early; correct it, or, if it is \
+            "the system clock is so far ahead of the log that keys or holds could expire early; correct it, or, if it is \
              right, start once with --holdfast-clock-ahead-max 0"
         );
         return Err(ClockTooFarAhead);

@@ -1,17 +1,32 @@
 //! The ledger in transactions, in scripts and under ONCE.
 
-use super::{JOURNAL_LENGTH, book, expect_parts, open_wallet, transact};
-use crate::harness::{Client, Host, Node, expect};
+use super::{JOURNAL_LENGTH, book, expect_parts, open_wallet, transact, wallet};
+use crate::harness::{Client, Host, expect, expect_silence};
 
 const PAY: &str = "LEDGER.TRANSFER wallet order-1 ann bob 30";
 const OVERDRAW: &str = "LEDGER.TRANSFER wallet order-2 ann bob 500";
 const OVERDRAW_IN_LUA: &str = "redis.call('LEDGER.TRANSFER','wallet','order-2','ann','bob','500')";
 
-fn wallet() -> (Node, Client) {
-    let node = Node::start();
-    let mut client = node.client();
-    open_wallet(&mut client);
-    (node, client)
+const PAY_IN_LUA: &str = "redis.call('LEDGER.TRANSFER','wallet','order-1','ann','bob','30')";
+const MARK_IN_LUA: &str = "redis.call('SET','order','paid')";
+const RELOADED: &str = "reloading the data to roll it back";
+
+fn eval(body: &str) -> String {
+    format!("EVAL \"{body}\" 0")
+}
+
+/// Checks that the order is open, that nothing was paid, and that [`OVERDRAW`] never will.
+fn expect_final_refusal(client: &mut Client) {
+    let state = [("EXISTS order", "0"), ("LEDGER.BALANCE wallet bob", "0.00")];
+    expect(client, &state);
+    book(client, "LEDGER.TRANSFER wallet more bank ann 400");
+    expect_parts(client, &[(OVERDRAW, "REFUSED nofunds")]);
+}
+
+/// Gives the ledger of [`open_wallet`] a new start.
+fn reset(client: &mut Client) {
+    expect(client, &[("LEDGER.DROP wallet", "1")]);
+    open_wallet(client);
 }
 
 #[test]
@@ -35,16 +50,172 @@ fn a_payment_and_its_order_commit_together_or_not_at_all() {
 }
 
 #[test]
-fn a_rollback_takes_a_refusal_back() {
+fn a_transaction_with_a_refused_payment_keeps_only_the_refusal() {
+    let mut host = Host::new("true");
+    let mut client = host.start(&["--logfile", "server.log"]);
+    open_wallet(&mut client);
+    let (mark, script) = ("SET order paid", eval(OVERDRAW_IN_LUA));
+    let caught = eval(&format!("pcall(function() {OVERDRAW_IN_LUA} end)"));
+    let marking = eval(MARK_IN_LUA);
+    for (lines, position) in [
+        (&[OVERDRAW, mark][..], 1),
+        (&[mark, OVERDRAW], 2),
+        (&["ATOMIC", OVERDRAW], 2),
+        (&[PAY, OVERDRAW, "PUBLISH orders paid"], 2),
+        (&["ONCE record 600000", mark, OVERDRAW], 3),
+        (&[mark, &script], 2),
+        (&[&caught, mark], 1),
+        (&[OVERDRAW, &marking], 1),
+        (&[&caught, &marking], 1),
+        (&[&marking, PAY, &script], 3),
+    ] {
+        let reply = transact(&mut client, lines);
+        let start = format!("ROLLEDBACK {position} REFUSED nofunds");
+        assert!(reply.starts_with(&start), "{lines:?}: {reply}");
+        expect_final_refusal(&mut client);
+        reset(&mut client);
+    }
+    assert!(!host.log().contains(RELOADED));
+    transact(&mut client, &[mark, OVERDRAW]);
+    expect_final_refusal(&mut host.start(&[]));
+}
+
+#[test]
+fn a_payment_is_taken_back_if_a_write_beside_it_fails() {
     let (_node, mut client) = wallet();
-    let reply = transact(&mut client, &["ATOMIC", "SET order paid", OVERDRAW]);
-    assert!(reply.starts_with("ROLLEDBACK 3 REFUSED nofunds"), "{reply}");
-    let script = format!("EVAL \"redis.call('ATOMIC') {OVERDRAW_IN_LUA}\" 0");
-    expect_parts(&mut client, &[(&script, "REFUSED nofunds")]);
-    let state = [("EXISTS order", "0"), ("LEDGER.GET wallet order-2", "nil")];
-    expect(&mut client, &state);
-    book(&mut client, "LEDGER.TRANSFER wallet more bank ann 400");
-    book(&mut client, OVERDRAW);
+    expect(&mut client, &[("SET text paid", "OK")]);
+    let digest = client.ask("DEBUG DIGEST");
+    let script = eval(PAY_IN_LUA);
+    for (lines, position) in [
+        ([PAY, "INCR text"], 2),
+        (["INCR text", PAY], 1),
+        ([&script, "INCR text"], 2),
+        (["INCR text", &script], 1),
+    ] {
+        let reply = transact(&mut client, &lines);
+        let start = format!("ROLLEDBACK {position} ERR value");
+        assert!(reply.starts_with(&start), "{lines:?}: {reply}");
+    }
+    let reply = transact(&mut client, &[PAY, "SET order paid", "SCRIPT FLUSH"]);
+    assert!(reply.contains("changes a ledger and other keys"), "{reply}");
+    for failure in ["error('late')", "return redis.error_reply('NO late')"] {
+        let script = eval(&format!("{PAY_IN_LUA} {failure}"));
+        expect_parts(&mut client, &[(&script, "late")]);
+    }
+    let early = format!("EVAL \"{MARK_IN_LUA} error('early')\" 1 wallet");
+    expect_parts(&mut client, &[(&early, "early")]);
+    expect(&mut client, &[("DEBUG DIGEST", &digest)]);
+    book(&mut client, PAY);
+}
+
+#[test]
+fn ledger_calls_alone_keep_their_own_outcomes() {
+    let (_node, mut client) = wallet();
+    let (pay, overdraw) = (eval(&format!("return {PAY_IN_LUA}")), eval(OVERDRAW_IN_LUA));
+    for lines in [
+        ["GET order", PAY, OVERDRAW],
+        ["ONCE record 600000", PAY, OVERDRAW],
+        ["PING", &pay, &overdraw],
+    ] {
+        let reply = transact(&mut client, &lines);
+        let entry = book(&mut client, PAY);
+        assert!(reply.contains(&format!(" {entry} REFUSED")), "{reply}");
+        expect_parts(&mut client, &[("LEDGER.GET wallet order-2", "refused")]);
+        reset(&mut client);
+    }
+    let caught = OVERDRAW_IN_LUA.replace("call", "pcall");
+    let passed_on = eval(&format!("return {caught}"));
+    expect_parts(&mut client, &[(&passed_on, "REFUSED nofunds")]);
+    expect_final_refusal(&mut client);
+    let both = eval(&format!("{PAY_IN_LUA} {caught} return 1"));
+    let paid = [(&*both, "1"), ("LEDGER.BALANCE wallet bob", "30.00")];
+    expect(&mut client, &paid);
+}
+
+#[test]
+fn a_script_cannot_keep_other_writes_beside_a_refused_payment() {
+    let mut host = Host::new("true");
+    let mut client = host.start(&["--logfile", "server.log"]);
+    open_wallet(&mut client);
+    let mut subscriber = host.client();
+    subscriber.ask("SUBSCRIBE orders");
+    let caught = OVERDRAW_IN_LUA.replace("call", "pcall");
+    let by_arguments = "redis.call(ARGV[1],KEYS[1],'order-2','ann','bob','500')";
+    for line in [
+        eval(&format!("{MARK_IN_LUA} {OVERDRAW_IN_LUA}")),
+        eval(&format!("{MARK_IN_LUA} {caught} return 'paid'")),
+        eval(&format!("{caught} {MARK_IN_LUA}")),
+        eval(&format!("redis.call('ATOMIC') {caught} {MARK_IN_LUA}")),
+        eval(&format!("redis.call('PUBLISH','orders','paid') {caught}")),
+        format!(
+            "ONCE record 600000 {}",
+            eval(&format!("{MARK_IN_LUA} {caught}"))
+        ),
+        format!("EVAL \"{MARK_IN_LUA} {by_arguments}\" 1 wallet LEDGER.TRANSFER"),
+    ] {
+        let reply = client.ask(&line);
+        assert!(reply.starts_with("REFUSED nofunds"), "{line}: {reply}");
+        expect(&mut client, &[("EVAL \"return 7\" 0", "7")]);
+        expect_final_refusal(&mut client);
+        reset(&mut client);
+    }
+    expect_silence(&mut subscriber);
+    assert!(!host.log().contains(RELOADED));
+}
+
+#[test]
+fn a_script_that_hides_its_ledger_is_rolled_back_by_one_reload() {
+    let mut host = Host::new("true");
+    let mut client = host.start(&["--logfile", "server.log"]);
+    open_wallet(&mut client);
+    let script = eval(&format!("{MARK_IN_LUA} redis.call(unpack(ARGV))"));
+    for _ in 0..2 {
+        let line = format!("{script} {OVERDRAW}");
+        expect_parts(&mut client, &[(&line, "REFUSED nofunds")]);
+        expect_final_refusal(&mut client);
+        reset(&mut client);
+    }
+    let line = format!("{} {OVERDRAW}", eval("redis.call(unpack(ARGV))"));
+    let reply = transact(&mut client, &["SET order paid", &line]);
+    assert!(reply.starts_with("ROLLEDBACK 2 REFUSED nofunds"), "{reply}");
+    expect_final_refusal(&mut client);
+    host.await_log(RELOADED);
+    assert_eq!(host.log().matches(RELOADED).count(), 2);
+}
+
+#[test]
+fn a_refusal_outlives_a_rollback_at_a_limit() {
+    let (_node, mut client) = wallet();
+    let limit = "CONFIG SET holdfast-script-effects-max 1mb";
+    expect(&mut client, &[(limit, "OK")]);
+    let large = "redis.call('SET','order',string.rep('x',2^21))";
+    let script = eval(&format!("pcall(function() {OVERDRAW_IN_LUA} end) {large}"));
+    expect_parts(&mut client, &[(&script, "holdfast-script-effects-max")]);
+    expect_final_refusal(&mut client);
+}
+
+#[test]
+fn a_refusal_whose_ledger_is_taken_back_is_not_called_refused() {
+    let (_node, mut client) = wallet();
+    let calls = ["LEDGER.OPEN new a EUR", "LEDGER.TRANSFER new t a b 1"];
+    let reply = transact(&mut client, &["ATOMIC", calls[0], calls[1]]);
+    assert!(reply.starts_with("ROLLEDBACK 3 ERR noaccount"), "{reply}");
+    let [open, pay] = calls.map(|it| format!("redis.call('{}')", it.replace(' ', "','")));
+    let reply = client.ask(&eval(&format!("{open} {pay}")));
+    assert!(reply.starts_with("ERR noaccount"), "{reply}");
+    expect(&mut client, &[("EXISTS new", "0")]);
+}
+
+#[test]
+fn before_the_upgrade_a_transaction_is_judged_as_by_the_last_release() {
+    let mut host = Host::at_level(8);
+    let mut client = host.start(&[]);
+    open_wallet(&mut client);
+    let reply = transact(&mut client, &["ATOMIC", OVERDRAW]);
+    assert!(reply.starts_with("ROLLEDBACK 2 REFUSED"), "{reply}");
+    expect(&mut client, &[("LEDGER.GET wallet order-2", "nil")]);
+    let reply = transact(&mut client, &["SET order paid", OVERDRAW]);
+    assert!(reply.starts_with("[OK REFUSED"), "{reply}");
 }
 
 #[test]

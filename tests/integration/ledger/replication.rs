@@ -1,5 +1,7 @@
 //! The ledger through followers, restarts and failovers.
 
+use std::time::Instant;
+
 use rustix::process::Signal;
 
 use super::{JOURNAL_LENGTH, await_entries, book, expect_parts, open_wallet, transact};
@@ -15,12 +17,12 @@ const RELEASED: [(&str, &str); 2] = [
 fn pause_with_overdue_hold(client: &mut Client) {
     let lines = [
         "LEDGER.HOLD wallet card ann bob 10 PX 1",
-        "SET clock 1 PX 400",
         "CLIENT PAUSE 600000 WRITE",
     ];
     let reply = transact(client, &lines);
-    assert!(reply.ends_with(" OK OK]"), "{reply}");
-    eventually("the time passes", || client.ask("GET clock") == "nil");
+    assert!(reply.ends_with(" OK]"), "{reply}");
+    let began = Instant::now();
+    eventually("the time passes", || began.elapsed().as_millis() > 400);
     expect(client, &[(JOURNAL_LENGTH, "5")]);
 }
 

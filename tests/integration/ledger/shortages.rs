@@ -118,7 +118,10 @@ fn on_a_tight_disk_a_refusal_is_kept() {
     assert!(reply.starts_with("[REFUSED nofunds"), "{reply}");
     let script = "EVAL \"redis.call('LEDGER.TRANSFER','wallet','called','ann','bob','500')\" 0";
     expect_parts(&mut client, &[(script, "REFUSED nofunds")]);
-    for id in ["order", "queued", "called"] {
+    let lines = ["SET a 1", "LEDGER.TRANSFER wallet mixed ann bob 500"];
+    let reply = transact(&mut client, &lines);
+    assert!(reply.starts_with("ROLLEDBACK 2 REFUSED nofunds"), "{reply}");
+    for id in ["order", "queued", "called", "mixed"] {
         let state = format!("LEDGER.GET wallet {id}");
         expect_parts(&mut client, &[(&state, "state refused")]);
     }

@@ -93,6 +93,37 @@ fn run(client: &mut Client, lines: &[&str]) {
 }
 
 #[test]
+fn a_replica_gets_the_changes_of_a_ledger_as_ordinary_commands() {
+    let mut host = Host::new("true");
+    let mut client = host.start(&[]);
+    run(&mut client, &["LEDGER.OPEN w a EUR"]);
+    let mut replica = Replica::attach(&host, &["capa eof"]);
+    replica.snapshot();
+    // The second call is refused, rolled back, and recorded again.
+    let lines = [
+        "LEDGER.OPEN w b EUR",
+        "MULTI",
+        "SET k v",
+        "LEDGER.TRANSFER w t a b 1",
+        "EXEC",
+        "SET end 1",
+    ];
+    run(&mut client, &lines);
+    let writes = replica.writes();
+    let starts = writes
+        .iter()
+        .map(|it| Vec::from_iter(it.split(' ').take(2)).join(" "));
+    let wanted = [
+        "XADD hf-ledger:{w}:journal",
+        "HSET hf-ledger:{w}:accounts",
+        "SET w",
+        "HSET hf-ledger:{w}:ids",
+        "SET w",
+    ];
+    assert_eq!(Vec::from_iter(starts), wanted);
+}
+
+#[test]
 fn a_replica_gets_newer_stream_commands_as_old_ones() {
     let mut host = Host::new("true");
     let mut client = host.start(&LOSSY);

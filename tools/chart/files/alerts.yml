@@ -137,6 +137,13 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has found a damaged file"
           description: "The server log names it. Replace the disk: docs/server.md#the-background-check."
+      - alert: HoldfastLedgerBroken
+        expr: holdfast_ledgers_broken > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} has a broken ledger"
+          description: "Its payments fail. An ALARM in the server log names it: docs/ledger.md#broken."
       - alert: HoldfastHistorySuspended
         expr: holdfast_history_state{state=~"no-space|too-large"} == 1
         for: 10m

@@ -11,6 +11,7 @@ use crate::args::Args;
 use crate::error::{ChangesError, CommandError};
 use crate::hashing::hash_slot;
 use crate::keyspace::DatabaseIndex;
+use crate::ledger::{KEY_PREFIX, owner_of};
 use crate::number::parse_i64;
 
 /// All rules, ordered by database and name. Clones share them.
@@ -200,8 +201,11 @@ impl Rule {
         self.values.name()
     }
 
+    /// Of a ledger it covers only the key with its name, unless a prefix asks for the others.
     pub(super) fn covers(&self, database: DatabaseIndex, key: &[u8]) -> bool {
-        self.database == database && self.prefixes.iter().any(|prefix| key.starts_with(prefix))
+        let is_meant = |prefix: &[u8]| prefix.starts_with(KEY_PREFIX) || owner_of(key).is_none();
+        let mut prefixes = self.prefixes.iter();
+        self.database == database && prefixes.any(|it| key.starts_with(it) && is_meant(it))
     }
 
     /// Whether a key is its stream.

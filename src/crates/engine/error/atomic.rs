@@ -15,6 +15,10 @@ pub enum AtomicError {
     #[error("ERR '{0}' cannot be rolled back, so it is not allowed with ATOMIC or ASSERT")]
     Irreversible(&'static str),
     #[error(
+        "ERR '{0}' cannot be rolled back, so it is not allowed in a transaction that changes a ledger and other keys"
+    )]
+    IrreversibleBesidePayment(&'static str),
+    #[error(
         "ERR the commands of this transaction allocate more memory than holdfast-script-growth-max allows"
     )]
     GrownTooMuch,

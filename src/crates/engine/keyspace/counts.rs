@@ -8,7 +8,7 @@ pub const SLOTS: usize = 16_384;
 /// The base-2 logarithm of the slots per counter at each level, coarsest first.
 const LEVEL_BITS: [u32; 3] = [9, 4, 0];
 
-/// Counts by slot with fast prefix sums.
+/// Counts by slot and by group of slots.
 #[derive(Debug)]
 pub(super) struct SlotCounts {
     levels: [Box<[u32]>; LEVEL_BITS.len()],
@@ -78,41 +78,30 @@ impl SlotCounts {
         u16::try_from(slot).ok()
     }
 
-    /// The first slot that holds more keys than in `part`, which counts some of the same keys.
-    pub(super) fn first_with_more_than(&self, part: &Self) -> Option<u16> {
-        let mut slot = 0;
-        for ((all, some), bits) in self.levels.iter().zip(&part.levels).zip(LEVEL_BITS) {
-            while all.get(slot >> bits)? == some.get(slot >> bits)? {
-                slot += 1 << bits;
-            }
-        }
-        u16::try_from(slot).ok()
+    pub(super) fn of(&self, slot: u16) -> u32 {
+        self.levels[LEVEL_BITS.len() - 1][usize::from(slot)]
     }
 
-    /// How many keys the slots before this one hold.
-    pub(super) fn before(&self, slot: u16) -> usize {
-        let end = usize::from(slot).min(SLOTS);
-        let (mut counted_end, mut sum) = (0, 0);
-        for (counts, bits) in self.levels.iter().zip(LEVEL_BITS) {
-            let whole = &counts[counted_end >> bits..end >> bits];
-            sum += whole.iter().map(|&count| count as usize).sum::<usize>();
-            counted_end = end >> bits << bits;
-        }
-        sum
-    }
-
-    /// The first slot from `slot` on that holds a key.
-    pub(super) fn next_occupied(&self, slot: u16) -> Option<u16> {
-        // Each step passes the largest empty group that the slot is in.
+    /// The first slot from `slot` on that holds more keys than in all `parts`. Each counts others of its keys.
+    pub(super) fn next_with_more_than(&self, parts: &[&Self], slot: u16) -> Option<u16> {
+        // Each step passes the largest group without such a slot that the slot is in.
         let mut at = usize::from(slot);
         while at < SLOTS {
-            let mut levels = self.levels.iter().zip(LEVEL_BITS);
-            match levels.find(|(counts, bits)| counts[at >> bits] == 0) {
+            let has_none = |&(level, bits): &(usize, u32)| {
+                let count = |it: &&Self| it.levels[level][at >> bits];
+                count(&self) <= parts.iter().map(count).sum::<u32>()
+            };
+            match LEVEL_BITS.into_iter().enumerate().find(has_none) {
                 Some((_, bits)) => at = ((at >> bits) + 1) << bits,
                 None => return u16::try_from(at).ok(),
             }
         }
         None
+    }
+
+    /// The first slot from `slot` on that holds a key.
+    pub(super) fn next_occupied(&self, slot: u16) -> Option<u16> {
+        self.next_with_more_than(&[], slot)
     }
 }
 
@@ -128,10 +117,13 @@ mod tests {
             for _ in 0..added_count {
                 counts.increase(random.index(SLOTS) as u16);
             }
-            for slot in 0..=SLOTS as u16 {
-                let want = counts.slot_of_nth(counts.before(slot));
+            let mut before_count = 0;
+            for slot in 0..SLOTS as u16 {
+                let want = counts.slot_of_nth(before_count);
                 assert_eq!(counts.next_occupied(slot), want, "{added_count} {slot}");
+                before_count += counts.of(slot) as usize;
             }
+            assert_eq!(counts.next_occupied(SLOTS as u16), None);
         }
     }
 
@@ -147,6 +139,5 @@ mod tests {
         assert_eq!(counts.next_occupied(6), Some(7));
         counts.decrease(7);
         assert_eq!(counts.next_occupied(6), Some(16_383));
-        assert_eq!(counts.before(16_383), 4);
     }
 }

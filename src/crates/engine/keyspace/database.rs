@@ -17,7 +17,7 @@ use super::series_index::SeriesIndex;
 use super::{Key, KeyHash};
 use crate::hashing::{HashSeed, hash_slot};
 use crate::ledger::head::Due;
-use crate::slots::LAST_SLOT;
+use crate::ledger::owner_of;
 use crate::table::Table;
 use crate::value::ValueRef;
 use crate::values::hash::HashValue;
@@ -201,9 +201,10 @@ impl Database {
         slot.insert_paced(place.hash, entry, place.slot, Entry::warm_key, rehash)
     }
 
-    /// Adds a time series to the label index, or a head to the index of ledgers.
+    /// Adds a new key to the label index, or to the index of ledgers.
     #[inline]
     fn note_contents(&mut self, entry: &Entry) {
+        self.ledgers.note_key(entry.key());
         match entry.value() {
             ValueRef::TimeSeries(series) => self.series.note(entry.key(), &series.labels),
             value if let Some(due) = Due::of(value) => self.ledgers.note(entry.key(), due),
@@ -229,8 +230,8 @@ impl Database {
 
     /// Removes and returns all keys of a hash slot.
     pub(super) fn take_slot(&mut self, slot: u16) -> Table<Entry> {
-        let table = self.take_table(slot);
-        for entry in table.iter().filter(|it| is_indexed(it)) {
+        let (table, has_ledger) = (self.take_table(slot), self.ledgers.has_keys_in(slot));
+        for entry in table.iter().filter(|it| has_ledger || is_indexed(it)) {
             let key = self.key_of(slot, entry);
             if let Some(deadline) = entry.expires_at_ms() {
                 self.remove_deadline(deadline, key.place);
@@ -349,6 +350,9 @@ impl Database {
 
     /// Removes a value from the index of field expiry times, of labels or of ledgers.
     fn forget(&mut self, key: Key<'_>, value: ValueRef<'_>) {
+        if self.ledgers.has_keys_in(key.place.slot) {
+            self.ledgers.forget_key(key.bytes);
+        }
         match value {
             ValueRef::Hash(hash) => {
                 if let Some(at_ms) = hash.noted_ms() {
@@ -359,7 +363,6 @@ impl Database {
             ValueRef::TimeSeries(_) => {
                 self.series.forget(key.bytes);
             }
-            _ if Due::of(value).is_some() => self.ledgers.forget(key.bytes),
             _ => {}
         }
     }
@@ -493,15 +496,19 @@ impl Database {
         if self.len() == self.volatile_len() {
             return self.entry_of(*self.deadlines.last().max(self.record_deadlines.last())?);
         }
-        self.next_persistent(|_| true)
+        self.next_persistent(None, |_| true)
     }
 
     /// A key without an expiry time. The search continues where the last one ended, so removing
-    /// all such keys of a slot takes one pass over it.
-    pub(super) fn next_persistent(&self, is_wanted: impl Fn(&Entry) -> bool) -> Option<&Entry> {
-        let persistent_before = |slot| self.counts.before(slot) - self.volatile.before(slot);
-        (self.counts.first_with_more_than(&self.volatile)?..=LAST_SLOT)
-            .filter(|&slot| persistent_before(slot + 1) > persistent_before(slot))
+    /// all such keys of a slot takes one pass over it. It skips slots that have only `unwanted` ones.
+    pub(super) fn next_persistent(
+        &self,
+        unwanted: Option<&SlotCounts>,
+        is_wanted: impl Fn(&Entry) -> bool,
+    ) -> Option<&Entry> {
+        let skipped = Vec::from_iter(unwanted.into_iter().chain([&self.volatile]));
+        let next = |slot| self.counts.next_with_more_than(&skipped, slot);
+        std::iter::successors(next(0), |slot| next(slot + 1))
             .find_map(|slot| self.next_persistent_in(slot, &is_wanted))
     }
 
@@ -707,6 +714,7 @@ fn is_indexed(entry: &Entry) -> bool {
     entry.expires_at_ms().or_else(|| noted_ms(entry)).is_some()
         || matches!(entry.value(), ValueRef::TimeSeries(_))
         || Due::of(entry.value()).is_some()
+        || owner_of(entry.key()).is_some()
 }
 
 /// A key's SCAN position. A scan that reaches it has visited all lower positions.

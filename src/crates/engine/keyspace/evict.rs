@@ -8,11 +8,11 @@
 //! No policy evicts a ONCE record, because a retry would then run its command again. Nor is the
 //! stream of a change rule evicted, or a key of a ledger.
 
+use super::counts::SlotCounts;
 use super::{DatabaseIndex, Entry, EvictionPolicy, Keyspace};
 use crate::changes::Op;
 use crate::effects::Effects;
-use crate::ledger::KEY_PREFIX;
-use crate::ledger::head::Due;
+use crate::ledger::owner_of;
 use crate::notify::NotifyClasses;
 
 /// The capacity of the eviction pool.
@@ -124,7 +124,11 @@ impl Keyspace {
             self.volatile_len(database)
         } else {
             let streams = self.change_rules.streams().filter(|it| it.0 == database);
-            self.len(database).saturating_sub(streams.count())
+            let of_ledgers = self.database(database).ledgers.key_counts();
+            let spared_count = streams.count() + of_ledgers.map_or(0, SlotCounts::total);
+            // A key of a ledger is not spared if it has a TTL.
+            let others_count = self.len(database).saturating_sub(spared_count);
+            others_count.max(self.volatile_len(database))
         };
         keys_count.saturating_sub(self.database(database).records_len())
     }
@@ -141,14 +145,15 @@ impl Keyspace {
             .find(|entry| !entry.is_once_record() && may_go(entry))
             .or_else(|| keys.first_ordinary_to_expire())
             // Under a volatile policy, the count above guarantees a key with an expiry time.
-            .or_else(|| keys.next_persistent(may_go))
+            .or_else(|| keys.next_persistent(keys.ledgers.key_counts(), may_go))
     }
 
     /// Whether it is a change stream, or a key of a ledger to which nobody has given a TTL.
     fn is_spared(&self, database: DatabaseIndex, entry: &Entry) -> bool {
-        let is_of_ledger = entry.key().starts_with(KEY_PREFIX) || Due::of(entry.value()).is_some();
+        let key = entry.key();
+        let is_of_ledger = owner_of(key).is_some() || self.is_listed_as_ledger(database, key);
         is_of_ledger && entry.expires_at_ms().is_none()
-            || self.change_rules.is_stream(database, entry.key())
+            || self.change_rules.is_stream(database, key)
     }
 
     fn draw_any(&self, database: DatabaseIndex, policy: EvictionPolicy) -> Option<&Entry> {

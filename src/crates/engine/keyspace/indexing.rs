@@ -234,7 +234,7 @@ impl Keyspace {
         let bytes_before = meter(index);
         index.build_position = database.scan_within(from, &mut budget_for(count), &mut |entry| {
             let bytes = entry.key();
-            if !index.definition.schema().covers(bytes) {
+            if !index.definition.covers(bytes) {
                 return 0;
             }
             let place = place_of(self.seed, bytes);

@@ -1,5 +1,5 @@
 //! The ledgers of one database, by name and by the times at which they need upkeep. Every node derives it
-//! from the heads, whenever one is stored.
+//! from the heads, whenever one is stored. It also counts their other keys.
 //!
 //! It may also list a head that was overwritten by another value.
 
@@ -7,9 +7,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 use std::sync::Arc;
 
+use super::counts::SlotCounts;
 use super::{DatabaseIndex, Keyspace};
-use crate::ledger::LEVEL;
+use crate::hashing::hash_slot;
 use crate::ledger::head::Due;
+use crate::ledger::{KEY_PREFIX, LEVEL, owner_of};
 
 /// How long a ledger waits after its upkeep was not possible.
 const RETRY_MS: i64 = 200;
@@ -22,11 +24,62 @@ pub(super) struct LedgerIndex {
     by_name: BTreeMap<Arc<[u8]>, Times>,
     /// One for each of the [`Times`].
     queues: [BTreeSet<(i64, Arc<[u8]>)>; 3],
+    /// The ledgers that have a key other than a head.
+    owners: BTreeMap<Box<[u8]>, Owner>,
+    /// The listed heads and those other keys. Most databases never have one.
+    key_counts: Option<SlotCounts>,
+}
+
+#[derive(Debug, Default)]
+struct Owner {
+    keys_count: usize,
+    /// What a call on this node has found wrong inside one of the keys. It ends with them.
+    damage: Option<String>,
 }
 
 impl LedgerIndex {
     pub(super) fn note(&mut self, name: &[u8], due: Due) {
-        self.list(name, times_of(due));
+        if owner_of(name).is_none() {
+            self.list(name, times_of(due));
+        }
+    }
+
+    /// Counts a new key, if it is of a ledger and not its head.
+    #[inline]
+    pub(super) fn note_key(&mut self, key: &[u8]) {
+        if key.starts_with(KEY_PREFIX)
+            && let Some(name) = owner_of(key)
+        {
+            self.owners.entry(name.into()).or_default().keys_count += 1;
+            self.key_counts_mut().increase(hash_slot(key));
+        }
+    }
+
+    /// Notes that any key was removed.
+    pub(super) fn forget_key(&mut self, key: &[u8]) {
+        let Some(name) = owner_of(key) else {
+            return self.forget(key);
+        };
+        if let Some(owner) = self.owners.get_mut(name) {
+            owner.keys_count -= 1;
+            if owner.keys_count == 0 {
+                self.owners.remove(name);
+            }
+            self.key_counts_mut().decrease(hash_slot(key));
+        }
+    }
+
+    pub(super) const fn key_counts(&self) -> Option<&SlotCounts> {
+        self.key_counts.as_ref()
+    }
+
+    fn key_counts_mut(&mut self) -> &mut SlotCounts {
+        self.key_counts.get_or_insert_default()
+    }
+
+    #[inline]
+    pub(super) fn has_keys_in(&self, slot: u16) -> bool {
+        self.key_counts().is_some_and(|it| it.of(slot) > 0)
     }
 
     /// Lists a ledger under these times only.
@@ -43,17 +96,30 @@ impl LedgerIndex {
             }
             queue.extend(due_ms.map(|ms| (ms, Arc::clone(&name))));
         }
-        self.by_name.insert(name, times);
+        if self.by_name.insert(Arc::clone(&name), times).is_none() {
+            self.key_counts_mut().increase(hash_slot(&name));
+        }
     }
 
-    pub(super) fn forget(&mut self, name: &[u8]) {
-        self.list(name, Times::default());
-        self.by_name.remove(name);
+    fn forget(&mut self, name: &[u8]) {
+        if self.by_name.contains_key(name) {
+            self.list(name, Times::default());
+            self.by_name.remove(name);
+            self.key_counts_mut().decrease(hash_slot(name));
+        }
     }
 
-    pub(super) fn merge(&mut self, other: Self) {
-        for (name, times) in other.by_name {
-            self.list(&name, times);
+    /// Adds the index of other keys.
+    pub(super) fn merge(&mut self, mut other: Self) {
+        self.by_name.append(&mut other.by_name);
+        for (own, theirs) in self.queues.iter_mut().zip(&mut other.queues) {
+            own.append(theirs);
+        }
+        for (name, owner) in other.owners {
+            self.owners.entry(name).or_default().keys_count += owner.keys_count;
+        }
+        if let Some(counts) = &other.key_counts {
+            self.key_counts_mut().add(counts);
         }
     }
 }
@@ -75,7 +141,7 @@ impl Keyspace {
         database.is_some_and(|it| it.ledgers.by_name.contains_key(key))
     }
 
-    /// The keys after `after` that may be the head of a ledger, in order.
+    /// The names after `after` for which a key other than a head exists, in order.
     pub fn ledger_names(
         &self,
         database: DatabaseIndex,
@@ -85,9 +151,21 @@ impl Keyspace {
         let names = self
             .database(database)
             .ledgers
-            .by_name
+            .owners
             .range::<[u8], _>(later);
         names.map(|it| &**it.0)
+    }
+
+    /// Remembers on this node what a call has found wrong with a ledger, until its keys are removed.
+    pub fn note_ledger_damage(&mut self, database: DatabaseIndex, name: &[u8], problem: &str) {
+        if let Some(owner) = self.database_mut(database).ledgers.owners.get_mut(name) {
+            owner.damage = Some(problem.to_owned());
+        }
+    }
+
+    pub(crate) fn noted_ledger_damage(&self, database: DatabaseIndex, name: &[u8]) -> Option<&str> {
+        let owner = self.database(database).ledgers.owners.get(name)?;
+        owner.damage.as_deref()
     }
 
     /// Whether a hold of a ledger may expire.

@@ -89,9 +89,6 @@ impl Keyspace {
     /// flagged [`crate::command::Flags::IRREVERSIBLE`] may run.
     pub fn open_undo_log(&mut self) {
         self.pending_changes.set_savepoint();
-        if self.undo_log.is_none() {
-            self.ledger_refusals.clear();
-        }
         self.undo_log = Some(Box::new(UndoLog {
             records: Vec::new(),
             whole: HashTable::new(),

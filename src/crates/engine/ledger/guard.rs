@@ -78,10 +78,30 @@ pub fn check_slots(
     database: DatabaseIndex,
     slots: RangeInclusive<u16>,
 ) -> Result<(), CommandError> {
-    let names = keyspace.ledger_names(database, b"");
-    let mut names = names.filter(|name| slots.contains(&hash_slot(name)));
-    let ledger = names.find_map(|name| protector_of(keyspace, database, name));
+    let ledger = ledgers(keyspace, database).find(|name| slots.contains(&hash_slot(name)));
     ledger.map_or(Ok(()), |it| Err(refusal(keyspace, it)))
+}
+
+/// Checks that a key may be written by a command that does not name it as one.
+///
+/// # Errors
+/// It is reserved for a ledger. The reply then depends on all batches so far.
+pub fn check_key(
+    keyspace: &Keyspace,
+    database: DatabaseIndex,
+    key: &[u8],
+) -> Result<(), CommandError> {
+    protector_of(keyspace, database, key).map_or(Ok(()), |it| Err(refusal(keyspace, it)))
+}
+
+/// The names of the guarded ledgers of a database, also of those that have lost their head.
+pub fn ledgers(keyspace: &Keyspace, database: DatabaseIndex) -> impl Iterator<Item = &[u8]> {
+    let names = keyspace.ledger_names(database, b"");
+    let names = names.take_while(move |_| keyspace.format_level() >= LEVEL);
+    names.filter(move |name| {
+        protector_of(keyspace, database, name).is_some()
+            || super::damage(keyspace, database, name).is_some()
+    })
 }
 
 /// The name of the ledger for which a key is reserved. Those with the prefix are reserved even before it exists.
@@ -150,8 +170,10 @@ fn is_archived(journal: &StreamValue, bound: Bound) -> bool {
     }
 }
 
+/// The error for a change of this ledger. The reply then depends on all batches so far.
 #[cold]
-fn refusal(keyspace: &Keyspace, ledger: &[u8]) -> CommandError {
+#[must_use]
+pub fn refusal(keyspace: &Keyspace, ledger: &[u8]) -> CommandError {
     keyspace.observe_all();
     LedgerError::Protected(ledger.escape_ascii().to_string()).into()
 }

@@ -1,5 +1,5 @@
 //! Keeps refusals through a rollback. Whoever has seen `REFUSED` has a final no, so its record is stored
-//! again after the undo log has taken it back.
+//! again after a rollback has taken it back.
 
 use holdfast_resp::{Protocol, Reply};
 
@@ -11,14 +11,30 @@ use crate::args::Args;
 use crate::context::{Caller, WriteContext};
 use crate::error::{CommandError, LedgerError, Reason};
 use crate::execute::{Engine, Handler};
-use crate::keyspace::DatabaseIndex;
+use crate::keyspace::{DatabaseIndex, Keyspace};
 
-/// A refusal since the outermost undo log was opened.
+/// A refusal since [`begin`].
 #[derive(Debug)]
 pub(crate) struct Refusal {
     database: DatabaseIndex,
     /// The ledger, the id, and the encoded record that it gets if it has none.
     words: [Vec<u8>; 3],
+}
+
+/// Starts to note refusals, for a transaction or script that may be rolled back.
+pub fn begin(keyspace: &mut Keyspace) {
+    keyspace.ledger_refusals = Some(Vec::new());
+}
+
+/// Forgets them.
+pub fn end(keyspace: &mut Keyspace) {
+    keyspace.ledger_refusals = None;
+}
+
+/// How many were noted.
+#[must_use]
+pub fn count(keyspace: &Keyspace) -> usize {
+    keyspace.ledger_refusals.as_ref().map_or(0, Vec::len)
 }
 
 /// Notes the outcome of a call if it is a refusal that a rollback may take back. A capture has no `booking`.
@@ -31,9 +47,9 @@ pub(crate) fn note<T>(
     let &Err(LedgerError::Refused(reason, leg)) = result else {
         return;
     };
-    if !context.keyspace.has_undo_log() {
+    let Some(refusals) = &mut context.keyspace.ledger_refusals else {
         return;
-    }
+    };
     let mut record = Writer::default();
     match booking
         .filter(|_| reason != Reason::Voided)
@@ -42,28 +58,26 @@ pub(crate) fn note<T>(
         Some(call) => Record::Refused { call, reason, leg }.write(&mut record),
         None => Record::Voided.write(&mut record),
     }
-    context.keyspace.ledger_refusals.push(Refusal {
+    refusals.push(Refusal {
         database: context.database,
         words: [name.to_vec(), id.to_vec(), record.0],
     });
 }
 
-/// Call it after a rollback. Returns whether each refusal has a record now. It has none if the rollback has
-/// taken back its ledger, and then no reply may say `REFUSED`.
-pub fn keep(engine: &mut Engine<'_>) -> bool {
-    let refusals = std::mem::take(&mut engine.keyspace.ledger_refusals);
+/// Call it after a rollback, with the [`count`] from before what was taken back. Returns whether each later refusal
+/// has a record now. It has none if the rollback has taken back its ledger, and then no reply may say `REFUSED`.
+pub fn keep(engine: &mut Engine<'_>, earlier_count: usize) -> bool {
+    let refusals = engine.keyspace.ledger_refusals.take();
     let (handler, reply) = (Handler::Write(record), &mut Reply::new(Protocol::Resp2));
     let mut are_all_kept = true;
-    for Refusal { database, words } in &refusals {
+    for Refusal { database, words } in refusals.iter().flat_map(|it| &it[earlier_count..]) {
         let words = words.each_ref().map(Vec::as_slice);
         let outcome = engine.execute(handler, &words, 0, *database, Caller::default(), reply);
         engine.keyspace.observed.depend_on(outcome.need);
         are_all_kept &= outcome.error.is_none();
     }
     // An outer rollback may take them back again.
-    if engine.keyspace.has_undo_log() {
-        engine.keyspace.ledger_refusals = refusals;
-    }
+    engine.keyspace.ledger_refusals = refusals;
     are_all_kept
 }
 

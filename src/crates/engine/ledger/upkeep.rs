@@ -53,11 +53,17 @@ pub fn damage(keyspace: &Keyspace, database: DatabaseIndex, name: &[u8]) -> Opti
         caller: Caller::default(),
     };
     let verify = |books: Books<'_>| books.head.tables().try_for_each(|it| books.verify(it));
-    match Books::open_or_new(&context, name).and_then(verify) {
+    let verified = Books::open_or_new(&context, name).and_then(verify);
+    // No command is running, so the next one would remove what has expired.
+    drop(keyspace.observed.take_unseen());
+    drop(keyspace.observed.take_due_fields());
+    match verified {
         Err(LedgerError::Broken(problem)) if guard::has_parts(keyspace, database, name) => {
             Some(problem)
         }
-        _ => None,
+        _ => keyspace
+            .noted_ledger_damage(database, name.bytes)
+            .map(str::to_owned),
     }
 }
 

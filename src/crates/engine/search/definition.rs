@@ -6,6 +6,7 @@ use bytes::BytesMut;
 use holdfast_search::{FieldKind, KeyType, Schema, SearchError};
 
 use crate::error::{CommandError, JsonError};
+use crate::ledger;
 use crate::values::json::{Budget, Limits, Path};
 
 /// The auxiliary field of a snapshot that holds one definition.
@@ -108,6 +109,11 @@ impl Definition {
     #[must_use]
     pub fn name(&self) -> &[u8] {
         &self.0.words[0]
+    }
+
+    /// Whether a key of this name may be a document. The tables of a ledger are none.
+    pub(crate) fn covers(&self, key: &[u8]) -> bool {
+        self.schema().covers(key) && ledger::owner_of(key).is_none()
     }
 
     /// The prefixes of its keys.

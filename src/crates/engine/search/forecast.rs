@@ -104,7 +104,7 @@ fn is_sample(index: &Maintained, bytes_max: usize) -> bool {
 fn can_fit(keyspace: &Keyspace, index: &Maintained, memory: Memory) -> bool {
     let (mut covered_bytes, mut lasting_bytes) = (0, 0);
     let drawn = (0..DRAWS_COUNT).filter_map(|_| keyspace.random_entry(DATABASE));
-    for entry in drawn.filter(|it| index.definition.schema().covers(it.key())) {
+    for entry in drawn.filter(|it| index.definition.covers(it.key())) {
         let bytes = entry.budget_bytes();
         covered_bytes += bytes;
         lasting_bytes += bytes * usize::from(entry.expires_at_ms().is_none());

@@ -100,9 +100,7 @@ impl Maintained {
     /// Whether a change of this key concerns the index. Before its build starts none does, so a
     /// replay that nobody searches, such as the doctor's, indexes nothing.
     pub(crate) fn follows(&self, key: &[u8]) -> bool {
-        self.build_position != Some(0)
-            && !self.build.has_failed()
-            && self.definition.schema().covers(key)
+        self.build_position != Some(0) && !self.build.has_failed() && self.definition.covers(key)
     }
 
     /// Indexes a key as it is stored.

@@ -95,6 +95,10 @@ function problems({ not_ready: notReady, report, history_forecast: forecast, bac
   if (report.write_refusal) {
     found.push(["bad", "Writes are refused.", report.write_refusal]);
   }
+  const broken = report.data.broken_ledgers_count;
+  if (broken > 0) {
+    found.push(["bad", `${counted(broken, "ledger")} ${broken === 1 ? "is" : "are"} broken.`, "Payments fail. An ALARM in the server log has the name and the cause."]);
+  }
   if (options.differing.length > 0) {
     found.push(["warn", "The nodes differ in their options.", `Give them the same ${options.differing.join(", ")}.`]);
   }

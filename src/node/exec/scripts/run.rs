@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 use holdfast_config::Config;
 use holdfast_engine::command::Flags;
 use holdfast_engine::error::{AtomicError, ClusterError};
+use holdfast_engine::ledger::refusals;
 use holdfast_engine::scripts::{Header, HeaderError};
 use holdfast_engine::{Caller, CommandError};
 use holdfast_lua::{Invocation, Job, Kind, Outcome, Request, Vm};
@@ -16,8 +17,8 @@ use smallvec::SmallVec;
 use super::suspended::{self, Suspended};
 use crate::client::acl::log::DenialContext;
 use crate::client::refusal::{MemoryLimit, PRIMARY_DOWN};
-use crate::client::registry::{Found, Registered, Registry};
-use crate::client::session::{Session, SessionId};
+use crate::client::registry::{Found, Registered};
+use crate::client::session::{Session, SessionId, Writes};
 use crate::node::access::users;
 use crate::node::admission;
 use crate::node::admission::log_space::{self, NO_ROOM, SMALL_WRITE_BYTES};
@@ -25,7 +26,7 @@ use crate::node::cluster::topology;
 use crate::node::core::Core;
 use crate::node::core::execution::Execution;
 use crate::node::exec::atomic::{self, Scope};
-use crate::node::exec::{blocking, call, limits, once};
+use crate::node::exec::{blocking, call, limits, once, payments};
 use crate::node::push::tracking;
 use crate::node::routing::busy;
 use crate::node::sharding;
@@ -38,6 +39,10 @@ const GROWN_TOO_MUCH: &str =
     "ERR the commands of this script allocate more memory than holdfast-script-growth-max allows";
 const CAUGHT_LIMIT: &str =
     "ERR this script has caught the error of a limit that Redis lacks, and was rolled back";
+const CAUGHT_PAYMENT: &str =
+    "; a script that also writes other keys cannot catch this, and was rolled back";
+/// How the names of the ledger's commands begin.
+const LEDGER_COMMAND: &[u8] = b"LEDGER.";
 const OTHER_MEANING: &str = "ERR this command may have had another result at the import's source";
 /// Arguments that fit on the stack.
 const ARGUMENTS_INLINE: usize = 16;
@@ -52,6 +57,8 @@ pub(crate) struct ScriptFlags {
     allow_stale: bool,
     no_cluster: bool,
     allow_cross_slot_keys: bool,
+    /// Its source seems to have a command of the ledger.
+    pub(super) mentions_ledger: bool,
 }
 
 impl ScriptFlags {
@@ -60,14 +67,15 @@ impl ScriptFlags {
     /// # Errors
     /// The shebang is malformed or has an unknown flag.
     pub(crate) fn of_script(body: &[u8]) -> Result<Self, HeaderError> {
-        let Some(header) = Header::read_script(body)? else {
-            return Ok(Self {
-                is_plain: true,
-                ..Self::default()
-            });
-        };
-        let names = header.flags.unwrap_or_default();
-        Self::read(&names).map_err(HeaderError::ScriptFlag)
+        let header = Header::read_script(body)?;
+        let is_plain = header.is_none();
+        let names = header.and_then(|it| it.flags).unwrap_or_default();
+        let mut words = body.windows(LEDGER_COMMAND.len());
+        Ok(Self {
+            is_plain,
+            mentions_ledger: words.any(|it| it.eq_ignore_ascii_case(LEDGER_COMMAND)),
+            ..Self::read(&names).map_err(HeaderError::ScriptFlag)?
+        })
     }
 
     /// Parses flag names. The error is the first unknown one.
@@ -121,8 +129,12 @@ pub(crate) struct Running {
     has_acted: bool,
     /// Whether a command has had an effect, or has published a message.
     has_changed: bool,
-    /// Whether it has reached a limit before, and so takes a savepoint.
+    /// Whether it takes a savepoint, because it has reached a limit before or may change a ledger.
     is_suspect: bool,
+    /// Whether it has declared a ledger, or called a write to one. Any failure rolls it back then.
+    pays: bool,
+    /// How many refusals its transaction had met before it.
+    earlier_refusals_count: usize,
     pub(crate) started: Instant,
     is_read_only: bool,
     /// The memory limit that it has reached and must obey until its first write.
@@ -187,6 +199,12 @@ pub(crate) fn start(
         tracking::declare_keys(core, options, start.command);
     }
     limits::begin(core, Scope::Script);
+    let is_read_only = start.is_read_only || start.flags.no_writes;
+    let pays = !is_read_only
+        && payments::declares_ledger(core, session.database, start.command)
+        && payments::note(core, Writes::LEDGER);
+    let may_pay =
+        start.flags.mentions_ledger && core.group.keyspace().may_have_ledgers(session.database);
     let mut running = Running {
         kind: start.kind,
         caller: session.id,
@@ -195,9 +213,11 @@ pub(crate) fn start(
         wrote: false,
         has_acted: false,
         has_changed: false,
-        is_suspect: core.execution.limits().is_suspect(start.name),
+        is_suspect: may_pay || core.execution.limits().is_suspect(start.name),
+        pays,
+        earlier_refusals_count: refusals::count(core.group.keyspace()),
         started: core.execution.command_began(),
-        is_read_only: start.is_read_only || start.flags.no_writes,
+        is_read_only,
         memory_limit,
         effects_bytes_before: core.group.open_batch_bytes(),
         grown_bytes: 0,
@@ -285,17 +305,33 @@ pub(super) fn finish(
     vm: &Vm,
     outcome: Outcome,
 ) -> Result<(), CommandError> {
+    let payments = core.execution.payments();
+    let is_mixed = running.pays && payments.are_mixed();
+    let outcome = match (outcome, payments.error()) {
+        (Outcome::Done, Some(caught)) if is_mixed => Outcome::Failed {
+            text: [caught, CAUGHT_PAYMENT].concat(),
+            counted: true,
+        },
+        (outcome, _) => outcome,
+    };
     let has_failed = matches!(outcome, Outcome::Failed { .. });
-    let result = if running.disk == DiskGuard::Overflowed {
-        roll_back_at_limit(core, running, vm);
+    let mut result = if running.disk == DiskGuard::Overflowed {
+        roll_back_all(core, running, vm);
         Err(error(Outcome::failed(NO_ROOM)))
     } else if vm.has_reached_limit() && (has_failed || running.wrote) {
-        roll_back_at_limit(core, running, vm);
+        roll_back_all(core, running, vm);
         Err(error(if has_failed {
             outcome
         } else {
             Outcome::failed(CAUGHT_LIMIT)
         }))
+    } else if has_failed && running.pays {
+        if is_mixed || running.wrote && !core.execution.can_roll_back() {
+            roll_back_all(core, running, vm);
+        } else {
+            roll_back_own_block(core);
+        }
+        Err(error(outcome))
     } else {
         core.execution.scripts_mut().last_kept_changes =
             running.has_changed && !running.is_atomic(&core.execution);
@@ -309,21 +345,28 @@ pub(super) fn finish(
             Ok(())
         }
     };
+    if let (Err(CommandError::Script { text, .. }), true) = (&mut result, running.pays) {
+        *text = payments::keep_refusals(core, running.earlier_refusals_count, text).into();
+    }
     limits::end(core, Scope::Script);
     result
 }
 
 /// Takes back all that the script has done. In a transaction, that is then rolled back too.
-fn roll_back_at_limit(core: &mut Core, running: &Running, vm: &Vm) {
-    core.execution.scripts_mut().last_kept_changes = false;
+fn roll_back_all(core: &mut Core, running: &Running, vm: &Vm) {
     core.execution.limits_mut().note_reached();
     let has_savepoint = core.execution.outer_scope().is_some();
     limits::drop_held(core);
-    atomic::roll_back(core, Scope::TentativeScript);
-    atomic::roll_back(core, Scope::Script);
+    roll_back_own_block(core);
     if running.wrote && !has_savepoint {
         limits::roll_back(core, Scope::Script, &vm.script_name());
     }
+}
+
+fn roll_back_own_block(core: &mut Core) {
+    core.execution.scripts_mut().last_kept_changes = false;
+    atomic::roll_back(core, Scope::TentativeScript);
+    atomic::roll_back(core, Scope::Script);
 }
 
 /// Converts a failed outcome to a command error.
@@ -369,7 +412,7 @@ impl Running {
         execution.can_roll_back() && self.disk != DiskGuard::Tentative
     }
 
-    /// Whether it has a savepoint only because the disk is tight: its own, or its transaction's.
+    /// Whether it has a savepoint that it has not asked for: its own, or its transaction's.
     fn is_tentative(&self, execution: &Execution) -> bool {
         self.disk != DiskGuard::Overflowed
             && execution.outer_scope().is_some()
@@ -383,7 +426,12 @@ impl Running {
         let arguments = translate_renamed(core, &mut named);
         let mut reply = vm.command_reply();
         let registry = Rc::clone(core.execution.registry());
-        match self.admit(core, vm, &registry, arguments) {
+        let command = match registry.find(arguments) {
+            Found::Command(command) => Some(command),
+            Found::UnknownCommand | Found::UnknownSubcommand(_) => None,
+        };
+        let pays = command.is_some_and(|it| self.note_writes(core, vm, it));
+        match self.admit(core, vm, command, arguments) {
             Ok(command) => {
                 self.wrote |= command.has(Flags::WRITE);
                 let usage = &self.session.usage;
@@ -439,6 +487,22 @@ impl Running {
                 reply.error(&*text);
             }
         }
+        if pays && let Some(error) = reply.bytes_from(0).strip_prefix(b"-") {
+            core.execution.payments_mut().note_error(error);
+        }
+    }
+
+    /// Notes what a command would change, even if it is refused. Returns whether that is a ledger.
+    fn note_writes(&mut self, core: &mut Core, vm: &Vm, command: &Registered) -> bool {
+        if self.is_read_only || !payments::note(core, Writes::of(command)) {
+            return false;
+        }
+        if !self.pays && self.wrote && !core.execution.can_roll_back() {
+            // It is too late for a savepoint, but not in its next runs.
+            core.execution.limits_mut().suspect(&vm.script_name());
+        }
+        self.pays = true;
+        true
     }
 
     /// Checks a script's command, in Redis's order.
@@ -446,12 +510,10 @@ impl Running {
         &mut self,
         core: &mut Core,
         vm: &Vm,
-        registry: &'r Registry,
+        command: Option<&'r Registered>,
         arguments: &[&[u8]],
     ) -> Result<&'r Registered, Cow<'static, str>> {
-        let Found::Command(command) = registry.find(arguments) else {
-            return Err("ERR Unknown Redis command called from script".into());
-        };
+        let command = command.ok_or("ERR Unknown Redis command called from script")?;
         // The savepoint's copies count as growth.
         if self.is_tentative(&core.execution)
             && self.check_size(core, command, arguments) == Err(GROWN_TOO_MUCH)
@@ -577,7 +639,7 @@ impl Running {
         Ok(())
     }
 
-    /// Checks that the log has room for a command. On a tight disk, the first write opens a block.
+    /// Checks that the log has room for a command. The first write opens a block if one may be needed.
     fn check_disk(
         &mut self,
         core: &mut Core,
@@ -597,7 +659,7 @@ impl Running {
                 }
                 self.room_bytes = batch_bytes + SMALL_WRITE_BYTES;
             }
-            let needs_savepoint = self.is_suspect || log_space::is_tight(core);
+            let needs_savepoint = self.is_suspect || self.pays || log_space::is_tight(core);
             if !self.wrote && needs_savepoint && !core.execution.can_roll_back() {
                 atomic::begin(core, Scope::TentativeScript);
                 self.disk = DiskGuard::Tentative;

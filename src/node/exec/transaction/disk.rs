@@ -82,7 +82,7 @@ fn foreseen_bytes(core: &Core, session: &Session, lines: &[OwnedCommand]) -> usi
     deletion_bytes + entries.sum::<usize>() + unknown_bytes
 }
 
-fn commands<'a>(
+pub(super) fn commands<'a>(
     registry: &'a Registry,
     lines: &'a [OwnedCommand],
 ) -> impl Iterator<Item = (&'a Registered, Vec<&'a [u8]>)> {

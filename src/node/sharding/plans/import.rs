@@ -13,6 +13,7 @@ use holdfast_engine::changes::{self, Rule, Rules};
 use super::report::{self, Scope};
 use super::{all_ok, ask_each, number, refusal, text};
 use crate::node::core::{Core, Shared};
+use crate::node::exec::ledgers;
 use crate::node::jobs::queue::{ImportOptions, Job, Present, Resolved};
 use crate::node::sharding::link::Answer;
 use crate::node::sharding::{self, moves};
@@ -38,6 +39,9 @@ pub(crate) fn start_here(core: &mut Core, options: ImportOptions) -> Result<(), 
     if options.present == Present::Absent && core.group.keyspace().has_client_keys() {
         return Err(CommandError::ImportNotEmpty);
     }
+    if options.present == Present::Flushed {
+        ledgers::check_flush(core)?;
+    }
     if !core.jobs.queue_mut().begin(Job::Import(options)) {
         return Err(CommandError::TransferUnderway);
     }
@@ -54,12 +58,16 @@ pub(crate) fn is_for_all_shards(core: &Core) -> bool {
 /// Coordinates the import of `name`, and replies with each shard's counts.
 pub(crate) async fn run(shared: Shared, name: Vec<u8>, present: Present) -> Result<Answer, String> {
     let (_, reports) = report::gather(&shared, Scope::Brief).await?;
-    for report in reports.values() {
+    for (shard, report) in &reports {
         let report = report.as_ref().map_err(|error| format!("ERR {error}"))?;
         if report.is_active() {
             return Err("ERR slots are moving; try again when SHARD STATUS is stable".to_owned());
         } else if present == Present::Absent && report.keys_count > 0 {
             return Err(CommandError::ImportNotEmpty.to_string());
+        } else if present == Present::Flushed && report.has_ledger {
+            return Err(format!(
+                "ERR FLUSH would delete a ledger on shard {shard}; only LEDGER.DROP does that"
+            ));
         }
     }
     let shards: Vec<_> = reports.into_keys().collect();

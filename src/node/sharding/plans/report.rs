@@ -12,6 +12,7 @@ use holdfast_engine::slots::{LAST_SLOT, SlotMap, SlotRange};
 use serde::{Deserialize, Serialize};
 
 use crate::node::core::{Core, Shared};
+use crate::node::exec::ledgers;
 use crate::node::sharding::link::Answer;
 use crate::node::sharding::members::Description;
 use crate::node::sharding::{self, moves, ownerless, peers, strangers};
@@ -36,6 +37,8 @@ pub(crate) struct Report {
     /// It takes part in a move, or its plan waits for one to end.
     pub(crate) is_moving: bool,
     pub(crate) keys_count: u64,
+    /// Whether it has a ledger that no flush may delete.
+    pub(super) has_ledger: bool,
     /// The digests of its users and of its function libraries.
     pub(crate) users: u64,
     pub(crate) libraries: u64,
@@ -100,6 +103,7 @@ impl Report {
             state: record.map_or("active", |it| it.state.name()).to_owned(),
             is_moving: plans.is_moving || moves::is_busy(core),
             keys_count: keyspace.len(DatabaseIndex(0)) as u64,
+            has_ledger: ledgers::first_to_keep(core).is_some(),
             users: sharding::digest(users.iter().map(Vec::as_slice)),
             libraries: sharding::digest(libraries.map(|library| &*library.code)),
             settings: settings

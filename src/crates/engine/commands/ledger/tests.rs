@@ -252,13 +252,14 @@ fn a_refusal_outlives_a_rollback() {
     let mut roll_back = |lines: &[&str]| {
         let mark = harness.effects.mark();
         harness.keyspace.open_undo_log();
+        ledger::refusals::begin(&mut harness.keyspace);
         for line in lines {
             let line = format!("LEDGER.{line}");
             harness.execute_unreplicated(&line.split(' ').map(str::as_bytes).collect::<Vec<_>>());
         }
         harness.effects.truncate(mark);
         drop(harness.keyspace.undo());
-        let are_kept = ledger::refusals::keep(&mut harness.engine());
+        let are_kept = ledger::refusals::keep(&mut harness.engine(), 0);
         harness.follow();
         are_kept
     };

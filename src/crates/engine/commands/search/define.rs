@@ -11,7 +11,6 @@ use crate::context::WriteContext;
 use crate::control::{BUILD, INDEX};
 use crate::error::CommandError;
 use crate::execute::Handler;
-use crate::ledger::guard;
 use crate::notify::NotifyClasses;
 use crate::search::{Build, DATABASE, Definition};
 use crate::slots::SlotMap;
@@ -231,9 +230,7 @@ fn dropindex(
     context.log(&[INDEX, b"DROP", name]);
     for document in &documents {
         let key = context.key(document);
-        let is_of_ledger =
-            guard::protector_of(context.keyspace, context.database, document).is_some();
-        if !is_of_ledger && context.remove(key) {
+        if context.remove(key) {
             context.changed(key, NotifyClasses::GENERIC, "del");
             context.log(&[b"DEL", key.bytes]);
         }

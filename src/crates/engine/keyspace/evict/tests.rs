@@ -233,3 +233,20 @@ fn once_records_expire_in_order_with_other_keys() {
     }
     assert_eq!(harness.keyspace.volatile_len(DatabaseIndex(0)), 0);
 }
+
+#[test]
+fn eviction_knows_without_a_search_that_only_ledgers_are_left() {
+    let mut harness = Harness::new();
+    for number in 0..200 {
+        harness.run(&format!("LEDGER.OPEN tenant{number} cash EUR"));
+    }
+    harness.run("LEDGER.DROP tenant0");
+    let policy = EvictionPolicy::AllKeysLru;
+    assert!(!harness.keyspace.has_evictable_keys(policy));
+    harness.run("SET key:1 v");
+    harness.run("SET key:2 v EX 100");
+    let mut evicted = evict(&mut harness, policy, 3);
+    evicted.sort_unstable();
+    assert_eq!(evicted, [1, 2]);
+    assert!(!harness.keyspace.has_evictable_keys(policy));
+}

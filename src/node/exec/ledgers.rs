@@ -1,0 +1,115 @@
+//! What the server does around single commands for ledgers: it keeps other writes away from them, names the
+//! sender of a call, and lets BALANCE AT wait for its moment. `payments` has the rules for several commands.
+
+use std::time::Duration;
+
+use holdfast_engine::command::{Flags, Reach};
+use holdfast_engine::commands::ledger::{WAIT_MS_MAX, awaited_ms};
+use holdfast_engine::error::ClusterError;
+use holdfast_engine::keyspace::DatabaseIndex;
+use holdfast_engine::ledger::{LEVEL, guard};
+use holdfast_engine::{CommandError, Keyspace};
+
+use super::assertion::Assertion;
+use super::once;
+use crate::client::registry::{Registered, Registry};
+use crate::client::requests::Wait;
+use crate::client::session::{Origin, Session};
+use crate::node::core::Core;
+
+const IMPORT_RUNNING: &str =
+    "LOADING an import is running, and may have brought only a part of this ledger";
+
+/// Checks that a command may use its keys.
+///
+/// # Errors
+/// It would change a ledger without being one of its commands, or one that is being imported.
+pub(super) fn check(
+    core: &Core,
+    session: &Session,
+    command: &Registered,
+    arguments: &[&[u8]],
+) -> Result<(), CommandError> {
+    let keyspace = core.group.keyspace();
+    if command.writes_ledger {
+        let is_imported = core.jobs.queue().may_import(session.database, arguments[1]);
+        return match is_imported && keyspace.format_level() >= LEVEL {
+            true => Err(ClusterError::Refused(IMPORT_RUNNING.into()).into()),
+            false => Ok(()),
+        };
+    }
+    // A copy gets the changes of its primary's ledgers as ordinary commands.
+    if matches!(session.origin, Origin::Server) || core.jobs.is_import_interrupted() {
+        return Ok(());
+    }
+    guard::check(keyspace, session.database, command.spec, arguments)
+}
+
+/// Checks that all data may be replaced.
+///
+/// # Errors
+/// It has a ledger, and is more than the remains of an interrupted import.
+pub(crate) fn check_flush(core: &Core) -> Result<(), CommandError> {
+    let ledger = first_to_keep(core);
+    ledger.map_or(Ok(()), |it| Err(guard::refusal(core.group.keyspace(), it)))
+}
+
+/// The ledger for which [`check_flush`] fails.
+pub(crate) fn first_to_keep(core: &Core) -> Option<&[u8]> {
+    let (_, name) = guarded(core.group.keyspace()).next()?;
+    (!core.jobs.is_import_interrupted()).then_some(name)
+}
+
+/// The ledgers of all databases that only their own commands may change.
+pub(crate) fn guarded(keyspace: &Keyspace) -> impl Iterator<Item = (DatabaseIndex, &[u8])> {
+    let databases = (0..keyspace.served_databases_count()).map(DatabaseIndex);
+    databases.flat_map(move |it| guard::ledgers(keyspace, it).map(move |name| (it, name)))
+}
+
+/// Names the user for the journal entries of the next call.
+pub(super) fn name_sender(core: &mut Core, session: &Session) {
+    let user = &mut core.group.keyspace_mut().ledger_sender.user;
+    user.clear();
+    user.extend_from_slice(&session.user.name);
+}
+
+/// The moment that a line asks about, also through ONCE or ASSERT.
+#[inline]
+pub(super) fn moment_of(registry: &Registry, command: &Registered, line: &[&[u8]]) -> Option<i64> {
+    if command.rules.reach == Reach::Ledger {
+        awaited_ms(line)
+    } else if command.has(Flags::MAKES_ATOMIC) {
+        awaited_ms(&Assertion::of(registry, command, line)?.arguments)
+    } else {
+        awaited_ms(once::wrapped(registry, command, line)?.1)
+    }
+}
+
+/// The wait of a command, or of EXEC for its commands, until a moment has passed. One that is further ahead gets
+/// its error at once.
+#[inline]
+pub(crate) fn wait_for_moment(
+    core: &Core,
+    session: &Session,
+    command: &Registered,
+    line: &[&[u8]],
+) -> Option<Wait> {
+    let moment_ms = match command.has(Flags::RUNS_TRANSACTION) {
+        true => session.transaction.as_ref()?.last_moment_ms?,
+        false => moment_of(core.execution.registry(), command, line)?,
+    };
+    let keyspace = core.group.keyspace();
+    let ahead_ms = moment_ms.saturating_sub(keyspace.wall_clock.wall_ms_at(keyspace.now_ms()));
+    let time = || Wait::Moment(Duration::from_millis(ahead_ms.unsigned_abs() + 1));
+    (0..=WAIT_MS_MAX).contains(&ahead_ms).then(time)
+}
+
+/// Whether a read asks about a moment for which this follower may still lack entries.
+pub(crate) fn is_ahead_of_log(core: &Core, command: &Registered, line: &[&[u8]]) -> bool {
+    moment_of(core.execution.registry(), command, line).is_some_and(|moment_ms| {
+        let log_ms = core.group.replication().log_time_ms();
+        // The leader logs only larger changes of its wall clock.
+        let sure_ms = core.group.keyspace().wall_clock.wall_ms_at(log_ms) - WAIT_MS_MAX;
+        moment_ms >= sure_ms
+    })
+}
