@@ -1,7 +1,9 @@
 //! The ledgers that a release wrote keep their balances, statements and records of ids, also after
 //! RAFT UPGRADE. `test_ledgers.py` checks them together with their archives.
 
-use crate::fixtures::releases_since;
+use std::collections::BTreeSet;
+
+use crate::fixtures::{json_lines, releases_since, words};
 use crate::nodes::Nodes;
 use crate::replies::{check_reads, check_replies};
 
@@ -34,6 +36,8 @@ fn check_ledgers(mut nodes: Nodes, fixture: &str) {
     check_resends(&mut nodes, &ledgers);
     nodes.upgrade();
     check_resends(&mut nodes, &ledgers);
+    check_converted(&mut nodes, &ledgers);
+    check_resends(&mut nodes, &ledgers);
     for mut client in nodes.clients() {
         assert_eq!(client.ask(&["SAVE"]), "OK");
     }
@@ -41,6 +45,36 @@ fn check_ledgers(mut nodes: Nodes, fixture: &str) {
     check_resends(&mut nodes, &ledgers);
     let continuation = format!("{ledgers}/continuation.jsonl.zst");
     check_replies(&mut nodes.clients()[0], &continuation);
+}
+
+/// The ledgers get the current format without any change by a client. They then refuse plain commands, and know
+/// each UUID in another spelling.
+fn check_converted(nodes: &mut Nodes, ledgers: &str) {
+    let resends = json_lines(&format!("{ledgers}/resends.jsonl.zst"));
+    let names: BTreeSet<_> = resends.iter().map(|pair| words(&pair[0])[1]).collect();
+    let client = &mut nodes.clients()[0];
+    for name in names {
+        nodes.wait_for(|nodes| {
+            let version = nodes.try_clients()?[0].ask(&["GETRANGE", name, "1", "7"]);
+            (version == "LEDGER2").then_some(())
+        });
+        for command in [&["DEL", name][..], &["FLUSHALL"]] {
+            let reply = client.ask(command).to_string();
+            assert!(reply.contains("would change the ledger"), "{reply}");
+        }
+    }
+    let is_uuid = |id: &str| id.len() == 36 && id.split('-').count() == 5;
+    let with_uuids: Vec<_> = resends
+        .iter()
+        .filter(|it| is_uuid(words(&it[0])[2]))
+        .collect();
+    assert!(!with_uuids.is_empty(), "{ledgers}");
+    for pair in with_uuids {
+        let mut command = words(&pair[0]);
+        let urn = format!("urn:uuid:{}", command[2].to_uppercase());
+        command[2] = &urn;
+        assert_eq!(client.ask(&command), pair[1], "{command:?}");
+    }
 }
 
 /// Each call that is sent again gets its first reply, and changes nothing.

@@ -1,5 +1,6 @@
 """The ledgers of a release, with their archives: the doctor audits them, prints the same statements, and goes on archiving."""
 
+import json
 import subprocess
 
 import pytest
@@ -26,7 +27,7 @@ def ask_doctor(doctor, files):
 
 
 @pytest.mark.parametrize(("part", "count"), [("single", 1), ("cluster", 3), ("shard-1", 1), ("shard-2", 1)])
-def test_a_data_directory_agrees_with_its_archive(server, ask_doctor, files, stack, part, count):
+def test_a_data_directory_agrees_with_its_archive_before_and_after_the_upgrade(server, ask_doctor, files, stack, part, count):
     unpack(f"{RELEASE}/{part}", files)
     nodes = [Node(server, number, OPTIONS, directory=files / f"node-{number + 1}") for number in range(count)]
     for node in nodes:
@@ -36,17 +37,39 @@ def test_a_data_directory_agrees_with_its_archive(server, ask_doctor, files, sta
         stack.callback(node.launch().kill)
     wait_for(lambda: all(node.call("DBSIZE") for node in nodes), "a leader")
     check_reports(ask_doctor, nodes[0], part)
+    upgrade(nodes[0], part)
+    check_reports(ask_doctor, nodes[0], part)
+    check_replies(nodes[0], part, "resends")
 
 
-def test_the_archive_goes_on(server, ask_doctor, files):
+@pytest.mark.parametrize("level", [8, 9])
+def test_the_archive_goes_on(server, ask_doctor, files, level):
     unpack(f"{RELEASE}/single", files)
     with Node(server, options=OPTIONS, directory=files / "node-1") as node:
         wait_for(lambda: node.call("DBSIZE"), "the data")
-        flags = ("--to", "ledger/archive", "--pattern", "hf-ledger:*:journal", "--older-than", "0s")
-        ask_doctor("journal", "archive", f"redis://{node.address}", *flags)
-        for journal, _ in json_lines(f"{RELEASE}/single/ledger/archived.jsonl.zst"):
-            assert node.call("XLEN", journal) == 0
+        if level == 9:
+            upgrade(node, "single")
+        archive_all(ask_doctor, node)
         check_reports(ask_doctor, node, "single")
+
+
+def test_old_and_new_entries_pass_the_audit_together(server, ask_doctor, files):
+    unpack(f"{RELEASE}/single", files)
+    with Node(server, options=OPTIONS, directory=files / "node-1") as node:
+        wait_for(lambda: node.call("DBSIZE"), "the data")
+        upgrade(node, "single")
+        check_replies(node, "single", "continuation")
+
+        def reports():
+            lines = [["audit", name] for name in names_of("single")] + [["statement", "log_books", "ann", "--json"]]
+            url = f"redis://{node.address}"
+            return [ask_doctor("ledger", verb, url, *words, "--archive", "ledger/archive") for verb, *words in lines]
+
+        *audits, statement = before = reports()
+        assert all("is intact" in it for it in audits)
+        assert {"top-up", "new"} <= {json.loads(it)["id"] for it in statement.splitlines()}
+        archive_all(ask_doctor, node)
+        assert reports() == before
 
 
 @pytest.mark.parametrize(
@@ -58,11 +81,32 @@ def test_a_restored_ledger_gives_its_recorded_replies_and_agrees_with_its_archiv
     options = (*OPTIONS, "--import", str(files / "restored.rdb"))
     with Node(server, options=options, directory=files / "restored") as node:
         wait_for(lambda: node.call("DBSIZE"), "the import")
-        with Client(node.port) as client:
-            for name in ("resends", "reads"):
-                for command, recorded in json_lines(f"{RELEASE}/history/ledger/{name}.jsonl.zst"):
-                    assert reply_of(client, command) == recorded, command
+        for name in ("resends", "reads"):
+            check_replies(node, "history", name)
         check_reports(ask_doctor, node, "history")
+
+
+def names_of(part):
+    return sorted({command[1] for command, _ in json_lines(f"{RELEASE}/{part}/ledger/resends.jsonl.zst")})
+
+
+def upgrade(node, part):
+    assert node.info()["raft_format_level"] == "8"
+    wait_for(lambda: node.call("RAFT", "UPGRADE"), "RAFT UPGRADE")
+    wait_for(lambda: all(node.call("GETRANGE", name, 1, 7) == "LEDGER2" for name in names_of(part)), "the conversion")
+
+
+def archive_all(ask_doctor, node):
+    flags = ("--to", "ledger/archive", "--pattern", "hf-ledger:*:journal", "--older-than", "0s")
+    ask_doctor("journal", "archive", f"redis://{node.address}", *flags)
+    for journal, _ in json_lines(f"{RELEASE}/single/ledger/archived.jsonl.zst"):
+        assert node.call("XLEN", journal) == 0
+
+
+def check_replies(node, part, name):
+    with Client(node.port) as client:
+        for command, recorded in json_lines(f"{RELEASE}/{part}/ledger/{name}.jsonl.zst"):
+            assert reply_of(client, command) == recorded, command
 
 
 def check_reports(ask_doctor, node, part):

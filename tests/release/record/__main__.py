@@ -307,8 +307,11 @@ def record_history(arguments, scratch):
     # The restart drops what is not logged: when consumers were last seen.
     with Nodes(arguments.server, arguments.port, [directory]) as nodes:
         [client] = nodes.clients()
-        record_keys(arguments, client, directory, folder)
+        client("SAVE")
         shutil.copy(directory / "dump.rdb", scratch / "before-flush.rdb")
+        write_lines(folder / "ledger" / "index.txt", [client.info()["log_last_index"]])
+        ledgers.drop(client, workload.PREFIXES)
+        record_keys(arguments, client, directory, folder)
         client("FLUSHALL")
         flush_index = int(client.info()["log_last_index"])
 

@@ -198,6 +198,10 @@ class Ledgers:
             for verb, *words in lines
         ]
 
+    def drop(self, client: Client, prefixes: Iterable[str]) -> None:
+        for name in map(_name, prefixes):
+            assert client("LEDGER.DROP", name) == 1
+
     def continuation(self, client: Client, prefixes: Iterable[str]) -> list:
         """Pairs of command and reply that end open holds and pay."""
         pairs = []

@@ -3,6 +3,7 @@
 import itertools
 import threading
 import time
+import uuid
 from collections.abc import Callable
 from concurrent.futures import Future, ThreadPoolExecutor
 from functools import partial
@@ -19,7 +20,10 @@ Call = Callable[..., Any]
 
 
 class Payer:
-    """Pays 1 after 1 from `bank` to an account of its own: in turn by a transfer, and by a hold and its capture."""
+    """Pays 1 after 1 from `bank` to an account of its own: in turn by a transfer, and by a hold and its capture.
+
+    Its ids are UUIDs in capitals. Format level 9 files their records under another spelling.
+    """
 
     def __init__(self, call: Call, ledger: str, account: str) -> None:
         self.call, self.ledger, self.account = call, ledger, account
@@ -32,7 +36,7 @@ class Payer:
         for is_direct in itertools.cycle((True, False)):
             if stopping.is_set():
                 return
-            payment = (self.ledger, f"{self.account}-{self.paid_count}")
+            payment = (self.ledger, str(uuid.uuid4()).upper())
             leg = ("bank", self.account, 1)
             transfer, hold = ("LEDGER.TRANSFER", *payment, *leg), ("LEDGER.HOLD", *payment, *leg)
             for command in [transfer] if is_direct else [hold, ("LEDGER.CAPTURE", *payment)]:
@@ -46,6 +50,12 @@ class Payer:
             assert self.call(*command) == first_reply, command
         assert self.call("LEDGER.BALANCE", self.ledger, self.account) == f"{self.paid_count}.00"
         assert self.call("LEDGER.ACCOUNT", self.ledger, "bank")["held"] == "0.00"
+
+    def check_other_spelling(self) -> None:
+        """From format level 9 on, a resend without hyphens and capitals gets the first reply too."""
+        for (name, ledger, payment_id, *terms), first_reply in self.replies:
+            assert self.call(name, ledger, uuid.UUID(payment_id).hex, *terms) == first_reply, payment_id
+        self.check()
 
 
 class Payments:
@@ -83,3 +93,7 @@ class Payments:
     def check(self) -> None:
         for payer in self.payers:
             payer.check()
+
+    def check_other_spelling(self) -> None:
+        for payer in self.payers:
+            payer.check_other_spelling()

@@ -38,6 +38,8 @@ CONTINUATION = [(["INCR", "in-both"], 3)]
 FAR = 4_102_444_800_000
 # The fixture's `holdfast-ledger-id-seconds` keeps it for decades.
 UUID = "01890000-0000-7000-8000-000000000000"
+# Not in the standard spelling.
+HOLD_ID = "C0FFEE0000004000800000000000000A"
 # Every effect of levels 3 to 5, except for uploads and checks. They run twice, with `@` as `saved` before the snapshot and as `logged` after it.
 NEWER_WRITES = f"""
 CHANGES CREATE @:changes PREFIX @:doc PREFIX @:later OPS put,del VALUES BOTH MAXLEN 5
@@ -86,6 +88,7 @@ XREADGROUP GROUP g reader STREAMS @:groups 0
 ACL SETUSER @-user on nopass ~* +@json +xnack +ft.aggregate +incrbydecimal db=0,2
 ACL SETUSER @-teller on nopass ~* +@transaction -assert (~account:* +atomic)
 ACL SETUSER @-shop on nopass ~wallet +@ledger -ledger.set
+ACL SETUSER @-keeper on nopass ~wallet +ledger.drop +ledger.restore
 """
 LEDGER_WRITES = f"""
 LEDGER.OPEN @:wallet bank EUR DECIMALS 3 OVERDRAFT UNLIMITED
@@ -99,6 +102,9 @@ LEDGER.CAPTURE @:wallet hotel 15
 LEDGER.HOLD @:wallet returned ann bob 1
 LEDGER.VOID @:wallet returned
 LEDGER.HOLD @:wallet card ann bob 10 EX 2000000000
+LEDGER.HOLD @:wallet brief ann bob 2 PX 1
+LEDGER.HOLD @:wallet {HOLD_ID} ann bob 3E-1
+LEDGER.VOID @:wallet unseen
 """
 # Their replies contain times, so they are recorded from the leader.
 NEWER_READS = f"""
@@ -114,6 +120,8 @@ XINFO STREAM @:groups FULL
 ACL GETUSER @-user
 ACL GETUSER @-teller
 ACL GETUSER @-shop
+ACL GETUSER @-keeper
+XRANGE hf-ledger:{{@:wallet}}:journal - +
 LEDGER.ACCOUNT @:wallet ann
 LEDGER.ACCOUNT @:wallet bob
 LEDGER.STATEMENT @:wallet ann
@@ -122,6 +130,9 @@ LEDGER.GET @:wallet order
 LEDGER.GET @:wallet hotel
 LEDGER.GET @:wallet returned
 LEDGER.GET @:wallet card
+LEDGER.GET @:wallet brief
+LEDGER.GET @:wallet {HOLD_ID.lower()}
+LEDGER.GET @:wallet unseen
 """
 NEWER_CONTINUATION = [
     ("XTRIM @:changes MAXLEN 0", 5),
@@ -152,8 +163,8 @@ PREFIXES = ("saved", "logged")
 
 
 def commands(lines: str, prefix: str) -> list[list[str]]:
-    """The words of each line. A leading `@` of a word stands for `prefix`."""
-    return [re.sub(r"(?<= )@", prefix, line).split() for line in lines.strip().splitlines()]
+    """The words of each line. A leading `@` of a word or of a hash tag stands for `prefix`."""
+    return [re.sub(r"(?<=[ {])@", prefix, line).split() for line in lines.strip().splitlines()]
 
 
 def replicated_part(reply: object, local: Container[str]) -> object:
@@ -251,6 +262,8 @@ def main():
             asked = [words for prefix in PREFIXES for words in commands(NEWER_READS, prefix)]
             reads = [(words, replicated_part(client(*words), LOCAL_FIELDS)) for words in asked]
             reads.append((["RAFT", "STATUS"], {"level": int(client.info()["raft_format_level_max"])}))
+        segments = cluster.directory(1).glob("wal/*.seg")
+        assert any(b"LEDGER.BOOK" in segment.read_bytes() for segment in segments)
         for node in IDS:
             for path, content in cluster.files(node).items():
                 pack(output / path.relative_to(cluster.folder), content)

@@ -1,5 +1,7 @@
 """Upgrades a cluster of the last release under load, and checks that no acknowledged write is lost."""
 
+import subprocess
+
 import pytest
 from servers.polling import wait_for
 from servers.resp3 import ReplyError
@@ -127,10 +129,30 @@ def old_version_is_refused(cluster, old, new, new_level):
     cluster.kill(NEWCOMER)
 
 
-def test_a_rolling_upgrade_loses_no_write(cluster, old, old_level, new_level, server):
+def archive_and_audit(cluster, doctor, archive):
+    def run(*words):
+        ran = subprocess.run([doctor, *words], capture_output=True, text=True, check=False)
+        assert ran.returncode == 0, ran
+        return ran.stdout
+
+    url = f"redis://{cluster.nodes[1].address}"
+    audit = ("ledger", "audit", url, "wallet", "--archive", archive)
+    if archive.exists():
+        assert "wallet is intact" in run(*audit)
+    run("journal", "archive", url, "--to", archive, "--pattern", "hf-ledger:{wallet}:journal", "--older-than", "0s")
+    assert "wallet is intact" in run(*audit)
+
+
+def test_a_rolling_upgrade_loses_no_write(cluster, old, old_level, new_level, server, doctor, files):
     cluster.start_all([old] * len(IDS))
     with Load(cluster) as load, Payments.through_each_node(cluster) as payments:
+        payments.wait_for_progress()
+        archive_and_audit(cluster, doctor, files / "journals")
         rolling_upgrade(cluster, (load, payments), old, server, old_level, new_level)
+        step("the ledger is guarded, and its journal has entries of both formats")
+        for command in (["DEL", "wallet"], ["FLUSHALL"]):
+            expect_refusal(cluster.client(2), command, "would change the ledger")
+        archive_and_audit(cluster, doctor, files / "journals")
         if old_level < new_level:
             old_version_is_refused(cluster, old, server, new_level)
     step("every node has every acknowledged write, also after all are killed")
@@ -141,7 +163,8 @@ def test_a_rolling_upgrade_loses_no_write(cluster, old, old_level, new_level, se
     cluster.start_all([server] * len(IDS))
     cluster.expect_level(new_level)
     load.check()
-    payments.check()
+    payments.check_other_spelling()
+    archive_and_audit(cluster, doctor, files / "journals")
     print(load.summary())
 
 

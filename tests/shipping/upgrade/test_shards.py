@@ -38,7 +38,7 @@ def test_shards_are_upgraded_go_back_and_lose_no_payment(old, old_level, new_lev
             group.kill()
         for group in deployment.groups:
             group.start()
-        payments.check()
+        payments.check_other_spelling()
 
 
 def roll(group, program, payments):
