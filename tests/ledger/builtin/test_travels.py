@@ -27,16 +27,23 @@ def fill(node):
     with Client(node.port) as client:
         client("MULTI")
         client("LEDGER.HOLD", "wallet", "card", "ann", "bob", "10", "PX", 1)
-        client("SET", "last-write", "is-uploaded")
         client("CLIENT", "PAUSE", 600_000, "WRITE")
         client("EXEC")
     return entry
+
+
+def expect_guard(call):
+    for command in ("DEL", "wallet"), ("XTRIM", JOURNAL, "MAXLEN", 0):
+        with pytest.raises(ReplyError, match="would change the ledger"):
+            call(*command)
 
 
 def expect_working_copy(node, entry):
     wait_for(lambda: node.call("XLEN", JOURNAL) == 7, "the release of the hold")
     assert node.call("LEDGER.GET", "wallet", "card")["state"] == "expired"
     assert node.call(*PAYMENT) == entry
+    assert node.call(*PAYMENT[:2], PAYMENT[2].replace("-", ""), *PAYMENT[3:]) == entry
+    expect_guard(node.call)
     node.call("LEDGER.TRANSFER", "wallet", "more", "bank", "ann", "500")
     with pytest.raises(ReplyError, match="REFUSED nofunds"):
         node.call(*OVERDRAW)
@@ -45,6 +52,7 @@ def expect_working_copy(node, entry):
     assert (account["balance"], account["held"]) == ("585.00", "0.00")
     cursor, lines = node.call("LEDGER.STATEMENT", "wallet", "ann")
     assert (cursor, [line["amount"] for line in lines]) == ("0", ["-15.00", "500.00", "100.00"])
+    assert "wallet is intact" in doctor.said("ledger", "audit", f"redis://{node.address}", "wallet")
 
 
 def test_a_redis_replica_has_a_ledger_that_works_when_it_is_imported(scene, files, stack):
@@ -53,7 +61,7 @@ def test_a_redis_replica_has_a_ledger_that_works_when_it_is_imported(scene, file
     redis.call("REPLICAOF", "127.0.0.1", source.port)
     wait_for(lambda: redis.info()["master_link_status"] == "up", "the full sync")
     entry = fill(source)
-    wait_for(lambda: redis.call("EXISTS", "last-write"), "the stream")
+    wait_for(lambda: redis.call("XLEN", JOURNAL) == 6, "the stream")
     redis.call("SAVE")
     expect_working_copy(scene.node("--import", redis.directory / "dump.rdb"), entry)
 
@@ -69,12 +77,33 @@ def test_a_copy_by_replicaof_releases_holds_only_after_its_promotion(scene):
     copy.call("REPLICAOF", "127.0.0.1", source.port)
     wait_for(lambda: copy.info()["master_link_status"] == "up", "the full sync")
     entry = fill(source)
-    wait_for(lambda: copy.call("EXISTS", "last-write"), "the stream")
+    wait_for(lambda: copy.call("XLEN", JOURNAL) == 6, "the stream")
     overdue_since = copy.call("TIME")
     wait_for(lambda: int(copy.call("TIME")[0]) > int(overdue_since[0]) + 1, "a second of cron ticks")
     assert copy.call("XLEN", JOURNAL) == 6
     copy.call("REPLICAOF", "NO", "ONE")
     expect_working_copy(copy, entry)
+
+
+def test_a_new_sync_replaces_the_ledger_of_a_copy(scene):
+    source, copy = scene.node(), scene.node()
+    copy.call("REPLICAOF", "127.0.0.1", source.port)
+    open_wallet(source.call)
+    wait_for(lambda: copy.call("LEDGER.BALANCE", "wallet", "ann") == "100.00", "the stream")
+    source.call("LEDGER.DROP", "wallet")
+    wait_for(lambda: copy.call("DBSIZE") == 0, "the drop")
+    entry = open_wallet(source.call)
+    wait_for(lambda: copy.call("LEDGER.BALANCE", "wallet", "ann") == "100.00", "the stream")
+    with Client(source.port) as client:
+        client("MULTI")
+        client("CLIENT", "KILL", "TYPE", "replica")
+        client("LEDGER.TRANSFER", "wallet", "missed", "ann", "bob", "1")
+        client("EXEC")
+    wait_for(lambda: copy.call("LEDGER.BALANCE", "wallet", "bob") == "1.00", "the new sync")
+    assert source.log_path.read_text().count("a replica requested a synchronization") == 2
+    wait_for(lambda: copy.info()["master_link_status"] == "up", "the end of the sync")
+    copy.call("REPLICAOF", "NO", "ONE")
+    assert copy.call(*PAYMENT) == entry
 
 
 def test_an_export_works_when_it_is_imported_into_a_running_node(scene):
@@ -91,7 +120,7 @@ def test_a_restored_backup_works(scene, files):
 
     def is_complete():
         doctor.run("backup", source.directory, "--to", backup)
-        return "is-uploaded" in doctor.said("history", backup)
+        return "HOLD card" in doctor.said("history", backup)
 
     wait_for(is_complete, "the backup")
     expect_working_copy(scene.node("--import", backup), entry)
@@ -121,4 +150,6 @@ def test_each_hold_expires_once_while_the_slot_moves(start_deployment):
     entries = [dict(zip(fields[::2], fields[1::2], strict=True)) for _, fields in call("XRANGE", JOURNAL, "-", "+")]
     assert sorted(it["id"] for it in entries if it["kind"] == "expire") == sorted(holds)
     assert (call("LEDGER.ACCOUNT", "wallet", "bank")["held"], call(*PAYMENT)) == ("0.00", entry)
+    with Client(deployment.nodes[1].port) as client:
+        expect_guard(client)
     wait_for(lambda: deployment.nodes[0].call("DBSIZE") == 0, "the removal of the moved keys")

@@ -1,4 +1,4 @@
-"""What the ledger's pages say beyond their examples: that every kind of entry can be repeated, and who may do what."""
+"""What the ledger's pages say beyond their examples: the fields of each kind of entry, and who may do what."""
 
 import re
 
@@ -7,7 +7,6 @@ from servers.resp3 import Client, ReplyError
 
 from .pages import ROOT
 
-PAGE = (ROOT / "docs" / "ledger.md").read_text(encoding="utf-8")
 REFERENCE = (ROOT / "docs" / "ledger-reference.md").read_text(encoding="utf-8")
 JOURNAL = "hf-ledger:{wallet}:journal"
 CALLS = """
@@ -30,30 +29,30 @@ def book(client):
         client(f"LEDGER.{command}", "wallet", *words)
 
 
-def entries(client, journal):
-    return [(entry_id, dict(zip(words[::2], words[1::2], strict=True))) for entry_id, words in client("XRANGE", journal, "-", "+")]
-
-
-def test_repeated_entries_give_the_same_books(node):
-    def without_times(journal):
-        timed = ("check", "deadline", "from-links", "to-links")
-        return [{name: value for name, value in it.items() if not name.startswith(timed)} for _, it in entries(client, journal)]
-
-    definitions = {}
-    exec(re.search(r"^def call_of.*?\n\n", PAGE, re.MULTILINE | re.DOTALL)[0], definitions)  # noqa: S102 (the manual's code)
+def test_each_entry_has_documented_fields_and_names_its_user(node):
+    documented = set(re.findall(r"`([a-z-]+)`", REFERENCE.partition("## Journal entries")[2].partition("\n## ")[0]))
     with Client(node.port) as client:
         book(client)
-        for entry in 2 * entries(client, JOURNAL):
-            command, *words = definitions["call_of"](*entry)
-            client(command, "copy", *words)
-        assert without_times("hf-ledger:{copy}:journal") == without_times(JOURNAL)
-        assert client("LEDGER.GET", "copy", 4)["deadline"] >= client("LEDGER.GET", "wallet", 4)["deadline"]
+        entries = client("XRANGE", JOURNAL, "-", "+")
+    assert len(entries) == len(CALLS.strip().splitlines())
+    for _, words in entries:
+        assert {words[1], *(name.partition(".")[0] for name in words[::2])} <= documented
+        assert (words[0], *words[-4:-1]) == ("kind", "user", "default", "check")
+
+
+def test_the_commands_are_in_the_documented_categories(node):
+    rows = re.findall(r"^\| ([A-Z, ]+) \| (`@.*`) \|$", REFERENCE, re.MULTILINE)
+    documented = {f"ledger.{name.lower()}": set(re.findall(r"@(\w+)", cell)) for names, cell in rows for name in names.split(", ")}
+    names = node.call("COMMAND", "LIST", "FILTERBY", "PATTERN", "ledger.*")
+    members = {category: node.call("ACL", "CAT", category) for category in ("ledger", "read", "write", "admin", "dangerous")}
+    assert {name: {category for category, its in members.items() if name in its} for name in names} == documented != {}
 
 
 @pytest.mark.parametrize(
     ("user", "allowed", "denied"),
     [
-        ("The application", ["LEDGER.OPEN wallet eve EUR"], ["LEDGER.OPEN wallet bob EUR OVERDRAFT 1", "DEL wallet"]),
+        ("The application", ["LEDGER.OPEN wallet eve EUR"], ["LEDGER.OPEN wallet bob EUR OVERDRAFT 1", "LEDGER.DROP wallet"]),
+        ("Who grants overdrafts and freezes accounts", ["LEDGER.SET wallet ann OVERDRAFT 1"], ["LEDGER.DROP wallet"]),
         (
             "A consumer of the journal",
             [f"XGROUP CREATE {JOURNAL} mail 0", f"XREADGROUP GROUP mail one STREAMS {JOURNAL} >", f"XACK {JOURNAL} mail 1-1"],

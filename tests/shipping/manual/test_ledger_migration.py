@@ -114,7 +114,7 @@ def test_a_move_that_is_interrupted_at_any_command_fails_and_can_be_repeated(boo
     with books.before_command(None, None) as commands:
         books.move_over("wallet", DECIMALS)
     for position in range(commands.call_count):
-        books.node.call("DEL", "wallet", *books.node.call("KEYS", "hf-ledger:*"))
+        books.node.call("LEDGER.DROP", "wallet")
         with books.before_command(position, mock.Mock(side_effect=ConnectionError)), pytest.raises(ConnectionError):
             books.move_over("wallet", DECIMALS)
         books.move_over("wallet", DECIMALS)
