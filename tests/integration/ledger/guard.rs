@@ -64,9 +64,10 @@ fn no_write_of_the_command_table_changes_a_ledger() {
         }
         assert_eq!(books(&mut client), before, "{name}");
     }
-    // These only remove a TTL, or name no key.
-    unrefused.retain(|name| !name.ends_with("persist") && !name.starts_with("ft."));
-    assert_eq!(unrefused, [""; 0]);
+    // These name no key, only remove a TTL, or declare that they only read theirs.
+    unrefused.retain(|name| !name.starts_with("ft."));
+    unrefused.sort_unstable();
+    assert_eq!(unrefused, ["hpersist", "persist", "pfdebug", "xreadgroup"]);
     book(&mut client, "LEDGER.CAPTURE wallet card");
 }
 

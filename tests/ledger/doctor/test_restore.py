@@ -337,3 +337,12 @@ def test_skip_flush_refuses_a_deleted_journal(old_node, wallet_at):
     old_node.call("DEL", wallet.journal)
     assert "restore the whole ledger" in restore(wallet, old_node, "--skip-flush", "--pattern", wallet.journal, status=4)
     assert old_node.call("EXISTS", wallet.journal) == 0
+
+
+def test_a_trial_restores_a_backup_with_a_ledger(node, wallet_at):
+    wallet = wallet_at(node)
+    wait_for(lambda: node.call("SAVE"), "a snapshot")
+    wallet.run("backup", node.directory, "--to", "backup")
+    wallet("TRANSFER", "logged", "cash", "bob", "1")
+    wallet.run("backup", node.directory, "--to", "backup")
+    assert "7 keys" in "".join(wallet.run("trial", "backup"))
