@@ -3,6 +3,8 @@
 //! Only a build with the `mutants` feature can enable one. In other builds [`has`] is constant and the code is optimized
 //! away. The module is in this crate because the others all depend on it.
 //!
+//! Each bug is a plain `if` of its own that starts with [`has`], so the code around it reads as without the bug.
+//!
 //! Nothing here reads the environment. Cargo unifies features, so any binary that is built beside the tests may have
 //! this one.
 

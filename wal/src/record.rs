@@ -248,8 +248,11 @@ pub(crate) fn split(body: &[u8], count: u32, checksum: u32) -> Result<Vec<RawRec
         at = record.payload.end.next_multiple_of(ALIGNMENT);
         records.push(record);
     }
-    let computed = checksums.finalize();
-    if computed != checksum && !has(Mutant::ChecksumsIgnored) {
+    let mut computed = checksums.finalize();
+    if has(Mutant::ChecksumsIgnored) {
+        computed = checksum;
+    }
+    if computed != checksum {
         let (expected, found) = (format!("{checksum:08x}"), format!("{computed:08x}"));
         return Err(Fault::broken(
             "checksum over a frame's records",
@@ -287,8 +290,11 @@ impl RawRecord {
         let checked = body
             .get(at.saturating_add(4)..record.payload.end)
             .unwrap_or_default();
-        let computed = crc32fast::hash(checked);
-        if computed != stored_checksum && !has(Mutant::ChecksumsIgnored) {
+        let mut computed = crc32fast::hash(checked);
+        if has(Mutant::ChecksumsIgnored) {
+            computed = stored_checksum;
+        }
+        if computed != stored_checksum {
             return Err(fault(
                 "checksum of a record",
                 format!("{stored_checksum:08x}"),

@@ -64,9 +64,11 @@ pub(crate) enum Verdict {
 
 /// A bad frame and everything after it is truncated, unless a later header certifies it as durable.
 pub(crate) fn decide(found: Found, later: Later) -> Verdict {
+    if has(Mutant::BlankFrameEndsLog) && (found, later) == (Found::Nothing, Later::Promised) {
+        return Verdict::Cut;
+    }
     match (found, later) {
         (Found::Nothing, Later::Nothing) => Verdict::End,
-        (Found::Nothing, _) if has(Mutant::BlankFrameEndsLog) => Verdict::Cut,
         (Found::Broken, Later::Nothing) => Verdict::Cut,
         (Found::Nothing | Found::Broken, Later::Unpromised) => Verdict::Cut,
         (Found::Nothing | Found::Broken, Later::Promised) => Verdict::Refuse,

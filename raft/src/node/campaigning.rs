@@ -94,9 +94,11 @@ pub(super) async fn start(
 
 /// Whether the member with this id has this directory.
 fn names(members: &Members, id: u64, dir_id: [u8; 16]) -> bool {
-    let ignores_directory = has(Mutant::CampaignsByNodeId);
     let own = members.get_node(&id);
-    own.is_some_and(|it| it.dir_id == dir_id || ignores_directory)
+    if has(Mutant::CampaignsByNodeId) {
+        return own.is_some();
+    }
+    own.is_some_and(|it| it.dir_id == dir_id)
 }
 
 /// No other node holds a lease beside a sole voter, so there is none to wait for.

@@ -320,7 +320,10 @@ fn local_node_of(
     };
     let mut delay = restart_delay::record(&peers.dir, election_timeout)
         .map_err(|error| RaftError::Directory(Arc::new(error)))?;
-    if store.is_uninitialized() || has(Mutant::VotesAtOnce) {
+    if store.is_uninitialized() {
+        delay = Duration::ZERO;
+    }
+    if has(Mutant::VotesAtOnce) {
         delay = Duration::ZERO;
     }
     let snapshot_index = options.snapshot.as_ref().map(|it| it.index);

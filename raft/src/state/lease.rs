@@ -50,10 +50,13 @@ impl Lease {
     /// have committed anything that this node did not propose.
     #[must_use]
     pub fn is_valid_in(&self, term: u64) -> bool {
-        let holds = match self.shared.valid_until_ns.load(Ordering::Acquire) {
+        let mut valid_until_ns = self.shared.valid_until_ns.load(Ordering::Acquire);
+        if has(Mutant::ReadsWithoutLease) && valid_until_ns != NONE {
+            valid_until_ns = UNLIMITED;
+        }
+        let holds = match valid_until_ns {
             NONE => false,
             UNLIMITED => true,
-            _ if has(Mutant::ReadsWithoutLease) => true,
             until => self.clock.now() < Duration::from_nanos(until),
         };
         holds && self.shared.term.load(Ordering::Acquire) == term

@@ -92,11 +92,14 @@ impl ReadLeases {
     pub fn grant(&self, term: u64, holder: HolderId) -> Option<Duration> {
         // Whoever ends the leader's lease and then takes this lock sees every grant.
         let mut state = self.lock();
-        let left = match self.lease.remaining() {
-            Some(_) if has(Mutant::ReadLeaseOutlastsLeaders) => LEASE_MAX,
-            None if has(Mutant::SoleVoterGrantsLeases) => LEASE_MAX,
-            left => left?.min(LEASE_MAX),
-        };
+        let mut remaining = self.lease.remaining();
+        if has(Mutant::ReadLeaseOutlastsLeaders) {
+            remaining = remaining.and(Some(LEASE_MAX));
+        }
+        if has(Mutant::SoleVoterGrantsLeases) {
+            remaining = remaining.or(Some(LEASE_MAX));
+        }
+        let left = remaining?.min(LEASE_MAX);
         if state.guards_count > 0 || !self.lease.is_valid_in(term) {
             return None;
         }
@@ -190,7 +193,10 @@ impl ReadLeases {
 
     /// Checks that this node may vote or campaign.
     pub(crate) fn check_election(&self) -> Result<(), &'static str> {
-        match self.count() > 0 && !has(Mutant::VotesDuringReadLeases) {
+        if has(Mutant::VotesDuringReadLeases) {
+            return Ok(());
+        }
+        match self.count() > 0 {
             true => Err("the read leases that this node has granted have not ended"),
             false => Ok(()),
         }

@@ -174,8 +174,11 @@ impl Admission {
         caller: &Caller,
         request: &mut VoteRequest<TypeConfig>,
     ) -> io::Result<()> {
+        if has(Mutant::LearnerDefendsLog) {
+            return Ok(());
+        }
         let (last, _) = self.store.ends();
-        if request.last_log_id >= last || has(Mutant::LearnerDefendsLog) {
+        if request.last_log_id >= last {
             return Ok(());
         }
         let (id, theirs) = (self.local.id, caller.info.named_at);

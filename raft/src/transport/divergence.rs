@@ -64,10 +64,12 @@ impl DivergenceCheck {
 
     /// Refuses a leader whose history does not contain this node's.
     pub(super) fn check_history(&self, leader: u64, theirs: &[Run]) -> io::Result<()> {
+        if has(Mutant::HistoryUnchecked) {
+            return Ok(());
+        }
         let known_at_start = self.at_start.committed.map(|it| it.index);
         match self.terms.first_contradiction(theirs) {
             None => Ok(()),
-            Some(_) if has(Mutant::HistoryUnchecked) => Ok(()),
             Some(index) if Some(index) <= known_at_start => Err(self.stop(leader)),
             Some(_) => Err(self.alarm(leader)),
         }

@@ -362,11 +362,14 @@ async fn examine(
 async fn obstacle(
     local: &LocalNode,
     caller: &Caller,
-    member: Option<&Node>,
+    mut member: Option<&Node>,
     condition: Condition,
 ) -> Option<Verdict> {
     let (id, address) = (caller.id, &caller.info.peer_address);
-    if let Some(member) = member.filter(|_| !has(Mutant::RepairDisplacesMember)) {
+    if has(Mutant::RepairDisplacesMember) {
+        member = None;
+    }
+    if let Some(member) = member {
         if id == local.id || probe::call(local, id, member).await.is_ok() {
             tracing::warn!(
                 ?address,

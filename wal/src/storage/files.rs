@@ -288,9 +288,10 @@ impl SegmentFile for DiskFile {
                 return Ok(());
             }
             let synced = descriptors.buffered.sync_data();
-            if !has(Mutant::FsyncErrorsIgnored) {
-                synced?;
+            if has(Mutant::FsyncErrorsIgnored) {
+                return Ok(());
             }
+            synced?;
         }
         Ok(())
     }

@@ -179,7 +179,10 @@ impl InFlight {
                 .set_overlapping(has_budget && pacing.should_overlap(now));
         }
         let is_durable = |frame: &mut Frame| {
-            frame.written_bytes.is_some() || has(Mutant::FramesCompleteTogether)
+            if has(Mutant::FramesCompleteTogether) {
+                return true;
+            }
+            frame.written_bytes.is_some()
         };
         while let Some(frame) = queue.frames.pop_front_if(is_durable) {
             self.complete(queue, frame);
@@ -245,9 +248,12 @@ impl Queue {
 
     /// The next frame belongs where the zeros go. If they reached the disk after it, they would erase it.
     fn is_writing_zeros(&self) -> bool {
+        if has(Mutant::ZerosEraseFrame) {
+            return false;
+        }
         let writes_zeros =
             |last: &Frame| last.place.zeros_bytes > 0 && last.written_bytes.is_none();
-        self.frames.back().is_some_and(writes_zeros) && !has(Mutant::ZerosEraseFrame)
+        self.frames.back().is_some_and(writes_zeros)
     }
 
     const fn check(&self) -> Result<(), Stopped> {

@@ -84,10 +84,10 @@ pub(crate) async fn finish_joint_change(
 
 /// A read lease rests on the promises of the present voters, which do not bind a quorum of others.
 async fn end_read_leases(leadership: &Leadership) -> Option<NoGrants<'_>> {
-    match has(Mutant::VotersChangeDuringReadLeases) {
-        true => None,
-        false => Some(leadership.read_leases.end_all().await),
+    if has(Mutant::VotersChangeDuringReadLeases) {
+        return None;
     }
+    Some(leadership.read_leases.end_all().await)
 }
 
 async fn keep_new_voters(raft: &OpenRaft) -> Result<(), ChangeError> {

@@ -19,13 +19,15 @@ pub(super) fn catch_up(
     store: &LogStore,
     snapshot: Option<&SnapshotPosition>,
 ) -> Result<(), RaftError> {
+    if has(Mutant::OvertakenLogKept) {
+        return Ok(());
+    }
     // A vote is synced before any entry of its term is accepted. A log without that vote has lost
     // more than a power failure explains.
     let may_be_ahead = |snapshot: &&SnapshotPosition| {
         snapshot.membership.nodes.len() > 1
             && !store.is_uninitialized()
             && store.current_term() >= snapshot.term
-            && !has(Mutant::OvertakenLogKept)
     };
     let Some(snapshot) = snapshot.filter(may_be_ahead) else {
         return Ok(());

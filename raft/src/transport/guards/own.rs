@@ -20,9 +20,12 @@ pub(super) fn decide(facts: &Facts<'_>, start: &Start) -> Decision {
         false => known.clone(),
     };
     let running = doubles::witnesses(facts, &reach, 0);
-    let originals = originals(facts, start, &logged, &running);
+    let mut originals = originals(facts, start, &logged, &running);
+    if has(Mutant::CopyIgnoresOriginal) {
+        originals.clear();
+    }
     let marked = marked.unwrap_or_default();
-    if !originals.is_subset(&marked) && !has(Mutant::CopyIgnoresOriginal) {
+    if !originals.is_subset(&marked) {
         return Verdict::Mark(
             originals
                 .union(&marked)
