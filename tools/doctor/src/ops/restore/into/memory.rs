@@ -97,7 +97,8 @@ impl Memory {
         self.note_eviction(plan, &what)
     }
 
-    /// Whether a large key is better sent whole. A nearly full node takes one more write, but not many.
+    /// Whether a large key is better sent whole. A nearly full node accepts one more write, but not the
+    /// many writes of an upload.
     pub(super) fn fits_only_whole(
         &mut self,
         nodes: &mut Nodes<'_>,

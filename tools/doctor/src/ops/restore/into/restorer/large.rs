@@ -1,5 +1,5 @@
-//! Restores a large key in pieces. Its last RESTORE stores the value, under the same conditions as that
-//! of a small key.
+//! Restores a large key by uploading it in pieces. The last RESTORE of an upload stores the value, and
+//! treats an existing key as the RESTORE of a small key does.
 
 use std::hash::{BuildHasher as _, RandomState};
 
@@ -16,50 +16,46 @@ use crate::ops::live::nodes::{Request, code_of};
 use crate::ops::live::ranges;
 use crate::ops::live::server::Reply;
 
-/// How often an upload begins. A failover or a slot move discards its pieces.
+/// How often an upload is tried. The server discards its pieces in a failover or a slot move.
 const ATTEMPTS_MAX: usize = 3;
 
 impl Restorer<'_> {
+    /// Restores a large key. It is sent whole if the server does not support uploads, or is nearly full.
     pub(super) fn put_large(&mut self, key: LargeKey<'_>, on_existing: OnExisting) {
         let LargeKey { database, entry } = key;
         let name = entry.key();
-        let last_field_ms = match entry.value() {
+        let last_field_expiry_ms = match entry.value() {
             ValueRef::Hash(hash) => hash.final_deadline(),
             _ => None,
         };
         if entry
             .expires_at_ms()
             .into_iter()
-            .chain(last_field_ms)
+            .chain(last_field_expiry_ms)
             .any(|at| at <= now_ms())
         {
             return self.note_expired(on_existing);
         }
-        let first_field_ms = match entry.value() {
+        let first_field_expiry_ms = match entry.value() {
             ValueRef::Hash(hash) => hash.first_deadline(),
             _ => None,
         };
-        let first_ms = entry
+        let first_expiry_ms = entry
             .expires_at_ms()
             .into_iter()
-            .chain(first_field_ms)
+            .chain(first_field_expiry_ms)
             .min();
-        if matches!(on_existing, OnExisting::Verify) && expires_soon(first_ms) {
+        if matches!(on_existing, OnExisting::Verify) && expires_soon(first_expiry_ms) {
             return;
         }
         self.flush();
         if self.tally.stopped.is_some() {
             return;
         }
-        // An invalid piece changes nothing. A server that takes no pieces objects to something else.
+        // An empty piece is invalid, so this changes nothing on the server.
         let probe = self.send(name, &new_upload(name).command(Step::Begin, b""));
-        let is_unknown =
-            |error: &String| code_of(error) == "ERR" && !error.starts_with(INVALID_PAYLOAD);
-        if probe.as_ref().is_err_and(is_unknown)
-            || self
-                .memory
-                .fits_only_whole(&mut self.nodes, name, entry.allocated_bytes() as u64)
-        {
+        let bytes = entry.allocated_bytes() as u64;
+        if lacks_uploads(&probe) || self.memory.fits_only_whole(&mut self.nodes, name, bytes) {
             return self.put_whole(key.decode(), on_existing);
         }
         let subject = Subject {
@@ -70,7 +66,7 @@ impl Restorer<'_> {
         self.tally.stopped = self.restore_large(key, subject, probe).err();
     }
 
-    /// `probe` is the reply that counts in a dry run.
+    /// A dry run uploads nothing, and takes `probe`, the reply to the empty piece, as the result.
     fn restore_large(
         &mut self,
         key: LargeKey<'_>,
@@ -78,7 +74,7 @@ impl Restorer<'_> {
         probe: Reply,
     ) -> Result<(), String> {
         let name = subject.name;
-        let (found, live) = self.look_at(key, subject)?;
+        let (found, live) = self.compare_with_server(key, subject)?;
         if !self.needs_write(subject, &found) {
             return Ok(());
         }
@@ -98,8 +94,9 @@ impl Restorer<'_> {
         counted.and(self.memory.count_evictions(&mut self.nodes, &self.plan))
     }
 
-    /// Reads the server's whole value only for a conditional write, or as a last resort.
-    pub(super) fn look_at(
+    /// Compares a key with the server's, range by range if possible. The server's value is read with
+    /// DUMP only if a conditional write needs it, or if the ranges give no answer.
+    pub(super) fn compare_with_server(
         &mut self,
         key: LargeKey<'_>,
         subject: Subject<'_>,
@@ -132,6 +129,7 @@ impl Restorer<'_> {
         Ok((Found::of(subject.on_existing, &live, is_same), live))
     }
 
+    /// Uploads a key, and starts again if the server has discarded the pieces.
     pub(super) fn upload(&mut self, key: LargeKey<'_>, subject: Subject<'_>, live: &Live) -> Reply {
         let mut reply = self.upload_once(key, subject, live);
         for _ in 1..ATTEMPTS_MAX {
@@ -165,7 +163,7 @@ impl Restorer<'_> {
                 .swap_remove(0)
         });
         if reply.is_err() {
-            // The server drops the pieces of a closed connection, even while it refuses writes.
+            // Disconnecting makes the server discard the pieces, even while it refuses writes.
             self.nodes.disconnect(self.nodes.owner(name));
         }
         reply
@@ -177,6 +175,14 @@ impl Restorer<'_> {
             .exchange(self.database, &[request])
             .swap_remove(0)
     }
+}
+
+/// Whether the reply to an empty piece shows that the server does not support uploads. One that does
+/// rejects the payload. Any other `ERR` means that it did not understand the arguments.
+fn lacks_uploads(probe: &Reply) -> bool {
+    probe
+        .as_ref()
+        .is_err_and(|error| code_of(error) == "ERR" && !error.starts_with(INVALID_PAYLOAD))
 }
 
 fn new_upload(name: &[u8]) -> Upload {

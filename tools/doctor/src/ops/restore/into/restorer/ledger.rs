@@ -101,7 +101,7 @@ impl Restorer<'_> {
     ) -> Result<(), String> {
         let (source, name) = (ledger.source, ledger.name);
         let live_count = self.entries_added(name);
-        let found = self.look_at_ledger(ledger, live_count)?;
+        let found = self.compare_ledger_with_server(ledger, live_count)?;
         let subject = Subject {
             database: source,
             name,
@@ -155,7 +155,7 @@ impl Restorer<'_> {
     }
 
     /// The records of ids are not compared, nor the head that counts them: an earlier run may have voided some.
-    fn look_at_ledger(
+    fn compare_ledger_with_server(
         &mut self,
         ledger: Ledger<'_>,
         live_count: Option<u64>,
@@ -192,7 +192,7 @@ impl Restorer<'_> {
                 matches!(&live[..], [Live::Present(it)] if keys::is_same(&key, &it.key))
             }
             Stored::Large(key) => {
-                let (found, _) = self.look_at(key, Subject::new(key.entry.key()))?;
+                let (found, _) = self.compare_with_server(key, Subject::new(key.entry.key()))?;
                 matches!(found, Found::Compared { is_same: true })
             }
         })
