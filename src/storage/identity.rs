@@ -2,20 +2,22 @@
 //! every start. Its version is the directory's format level, so an older release refuses it.
 //!
 //! A directory with a log but without a valid identity is refused, and never treated as new. See
-//! "Node identity and bootstrap" in `docs/internals/invariants.md`.
+//! "Node identity and bootstrap" in `docs/internals/invariants.md`. `holdfast_metadata` has its format.
 
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 
-use holdfast_engine::level::{FormatLevel, IDENTITY_MAGIC, NewerFormat, newer_identity};
+use holdfast_engine::level::{FormatLevel, NewerFormat, newer_identity};
+use holdfast_metadata::{IDENTITY_FILE, IdentityFields, IdentityText};
 use holdfast_wal::durable;
 use thiserror::Error;
 
 use crate::platform::random::random_u64;
 use crate::storage::data_files::LOG_DIRECTORY;
 
-const FILE: &str = "identity";
+pub(crate) use holdfast_metadata::parse_id as parse_hex;
+
 const TEMPORARY: &str = "identity.new";
 
 /// The id of a new node without `node-id`.
@@ -130,7 +132,7 @@ pub enum IdentityError {
 
 /// The identity file of a data directory.
 pub(crate) fn path(dir: &Path) -> PathBuf {
-    dir.join(FILE)
+    dir.join(IDENTITY_FILE)
 }
 
 /// The format level of a data directory. Without an identity file it is 1.
@@ -153,7 +155,7 @@ pub(crate) fn raise_format_level(dir: &Path, level: FormatLevel) -> Result<(), I
 
 /// Whether a file in the data directory is the identity, judged by its name.
 pub(crate) fn is_own_name(name: &str) -> bool {
-    [FILE, TEMPORARY].contains(&name)
+    [IDENTITY_FILE, TEMPORARY].contains(&name)
 }
 
 /// The name of a file or folder in a new data directory with data that Redis or Valkey would load.
@@ -195,7 +197,7 @@ pub(crate) fn foreign_data(dir: &Path) -> Result<Option<String>, IdentityError> 
 impl Identity {
     /// Whether the directory has an identity file.
     pub(crate) fn exists(dir: &Path) -> bool {
-        dir.join(FILE).exists()
+        dir.join(IDENTITY_FILE).exists()
     }
 
     /// The owner of the directory's log and snapshots.
@@ -254,7 +256,7 @@ impl Identity {
         match fs::read(&path) {
             Ok(bytes) => match newer_identity(&bytes) {
                 Some(source) => Err(IdentityError::Newer { path, source }),
-                None => Self::parse(&String::from_utf8_lossy(&bytes), &path).map(Some),
+                None => Self::parse(&bytes, &path).map(Some),
             },
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
             Err(error) => Err(failed("read", &path)(error)),
@@ -303,59 +305,42 @@ impl Identity {
 
     pub(crate) fn store_at(&self, dir: &Path, level: FormatLevel) -> Result<(), IdentityError> {
         let text = self.text(level);
-        durable::replace(&dir.join(FILE), &dir.join(TEMPORARY), text.as_bytes())
-            .map_err(|error| failed(error.doing, &error.path)(error.source))
+        durable::replace(
+            &dir.join(IDENTITY_FILE),
+            &dir.join(TEMPORARY),
+            text.as_bytes(),
+        )
+        .map_err(|error| failed(error.doing, &error.path)(error.source))
     }
 
     fn text(&self, level: FormatLevel) -> String {
-        let log_id = hex::encode(self.log_id);
-        let mut body = format!(
-            "{IDENTITY_MAGIC} {level}\nnode-id {}\nlog-id {log_id}\nhash-seed {:016x}\n",
-            self.node_id, self.hash_seed
-        );
-        if let Some(cluster_id) = &self.cluster_id {
-            body.push_str(&format!("cluster-id {}\n", hex::encode(cluster_id)));
-        }
-        if let Some(former) = &self.former_cluster_id {
-            body.push_str(&format!("former-cluster-id {}\n", hex::encode(former)));
-        }
-        let checksum = crc32fast::hash(body.as_bytes());
-        format!("{body}crc32 {checksum:08x}\n")
+        let fields = IdentityFields {
+            level,
+            node_id: self.node_id,
+            log_id: self.log_id,
+            hash_seed: self.hash_seed,
+            cluster_id: self.cluster_id,
+            former_cluster_id: self.former_cluster_id,
+        };
+        fields.to_text()
     }
 
-    fn parse(text: &str, path: &Path) -> Result<(Self, FormatLevel), IdentityError> {
-        let damaged = |line: usize, expected| IdentityError::Damaged {
+    fn parse(bytes: &[u8], path: &Path) -> Result<(Self, FormatLevel), IdentityError> {
+        let text = IdentityText(String::from_utf8_lossy(bytes).into_owned());
+        let fields = text.parse().map_err(|line| IdentityError::Damaged {
             path: path.to_owned(),
-            line,
-            expected,
-            found: text.lines().nth(line - 1).unwrap_or_default().to_owned(),
-        };
-        let value = |line: usize, name: &str| {
-            text.lines()
-                .nth(line - 1)?
-                .strip_prefix(name)?
-                .strip_prefix(' ')
-        };
-        let level = value(1, IDENTITY_MAGIC).and_then(|text| FormatLevel::parse(text.as_bytes()));
-        let level = level.ok_or_else(|| damaged(1, "the header with the format level"))?;
-        let node_id = value(2, "node-id").and_then(|text| text.parse().ok());
-        let log_id = value(3, "log-id").and_then(parse_hex);
-        let hash_seed = value(4, "hash-seed").and_then(|text| u64::from_str_radix(text, 16).ok());
+            line: line.number,
+            expected: line.expected,
+            found: line.found,
+        })?;
         let identity = Self {
-            node_id: node_id.ok_or_else(|| damaged(2, "the node's id"))?,
-            log_id: log_id.ok_or_else(|| damaged(3, "the log's id"))?,
-            hash_seed: hash_seed.ok_or_else(|| damaged(4, "the hash seed"))?,
-            cluster_id: value(5, "cluster-id").and_then(parse_hex),
-            former_cluster_id: [5, 6]
-                .iter()
-                .find_map(|line| value(*line, "former-cluster-id"))
-                .and_then(parse_hex),
+            node_id: fields.node_id,
+            log_id: fields.log_id,
+            hash_seed: fields.hash_seed,
+            cluster_id: fields.cluster_id,
+            former_cluster_id: fields.former_cluster_id,
         };
-        if identity.text(level) == text {
-            Ok((identity, level))
-        } else {
-            Err(damaged(5, "the checksum of the lines above"))
-        }
+        Ok((identity, fields.level))
     }
 }
 
@@ -364,10 +349,6 @@ fn is_set_aside(path: &Path) -> bool {
     let name = path.file_name().unwrap_or_default();
     name.as_encoded_bytes()
         .starts_with(SET_ASIDE_PREFIX.as_bytes())
-}
-
-pub(crate) fn parse_hex(text: &str) -> Option<[u8; 16]> {
-    hex::FromHex::from_hex(text).ok()
 }
 
 pub(crate) fn failed(doing: &'static str, path: &Path) -> impl Fn(io::Error) -> IdentityError {
@@ -442,7 +423,7 @@ mod tests {
     fn a_changed_byte_is_refused_wherever_it_is() {
         let dir = tempfile::tempdir().expect("a temporary directory");
         Identity::load_or_create(dir.path(), None).expect("made");
-        let path = dir.path().join(FILE);
+        let path = dir.path().join(IDENTITY_FILE);
         let whole = fs::read(&path).expect("read");
         for at in 0..whole.len() {
             let mut damaged = whole.clone();

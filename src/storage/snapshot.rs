@@ -40,6 +40,7 @@ use holdfast_formats::FormatError;
 use holdfast_formats::rdb::{
     Compression, Content, KeyAttributes, KeyRecord, RdbReader, RdbWriter, Record,
 };
+use holdfast_metadata::{IMAGE_FIELD, InvalidField};
 use holdfast_raft::SnapshotFiles;
 use thiserror::Error;
 use tracing::debug;
@@ -147,6 +148,12 @@ pub enum InstallError {
     },
 }
 
+impl From<InvalidField> for InstallError {
+    fn from(field: InvalidField) -> Self {
+        Self::Field(field.0)
+    }
+}
+
 /// Writes all databases as RDB, including expired keys that have not been removed yet. Returns the
 /// stream.
 ///
@@ -155,7 +162,7 @@ pub enum InstallError {
 fn write<W: Write>(keyspace: &Keyspace, stream: W, compression: Compression) -> io::Result<W> {
     let mut writer = RdbWriter::new(stream, compression)?;
     write_head(&mut writer, false)?;
-    writer.aux(position::IMAGE.as_bytes(), b"1")?;
+    writer.aux(IMAGE_FIELD.as_bytes(), b"1")?;
     let aux = AuxFields::of(keyspace);
     aux.write(&mut writer)?;
     for number in 0..keyspace.stored_databases_count() {

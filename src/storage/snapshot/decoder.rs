@@ -20,10 +20,11 @@ use holdfast_formats::FormatError;
 use holdfast_formats::rdb::{
     BlockMark, Checksum, Content, KeyRecord, Next, RdbReader, Record, Refused, ValueSink,
 };
+use holdfast_metadata::SnapshotFields;
 
 use super::InstallError;
 use super::aux_fields::AuxFields;
-use super::position::{Fields, LogPosition, Summary};
+use super::position::{LogPosition, Summary};
 
 /// Everything in a snapshot apart from its keys.
 pub(crate) struct Metadata {
@@ -74,7 +75,7 @@ pub(crate) struct Decoder<R> {
 /// What a decoder has found beside the keys.
 #[derive(Debug, Default)]
 pub(super) struct Found {
-    fields: Fields,
+    fields: SnapshotFields,
     aux: AuxFields,
     has_aux: bool,
     keys_count: u64,

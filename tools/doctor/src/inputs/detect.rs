@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 use holdfast_files::{Cause, DataSet, FilesError, Names, locate};
 use holdfast_formats::crc64;
 use holdfast_formats::rdb::TYPE_CODE_MAX;
+use holdfast_metadata::IDENTITY_FILE;
 use holdfast_wal::archive::{ArchivedSegment, Base};
 
 use super::aof::layout::{Layout, is_named_as_aof};
@@ -287,7 +288,7 @@ fn recognise_directory(path: &Path) -> Result<InputKind, DoctorError> {
     };
     let is_named = |wanted: &str| names.iter().any(|name| name.ends_with(wanted));
     Ok(
-        if is_named("identity") || (is_named("wal") && path.join("wal").is_dir()) {
+        if is_named(IDENTITY_FILE) || (is_named("wal") && path.join("wal").is_dir()) {
             InputKind::DataDirectory
         } else if ends_in(".seg") {
             InputKind::Log

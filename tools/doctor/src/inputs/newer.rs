@@ -4,6 +4,7 @@ use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 
 use holdfast_engine::level::{self, NewerFormat};
+use holdfast_metadata::IDENTITY_FILE;
 use holdfast_wal::{Entry, Record, WalError};
 
 use super::detect::InputKind;
@@ -21,7 +22,7 @@ pub(crate) fn check_input(path: &Path, kind: InputKind) -> Result<(), DoctorErro
         InputKind::Segment | InputKind::Packed => refuse(path, of_segment(path)),
         InputKind::Log | InputKind::Archive => check_segments(path),
         InputKind::DataDirectory => {
-            let identity = path.join("identity");
+            let identity = path.join(IDENTITY_FILE);
             let text = fs::read(&identity).unwrap_or_default();
             refuse(&identity, level::newer_identity(&text))?;
             let is_snapshot = |file: &PathBuf| {

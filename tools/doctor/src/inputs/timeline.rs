@@ -22,6 +22,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use holdfast_engine::batch::BatchId;
+use holdfast_metadata::SnapshotPosition;
 use holdfast_wal::Entry;
 use tempfile::TempPath;
 
@@ -30,7 +31,7 @@ use super::backup::is_backup;
 use super::backup::reader::Backup;
 use super::backup::store::Access;
 use super::log::Origin;
-use super::log::snapshot_position::{SnapshotPosition, position_in};
+use super::log::snapshot_position::position_in;
 use crate::base::error::DoctorError;
 use crate::base::progress::Interrupt;
 use crate::base::report::{Finding, shown_path};

@@ -41,6 +41,8 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use holdfast_metadata::IDENTITY_FILE;
+
 use self::agreement::Agreement;
 use self::copier::{Copier, Goal};
 use self::destination::{Destination, REST_MAX};
@@ -125,7 +127,7 @@ pub(crate) fn backup(
     let store = store::open(&options.to, &options.access)?;
     // A mistyped source is an error at once, also with `follow`.
     options.open_source()?;
-    if options.to.join("identity").exists() && options.to.join("wal").exists() {
+    if options.to.join(IDENTITY_FILE).exists() && options.to.join("wal").exists() {
         return Err(DoctorError::NothingDone {
             path: options.to.clone(),
             what: "this is a data directory; give the backup a directory of its own".to_owned(),

@@ -8,14 +8,14 @@ use std::io::{self, Read, Seek as _, Write};
 use std::path::Path;
 
 use holdfast_formats::crc64;
-use holdfast_formats::rdb::{RdbReader, Record};
+use holdfast_metadata::SnapshotPosition;
 use holdfast_wal::archive::Base;
 
 use super::error::BackupError;
 use super::store::Store;
 use super::trailer::{Verified, WithTrailer};
 use crate::base::progress::Interrupt;
-use crate::inputs::log::snapshot_position::{SnapshotFields, SnapshotPosition};
+use crate::inputs::log::snapshot_position::head_fields;
 use crate::inputs::timeline::BaseFile;
 
 pub(super) const FOLDER: &str = "bases";
@@ -126,13 +126,8 @@ fn read_head(snapshot: impl Read) -> io::Result<Vec<u8>> {
 
 /// A snapshot's position and term.
 fn position_in(head: &[u8]) -> Option<(SnapshotPosition, u64)> {
-    let mut reader = RdbReader::new(head, Some(head.len() as u64)).ok()?;
-    let mut fields = SnapshotFields::default();
-    while let Ok(Some(Record::Aux { name, value })) = reader.next_record() {
-        fields.take(name, value);
-    }
-    let position: serde_json::Value = serde_json::from_str(fields.text("hf-position")?).ok()?;
-    Some((fields.place()?, position.get("term")?.as_u64()?))
+    let fields = head_fields(head, head.len() as u64);
+    fields.position().zip(fields.term())
 }
 
 /// Passes a snapshot through, and fails at its end unless its CRC-64 matches.

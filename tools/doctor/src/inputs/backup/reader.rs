@@ -9,6 +9,7 @@ use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use holdfast_metadata::SnapshotPosition;
 use holdfast_wal::archive;
 
 use super::base_object;
@@ -19,7 +20,6 @@ use super::manifest::{self, ROOT_NAME};
 use super::store::Store;
 use crate::base::error::DoctorError;
 use crate::base::progress::Interrupt;
-use crate::inputs::log::snapshot_position::SnapshotPosition;
 use crate::inputs::newer;
 use crate::inputs::timeline::{Base, BaseFile, Entries, Next, Timeline, wall_clock};
 

@@ -3,6 +3,8 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use holdfast_metadata::{IDENTITY_FILE, IdentityText};
+
 use super::Origin;
 use super::read_only::ReadOnly;
 use super::restorable::check_history;
@@ -14,8 +16,6 @@ use crate::inputs::detect::InputKind;
 use crate::inputs::rdb;
 use crate::inputs::timeline::ranges::Range;
 
-const IDENTITY: &str = "identity";
-const CHECKSUM: &str = "crc32 ";
 const REFUSES: &str = "a node refuses to start without it";
 
 /// Checks a segment, a log's directory, or a data directory with its identity, snapshots and
@@ -64,7 +64,7 @@ pub(crate) fn assess(
 /// Whether a file is one that a node reads when it starts on the data directory `dir`.
 pub(crate) fn is_of_node(dir: &Path, file: &Path) -> bool {
     let name = file.file_name().unwrap_or_default().to_string_lossy();
-    let is_own = name == IDENTITY || is_snapshot_name(&name);
+    let is_own = name == IDENTITY_FILE || is_snapshot_name(&name);
     (is_own && file.parent() == Some(dir)) || file.starts_with(dir.join("wal"))
 }
 
@@ -86,7 +86,7 @@ fn is_snapshot_name(name: &str) -> bool {
 fn check_node(path: &Path, interrupt: &Interrupt) -> Result<Report, DoctorError> {
     let mut report = Report::new(path, "Holdfast's log");
     if path.join("wal").is_dir() {
-        check_identity(&path.join(IDENTITY), &mut report)?;
+        check_identity(&path.join(IDENTITY_FILE), &mut report)?;
         report.counts_keys = check_snapshots(path, &mut report, interrupt)?;
         let keys = match report.counts_keys {
             true => "the keys are those of its newest snapshot",
@@ -135,20 +135,14 @@ fn check_node(path: &Path, interrupt: &Interrupt) -> Result<Report, DoctorError>
     Ok(report)
 }
 
-/// Verifies the identity file, whose last line is the checksum of the preceding lines.
+/// Verifies the checksum of the identity file.
 fn check_identity(path: &Path, report: &mut Report) -> Result<(), DoctorError> {
     let bytes = match fs::read(path) {
         Ok(bytes) => bytes,
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => Vec::new(),
         Err(error) => return Err(DoctorError::io("read", path)(error)),
     };
-    let text = String::from_utf8_lossy(&bytes);
-    let lines = text.trim_end().rsplit_once('\n');
-    let is_whole = lines.is_some_and(|(body, last)| {
-        let sum = crc32fast::hash(format!("{body}\n").as_bytes());
-        last == format!("{CHECKSUM}{sum:08x}")
-    });
-    if is_whole {
+    if IdentityText(String::from_utf8_lossy(&bytes).into_owned()).has_valid_checksum() {
         return Ok(());
     }
     let found = if bytes.is_empty() {

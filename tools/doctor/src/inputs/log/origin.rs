@@ -4,6 +4,7 @@ use std::fs;
 use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
 
+use holdfast_metadata::{IDENTITY_FILE, IdentityText, SnapshotPosition};
 use holdfast_wal::GroupId;
 use holdfast_wal::archive::{
     self, FrameCursor, HISTORY_DIRECTORY, History, directory_of, logs, of_data_directory,
@@ -12,7 +13,7 @@ use holdfast_wal::archive::{
 use super::cursor::LogCursor;
 use super::hold::{self, HoldError};
 use super::overwritten::Overwritten;
-use super::snapshot_position::{SnapshotPosition, place_of};
+use super::snapshot_position::place_of;
 use super::{ReadOnly, is_of_node};
 use crate::base::error::DoctorError;
 use crate::base::output_file::folder_of;
@@ -26,7 +27,6 @@ use crate::inputs::timeline::{
 
 /// The WAL group that holds the Raft log.
 pub(super) const GROUP: GroupId = GroupId(0);
-const IDENTITY: &str = "identity";
 const SNAPSHOT_PREFIX: &str = "snapshot-";
 const SNAPSHOT_SUFFIX: &str = ".rdb";
 
@@ -42,7 +42,7 @@ pub struct Origin {
     /// Snapshots besides those of the data directory and the archive.
     snapshots: Vec<PathBuf>,
     /// The contents of the data directory's identity file.
-    identity: Option<String>,
+    identity: Option<IdentityText>,
     overwritten: Overwritten,
     wall_clock: wall_clock::Cache,
 }
@@ -124,10 +124,12 @@ impl Origin {
             path if path.is_dir() => path.clone(),
             path => folder_of(path).to_path_buf(),
         };
-        let identity = fs::read_to_string(path.join(IDENTITY)).ok();
+        let identity = fs::read_to_string(path.join(IDENTITY_FILE))
+            .ok()
+            .map(IdentityText);
         let read = ReadOnly::open(&wal).and_then(|storage| storage.log_id());
         let by_header = read.map_err(DoctorError::io("read", &wal))?;
-        let id = by_header.or_else(|| log_id_in(identity.as_deref()?));
+        let id = by_header.or_else(|| identity.as_ref()?.log_id());
         let what = "cannot identify the log: no segment or identity file has its id";
         self.log_id = id.ok_or_else(|| failed(what.to_owned()))?;
         self.wal = Some(wal);
@@ -156,8 +158,7 @@ impl Origin {
     /// directory. Without an identity file the clusters are unknown, so any id is accepted.
     fn has_name(&self, name: &str) -> bool {
         let is_own = name == hex::encode(self.log_id);
-        let names = |text: &String| text.split_whitespace().any(|word| word == name);
-        is_own || self.identity.as_ref().is_none_or(names)
+        is_own || self.identity.as_ref().is_none_or(|it| it.has_id(name))
     }
 
     fn nothing_to_do(&self) -> impl Fn(String) -> DoctorError + use<> {
@@ -220,11 +221,8 @@ impl Origin {
     /// Whether a file with this position is that base. The identity file forgets all but the last
     /// former cluster, but the hash seed outlasts them.
     fn is_base(&self, base: &Base, position: &SnapshotPosition) -> bool {
-        let seed = self
-            .identity
-            .as_deref()
-            .and_then(|it| field_in(it, "hash-seed"));
-        let has_seed = seed.is_some_and(|it| it == format!("{:016x}", position.seed));
+        let has_seed =
+            self.identity.as_ref().and_then(IdentityText::hash_seed) == Some(position.seed);
         (position.index, position.time_ms) == (base.index, base.time_ms)
             && (self.has_name(&position.log_name) || has_seed)
     }
@@ -276,13 +274,14 @@ impl Origin {
         let Some(before) = &self.identity else {
             return Ok(None);
         };
-        let path = self.path.join(IDENTITY);
+        let path = self.path.join(IDENTITY_FILE);
         let now = fs::read_to_string(&path).map_err(DoctorError::io("read", &path))?;
-        if log_id_in(&now) != log_id_in(before) {
+        let now = IdentityText(now);
+        if now.log_id() != before.log_id() {
             let what = "the node has started a new log while this one was being read";
             return Err(self.nothing_to_do()(what.to_owned()));
         }
-        Ok(Some(field_in(&now, "cluster-id").is_none()))
+        Ok(Some(now.cluster_id().is_none()))
     }
 
     /// The id of the log or cluster that the newest base names.
@@ -315,14 +314,17 @@ impl Timeline for Origin {
 
     fn data_set_id(&self) -> String {
         let id = match &self.identity {
-            Some(identity) => field_in(identity, "cluster-id").map(str::to_owned),
+            Some(identity) => identity.cluster_id().map(str::to_owned),
             None => self.owner_of_newest_base(),
         };
         id.unwrap_or_else(|| hex::encode(self.log_id))
     }
 
     fn former_data_set_id(&self) -> Option<String> {
-        field_in(self.identity.as_ref()?, "former-cluster-id").map(str::to_owned)
+        self.identity
+            .as_ref()?
+            .former_cluster_id()
+            .map(str::to_owned)
     }
 
     fn bases(&self) -> Result<Vec<Base>, DoctorError> {
@@ -447,16 +449,6 @@ fn index_in_name(path: &Path) -> Option<u64> {
         .parse()
         .ok()
         .filter(|it| format!("{it:020}") == digits)
-}
-
-fn field_in<'i>(identity: &'i str, name: &str) -> Option<&'i str> {
-    let value = |line: &'i str| line.strip_prefix(name)?.strip_prefix(' ');
-    identity.lines().find_map(value)
-}
-
-fn log_id_in(identity: &str) -> Option<[u8; 16]> {
-    let id = u128::from_str_radix(field_in(identity, "log-id")?, 16).ok()?;
-    Some(id.to_be_bytes())
 }
 
 /// Says that `path` has no log of Holdfast, and how to go back in time if it has append-only files.

@@ -9,8 +9,9 @@ use std::path::{Path, PathBuf};
 use std::sync::{Mutex, PoisonError};
 
 use holdfast_formats::crc64;
+use holdfast_metadata::SnapshotPosition;
 
-use super::snapshot_position::{SnapshotPosition, place_of};
+use super::snapshot_position::place_of;
 
 /// The verdicts so far. A log archive can have thousands of bases, and they are listed often.
 #[derive(Debug, Default)]

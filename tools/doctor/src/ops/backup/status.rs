@@ -10,6 +10,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use holdfast_files::BackupStatus;
+use holdfast_metadata::IDENTITY_FILE;
 use rustix::fs::{Mode, OFlags};
 
 use super::BackupOptions;
@@ -124,7 +125,7 @@ impl StatusFile {
 
 /// Opens and locks a file in a data directory, which its node can read.
 pub(super) fn open_for_node(directory: &Path, path: &Path) -> io::Result<File> {
-    let node = fs::metadata(directory.join("identity"))?;
+    let node = fs::metadata(directory.join(IDENTITY_FILE))?;
     let flags = OFlags::WRONLY | OFlags::CREATE | OFlags::NOFOLLOW | OFlags::CLOEXEC;
     let mode = Mode::from_raw_mode(node.mode() & 0o666);
     let file = File::from(rustix::fs::open(path, flags, mode)?);

@@ -5,6 +5,8 @@ use std::io::Read as _;
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use holdfast_metadata::IDENTITY_FILE;
+
 use super::archive::Options;
 use super::error::JournalError;
 use super::set_aside;
@@ -49,7 +51,7 @@ impl<'o> Destination<'o> {
         if !store::is_s3(path) && !folder_of(path).is_dir() {
             return Err(self.refused("its parent directory does not exist"));
         }
-        if path.join("identity").is_file() {
+        if path.join(IDENTITY_FILE).is_file() {
             return Err(self.refused("this is a node's data directory"));
         }
         self.create_root()?;

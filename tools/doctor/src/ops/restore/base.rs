@@ -11,12 +11,12 @@ use holdfast_engine::value::Value;
 use holdfast_engine::values::encodings::Encodings;
 use holdfast_formats::FormatError;
 use holdfast_formats::rdb::{Checksum, KeyRecord, RdbReader, Record, Refused};
+use holdfast_metadata::SnapshotFields;
 
 use super::scope::Scope;
 use crate::base::error::DoctorError;
 use crate::base::progress::{Interrupt, Progress};
 use crate::inputs::aof::build::Build;
-use crate::inputs::log::snapshot_position::SnapshotFields;
 use crate::inputs::timeline::BaseFile;
 use crate::model::stored::payload_of;
 use crate::model::{AuxField, ImageError, Item};
@@ -66,16 +66,15 @@ pub(super) fn load(
     if reader.checksum() != Some(Checksum::Verified) || reader.position() != size {
         return Err(wrong("the file has an invalid ending").into());
     }
-    let keys_said = fields.text("hf-keys").and_then(|text| text.parse().ok());
     // Keys that were skipped or spilled are covered only by the checksum and the count.
     let is_same = build
         .in_memory()
         .filter(|_| skipped == 0)
         .is_none_or(|replay| {
             let digest = replay.digest_of_keys().to_string();
-            replay.len() == keys && fields.text("hf-digest") == Some(&digest)
+            replay.len() == keys && fields.digest() == Ok(&digest)
         });
-    if keys_said != Some(keys + skipped) || !is_same {
+    if fields.keys_count() != Ok(keys + skipped) || !is_same {
         return Err(wrong("its keys do not match its recorded count or digest").into());
     }
     Ok(fields)
