@@ -1,6 +1,6 @@
 //! The rule `early-unknown`: a write waits for three seconds before it gets `UNKNOWN`, unless the plan
 //! has brought about one of the cases in "Unknown outcomes in a failover" of
-//! `docs/internals/architecture.md`.
+//! `docs/internals/requests.md`.
 //!
 //! The manual counts from the loss of the leader or the last commit, not from the write. So the time
 //! counts from the first step of an *incident*, which lasts until the deployment has had time to recover.
