@@ -27,6 +27,7 @@ pub(crate) mod blocked_timeout;
 pub(crate) mod describe;
 pub(crate) mod filter;
 pub(crate) mod forwarding;
+pub(crate) mod info_text;
 pub(crate) mod input_buffer;
 pub(crate) mod io_threads;
 pub(crate) mod keys;

@@ -16,7 +16,6 @@ use holdfast_engine::command::{Argument, Command, Databases, Flags, Group, Needs
 use holdfast_engine::{Args, CommandError};
 use tracing::warn;
 
-use super::{ANYTIME, ServerHandler, no_subcommand, write_help};
 use crate::client::acl::configured::ConfiguredUsers;
 use crate::client::acl::edits::Edits;
 use crate::client::acl::permissions::{Permissions, merge_selectors};
@@ -27,6 +26,8 @@ use crate::node::access::users;
 use crate::node::core::Core;
 use crate::node::files::inputs::{self, Contents};
 use crate::node::files::{self, outputs};
+use crate::node::handlers::ServerHandler;
+use crate::node::handlers::{ANYTIME, no_subcommand, write_help};
 use crate::storage::users_file;
 
 /// The commands of this module.

@@ -6,11 +6,11 @@ use holdfast_engine::command::{Argument, Command, Flags, Group, KeySpec};
 use holdfast_engine::error::AtomicError;
 use holdfast_engine::{Args, CommandError};
 
-use super::ServerHandler;
 use crate::client::session::Session;
 use crate::node::core::Core;
 use crate::node::exec::assertion;
 use crate::node::exec::atomic::{self, Scope};
+use crate::node::handlers::ServerHandler;
 
 /// The commands of this module.
 pub(super) const COMMANDS: &[Command<ServerHandler>] = &[ATOMIC, ASSERT];

@@ -6,9 +6,10 @@ use holdfast_engine::command::{Argument, Categories, Command, Databases, Flags, 
 use holdfast_engine::{Args, CommandError, Keyspace};
 use holdfast_resp::Reply;
 
-use super::{ServerHandler, no_subcommand, write_help};
 use crate::client::session::Session;
 use crate::node::core::Core;
+use crate::node::handlers::ServerHandler;
+use crate::node::handlers::{no_subcommand, write_help};
 use crate::node::sharding::moves;
 
 pub(super) const COMMANDS: &[Command<ServerHandler>] = &[CHANGES];

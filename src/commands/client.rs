@@ -20,11 +20,12 @@ use holdfast_engine::command::{Argument, Categories, Command, Databases, Flags, 
 use holdfast_engine::error::AdminError;
 use holdfast_engine::{Args, CommandError};
 
-use super::connection::checked_name;
-use super::{ANYTIME, ServerHandler, no_subcommand, write_help};
 use crate::client::session::{ReplyMode, Session, SessionId};
 use crate::node::core::Core;
 use crate::node::exec::blocking;
+use crate::node::greeting::checked_name;
+use crate::node::handlers::ServerHandler;
+use crate::node::handlers::{ANYTIME, no_subcommand, write_help};
 
 /// The commands of this module.
 pub(crate) const COMMANDS: &[Command<ServerHandler>] = &[CLIENT];

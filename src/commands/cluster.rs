@@ -20,9 +20,10 @@ use holdfast_engine::error::ClusterError;
 use holdfast_engine::slots::SlotMap;
 use holdfast_engine::{Args, CommandError};
 
-use super::{ServerHandler, no_subcommand, write_help};
 use crate::client::session::Session;
 use crate::node::core::Core;
+use crate::node::handlers::ServerHandler;
+use crate::node::handlers::{no_subcommand, write_help};
 use crate::node::sharding;
 use crate::raft_group::leadership::{self, TransferRequest};
 

@@ -12,12 +12,13 @@ use holdfast_engine::command::{Argument, Categories, Command, Flags, Group};
 use holdfast_engine::pattern::matches;
 use holdfast_engine::{Args, CommandError};
 
-use super::{ServerHandler, write_help};
 use crate::client::acl::categories;
 use crate::client::keys;
 use crate::client::registry::Registered;
 use crate::client::session::Session;
 use crate::node::core::Core;
+use crate::node::handlers::ServerHandler;
+use crate::node::handlers::write_help;
 
 /// The commands of this module.
 pub(crate) const COMMANDS: &[Command<ServerHandler>] = &[COMMAND];

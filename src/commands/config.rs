@@ -8,11 +8,12 @@ use holdfast_engine::command::{Argument, Command, Databases, Flags, Group, Routi
 use holdfast_engine::pattern::{Case, matches_with};
 use holdfast_engine::{Args, CommandError};
 
-use super::{ANYTIME, ServerHandler, no_subcommand, write_help};
 use crate::client::session::Session;
 use crate::node::access::logins::{self, provisional};
 use crate::node::core::Core;
 use crate::node::files::outputs;
+use crate::node::handlers::ServerHandler;
+use crate::node::handlers::{ANYTIME, no_subcommand, write_help};
 use crate::node::settings::{self, change};
 
 /// The commands of this module.

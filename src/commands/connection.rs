@@ -1,20 +1,19 @@
 //! Connection commands: PING, ECHO, SELECT, QUIT, RESET, AUTH and HELLO.
 
-use holdfast_config::Config;
 use holdfast_engine::command::Arity::{AtLeast, Exactly};
 use holdfast_engine::command::{Argument, Command, Databases, Flags, Group, Needs, Routing};
 use holdfast_engine::keyspace::DatabaseIndex;
 use holdfast_engine::{Args, CommandError};
-use holdfast_resp::{Protocol, Reply};
+use holdfast_resp::Protocol;
 use holdfast_wal::mutants::{Mutant, has};
 
-use super::ServerHandler;
 use crate::client::acl::DEFAULT_USER;
-use crate::client::session::{Closing, Reads, ReplyMode, Session, SessionId};
-use crate::commands::server::unsupported::{module_names, write_modules};
+use crate::client::session::{Closing, Reads, ReplyMode, Session};
 use crate::node::access::logins;
 use crate::node::cluster::topology;
 use crate::node::core::Core;
+use crate::node::greeting::{HelloOptions, write_greeting};
+use crate::node::handlers::ServerHandler;
 use crate::node::push::tracking;
 use crate::node::sharding;
 use crate::raft_group::watch;
@@ -259,38 +258,9 @@ fn auth(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<(
 
 /// A user name and password from AUTH or HELLO.
 #[derive(Clone, Copy)]
-pub(super) struct Credentials<'a> {
+pub(crate) struct Credentials<'a> {
     pub(super) user: &'a [u8],
     pub(super) password: &'a [u8],
-}
-
-/// The arguments of HELLO. All are checked before any takes effect.
-pub(super) struct HelloOptions<'a> {
-    pub(super) protocol: Option<Protocol>,
-    pub(super) credentials: Option<Credentials<'a>>,
-    pub(super) name: Option<&'a [u8]>,
-}
-
-impl<'a> HelloOptions<'a> {
-    pub(super) fn read(args: &mut Args<'a>) -> Result<Self, CommandError> {
-        let mut options = Self {
-            protocol: read_protocol(args)?,
-            credentials: None,
-            name: None,
-        };
-        while let Some(option) = args.peek() {
-            if args.remaining() > 2 && args.accept("AUTH") {
-                let (user, password) = (args.next()?, args.next()?);
-                options.credentials = Some(Credentials { user, password });
-            } else if args.remaining() > 1 && args.accept("SETNAME") {
-                options.name = Some(checked_name(args.next()?)?);
-            } else {
-                let option = String::from_utf8_lossy(option).into();
-                return Err(CommandError::HelloOption(option));
-            }
-        }
-        Ok(options)
-    }
 }
 
 /// Authenticates the session. `command` is the name as the client typed it, for ACL LOG.
@@ -348,58 +318,4 @@ fn hello(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<
         Some(role),
     );
     Ok(())
-}
-
-/// Validates a client name: printable ASCII without spaces.
-pub(crate) fn checked_name(name: &[u8]) -> Result<&[u8], CommandError> {
-    if name.iter().all(|byte| (b'!'..=b'~').contains(byte)) {
-        Ok(name)
-    } else {
-        Err(CommandError::ClientName)
-    }
-}
-
-/// Reads the protocol version of HELLO, if it has one.
-fn read_protocol(args: &mut Args<'_>) -> Result<Option<Protocol>, CommandError> {
-    if args.is_done() {
-        return Ok(None);
-    }
-    match args.next_i64() {
-        Ok(2) => Ok(Some(Protocol::Resp2)),
-        Ok(3) => Ok(Some(Protocol::Resp3)),
-        Ok(_) => Err(CommandError::HelloVersion),
-        Err(_) => Err(CommandError::HelloVersionNotANumber),
-    }
-}
-
-/// Writes the reply of HELLO. A Sentinel has no role and no modules.
-pub(super) fn write_greeting(
-    config: &Config,
-    reply: &mut Reply,
-    id: SessionId,
-    mode: &str,
-    role: Option<&str>,
-) {
-    let version = if reply.protocol() == Protocol::Resp3 {
-        3
-    } else {
-        2
-    };
-    reply.map(6 + usize::from(role.is_some()));
-    reply.bulk(b"server");
-    reply.bulk(b"redis");
-    reply.bulk(b"version");
-    reply.bulk(config.engine.compatibility.redis_version().as_bytes());
-    reply.bulk(b"proto");
-    reply.integer(version);
-    reply.bulk(b"id");
-    reply.integer(i64::try_from(id.0).unwrap_or(i64::MAX));
-    reply.bulk(b"mode");
-    reply.bulk(mode.as_bytes());
-    if let Some(role) = role {
-        reply.bulk(b"role");
-        reply.bulk(role.as_bytes());
-    }
-    reply.bulk(b"modules");
-    write_modules(reply, role.map_or(&[], |_| module_names(config)));
 }

@@ -17,16 +17,18 @@ use holdfast_engine::command::{Command, Flags, Group, Needs, Routing};
 use holdfast_engine::{Args, CommandError, number};
 use tracing::info;
 
-use super::{ServerHandler, write_help};
 use crate::client::session::Session;
 use crate::node::core::Core;
+use crate::node::handlers;
+use crate::node::handlers::ServerHandler;
+use crate::node::handlers::write_help;
 
 /// The commands of this module.
 pub(crate) const COMMANDS: &[Command<ServerHandler>] = &[DEBUG];
 
 const DEBUG: Command<ServerHandler> = Command::<ServerHandler>::new("debug", Group::Server, debug)
     .arity(AtLeast(2))
-    .flags(super::ANYTIME.with(Flags::ADMIN).with(Flags::PROTECTED))
+    .flags(handlers::ANYTIME.with(Flags::ADMIN).with(Flags::PROTECTED))
     .flags(Flags::ACTS_OUTSIDE_LOG)
     .needs(Needs::Keys)
     .routing(Routing::Debugs)

@@ -16,12 +16,13 @@ use super::scripting::{
     Access, CALLING, FLUSH_MODES, HELP_FLAGS, KILL_FLAGS, READ_KEYS, UPDATED_KEYS, arguments,
     check_keys_count, end_running,
 };
-use super::{ServerHandler, no_subcommand, write_help};
 use crate::client::session::Session;
 use crate::node::core::Core;
 use crate::node::exec::internal;
 use crate::node::exec::scripts::run::{self, ScriptFlags, Start};
 use crate::node::exec::scripts::{sync_libraries, take, with_vm};
+use crate::node::handlers::ServerHandler;
+use crate::node::handlers::{no_subcommand, write_help};
 
 /// The function commands.
 pub(crate) const COMMANDS: &[Command<ServerHandler>] = &[FCALL, FCALL_RO, FUNCTION];

@@ -6,12 +6,13 @@ use holdfast_engine::command::Arity::{AtLeast, Exactly};
 use holdfast_engine::command::{Argument, Command, Databases, Flags, Group, Routing};
 use holdfast_engine::{Args, CommandError};
 
-use super::{ServerHandler, no_subcommand, write_help};
 use crate::client::session::Session;
 use crate::migration::import::restore::NOT_AWAITED;
 use crate::node::access::audit;
 use crate::node::core::Core;
 use crate::node::exec::blocking;
+use crate::node::handlers::ServerHandler;
+use crate::node::handlers::{no_subcommand, write_help};
 use crate::node::jobs::queue::{ImportOptions, Job, Present, resolve_path};
 use crate::node::jobs::source::copy;
 use crate::node::jobs::source::restore::{Request, has_configured_password, may_be_awaited};

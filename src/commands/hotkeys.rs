@@ -12,10 +12,11 @@ use holdfast_engine::slots::LAST_SLOT;
 use holdfast_engine::{Args, CommandError};
 use holdfast_resp::Reply;
 
-use super::{ServerHandler, no_subcommand, write_help};
 use crate::client::session::Session;
 use crate::client::stats::hot_keys::HotKeys;
 use crate::node::core::Core;
+use crate::node::handlers::ServerHandler;
+use crate::node::handlers::{no_subcommand, write_help};
 use crate::node::sharding;
 
 pub(super) const COMMANDS: &[Command<ServerHandler>] = &[HOTKEYS];

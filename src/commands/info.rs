@@ -14,9 +14,9 @@ use holdfast_engine::command::Arity::AtLeast;
 use holdfast_engine::command::{Argument, Categories, Command, Flags, Group, Routing};
 use holdfast_engine::{Args, CommandError};
 
-use super::ServerHandler;
 use crate::client::session::Session;
 use crate::node::core::Core;
+use crate::node::handlers::ServerHandler;
 
 /// The commands of this module.
 pub(crate) const COMMANDS: &[Command<ServerHandler>] = &[INFO];

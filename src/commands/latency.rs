@@ -6,16 +6,18 @@ use holdfast_engine::command::{Argument, Command, Databases, Flags, Group};
 use holdfast_engine::{Args, CommandError};
 use holdfast_resp::Reply;
 
-use super::{ServerHandler, no_subcommand, write_help};
 use crate::client::registry::Registered;
 use crate::client::session::Session;
 use crate::node::core::Core;
+use crate::node::handlers;
+use crate::node::handlers::ServerHandler;
+use crate::node::handlers::{no_subcommand, write_help};
 use crate::platform::latency::{Event, History, LatencyMonitor, Summary};
 
 /// The commands of this module.
 pub(crate) const COMMANDS: &[Command<ServerHandler>] = &[LATENCY];
 
-const FLAGS: Flags = super::ANYTIME.with(Flags::ADMIN).with(Flags::UNAUDITED);
+const FLAGS: Flags = handlers::ANYTIME.with(Flags::ADMIN).with(Flags::UNAUDITED);
 /// The height of a graph.
 const GRAPH_ROWS: usize = 4;
 /// The maximum width of a graph. Each column is one of the latest samples.

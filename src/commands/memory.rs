@@ -7,9 +7,10 @@ use holdfast_engine::{Args, CommandError, Keyspace};
 use holdfast_lua::Kind;
 use holdfast_resp::Reply;
 
-use super::{ServerHandler, no_subcommand, write_help};
 use crate::client::session::Session;
 use crate::node::core::Core;
+use crate::node::handlers::ServerHandler;
+use crate::node::handlers::{no_subcommand, write_help};
 use crate::platform::allocator::{self, Footprint};
 
 /// The commands of this module.

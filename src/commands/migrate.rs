@@ -12,10 +12,10 @@ use holdfast_engine::command::{
 use holdfast_engine::keyspace::DatabaseIndex;
 use holdfast_engine::{Args, CommandError};
 
-use super::ServerHandler;
 use crate::client::session::Session;
 use crate::node::core::Core;
 use crate::node::exec::{blocking, internal};
+use crate::node::handlers::ServerHandler;
 use crate::node::jobs::migrating_keys::{Existing, Login, MigrationRequest, Originals, Target};
 
 /// The commands of this module.

@@ -30,15 +30,11 @@ mod shard;
 mod slowlog;
 mod transactions;
 
-pub use crate::node::core::execution::ServerHandler;
+use crate::node::handlers::ServerHandler;
 
-use holdfast_engine::command::{Command, Flags};
-use holdfast_engine::{Args, CommandError};
-use holdfast_resp::Reply;
+use holdfast_engine::command::Command;
 
 use crate::client::registry::Registry;
-use crate::client::session::Session;
-use crate::node::core::Core;
 
 /// Every command of the server, by family.
 pub const FAMILIES: &[&[Command<ServerHandler>]] = &[
@@ -70,36 +66,6 @@ pub const FAMILIES: &[&[Command<ServerHandler>]] = &[
     cluster::COMMANDS,
     shard::COMMANDS,
 ];
-
-/// The flags of most server commands: not allowed in scripts, but allowed at any time on any node.
-const ANYTIME: Flags = Flags::NO_SCRIPT
-    .with(Flags::LOADING)
-    .with(Flags::STALE)
-    .with(Flags::LOCAL);
-
-/// Writes the reply of a HELP subcommand: a heading, the lines, and HELP itself.
-fn write_help(session: &mut Session, container: &str, lines: &[&str]) {
-    write_help_to(&mut session.out.reply, container, lines);
-}
-
-/// Like [`write_help`], for a client without a session.
-fn write_help_to(reply: &mut Reply, container: &str, lines: &[&str]) {
-    reply.array(lines.len() + 3);
-    reply.simple(format!(
-        "{container} <subcommand> [<arg> [value] [opt] ...]. Subcommands are:"
-    ));
-    for line in lines {
-        reply.simple(line);
-    }
-    reply.simple("HELP");
-    reply.simple("    Prints this help.");
-}
-
-/// The handler of a container command. It never runs, because the arity check rejects a call
-/// without a subcommand.
-fn no_subcommand(_: &mut Core, _: &mut Session, _: &mut Args<'_>) -> Result<(), CommandError> {
-    Err(CommandError::Syntax)
-}
 
 impl Registry {
     /// Creates a registry of all engine and server commands.

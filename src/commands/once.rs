@@ -4,9 +4,9 @@ use holdfast_engine::command::Arity::AtLeast;
 use holdfast_engine::command::{Argument, Command, Flags, Group, KeySpec};
 use holdfast_engine::{Args, CommandError};
 
-use super::ServerHandler;
 use crate::client::session::Session;
 use crate::node::core::Core;
+use crate::node::handlers::ServerHandler;
 
 /// The commands of this module.
 pub(super) const COMMANDS: &[Command<ServerHandler>] = &[ONCE];

@@ -5,10 +5,10 @@ use holdfast_engine::command::Arity::{AtLeast, Exactly};
 use holdfast_engine::command::{Argument, Categories, Command, Databases, Flags, Group};
 use holdfast_engine::{Args, CommandError};
 
-use super::ServerHandler;
 use crate::client::session::Session;
 use crate::node::core::Core;
 use crate::node::exec::blocking;
+use crate::node::handlers::ServerHandler;
 use crate::raft_group::snapshots::cancel::{self, Cancelled};
 use crate::raft_group::snapshots::{self, AfterSave, Purpose};
 

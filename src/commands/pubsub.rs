@@ -7,10 +7,11 @@ use holdfast_engine::command::{
 use holdfast_engine::{Args, CommandError, pattern};
 use indexmap::IndexSet;
 
-use super::{ServerHandler, no_subcommand, write_help};
 use crate::client::pubsub::{ChannelKind, PubSub};
 use crate::client::session::Session;
 use crate::node::core::Core;
+use crate::node::handlers::ServerHandler;
+use crate::node::handlers::{no_subcommand, write_help};
 use crate::node::push::publish;
 
 /// The commands of this module.

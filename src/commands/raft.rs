@@ -13,7 +13,6 @@ use sha2::{Digest as _, Sha256};
 
 use super::info::leader_counts::LeaderCounts;
 use super::info::replication::phase_name;
-use super::{ANYTIME, ServerHandler, no_subcommand, write_help};
 use crate::client::refusal::NO_LEADER;
 use crate::client::registry::Found;
 use crate::client::session::Session;
@@ -23,6 +22,8 @@ use crate::node::core::Core;
 use crate::node::exec::blocking;
 use crate::node::exec::scripts::kept;
 use crate::node::files;
+use crate::node::handlers::ServerHandler;
+use crate::node::handlers::{ANYTIME, no_subcommand, write_help};
 use crate::node::routing::resume;
 use crate::node::sharding::{self, background, link, members};
 use crate::raft_group::leadership::{self, TransferRequest};

@@ -9,7 +9,6 @@ use holdfast_engine::error::ClusterError;
 use holdfast_engine::{Args, CommandError, Keyspace, number};
 use holdfast_formats::rdb::{Compression, RdbWriter};
 
-use super::ServerHandler;
 use crate::client::replicas::options::StreamFormat;
 use crate::client::replicas::position::{self, Reader};
 use crate::client::replicas::replconf;
@@ -17,6 +16,7 @@ use crate::client::replicas::replica::SyncCommand;
 use crate::client::session::{Closing, Session};
 use crate::migration::import::primary::{self, promotion, replica_data};
 use crate::node::core::Core;
+use crate::node::handlers::ServerHandler;
 use crate::node::jobs::primary_link::LinkState;
 use crate::node::jobs::source;
 use crate::node::push::replicas;

@@ -8,12 +8,13 @@ use holdfast_engine::scripts::ScriptSha;
 use holdfast_engine::{Args, CommandError, number};
 use holdfast_lua::{Job, Kind, Vm};
 
-use super::{ServerHandler, no_subcommand, write_help};
 use crate::client::session::Session;
 use crate::node::core::Core;
 use crate::node::exec::internal;
 use crate::node::exec::scripts::run::{self, ScriptFlags, Start};
 use crate::node::exec::scripts::{kept, sandbox_limits};
+use crate::node::handlers::ServerHandler;
+use crate::node::handlers::{no_subcommand, write_help};
 use crate::node::routing::busy;
 
 /// The scripting commands.

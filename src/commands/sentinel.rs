@@ -14,10 +14,11 @@ use holdfast_net::Port;
 use holdfast_resp::Reply;
 use tracing::warn;
 
-use super::{ANYTIME, ServerHandler, no_subcommand, write_help_to};
 use crate::client::session::Session;
 use crate::node::cluster::topology;
 use crate::node::core::Core;
+use crate::node::handlers::ServerHandler;
+use crate::node::handlers::{ANYTIME, no_subcommand, write_help_to};
 use crate::node::push::sentinel::{self, events};
 use crate::raft_group::leadership::{self, TransferRequest};
 use crate::raft_group::peer_options::healthy_voters;

@@ -18,11 +18,12 @@ use holdfast_engine::command::Arity::{AtLeast, Exactly};
 use holdfast_engine::command::{Argument, Categories, Command, Databases, Flags, Group, Routing};
 use holdfast_engine::{Args, Block, CommandError, OnTimeout, number};
 
-use super::{ANYTIME, ServerHandler};
 use crate::client::session::{Closing, Session};
 use crate::node::cluster::topology;
 use crate::node::core::Core;
 use crate::node::exec::blocking;
+use crate::node::handlers::ANYTIME;
+use crate::node::handlers::ServerHandler;
 use crate::node::jobs::primary_link::LinkState;
 use crate::node::tasks::snapshot;
 use crate::platform::clock;

@@ -26,10 +26,11 @@ use holdfast_engine::value::Collection;
 use holdfast_engine::values::time_series::TimeSeries;
 use holdfast_engine::{Args, CommandError, Keyspace};
 
-use super::{ServerHandler, no_subcommand, write_help};
 use crate::client::session::Session;
 use crate::node::cluster::topology;
 use crate::node::core::Core;
+use crate::node::handlers::ServerHandler;
+use crate::node::handlers::{no_subcommand, write_help};
 use crate::node::sharding;
 
 /// The commands of this module.

@@ -7,11 +7,12 @@ use holdfast_engine::error::AdminError;
 use holdfast_engine::{Args, CommandError};
 use holdfast_resp::Reply;
 
-use super::{ServerHandler, no_subcommand, write_help};
 use crate::client::session::Session;
 use crate::client::stats::Stats;
 use crate::client::stats::command_log::{CommandLog, Entry};
 use crate::node::core::Core;
+use crate::node::handlers::ServerHandler;
+use crate::node::handlers::{no_subcommand, write_help};
 
 /// The commands of this module.
 pub(crate) const COMMANDS: &[Command<ServerHandler>] = &[SLOWLOG, COMMANDLOG];

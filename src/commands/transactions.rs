@@ -5,11 +5,11 @@ use holdfast_engine::command::Arity::{AtLeast, Exactly};
 use holdfast_engine::command::{Argument, Command, Flags, Group, KeySpec, Routing};
 use holdfast_engine::{Args, CommandError};
 
-use super::ServerHandler;
 use crate::client::session::{Session, Transaction};
 use crate::node::core::Core;
 use crate::node::exec::once::{self, Lookup};
 use crate::node::exec::{conditions, transaction};
+use crate::node::handlers::ServerHandler;
 use crate::raft_group::watch;
 
 /// The commands of this module.

@@ -34,6 +34,8 @@ pub(crate) mod connection;
 pub mod core;
 pub(crate) mod exec;
 pub(crate) mod files;
+pub(crate) mod greeting;
+pub(crate) mod handlers;
 pub(crate) mod jobs;
 pub(crate) mod monitoring;
 pub(crate) mod production;

@@ -8,9 +8,10 @@ use holdfast_resp::Reply;
 use super::{READ_FLAGS, command};
 use crate::client::acl::log::AclLogEntry;
 use crate::client::session::Session;
-use crate::commands::{ANYTIME, ServerHandler};
 use crate::node::access::audit;
 use crate::node::core::Core;
+use crate::node::handlers::ANYTIME;
+use crate::node::handlers::ServerHandler;
 
 /// How many entries ACL LOG returns without a count.
 const LOG_COUNT_DEFAULT: usize = 10;

@@ -10,10 +10,11 @@ use super::{READ_FLAGS, command, shown};
 use crate::client::acl::categories;
 use crate::client::registry::{Found, Registered};
 use crate::client::session::Session;
-use crate::commands::{ANYTIME, ServerHandler};
 use crate::node::core::Core;
 use crate::node::exec::assertion::Assertion;
 use crate::node::exec::once;
+use crate::node::handlers::ANYTIME;
+use crate::node::handlers::ServerHandler;
 
 const BITS_MAX: i64 = 4096;
 const BITS_DEFAULT: i64 = 256;

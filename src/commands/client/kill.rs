@@ -9,8 +9,8 @@ use super::{command, survey};
 use crate::client::filter::ClientFilter;
 use crate::client::forwarding::survey::{Action, Survey};
 use crate::client::session::Session;
-use crate::commands::ServerHandler;
 use crate::node::core::Core;
+use crate::node::handlers::ServerHandler;
 
 pub(super) const KILL: Command<ServerHandler> = command("kill", kill)
     .arity(AtLeast(3))

@@ -9,8 +9,8 @@ use super::{command, survey};
 use crate::client::describe::describe;
 use crate::client::forwarding::survey::{Action, Survey};
 use crate::client::session::Session;
-use crate::commands::ServerHandler;
 use crate::node::core::Core;
+use crate::node::handlers::ServerHandler;
 
 pub(super) const LIST: Command<ServerHandler> = command("list", list)
     .tips(&["nondeterministic_output"])

@@ -11,8 +11,8 @@ use crate::client::Clients;
 use crate::client::describe::redirection;
 use crate::client::session::{Session, SessionId};
 use crate::client::tracking::options::{Choice, Mode, TrackingOptions};
-use crate::commands::ServerHandler;
 use crate::node::core::Core;
+use crate::node::handlers::ServerHandler;
 use crate::node::push::tracking;
 
 pub(super) const TRACKING: Command<ServerHandler> = command("tracking", tracking)

@@ -15,10 +15,10 @@ use holdfast_resp::parse_i64;
 
 use super::{CHANGE, slot_map};
 use crate::client::session::Session;
-use crate::commands::ServerHandler;
 use crate::commands::shard::plans::start;
 use crate::commands::shard::status::reply_from_reports;
 use crate::node::core::Core;
+use crate::node::handlers::ServerHandler;
 use crate::node::sharding::link::Answer;
 use crate::node::sharding::members::Members;
 use crate::node::sharding::plans::report::Reports;

@@ -4,7 +4,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use super::leader_counts::LeaderCounts;
-use super::sections::Text;
+use crate::client::info_text::Text;
 use crate::client::session::Session;
 use crate::client::stats::Activity;
 use crate::client::stats::slow_calls::SlowCalls;

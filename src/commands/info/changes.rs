@@ -2,7 +2,7 @@
 
 use holdfast_engine::changes::Backlog;
 
-use super::sections::Text;
+use crate::client::info_text::Text;
 use crate::client::session::Session;
 use crate::node::core::Core;
 

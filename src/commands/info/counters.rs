@@ -3,7 +3,7 @@
 use holdfast_config::Config;
 use holdfast_engine::keyspace::DatabaseIndex;
 
-use super::sections::Text;
+use crate::client::info_text::Text;
 use crate::client::registry::Registered;
 use crate::client::session::Session;
 use crate::node::core::Core;

@@ -1,7 +1,7 @@
 //! The fields of INFO persistence that describe the history. A time is the leader's wall time in Unix milliseconds,
 //! and -1 stands for none.
 
-use super::sections::Text;
+use crate::client::info_text::Text;
 use crate::raft_group::{RaftGroup, purges};
 
 pub(super) fn write(group: &RaftGroup, text: &mut Text) {

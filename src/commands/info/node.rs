@@ -5,13 +5,13 @@ use std::time::Duration;
 use holdfast_lua::Kind;
 
 use super::leader_counts::LeaderCounts;
-use super::sections::{Text, human};
 use crate::client::Clients;
+use crate::client::info_text::{Text, human};
 use crate::client::pause::PauseScope;
 use crate::client::replicas;
 use crate::client::session::{Closing, Session};
-use crate::commands::server::unsupported::{MODULE_VERSION, module_names};
 use crate::node::core::Core;
+use crate::node::greeting::{MODULE_VERSION, module_names};
 use crate::node::sharding;
 use crate::node::tasks::process_memory;
 use crate::platform::systemd;

@@ -6,7 +6,7 @@ use holdfast_engine::repairs::Stage;
 use holdfast_net::Port;
 use holdfast_raft::{NodeState, Status};
 
-use super::sections::Text;
+use crate::client::info_text::Text;
 use crate::client::session::Session;
 use crate::commands::replica::replication_id;
 use crate::node::cluster::{predecessors, probes, repair, topology};

@@ -10,11 +10,9 @@
 //! | `replication` | replication, raft |
 //! | `counters` | commandstats, errorstats, latencystats, keyspace |
 
-use std::fmt::Display;
-
 use super::{activity, changes, counters, node, replication, threads};
+use crate::client::info_text::Text;
 use crate::client::session::Session;
-use crate::client::stats::may_break_line;
 use crate::node::core::Core;
 
 /// One section.
@@ -100,44 +98,6 @@ const SECTIONS: &[Section] = &[
     section("keyspace", "Keyspace", Shown::ByDefault, counters::keyspace),
     section("raft", "Raft", Shown::ByDefault, replication::raft),
 ];
-
-/// The text of an INFO reply.
-#[derive(Debug, Default)]
-pub(super) struct Text(String);
-
-impl Text {
-    /// Writes a field. Its value may hold a path or a message, and still stays on one line.
-    pub(super) fn line(&mut self, name: &str, value: impl Display) {
-        use std::fmt::Write;
-        let value = value.to_string().replace(may_break_line, " ");
-        // Writing to a string cannot fail.
-        let _ = write!(self.0, "{name}:{value}\r\n");
-    }
-
-    /// Writes a byte count, followed by its `_human` form.
-    pub(super) fn bytes(&mut self, name: &str, bytes: usize) {
-        self.line(name, bytes);
-        self.line(&format!("{name}_human"), human(bytes));
-    }
-}
-
-/// Formats a byte count with a unit, such as `1.50M`.
-pub(crate) fn human(bytes: usize) -> String {
-    const UNITS: [&str; 5] = ["K", "M", "G", "T", "P"];
-    if bytes < 1024 {
-        return format!("{bytes}B");
-    }
-    let mut size = bytes as f64;
-    let mut unit = "B";
-    for next in UNITS {
-        if size < 1024.0 {
-            break;
-        }
-        size /= 1024.0;
-        unit = next;
-    }
-    format!("{size:.2}{unit}")
-}
 
 /// Returns the text of the named sections, or of the default sections if `names` is empty.
 pub(crate) fn text(core: &Core, session: &Session, names: &[&[u8]]) -> String {

@@ -1,6 +1,6 @@
 //! What INFO says about the threads that serve client sockets.
 
-use super::sections::Text;
+use crate::client::info_text::Text;
 use crate::client::io_threads::ThreadStats;
 use crate::client::session::Session;
 use crate::node::core::Core;

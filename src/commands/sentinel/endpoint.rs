@@ -18,8 +18,8 @@ use crate::client::acl::DEFAULT_USER;
 use crate::client::refusal::Refusal;
 use crate::client::registry::{Found, Registered, Registry};
 use crate::client::session::SessionId;
-use crate::commands::connection::{HelloOptions, checked_name, write_greeting};
 use crate::node::core::Core;
+use crate::node::greeting::{HelloOptions, checked_name, write_greeting};
 use crate::node::push::sentinel::events::Event;
 use crate::node::push::sentinel::{self};
 

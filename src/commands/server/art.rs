@@ -5,8 +5,8 @@ use holdfast_engine::command::{Argument, Command, Flags, Group};
 use holdfast_engine::{Args, CommandError};
 
 use crate::client::session::Session;
-use crate::commands::ServerHandler;
 use crate::node::core::Core;
+use crate::node::handlers::ServerHandler;
 
 const WIDTH: usize = 48;
 const HEIGHT: usize = 8;

@@ -1,18 +1,16 @@
 //! MODULE, which clients may send to any server. It replies like Redis with loading disabled. In
 //! compatibility mode 8 it lists the built-in types under the names of Redis 8's modules.
 
-use holdfast_config::Config;
 use holdfast_engine::command::Arity::{self, AtLeast, Exactly};
 use holdfast_engine::command::{Argument, Command, Databases, Flags, Group, Needs};
 use holdfast_engine::{Args, CommandError};
-use holdfast_resp::Reply;
 
 use crate::client::session::Session;
-use crate::commands::{ServerHandler, no_subcommand, write_help};
 use crate::node::core::Core;
+use crate::node::greeting::{module_names, write_modules};
+use crate::node::handlers::ServerHandler;
+use crate::node::handlers::{no_subcommand, write_help};
 
-/// 8.8.0, as modules report it.
-pub(crate) const MODULE_VERSION: i64 = 80_800;
 const UNORDERED: &[&str] = &["nondeterministic_output_order"];
 const fn command(name: &'static str, group: Group, run: ServerHandler) -> Command<ServerHandler> {
     Command::new(name, group, run)
@@ -90,14 +88,6 @@ fn no_module(_: &mut Core, _: &mut Session, _: &mut Args<'_>) -> Result<(), Comm
     Err(CommandError::NoModules)
 }
 
-/// The built-in features that Redis 8 ships as modules. Redis 7.0 has none.
-pub(crate) const fn module_names(config: &Config) -> &'static [&'static str] {
-    match config.engine.compatibility.is_eight() {
-        true => &["ReJSON", "bf", "search", "timeseries"],
-        false => &[],
-    }
-}
-
 fn list_modules(
     core: &mut Core,
     session: &mut Session,
@@ -105,22 +95,6 @@ fn list_modules(
 ) -> Result<(), CommandError> {
     write_modules(&mut session.out.reply, module_names(&core.config));
     Ok(())
-}
-
-/// Writes the modules as MODULE LIST and HELLO show them.
-pub(crate) fn write_modules(reply: &mut Reply, names: &[&str]) {
-    reply.array(names.len());
-    for name in names {
-        reply.map(4);
-        reply.bulk(b"name");
-        reply.bulk(name.as_bytes());
-        reply.bulk(b"ver");
-        reply.integer(MODULE_VERSION);
-        reply.bulk(b"path");
-        reply.bulk(b"");
-        reply.bulk(b"args");
-        reply.array(0);
-    }
 }
 
 fn module_help(

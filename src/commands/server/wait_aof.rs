@@ -9,9 +9,9 @@ use holdfast_engine::command::{Argument, Categories, Command, Flags, Group};
 use holdfast_engine::{Args, Block, CommandError, OnTimeout, number};
 
 use crate::client::session::Session;
-use crate::commands::ServerHandler;
 use crate::node::core::Core;
 use crate::node::exec::blocking;
+use crate::node::handlers::ServerHandler;
 use crate::platform::clock;
 use crate::raft_group::sync_waits;
 

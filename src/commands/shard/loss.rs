@@ -9,8 +9,8 @@ use holdfast_engine::{Args, CommandError, number};
 
 use super::{ASKS_OTHERS, check_may_log, command};
 use crate::client::session::Session;
-use crate::commands::ServerHandler;
 use crate::node::core::Core;
+use crate::node::handlers::ServerHandler;
 use crate::node::sharding::{self, background, claims, peers};
 
 const CONSENT: Argument = Argument::word("dataloss", "DATALOSS");

@@ -8,8 +8,8 @@ use holdfast_engine::{Args, CommandError};
 
 use super::{CHANGE, command, join, moves};
 use crate::client::session::Session;
-use crate::commands::ServerHandler;
 use crate::node::core::Core;
+use crate::node::handlers::ServerHandler;
 use crate::node::push;
 use crate::node::sharding::link::accept;
 use crate::node::sharding::link::wire::Destination;

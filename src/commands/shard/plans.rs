@@ -9,9 +9,9 @@ use holdfast_engine::{Args, CommandError};
 
 use super::{ASKS_OTHERS, CHANGE, check_may_log, command};
 use crate::client::session::Session;
-use crate::commands::ServerHandler;
 use crate::commands::cluster::migration::next_slot;
 use crate::node::core::Core;
+use crate::node::handlers::ServerHandler;
 use crate::node::jobs::queue::{Present, resolve_path};
 use crate::node::sharding::link::{Answer, LinkError};
 use crate::node::sharding::plans::{self, backup, import, refusal};

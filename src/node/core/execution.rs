@@ -4,19 +4,14 @@ use std::rc::Rc;
 use std::time::Instant;
 
 use holdfast_engine::command::Command;
-use holdfast_engine::{Args, CommandError};
 
 use crate::client::registry::{HandlerIndex, Registry};
-use crate::client::session::Session;
-use crate::node::core::Core;
 use crate::node::exec::atomic::{Block, Held, Scope};
 use crate::node::exec::limits::Limits;
 use crate::node::exec::payments::Payments;
 use crate::node::exec::scripts::Scripts;
+use crate::node::handlers::ServerHandler;
 use crate::platform::clock;
-
-/// Runs a command that needs more than the keyspace. It writes its reply to the session.
-pub type ServerHandler = fn(&mut Core, &mut Session, &mut Args<'_>) -> Result<(), CommandError>;
 
 /// The command table, the script engines, and the nesting of the running command.
 #[derive(Debug)]
