@@ -37,4 +37,5 @@ pub mod node;
 pub mod platform;
 pub mod raft_group;
 pub mod server;
+mod shards;
 pub mod storage;

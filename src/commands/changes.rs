@@ -10,7 +10,7 @@ use crate::client::session::Session;
 use crate::node::core::Core;
 use crate::node::handlers::ServerHandler;
 use crate::node::handlers::{no_subcommand, write_help};
-use crate::node::sharding::moves;
+use crate::shards::moves;
 
 pub(super) const COMMANDS: &[Command<ServerHandler>] = &[CHANGES];
 

@@ -15,8 +15,8 @@ use crate::node::core::Core;
 use crate::node::greeting::{HelloOptions, write_greeting};
 use crate::node::handlers::ServerHandler;
 use crate::node::push::tracking;
-use crate::node::sharding;
 use crate::raft_group::watch;
+use crate::shards;
 
 /// The commands of this module.
 pub(crate) const COMMANDS: &[Command<ServerHandler>] =
@@ -303,7 +303,7 @@ fn hello(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<
         session.out.reply.set_protocol(protocol);
     }
     session.sync_protocol();
-    let mode = sharding::server_mode(core);
+    let mode = shards::server_mode(core);
     // A Raft follower reports "master" if it accepts writes and forwards them.
     let role = if topology::is_read_only(core) {
         "replica"

@@ -9,7 +9,7 @@ use crate::node::access::users::marker;
 use crate::node::files::inputs::{Contents, Plan};
 use crate::node::jobs::queue::Location;
 use crate::node::settings::{self, change};
-use crate::node::sharding::plans;
+use crate::shards::plans;
 
 /// Adds the inputs of a command line.
 pub(crate) fn declare(plan: &mut Plan<'_>, command: &Registered, line: &[&[u8]]) {

@@ -16,8 +16,8 @@ use crate::node::handlers::{no_subcommand, write_help};
 use crate::node::jobs::queue::{ImportOptions, Job, Present, resolve_path};
 use crate::node::jobs::source::copy;
 use crate::node::jobs::source::restore::{Request, has_configured_password, may_be_awaited};
-use crate::node::sharding::plans::import::start_here;
 use crate::raft_group::purges;
+use crate::shards::plans::import::start_here;
 
 /// The commands of this module.
 pub(crate) const COMMANDS: &[Command<ServerHandler>] = &[HOLDFAST];

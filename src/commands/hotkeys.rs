@@ -17,7 +17,7 @@ use crate::client::stats::hot_keys::HotKeys;
 use crate::node::core::Core;
 use crate::node::handlers::ServerHandler;
 use crate::node::handlers::{no_subcommand, write_help};
-use crate::node::sharding;
+use crate::shards;
 
 pub(super) const COMMANDS: &[Command<ServerHandler>] = &[HOTKEYS];
 
@@ -144,7 +144,7 @@ fn get(core: &mut Core, session: &mut Session, _args: &mut Args<'_>) -> Result<(
     write_number(reply, b"tracking-active", hot_keys.is_active().into());
     write_number(reply, b"sample-ratio", plan.sample_ratio.into());
     reply.bulk(b"selected-slots");
-    match (&plan.slots, sharding::slot_map(core)) {
+    match (&plan.slots, shards::slot_map(core)) {
         (Some(slots), _) => write_ranges(reply, slots.iter().copied()),
         (None, Some(map)) => write_ranges(reply, (0..=LAST_SLOT).filter(|slot| map.owns(*slot))),
         (None, None) => write_ranges(reply, 0..=LAST_SLOT),

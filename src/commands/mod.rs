@@ -5,7 +5,6 @@ pub(crate) mod acl;
 mod atomic;
 mod changes;
 pub(crate) mod client;
-mod cluster;
 pub(crate) mod command;
 pub(crate) mod config;
 pub(crate) mod connection;
@@ -26,11 +25,11 @@ pub(crate) mod replica;
 mod scripting;
 pub(crate) mod sentinel;
 pub(crate) mod server;
-mod shard;
 mod slowlog;
 mod transactions;
 
 use crate::node::handlers::ServerHandler;
+use crate::shards::commands::{cluster, shard};
 
 use holdfast_engine::command::Command;
 

@@ -25,9 +25,10 @@ use crate::node::files;
 use crate::node::handlers::ServerHandler;
 use crate::node::handlers::{ANYTIME, no_subcommand, write_help};
 use crate::node::routing::resume;
-use crate::node::sharding::{self, background, link, members};
 use crate::raft_group::leadership::{self, TransferRequest};
 use crate::raft_group::{format_level, peer_options};
+use crate::shards;
+use crate::shards::{background, link, members};
 
 /// The commands of this module.
 pub(crate) const COMMANDS: &[Command<ServerHandler>] = &[RAFT];
@@ -528,7 +529,7 @@ fn leader(core: &mut Core, session: &mut Session, _: &mut Args<'_>) -> Result<()
         reply.error(NO_LEADER);
         return Ok(());
     };
-    let group_id = sharding::group_id(&core.group);
+    let group_id = shards::group_id(&core.group);
     reply.array(2);
     for id in [&format!("{group_id:032x}"), run_id] {
         reply.bulk(format!("{:x}", Sha256::digest(id)).as_bytes());

@@ -21,9 +21,9 @@ use crate::node::jobs::primary_link::LinkState;
 use crate::node::jobs::source;
 use crate::node::push::replicas;
 use crate::node::push::replicas::LOSSY_FORMAT;
-use crate::node::sharding;
 use crate::platform::random;
 use crate::raft_group::snapshots::{self, Purpose};
+use crate::shards;
 
 /// The commands of this module.
 pub(crate) const COMMANDS: &[Command<ServerHandler>] = &[SYNC, PSYNC, REPLCONF, REPLICAOF, SLAVEOF];
@@ -145,7 +145,7 @@ fn start_full_sync(
     known: Option<Reader>,
 ) -> Result<(), CommandError> {
     // A replica cannot follow keys that leave or arrive with their slots.
-    if sharding::moves::is_busy(core) {
+    if shards::moves::is_busy(core) {
         return Err(ClusterError::SyncDuringMove.into());
     }
     if may_overwrite_primary(core, session) {
@@ -175,7 +175,7 @@ fn may_overwrite_primary(core: &Core, session: &Session) -> bool {
 
 /// The replication id of the replicas that were not this group's primary.
 pub(super) fn replication_id(core: &Core) -> String {
-    position::id_for(None, sharding::group_id(&core.group), core.process.run_id())
+    position::id_for(None, shards::group_id(&core.group), core.process.run_id())
 }
 
 /// `known` is the format of a server that was this group's primary.
@@ -193,7 +193,7 @@ fn format_for(core: &Core, session: &mut Session, known: Option<Reader>) -> Stre
 
 fn attach(core: &mut Core, session: &mut Session, handshake: SyncCommand, known: Option<Reader>) {
     let format = format_for(core, session, known);
-    let group = sharding::group_id(&core.group);
+    let group = shards::group_id(&core.group);
     let id = match known {
         Some(_) => position::id_for(known, group, &random::random_hex()),
         None => replication_id(core),

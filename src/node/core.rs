@@ -19,9 +19,9 @@ use crate::node::core::execution::Execution;
 use crate::node::core::process::Process;
 use crate::node::jobs::RunningJobs;
 use crate::node::jobs::primary_link::LinkState;
-use crate::node::sharding::Sharding;
 use crate::raft_group::RaftGroup;
 use crate::raft_group::role::Space;
+use crate::shards::Sharding;
 
 /// The core as the tasks of the command thread share it. No borrow is held across an `await`.
 pub(crate) type Shared = Rc<RefCell<Core>>;

@@ -42,5 +42,4 @@ pub(crate) mod production;
 pub(crate) mod push;
 pub(crate) mod routing;
 pub(crate) mod settings;
-pub(crate) mod sharding;
 pub(crate) mod tasks;

@@ -37,11 +37,11 @@ use crate::node::access::logins::provisional::{self, UndoLog};
 use crate::node::core::Core;
 use crate::node::exec::completion;
 use crate::node::push::tracking;
-use crate::node::sharding::members::leader_id;
 use crate::node::tasks::eviction;
 use crate::platform::clock;
 use crate::raft_group::replication::Phase;
 use crate::raft_group::role::Space;
+use crate::shards::members::leader_id;
 
 /// How long a difference lasts before it is logged. A new leader announces its values sooner.
 const REPORT_DELAY: Duration = Duration::from_secs(2);

@@ -15,14 +15,15 @@ use crate::node::monitoring::ledgers;
 use crate::node::push::{briefing, replicas, tracking};
 use crate::node::routing::trunk::resolve;
 use crate::node::routing::{retry, step_down};
+use crate::node::settings;
 use crate::node::tasks::{
     defrag, events, eviction, expiry, history, indexing, process_memory, snapshot, timed,
 };
-use crate::node::{settings, sharding};
 use crate::platform::allocator::Trimmer;
 use crate::platform::clock;
 use crate::raft_group::role::Space;
 use crate::raft_group::{clock as log_time, consistency, leadership, loading};
+use crate::shards;
 
 /// Runs until the process exits.
 pub(super) async fn run(shared: Shared) {
@@ -93,7 +94,7 @@ fn run_once(core: &mut Core, last_idle_check: &mut Instant) {
     settings::compare_with_leader(core);
     users::edits::submit(core);
     source::lead(core);
-    sharding::log_if_due(core);
+    shards::log_if_due(core);
     record_clock(core);
     core.clients.wake_pending();
     if core.may_log_in_background(Space::Reserve)
@@ -130,7 +131,7 @@ fn record_longest_fsync(core: &mut Core) {
 /// Reruns the blocked commands that asked for it by now: XREADGROUP with CLAIM. They write, so they
 /// wait while a slot move has frozen writes.
 fn wake_timed_waiters(core: &mut Core) {
-    if core.may_log_in_background(Space::Reserve) && !sharding::moves::is_frozen(core) {
+    if core.may_log_in_background(Space::Reserve) && !shards::moves::is_frozen(core) {
         let keyspace = core.group.keyspace_mut();
         let now_ms = keyspace.now_ms();
         keyspace.interest.wake_due(now_ms);

@@ -23,10 +23,10 @@ use super::{listeners, shutdown};
 use crate::node::cluster::repair::{self, RESTART_CODE};
 use crate::node::core::{Core, Shared};
 use crate::node::routing::leased_reads;
-use crate::node::sharding::{link, moves};
 use crate::platform::simulation::WallClock;
 use crate::raft_group::replication::Phase;
 use crate::raft_group::snapshots::{self, Purpose};
+use crate::shards::{link, moves};
 pub use holdfast_config::Tuning;
 pub use start::{Progress, Setup, Waiting, check_arguments, create_identity, identity_of};
 

@@ -21,7 +21,8 @@ use crate::node::tasks::{
     admin, candidacy, commit, defrag, disk_check, events, eviction, expiry, history, indexing,
     snapshot, timed, wait,
 };
-use crate::node::{files, routing, sharding};
+use crate::node::{files, routing};
+use crate::shards;
 use crate::storage::marker::{Marker, Markers};
 
 /// Spawns the tasks that serve other nodes, or wait for them.
@@ -38,7 +39,7 @@ pub(super) fn spawn_cluster_tasks(
     local.spawn_local(survey::run_completions(Rc::clone(shared)));
     local.spawn_local(candidacy::run(Rc::clone(shared)));
     local.spawn_local(wait::run(Rc::clone(shared)));
-    sharding::spawn_tasks(local, shared);
+    shards::spawn_tasks(local, shared);
 }
 
 /// Spawns both sides of self-repair. A leader answers requests even with the option off.

@@ -11,7 +11,7 @@ use holdfast_engine::{Args, CommandError};
 
 use crate::client::stats::hot_keys::Plan;
 use crate::node::core::Core;
-use crate::node::sharding;
+use crate::shards;
 
 const COUNT_DEFAULT: usize = 10;
 const COUNT_MAX: u32 = 64;
@@ -88,7 +88,7 @@ fn read_metrics(args: &mut Args<'_>) -> Result<Metrics, AdminError> {
 }
 
 fn read_slots(core: &Core, args: &mut Args<'_>) -> Result<BTreeSet<u16>, CommandError> {
-    let map = sharding::slot_map(core).ok_or(AdminError::SlotsWithoutCluster)?;
+    let map = shards::slot_map(core).ok_or(AdminError::SlotsWithoutCluster)?;
     let count = read_option(args, "SLOTS count", u32::from(LAST_SLOT) + 1)?;
     if args.remaining() < count as usize {
         return Err(AdminError::SlotsMissing.into());

@@ -12,10 +12,10 @@ use crate::client::replicas;
 use crate::client::session::{Closing, Session};
 use crate::node::core::Core;
 use crate::node::greeting::{MODULE_VERSION, module_names};
-use crate::node::sharding;
 use crate::node::tasks::process_memory;
 use crate::platform::systemd;
 use crate::platform::{allocator, clock, process_info};
+use crate::shards;
 
 /// A client counts as active for this long after its last input, as in Redis.
 const ACTIVE_FOR: Duration = Duration::from_millis(512);
@@ -33,8 +33,8 @@ pub(super) fn server(core: &Core, _: &Session, text: &mut Text) {
     text.line("redis_build_id", format_args!("holdfast-{}", version()));
     text.line("holdfast_version", version());
     text.line("holdfast_commit", config.commit.unwrap_or_default());
-    text.line("redis_mode", sharding::server_mode(core));
-    text.line("server_mode", sharding::server_mode(core));
+    text.line("redis_mode", shards::server_mode(core));
+    text.line("server_mode", shards::server_mode(core));
     text.line("os", parts.join(" "));
     text.line("arch_bits", usize::BITS);
     text.line("monotonic_clock", "POSIX clock_gettime");
@@ -309,50 +309,4 @@ pub(super) fn engines(core: &Core, _: &Session, text: &mut Text) {
     text.line("engines_count", 1);
     text.line("engines_total_used_memory", used);
     text.line("engine_0", format_args!("name=LUA,used_memory={used}"));
-}
-
-/// `# Cluster`.
-pub(super) fn cluster(core: &Core, _: &Session, text: &mut Text) {
-    let map = sharding::slot_map(core);
-    text.line("cluster_enabled", u8::from(map.is_some()));
-    if let Some(map) = map {
-        let violations = core.process.stats().strict_violations;
-        text.line("shard_mode", map.mode.name());
-        let is_down = |id: &u32| sharding::peers::view(core, *id).is_some_and(|it| it.is_down);
-        let others = || sharding::other_shards(&map);
-        text.line("shard_id", map.shard);
-        text.line("shard_deployment", format_args!("{:032x}", map.deployment));
-        text.line("shard_fenced", u8::from(sharding::is_fenced(core)));
-        text.line(
-            "shards_known",
-            others().count() + usize::from(!sharding::is_retired(&map)),
-        );
-        text.line("shards_down", others().filter(is_down).count());
-        text.line(
-            "shard_slots_without_owner",
-            sharding::ownerless::count(core),
-        );
-        text.line(
-            "shards_with_other_definitions",
-            sharding::peers::differing_count(core),
-        );
-        text.line("shard_messages_dropped", core.sharding.relay.dropped_count);
-        let moves = core.sharding.moves.counts;
-        text.line(
-            "shard_move_stage",
-            sharding::moves::stage(core).unwrap_or("none"),
-        );
-        text.line("shard_moves_done", moves.done);
-        text.line("shard_moves_aborted", moves.aborted);
-        text.line("shard_moved_keys", moves.keys);
-        text.line("shard_moved_bytes", moves.bytes);
-        text.line("shard_move_pause_last_usec", moves.last_pause.as_micros());
-        text.line(
-            "shard_move_pause_longest_usec",
-            moves.longest_pause.as_micros(),
-        );
-        text.line("strict_would_refuse_cross_slot", violations.cross_slot);
-        text.line("strict_would_refuse_other", violations.other);
-        text.line("strict_would_redirect", violations.redirects);
-    }
 }

@@ -15,9 +15,9 @@ use crate::node::jobs::primary_link::{Failover, LinkState};
 use crate::node::jobs::source;
 use crate::node::routing::leased_reads;
 use crate::node::settings;
-use crate::node::sharding;
 use crate::raft_group::format_level;
 use crate::raft_group::replication::Phase;
+use crate::shards;
 
 /// `# Replication`: the leader is shown as a master, and the followers as its replicas.
 pub(super) fn replication(core: &Core, session: &Session, text: &mut Text) {
@@ -150,7 +150,7 @@ fn raft_role(core: &Core, status: &Status, text: &mut Text) {
 }
 
 fn group_ids(core: &Core, text: &mut Text) {
-    let id = sharding::group_id(&core.group);
+    let id = shards::group_id(&core.group);
     text.line("raft_group_id", format_args!("{id:032x}"));
     let earlier = Vec::from_iter(predecessors::of_group(core));
     text.line("raft_earlier_ids", earlier.join(","));

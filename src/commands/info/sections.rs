@@ -14,6 +14,7 @@ use super::{activity, changes, counters, node, replication, threads};
 use crate::client::info_text::Text;
 use crate::client::session::Session;
 use crate::node::core::Core;
+use crate::shards::info;
 
 /// One section.
 #[derive(Clone, Copy)]
@@ -88,7 +89,7 @@ const SECTIONS: &[Section] = &[
         Shown::WithAll,
         counters::latencies,
     ),
-    section("cluster", "Cluster", Shown::ByDefault, node::cluster),
+    section("cluster", "Cluster", Shown::ByDefault, info::cluster),
     section(
         "scriptingengines",
         "Scripting Engines",

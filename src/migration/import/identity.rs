@@ -16,11 +16,12 @@ use tracing::warn;
 use super::source::SourceError;
 use super::{files, in_background, shards, wait_until};
 use crate::node::core::{Core, Shared};
-use crate::node::sharding::link::wire::Destination;
-use crate::node::sharding::peers::maps;
-use crate::node::sharding::plans::import::is_for_all_shards;
-use crate::node::sharding::{self, claims, link, strangers};
 use crate::raft_group::clock::leader_wall_ms;
+use crate::shards as sharding;
+use crate::shards::link::wire::Destination;
+use crate::shards::peers::maps;
+use crate::shards::plans::import::is_for_all_shards;
+use crate::shards::{claims, link, strangers};
 
 /// The map of the shard that this group becomes by importing `path`, if any.
 ///

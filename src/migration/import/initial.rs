@@ -23,8 +23,9 @@ use crate::node::exec::{completion, internal};
 use crate::node::jobs::queue::{Counts, Present};
 use crate::node::jobs::source;
 use crate::node::jobs::source::restore::Request;
-use crate::node::sharding::{self, claims, strangers};
 use crate::raft_group::replication::Phase;
+use crate::shards;
+use crate::shards::{claims, strangers};
 use crate::storage::identity::parse_hex;
 
 /// How often the node checks whether it is its turn to import.
@@ -162,7 +163,7 @@ async fn check(shared: &Shared, plan: &Plan, input: &Input) -> Result<(), Import
         return Ok(());
     }
     match identity::to_adopt(shared, input.path()).await? {
-        Some(map) if plan.request.time.is_none() && !sharding::is_alone(&map) => {
+        Some(map) if plan.request.time.is_none() && !shards::is_alone(&map) => {
             Err(ImportError::Backup(format!(
                 "it is of shard {} alone, and may not fit the other shards; use `holdfast-doctor recover` as in {}",
                 map.shard,

@@ -20,7 +20,7 @@ use crate::node::exec::ledgers::check_flush;
 use crate::node::exec::{blocking, completion, hiding, internal};
 use crate::node::jobs::queue::{Counts, ImportOptions, Imported, Present};
 use crate::node::jobs::source::online as stage;
-use crate::node::sharding::plans::import::{is_for_all_shards, note_added_rules};
+use crate::shards::plans::import::{is_for_all_shards, note_added_rules};
 
 /// Imports while the node serves.
 pub(crate) async fn run(shared: Shared, options: ImportOptions) {

@@ -47,7 +47,7 @@ use crate::node::files::inputs::{self, Plan};
 use crate::node::jobs::primary_link::{Feed, LinkState};
 use crate::node::jobs::source;
 use crate::node::jobs::source::role::{self, Following};
-use crate::node::sharding;
+use crate::shards;
 use crate::storage::marker::Marker;
 use apply::{Replicator, Resumption};
 
@@ -184,7 +184,7 @@ pub(crate) fn follow_cluster(
     if core.jobs.queue().is_importing() {
         return Err(CommandError::TransferUnderway);
     }
-    if sharding::slot_map(core).is_some_and(|map| sharding::other_shards(&map).next().is_some()) {
+    if shards::slot_map(core).is_some_and(|map| shards::other_shards(&map).next().is_some()) {
         return Err(refusal(
             "only one group can follow a Redis Cluster; add shards after the cut-over, or use SHARD IMPORT",
         ));

@@ -5,7 +5,6 @@
 mod advice;
 mod alarm;
 mod reports;
-mod shard_events;
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -21,11 +20,12 @@ use crate::node::core::{Core, Shared};
 use crate::node::jobs::source::finding;
 use crate::node::push::sentinel::{events, promotion};
 use crate::node::settings::members::{MemberOptions, limit_databases};
-use crate::node::sharding::members::{self, Description};
 use crate::platform::clock;
 use crate::raft_group::loading;
 use crate::raft_group::peer_options::is_responsive;
 use crate::raft_group::replication::Phase;
+use crate::shards::members;
+use crate::shards::members::Description;
 use reports::Reports;
 
 /// How often results are collected, and how often a member that is down is probed.

@@ -20,10 +20,10 @@ use crate::node::jobs::primary_link::LinkState;
 use crate::node::monitoring::ledgers::BrokenLedgers;
 use crate::node::push::sentinel::events::Events;
 use crate::node::push::sentinel::handover::Hold;
-use crate::node::sharding;
 use crate::platform::clock;
 use crate::raft_group::peer_options;
 use crate::raft_group::replication::Phase;
+use crate::shards;
 
 /// A follower that has answered within this time is online.
 const ONLINE_WITHIN: Duration = Duration::from_secs(2);
@@ -146,7 +146,7 @@ pub(crate) fn is_shown_as_replica(core: &Core, session: &Session) -> bool {
 
 /// Whether this node's role makes it refuse or redirect writes, instead of forwarding them.
 pub(crate) fn is_read_only(core: &Core) -> bool {
-    core.has_primary() || sharding::is_strict(core) && is_replica(core)
+    core.has_primary() || shards::is_strict(core) && is_replica(core)
 }
 
 fn is_replica(core: &Core) -> bool {

@@ -21,9 +21,9 @@ use crate::node::core::Core;
 use crate::node::exec::changes;
 use crate::node::monitoring;
 use crate::node::push::{monitor, publish, tracking};
-use crate::node::sharding::series;
 use crate::platform::clock;
 use crate::platform::latency::Event;
+use crate::shards::series;
 
 /// The result of one attempt to execute a command.
 #[derive(Debug)]

@@ -12,10 +12,10 @@ use crate::node::admission::log_space::{self, SMALL_WRITE_BYTES};
 use crate::node::core::Core;
 use crate::node::exec::{blocking, completion};
 use crate::node::files;
-use crate::node::sharding::moves;
 use crate::platform::clock;
 use crate::raft_group::replication::Phase;
 use crate::raft_group::role::Space;
+use crate::shards::moves;
 use crate::storage::marker::Marker;
 
 const TRIM_INTERVAL: Duration = Duration::from_secs(1);

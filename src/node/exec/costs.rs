@@ -11,7 +11,7 @@ use crate::client::session::Session;
 use crate::client::stats::Cost;
 use crate::client::stats::command_log::request_bytes;
 use crate::node::core::Core;
-use crate::node::sharding;
+use crate::shards;
 
 /// Charges a command that has run on this node. The commands of a script are part of its cost.
 #[inline]
@@ -52,7 +52,7 @@ fn charge_keys(core: &mut Core, command: &Registered, arguments: &[&[u8]], cost:
     // Open mode allows keys in several slots. Such a command counts for the first.
     let slot = keys
         .first()
-        .filter(|_| sharding::is_on(core))
+        .filter(|_| shards::is_on(core))
         .map(|key| hash_slot(key));
     let stats = core.process.stats_mut();
     if let (Some(slots), Some(slot)) = (&mut stats.slots, slot) {

@@ -22,11 +22,13 @@ use crate::node::core::Core;
 use crate::node::files::{inputs, outputs};
 use crate::node::push;
 use crate::node::routing::{reloading, route, step_down};
-use crate::node::sharding::strangers::{self, Objection};
-use crate::node::sharding::{self, moves, strict};
 use crate::raft_group::replication::receipts;
 use crate::raft_group::role::Space;
 use crate::raft_group::{RaftGroup, watch};
+use crate::shards;
+use crate::shards::strangers;
+use crate::shards::strangers::Objection;
+use crate::shards::{moves, strict};
 
 /// What the connection does after a command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -122,7 +124,7 @@ pub(crate) fn dispatch(core: &mut Core, session: &mut Session, arguments: &[&[u8
     }
     match admitted {
         Ok(command)
-            if sharding::is_on(core)
+            if shards::is_on(core)
                 && !strict::is_plainly_local(core, session, command, arguments) =>
         {
             run_in_cluster_mode(core, session, command, arguments)
@@ -172,7 +174,7 @@ fn run_in_cluster_mode(
         return waiting::park(core, session, Wait::Slots);
     }
     match checked {
-        Err(error) if sharding::is_strict(core) => {
+        Err(error) if shards::is_strict(core) => {
             session.count_rejected(command);
             if is_transaction {
                 session.transaction = None;

@@ -12,9 +12,11 @@ use holdfast_raft::{NodeState, Status};
 use crate::node::cluster::journal::Entry;
 use crate::node::cluster::topology;
 use crate::node::core::Core;
-use crate::node::sharding::members::{self, Description};
-use crate::node::sharding::peers::report::NodeReport;
-use crate::node::sharding::{self, peers};
+use crate::shards;
+use crate::shards::members;
+use crate::shards::members::Description;
+use crate::shards::peers;
+use crate::shards::peers::report::NodeReport;
 
 pub(super) fn raft(core: &Core, status: &Status) -> RaftState {
     let replication = core.group.replication();
@@ -88,10 +90,10 @@ fn text(address: &Address) -> String {
 }
 
 pub(super) fn sharding(core: &Core) -> Option<Sharding> {
-    let map = sharding::slot_map(core)?;
+    let map = shards::slot_map(core)?;
     let mut ids: BTreeSet<u32> = map.shards.live().map(|(id, _)| id).collect();
     ids.insert(map.shard);
-    let ranges = sharding::ownerless::owned_ranges(core, &map);
+    let ranges = shards::ownerless::owned_ranges(core, &map);
     let counts = core.sharding.moves.counts;
     let plan = map.plan.as_ref().filter(|plan| plan.is_running());
     let (moved, total) = plan.map(Plan::progress).unwrap_or_default();

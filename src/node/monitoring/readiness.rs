@@ -10,10 +10,10 @@ use holdfast_wal::mutants::{Mutant, has};
 
 use super::lag::{Lag, Positions};
 use crate::node::core::Core;
-use crate::node::sharding;
 use crate::platform::clock;
 use crate::raft_group::replication::Phase;
 use crate::raft_group::{RaftGroup, loading};
+use crate::shards;
 
 /// After it has loaded its data, a node waits for all indexes that it meets until it has caught up.
 pub(super) fn note_recovery(group: &mut RaftGroup, lag: &mut Lag) {
@@ -51,9 +51,9 @@ pub(super) fn check(
         )
     } else if core.group.keyspace().is_recovering_indexes() {
         fail("loading", "the search indexes are being built")
-    } else if let Some(to) = sharding::strangers::mistaken_for(core) {
-        fail("unverified", &sharding::strangers::explain(to))
-    } else if sharding::is_fenced(core) {
+    } else if let Some(to) = shards::strangers::mistaken_for(core) {
+        fail("unverified", &shards::strangers::explain(to))
+    } else if shards::is_fenced(core) {
         fail(
             "unverified",
             "the other shards have not yet confirmed this shard's slots",

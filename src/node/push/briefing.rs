@@ -31,9 +31,10 @@ use crate::client::session::{Closing, SessionId};
 use crate::node::connection::survey;
 use crate::node::core::{Core, Shared};
 use crate::node::routing::accept::Introduction;
-use crate::node::sharding::link::wire::Wire;
-use crate::node::sharding::link::{self, Answer};
-use crate::node::sharding::relay::Shards;
+use crate::shards::link;
+use crate::shards::link::Answer;
+use crate::shards::link::wire::Wire;
+use crate::shards::relay::Shards;
 
 /// How often the former leader says which shards it still owes messages.
 const REPORT_INTERVAL: Duration = Duration::from_millis(20);

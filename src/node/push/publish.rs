@@ -7,7 +7,7 @@ use crate::client::pubsub::{ChannelKind, Message};
 use crate::client::session::{Session, SessionId};
 use crate::node::core::Core;
 use crate::node::push::{self, receipts};
-use crate::node::sharding::relay;
+use crate::shards::relay;
 
 /// Something for subscribers, before its receivers are looked up.
 #[derive(Debug)]

@@ -24,7 +24,7 @@ use crate::client::sessions::TOO_MANY_CLIENTS;
 use crate::node::connection::Connection;
 use crate::node::core::{Core, Shared};
 use crate::node::push::briefing;
-use crate::node::sharding;
+use crate::shards::accept;
 
 /// The leader only displays a client's name and library, so it gets no more of each than this.
 const LABEL_BYTES_MAX: usize = 1 << 10;
@@ -118,7 +118,7 @@ pub(crate) async fn run(shared: Shared, mut links: UnboundedReceiver<ClientLink>
 
 fn accept(shared: &Shared, link: ClientLink) -> io::Result<()> {
     if link.from == ClientLink::OTHER_SHARD {
-        return sharding::link::accept::start(shared, link);
+        return accept::start(shared, link);
     }
     let stream = Stream::of_peer(link.stream)?;
     match serde_json::from_slice(&link.introduction)? {

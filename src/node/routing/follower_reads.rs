@@ -19,8 +19,8 @@ use crate::node::admission::waiting;
 use crate::node::core::Core;
 use crate::node::exec::dispatch::{self, Flow};
 use crate::node::exec::hiding;
-use crate::node::sharding;
 use crate::raft_group::read_index;
+use crate::shards;
 
 /// Whether this node leads, and may let followers answer reads. It may not whenever it might hold
 /// or refuse a read of its own clients, so that the forwarded reads get the same treatment.
@@ -29,7 +29,7 @@ pub(super) fn may_grant(core: &Core) -> bool {
         && !core.is_quiesced()
         && !core.hides_stale_data()
         && !core.jobs.is_loading_import()
-        && !sharding::may_withhold_keys(core)
+        && !shards::may_withhold_keys(core)
 }
 
 /// The leader's answer to a round of reads.

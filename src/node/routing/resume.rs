@@ -23,9 +23,9 @@ use crate::client::session::{Session, SessionId, Subscriptions};
 use crate::node::admission::waiting;
 use crate::node::core::Core;
 use crate::node::push::{self, briefing, sentinel, tracking};
-use crate::node::sharding::moves::clients::{end_foreign_subscriptions, foreign_slot};
 use crate::platform::rare::Rare;
 use crate::raft_group::watch;
+use crate::shards::moves::clients::{end_foreign_subscriptions, foreign_slot};
 
 // ---- the former leader -------------------------------------------------------------------------
 

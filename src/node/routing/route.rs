@@ -17,8 +17,8 @@ use crate::node::core::Core;
 use crate::node::exec::dispatch::{self, Flow};
 use crate::node::exec::{hiding, ledgers};
 use crate::node::push::sentinel;
-use crate::node::sharding;
 use crate::raft_group::watch;
+use crate::shards;
 
 /// Whether a command must wait for the leader's replies to earlier ones: too many are pending, or
 /// one may change the session. Only subscription commands mean the same either way.
@@ -211,7 +211,7 @@ fn overrides_local(
             settings::needs_leader(core, session, command, arguments)
         }
         Routing::Leader => true,
-        Routing::LeaderInClusterMode => sharding::is_on(core),
+        Routing::LeaderInClusterMode => shards::is_on(core),
         // Until the state is logged, the leader may not be in cluster mode.
         Routing::LeaderWithSlots => core.group.keyspace().slots.is_some(),
         // These subcommands change the data, which only the leader may do.

@@ -15,8 +15,8 @@ use crate::client::acl::{DEFAULT_USER, shared_password};
 use crate::client::session::Session;
 use crate::node::access::users;
 use crate::node::core::Core;
-use crate::node::sharding;
 use crate::raft_group::role::Space;
+use crate::shards;
 
 pub(crate) const NAME: &str = "requirepass";
 
@@ -52,7 +52,7 @@ pub(super) fn compared_value(core: &Core) -> Option<(&'static str, String)> {
         return Some((NAME, "borrowed".to_owned()));
     }
     let hashes = table.default_user().permissions().password_texts().concat();
-    let digest = sharding::digest([&cluster_id[..], hashes.as_bytes()]);
+    let digest = shards::digest([&cluster_id[..], hashes.as_bytes()]);
     Some((NAME, format!("{:08x}", digest >> 32)))
 }
 

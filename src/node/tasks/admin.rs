@@ -22,10 +22,10 @@ use crate::node::exec::{blocking, completion};
 use crate::node::push::briefing;
 use crate::node::push::sentinel::handover;
 use crate::node::routing::step_down;
-use crate::node::sharding::members::Description;
 use crate::platform::clock;
 use crate::raft_group::leadership::{self, TransferRequest, TransferStage};
 use crate::raft_group::{RaftGroup, format_level};
+use crate::shards::members::Description;
 
 /// How long writes may wait for a successor that is about to be ready.
 const SUCCESSOR_MAX: Duration = Duration::from_secs(1);

@@ -24,12 +24,13 @@ use crate::node::jobs::source;
 use crate::node::push::{briefing, replicas, sentinel};
 use crate::node::routing::trunk::resolve;
 use crate::node::routing::{resume, step_down};
-use crate::node::{settings, sharding};
+use crate::node::settings;
 use crate::platform::clock::now;
 use crate::raft_group::leadership::TransferStage;
 use crate::raft_group::replication::{Change, ReplicationError};
 use crate::raft_group::snapshots::capture;
 use crate::raft_group::{clock, format_level, read_index};
+use crate::shards;
 
 /// How long a backlog of entries is applied before clients are served again.
 const TIME_SLICE: Duration = Duration::from_millis(2);
@@ -177,7 +178,7 @@ fn on_change(core: &mut Core, change: Option<Change>) {
         Some(Change::Frozen) => stop_leading(core),
         Some(Change::RolledBack) => {
             capture::abort_if_uncommitted(&mut core.group);
-            sharding::moves::stop_leading(core);
+            shards::moves::stop_leading(core);
             step_down::return_forwarded(core);
             suspended::discard(core);
             outputs::give_up_uncommitted(core);
@@ -203,7 +204,7 @@ fn start_leading(core: &mut Core) {
     settings::sync(core);
     settings::compatibility::log_if_due(core);
     source::sync(core);
-    sharding::start_leading(core);
+    shards::start_leading(core);
     hiding::update(core);
     sentinel::announce_leader(core);
     sentinel::promotion::begin(core);
@@ -236,7 +237,7 @@ fn stop_leading(core: &mut Core) {
         suspended::discard(core);
         core.group.discard_open_batch();
     }
-    sharding::moves::stop_leading(core);
+    shards::moves::stop_leading(core);
     core.clients.close_replicas();
     outputs::give_up_uncommitted(core);
     match cuts_script {

@@ -23,10 +23,10 @@ use crate::node::admission::log_space;
 use crate::node::core::{Core, Shared};
 use crate::node::exec::{blocking, changes, completion, inspect};
 use crate::node::push;
-use crate::node::sharding::moves;
 use crate::platform::clock;
 use crate::platform::latency::Event;
 use crate::raft_group::role::Space;
+use crate::shards::moves;
 
 const NAME: &str = Event::ExpireCycle.name();
 

@@ -21,7 +21,7 @@ use crate::migration::import::{self, ImportError};
 use crate::node::core::Core;
 use crate::node::exec::{blocking, call, completion};
 use crate::node::jobs::primary_link::Slots;
-use crate::node::sharding;
+use crate::shards;
 
 /// `slots` are those of the primary, if it is one of several masters.
 pub(super) fn execute_block(
@@ -144,7 +144,7 @@ fn execute_in_slots(
     let key = accesses.first().and_then(|(at, _)| arguments.get(*at));
     match (command.full_name, arguments) {
         _ if key.is_some_and(|key| !slots.has_key(key)) => Ok(()),
-        _ if key.is_some() && session.database.0 != 0 && sharding::is_strict(core) => Err(
+        _ if key.is_some() && session.database.0 != 0 && shards::is_strict(core) => Err(
             ImportError::PrimaryData("strict mode has only database 0".to_owned()),
         ),
         // Each master has libraries of its own, so these arrive once from each.

@@ -27,9 +27,10 @@ use crate::node::core::{Core, Shared};
 use crate::node::jobs::primary_link::{Failover, FailoverRequest};
 use crate::node::jobs::source;
 use crate::node::push::replicas;
-use crate::node::{settings, sharding};
+use crate::node::settings;
 use crate::platform::thread;
 use crate::raft_group::role::Space;
+use crate::shards;
 use crate::storage::marker::Marker;
 
 /// Why a hand-over has failed. It is only ever shown.
@@ -72,7 +73,7 @@ fn end_of_stream(core: &Core, id: SessionId) -> Result<(&Replica, Position), &'s
         return Err("FAILOVER is not valid when server is a replica.");
     } else if core.jobs.is_import_running()
         || core.jobs.is_loading_import()
-        || sharding::is_strict(core)
+        || shards::is_strict(core)
     {
         return Err(
             "FAILOVER to a Redis replica is not allowed during an import or in strict mode",

@@ -19,7 +19,7 @@ use crate::node::cluster::predecessors;
 use crate::node::core::Core;
 use crate::node::files::inputs::{self, Input, Plan};
 use crate::node::jobs::source;
-use crate::node::sharding;
+use crate::shards;
 
 /// How long a silent replica delays the reply.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
@@ -78,7 +78,7 @@ fn doubt(core: &Core, session: &Session, id: &[u8]) -> Option<Doubt> {
     }
     if let Some(group) = position::group_in(id) {
         let mut own = predecessors::of_group(core);
-        own.insert(format!("{:032x}", sharding::group_id(&core.group)));
+        own.insert(format!("{:032x}", shards::group_id(&core.group)));
         let is_own = own.iter().any(|it| it.as_bytes().starts_with(group));
         return (!is_own).then_some(Doubt::OtherGroup);
     }

@@ -9,10 +9,10 @@ use holdfast_raft::Status;
 use super::MemberHealth;
 use super::advice::{self, listed};
 use super::alarm::{Alarm, Edge};
-use super::shard_events::ShardEvents;
 use crate::node::cluster::journal::Journal;
 use crate::node::cluster::repair;
 use crate::node::core::Core;
+use crate::shards::events::ShardEvents;
 
 /// How long a member must be down, after the failure detector has said so.
 const DOWN_AFTER: Duration = Duration::from_secs(1);

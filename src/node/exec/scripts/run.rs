@@ -29,9 +29,10 @@ use crate::node::exec::atomic::{self, Scope};
 use crate::node::exec::{blocking, call, limits, once, payments};
 use crate::node::push::tracking;
 use crate::node::routing::busy;
-use crate::node::sharding;
-use crate::node::sharding::strict::{self, Placement};
 use crate::platform::{allocator, clock, simulation};
+use crate::shards;
+use crate::shards::strict;
+use crate::shards::strict::Placement;
 
 const TOO_LARGE: &str =
     "ERR the writes of this script are larger than holdfast-script-effects-max allows";
@@ -187,14 +188,14 @@ pub(crate) fn start(
         return Err(error(Outcome::failed(text)));
     }
     if start.flags.no_cluster
-        && sharding::is_on(core)
+        && shards::is_on(core)
         && let Err(error) = strict::enforce(core, Err(ClusterError::ScriptNoCluster))
     {
         core.execution.scripts_mut().put_back(start.kind, start.vm);
         return Err(error.into());
     }
     let has_one_slot =
-        !start.flags.is_plain && !start.flags.allow_cross_slot_keys && sharding::is_on(core);
+        !start.flags.is_plain && !start.flags.allow_cross_slot_keys && shards::is_on(core);
     if let Some(options) = &session.tracking {
         tracking::declare_keys(core, options, start.command);
     }
@@ -533,7 +534,7 @@ impl Running {
             return Err(OTHER_MEANING.into());
         }
         let mut checked = self.check_command(core, vm, command, arguments);
-        if checked.is_ok() && sharding::is_on(core) {
+        if checked.is_ok() && shards::is_on(core) {
             let placed = strict::check_in_script(core, self.placement.as_mut(), command, arguments);
             checked = strict::enforce(core, placed).map_err(|error| error.to_string().into());
         }
