@@ -23,12 +23,12 @@ pub(crate) mod pubsub;
 mod raft;
 pub(crate) mod replica;
 mod scripting;
-pub(crate) mod sentinel;
 pub(crate) mod server;
 mod slowlog;
 mod transactions;
 
 use crate::node::handlers::ServerHandler;
+use crate::sentinel::commands;
 use crate::shards::commands::{cluster, shard};
 
 use holdfast_engine::command::Command;
@@ -54,7 +54,7 @@ pub const FAMILIES: &[&[Command<ServerHandler>]] = &[
     scripting::COMMANDS,
     functions::COMMANDS,
     holdfast::COMMANDS,
-    sentinel::COMMANDS,
+    commands::COMMANDS,
     slowlog::COMMANDS,
     hotkeys::COMMANDS,
     server::COMMANDS,

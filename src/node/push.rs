@@ -13,7 +13,6 @@ pub(crate) mod monitor;
 pub(crate) mod publish;
 pub(crate) mod receipts;
 pub(crate) mod replicas;
-pub(crate) mod sentinel;
 pub(crate) mod tracking;
 
 use holdfast_wal::mutants::{Mutant, has};

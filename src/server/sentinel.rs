@@ -1,4 +1,4 @@
-//! Serves the connections of the Sentinel ports. `commands::sentinel::endpoint` has their commands.
+//! Serves the connections of the Sentinel ports. `sentinel::commands::endpoint` has their commands.
 //!
 //! A connection sends each reply before it runs the next command, so its output needs no limit. Its
 //! input and its subscriptions together count against `client-query-buffer-limit`.
@@ -24,15 +24,15 @@ use crate::client::audit::{Sender, Status};
 use crate::client::refusal::Refusal;
 use crate::client::session::{Origin, Session};
 use crate::client::sessions::TOO_MANY_CLIENTS;
-use crate::commands::sentinel::endpoint::{Next, SentinelClient};
 use crate::node::access::audit;
 use crate::node::cluster::topology;
 use crate::node::connection::Connection;
 use crate::node::connection::listeners::{Listener, listen_at};
 use crate::node::core::Shared;
 use crate::node::exec::dispatch::is_http;
-use crate::node::push::sentinel::events::Event;
-use crate::node::push::sentinel::master_name;
+use crate::sentinel::commands::endpoint::{Next, SentinelClient};
+use crate::sentinel::events::Event;
+use crate::sentinel::master_name;
 
 /// The least free capacity for one read from the socket.
 const READ_BYTES: usize = 4096;

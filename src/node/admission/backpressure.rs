@@ -11,10 +11,10 @@ use crate::client::session::Session;
 use crate::node::admission::{log_space, pause};
 use crate::node::core::Core;
 use crate::node::exec::{dispatch, inspect, ledgers};
-use crate::node::push::sentinel::handover;
 use crate::node::routing::settings;
 use crate::node::tasks::eviction::Headroom;
 use crate::node::tasks::{expiry, indexing, process_memory};
+use crate::sentinel::handover;
 
 /// What the command must wait for before it is forwarded, queued or executed.
 #[inline]

@@ -18,11 +18,11 @@ use crate::node::cluster::repair::RepairWork;
 use crate::node::core::Core;
 use crate::node::jobs::primary_link::LinkState;
 use crate::node::monitoring::ledgers::BrokenLedgers;
-use crate::node::push::sentinel::events::Events;
-use crate::node::push::sentinel::handover::Hold;
 use crate::platform::clock;
 use crate::raft_group::peer_options;
 use crate::raft_group::replication::Phase;
+use crate::sentinel::events::Events;
+use crate::sentinel::handover::Hold;
 use crate::shards;
 
 /// A follower that has answered within this time is online.

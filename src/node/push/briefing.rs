@@ -23,7 +23,7 @@ use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep, timeout};
 use tracing::{debug, warn};
 
-use super::{sentinel, tracking};
+use super::tracking;
 use crate::client::filter::{ClientFilter, ClientType};
 use crate::client::forwarding::handback::Briefing;
 use crate::client::forwarding::survey::{Action, Found, Survey};
@@ -31,6 +31,7 @@ use crate::client::session::{Closing, SessionId};
 use crate::node::connection::survey;
 use crate::node::core::{Core, Shared};
 use crate::node::routing::accept::Introduction;
+use crate::sentinel;
 use crate::shards::link;
 use crate::shards::link::Answer;
 use crate::shards::link::wire::Wire;

@@ -18,7 +18,7 @@ use crate::client::session::{OwnedCommand, Session, SessionId};
 use crate::node::access::audit;
 use crate::node::core::Core;
 use crate::node::exec::call;
-use crate::node::push::sentinel;
+use crate::sentinel;
 
 impl Host for Core {
     fn registry(&self) -> &Registry {

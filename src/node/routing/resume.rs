@@ -22,9 +22,11 @@ use crate::client::requests::Wait;
 use crate::client::session::{Session, SessionId, Subscriptions};
 use crate::node::admission::waiting;
 use crate::node::core::Core;
-use crate::node::push::{self, briefing, sentinel, tracking};
+use crate::node::push;
+use crate::node::push::{briefing, tracking};
 use crate::platform::rare::Rare;
 use crate::raft_group::watch;
+use crate::sentinel;
 use crate::shards::moves::clients::{end_foreign_subscriptions, foreign_slot};
 
 // ---- the former leader -------------------------------------------------------------------------

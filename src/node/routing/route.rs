@@ -16,8 +16,8 @@ use crate::node::admission::waiting;
 use crate::node::core::Core;
 use crate::node::exec::dispatch::{self, Flow};
 use crate::node::exec::{hiding, ledgers};
-use crate::node::push::sentinel;
 use crate::raft_group::watch;
+use crate::sentinel;
 use crate::shards;
 
 /// Whether a command must wait for the leader's replies to earlier ones: too many are pending, or

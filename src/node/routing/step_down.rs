@@ -13,8 +13,8 @@ use crate::client::requests::{Retry, Returned};
 use crate::client::session::{Closing, Session, SessionId};
 use crate::node::core::Core;
 use crate::node::exec::blocking;
-use crate::node::push::sentinel;
 use crate::platform::clock;
+use crate::sentinel;
 
 /// Hands the clients that followers have forwarded back to those followers.
 ///

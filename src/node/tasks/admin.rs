@@ -20,11 +20,11 @@ use crate::node::cluster::priority;
 use crate::node::core::{Core, Shared};
 use crate::node::exec::{blocking, completion};
 use crate::node::push::briefing;
-use crate::node::push::sentinel::handover;
 use crate::node::routing::step_down;
 use crate::platform::clock;
 use crate::raft_group::leadership::{self, TransferRequest, TransferStage};
 use crate::raft_group::{RaftGroup, format_level};
+use crate::sentinel::handover;
 use crate::shards::members::Description;
 
 /// How long writes may wait for a successor that is about to be ready.

@@ -21,7 +21,7 @@ use crate::node::exec::scripts::suspended;
 use crate::node::exec::{changes, completion, hiding};
 use crate::node::files::outputs;
 use crate::node::jobs::source;
-use crate::node::push::{briefing, replicas, sentinel};
+use crate::node::push::{briefing, replicas};
 use crate::node::routing::trunk::resolve;
 use crate::node::routing::{resume, step_down};
 use crate::node::settings;
@@ -30,6 +30,7 @@ use crate::raft_group::leadership::TransferStage;
 use crate::raft_group::replication::{Change, ReplicationError};
 use crate::raft_group::snapshots::capture;
 use crate::raft_group::{clock, format_level, read_index};
+use crate::sentinel;
 use crate::shards;
 
 /// How long a backlog of entries is applied before clients are served again.

@@ -19,11 +19,11 @@ use crate::client::forwarding::trunks::Outage;
 use crate::node::admission::waiting;
 use crate::node::connection::survey;
 use crate::node::core::{Core, Shared};
-use crate::node::push::sentinel;
 use crate::node::routing::accept::Introduction;
 use crate::node::routing::leased_reads;
 use crate::platform::random::random_u64;
 use crate::platform::rare::Rare;
+use crate::sentinel;
 
 /// The pause after a failed attempt. It starts short because a node that has just been elected is
 /// about to serve, and doubles with each attempt.

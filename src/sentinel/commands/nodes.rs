@@ -8,7 +8,8 @@ use holdfast_resp::Reply;
 use super::Asker;
 use crate::node::cluster::{priority, topology};
 use crate::node::core::Core;
-use crate::node::push::sentinel::{self, run_id};
+use crate::sentinel;
+use crate::sentinel::run_id;
 
 /// The name-value pairs that describe a node.
 type Fields = Vec<(&'static str, String)>;

@@ -3,6 +3,7 @@
 //! lets clients act on a planned change without doubling a write, and `promotion` corrects the role
 //! that they remember.
 
+pub(crate) mod commands;
 pub(crate) mod events;
 pub(crate) mod handover;
 pub(crate) mod promotion;

@@ -6,7 +6,7 @@ use super::{Asker, nodes};
 use crate::client::stats::may_break_line;
 use crate::node::cluster::topology;
 use crate::node::core::Core;
-use crate::node::push::sentinel;
+use crate::sentinel;
 
 /// The text of the named sections, or of all if `names` is empty.
 pub(super) fn text(core: &Core, asker: Asker, names: &[&[u8]]) -> String {

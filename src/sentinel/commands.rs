@@ -19,9 +19,10 @@ use crate::node::cluster::topology;
 use crate::node::core::Core;
 use crate::node::handlers::ServerHandler;
 use crate::node::handlers::{ANYTIME, no_subcommand, write_help_to};
-use crate::node::push::sentinel::{self, events};
 use crate::raft_group::leadership::{self, TransferRequest};
 use crate::raft_group::peer_options::healthy_voters;
+use crate::sentinel;
+use crate::sentinel::events;
 
 /// The commands of this module.
 pub(crate) const COMMANDS: &[Command<ServerHandler>] = &[SENTINEL];

@@ -20,8 +20,8 @@ use crate::client::registry::{Found, Registered, Registry};
 use crate::client::session::SessionId;
 use crate::node::core::Core;
 use crate::node::greeting::{HelloOptions, checked_name, write_greeting};
-use crate::node::push::sentinel::events::Event;
-use crate::node::push::sentinel::{self};
+use crate::sentinel;
+use crate::sentinel::events::Event;
 
 /// The commands of a Sentinel port, apart from the subcommands of SENTINEL.
 const SERVED: [&str; 17] = [
