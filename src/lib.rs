@@ -36,6 +36,7 @@ mod migration;
 pub mod node;
 pub mod platform;
 pub mod raft_group;
+mod repair;
 mod sentinel;
 pub mod server;
 mod shards;

@@ -17,7 +17,7 @@ use crate::client::refusal::NO_LEADER;
 use crate::client::registry::Found;
 use crate::client::session::Session;
 use crate::node::admission;
-use crate::node::cluster::{probes, repair};
+use crate::node::cluster::probes;
 use crate::node::core::Core;
 use crate::node::exec::blocking;
 use crate::node::exec::scripts::kept;
@@ -27,6 +27,7 @@ use crate::node::handlers::{ANYTIME, no_subcommand, write_help};
 use crate::node::routing::resume;
 use crate::raft_group::leadership::{self, TransferRequest};
 use crate::raft_group::{format_level, peer_options};
+use crate::repair;
 use crate::shards;
 use crate::shards::{background, link, members};
 

@@ -10,5 +10,4 @@ pub(crate) mod journal;
 pub(crate) mod predecessors;
 pub(crate) mod priority;
 pub(crate) mod probes;
-pub(crate) mod repair;
 pub(crate) mod topology;

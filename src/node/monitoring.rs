@@ -35,6 +35,7 @@ use crate::client::acl::accounts::AccountList;
 use crate::node::core::{Core, Shared};
 use crate::platform::process_info;
 use crate::raft_group::clock;
+use crate::repair;
 
 /// The time between two reports. It is half of the smallest `http-stall-ms`.
 const REPORT_INTERVAL: Duration = Duration::from_millis(100);
@@ -69,7 +70,7 @@ async fn publish(shared: Shared) {
         http.set_catalog(catalog::build(shared.borrow().group.keyspace()));
         http.set_option_states(settings::build(&shared.borrow()));
         http.set_production_checks(production::build(&shared.borrow()));
-        let mut repairs = crate::node::cluster::repair::report(&shared.borrow());
+        let mut repairs = repair::report(&shared.borrow());
         // A counter must not fall, so it has no sample while the node replays older records.
         repairs.begun_count.take_if(|_| lag.is_starting());
         http.set_repairs(repairs);

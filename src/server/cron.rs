@@ -5,7 +5,6 @@ use std::time::{Duration, Instant};
 use crate::client::audit::failures;
 use crate::node::access::users;
 use crate::node::admission::{log_space, pause};
-use crate::node::cluster::repair;
 use crate::node::connection::idle;
 use crate::node::core::{Core, Shared};
 use crate::node::exec::{blocking, changes, completion};
@@ -23,6 +22,7 @@ use crate::platform::allocator::Trimmer;
 use crate::platform::clock;
 use crate::raft_group::role::Space;
 use crate::raft_group::{clock as log_time, consistency, leadership, loading};
+use crate::repair;
 use crate::shards;
 
 /// Runs until the process exits.

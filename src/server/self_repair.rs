@@ -1,5 +1,5 @@
 //! The part of a self-repair that runs without Raft: a member that cannot use its directory asks to
-//! be removed, and its next start sets the files aside. `node::cluster::repair` has the rest.
+//! be removed, and its next start sets the files aside. `repair` has the rest.
 
 use std::ffi::OsString;
 use std::io;
@@ -21,11 +21,11 @@ use tracing::{error, warn};
 use super::ServerError;
 use super::shutdown::Signals;
 use super::start::Claim;
-use crate::node::cluster::repair::RESTART_CODE;
-use crate::node::cluster::repair::applicant::{ASK_INTERVAL, Answers};
 use crate::platform::anchor::Anchor;
 use crate::platform::logging;
 use crate::raft_group::peer_options::is_applicant;
+use crate::repair::RESTART_CODE;
+use crate::repair::applicant::{ASK_INTERVAL, Answers};
 use crate::storage::marker::Markers;
 use crate::storage::set_aside;
 

@@ -20,12 +20,13 @@ use tokio::runtime::{EnterGuard, Runtime};
 use tokio::task::{AbortHandle, LocalSet};
 
 use super::{listeners, shutdown};
-use crate::node::cluster::repair::{self, RESTART_CODE};
 use crate::node::core::{Core, Shared};
 use crate::node::routing::leased_reads;
 use crate::platform::simulation::WallClock;
 use crate::raft_group::replication::Phase;
 use crate::raft_group::snapshots::{self, Purpose};
+use crate::repair;
+use crate::repair::RESTART_CODE;
 use crate::shards::{link, moves};
 pub use holdfast_config::Tuning;
 pub use start::{Progress, Setup, Waiting, check_arguments, create_identity, identity_of};

@@ -12,7 +12,6 @@ use super::{check_config, cron, self_repair};
 use crate::commands::file_inputs;
 use crate::migration::import::{self, primary};
 use crate::migration::{export, migrate, requests};
-use crate::node::cluster::repair;
 use crate::node::connection::survey;
 use crate::node::core::Shared;
 use crate::node::exec::scripts::suspended;
@@ -22,6 +21,7 @@ use crate::node::tasks::{
     snapshot, timed, wait,
 };
 use crate::node::{files, routing};
+use crate::repair;
 use crate::shards;
 use crate::storage::marker::{Marker, Markers};
 

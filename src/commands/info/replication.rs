@@ -2,14 +2,13 @@
 
 use holdfast_engine::copies::{self, Skipping};
 use holdfast_engine::level::FormatLevel;
-use holdfast_engine::repairs::Stage;
 use holdfast_net::Port;
 use holdfast_raft::{NodeState, Status};
 
 use crate::client::info_text::Text;
 use crate::client::session::Session;
 use crate::commands::replica::replication_id;
-use crate::node::cluster::{predecessors, probes, repair, topology};
+use crate::node::cluster::{predecessors, probes, topology};
 use crate::node::core::Core;
 use crate::node::jobs::primary_link::{Failover, LinkState};
 use crate::node::jobs::source;
@@ -17,6 +16,7 @@ use crate::node::routing::leased_reads;
 use crate::node::settings;
 use crate::raft_group::format_level;
 use crate::raft_group::replication::Phase;
+use crate::repair::info::repairs;
 use crate::shards;
 
 /// `# Replication`: the leader is shown as a master, and the followers as its replicas.
@@ -231,17 +231,6 @@ fn read_leases(core: &Core, text: &mut Text) {
         "read_lease_suspensions",
         core.group.replication().suspensions_count(),
     );
-}
-
-fn repairs(core: &Core, text: &mut Text) {
-    for (field, stage) in [
-        ("self_repair_running", Stage::Running),
-        ("self_repair_awaited", Stage::Awaited),
-        ("self_repair_halted", Stage::Halted),
-    ] {
-        let ids = repair::nodes_at(core, stage).map(|id| id.to_string());
-        text.line(field, ids.collect::<Vec<_>>().join(","));
-    }
 }
 
 fn options(core: &Core, text: &mut Text) {

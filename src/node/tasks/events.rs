@@ -15,7 +15,6 @@ use super::load::{self, StartupLoad};
 use super::{commit, eviction, process_memory, reload, snapshot};
 use crate::node::access::{logins, users};
 use crate::node::admission::{pause, waiting};
-use crate::node::cluster::repair;
 use crate::node::core::{Core, Shared};
 use crate::node::exec::scripts::suspended;
 use crate::node::exec::{changes, completion, hiding};
@@ -30,6 +29,7 @@ use crate::raft_group::leadership::TransferStage;
 use crate::raft_group::replication::{Change, ReplicationError};
 use crate::raft_group::snapshots::capture;
 use crate::raft_group::{clock, format_level, read_index};
+use crate::repair;
 use crate::sentinel;
 use crate::shards;
 

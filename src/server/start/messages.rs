@@ -9,7 +9,7 @@ use tracing::{error, warn};
 
 use super::decision::{Notice, Objection, Obstacle, Plan, Refusal};
 use super::facts::{Facts, Staging, Stored};
-use crate::node::cluster::repair::applicant::DIVERGED;
+use crate::repair::applicant::DIVERGED;
 use crate::server::ServerError;
 use crate::storage::identity::{DEFAULT_NODE_ID, Identity, IdentityError};
 use crate::storage::marker::Marker;

@@ -10,8 +10,8 @@ use super::MemberHealth;
 use super::advice::{self, listed};
 use super::alarm::{Alarm, Edge};
 use crate::node::cluster::journal::Journal;
-use crate::node::cluster::repair;
 use crate::node::core::Core;
+use crate::repair;
 use crate::shards::events::ShardEvents;
 
 /// How long a member must be down, after the failure detector has said so.

@@ -8,6 +8,7 @@
 //! `server::self_repair` does the same for a node that cannot start.
 
 pub(crate) mod applicant;
+pub(crate) mod info;
 pub(crate) mod leader;
 mod rules;
 
