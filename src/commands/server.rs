@@ -19,12 +19,12 @@ use holdfast_engine::command::{Argument, Categories, Command, Databases, Flags, 
 use holdfast_engine::{Args, Block, CommandError, OnTimeout, number};
 
 use crate::client::session::{Closing, Session};
+use crate::migration::state::primary_link::LinkState;
 use crate::node::cluster::topology;
 use crate::node::core::Core;
 use crate::node::exec::blocking;
 use crate::node::handlers::ANYTIME;
 use crate::node::handlers::ServerHandler;
-use crate::node::jobs::primary_link::LinkState;
 use crate::node::tasks::snapshot;
 use crate::platform::clock;
 use crate::raft_group::clock::leader_wall_us;

@@ -14,9 +14,9 @@ use holdfast_config::ExportOptions;
 use holdfast_engine::imports;
 use tracing::{error, info, warn};
 
+use crate::migration::state::queue::Jobs;
 use crate::node::core::{Core, Shared};
 use crate::node::files;
-use crate::node::jobs::queue::Jobs;
 use crate::raft_group::RaftGroup;
 use crate::raft_group::snapshots::{self, Purpose};
 use crate::storage::export::convert::{self, Job, Output};

@@ -62,9 +62,10 @@ use holdfast_engine::state::Route;
 use thiserror::Error;
 use tracing::{error, info};
 
+use crate::migration;
+use crate::migration::state::queue::{Counts, Present};
 use crate::node::core::{Core, Shared};
 use crate::node::exec::{completion, internal};
-use crate::node::jobs::queue::{Counts, Present};
 use crate::platform::allocator;
 use crate::raft_group::snapshots::{self, Purpose};
 use crate::storage::marker::{Marker, Markers};
@@ -259,7 +260,7 @@ async fn import_all(shared: &Shared, path: &Path, markers: Markers) -> Result<Co
     identity::to_adopt(shared, input.path()).await?;
     let (tally, counts) = load_and_verify(shared, input.path(), Present::Absent).await?;
     state::finish(&mut shared.borrow_mut(), &tally.state, Route::Recovery)?;
-    crate::node::jobs::source::online::end(&mut shared.borrow_mut());
+    migration::state::source::online::end(&mut shared.borrow_mut());
     completion::propagate(&mut shared.borrow_mut());
     wait_until(shared, |core| {
         core.group.replication().uncommitted_bytes() == 0

@@ -1,6 +1,6 @@
 //! MIGRATE: sends keys to another server, and deletes them once that server has them.
 //!
-//! 1. `commands/migrate.rs` captures the keys, queues a [`MigrationRequest`] and blocks its
+//! 1. `migration/commands/migrate.rs` captures the keys, queues a [`MigrationRequest`] and blocks its
 //!    session.
 //! 2. A task waits until the captured values are committed. A separate thread (`target`) then sends
 //!    them, so that other clients do not wait for the network.
@@ -21,9 +21,9 @@ use tokio::sync::oneshot;
 
 use crate::client::replicas::Grouping;
 use crate::client::session::SessionId;
+use crate::migration::state::migrating_keys::{Migration, MigrationRequest, Name, Originals};
 use crate::node::core::{Core, Shared};
 use crate::node::exec::{blocking, completion, internal};
-use crate::node::jobs::migrating_keys::{Migration, MigrationRequest, Name, Originals};
 use crate::platform::allocator;
 use target::Sent;
 

@@ -1,5 +1,5 @@
 //! Moves data between this node and files or other servers. Everything that comes in is executed
-//! through the log. The state that dispatch consults is in `node::jobs`.
+//! through the log. The state that dispatch consults is in `migration::state`.
 //!
 //! - `import`: `--import`, HOLDFAST IMPORT and REPLICAOF.
 //! - `export`: `--export` and HOLDFAST EXPORT.
@@ -7,8 +7,11 @@
 //! - `migrate`: MIGRATE.
 //! - `takeover`: reports a backup location that belongs to another database.
 
+pub(crate) mod commands;
 pub(crate) mod export;
 pub(crate) mod import;
+pub(crate) mod info;
 pub(crate) mod migrate;
 pub(crate) mod requests;
+pub(crate) mod state;
 pub(crate) mod takeover;

@@ -6,8 +6,8 @@ use std::rc::Rc;
 
 use crate::migration::export;
 use crate::migration::import::online;
+use crate::migration::state::queue::Job;
 use crate::node::core::Shared;
-use crate::node::jobs::queue::Job;
 
 /// Runs jobs until the process exits.
 pub(crate) async fn run(shared: Shared) {

@@ -13,6 +13,7 @@
 pub(crate) mod access;
 pub(crate) mod change;
 pub(crate) mod compatibility;
+pub(crate) mod foreign_state;
 pub(crate) mod inputs;
 pub(crate) mod members;
 pub(crate) mod memory_limit;

@@ -3,12 +3,12 @@
 use std::time::{Duration, Instant};
 
 use crate::client::audit::failures;
+use crate::migration::state::{source, uploads};
 use crate::node::access::users;
 use crate::node::admission::{log_space, pause};
 use crate::node::connection::idle;
 use crate::node::core::{Core, Shared};
 use crate::node::exec::{blocking, changes, completion};
-use crate::node::jobs::{source, uploads};
 use crate::node::monitoring::catalog::Warnings;
 use crate::node::monitoring::ledgers;
 use crate::node::push::{briefing, replicas, tracking};

@@ -28,7 +28,7 @@ use holdfast_raft::{FormatLevels, InitialImport, PeerOptions, SourceKind};
 use tracing::warn;
 
 use super::ServerError;
-use crate::node::jobs::source::role;
+use crate::migration::state::source::role;
 use crate::platform::anchor::Anchor;
 use crate::raft_group::peer_options::{self, Transport};
 use crate::storage::data_files::LOG_DIRECTORY;

@@ -6,9 +6,9 @@
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
+use crate::migration::state::source;
 use crate::node::cluster::probes;
 use crate::node::core::{Core, Shared};
-use crate::node::jobs::source;
 use crate::platform::systemd::{Stage, Systemd};
 use crate::raft_group::loading;
 use crate::raft_group::replication::Phase;

@@ -18,9 +18,9 @@ use serde::{Deserialize, Serialize};
 
 use super::peers::{self, report::NodeReport};
 use super::{ownerless, strangers};
+use crate::migration::state::source::finding::Finding;
 use crate::node::cluster::topology;
 use crate::node::core::Core;
-use crate::node::jobs::source::finding::Finding;
 use crate::node::settings::members::MemberOptions;
 use crate::raft_group::loading;
 use crate::raft_group::replication::Phase;

@@ -43,9 +43,9 @@ use tracing::{error, info, warn};
 
 use crate::client::acl::older_words::compared_form;
 use crate::client::acl::shared_password;
+use crate::migration::state::source;
 use crate::node::core::{Core, Shared};
 use crate::node::exec::{completion, internal};
-use crate::node::jobs::source;
 use crate::node::tasks::timed;
 use crate::raft_group::RaftGroup;
 use crate::raft_group::role::Space;

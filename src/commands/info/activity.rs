@@ -1,6 +1,5 @@
 //! The INFO sections `persistence`, `stats` and `cpu`.
 
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use super::leader_counts::LeaderCounts;
@@ -8,8 +7,8 @@ use crate::client::info_text::Text;
 use crate::client::session::Session;
 use crate::client::stats::Activity;
 use crate::client::stats::slow_calls::SlowCalls;
+use crate::migration::info::transfers;
 use crate::node::core::Core;
-use crate::node::jobs::queue::Jobs;
 use crate::platform::process_info;
 use crate::raft_group::RaftGroup;
 use crate::raft_group::loading;
@@ -183,33 +182,6 @@ fn snapshots(group: &RaftGroup, text: &mut Text) {
     text.line("log_archive_last_error", error);
 }
 
-/// The status of HOLDFAST EXPORT and HOLDFAST IMPORT.
-fn transfers(jobs: &Jobs, text: &mut Text) {
-    let underway = jobs.underway.as_ref();
-    let path = underway.map_or_else(String::new, |(job, _)| job.path().display().to_string());
-    let seconds = underway.map_or(-1, |(_, since)| i128::from(since.elapsed().as_secs()));
-    text.line("transfer_in_progress", u8::from(underway.is_some()));
-    text.line("transfer_path", path);
-    text.line("transfer_time_sec", seconds);
-    imported(jobs, text);
-    match &jobs.last_export {
-        None => text.line("export_last_status", "none"),
-        Some(Err(error)) => {
-            text.line("export_last_status", "err");
-            text.line("export_last_error", error);
-        }
-        Some(Ok(done)) => {
-            text.line("export_last_status", "ok");
-            text.line("export_last_path", done.path.display());
-            text.line("export_last_keys", done.keys_count);
-            text.line("export_last_bytes", done.bytes);
-            text.line("export_last_index", done.index);
-            text.line("export_last_losses_count", done.losses.count());
-            text.line("export_last_losses", done.losses.in_one_line());
-        }
-    }
-}
-
 /// The backup that this process has restored, and whether its location has yet to be taken over.
 fn recovery(core: &Core, text: &mut Text) {
     if let Some(restored) = &core.jobs.source().restores.last {
@@ -218,32 +190,6 @@ fn recovery(core: &Core, text: &mut Text) {
     }
     if let Some(is_due) = core.jobs.source().is_takeover_due {
         text.line("backup_takeover_due", u8::from(is_due));
-    }
-}
-
-/// The result of the last import.
-fn imported(jobs: &Jobs, text: &mut Text) {
-    text.line("import_items", jobs.items_count);
-    match &jobs.last_import {
-        None => text.line("import_last_status", "none"),
-        Some(Err(error)) => {
-            text.line("import_last_status", "err");
-            text.line("import_last_error", error);
-        }
-        Some(Ok(done)) => {
-            text.line("import_last_status", "ok");
-            text.line("import_last_path", done.path.display());
-            text.line("import_last_keys", done.counts.keys);
-            text.line("import_last_commands", done.counts.commands);
-            text.line("import_last_expired", done.counts.expired);
-            text.line("import_last_skipped", done.counts.skipped);
-            let foreign_count = jobs.foreign_count.load(Ordering::Relaxed);
-            text.line("import_last_other_shards", foreign_count);
-            if let Some(slots) = jobs.missing_slots.get() {
-                text.line("import_last_missing_slots", slots);
-            }
-            text.line("import_last_digest", done.counts.digest);
-        }
     }
 }
 

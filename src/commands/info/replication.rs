@@ -1,17 +1,16 @@
 //! The INFO sections `replication` (the cluster in Redis's terms) and `raft`.
 
-use holdfast_engine::copies::{self, Skipping};
 use holdfast_engine::level::FormatLevel;
 use holdfast_net::Port;
 use holdfast_raft::{NodeState, Status};
 
 use crate::client::info_text::Text;
 use crate::client::session::Session;
-use crate::commands::replica::replication_id;
+use crate::migration::commands::replica::replication_id;
+use crate::migration::info::copy;
+use crate::migration::state::primary_link::{Failover, LinkState};
 use crate::node::cluster::{predecessors, probes, topology};
 use crate::node::core::Core;
-use crate::node::jobs::primary_link::{Failover, LinkState};
-use crate::node::jobs::source;
 use crate::node::routing::leased_reads;
 use crate::node::settings;
 use crate::raft_group::format_level;
@@ -49,31 +48,6 @@ pub(super) fn replication(core: &Core, session: &Session, text: &mut Text) {
     text.line("repl_backlog_first_byte_offset", 0);
     text.line("repl_backlog_histlen", 0);
     copy(core, text);
-}
-
-fn copy(core: &Core, text: &mut Text) {
-    let state = source::copy::state(core);
-    text.line("holdfast_copy_state", state.stage.name());
-    if state.stage != copies::Stage::None {
-        text.line("holdfast_copy_source", &state.source);
-        text.line("holdfast_copy_of_cluster", u8::from(state.is_of_cluster));
-        let has_skipped = state.skipping == Skipping::Done;
-        text.line("holdfast_copy_skipped", u8::from(has_skipped));
-    }
-    if !state.note.is_empty() {
-        text.line("holdfast_copy_note", &state.note);
-    }
-    if core.jobs.primary().has_last_copy() {
-        text.line("holdfast_copy_is_last", 1);
-    }
-    if source::copy::is_in_doubt(core) {
-        text.line("holdfast_copy_in_doubt", 1);
-    }
-    // A copy that was promoted before it had any data leaves no logged state.
-    let remembered = &core.jobs.primary().copy.missing_slots;
-    if let Some(slots) = state.missing_slots.as_ref().or(remembered.as_ref()) {
-        text.line("master_missing_slots", slots);
-    }
 }
 
 fn leader(core: &Core, port_kind: Port, text: &mut Text) {

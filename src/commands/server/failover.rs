@@ -11,10 +11,10 @@ use holdfast_net::Address;
 use super::STATUS_FLAGS;
 use crate::client::session::{Reads, Session};
 use crate::migration::import::primary::hand_over;
+use crate::migration::state::primary_link::Failover;
 use crate::node::cluster::topology;
 use crate::node::core::Core;
 use crate::node::handlers::ServerHandler;
-use crate::node::jobs::primary_link::Failover;
 use crate::raft_group::leadership::{self, TransferRequest, TransferStage};
 
 pub(super) const READONLY: Command<ServerHandler> =

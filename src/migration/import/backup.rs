@@ -11,11 +11,11 @@ use holdfast_config::Config;
 use tracing::{info, warn};
 
 use super::ImportError;
+use crate::migration::state::queue::Counts;
+use crate::migration::state::source::finding::{Finding, Span};
+use crate::migration::state::source::restore::Restored;
 use crate::node::core::{Core, Shared};
 use crate::node::files;
-use crate::node::jobs::queue::Counts;
-use crate::node::jobs::source::finding::{Finding, Span};
-use crate::node::jobs::source::restore::Restored;
 use crate::platform::file_thread::Owned;
 use crate::platform::thread;
 use crate::storage::identity::parse_hex;

@@ -4,7 +4,7 @@ use holdfast_config::nodes::parse_primary;
 use holdfast_engine::slots::LAST_SLOT;
 use holdfast_net::Address;
 
-use crate::node::jobs::primary_link::Slots;
+use crate::migration::state::primary_link::Slots;
 
 /// One line of the reply.
 #[derive(Clone, Debug)]

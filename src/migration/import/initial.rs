@@ -1,6 +1,6 @@
 //! `--import` on a member: fills a new cluster before it serves.
 //!
-//! The leader imports, and `node::jobs::source` moves leadership to a node that has the option. Each
+//! The leader imports, and `migration::state::source` moves leadership to a node that has the option. Each
 //! attempt belongs to one term and starts from nothing. The last batch holds the imported users and
 //! ends the import, so an attempt that fails leaves no user behind.
 
@@ -18,11 +18,11 @@ use super::{
     ImportError, as_long_as, exit_after, files, identity, in_background, load_and_verify,
     log_success, outdated, state, wait_until,
 };
+use crate::migration::state::queue::{Counts, Present};
+use crate::migration::state::source;
+use crate::migration::state::source::restore::Request;
 use crate::node::core::{Core, Shared};
 use crate::node::exec::{completion, internal};
-use crate::node::jobs::queue::{Counts, Present};
-use crate::node::jobs::source;
-use crate::node::jobs::source::restore::Request;
 use crate::raft_group::replication::Phase;
 use crate::shards;
 use crate::shards::{claims, strangers};

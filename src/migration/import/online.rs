@@ -1,7 +1,7 @@
 //! HOLDFAST IMPORT: imports files while the node serves.
 //!
 //! The result goes to INFO and the server log. After an error, what was already executed stays;
-//! each key is imported atomically. `node::jobs::source::online` keeps that part from being served if the
+//! each key is imported atomically. `migration::state::source::online` keeps that part from being served if the
 //! import has flushed the old keys, or if no leader is left to report its failure.
 
 use std::sync::Arc;
@@ -15,11 +15,11 @@ use super::dry_run::validate;
 use super::execute::{read_and_execute, write};
 use super::source::{self, Commands};
 use super::{ImportError, as_long_as, identity, ledgers, state, wait_until};
+use crate::migration::state::queue::{Counts, ImportOptions, Imported, Present};
+use crate::migration::state::source::online as stage;
 use crate::node::core::{Core, Shared};
 use crate::node::exec::ledgers::check_flush;
 use crate::node::exec::{blocking, completion, hiding, internal};
-use crate::node::jobs::queue::{Counts, ImportOptions, Imported, Present};
-use crate::node::jobs::source::online as stage;
 use crate::shards::plans::import::{is_for_all_shards, note_added_rules};
 
 /// Imports while the node serves.

@@ -12,9 +12,10 @@ use tracing::warn;
 
 use super::source::SourceError;
 use super::{ImportError, backup, files, initial, shards, wait_until};
+use crate::migration::state::source::awaits_import;
+use crate::migration::state::source::finding;
+use crate::migration::state::source::finding::{Finding, Span};
 use crate::node::core::Shared;
-use crate::node::jobs::source::awaits_import;
-use crate::node::jobs::source::finding::{self, Finding, Span};
 use crate::platform::thread;
 use crate::storage::identity::parse_hex;
 

@@ -8,10 +8,11 @@ use tracing::{error, info};
 
 use super::initial::{self, Plan, Takeover};
 use super::{backup, log_success};
+use crate::migration::state::source::restore;
+use crate::migration::state::source::restore::Request;
 use crate::node::cluster::probes;
 use crate::node::core::{Core, Shared};
 use crate::node::files;
-use crate::node::jobs::source::restore::{self, Request};
 
 /// How often the node checks that it can still become the leader.
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);

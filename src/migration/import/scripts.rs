@@ -17,9 +17,9 @@ use super::modules::Unsupported;
 use crate::client::acl::users::User;
 use crate::client::registry::Found;
 use crate::client::session::{self, Session};
+use crate::migration::state::queue::LoggedScript;
 use crate::node::core::Core;
 use crate::node::exec::call;
-use crate::node::jobs::queue::LoggedScript;
 
 /// Whether a command runs a script or a function.
 pub(super) fn is_call(command: &[&[u8]]) -> bool {

@@ -36,9 +36,9 @@ use super::coverage::DumpCoverage;
 use super::files::{self, files_of};
 use super::modules::{ModulePolicy, Omissions, Unsupported};
 use super::{data_directory, shards};
+use crate::migration::state::primary_link::Slots;
+use crate::migration::state::queue::Counts;
 use crate::node::core::Core;
-use crate::node::jobs::primary_link::Slots;
-use crate::node::jobs::queue::Counts;
 use crate::raft_group::clock::leader_wall_ms;
 
 /// The approximate size of a batch of items.

@@ -14,11 +14,12 @@ use super::execute::failed;
 use super::{ImportError, shards};
 use crate::client::acl::DEFAULT_USER;
 use crate::client::acl::permissions::Permissions;
+use crate::migration::state::source::copy;
 use crate::node::access::users;
 use crate::node::core::Core;
 use crate::node::exec::completion;
-use crate::node::jobs::state;
 use crate::node::settings;
+use crate::node::settings::foreign_state;
 
 /// Gives a new cluster the settings of its source, and those of `--import-setting`. They precede the
 /// keys, because they decide how those are stored and whether any is evicted.
@@ -27,7 +28,7 @@ pub(super) fn restore_settings(core: &mut Core, source: &Entries) -> Result<(), 
         restore_setting(core, entry);
     }
     for (name, value) in core.config.import_settings.clone() {
-        state::record_setting(core, &name, &value);
+        foreign_state::record_setting(core, &name, &value);
     }
     completion::propagate(core);
     Ok(())
@@ -60,7 +61,10 @@ pub(super) fn leading_settings(path: &Path, names: &Names) -> Entries {
 
 fn restore_setting(core: &mut Core, entry: &Entry) {
     let is_overridden = core.config.import_settings.contains_key(&entry.name[..]);
-    if settings::are_replicated(core) && !is_overridden && state::record(core, entry).is_ok() {
+    if settings::are_replicated(core)
+        && !is_overridden
+        && foreign_state::record(core, entry).is_ok()
+    {
         let setting = shown(entry);
         info!(setting, "restored a setting; --import-setting overrides it");
     }
@@ -90,7 +94,7 @@ pub(super) fn finish(core: &mut Core, source: &Entries, route: Route) -> Result<
             _ => entry,
         };
         let name = format!("{}: {}", entry.kind.name(), entry.shown_name());
-        match state::record(core, entry) {
+        match foreign_state::record(core, entry) {
             Err(error) if route == Route::Recovery => return Err(failed(&name)(error)),
             Err(error) => warn!(name, %error, "this group cannot hold a part of the source"),
             Ok(()) => {}
@@ -100,7 +104,7 @@ pub(super) fn finish(core: &mut Core, source: &Entries, route: Route) -> Result<
         changes::mark_recovery(&mut core.group.engine());
     }
     name_left_behind(core, source);
-    crate::node::jobs::source::copy::note_import(core);
+    copy::note_import(core);
     Ok(())
 }
 
@@ -115,7 +119,7 @@ pub(super) fn restore_users(
         .of_kind(Kind::Users)
         .chain(source.of_kind(Kind::UserDigests))
     {
-        state::record(core, entry).map_err(failed("ACL SETUSER"))?;
+        foreign_state::record(core, entry).map_err(failed("ACL SETUSER"))?;
     }
     keep_closed(core)?;
     users::sync_users(core);

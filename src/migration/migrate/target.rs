@@ -9,7 +9,7 @@ use holdfast_formats::rdb::Compression;
 use holdfast_net::blocking::{self, Connection};
 use holdfast_resp::{DecimalText, Token, encode_command, read_reply, tokens};
 
-use crate::node::jobs::migrating_keys::{Existing, MigrationRequest, Name, Target};
+use crate::migration::state::migrating_keys::{Existing, MigrationRequest, Name, Target};
 
 /// Output is flushed when it reaches this size.
 const WRITE_BYTES: usize = 64 * 1024;

@@ -6,8 +6,8 @@ use std::time::{Duration, Instant};
 use holdfast_raft::Status;
 use tracing::info;
 
+use crate::migration::state::source;
 use crate::node::core::Core;
-use crate::node::jobs::source;
 use crate::platform::clock;
 use crate::raft_group::leadership::{self, TransferRequest};
 

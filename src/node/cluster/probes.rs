@@ -13,11 +13,11 @@ use holdfast_config::Config;
 use holdfast_raft::{ProbeAnswer, ProbeFailure, SentinelPorts, Status};
 use tokio::sync::oneshot::{self, error::TryRecvError};
 
+use crate::migration::state::source::finding;
 use crate::node::access::users::loan;
 use crate::node::cluster::predecessors;
 use crate::node::cluster::priority::{self, Reluctance};
 use crate::node::core::{Core, Shared};
-use crate::node::jobs::source::finding;
 use crate::node::settings::members::{MemberOptions, limit_databases};
 use crate::platform::clock;
 use crate::raft_group::loading;

@@ -10,7 +10,7 @@ use holdfast_resp::{Protocol, Reply};
 
 use crate::client::registry::Run;
 use crate::node::core::Core;
-use crate::node::jobs::state;
+use crate::node::settings::foreign_state;
 use crate::raft_group::RaftGroup;
 
 /// What an import does with the existing data.
@@ -38,7 +38,7 @@ pub(crate) fn import(
     let source = from.keyspace();
     for entry in Entries::of(source).iter() {
         if entry.kind.takes(Route::Import) {
-            state::record(core, entry)?;
+            foreign_state::record(core, entry)?;
         }
     }
     for number in 0..source.served_databases_count() {

@@ -10,8 +10,8 @@ use holdfast_engine::{CommandError, ledger};
 use tracing::{error, info};
 
 use crate::client::registry::Registered;
+use crate::migration::state::primary_link::LinkState;
 use crate::node::core::Core;
-use crate::node::jobs::primary_link::LinkState;
 
 /// How many ledgers one cron tick looks at. That takes a few tenths of a millisecond.
 const CHECKED_PER_TICK: usize = 128;

@@ -13,13 +13,13 @@ use tracing::{error, info};
 
 use super::load::{self, StartupLoad};
 use super::{commit, eviction, process_memory, reload, snapshot};
+use crate::migration::state::source;
 use crate::node::access::{logins, users};
 use crate::node::admission::{pause, waiting};
 use crate::node::core::{Core, Shared};
 use crate::node::exec::scripts::suspended;
 use crate::node::exec::{changes, completion, hiding};
 use crate::node::files::outputs;
-use crate::node::jobs::source;
 use crate::node::push::{briefing, replicas};
 use crate::node::routing::trunk::resolve;
 use crate::node::routing::{resume, step_down};

@@ -12,9 +12,9 @@ use holdfast_engine::changes::{self, Rule, Rules};
 
 use super::report::{self, Scope};
 use super::{all_ok, ask_each, number, refusal, text};
+use crate::migration::state::queue::{ImportOptions, Job, Present, Resolved};
 use crate::node::core::{Core, Shared};
 use crate::node::exec::ledgers;
-use crate::node::jobs::queue::{ImportOptions, Job, Present, Resolved};
 use crate::platform::random::random_hex;
 use crate::shards;
 use crate::shards::link::Answer;

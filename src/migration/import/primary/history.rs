@@ -11,9 +11,9 @@ use holdfast_engine::source::Contents;
 use super::remote::{field, number};
 use super::stream::Block;
 use crate::client::replicas::position::{Position, group_in};
+use crate::migration::state::primary_link::Feed;
+use crate::migration::state::source;
 use crate::node::core::Core;
-use crate::node::jobs::primary_link::Feed;
-use crate::node::jobs::source;
 
 #[derive(Debug, thiserror::Error)]
 #[error(

@@ -17,9 +17,9 @@ use super::remote::{Dialer, located};
 use super::survey::{SLOTS_MOVE, View};
 use crate::migration::import::ImportError;
 use crate::migration::import::execute::write;
+use crate::migration::state::primary_link::Feed;
+use crate::migration::state::source;
 use crate::node::core::Shared;
-use crate::node::jobs::primary_link::Feed;
-use crate::node::jobs::source;
 use crate::platform::thread;
 
 /// The pause between two questions to the nodes, which are asked in turn.

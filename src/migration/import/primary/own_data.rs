@@ -11,9 +11,9 @@ use holdfast_net::Address;
 use super::refusal;
 use super::remote::open_socket;
 use crate::client::session::Session;
+use crate::migration::state::source;
 use crate::node::core::Core;
 use crate::node::files::inputs::{self, Input, Plan};
-use crate::node::jobs::source;
 
 /// How long a silent host delays the reply.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(1);

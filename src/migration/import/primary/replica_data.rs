@@ -15,10 +15,10 @@ use crate::client::replicas::options::ReplicaOptions;
 use crate::client::replicas::position;
 use crate::client::replicas::replconf::listening_address;
 use crate::client::session::Session;
+use crate::migration::state::source;
 use crate::node::cluster::predecessors;
 use crate::node::core::Core;
 use crate::node::files::inputs::{self, Input, Plan};
-use crate::node::jobs::source;
 use crate::shards;
 
 /// How long a silent replica delays the reply.

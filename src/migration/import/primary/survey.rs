@@ -13,10 +13,10 @@ use holdfast_net::Address;
 use super::remote::{Dialer, Remote, field, located, number, unexpected};
 use crate::migration::import::POLL_INTERVAL;
 use crate::migration::import::cluster_nodes::{self, ClusterNode};
+use crate::migration::state::primary_link::{LinkState, SharedFeed};
+use crate::migration::state::source;
 use crate::node::core::Core;
 use crate::node::files::inputs::Input;
-use crate::node::jobs::primary_link::{LinkState, SharedFeed};
-use crate::node::jobs::source;
 
 pub(super) const SLOTS_MOVE: &str = "slots are moving or have moved at the source; when that has ended, run REPLICAOF with CLUSTER again";
 

@@ -22,7 +22,7 @@ use crate::client::session::Session;
 use crate::node::access::users;
 use crate::node::core::Core;
 use crate::node::exec::internal;
-use crate::node::jobs::state;
+use crate::node::settings::foreign_state;
 use crate::shards;
 use crate::shards::moves::clients;
 use crate::shards::peers::maps;
@@ -174,7 +174,9 @@ pub(super) fn join(
     info!(shard = map.shard, "this group joins a deployment");
     shards::log(&mut core.group, map);
     // After the map, so that the rules get no streams before the shard has slots.
-    entries.iter().try_for_each(|it| state::record(core, it))?;
+    entries
+        .iter()
+        .try_for_each(|it| foreign_state::record(core, it))?;
     users::refresh_users(core, None);
     core.sharding.is_fenced = false;
     clients::on_give(core, 0..=LAST_SLOT);

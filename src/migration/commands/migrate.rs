@@ -13,10 +13,12 @@ use holdfast_engine::keyspace::DatabaseIndex;
 use holdfast_engine::{Args, CommandError};
 
 use crate::client::session::Session;
+use crate::migration::state::migrating_keys::{
+    Existing, Login, MigrationRequest, Originals, Target,
+};
 use crate::node::core::Core;
 use crate::node::exec::{blocking, internal};
 use crate::node::handlers::ServerHandler;
-use crate::node::jobs::migrating_keys::{Existing, Login, MigrationRequest, Originals, Target};
 
 /// The commands of this module.
 pub(crate) const COMMANDS: &[Command<ServerHandler>] = &[MIGRATE];

@@ -15,10 +15,10 @@ use crate::client::replicas::replconf;
 use crate::client::replicas::replica::SyncCommand;
 use crate::client::session::{Closing, Session};
 use crate::migration::import::primary::{self, promotion, replica_data};
+use crate::migration::state::primary_link::LinkState;
+use crate::migration::state::source;
 use crate::node::core::Core;
 use crate::node::handlers::ServerHandler;
-use crate::node::jobs::primary_link::LinkState;
-use crate::node::jobs::source;
 use crate::node::push::replicas;
 use crate::node::push::replicas::LOSSY_FORMAT;
 use crate::platform::random;
@@ -174,7 +174,7 @@ fn may_overwrite_primary(core: &Core, session: &Session) -> bool {
 }
 
 /// The replication id of the replicas that were not this group's primary.
-pub(super) fn replication_id(core: &Core) -> String {
+pub(crate) fn replication_id(core: &Core) -> String {
     position::id_for(None, shards::group_id(&core.group), core.process.run_id())
 }
 

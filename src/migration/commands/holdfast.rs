@@ -8,14 +8,14 @@ use holdfast_engine::{Args, CommandError};
 
 use crate::client::session::Session;
 use crate::migration::import::restore::NOT_AWAITED;
+use crate::migration::state::queue::{ImportOptions, Job, Present, resolve_path};
+use crate::migration::state::source::copy;
+use crate::migration::state::source::restore::{Request, has_configured_password, may_be_awaited};
 use crate::node::access::audit;
 use crate::node::core::Core;
 use crate::node::exec::blocking;
 use crate::node::handlers::ServerHandler;
 use crate::node::handlers::{no_subcommand, write_help};
-use crate::node::jobs::queue::{ImportOptions, Job, Present, resolve_path};
-use crate::node::jobs::source::copy;
-use crate::node::jobs::source::restore::{Request, has_configured_password, may_be_awaited};
 use crate::raft_group::purges;
 use crate::shards::plans::import::start_here;
 

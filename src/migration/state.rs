@@ -12,14 +12,13 @@ pub(crate) mod migrating_keys;
 pub(crate) mod primary_link;
 pub(crate) mod queue;
 pub(crate) mod source;
-pub(crate) mod state;
 pub(crate) mod uploads;
 
 use migrating_keys::Migrations;
 use primary_link::{Failover, Primary};
 use queue::Jobs;
 
-use crate::node::jobs::source::SourceTracker;
+use crate::migration::state::source::SourceTracker;
 
 /// Imports, exports, the link to a primary, and keys in migration.
 #[derive(Debug, Default)]
