@@ -33,6 +33,7 @@
 pub mod client;
 pub mod commands;
 mod migration;
+mod monitoring;
 pub mod node;
 pub mod platform;
 pub mod raft_group;

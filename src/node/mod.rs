@@ -36,8 +36,6 @@ pub(crate) mod exec;
 pub(crate) mod files;
 pub(crate) mod greeting;
 pub(crate) mod handlers;
-pub(crate) mod monitoring;
-pub(crate) mod production;
 pub(crate) mod push;
 pub(crate) mod routing;
 pub(crate) mod settings;

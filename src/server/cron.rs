@@ -4,13 +4,13 @@ use std::time::{Duration, Instant};
 
 use crate::client::audit::failures;
 use crate::migration::state::{source, uploads};
+use crate::monitoring::catalog::Warnings;
+use crate::monitoring::ledgers;
 use crate::node::access::users;
 use crate::node::admission::{log_space, pause};
 use crate::node::connection::idle;
 use crate::node::core::{Core, Shared};
 use crate::node::exec::{blocking, changes, completion};
-use crate::node::monitoring::catalog::Warnings;
-use crate::node::monitoring::ledgers;
 use crate::node::push::{briefing, replicas, tracking};
 use crate::node::routing::trunk::resolve;
 use crate::node::routing::{retry, step_down};

@@ -10,7 +10,7 @@ use tracing::info;
 
 use crate::client::acl::configured::ConfiguredUsers;
 use crate::client::registry::Registry;
-use crate::node::production::{CHECKS, Check, Facts};
+use crate::monitoring::production::checks::{CHECKS, Check, Facts};
 use crate::node::settings::compatibility;
 use crate::node::settings::memory_limit::MemoryLimit;
 use crate::storage::identity::{self, Identity};

@@ -25,9 +25,9 @@ use crate::node::routing::leased_reads;
 use crate::platform::simulation::WallClock;
 use crate::raft_group::replication::Phase;
 use crate::raft_group::snapshots::{self, Purpose};
-use crate::repair;
 use crate::repair::RESTART_CODE;
 use crate::shards::{link, moves};
+use crate::{monitoring, repair};
 pub use holdfast_config::Tuning;
 pub use start::{Progress, Setup, Waiting, check_arguments, create_identity, identity_of};
 
@@ -181,7 +181,7 @@ impl Node {
 
     /// Why `/ready` would fail, if it would.
     pub fn why_not_ready(&self) -> Option<String> {
-        self.with_core(|core| crate::node::monitoring::why_not_ready(core))
+        self.with_core(|core| monitoring::why_not_ready(core))
     }
 
     /// Sets the wall clock forward, or back if `ms` is negative.

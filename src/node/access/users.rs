@@ -23,10 +23,10 @@ use crate::client::acl::users::must_close;
 use crate::client::describe::describe;
 use crate::client::registry::Registered;
 use crate::client::session::{Closing, Session};
+use crate::monitoring;
 use crate::node::access::logins;
 use crate::node::core::Core;
 use crate::node::exec::internal;
-use crate::node::monitoring;
 use crate::raft_group::peer_options;
 
 /// Updates the user table if the stored rules have changed or loading has finished.

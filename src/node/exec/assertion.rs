@@ -15,9 +15,9 @@ use crate::client::keys;
 use crate::client::refusal::Refusal;
 use crate::client::registry::{Found, Registered, Registry, Run};
 use crate::client::session::Session;
+use crate::monitoring;
 use crate::node::access::users;
 use crate::node::core::Core;
-use crate::node::monitoring;
 
 /// The position of the command's name in an ASSERT line.
 pub(crate) const COMMAND_AT: usize = 2;

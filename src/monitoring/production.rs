@@ -1,10 +1,12 @@
 //! The checks for production of a running node, for the status page and the metrics.
 
+pub(crate) mod checks;
+
 use holdfast_http::report::ProductionCheck;
 
+use crate::monitoring::production::checks::{CHECKS, Check, Facts};
 use crate::node::access::logins::restart;
 use crate::node::core::Core;
-use crate::node::production::{CHECKS, Check, Facts};
 
 /// All checks, or none while a fact is unknown.
 pub(super) fn build(core: &Core) -> Vec<ProductionCheck> {

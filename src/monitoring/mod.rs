@@ -18,7 +18,7 @@ pub(crate) mod catalog;
 mod cluster;
 mod lag;
 pub(crate) mod ledgers;
-mod production;
+pub(crate) mod production;
 mod readiness;
 mod report;
 mod settings;
