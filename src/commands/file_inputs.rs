@@ -5,9 +5,9 @@ use holdfast_config::nodes::parse_primary;
 
 use crate::client::registry::{Found, Registered};
 use crate::migration::import::primary::{self, promotion, replica_data};
-use crate::migration::state::queue::Location;
 use crate::node::access::users::marker;
 use crate::node::files::inputs::{Contents, Plan};
+use crate::node::files::paths::Location;
 use crate::node::settings::{self, change};
 use crate::shards::plans;
 

@@ -17,7 +17,7 @@ use crate::client::refusal::NO_LEADER;
 use crate::client::registry::Found;
 use crate::client::session::Session;
 use crate::node::admission;
-use crate::node::cluster::probes;
+use crate::node::cluster::{probes, topology};
 use crate::node::core::Core;
 use crate::node::exec::blocking;
 use crate::node::exec::scripts::kept;
@@ -29,7 +29,7 @@ use crate::raft_group::leadership::{self, TransferRequest};
 use crate::raft_group::{format_level, peer_options};
 use crate::repair;
 use crate::shards;
-use crate::shards::{background, link, members};
+use crate::shards::{background, link};
 
 /// The commands of this module.
 pub(crate) const COMMANDS: &[Command<ServerHandler>] = &[RAFT];
@@ -521,7 +521,7 @@ fn update_session(
 fn leader(core: &mut Core, session: &mut Session, _: &mut Args<'_>) -> Result<(), CommandError> {
     let run_id = match core.group.may_serve() {
         true => Some(core.process.run_id()),
-        false => members::leader_id(core)
+        false => topology::leader_id(core)
             .and_then(|id| core.process.topology().probes.description(id))
             .map(|it| it.run_id.as_str()),
     };

@@ -63,9 +63,10 @@ use thiserror::Error;
 use tracing::{error, info};
 
 use crate::migration;
-use crate::migration::state::queue::{Counts, Present};
+use crate::migration::state::queue::Counts;
 use crate::node::core::{Core, Shared};
 use crate::node::exec::{completion, internal};
+use crate::node::files::import_options::Present;
 use crate::platform::allocator;
 use crate::raft_group::snapshots::{self, Purpose};
 use crate::storage::marker::{Marker, Markers};

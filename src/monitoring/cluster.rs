@@ -9,12 +9,11 @@ use holdfast_http::report::{Event, Member, Moves, RaftState, Role, Shard, Shardi
 use holdfast_net::{Address, Port};
 use holdfast_raft::{NodeState, Status};
 
+use crate::node::cluster::description::Description;
 use crate::node::cluster::journal::Entry;
 use crate::node::cluster::topology;
 use crate::node::core::Core;
 use crate::shards;
-use crate::shards::members;
-use crate::shards::members::Description;
 use crate::shards::peers;
 use crate::shards::peers::report::NodeReport;
 
@@ -27,7 +26,7 @@ pub(super) fn raft(core: &Core, status: &Status) -> RaftState {
         NodeState::Candidate | NodeState::Leader => Role::Candidate,
         NodeState::Follower | NodeState::Stopped => Role::Follower,
     };
-    let leader = members::leader_id(core);
+    let leader = topology::leader_id(core);
     let mut members = other_members(core, status, leader);
     members.push(Member {
         id: status.id,

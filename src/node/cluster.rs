@@ -6,8 +6,10 @@
 //! - `repair`: replaces a member whose directory is empty, damaged or outdated.
 //! - `predecessors`: the databases that this one continues after a recovery.
 
+pub(crate) mod description;
 pub(crate) mod journal;
 pub(crate) mod predecessors;
 pub(crate) mod priority;
 pub(crate) mod probes;
+pub(crate) mod questions;
 pub(crate) mod topology;

@@ -7,8 +7,10 @@
 //!
 //! A task uses the thread directly. See "File I/O" in `docs/internals/invariants.md`.
 
+pub(crate) mod import_options;
 pub(crate) mod inputs;
 pub(crate) mod outputs;
+pub(crate) mod paths;
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;

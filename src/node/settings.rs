@@ -35,6 +35,7 @@ use holdfast_engine::settings::{self, Change, Values};
 use tracing::{info, warn};
 
 use crate::node::access::logins::provisional::{self, UndoLog};
+use crate::node::cluster::topology::leader_id;
 use crate::node::core::Core;
 use crate::node::exec::completion;
 use crate::node::push::tracking;
@@ -42,7 +43,6 @@ use crate::node::tasks::eviction;
 use crate::platform::clock;
 use crate::raft_group::replication::Phase;
 use crate::raft_group::role::Space;
-use crate::shards::members::leader_id;
 
 /// How long a difference lasts before it is logged. A new leader announces its values sooner.
 const REPORT_DELAY: Duration = Duration::from_secs(2);

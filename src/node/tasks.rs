@@ -26,6 +26,7 @@ pub(crate) mod expiry;
 pub(crate) mod history;
 pub(crate) mod indexing;
 pub(crate) mod load;
+pub(crate) mod probes;
 pub(crate) mod process_memory;
 mod reload;
 pub(crate) mod snapshot;

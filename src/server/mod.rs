@@ -69,7 +69,7 @@ use crate::node::core::process::Shutdown;
 use crate::node::settings;
 use crate::node::settings::memory_limit;
 use crate::node::tasks::load::StartupLoad;
-use crate::node::tasks::{process_memory, timed};
+use crate::node::tasks::{probes, process_memory, timed};
 use crate::platform::systemd::{Stage, Systemd};
 use crate::raft_group::peer_options;
 use crate::repair::RESTART_CODE;
@@ -235,7 +235,7 @@ async fn serve(
         crate::node::cluster::predecessors::run,
     );
     if !config.cluster.is_empty() {
-        timed::spawn(shared, "monitoring", crate::node::cluster::probes::run);
+        timed::spawn(shared, "monitoring", probes::run);
     }
     timed::spawn(shared, "tls-reload", settings::renewal::start);
     let supervision = systemd.map(|systemd| {

@@ -29,11 +29,11 @@ use tokio::sync::Notify;
 use tracing::{info, warn};
 
 use super::link::{self, Answer, LinkError};
-use crate::migration::state::queue::{Location, Resolved};
 use crate::node::core::{Core, Shared};
 use crate::node::exec::completion;
 use crate::node::files;
 use crate::node::files::inputs::Input as _;
+use crate::node::files::paths::{Location, Resolved};
 use crate::platform::random::random_u64;
 use crate::raft_group::role::Space;
 use crate::shards;

@@ -17,10 +17,11 @@ use holdfast_engine::slots::SlotMap;
 use tracing::error;
 
 use super::link::wire::Destination;
-use super::{members, peers};
+use super::peers;
 use crate::client::keys;
 use crate::client::registry::Registered;
 use crate::client::session::Session;
+use crate::node::cluster::topology;
 use crate::node::core::Core;
 use crate::node::exec::inspect;
 use crate::platform::clock;
@@ -165,13 +166,13 @@ pub(crate) fn mistaken_for(core: &Core) -> Option<Destination> {
 /// Only the leader knows. A follower may have yet to apply the entry with which its group joined.
 fn is_group_alone(core: &Core) -> bool {
     let probes = &core.process.topology().probes;
-    let leader = members::leader_id(core).and_then(|id| probes.description(id));
+    let leader = topology::leader_id(core).and_then(|id| probes.description(id));
     leads_alone(core)
         || core.group.replication().has_replayed_log() && leader.is_some_and(|it| it.leads_alone)
 }
 
 /// Whether this node leads a group that knows no other shard.
-pub(super) fn leads_alone(core: &Core) -> bool {
+pub(crate) fn leads_alone(core: &Core) -> bool {
     let map = core.group.keyspace().slots.as_ref();
     core.group.is_leading() && map.is_none_or(super::is_alone)
 }

@@ -5,8 +5,9 @@ use std::io;
 use std::sync::Arc;
 
 use holdfast_config::Config;
-use holdfast_engine::keyspace::DatabaseIndex;
+use holdfast_engine::keyspace::{DatabaseIndex, Replacement};
 use holdfast_engine::ledger::guard;
+use holdfast_engine::state::{Entries, Route};
 use holdfast_engine::{CommandError, Engine, digest, number};
 use holdfast_formats::FormatError;
 use holdfast_formats::rdb::Compression;
@@ -16,9 +17,11 @@ use crate::client::session::Session;
 use crate::node::admission::log_space;
 use crate::node::core::Core;
 use crate::node::exec::internal::{self, Present};
+use crate::node::exec::internal::{execute, record, restore};
 use crate::node::exec::ledgers;
 use crate::node::files::inputs::{self, Contents};
 use crate::node::files::outputs;
+use crate::node::settings::foreign_state;
 use crate::storage::snapshot::{InstallError, files, image};
 
 /// The number of expired keys to remove before a reload: all of them.
@@ -129,7 +132,7 @@ fn load_file(core: &mut Core, session: &mut Session, options: Options) -> Result
         Present::Flushed
     };
     log_space::admit(core, image.len())?;
-    internal::import(core, &replacement, present)?;
+    import(core, &replacement, present)?;
     reply_after_commit(core, session);
     Ok(())
 }
@@ -196,4 +199,32 @@ fn put(
         value.resize(size, 0);
     }
     internal::execute(core, database, &[b"SET", &key, &value, b"NX"])
+}
+
+/// Copies a loaded RDB file into the keyspace through the log (DEBUG RELOAD).
+///
+/// # Errors
+/// A write failed. The writes before it stay in effect.
+pub(crate) fn import(
+    core: &mut Core,
+    from: &Replacement,
+    present: Present,
+) -> Result<(), CommandError> {
+    if present == Present::Flushed {
+        execute(core, DatabaseIndex(0), &[b"FLUSHALL"])?;
+        record(&mut core.group, &[b"FUNCTION", b"FLUSH"])?;
+    }
+    let source = from.keyspace();
+    for entry in Entries::of(source).iter() {
+        if entry.kind.takes(Route::Import) {
+            foreign_state::record(core, entry)?;
+        }
+    }
+    for number in 0..source.served_databases_count() {
+        let database = DatabaseIndex(number);
+        for entry in source.iter(database) {
+            restore(core, database, entry)?;
+        }
+    }
+    Ok(())
 }

@@ -8,12 +8,14 @@ use holdfast_engine::{Args, CommandError};
 
 use crate::client::session::Session;
 use crate::migration::import::restore::NOT_AWAITED;
-use crate::migration::state::queue::{ImportOptions, Job, Present, resolve_path};
+use crate::migration::state::queue::Job;
 use crate::migration::state::source::copy;
 use crate::migration::state::source::restore::{Request, has_configured_password, may_be_awaited};
 use crate::node::access::audit;
 use crate::node::core::Core;
 use crate::node::exec::blocking;
+use crate::node::files::import_options::{ImportOptions, Present};
+use crate::node::files::paths::resolve_path;
 use crate::node::handlers::ServerHandler;
 use crate::node::handlers::{no_subcommand, write_help};
 use crate::raft_group::purges;

@@ -26,11 +26,12 @@ use super::{
     wait_until,
 };
 use crate::client::refusal::OUT_OF_PROCESS_MEMORY;
-use crate::migration::state::queue::{Counts, Present};
+use crate::migration::state::queue::Counts;
 use crate::node::core::{Core, Shared};
 use crate::node::exec::internal;
 use crate::node::exec::scripts::sandbox_limits;
 use crate::node::exec::{blocking, completion};
+use crate::node::files::import_options::Present;
 use crate::node::settings::compatibility;
 use crate::node::tasks::{eviction, process_memory};
 use crate::platform::allocator::{self, Exemption};

@@ -18,11 +18,12 @@ use super::{
     ImportError, as_long_as, exit_after, files, identity, in_background, load_and_verify,
     log_success, outdated, state, wait_until,
 };
-use crate::migration::state::queue::{Counts, Present};
+use crate::migration::state::queue::Counts;
 use crate::migration::state::source;
 use crate::migration::state::source::restore::Request;
 use crate::node::core::{Core, Shared};
 use crate::node::exec::{completion, internal};
+use crate::node::files::import_options::Present;
 use crate::raft_group::replication::Phase;
 use crate::shards;
 use crate::shards::{claims, strangers};

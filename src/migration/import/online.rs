@@ -15,11 +15,12 @@ use super::dry_run::validate;
 use super::execute::{read_and_execute, write};
 use super::source::{self, Commands};
 use super::{ImportError, as_long_as, identity, ledgers, state, wait_until};
-use crate::migration::state::queue::{Counts, ImportOptions, Imported, Present};
+use crate::migration::state::queue::{Counts, Imported};
 use crate::migration::state::source::online as stage;
 use crate::node::core::{Core, Shared};
 use crate::node::exec::ledgers::check_flush;
 use crate::node::exec::{blocking, completion, hiding, internal};
+use crate::node::files::import_options::{ImportOptions, Present};
 use crate::shards::plans::import::{is_for_all_shards, note_added_rules};
 
 /// Imports while the node serves.

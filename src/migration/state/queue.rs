@@ -1,22 +1,20 @@
 //! The imports and exports that clients request: one at a time, and the results that INFO shows.
 
 use std::collections::BTreeSet;
-use std::path::{Component, Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, OnceLock};
 use std::time::Instant;
 
-use holdfast_config::{Config, ExportOptions};
+use holdfast_config::ExportOptions;
 use holdfast_engine::digest::Digest;
 use holdfast_engine::keyspace::DatabaseIndex;
 use holdfast_engine::options::Compatibility;
 use holdfast_engine::origin::Origin;
-use holdfast_engine::{Args, CommandError};
 use tokio::sync::mpsc::UnboundedReceiver;
 
-use crate::client::session::{Session, SessionId};
-use crate::node::core::Core;
-use crate::node::files::inputs::{self, Input};
+use crate::client::session::SessionId;
+use crate::node::files::import_options::ImportOptions;
 use crate::platform::mailbox::Mailbox;
 use crate::storage::export::Exported;
 
@@ -106,100 +104,6 @@ impl Jobs {
     pub(crate) const fn take_requests(&mut self) -> UnboundedReceiver<Job> {
         self.requests.take_receiver()
     }
-}
-
-/// Resolves the path of the running command inside `holdfast-files-dir`.
-pub(crate) fn resolve_path(
-    core: &Core,
-    session: &Session,
-    name: &[u8],
-) -> Result<Resolved, CommandError> {
-    let location = Location::new(&core.config, name)?;
-    inputs::value(core, session, &location).ok_or(CommandError::PathOutside)
-}
-
-/// A client's path in `holdfast-files-dir`.
-#[derive(Debug, PartialEq, Eq)]
-pub(crate) struct Location {
-    root: PathBuf,
-    name: PathBuf,
-}
-
-/// A path that stays inside `holdfast-files-dir`.
-#[derive(Clone, Debug)]
-pub(crate) struct Resolved {
-    pub(crate) path: PathBuf,
-    /// The files of shards in it, if it is a directory.
-    pub(crate) shard_files: Vec<PathBuf>,
-}
-
-impl Location {
-    pub(crate) fn new(config: &Config, name: &[u8]) -> Result<Self, CommandError> {
-        let dir = config.transfers.dir.as_ref();
-        let root = config.dir.join(dir.ok_or(CommandError::NoFilesDir)?);
-        let name = std::str::from_utf8(name).map_err(|_| CommandError::PathOutside)?;
-        let is_plain = |part: Component<'_>| matches!(part, Component::Normal(_));
-        if name.is_empty() || !Path::new(name).components().all(is_plain) {
-            return Err(CommandError::PathOutside);
-        }
-        let name = name.into();
-        Ok(Self { root, name })
-    }
-}
-
-impl Input for Location {
-    type Value = Option<Resolved>;
-
-    /// Resolves symbolic links, which could point outside the directory.
-    fn fetch(&self) -> Self::Value {
-        let root = self
-            .root
-            .canonicalize()
-            .unwrap_or_else(|_| self.root.clone());
-        let path = root.join(&self.name);
-        let existing = path.ancestors().find_map(|part| part.canonicalize().ok());
-        existing.filter(|existing| existing.starts_with(&root))?;
-        let entries = path.read_dir().into_iter().flatten().flatten();
-        let files = entries.map(|entry| entry.path());
-        let shard_files = files
-            .filter(|it| holdfast_files::is_shard_file(it))
-            .collect();
-        Some(Resolved { path, shard_files })
-    }
-}
-
-/// What an import does with existing data.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) enum Present {
-    /// The keyspace must be empty.
-    #[default]
-    Absent,
-    /// Existing data is flushed first.
-    Flushed,
-    /// Existing data stays, but imported keys replace keys of the same name.
-    Replaced,
-}
-
-impl Present {
-    /// Takes FLUSH or REPLACE from the arguments, if one comes next.
-    pub(crate) fn accept(args: &mut Args<'_>) -> Self {
-        if args.accept("FLUSH") {
-            Self::Flushed
-        } else if args.accept("REPLACE") {
-            Self::Replaced
-        } else {
-            Self::Absent
-        }
-    }
-}
-
-/// The arguments of HOLDFAST IMPORT.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct ImportOptions {
-    /// A file or a directory.
-    pub(crate) path: PathBuf,
-    /// What to do with existing data.
-    pub(crate) present: Present,
 }
 
 /// The result of a successful import.

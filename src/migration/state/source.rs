@@ -20,6 +20,7 @@ use holdfast_net::Address;
 use tracing::{error, info, warn};
 
 use crate::node::access::users;
+use crate::node::cluster::description;
 use crate::node::core::Core;
 use crate::node::exec::{blocking, completion, hiding};
 use crate::node::settings;
@@ -54,7 +55,7 @@ pub(crate) struct SourceTracker {
     pub(crate) uploader_place: Option<u64>,
     /// That is not `holdfast-backup-location`.
     pub(crate) is_backup_elsewhere: bool,
-    pub(crate) finding: finding::Finding,
+    pub(crate) finding: description::Finding,
     pub(crate) restores: restore::Restores,
 }
 

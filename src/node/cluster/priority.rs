@@ -44,7 +44,7 @@ pub(crate) fn hold_back(core: &Core, candidates: &mut Vec<u64>) -> bool {
 
 /// Keeps a node with priority 0 from leading.
 #[derive(Debug, Default)]
-pub(super) struct Reluctance {
+pub(crate) struct Reluctance {
     /// The voter that could take over, and since when.
     successor: Option<(u64, Instant)>,
     /// The commit index at the previous update.

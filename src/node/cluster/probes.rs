@@ -13,23 +13,15 @@ use holdfast_config::Config;
 use holdfast_raft::{ProbeAnswer, ProbeFailure, SentinelPorts, Status};
 use tokio::sync::oneshot::{self, error::TryRecvError};
 
-use crate::migration::state::source::finding;
-use crate::node::access::users::loan;
-use crate::node::cluster::predecessors;
-use crate::node::cluster::priority::{self, Reluctance};
-use crate::node::core::{Core, Shared};
-use crate::node::settings::members::{MemberOptions, limit_databases};
+use crate::node::cluster::description::Description;
+use crate::node::cluster::description::MemberOptions;
+use crate::node::cluster::topology;
+use crate::node::core::Core;
 use crate::platform::clock;
 use crate::raft_group::loading;
 use crate::raft_group::peer_options::is_responsive;
 use crate::raft_group::replication::Phase;
-use crate::sentinel::{events, promotion};
-use crate::shards::members;
-use crate::shards::members::Description;
 use reports::Reports;
-
-/// How often results are collected, and how often a member that is down is probed.
-const TICK: Duration = Duration::from_millis(200);
 
 /// The results of probing the other members.
 #[derive(Debug, Default)]
@@ -157,30 +149,6 @@ impl Member {
     }
 }
 
-/// The task that probes the members, and announces changes to Sentinel clients.
-pub(crate) async fn run(shared: Shared) {
-    let ports = announced_ports(&shared.borrow().config);
-    shared.borrow().group.raft().announce_sentinel_ports(ports);
-    let mut reluctance = Reluctance::default();
-    loop {
-        describe(&shared.borrow());
-        tokio::time::sleep(TICK).await;
-        let mut core = shared.borrow_mut();
-        if let Some(leader) = members::leader_id(&core) {
-            core.process.topology_mut().last_leader = Some(leader);
-        }
-        probe_members(&mut core);
-        limit_databases(&mut core);
-        loan::follow_probes(&mut core);
-        let status = core.group.raft().status();
-        check_quorum(&mut core, &status);
-        report(&mut core, &status);
-        reluctance.update(&mut core, &status);
-        events::announce_changes(&mut core, &status);
-        promotion::finish_if_due(&mut core);
-    }
-}
-
 /// All members, this node included, by id.
 pub(crate) fn members(core: &Core, status: &Status) -> Vec<MemberHealth> {
     let probes = &core.process.topology().probes;
@@ -216,11 +184,11 @@ pub(crate) fn confirmed_leader(core: &Core, began: Instant) -> Option<u64> {
     // The silence is counted in whole milliseconds.
     let silence = core.group.raft().leader_silence() + Duration::from_millis(2);
     let is_confirmed = core.group.is_leading() || silence < began.elapsed();
-    members::leader_id(core).filter(|_| is_confirmed)
+    topology::leader_id(core).filter(|_| is_confirmed)
 }
 
 /// Notes since when members are down, and logs what has changed.
-fn report(core: &mut Core, status: &Status) {
+pub(crate) fn report(core: &mut Core, status: &Status) {
     for health in members(core, status) {
         if let Some(member) = core
             .process
@@ -241,28 +209,6 @@ fn report(core: &mut Core, status: &Status) {
     (topology.probes.reports, topology.journal) = (reports, journal);
 }
 
-/// Updates what this node answers to probes.
-fn describe(core: &Core) {
-    // Until it is a member, a node does not know the address that the cluster has for it.
-    let raft = core.group.raft();
-    if raft.is_member() {
-        let peers = raft.status().peers;
-        let mut description = Description::own(core);
-        description.lags = peers.iter().map(|it| (it.id, it.lag_entries)).collect();
-        description.options = Some(MemberOptions::own(core));
-        description.backup = finding::announced(core);
-        description.is_restoring = core.jobs.source().restores.is_running();
-        description.priority =
-            Some(core.config.copy.priority).filter(|it| *it != priority::DEFAULT);
-        description.is_stopping = core.process.shutdown().is_some();
-        description.predecessors = predecessors::of_node(core);
-        core.process.run_id().clone_into(&mut description.run_id);
-        let json = serde_json::to_vec(&description);
-        let json = json.expect("texts and integers always serialize");
-        raft.describe(json.into());
-    }
-}
-
 pub(crate) fn announced_ports(config: &Config) -> SentinelPorts {
     let options = &config.sentinel;
     let (plain, tls) = match (options.announced_port, options.port) {
@@ -274,7 +220,7 @@ pub(crate) fn announced_ports(config: &Config) -> SentinelPorts {
     SentinelPorts { plain, tls }
 }
 
-fn probe_members(core: &mut Core) {
+pub(crate) fn probe_members(core: &mut Core) {
     let raft = core.group.raft();
     let nodes = raft.membership().nodes;
     let leader = core.group.live_leader().map(|(id, _)| *id);
@@ -297,7 +243,7 @@ fn probe_members(core: &mut Core) {
     }
 }
 
-fn check_quorum(core: &mut Core, status: &Status) {
+pub(crate) fn check_quorum(core: &mut Core, status: &Status) {
     let probes = &core.process.topology().probes;
     let voters = status.voters.iter();
     let up_count = voters

@@ -348,3 +348,11 @@ fn followers(core: &Core, kind: Port) -> Vec<Replica> {
 fn offset_of(index: Option<u64>) -> u64 {
     index.map_or(0, |index| index.saturating_add(1))
 }
+
+/// The leader, which may be this node.
+pub(crate) fn leader_id(core: &Core) -> Option<u64> {
+    match core.group.phase() {
+        Phase::Leading => Some(core.group.raft().id()),
+        _ => core.group.live_leader().map(|(id, _)| *id),
+    }
+}

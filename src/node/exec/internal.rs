@@ -2,15 +2,13 @@
 //! scripts, libraries and users. They go through the Raft log like a client's writes, but skip
 //! admission, and their replies are discarded.
 
-use holdfast_engine::keyspace::{DatabaseIndex, Entry, Replacement};
-use holdfast_engine::state::{Entries, Route};
+use holdfast_engine::keyspace::{DatabaseIndex, Entry};
 use holdfast_engine::{Caller, CommandError, saved};
 use holdfast_formats::rdb::{Compression, DumpWriter};
 use holdfast_resp::{Protocol, Reply};
 
 use crate::client::registry::Run;
 use crate::node::core::Core;
-use crate::node::settings::foreign_state;
 use crate::raft_group::RaftGroup;
 
 /// What an import does with the existing data.
@@ -22,35 +20,11 @@ pub(crate) enum Present {
     Merged,
 }
 
-/// Copies a loaded RDB file into the keyspace through the log (DEBUG RELOAD).
-///
-/// # Errors
-/// A write failed. The writes before it stay in effect.
-pub(crate) fn import(
+pub(crate) fn restore(
     core: &mut Core,
-    from: &Replacement,
-    present: Present,
+    database: DatabaseIndex,
+    entry: &Entry,
 ) -> Result<(), CommandError> {
-    if present == Present::Flushed {
-        execute(core, DatabaseIndex(0), &[b"FLUSHALL"])?;
-        record(&mut core.group, &[b"FUNCTION", b"FLUSH"])?;
-    }
-    let source = from.keyspace();
-    for entry in Entries::of(source).iter() {
-        if entry.kind.takes(Route::Import) {
-            foreign_state::record(core, entry)?;
-        }
-    }
-    for number in 0..source.served_databases_count() {
-        let database = DatabaseIndex(number);
-        for entry in source.iter(database) {
-            restore(core, database, entry)?;
-        }
-    }
-    Ok(())
-}
-
-fn restore(core: &mut Core, database: DatabaseIndex, entry: &Entry) -> Result<(), CommandError> {
     if core
         .group
         .keyspace()

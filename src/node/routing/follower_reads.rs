@@ -9,13 +9,15 @@ use holdfast_engine::command::{Flags, Reach, UnnamedKeys};
 use holdfast_engine::keyspace::DatabaseIndex;
 use holdfast_wal::mutants::{Mutant, has};
 
-use super::barrier::{self, Progress, Subject};
-use super::send::{self, forward};
+use super::barrier;
+use super::send::forward;
 use crate::client::forwarding::questions::ReadGrant;
 use crate::client::registry::Registered;
 use crate::client::requests::Wait;
 use crate::client::session::Session;
 use crate::node::admission::waiting;
+use crate::node::cluster::questions;
+use crate::node::cluster::questions::{Progress, Subject};
 use crate::node::core::Core;
 use crate::node::exec::dispatch::{self, Flow};
 use crate::node::exec::hiding;
@@ -57,7 +59,7 @@ pub(super) fn route(
     let (keyspace, database) = (core.group.keyspace(), session.database);
     let first_expiry_ms = || first_expiry_ms(keyspace, database, command, arguments);
     // Behind pending replies a round would stall the pipeline, which forwarding does not.
-    let trunk = send::trunk(core).filter(|_| !session.requests.awaits_replies());
+    let trunk = questions::trunk(core).filter(|_| !session.requests.awaits_replies());
     // A retry has no place in the input by which a round could cover it.
     if session.requests.is_retrying()
         || read_index::is_stalled(&core.group)
@@ -70,9 +72,9 @@ pub(super) fn route(
     let Some(trunk) = trunk else {
         return barrier::require(core, session);
     };
-    let ticket = barrier::join_round(&trunk, session);
+    let ticket = questions::join_round(&trunk, session);
     let log_ms = core.group.replication().log_time_ms();
-    let time_ms = match barrier::progress(core, Some(&ticket), Subject::Keys) {
+    let time_ms = match questions::progress(core, Some(&ticket), Subject::Keys) {
         Progress::Asked => return Some(waiting::park(core, session, Wait::Replies)),
         Progress::Behind(end) => return Some(waiting::park(core, session, Wait::Applied(end))),
         Progress::Current(_) if has(Mutant::FollowerReadsAtLogTime) => log_ms,

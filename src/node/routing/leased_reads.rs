@@ -8,12 +8,13 @@ use holdfast_engine::notify::NotifyClasses;
 use holdfast_wal::mutants::{Mutant, has};
 
 use super::follower_reads::{self, evicts_unread_keys, first_expiry_ms, reads_unnamed_keys};
-use super::send::{self, forward};
+use super::send::forward;
 use crate::client::forwarding::read_lease::{LeaseGrant, Notice};
 use crate::client::forwarding::trunk::{Message, Trunk};
 use crate::client::forwarding::upstream::Upstream;
 use crate::client::registry::Registered;
 use crate::client::session::{Reads, Session};
+use crate::node::cluster::questions;
 use crate::node::core::Core;
 use crate::node::exec::dispatch::Flow;
 use crate::platform::clock;
@@ -74,7 +75,7 @@ fn time_under_lease(
     command: &Registered,
     arguments: &[&[u8]],
 ) -> Option<i64> {
-    let trunk = send::trunk(core)?;
+    let trunk = questions::trunk(core)?;
     let now_us = clock::monotonic_us();
     trunk.read_lease.borrow_mut().note_read(now_us);
     renew_or_return(core, &trunk, now_us);
@@ -149,7 +150,7 @@ pub(crate) fn give_all_back(core: &Core) {
 
 /// The trunk whose lease this node may use now.
 pub(crate) fn leased_trunk(core: &Core) -> Option<std::rc::Rc<Trunk>> {
-    let trunk = send::trunk(core)?;
+    let trunk = questions::trunk(core)?;
     let grant = trunk.read_lease.borrow().valid_at(clock::monotonic_us());
     grant.map(|_| trunk)
 }

@@ -1,6 +1,5 @@
 //! Connects a session to the leader, and sends its commands there.
 
-use std::rc::Rc;
 use std::time::{Duration, Instant};
 
 use holdfast_engine::command::{Flags, Routing};
@@ -10,7 +9,7 @@ use super::redirect;
 use super::route::queued_in;
 use super::scripts::{self, Stage};
 use crate::client::forwarding::mirror::SessionChanges;
-use crate::client::forwarding::trunk::{Trunk, TrunkChannel};
+use crate::client::forwarding::trunk::TrunkChannel;
 use crate::client::refusal::Refusal;
 use crate::client::registry::Registered;
 use crate::client::requests::outcome::Effect;
@@ -18,6 +17,7 @@ use crate::client::requests::{Exec, Forwarded, Purpose, Wait};
 use crate::client::session::{ReplyMode, Session};
 use crate::client::{Clients, blocked_timeout};
 use crate::node::admission::waiting;
+use crate::node::cluster::questions::trunk;
 use crate::node::core::Core;
 use crate::node::exec::dispatch::{self, Flow};
 use crate::node::settings;
@@ -229,12 +229,6 @@ pub(super) fn open_link(core: &Core, session: &mut Session) -> Result<(), Option
     let identity = ClientIdentity::of(core, session);
     session.open_link(TrunkChannel::open(&trunk, &identity));
     Ok(())
-}
-
-/// The trunk to the leader, if that is another node and there is one.
-pub(crate) fn trunk(core: &Core) -> Option<Rc<Trunk>> {
-    let &(leader, _) = core.group.live_leader()?;
-    core.clients.trunks().usable_to(leader)
 }
 
 /// Records the session state that a forwarded command creates at the leader.

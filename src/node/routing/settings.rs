@@ -11,12 +11,13 @@ use holdfast_engine::command::Routing;
 use tracing::warn;
 
 use super::barrier;
-use super::send::{self, forward};
+use super::send::forward;
 use crate::client::forwarding::mirror::ConfigSet;
 use crate::client::registry::Registered;
 use crate::client::requests::Wait;
 use crate::client::session::Session;
 use crate::node::admission::waiting;
+use crate::node::cluster::questions;
 use crate::node::core::Core;
 use crate::node::exec::dispatch::{self, Flow};
 use crate::node::settings::change;
@@ -79,7 +80,7 @@ pub(super) fn route(
     if !is_write {
         // Entries that are already committed may define the default user, or would replace a local
         // value.
-        let can_catch_up = core.group.is_following() && send::trunk(core).is_some();
+        let can_catch_up = core.group.is_following() && questions::trunk(core).is_some();
         return can_catch_up.then(|| barrier::attempt(core, session))?;
     }
     if command.rules.routing != Routing::SetsOptions {

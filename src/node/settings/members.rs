@@ -1,30 +1,14 @@
 //! Compares this node's options with those of the other members, which name theirs in the answers
 //! to probes. Clients are limited to the databases that every member has.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use holdfast_config::options::{self, Scope};
 use holdfast_wal::mutants::{Mutant, has};
-use serde::{Deserialize, Serialize};
 
-use crate::client::acl::shared_password::LentPassword;
 use crate::node::access::users::loan;
+use crate::node::cluster::description::MemberOptions;
 use crate::node::core::Core;
-
-/// What a member says about its options.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default)]
-pub(crate) struct MemberOptions {
-    /// The values of the options that must agree, and a digest for `requirepass`.
-    values: BTreeMap<String, String>,
-    /// The databases that it has, which are more than `databases` if it holds keys in further ones.
-    databases_count: Option<u32>,
-    /// The replicated options in which it differs from the leader.
-    differing: Vec<String>,
-    /// Its own password or the one that it has borrowed, for the members that have none.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) lent_password: Option<LentPassword>,
-}
 
 impl MemberOptions {
     /// What this node says.

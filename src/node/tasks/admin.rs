@@ -16,6 +16,7 @@ use tracing::{info, warn};
 
 use super::commit;
 use crate::client::session::SessionId;
+use crate::node::cluster::description::Description;
 use crate::node::cluster::priority;
 use crate::node::core::{Core, Shared};
 use crate::node::exec::{blocking, completion};
@@ -25,7 +26,6 @@ use crate::platform::clock;
 use crate::raft_group::leadership::{self, TransferRequest, TransferStage};
 use crate::raft_group::{RaftGroup, format_level};
 use crate::sentinel::handover;
-use crate::shards::members::Description;
 
 /// How long writes may wait for a successor that is about to be ready.
 const SUCCESSOR_MAX: Duration = Duration::from_secs(1);

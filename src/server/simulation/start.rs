@@ -21,7 +21,7 @@ use tokio::task::{JoinHandle, LocalSet};
 
 use super::{Exit, Node, Tuning};
 use crate::client::acl::configured::ConfiguredUsers;
-use crate::node::cluster::probes;
+use crate::node;
 use crate::platform::simulation::WallClock;
 use crate::raft_group::peer_options::Transport;
 use crate::server::start::{Claim, Survey, surveyor};
@@ -161,7 +161,7 @@ impl Setup {
         startup::record_start(&shared.borrow(), claim)?;
         tasks::spawn_node_tasks(&shared, config, claim.markers(), events, load);
         if !config.cluster.is_empty() {
-            tasks.spawn_local(probes::run(Rc::clone(&shared)));
+            tasks.spawn_local(node::tasks::probes::run(Rc::clone(&shared)));
         }
         drop((spawning, entered));
         let node = Node {

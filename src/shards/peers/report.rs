@@ -8,13 +8,13 @@ use std::io;
 
 use serde::{Deserialize, Serialize};
 
+use crate::node::cluster::description::Description;
+use crate::node::cluster::topology;
 use crate::node::core::{Core, Shared};
 use crate::raft_group::peer_options;
 use crate::shards::accept;
 use crate::shards::link::Answer;
 use crate::shards::link::wire::{Destination, Wire};
-use crate::shards::members;
-use crate::shards::members::Description;
 use crate::shards::{ownerless, watermark};
 
 /// What a node says about its shard.
@@ -75,7 +75,7 @@ fn summary(core: &Core) -> Report {
     let digests = &core.sharding.peers.digests;
     Report {
         node: core.group.raft().id(),
-        leader: members::leader_id(core),
+        leader: topology::leader_id(core),
         term: core.group.replication().term(),
         map: super::map_digest(core),
         definitions: digests.definitions,

@@ -21,9 +21,9 @@ use holdfast_wal::durable::sync_directory;
 use tracing::info;
 
 use super::{all_ok, ask_each, fields, number, report, text};
-use crate::migration::state::queue::Resolved;
 use crate::node::admission::pause;
 use crate::node::core::{Core, Shared};
+use crate::node::files::paths::Resolved;
 use crate::platform::clock;
 use crate::platform::random::random_hex;
 use crate::raft_group::snapshots::{self, Purpose};

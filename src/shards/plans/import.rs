@@ -12,9 +12,11 @@ use holdfast_engine::changes::{self, Rule, Rules};
 
 use super::report::{self, Scope};
 use super::{all_ok, ask_each, number, refusal, text};
-use crate::migration::state::queue::{ImportOptions, Job, Present, Resolved};
+use crate::migration::state::queue::Job;
 use crate::node::core::{Core, Shared};
 use crate::node::exec::ledgers;
+use crate::node::files::import_options::{ImportOptions, Present};
+use crate::node::files::paths::Resolved;
 use crate::platform::random::random_hex;
 use crate::shards;
 use crate::shards::link::Answer;

@@ -11,12 +11,12 @@ use holdfast_engine::slots::recovery::Recovery;
 use holdfast_engine::slots::{LAST_SLOT, SlotMap, SlotRange};
 use serde::{Deserialize, Serialize};
 
+use crate::node::cluster::description::Description;
 use crate::node::core::{Core, Shared};
 use crate::node::exec::ledgers;
 use crate::platform::clock;
 use crate::shards;
 use crate::shards::link::Answer;
-use crate::shards::members::Description;
 use crate::shards::{moves, ownerless, peers, strangers};
 
 /// A shard that the polls have found to be down gets only this fraction of the link timeout.

@@ -40,10 +40,10 @@ use crate::migration::import::{
     self, BATCHES_WAITING_MAX, ImportError, POLL_INTERVAL, in_directory, scripts, wait_until,
 };
 use crate::migration::state::primary_link::{Feed, LinkState, SharedFeed, Slots};
-use crate::migration::state::queue::Present;
 use crate::migration::state::source::{is_logged, log_contents};
 use crate::node::core::Shared;
 use crate::node::files;
+use crate::node::files::import_options::Present;
 use crate::platform::file_thread::Owned;
 use crate::raft_group::RaftGroup;
 use crate::storage::export::losses::MissingModules;

@@ -3,29 +3,8 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::node::cluster::description::Finding;
 use crate::node::core::Core;
-
-/// The result of a look at a backup location.
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub(crate) enum Finding {
-    #[default]
-    Pending,
-    Nothing,
-    /// With the reason.
-    Unavailable(String),
-    Backup(Span),
-}
-
-impl Finding {
-    /// The time of the backup's last write.
-    pub(crate) const fn end_ms(&self) -> Option<i64> {
-        match self {
-            Self::Backup(span) => Some(span.last_ms),
-            Self::Pending | Self::Nothing | Self::Unavailable(_) => None,
-        }
-    }
-}
 
 /// What a backup holds, as the doctor prints it. The times are in Unix milliseconds.
 #[derive(Clone, Debug, Serialize, Deserialize)]

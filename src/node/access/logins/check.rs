@@ -17,10 +17,9 @@ use crate::client::requests::LoginCheck;
 use crate::client::session::Session;
 use crate::client::session::login::{Check, LoggedRules};
 use crate::node::access::users::{self, loan};
-use crate::node::cluster::probes;
+use crate::node::cluster::questions::{Progress, Subject};
+use crate::node::cluster::{probes, questions};
 use crate::node::core::Core;
-use crate::node::routing::barrier::{self, Progress, Subject};
-use crate::node::routing::send;
 use crate::platform::clock;
 use crate::raft_group::read_index;
 
@@ -85,7 +84,7 @@ fn rules_digest(rules: &LoggedRules) -> String {
 
 /// Asks about the default user of a new connection, before its first command.
 pub(super) fn begin_early(core: &Core, session: &mut Session) {
-    if let Some(trunk) = send::trunk(core) {
+    if let Some(trunk) = questions::trunk(core) {
         let mut check = new_check(DEFAULT_USER);
         ask(core, &trunk, session, &mut check);
         session.login.check = Some(check);
@@ -152,7 +151,7 @@ fn poll(core: &mut Core, session: &mut Session, check: &mut Check, need: Need<'_
     });
     let ticket = check.asked.as_ref().map(|(ticket, _)| ticket);
     let waited = clock::elapsed(check.began);
-    match barrier::progress(core, ticket, Subject::Users) {
+    match questions::progress(core, ticket, Subject::Users) {
         Progress::Current(_) => return Outcome::Current,
         Progress::Behind(end) if waited < election_wait(core) => {
             read_index::wait_for(&mut core.group, end, session.id);
@@ -165,7 +164,7 @@ fn poll(core: &mut Core, session: &mut Session, check: &mut Check, need: Need<'_
         Progress::Asked => {}
         Progress::Unanswered | Progress::Refused(_) => match check.asked.take() {
             Some(_) => session.wake_in(BACKOFF),
-            None if let Some(trunk) = send::trunk(core) => ask(core, &trunk, session, check),
+            None if let Some(trunk) = questions::trunk(core) => ask(core, &trunk, session, check),
             None => {}
         },
     }
@@ -193,7 +192,7 @@ fn ask(core: &Core, trunk: &Trunk, session: &Session, check: &mut Check) {
         true => Some((DEFAULT_USER, OPEN.to_owned())),
         false => (check.has_sent_digest).then(|| (&*check.user, rules_digest(&rules))),
     };
-    let ticket = barrier::ask_about_user(trunk, user, Some(session.id));
+    let ticket = questions::ask_about_user(trunk, user, Some(session.id));
     check.asked = ticket.map(|ticket| (ticket, rules));
 }
 

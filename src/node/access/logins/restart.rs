@@ -9,9 +9,9 @@ use tracing::warn;
 
 use crate::client::forwarding::questions::Ticket;
 use crate::node::access::users;
+use crate::node::cluster::questions;
+use crate::node::cluster::questions::{Progress, Subject};
 use crate::node::core::{Core, Shared};
-use crate::node::routing::barrier::{self, Progress, Subject};
-use crate::node::routing::send;
 use crate::node::settings::memory_limit;
 use crate::platform::thread;
 use crate::raft_group::replication::Phase;
@@ -79,12 +79,13 @@ pub(super) fn has_caught_up(core: &Core, ticket: &mut Option<Ticket>) -> bool {
     if !has_replayed(core) {
         return false;
     }
-    match barrier::progress(core, ticket.as_ref(), Subject::Users) {
+    match questions::progress(core, ticket.as_ref(), Subject::Users) {
         _ if core.group.may_serve() => true,
         Progress::Current(_) => true,
         Progress::Asked | Progress::Behind(_) | Progress::Stalled => false,
         Progress::Unanswered | Progress::Refused(_) => {
-            *ticket = send::trunk(core).and_then(|it| barrier::ask_about_user(&it, None, None));
+            *ticket =
+                questions::trunk(core).and_then(|it| questions::ask_about_user(&it, None, None));
             false
         }
     }

@@ -22,10 +22,10 @@ use crate::client::acl::shared_password::{Group, SharedPassword, option_of};
 use crate::client::forwarding::trunk::Message;
 use crate::node::access::logins::provisional::{self, Known};
 use crate::node::access::logins::restart;
+use crate::node::cluster::questions;
 use crate::node::core::Core;
 use crate::node::exec::{completion, internal};
 use crate::node::files;
-use crate::node::routing::send;
 use crate::node::settings::password;
 use crate::platform::clock;
 use crate::raft_group::replication::Phase;
@@ -130,7 +130,7 @@ pub(crate) fn submit(core: &mut Core) {
         return core.clients.users_mut().edits.note_complete();
     }
     let basis = digest_of_users(&core.group.keyspace().users);
-    match send::trunk(core) {
+    match questions::trunk(core) {
         Some(trunk) => Message::EditUsers(basis, changes).send(&trunk.multiplexer),
         None => log_if_current(core, &basis, &changes),
     }

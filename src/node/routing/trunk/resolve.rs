@@ -9,9 +9,9 @@ use std::rc::Rc;
 use crate::client::forwarding::receipt::Receipt;
 use crate::client::forwarding::trunk::{Message, Resolution, Resolver, Trunk, TrunkId};
 use crate::client::forwarding::trunks::Trunks;
+use crate::node::cluster::questions;
 use crate::node::core::Core;
 use crate::node::exec::completion;
-use crate::node::routing::send;
 use crate::platform::rare::Rare;
 use crate::raft_group::RaftGroup;
 use crate::raft_group::replication::receipts::{self, Logged};
@@ -47,7 +47,7 @@ fn ask(core: &mut Core, trunk: &Trunk, asked: Option<Resolver>) {
             trunk.note_asked(resolver);
             core.clients.trunks_mut().marks_due.push(trunk.id);
         }
-    } else if let Some(current) = send::trunk(core)
+    } else if let Some(current) = questions::trunk(core)
         && asked != Some(Resolver::Leader(current.id))
     {
         trunk.note_asked(Resolver::Leader(current.id));

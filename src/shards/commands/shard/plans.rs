@@ -9,8 +9,9 @@ use holdfast_engine::{Args, CommandError};
 
 use super::{ASKS_OTHERS, CHANGE, check_may_log, command};
 use crate::client::session::Session;
-use crate::migration::state::queue::{Present, resolve_path};
 use crate::node::core::Core;
+use crate::node::files::import_options::Present;
+use crate::node::files::paths::resolve_path;
 use crate::node::handlers::ServerHandler;
 use crate::shards;
 use crate::shards::background;
