@@ -1,5 +1,5 @@
 //! The Holdfast server. `docs/internals/architecture.md` follows a write through it; in the code,
-//! start at `dispatch` in `node/exec/dispatch.rs`.
+//! start at `dispatch` in `node/routing/dispatch.rs`.
 //!
 //! Each module may use only those above it in this table, and `cargo xtask verify` checks that.
 //!

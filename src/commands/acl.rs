@@ -24,8 +24,9 @@ use crate::client::acl::{DEFAULT_USER, configured};
 use crate::client::session::Session;
 use crate::node::access::users;
 use crate::node::core::Core;
+use crate::node::exec::file_writes;
+use crate::node::files;
 use crate::node::files::inputs::{self, Contents};
-use crate::node::files::{self, outputs};
 use crate::node::handlers::ServerHandler;
 use crate::node::handlers::{ANYTIME, no_subcommand, write_help};
 use crate::storage::users_file;
@@ -232,7 +233,7 @@ fn save(core: &mut Core, session: &mut Session, _args: &mut Args<'_>) -> Result<
         save_reading();
         Ok(())
     };
-    outputs::write(core, session, "acl|save", write, |_, written| {
+    file_writes::write(core, session, "acl|save", write, |_, written| {
         written.map_err(|_| CommandError::AclNotSaved)
     })
 }

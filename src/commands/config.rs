@@ -9,11 +9,12 @@ use holdfast_engine::pattern::{Case, matches_with};
 use holdfast_engine::{Args, CommandError};
 
 use crate::client::session::Session;
-use crate::node::access::logins::{self, provisional};
 use crate::node::core::Core;
-use crate::node::files::outputs;
+use crate::node::exec::file_writes;
 use crate::node::handlers::ServerHandler;
 use crate::node::handlers::{ANYTIME, no_subcommand, write_help};
+use crate::node::logins;
+use crate::node::settings::provisional;
 use crate::node::settings::{self, change};
 
 /// The commands of this module.
@@ -212,7 +213,7 @@ pub(super) fn rewrite_with(
         Added::Changed => "config|rewrite",
         Added::All => "debug",
     };
-    outputs::write(core, session, name, write, move |core, written| {
+    file_writes::write(core, session, name, write, move |core, written| {
         written.map_err(|error| CommandError::ConfigRewrite(error.to_string().into()))?;
         let saved = provisional::saved::in_file(core, saved);
         settings::note_saved(core, &saved);

@@ -9,11 +9,11 @@ use holdfast_wal::mutants::{Mutant, has};
 
 use crate::client::acl::DEFAULT_USER;
 use crate::client::session::{Closing, Reads, ReplyMode, Session};
-use crate::node::access::logins;
 use crate::node::cluster::topology;
 use crate::node::core::Core;
 use crate::node::greeting::{HelloOptions, write_greeting};
 use crate::node::handlers::ServerHandler;
+use crate::node::logins;
 use crate::node::push::tracking;
 use crate::raft_group::watch;
 use crate::shards;

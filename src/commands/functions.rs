@@ -18,7 +18,7 @@ use super::scripting::{
 };
 use crate::client::session::Session;
 use crate::node::core::Core;
-use crate::node::exec::internal;
+use crate::node::effects::internal;
 use crate::node::exec::scripts::run::{self, ScriptFlags, Start};
 use crate::node::exec::scripts::{sync_libraries, take, with_vm};
 use crate::node::handlers::ServerHandler;

@@ -10,12 +10,12 @@ use holdfast_lua::{Job, Kind, Vm};
 
 use crate::client::session::Session;
 use crate::node::core::Core;
-use crate::node::exec::internal;
+use crate::node::effects::internal;
+use crate::node::exec::scripts::busy;
 use crate::node::exec::scripts::run::{self, ScriptFlags, Start};
 use crate::node::exec::scripts::{kept, sandbox_limits};
 use crate::node::handlers::ServerHandler;
 use crate::node::handlers::{no_subcommand, write_help};
-use crate::node::routing::busy;
 
 /// The scripting commands.
 pub(crate) const COMMANDS: &[Command<ServerHandler>] =

@@ -23,7 +23,9 @@ use crate::client::replicas::Grouping;
 use crate::client::session::SessionId;
 use crate::migration::state::migrating_keys::{Migration, MigrationRequest, Name, Originals};
 use crate::node::core::{Core, Shared};
-use crate::node::exec::{blocking, completion, internal};
+use crate::node::effects::completion;
+use crate::node::effects::internal;
+use crate::node::exec::blocking;
 use crate::platform::allocator;
 use target::Sent;
 

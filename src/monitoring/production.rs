@@ -5,13 +5,13 @@ pub(crate) mod checks;
 use holdfast_http::report::ProductionCheck;
 
 use crate::monitoring::production::checks::{CHECKS, Check, Facts};
-use crate::node::access::logins::restart;
+use crate::node::access::users;
 use crate::node::core::Core;
 
 /// All checks, or none while a fact is unknown.
 pub(super) fn build(core: &Core) -> Vec<ProductionCheck> {
     let (users, source) = (core.clients.users(), core.jobs.source());
-    let is_current = !users.is_loading && restart::has_replayed(core);
+    let is_current = !users.is_loading && users::has_replayed(core);
     let Some(has_uploader) = source.has_uploader.filter(|_| is_current) else {
         return Vec::new();
     };

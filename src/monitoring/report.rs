@@ -19,7 +19,7 @@ use crate::client::refusal::OUT_OF_PROCESS_MEMORY;
 use crate::client::stats::Stats;
 use crate::node::cluster::topology;
 use crate::node::core::Core;
-use crate::node::tasks::process_memory;
+use crate::node::exec::memory::process_memory;
 use crate::platform::{allocator, clock};
 use crate::raft_group::RaftGroup;
 

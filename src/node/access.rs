@@ -5,5 +5,4 @@
 //! - `audit`: records who has sent each administrative command.
 
 pub(crate) mod audit;
-pub(crate) mod logins;
 pub(crate) mod users;

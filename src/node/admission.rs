@@ -7,9 +7,7 @@
 //! - `waiting` parks the command, and drops it if its client has gone.
 
 pub(crate) mod backpressure;
-pub(crate) mod log_space;
-pub(crate) mod memory;
-pub(crate) mod pause;
+pub(crate) mod fetch;
 pub(crate) mod waiting;
 
 use holdfast_engine::CommandError;
@@ -21,11 +19,15 @@ use crate::client::refusal::{OUT_OF_PROCESS_MEMORY, OUT_OF_USER_MEMORY, Refusal}
 use crate::client::registry::{Found, Registered, Registry};
 use crate::client::session::{NO_COMMAND, Reads, Requirements, Session};
 use crate::migration::state::source;
-use crate::node::access::{logins, users};
+use crate::node::access::users;
 use crate::node::cluster::{probes, topology};
 use crate::node::core::Core;
-use crate::node::exec::changes;
-use crate::node::routing::busy;
+use crate::node::effects::changes;
+use crate::node::exec::memory;
+use crate::node::exec::scripts::busy;
+use crate::node::log_space;
+use crate::node::log_space::logged_bytes;
+use crate::node::logins;
 use crate::platform::rare::Rare;
 use crate::raft_group::format_level::awaits_raise;
 use crate::raft_group::loading;
@@ -263,16 +265,6 @@ fn check_other_logged(
         return Err(text);
     }
     Ok(())
-}
-
-/// About the size of a command in the log.
-#[inline]
-pub(crate) fn logged_bytes(arguments: &[impl AsRef<[u8]>]) -> usize {
-    const FRAMING_BYTES: usize = 8;
-    arguments
-        .iter()
-        .map(|it| it.as_ref().len() + FRAMING_BYTES)
-        .sum()
 }
 
 /// Whether a command is refused while an import or a full sync is being loaded.

@@ -7,6 +7,7 @@
 //! - `predecessors`: the databases that this one continues after a recovery.
 
 pub(crate) mod description;
+pub(crate) mod introduction;
 pub(crate) mod journal;
 pub(crate) mod predecessors;
 pub(crate) mod priority;

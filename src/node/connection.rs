@@ -10,9 +10,6 @@
 
 mod commands;
 pub(crate) mod idle;
-pub(crate) mod listeners;
-pub(crate) mod memory_limit;
-pub(crate) mod survey;
 
 use std::future::Future;
 use std::pin::{Pin, pin};
@@ -31,11 +28,12 @@ use crate::client::io_threads::Received;
 use crate::client::output_limits::{close_for_output, exceeds_output_limit, output_limit};
 use crate::client::session::{Closing, Origin, Session, SessionId};
 use crate::node::admission::waiting;
+use crate::node::client_memory;
 use crate::node::core::{Core, Shared};
 use crate::node::exec::blocking;
 use crate::node::files::inputs;
+use crate::node::maintenance::expiry;
 use crate::node::push::tracking;
-use crate::node::tasks::expiry;
 use crate::platform::clock;
 use crate::raft_group::watch;
 use commands::check_query_buffer;
@@ -114,7 +112,7 @@ impl Connection {
         let mut next = self.serve(&mut core, &mut session, context);
         self.publish_input_state(&mut session);
         waiting::forget_past_change(&mut session);
-        memory_limit::count_session(&mut core, &mut session);
+        client_memory::count_session(&mut core, &mut session);
         if session.closing == Closing::Now {
             next = Next::End;
         }

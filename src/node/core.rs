@@ -3,9 +3,6 @@
 //! Each part keeps its fields private, so only its own methods change it. Most functions of the node
 //! take the whole `Core`, and call those methods. The methods here answer questions that span parts.
 
-pub(crate) mod execution;
-pub(crate) mod process;
-
 use std::cell::RefCell;
 use std::rc::Rc;
 
@@ -17,8 +14,8 @@ use crate::client::acl::users::Users;
 use crate::client::session::Session;
 use crate::migration::state::RunningJobs;
 use crate::migration::state::primary_link::LinkState;
-use crate::node::core::execution::Execution;
-use crate::node::core::process::Process;
+use crate::node::exec::state::Execution;
+use crate::node::process::Process;
 use crate::raft_group::RaftGroup;
 use crate::raft_group::role::Space;
 use crate::shards::Sharding;

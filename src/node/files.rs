@@ -9,7 +9,6 @@
 
 pub(crate) mod import_options;
 pub(crate) mod inputs;
-pub(crate) mod outputs;
 pub(crate) mod paths;
 
 use std::cell::RefCell;

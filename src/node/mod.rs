@@ -1,7 +1,7 @@
 //! A running node: admits, forwards and executes commands, and runs the background tasks. All of it
 //! happens on the command thread, whose state is [`core::Core`].
 //!
-//! A command passes through these modules in order. `exec::dispatch` names each step.
+//! A command passes through these modules in order. `routing::dispatch` names each step.
 //!
 //! | module | job |
 //! |---|---|
@@ -29,14 +29,23 @@
 
 pub(crate) mod access;
 pub(crate) mod admission;
+pub(crate) mod client_memory;
 pub(crate) mod cluster;
 pub(crate) mod connection;
 pub mod core;
+pub(crate) mod effects;
 pub(crate) mod exec;
 pub(crate) mod files;
 pub(crate) mod greeting;
 pub(crate) mod handlers;
+pub(crate) mod listeners;
+pub(crate) mod log_space;
+pub(crate) mod logins;
+pub(crate) mod maintenance;
+pub(crate) mod process;
 pub(crate) mod push;
 pub(crate) mod routing;
 pub(crate) mod settings;
 pub(crate) mod tasks;
+pub(crate) mod timed;
+pub(crate) mod trunks;

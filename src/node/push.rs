@@ -8,7 +8,6 @@
 //! clients, and `replicas` for Redis replicas. `briefing` prepares the next leader in a transfer, and
 //! `receipts` keeps a failover from repeating a message.
 
-pub(crate) mod briefing;
 pub(crate) mod monitor;
 pub(crate) mod publish;
 pub(crate) mod receipts;

@@ -30,16 +30,16 @@
 //! - A command goes to another leader only if it has certainly had no effect.
 //! - If the outcome of a write is unknown, the client is told so and its connection is closed.
 
-pub(crate) mod accept;
 pub(crate) mod barrier;
-pub(crate) mod busy;
-mod follower_reads;
+pub(crate) mod briefing;
+pub(crate) mod dispatch;
+pub(crate) mod follower_reads;
 pub(crate) mod host;
 pub(crate) mod leased_reads;
 mod local;
 mod redirect;
 pub(crate) mod reloading;
-pub(crate) mod reply;
+pub(crate) mod resolve;
 pub(crate) mod resume;
 pub(crate) mod retry;
 pub(crate) mod route;
@@ -47,4 +47,4 @@ mod scripts;
 pub(crate) mod send;
 pub(crate) mod settings;
 pub(crate) mod step_down;
-pub(crate) mod trunk;
+pub(crate) mod survey;

@@ -18,17 +18,11 @@
 pub(crate) mod admin;
 pub(crate) mod candidacy;
 pub(crate) mod commit;
-pub(crate) mod defrag;
 pub(crate) mod disk_check;
 pub(crate) mod events;
-pub(crate) mod eviction;
-pub(crate) mod expiry;
 pub(crate) mod history;
-pub(crate) mod indexing;
 pub(crate) mod load;
 pub(crate) mod probes;
-pub(crate) mod process_memory;
 mod reload;
 pub(crate) mod snapshot;
-pub(crate) mod timed;
 pub(crate) mod wait;

@@ -2,7 +2,7 @@
 //! `latency-monitor-threshold`. A threshold of 0 disables it. `histogram` has the per-command
 //! distributions.
 //!
-//! Dispatch records commands. `node::tasks::timed` records background work under any name, and the
+//! Dispatch records commands. `node::timed` records background work under any name, and the
 //! cron task the Raft log's slowest fsync.
 
 pub(crate) mod histogram;

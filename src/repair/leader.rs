@@ -13,7 +13,7 @@ use tracing::{debug, error, warn};
 
 use super::rules::{self, Case, Objection};
 use crate::node::core::{Core, Shared};
-use crate::node::exec::completion;
+use crate::node::effects::completion;
 use crate::node::files;
 use crate::node::tasks::admin::change;
 use crate::platform::clock;

@@ -14,7 +14,7 @@ use tracing::warn;
 
 use super::unwritable::explain_path;
 use super::{command_line, own_entry, recovery, start, validation};
-use crate::node::tasks::eviction;
+use crate::node::exec::memory::eviction;
 use crate::storage::data_files::LOG_DIRECTORY;
 use crate::storage::identity::Identity;
 use crate::storage::links;

@@ -7,17 +7,24 @@ use crate::migration::state::{source, uploads};
 use crate::monitoring::catalog::Warnings;
 use crate::monitoring::ledgers;
 use crate::node::access::users;
-use crate::node::admission::{log_space, pause};
 use crate::node::connection::idle;
 use crate::node::core::{Core, Shared};
-use crate::node::exec::{blocking, changes, completion};
-use crate::node::push::{briefing, replicas, tracking};
-use crate::node::routing::trunk::resolve;
+use crate::node::effects::completion;
+use crate::node::exec::blocking;
+use crate::node::exec::memory::eviction;
+use crate::node::exec::memory::process_memory;
+use crate::node::exec::pause;
+use crate::node::log_space;
+use crate::node::maintenance::expiry;
+use crate::node::maintenance::indexing;
+use crate::node::maintenance::{defrag, trimming};
+use crate::node::push::{replicas, tracking};
+use crate::node::routing::briefing;
+use crate::node::routing::resolve;
 use crate::node::routing::{retry, step_down};
 use crate::node::settings;
-use crate::node::tasks::{
-    defrag, events, eviction, expiry, history, indexing, process_memory, snapshot, timed,
-};
+use crate::node::tasks::{events, history, snapshot};
+use crate::node::timed;
 use crate::platform::allocator::Trimmer;
 use crate::platform::clock;
 use crate::raft_group::role::Space;
@@ -47,7 +54,7 @@ pub(super) async fn run(shared: Shared) {
         if !core.process.debug().cron_is_paused {
             run_once(&mut core, &mut last_idle_check);
             timed::part(&mut core, "change-stream-trim", |core| {
-                changes::trim_if_due(core, &mut last_stream_trim);
+                trimming::trim_if_due(core, &mut last_stream_trim);
             });
             warnings.log_new(core.group.keyspace());
             timed::part(&mut core, "allocator-trim", |_| trimmer.tick());

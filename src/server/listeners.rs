@@ -18,11 +18,11 @@ use super::ServerError;
 use super::admission::{self, AcceptFailures};
 use crate::client::session::{Closing, Session};
 use crate::client::sessions::TOO_MANY_CLIENTS;
-use crate::node::access::logins;
 use crate::node::admission::waiting;
 use crate::node::connection::Connection;
-use crate::node::connection::listeners::{ClientPort, Listener, Listeners, Listening};
 use crate::node::core::{Core, Shared};
+use crate::node::listeners::{ClientPort, Listener, Listeners, Listening};
+use crate::node::logins;
 
 pub(super) fn listen_unix(
     config: &Config,

@@ -20,9 +20,9 @@ use tokio::task::JoinHandle;
 use tracing::{info, warn};
 
 use crate::client::session::{Closing, Session};
-use crate::node::core::process::Shutdown;
 use crate::node::core::{Core, Shared};
 use crate::node::files;
+use crate::node::process::Shutdown;
 use crate::node::routing::leased_reads;
 use crate::node::tasks::{admin, commit, snapshot};
 use crate::platform::clock;

@@ -21,6 +21,7 @@ use tokio::task::{AbortHandle, LocalSet};
 
 use super::{listeners, shutdown};
 use crate::node::core::{Core, Shared};
+use crate::node::logins::check;
 use crate::node::routing::leased_reads;
 use crate::platform::simulation::WallClock;
 use crate::raft_group::replication::Phase;
@@ -176,7 +177,7 @@ impl Node {
 
     /// Whether it has given up waiting for an election.
     pub fn lacks_quorum(&self) -> bool {
-        self.with_core(|core| crate::node::access::logins::check::lacks_quorum(core))
+        self.with_core(|core| check::lacks_quorum(core))
     }
 
     /// Why `/ready` would fail, if it would.

@@ -16,7 +16,7 @@ use crate::commands;
 use crate::migration::state::source;
 use crate::node::access::users::edits;
 use crate::node::core::Core;
-use crate::node::core::execution::Execution;
+use crate::node::exec::state::Execution;
 use crate::node::settings::reconfigure;
 use crate::node::tasks::load::StartupLoad;
 use crate::platform::allocator;

@@ -12,15 +12,18 @@ use super::{check_config, cron, self_repair};
 use crate::commands::file_inputs;
 use crate::migration::import::{self, primary};
 use crate::migration::{export, migrate, requests};
-use crate::node::connection::survey;
 use crate::node::core::Shared;
+use crate::node::exec::memory::eviction;
 use crate::node::exec::scripts::suspended;
+use crate::node::files;
+use crate::node::maintenance::defrag;
+use crate::node::maintenance::expiry;
+use crate::node::maintenance::indexing;
+use crate::node::routing::survey;
 use crate::node::tasks::load::StartupLoad;
-use crate::node::tasks::{
-    admin, candidacy, commit, defrag, disk_check, events, eviction, expiry, history, indexing,
-    snapshot, timed, wait,
-};
-use crate::node::{files, routing};
+use crate::node::tasks::{admin, candidacy, commit, disk_check, events, history, snapshot, wait};
+use crate::node::timed;
+use crate::node::trunks::{accept, follower};
 use crate::repair;
 use crate::shards;
 use crate::storage::marker::{Marker, Markers};
@@ -34,8 +37,8 @@ pub(super) fn spawn_cluster_tasks(
     files::connect(shared, file_inputs::declare, check_config::rewrite);
     local.spawn_local(admin::run_transfers(Rc::clone(shared)));
     local.spawn_local(admin::run_answers(Rc::clone(shared)));
-    local.spawn_local(routing::accept::run(Rc::clone(shared), forwarded));
-    local.spawn_local(routing::trunk::follower::run(Rc::clone(shared)));
+    local.spawn_local(accept::run(Rc::clone(shared), forwarded));
+    local.spawn_local(follower::run(Rc::clone(shared)));
     local.spawn_local(survey::run_completions(Rc::clone(shared)));
     local.spawn_local(candidacy::run(Rc::clone(shared)));
     local.spawn_local(wait::run(Rc::clone(shared)));

@@ -6,7 +6,8 @@ use std::rc::Weak;
 use super::link::Answer;
 use crate::client::session::{Session, SessionId};
 use crate::node::core::{Core, Shared};
-use crate::node::exec::{blocking, completion};
+use crate::node::effects::completion;
+use crate::node::exec::blocking;
 
 /// Blocks the session until `work` ends. Its error is the text of an error reply.
 pub(crate) fn start<Work>(core: &mut Core, session: &mut Session, work: impl FnOnce(Shared) -> Work)

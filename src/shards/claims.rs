@@ -14,8 +14,9 @@ use super::link::Answer;
 use super::moves::clients;
 use super::peers::maps;
 use crate::node::core::{Core, Shared};
-use crate::node::exec::{completion, internal};
-use crate::node::tasks::timed;
+use crate::node::effects::completion;
+use crate::node::effects::internal;
+use crate::node::timed;
 use crate::shards;
 
 /// How far an epoch rises when slots are taken without a move. A lost log may have raised it by one.

@@ -26,10 +26,10 @@ use holdfast_engine::slots::{SlotMap, SlotRange};
 use tokio::sync::Notify;
 
 use super::link;
-use crate::node::admission::log_space;
 use crate::node::cluster::topology;
 use crate::node::core::{Core, Shared};
-use crate::node::exec::completion;
+use crate::node::effects::completion;
+use crate::node::log_space;
 use crate::platform::rare::Rare;
 use crate::platform::{clock, random};
 use crate::shards::pinned;

@@ -30,7 +30,7 @@ use tracing::{info, warn};
 
 use super::link::{self, Answer, LinkError};
 use crate::node::core::{Core, Shared};
-use crate::node::exec::completion;
+use crate::node::effects::completion;
 use crate::node::files;
 use crate::node::files::inputs::Input as _;
 use crate::node::files::paths::{Location, Resolved};

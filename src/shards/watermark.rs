@@ -10,7 +10,7 @@
 
 use super::peers;
 use crate::node::core::Core;
-use crate::node::exec::completion;
+use crate::node::effects::completion;
 use crate::raft_group::consistency;
 use crate::raft_group::replication::receipts;
 

@@ -30,7 +30,7 @@ pub(crate) struct Handback {
     pub(crate) is_redirect_target: bool,
 }
 
-/// What a leader tells its successor before a planned election. See `node::push::briefing`.
+/// What a leader tells its successor before a planned election. See `node::routing::briefing`.
 #[derive(Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Briefing {
     /// BCAST clients are among them, even without a subscription.

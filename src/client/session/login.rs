@@ -1,5 +1,5 @@
 //! [`Login`]: how a session came by its user, and whether the Raft log has confirmed that.
-//! `node::access::logins` decides.
+//! `node::logins` decides.
 
 use std::sync::Arc;
 use std::time::Instant;

@@ -10,11 +10,11 @@ use holdfast_engine::{Args, CommandError, number};
 use super::command;
 use crate::client::pause::PauseScope;
 use crate::client::session::Session;
-use crate::node::access::logins::provisional;
-use crate::node::admission::pause;
 use crate::node::core::Core;
-use crate::node::exec::hiding;
+use crate::node::effects::hiding;
+use crate::node::exec::pause;
 use crate::node::handlers::ServerHandler;
+use crate::node::settings::provisional;
 use crate::platform::clock;
 
 pub(super) const PAUSE: Command<ServerHandler> = command("pause", pause)

@@ -5,9 +5,9 @@ use holdfast_resp::Reply;
 
 use crate::client::forwarding::survey::{Completion, Found, Survey, one_per_client};
 use crate::client::session::Session;
-use crate::node::connection::survey;
 use crate::node::core::Core;
 use crate::node::exec::blocking;
+use crate::node::routing::survey;
 
 /// Runs a survey, and has `write` reply with the clients that it has found. `includes_caller` adds
 /// the session itself, and closes it after the reply of CLIENT KILL.

@@ -14,13 +14,14 @@ use holdfast_formats::rdb::Compression;
 use tracing::warn;
 
 use crate::client::session::Session;
-use crate::node::admission::log_space;
 use crate::node::core::Core;
-use crate::node::exec::internal::{self, Present};
-use crate::node::exec::internal::{execute, record, restore};
+use crate::node::effects::internal;
+use crate::node::effects::internal::Present;
+use crate::node::effects::internal::{execute, record, restore};
+use crate::node::exec::file_writes;
 use crate::node::exec::ledgers;
 use crate::node::files::inputs::{self, Contents};
-use crate::node::files::outputs;
+use crate::node::log_space;
 use crate::node::settings::foreign_state;
 use crate::storage::snapshot::{InstallError, files, image};
 
@@ -69,7 +70,7 @@ pub(super) fn reload(
         let image: Arc<[u8]> = image.into();
         inputs::note_written(core, session, dir.join(&name), &image);
         let write = move || files::write_image(&dir, &name, &image);
-        return outputs::write(core, session, "debug", write, |_, written| {
+        return file_writes::write(core, session, "debug", write, |_, written| {
             written.map_err(io_failed)
         });
     }

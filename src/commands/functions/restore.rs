@@ -11,7 +11,7 @@ use holdfast_lua::{FunctionRegistry, Kind, Vm};
 use super::text;
 use crate::client::session::Session;
 use crate::node::core::Core;
-use crate::node::exec::internal;
+use crate::node::effects::internal;
 use crate::node::exec::scripts::{new_vm, run, sandbox_limits};
 
 /// What RESTORE does with existing libraries.

@@ -11,8 +11,9 @@ use crate::client::pause::PauseScope;
 use crate::client::replicas;
 use crate::client::session::{Closing, Session};
 use crate::node::core::Core;
+use crate::node::exec::memory::eviction;
+use crate::node::exec::memory::process_memory;
 use crate::node::greeting::{MODULE_VERSION, module_names};
-use crate::node::tasks::process_memory;
 use crate::platform::systemd;
 use crate::platform::{allocator, clock, process_info};
 use crate::shards;
@@ -175,7 +176,7 @@ fn all_sessions<'c>(
 /// `# Memory`.
 pub(super) fn memory(core: &Core, session: &Session, text: &mut Text) {
     // The difference of the two fields is what eviction sees, whatever other threads allocate meanwhile.
-    let counted = crate::node::tasks::eviction::counted_bytes(core);
+    let counted = eviction::counted_bytes(core);
     let (used, peak) = (allocator::used_bytes(), allocator::peak_bytes());
     let uncounted = used.saturating_sub(counted);
     let resident = process_info::resident_bytes();

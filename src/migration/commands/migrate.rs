@@ -17,7 +17,8 @@ use crate::migration::state::migrating_keys::{
     Existing, Login, MigrationRequest, Originals, Target,
 };
 use crate::node::core::Core;
-use crate::node::exec::{blocking, internal};
+use crate::node::effects::internal;
+use crate::node::exec::blocking;
 use crate::node::handlers::ServerHandler;
 
 /// The commands of this module.

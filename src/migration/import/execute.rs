@@ -28,12 +28,14 @@ use super::{
 use crate::client::refusal::OUT_OF_PROCESS_MEMORY;
 use crate::migration::state::queue::Counts;
 use crate::node::core::{Core, Shared};
-use crate::node::exec::internal;
+use crate::node::effects::completion;
+use crate::node::effects::internal;
+use crate::node::exec::blocking;
+use crate::node::exec::memory::eviction;
+use crate::node::exec::memory::process_memory;
 use crate::node::exec::scripts::sandbox_limits;
-use crate::node::exec::{blocking, completion};
 use crate::node::files::import_options::Present;
 use crate::node::settings::compatibility;
-use crate::node::tasks::{eviction, process_memory};
 use crate::platform::allocator::{self, Exemption};
 use crate::platform::{clock, thread};
 use crate::raft_group::role::Space;

@@ -18,8 +18,11 @@ use super::{ImportError, as_long_as, identity, ledgers, state, wait_until};
 use crate::migration::state::queue::{Counts, Imported};
 use crate::migration::state::source::online as stage;
 use crate::node::core::{Core, Shared};
+use crate::node::effects::completion;
+use crate::node::effects::hiding;
+use crate::node::effects::internal;
+use crate::node::exec::blocking;
 use crate::node::exec::ledgers::check_flush;
-use crate::node::exec::{blocking, completion, hiding, internal};
 use crate::node::files::import_options::{ImportOptions, Present};
 use crate::shards::plans::import::{is_for_all_shards, note_added_rules};
 

@@ -17,7 +17,7 @@ use crate::client::acl::permissions::Permissions;
 use crate::migration::state::source::copy;
 use crate::node::access::users;
 use crate::node::core::Core;
-use crate::node::exec::completion;
+use crate::node::effects::completion;
 use crate::node::settings;
 use crate::node::settings::foreign_state;
 

@@ -13,11 +13,12 @@ use tracing::warn;
 use super::execute::{can_write, check_process_memory, failed, with_restore_options};
 use super::source::{self, Batch, LargeKey};
 use super::{ImportError, commands, in_background, wait_until};
-use crate::node::admission::log_space;
 use crate::node::core::{Core, Shared};
-use crate::node::exec::{blocking, completion};
+use crate::node::effects::completion;
+use crate::node::exec::blocking;
+use crate::node::exec::memory::eviction;
 use crate::node::files::import_options::Present;
-use crate::node::tasks::eviction;
+use crate::node::log_space;
 use crate::platform::allocator::Exemption;
 
 /// While a key arrives, memory may exceed `maxmemory` by this part of it.

@@ -8,7 +8,7 @@ use holdfast_resp::Reply;
 
 use crate::client::session::SessionId;
 use crate::node::core::Core;
-use crate::node::exec::completion;
+use crate::node::effects::completion;
 use crate::raft_group::role::Space;
 
 /// Unlike other background writes, this goes on during an import, which may need the memory.

@@ -78,7 +78,7 @@ pub(crate) fn on_reported(session: &Session, command: &Registered, line: &[&[u8]
 }
 
 /// Writes the line for a successful login, if those are wanted.
-pub(super) fn on_login(core: &Core, session: &Session, method: &str) {
+pub(crate) fn on_login(core: &Core, session: &Session, method: &str) {
     if core.config.audits_logins {
         let failures = core.clients.failures();
         failures.success(&session.user.name, &session.address(), method);

@@ -12,7 +12,6 @@ use holdfast_engine::command::Flags;
 use holdfast_engine::level::FormatLevel;
 use tracing::{error, warn};
 
-use crate::client::acl::DEFAULT_USER;
 use crate::client::acl::check::Denied;
 use crate::client::acl::configured::ConfiguredUsers;
 use crate::client::acl::edits::Edits;
@@ -20,21 +19,25 @@ use crate::client::acl::log::{Denial, DenialContext};
 use crate::client::acl::permissions::split_rules;
 use crate::client::acl::shared_password::{option_of, rules_for};
 use crate::client::acl::users::must_close;
+use crate::client::acl::{DEFAULT_USER, User};
 use crate::client::describe::describe;
+use crate::client::forwarding::questions::Ticket;
 use crate::client::registry::Registered;
 use crate::client::session::{Closing, Session};
 use crate::monitoring;
-use crate::node::access::logins;
+use crate::node::cluster::questions;
+use crate::node::cluster::questions::{Progress, Subject};
 use crate::node::core::Core;
-use crate::node::exec::internal;
+use crate::node::effects::internal;
 use crate::raft_group::peer_options;
+use crate::raft_group::replication::Phase;
 
 /// Updates the user table if the stored rules have changed or loading has finished.
 pub(crate) fn sync_users(core: &mut Core) {
     let was_open = core.jobs.is_loading_import() && is_open(core);
     let table = core.clients.users();
     let awaits_replay = table.is_loading || table.unreplayed.is_some();
-    if awaits_replay && logins::restart::has_replayed(core) || is_read_ahead_over(core) {
+    if awaits_replay && has_replayed(core) || is_read_ahead_over(core) {
         let table = core.clients.users_mut();
         (table.is_loading, table.unreplayed) = (false, None);
         refresh_users(core, None);
@@ -72,7 +75,7 @@ fn is_upgraded(core: &Core) -> bool {
     core.group.keyspace().format_level() >= FormatLevel(9)
 }
 
-pub(super) fn is_open(core: &Core) -> bool {
+pub(crate) fn is_open(core: &Core) -> bool {
     core.clients.users().default_user().is_passwordless()
 }
 
@@ -122,7 +125,7 @@ pub(crate) fn refresh_users(core: &mut Core, running: Option<&mut Session>) {
     }
     for session in core.clients.sessions_mut().iter_mut() {
         if must_close(&session.user, &session.subscriptions, &changed)
-            || logins::has_lapsed(session, &changed)
+            || has_lapsed(session, &changed)
         {
             core.jobs.source_mut().restores.close(session);
         }
@@ -210,7 +213,7 @@ pub(crate) fn log_auth_failure(core: &mut Core, session: &Session, user: &[u8], 
 }
 
 /// Logs a certificate that names no enabled user.
-pub(super) fn log_certificate_failure(core: &mut Core, session: &Session, user: &[u8]) {
+pub(crate) fn log_certificate_failure(core: &mut Core, session: &Session, user: &[u8]) {
     let failures = core.clients.failures();
     failures.login(Some(user), &session.address(), "certificate");
     let denial = Denial {
@@ -308,3 +311,41 @@ pub(crate) fn record_user(core: &mut Core, name: &[u8], rules: &[u8]) -> Result<
 pub(crate) fn record_removal(core: &mut Core, name: &[u8]) -> Result<(), CommandError> {
     internal::record(&mut core.group, &[b"ACL", b"DELUSER", name]).map(|_| ())
 }
+
+/// Whether a session must close because its login is no longer valid, and never may have been:
+/// its user may have been deleted and created again, or it monitors this node without a confirmation.
+pub(crate) fn has_lapsed(session: &Session, changed: &[Rc<User>]) -> bool {
+    let is_doubtful = session.user.may_be_another() && session.login.has_credentials()
+        || session.is_monitor && !session.login.is_confirmed();
+    is_doubtful
+        && changed.iter().any(|user| Rc::ptr_eq(user, &session.user))
+        && !session.login.is_valid_for(&session.user)
+}
+
+/// Whether the keyspace has all changes of users that it had before the start.
+pub(crate) fn has_replayed(core: &Core) -> bool {
+    match core.group.phase() {
+        Phase::Loading => false,
+        Phase::Following => core.group.replication().has_replayed_log(),
+        Phase::Leading | Phase::Frozen => true,
+    }
+}
+
+/// Whether this node has applied a read index that it has asked for with `ticket`. Call it until then.
+pub(crate) fn has_caught_up(core: &Core, ticket: &mut Option<Ticket>) -> bool {
+    if !has_replayed(core) {
+        return false;
+    }
+    match questions::progress(core, ticket.as_ref(), Subject::Users) {
+        _ if core.group.may_serve() => true,
+        Progress::Current(_) => true,
+        Progress::Asked | Progress::Behind(_) | Progress::Stalled => false,
+        Progress::Unanswered | Progress::Refused(_) => {
+            *ticket =
+                questions::trunk(core).and_then(|it| questions::ask_about_user(&it, None, None));
+            false
+        }
+    }
+}
+
+pub(crate) const NAME: &str = "requirepass";

@@ -8,12 +8,15 @@ use crate::client::keys;
 use crate::client::registry::Registered;
 use crate::client::requests::Wait;
 use crate::client::session::Session;
-use crate::node::admission::{log_space, pause};
 use crate::node::core::Core;
-use crate::node::exec::{dispatch, inspect, ledgers};
-use crate::node::routing::settings;
-use crate::node::tasks::eviction::Headroom;
-use crate::node::tasks::{expiry, indexing, process_memory};
+use crate::node::exec::memory::eviction::Headroom;
+use crate::node::exec::memory::process_memory;
+use crate::node::exec::pause;
+use crate::node::exec::{inspect, ledgers};
+use crate::node::log_space;
+use crate::node::maintenance::expiry;
+use crate::node::maintenance::indexing;
+use crate::node::settings::change;
 use crate::sentinel::handover;
 
 /// What the command must wait for before it is forwarded, queued or executed.
@@ -52,7 +55,7 @@ pub(crate) fn before_execution(
     let may_log_in = command.has(Flags::NO_AUTH.with(Flags::CHANGES_CONNECTION));
     if (may_log_in || needs_leader(core, session, command, arguments))
         && core.group.replication().awaits_lease()
-        && !(has(Mutant::WriteWithoutLease) && dispatch::is_repeatable(&core.group, command))
+        && !(has(Mutant::WriteWithoutLease) && inspect::is_repeatable(&core.group, command))
     {
         return Some(Wait::Lease);
     }
@@ -68,7 +71,7 @@ pub(crate) fn before_execution(
 
 #[inline]
 fn needs_leader(core: &Core, session: &Session, command: &Registered, arguments: &[&[u8]]) -> bool {
-    !command.has(Flags::LOCAL) || settings::needs_leader(core, session, command, arguments)
+    !command.has(Flags::LOCAL) || change::needs_leader(core, session, command, arguments)
 }
 
 /// Whether the command may change a key that MIGRATE is sending.

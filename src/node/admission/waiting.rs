@@ -12,9 +12,9 @@ use crate::client::blocked_timeout;
 use crate::client::registry::Found;
 use crate::client::requests::Wait;
 use crate::client::session::{ReplyMode, Session};
-use crate::node::connection::listeners::Listening;
 use crate::node::core::Core;
-use crate::node::exec::dispatch::Flow;
+use crate::node::exec::flow::Flow;
+use crate::node::listeners::Listening;
 use crate::platform::rare::Rare;
 use crate::raft_group::read_index;
 

@@ -11,10 +11,12 @@ use super::{Connection, Next};
 use crate::client::pipeline::{Pipeline, Rest};
 use crate::client::refusal::Refusal;
 use crate::client::session::{BufferLimit, Closing, Session};
-use crate::node::access::logins::certificate;
 use crate::node::core::Core;
-use crate::node::exec::completion;
-use crate::node::exec::dispatch::{self, Flow};
+use crate::node::effects::completion;
+use crate::node::exec::flow;
+use crate::node::exec::flow::Flow;
+use crate::node::logins::certificate;
+use crate::node::routing::dispatch;
 use crate::node::routing::retry;
 use crate::node::tasks::commit;
 use crate::platform::clock;
@@ -77,7 +79,7 @@ impl Connection {
         loop {
             match self.parser.parse(&self.input, &limits) {
                 Ok(Progress::Command { consumed_bytes }) => {
-                    dispatch::refuse(core, session, &Refusal::NoLeader);
+                    flow::refuse(core, session, &Refusal::NoLeader);
                     self.input.advance(consumed_bytes);
                 }
                 Ok(Progress::Empty { consumed_bytes }) => self.input.advance(consumed_bytes),

@@ -11,7 +11,7 @@ use super::once;
 use crate::client::registry::Registered;
 use crate::client::session::Session;
 use crate::node::core::Core;
-use crate::node::exec::changes;
+use crate::node::effects::changes;
 use crate::node::push::publish::{self, Publication};
 use crate::platform::rare::Rare;
 use crate::raft_group::savepoint::Savepoint;

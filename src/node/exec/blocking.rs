@@ -18,7 +18,7 @@ use holdfast_engine::value::ValueRef;
 use holdfast_engine::{Block, Caller, Keyspace, OnTimeout};
 use holdfast_resp::Reply;
 
-use super::{call, completion, costs, dispatch, once};
+use super::{call, costs, once};
 use crate::client::forwarding::report::CallFlags;
 use crate::client::refusal::Refusal;
 use crate::client::registry::{Found, Registered};
@@ -27,7 +27,9 @@ use crate::client::requests::BlockedCall;
 use crate::client::session::{Blocked, OwnedCommand, Session, SessionId};
 use crate::node::access::{audit, users};
 use crate::node::core::Core;
-use crate::node::exec::changes;
+use crate::node::effects::changes;
+use crate::node::effects::completion;
+use crate::node::exec::flow;
 use crate::platform::clock;
 use crate::raft_group::blocked::{DatabaseKey, Lane};
 use crate::raft_group::replication::Phase;
@@ -249,7 +251,7 @@ fn is_key_ready(
 fn refuse_blocked(core: &mut Core, session: &mut Session, blocked: &Blocked, refusal: &Refusal) {
     stop_waiting(&mut core.group, session.id, blocked);
     let reply_start = session.out.reply.len();
-    dispatch::write_refusal(core, session, refusal);
+    flow::write_refusal(core, session, refusal);
     session.apply_reply_mode(reply_start);
     // The reply reveals the write that ended the wait.
     completion::end_command(core, session, core.group.keyspace().dirty.need_of_all());
@@ -322,7 +324,7 @@ pub(crate) fn time_out(core: &mut Core, session: &mut Session) {
     record_blocked_call(core, session, &blocked, None, reply_bytes);
     // A timeout asserts that the keys stayed empty, so it depends on every executed write.
     let required_seq = core.group.keyspace().dirty.need_of_all();
-    let required_seq = dispatch::hold_if_stale(core, session, reply_start, required_seq);
+    let required_seq = flow::hold_if_stale(core, session, reply_start, required_seq);
     session.apply_reply_mode(reply_start);
     completion::end_command(core, session, required_seq);
 }

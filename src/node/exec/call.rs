@@ -17,9 +17,9 @@ use crate::client::replicas::Grouping;
 use crate::client::session::{ReplyMode, Session};
 use crate::monitoring;
 use crate::node::access::audit;
-use crate::node::admission::log_space;
 use crate::node::core::Core;
-use crate::node::exec::changes;
+use crate::node::effects::changes;
+use crate::node::log_space;
 use crate::node::push::{monitor, publish, tracking};
 use crate::platform::clock;
 use crate::platform::latency::Event;
@@ -53,7 +53,7 @@ pub(crate) fn call(
 
 /// Executes a command that is not part of a transaction or a script.
 #[inline]
-pub(super) fn execute_top_level(
+pub(crate) fn execute_top_level(
     core: &mut Core,
     session: &mut Session,
     command: &Registered,
@@ -285,7 +285,7 @@ fn run_server_handler(
 /// Shows an executed command to monitors and adds it to the statistics. A command that has blocked
 /// is added when its wait ends, and a suspended script when it has finished.
 #[inline]
-pub(super) fn record(
+pub(crate) fn record(
     core: &mut Core,
     session: &mut Session,
     command: &Registered,

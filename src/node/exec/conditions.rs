@@ -12,8 +12,8 @@ use holdfast_resp::{Protocol, Reply};
 use super::tentative;
 use crate::client::refusal::Refusal;
 use crate::client::session::Session;
-use crate::node::admission::log_space;
 use crate::node::core::Core;
+use crate::node::log_space;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Condition {

@@ -2,12 +2,16 @@
 //! calls and the commands that EXEC would run.
 
 use holdfast_engine::command::Flags;
+use holdfast_engine::keyspace::DatabaseIndex;
 
 use super::assertion::Assertion;
-use super::{once, scripts};
-use crate::client::registry::{Found, Registered, Registry};
+use super::{assertion, once, scripts};
+use crate::client::registry::{Found, Registered, Registry, Run};
 use crate::client::session::Session;
 use crate::node::core::Core;
+use crate::node::exec::payments;
+use crate::node::exec::scripts::flags_of_writer;
+use crate::raft_group::RaftGroup;
 
 /// Whether a command may change keys, itself or through a script.
 pub(crate) fn may_write(core: &Core, command: &Registered, arguments: &[&[u8]]) -> bool {
@@ -75,5 +79,33 @@ fn any_queued(
     queued.any(|line| {
         let arguments: Vec<&[u8]> = line.iter().map(AsRef::as_ref).collect();
         matches!(registry.find(&arguments), Found::Command(command) if test(command, &arguments))
+    })
+}
+
+/// The position of the command that a line names among its arguments.
+pub(crate) fn inner_command_at(line: &[&[u8]]) -> Option<usize> {
+    let at = match line.first()? {
+        name if once::is_once(name) => once::PREFIX_LEN,
+        name if assertion::is_assert(name) => assertion::COMMAND_AT,
+        _ => return None,
+    };
+    (at < line.len()).then_some(at)
+}
+
+/// Whether a command that changed no data on the leader had no other effect either, so that it
+/// can run again.
+pub(crate) fn is_repeatable(group: &RaftGroup, command: &Registered) -> bool {
+    group.is_leading() && (matches!(command.run, Run::Engine(_)) || command.has(Flags::REPEATABLE))
+}
+
+/// Whether a command line runs a script that will probably change a ledger.
+pub(super) fn may_pay(
+    core: &Core,
+    database: DatabaseIndex,
+    command: &Registered,
+    arguments: &[&[u8]],
+) -> bool {
+    flags_of_writer(core, command, arguments).is_some_and(|flags| {
+        flags.mentions_ledger || payments::declares_ledger(core, database, arguments)
     })
 }

@@ -19,13 +19,14 @@ use holdfast_engine::values::string::IntegerText;
 use holdfast_engine::{Caller, CommandError};
 use holdfast_wal::mutants::{Mutant, has};
 
-use super::{call, internal};
+use super::call;
 use crate::client::acl::log::DenialContext;
 use crate::client::forwarding::report::CallFlags;
 use crate::client::registry::{Found, Registered, Registry};
 use crate::client::session::{OwnedCommand, Session};
 use crate::node::access::users;
 use crate::node::core::Core;
+use crate::node::effects::internal;
 use crate::node::push::monitor;
 use crate::raft_group::RaftGroup;
 use record::{Record, Request};

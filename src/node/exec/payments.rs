@@ -9,8 +9,8 @@ use holdfast_engine::ledger::{LEVEL, guard, refusals};
 use holdfast_engine::number::parse_i64;
 
 use crate::client::session::Writes;
-use crate::node::admission::log_space;
 use crate::node::core::Core;
+use crate::node::log_space;
 
 /// What the record of a refusal may take in the log, with the entry of a change stream.
 const REFUSAL_BYTES_MAX: usize = 16 << 10;

@@ -7,6 +7,7 @@
 //! All effects of one script go into one batch. While a script is suspended, no other command
 //! reaches the keyspace and no batch is sealed.
 
+pub(crate) mod busy;
 pub(crate) mod kept;
 pub(crate) mod run;
 pub(crate) mod suspended;
@@ -19,7 +20,6 @@ use std::time::Duration;
 use holdfast_config::Config;
 use holdfast_engine::CommandError;
 use holdfast_engine::command::Flags;
-use holdfast_engine::keyspace::DatabaseIndex;
 use holdfast_engine::options::Compatibility;
 use holdfast_engine::scripts::{ScriptSha, ScriptStore};
 use holdfast_lua::{FunctionRegistry, Job, Kind, Limits, Outcome, Vm};
@@ -29,7 +29,6 @@ use crate::client::script_sources::ScriptSources;
 use crate::client::session::SessionId;
 use crate::client::session::kept_scripts::EVALUATED_MAX;
 use crate::node::core::Core;
-use crate::node::exec::payments;
 use run::ScriptFlags;
 use suspended::Suspended;
 
@@ -240,20 +239,12 @@ pub(crate) fn may_write(core: &Core, command: &Registered, arguments: &[&[u8]]) 
     flags_of_writer(core, command, arguments).is_some()
 }
 
-/// Whether a command line runs a script that will probably change a ledger.
-pub(super) fn may_pay(
+/// The flags of the script that a command line runs, if that may write.
+pub(crate) fn flags_of_writer(
     core: &Core,
-    database: DatabaseIndex,
     command: &Registered,
     arguments: &[&[u8]],
-) -> bool {
-    flags_of_writer(core, command, arguments).is_some_and(|flags| {
-        flags.mentions_ledger || payments::declares_ledger(core, database, arguments)
-    })
-}
-
-/// The flags of the script that a command line runs, if that may write.
-fn flags_of_writer(core: &Core, command: &Registered, arguments: &[&[u8]]) -> Option<ScriptFlags> {
+) -> Option<ScriptFlags> {
     if !command.has(Flags::RUNS_SCRIPT) || command.has(Flags::READONLY) {
         return None;
     }

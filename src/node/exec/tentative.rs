@@ -6,12 +6,13 @@ use holdfast_engine::command::Flags;
 use holdfast_engine::commands::search;
 
 use super::atomic::{self, Scope};
-use super::hiding;
 use crate::client::registry::Registered;
 use crate::client::session::Session;
-use crate::node::admission::log_space::{self, NO_ROOM};
 use crate::node::core::Core;
-use crate::node::exec::changes;
+use crate::node::effects::changes;
+use crate::node::effects::hiding;
+use crate::node::log_space;
+use crate::node::log_space::NO_ROOM;
 use crate::node::push::publish;
 use crate::raft_group::role::Space;
 

@@ -16,15 +16,15 @@ use smallvec::SmallVec;
 use super::assertion::{self, Assertion};
 use super::atomic::{self, Scope};
 use super::once::{self, actions_count};
-use super::{blocking, call, dispatch, inspect, ledgers, limits, payments, scripts};
+use super::{blocking, call, inspect, ledgers, limits, payments};
 use crate::client::acl::log::DenialContext;
 use crate::client::refusal::Refusal;
 use crate::client::registry::{Found, Registered, Registry};
 use crate::client::session::{OwnedCommand, Session, Transaction};
 use crate::node::access::users;
-use crate::node::admission;
-use crate::node::admission::log_space;
 use crate::node::core::Core;
+use crate::node::exec::flow;
+use crate::node::log_space;
 use crate::platform::allocator;
 use crate::raft_group::watch;
 
@@ -95,7 +95,7 @@ pub(crate) fn queue(
         && let Err(refusal) = assertion::admit(core, session, arguments)
     {
         session.count_rejected(command);
-        return dispatch::write_refusal(core, session, &refusal);
+        return flow::write_refusal(core, session, &refusal);
     }
     let bytes_max = core.config.transactions.queued_bytes_max;
     let selected = match arguments {
@@ -117,7 +117,7 @@ pub(crate) fn queue(
         .map(|argument| argument.len() + ARGUMENT_OVERHEAD_BYTES)
         .sum::<usize>();
     if transaction.bytes > bytes_max {
-        dispatch::write_refusal(core, session, &Refusal::TransactionTooLarge(bytes_max));
+        flow::write_refusal(core, session, &Refusal::TransactionTooLarge(bytes_max));
         return;
     }
     if !transaction.is_broken {
@@ -173,7 +173,7 @@ pub(crate) fn execute(core: &mut Core, session: &mut Session, queued: Transactio
     session.out.reply.array(commands.len());
     let queued_bytes = commands
         .iter()
-        .map(|line| admission::logged_bytes(line))
+        .map(|line| log_space::logged_bytes(line))
         .sum();
     let progress = Progress {
         commands,
@@ -203,7 +203,7 @@ fn makes_atomic(line: &OwnedCommand) -> bool {
 fn has_paying_script(core: &Core, session: &Session, commands: &[OwnedCommand]) -> bool {
     let mut commands = disk::commands(core.execution.registry(), commands);
     core.group.keyspace().may_have_ledgers(session.database)
-        && commands.any(|(it, line)| scripts::may_pay(core, session.database, it, &line))
+        && commands.any(|(it, line)| inspect::may_pay(core, session.database, it, &line))
 }
 
 /// The first command that a rollback could not take back, with its position from 1.
@@ -326,7 +326,7 @@ impl Progress {
         self.next += 1;
         let line = &self.commands[self.next - 1];
         let arguments: Vec<&[u8]> = line.iter().map(AsRef::as_ref).collect();
-        self.queued_bytes -= admission::logged_bytes(&arguments);
+        self.queued_bytes -= log_space::logged_bytes(&arguments);
         log_space::set_aside(core, self.queued_bytes);
         // The lookup succeeded when the command was queued.
         let Found::Command(command) = registry.find(&arguments) else {

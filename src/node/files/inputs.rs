@@ -9,18 +9,13 @@ use std::cell::Cell;
 use std::fmt::Debug;
 use std::io;
 use std::path::PathBuf;
-use std::rc::Rc;
 use std::sync::Arc;
 
 use holdfast_engine::command::Flags;
 
 use crate::client::registry::Registered;
-use crate::client::requests::Wait;
 use crate::client::session::{Session, SessionId};
-use crate::node::admission::waiting;
 use crate::node::core::{Core, Shared};
-use crate::node::exec::dispatch::Flow;
-use crate::node::exec::inspect;
 use crate::platform::thread;
 
 /// Something that must be read from a file, or be on the disk, before a command runs.
@@ -81,7 +76,7 @@ struct Slot<I: Input> {
     is_used: Cell<bool>,
 }
 
-trait AnySlot: Any + Debug + Send {
+pub(crate) trait AnySlot: Any + Debug + Send {
     fn is_remote(&self) -> bool;
     fn fetch(&mut self);
     fn revert_if_unused(&self, core: &Core);
@@ -145,66 +140,16 @@ pub(crate) fn are_possible(core: &Core, session: &Session, command: &Registered)
             && core.process.files().fetched.contains_key(&session.id)
 }
 
-/// Parks a command until its inputs are there, and then lets it go on with `run`.
-#[cold]
-pub(crate) fn fetch_then(
-    core: &mut Core,
-    session: &mut Session,
-    command: &Registered,
-    arguments: &[&[u8]],
-    run: fn(&mut Core, &mut Session, &Registered, &[&[u8]]) -> Flow,
-) -> Flow {
-    let Some(shared) = core.process.files().shared() else {
-        return run(core, session, command, arguments);
-    };
-    let id = session.id;
-    if !std::mem::replace(&mut session.requests.current_mut().has_fetched, true) {
-        release(core, id);
-    }
-    let missing = missing(core, session, command, arguments);
-    let flow = if missing.is_empty() {
-        run(core, session, command, arguments)
-    } else {
-        start_fetch(core, shared, id, missing);
-        // A new leader may take the command over, and the disk may never answer.
-        waiting::park(core, session, Wait::File)
-    };
-    // A suspended EXEC goes on later, and so does a CONFIG SET that waits for the leader.
-    let is_unfinished =
-        flow == Flow::Park || session.blocked.is_some() || session.requests.has_forwarded();
-    if !is_unfinished {
-        release(core, id);
-    }
-    flow
-}
-
 fn of(core: &mut Core, id: SessionId) -> &mut Fetched {
     core.process.files_mut().fetched.entry(id).or_default()
 }
 
-fn missing(
-    core: &Core,
-    session: &Session,
-    command: &Registered,
-    arguments: &[&[u8]],
-) -> Vec<Box<dyn AnySlot>> {
-    let files = core.process.files();
-    let mut plan = Plan {
-        core,
-        session,
-        config: None,
-        known: files.fetched.get(&session.id).map_or(&[], |it| &it.slots),
-        missing: Vec::new(),
-    };
-    let registry = Rc::clone(core.execution.registry());
-    inspect::any_about_to_run(&registry, session, command, arguments, |command, line| {
-        (files.declare)(&mut plan, command, line);
-        false
-    });
-    plan.missing
-}
-
-fn start_fetch(core: &mut Core, shared: Shared, id: SessionId, mut slots: Vec<Box<dyn AnySlot>>) {
+pub(crate) fn start_fetch(
+    core: &mut Core,
+    shared: Shared,
+    id: SessionId,
+    mut slots: Vec<Box<dyn AnySlot>>,
+) {
     if super::thread(core).is_full() || std::mem::replace(&mut of(core, id).is_fetching, true) {
         return;
     }
@@ -234,7 +179,7 @@ fn start_fetch(core: &mut Core, shared: Shared, id: SessionId, mut slots: Vec<Bo
     });
 }
 
-fn release(core: &mut Core, id: SessionId) {
+pub(crate) fn release(core: &mut Core, id: SessionId) {
     let fetched = of(core, id);
     fetched.generation += 1;
     for slot in std::mem::take(&mut fetched.slots) {

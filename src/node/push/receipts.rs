@@ -8,8 +8,8 @@
 use crate::client::forwarding::trunk::{Message, TrunkId};
 use crate::client::forwarding::trunks::Waiver;
 use crate::client::session::Session;
-use crate::node::admission::log_space;
 use crate::node::core::Core;
+use crate::node::log_space;
 use crate::raft_group::replication::receipts;
 
 /// Gives the running command a receipt, if it needs one. Call it before its message is delivered.

@@ -46,7 +46,7 @@ pub(crate) fn forget_tracking(core: &mut Core, id: SessionId) {
 }
 
 /// Makes the engine collect changed keys only while a session, here or on its way, needs them.
-pub(super) fn follow_changes(core: &mut Core) {
+pub(crate) fn follow_changes(core: &mut Core) {
     let is_needed = !core.clients.tracking().is_empty() || core.clients.backlog().keeps_keys();
     core.group.keyspace_mut().changed.follow(is_needed);
 }

@@ -12,8 +12,9 @@ use crate::client::session::Session;
 use crate::node::admission::waiting;
 use crate::node::cluster::questions::{Progress, Subject, progress};
 use crate::node::core::Core;
-use crate::node::exec::dispatch::{self, Flow};
-use crate::node::exec::hiding;
+use crate::node::effects::hiding;
+use crate::node::exec::flow;
+use crate::node::exec::flow::Flow;
 
 /// Parks a command until this node is current, and fails it if that cannot be. Returns `None` once it
 /// can run.
@@ -21,7 +22,7 @@ pub(super) fn require(core: &mut Core, session: &mut Session) -> Option<Flow> {
     wait(core, session).unwrap_or_else(|error| {
         let reply_start = session.out.reply.len();
         session.out.reply.raw(&error);
-        Some(dispatch::finish(core, session, reply_start, 0))
+        Some(flow::finish(core, session, reply_start, 0))
     })
 }
 

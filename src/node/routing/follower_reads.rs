@@ -19,14 +19,15 @@ use crate::node::admission::waiting;
 use crate::node::cluster::questions;
 use crate::node::cluster::questions::{Progress, Subject};
 use crate::node::core::Core;
-use crate::node::exec::dispatch::{self, Flow};
-use crate::node::exec::hiding;
+use crate::node::effects::hiding;
+use crate::node::exec::flow::Flow;
+use crate::node::routing::dispatch;
 use crate::raft_group::read_index;
 use crate::shards;
 
 /// Whether this node leads, and may let followers answer reads. It may not whenever it might hold
 /// or refuse a read of its own clients, so that the forwarded reads get the same treatment.
-pub(super) fn may_grant(core: &Core) -> bool {
+pub(crate) fn may_grant(core: &Core) -> bool {
     core.group.is_leading()
         && !core.is_quiesced()
         && !core.hides_stale_data()
@@ -35,7 +36,7 @@ pub(super) fn may_grant(core: &Core) -> bool {
 }
 
 /// The leader's answer to a round of reads.
-pub(super) fn grant(core: &mut Core) -> ReadGrant {
+pub(crate) fn grant(core: &mut Core) -> ReadGrant {
     if !may_grant(core) {
         return ReadGrant::Declined;
     }

@@ -8,7 +8,6 @@ use holdfast_engine::keyspace::DatabaseIndex;
 use smallvec::SmallVec;
 
 use super::settings;
-use super::trunk::resolve;
 use crate::client::audit::Status;
 use crate::client::forwarding::host::Host;
 use crate::client::forwarding::mirror::ConfigSet;
@@ -18,6 +17,7 @@ use crate::client::session::{OwnedCommand, Session, SessionId};
 use crate::node::access::audit;
 use crate::node::core::Core;
 use crate::node::exec::call;
+use crate::node::routing::resolve;
 use crate::sentinel;
 
 impl Host for Core {

@@ -16,7 +16,7 @@ use crate::client::registry::Registered;
 use crate::client::session::{Reads, Session};
 use crate::node::cluster::questions;
 use crate::node::core::Core;
-use crate::node::exec::dispatch::Flow;
+use crate::node::exec::flow::Flow;
 use crate::platform::clock;
 use crate::platform::rare::Rare;
 
@@ -116,12 +116,12 @@ fn renew_or_return(core: &Core, trunk: &Trunk, now_us: i64) {
 }
 
 /// Called with each keep-alive, so that a lease lasts from one read to the next.
-pub(super) fn keep_up(core: &Core, trunk: &Trunk) {
+pub(crate) fn keep_up(core: &Core, trunk: &Trunk) {
     renew_or_return(core, trunk, clock::monotonic_us());
 }
 
 /// Takes the leader's answer. A leader that declines may be waiting for the earlier lease to end.
-pub(super) fn on_answer(trunk: &Trunk, grant: Option<LeaseGrant>) {
+pub(crate) fn on_answer(trunk: &Trunk, grant: Option<LeaseGrant>) {
     let Some(grant) = grant else {
         trunk.read_lease.borrow_mut().on_decline();
         return give_back(trunk);
@@ -130,13 +130,13 @@ pub(super) fn on_answer(trunk: &Trunk, grant: Option<LeaseGrant>) {
     lease.on_grant(grant, clock::monotonic_us());
 }
 
-pub(super) fn on_notice(trunk: &Trunk, notice: &Notice) {
+pub(crate) fn on_notice(trunk: &Trunk, notice: &Notice) {
     trunk.read_lease.borrow_mut().on_notice(notice);
     Message::Noticed(notice.batch).send(&trunk.multiplexer);
 }
 
 /// Returns the trunk's lease, if it has one.
-pub(super) fn give_back(trunk: &Trunk) {
+pub(crate) fn give_back(trunk: &Trunk) {
     if trunk.read_lease.borrow_mut().give_up() {
         Message::ReturnLease.send(&trunk.multiplexer);
     }

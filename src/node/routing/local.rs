@@ -15,7 +15,7 @@ use crate::client::requests::Purpose;
 use crate::client::session::Session;
 use crate::node::admission::waiting;
 use crate::node::core::Core;
-use crate::node::exec::dispatch::Flow;
+use crate::node::exec::flow::Flow;
 use crate::node::exec::{call, transaction};
 
 /// A PING with a longer message is answered locally: thousands of replies may wait for the leader.

@@ -11,19 +11,19 @@ use std::time::Duration;
 use holdfast_engine::CommandError;
 use holdfast_engine::keyspace::DatabaseIndex;
 
-use super::accept::passwords_digest;
 use super::send::{self, Connectivity};
 use super::step_down;
 use crate::client::acl::users::must_close;
 use crate::client::forwarding::frame::FrameKind;
 use crate::client::forwarding::handback::{Handback, Position, Resumption, SessionUpdate};
-use crate::client::forwarding::upstream::disconnect;
 use crate::client::requests::Wait;
 use crate::client::session::{Session, SessionId, Subscriptions};
 use crate::node::admission::waiting;
+use crate::node::cluster::introduction::passwords_digest;
 use crate::node::core::Core;
 use crate::node::push;
-use crate::node::push::{briefing, tracking};
+use crate::node::push::tracking;
+use crate::node::routing::briefing;
 use crate::platform::rare::Rare;
 use crate::raft_group::watch;
 use crate::sentinel;
@@ -165,21 +165,6 @@ pub(super) fn move_to_leader(core: &mut Core, session: &mut Session) {
             }
         }
     }
-}
-
-/// Tells the leader that a session has logged in as another user. A link with state stays open, so
-/// that no message falls between two links.
-pub(crate) fn change_user(core: &mut Core, session: &mut Session) {
-    let (Some(upstream), Some(link)) = (&session.upstream, session.link()) else {
-        return;
-    };
-    let has_state = upstream.gets_messages() || upstream.watches();
-    if !has_state || !session.login.is_confirmed() || link.has_feed {
-        return disconnect::leave(core, session);
-    }
-    let name = &session.user.name;
-    let login = SessionUpdate::Login(name.to_vec(), passwords_digest(core, name));
-    session.send_update(&login);
 }
 
 // ---- the next leader ---------------------------------------------------------------------------

@@ -5,7 +5,8 @@ use crate::client::blocked_timeout;
 use crate::client::requests::{Retry, Returned};
 use crate::client::session::{Closing, ReplyMode, Session};
 use crate::node::core::Core;
-use crate::node::exec::dispatch::{self, Flow};
+use crate::node::exec::flow::Flow;
+use crate::node::routing::dispatch;
 use crate::platform::clock;
 
 /// Brings the session up to date at the leader. Returns whether its next command may run.

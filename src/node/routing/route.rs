@@ -14,8 +14,11 @@ use crate::client::requests::Wait;
 use crate::client::session::{OwnedCommand, Reads, Session, Transaction};
 use crate::node::admission::waiting;
 use crate::node::core::Core;
-use crate::node::exec::dispatch::{self, Flow};
-use crate::node::exec::{hiding, ledgers};
+use crate::node::effects::hiding;
+use crate::node::exec::flow;
+use crate::node::exec::flow::Flow;
+use crate::node::exec::ledgers;
+use crate::node::settings::change;
 use crate::raft_group::watch;
 use crate::sentinel;
 use crate::shards;
@@ -47,7 +50,7 @@ pub(crate) fn route(
     if session.origin.is_shard() {
         // Another shard looks for the leader itself.
         let refusal = Refusal::Cluster(ClusterError::NotLeader.into());
-        return Some(dispatch::refuse(core, session, &refusal));
+        return Some(flow::refuse(core, session, &refusal));
     }
     let is_queueing = session.transaction.is_some();
     let is_queued = is_queueing && !command.has(Flags::NEVER_QUEUED);
@@ -94,7 +97,7 @@ fn route_own_client(
         _ if is_exec && let Some(name) = unforwardable_in_transaction(core, session) => {
             session.transaction = None;
             watch::clear(&mut core.group, session);
-            return Some(dispatch::refuse(core, session, &Refusal::Divided(name)));
+            return Some(flow::refuse(core, session, &Refusal::Divided(name)));
         }
         // The handler names the leader, which would reject the subcommand or stop at its own level.
         Routing::Upgrades if crate::raft_group::format_level::is_leader_older(&core.group) => {
@@ -141,7 +144,7 @@ fn route_data_command(
                 None => Refusal::NoLeader,
             };
             return waiting::for_replies(session)
-                .or_else(|| Some(dispatch::refuse(core, session, &refusal)));
+                .or_else(|| Some(flow::refuse(core, session, &refusal)));
         }
         Reads::Stale => {
             hiding::update(core);
@@ -208,7 +211,7 @@ fn overrides_local(
         // The leader feeds a Redis replica, so it needs its acknowledgements. The options go with PSYNC.
         Routing::ConfiguresReplica => session.is_replica(),
         Routing::SetsOptions | Routing::UnsetsOptions => {
-            settings::needs_leader(core, session, command, arguments)
+            change::needs_leader(core, session, command, arguments)
         }
         Routing::Leader => true,
         Routing::LeaderInClusterMode => shards::is_on(core),

@@ -4,7 +4,6 @@ use std::time::{Duration, Instant};
 
 use holdfast_engine::command::{Flags, Routing};
 
-use super::accept::ClientIdentity;
 use super::redirect;
 use super::route::queued_in;
 use super::scripts::{self, Stage};
@@ -17,9 +16,11 @@ use crate::client::requests::{Exec, Forwarded, Purpose, Wait};
 use crate::client::session::{ReplyMode, Session};
 use crate::client::{Clients, blocked_timeout};
 use crate::node::admission::waiting;
+use crate::node::cluster::introduction::ClientIdentity;
 use crate::node::cluster::questions::trunk;
 use crate::node::core::Core;
-use crate::node::exec::dispatch::{self, Flow};
+use crate::node::exec::flow;
+use crate::node::exec::flow::Flow;
 use crate::node::settings;
 use crate::platform::clock;
 use crate::raft_group::watch;
@@ -172,7 +173,7 @@ pub(super) fn connect(core: &mut Core, session: &mut Session) -> Option<Flow> {
             session.requests.current_mut().leaderless_since = since;
             Some(waiting::park(core, session, Wait::Leader(backoff)))
         }
-        Connectivity::NoLeader => Some(dispatch::refuse(core, session, &Refusal::NoLeader)),
+        Connectivity::NoLeader => Some(flow::refuse(core, session, &Refusal::NoLeader)),
     }
 }
 

@@ -19,40 +19,13 @@ use crate::client::session::Session;
 use crate::node::admission::waiting;
 use crate::node::cluster::questions;
 use crate::node::core::Core;
-use crate::node::exec::dispatch::{self, Flow};
+use crate::node::exec::flow;
+use crate::node::exec::flow::Flow;
 use crate::node::settings::change;
+use crate::node::settings::change::{expects_leader, needs_leader, option_names};
 
 /// How often a command that waits for a leader checks its timeout.
 const RECHECK_INTERVAL: Duration = Duration::from_millis(50);
-
-/// Whether a command with the `LOCAL` flag must run on the leader, because it logs settings.
-pub(crate) fn needs_leader(
-    core: &Core,
-    session: &Session,
-    command: &Registered,
-    arguments: &[&[u8]],
-) -> bool {
-    command.rules.routing != Routing::SetsLocalOptions
-        && option_names(command, arguments).any(|name| change::is_logged(core, name))
-        && (session.is_forwarded() || expects_leader(core))
-}
-
-/// The options that a command changes.
-fn option_names<'a>(
-    command: &Registered,
-    arguments: &'a [&'a [u8]],
-) -> impl Iterator<Item = &'a [u8]> {
-    let (words, step) = match command.rules.routing {
-        Routing::SetsOptions | Routing::SetsLocalOptions => (arguments, 2),
-        Routing::UnsetsOptions => (arguments, 1),
-        _ => (&[][..], 1),
-    };
-    words.iter().copied().skip(2).step_by(step)
-}
-
-fn expects_leader(core: &Core) -> bool {
-    core.group.has_leader() || !core.config.cluster.is_empty() && !core.has_given_up_on_leader()
-}
 
 /// Handles a client's command that changes settings. Returns `None` for any other command, and for
 /// one that runs on this node now.
@@ -92,7 +65,7 @@ pub(super) fn route(
             let (reply_start, text) = (session.out.reply.len(), error.to_string());
             core.process.stats_mut().count_error_for(session, &text);
             session.out.reply.error(&text);
-            dispatch::finish(core, session, reply_start, 0)
+            flow::finish(core, session, reply_start, 0)
         }
     })
 }

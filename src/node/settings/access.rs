@@ -6,7 +6,7 @@ use std::time::Instant;
 use tracing::{error, info, warn};
 
 use super::{REPORT_DELAY, password};
-use crate::node::access::logins::restart;
+use crate::node::access::users;
 use crate::node::access::users::loan;
 use crate::node::core::Core;
 use crate::platform::clock;
@@ -71,7 +71,7 @@ pub(crate) fn bypasses_count(core: &Core) -> usize {
 
 /// Logs the findings that have lasted a moment. Called on each cron tick.
 pub(super) fn report(core: &mut Core) {
-    if core.clients.users().is_loading || !restart::has_replayed(core) {
+    if core.clients.users().is_loading || !users::has_replayed(core) {
         return;
     }
     let found = find(core);

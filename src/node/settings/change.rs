@@ -9,17 +9,19 @@ use holdfast_config::kind::Origin;
 use holdfast_config::options::{self, Changes};
 use holdfast_config::{Config, SetError, descriptors};
 use holdfast_engine::CommandError;
+use holdfast_engine::command::Routing;
 use holdfast_engine::settings::{Change, Values};
 
 use super::network::{self, addresses, bind_failed, reload_certificates};
 use super::password::{self, PasswordChange};
 use super::{announce, are_replicated, log, refresh};
+use crate::client::registry::Registered;
 use crate::client::session::Session;
-use crate::node::access::logins::provisional;
 use crate::node::access::users;
-use crate::node::admission::log_space;
-use crate::node::connection::listeners;
 use crate::node::core::Core;
+use crate::node::listeners;
+use crate::node::log_space;
+use crate::node::settings::provisional;
 use crate::raft_group::peer_options;
 use crate::raft_group::role::Space;
 
@@ -375,4 +377,33 @@ fn failed(name: &[u8], error: SetError) -> CommandError {
             reason: error.to_string().into(),
         },
     }
+}
+
+/// Whether a command with the `LOCAL` flag must run on the leader, because it logs settings.
+pub(crate) fn needs_leader(
+    core: &Core,
+    session: &Session,
+    command: &Registered,
+    arguments: &[&[u8]],
+) -> bool {
+    command.rules.routing != Routing::SetsLocalOptions
+        && option_names(command, arguments).any(|name| is_logged(core, name))
+        && (session.is_forwarded() || expects_leader(core))
+}
+
+/// The options that a command changes.
+pub(crate) fn option_names<'a>(
+    command: &Registered,
+    arguments: &'a [&'a [u8]],
+) -> impl Iterator<Item = &'a [u8]> {
+    let (words, step) = match command.rules.routing {
+        Routing::SetsOptions | Routing::SetsLocalOptions => (arguments, 2),
+        Routing::UnsetsOptions => (arguments, 1),
+        _ => (&[][..], 1),
+    };
+    words.iter().copied().skip(2).step_by(step)
+}
+
+pub(crate) fn expects_leader(core: &Core) -> bool {
+    core.group.has_leader() || !core.config.cluster.is_empty() && !core.has_given_up_on_leader()
 }

@@ -8,7 +8,7 @@ use holdfast_engine::{CommandError, users::split_field};
 
 use crate::node::access::users;
 use crate::node::core::Core;
-use crate::node::exec::internal;
+use crate::node::effects::internal;
 use crate::node::settings;
 
 /// On the leader, adds an entry and logs that. A change rule or an index of its name stays, and

@@ -10,9 +10,9 @@ use holdfast_net::tls::{Tls, TlsContext, TlsError};
 
 use super::are_replicated;
 use super::change::Pair;
-use crate::node::connection::listeners;
 use crate::node::core::Core;
 use crate::node::files::inputs::{Input, Plan};
+use crate::node::listeners;
 
 /// Declares the inputs of a CONFIG SET.
 pub(crate) fn declare(plan: &mut Plan<'_>, pairs: &[Pair<'_>]) {

@@ -6,7 +6,7 @@ use tracing::warn;
 
 use super::undo;
 use crate::node::core::Core;
-use crate::node::tasks::eviction;
+use crate::node::exec::memory::eviction;
 use crate::platform::{cgroup, process_info};
 
 const NAME: &str = "maxmemory";

@@ -14,11 +14,10 @@ use crate::client::acl::shared_password::option_of;
 use crate::client::acl::{DEFAULT_USER, shared_password};
 use crate::client::session::Session;
 use crate::node::access::users;
+use crate::node::access::users::NAME;
 use crate::node::core::Core;
 use crate::raft_group::role::Space;
 use crate::shards;
-
-pub(crate) const NAME: &str = "requirepass";
 
 /// A change of the default user that the leader has to log.
 #[derive(Debug)]

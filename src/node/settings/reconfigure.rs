@@ -5,9 +5,9 @@ use holdfast_config::Config;
 use holdfast_engine::Keyspace;
 
 use crate::node::access::users;
-use crate::node::connection::memory_limit;
+use crate::node::client_memory;
 use crate::node::core::Core;
-use crate::node::tasks::process_memory;
+use crate::node::exec::memory::process_memory;
 use crate::raft_group::group_commit;
 
 /// Applies the current configuration to all parts.
@@ -26,7 +26,7 @@ pub(crate) fn apply(core: &mut Core) {
     core.clients.failures().set_limit(config.audit_failures_max);
     config.logging.level_control.set(config.logging.level);
     users::refresh_users(core, None);
-    memory_limit::count_sessions(core);
+    client_memory::count_sessions(core);
     process_memory::measure(core);
 }
 

@@ -12,7 +12,7 @@ use crate::client::audit::Sender;
 use crate::client::forwarding::trunk::{Submission, SubmittedOption};
 use crate::node::access::audit;
 use crate::node::core::Core;
-use crate::node::exec::completion;
+use crate::node::effects::completion;
 use crate::raft_group::role::Space;
 
 /// On the leader, logs a pending change if it was judged by the current state.

@@ -1,4 +1,4 @@
-//! Returns options of this node to earlier values, for `logins::provisional`.
+//! Returns options of this node to earlier values, for `settings::provisional`.
 
 use holdfast_config::Config;
 use holdfast_config::kind::Origin;

@@ -10,7 +10,7 @@ use holdfast_raft::Events;
 use super::snapshot;
 use crate::client::session::Session;
 use crate::node::core::{Core, Shared};
-use crate::node::exec::changes;
+use crate::node::effects::changes;
 use crate::node::push::{replicas, tracking};
 use crate::platform::clock;
 use crate::raft_group::group_commit::{self, PollOutcome};

@@ -12,16 +12,24 @@ use tokio::sync::Mutex;
 use tracing::{error, info};
 
 use super::load::{self, StartupLoad};
-use super::{commit, eviction, process_memory, reload, snapshot};
+use super::{commit, reload, snapshot};
 use crate::migration::state::source;
-use crate::node::access::{logins, users};
-use crate::node::admission::{pause, waiting};
+use crate::node::access::users;
+use crate::node::admission::waiting;
 use crate::node::core::{Core, Shared};
+use crate::node::effects::changes;
+use crate::node::effects::completion;
+use crate::node::effects::hiding;
+use crate::node::exec::file_writes;
+use crate::node::exec::memory::eviction;
+use crate::node::exec::memory::process_memory;
+use crate::node::exec::pause;
 use crate::node::exec::scripts::suspended;
-use crate::node::exec::{changes, completion, hiding};
-use crate::node::files::outputs;
-use crate::node::push::{briefing, replicas};
-use crate::node::routing::trunk::resolve;
+use crate::node::logins;
+use crate::node::logins::restart;
+use crate::node::push::replicas;
+use crate::node::routing::briefing;
+use crate::node::routing::resolve;
 use crate::node::routing::{resume, step_down};
 use crate::node::settings;
 use crate::platform::clock::now;
@@ -182,7 +190,7 @@ fn on_change(core: &mut Core, change: Option<Change>) {
             shards::moves::stop_leading(core);
             step_down::return_forwarded(core);
             suspended::discard(core);
-            outputs::give_up_uncommitted(core);
+            file_writes::give_up_uncommitted(core);
             step_down::settle_sessions(core);
             resume::detach_own(core);
         }
@@ -220,7 +228,7 @@ fn start_leading(core: &mut Core) {
     changes::log_recovery(core);
     eviction::on_limit_changed(core);
     let keys = core.group.keyspace().keys_count();
-    users::edits::start_leading(core);
+    restart::start_leading(core);
     source::sync(core);
     source::lead(core);
     resolve::advance(core);
@@ -240,7 +248,7 @@ fn stop_leading(core: &mut Core) {
     }
     shards::moves::stop_leading(core);
     core.clients.close_replicas();
-    outputs::give_up_uncommitted(core);
+    file_writes::give_up_uncommitted(core);
     match cuts_script {
         // Its output waits for a batch that will not have its effects.
         true => step_down::settle_sessions(core),

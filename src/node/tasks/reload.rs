@@ -8,7 +8,7 @@ use holdfast_raft::{Event, RaftError};
 use tokio::sync::{Mutex, MutexGuard};
 
 use crate::node::core::{Core, Shared};
-use crate::node::exec::completion;
+use crate::node::effects::completion;
 use crate::platform::{allocator, thread};
 use crate::raft_group::loading;
 use crate::raft_group::replication::ReplicationError;

@@ -7,13 +7,14 @@ use std::time::Duration;
 use holdfast_config::LastSnapshot;
 use tracing::{error, warn};
 
-use super::eviction;
 use crate::client::replicas;
 use crate::client::replicas::options::StreamFormat;
 use crate::client::session::SessionId;
-use crate::node::admission::log_space;
 use crate::node::core::{Core, Shared};
-use crate::node::exec::{blocking, completion};
+use crate::node::effects::completion;
+use crate::node::exec::blocking;
+use crate::node::exec::memory::eviction;
+use crate::node::log_space;
 use crate::node::push::replicas::{Snapshot, send_snapshot};
 use crate::raft_group::replication::Phase;
 use crate::raft_group::snapshots::capture::{self, Step};

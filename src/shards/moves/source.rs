@@ -19,7 +19,7 @@ use super::{
     ABORTED_AT, Attempt, call, clients, copy, is_overtaken, log, open_as, slot_map, stage, writable,
 };
 use crate::node::core::{Core, Shared};
-use crate::node::exec::changes;
+use crate::node::effects::changes;
 use crate::platform::allocator::Exemption;
 use crate::platform::rare::Rare;
 use crate::shards;

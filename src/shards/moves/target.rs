@@ -13,9 +13,10 @@ use tracing::warn;
 use super::{
     call, check_available, check_writable, is_overtaken, log, open_as, slot_map, writable,
 };
-use crate::node::admission::log_space;
 use crate::node::core::{Core, Shared};
-use crate::node::tasks::{eviction, process_memory};
+use crate::node::exec::memory::eviction;
+use crate::node::exec::memory::process_memory;
+use crate::node::log_space;
 use crate::platform::rare::Rare;
 use crate::raft_group::snapshots::capture;
 use crate::shards;

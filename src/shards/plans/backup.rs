@@ -21,8 +21,8 @@ use holdfast_wal::durable::sync_directory;
 use tracing::info;
 
 use super::{all_ok, ask_each, fields, number, report, text};
-use crate::node::admission::pause;
 use crate::node::core::{Core, Shared};
+use crate::node::exec::pause;
 use crate::node::files::paths::Resolved;
 use crate::platform::clock;
 use crate::platform::random::random_hex;

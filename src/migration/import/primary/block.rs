@@ -20,7 +20,8 @@ use crate::migration::import::modules::{ModulePolicy, Omissions};
 use crate::migration::import::{self, ImportError};
 use crate::migration::state::primary_link::Slots;
 use crate::node::core::Core;
-use crate::node::exec::{blocking, call, completion};
+use crate::node::effects::completion;
+use crate::node::exec::{blocking, call};
 use crate::shards;
 
 /// `slots` are those of the primary, if it is one of several masters.

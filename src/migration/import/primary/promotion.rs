@@ -17,11 +17,12 @@ use crate::client::replicas::position::Reader;
 use crate::client::session::Session;
 use crate::migration::state::source;
 use crate::node::core::Core;
-use crate::node::exec::internal;
+use crate::node::effects::internal;
+use crate::node::exec::memory::eviction;
+use crate::node::exec::memory::process_memory;
 use crate::node::files;
 use crate::node::files::inputs::{self, Input, Plan};
 use crate::node::settings;
-use crate::node::tasks::{eviction, process_memory};
 use crate::storage::marker::Marker;
 
 /// PSYNC FAILOVER, with which the primary hands over. Returns its offset, and what it reads.

@@ -20,14 +20,12 @@ use crate::client::acl::edits::{Edits, Standing, UserChanges};
 use crate::client::acl::rule::digest_of;
 use crate::client::acl::shared_password::{Group, SharedPassword, option_of};
 use crate::client::forwarding::trunk::Message;
-use crate::node::access::logins::provisional::{self, Known};
-use crate::node::access::logins::restart;
+use crate::node::access::users;
 use crate::node::cluster::questions;
 use crate::node::core::Core;
-use crate::node::exec::{completion, internal};
+use crate::node::effects::completion;
+use crate::node::effects::internal;
 use crate::node::files;
-use crate::node::settings::password;
-use crate::platform::clock;
 use crate::raft_group::replication::Phase;
 use crate::raft_group::role::Space;
 use crate::storage::users_file;
@@ -41,7 +39,7 @@ pub(crate) fn start(core: &mut Core, users: ConfiguredUsers) {
     let previous = users_file::CONFIGURED.read(&config.dir);
     let previous = previous.and_then(|it| Reading::decode(&it).filter(|_| !says_nothing));
     // A provisional password may be a stranger's.
-    let is_provisional = core.process.settings().provisional.has(password::NAME);
+    let is_provisional = core.process.settings().provisional.has(users::NAME);
     let configured = option_of(config).filter(|_| !is_provisional);
     let group = match config.cluster.is_empty() && !is_export {
         true => Group::Single,
@@ -54,18 +52,6 @@ pub(crate) fn start(core: &mut Core, users: ConfiguredUsers) {
     (edits.standing, edits.requirepass) = (standing_at_start(core), configured);
     let table = core.clients.users_mut();
     (table.edits, table.shared_password) = (edits, shared);
-}
-
-/// Logs the edits, and judges the provisional changes, before a new leader executes a command.
-pub(crate) fn start_leading(core: &mut Core) {
-    // Nothing can have changed the users of a single node since its start.
-    if core.config.cluster.is_empty() {
-        core.clients.users_mut().edits.begin_again();
-        refresh_users(core, None);
-    }
-    catch_up(core);
-    record_or_report(core, &own_changes(core));
-    provisional::settle(core, Known::All, clock::now(), None);
 }
 
 /// This node has the cluster's current users, so it judges its edits by those.
@@ -194,12 +180,12 @@ fn has_committed_users(core: &Core) -> bool {
     };
     is_committed
         && table.edits.has_caught_up()
-        && restart::has_replayed(core)
+        && users::has_replayed(core)
         && !table.is_loading
         && table.unreplayed.is_none()
 }
 
-fn own_changes(core: &Core) -> UserChanges {
+pub(crate) fn own_changes(core: &Core) -> UserChanges {
     let (table, store) = (core.clients.users(), &core.group.keyspace().users);
     let mut changes = table
         .shared_password
@@ -215,7 +201,7 @@ fn digest_of_users(store: &UserStore) -> String {
     digest_of(&Vec::from_iter(users.chain(store.seeded())).join(&b'\n'))
 }
 
-fn record_or_report(core: &mut Core, changes: &UserChanges) {
+pub(crate) fn record_or_report(core: &mut Core, changes: &UserChanges) {
     if let Err(error) = record(core, changes) {
         error!(%error, "ALARM: cannot import the users from the configuration");
     }

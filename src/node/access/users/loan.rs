@@ -8,9 +8,9 @@ use tracing::warn;
 
 use super::{is_open, log_out_anonymous, refresh_users};
 use crate::client::acl::shared_password::{self, LentPassword, Loan, option_of};
+use crate::node::access::users;
 use crate::node::core::Core;
 use crate::node::files;
-use crate::node::settings::password;
 use crate::storage::users_file::LENT_PASSWORD;
 
 /// The loan that a node starts with.
@@ -57,7 +57,7 @@ fn offer(core: &Core) -> Option<LentPassword> {
         || own.is_chosen && shared_password::stored(&core.group.keyspace().users).is_some();
     let is_lent = !core.config.passwords.is_empty()
         && !goes_through_log
-        && !core.process.settings().provisional.has(password::NAME);
+        && !core.process.settings().provisional.has(users::NAME);
     // The log may have replaced the option.
     let store = core.clients.users().logged(&core.group.keyspace().users);
     let rules = || match shared_password::is_overruled(store) {

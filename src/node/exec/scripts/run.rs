@@ -20,15 +20,15 @@ use crate::client::refusal::{MemoryLimit, PRIMARY_DOWN};
 use crate::client::registry::{Found, Registered};
 use crate::client::session::{Session, SessionId, Writes};
 use crate::node::access::users;
-use crate::node::admission;
-use crate::node::admission::log_space::{self, NO_ROOM, SMALL_WRITE_BYTES};
 use crate::node::cluster::topology;
 use crate::node::core::Core;
-use crate::node::core::execution::Execution;
 use crate::node::exec::atomic::{self, Scope};
-use crate::node::exec::{blocking, call, limits, once, payments};
+use crate::node::exec::scripts::busy;
+use crate::node::exec::state::Execution;
+use crate::node::exec::{blocking, call, limits, memory, once, payments};
+use crate::node::log_space;
+use crate::node::log_space::{NO_ROOM, SMALL_WRITE_BYTES};
 use crate::node::push::tracking;
-use crate::node::routing::busy;
 use crate::platform::{allocator, clock, simulation};
 use crate::shards;
 use crate::shards::strict;
@@ -181,7 +181,7 @@ pub(crate) fn start(
     core.execution.scripts_mut().last_kept_changes = false;
     // An earlier command of its transaction may have freed memory.
     let reached = session.usage.reached_memory_limit.get();
-    let reached = reached.and_then(|_| admission::memory::check(core, session));
+    let reached = reached.and_then(|_| memory::check(core, session));
     let memory_limit = reached.filter(|_| !start.flags.allow_oom);
     if let Err(text) = may_run(core, &start, memory_limit) {
         core.execution.scripts_mut().put_back(start.kind, start.vm);
@@ -652,7 +652,7 @@ impl Running {
             return Err(NO_ROOM);
         }
         if command.has(Flags::WRITE) {
-            let bytes = admission::logged_bytes(arguments);
+            let bytes = log_space::logged_bytes(arguments);
             let batch_bytes = core.group.open_batch_bytes() + bytes;
             if batch_bytes > self.room_bytes {
                 if !log_space::admits(core, bytes + SMALL_WRITE_BYTES) {

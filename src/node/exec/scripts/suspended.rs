@@ -19,10 +19,11 @@ use crate::client::refusal::SCRIPT_STOPPED;
 use crate::client::registry::Found;
 use crate::client::session::{OwnedCommand, Session};
 use crate::node::core::{Core, Shared};
+use crate::node::effects::completion;
 use crate::node::exec::call::{self, Executed};
+use crate::node::exec::scripts::busy;
 use crate::node::exec::transaction::{self, Ending, Progress};
-use crate::node::exec::{blocking, completion, dispatch, once};
-use crate::node::routing::busy;
+use crate::node::exec::{blocking, flow, once};
 use crate::platform::rare::Rare;
 use crate::platform::{clock, simulation};
 
@@ -226,8 +227,8 @@ fn end_suspended(core: &mut Core, suspended: Suspended) {
         required_seq = required_seq.max(once::complete(core, &session, attempt, reply_start));
     }
     if is_present {
-        let required_seq = dispatch::hold_if_stale(core, &mut session, reply_start, required_seq);
-        dispatch::finish(core, &mut session, reply_start, required_seq);
+        let required_seq = flow::hold_if_stale(core, &mut session, reply_start, required_seq);
+        flow::finish(core, &mut session, reply_start, required_seq);
         session.wake();
         core.clients.sessions_mut().put_back(session);
     } else {

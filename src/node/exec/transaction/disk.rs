@@ -9,11 +9,12 @@ use holdfast_engine::commands::search;
 use crate::client::keys;
 use crate::client::registry::{Found, Registered, Registry};
 use crate::client::session::{OwnedCommand, Session};
-use crate::node::admission;
-use crate::node::admission::log_space::{self, NO_ROOM};
 use crate::node::core::Core;
+use crate::node::effects::changes;
 use crate::node::exec::atomic::{self, Scope};
-use crate::node::exec::{changes, inspect};
+use crate::node::exec::inspect;
+use crate::node::log_space;
+use crate::node::log_space::NO_ROOM;
 
 /// Nobody knows beforehand what a script or a SORT will log. Without a savepoint, they need this much
 /// room. The most that they may log would refuse them on any small disk.
@@ -71,7 +72,7 @@ fn foreseen_bytes(core: &Core, session: &Session, lines: &[OwnedCommand]) -> usi
         deletion_bytes += search::deletion_bytes(keyspace, &arguments);
         let mut written = keys::accesses(command, &arguments);
         written.retain(|(_, access)| access.change.is_some());
-        let share = admission::logged_bytes(&arguments) / written.len().max(1);
+        let share = log_space::logged_bytes(&arguments) / written.len().max(1);
         for key in written.iter().filter_map(|(at, _)| arguments.get(*at)) {
             *added_bytes.entry(key).or_default() += share;
         }

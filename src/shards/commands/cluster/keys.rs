@@ -11,8 +11,8 @@ use holdfast_engine::{Args, Caller, CommandError, Handler, Keyspace};
 use super::slot_map;
 use crate::client::session::Session;
 use crate::client::stats::Cost;
-use crate::node::admission::log_space;
 use crate::node::core::Core;
+use crate::node::log_space;
 
 const DATABASE: DatabaseIndex = DatabaseIndex(0);
 

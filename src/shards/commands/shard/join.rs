@@ -21,7 +21,7 @@ use crate::client::acl::shared_password;
 use crate::client::session::Session;
 use crate::node::access::users;
 use crate::node::core::Core;
-use crate::node::exec::internal;
+use crate::node::effects::internal;
 use crate::node::settings::foreign_state;
 use crate::shards;
 use crate::shards::moves::clients;

@@ -7,14 +7,13 @@ use std::time::Duration;
 
 use tracing::warn;
 
-use crate::client::forwarding::questions::Ticket;
 use crate::node::access::users;
-use crate::node::cluster::questions;
-use crate::node::cluster::questions::{Progress, Subject};
+use crate::node::access::users::edits::{catch_up, own_changes, record_or_report};
+use crate::node::access::users::{has_caught_up, refresh_users};
 use crate::node::core::{Core, Shared};
-use crate::node::settings::memory_limit;
-use crate::platform::thread;
-use crate::raft_group::replication::Phase;
+use crate::node::settings::provisional::Known;
+use crate::node::settings::{memory_limit, provisional};
+use crate::platform::{clock, thread};
 use crate::raft_group::replication::user_scan::UserScan;
 
 /// How often a node checks whether it has caught up.
@@ -32,15 +31,6 @@ pub(crate) fn begin(shared: &Shared) {
         read_ahead(&shared, scan).await;
         await_catch_up(&shared).await;
     });
-}
-
-/// Whether the keyspace has all changes of users that it had before the start.
-pub(crate) fn has_replayed(core: &Core) -> bool {
-    match core.group.phase() {
-        Phase::Loading => false,
-        Phase::Following => core.group.replication().has_replayed_log(),
-        Phase::Leading | Phase::Frozen => true,
-    }
 }
 
 async fn read_ahead(shared: &Shared, mut scan: UserScan) {
@@ -74,19 +64,14 @@ async fn await_catch_up(shared: &Shared) {
     memory_limit::check_replicated(core);
 }
 
-/// Whether this node has applied a read index that it has asked for with `ticket`. Call it until then.
-pub(super) fn has_caught_up(core: &Core, ticket: &mut Option<Ticket>) -> bool {
-    if !has_replayed(core) {
-        return false;
+/// Logs the edits, and judges the provisional changes, before a new leader executes a command.
+pub(crate) fn start_leading(core: &mut Core) {
+    // Nothing can have changed the users of a single node since its start.
+    if core.config.cluster.is_empty() {
+        core.clients.users_mut().edits.begin_again();
+        refresh_users(core, None);
     }
-    match questions::progress(core, ticket.as_ref(), Subject::Users) {
-        _ if core.group.may_serve() => true,
-        Progress::Current(_) => true,
-        Progress::Asked | Progress::Behind(_) | Progress::Stalled => false,
-        Progress::Unanswered | Progress::Refused(_) => {
-            *ticket =
-                questions::trunk(core).and_then(|it| questions::ask_about_user(&it, None, None));
-            false
-        }
-    }
+    catch_up(core);
+    record_or_report(core, &own_changes(core));
+    provisional::settle(core, Known::All, clock::now(), None);
 }

@@ -11,7 +11,7 @@ use crate::client::forwarding::trunk::{Message, Resolution, Resolver, Trunk, Tru
 use crate::client::forwarding::trunks::Trunks;
 use crate::node::cluster::questions;
 use crate::node::core::Core;
-use crate::node::exec::completion;
+use crate::node::effects::completion;
 use crate::platform::rare::Rare;
 use crate::raft_group::RaftGroup;
 use crate::raft_group::replication::receipts::{self, Logged};
@@ -57,7 +57,7 @@ fn ask(core: &mut Core, trunk: &Trunk, asked: Option<Resolver>) {
 
 /// Answers a follower's request: nothing on this trunk executes any more, and its end mark is
 /// logged. A trunk to another node belongs to an earlier term, so it has stopped executing already.
-pub(super) fn end_trunk(core: &mut Core, id: TrunkId) {
+pub(crate) fn end_trunk(core: &mut Core, id: TrunkId) {
     let trunks = core.clients.trunks_mut();
     for trunk in trunks.accepted().iter().filter(|trunk| trunk.id == id) {
         trunk.multiplexer.abort();

@@ -9,7 +9,8 @@ use crate::client::pause::PauseScope;
 use crate::client::registry::Registered;
 use crate::client::session::Session;
 use crate::node::core::Core;
-use crate::node::exec::{hiding, inspect, scripts};
+use crate::node::effects::hiding;
+use crate::node::exec::{inspect, scripts};
 use crate::raft_group::replication::receipts;
 use crate::raft_group::role::Space;
 

@@ -11,15 +11,18 @@ use holdfast_engine::Engine;
 use holdfast_engine::commands::search::{self, Usage};
 use tokio::sync::Notify;
 
-use super::{eviction, timed};
 use crate::client::registry::Registered;
 use crate::client::replicas::Grouping;
 use crate::client::requests::Wait;
 use crate::client::session::Session;
-use crate::node::admission::log_space;
 use crate::node::core::{Core, Shared};
-use crate::node::exec::{blocking, changes, completion, inspect};
+use crate::node::effects::changes;
+use crate::node::effects::completion;
+use crate::node::exec::memory::eviction;
+use crate::node::exec::{blocking, inspect};
+use crate::node::log_space;
 use crate::node::push;
+use crate::node::timed;
 use crate::platform::{allocator, clock};
 use crate::raft_group::role::Space;
 

@@ -13,8 +13,8 @@ use std::time::{Duration, Instant};
 use holdfast_config::Config;
 use tracing::{info, warn};
 
-use super::eviction;
 use crate::node::core::{Core, Shared};
+use crate::node::exec::memory::eviction;
 use crate::node::files;
 use crate::platform::allocator::{self, Footprint};
 use crate::platform::process_info::PrivateMemory;
@@ -106,7 +106,7 @@ pub(crate) fn lacks_room_for_write(core: &Core, bytes: usize) -> bool {
 
 /// Pauses a replay while memory is being freed. It runs faster than the writes did, so it would
 /// otherwise need more memory than they did.
-pub(super) async fn pace_replay(shared: &Shared) {
+pub(crate) async fn pace_replay(shared: &Shared) {
     let must_pause = |core: &mut Core| {
         !core.group.is_leading() && {
             check(core);

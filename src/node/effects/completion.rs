@@ -7,10 +7,10 @@
 use crate::client::forwarding::frame::FrameKind;
 use crate::client::session::Session;
 use crate::node::core::Core;
-use crate::node::exec::changes;
+use crate::node::effects::changes;
+use crate::node::effects::forwarded_reply;
 use crate::node::push;
 use crate::node::push::{publish, replicas, tracking};
-use crate::node::routing::reply;
 use crate::raft_group::group_commit;
 use crate::raft_group::replication::Phase;
 
@@ -43,7 +43,7 @@ fn hold_reply(core: &mut Core, session: &mut Session, required_seq: u64) {
             .out
             .finish_as(FrameKind::Waits, required_seq, committed),
         None => session.out.finish(required_seq, committed),
-        Some(_) => reply::hold(&mut core.group, session, required_seq),
+        Some(_) => forwarded_reply::hold(&mut core.group, session, required_seq),
     };
     if starts_waiting {
         core.clients.await_commit(required_seq, session.id);

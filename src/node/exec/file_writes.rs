@@ -9,7 +9,9 @@ use holdfast_resp::{Protocol, Reply};
 
 use crate::client::session::{Session, SessionId};
 use crate::node::core::Core;
-use crate::node::exec::{blocking, completion};
+use crate::node::effects::completion;
+use crate::node::exec::blocking;
+use crate::node::files;
 
 /// Makes the command `full_name` reply OK once `write` has run on the file thread. `finish` then gets
 /// the result on the command thread, even if the client has left, and makes the error of it.
@@ -23,7 +25,7 @@ pub(crate) fn write(
     write: impl FnOnce() -> io::Result<()> + Send + 'static,
     finish: impl FnOnce(&mut Core, io::Result<()>) -> Result<(), CommandError> + 'static,
 ) -> Result<(), CommandError> {
-    let thread = super::thread(core);
+    let thread = files::thread(core);
     if thread.is_full() {
         let reason = "too many commands wait for the disk";
         return finish(core, Err(io::Error::other(reason)));

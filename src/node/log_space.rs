@@ -227,3 +227,13 @@ pub(crate) fn has_room(core: &Core, bytes: usize) -> bool {
     gauge(core).refresh(core.group.raft().wal());
     room_bytes(core).is_none_or(|room| room >= needed_bytes)
 }
+
+/// About the size of a command in the log.
+#[inline]
+pub(crate) fn logged_bytes(arguments: &[impl AsRef<[u8]>]) -> usize {
+    const FRAMING_BYTES: usize = 8;
+    arguments
+        .iter()
+        .map(|it| it.as_ref().len() + FRAMING_BYTES)
+        .sum()
+}

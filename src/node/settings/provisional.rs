@@ -17,7 +17,6 @@ use holdfast_engine::CommandError;
 use serde::{Deserialize, Serialize};
 use tracing::warn;
 
-use super::restart;
 use crate::client::acl::DEFAULT_USER;
 use crate::client::acl::permissions::Permissions;
 use crate::client::acl::rule::PasswordHash;
@@ -26,9 +25,8 @@ use crate::client::forwarding::questions::Ticket;
 use crate::client::session::Session;
 use crate::client::session::login::Certificate;
 use crate::node::access::users;
-use crate::node::admission::pause;
 use crate::node::core::Core;
-use crate::node::settings::password;
+use crate::node::exec::pause;
 use crate::node::settings::undo::{self, Earlier};
 use crate::platform::clock;
 
@@ -100,7 +98,7 @@ impl UndoLog {
 
 impl Change {
     fn is_of_password(&self) -> bool {
-        self.subject == password::NAME
+        self.subject == users::NAME
     }
 }
 
@@ -160,7 +158,7 @@ fn changes_of(
 /// without a password. The default user's rules then suffice to judge all changes of its password.
 fn author_of(session: &Session, subject: &str) -> Author {
     let user = match subject {
-        password::NAME => DEFAULT_USER,
+        users::NAME => DEFAULT_USER,
         _ => &session.user.name,
     };
     let login = Some(&session.login).filter(|_| *user == *session.user.name);
@@ -188,7 +186,7 @@ pub(crate) fn advance(core: &mut Core) {
     }
     let asked = asked.filter(|(ticket, _)| ticket.is_some());
     let (mut ticket, since) = asked.unwrap_or_else(|| (None, clock::now()));
-    match restart::has_caught_up(core, &mut ticket) {
+    match users::has_caught_up(core, &mut ticket) {
         true => settle(core, Known::All, since, None),
         false => own(core).asked = Some((ticket, since)),
     }
@@ -259,7 +257,7 @@ impl Judge {
             Some(first) => table.default_with(
                 &core.group.keyspace().users,
                 core.execution.registry(),
-                &undo::with_values(core.config.clone(), [(password::NAME, &*first.before.text)]),
+                &undo::with_values(core.config.clone(), [(users::NAME, &*first.before.text)]),
                 &first.shared_password_before,
             ),
         };

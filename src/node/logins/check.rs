@@ -7,7 +7,6 @@
 
 use std::time::Duration;
 
-use super::provisional::{self, Known};
 use super::{has_authority, logged_rules};
 use crate::client::acl::DEFAULT_USER;
 use crate::client::acl::rule::digest_of;
@@ -20,6 +19,8 @@ use crate::node::access::users::{self, loan};
 use crate::node::cluster::questions::{Progress, Subject};
 use crate::node::cluster::{probes, questions};
 use crate::node::core::Core;
+use crate::node::settings::provisional;
+use crate::node::settings::provisional::Known;
 use crate::platform::clock;
 use crate::raft_group::read_index;
 

@@ -11,7 +11,6 @@
 
 pub(crate) mod certificate;
 pub(crate) mod check;
-pub(crate) mod provisional;
 pub(crate) mod restart;
 
 use std::rc::Rc;
@@ -21,14 +20,16 @@ use holdfast_wal::mutants::{Mutant, has};
 
 use crate::client::acl::rule::PasswordHash;
 use crate::client::acl::{DEFAULT_USER, User};
+use crate::client::forwarding::handback::SessionUpdate;
+use crate::client::forwarding::upstream::disconnect;
 use crate::client::refusal::Refusal;
 use crate::client::registry::{Found, Registered};
 use crate::client::session::login::{Certificate, LoggedRules, Login};
 use crate::client::session::{Reads, Session};
 use crate::node::access::{audit, users};
+use crate::node::cluster::introduction::passwords_digest;
 use crate::node::core::Core;
-use crate::node::exec::dispatch;
-use crate::node::routing::resume;
+use crate::node::exec::inspect;
 use crate::node::settings::password;
 use check::{Need, Outcome};
 
@@ -93,7 +94,7 @@ fn accept(core: &mut Core, session: &mut Session, user: Rc<User>, password: Opti
     ) = (user, true, true);
     audit::on_login(core, session, method);
     if is_other_user {
-        resume::change_user(core, session);
+        change_user(core, session);
     }
 }
 
@@ -148,7 +149,7 @@ fn update_rules(core: &mut Core, session: &mut Session, line: &[&[u8]]) -> Resul
     // The leader vouches for logged rules, not for a password that was set on this node.
     if session.login.was_current(&session.user)
         && session.login.certificate != Certificate::Doubtful
-        && !core.process.settings().provisional.has(password::NAME)
+        && !core.process.settings().provisional.has(users::NAME)
     {
         session.login.unconfirmed = None;
     }
@@ -256,7 +257,7 @@ fn is_in_doubt(core: &Core, session: &Session, command: &Registered, line: &[&[u
     if !session.is_authenticated || is_denied(command, line) {
         return true;
     }
-    let inner = dispatch::inner_command_at(line).map(|at| &line[at..]);
+    let inner = inspect::inner_command_at(line).map(|at| &line[at..]);
     inner.is_some_and(|line| {
         let found = core.execution.registry().find(line);
         matches!(found, Found::Command(command) if is_denied(command, line))
@@ -292,12 +293,17 @@ fn judge(core: &Core, session: &mut Session) -> Result<(), Stop> {
     Ok(())
 }
 
-/// Whether a session must close because its login is no longer valid, and never may have been:
-/// its user may have been deleted and created again, or it monitors this node without a confirmation.
-pub(crate) fn has_lapsed(session: &Session, changed: &[Rc<User>]) -> bool {
-    let is_doubtful = session.user.may_be_another() && session.login.has_credentials()
-        || session.is_monitor && !session.login.is_confirmed();
-    is_doubtful
-        && changed.iter().any(|user| Rc::ptr_eq(user, &session.user))
-        && !session.login.is_valid_for(&session.user)
+/// Tells the leader that a session has logged in as another user. A link with state stays open, so
+/// that no message falls between two links.
+pub(crate) fn change_user(core: &mut Core, session: &mut Session) {
+    let (Some(upstream), Some(link)) = (&session.upstream, session.link()) else {
+        return;
+    };
+    let has_state = upstream.gets_messages() || upstream.watches();
+    if !has_state || !session.login.is_confirmed() || link.has_feed {
+        return disconnect::leave(core, session);
+    }
+    let name = &session.user.name;
+    let login = SessionUpdate::Login(name.to_vec(), passwords_digest(core, name));
+    session.send_update(&login);
 }

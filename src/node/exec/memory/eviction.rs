@@ -16,11 +16,13 @@ use holdfast_engine::keyspace::EvictionPolicy;
 use holdfast_engine::{Engine, search};
 use tokio::sync::Notify;
 
-use super::{process_memory, timed};
 use crate::node::core::{Core, Shared};
-use crate::node::exec::{blocking, completion};
+use crate::node::effects::completion;
+use crate::node::exec::blocking;
+use crate::node::exec::memory::process_memory;
 use crate::node::files;
 use crate::node::push::tracking;
+use crate::node::timed;
 use crate::platform::latency::Event;
 use crate::platform::rare::Rare;
 use crate::platform::{allocator, clock, simulation};

@@ -11,19 +11,21 @@ use tokio::time::Instant;
 use tracing::{debug, info};
 
 use super::grants::Grantor;
+use super::keep_alive_timer;
 use super::silence::KeepAlives;
-use super::{keep_alive_timer, resolve};
 use crate::client::forwarding::receipt::Journal;
 use crate::client::forwarding::trunk::{ANNOUNCEMENTS, Message, TrunkId};
 use crate::client::forwarding::trunks::{AcceptedTrunk, Waiver};
-use crate::node::access::logins::check;
 use crate::node::access::users::edits;
-use crate::node::connection::survey;
+use crate::node::cluster::introduction::ClientIdentity;
 use crate::node::core::{Core, Shared};
+use crate::node::logins::check;
 use crate::node::push::receipts;
-use crate::node::routing::accept::{self, ClientIdentity};
 use crate::node::routing::follower_reads;
+use crate::node::routing::resolve;
+use crate::node::routing::survey;
 use crate::node::settings::submitted;
+use crate::node::trunks::accept;
 use crate::raft_group::peer_options::is_responsive;
 use crate::raft_group::replication::holders::Holder;
 

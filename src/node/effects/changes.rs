@@ -1,24 +1,18 @@
 //! When the leader fills and trims change streams. `holdfast_engine::changes` does the work. See
 //! "Change streams" in `docs/internals/invariants.md`.
 
-use std::time::{Duration, Instant};
-
 use holdfast_engine::changes;
 use holdfast_wal::mutants::{Mutant, has};
 use tracing::warn;
 
 use crate::client::session::Session;
-use crate::node::admission::log_space::{self, SMALL_WRITE_BYTES};
 use crate::node::core::Core;
-use crate::node::exec::{blocking, completion};
 use crate::node::files;
-use crate::platform::clock;
+use crate::node::log_space;
+use crate::node::log_space::SMALL_WRITE_BYTES;
 use crate::raft_group::replication::Phase;
-use crate::raft_group::role::Space;
 use crate::shards::moves;
 use crate::storage::marker::Marker;
-
-const TRIM_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Whether any database has a rule.
 #[inline]
@@ -99,22 +93,6 @@ pub(crate) fn bounding_expiry<R>(core: &mut Core, work: impl FnOnce(&mut Core) -
     let result = work(core);
     core.group.keyspace_mut().options.expiry_entries_bytes_max = None;
     result
-}
-
-/// Trims the entries that all groups have acknowledged. Called by the cron task.
-pub(crate) fn trim_if_due(core: &mut Core, last_trim: &mut Instant) {
-    if are_captured(core)
-        && clock::elapsed(*last_trim) >= TRIM_INTERVAL
-        && core.may_log_in_background(Space::Reserve)
-        && !moves::is_deciding(core)
-    {
-        // A backlog continues on the next tick.
-        if !changes::trim_step(&mut core.group.engine()) {
-            *last_trim = clock::now();
-        }
-        completion::propagate(core);
-        blocking::serve_touched_keys(core);
-    }
 }
 
 /// Tells the consumers if this node's start may have dropped writes. Called when it starts to lead,

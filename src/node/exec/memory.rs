@@ -4,12 +4,14 @@
 //! The answer is found when a request is admitted, and holds until it ends. So no limit stops a
 //! transaction halfway.
 
+pub(crate) mod eviction;
+pub(crate) mod process_memory;
+
 use crate::client::refusal::{MemoryLimit, Refusal};
 use crate::client::registry::Registered;
 use crate::client::session::{Requirements, Session};
 use crate::node::core::Core;
-use crate::node::tasks::eviction::{self, Headroom};
-use crate::node::tasks::process_memory;
+use crate::node::exec::memory::eviction::Headroom;
 
 /// The copies of a smaller write fit into the reserve of `holdfast-process-memory-max`.
 const LARGE_BYTES_MIN: usize = 1 << 20;
@@ -33,7 +35,7 @@ pub(crate) fn check(core: &mut Core, session: &Session) -> Option<MemoryLimit> {
 
 /// Refuses a write that is so large that it alone would get the node killed.
 #[inline]
-pub(super) fn check_size(
+pub(crate) fn check_size(
     core: &Core,
     session: &Session,
     command: &Registered,

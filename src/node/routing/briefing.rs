@@ -23,14 +23,14 @@ use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep, timeout};
 use tracing::{debug, warn};
 
-use super::tracking;
 use crate::client::filter::{ClientFilter, ClientType};
 use crate::client::forwarding::handback::Briefing;
 use crate::client::forwarding::survey::{Action, Found, Survey};
 use crate::client::session::{Closing, SessionId};
-use crate::node::connection::survey;
+use crate::node::cluster::introduction::Introduction;
 use crate::node::core::{Core, Shared};
-use crate::node::routing::accept::Introduction;
+use crate::node::push::tracking;
+use crate::node::routing::survey;
 use crate::sentinel;
 use crate::shards::link;
 use crate::shards::link::Answer;

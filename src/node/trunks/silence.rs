@@ -14,8 +14,8 @@ use tokio::sync::oneshot::{self, error::TryRecvError};
 use tokio::time::Instant;
 
 use crate::client::forwarding::trunk::{KEEP_ALIVE_INTERVAL, Message, Trunk, TrunkId};
+use crate::node::cluster::introduction::Introduction;
 use crate::node::core::Shared;
-use crate::node::routing::accept::Introduction;
 
 /// After this much silence a follower probes its leader. It waits as long for an answer.
 pub(super) const SILENCE_MAX: Duration = Duration::from_secs(3);

@@ -7,40 +7,29 @@ use holdfast_engine::command::Flags;
 use smallvec::SmallVec;
 use tracing::warn;
 
-use super::scripts::kept;
-use super::{assertion, blocking, call, completion, once, transaction};
 use crate::client::audit::Sender;
 use crate::client::refusal::Refusal;
-use crate::client::registry::{Found, Registered, Run};
+use crate::client::registry::{Found, Registered};
 use crate::client::requests::Wait;
 use crate::client::session::{Closing, NO_COMMAND, Session};
 use crate::node::access::audit;
-use crate::node::access::logins::{self, Stop};
 use crate::node::admission;
-use crate::node::admission::{backpressure, waiting};
+use crate::node::admission::{backpressure, fetch, waiting};
 use crate::node::core::Core;
-use crate::node::files::{inputs, outputs};
+use crate::node::exec::flow::{Flow, finish, hold_if_stale, refuse, write_refusal};
+use crate::node::exec::inspect::{inner_command_at, is_repeatable};
+use crate::node::exec::scripts::kept;
+use crate::node::exec::{blocking, call, transaction};
+use crate::node::files::inputs;
+use crate::node::logins;
+use crate::node::logins::Stop;
 use crate::node::push;
 use crate::node::routing::{reloading, route, step_down};
-use crate::raft_group::replication::receipts;
-use crate::raft_group::role::Space;
 use crate::raft_group::{RaftGroup, watch};
 use crate::shards;
 use crate::shards::strangers;
 use crate::shards::strangers::Objection;
 use crate::shards::{moves, strict};
-
-/// What the connection does after a command.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Flow {
-    /// It continues with the next command.
-    Go,
-    /// It stops reading commands: the session is blocked or closing.
-    Stop,
-    /// It keeps this command, and dispatches it again when the session is woken. See
-    /// `node::admission::waiting`.
-    Park,
-}
 
 /// Dispatches a command line from a client, translating the names of `rename-command`.
 #[inline]
@@ -67,16 +56,6 @@ pub(crate) fn dispatch_renamed(
     };
     session.last_command = NO_COMMAND;
     refuse(core, session, &Refusal::unknown_command(unknown))
-}
-
-/// The position of the command that a line names among its arguments.
-pub(crate) fn inner_command_at(line: &[&[u8]]) -> Option<usize> {
-    let at = match line.first()? {
-        name if once::is_once(name) => once::PREFIX_LEN,
-        name if assertion::is_assert(name) => assertion::COMMAND_AT,
-        _ => return None,
-    };
-    (at < line.len()).then_some(at)
 }
 
 /// Runs one command line of a session.
@@ -210,7 +189,7 @@ fn run_admitted(
 
     // Fetch what it needs from files.
     if inputs::are_possible(core, session, command) {
-        return inputs::fetch_then(core, session, command, arguments, route_and_run);
+        return fetch::fetch_then(core, session, command, arguments, route_and_run);
     }
 
     route_and_run(core, session, command, arguments)
@@ -299,35 +278,6 @@ fn may_be_stale(
         && !group.may_serve()
 }
 
-/// Whether a command that changed no data on the leader had no other effect either, so that it
-/// can run again.
-pub(crate) fn is_repeatable(group: &RaftGroup, command: &Registered) -> bool {
-    group.is_leading() && (matches!(command.run, Run::Engine(_)) || command.has(Flags::REPEATABLE))
-}
-
-/// Gives a reply a batch to wait for if it has none and the lease has expired during the execution.
-/// An error could not stand in for it: the command may have changed the session, or published. If
-/// no batch can be logged, the session ends after the error. Returns the batch to wait for.
-pub(crate) fn hold_if_stale(
-    core: &mut Core,
-    session: &mut Session,
-    reply_start: usize,
-    required_seq: u64,
-) -> u64 {
-    let replication = core.group.replication();
-    if required_seq > core.group.committed() || !replication.awaits_lease() {
-        return required_seq;
-    }
-    if core.may_log(Space::Reserve) {
-        receipts::open_batch(core.group.engine());
-        return core.group.keyspace().dirty.filling();
-    }
-    session.out.reply.truncate(reply_start);
-    write_refusal(core, session, &Refusal::NoLeader);
-    session.close_after_replies();
-    0
-}
-
 /// On a node that is stepping down, replaces a reply that depends on a batch which may never commit.
 /// Returns the batch to wait for.
 #[cold]
@@ -371,33 +321,6 @@ fn finish_executed(
     finish(core, session, silenced_from, required_seq)
 }
 
-/// Ends a command whose reply starts at `reply_start` and depends on batch `required_seq`.
-pub(crate) fn finish(
-    core: &mut Core,
-    session: &mut Session,
-    reply_start: usize,
-    required_seq: u64,
-) -> Flow {
-    if session.requests.awaits_files() {
-        outputs::await_writes(core, session, reply_start);
-    }
-    // A blocked command applies the reply mode when it is answered.
-    if session.blocked.is_none() {
-        session.apply_reply_mode(reply_start);
-    }
-    session.keep_in_order(reply_start);
-    completion::end_command(core, session, required_seq);
-    core.clients.wake_pending();
-    if session.out.reply.has_overflowed() {
-        session.closing = Closing::Now;
-    }
-    if session.blocked.is_some() || session.closing != Closing::No {
-        Flow::Stop
-    } else {
-        Flow::Go
-    }
-}
-
 /// Answers a command line that was not admitted.
 fn reject(core: &mut Core, session: &mut Session, arguments: &[&[u8]], refusal: Refusal) -> Flow {
     // It is no command, so that other lines pay nothing for it.
@@ -430,22 +353,4 @@ fn reject(core: &mut Core, session: &mut Session, arguments: &[&[u8]], refusal: 
 pub(crate) fn is_http(arguments: &[&[u8]]) -> bool {
     let name = arguments.first().copied().unwrap_or_default();
     name.eq_ignore_ascii_case(b"post") || name.eq_ignore_ascii_case(b"host:")
-}
-
-/// Ends a command with an error instead of running it.
-pub(crate) fn refuse(core: &mut Core, session: &mut Session, refusal: &Refusal) -> Flow {
-    let reply_start = session.out.reply.len();
-    write_refusal(core, session, refusal);
-    session.out.note_session_change();
-    finish(core, session, reply_start, 0)
-}
-
-/// Writes and counts the error for a refusal. An open transaction can no longer be executed.
-pub(crate) fn write_refusal(core: &mut Core, session: &mut Session, refusal: &Refusal) {
-    if let Some(transaction) = &mut session.transaction {
-        transaction.is_broken = true;
-    }
-    let text = refusal.text(core.compatibility());
-    core.process.stats_mut().count_error_for(session, &text);
-    session.out.reply.error(&text);
 }

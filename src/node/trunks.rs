@@ -7,10 +7,10 @@
 //! - `resolve`: gets end marks into the log, and reads receipts from it.
 //! - `silence`: detects a trunk that stays open but carries nothing.
 
+pub(crate) mod accept;
 pub(crate) mod follower;
 mod grants;
 pub(super) mod leader;
-pub(crate) mod resolve;
 pub(super) mod silence;
 
 use tokio::time::{Instant, Interval, MissedTickBehavior};

@@ -1,0 +1,67 @@
+//! Parks a command until what it needs from files is there. `files::inputs` does the reading.
+
+use std::rc::Rc;
+
+use crate::client::registry::Registered;
+use crate::client::requests::Wait;
+use crate::client::session::Session;
+use crate::node::admission::waiting;
+use crate::node::core::Core;
+use crate::node::exec::flow::Flow;
+use crate::node::exec::inspect;
+use crate::node::files::inputs::{AnySlot, Plan, release, start_fetch};
+
+/// Parks a command until its inputs are there, and then lets it go on with `run`.
+#[cold]
+pub(crate) fn fetch_then(
+    core: &mut Core,
+    session: &mut Session,
+    command: &Registered,
+    arguments: &[&[u8]],
+    run: fn(&mut Core, &mut Session, &Registered, &[&[u8]]) -> Flow,
+) -> Flow {
+    let Some(shared) = core.process.files().shared() else {
+        return run(core, session, command, arguments);
+    };
+    let id = session.id;
+    if !std::mem::replace(&mut session.requests.current_mut().has_fetched, true) {
+        release(core, id);
+    }
+    let missing = missing(core, session, command, arguments);
+    let flow = if missing.is_empty() {
+        run(core, session, command, arguments)
+    } else {
+        start_fetch(core, shared, id, missing);
+        // A new leader may take the command over, and the disk may never answer.
+        waiting::park(core, session, Wait::File)
+    };
+    // A suspended EXEC goes on later, and so does a CONFIG SET that waits for the leader.
+    let is_unfinished =
+        flow == Flow::Park || session.blocked.is_some() || session.requests.has_forwarded();
+    if !is_unfinished {
+        release(core, id);
+    }
+    flow
+}
+
+fn missing(
+    core: &Core,
+    session: &Session,
+    command: &Registered,
+    arguments: &[&[u8]],
+) -> Vec<Box<dyn AnySlot>> {
+    let files = core.process.files();
+    let mut plan = Plan {
+        core,
+        session,
+        config: None,
+        known: files.fetched.get(&session.id).map_or(&[], |it| &it.slots),
+        missing: Vec::new(),
+    };
+    let registry = Rc::clone(core.execution.registry());
+    inspect::any_about_to_run(&registry, session, command, arguments, |command, line| {
+        (files.declare)(&mut plan, command, line);
+        false
+    });
+    plan.missing
+}
