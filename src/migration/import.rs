@@ -32,6 +32,7 @@ mod files;
 mod identity;
 mod indexes;
 pub(crate) mod initial;
+pub(crate) mod item;
 mod ledgers;
 mod libraries;
 mod modules;

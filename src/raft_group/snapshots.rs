@@ -36,7 +36,7 @@ use crate::platform::thread;
 use crate::raft_group::RaftGroup;
 use crate::storage::history::{self, History};
 use crate::storage::snapshot::files::{self, Generation};
-use crate::storage::snapshot::writer::{Published, SaveError};
+use crate::storage::snapshot_writer::{Published, SaveError};
 use cancel::Cancellation;
 use capture::Capture;
 use disk_space::SizeSample;

@@ -24,10 +24,10 @@ use holdfast_resp::encode_command;
 use thiserror::Error;
 use tokio::sync::Notify;
 
-use super::peers;
 use crate::node::core::{Core, Shared};
 use crate::platform::allocator::Exemption;
 use crate::platform::clock;
+use crate::shards::members;
 pub(crate) use answer::Answer;
 use wire::{Destination, Greeting, Introduction, Purpose, Wire};
 
@@ -125,7 +125,7 @@ pub(crate) async fn call_command(
 ) -> Result<Answer, LinkError> {
     let to = destination(&shared.borrow(), shard);
     let to = to.ok_or_else(|| LinkError::Unreachable(format!("there is no shard {shard}")))?;
-    let addresses = |core: &Core| peers::addresses(core, shard);
+    let addresses = |core: &Core| members::addresses(core, shard);
     if addresses(&shared.borrow()).is_empty() {
         return Err(LinkError::Unreachable(NO_ADDRESS.to_owned()));
     }

@@ -20,6 +20,7 @@ use super::{ownerless, strangers};
 use crate::node::cluster::description::Description;
 use crate::node::cluster::topology::leader_id;
 use crate::node::core::Core;
+use crate::shards::peers::view;
 
 /// One member, for one client.
 #[derive(Debug)]
@@ -242,4 +243,20 @@ fn why_unserved(core: &Core, map: &SlotMap, slot: u16) -> Option<String> {
     let mut runs = ownerless::runs(&ownerless::known(core)).into_iter();
     let run = runs.find(|&(first, last)| (first..=last).contains(&slot));
     run.map(ownerless::describe)
+}
+
+/// The peer addresses of a shard, the likeliest leader first. Some may occur twice.
+pub(crate) fn addresses(core: &Core, shard: u32) -> Vec<String> {
+    let view = view(core, shard);
+    let map = core.group.keyspace().slots.as_ref();
+    let record = map.and_then(|map| map.shards.get(shard));
+    let reported = view.iter().flat_map(|view| &view.nodes);
+    let logged = record.iter().flat_map(|record| &record.nodes);
+    let mut nodes: Vec<_> = reported
+        .map(|node| (node.id, &node.peer_address))
+        .chain(logged.map(|node| (node.id, &node.peer_address)))
+        .collect();
+    let leader = view.and_then(|view| view.leader);
+    nodes.sort_by_key(|(id, _)| Some(*id) != leader);
+    nodes.into_iter().map(|(_, it)| it.clone()).collect()
 }

@@ -91,22 +91,6 @@ pub(crate) fn differing_count(core: &Core) -> usize {
     all.filter(|theirs| *theirs != digests.definitions).count()
 }
 
-/// The peer addresses of a shard, the likeliest leader first. Some may occur twice.
-pub(crate) fn addresses(core: &Core, shard: u32) -> Vec<String> {
-    let view = view(core, shard);
-    let map = core.group.keyspace().slots.as_ref();
-    let record = map.and_then(|map| map.shards.get(shard));
-    let reported = view.iter().flat_map(|view| &view.nodes);
-    let logged = record.iter().flat_map(|record| &record.nodes);
-    let mut nodes: Vec<_> = reported
-        .map(|node| (node.id, &node.peer_address))
-        .chain(logged.map(|node| (node.id, &node.peer_address)))
-        .collect();
-    let leader = view.and_then(|view| view.leader);
-    nodes.sort_by_key(|(id, _)| Some(*id) != leader);
-    nodes.into_iter().map(|(_, it)| it.clone()).collect()
-}
-
 /// Keeps one polling task running for each other shard, until the process exits.
 pub(crate) async fn run(shared: Shared) {
     let mut tasks: BTreeMap<Destination, JoinHandle<()>> = BTreeMap::new();

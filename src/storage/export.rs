@@ -3,7 +3,6 @@
 
 pub(crate) mod back_lengths;
 pub(crate) mod convert;
-pub(crate) mod losses;
 pub(crate) mod secrets;
 
 use std::io;
@@ -11,8 +10,8 @@ use std::path::{Path, PathBuf};
 
 use thiserror::Error;
 
+use crate::storage::losses::Losses;
 use crate::storage::snapshot::InstallError;
-use losses::Losses;
 
 /// A finished export.
 #[derive(Clone, Debug, PartialEq, Eq)]

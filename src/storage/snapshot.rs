@@ -26,7 +26,6 @@ pub(crate) mod image;
 pub(crate) mod position;
 pub(crate) mod reader;
 mod sections;
-pub(crate) mod writer;
 
 use std::io::{self, Read, Write};
 

@@ -14,7 +14,6 @@ mod history;
 use std::sync::Arc;
 
 use holdfast_engine::users::UserStore;
-use serde::{Deserialize, Serialize};
 use tracing::{info, warn};
 
 use self::history::{History, known_digest};
@@ -24,6 +23,7 @@ use super::older_words::is_older_form;
 use super::rule::PasswordHash;
 use super::shared_password::{is_shared, rules_for};
 use super::users::RulesByUser;
+use crate::client::acl::users::UserChanges;
 use crate::client::registry::Registry;
 
 /// A node logs the digests of this many definitions, so that they fit among those that the log keeps.
@@ -95,28 +95,6 @@ const OPENS_CLUSTER: &str =
     "a new node may not leave the cluster's default user without a password";
 const REMOVED_EARLIER: &str =
     "the last `user` line may have been removed under release 0.7.0, which kept its users";
-
-/// What the leader has to log, in this order.
-#[derive(Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct UserChanges {
-    /// Names with their new rules, or with `None` for a removal.
-    pub(crate) users: Vec<(Vec<u8>, Option<Vec<u8>>)>,
-    pub(crate) digests: Vec<String>,
-}
-
-impl UserChanges {
-    pub(crate) fn is_empty(&self) -> bool {
-        self.users.is_empty() && self.digests.is_empty()
-    }
-
-    pub(super) fn note(&mut self, digests: impl IntoIterator<Item = String>, store: &UserStore) {
-        for digest in digests {
-            if !store.has_seeded(digest.as_bytes()) && !self.digests.contains(&digest) {
-                self.digests.push(digest);
-            }
-        }
-    }
-}
 
 impl Edits {
     /// The edits of a start.

@@ -18,9 +18,9 @@ use serde::{Deserialize, Serialize};
 pub(crate) use self::decision::Group;
 use self::decision::{Configured, Decision, Facts, Logged, OptionState, Previous, decide};
 use super::DEFAULT_USER;
-use super::edits::UserChanges;
 use super::permissions::Permissions;
 use super::rule::{PasswordHash, digest_of};
+use crate::client::acl::users::UserChanges;
 
 const PREFIX: &str = "on resetpass #";
 /// Releases up to 0.7.0 write `~*` for `allkeys`, and read both.

@@ -10,6 +10,7 @@ use holdfast_config::{ChannelDefault, Config};
 use holdfast_engine::Keyspace;
 use holdfast_engine::keyspace::DatabaseIndex;
 use holdfast_engine::users::UserStore;
+use serde::{Deserialize, Serialize};
 use tracing::error;
 
 use super::check::Denied;
@@ -337,6 +338,28 @@ pub(crate) fn must_close(
             .patterns
             .iter()
             .any(|pattern| !permissions.allows_channel_pattern(pattern))
+}
+
+/// What the leader has to log, in this order.
+#[derive(Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct UserChanges {
+    /// Names with their new rules, or with `None` for a removal.
+    pub(crate) users: Vec<(Vec<u8>, Option<Vec<u8>>)>,
+    pub(crate) digests: Vec<String>,
+}
+
+impl UserChanges {
+    pub(crate) fn is_empty(&self) -> bool {
+        self.users.is_empty() && self.digests.is_empty()
+    }
+
+    pub(super) fn note(&mut self, digests: impl IntoIterator<Item = String>, store: &UserStore) {
+        for digest in digests {
+            if !store.has_seeded(digest.as_bytes()) && !self.digests.contains(&digest) {
+                self.digests.push(digest);
+            }
+        }
+    }
 }
 
 #[cfg(test)]

@@ -22,7 +22,7 @@ use super::questions::{Questions, ReadGrant, UserAnswer};
 use super::read_lease::{LeaseGrant, Notice, ReadLease};
 use super::receipt::{Receipt, Undelivered};
 use super::survey::{Found, Survey};
-use crate::client::acl::edits::UserChanges;
+use crate::client::acl::users::UserChanges;
 
 /// How often each end of a trunk sends a keep-alive.
 pub(crate) const KEEP_ALIVE_INTERVAL: Duration = Duration::from_millis(100);

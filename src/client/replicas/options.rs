@@ -4,7 +4,7 @@ use holdfast_config::{ExportTarget, ReplicaFormat};
 use holdfast_engine::{CommandError, number};
 use holdfast_formats::BackLength;
 
-use crate::storage::export::losses::{MissingModules, file_version};
+use crate::storage::losses::{MissingModules, file_version};
 
 /// The capability with which Holdfast identifies itself to its primary.
 pub(crate) const NATIVE_CAPABILITY: &str = "holdfast";

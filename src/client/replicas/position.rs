@@ -7,7 +7,7 @@
 use holdfast_config::ExportTarget;
 pub(crate) use holdfast_engine::copies::Position;
 
-use crate::storage::export::losses::MissingModules;
+use crate::storage::losses::MissingModules;
 
 /// The start of such an id. The index of the format in [`FORMATS`] follows, or `f`.
 const PREFIX: &str = "f01dfa57";

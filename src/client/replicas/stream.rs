@@ -12,7 +12,7 @@ use super::encode::{encode_unit, select};
 use super::options::StreamFormat;
 use super::translate::translate;
 use crate::client::types::SessionId;
-use crate::storage::export::losses::Losses;
+use crate::storage::losses::Losses;
 
 /// The position and the readers of one stream.
 #[derive(Debug)]

@@ -12,7 +12,7 @@ use holdfast_formats::BackLength;
 use holdfast_formats::rdb::{self, Compression, DumpWriter};
 
 use super::options::StreamFormat;
-use crate::storage::export::losses::{MissingModules, keeps};
+use crate::storage::losses::{MissingModules, keeps};
 
 /// The effects of one command, transaction or script, for one target.
 #[derive(Debug, Default)]

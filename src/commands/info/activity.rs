@@ -13,7 +13,7 @@ use crate::platform::process_info;
 use crate::raft_group::RaftGroup;
 use crate::raft_group::loading;
 use crate::raft_group::snapshots::{self, Purpose};
-use crate::storage::export::losses::Losses;
+use crate::storage::losses::Losses;
 
 /// `# Persistence`. Every write is synced to the Raft log, whatever `appendonly` says. Programs
 /// judge durability by the AOF fields, so those describe the log.

@@ -19,8 +19,10 @@ use holdfast_formats::rdb::{self, Part};
 use holdfast_lua::Limits;
 
 use super::commands::{self, Replayer};
-use super::source::{self, Batch, Item, LargeKey, SourceError};
+use super::source;
+use super::source::{Batch, LargeKey, SourceError};
 use super::{ImportError, in_background, scripts};
+use crate::migration::import::item::Item;
 use crate::node::core::{Core, Shared};
 use crate::node::exec::scripts::sandbox_limits;
 

@@ -18,7 +18,8 @@ use tracing::{info, warn};
 use super::commands::{self, Replayer};
 use super::coverage::warn_of_missing;
 use super::indexes::mirror::IndexMirror;
-use super::source::{self, Batch, Item, SourceError};
+use super::source;
+use super::source::{Batch, SourceError};
 use super::state::restore_users;
 use super::upload::Uploader;
 use super::{
@@ -26,6 +27,7 @@ use super::{
     wait_until,
 };
 use crate::client::refusal::OUT_OF_PROCESS_MEMORY;
+use crate::migration::import::item::Item;
 use crate::migration::state::queue::Counts;
 use crate::node::core::{Core, Shared};
 use crate::node::effects::completion;

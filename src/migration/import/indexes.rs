@@ -13,8 +13,8 @@ use holdfast_engine::control::INDEX;
 use holdfast_engine::search::{DATABASE, Definition};
 
 use super::modules::{ModulePolicy, Omissions};
-use super::source::Item;
 use super::{ImportError, commands};
+use crate::migration::import::item::Item;
 
 const SYNONYMS: &str = "synonyms are not supported";
 

@@ -6,8 +6,10 @@ use holdfast_engine::keyspace::DatabaseIndex;
 use holdfast_engine::ledger::{guard, owner_of};
 
 use super::execute::failed;
-use super::source::{self, Batch, Item};
+use super::source;
+use super::source::Batch;
 use super::{ImportError, in_background};
+use crate::migration::import::item::Item;
 use crate::node::core::{Core, Shared};
 use crate::node::exec::ledgers;
 

@@ -17,7 +17,6 @@ use std::sync::{Arc, OnceLock};
 
 use holdfast_engine::changes::Rules;
 use holdfast_engine::clock::ClockRecord;
-use holdfast_engine::digest::Digest;
 use holdfast_engine::origin::Origin;
 use holdfast_engine::pieces::{Step, Upload};
 use holdfast_engine::slots::{SlotMap, SlotMode};
@@ -36,6 +35,7 @@ use super::coverage::DumpCoverage;
 use super::files::{self, files_of};
 use super::modules::{ModulePolicy, Omissions, Unsupported};
 use super::{data_directory, shards};
+use crate::migration::import::item::Item;
 use crate::migration::state::primary_link::Slots;
 use crate::migration::state::queue::Counts;
 use crate::node::core::Core;
@@ -139,41 +139,6 @@ pub(super) enum Batch {
     Piece(Upload, Step, Vec<u8>),
     /// Follows its last piece.
     End(Box<LargeKey>),
-}
-
-/// Something to execute.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Item {
-    /// A function library.
-    Library(Vec<u8>),
-    /// A loaded script.
-    Script(Vec<u8>),
-    /// A key from RDB data.
-    Key {
-        /// Its database.
-        database: u32,
-        /// Its name.
-        key: Vec<u8>,
-        /// Its value in the format of DUMP.
-        payload: Vec<u8>,
-        /// When it expires.
-        expires_at_ms: Option<i64>,
-        /// When its first field expires.
-        field_expires_at_ms: Option<i64>,
-        /// Its LRU idle time, if the file has one.
-        idle_seconds: Option<u64>,
-        /// Its LFU counter, if the file has one.
-        frequency: Option<u8>,
-        /// Its digest.
-        digest: Digest,
-    },
-    /// A command of an append-only file.
-    Command {
-        /// The database in which it runs.
-        database: u32,
-        /// Its name and arguments.
-        arguments: Vec<Vec<u8>>,
-    },
 }
 
 /// Why the files cannot be read.

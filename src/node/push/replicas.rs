@@ -26,8 +26,8 @@ use crate::node::core::{Core, Shared};
 use crate::node::files;
 use crate::platform::file_thread::Owned;
 use crate::raft_group::clock;
-use crate::storage::export::losses::Losses;
 use crate::storage::export::{back_lengths, convert, secrets};
+use crate::storage::losses::Losses;
 
 /// A snapshot file is read and sent in chunks of this size.
 const FILE_CHUNK_BYTES: usize = 256 * 1024;

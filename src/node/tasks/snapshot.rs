@@ -20,7 +20,7 @@ use crate::raft_group::replication::Phase;
 use crate::raft_group::snapshots::capture::{self, Step};
 use crate::raft_group::snapshots::disk_space::{self, DataSize};
 use crate::raft_group::snapshots::{self, AfterSave, triggers};
-use crate::storage::snapshot::writer::{Published, SaveError};
+use crate::storage::snapshot_writer::{Published, SaveError};
 
 /// How long the capture pauses for the writer thread or for a commit.
 const PAUSE: Duration = Duration::from_millis(1);

@@ -26,7 +26,8 @@ use crate::platform::{clock, simulation, thread};
 use crate::raft_group::RaftGroup;
 use crate::storage::history::History;
 use crate::storage::snapshot::aux_fields::AuxFields;
-use crate::storage::snapshot::writer::{self, Job, Message, Progress, SaveError};
+use crate::storage::snapshot_writer;
+use crate::storage::snapshot_writer::{Job, Message, Progress, SaveError};
 
 /// How long one step captures keys before clients are served again.
 const STEP_TIME_MAX: Duration = Duration::from_micros(100);
@@ -174,7 +175,7 @@ fn start_writer(group: &RaftGroup, job: Job, messages: Receiver<Message>) -> io:
     thread::spawn("snapshot", move || {
         history.iter().for_each(History::make_room);
         anchor.iter().for_each(Anchor::stop_if_replaced);
-        let result = writer::run(&job, &messages);
+        let result = snapshot_writer::run(&job, &messages);
         if result.as_ref().is_err_and(SaveError::is_disk_full) {
             // Some file systems report a full disk only at a sync.
             if let Some(history) = &history {

@@ -21,8 +21,9 @@ use crate::raft_group::{RaftGroup, loading};
 use crate::storage::identity::Owner;
 use crate::storage::snapshot::aux_fields::AuxFields;
 use crate::storage::snapshot::position::Summary;
-use crate::storage::snapshot::writer::{self, Job, Message, Progress, Published};
 use crate::storage::snapshot::{files, reader};
+use crate::storage::snapshot_writer;
+use crate::storage::snapshot_writer::{Job, Message, Progress, Published};
 
 const LOG_ID: [u8; 16] = [7; 16];
 const OWNER: Owner = Owner {
@@ -154,7 +155,7 @@ impl Node {
             .expect("a capture is in progress");
         let keys_count = end.keys_count as u64;
         send(Message::End { keys_count });
-        writer::run(&job, &receiver).expect("a good disk")
+        snapshot_writer::run(&job, &receiver).expect("a good disk")
     }
 
     /// Executes writes that never commit, and rolls them back.
@@ -304,7 +305,7 @@ fn an_aborted_writer_leaves_no_files() {
             messages.send(Message::Keys(keys)).expect("received");
         }
         drop(messages);
-        writer::run(&job, &receiver).expect_err("the snapshot was aborted");
+        snapshot_writer::run(&job, &receiver).expect_err("the snapshot was aborted");
         let left: Vec<_> = files::list(node.dir()).expect("a directory");
         assert_eq!(left, []);
         assert!(!files::temporary(node.dir()).exists());
@@ -316,7 +317,10 @@ fn an_aborted_writer_leaves_no_files() {
     messages.send(Message::Begin(position)).expect("received");
     let end = Message::End { keys_count: 1 };
     messages.send(end).expect("received");
-    let error = writer::run(&job, &receiver).expect_err("a key is missing");
-    assert!(matches!(error, writer::SaveError::Missed(1)), "{error}");
+    let error = snapshot_writer::run(&job, &receiver).expect_err("a key is missing");
+    assert!(
+        matches!(error, snapshot_writer::SaveError::Missed(1)),
+        "{error}"
+    );
     assert_eq!(files::list(node.dir()).expect("a directory"), []);
 }

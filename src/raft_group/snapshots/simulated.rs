@@ -6,7 +6,8 @@ use std::time::Duration;
 
 use tokio::sync::mpsc::UnboundedSender;
 
-use crate::storage::snapshot::writer::{self, Job, Message, Published, SaveError};
+use crate::storage::snapshot_writer;
+use crate::storage::snapshot_writer::{Job, Message, Published, SaveError};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(1);
 
@@ -25,5 +26,5 @@ pub(super) async fn write(
         }
     }
     drop(collector);
-    drop(results.send(writer::run(&job, &collected)));
+    drop(results.send(snapshot_writer::run(&job, &collected)));
 }

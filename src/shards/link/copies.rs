@@ -8,7 +8,7 @@ use holdfast_raft::{PeerCheck, Presence};
 
 use crate::node::core::{Core, Shared};
 use crate::shards;
-use crate::shards::{claims, peers};
+use crate::shards::{claims, members};
 
 /// What the peer's list is checked against.
 enum Test {
@@ -53,7 +53,7 @@ fn choose_test(core: &Core, shard: u32, peer: &Presence, mates: &[u128]) -> Test
     let Some(map) = map else {
         return Test::None;
     };
-    let known = peers::addresses(core, shard);
+    let known = members::addresses(core, shard);
     let record = map.shards.get(shard);
     if peer.lists_any(&known) {
         Test::None

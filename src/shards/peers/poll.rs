@@ -13,7 +13,7 @@ use crate::platform::clock;
 use crate::shards::link::copies::has_directory;
 use crate::shards::link::wire::{Destination, Greeting, Introduction, Purpose, Wire};
 use crate::shards::link::{Answer, COPY, STRANGER};
-use crate::shards::strangers;
+use crate::shards::{members, strangers};
 
 /// One in this many polls also asks for the nodes.
 const NODES_EVERY: usize = 5;
@@ -28,7 +28,7 @@ pub(super) async fn run(shared: Shared, to: Destination) {
     // The addresses that have not led since the last round.
     let (mut tried, mut failure) = (Vec::new(), String::new());
     loop {
-        let addresses = super::addresses(&shared.borrow(), to.shard);
+        let addresses = members::addresses(&shared.borrow(), to.shard);
         if addresses.iter().all(|address| tried.contains(address)) {
             tried.clear();
         }

@@ -24,9 +24,9 @@ use holdfast_formats::rdb::{
 };
 use holdfast_wal::durable::{self, Staged, directory_of, sync_directory};
 
-use super::losses::{Losses, MissingModules, file_version, keeps, stream_layout_max};
 use super::{ExportError, Exported};
 use crate::platform::allocator;
+use crate::storage::losses::{Losses, MissingModules, file_version, keeps, stream_layout_max};
 use crate::storage::snapshot::decoder::{Decoder, key_digest, no_value};
 use crate::storage::snapshot::{InstallError, write_head};
 

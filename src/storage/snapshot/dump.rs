@@ -71,7 +71,7 @@ pub(crate) fn settle_at_start(dir: &Path, name: &str) -> io::Result<()> {
 ///
 /// # Errors
 /// An I/O error.
-pub(super) fn make_way(dir: &Path, name: &str) -> io::Result<()> {
+pub(crate) fn make_way(dir: &Path, name: &str) -> io::Result<()> {
     if author(dir, name) == Some(Author::Operator) {
         set_aside(dir, name)?;
     }
@@ -88,7 +88,7 @@ pub(super) fn make_way(dir: &Path, name: &str) -> io::Result<()> {
 ///
 /// # Errors
 /// An I/O error.
-pub(super) fn publish(dir: &Path, name: &str) -> io::Result<()> {
+pub(crate) fn publish(dir: &Path, name: &str) -> io::Result<()> {
     fs::rename(files::staged_dump(dir), dir.join(name))?;
     sync_directory(dir)?;
     note(dir, name);

@@ -49,7 +49,7 @@ pub(crate) fn temporary(dir: &Path) -> PathBuf {
 }
 
 /// The file that becomes the dump.
-pub(super) fn staged_dump(dir: &Path) -> PathBuf {
+pub(crate) fn staged_dump(dir: &Path) -> PathBuf {
     dir.join(LINK)
 }
 
@@ -122,7 +122,7 @@ pub(crate) fn remove_temporaries(dir: &Path) -> io::Result<()> {
     Ok(())
 }
 
-pub(super) fn remove_if_exists(path: &Path) -> io::Result<()> {
+pub(crate) fn remove_if_exists(path: &Path) -> io::Result<()> {
     match fs::remove_file(path) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
         _ => Ok(()),

@@ -46,7 +46,7 @@ use crate::node::files;
 use crate::node::files::import_options::Present;
 use crate::platform::file_thread::Owned;
 use crate::raft_group::RaftGroup;
-use crate::storage::export::losses::MissingModules;
+use crate::storage::losses::MissingModules;
 use crate::storage::marker::Marker;
 use crate::storage::snapshot::files::PRIMARY_IMAGE;
 

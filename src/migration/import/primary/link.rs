@@ -24,7 +24,7 @@ use crate::client::replicas::position::Position;
 use crate::migration::import::coverage::{Coverage, UNKNOWN};
 use crate::migration::import::{POLL_INTERVAL, REPORT_INTERVAL};
 use crate::platform::file_thread::{FileThread, Owned};
-use crate::storage::export::losses::MissingModules;
+use crate::storage::losses::MissingModules;
 use crate::storage::snapshot::files::PRIMARY_IMAGE_PREFIX;
 
 /// How often the offset is acknowledged. This also serves as a heartbeat.

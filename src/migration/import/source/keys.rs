@@ -15,7 +15,8 @@ use holdfast_files::Opened;
 use holdfast_formats::parse_i64;
 use holdfast_formats::rdb::{Compression, Content, DumpWriter, KeyRecord, RdbReader, Refused};
 
-use super::{Batch, Item, Reader, SourceError, format_error};
+use super::{Batch, Reader, SourceError, format_error};
+use crate::migration::import::item::Item;
 use crate::migration::import::modules::{KEY_METADATA, ModuleFilter, ModulePolicy};
 use crate::migration::import::shards;
 use crate::platform::random;

@@ -19,9 +19,10 @@ use holdfast_formats::rdb::{ModuleAux, RdbReader, Record};
 use tracing::warn;
 
 use super::keys::OpenKey;
-use super::{Batch, Item, Reader, SourceError, format_error};
+use super::{Batch, Reader, SourceError, format_error};
 use crate::migration::import::indexes;
 use crate::migration::import::indexes::saved::SavedIndex;
+use crate::migration::import::item::Item;
 
 /// After a key, KeyDB writes these two fields for each of its members that has a TTL.
 const KEYDB_MEMBER: &[u8] = b"keydb-subexpire-key";

@@ -16,9 +16,10 @@ use super::{
     sync_users,
 };
 use crate::client::acl::configured::{ConfiguredUsers, Reading};
-use crate::client::acl::edits::{Edits, Standing, UserChanges};
+use crate::client::acl::edits::{Edits, Standing};
 use crate::client::acl::rule::digest_of;
 use crate::client::acl::shared_password::{Group, SharedPassword, option_of};
+use crate::client::acl::users::UserChanges;
 use crate::client::forwarding::trunk::Message;
 use crate::node::access::users;
 use crate::node::cluster::questions;

@@ -37,10 +37,10 @@ use crate::shards;
 use crate::shards::link::copies::has_directory;
 use crate::shards::link::wire::{Destination, Wire};
 use crate::shards::link::{Answer, LinkError};
-use crate::shards::peers;
 use crate::shards::peers::maps;
 use crate::shards::{background, strangers};
 use crate::shards::{link, plans};
+use crate::shards::{members, peers};
 
 pub(super) const ADD: Command<ServerHandler> = command("add", add)
     .arity(AtLeast(3))
@@ -218,7 +218,7 @@ async fn record_move(
     peer: &Presence,
 ) -> Result<(), String> {
     let failed = |error: LinkError| error.to_string();
-    let known = peers::addresses(&shared.borrow(), shard);
+    let known = members::addresses(&shared.borrow(), shard);
     let check = shared.borrow().group.raft().peer_check();
     let Some(check) = check.filter(|_| !peer.lists_any(&known)) else {
         return Ok(());
@@ -239,7 +239,7 @@ async fn record_move(
         check_is_gone(shared, &theirs, map.shard, &check.presence()).await?;
     }
     maps::merge_answer(shared, &answer).map_err(failed)?;
-    match peer.lists_any(&peers::addresses(&shared.borrow(), shard)) {
+    match peer.lists_any(&members::addresses(&shared.borrow(), shard)) {
         true => Ok(()),
         false => Err(format!(
             "it is shard {shard}, and has not logged its new addresses yet; repeat this command"

@@ -22,13 +22,15 @@ use holdfast_wal::{durable, uncached};
 use thiserror::Error;
 use tracing::{info, warn};
 
-use super::aux_fields::AuxFields;
-use super::files::{self, Generation};
-use super::position::{LogPosition, Summary};
-use super::{InstallError, dump, reader};
 use crate::platform::allocator::{self, Exemption};
-use crate::storage::export::losses::Losses;
 use crate::storage::history::History;
+use crate::storage::losses::Losses;
+use crate::storage::snapshot;
+use crate::storage::snapshot::aux_fields::AuxFields;
+use crate::storage::snapshot::files;
+use crate::storage::snapshot::files::Generation;
+use crate::storage::snapshot::position::{LogPosition, Summary};
+use crate::storage::snapshot::{InstallError, dump, reader};
 
 /// The disk space that a copy of a snapshot leaves to the log.
 const DUMP_LEAVES_FREE_BYTES: u64 = 256 << 20;
@@ -158,7 +160,7 @@ fn is_disk_full(error: &io::Error) -> bool {
 /// # Errors
 /// See [`SaveError`]. The partial file is removed.
 pub(crate) fn run(job: &Job, messages: &Receiver<Message>) -> Result<Published, SaveError> {
-    super::lower_priority();
+    snapshot::lower_priority();
     let result = write_and_publish(job, messages).map_err(|error| match error {
         SaveError::Io { .. } if job.progress.is_cancelled() => SaveError::GivenUp,
         error => error,
@@ -318,7 +320,7 @@ struct Encoder<'j> {
 impl<'j> Encoder<'j> {
     fn begin(job: &'j Job, position: &LogPosition, throttled: ThrottledFile) -> io::Result<Self> {
         let mut writer = RdbWriter::with_block_marks(throttled, job.compression)?;
-        super::write_head(&mut writer, false)?;
+        snapshot::write_head(&mut writer, false)?;
         position.write(job.aux.format_level, &mut writer)?;
         job.aux.write(&mut writer)?;
         Ok(Self {
