@@ -1,5 +1,5 @@
 //! The Holdfast server. `docs/internals/architecture.md` follows a write through it; in the code,
-//! start at `dispatch` in `node/exec/dispatch.rs`.
+//! start at `dispatch` in `node/routing/dispatch.rs`.
 //!
 //! Each module may use only those above it in this table, and `cargo xtask verify` checks that.
 //!
@@ -33,8 +33,12 @@
 pub mod client;
 pub mod commands;
 mod migration;
+mod monitoring;
 pub mod node;
 pub mod platform;
 pub mod raft_group;
+mod repair;
+mod sentinel;
 pub mod server;
+mod shards;
 pub mod storage;

@@ -16,7 +16,6 @@ use holdfast_engine::command::{Argument, Command, Databases, Flags, Group, Needs
 use holdfast_engine::{Args, CommandError};
 use tracing::warn;
 
-use super::{ANYTIME, ServerHandler, no_subcommand, write_help};
 use crate::client::acl::configured::ConfiguredUsers;
 use crate::client::acl::edits::Edits;
 use crate::client::acl::permissions::{Permissions, merge_selectors};
@@ -25,8 +24,11 @@ use crate::client::acl::{DEFAULT_USER, configured};
 use crate::client::session::Session;
 use crate::node::access::users;
 use crate::node::core::Core;
+use crate::node::exec::file_writes;
+use crate::node::files;
 use crate::node::files::inputs::{self, Contents};
-use crate::node::files::{self, outputs};
+use crate::node::handlers::ServerHandler;
+use crate::node::handlers::{ANYTIME, no_subcommand, write_help};
 use crate::storage::users_file;
 
 /// The commands of this module.
@@ -231,7 +233,7 @@ fn save(core: &mut Core, session: &mut Session, _args: &mut Args<'_>) -> Result<
         save_reading();
         Ok(())
     };
-    outputs::write(core, session, "acl|save", write, |_, written| {
+    file_writes::write(core, session, "acl|save", write, |_, written| {
         written.map_err(|_| CommandError::AclNotSaved)
     })
 }

@@ -7,9 +7,9 @@ use crate::client::registry::{Found, Registered};
 use crate::migration::import::primary::{self, promotion, replica_data};
 use crate::node::access::users::marker;
 use crate::node::files::inputs::{Contents, Plan};
-use crate::node::jobs::queue::Location;
+use crate::node::files::paths::Location;
 use crate::node::settings::{self, change};
-use crate::node::sharding::plans;
+use crate::shards::plans;
 
 /// Adds the inputs of a command line.
 pub(crate) fn declare(plan: &mut Plan<'_>, command: &Registered, line: &[&[u8]]) {

@@ -5,40 +5,33 @@ pub(crate) mod acl;
 mod atomic;
 mod changes;
 pub(crate) mod client;
-mod cluster;
 pub(crate) mod command;
 pub(crate) mod config;
 pub(crate) mod connection;
 pub(crate) mod debug;
 pub(crate) mod file_inputs;
 mod functions;
-pub(crate) mod holdfast;
 mod hotkeys;
 pub(crate) mod info;
 pub(crate) mod latency;
 pub(crate) mod memory;
-pub(crate) mod migrate;
 mod once;
 mod persistence;
 pub(crate) mod pubsub;
 mod raft;
-pub(crate) mod replica;
 mod scripting;
-pub(crate) mod sentinel;
 pub(crate) mod server;
-mod shard;
 mod slowlog;
 mod transactions;
 
-pub use crate::node::core::execution::ServerHandler;
+use crate::migration::commands::{holdfast, migrate, replica};
+use crate::node::handlers::ServerHandler;
+use crate::sentinel::commands;
+use crate::shards::commands::{cluster, shard};
 
-use holdfast_engine::command::{Command, Flags};
-use holdfast_engine::{Args, CommandError};
-use holdfast_resp::Reply;
+use holdfast_engine::command::Command;
 
 use crate::client::registry::Registry;
-use crate::client::session::Session;
-use crate::node::core::Core;
 
 /// Every command of the server, by family.
 pub const FAMILIES: &[&[Command<ServerHandler>]] = &[
@@ -59,7 +52,7 @@ pub const FAMILIES: &[&[Command<ServerHandler>]] = &[
     scripting::COMMANDS,
     functions::COMMANDS,
     holdfast::COMMANDS,
-    sentinel::COMMANDS,
+    commands::COMMANDS,
     slowlog::COMMANDS,
     hotkeys::COMMANDS,
     server::COMMANDS,
@@ -70,36 +63,6 @@ pub const FAMILIES: &[&[Command<ServerHandler>]] = &[
     cluster::COMMANDS,
     shard::COMMANDS,
 ];
-
-/// The flags of most server commands: not allowed in scripts, but allowed at any time on any node.
-const ANYTIME: Flags = Flags::NO_SCRIPT
-    .with(Flags::LOADING)
-    .with(Flags::STALE)
-    .with(Flags::LOCAL);
-
-/// Writes the reply of a HELP subcommand: a heading, the lines, and HELP itself.
-fn write_help(session: &mut Session, container: &str, lines: &[&str]) {
-    write_help_to(&mut session.out.reply, container, lines);
-}
-
-/// Like [`write_help`], for a client without a session.
-fn write_help_to(reply: &mut Reply, container: &str, lines: &[&str]) {
-    reply.array(lines.len() + 3);
-    reply.simple(format!(
-        "{container} <subcommand> [<arg> [value] [opt] ...]. Subcommands are:"
-    ));
-    for line in lines {
-        reply.simple(line);
-    }
-    reply.simple("HELP");
-    reply.simple("    Prints this help.");
-}
-
-/// The handler of a container command. It never runs, because the arity check rejects a call
-/// without a subcommand.
-fn no_subcommand(_: &mut Core, _: &mut Session, _: &mut Args<'_>) -> Result<(), CommandError> {
-    Err(CommandError::Syntax)
-}
 
 impl Registry {
     /// Creates a registry of all engine and server commands.

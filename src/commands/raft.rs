@@ -13,20 +13,23 @@ use sha2::{Digest as _, Sha256};
 
 use super::info::leader_counts::LeaderCounts;
 use super::info::replication::phase_name;
-use super::{ANYTIME, ServerHandler, no_subcommand, write_help};
 use crate::client::refusal::NO_LEADER;
 use crate::client::registry::Found;
 use crate::client::session::Session;
 use crate::node::admission;
-use crate::node::cluster::{probes, repair};
+use crate::node::cluster::{probes, topology};
 use crate::node::core::Core;
 use crate::node::exec::blocking;
 use crate::node::exec::scripts::kept;
 use crate::node::files;
+use crate::node::handlers::ServerHandler;
+use crate::node::handlers::{ANYTIME, no_subcommand, write_help};
 use crate::node::routing::resume;
-use crate::node::sharding::{self, background, link, members};
 use crate::raft_group::leadership::{self, TransferRequest};
 use crate::raft_group::{format_level, peer_options};
+use crate::repair;
+use crate::shards;
+use crate::shards::{background, link};
 
 /// The commands of this module.
 pub(crate) const COMMANDS: &[Command<ServerHandler>] = &[RAFT];
@@ -518,7 +521,7 @@ fn update_session(
 fn leader(core: &mut Core, session: &mut Session, _: &mut Args<'_>) -> Result<(), CommandError> {
     let run_id = match core.group.may_serve() {
         true => Some(core.process.run_id()),
-        false => members::leader_id(core)
+        false => topology::leader_id(core)
             .and_then(|id| core.process.topology().probes.description(id))
             .map(|it| it.run_id.as_str()),
     };
@@ -527,7 +530,7 @@ fn leader(core: &mut Core, session: &mut Session, _: &mut Args<'_>) -> Result<()
         reply.error(NO_LEADER);
         return Ok(());
     };
-    let group_id = sharding::group_id(&core.group);
+    let group_id = shards::group_id(&core.group);
     reply.array(2);
     for id in [&format!("{group_id:032x}"), run_id] {
         reply.bulk(format!("{:x}", Sha256::digest(id)).as_bytes());

@@ -8,13 +8,14 @@ use holdfast_engine::scripts::ScriptSha;
 use holdfast_engine::{Args, CommandError, number};
 use holdfast_lua::{Job, Kind, Vm};
 
-use super::{ServerHandler, no_subcommand, write_help};
 use crate::client::session::Session;
 use crate::node::core::Core;
-use crate::node::exec::internal;
+use crate::node::effects::internal;
+use crate::node::exec::scripts::busy;
 use crate::node::exec::scripts::run::{self, ScriptFlags, Start};
 use crate::node::exec::scripts::{kept, sandbox_limits};
-use crate::node::routing::busy;
+use crate::node::handlers::ServerHandler;
+use crate::node::handlers::{no_subcommand, write_help};
 
 /// The scripting commands.
 pub(crate) const COMMANDS: &[Command<ServerHandler>] =

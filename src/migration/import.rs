@@ -32,6 +32,7 @@ mod files;
 mod identity;
 mod indexes;
 pub(crate) mod initial;
+pub(crate) mod item;
 mod ledgers;
 mod libraries;
 mod modules;
@@ -62,9 +63,12 @@ use holdfast_engine::state::Route;
 use thiserror::Error;
 use tracing::{error, info};
 
+use crate::migration;
+use crate::migration::state::queue::Counts;
 use crate::node::core::{Core, Shared};
-use crate::node::exec::{completion, internal};
-use crate::node::jobs::queue::{Counts, Present};
+use crate::node::effects::completion;
+use crate::node::effects::internal;
+use crate::node::files::import_options::Present;
 use crate::platform::allocator;
 use crate::raft_group::snapshots::{self, Purpose};
 use crate::storage::marker::{Marker, Markers};
@@ -259,7 +263,7 @@ async fn import_all(shared: &Shared, path: &Path, markers: Markers) -> Result<Co
     identity::to_adopt(shared, input.path()).await?;
     let (tally, counts) = load_and_verify(shared, input.path(), Present::Absent).await?;
     state::finish(&mut shared.borrow_mut(), &tally.state, Route::Recovery)?;
-    crate::node::jobs::source::online::end(&mut shared.borrow_mut());
+    migration::state::source::online::end(&mut shared.borrow_mut());
     completion::propagate(&mut shared.borrow_mut());
     wait_until(shared, |core| {
         core.group.replication().uncommitted_bytes() == 0

@@ -3,9 +3,6 @@
 //! Each part keeps its fields private, so only its own methods change it. Most functions of the node
 //! take the whole `Core`, and call those methods. The methods here answer questions that span parts.
 
-pub(crate) mod execution;
-pub(crate) mod process;
-
 use std::cell::RefCell;
 use std::rc::Rc;
 
@@ -15,13 +12,13 @@ use holdfast_engine::options::Compatibility;
 use crate::client::Clients;
 use crate::client::acl::users::Users;
 use crate::client::session::Session;
-use crate::node::core::execution::Execution;
-use crate::node::core::process::Process;
-use crate::node::jobs::RunningJobs;
-use crate::node::jobs::primary_link::LinkState;
-use crate::node::sharding::Sharding;
+use crate::migration::state::RunningJobs;
+use crate::migration::state::primary_link::LinkState;
+use crate::node::exec::state::Execution;
+use crate::node::process::Process;
 use crate::raft_group::RaftGroup;
 use crate::raft_group::role::Space;
+use crate::shards::Sharding;
 
 /// The core as the tasks of the command thread share it. No borrow is held across an `await`.
 pub(crate) type Shared = Rc<RefCell<Core>>;

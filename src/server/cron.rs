@@ -3,26 +3,34 @@
 use std::time::{Duration, Instant};
 
 use crate::client::audit::failures;
+use crate::migration::state::{source, uploads};
+use crate::monitoring::catalog::Warnings;
+use crate::monitoring::ledgers;
 use crate::node::access::users;
-use crate::node::admission::{log_space, pause};
-use crate::node::cluster::repair;
 use crate::node::connection::idle;
 use crate::node::core::{Core, Shared};
-use crate::node::exec::{blocking, changes, completion};
-use crate::node::jobs::{source, uploads};
-use crate::node::monitoring::catalog::Warnings;
-use crate::node::monitoring::ledgers;
-use crate::node::push::{briefing, replicas, tracking};
-use crate::node::routing::trunk::resolve;
+use crate::node::effects::completion;
+use crate::node::exec::blocking;
+use crate::node::exec::memory::eviction;
+use crate::node::exec::memory::process_memory;
+use crate::node::exec::pause;
+use crate::node::log_space;
+use crate::node::maintenance::expiry;
+use crate::node::maintenance::indexing;
+use crate::node::maintenance::{defrag, trimming};
+use crate::node::push::{replicas, tracking};
+use crate::node::routing::briefing;
+use crate::node::routing::resolve;
 use crate::node::routing::{retry, step_down};
-use crate::node::tasks::{
-    defrag, events, eviction, expiry, history, indexing, process_memory, snapshot, timed,
-};
-use crate::node::{settings, sharding};
+use crate::node::settings;
+use crate::node::tasks::{events, history, snapshot};
+use crate::node::timed;
 use crate::platform::allocator::Trimmer;
 use crate::platform::clock;
 use crate::raft_group::role::Space;
 use crate::raft_group::{clock as log_time, consistency, leadership, loading};
+use crate::repair;
+use crate::shards;
 
 /// Runs until the process exits.
 pub(super) async fn run(shared: Shared) {
@@ -46,7 +54,7 @@ pub(super) async fn run(shared: Shared) {
         if !core.process.debug().cron_is_paused {
             run_once(&mut core, &mut last_idle_check);
             timed::part(&mut core, "change-stream-trim", |core| {
-                changes::trim_if_due(core, &mut last_stream_trim);
+                trimming::trim_if_due(core, &mut last_stream_trim);
             });
             warnings.log_new(core.group.keyspace());
             timed::part(&mut core, "allocator-trim", |_| trimmer.tick());
@@ -93,7 +101,7 @@ fn run_once(core: &mut Core, last_idle_check: &mut Instant) {
     settings::compare_with_leader(core);
     users::edits::submit(core);
     source::lead(core);
-    sharding::log_if_due(core);
+    shards::log_if_due(core);
     record_clock(core);
     core.clients.wake_pending();
     if core.may_log_in_background(Space::Reserve)
@@ -130,7 +138,7 @@ fn record_longest_fsync(core: &mut Core) {
 /// Reruns the blocked commands that asked for it by now: XREADGROUP with CLAIM. They write, so they
 /// wait while a slot move has frozen writes.
 fn wake_timed_waiters(core: &mut Core) {
-    if core.may_log_in_background(Space::Reserve) && !sharding::moves::is_frozen(core) {
+    if core.may_log_in_background(Space::Reserve) && !shards::moves::is_frozen(core) {
         let keyspace = core.group.keyspace_mut();
         let now_ms = keyspace.now_ms();
         keyspace.interest.wake_due(now_ms);

@@ -60,18 +60,21 @@ use tracing::info;
 use crate::client::acl::configured::ConfiguredUsers;
 use crate::client::io_threads::IoThreads;
 use crate::migration::export;
+use crate::monitoring;
 use crate::node::access::users::loan;
-use crate::node::admission::log_space;
-use crate::node::cluster::repair::RESTART_CODE;
-use crate::node::connection::listeners::listen_all;
 use crate::node::core::Shared;
-use crate::node::core::process::Shutdown;
+use crate::node::exec::memory::process_memory;
+use crate::node::listeners::listen_all;
+use crate::node::log_space;
+use crate::node::process::Shutdown;
+use crate::node::settings;
 use crate::node::settings::memory_limit;
 use crate::node::tasks::load::StartupLoad;
-use crate::node::tasks::{process_memory, timed};
-use crate::node::{monitoring, settings};
+use crate::node::tasks::probes;
+use crate::node::timed;
 use crate::platform::systemd::{Stage, Systemd};
 use crate::raft_group::peer_options;
+use crate::repair::RESTART_CODE;
 use listeners::listen_unix;
 use permissions::Umasks;
 use runtime_files::RuntimeFiles;
@@ -234,7 +237,7 @@ async fn serve(
         crate::node::cluster::predecessors::run,
     );
     if !config.cluster.is_empty() {
-        timed::spawn(shared, "monitoring", crate::node::cluster::probes::run);
+        timed::spawn(shared, "monitoring", probes::run);
     }
     timed::spawn(shared, "tls-reload", settings::renewal::start);
     let supervision = systemd.map(|systemd| {

@@ -20,13 +20,15 @@ use tokio::runtime::{EnterGuard, Runtime};
 use tokio::task::{AbortHandle, LocalSet};
 
 use super::{listeners, shutdown};
-use crate::node::cluster::repair::{self, RESTART_CODE};
 use crate::node::core::{Core, Shared};
+use crate::node::logins::check;
 use crate::node::routing::leased_reads;
-use crate::node::sharding::{link, moves};
 use crate::platform::simulation::WallClock;
 use crate::raft_group::replication::Phase;
 use crate::raft_group::snapshots::{self, Purpose};
+use crate::repair::RESTART_CODE;
+use crate::shards::{link, moves};
+use crate::{monitoring, repair};
 pub use holdfast_config::Tuning;
 pub use start::{Progress, Setup, Waiting, check_arguments, create_identity, identity_of};
 
@@ -175,12 +177,12 @@ impl Node {
 
     /// Whether it has given up waiting for an election.
     pub fn lacks_quorum(&self) -> bool {
-        self.with_core(|core| crate::node::access::logins::check::lacks_quorum(core))
+        self.with_core(|core| check::lacks_quorum(core))
     }
 
     /// Why `/ready` would fail, if it would.
     pub fn why_not_ready(&self) -> Option<String> {
-        self.with_core(|core| crate::node::monitoring::why_not_ready(core))
+        self.with_core(|core| monitoring::why_not_ready(core))
     }
 
     /// Sets the wall clock forward, or back if `ms` is negative.

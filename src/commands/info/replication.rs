@@ -1,23 +1,22 @@
 //! The INFO sections `replication` (the cluster in Redis's terms) and `raft`.
 
-use holdfast_engine::copies::{self, Skipping};
 use holdfast_engine::level::FormatLevel;
-use holdfast_engine::repairs::Stage;
 use holdfast_net::Port;
 use holdfast_raft::{NodeState, Status};
 
-use super::sections::Text;
+use crate::client::info_text::Text;
 use crate::client::session::Session;
-use crate::commands::replica::replication_id;
-use crate::node::cluster::{predecessors, probes, repair, topology};
+use crate::migration::commands::replica::replication_id;
+use crate::migration::info::copy;
+use crate::migration::state::primary_link::{Failover, LinkState};
+use crate::node::cluster::{predecessors, probes, topology};
 use crate::node::core::Core;
-use crate::node::jobs::primary_link::{Failover, LinkState};
-use crate::node::jobs::source;
 use crate::node::routing::leased_reads;
 use crate::node::settings;
-use crate::node::sharding;
 use crate::raft_group::format_level;
 use crate::raft_group::replication::Phase;
+use crate::repair::info::repairs;
+use crate::shards;
 
 /// `# Replication`: the leader is shown as a master, and the followers as its replicas.
 pub(super) fn replication(core: &Core, session: &Session, text: &mut Text) {
@@ -49,31 +48,6 @@ pub(super) fn replication(core: &Core, session: &Session, text: &mut Text) {
     text.line("repl_backlog_first_byte_offset", 0);
     text.line("repl_backlog_histlen", 0);
     copy(core, text);
-}
-
-fn copy(core: &Core, text: &mut Text) {
-    let state = source::copy::state(core);
-    text.line("holdfast_copy_state", state.stage.name());
-    if state.stage != copies::Stage::None {
-        text.line("holdfast_copy_source", &state.source);
-        text.line("holdfast_copy_of_cluster", u8::from(state.is_of_cluster));
-        let has_skipped = state.skipping == Skipping::Done;
-        text.line("holdfast_copy_skipped", u8::from(has_skipped));
-    }
-    if !state.note.is_empty() {
-        text.line("holdfast_copy_note", &state.note);
-    }
-    if core.jobs.primary().has_last_copy() {
-        text.line("holdfast_copy_is_last", 1);
-    }
-    if source::copy::is_in_doubt(core) {
-        text.line("holdfast_copy_in_doubt", 1);
-    }
-    // A copy that was promoted before it had any data leaves no logged state.
-    let remembered = &core.jobs.primary().copy.missing_slots;
-    if let Some(slots) = state.missing_slots.as_ref().or(remembered.as_ref()) {
-        text.line("master_missing_slots", slots);
-    }
 }
 
 fn leader(core: &Core, port_kind: Port, text: &mut Text) {
@@ -150,7 +124,7 @@ fn raft_role(core: &Core, status: &Status, text: &mut Text) {
 }
 
 fn group_ids(core: &Core, text: &mut Text) {
-    let id = sharding::group_id(&core.group);
+    let id = shards::group_id(&core.group);
     text.line("raft_group_id", format_args!("{id:032x}"));
     let earlier = Vec::from_iter(predecessors::of_group(core));
     text.line("raft_earlier_ids", earlier.join(","));
@@ -231,17 +205,6 @@ fn read_leases(core: &Core, text: &mut Text) {
         "read_lease_suspensions",
         core.group.replication().suspensions_count(),
     );
-}
-
-fn repairs(core: &Core, text: &mut Text) {
-    for (field, stage) in [
-        ("self_repair_running", Stage::Running),
-        ("self_repair_awaited", Stage::Awaited),
-        ("self_repair_halted", Stage::Halted),
-    ] {
-        let ids = repair::nodes_at(core, stage).map(|id| id.to_string());
-        text.line(field, ids.collect::<Vec<_>>().join(","));
-    }
 }
 
 fn options(core: &Core, text: &mut Text) {

@@ -18,7 +18,8 @@ use tracing::{info, warn};
 use super::commands::{self, Replayer};
 use super::coverage::warn_of_missing;
 use super::indexes::mirror::IndexMirror;
-use super::source::{self, Batch, Item, SourceError};
+use super::source;
+use super::source::{Batch, SourceError};
 use super::state::restore_users;
 use super::upload::Uploader;
 use super::{
@@ -26,13 +27,17 @@ use super::{
     wait_until,
 };
 use crate::client::refusal::OUT_OF_PROCESS_MEMORY;
+use crate::migration::import::item::Item;
+use crate::migration::state::queue::Counts;
 use crate::node::core::{Core, Shared};
-use crate::node::exec::internal;
+use crate::node::effects::completion;
+use crate::node::effects::internal;
+use crate::node::exec::blocking;
+use crate::node::exec::memory::eviction;
+use crate::node::exec::memory::process_memory;
 use crate::node::exec::scripts::sandbox_limits;
-use crate::node::exec::{blocking, completion};
-use crate::node::jobs::queue::{Counts, Present};
+use crate::node::files::import_options::Present;
 use crate::node::settings::compatibility;
-use crate::node::tasks::{eviction, process_memory};
 use crate::platform::allocator::{self, Exemption};
 use crate::platform::{clock, thread};
 use crate::raft_group::role::Space;

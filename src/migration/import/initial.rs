@@ -1,6 +1,6 @@
 //! `--import` on a member: fills a new cluster before it serves.
 //!
-//! The leader imports, and `node::jobs::source` moves leadership to a node that has the option. Each
+//! The leader imports, and `migration::state::source` moves leadership to a node that has the option. Each
 //! attempt belongs to one term and starts from nothing. The last batch holds the imported users and
 //! ends the import, so an attempt that fails leaves no user behind.
 
@@ -18,13 +18,16 @@ use super::{
     ImportError, as_long_as, exit_after, files, identity, in_background, load_and_verify,
     log_success, outdated, state, wait_until,
 };
+use crate::migration::state::queue::Counts;
+use crate::migration::state::source;
+use crate::migration::state::source::restore::Request;
 use crate::node::core::{Core, Shared};
-use crate::node::exec::{completion, internal};
-use crate::node::jobs::queue::{Counts, Present};
-use crate::node::jobs::source;
-use crate::node::jobs::source::restore::Request;
-use crate::node::sharding::{self, claims, strangers};
+use crate::node::effects::completion;
+use crate::node::effects::internal;
+use crate::node::files::import_options::Present;
 use crate::raft_group::replication::Phase;
+use crate::shards;
+use crate::shards::{claims, strangers};
 use crate::storage::identity::parse_hex;
 
 /// How often the node checks whether it is its turn to import.
@@ -162,7 +165,7 @@ async fn check(shared: &Shared, plan: &Plan, input: &Input) -> Result<(), Import
         return Ok(());
     }
     match identity::to_adopt(shared, input.path()).await? {
-        Some(map) if plan.request.time.is_none() && !sharding::is_alone(&map) => {
+        Some(map) if plan.request.time.is_none() && !shards::is_alone(&map) => {
             Err(ImportError::Backup(format!(
                 "it is of shard {} alone, and may not fit the other shards; use `holdfast-doctor recover` as in {}",
                 map.shard,

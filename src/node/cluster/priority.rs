@@ -6,8 +6,8 @@ use std::time::{Duration, Instant};
 use holdfast_raft::Status;
 use tracing::info;
 
+use crate::migration::state::source;
 use crate::node::core::Core;
-use crate::node::jobs::source;
 use crate::platform::clock;
 use crate::raft_group::leadership::{self, TransferRequest};
 
@@ -44,7 +44,7 @@ pub(crate) fn hold_back(core: &Core, candidates: &mut Vec<u64>) -> bool {
 
 /// Keeps a node with priority 0 from leading.
 #[derive(Debug, Default)]
-pub(super) struct Reluctance {
+pub(crate) struct Reluctance {
     /// The voter that could take over, and since when.
     successor: Option<(u64, Instant)>,
     /// The commit index at the previous update.

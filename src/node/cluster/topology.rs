@@ -11,19 +11,20 @@ use holdfast_net::{Address, Port, Stream};
 use crate::client::refusal::READ_ONLY;
 use crate::client::replicas::replconf::listening_address;
 use crate::client::session::Session;
-use crate::node::admission::log_space::{self, LogSpace};
+use crate::migration::state::primary_link::LinkState;
+use crate::monitoring::ledgers::BrokenLedgers;
 use crate::node::cluster::journal::Journal;
 use crate::node::cluster::probes::Probes;
-use crate::node::cluster::repair::RepairWork;
 use crate::node::core::Core;
-use crate::node::jobs::primary_link::LinkState;
-use crate::node::monitoring::ledgers::BrokenLedgers;
-use crate::node::push::sentinel::events::Events;
-use crate::node::push::sentinel::handover::Hold;
-use crate::node::sharding;
+use crate::node::log_space;
+use crate::node::log_space::LogSpace;
 use crate::platform::clock;
 use crate::raft_group::peer_options;
 use crate::raft_group::replication::Phase;
+use crate::repair::RepairWork;
+use crate::sentinel::events::Events;
+use crate::sentinel::handover::Hold;
+use crate::shards;
 
 /// A follower that has answered within this time is online.
 const ONLINE_WITHIN: Duration = Duration::from_secs(2);
@@ -146,7 +147,7 @@ pub(crate) fn is_shown_as_replica(core: &Core, session: &Session) -> bool {
 
 /// Whether this node's role makes it refuse or redirect writes, instead of forwarding them.
 pub(crate) fn is_read_only(core: &Core) -> bool {
-    core.has_primary() || sharding::is_strict(core) && is_replica(core)
+    core.has_primary() || shards::is_strict(core) && is_replica(core)
 }
 
 fn is_replica(core: &Core) -> bool {
@@ -347,4 +348,12 @@ fn followers(core: &Core, kind: Port) -> Vec<Replica> {
 /// The offset of a log index: one more, so that an empty log is at 0.
 fn offset_of(index: Option<u64>) -> u64 {
     index.map_or(0, |index| index.saturating_add(1))
+}
+
+/// The leader, which may be this node.
+pub(crate) fn leader_id(core: &Core) -> Option<u64> {
+    match core.group.phase() {
+        Phase::Leading => Some(core.group.raft().id()),
+        _ => core.group.live_leader().map(|(id, _)| *id),
+    }
 }

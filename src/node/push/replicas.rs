@@ -21,13 +21,13 @@ use crate::client::replicas::delivery::{self, Chunk};
 use crate::client::replicas::options::{SentState, StreamFormat};
 use crate::client::replicas::uploads::NeedsFullSync;
 use crate::client::session::{Closing, SessionId};
+use crate::migration::state::primary_link::Failover;
 use crate::node::core::{Core, Shared};
 use crate::node::files;
-use crate::node::jobs::primary_link::Failover;
 use crate::platform::file_thread::Owned;
 use crate::raft_group::clock;
-use crate::storage::export::losses::Losses;
 use crate::storage::export::{back_lengths, convert, secrets};
+use crate::storage::losses::Losses;
 
 /// A snapshot file is read and sent in chunks of this size.
 const FILE_CHUNK_BYTES: usize = 256 * 1024;

@@ -16,16 +16,17 @@ use tracing::{info, warn};
 
 use super::commit;
 use crate::client::session::SessionId;
+use crate::node::cluster::description::Description;
 use crate::node::cluster::priority;
 use crate::node::core::{Core, Shared};
-use crate::node::exec::{blocking, completion};
-use crate::node::push::briefing;
-use crate::node::push::sentinel::handover;
+use crate::node::effects::completion;
+use crate::node::exec::blocking;
+use crate::node::routing::briefing;
 use crate::node::routing::step_down;
-use crate::node::sharding::members::Description;
 use crate::platform::clock;
 use crate::raft_group::leadership::{self, TransferRequest, TransferStage};
 use crate::raft_group::{RaftGroup, format_level};
+use crate::sentinel::handover;
 
 /// How long writes may wait for a successor that is about to be ready.
 const SUCCESSOR_MAX: Duration = Duration::from_secs(1);

@@ -12,24 +12,34 @@ use tokio::sync::Mutex;
 use tracing::{error, info};
 
 use super::load::{self, StartupLoad};
-use super::{commit, eviction, process_memory, reload, snapshot};
-use crate::node::access::{logins, users};
-use crate::node::admission::{pause, waiting};
-use crate::node::cluster::repair;
+use super::{commit, reload, snapshot};
+use crate::migration::state::source;
+use crate::node::access::users;
+use crate::node::admission::waiting;
 use crate::node::core::{Core, Shared};
+use crate::node::effects::changes;
+use crate::node::effects::completion;
+use crate::node::effects::hiding;
+use crate::node::exec::file_writes;
+use crate::node::exec::memory::eviction;
+use crate::node::exec::memory::process_memory;
+use crate::node::exec::pause;
 use crate::node::exec::scripts::suspended;
-use crate::node::exec::{changes, completion, hiding};
-use crate::node::files::outputs;
-use crate::node::jobs::source;
-use crate::node::push::{briefing, replicas, sentinel};
-use crate::node::routing::trunk::resolve;
+use crate::node::logins;
+use crate::node::logins::restart;
+use crate::node::push::replicas;
+use crate::node::routing::briefing;
+use crate::node::routing::resolve;
 use crate::node::routing::{resume, step_down};
-use crate::node::{settings, sharding};
+use crate::node::settings;
 use crate::platform::clock::now;
 use crate::raft_group::leadership::TransferStage;
 use crate::raft_group::replication::{Change, ReplicationError};
 use crate::raft_group::snapshots::capture;
 use crate::raft_group::{clock, format_level, read_index};
+use crate::repair;
+use crate::sentinel;
+use crate::shards;
 
 /// How long a backlog of entries is applied before clients are served again.
 const TIME_SLICE: Duration = Duration::from_millis(2);
@@ -177,10 +187,10 @@ fn on_change(core: &mut Core, change: Option<Change>) {
         Some(Change::Frozen) => stop_leading(core),
         Some(Change::RolledBack) => {
             capture::abort_if_uncommitted(&mut core.group);
-            sharding::moves::stop_leading(core);
+            shards::moves::stop_leading(core);
             step_down::return_forwarded(core);
             suspended::discard(core);
-            outputs::give_up_uncommitted(core);
+            file_writes::give_up_uncommitted(core);
             step_down::settle_sessions(core);
             resume::detach_own(core);
         }
@@ -203,7 +213,7 @@ fn start_leading(core: &mut Core) {
     settings::sync(core);
     settings::compatibility::log_if_due(core);
     source::sync(core);
-    sharding::start_leading(core);
+    shards::start_leading(core);
     hiding::update(core);
     sentinel::announce_leader(core);
     sentinel::promotion::begin(core);
@@ -218,7 +228,7 @@ fn start_leading(core: &mut Core) {
     changes::log_recovery(core);
     eviction::on_limit_changed(core);
     let keys = core.group.keyspace().keys_count();
-    users::edits::start_leading(core);
+    restart::start_leading(core);
     source::sync(core);
     source::lead(core);
     resolve::advance(core);
@@ -236,9 +246,9 @@ fn stop_leading(core: &mut Core) {
         suspended::discard(core);
         core.group.discard_open_batch();
     }
-    sharding::moves::stop_leading(core);
+    shards::moves::stop_leading(core);
     core.clients.close_replicas();
-    outputs::give_up_uncommitted(core);
+    file_writes::give_up_uncommitted(core);
     match cuts_script {
         // Its output waits for a batch that will not have its effects.
         true => step_down::settle_sessions(core),

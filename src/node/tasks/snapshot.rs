@@ -7,19 +7,20 @@ use std::time::Duration;
 use holdfast_config::LastSnapshot;
 use tracing::{error, warn};
 
-use super::eviction;
 use crate::client::replicas;
 use crate::client::replicas::options::StreamFormat;
 use crate::client::session::SessionId;
-use crate::node::admission::log_space;
 use crate::node::core::{Core, Shared};
-use crate::node::exec::{blocking, completion};
+use crate::node::effects::completion;
+use crate::node::exec::blocking;
+use crate::node::exec::memory::eviction;
+use crate::node::log_space;
 use crate::node::push::replicas::{Snapshot, send_snapshot};
 use crate::raft_group::replication::Phase;
 use crate::raft_group::snapshots::capture::{self, Step};
 use crate::raft_group::snapshots::disk_space::{self, DataSize};
 use crate::raft_group::snapshots::{self, AfterSave, triggers};
-use crate::storage::snapshot::writer::{Published, SaveError};
+use crate::storage::snapshot_writer::{Published, SaveError};
 
 /// How long the capture pauses for the writer thread or for a commit.
 const PAUSE: Duration = Duration::from_millis(1);

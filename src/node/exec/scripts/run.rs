@@ -20,18 +20,19 @@ use crate::client::refusal::{MemoryLimit, PRIMARY_DOWN};
 use crate::client::registry::{Found, Registered};
 use crate::client::session::{Session, SessionId, Writes};
 use crate::node::access::users;
-use crate::node::admission;
-use crate::node::admission::log_space::{self, NO_ROOM, SMALL_WRITE_BYTES};
 use crate::node::cluster::topology;
 use crate::node::core::Core;
-use crate::node::core::execution::Execution;
 use crate::node::exec::atomic::{self, Scope};
-use crate::node::exec::{blocking, call, limits, once, payments};
+use crate::node::exec::scripts::busy;
+use crate::node::exec::state::Execution;
+use crate::node::exec::{blocking, call, limits, memory, once, payments};
+use crate::node::log_space;
+use crate::node::log_space::{NO_ROOM, SMALL_WRITE_BYTES};
 use crate::node::push::tracking;
-use crate::node::routing::busy;
-use crate::node::sharding;
-use crate::node::sharding::strict::{self, Placement};
 use crate::platform::{allocator, clock, simulation};
+use crate::shards;
+use crate::shards::strict;
+use crate::shards::strict::Placement;
 
 const TOO_LARGE: &str =
     "ERR the writes of this script are larger than holdfast-script-effects-max allows";
@@ -180,21 +181,21 @@ pub(crate) fn start(
     core.execution.scripts_mut().last_kept_changes = false;
     // An earlier command of its transaction may have freed memory.
     let reached = session.usage.reached_memory_limit.get();
-    let reached = reached.and_then(|_| admission::memory::check(core, session));
+    let reached = reached.and_then(|_| memory::check(core, session));
     let memory_limit = reached.filter(|_| !start.flags.allow_oom);
     if let Err(text) = may_run(core, &start, memory_limit) {
         core.execution.scripts_mut().put_back(start.kind, start.vm);
         return Err(error(Outcome::failed(text)));
     }
     if start.flags.no_cluster
-        && sharding::is_on(core)
+        && shards::is_on(core)
         && let Err(error) = strict::enforce(core, Err(ClusterError::ScriptNoCluster))
     {
         core.execution.scripts_mut().put_back(start.kind, start.vm);
         return Err(error.into());
     }
     let has_one_slot =
-        !start.flags.is_plain && !start.flags.allow_cross_slot_keys && sharding::is_on(core);
+        !start.flags.is_plain && !start.flags.allow_cross_slot_keys && shards::is_on(core);
     if let Some(options) = &session.tracking {
         tracking::declare_keys(core, options, start.command);
     }
@@ -533,7 +534,7 @@ impl Running {
             return Err(OTHER_MEANING.into());
         }
         let mut checked = self.check_command(core, vm, command, arguments);
-        if checked.is_ok() && sharding::is_on(core) {
+        if checked.is_ok() && shards::is_on(core) {
             let placed = strict::check_in_script(core, self.placement.as_mut(), command, arguments);
             checked = strict::enforce(core, placed).map_err(|error| error.to_string().into());
         }
@@ -651,7 +652,7 @@ impl Running {
             return Err(NO_ROOM);
         }
         if command.has(Flags::WRITE) {
-            let bytes = admission::logged_bytes(arguments);
+            let bytes = log_space::logged_bytes(arguments);
             let batch_bytes = core.group.open_batch_bytes() + bytes;
             if batch_bytes > self.room_bytes {
                 if !log_space::admits(core, bytes + SMALL_WRITE_BYTES) {

@@ -1,0 +1,356 @@
+//! The path of a command, from its arguments to its held reply. [`dispatch`], [`run_admitted`] and
+//! [`run_here`] name every step.
+
+use std::rc::Rc;
+
+use holdfast_engine::command::Flags;
+use smallvec::SmallVec;
+use tracing::warn;
+
+use crate::client::audit::Sender;
+use crate::client::refusal::Refusal;
+use crate::client::registry::{Found, Registered};
+use crate::client::requests::Wait;
+use crate::client::session::{Closing, NO_COMMAND, Session};
+use crate::node::access::audit;
+use crate::node::admission;
+use crate::node::admission::{backpressure, fetch, waiting};
+use crate::node::core::Core;
+use crate::node::exec::flow::{Flow, finish, hold_if_stale, refuse, write_refusal};
+use crate::node::exec::inspect::{inner_command_at, is_repeatable};
+use crate::node::exec::scripts::kept;
+use crate::node::exec::{blocking, call, transaction};
+use crate::node::files::inputs;
+use crate::node::logins;
+use crate::node::logins::Stop;
+use crate::node::push;
+use crate::node::routing::{reloading, route, step_down};
+use crate::raft_group::{RaftGroup, watch};
+use crate::shards;
+use crate::shards::strangers;
+use crate::shards::strangers::Objection;
+use crate::shards::{moves, strict};
+
+/// Dispatches a command line from a client, translating the names of `rename-command`.
+#[inline]
+pub(crate) fn dispatch_renamed(
+    core: &mut Core,
+    session: &mut Session,
+    arguments: &[&[u8]],
+) -> Flow {
+    // Nodes use the original names with each other.
+    if core.config.acl.renames.is_empty() || session.is_forwarded() || session.origin.is_internal()
+    {
+        return dispatch(core, session, arguments);
+    }
+    let mut original = SmallVec::<[&[u8]; 8]>::from_slice(arguments);
+    let renames = &core.config.acl.renames;
+    let unknown = match renames.translate(&mut original) {
+        None => Some(arguments),
+        Some(line) => inner_command_at(line)
+            .filter(|&at| renames.translate(&mut original[at..]).is_none())
+            .map(|at| &arguments[at..]),
+    };
+    let Some(unknown) = unknown else {
+        return dispatch(core, session, &original);
+    };
+    session.last_command = NO_COMMAND;
+    refuse(core, session, &Refusal::unknown_command(unknown))
+}
+
+/// Runs one command line of a session.
+///
+/// A write changes the keyspace at once and adds its effects to the open batch, but its reply is
+/// held. `tasks::commit` then seals the batch and proposes it to Raft, and `tasks::events`
+/// releases the reply when a quorum has synced the entry. A read takes the same path, and is held
+/// only if it has seen an uncommitted write.
+pub(crate) fn dispatch(core: &mut Core, session: &mut Session, arguments: &[&[u8]]) -> Flow {
+    if let Some(flow) = waiting::stop_if_abandoned(core, session, arguments) {
+        return flow;
+    }
+    if session.upstream.is_some() && route::awaits_replies(core, session, arguments) {
+        return waiting::park(core, session, Wait::Replies);
+    }
+    if step_down::awaits_outcome(core, session) {
+        return waiting::park(core, session, Wait::Outcome);
+    }
+    if core.group.is_reloading() && reloading::holds(core, session, arguments) {
+        return waiting::park(core, session, Wait::Reload);
+    }
+
+    match logins::prepare(core, session, arguments) {
+        Ok(()) => {}
+        Err(Stop::Wait) => return waiting::park(core, session, Wait::Login),
+        Err(Stop::Refuse(refusal)) => return reject(core, session, arguments, refusal),
+    }
+
+    // 1. Look the command up, and check its arity, the user's permissions and the node's state.
+    let registry = Rc::clone(core.execution.registry());
+    session.commands_count += 1;
+    let admitted = admission::admit(core, session, &registry, arguments);
+    let may_send_script =
+        |it: &&Registered| it.has(Flags::RUNS_SCRIPT) || it.has(Flags::WRAPS_COMMAND);
+    if admitted.as_ref().map_or(true, may_send_script) {
+        kept::note_line(core, session, arguments);
+    }
+    // Admission may evict keys. Their invalidations precede this command's reply.
+    push::deliver_pending(core, session);
+    if core.sharding.evidence.is_in_doubt()
+        && let Ok(command) = admitted
+        && let Some(flow) = stop_at_stranger(core, session, command, arguments)
+    {
+        return flow;
+    }
+    match admitted {
+        Ok(command)
+            if shards::is_on(core)
+                && !strict::is_plainly_local(core, session, command, arguments) =>
+        {
+            run_in_cluster_mode(core, session, command, arguments)
+        }
+        Ok(command) => run_admitted(core, session, command, arguments),
+        Err(refusal) => reject(core, session, arguments, refusal),
+    }
+}
+
+/// Keeps a command from running on a node that may stand in the place of a lost shard.
+#[cold]
+fn stop_at_stranger(
+    core: &mut Core,
+    session: &mut Session,
+    command: &Registered,
+    arguments: &[&[u8]],
+) -> Option<Flow> {
+    Some(
+        match strangers::objection(core, session, command, arguments)? {
+            Objection::Wait => waiting::park(core, session, Wait::Slots),
+            Objection::Refuse(error) => {
+                session.count_rejected(command);
+                reject(core, session, arguments, Refusal::Cluster(error.into()))
+            }
+        },
+    )
+}
+
+/// Refuses a command that breaks the rules of strict mode. In open mode it runs, and is counted by
+/// its client's node, once however often it is dispatched.
+#[inline(never)]
+fn run_in_cluster_mode(
+    core: &mut Core,
+    session: &mut Session,
+    command: &Registered,
+    arguments: &[&[u8]],
+) -> Flow {
+    let is_transaction = command.has(Flags::RUNS_TRANSACTION);
+    let is_queued = session.transaction.is_some() && !command.has(Flags::NEVER_QUEUED);
+    let is_counted = !is_queued && !session.is_forwarded() && !session.requests.is_retrying();
+    let mut checked = strict::check(core, session, command, arguments);
+    if core.sharding.moves.is_pausing()
+        && moves::clients::parks(core, session, (command, arguments), &mut checked)
+        || core.group.keyspace().is_staging()
+            && moves::clients::parks_flush(core, session, (command, arguments), &mut checked)
+    {
+        return waiting::park(core, session, Wait::Slots);
+    }
+    match checked {
+        Err(error) if shards::is_strict(core) => {
+            session.count_rejected(command);
+            if is_transaction {
+                session.transaction = None;
+                watch::clear(&mut core.group, session);
+            }
+            refuse(core, session, &Refusal::Cluster(error.into()))
+        }
+        checked => {
+            let flow = run_admitted(core, session, command, arguments);
+            if let Err(error) = checked
+                && is_counted
+                && flow != Flow::Park
+            {
+                strict::count(core, &error);
+            }
+            flow
+        }
+    }
+}
+
+/// The steps after admission.
+#[inline(always)] // With two callers, every command would otherwise pay for a call.
+fn run_admitted(
+    core: &mut Core,
+    session: &mut Session,
+    command: &Registered,
+    arguments: &[&[u8]],
+) -> Flow {
+    // 2. Wait for a pause, a leadership transfer, free memory, or room in the log.
+    if let Some(wait) = backpressure::before_routing(core, session, command, arguments) {
+        return waiting::park(core, session, wait);
+    }
+
+    // Fetch what it needs from files.
+    if inputs::are_possible(core, session, command) {
+        return fetch::fetch_then(core, session, command, arguments, route_and_run);
+    }
+
+    route_and_run(core, session, command, arguments)
+}
+
+#[inline(always)] // As for `run_admitted`.
+fn route_and_run(
+    core: &mut Core,
+    session: &mut Session,
+    command: &Registered,
+    arguments: &[&[u8]],
+) -> Flow {
+    // 3. On a follower, forward the command to the leader.
+    if (session.upstream.is_some() || session.is_forwarded() || !core.group.is_leading())
+        && let Some(flow) = route::route(core, session, command, arguments)
+    {
+        return flow;
+    }
+
+    run_here(core, session, command, arguments)
+}
+
+/// The steps after routing.
+#[inline(always)] // As for `run_admitted`.
+pub(crate) fn run_here(
+    core: &mut Core,
+    session: &mut Session,
+    command: &Registered,
+    arguments: &[&[u8]],
+) -> Flow {
+    let reply_start = session.out.reply.len();
+
+    // 4. Inside MULTI, only queue it.
+    if session.transaction.is_some() && !command.has(Flags::NEVER_QUEUED) {
+        transaction::queue(core, session, command, arguments);
+        session.out.note_session_change();
+        return finish(core, session, reply_start, 0);
+    }
+
+    // 5. Wait for the leader lease, a search index, or the removal of many expired hash fields.
+    if let Some(wait) = backpressure::before_execution(core, session, command, arguments) {
+        return waiting::park(core, session, wait);
+    }
+
+    // 6. Execute it: change the keyspace, record the effects, and write the reply.
+    let executed = call::execute_top_level(core, session, command, arguments);
+
+    // 7. Check that no other leader can have made the reply stale.
+    let is_stale = may_be_stale(&core.group, session, command, executed.required_seq);
+    if is_stale && is_repeatable(&core.group, command) {
+        // A quorum may be about to renew the lease. If not, this node steps down soon.
+        session.out.reply.truncate(reply_start);
+        return waiting::park(core, session, Wait::Lease);
+    }
+    call::record(core, session, command, arguments, &executed);
+    let required_seq = if is_stale {
+        hold_if_stale(core, session, reply_start, executed.required_seq)
+    } else if core.group.is_stepping_down() {
+        refuse_if_uncommitted(core, session, reply_start, executed.required_seq)
+    } else {
+        executed.required_seq
+    };
+
+    // 8. Hold the reply until its batch commits, and schedule the group commit.
+    let flow = finish_executed(core, session, command, reply_start, required_seq);
+
+    // 9. Serve the clients that were blocked on the keys that it changed.
+    if core.group.keyspace().interest.any_touched() && !core.execution.scripts().is_busy() {
+        blocking::serve_touched_keys(core);
+        push::deliver_pending(core, session);
+    }
+    flow
+}
+
+/// Whether a reply needs the leader lease, and this node does not hold it. A reply that waits for
+/// a batch needs no lease: the commit of that batch proves the leadership.
+fn may_be_stale(
+    group: &RaftGroup,
+    session: &Session,
+    command: &Registered,
+    required_seq: u64,
+) -> bool {
+    !command.has(Flags::LOCAL)
+        && session.blocked.is_none()
+        && required_seq <= group.committed()
+        && !group.may_serve()
+}
+
+/// On a node that is stepping down, replaces a reply that depends on a batch which may never commit.
+/// Returns the batch to wait for.
+#[cold]
+fn refuse_if_uncommitted(
+    core: &mut Core,
+    session: &mut Session,
+    reply_start: usize,
+    required_seq: u64,
+) -> u64 {
+    if required_seq <= core.group.committed() || session.blocked.is_some() {
+        return required_seq;
+    }
+    session.out.reply.truncate(reply_start);
+    write_refusal(core, session, &Refusal::NoLeader);
+    0
+}
+
+#[inline]
+fn finish_executed(
+    core: &mut Core,
+    session: &mut Session,
+    command: &Registered,
+    reply_start: usize,
+    required_seq: u64,
+) -> Flow {
+    // Subscriptions are confirmed by push messages, which CLIENT REPLY OFF does not silence.
+    let silenced_from = if command.has(Flags::CHANGES_SUBSCRIPTIONS) {
+        session.out.reply.len()
+    } else {
+        reply_start
+    };
+    if session.tracking.is_some() || session.upstream.is_some() {
+        session.end_caching_choice(command);
+    }
+    if command.has(Flags::READONLY) || command.has(Flags::REPORTS_STATUS) {
+        session.out.note_read();
+    } else if command.changes_only_session() {
+        session.out.note_session_change();
+    }
+
+    finish(core, session, silenced_from, required_seq)
+}
+
+/// Answers a command line that was not admitted.
+fn reject(core: &mut Core, session: &mut Session, arguments: &[&[u8]], refusal: Refusal) -> Flow {
+    // It is no command, so that other lines pay nothing for it.
+    if let [audit::ON_BEHALF, user, address, line @ ..] = arguments
+        && session.origin.is_shard()
+    {
+        let (user, address) = ((*user).into(), String::from_utf8_lossy(address).into());
+        session.requests.current_mut().sender = Some(Sender { user, address });
+        return dispatch(core, session, line);
+    }
+    if matches!(refusal, Refusal::UnknownCommand { .. }) && is_http(arguments) {
+        warn!(
+            address = session.address(),
+            "closed a connection that sent HTTP: a web page may be trying to run commands"
+        );
+        session.closing = Closing::Now;
+        return Flow::Stop;
+    }
+    let found = core.execution.registry().find(arguments);
+    if matches!(found, Found::Command(command) if command.has(Flags::RUNS_TRANSACTION)) {
+        // As in Redis, a refused EXEC answers EXECABORT even outside a transaction.
+        session.transaction = None;
+        watch::clear(&mut core.group, session);
+        return refuse(core, session, &Refusal::ExecRefused(Box::new(refusal)));
+    }
+    refuse(core, session, &refusal)
+}
+
+/// Whether this is a line of an HTTP request, whose body would otherwise be run as commands.
+pub(crate) fn is_http(arguments: &[&[u8]]) -> bool {
+    let name = arguments.first().copied().unwrap_or_default();
+    name.eq_ignore_ascii_case(b"post") || name.eq_ignore_ascii_case(b"host:")
+}
