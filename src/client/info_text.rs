@@ -6,11 +6,11 @@ use crate::client::stats::may_break_line;
 
 /// The text of an INFO reply.
 #[derive(Debug, Default)]
-pub(crate) struct Text(String);
+pub(crate) struct Text(pub(crate) String);
 
 impl Text {
     /// Writes a field. Its value may hold a path or a message, and still stays on one line.
-    pub(super) fn line(&mut self, name: &str, value: impl Display) {
+    pub(crate) fn line(&mut self, name: &str, value: impl Display) {
         use std::fmt::Write;
         let value = value.to_string().replace(may_break_line, " ");
         // Writing to a string cannot fail.
@@ -18,7 +18,7 @@ impl Text {
     }
 
     /// Writes a byte count, followed by its `_human` form.
-    pub(super) fn bytes(&mut self, name: &str, bytes: usize) {
+    pub(crate) fn bytes(&mut self, name: &str, bytes: usize) {
         self.line(name, bytes);
         self.line(&format!("{name}_human"), human(bytes));
     }
@@ -40,4 +40,25 @@ pub(crate) fn human(bytes: usize) -> String {
         unit = next;
     }
     format!("{size:.2}{unit}")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_value_stays_on_its_line() {
+        let mut text = Text::default();
+        text.line("path", "a\r\nrole:master\u{2028}b");
+        assert_eq!(text.0, "path:a  role:master b\r\n");
+    }
+
+    #[test]
+    fn bytes_are_shown_as_redis_shows_them() {
+        let shown: Vec<_> = [0, 1023, 1024, 1_572_864, 25_276_514_304]
+            .map(human)
+            .into_iter()
+            .collect();
+        assert_eq!(shown, ["0B", "1023B", "1.00K", "1.50M", "23.54G"]);
+    }
 }

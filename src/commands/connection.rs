@@ -11,7 +11,7 @@ use crate::client::acl::DEFAULT_USER;
 use crate::client::session::{Closing, Reads, ReplyMode, Session};
 use crate::node::cluster::topology;
 use crate::node::core::Core;
-use crate::node::greeting::{HelloOptions, write_greeting};
+use crate::node::greeting::{Credentials, HelloOptions, write_greeting};
 use crate::node::handlers::ServerHandler;
 use crate::node::logins;
 use crate::node::push::tracking;
@@ -254,13 +254,6 @@ fn auth(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<(
     authenticate(core, session, Credentials { user, password }, command)?;
     session.out.reply.ok();
     Ok(())
-}
-
-/// A user name and password from AUTH or HELLO.
-#[derive(Clone, Copy)]
-pub(crate) struct Credentials<'a> {
-    pub(super) user: &'a [u8],
-    pub(super) password: &'a [u8],
 }
 
 /// Authenticates the session. `command` is the name as the client typed it, for ACL LOG.

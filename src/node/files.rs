@@ -40,10 +40,10 @@ pub(crate) struct Files {
     users_writer: users_file::Writer,
 
     core: Weak<RefCell<Core>>,
-    declare: Declare,
+    pub(crate) declare: Declare,
     pub(crate) rewrite: Rewrite,
     /// The sessions that have sent an administrator's command.
-    fetched: BTreeMap<SessionId, Fetched>,
+    pub(crate) fetched: BTreeMap<SessionId, Fetched>,
 }
 
 impl Files {
@@ -60,7 +60,7 @@ impl Files {
     }
 
     /// The core, unless the I/O has to run at once.
-    fn shared(&self) -> Option<Shared> {
+    pub(crate) fn shared(&self) -> Option<Shared> {
         self.core.upgrade().filter(|_| self.thread.is_running())
     }
 }

@@ -5,7 +5,6 @@ use holdfast_engine::{Args, CommandError};
 use holdfast_resp::{Protocol, Reply};
 
 use crate::client::session::SessionId;
-use crate::commands::connection::Credentials;
 
 /// The arguments of HELLO. All are checked before any takes effect.
 pub(crate) struct HelloOptions<'a> {
@@ -15,7 +14,7 @@ pub(crate) struct HelloOptions<'a> {
 }
 
 impl<'a> HelloOptions<'a> {
-    pub(super) fn read(args: &mut Args<'a>) -> Result<Self, CommandError> {
+    pub(crate) fn read(args: &mut Args<'a>) -> Result<Self, CommandError> {
         let mut options = Self {
             protocol: read_protocol(args)?,
             credentials: None,
@@ -115,4 +114,11 @@ pub(crate) fn write_modules(reply: &mut Reply, names: &[&str]) {
         reply.bulk(b"args");
         reply.array(0);
     }
+}
+
+/// A user name and password from AUTH or HELLO.
+#[derive(Clone, Copy)]
+pub(crate) struct Credentials<'a> {
+    pub(crate) user: &'a [u8],
+    pub(crate) password: &'a [u8],
 }

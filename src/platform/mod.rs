@@ -19,6 +19,7 @@ pub mod allocator;
 pub(crate) mod anchor;
 pub(crate) mod cgroup;
 pub(crate) mod clock;
+pub(crate) mod digest;
 pub(crate) mod file_thread;
 pub(crate) mod latency;
 pub(crate) mod lazy_free;

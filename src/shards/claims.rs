@@ -17,6 +17,7 @@ use crate::node::core::{Core, Shared};
 use crate::node::effects::completion;
 use crate::node::effects::internal;
 use crate::node::timed;
+use crate::platform::digest;
 use crate::shards;
 
 /// How far an epoch rises when slots are taken without a move. A lost log may have raised it by one.
@@ -56,7 +57,7 @@ pub(super) fn review(core: &mut Core) {
 pub(crate) fn detach(mut saved: SlotMap) -> SlotMap {
     let cut = saved.recovery().map_or(0, |it| it.cut);
     let id = [&saved.deployment.to_be_bytes()[..], &cut.to_be_bytes()];
-    saved.deployment ^= u128::from(shards::digest(id));
+    saved.deployment ^= u128::from(digest::digest(id));
     for (shard, record) in saved.shards.clone().iter() {
         // Any record that the shard itself logs has a higher version.
         let unknown = ShardRecord {

@@ -27,7 +27,7 @@ pub(crate) struct ShardEvents {
 
 impl ShardEvents {
     /// `map` is `None` until cluster mode is logged.
-    pub(super) fn update(&mut self, map: Option<&SlotMap>, now: Instant, journal: &mut Journal) {
+    pub(crate) fn update(&mut self, map: Option<&SlotMap>, now: Instant, journal: &mut Journal) {
         let alone = SlotMap::first(0);
         let map = map.unwrap_or(&alone);
         if self.seen.as_ref().is_none_or(|(seen, _)| seen != map) {

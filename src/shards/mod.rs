@@ -37,7 +37,6 @@ use std::rc::{Rc, Weak};
 
 use holdfast_engine::slots::members::ShardState;
 use holdfast_engine::slots::{self, SlotMap, SlotMode, SlotRange};
-use sha2::{Digest as _, Sha256};
 use tokio::task::LocalSet;
 use tracing::{error, info, warn};
 
@@ -48,6 +47,7 @@ use crate::node::core::{Core, Shared};
 use crate::node::effects::completion;
 use crate::node::effects::internal;
 use crate::node::timed;
+use crate::platform::digest::digest;
 use crate::raft_group::RaftGroup;
 use crate::raft_group::role::Space;
 pub(crate) use members::redirect;
@@ -196,16 +196,6 @@ fn compared_users(core: &Core) -> Vec<Vec<u8>> {
         .filter(|(name, rules)| !shared_password::is_shared(name, rules))
         .flat_map(|(name, rules)| [name.to_vec(), compared_form(registry, rules)])
         .collect()
-}
-
-pub(crate) fn digest<'a>(parts: impl IntoIterator<Item = &'a [u8]>) -> u64 {
-    let mut hash = Sha256::new();
-    for part in parts {
-        hash.update((part.len() as u64).to_le_bytes());
-        hash.update(part);
-    }
-    let bytes = hash.finalize().into_iter().take(size_of::<u64>());
-    bytes.fold(0, |sum, byte| (sum << 8) | u64::from(byte))
 }
 
 /// The shard's id in CLUSTER replies: 40 hex digits.

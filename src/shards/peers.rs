@@ -18,6 +18,7 @@ use tokio::task::JoinHandle;
 
 use super::link::wire::Destination;
 use crate::node::core::{Core, Shared};
+use crate::platform::digest;
 use report::NodeReport;
 
 /// The time between two polls of another shard for its leader and its slots.
@@ -136,7 +137,7 @@ fn map_digest(core: &Core) -> u64 {
     let digests = &core.sharding.peers.digests;
     match &core.group.keyspace().slots {
         Some(map) if digests.of_map.as_ref() != Some(map) => {
-            super::digest([map.common_part(0).to_string().as_bytes()])
+            digest::digest([map.common_part(0).to_string().as_bytes()])
         }
         _ => digests.map,
     }

@@ -148,20 +148,4 @@ mod tests {
         assert_eq!(chosen(&[b"all"]).len(), SECTIONS.len());
         assert_eq!(chosen(&[b"cpu", b"Server", b"none"]), ["server", "cpu"]);
     }
-
-    #[test]
-    fn a_value_stays_on_its_line() {
-        let mut text = Text::default();
-        text.line("path", "a\r\nrole:master\u{2028}b");
-        assert_eq!(text.0, "path:a  role:master b\r\n");
-    }
-
-    #[test]
-    fn bytes_are_shown_as_redis_shows_them() {
-        let shown: Vec<_> = [0, 1023, 1024, 1_572_864, 25_276_514_304]
-            .map(human)
-            .into_iter()
-            .collect();
-        assert_eq!(shown, ["0B", "1023B", "1.00K", "1.50M", "23.54G"]);
-    }
 }

@@ -12,9 +12,9 @@ use tracing::{info, warn};
 
 use super::ImportError;
 use crate::migration::state::queue::Counts;
-use crate::migration::state::source::finding::Span;
 use crate::migration::state::source::restore::Restored;
 use crate::node::cluster::description::Finding;
+use crate::node::cluster::description::Span;
 use crate::node::core::{Core, Shared};
 use crate::node::files;
 use crate::platform::file_thread::Owned;

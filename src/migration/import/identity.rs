@@ -16,6 +16,7 @@ use tracing::warn;
 use super::source::SourceError;
 use super::{files, in_background, shards, wait_until};
 use crate::node::core::{Core, Shared};
+use crate::platform::digest;
 use crate::raft_group::clock::leader_wall_ms;
 use crate::shards as sharding;
 use crate::shards::link::wire::Destination;
@@ -177,7 +178,7 @@ fn recovery_from(file: &Path, imported_ms: i64) -> Option<Recovery> {
     Some(Recovery {
         moment_ms: parse_i64(&moment.or(log_time)?)?,
         imported_ms,
-        cut: cut.map_or(0, |cut| sharding::digest([&*cut])),
+        cut: cut.map_or(0, |cut| digest::digest([&*cut])),
     })
 }
 

@@ -7,7 +7,6 @@ use holdfast_raft::Node;
 use serde::{Deserialize, Serialize};
 
 use crate::client::acl::shared_password::LentPassword;
-use crate::migration::state::source::finding::Span;
 use crate::node::cluster::topology;
 use crate::node::core::Core;
 use crate::raft_group::loading;
@@ -23,8 +22,8 @@ pub(crate) struct Description {
     pub(crate) port: u16,
     pub(crate) tls_port: u16,
     pub(crate) bus_port: u16,
-    client_ipv4: String,
-    client_ipv6: String,
+    pub(crate) client_ipv4: String,
+    pub(crate) client_ipv6: String,
     /// Its replication offset.
     pub(crate) offset: u64,
     /// From the leader: how many entries each other member lacks.
@@ -128,7 +127,7 @@ impl Description {
     }
 
     /// What a membership says about a node.
-    fn listed(client_address: &str) -> Self {
+    pub(crate) fn listed(client_address: &str) -> Self {
         let [plain, tls] =
             [Port::Plain, Port::Tls].map(|kind| Address::parse(client_address, kind));
         Self {
@@ -145,11 +144,11 @@ impl Description {
 #[serde(default)]
 pub(crate) struct MemberOptions {
     /// The values of the options that must agree, and a digest for `requirepass`.
-    values: BTreeMap<String, String>,
+    pub(crate) values: BTreeMap<String, String>,
     /// The databases that it has, which are more than `databases` if it holds keys in further ones.
-    databases_count: Option<u32>,
+    pub(crate) databases_count: Option<u32>,
     /// The replicated options in which it differs from the leader.
-    differing: Vec<String>,
+    pub(crate) differing: Vec<String>,
     /// Its own password or the one that it has borrowed, for the members that have none.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) lent_password: Option<LentPassword>,
@@ -175,4 +174,16 @@ impl Finding {
             Self::Pending | Self::Nothing | Self::Unavailable(_) => None,
         }
     }
+}
+
+/// What a backup holds, as the doctor prints it. The times are in Unix milliseconds.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct Span {
+    /// As the node that has looked names it.
+    #[serde(default)]
+    pub(crate) location: String,
+    /// In hexadecimal.
+    pub(crate) log_id: Option<String>,
+    pub(crate) first_ms: i64,
+    pub(crate) last_ms: i64,
 }

@@ -44,15 +44,15 @@ impl Introduction {
 /// because the follower has authenticated the client.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct ClientIdentity {
-    id: u64,
-    address: String,
-    user: Vec<u8>,
-    name: Vec<u8>,
-    library: (Vec<u8>, Vec<u8>),
-    no_evict: bool,
+    pub(crate) id: u64,
+    pub(crate) address: String,
+    pub(crate) user: Vec<u8>,
+    pub(crate) name: Vec<u8>,
+    pub(crate) library: (Vec<u8>, Vec<u8>),
+    pub(crate) no_evict: bool,
     /// The digest of the user's logged passwords on the follower.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    passwords: Option<String>,
+    pub(crate) passwords: Option<String>,
     /// Always sent as true. Without it, a leader of release 0.7.0 hands no session back.
     #[serde(default)]
     resumes: bool,
@@ -60,7 +60,7 @@ pub(crate) struct ClientIdentity {
 
 impl ClientIdentity {
     /// Encodes the identity of a session.
-    pub(super) fn of(core: &Core, session: &Session) -> Bytes {
+    pub(crate) fn of(core: &Core, session: &Session) -> Bytes {
         let label = |text: &[u8]| text.get(..LABEL_BYTES_MAX).unwrap_or(text).to_vec();
         to_json(&Self {
             id: session.id.0,

@@ -54,7 +54,7 @@ pub(crate) struct Reluctance {
 
 impl Reluctance {
     /// Called after each round of probes.
-    pub(super) fn update(&mut self, core: &mut Core, status: &Status) {
+    pub(crate) fn update(&mut self, core: &mut Core, status: &Status) {
         let is_reluctant = core.config.copy.priority == 0;
         let is_preferred = |id: &u64| is_preferred(core, *id);
         let prefers_following = is_reluctant && status.voters.iter().any(is_preferred);

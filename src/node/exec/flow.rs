@@ -5,7 +5,6 @@ use crate::client::session::{Closing, Session};
 use crate::node::core::Core;
 use crate::node::effects::completion;
 use crate::node::exec::file_writes;
-use crate::node::logins::Stop;
 use crate::raft_group::replication::receipts;
 use crate::raft_group::role::Space;
 

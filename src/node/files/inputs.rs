@@ -42,7 +42,7 @@ pub(crate) struct Plan<'a> {
     /// The configuration after the commands so far, if they change it.
     pub(crate) config: Option<holdfast_config::Config>,
     known: &'a [Box<dyn AnySlot>],
-    missing: Vec<Box<dyn AnySlot>>,
+    pub(crate) missing: Vec<Box<dyn AnySlot>>,
 }
 
 impl Plan<'_> {

@@ -16,8 +16,8 @@ use crate::client::session::Session;
 use crate::node::access::users;
 use crate::node::access::users::NAME;
 use crate::node::core::Core;
+use crate::platform::digest;
 use crate::raft_group::role::Space;
-use crate::shards;
 
 /// A change of the default user that the leader has to log.
 #[derive(Debug)]
@@ -51,7 +51,7 @@ pub(super) fn compared_value(core: &Core) -> Option<(&'static str, String)> {
         return Some((NAME, "borrowed".to_owned()));
     }
     let hashes = table.default_user().permissions().password_texts().concat();
-    let digest = shards::digest([&cluster_id[..], hashes.as_bytes()]);
+    let digest = digest::digest([&cluster_id[..], hashes.as_bytes()]);
     Some((NAME, format!("{:08x}", digest >> 32)))
 }
 

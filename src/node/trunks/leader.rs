@@ -33,12 +33,7 @@ use crate::raft_group::replication::holders::Holder;
 const POLL_INTERVAL: Duration = Duration::from_millis(1);
 
 /// Runs until the trunk ends. A node that is not the leader closes it at once.
-pub(in crate::node::routing) async fn serve(
-    shared: Shared,
-    follower: u64,
-    id: TrunkId,
-    mut driver: Driver,
-) {
+pub(super) async fn serve(shared: Shared, follower: u64, id: TrunkId, mut driver: Driver) {
     let Some(term) = serving_term(&shared).await else {
         return;
     };

@@ -89,7 +89,7 @@ async fn is_stalled(raft: Raft, leader: u64, trunk: TrunkId) -> bool {
 }
 
 /// Answers a probe by closing it, once the trunks have sent a keep-alive.
-pub(in crate::node::routing) async fn answer_probe(stream: Stream) {
+pub(super) async fn answer_probe(stream: Stream) {
     tokio::time::sleep(KEEP_ALIVE_INTERVAL * 2).await;
     stream.end();
 }

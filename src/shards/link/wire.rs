@@ -30,12 +30,12 @@ pub(crate) struct Introduction {
     pub(crate) needs_password: bool,
     /// The caller's own shard, if it is in the deployment that it calls.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(super) from: Option<u32>,
+    pub(in crate::shards) from: Option<u32>,
     /// The directories of the members of the caller's group.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub(super) mates: Vec<u128>,
+    pub(in crate::shards) mates: Vec<u128>,
     /// The node answers with its own presence first, as JSON in a bulk string.
-    pub(super) presence: Presence,
+    pub(in crate::shards) presence: Presence,
 }
 
 impl Introduction {
@@ -61,7 +61,7 @@ impl Introduction {
 /// How a node answers an introduction.
 #[derive(Debug)]
 pub(crate) struct Greeting {
-    pub(crate) presence: Presence,
+    pub(in crate::shards) presence: Presence,
     /// OK, or why this is not the node that the caller wants.
     pub(crate) answer: Answer,
 }

@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 use crate::node::cluster::description::Description;
 use crate::node::core::{Core, Shared};
 use crate::node::exec::ledgers;
-use crate::platform::clock;
+use crate::platform::{clock, digest};
 use crate::shards;
 use crate::shards::link::Answer;
 use crate::shards::{moves, ownerless, peers, strangers};
@@ -105,12 +105,12 @@ impl Report {
             is_moving: plans.is_moving || moves::is_busy(core),
             keys_count: keyspace.len(DatabaseIndex(0)) as u64,
             has_ledger: ledgers::first_to_keep(core).is_some(),
-            users: shards::digest(users.iter().map(Vec::as_slice)),
-            libraries: shards::digest(libraries.map(|library| &*library.code)),
+            users: digest::digest(users.iter().map(Vec::as_slice)),
+            libraries: digest::digest(libraries.map(|library| &*library.code)),
             settings: settings
-                .map(|(name, value)| (name.to_owned(), shards::digest([value])))
+                .map(|(name, value)| (name.to_owned(), digest::digest([value])))
                 .collect(),
-            change_rules: shards::compared_rules(core).map(|rules| shards::digest([&*rules])),
+            change_rules: shards::compared_rules(core).map(|rules| digest::digest([&*rules])),
             stream_slots: keyspace.change_rules.slots().into_iter().collect(),
             needs_login: needs_login(core),
             fence: fence(core, map.shard),

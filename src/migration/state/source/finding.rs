@@ -1,22 +1,8 @@
 //! What a member has found at its `holdfast-backup-location` while its cluster waits for an import.
 //! It travels in the answers to probes, because the importing node may not know that location.
 
-use serde::{Deserialize, Serialize};
-
 use crate::node::cluster::description::Finding;
 use crate::node::core::Core;
-
-/// What a backup holds, as the doctor prints it. The times are in Unix milliseconds.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) struct Span {
-    /// As the node that has looked names it.
-    #[serde(default)]
-    pub(crate) location: String,
-    /// In hexadecimal.
-    pub(crate) log_id: Option<String>,
-    pub(crate) first_ms: i64,
-    pub(crate) last_ms: i64,
-}
 
 /// What this node tells the other members.
 pub(crate) fn announced(core: &Core) -> Option<Finding> {

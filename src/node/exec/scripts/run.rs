@@ -59,7 +59,7 @@ pub(crate) struct ScriptFlags {
     no_cluster: bool,
     allow_cross_slot_keys: bool,
     /// Its source seems to have a command of the ledger.
-    pub(super) mentions_ledger: bool,
+    pub(crate) mentions_ledger: bool,
 }
 
 impl ScriptFlags {

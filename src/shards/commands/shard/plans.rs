@@ -113,7 +113,7 @@ fn next_shard(args: &mut Args<'_>, shards: &[u32]) -> Result<u32, CommandError> 
 }
 
 /// Logs a plan for a client.
-pub(in crate::commands) fn start(core: &mut Core, plan: Plan) -> Result<(), ClusterError> {
+pub(in crate::shards::commands) fn start(core: &mut Core, plan: Plan) -> Result<(), ClusterError> {
     check_may_log(core)?;
     let started = plans::start(core, plan);
     core.group.keyspace().observe_all();
@@ -237,7 +237,7 @@ pub(super) fn serve(
 }
 
 /// The next argument, as a slot.
-pub(in crate::commands) fn next_slot(args: &mut Args<'_>) -> Result<u16, ClusterError> {
+pub(in crate::shards::commands) fn next_slot(args: &mut Args<'_>) -> Result<u16, ClusterError> {
     let slot = args.next_i64().ok().and_then(|it| u16::try_from(it).ok());
     slot.filter(|slot| *slot <= LAST_SLOT)
         .ok_or(ClusterError::SlotOutOfRange)

@@ -25,7 +25,7 @@ pub(super) fn status(
 
 /// Replies with what `render` makes of the reports of all shards. A transaction cannot wait for
 /// them, and has only this node's.
-pub(in crate::commands) fn reply_from_reports(
+pub(in crate::shards::commands) fn reply_from_reports(
     core: &mut Core,
     session: &mut Session,
     render: impl FnOnce(&SlotMap, &Reports) -> Answer + 'static,

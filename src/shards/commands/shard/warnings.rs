@@ -2,7 +2,7 @@
 
 use holdfast_engine::slots::recovery::Recovery;
 
-use crate::shards;
+use crate::platform::digest;
 use crate::shards::plans::report::{Report, Reports};
 use crate::shards::{ownerless, strangers};
 
@@ -62,7 +62,7 @@ pub(super) fn left_out(reports: &Reports) -> Vec<String> {
 /// `holdfast-doctor recover` names the cut of all shards by its moment. SHARD BACKUP gives it a random
 /// id, and one of its files may well be restored alone.
 fn is_of_all_shards(recovery: Recovery) -> bool {
-    recovery.cut == shards::digest([recovery.moment_ms.to_string().as_bytes()])
+    recovery.cut == digest::digest([recovery.moment_ms.to_string().as_bytes()])
 }
 
 /// The shards that were lost together, and recovered to different moments.
