@@ -40,10 +40,10 @@ pub(crate) struct Files {
     users_writer: users_file::Writer,
 
     core: Weak<RefCell<Core>>,
-    pub(crate) declare: Declare,
+    declare: Declare,
     pub(crate) rewrite: Rewrite,
     /// The sessions that have sent an administrator's command.
-    pub(crate) fetched: BTreeMap<SessionId, Fetched>,
+    fetched: BTreeMap<SessionId, Fetched>,
 }
 
 impl Files {

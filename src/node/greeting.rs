@@ -8,9 +8,9 @@ use crate::client::session::SessionId;
 
 /// The arguments of HELLO. All are checked before any takes effect.
 pub(crate) struct HelloOptions<'a> {
-    pub(super) protocol: Option<Protocol>,
-    pub(super) credentials: Option<Credentials<'a>>,
-    pub(super) name: Option<&'a [u8]>,
+    pub(crate) protocol: Option<Protocol>,
+    pub(crate) credentials: Option<Credentials<'a>>,
+    pub(crate) name: Option<&'a [u8]>,
 }
 
 impl<'a> HelloOptions<'a> {

@@ -42,4 +42,5 @@ pub(crate) fn no_subcommand(
 }
 
 /// Runs a command that needs more than the keyspace. It writes its reply to the session.
-pub type ServerHandler = fn(&mut Core, &mut Session, &mut Args<'_>) -> Result<(), CommandError>;
+pub(crate) type ServerHandler =
+    fn(&mut Core, &mut Session, &mut Args<'_>) -> Result<(), CommandError>;

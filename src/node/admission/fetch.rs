@@ -50,18 +50,11 @@ fn missing(
     command: &Registered,
     arguments: &[&[u8]],
 ) -> Vec<Box<dyn AnySlot>> {
-    let files = core.process.files();
-    let mut plan = Plan {
-        core,
-        session,
-        config: None,
-        known: files.fetched.get(&session.id).map_or(&[], |it| &it.slots),
-        missing: Vec::new(),
-    };
+    let mut plan = Plan::new(core, session);
     let registry = Rc::clone(core.execution.registry());
     inspect::any_about_to_run(&registry, session, command, arguments, |command, line| {
-        (files.declare)(&mut plan, command, line);
+        plan.declare(command, line);
         false
     });
-    plan.missing
+    plan.into_missing()
 }

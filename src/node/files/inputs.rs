@@ -42,10 +42,32 @@ pub(crate) struct Plan<'a> {
     /// The configuration after the commands so far, if they change it.
     pub(crate) config: Option<holdfast_config::Config>,
     known: &'a [Box<dyn AnySlot>],
-    pub(crate) missing: Vec<Box<dyn AnySlot>>,
+    missing: Vec<Box<dyn AnySlot>>,
 }
 
-impl Plan<'_> {
+impl<'a> Plan<'a> {
+    /// A plan that knows what has been fetched for the session's command.
+    pub(crate) fn new(core: &'a Core, session: &'a Session) -> Self {
+        let fetched = core.process.files().fetched.get(&session.id);
+        Self {
+            core,
+            session,
+            config: None,
+            known: fetched.map_or(&[], |it| &it.slots),
+            missing: Vec::new(),
+        }
+    }
+
+    /// Declares all inputs of a command line.
+    pub(crate) fn declare(&mut self, command: &Registered, line: &[&[u8]]) {
+        (self.core.process.files().declare)(self, command, line);
+    }
+
+    /// The declared inputs that have yet to be fetched.
+    pub(crate) fn into_missing(self) -> Vec<Box<dyn AnySlot>> {
+        self.missing
+    }
+
     /// Declares an input. Returns its value if that has been fetched.
     pub(crate) fn add<I: Input>(&mut self, input: I) -> Option<I::Value> {
         if let Some(slot) = find(self.known, &input).or_else(|| find(&self.missing, &input)) {
