@@ -202,7 +202,7 @@ pub(super) fn rewrite_with(
 ) -> Result<(), CommandError> {
     let path = core.config.file.clone();
     let path = path.ok_or(CommandError::ConfigWithoutFile)?;
-    let (rewrite, settings) = (core.process.files().rewrite, core.config.settings.clone());
+    let (rewrite, settings) = (core.files.rewrite, core.config.settings.clone());
     let saved = settings.clone();
     let undo_log = provisional::saved::begin_rewrite(core);
     let write = move || {
@@ -226,12 +226,12 @@ fn reset_statistics(
     session: &mut Session,
     _args: &mut Args<'_>,
 ) -> Result<(), CommandError> {
-    core.process.stats_mut().reset();
+    core.stats.reset();
     core.clients.users_mut().log.counts = Default::default();
     core.group.snapshots_mut().facts.longest_step = std::time::Duration::ZERO;
     core.clients.io_threads().reset_stats();
-    core.process.lazy_free_mut().reset();
-    core.process.defrag_mut().reset_stats();
+    core.lazy_free.reset();
+    core.defrag.reset_stats();
     core.group.keyspace_mut().stats = Default::default();
     core.group.keyspace().observed.reset_lookups();
     for command in core.execution.registry().iter() {

@@ -54,11 +54,11 @@ fn debug(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<
     match (name.as_slice(), args.take_rest()) {
         (b"help", []) => write_help(session, "DEBUG", HELP),
         (b"set-active-expire", [on]) => {
-            core.process.expiry_mut().is_disabled = !is_on(on);
+            core.expiry.is_disabled = !is_on(on);
             reply.ok();
         }
         (b"pause-cron", [on]) => {
-            core.process.debug_mut().cron_is_paused = is_on(on);
+            core.debug.cron_is_paused = is_on(on);
             reply.ok();
         }
         (b"quicklist-packed-threshold", [size]) => {
@@ -79,9 +79,7 @@ fn debug(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<
         }
         (b"panic", []) => panic!("DEBUG PANIC was called"),
         (b"error", [text]) => {
-            core.process
-                .stats_mut()
-                .count_error(&String::from_utf8_lossy(text));
+            core.stats.count_error(&String::from_utf8_lossy(text));
             reply.error(text);
         }
         (b"protocol", [kind]) => protocol::write(reply, kind)?,

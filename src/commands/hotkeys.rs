@@ -87,7 +87,7 @@ const HELP: Command<ServerHandler> = command("help", help)
     .doc("8.6.1", "O(1)", "Lists the subcommands.", &[]);
 
 fn is_active(core: &Core) -> bool {
-    let hot_keys = core.process.stats().hot_keys.as_deref();
+    let hot_keys = core.stats.hot_keys.as_deref();
     hot_keys.is_some_and(HotKeys::is_active)
 }
 
@@ -96,13 +96,13 @@ fn start(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<
         return Err(AdminError::AlreadyTracking.into());
     }
     let plan = plan::read(core, args)?;
-    core.process.stats_mut().hot_keys = Some(Box::new(HotKeys::start(plan)));
+    core.stats.hot_keys = Some(Box::new(HotKeys::start(plan)));
     session.out.reply.ok();
     Ok(())
 }
 
 fn stop(core: &mut Core, session: &mut Session, _args: &mut Args<'_>) -> Result<(), CommandError> {
-    match &mut core.process.stats_mut().hot_keys {
+    match &mut core.stats.hot_keys {
         Some(hot_keys) if hot_keys.is_active() => {
             hot_keys.stop();
             session.out.reply.ok();
@@ -116,14 +116,14 @@ fn reset(core: &mut Core, session: &mut Session, _args: &mut Args<'_>) -> Result
     if is_active(core) {
         return Err(AdminError::StillTracking.into());
     }
-    core.process.stats_mut().hot_keys = None;
+    core.stats.hot_keys = None;
     session.out.reply.ok();
     Ok(())
 }
 
 fn get(core: &mut Core, session: &mut Session, _args: &mut Args<'_>) -> Result<(), CommandError> {
     let reply = &mut session.out.reply;
-    let Some(hot_keys) = &core.process.stats().hot_keys else {
+    let Some(hot_keys) = &core.stats.hot_keys else {
         reply.null();
         return Ok(());
     };

@@ -129,8 +129,8 @@ fn latest(
     _args: &mut Args<'_>,
 ) -> Result<(), CommandError> {
     let reply = &mut session.out.reply;
-    reply.array(core.process.latency().named().count());
-    for (event, history) in core.process.latency().named() {
+    reply.array(core.latency.named().count());
+    for (event, history) in core.latency.named() {
         let last = history.samples.back();
         reply.array(4);
         reply.bulk(event.as_bytes());
@@ -147,7 +147,7 @@ fn history(
     args: &mut Args<'_>,
 ) -> Result<(), CommandError> {
     let reply = &mut session.out.reply;
-    let Some((_, history)) = core.process.latency().find(args.next()?) else {
+    let Some((_, history)) = core.latency.find(args.next()?) else {
         reply.array(0);
         return Ok(());
     };
@@ -162,7 +162,7 @@ fn history(
 
 fn graph(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<(), CommandError> {
     let name = args.next()?;
-    let found = core.process.latency().find(name);
+    let found = core.latency.find(name);
     let (event, history) = found
         .ok_or_else(|| CommandError::NoLatencySamples(String::from_utf8_lossy(name).into()))?;
     let drawn = draw(event, history, crate::platform::clock::wall_ms() / 1000);
@@ -219,7 +219,7 @@ fn doctor(
     session: &mut Session,
     _args: &mut Args<'_>,
 ) -> Result<(), CommandError> {
-    let report = report(core.process.latency(), core.config.latency_threshold_ms);
+    let report = report(&core.latency, core.config.latency_threshold_ms);
     session.out.reply.verbatim(*b"txt", report.as_bytes());
     Ok(())
 }
@@ -275,10 +275,10 @@ fn advice(name: &str) -> &'static str {
 
 fn reset(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<(), CommandError> {
     let count = match args.take_rest() {
-        [] => core.process.latency_mut().reset_all(),
+        [] => core.latency.reset_all(),
         names => names
             .iter()
-            .filter(|name| core.process.latency_mut().reset_named(name))
+            .filter(|name| core.latency.reset_named(name))
             .count(),
     };
     session.out.reply.integer(signed(count as u64));

@@ -140,7 +140,7 @@ impl Usage {
             used,
             peak: allocator::peak_bytes().max(used),
             resident: allocator::resident_bytes().unwrap_or(used),
-            at_start: core.process.stats().used_at_start_bytes,
+            at_start: core.stats.used_at_start_bytes,
             clients: core
                 .clients
                 .sessions()
@@ -297,7 +297,7 @@ fn doctor(
 fn defrag_advice(core: &Core) -> &'static str {
     if !core.config.defrag.is_enabled {
         "Turn defragmentation on with CONFIG SET activedefrag yes.\n"
-    } else if core.process.defrag().cpu_percent() > 0 {
+    } else if core.defrag.cpu_percent() > 0 {
         "Defragmentation is running.\n"
     } else {
         "Defragmentation is idle: what remains is below its thresholds, or cannot be moved.\n"

@@ -522,7 +522,7 @@ fn leader(core: &mut Core, session: &mut Session, _: &mut Args<'_>) -> Result<()
     let run_id = match core.group.may_serve() {
         true => Some(core.process.run_id()),
         false => topology::leader_id(core)
-            .and_then(|id| core.process.topology().probes.description(id))
+            .and_then(|id| core.cluster.probes.description(id))
             .map(|it| it.run_id.as_str()),
     };
     let reply = &mut session.out.reply;

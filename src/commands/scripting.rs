@@ -344,7 +344,7 @@ fn cache(core: &mut Core, sha: ScriptSha, body: &[u8]) -> Result<ScriptFlags, Co
     let scripts = core.execution.scripts_mut();
     if compiled.is_ok() && core.group.keyspace().scripts.script(&sha).is_none() {
         let evicted_count = scripts.note_evaluated(&mut vm, sha, body);
-        core.process.stats_mut().activity.evicted_scripts += evicted_count;
+        core.stats.activity.evicted_scripts += evicted_count;
     }
     scripts.put_back(Kind::Eval, vm);
     compiled

@@ -181,7 +181,7 @@ fn get(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<()
     };
     let which = read_type(args)?;
     core.group.keyspace().observe_all(); // Entries reveal written values.
-    let entries = &which(core.process.stats_mut()).entries;
+    let entries = &which(&mut core.stats).entries;
     session.out.reply.array(entries.len().min(count));
     for entry in entries.iter().take(count) {
         write_entry(entry, &mut session.out.reply);
@@ -203,7 +203,7 @@ fn write_entry(entry: &Entry, reply: &mut Reply) {
 }
 
 fn len(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<(), CommandError> {
-    let len = read_type(args)?(core.process.stats_mut()).entries.len();
+    let len = read_type(args)?(&mut core.stats).entries.len();
     session
         .out
         .reply
@@ -212,7 +212,7 @@ fn len(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<()
 }
 
 fn reset(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<(), CommandError> {
-    read_type(args)?(core.process.stats_mut()).entries.clear();
+    read_type(args)?(&mut core.stats).entries.clear();
     session.out.reply.ok();
     Ok(())
 }

@@ -28,7 +28,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(5);
 /// Exports while the node serves.
 pub(crate) async fn run(shared: Shared, options: ExportOptions) {
     let result = export(&shared, &options).await;
-    record_result(shared.borrow_mut().jobs.queue_mut(), result);
+    record_result(shared.borrow_mut().features.migration.queue_mut(), result);
 }
 
 /// Exports the data directory once it is loaded, and exits.
@@ -39,13 +39,13 @@ pub(crate) async fn run_and_exit(shared: Shared, options: ExportOptions) {
     let result = export(&shared, &options).await;
     let exit_code = i32::from(result.is_err());
     let mut core = shared.borrow_mut();
-    record_result(core.jobs.queue_mut(), result);
+    record_result(core.features.migration.queue_mut(), result);
     core.process.request_shutdown(exit_code, "export finished");
 }
 
 /// The lowest exit status of a process that stops now. A signal may have interrupted `--export`.
 pub(crate) fn exit_code_min(core: &Core) -> i32 {
-    let result = &core.jobs.queue().last_export;
+    let result = &core.features.migration.queue().last_export;
     if core.config.once.export.is_some() && result.is_none() {
         error!("the export was interrupted");
         return 1;

@@ -206,7 +206,7 @@ fn note_of(config: &Config) -> Option<String> {
 
 /// Starts to serve the imported data.
 fn end_import(core: &mut Core) {
-    core.jobs.set_loading_import(false);
+    core.features.migration.set_loading_import(false);
     // A snapshot spares the next start from replaying the whole import.
     snapshots::request(&mut core.group, Purpose::Save);
 }

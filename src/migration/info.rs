@@ -22,14 +22,14 @@ pub(crate) fn copy(core: &Core, text: &mut Text) {
     if !state.note.is_empty() {
         text.line("holdfast_copy_note", &state.note);
     }
-    if core.jobs.primary().has_last_copy() {
+    if core.features.migration.primary().has_last_copy() {
         text.line("holdfast_copy_is_last", 1);
     }
     if source::copy::is_in_doubt(core) {
         text.line("holdfast_copy_in_doubt", 1);
     }
     // A copy that was promoted before it had any data leaves no logged state.
-    let remembered = &core.jobs.primary().copy.missing_slots;
+    let remembered = &core.features.migration.primary().copy.missing_slots;
     if let Some(slots) = state.missing_slots.as_ref().or(remembered.as_ref()) {
         text.line("master_missing_slots", slots);
     }

@@ -33,7 +33,12 @@ const POLL_INTERVAL: Duration = Duration::from_millis(1);
 
 /// Runs migrations until the process exits.
 pub(crate) async fn run(shared: Shared) {
-    let mut receiver = shared.borrow_mut().jobs.migrations_mut().take_requests();
+    let mut receiver = shared
+        .borrow_mut()
+        .features
+        .migration
+        .migrations_mut()
+        .take_requests();
     while let Some(request) = receiver.recv().await {
         tokio::task::spawn_local(migrate(Rc::clone(&shared), request));
     }
@@ -45,12 +50,12 @@ async fn migrate(shared: Shared, request: MigrationRequest) {
         core.group
             .replication()
             .is_applied_through(request.required_seq)
-            || core.jobs.migrations().is_aborted(id)
+            || core.features.migration.migrations().is_aborted(id)
     })
     .await;
     let may_send = {
         let core = shared.borrow();
-        !core.jobs.migrations().is_aborted(id) && core.group.may_serve()
+        !core.features.migration.migrations().is_aborted(id) && core.group.may_serve()
     };
     let sent = if may_send {
         send(request).await
@@ -85,7 +90,7 @@ fn end_migration(core: &mut Core, id: SessionId, sent: Sent, originals: Original
     if core.group.keyspace().interest.any_touched() {
         blocking::serve_touched_keys(core);
     }
-    let Some(migration) = core.jobs.migrations_mut().finish(id) else {
+    let Some(migration) = core.features.migration.migrations_mut().finish(id) else {
         return;
     };
     for name in &migration.names {
@@ -108,7 +113,7 @@ fn end_migration(core: &mut Core, id: SessionId, sent: Sent, originals: Original
         Ok(()) => reply.ok(),
         Err(error) => reply.error(error.to_string()),
     });
-    for waiting in core.jobs.migrations_mut().take_waiting() {
+    for waiting in core.features.migration.migrations_mut().take_waiting() {
         if let Some(session) = core.clients.sessions().get(waiting) {
             session.wake();
         }

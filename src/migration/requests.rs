@@ -11,12 +11,17 @@ use crate::node::core::Shared;
 
 /// Runs jobs until the process exits.
 pub(crate) async fn run(shared: Shared) {
-    let mut receiver = shared.borrow_mut().jobs.queue_mut().take_requests();
+    let mut receiver = shared
+        .borrow_mut()
+        .features
+        .migration
+        .queue_mut()
+        .take_requests();
     while let Some(job) = receiver.recv().await {
         match job {
             Job::Export(options) => export::run(Rc::clone(&shared), options).await,
             Job::Import(options) => online::run(Rc::clone(&shared), options).await,
         }
-        shared.borrow_mut().jobs.queue_mut().underway = None;
+        shared.borrow_mut().features.migration.queue_mut().underway = None;
     }
 }

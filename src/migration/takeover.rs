@@ -20,7 +20,7 @@ pub(crate) async fn run(shared: Shared) {
         return;
     };
     let mut pause = PAUSE_MIN;
-    while shared.borrow().jobs.source().is_takeover_due != Some(false) {
+    while shared.borrow().features.migration.source().is_takeover_due != Some(false) {
         tokio::time::sleep(pause).await;
         let Some(own) = own_id(&shared.borrow()) else {
             continue;
@@ -38,7 +38,11 @@ pub(crate) async fn run(shared: Shared) {
         };
         let core = &mut *shared.borrow_mut();
         match (
-            core.jobs.source_mut().is_takeover_due.replace(is_due),
+            core.features
+                .migration
+                .source_mut()
+                .is_takeover_due
+                .replace(is_due),
             is_due,
         ) {
             (None, true) => {
@@ -49,7 +53,7 @@ pub(crate) async fn run(shared: Shared) {
                     core.config.dir.display()
                 );
                 error!("ALARM: {text}");
-                core.process.topology_mut().journal.keep_warning(&text);
+                core.cluster.journal.keep_warning(&text);
             }
             (Some(true), false) => {
                 info!("the backup location no longer belongs to another database");
@@ -63,7 +67,7 @@ pub(crate) async fn run(shared: Shared) {
 fn own_id(core: &Core) -> Option<[u8; 16]> {
     let owner = core.group.replication().owner();
     let has_joined = core.config.cluster.is_empty() || owner.cluster_id.is_some();
-    let serves = !core.group.is_loading() && !core.jobs.is_loading_import();
+    let serves = !core.group.is_loading() && !core.features.migration.is_loading_import();
     // The location belongs to the cluster that has replaced this one.
     let is_barred = core.group.raft().why_barred().is_some();
     (has_joined && serves && !is_barred).then(|| owner.name())

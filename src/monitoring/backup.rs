@@ -35,10 +35,15 @@ pub(super) async fn watch(shared: Shared) {
     loop {
         let dir = shared.borrow().config.dir.clone();
         let read = files::run(&shared, move || BackupStatus::read(&dir)).await;
-        shared.borrow_mut().jobs.source_mut().has_uploader = Some(matches!(read, Ok(Some(_))));
+        shared
+            .borrow_mut()
+            .features
+            .migration
+            .source_mut()
+            .has_uploader = Some(matches!(read, Ok(Some(_))));
         if let Ok(status) = read.map(Option::unwrap_or_default) {
             let core = &mut *shared.borrow_mut();
-            core.jobs.source_mut().uploader_place = status.place;
+            core.features.migration.source_mut().uploader_place = status.place;
             judge(core, &status, &mut verdict);
         }
         tokio::time::sleep(READ_INTERVAL).await;
@@ -54,9 +59,9 @@ fn judge(core: &mut Core, status: &BackupStatus, verdict: &mut Verdict) {
     verdict.update(status, committed_end, doubt_time, clock::now());
     if verdict.is_behind && !was_behind {
         error!("ALARM: {ALARM}");
-        core.process.topology_mut().journal.keep_warning(ALARM);
+        core.cluster.journal.keep_warning(ALARM);
     }
-    if let Some(http) = core.process.http() {
+    if let Some(http) = &core.features.monitoring.http {
         http.set_behind_backup(verdict.is_behind);
     }
 }

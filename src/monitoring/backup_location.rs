@@ -21,7 +21,7 @@ pub(super) async fn watch(shared: Shared) {
     let (mut own, mut differences_count) = (None, 0);
     loop {
         tokio::time::sleep(LOOK_INTERVAL).await;
-        let reported = shared.borrow().jobs.source().uploader_place;
+        let reported = shared.borrow().features.migration.source().uploader_place;
         if reported.is_some() && reported != own {
             // A mount may hang, so this takes no thread that other work needs.
             let given = location.clone();
@@ -30,7 +30,12 @@ pub(super) async fn watch(shared: Shared) {
             own = place;
         }
         let differs = reported.is_some() && reported != own;
-        shared.borrow_mut().jobs.source_mut().is_backup_elsewhere = differs;
+        shared
+            .borrow_mut()
+            .features
+            .migration
+            .source_mut()
+            .is_backup_elsewhere = differs;
         differences_count = if differs { differences_count + 1 } else { 0 };
         if differences_count == LOOKS_BEFORE_WARNING {
             warn!(

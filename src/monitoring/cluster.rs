@@ -51,7 +51,7 @@ pub(super) fn raft(core: &Core, status: &Status) -> RaftState {
 }
 
 fn other_members(core: &Core, status: &Status, leader: Option<u64>) -> Vec<Member> {
-    let probes = &core.process.topology().probes;
+    let probes = &core.cluster.probes;
     let member = |(id, address): (u64, Address)| Member {
         id,
         address: text(&address),
@@ -77,7 +77,7 @@ fn lag_entries(core: &Core, status: &Status, leader: Option<u64>, id: u64) -> Op
         let peer = status.peers.iter().find(|peer| peer.id == id)?;
         return Some(peer.lag_entries);
     }
-    let description = core.process.topology().probes.description(leader)?;
+    let description = core.cluster.probes.description(leader)?;
     description.lags.get(&id).copied()
 }
 
@@ -93,7 +93,7 @@ pub(super) fn sharding(core: &Core) -> Option<Sharding> {
     let mut ids: BTreeSet<u32> = map.shards.live().map(|(id, _)| id).collect();
     ids.insert(map.shard);
     let ranges = shards::ownerless::owned_ranges(core, &map);
-    let counts = core.sharding.moves.counts;
+    let counts = core.features.shards.moves.counts;
     let plan = map.plan.as_ref().filter(|plan| plan.is_running());
     let (moved, total) = plan.map(Plan::progress).unwrap_or_default();
     Some(Sharding {
@@ -170,7 +170,7 @@ fn foreign_members(core: &Core, map: &SlotMap, id: u32) -> Vec<Member> {
 }
 
 pub(super) fn events(core: &Core) -> Vec<Event> {
-    let entries = core.process.topology().journal.recent();
+    let entries = core.cluster.journal.recent();
     let event = |entry: &Entry| Event {
         at_ms: entry.at_ms,
         is_warning: entry.is_warning,

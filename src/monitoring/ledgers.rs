@@ -38,7 +38,7 @@ pub(crate) fn check_some(core: &mut Core) {
     if is_data_partial(core) {
         return;
     }
-    let (keyspace, broken) = (core.group.keyspace(), &core.process.topology().ledgers);
+    let (keyspace, broken) = (core.group.keyspace(), &core.features.monitoring.ledgers);
     let (first, after) = &broken.cursor;
     let databases = (first.0..keyspace.served_databases_count()).map(DatabaseIndex);
     // A follower cannot know whether an import has brought only a part of a ledger so far.
@@ -55,7 +55,7 @@ pub(crate) fn check_some(core: &mut Core) {
         .chain(alarmed.cloned())
         .collect();
     let cursor = next.iter().nth(CHECKED_PER_TICK - 1).cloned();
-    core.process.topology_mut().ledgers.cursor = cursor.unwrap_or_default();
+    core.features.monitoring.ledgers.cursor = cursor.unwrap_or_default();
     for name in next.into_iter().take(CHECKED_PER_TICK) {
         check(core, name);
     }
@@ -86,10 +86,10 @@ pub(crate) fn on_error(
 }
 
 fn is_data_partial(core: &Core) -> bool {
-    core.jobs.is_import_running()
-        || core.jobs.is_loading_import()
+    core.features.migration.is_import_running()
+        || core.features.migration.is_loading_import()
         || core.group.is_reloading()
-        || core.has_primary() && core.jobs.primary().link != LinkState::Up
+        || core.has_primary() && core.features.migration.primary().link != LinkState::Up
 }
 
 fn check(core: &mut Core, name: Name) {
@@ -98,7 +98,7 @@ fn check(core: &mut Core, name: Name) {
     let problem = is_served.then(|| ledger::damage(keyspace, name.0, &name.1));
     // No reply depends on this.
     keyspace.observed.take_need();
-    let names = &mut core.process.topology_mut().ledgers.names;
+    let names = &mut core.features.monitoring.ledgers.names;
     let ledger = name.1.escape_ascii();
     match problem.flatten() {
         Some(problem) if !names.contains(&name) => {

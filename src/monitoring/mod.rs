@@ -40,6 +40,14 @@ use crate::repair;
 /// The time between two reports. It is half of the smallest `http-stall-ms`.
 const REPORT_INTERVAL: Duration = Duration::from_millis(100);
 
+/// The HTTP thread, and the alarms that last between two reports.
+#[derive(Debug, Default)]
+pub(crate) struct Monitoring {
+    /// Set if there is an HTTP port.
+    pub(crate) http: Option<HttpServer>,
+    ledgers: ledgers::BrokenLedgers,
+}
+
 /// Starts the HTTP thread, if there is an HTTP port. It answers only the probes until
 /// [`configure`] has given it the users.
 ///
@@ -60,7 +68,7 @@ pub(crate) async fn run(shared: Shared) {
 }
 
 async fn publish(shared: Shared) {
-    let Some(http) = shared.borrow().process.http().cloned() else {
+    let Some(http) = shared.borrow().features.monitoring.http.clone() else {
         return;
     };
     let mut lag = lag::Lag::default();
@@ -79,7 +87,7 @@ async fn publish(shared: Shared) {
         http.set_fragmentation(report::fragmentation(&shared.borrow()));
         http.set_history_forecast(report::history_forecast(&shared.borrow().group));
         http.set_clock_distance_ms(clock::distance_ms(&shared.borrow().group));
-        http.set_takeover_due(shared.borrow().jobs.source().is_takeover_due);
+        http.set_takeover_due(shared.borrow().features.migration.source().is_takeover_due);
         http.publish_backup(|log_ms| {
             let core = shared.borrow();
             core.group.keyspace().clock_records.wall_ms_at(log_ms)
@@ -101,7 +109,7 @@ pub(crate) fn why_not_ready(core: &Core) -> Option<String> {
 /// Passes the options and the users on. Called whenever either changes, so that a password stops
 /// working for HTTP when it does for AUTH.
 pub(crate) fn configure(core: &Core) {
-    let Some(http) = core.process.http() else {
+    let Some(http) = &core.features.monitoring.http else {
         return;
     };
     let users = core.clients.users();

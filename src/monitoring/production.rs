@@ -10,13 +10,13 @@ use crate::node::core::Core;
 
 /// All checks, or none while a fact is unknown.
 pub(super) fn build(core: &Core) -> Vec<ProductionCheck> {
-    let (users, source) = (core.clients.users(), core.jobs.source());
+    let (users, source) = (core.clients.users(), core.features.migration.source());
     let is_current = !users.is_loading && users::has_replayed(core);
     let Some(has_uploader) = source.has_uploader.filter(|_| is_current) else {
         return Vec::new();
     };
     let facts = Facts {
-        memory_bytes: core.process.settings().memory_limit.bytes(),
+        memory_bytes: core.settings.memory_limit.bytes(),
         is_open: users.default_user().is_passwordless(),
         lacks_uploader: !has_uploader,
         is_backup_elsewhere: source.is_backup_elsewhere,

@@ -44,7 +44,7 @@ pub(super) fn check(
     check_replication(core, status, raft)?;
     check_caught_up(core, status, lag)?;
     check_route(core)?;
-    if core.jobs.is_loading_import() {
+    if core.features.migration.is_loading_import() {
         fail(
             "loading",
             "an import or a full sync from the primary is being loaded",
@@ -94,7 +94,7 @@ fn check_replication(core: &Core, status: &Status, raft: &RaftState) -> Result<(
     let up_count = voters().filter(|it| it.is_up != Some(false)).count();
     // A valid lease proves a quorum.
     if voters_count > 0 && up_count <= voters_count / 2 && !replication.may_serve() {
-        let obstacle = core.process.topology().probes.obstacle();
+        let obstacle = core.cluster.probes.obstacle();
         let cause = obstacle.map(|it| format!(": {it}")).unwrap_or_default();
         let message = format!("only {up_count} of {voters_count} voters can be reached{cause}");
         return fail("no-quorum", message);
@@ -103,7 +103,7 @@ fn check_replication(core: &Core, status: &Status, raft: &RaftState) -> Result<(
         && !replication.is_about_to_lead()
         && !core.config.cluster.is_empty();
     let fsync = status.wal.sync_running;
-    let probes = &core.process.topology().probes;
+    let probes = &core.cluster.probes;
     let leader = raft.leader.and_then(|id| probes.description(id));
     match group.phase() {
         Phase::Leading if fsync > core.config.http.stall_max && replication.is_log_full() => {

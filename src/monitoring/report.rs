@@ -94,7 +94,7 @@ fn write_refusal(core: &mut Core) -> Option<String> {
 }
 
 fn clients(core: &Core) -> Clients {
-    let stats = core.process.stats();
+    let stats = &core.stats;
     let mut clients = Clients {
         connected_count: core.clients.sessions().len() as u64,
         connected_count_max: core.config.clients_max as u64,
@@ -144,7 +144,7 @@ fn data(core: &Core) -> Data {
         used_bytes: allocator::used_bytes() as u64,
         used_bytes_max: core.config.maxmemory as u64,
         evicts: core.config.maxmemory_policy != EvictionPolicy::NoEviction,
-        broken_ledgers_count: core.process.topology().ledgers.count() as u64,
+        broken_ledgers_count: core.features.monitoring.ledgers.count() as u64,
     }
 }
 
@@ -190,7 +190,7 @@ pub(super) fn change_streams(group: &RaftGroup) -> ChangeStreams {
 pub(super) fn fragmentation(core: &Core) -> Fragmentation {
     Fragmentation {
         bytes: allocator::Footprint::measure().waste_bytes as u64,
-        defrag_time: core.process.defrag().total_time(),
+        defrag_time: core.defrag.total_time(),
     }
 }
 
@@ -198,7 +198,7 @@ pub(super) fn disk_faults(core: &Core) -> DiskFaults {
     let archive = core.group.raft().wal().stats().archive;
     DiskFaults {
         is_archive_failing: archive.map(|it| it.error.is_some()),
-        damaged_count: core.process.topology().disk_checks.damaged_count,
+        damaged_count: core.disk_checks.damaged_count,
     }
 }
 

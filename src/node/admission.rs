@@ -18,16 +18,15 @@ use super::exec::{conditions, inspect, once};
 use crate::client::refusal::{OUT_OF_PROCESS_MEMORY, OUT_OF_USER_MEMORY, Refusal};
 use crate::client::registry::{Found, Registered, Registry};
 use crate::client::session::{NO_COMMAND, Reads, Requirements, Session};
-use crate::migration::state::source;
 use crate::node::access::users;
 use crate::node::cluster::{probes, topology};
 use crate::node::core::Core;
 use crate::node::effects::changes;
 use crate::node::exec::memory;
 use crate::node::exec::scripts::busy;
-use crate::node::log_space;
 use crate::node::log_space::logged_bytes;
 use crate::node::logins;
+use crate::node::{features, log_space};
 use crate::platform::rare::Rare;
 use crate::raft_group::format_level::awaits_raise;
 use crate::raft_group::loading;
@@ -122,7 +121,7 @@ fn check(
         memory::check_size(core, session, command, arguments)?;
     }
     if session.transaction.is_some() && command.rules.routing == Routing::SetsPrimary {
-        source::sentinels::check_order(core, session, arguments).map_err(Refusal::Cluster)?;
+        features::check_queued_replicaof(core, session, arguments).map_err(Refusal::Cluster)?;
     }
     check_log_space(core, session, command, arguments)?;
     if !core.group.is_leading() {
@@ -201,8 +200,8 @@ fn check_availability(
     if needs.fresh_data && core.hides_stale_data() {
         return Err(Refusal::PrimaryDown);
     }
-    if core.jobs.is_loading_import() && must_await_import(core, command, needs) {
-        return Err(source::restore::refusal(core));
+    if features::is_loading_import(core) && features::must_await_import(core, command, needs) {
+        return Err(features::import_refusal(core));
     }
     // Refusing a forwarded SELECT would run the commands behind it on the wrong database.
     if let Some(kind) = core.execution.scripts().busy_kind()
@@ -265,22 +264,6 @@ fn check_other_logged(
         return Err(text);
     }
     Ok(())
-}
-
-/// Whether a command is refused while an import or a full sync is being loaded.
-#[cold]
-fn must_await_import(core: &Core, command: &Registered, needs: Requirements) -> bool {
-    if core.jobs.is_import_interrupted() {
-        // A FLUSHALL that has yet to commit may have ended that state.
-        return needs.whole_data
-            && !command.has(Flags::ALLOW_INTERRUPTED_IMPORT)
-            && source::online::is_interrupted(core);
-    }
-    // An import would overwrite the change. A full sync would not, and its primary may be gone for good.
-    if command.has(Flags::ALLOW_FULL_SYNC) && source::is_logged(core) {
-        return source::awaits_import(&core.group);
-    }
-    needs.whole_data
 }
 
 /// Checks that the node's role lets it serve or forward the command.

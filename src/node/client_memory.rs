@@ -93,7 +93,7 @@ fn close_largest(core: &mut Core, mut running: Option<&mut Session>, bytes_max: 
         session.usage.set_counted_bytes(0);
         session.wake();
         core.clients.sessions_mut().counted_bytes -= bytes;
-        core.process.stats_mut().evicted_clients += 1;
+        core.stats.evicted_clients += 1;
     }
 }
 

@@ -14,3 +14,21 @@ pub(crate) mod priority;
 pub(crate) mod probes;
 pub(crate) mod questions;
 pub(crate) mod topology;
+
+use journal::Journal;
+use probes::Probes;
+use topology::GoodReplicas;
+
+/// What this node knows of its group beyond the log.
+#[derive(Debug, Default)]
+pub(crate) struct Cluster {
+    /// Which members answer.
+    pub(crate) probes: Probes,
+    /// The recent events.
+    pub(crate) journal: Journal,
+    /// The last leader that this node has known.
+    pub(crate) last_leader: Option<u64>,
+    /// What the doctor has reported of a takeover of the backup.
+    takeover: Option<holdfast_files::Takeover>,
+    good_replicas: GoodReplicas,
+}

@@ -169,7 +169,7 @@ impl Connection {
             return Next::Again;
         }
         let was_held_back = is_held_back(session);
-        let sent = match session.send(&mut core.process.stats_mut().traffic) {
+        let sent = match session.send(&mut core.stats.traffic) {
             Ok(sent) => sent,
             Err(error) => {
                 debug!(id = session.id.0, %error, "connection closed: write failed");
@@ -240,7 +240,7 @@ impl Connection {
         {
             return Next::Wait;
         }
-        let traffic = &mut core.process.stats_mut().traffic;
+        let traffic = &mut core.stats.traffic;
         let received = match session.io.pipe_mut() {
             Some(pipe) => pipe.receive(&mut self.input, self.missing_bytes, context),
             None => self.read_socket(context),
@@ -456,9 +456,6 @@ fn remove_session(core: &mut Core, id: SessionId) {
     if session.tracking.is_some() {
         tracking::forget_tracking(core, id);
     }
-    core.process
-        .stats_mut()
-        .activity
-        .count_closed(&session.usage);
+    core.stats.activity.count_closed(&session.usage);
     core.clients.forget(&session);
 }

@@ -1,24 +1,40 @@
-//! [`Core`]: the state of the command thread, as six parts and the configuration.
+//! [`Core`]: the state of the command thread. Each part is defined by the module that owns it, so
+//! this file names modules of every level.
 //!
-//! Each part keeps its fields private, so only its own methods change it. Most functions of the node
-//! take the whole `Core`, and call those methods. The methods here answer questions that span parts.
+//! Most functions of the node take the whole `Core`. The methods here answer questions that span parts.
 
 use std::cell::RefCell;
 use std::rc::Rc;
 
 use holdfast_config::Config;
 use holdfast_engine::options::Compatibility;
+use holdfast_engine::source::LinkState;
 
 use crate::client::Clients;
 use crate::client::acl::users::Users;
 use crate::client::session::Session;
-use crate::migration::state::RunningJobs;
-use crate::migration::state::primary_link::LinkState;
+use crate::client::stats::Stats;
+use crate::node::cluster::Cluster;
+use crate::node::effects::changes::Recovery;
+use crate::node::exec::memory::eviction::Eviction;
+use crate::node::exec::memory::process_memory::ProcessMemory;
 use crate::node::exec::state::Execution;
-use crate::node::process::Process;
+use crate::node::features;
+use crate::node::features::Features;
+use crate::node::files::Files;
+use crate::node::listeners::Listening;
+use crate::node::log_space::LogSpace;
+use crate::node::maintenance::defrag::Defrag;
+use crate::node::maintenance::expiry::Expiry;
+use crate::node::maintenance::indexing::Indexing;
+use crate::node::process::{DebugSwitches, Process};
+use crate::node::settings::Settings;
+use crate::node::tasks::disk_check::DiskChecks;
+use crate::platform::clock;
+use crate::platform::latency::LatencyMonitor;
+use crate::platform::lazy_free::LazyFree;
 use crate::raft_group::RaftGroup;
 use crate::raft_group::role::Space;
-use crate::shards::Sharding;
 
 /// The core as the tasks of the command thread share it. No borrow is held across an `await`.
 pub(crate) type Shared = Rc<RefCell<Core>>;
@@ -33,12 +49,29 @@ pub struct Core {
     pub(crate) clients: Clients,
     /// The command table and the command that is running.
     pub(crate) execution: Execution,
-    /// Statistics, memory and the life cycle of the process.
+    /// The other members of the group.
+    pub(crate) cluster: Cluster,
+    /// The room for the log on this disk.
+    pub(crate) log_space: LogSpace,
+    pub(crate) disk_checks: DiskChecks,
+    pub(crate) recovery: Recovery,
+    /// Where the options come from, and their changes.
+    pub(crate) settings: Settings,
+    pub(crate) stats: Stats,
+    pub(crate) latency: LatencyMonitor,
+    pub(crate) lazy_free: LazyFree,
+    pub(crate) files: Files,
+    /// The client sockets, once the node listens.
+    pub(crate) listening: Option<Listening>,
+    pub(crate) eviction: Eviction,
+    pub(crate) process_memory: ProcessMemory,
+    pub(crate) expiry: Expiry,
+    pub(crate) indexing: Indexing,
+    pub(crate) defrag: Defrag,
+    pub(crate) debug: DebugSwitches,
+    /// The state of the features. In `node`, only the file `features` uses it.
+    pub(crate) features: Features,
     pub(crate) process: Process,
-    /// Imports, exports, REPLICAOF and MIGRATE.
-    pub(crate) jobs: RunningJobs,
-    /// The links to other shards, and what is known about them.
-    pub(crate) sharding: Sharding,
 }
 
 impl Core {
@@ -51,14 +84,33 @@ impl Core {
     pub(crate) fn new(config: Config, group: RaftGroup, execution: Execution) -> Self {
         Self {
             clients: Clients::new(Users::new(execution.registry(), &config)),
-            jobs: RunningJobs::default(),
-            sharding: Sharding::default(),
+            cluster: Cluster::default(),
+            log_space: LogSpace::default(),
+            disk_checks: DiskChecks::default(),
+            recovery: Recovery::default(),
+            settings: Settings::new(&config),
+            stats: Stats::new(&config),
+            latency: LatencyMonitor::default(),
+            lazy_free: LazyFree::start(),
+            files: Files::start(),
+            listening: None,
+            eviction: Eviction::default(),
+            process_memory: ProcessMemory::default(),
+            expiry: Expiry::default(),
+            indexing: Indexing::default(),
+            defrag: Defrag::default(),
+            debug: DebugSwitches::default(),
+            features: Features::default(),
             // Last, because it measures the memory of an empty node.
-            process: Process::start(&config),
+            process: Process::start(),
             config,
             group,
             execution,
         }
+    }
+
+    pub(crate) fn uptime_seconds(&self) -> u64 {
+        clock::now().duration_since(self.stats.since).as_secs()
     }
 
     /// Advances the time that commands see. As in Redis, it stands still while a script runs.
@@ -84,13 +136,13 @@ impl Core {
     /// Whether commands arrive from an import or from a primary. Nothing expires meanwhile,
     /// because a later command may extend the TTL of a key that looks overdue.
     pub(crate) const fn is_receiving_data(&self) -> bool {
-        self.jobs.is_import_running() || self.has_primary()
+        features::is_import_running(self) || self.has_primary()
     }
 
     /// Whether reads are refused because the link to the primary is down.
     pub(crate) fn hides_stale_data(&self) -> bool {
         self.has_primary()
-            && self.jobs.primary().link != LinkState::Up
+            && features::primary(self).link != LinkState::Up
             && !self.config.redis_replication.serves_stale_data
     }
 
@@ -111,7 +163,7 @@ impl Core {
     /// The same, for a change that is decided by the current state. That needs the lease, and data that
     /// is no part of an import.
     pub(crate) fn may_log_decision(&self, space: Space) -> bool {
-        self.may_log(space) && self.group.may_serve() && !self.jobs.is_loading_import()
+        self.may_log(space) && self.group.may_serve() && !features::is_loading_import(self)
     }
 
     /// The same, for writes that nobody has asked for, such as expiry. They give way to all others.

@@ -68,13 +68,13 @@ impl Files {
 /// Gives the node what only the modules above it know. Called before it serves.
 pub(crate) fn connect(shared: &Shared, declare: Declare, rewrite: Rewrite) {
     let mut core = shared.borrow_mut();
-    let files = core.process.files_mut();
+    let files = &mut core.files;
     (files.core, files.declare, files.rewrite) = (Rc::downgrade(shared), declare, rewrite);
 }
 
 /// The node's file thread.
 pub(crate) const fn thread(core: &Core) -> &FileThread {
-    &core.process.files().thread
+    &core.files.thread
 }
 
 /// Runs a job of a task on the file thread.
@@ -88,7 +88,7 @@ pub(crate) async fn run<T: Send + 'static>(
 
 /// A job for the file thread that saves this text. [`retry_users_files`] repeats it if it fails.
 pub(crate) fn users_file_job(core: &Core, file: UsersFile, text: Vec<u8>) -> impl FnOnce() + use<> {
-    let writer = core.process.files().users_writer.clone();
+    let writer = core.files.users_writer.clone();
     let dir = core.config.dir.clone();
     move || writer.write(file, &dir, &text)
 }
@@ -97,7 +97,7 @@ pub(crate) fn users_file_job(core: &Core, file: UsersFile, text: Vec<u8>) -> imp
 pub(crate) async fn retry_users_files(shared: Shared) {
     loop {
         tokio::time::sleep(RETRY_INTERVAL).await;
-        let writer = shared.borrow().process.files().users_writer.clone();
+        let writer = shared.borrow().files.users_writer.clone();
         let dir = shared.borrow().config.dir.clone();
         run(&shared, move || writer.retry(&dir)).await;
     }

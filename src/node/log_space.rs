@@ -11,7 +11,6 @@ use holdfast_engine::CommandError;
 use holdfast_engine::error::ClusterError;
 
 use crate::node::core::Core;
-use crate::node::exec::atomic::Scope;
 use crate::platform::clock;
 use crate::raft_group::replication::write_refusal;
 use gauge::Gauge;
@@ -58,7 +57,7 @@ pub(crate) fn probe_at_startup(core: &Core) {
 }
 
 const fn gauge(core: &Core) -> &Gauge {
-    &core.process.topology().log_space.gauge
+    &core.log_space.gauge
 }
 
 /// Measures and returns the room for the log. Called by the cron task.
@@ -70,7 +69,7 @@ pub(crate) fn measure(core: &mut Core) -> Option<u64> {
     let is_small = room_bytes.is_some_and(|bytes| bytes < tight_bytes);
     let transaction_bytes_max = core.config.transactions.effects_bytes_max as u64;
     let can_save = core.group.snapshots().facts.last_succeeded;
-    let space = &mut core.process.topology_mut().log_space;
+    let space = &mut core.log_space;
     space.is_tight = is_small || is_full;
     space.is_below_transaction_max = room_bytes.is_some_and(|it| it < transaction_bytes_max);
     space.full_since = is_full.then(|| space.full_since.unwrap_or_else(clock::now));
@@ -90,13 +89,13 @@ fn room_bytes(core: &Core) -> Option<u64> {
 /// Whether the disk has so little room that one request, or a burst of them, might exceed it.
 #[inline]
 pub(crate) const fn is_tight(core: &Core) -> bool {
-    core.process.topology().log_space.is_tight
+    core.log_space.is_tight
 }
 
 /// Whether one transaction might exceed the room, even if the disk is not tight.
 #[inline]
 pub(crate) const fn limits_transactions(core: &Core) -> bool {
-    is_tight(core) || core.process.topology().log_space.is_below_transaction_max
+    is_tight(core) || core.log_space.is_below_transaction_max
 }
 
 /// Whether requests that may be logged have to wait, for a snapshot or for earlier writes.
@@ -128,7 +127,7 @@ pub(crate) fn is_refusal(error: &CommandError) -> bool {
 /// Checks that the logs of this leader and of a quorum can grow, now or after [`holds_writes`].
 #[inline]
 pub(crate) fn check_not_full(core: &Core) -> Result<(), &'static str> {
-    if core.process.topology().log_space.expects_snapshot {
+    if core.log_space.expects_snapshot {
         return Ok(());
     }
     match check_can_grow(core) {
@@ -166,15 +165,7 @@ pub(crate) fn admits(core: &Core, bytes: usize) -> bool {
 /// Whether a transaction runs that cannot be taken back. Nothing of it is refused then, even if its
 /// entry has to wait for disk space.
 fn must_finish(core: &Core) -> bool {
-    core.process
-        .topology()
-        .log_space
-        .transaction_bytes
-        .is_some()
-        && !matches!(
-            core.execution.outer_scope(),
-            Some(Scope::Transaction | Scope::TentativeTransaction)
-        )
+    core.log_space.transaction_bytes.is_some() && !core.execution.has_transaction_savepoint()
 }
 
 /// Whether a transaction that expects to log `bytes` besides its arguments may give its savepoint up.
@@ -185,22 +176,22 @@ pub(crate) fn has_room_to_finish(core: &Core, bytes: usize) -> bool {
 
 /// Whether the running script may give up the savepoint of its transaction, if there is one.
 pub(crate) fn lets_script_release(core: &Core) -> bool {
-    let bytes = core.process.topology().log_space.transaction_bytes;
+    let bytes = core.log_space.transaction_bytes;
     must_finish(core) || has_room_to_finish(core, bytes.unwrap_or(0))
 }
 
 pub(crate) fn begin_transaction(core: &mut Core, foreseen_bytes: usize) {
-    core.process.topology_mut().log_space.transaction_bytes = Some(foreseen_bytes);
+    core.log_space.transaction_bytes = Some(foreseen_bytes);
 }
 
 pub(crate) fn end_transaction(core: &mut Core) {
-    let space = &mut core.process.topology_mut().log_space;
+    let space = &mut core.log_space;
     (space.transaction_bytes, space.queued_bytes) = (None, 0);
 }
 
 /// Sets room aside for the rest of the running transaction, which is admitted already.
 pub(crate) fn set_aside(core: &mut Core, queued_bytes: usize) {
-    core.process.topology_mut().log_space.queued_bytes = queued_bytes;
+    core.log_space.queued_bytes = queued_bytes;
 }
 
 /// How much more the running request may log without a look at the room. A request starts with
@@ -215,7 +206,7 @@ pub(crate) fn unchecked_bytes(core: &Core) -> usize {
 fn admitted_bytes(core: &Core) -> usize {
     core.group.replication().uncommitted_bytes()
         + core.group.keyspace().pending_changes_bytes()
-        + core.process.topology().log_space.queued_bytes
+        + core.log_space.queued_bytes
 }
 
 /// Whether the admitted writes and `bytes` more fit.

@@ -149,7 +149,7 @@ fn update_rules(core: &mut Core, session: &mut Session, line: &[&[u8]]) -> Resul
     // The leader vouches for logged rules, not for a password that was set on this node.
     if session.login.was_current(&session.user)
         && session.login.certificate != Certificate::Doubtful
-        && !core.process.settings().provisional.has(users::NAME)
+        && !core.settings.provisional.has(users::NAME)
     {
         session.login.unconfirmed = None;
     }

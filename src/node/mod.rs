@@ -35,6 +35,7 @@ pub(crate) mod connection;
 pub mod core;
 pub(crate) mod effects;
 pub(crate) mod exec;
+pub(crate) mod features;
 pub(crate) mod files;
 pub(crate) mod greeting;
 pub(crate) mod handlers;

@@ -1,23 +1,10 @@
-//! [`Process`]: the state that belongs to this process and is not replicated.
+//! [`Process`]: this run of the server, from its start to the request to exit.
 
-use holdfast_config::{Config, LastSnapshot};
-use holdfast_http::HttpServer;
+use holdfast_config::LastSnapshot;
 
-use crate::client::stats::Stats;
-use crate::node::cluster::topology::TopologyCache;
-use crate::node::exec::memory::eviction::Eviction;
-use crate::node::exec::memory::process_memory::ProcessMemory;
-use crate::node::files::Files;
-use crate::node::listeners::Listening;
-use crate::node::maintenance::defrag::Defrag;
-use crate::node::maintenance::expiry::Expiry;
-use crate::node::maintenance::indexing::Indexing;
-use crate::node::settings::Settings;
-use crate::platform::latency::LatencyMonitor;
-use crate::platform::lazy_free::LazyFree;
 use crate::platform::{allocator, clock, random};
 
-/// Statistics, background work and the life cycle of the process.
+/// The identity, the memory use and the life cycle of the process.
 #[derive(Debug)]
 pub(crate) struct Process {
     /// Forty hexadecimal digits that name this run.
@@ -27,21 +14,6 @@ pub(crate) struct Process {
     /// The peak of memory use when it was last sampled, and since when it had that value, in Unix
     /// seconds.
     memory_peak: (usize, i64),
-    stats: Stats,
-    latency: LatencyMonitor,
-    lazy_free: LazyFree,
-    files: Files,
-    defrag: Defrag,
-    eviction: Eviction,
-    memory: ProcessMemory,
-    expiry: Expiry,
-    indexing: Indexing,
-    debug: DebugSwitches,
-    topology: TopologyCache,
-    settings: Settings,
-    /// The client sockets, once the node listens.
-    listening: Option<Listening>,
-    http: Option<HttpServer>,
     shutdown: Option<Shutdown>,
     saves_at_exit: bool,
     skips_grace: bool,
@@ -67,24 +39,10 @@ pub(crate) struct DebugSwitches {
 }
 
 impl Process {
-    /// Starts the lazy-free thread, the file thread and the statistics.
-    pub(crate) fn start(config: &Config) -> Self {
+    /// Names this run, and measures the memory of the empty node.
+    pub(crate) fn start() -> Self {
         Self {
             run_id: random::random_hex(),
-            lazy_free: LazyFree::start(),
-            files: Files::start(),
-            stats: Stats::new(config),
-            latency: LatencyMonitor::default(),
-            defrag: Defrag::default(),
-            eviction: Eviction::default(),
-            memory: ProcessMemory::default(),
-            expiry: Expiry::default(),
-            indexing: Indexing::default(),
-            debug: DebugSwitches::default(),
-            topology: TopologyCache::default(),
-            settings: Settings::new(config),
-            listening: None,
-            http: None,
             shutdown: None,
             saves_at_exit: false,
             skips_grace: false,
@@ -94,14 +52,6 @@ impl Process {
             memory_peak: (0, 0),
             startup_bytes: allocator::used_bytes(),
         }
-    }
-
-    pub(crate) const fn settings(&self) -> &Settings {
-        &self.settings
-    }
-
-    pub(crate) const fn settings_mut(&mut self) -> &mut Settings {
-        &mut self.settings
     }
 
     pub(crate) fn run_id(&self) -> &str {
@@ -125,10 +75,6 @@ impl Process {
             (bytes, seconds) if bytes >= allocator::peak_bytes() => seconds,
             _ => clock::wall_ms() / 1000,
         }
-    }
-
-    pub(crate) fn uptime_seconds(&self) -> u64 {
-        clock::now().duration_since(self.stats.since).as_secs()
     }
 
     /// Asks the process to exit. The first request wins.
@@ -190,102 +136,5 @@ impl Process {
 
     pub(crate) const fn is_exiting(&self) -> bool {
         self.is_exiting
-    }
-
-    pub(crate) const fn stats(&self) -> &Stats {
-        &self.stats
-    }
-
-    pub(crate) const fn stats_mut(&mut self) -> &mut Stats {
-        &mut self.stats
-    }
-
-    pub(crate) const fn latency(&self) -> &LatencyMonitor {
-        &self.latency
-    }
-
-    pub(crate) const fn latency_mut(&mut self) -> &mut LatencyMonitor {
-        &mut self.latency
-    }
-
-    pub(crate) const fn lazy_free(&self) -> &LazyFree {
-        &self.lazy_free
-    }
-
-    pub(crate) const fn lazy_free_mut(&mut self) -> &mut LazyFree {
-        &mut self.lazy_free
-    }
-
-    pub(crate) const fn files(&self) -> &Files {
-        &self.files
-    }
-
-    pub(crate) const fn files_mut(&mut self) -> &mut Files {
-        &mut self.files
-    }
-
-    pub(crate) const fn defrag(&self) -> &Defrag {
-        &self.defrag
-    }
-
-    pub(crate) const fn defrag_mut(&mut self) -> &mut Defrag {
-        &mut self.defrag
-    }
-
-    pub(crate) const fn eviction(&self) -> &Eviction {
-        &self.eviction
-    }
-
-    pub(crate) const fn eviction_mut(&mut self) -> &mut Eviction {
-        &mut self.eviction
-    }
-
-    pub(crate) const fn memory(&self) -> &ProcessMemory {
-        &self.memory
-    }
-
-    pub(crate) const fn memory_mut(&mut self) -> &mut ProcessMemory {
-        &mut self.memory
-    }
-
-    pub(crate) const fn expiry(&self) -> &Expiry {
-        &self.expiry
-    }
-
-    pub(crate) const fn expiry_mut(&mut self) -> &mut Expiry {
-        &mut self.expiry
-    }
-
-    pub(crate) const fn indexing(&self) -> &Indexing {
-        &self.indexing
-    }
-
-    pub(crate) const fn debug(&self) -> &DebugSwitches {
-        &self.debug
-    }
-
-    pub(crate) const fn debug_mut(&mut self) -> &mut DebugSwitches {
-        &mut self.debug
-    }
-
-    pub(crate) const fn listening_mut(&mut self) -> &mut Option<Listening> {
-        &mut self.listening
-    }
-
-    /// The HTTP thread, if there is an HTTP port.
-    pub(crate) const fn http(&self) -> Option<&HttpServer> {
-        self.http.as_ref()
-    }
-
-    pub(crate) fn set_http(&mut self, http: Option<HttpServer>) {
-        self.http = http;
-    }
-
-    pub(crate) const fn topology(&self) -> &TopologyCache {
-        &self.topology
-    }
-
-    pub(crate) const fn topology_mut(&mut self) -> &mut TopologyCache {
-        &mut self.topology
     }
 }

@@ -100,7 +100,7 @@ pub(crate) fn are_replicated(core: &Core) -> bool {
 /// The options whose values differ from the leader's.
 pub(crate) fn differing(core: &Core) -> Vec<&'static str> {
     let (leader, mut names) = (leader_id(core), replicated_differing(core).to_vec());
-    let mut others = core.process.topology().probes.options();
+    let mut others = core.cluster.probes.options();
     if let Some((_, leader)) = others.find(|(id, _)| Some(*id) == leader) {
         names.extend(leader.disagreements(core));
     }
@@ -110,7 +110,7 @@ pub(crate) fn differing(core: &Core) -> Vec<&'static str> {
 /// The replicated ones among them.
 fn replicated_differing(core: &Core) -> &[&'static str] {
     if are_replicated(core) && !core.group.is_leading() {
-        &core.process.settings().differing
+        &core.settings.differing
     } else {
         &[]
     }
@@ -128,9 +128,9 @@ fn follow_log(core: &mut Core) {
     let replay = match core.group.phase() {
         Phase::Leading => Replay::Done,
         _ if core.group.replication().has_replayed_log() => Replay::Done,
-        _ => core.process.settings().replay,
+        _ => core.settings.replay,
     };
-    let (store, own) = (&core.group.keyspace().settings, core.process.settings_mut());
+    let (store, own) = (&core.group.keyspace().settings, &mut core.settings);
     if own.replay != replay || own.layers.store() != store {
         own.replay = replay;
         own.layers.follow(store, replay);
@@ -141,7 +141,7 @@ fn follow_log(core: &mut Core) {
 /// Makes the running node use the values that win now. `maxmemory_before` is the limit that
 /// eviction knows.
 fn refresh(core: &mut Core, maxmemory_before: usize) {
-    let own = core.process.settings_mut();
+    let own = &mut core.settings;
     own.layers.resolve(&mut core.config);
     own.leader_values = own.layers.leader_values();
     own.differing = own.layers.differing_from_leader();
@@ -155,7 +155,7 @@ fn refresh(core: &mut Core, maxmemory_before: usize) {
 
 /// Notes that CONFIG REWRITE has saved these values.
 pub(crate) fn note_saved(core: &mut Core, saved: &holdfast_config::options::Settings) {
-    core.process.settings_mut().layers.note_saved(saved);
+    core.settings.layers.note_saved(saved);
     refresh(core, core.config.maxmemory);
 }
 
@@ -208,7 +208,7 @@ fn announce(core: &mut Core) -> bool {
     if !are_replicated(core) {
         return compatibility::log_if_due(core);
     }
-    let mut values = core.process.settings().leader_values.clone();
+    let mut values = core.settings.leader_values.clone();
     compatibility::add_to(core, &mut values);
     let is_due = values != *core.group.keyspace().settings.leader_values();
     if is_due {
@@ -237,7 +237,7 @@ pub(crate) fn compare_with_leader(core: &mut Core) {
 fn report_differences(core: &mut Core) {
     let (differences, leader) = (members::differences(core), leader_id(core));
     let own_options = differing(core);
-    let own = core.process.settings_mut();
+    let own = &mut core.settings;
     // A new leader needs a moment to announce its values.
     if own.differences != differences || leader.is_none() {
         (own.differences, own.differing_since) = (differences, clock::now());

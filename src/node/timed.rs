@@ -53,14 +53,14 @@ impl Timer {
     fn start(core: &Core) -> Self {
         Self {
             began: clock::now(),
-            reported_before: core.process.latency().background_time(),
+            reported_before: core.latency.background_time(),
         }
     }
 
     fn stop(self, core: &mut Core, name: &'static str) {
         let took = clock::elapsed(self.began);
-        core.process.stats_mut().record_task_time(took);
-        let monitor = core.process.latency_mut();
+        core.stats.record_task_time(took);
+        let monitor = &mut core.latency;
         let of_parts = monitor
             .background_time()
             .saturating_sub(self.reported_before);

@@ -40,7 +40,7 @@ struct Memory {
 /// Takes one step at a time, until the process exits.
 pub(crate) async fn run(shared: Shared) {
     let raft = shared.borrow().group.raft().clone();
-    let due = Rc::clone(&shared.borrow().process.topology().repair_work.due);
+    let due = Rc::clone(&shared.borrow().features.repair.due);
     let mut memory = Memory::default();
     loop {
         tokio::select! {
@@ -158,7 +158,7 @@ fn admit(core: &mut Core, id: u64, member: Option<(u128, Role)>) -> Result<Repai
             if known.as_ref() != Some(&repair) {
                 Rare::RepairBegun.note();
                 let text = format!("node {id} has no usable data, and is being replaced");
-                core.process.topology_mut().journal.warn(text);
+                core.cluster.journal.warn(text);
             }
             return Ok(repair);
         }
@@ -176,7 +176,7 @@ fn admit(core: &mut Core, id: u64, member: Option<(u128, Role)>) -> Result<Repai
             if known.is_none_or(|it| it.stage != Stage::Halted) {
                 Rare::RepairHalted.note();
                 error!("ALARM: {text}");
-                core.process.topology_mut().journal.keep_warning(&text);
+                core.cluster.journal.keep_warning(&text);
                 log(core, repair);
             }
             text
@@ -197,8 +197,7 @@ async fn step(shared: &Shared, step: Change) -> Result<(), Verdict> {
 
 /// Carries out RAFT REMOVE for nodes with an open repair. That ends first, or the node would return.
 async fn remove_named(shared: &Shared) {
-    let take =
-        |core: &mut Core| std::mem::take(&mut core.process.topology_mut().repair_work.removals);
+    let take = |core: &mut Core| std::mem::take(&mut core.features.repair.removals);
     let removals = take(&mut shared.borrow_mut());
     for (id, session) in removals {
         let ended = ended(&shared.borrow(), id);
@@ -229,8 +228,7 @@ async fn invite(shared: &Shared) {
     if let Err(error) = files::run(shared, move || Marker::INVITATION_DUE.remove(&dir)).await {
         warn!(%error, "cannot remove the file `invitation-due`; delete it before the next start");
     }
-    let process = &mut shared.borrow_mut().process;
-    process.topology_mut().repair_work.must_invite = false;
+    shared.borrow_mut().features.repair.must_invite = false;
 }
 
 /// The records of the former members, and of the nodes that were on their way back. Each keeps its role.
@@ -296,7 +294,7 @@ async fn complete(shared: &Shared, memory: &mut Memory) {
             log(core, repair);
             Rare::RepairFinished.note();
             let text = format!("node {id} is a full member again");
-            core.process.topology_mut().journal.info(text);
+            core.cluster.journal.info(text);
         }
     }
 }

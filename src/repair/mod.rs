@@ -39,12 +39,12 @@ pub(crate) fn plan(core: &Core) {
     let mut repairs = core.group.keyspace().repairs.values();
     let has_work = must_invite(core) || repairs.any(|it| it.stage != Stage::Ended);
     if has_work && core.group.is_leading() {
-        core.process.topology().repair_work.due.notify_one();
+        core.features.repair.due.notify_one();
     }
 }
 
 fn must_invite(core: &Core) -> bool {
-    core.process.topology().repair_work.must_invite
+    core.features.repair.must_invite
 }
 
 /// Whether node `id` would become a member again by itself.
@@ -55,7 +55,7 @@ pub(crate) fn is_open(core: &Core, id: u64) -> bool {
 
 /// Gives up a node's repair, removes the node, and then answers the session.
 pub(crate) fn request_removal(core: &mut Core, id: u64, session: SessionId) {
-    let work = &mut core.process.topology_mut().repair_work;
+    let work = &mut core.features.repair;
     work.removals.push((id, session));
     work.due.notify_one();
 }

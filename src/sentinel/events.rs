@@ -84,12 +84,12 @@ pub(crate) fn announce_leader(core: &mut Core) {
         let Some(address) = topology::leader_address(core, port_kind) else {
             continue;
         };
-        let cache = core.process.topology_mut();
-        let previous = cache.announced_leader.insert(port_kind, address.clone());
+        let state = &mut core.features.sentinel;
+        let previous = state.announced_leader.insert(port_kind, address.clone());
         let Some(previous) = previous.filter(|previous| *previous != address) else {
             continue;
         };
-        cache.events.is_master_down = false;
+        state.events.is_master_down = false;
         if previous == topology::own_address(core, port_kind) {
             super::handover::on_successor_announced(core);
         }
@@ -108,12 +108,12 @@ pub(crate) fn announce_leader(core: &mut Core) {
 pub(crate) fn announce_changes(core: &mut Core, status: &Status) {
     announce_leader(core);
     let is_down = is_master_down(core);
-    let cache = core.process.topology_mut();
-    if cache.announced_leader.is_empty() {
+    let state = &mut core.features.sentinel;
+    if state.announced_leader.is_empty() {
         return;
     }
     match (
-        std::mem::replace(&mut cache.events.is_master_down, is_down),
+        std::mem::replace(&mut state.events.is_master_down, is_down),
         is_down,
     ) {
         (false, true) => {
@@ -133,11 +133,11 @@ pub(crate) fn announce_changes(core: &mut Core, status: &Status) {
 /// Whether the last known leader counts as failed, or none was ever known. The moment without a leader
 /// in a planned transfer is no failure: node-redis would sleep for a second, and outlast the hold.
 pub(crate) fn is_master_down(core: &Core) -> bool {
-    let (raft, cache) = (core.group.raft(), core.process.topology());
+    let (raft, state) = (core.group.raft(), &core.features.sentinel);
     let is_silent = raft.leader_silence() >= raft.leader_timeout()
         && !core.group.leadership().is_transferring();
     topology::leader_address(core, Port::Plain).is_none()
-        && (is_silent || cache.events.is_master_down || cache.announced_leader.is_empty())
+        && (is_silent || state.events.is_master_down || state.announced_leader.is_empty())
 }
 
 /// Publishes an event about the last known leader.
@@ -149,7 +149,7 @@ pub(crate) fn announce_master(core: &mut Core, channel: &'static str, suffix: &s
 }
 
 fn announce_members(core: &mut Core, status: &Status) {
-    let probes = &core.process.topology().probes;
+    let probes = &core.cluster.probes;
     let ids = status.voters.iter().chain(&status.learners).copied();
     let now: BTreeMap<u64, Announced> = ids
         .filter(|id| *id != status.id)
@@ -165,7 +165,7 @@ fn announce_members(core: &mut Core, status: &Status) {
             )
         })
         .collect();
-    let events = &mut core.process.topology_mut().events;
+    let events = &mut core.features.sentinel.events;
     let before = std::mem::replace(&mut events.members, now.clone());
     for (id, member) in now {
         let known = before.get(&id);
@@ -185,7 +185,7 @@ fn announce_members(core: &mut Core, status: &Status) {
 
 fn announce_replica(core: &mut Core, id: u64, channel: &'static str) {
     for port_kind in PORT_KINDS {
-        let master = core.process.topology().announced_leader.get(&port_kind);
+        let master = core.features.sentinel.announced_leader.get(&port_kind);
         let mut members = topology::other_members(core, port_kind).into_iter();
         let found = members.find(|(other, address)| *other == id && Some(address) != master);
         if let Some((_, address)) = found {
@@ -264,5 +264,5 @@ fn send_to_sentinel_port(core: &Core, port_kind: Port, channel: &'static str, te
         text,
     };
     // This fails only if nobody is connected.
-    drop(core.process.topology().events.sender.send(event));
+    drop(core.features.sentinel.events.sender.send(event));
 }

@@ -49,7 +49,7 @@ pub(crate) fn quiet_period(core: &Core) -> Duration {
 /// Starts the hold, just before the election.
 pub(crate) fn begin_if_needed(core: &mut Core) {
     if is_needed(core) {
-        core.process.topology_mut().hold = Some(Hold { elected: None });
+        core.features.sentinel.hold = Some(Hold { elected: None });
     }
 }
 
@@ -63,13 +63,13 @@ fn is_needed(core: &Core) -> bool {
 pub(super) fn on_successor_announced(core: &mut Core) {
     if !core.group.leadership().is_transferring() && super::has_listeners(core) {
         let elected = Some(clock::now());
-        core.process.topology_mut().hold = Some(Hold { elected });
+        core.features.sentinel.hold = Some(Hold { elected });
     }
 }
 
 /// Starts the clock of the hold. If this node still leads, nobody has a reason to leave.
 pub(crate) fn on_transfer_ended(core: &mut Core) {
-    let hold = &mut core.process.topology_mut().hold;
+    let hold = &mut core.features.sentinel.hold;
     if core.group.is_leading() {
         *hold = None;
     } else if let Some(hold) = hold {
@@ -91,7 +91,7 @@ pub(crate) fn wait_of(
     command: &Registered,
     arguments: &[&[u8]],
 ) -> Option<Wait> {
-    core.process.topology().hold?;
+    core.features.sentinel.hold?;
     wait_unless_over(core, session, command, arguments)
 }
 
@@ -104,7 +104,7 @@ fn wait_unless_over(
 ) -> Option<Wait> {
     let length = core.config.sentinel.switch_hold;
     let is_over = |hold: &mut Hold| hold.remaining(length).is_zero();
-    core.process.topology_mut().hold.take_if(is_over);
+    core.features.sentinel.hold.take_if(is_over);
     let hold = hold_of(core, session)?;
     let writes =
         |command: &Registered, line: &[&[u8]]| inspect::writes_or_publishes(core, command, line);
@@ -118,7 +118,7 @@ fn wait_unless_over(
 
 /// The hold, if it applies to this session now.
 fn hold_of(core: &Core, session: &Session) -> Option<Hold> {
-    let hold = core.process.topology().hold?;
+    let hold = core.features.sentinel.hold?;
     let remaining = hold.remaining(core.config.sentinel.switch_hold);
     // Once no Sentinel names this node, a client that connects has no reason to leave.
     let named_for = core.config.sentinel.switch_hold * QUIET_PERCENT / 100;

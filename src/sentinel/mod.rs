@@ -8,6 +8,9 @@ pub(crate) mod events;
 pub(crate) mod handover;
 pub(crate) mod promotion;
 
+use std::collections::BTreeMap;
+use std::time::Instant;
+
 use holdfast_config::Config;
 use holdfast_engine::pattern;
 use holdfast_net::{Address, Port};
@@ -37,6 +40,19 @@ const OTHER_CHANNELS: [&[u8]; 14] = [
     b"+replica-reconf-done",
     b"+reset-master",
 ];
+
+/// What Sentinel clients have been told, and what waits for them.
+#[derive(Debug, Default)]
+pub(crate) struct Sentinel {
+    /// The leader's address as it was last announced, for each kind of port.
+    announced_leader: BTreeMap<Port, Address>,
+    /// The other events.
+    pub(crate) events: events::Events,
+    /// Set while writes wait for Sentinel clients to leave.
+    hold: Option<handover::Hold>,
+    /// When this node started to lead, until its clients have had time to notice.
+    promoted_at: Option<Instant>,
+}
 
 fn is_channel(name: &[u8]) -> bool {
     name == SWITCH_MASTER.as_bytes() || OTHER_CHANNELS.contains(&name)
@@ -84,7 +100,7 @@ pub(crate) fn has_listeners(core: &Core) -> bool {
                 || patterns_for(session, channel).next().is_some()
         })
     };
-    core.process.topology().events.has_subscribers() || core.clients.sessions().iter().any(listens)
+    core.features.sentinel.events.has_subscribers() || core.clients.sessions().iter().any(listens)
 }
 
 /// The session's patterns that ask for a Sentinel channel. On a data port, one that starts with `*`
@@ -107,7 +123,7 @@ pub(crate) fn run_id(node: u64) -> String {
 
 /// The client address of the leader, or of the last known one while there is none.
 pub(crate) fn last_leader(core: &Core, port_kind: Port) -> Option<Address> {
-    let announced = &core.process.topology().announced_leader;
+    let announced = &core.features.sentinel.announced_leader;
     topology::leader_address(core, port_kind).or_else(|| announced.get(&port_kind).cloned())
 }
 
@@ -115,7 +131,7 @@ pub(crate) fn last_leader(core: &Core, port_kind: Port) -> Option<Address> {
 pub(crate) fn other_sentinels(core: &Core, port_kind: Port) -> Vec<(u64, Address)> {
     let members = topology::other_members(core, port_kind).into_iter();
     let sentinels = members.filter_map(|(id, Address { host, .. })| {
-        let ports = core.process.topology().probes.sentinel_ports(id);
+        let ports = core.cluster.probes.sentinel_ports(id);
         let port = port_of_kind(ports, port_kind);
         (port != 0).then_some((id, Address { host, port }))
     });
@@ -128,7 +144,7 @@ pub(crate) fn unheard_sentinels(core: &Core, port_kind: Port) -> Vec<(u64, Addre
     let own = port_of_kind(probes::announced_ports(&core.config), port_kind);
     let distance = own.wrapping_sub(topology::own_address(core, port_kind).port);
     let mut members = topology::other_members(core, port_kind);
-    members.retain(|(id, _)| !core.process.topology().probes.has_answered(*id));
+    members.retain(|(id, _)| !core.cluster.probes.has_answered(*id));
     for (_, address) in &mut members {
         address.port = address.port.wrapping_add(distance);
     }

@@ -31,12 +31,12 @@ pub(crate) fn begin(core: &mut Core) {
             session.wake();
         }
     }
-    core.process.topology_mut().promoted_at = Some(clock::now());
+    core.features.sentinel.promoted_at = Some(clock::now());
 }
 
 /// Sends the message once those clients have had time to reconnect.
 pub(crate) fn finish_if_due(core: &mut Core) {
-    let promoted_at = &mut core.process.topology_mut().promoted_at;
+    let promoted_at = &mut core.features.sentinel.promoted_at;
     let due = promoted_at.take_if(|at| clock::elapsed(*at) >= core.config.sentinel.switch_hold);
     if due.is_none() || !core.group.is_leading() {
         return;

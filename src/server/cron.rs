@@ -51,7 +51,7 @@ pub(super) async fn run(shared: Shared) {
             last_failures_report = clock::now();
             core.clients.failures().report_omitted();
         }
-        if !core.process.debug().cron_is_paused {
+        if !core.debug.cron_is_paused {
             run_once(&mut core, &mut last_idle_check);
             timed::part(&mut core, "change-stream-trim", |core| {
                 trimming::trim_if_due(core, &mut last_stream_trim);
@@ -65,7 +65,7 @@ pub(super) async fn run(shared: Shared) {
 fn run_once(core: &mut Core, last_idle_check: &mut Instant) {
     log_time::keep_up(&mut core.group);
     core.tick();
-    core.process.stats_mut().sample_rates();
+    core.stats.sample_rates();
     core.process.sample_memory_peak();
     process_memory::measure(core);
     core.group.replication_mut().propose_again();
@@ -82,7 +82,7 @@ fn run_once(core: &mut Core, last_idle_check: &mut Instant) {
     repair::plan(core);
     indexing::plan(core);
     defrag::plan(core);
-    if core.process.debug().cron_is_paused || core.execution.scripts().is_busy() {
+    if core.debug.cron_is_paused || core.execution.scripts().is_busy() {
         return;
     }
     record_longest_fsync(core);
@@ -117,7 +117,7 @@ fn run_once(core: &mut Core, last_idle_check: &mut Instant) {
 fn record_clock(core: &mut Core) {
     if core.group.may_serve()
         && !core.is_quiesced()
-        && !core.jobs.is_loading_import()
+        && !core.features.migration.is_loading_import()
         && log_time::log_record_if_due(&mut core.group)
     {
         completion::propagate(core);
@@ -129,8 +129,7 @@ fn record_longest_fsync(core: &mut Core) {
     if core.config.latency_threshold_ms > 0 {
         let longest = core.group.raft().status().wal.sync_max;
         let micros = u64::try_from(longest.as_micros()).unwrap_or(u64::MAX);
-        core.process
-            .latency_mut()
+        core.latency
             .note_longest_fsync(micros, core.config.latency_threshold_ms);
     }
 }

@@ -66,7 +66,7 @@ async fn accept_tcp(shared: Shared, initial: Vec<Listeners>, unix: Weak<UnixList
     let (sender, mut changes) = tokio::sync::mpsc::unbounded_channel();
     let mut listening = Listening::new(sender, unix);
     initial.into_iter().for_each(|it| listening.install(it));
-    *shared.borrow_mut().process.listening_mut() = Some(listening);
+    shared.borrow_mut().listening = Some(listening);
     let mut tasks: BTreeMap<ClientPort, Vec<JoinHandle<()>>> = BTreeMap::new();
     while let Some(Listeners { port, sockets }) = changes.recv().await {
         let accepting = sockets
@@ -99,7 +99,7 @@ pub(super) async fn accept_with(shared: Shared, listener: Listener, open: fn(&Sh
             Err(error) => {
                 let refused = failures.handle(&error, accept_one(&shared, &listener));
                 if refused.await.is_some() {
-                    shared.borrow_mut().process.stats_mut().connections_rejected += 1;
+                    shared.borrow_mut().stats.connections_rejected += 1;
                 }
             }
         }
@@ -126,11 +126,11 @@ fn with_tls(shared: &Shared, socket: TcpStream) -> io::Result<Stream> {
 
 pub(super) fn open_session(shared: &Shared, stream: Stream) {
     let mut core = shared.borrow_mut();
-    core.process.stats_mut().connections += 1;
+    core.stats.connections += 1;
     let has_waited = waiting::take_from_backlog(&mut core);
     let refusal = refusal(&core, &stream);
     if let Some(refusal) = refusal {
-        core.process.stats_mut().connections_rejected += 1;
+        core.stats.connections_rejected += 1;
         if !stream.is_tls() || is_full(&core) {
             admission::refuse(&stream, refusal);
             return;
@@ -183,7 +183,7 @@ fn refusal(core: &Core, stream: &Stream) -> Option<&'static [u8]> {
 
 /// Whether `maxclients` is reached. The clients of the Sentinel ports count too.
 pub(super) fn is_full(core: &Core) -> bool {
-    let sentinel_count = core.process.topology().events.clients_count();
+    let sentinel_count = core.features.sentinel.events.clients_count();
     core.clients.sessions().len() + sentinel_count >= core.config.clients_max
 }
 

@@ -182,7 +182,7 @@ fn run_from(
     startup::open_history(&mut core, claim, &start_point);
     core.group.snapshots_mut().facts.last_error = start_point.fallback_reason;
     core.clients.set_io_threads(Rc::clone(&io_threads));
-    core.process.set_http(http);
+    core.features.monitoring.http = http;
     log_space::probe_at_startup(&core);
     monitoring::configure(&core);
     let shared = Rc::new(RefCell::new(core));

@@ -69,9 +69,9 @@ pub(super) fn spawn(shared: &Shared, listeners: Vec<Listener>) {
 
 fn open(shared: &Shared, stream: Stream) {
     let mut core = shared.borrow_mut();
-    core.process.stats_mut().connections += 1;
+    core.stats.connections += 1;
     if is_full(&core) {
-        core.process.stats_mut().connections_rejected += 1;
+        core.stats.connections_rejected += 1;
         return admission::refuse(&stream, TOO_MANY_CLIENTS);
     }
     if let Err(error) = set_socket_options(&stream, core.config.tcp_keepalive_seconds) {
@@ -83,7 +83,7 @@ fn open(shared: &Shared, stream: Stream) {
     let config = &core.config;
     let mut next = Next::Continue;
     if config.protected_mode && config.sentinel.password.is_empty() && is_remote(&stream) {
-        core.process.stats_mut().connections_rejected += 1;
+        core.stats.connections_rejected += 1;
         client.reply.raw(PROTECTED);
         next = Next::Close;
     }
@@ -91,7 +91,7 @@ fn open(shared: &Shared, stream: Stream) {
         shared: Rc::clone(shared),
         stream,
         client,
-        events: core.process.topology().events.subscribe(),
+        events: core.features.sentinel.events.subscribe(),
         input: BytesMut::new(),
         parser: CommandParser::new(),
     };

@@ -104,7 +104,7 @@ pub(super) async fn run(shared: &Shared, unix_acceptor: Option<JoinHandle<()>>) 
         give_up_leadership(shared).await;
     }
     let stop_accepting = |core: &mut Core| {
-        if let Some(listening) = core.process.listening_mut() {
+        if let Some(listening) = &mut core.listening {
             listening.close();
         }
         if let Some(task) = unix_acceptor {
@@ -225,7 +225,7 @@ async fn deliver_replies(shared: &Shared, deadline: Instant) {
     loop {
         {
             let mut core = shared.borrow_mut();
-            let sent_bytes = core.process.stats().traffic.sent_bytes;
+            let sent_bytes = core.stats.traffic.sent_bytes;
             let sent = (sent_bytes, core.clients.io_threads().total().writes_count);
             if sent != progress {
                 (progress, sent_at) = (sent, clock::now());
@@ -259,7 +259,7 @@ async fn relay_messages(shared: &Shared, deadline: Instant) {
     loop {
         {
             let core = shared.borrow();
-            let (relay, process) = (&core.sharding.relay, &core.process);
+            let (relay, process) = (&core.features.shards.relay, &core.process);
             let shards = relay.owed(..);
             // The messages of an unfinished script never commit.
             let has_more = relay.needs_leadership() && !core.execution.scripts().is_busy();

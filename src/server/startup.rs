@@ -194,8 +194,8 @@ pub(super) fn build_core(
     let has_users = markers.has(Marker::USERS);
     core.clients.users_mut().is_loading = has_users;
     core.clients.users_mut().has_marker_file = has_users;
-    core.process.topology_mut().is_rewound = markers.has(Marker::REWOUND);
-    core.process.topology_mut().repair_work.must_invite = markers.has(Marker::INVITATION_DUE);
+    core.recovery.is_rewound = markers.has(Marker::REWOUND);
+    core.features.repair.must_invite = markers.has(Marker::INVITATION_DUE);
     edits::start(&mut core, users);
     reconfigure::apply(&mut core);
     crate::node::settings::compatibility::track(&mut core);
@@ -208,7 +208,7 @@ pub(super) fn record_start(core: &Core, claim: &Claim) -> Result<(), ServerError
         warn!(
             "this node was a replica and starts as a primary, so it lacks any later writes of its former primary"
         );
-        core.process.eviction().protect_copy();
+        core.eviction.protect_copy();
     }
     Ok(())
 }

@@ -42,7 +42,7 @@ pub(super) fn report_stopping(shared: Shared, systemd: Rc<Systemd>) {
             tokio::time::sleep(TICK).await;
             let core = shared.borrow();
             let is_saving = core.process.is_exiting() && core.group.snapshots().is_busy()
-                || core.process.topology().disk_checks.is_repairing();
+                || core.disk_checks.is_repairing();
             match (std::mem::replace(&mut was_saving, is_saving), is_saving) {
                 (false, true) => systemd.report(Stage::Saving, "Saving a snapshot"),
                 (true, false) => systemd.report(Stage::Stopping, "Stopping"),
@@ -72,12 +72,14 @@ fn state(core: &Core, stage: Stage, began: Instant) -> (Stage, String) {
             let percent = loading::log_replayed(group).percent() as u64;
             (stage, format!("Replaying the log: {percent}%"))
         }
-        _ if core.jobs.is_import_interrupted() => ready("Waiting for the import to be repeated"),
-        _ if core.jobs.is_loading_import() && !source::is_logged(core) => {
+        _ if core.features.migration.is_import_interrupted() => {
+            ready("Waiting for the import to be repeated")
+        }
+        _ if core.features.migration.is_loading_import() && !source::is_logged(core) => {
             (stage, "Importing".to_owned())
         }
         // The import may be waiting for another node.
-        _ if core.jobs.is_loading_import() => ready("Waiting for the import"),
+        _ if core.features.migration.is_loading_import() => ready("Waiting for the import"),
         _ if is_single_node => ready("Ready to accept commands"),
         Phase::Leading => ready("Ready to accept commands, as the leader"),
         Phase::Following | Phase::Frozen => match probes::confirmed_leader(core, began) {

@@ -75,7 +75,11 @@ pub(super) fn spawn_node_tasks(
     timed::spawn(shared, "active-defrag-cycle", defrag::run);
     let is_single_node = config.cluster.is_empty();
     if is_single_node && (config.once.import.is_some() || markers.has(Marker::UNFINISHED)) {
-        shared.borrow_mut().jobs.set_loading_import(true);
+        shared
+            .borrow_mut()
+            .features
+            .migration
+            .set_loading_import(true);
     }
     if let Some(path) = config.once.import.clone() {
         match is_single_node {

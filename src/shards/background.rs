@@ -27,7 +27,7 @@ where
 
 /// The core, for a task that a command starts.
 pub(crate) fn shared(core: &Core) -> Shared {
-    Weak::upgrade(&core.sharding.core).expect("the tasks start before any client is served")
+    Weak::upgrade(&core.features.shards.core).expect("the tasks start before any client is served")
 }
 
 fn finish(core: &mut Core, id: SessionId, number: u64, outcome: &Result<Answer, String>) {

@@ -37,16 +37,16 @@ pub(super) fn are_unverified(core: &Core) -> bool {
 
 /// Fences a node that starts to lead, unless its claims are verified.
 pub(super) fn check(core: &mut Core) {
-    core.sharding.is_fenced = are_unverified(core);
-    if core.sharding.is_fenced {
+    core.features.shards.is_fenced = are_unverified(core);
+    if core.features.shards.is_fenced {
         warn!("this shard was recovered, and serves no keys until all other shards have answered");
     }
 }
 
 /// Lifts the fence of a former leader whose successor has verified the claims.
 pub(super) fn review(core: &mut Core) {
-    if core.sharding.is_fenced && !core.group.is_leading() {
-        core.sharding.is_fenced = are_unverified(core);
+    if core.features.shards.is_fenced && !core.group.is_leading() {
+        core.features.shards.is_fenced = are_unverified(core);
     }
 }
 
@@ -166,7 +166,7 @@ pub(super) async fn verify(shared: &Shared) {
         map.shards.put(map.shard, record);
     }
     shards::log_and_propagate(core, map);
-    core.sharding.is_fenced = false;
+    core.features.shards.is_fenced = false;
     info!("all other shards have answered; this shard serves its slots");
 }
 

@@ -10,7 +10,7 @@ pub(crate) fn cluster(core: &Core, _: &Session, text: &mut Text) {
     let map = shards::slot_map(core);
     text.line("cluster_enabled", u8::from(map.is_some()));
     if let Some(map) = map {
-        let violations = core.process.stats().strict_violations;
+        let violations = core.stats.strict_violations;
         text.line("shard_mode", map.mode.name());
         let is_down = |id: &u32| shards::peers::view(core, *id).is_some_and(|it| it.is_down);
         let others = || shards::other_shards(&map);
@@ -27,8 +27,11 @@ pub(crate) fn cluster(core: &Core, _: &Session, text: &mut Text) {
             "shards_with_other_definitions",
             shards::peers::differing_count(core),
         );
-        text.line("shard_messages_dropped", core.sharding.relay.dropped_count);
-        let moves = core.sharding.moves.counts;
+        text.line(
+            "shard_messages_dropped",
+            core.features.shards.relay.dropped_count,
+        );
+        let moves = core.features.shards.moves.counts;
         text.line(
             "shard_move_stage",
             shards::moves::stage(core).unwrap_or("none"),

@@ -175,7 +175,7 @@ pub(crate) async fn committed(shared: &Shared) -> bool {
     let (term, required_seq, commits) = {
         let core = shared.borrow();
         let required_seq = core.group.keyspace().dirty.need_of_all();
-        let commits = Rc::clone(&core.sharding.links.commits);
+        let commits = Rc::clone(&core.features.shards.links.commits);
         (core.group.leading_term(), required_seq, commits)
     };
     loop {
@@ -221,7 +221,7 @@ async fn request(
     let (began, limit) = (clock::now(), timeout(&shared.borrow()));
     loop {
         let mut reason = "the leader has just changed".to_owned();
-        let mut found = to.and_then(|to| shared.borrow_mut().sharding.links.take(to));
+        let mut found = to.and_then(|to| shared.borrow_mut().features.shards.links.take(to));
         if found.is_none() {
             let addresses = addresses(&shared.borrow());
             let searched = find_leader(shared, to, addresses).await;
@@ -260,7 +260,7 @@ async fn exchange(
         Ok(answer) => Some(Ok(answer)),
         Err(error) => Some(Err(LinkError::Unknown(error.to_string()))),
     };
-    let links = &mut shared.borrow_mut().sharding.links;
+    let links = &mut shared.borrow_mut().features.shards.links;
     match (to, &result) {
         (Some(to), Some(Ok(_) | Err(LinkError::Refused(_)))) => links.put_back(to, wire),
         (Some(to), _) => links.close(to),

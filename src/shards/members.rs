@@ -125,7 +125,7 @@ fn ip_for_client(core: &Core, description: &Description, local: Option<IpAddr>) 
 impl Members {
     /// The members, for the client on `stream`.
     pub(crate) fn new(core: &Core, stream: &Stream) -> Self {
-        let (raft, topology) = (core.group.raft(), core.process.topology());
+        let (raft, cluster) = (core.group.raft(), &core.cluster);
         let (status, mut nodes) = (raft.status(), raft.membership().nodes);
         // A node that has not joined yet, or was removed, still has a line for itself.
         nodes.entry(raft.id()).or_insert_with(|| Node {
@@ -135,7 +135,7 @@ impl Members {
         });
         let candidates = [
             leader_id(core),
-            topology.last_leader,
+            cluster.last_leader,
             status.voters.first().copied(),
         ];
         let mut candidates = candidates.into_iter().flatten();
@@ -143,7 +143,7 @@ impl Members {
             .find(|id| nodes.contains_key(id))
             .unwrap_or(raft.id());
         let member = |id: u64, node: &Node| Member {
-            is_down: topology.probes.is_down(core, &status, id) && id != raft.id(),
+            is_down: cluster.probes.is_down(core, &status, id) && id != raft.id(),
             ..Member::new(core, stream, id, node)
         };
         let master = nodes.remove(&master_id).expect("it was chosen among these");

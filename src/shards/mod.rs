@@ -42,11 +42,10 @@ use tracing::{error, info, warn};
 
 use crate::client::acl::older_words::compared_form;
 use crate::client::acl::shared_password;
-use crate::migration::state::source;
 use crate::node::core::{Core, Shared};
 use crate::node::effects::completion;
 use crate::node::effects::internal;
-use crate::node::timed;
+use crate::node::{features, timed};
 use crate::platform::digest::digest;
 use crate::raft_group::RaftGroup;
 use crate::raft_group::role::Space;
@@ -72,7 +71,7 @@ pub(crate) struct Sharding {
 
 /// Spawns the tasks that talk to other shards.
 pub(crate) fn spawn_tasks(local: &LocalSet, shared: &Shared) {
-    shared.borrow_mut().sharding.core = Rc::downgrade(shared);
+    shared.borrow_mut().features.shards.core = Rc::downgrade(shared);
     local.spawn_local(relay::run(Rc::clone(shared)));
     local.spawn_local(plans::driver::run(Rc::clone(shared)));
     if !shared.borrow().config.cluster.is_empty() {
@@ -90,11 +89,11 @@ pub(crate) fn start_leading(core: &mut Core) {
     strangers::start_leading(core);
     moves::start_leading(core);
     // A primary could fill other databases and the slots of other shards.
-    if !source::is_logged(core) && core.has_primary() && is_strict(core) {
+    if !features::is_source_logged(core) && core.has_primary() && is_strict(core) {
         error!(
             "`replicaof` is not allowed in strict mode; start without it, and run SHARD MODE OPEN first"
         );
-        source::use_primary(core, None);
+        features::use_primary(core, None);
         core.process
             .request_shutdown(1, "`replicaof` in strict mode");
     }
@@ -157,8 +156,8 @@ pub(crate) fn is_retired(map: &SlotMap) -> bool {
 /// Whether this leader's claims to its slots may be out of date. It then serves and moves no keys.
 #[inline]
 pub(crate) fn is_fenced(core: &Core) -> bool {
-    core.sharding.is_fenced
-        || core.sharding.evidence.is_in_doubt() && strangers::mistaken_for(core).is_some()
+    core.features.shards.is_fenced
+        || core.features.shards.evidence.is_in_doubt() && strangers::mistaken_for(core).is_some()
 }
 
 /// Whether this leader refuses or holds commands on keys, because it may not own its slots.

@@ -29,7 +29,7 @@ use super::link;
 use crate::node::cluster::topology;
 use crate::node::core::{Core, Shared};
 use crate::node::effects::completion;
-use crate::node::log_space;
+use crate::node::{features, log_space};
 use crate::platform::rare::Rare;
 use crate::platform::{clock, random};
 use crate::shards::pinned;
@@ -158,7 +158,7 @@ pub(crate) fn start(core: &mut Core, order: Order) -> Result<u16, MoveError> {
         epoch: epoch + 1,
         time_ms: 0,
     };
-    let moves = &mut core.sharding.moves;
+    let moves = &mut core.features.shards.moves;
     moves.attempt = Some(Attempt {
         open,
         bytes,
@@ -174,7 +174,7 @@ pub(crate) fn start(core: &mut Core, order: Order) -> Result<u16, MoveError> {
 
 /// How the move of `slot` stands. `None` outside cluster mode.
 pub(crate) fn progress(core: &Core, slot: u16) -> Option<Progress> {
-    let moves = &core.sharding.moves;
+    let moves = &core.features.shards.moves;
     Some(Progress {
         is_busy: is_busy(core),
         range: *slot_map(core)?.range_of(slot),
@@ -186,27 +186,27 @@ pub(crate) fn progress(core: &Core, slot: u16) -> Option<Progress> {
 
 /// Whether this shard takes part in a move, on either side.
 pub(crate) fn is_busy(core: &Core) -> bool {
-    core.sharding.moves.attempt.is_some() || open_move(core).is_some()
+    core.features.shards.moves.attempt.is_some() || open_move(core).is_some()
 }
 
 /// Whether a move has frozen the writes to its slots.
 pub(crate) const fn is_frozen(core: &Core) -> bool {
-    core.sharding.moves.pause.is_some()
+    core.features.shards.moves.pause.is_some()
 }
 
 /// The slots that take no writes now.
 pub(crate) fn frozen_slots(core: &Core) -> Option<RangeInclusive<u16>> {
-    Some(core.sharding.moves.pause.as_ref()?.slots.clone())
+    Some(core.features.shards.moves.pause.as_ref()?.slots.clone())
 }
 
 /// Whether a move has frozen its slots and has not given them away yet. A change aborts it.
 pub(crate) const fn is_deciding(core: &Core) -> bool {
-    is_frozen(core) && core.sharding.moves.attempt.is_some()
+    is_frozen(core) && core.features.shards.moves.attempt.is_some()
 }
 
 /// Aborts the move from this shard, unless it is decided. Its plan repeats it.
 pub(crate) fn abort_attempt(core: &mut Core, reason: &'static str) {
-    if let (Some(attempt), Some(map)) = (core.sharding.moves.attempt, slot_map(core)) {
+    if let (Some(attempt), Some(map)) = (core.features.shards.moves.attempt, slot_map(core)) {
         let shard = map.shard;
         source::abort(
             core,
@@ -218,7 +218,7 @@ pub(crate) fn abort_attempt(core: &mut Core, reason: &'static str) {
 
 /// The step that the current move has reached on this node.
 pub(crate) fn stage(core: &Core) -> Option<&'static str> {
-    let moves = &core.sharding.moves;
+    let moves = &core.features.shards.moves;
     if let Some(attempt) = moves.attempt {
         return Some(attempt.stage);
     }
@@ -235,12 +235,12 @@ pub(crate) fn stage(core: &Core) -> Option<&'static str> {
 
 /// Refuses new moves on both sides for `time`, or until this node stops leading.
 pub(crate) fn hold(core: &mut Core, time: Duration) {
-    core.sharding.moves.held_until = Some(clock::now() + time);
+    core.features.shards.moves.held_until = Some(clock::now() + time);
 }
 
 /// Ends [`hold`].
 pub(crate) const fn release(core: &mut Core) {
-    core.sharding.moves.held_until = None;
+    core.features.shards.moves.held_until = None;
 }
 
 /// Continues the move in the log. Called when this node starts to lead, before it serves.
@@ -249,27 +249,27 @@ pub(crate) fn start_leading(core: &mut Core) {
         Rare::SlotMoveResumed.note();
         clients::pause(core, open);
     }
-    core.sharding.moves.work.notify_one();
+    core.features.shards.moves.work.notify_one();
 }
 
 /// Aborts what is not in the log. Called when this node stops leading or rolls back.
 pub(crate) fn stop_leading(core: &mut Core) {
-    if let Some(attempt) = core.sharding.moves.attempt {
+    if let Some(attempt) = core.features.shards.moves.attempt {
         source::abort(core, attempt.open.id, MoveError::LeaderChanged);
     }
-    let moves = &mut core.sharding.moves;
+    let moves = &mut core.features.shards.moves;
     (moves.pause, moves.incoming, moves.decision) = (None, None, None);
     moves.held_until = None;
 }
 
 /// The task that drives this shard's side of a move.
 pub(crate) async fn run(shared: Shared) {
-    let work = Rc::clone(&shared.borrow().sharding.moves.work);
+    let work = Rc::clone(&shared.borrow().features.shards.moves.work);
     loop {
         let (attempt, open) = {
             let core = shared.borrow();
             let open = open_move(&core).filter(|_| core.group.is_leading());
-            (core.sharding.moves.attempt, open)
+            (core.features.shards.moves.attempt, open)
         };
         if let Some(attempt) = attempt {
             source::attempt(&shared, attempt).await;
@@ -302,10 +302,10 @@ fn check_available(core: &mut Core) -> Result<(), MoveError> {
     if !core.clients.replicas().sessions().is_empty() {
         return Err(MoveError::Replica(shard));
     }
-    let held_until = core.sharding.moves.held_until;
+    let held_until = core.features.shards.moves.held_until;
     let reason = if held_until.is_some_and(|until| clock::now() < until) {
         "a backup is running"
-    } else if core.is_receiving_data() || core.jobs.is_loading_import() {
+    } else if core.is_receiving_data() || features::is_loading_import(core) {
         "an import is running"
     } else if super::is_fenced(core) {
         "it is verifying its slots"
@@ -363,7 +363,7 @@ fn log(core: &mut Core, step: Step, open: OpenMove) {
     let engine = core.group.engine();
     moves::log(engine.keyspace, engine.effects, step, open);
     if matches!(step, Step::Give | Step::Take) {
-        core.sharding.moves.decision = Some((step, engine.keyspace.dirty.filling()));
+        core.features.shards.moves.decision = Some((step, engine.keyspace.dirty.filling()));
     }
     completion::propagate(core);
 }

@@ -16,12 +16,12 @@ pub(super) fn note(core: &mut Core, theirs: &SlotMap) {
         return;
     };
     let hints = theirs.ranges().iter().filter(|it| it.owner == map.shard);
-    let lost = unresolved(map, hints.chain(&core.sharding.lost_ranges));
-    if lost != core.sharding.lost_ranges {
+    let lost = unresolved(map, hints.chain(&core.features.shards.lost_ranges));
+    if lost != core.features.shards.lost_ranges {
         for run in runs(&lost) {
             error!("ALARM: {}", describe(run));
         }
-        core.sharding.lost_ranges = lost;
+        core.features.shards.lost_ranges = lost;
     }
 }
 
@@ -34,7 +34,7 @@ pub(crate) fn known(core: &Core) -> Vec<SlotRange> {
         let ranges = view.ownerless.iter();
         ranges.filter(move |it| it.owner == shard || it.owner == map.shard)
     });
-    let mut ranges = unresolved(map, reported.chain(&core.sharding.lost_ranges));
+    let mut ranges = unresolved(map, reported.chain(&core.features.shards.lost_ranges));
     // A shard that has yet to answer may have got them since.
     ranges.retain(|it| it.owner != map.shard || !claims::are_unverified(core));
     ranges

@@ -70,7 +70,7 @@ struct Digests {
 
 /// The view of another shard, once it has been polled.
 pub(crate) fn view(core: &Core, shard: u32) -> Option<&View> {
-    core.sharding.peers.views.get(&shard)
+    core.features.shards.peers.views.get(&shard)
 }
 
 /// Whether a node of another shard has accepted a poll of this process. Until then its addresses in
@@ -81,13 +81,13 @@ pub(crate) fn has_answered(core: &Core, shard: u32) -> bool {
 
 /// The views of all shards that have been polled.
 pub(crate) fn views(core: &Core) -> impl Iterator<Item = (u32, &View)> {
-    let views = core.sharding.peers.views.iter();
+    let views = core.features.shards.peers.views.iter();
     views.map(|(shard, view)| (*shard, view))
 }
 
 /// How many shards were last seen with other users or libraries than this node has.
 pub(crate) fn differing_count(core: &Core) -> usize {
-    let Peers { views, digests } = &core.sharding.peers;
+    let Peers { views, digests } = &core.features.shards.peers;
     let all = views.values().filter_map(|view| view.definitions);
     all.filter(|theirs| *theirs != digests.definitions).count()
 }
@@ -103,8 +103,8 @@ pub(crate) async fn run(shared: Shared) {
                 let is_wanted = wanted.binary_search(to).is_ok();
                 if !is_wanted {
                     task.abort();
-                    core.sharding.peers.views.remove(&to.shard);
-                    core.sharding.links.close(*to);
+                    core.features.shards.peers.views.remove(&to.shard);
+                    core.features.shards.links.close(*to);
                 }
                 is_wanted
             });
@@ -134,7 +134,7 @@ fn others(core: &Core) -> Vec<Destination> {
 
 /// The digest of the map as it is now. With the last period's, an old copy could pass for current.
 fn map_digest(core: &Core) -> u64 {
-    let digests = &core.sharding.peers.digests;
+    let digests = &core.features.shards.peers.digests;
     match &core.group.keyspace().slots {
         Some(map) if digests.of_map.as_ref() != Some(map) => {
             digest::digest([map.common_part(0).to_string().as_bytes()])
@@ -144,8 +144,11 @@ fn map_digest(core: &Core) -> u64 {
 }
 
 fn update_digests(core: &mut Core) {
-    core.sharding.peers.digests.map = map_digest(core);
-    let (keyspace, digests) = (core.group.keyspace(), &mut core.sharding.peers.digests);
+    core.features.shards.peers.digests.map = map_digest(core);
+    let (keyspace, digests) = (
+        core.group.keyspace(),
+        &mut core.features.shards.peers.digests,
+    );
     let Some(map) = &keyspace.slots else {
         return;
     };
@@ -157,6 +160,6 @@ fn update_digests(core: &mut Core) {
         keyspace.scripts.libraries_version(),
     );
     if digests.of_versions.replace(versions) != Some(versions) {
-        core.sharding.peers.digests.definitions = super::definitions_digest(core);
+        core.features.shards.peers.digests.definitions = super::definitions_digest(core);
     }
 }

@@ -88,8 +88,8 @@ pub(crate) fn start(core: &mut Core, plan: Plan) -> Result<(), ClusterError> {
 
 fn log_started(core: &mut Core, map: SlotMap) {
     shards::log(&mut core.group, map);
-    core.sharding.plans.note.clear();
-    core.sharding.plans.started.notify_one();
+    core.features.shards.plans.note.clear();
+    core.features.shards.plans.started.notify_one();
 }
 
 /// Gives new shards their share, now or after the running plan.

@@ -99,7 +99,7 @@ pub(crate) fn is_needed(core: &Core) -> bool {
 
 /// On the leader, queues a message that a client has published.
 pub(crate) fn publish(core: &mut Core, channel: &[u8], payload: &[u8]) {
-    let (relay, term) = (&mut core.sharding.relay, core.group.leading_term());
+    let (relay, term) = (&mut core.features.shards.relay, core.group.leading_term());
     if std::mem::replace(&mut relay.term, term) != term {
         relay.dropped_count += std::mem::take(&mut relay.fresh).messages.len() as u64;
     }
@@ -115,7 +115,7 @@ pub(crate) fn publish(core: &mut Core, channel: &[u8], payload: &[u8]) {
 
 /// Passes committed messages on to the queue of each shard, until the process exits.
 pub(crate) async fn run(shared: Shared) {
-    let published = Rc::clone(&shared.borrow().sharding.relay.published);
+    let published = Rc::clone(&shared.borrow().features.shards.relay.published);
     loop {
         published.notified().await;
         // The script may still write, and its messages wait for those writes too.
@@ -124,17 +124,17 @@ pub(crate) async fn run(shared: Shared) {
         }
         let (fresh, is_of_this_term) = {
             let core = &mut *shared.borrow_mut();
-            let relay = &mut core.sharding.relay;
+            let relay = &mut core.features.shards.relay;
             let is_of_this_term = relay.term == core.group.leading_term();
             relay.awaits_commit = true;
             (std::mem::take(&mut relay.fresh), is_of_this_term)
         };
         let is_committed = is_of_this_term && link::committed(&shared).await;
-        shared.borrow_mut().sharding.relay.awaits_commit = false;
+        shared.borrow_mut().features.shards.relay.awaits_commit = false;
         if is_committed {
             distribute(&shared, &fresh.messages);
         } else {
-            shared.borrow_mut().sharding.relay.dropped_count += fresh.messages.len() as u64;
+            shared.borrow_mut().features.shards.relay.dropped_count += fresh.messages.len() as u64;
         }
     }
 }
@@ -143,7 +143,7 @@ fn distribute(shared: &Shared, messages: &[Message]) {
     let core = &mut *shared.borrow_mut();
     let term = core.group.replication().term();
     let (relay, bytes_max) = (
-        &mut core.sharding.relay,
+        &mut core.features.shards.relay,
         core.config.sharding.relay_bytes_max,
     );
     for shard in core
@@ -165,13 +165,20 @@ fn distribute(shared: &Shared, messages: &[Message]) {
 
 /// Sends a shard's queue of one term until it is empty.
 async fn send(shared: Shared, term: u64, shard: u32) {
-    while shared.borrow().sharding.relay.owed(..term).contains(&shard) {
+    while shared
+        .borrow()
+        .features
+        .shards
+        .relay
+        .owed(..term)
+        .contains(&shard)
+    {
         Rare::RelayAfterPredecessor.note();
         tokio::time::sleep(CHECK_INTERVAL).await;
     }
     loop {
         let messages = {
-            let outgoing = &mut shared.borrow_mut().sharding.relay.outgoing;
+            let outgoing = &mut shared.borrow_mut().features.shards.relay.outgoing;
             let queue = outgoing.get_mut(&(term, shard)).map(std::mem::take);
             let messages = queue.unwrap_or_default().messages;
             if messages.is_empty() {
@@ -184,7 +191,7 @@ async fn send(shared: Shared, term: u64, shard: u32) {
         arguments.extend(messages.iter().flat_map(|it| [&*it[0], &*it[1]]));
         if let Err(error) = link::call(&shared, shard, &arguments).await {
             debug!(shard, %error, "cannot relay messages");
-            shared.borrow_mut().sharding.relay.dropped_count += messages.len() as u64;
+            shared.borrow_mut().features.shards.relay.dropped_count += messages.len() as u64;
         }
     }
 }

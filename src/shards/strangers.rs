@@ -24,6 +24,7 @@ use crate::client::session::Session;
 use crate::node::cluster::topology;
 use crate::node::core::Core;
 use crate::node::exec::inspect;
+use crate::node::features;
 use crate::platform::clock;
 use crate::shards::accept;
 
@@ -78,8 +79,8 @@ impl Evidence {
 
 /// Called when a node with a peer port starts, or has imported a shard.
 pub(super) fn start(core: &mut Core) {
-    core.sharding.evidence.polled_by = Some(end_of_wait(core, 0));
-    core.sharding.evidence.is_starting = true;
+    core.features.shards.evidence.polled_by = Some(end_of_wait(core, 0));
+    core.features.shards.evidence.is_starting = true;
 }
 
 /// Called when this node starts to lead.
@@ -87,7 +88,7 @@ pub(super) fn start_leading(core: &mut Core) {
     // A leader exchanges one map in each period.
     let count = uncompared(core).count();
     let has_to_wait = count > 0 && !core.config.cluster.is_empty();
-    core.sharding.evidence.compared_by = has_to_wait.then(|| end_of_wait(core, count));
+    core.features.shards.evidence.compared_by = has_to_wait.then(|| end_of_wait(core, count));
 }
 
 fn end_of_wait(core: &Core, extra_polls: usize) -> Instant {
@@ -100,27 +101,27 @@ fn uncompared(core: &Core) -> impl Iterator<Item = u32> {
     let map = core.group.keyspace().slots.iter();
     map.flat_map(super::other_shards).filter(|shard| {
         let is_down = peers::view(core, *shard).is_some_and(|view| view.is_down);
-        !is_down && !core.sharding.evidence.compared.contains(shard)
+        !is_down && !core.features.shards.evidence.compared.contains(shard)
     })
 }
 
 /// Called when this node knows all that `shard` has answered about its map. The map in a request
 /// does not count: its sender may have been trying to deliver it since before a move.
 pub(super) fn note_comparison(core: &mut Core, shard: u32) {
-    core.sharding.evidence.compared.insert(shard);
+    core.features.shards.evidence.compared.insert(shard);
 }
 
 /// Called when another shard starts to poll this node.
 pub(super) fn note_poll(core: &mut Core, to: Destination) {
     if is_stranger_to(core, to) {
-        core.sharding.evidence.expected = Some(to);
+        core.features.shards.evidence.expected = Some(to);
     }
 }
 
 /// Called when another shard's map names a newer group as this shard.
 pub(super) const fn note_replacement(core: &mut Core, map: &SlotMap) {
-    core.sharding.evidence.expected = Some(Destination::of(map));
-    core.sharding.evidence.is_replaced = true;
+    core.features.shards.evidence.expected = Some(Destination::of(map));
+    core.features.shards.evidence.is_replaced = true;
 }
 
 /// Drops outdated evidence, and logs the rest. Called in each poll period.
@@ -128,8 +129,8 @@ pub(super) fn review(core: &mut Core) {
     review_start(core);
     let expected = unmet_expectation(core);
     // A node that loads, imports or catches up may yet turn out to be the shard.
-    let is_certain = core.group.is_leading() && !core.jobs.is_loading_import();
-    let evidence = &mut core.sharding.evidence;
+    let is_certain = core.group.is_leading() && !features::is_loading_import(core);
+    let evidence = &mut core.features.shards.evidence;
     evidence.polled_by.take_if(|by| *by <= clock::now());
     evidence.compared_by.take_if(|by| *by <= clock::now());
     evidence.expected = expected;
@@ -144,7 +145,7 @@ pub(super) fn review(core: &mut Core) {
 fn review_start(core: &mut Core) {
     let (is_waiting, end) = (awaits_answers(core), end_of_wait(core, 0));
     let has_loaded = core.group.is_leading() || core.group.replication().has_replayed_log();
-    let evidence = &mut core.sharding.evidence;
+    let evidence = &mut core.features.shards.evidence;
     if is_waiting {
         evidence.is_starting = clock::now() < *evidence.answered_by.get_or_insert(end);
     } else if has_loaded {
@@ -155,17 +156,19 @@ fn review_start(core: &mut Core) {
 /// Whether this node has just started, and some shard has yet to answer its first poll.
 fn awaits_answers(core: &Core) -> bool {
     let mut others = (core.group.keyspace().slots.iter()).flat_map(super::other_shards);
-    core.sharding.evidence.is_starting && others.any(|shard| !peers::has_answered(core, shard))
+    core.features.shards.evidence.is_starting
+        && others.any(|shard| !peers::has_answered(core, shard))
 }
 
 /// If this node is a stranger, the shard that clients may take it for.
 pub(crate) fn mistaken_for(core: &Core) -> Option<Destination> {
-    unmet_expectation(core).filter(|_| core.sharding.evidence.is_replaced || is_group_alone(core))
+    unmet_expectation(core)
+        .filter(|_| core.features.shards.evidence.is_replaced || is_group_alone(core))
 }
 
 /// Only the leader knows. A follower may have yet to apply the entry with which its group joined.
 fn is_group_alone(core: &Core) -> bool {
-    let probes = &core.process.topology().probes;
+    let probes = &core.cluster.probes;
     let leader = topology::leader_id(core).and_then(|id| probes.description(id));
     leads_alone(core)
         || core.group.replication().has_replayed_log() && leader.is_some_and(|it| it.leads_alone)
@@ -179,7 +182,7 @@ pub(crate) fn leads_alone(core: &Core) -> bool {
 
 /// The shard that others expect here, unless the applied log shows this node to be that shard.
 fn unmet_expectation(core: &Core) -> Option<Destination> {
-    let evidence = &core.sharding.evidence;
+    let evidence = &core.features.shards.evidence;
     let expected = evidence.expected;
     expected.filter(|to| evidence.is_replaced || is_stranger_to(core, *to))
 }
@@ -194,7 +197,7 @@ fn is_stranger_to(core: &Core, to: Destination) -> bool {
 
 /// Whether this leader knows no other shard, and has started too recently to have heard from one.
 pub(crate) fn awaits_polls(core: &Core) -> bool {
-    let (polled_by, group) = (core.sharding.evidence.polled_by, &core.group);
+    let (polled_by, group) = (core.features.shards.evidence.polled_by, &core.group);
     polled_by.is_some_and(|by| clock::now() < by)
         && leads_alone(core)
         && (super::is_on(core) || group.raft().status().voters.len() < SLOW_START_VOTERS_MIN)
@@ -202,7 +205,7 @@ pub(crate) fn awaits_polls(core: &Core) -> bool {
 
 /// Whether this new leader still waits for the map of another shard.
 pub(super) fn awaits_maps(core: &Core) -> bool {
-    let compared_by = core.sharding.evidence.compared_by;
+    let compared_by = core.features.shards.evidence.compared_by;
     compared_by.is_some_and(|by| clock::now() < by)
         && core.group.is_leading()
         && uncompared(core).next().is_some()

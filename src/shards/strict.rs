@@ -81,7 +81,7 @@ pub(crate) fn is_plainly_local(
         && session.database == DatabaseIndex(0)
         && core.group.is_leading()
         && !super::is_fenced(core)
-        && !core.sharding.moves.is_pausing()
+        && !core.features.shards.moves.is_pausing()
         && matches!(line, [_, key, ..] if owns(key))
 }
 
@@ -255,7 +255,7 @@ pub(crate) fn enforce(
 
 /// Counts a command that strict mode would have refused.
 pub(crate) const fn count(core: &mut Core, error: &ClusterError) {
-    let counts = &mut core.process.stats_mut().strict_violations;
+    let counts = &mut core.stats.strict_violations;
     match error {
         ClusterError::Moved { .. } => counts.redirects += 1,
         ClusterError::NotAllowed(_)

@@ -45,7 +45,7 @@ pub(super) fn log_if_due(core: &mut Core) {
     consistency::skip_open_batch(&mut core.group);
     receipts::open_batch(core.group.engine());
     let keyspace = core.group.keyspace();
-    core.sharding.watermark = Some(Watermark {
+    core.features.shards.watermark = Some(Watermark {
         next_seq: keyspace.dirty.filling() + 1,
         changes_count: keyspace.changes_count,
         written_ms,
@@ -69,7 +69,7 @@ fn has_been_idle(core: &Core) -> bool {
 pub(super) fn written_ms(core: &Core) -> i64 {
     let (replication, keyspace) = (core.group.replication(), core.group.keyspace());
     let now = (keyspace.dirty.filling(), keyspace.changes_count);
-    match core.sharding.watermark {
+    match core.features.shards.watermark {
         Some(last) if (last.next_seq, last.changes_count) == now => last.written_ms,
         _ => replication.log_time_ms(),
     }

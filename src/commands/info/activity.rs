@@ -18,7 +18,7 @@ use crate::storage::losses::Losses;
 /// `# Persistence`. Every write is synced to the Raft log, whatever `appendonly` says. Programs
 /// judge durability by the AOF fields, so those describe the log.
 pub(super) fn persistence(core: &Core, _: &Session, text: &mut Text) {
-    let is_loading = core.group.is_loading() || core.jobs.is_loading_import();
+    let is_loading = core.group.is_loading() || core.features.migration.is_loading_import();
     text.line("loading", u8::from(is_loading));
     no_fork(text);
     let (processed, total) = core.group.snapshots().progress();
@@ -84,7 +84,7 @@ pub(super) fn persistence(core: &Core, _: &Session, text: &mut Text) {
     log_as_aof(&core.group, text);
     snapshots(&core.group, text);
     disk_checks(core, text);
-    transfers(core.jobs.queue(), text);
+    transfers(core.features.migration.queue(), text);
     recovery(core, text);
     if is_loading {
         loading(core, text);
@@ -119,7 +119,7 @@ fn log_bytes_since_snapshot(group: &RaftGroup) -> u64 {
 }
 
 fn disk_checks(core: &Core, text: &mut Text) {
-    let checks = &core.process.topology().disk_checks;
+    let checks = &core.disk_checks;
     let damage = checks.last_damage.as_deref().unwrap_or_default();
     text.line("disk_checks", checks.ended_count);
     text.line(
@@ -184,11 +184,11 @@ fn snapshots(group: &RaftGroup, text: &mut Text) {
 
 /// The backup that this process has restored, and whether its location has yet to be taken over.
 fn recovery(core: &Core, text: &mut Text) {
-    if let Some(restored) = &core.jobs.source().restores.last {
+    if let Some(restored) = &core.features.migration.source().restores.last {
         text.line("restore_moment", &restored.moment);
         text.line("restore_keys", restored.keys_count);
     }
-    if let Some(is_due) = core.jobs.source().is_takeover_due {
+    if let Some(is_due) = core.features.migration.source().is_takeover_due {
         text.line("backup_takeover_due", u8::from(is_due));
     }
 }
@@ -218,7 +218,7 @@ fn loading(core: &Core, text: &mut Text) {
 
 /// Network traffic totals and rates.
 fn network(core: &Core, text: &mut Text) {
-    let (stats, moves) = (core.process.stats(), core.sharding.moves.counts);
+    let (stats, moves) = (&core.stats, core.features.shards.moves.counts);
     text.line("total_net_input_bytes", stats.traffic.received_bytes);
     text.line("total_net_output_bytes", stats.traffic.sent_bytes);
     text.line("total_net_repl_input_bytes", 0);
@@ -234,7 +234,7 @@ fn network(core: &Core, text: &mut Text) {
 
 /// `# Stats`.
 pub(super) fn stats(core: &Core, session: &Session, text: &mut Text) {
-    let stats = core.process.stats();
+    let stats = &core.stats;
     let (hits, misses) = core.group.keyspace().observed.lookups();
     let counts = LeaderCounts::shown_to(core, session);
     text.line("total_connections_received", stats.connections);
@@ -280,7 +280,7 @@ pub(super) fn stats(core: &Core, session: &Session, text: &mut Text) {
 }
 
 fn defragmentation(core: &Core, text: &mut Text) {
-    let defrag = core.process.defrag();
+    let defrag = &core.defrag;
     let counts = defrag.counts();
     text.line("active_defrag_hits", counts.hits);
     text.line("active_defrag_misses", counts.misses);
@@ -295,7 +295,7 @@ fn defragmentation(core: &Core, text: &mut Text) {
 
 /// What has expired or was evicted.
 fn removals(core: &Core, counts: &LeaderCounts, text: &mut Text) {
-    let stats = core.process.stats();
+    let stats = &core.stats;
     text.line("expired_keys", counts.expired_keys);
     text.line("expired_subkeys", counts.expired_subkeys);
     text.line("expired_fields", counts.expired_subkeys);
@@ -345,7 +345,7 @@ fn slow_calls(slow: &SlowCalls, text: &mut Text) {
 
 /// `# Hotkeys`.
 pub(super) fn hot_keys(core: &Core, _: &Session, text: &mut Text) {
-    if let Some(hot_keys) = &core.process.stats().hot_keys {
+    if let Some(hot_keys) = &core.stats.hot_keys {
         text.line("hotkeys-tracking-active", u8::from(hot_keys.is_active()));
         text.line("hotkeys-cmd-cpu-time", hot_keys.overhead.as_millis());
     }

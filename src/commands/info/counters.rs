@@ -70,7 +70,7 @@ fn write_percentiles(config: &Config, command: &Registered, text: &mut Text) {
 
 /// `# Errorstats`: error replies by error code.
 pub(super) fn errors(core: &Core, _: &Session, text: &mut Text) {
-    let mut errors: Vec<_> = core.process.stats().errors.iter().collect();
+    let mut errors: Vec<_> = core.stats.errors.iter().collect();
     errors.sort_unstable();
     for (code, count) in errors {
         text.line(&format!("errorstat_{code}"), format_args!("count={count}"));

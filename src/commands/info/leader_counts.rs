@@ -45,7 +45,7 @@ impl LeaderCounts {
     /// Returns this node's own counters.
     pub(crate) fn of(core: &Core) -> Self {
         let (keys, tracking) = (core.group.keyspace().stats, core.clients.tracking());
-        let (activity, blocked) = (core.process.stats().activity, core.group.blocked());
+        let (activity, blocked) = (core.stats.activity, core.group.blocked());
         let pubsub = core.clients.pubsub();
         let leads = core.group.may_serve();
         let run_id = leads.then(|| core.process.run_id().to_owned());

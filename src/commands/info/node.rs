@@ -26,7 +26,7 @@ pub(super) fn server(core: &Core, _: &Session, text: &mut Text) {
     let system = rustix::system::uname();
     let parts = [system.sysname(), system.release(), system.machine()];
     let parts: Vec<_> = parts.iter().map(|word| word.to_string_lossy()).collect();
-    let uptime = core.process.uptime_seconds();
+    let uptime = core.uptime_seconds();
     let config = &core.config;
     text.line("redis_version", core.compatibility().redis_version());
     text.line("redis_git_sha1", "00000000");
@@ -244,23 +244,20 @@ pub(super) fn memory(core: &Core, session: &Session, text: &mut Text) {
 
 /// The process's limit, the allocator, and the freeing of large values in the background.
 fn allocation(core: &Core, text: &mut Text) {
-    let limit_bytes = core.process.memory().bytes_max();
+    let limit_bytes = core.process_memory.bytes_max();
     text.line("process_memory_max", limit_bytes.unwrap_or(0));
-    let data_bytes_max = core.process.memory().data_bytes_max();
+    let data_bytes_max = core.process_memory.data_bytes_max();
     text.line("process_memory_data_max", data_bytes_max.unwrap_or(0));
     let is_full = process_memory::refuses_writes(core);
     text.line("process_memory_full", u8::from(is_full));
     text.line("mem_allocator", "mimalloc");
-    text.line("active_defrag_running", core.process.defrag().cpu_percent());
+    text.line("active_defrag_running", core.defrag.cpu_percent());
     text.line(
         "unfinished_uploads",
         core.group.keyspace().uploads.values().count(),
     );
-    text.line(
-        "lazyfree_pending_objects",
-        core.process.lazy_free().pending_count(),
-    );
-    text.line("lazyfreed_objects", core.process.lazy_free().freed_count());
+    text.line("lazyfree_pending_objects", core.lazy_free.pending_count());
+    text.line("lazyfreed_objects", core.lazy_free.freed_count());
 }
 
 /// The memory use of scripts and functions.

@@ -29,7 +29,7 @@ pub(super) fn replication(core: &Core, session: &Session, text: &mut Text) {
     }
     replicas(core, port_kind, text);
     let transfer = core.group.leadership().failover_state();
-    let failover = core.jobs.failover();
+    let failover = core.features.migration.failover();
     text.line(
         "master_failover_state",
         failover.running_state().unwrap_or(transfer),
@@ -67,7 +67,7 @@ fn leader(core: &Core, port_kind: Port, text: &mut Text) {
     if status == "down" {
         text.line("master_link_down_since_seconds", silence.as_secs());
     }
-    if let Some(error) = &core.jobs.primary().error {
+    if let Some(error) = &core.features.migration.primary().error {
         text.line("master_link_error", error);
     }
     text.line("slave_priority", core.config.copy.priority);
@@ -191,10 +191,7 @@ pub(super) fn raft(core: &Core, _: &Session, text: &mut Text) {
 }
 
 fn read_leases(core: &Core, text: &mut Text) {
-    let (activity, leases) = (
-        &core.process.stats().activity,
-        core.group.raft().read_leases(),
-    );
+    let (activity, leases) = (&core.stats.activity, core.group.raft().read_leases());
     let is_held = leased_reads::leased_trunk(core).is_some();
     text.line("read_lease_held", u8::from(is_held));
     text.line("read_lease_reads", activity.leased_reads);
@@ -208,7 +205,7 @@ fn read_leases(core: &Core, text: &mut Text) {
 }
 
 fn options(core: &Core, text: &mut Text) {
-    let own = core.process.settings();
+    let own = &core.settings;
     for (field, names) in [
         ("config_replicated", own.layers.replicated()),
         ("config_local", own.layers.local()),

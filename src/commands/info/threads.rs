@@ -7,7 +7,7 @@ use crate::node::core::Core;
 
 /// `# Threads`. Thread 0 is the command thread.
 pub(super) fn threads(core: &Core, _: &Session, text: &mut Text) {
-    let (io_threads, traffic) = (core.clients.io_threads(), core.process.stats().traffic);
+    let (io_threads, traffic) = (core.clients.io_threads(), core.stats.traffic);
     let threaded_count = io_threads.total().clients_count;
     let own = ThreadStats {
         clients_count: core.clients.sessions().len().saturating_sub(threaded_count),
@@ -23,7 +23,7 @@ pub(super) fn threads(core: &Core, _: &Session, text: &mut Text) {
 
 /// The reads and writes of all threads, for `# Stats`.
 pub(super) fn socket_calls(core: &Core, text: &mut Text) {
-    let own = core.process.stats().traffic;
+    let own = core.stats.traffic;
     let threaded = core.clients.io_threads().total();
     let (reads, writes) = (threaded.reads_count, threaded.writes_count);
     text.line("total_reads_processed", own.reads_count + reads);

@@ -144,7 +144,9 @@ fn failover(
     if options.aborts {
         return abort(core).map(|()| session.out.reply.ok());
     }
-    if core.group.leadership().is_transferring() || core.jobs.failover().running_state().is_some() {
+    if core.group.leadership().is_transferring()
+        || core.features.migration.failover().running_state().is_some()
+    {
         return Err(CommandError::FailoverInProgress);
     }
     if !core.group.is_leading() {
@@ -195,8 +197,11 @@ fn failover(
 }
 
 fn abort(core: &mut Core) -> Result<(), CommandError> {
-    match (core.jobs.failover(), core.group.leadership().stage()) {
-        (Failover::Waiting(_), _) => core.jobs.set_failover(Failover::None),
+    match (
+        core.features.migration.failover(),
+        core.group.leadership().stage(),
+    ) {
+        (Failover::Waiting(_), _) => core.features.migration.set_failover(Failover::None),
         (Failover::Telling, _) | (_, Some(TransferStage::Told)) => {
             return Err(CommandError::FailoverUnderWay);
         }

@@ -144,7 +144,12 @@ fn export(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result
         allows_loss: args.accept("ALLOWLOSS"),
     };
     args.finish()?;
-    if !core.jobs.queue_mut().begin(Job::Export(options)) {
+    if !core
+        .features
+        .migration
+        .queue_mut()
+        .begin(Job::Export(options))
+    {
         return Err(CommandError::TransferUnderway);
     }
     session.out.reply.simple("Background export started");
@@ -187,7 +192,8 @@ fn restore(
     } else if core.config.once.import.is_some() {
         "this node was started with --import, and imports that source"
     } else if !core
-        .jobs
+        .features
+        .migration
         .source_mut()
         .restores
         .begin(request, session.id, record)

@@ -169,7 +169,7 @@ fn may_overwrite_primary(core: &Core, session: &Session) -> bool {
     };
     let has_its_port =
         replconf::listening_address(session).is_some_and(|it| it.port == primary.port);
-    core.jobs.primary().link != LinkState::Up
+    core.features.migration.primary().link != LinkState::Up
         && (has_its_port || !source::holds_data(core.group.keyspace()))
 }
 
@@ -296,14 +296,14 @@ fn replicaof(
     if !args.is_done() {
         return Err(CommandError::WrongArity("replicaof".into()));
     }
-    if core.jobs.failover().running_state().is_some() {
+    if core.features.migration.failover().running_state().is_some() {
         return Err(CommandError::Raft(
             "REPLICAOF not allowed while failing over.".into(),
         ));
     }
     let is_same = address == core.config.redis_replication.primary
         && is_of_cluster == source::cluster_nodes(&core.group).is_some();
-    if aborts || !is_same || core.jobs.primary().error.is_some() {
+    if aborts || !is_same || core.features.migration.primary().error.is_some() {
         match address {
             Some(address) if is_of_cluster => primary::follow_cluster(core, &address)?,
             Some(address) => primary::follow(core, session, address)?,

@@ -128,7 +128,8 @@ impl Input {
         if let Some(moment) = self.moment.clone() {
             let keys_count = counts.keys;
             info!(moment, keys = keys_count, "the restore is complete");
-            core.jobs.source_mut().restores.last = Some(Restored { moment, keys_count });
+            core.features.migration.source_mut().restores.last =
+                Some(Restored { moment, keys_count });
         }
     }
 }

@@ -70,8 +70,8 @@ pub(super) async fn read_and_execute(
     settings: source::Settings,
     present: Present,
 ) -> Result<(Tally, Counts), ImportError> {
-    let _suspension = shared.borrow().process.eviction().suspend();
-    let failed_builds_count = || shared.borrow().process.eviction().failed_builds_count();
+    let _suspension = shared.borrow().eviction.suspend();
+    let failed_builds_count = || shared.borrow().eviction.failed_builds_count();
     let failed_before = failed_builds_count();
     let mut replayer = Replayer::new(&settings, sandbox_limits(&shared.borrow().config));
     let state = Arc::clone(&settings.state);
@@ -82,7 +82,7 @@ pub(super) async fn read_and_execute(
     let reader = thread::spawn_blocking(|| allocator::with_exemption(read));
     // The reader's exemption grows with each batch, and this one shrinks as they are freed.
     let mut freed = Exemption::default();
-    shared.borrow_mut().jobs.queue_mut().script = None;
+    shared.borrow_mut().features.migration.queue_mut().script = None;
     let mut tally = execute_all(
         shared,
         receiver,
@@ -131,7 +131,7 @@ async fn check_fits(shared: &Shared) -> Result<(), ImportError> {
     .await;
     let fits = |core: &Core| core.has_primary() || !eviction::is_imminent(core);
     wait_until(shared, |core| {
-        fits(core) || core.process.lazy_free().pending_count() == 0
+        fits(core) || core.lazy_free.pending_count() == 0
     })
     .await;
     fits(&shared.borrow())
@@ -168,7 +168,12 @@ async fn execute_all(
         }
         freed.cover(|| drop(batch));
         let executed = tally.items_count;
-        shared.borrow_mut().jobs.queue_mut().items_count = executed;
+        shared
+            .borrow_mut()
+            .features
+            .migration
+            .queue_mut()
+            .items_count = executed;
         if reported.elapsed() >= REPORT_INTERVAL {
             reported = Instant::now();
             let rate = executed as f64 / started.elapsed().as_secs_f64();
@@ -201,7 +206,7 @@ async fn execute_items(
                 execute_item(&mut core, item, present, replayer, tally)?;
                 tally.items_count += 1;
             }
-            core.jobs.queue_mut().items_count = tally.items_count;
+            core.features.migration.queue_mut().items_count = tally.items_count;
             !can_write(&core)
         };
         if must_wait {
@@ -247,7 +252,7 @@ pub(super) async fn write(
 pub(super) fn can_write(core: &Core) -> bool {
     !core.group.replication().is_full()
         && core.may_log(Space::Ordinary)
-        && core.process.eviction().headroom() != eviction::Headroom::Coming
+        && core.eviction.headroom() != eviction::Headroom::Coming
         && !process_memory::holds_writes(core)
 }
 

@@ -161,7 +161,14 @@ async fn check(shared: &Shared, plan: &Plan, input: &Input) -> Result<(), Import
             "{warning}. To restore it regardless, give the latest restorable moment of `holdfast-doctor check` as the time"
         )));
     }
-    if !shared.borrow().jobs.source().restores.is_running() {
+    if !shared
+        .borrow()
+        .features
+        .migration
+        .source()
+        .restores
+        .is_running()
+    {
         return Ok(());
     }
     match identity::to_adopt(shared, input.path()).await? {

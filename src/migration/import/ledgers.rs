@@ -18,7 +18,7 @@ pub(super) fn note_kept(core: &mut Core) {
     let kept = ledgers::guarded(core.group.keyspace());
     let kept = kept.map(|(database, name)| (database, Box::from(name)));
     let kept = Arc::new(kept.collect());
-    core.jobs.queue_mut().kept_ledgers = Some(kept);
+    core.features.migration.queue_mut().kept_ledgers = Some(kept);
 }
 
 /// Reads the whole source, unless there is no such ledger.
@@ -29,7 +29,13 @@ pub(super) async fn check_kept(
     shared: &Shared,
     settings: source::Settings,
 ) -> Result<(), ImportError> {
-    let kept = shared.borrow().jobs.queue().kept_ledgers.clone();
+    let kept = shared
+        .borrow()
+        .features
+        .migration
+        .queue()
+        .kept_ledgers
+        .clone();
     let Some(kept) = kept.filter(|it| !it.is_empty()) else {
         return Ok(());
     };

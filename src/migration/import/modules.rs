@@ -29,7 +29,7 @@ pub(super) enum ModulePolicy {
 impl ModulePolicy {
     /// A copy that an earlier leader let skip data goes on doing so.
     pub(super) fn of(core: &Core) -> Self {
-        let is_inherited = core.jobs.primary().copy.skipping != Skipping::Refused;
+        let is_inherited = core.features.migration.primary().copy.skipping != Skipping::Refused;
         match core.config.transfers.skips_modules || is_inherited {
             true => Self::Skipped,
             false => Self::Refused,

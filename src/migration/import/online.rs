@@ -30,7 +30,12 @@ use crate::shards::plans::import::{is_for_all_shards, note_added_rules};
 pub(crate) async fn run(shared: Shared, options: ImportOptions) {
     let result = import(&shared, &options).await;
     stage::stop(&mut shared.borrow_mut());
-    shared.borrow_mut().jobs.queue_mut().kept_ledgers = None;
+    shared
+        .borrow_mut()
+        .features
+        .migration
+        .queue_mut()
+        .kept_ledgers = None;
     let path = options.path;
     let result = match result {
         Ok(counts) => {
@@ -50,7 +55,12 @@ pub(crate) async fn run(shared: Shared, options: ImportOptions) {
             Err(error.to_string())
         }
     };
-    shared.borrow_mut().jobs.queue_mut().last_import = Some(result);
+    shared
+        .borrow_mut()
+        .features
+        .migration
+        .queue_mut()
+        .last_import = Some(result);
 }
 
 fn settings(core: &Core, options: &ImportOptions) -> source::Settings {
@@ -106,11 +116,11 @@ async fn import(shared: &Shared, options: &ImportOptions) -> Result<Counts, Impo
         }
         completion::propagate(&mut core);
         ledgers::note_kept(&mut core);
-        core.jobs.queue_mut().replays_commands = options.present != Present::Replaced;
+        core.features.migration.queue_mut().replays_commands = options.present != Present::Replaced;
         hiding::update(&mut core);
         let settings = settings(&core, options);
-        core.jobs.queue_mut().foreign_count = Arc::clone(&settings.foreign_count);
-        core.jobs.queue_mut().missing_slots = Arc::clone(&settings.missing_slots);
+        core.features.migration.queue_mut().foreign_count = Arc::clone(&settings.foreign_count);
+        core.features.migration.queue_mut().missing_slots = Arc::clone(&settings.missing_slots);
         settings
     };
     let term = shared.borrow().group.replication().term();
@@ -124,7 +134,12 @@ async fn import(shared: &Shared, options: &ImportOptions) -> Result<Counts, Impo
         load(shared, settings, options.present),
     )
     .await;
-    shared.borrow_mut().jobs.queue_mut().replays_commands = false;
+    shared
+        .borrow_mut()
+        .features
+        .migration
+        .queue_mut()
+        .replays_commands = false;
     hiding::update(&mut shared.borrow_mut());
     let counts = executed?;
     let required_seq = {

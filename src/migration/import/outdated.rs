@@ -68,7 +68,7 @@ pub(crate) async fn look_for_peers(shared: Shared) {
         }
         let finding = look_at(&location).await;
         let is_final = !matches!(finding, Finding::Unavailable(_));
-        shared.borrow_mut().jobs.source_mut().finding = finding;
+        shared.borrow_mut().features.migration.source_mut().finding = finding;
         if is_final {
             return;
         }
@@ -83,7 +83,13 @@ pub(super) async fn check(
     time: Option<&str>,
 ) -> Result<(), ImportError> {
     // HOLDFAST RESTORE is never left over.
-    let is_command = shared.borrow().jobs.source().restores.is_running();
+    let is_command = shared
+        .borrow()
+        .features
+        .migration
+        .source()
+        .restores
+        .is_running();
     let is_member = !shared.borrow().config.cluster.is_empty();
     // Another leader may import meanwhile.
     while !(is_member && initial::is_settled(&shared.borrow())) {

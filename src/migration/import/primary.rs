@@ -54,7 +54,7 @@ use apply::{Replicator, Resumption};
 
 /// Replicates the configured primary, if any, until the process exits.
 pub(crate) async fn run(shared: Shared) {
-    let changed = Rc::clone(&shared.borrow().jobs.primary().changed);
+    let changed = Rc::clone(&shared.borrow().features.migration.primary().changed);
     let mut resumption = None;
     loop {
         resumption = hand_over::run_if_requested(&shared).await.or(resumption);
@@ -73,12 +73,12 @@ async fn replicate_until_failure(shared: &Shared, resumption: &mut Option<Resump
     };
     let mut core = shared.borrow_mut();
     // With a logged state, clients are refused until another full sync has finished.
-    if core.jobs.is_loading_import() && !source::is_logged(&core) {
+    if core.features.migration.is_loading_import() && !source::is_logged(&core) {
         error!(%error, "the primary's data was only partly loaded; exiting");
         return core.process.request_shutdown(1, "the import failed");
     }
     error!(%error, "replication from the primary has stopped; run REPLICAOF to restart it");
-    let primary = core.jobs.primary_mut();
+    let primary = core.features.migration.primary_mut();
     primary.feeds.clear();
     primary.link = LinkState::Down;
     primary.copy.stage = Stage::Failed;
@@ -137,7 +137,7 @@ pub(crate) fn follow(
     session: &Session,
     address: Address,
 ) -> Result<(), CommandError> {
-    if core.jobs.queue().is_importing() {
+    if core.features.migration.queue().is_importing() {
         return Err(CommandError::TransferUnderway);
     }
     let is_of_cluster = source::cluster_nodes(&core.group).is_some();
@@ -152,7 +152,7 @@ pub(crate) fn follow(
     }
     if is_of_cluster {
         source::log(core, Source::default());
-    } else if core.jobs.is_loading_import() {
+    } else if core.features.migration.is_loading_import() {
         return Err(CommandError::Loading);
     } else if holds_data && source::is_promoted(core) {
         return Err(refusal(
@@ -182,7 +182,7 @@ pub(crate) fn follow_cluster(
     core: &mut Core,
     Address { host, port }: &Address,
 ) -> Result<(), CommandError> {
-    if core.jobs.queue().is_importing() {
+    if core.features.migration.queue().is_importing() {
         return Err(CommandError::TransferUnderway);
     }
     if shards::slot_map(core).is_some_and(|map| shards::other_shards(&map).next().is_some()) {
@@ -190,8 +190,8 @@ pub(crate) fn follow_cluster(
             "only one group can follow a Redis Cluster; add shards after the cut-over, or use SHARD IMPORT",
         ));
     }
-    let contents = match &core.jobs.primary().feeds[..] {
-        _ if core.jobs.is_loading_import() && !source::is_logged(core) => {
+    let contents = match &core.features.migration.primary().feeds[..] {
+        _ if core.features.migration.is_loading_import() && !source::is_logged(core) => {
             return Err(CommandError::Loading);
         }
         [only] if only.borrow().is_loaded => Contents::Partial,
@@ -210,7 +210,7 @@ fn follow_by_log(
         return Err(CommandError::ReplicaOfOwnData);
     }
     // The address is the same if the command restarts a copy that has failed.
-    core.jobs.primary_mut().restart();
+    core.features.migration.primary_mut().restart();
     source::log_primary(core, address, contents);
     Ok(())
 }
@@ -220,7 +220,7 @@ fn refusal(reason: &str) -> CommandError {
 }
 
 fn warn_of_missing_slots(core: &Core) {
-    if let Some(missing_slots) = &core.jobs.primary().copy.missing_slots {
+    if let Some(missing_slots) = &core.features.migration.primary().copy.missing_slots {
         warn!(
             missing_slots,
             "the primary is one shard of a Redis Cluster, so this copy lacks the keys of the other slots; REPLICAOF with CLUSTER copies all masters"

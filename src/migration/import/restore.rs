@@ -25,7 +25,8 @@ pub(crate) const NOT_AWAITED: &str = "nothing was restored, because this databas
 pub(crate) async fn run(shared: Shared) {
     let mut requests = shared
         .borrow_mut()
-        .jobs
+        .features
+        .migration
         .source_mut()
         .restores
         .take_requests();

@@ -56,7 +56,7 @@ pub(super) fn run(
     };
     let mut session = internal_session(core)?;
     session.database = database;
-    core.jobs.queue_mut().script = Some(LoggedScript {
+    core.features.migration.queue_mut().script = Some(LoggedScript {
         session: session.id,
         origin,
         stopped_at: None,
@@ -77,7 +77,7 @@ pub(super) fn run(
 
 /// Fails if the last script was stopped at a command whose meaning is in doubt.
 pub(super) fn check_last(core: &Core) -> Result<(), ImportError> {
-    let script = core.jobs.queue().script.as_ref();
+    let script = core.features.migration.queue().script.as_ref();
     let Some(name) = script.and_then(|script| script.stopped_at) else {
         return Ok(());
     };

@@ -15,10 +15,13 @@ pub(crate) mod sentinels;
 use std::time::{Duration, Instant};
 
 use holdfast_engine::Keyspace;
+use holdfast_engine::command::Flags;
 use holdfast_engine::source::{self, Contents, Link, Source};
 use holdfast_net::Address;
 use tracing::{error, info, warn};
 
+use crate::client::registry::Registered;
+use crate::client::session::Requirements;
 use crate::node::access::users;
 use crate::node::cluster::description;
 use crate::node::core::Core;
@@ -64,9 +67,12 @@ pub(crate) struct SourceTracker {
 /// Sets the `replicaof` option of a member aside: from now on the log names the primary.
 pub(crate) fn start(core: &mut Core) {
     if !core.config.cluster.is_empty() {
-        core.jobs.source_mut().configured = core.config.redis_replication.primary.clone();
+        core.features.migration.source_mut().configured =
+            core.config.redis_replication.primary.clone();
         core.config.set_primary(None);
-        core.jobs.set_loading_import(is_partial(&core.group));
+        core.features
+            .migration
+            .set_loading_import(is_partial(&core.group));
     }
 }
 
@@ -114,14 +120,16 @@ pub(crate) fn sync(core: &mut Core) {
     users::sync_users(core);
     online::sync(core);
     // A single node acts on the copy of a Redis Cluster and on its end, but not on their replay.
-    let applied = core.jobs.source().applied.as_ref();
+    let applied = core.features.migration.source().applied.as_ref();
     let is_concerned = is_logged(core) || applied.is_some_and(|it| it.link.is_some());
     if core.config.cluster.is_empty() && !(is_concerned && core.group.is_leading()) {
         return;
     }
-    core.jobs.set_loading_import(is_partial(&core.group));
+    core.features
+        .migration
+        .set_loading_import(is_partial(&core.group));
     let (source, term) = (&core.group.keyspace().source, core.group.leading_term());
-    let tracker = core.jobs.source_mut();
+    let tracker = core.features.migration.source_mut();
     if (&tracker.applied, tracker.leading_term) == (source, term) {
         return;
     }
@@ -136,10 +144,10 @@ pub(crate) fn sync(core: &mut Core) {
         use_primary(core, address);
     }
     if old_term != term && new.link.is_some() {
-        core.jobs.primary_mut().copy = copy::inherited(core);
+        core.features.migration.primary_mut().copy = copy::inherited(core);
     }
     if let (None, Some(link)) = (term, new.link) {
-        let primary = core.jobs.primary_mut();
+        let primary = core.features.migration.primary_mut();
         (primary.link, primary.offset, primary.error) = (link.state, link.offset, link.error);
         primary.heard_at = Some(clock::now());
     }
@@ -153,7 +161,7 @@ pub(crate) fn sync(core: &mut Core) {
 pub(crate) fn use_primary(core: &mut Core, address: Option<Address>) {
     core.config.set_primary(address);
     role::record(core);
-    core.jobs.primary_mut().restart();
+    core.features.migration.primary_mut().restart();
     hiding::update(core);
 }
 
@@ -172,7 +180,7 @@ pub(crate) fn unblock_clients(core: &mut Core) {
 pub(crate) fn log(core: &mut Core, source: Source) {
     let engine = core.group.engine();
     source::log(engine.keyspace, engine.effects, source);
-    core.jobs.source_mut().logged_at = Some(clock::now());
+    core.features.migration.source_mut().logged_at = Some(clock::now());
     sync(core);
     copy::record(core);
     completion::propagate(core);
@@ -241,7 +249,7 @@ fn continue_alone(core: &mut Core) {
                 "this directory has only a part of its cluster's import or full sync; start with `cluster` to finish it, \
                  or empty the directory"
             );
-            core.jobs.set_loading_import(true);
+            core.features.migration.set_loading_import(true);
             core.process.request_shutdown(1, "the data is incomplete");
         }
         _ if core
@@ -252,7 +260,7 @@ fn continue_alone(core: &mut Core) {
             .is_some_and(|it| it.link.is_some()) =>
         {
             warn!("this node has left a cluster that was a replica; that copy has ended");
-            core.process.eviction().protect_copy();
+            core.eviction.protect_copy();
             log(core, Source::default());
         }
         Contents::Own | Contents::Copy => {}
@@ -261,7 +269,7 @@ fn continue_alone(core: &mut Core) {
 
 /// Starts the copy that `replicaof` asks for, if the cluster still waits for its first data.
 fn apply_option(core: &mut Core) {
-    let Some(address) = core.jobs.source_mut().configured.clone() else {
+    let Some(address) = core.features.migration.source_mut().configured.clone() else {
         return;
     };
     if awaits_import(&core.group) {
@@ -270,17 +278,17 @@ fn apply_option(core: &mut Core) {
         warn!(
             "`replicaof` is ignored because this cluster is not new; remove it, or run REPLICAOF"
         );
-        core.jobs.source_mut().configured = None;
+        core.features.migration.source_mut().configured = None;
     }
 }
 
 /// Logs the state of the link if the followers have another one.
 fn report_link(core: &mut Core) {
-    let logged_at = core.jobs.source_mut().logged_at;
+    let logged_at = core.features.migration.source_mut().logged_at;
     let Some(source) = &core.group.keyspace().source else {
         return;
     };
-    let (Some(logged), primary) = (&source.link, core.jobs.primary()) else {
+    let (Some(logged), primary) = (&source.link, core.features.migration.primary()) else {
         return;
     };
     let is_offset_due = logged.offset != primary.offset
@@ -299,7 +307,7 @@ fn report_link(core: &mut Core) {
 
 /// Only the leader can write, so leadership goes to a node that has the source.
 fn transfer_to_importer(core: &mut Core) {
-    let searched_at = &mut core.jobs.source_mut().searched_at;
+    let searched_at = &mut core.features.migration.source_mut().searched_at;
     if searched_at.is_some_and(|at| clock::elapsed(at) < SEARCH_INTERVAL) {
         return;
     }
@@ -319,4 +327,20 @@ fn transfer_to_importer(core: &mut Core) {
              start one with --import, or empty all data directories to do without"
         );
     }
+}
+
+/// Whether a command is refused while an import or a full sync is being loaded.
+#[cold]
+pub(crate) fn must_await_import(core: &Core, command: &Registered, needs: Requirements) -> bool {
+    if core.features.migration.is_import_interrupted() {
+        // A FLUSHALL that has yet to commit may have ended that state.
+        return needs.whole_data
+            && !command.has(Flags::ALLOW_INTERRUPTED_IMPORT)
+            && online::is_interrupted(core);
+    }
+    // An import would overwrite the change. A full sync would not, and its primary may be gone for good.
+    if command.has(Flags::ALLOW_FULL_SYNC) && is_logged(core) {
+        return awaits_import(&core.group);
+    }
+    needs.whole_data
 }

@@ -24,17 +24,17 @@ use crate::client::describe::describe;
 use crate::client::forwarding::questions::Ticket;
 use crate::client::registry::Registered;
 use crate::client::session::{Closing, Session};
-use crate::monitoring;
 use crate::node::cluster::questions;
 use crate::node::cluster::questions::{Progress, Subject};
 use crate::node::core::Core;
 use crate::node::effects::internal;
+use crate::node::features;
 use crate::raft_group::peer_options;
 use crate::raft_group::replication::Phase;
 
 /// Updates the user table if the stored rules have changed or loading has finished.
 pub(crate) fn sync_users(core: &mut Core) {
-    let was_open = core.jobs.is_loading_import() && is_open(core);
+    let was_open = features::is_loading_import(core) && is_open(core);
     let table = core.clients.users();
     let awaits_replay = table.is_loading || table.unreplayed.is_some();
     if awaits_replay && has_replayed(core) || is_read_ahead_over(core) {
@@ -97,7 +97,7 @@ fn log_out_anonymous(core: &mut Core) {
                 || session.tracking.is_some()
                 || session.link().is_some()
             {
-                core.jobs.source_mut().restores.close(session);
+                features::close_session(&mut core.features, session);
             }
         }
     }
@@ -114,7 +114,7 @@ pub(crate) fn refresh_users(core: &mut Core, running: Option<&mut Session>) {
         core.execution.registry(),
         &core.config,
     );
-    monitoring::configure(core);
+    features::configure_http(core);
     if changed.is_empty() {
         return;
     }
@@ -127,7 +127,7 @@ pub(crate) fn refresh_users(core: &mut Core, running: Option<&mut Session>) {
         if must_close(&session.user, &session.subscriptions, &changed)
             || has_lapsed(session, &changed)
         {
-            core.jobs.source_mut().restores.close(session);
+            features::close_session(&mut core.features, session);
         }
     }
     if let Some(session) = running

@@ -13,11 +13,10 @@ use crate::node::exec::memory::eviction::Headroom;
 use crate::node::exec::memory::process_memory;
 use crate::node::exec::pause;
 use crate::node::exec::{inspect, ledgers};
-use crate::node::log_space;
 use crate::node::maintenance::expiry;
 use crate::node::maintenance::indexing;
 use crate::node::settings::change;
-use crate::sentinel::handover;
+use crate::node::{features, log_space};
 
 /// What the command must wait for before it is forwarded, queued or executed.
 #[inline]
@@ -30,7 +29,7 @@ pub(crate) fn before_routing(
     if pause::holds(core, session, command, arguments) {
         return Some(Wait::Pause);
     }
-    if let Some(wait) = handover::wait_of(core, session, command, arguments) {
+    if let Some(wait) = features::sentinel_wait(core, session, command, arguments) {
         return Some(wait);
     }
     if migration_holds(core, session, command, arguments) {
@@ -81,7 +80,7 @@ fn migration_holds(
     command: &Registered,
     arguments: &[&[u8]],
 ) -> bool {
-    let migrations = core.jobs.migrations();
+    let migrations = features::migrating_keys(core);
     if migrations.is_idle() {
         return false;
     }
@@ -121,8 +120,7 @@ fn lacks_capacity(
     command: &Registered,
     arguments: &[&[u8]],
 ) -> bool {
-    if (core.process.eviction().headroom() == Headroom::Coming
-        || process_memory::holds_writes(core))
+    if (core.eviction.headroom() == Headroom::Coming || process_memory::holds_writes(core))
         && inspect::may_use_memory(core, session, command, arguments)
     {
         return true;

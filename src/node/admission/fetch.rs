@@ -20,7 +20,7 @@ pub(crate) fn fetch_then(
     arguments: &[&[u8]],
     run: fn(&mut Core, &mut Session, &Registered, &[&[u8]]) -> Flow,
 ) -> Flow {
-    let Some(shared) = core.process.files().shared() else {
+    let Some(shared) = core.files.shared() else {
         return run(core, session, command, arguments);
     };
     let id = session.id;

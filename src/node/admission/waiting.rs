@@ -14,6 +14,7 @@ use crate::client::requests::Wait;
 use crate::client::session::{ReplyMode, Session};
 use crate::node::core::Core;
 use crate::node::exec::flow::Flow;
+use crate::node::features;
 use crate::node::listeners::Listening;
 use crate::platform::rare::Rare;
 use crate::raft_group::read_index;
@@ -49,7 +50,7 @@ pub(crate) fn wake_after(core: &mut Core, session: &Session, wait: Wait) {
         // Its link wakes it, or the pause that has counted it.
         Wait::Replies | Wait::Pause => {}
         Wait::SentinelHold(remaining) | Wait::Moment(remaining) => session.wake_in(remaining),
-        Wait::Migration => core.jobs.migrations_mut().add_waiting(session.id),
+        Wait::Migration => features::migrating_keys_mut(core).add_waiting(session.id),
         Wait::Applied(end) => read_index::wait_for(&mut core.group, end, session.id),
         Wait::Leader(Some(backoff)) => {
             core.clients.park(session.id);
@@ -76,7 +77,7 @@ pub(crate) fn wake_after(core: &mut Core, session: &Session, wait: Wait) {
 pub(crate) fn on_leader(core: &mut Core, term: u64) {
     if core.clients.note_led_term(term) && !core.config.cluster.is_empty() {
         core.clients.sessions_mut().iter_mut().for_each(overtake);
-        if let Some(listening) = core.process.listening_mut() {
+        if let Some(listening) = &mut core.listening {
             listening.note_backlog();
         }
     }
@@ -84,7 +85,7 @@ pub(crate) fn on_leader(core: &mut Core, term: u64) {
 
 /// Whether the connection that was just accepted has been in a listen queue since a leader change.
 pub(crate) fn take_from_backlog(core: &mut Core) -> bool {
-    let listening = core.process.listening_mut().as_mut();
+    let listening = core.listening.as_mut();
     listening.is_some_and(Listening::take_from_backlog)
 }
 

@@ -9,8 +9,8 @@ use serde::{Deserialize, Serialize};
 use crate::client::acl::shared_password::LentPassword;
 use crate::node::cluster::topology;
 use crate::node::core::Core;
+use crate::node::features;
 use crate::raft_group::loading;
-use crate::shards::strangers;
 
 /// What a node says about itself, in JSON. An empty text or a port of 0 is not set.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -102,7 +102,7 @@ impl Description {
             lags: BTreeMap::new(),
             is_stepping_down: core.group.is_stepping_down(),
             is_loading: loading::is_incomplete(&core.group),
-            leads_alone: strangers::leads_alone(core),
+            leads_alone: features::leads_alone(core),
             needs_login: (!users.is_loading).then(|| !users.default_user().is_passwordless()),
             options: None,
             backup: None,
@@ -116,7 +116,7 @@ impl Description {
 
     /// The description of a member of this group.
     pub(crate) fn of_member(core: &Core, id: u64, node: &Node) -> Self {
-        let (raft, probes) = (core.group.raft(), &core.process.topology().probes);
+        let (raft, probes) = (core.group.raft(), &core.cluster.probes);
         match probes.description(id) {
             _ if id == raft.id() => Self::own(core),
             _ if probes.has_failed(id) && probes.is_refused(id) => Self::default(),

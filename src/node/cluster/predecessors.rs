@@ -17,7 +17,7 @@ const READ_INTERVAL: Duration = Duration::from_millis(500);
 
 /// What this node and the other members know.
 pub(crate) fn of_group(core: &Core) -> BTreeSet<String> {
-    let probes = &core.process.topology().probes;
+    let probes = &core.cluster.probes;
     let members = core.group.raft().membership().nodes.into_keys();
     let told = members.filter_map(|id| probes.description(id));
     let told = told.flat_map(|it| &it.predecessors);
@@ -30,7 +30,7 @@ pub(crate) fn of_node(core: &Core) -> Vec<String> {
     let owner = core.group.replication().owner();
     // The file may be left from before the directory was emptied.
     let is_own = |it: &&Takeover| parse_hex(&it.id).is_some_and(|id| owner.has_name(id));
-    let takeover = core.process.topology().takeover.iter().filter(is_own);
+    let takeover = core.cluster.takeover.iter().filter(is_own);
     let of_backup = takeover.flat_map(|it| it.continues.iter().take(Takeover::IDS_MAX));
     let ids = of_backup.filter_map(|id| parse_hex(id));
     let earlier = ids.filter(|id| *id != owner.name());
@@ -51,7 +51,7 @@ pub(crate) async fn run(shared: Shared) {
     loop {
         let dir = shared.borrow().config.dir.clone();
         if let Ok(takeover) = files::run(&shared, move || Takeover::read(&dir)).await {
-            shared.borrow_mut().process.topology_mut().takeover = takeover;
+            shared.borrow_mut().cluster.takeover = takeover;
         }
         tokio::time::sleep(READ_INTERVAL).await;
     }

@@ -6,8 +6,8 @@ use std::time::{Duration, Instant};
 use holdfast_raft::Status;
 use tracing::info;
 
-use crate::migration::state::source;
 use crate::node::core::Core;
+use crate::node::features;
 use crate::platform::clock;
 use crate::raft_group::leadership::{self, TransferRequest};
 
@@ -21,7 +21,7 @@ pub(crate) fn of(core: &Core, id: u64) -> u64 {
     if id == core.group.raft().id() {
         return core.config.copy.priority;
     }
-    let description = core.process.topology().probes.description(id);
+    let description = core.cluster.probes.description(id);
     description.and_then(|it| it.priority).unwrap_or(DEFAULT)
 }
 
@@ -94,7 +94,7 @@ impl Reluctance {
 
 /// Whether another member has last said that it could lead, with a priority above 0.
 fn is_preferred(core: &Core, id: u64) -> bool {
-    let probes = &core.process.topology().probes;
+    let probes = &core.cluster.probes;
     let description = probes.description(id).filter(|_| !probes.has_failed(id));
     of(core, id) > 0 && description.is_some_and(|it| !it.is_loading && !it.is_stopping)
 }
@@ -105,7 +105,7 @@ fn may_hand_over(core: &Core) -> bool {
         && !core.group.leadership().is_transferring()
         && !core.is_quiesced()
         && !core.has_primary()
-        && !core.jobs.is_import_running()
-        && !core.jobs.source().restores.is_running()
-        && !source::awaits_import(&core.group)
+        && !features::is_import_running(core)
+        && !features::is_restoring(core)
+        && !features::awaits_import(&core.group)
 }

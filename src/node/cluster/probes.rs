@@ -151,7 +151,7 @@ impl Member {
 
 /// All members, this node included, by id.
 pub(crate) fn members(core: &Core, status: &Status) -> Vec<MemberHealth> {
-    let probes = &core.process.topology().probes;
+    let probes = &core.cluster.probes;
     let health = |&id: &u64| {
         let is_down = probes.is_down(core, status, id);
         let peer = status.peers.iter().find(|peer| peer.id == id);
@@ -190,23 +190,15 @@ pub(crate) fn confirmed_leader(core: &Core, began: Instant) -> Option<u64> {
 /// Notes since when members are down, and logs what has changed.
 pub(crate) fn report(core: &mut Core, status: &Status) {
     for health in members(core, status) {
-        if let Some(member) = core
-            .process
-            .topology_mut()
-            .probes
-            .members
-            .get_mut(&health.id)
-        {
+        if let Some(member) = core.cluster.probes.members.get_mut(&health.id) {
             let since = member.down_since.unwrap_or_else(clock::now);
             member.down_since = health.is_down.then_some(since);
         }
     }
-    let topology = core.process.topology_mut();
-    let mut reports = std::mem::take(&mut topology.probes.reports);
-    let mut journal = std::mem::take(&mut topology.journal);
+    let mut reports = std::mem::take(&mut core.cluster.probes.reports);
+    let mut journal = std::mem::take(&mut core.cluster.journal);
     reports.update(core, status, &mut journal);
-    let topology = core.process.topology_mut();
-    (topology.probes.reports, topology.journal) = (reports, journal);
+    (core.cluster.probes.reports, core.cluster.journal) = (reports, journal);
 }
 
 pub(crate) fn announced_ports(config: &Config) -> SentinelPorts {
@@ -225,7 +217,7 @@ pub(crate) fn probe_members(core: &mut Core) {
     let nodes = raft.membership().nodes;
     let leader = core.group.live_leader().map(|(id, _)| *id);
     let options = &core.config.sentinel;
-    let members = &mut core.process.topology_mut().probes.members;
+    let members = &mut core.cluster.probes.members;
     members.retain(|id, _| nodes.contains_key(id));
     for &id in nodes.keys().filter(|id| **id != raft.id()) {
         let member = members.entry(id).or_default();
@@ -244,13 +236,13 @@ pub(crate) fn probe_members(core: &mut Core) {
 }
 
 pub(crate) fn check_quorum(core: &mut Core, status: &Status) {
-    let probes = &core.process.topology().probes;
+    let probes = &core.cluster.probes;
     let voters = status.voters.iter();
     let up_count = voters
         .filter(|id| !probes.is_down(core, status, **id))
         .count();
     let is_minority = up_count <= status.voters.len() / 2;
-    let since = &mut core.process.topology_mut().probes.minority_since;
+    let since = &mut core.cluster.probes.minority_since;
     *since = is_minority.then(|| since.unwrap_or_else(clock::now));
 }
 
@@ -263,7 +255,7 @@ pub(crate) fn lacks_quorum(core: &Core) -> bool {
         Phase::Loading => loading::awaits_quorum(&core.group, &core.config),
         // A leader that has lost its quorum may still send heartbeats to this node.
         Phase::Following | Phase::Frozen => {
-            let minority_since = core.process.topology().probes.minority_since;
+            let minority_since = core.cluster.probes.minority_since;
             core.group.has_lacked_leader_for(wait)
                 || minority_since.is_some_and(|since| clock::elapsed(since) >= wait)
         }

@@ -2,29 +2,20 @@
 //! replicas. ROLE, INFO and SENTINEL all read it from here, so that they agree. This module also
 //! decides whether the node accepts writes, which depends on its replicas.
 
-use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use holdfast_config::Config;
+use holdfast_engine::source::LinkState;
 use holdfast_net::{Address, Port, Stream};
 
 use crate::client::refusal::READ_ONLY;
 use crate::client::replicas::replconf::listening_address;
 use crate::client::session::Session;
-use crate::migration::state::primary_link::LinkState;
-use crate::monitoring::ledgers::BrokenLedgers;
-use crate::node::cluster::journal::Journal;
-use crate::node::cluster::probes::Probes;
 use crate::node::core::Core;
-use crate::node::log_space;
-use crate::node::log_space::LogSpace;
+use crate::node::{features, log_space};
 use crate::platform::clock;
 use crate::raft_group::peer_options;
 use crate::raft_group::replication::Phase;
-use crate::repair::RepairWork;
-use crate::sentinel::events::Events;
-use crate::sentinel::handover::Hold;
-use crate::shards;
 
 /// A follower that has answered within this time is online.
 const ONLINE_WITHIN: Duration = Duration::from_secs(2);
@@ -45,67 +36,8 @@ pub(crate) struct Replica {
     pub(crate) lag_seconds: u64,
 }
 
-/// What this node remembers of the topology between two commands.
-#[derive(Debug, Default)]
-pub(crate) struct TopologyCache {
-    /// The last count of good replicas, and when it was made.
-    good_replicas: Option<(Instant, Option<usize>)>,
-    /// The leader's address as it was last announced to Sentinel clients, for each kind of port.
-    pub(crate) announced_leader: BTreeMap<Port, Address>,
-    /// The other events for Sentinel clients.
-    pub(crate) events: Events,
-    /// Set while writes wait for Sentinel clients to leave.
-    pub(crate) hold: Option<Hold>,
-    /// When this node started to lead, until its clients have had time to notice.
-    pub(crate) promoted_at: Option<Instant>,
-    /// The room for the log on this disk.
-    pub(crate) log_space: LogSpace,
-    /// What the checks of this disk have found.
-    pub(crate) disk_checks: DiskChecks,
-    /// The ledgers that are known to be broken.
-    pub(crate) ledgers: BrokenLedgers,
-    /// What the leader has yet to do for self-repairs.
-    pub(crate) repair_work: RepairWork,
-    /// The batch that tells change streams of a recovery, until it has committed.
-    pub(crate) recovery_seq: Option<u64>,
-    /// Whether the data directory has the marker `rewound`.
-    pub(crate) is_rewound: bool,
-    /// What the doctor has reported of a takeover of the backup.
-    pub(crate) takeover: Option<holdfast_files::Takeover>,
-    /// Which members answer.
-    pub(crate) probes: Probes,
-    /// The recent events.
-    pub(crate) journal: Journal,
-    /// The last leader that this node has known.
-    pub(crate) last_leader: Option<u64>,
-}
-
-/// The results of `tasks::disk_check` since the process started.
-#[derive(Debug, Default)]
-pub(crate) struct DiskChecks {
-    /// The checks of all files that have ended.
-    pub(crate) ended_count: u64,
-    /// When the last one did, in Unix milliseconds.
-    pub(crate) last_ended_ms: Option<i64>,
-    /// How often a file was found damaged.
-    pub(crate) damaged_count: u64,
-    pub(crate) last_damage: Option<String>,
-    /// The damaged files that a start may need, and that no snapshot has replaced yet.
-    pub(crate) unreplaced_count: u64,
-    /// Held during a repair. It has the last log segment that was given up.
-    pub(crate) repair: std::rc::Rc<tokio::sync::Mutex<u64>>,
-    /// The device and the inode of the data directory at the start.
-    pub(crate) directory: Option<(u64, u64)>,
-    /// Why the last check of names could not give the node its files back.
-    pub(crate) lasting_loss: Option<String>,
-}
-
-impl DiskChecks {
-    /// Whether a shutdown should wait for a snapshot.
-    pub(crate) const fn is_repairing(&self) -> bool {
-        self.unreplaced_count > 0
-    }
-}
+/// The last count of good replicas, and when it was made.
+pub(super) type GoodReplicas = Option<(Instant, Option<usize>)>;
 
 /// Which port of a node is reported to a client. It is the TLS port if the client uses TLS, as in
 /// Redis Cluster, and always with `tls-replication`, as for Redis's replicas and Sentinels.
@@ -127,7 +59,7 @@ pub(crate) fn port_kind_of(config: &Config, stream: &Stream) -> Port {
 /// its Redis replicas.
 pub(crate) fn replication_offset(core: &Core) -> u64 {
     if core.has_primary() {
-        core.jobs.primary().offset
+        features::primary(core).offset
     } else if core.group.has_other_members() {
         offset_of(core.group.replication().applied_index())
     } else {
@@ -147,7 +79,7 @@ pub(crate) fn is_shown_as_replica(core: &Core, session: &Session) -> bool {
 
 /// Whether this node's role makes it refuse or redirect writes, instead of forwarding them.
 pub(crate) fn is_read_only(core: &Core) -> bool {
-    core.has_primary() || shards::is_strict(core) && is_replica(core)
+    core.has_primary() || features::is_strict(core) && is_replica(core)
 }
 
 fn is_replica(core: &Core) -> bool {
@@ -164,15 +96,11 @@ fn is_replica(core: &Core) -> bool {
 /// the last contact.
 pub(crate) fn shown_primary(core: &Core, kind: Port) -> (Address, LinkState, Duration) {
     if let Some(address) = &core.config.redis_replication.primary {
-        let heard_at = core
-            .jobs
-            .primary()
-            .heard_at
-            .unwrap_or(core.process.stats().since);
+        let heard_at = features::primary(core).heard_at.unwrap_or(core.stats.since);
         // A follower shows what its leader has reported.
         let is_known = core.config.cluster.is_empty() || leader_address(core, kind).is_some();
         let link = match is_known {
-            true => core.jobs.primary().link,
+            true => features::primary(core).link,
             false => LinkState::Down,
         };
         return (address.clone(), link, clock::elapsed(heard_at));
@@ -314,12 +242,11 @@ fn lacks_replicas(core: &mut Core) -> bool {
     }
     let now = core.execution.command_began();
     let fresh = core
-        .process
-        .topology()
+        .cluster
         .good_replicas
         .filter(|(at, _)| now.saturating_duration_since(*at) < GOOD_REPLICAS_CACHE_TIME);
     let (at, known) = fresh.unwrap_or_else(|| (now, good_replicas(core)));
-    core.process.topology_mut().good_replicas = Some((at, known));
+    core.cluster.good_replicas = Some((at, known));
     known.is_some_and(|known| known < core.config.min_replicas.count)
 }
 

@@ -58,7 +58,7 @@ impl Connection {
             .execution
             .command_began()
             .saturating_duration_since(slice.began);
-        let stats = core.process.stats_mut();
+        let stats = &mut core.stats;
         stats.record_task_time(took);
         stats.activity.count_slice(slice.commands_count);
         commit::end_time_slice(core, session, slice.commands_count);

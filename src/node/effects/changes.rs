@@ -7,12 +7,20 @@ use tracing::warn;
 
 use crate::client::session::Session;
 use crate::node::core::Core;
-use crate::node::files;
 use crate::node::log_space;
 use crate::node::log_space::SMALL_WRITE_BYTES;
+use crate::node::{features, files};
 use crate::raft_group::replication::Phase;
-use crate::shards::moves;
 use crate::storage::marker::Marker;
+
+/// How far the change streams have been told of a recovery.
+#[derive(Debug, Default)]
+pub(crate) struct Recovery {
+    /// Whether the data directory has the marker `rewound`.
+    pub(crate) is_rewound: bool,
+    /// The batch that tells them, until it has committed.
+    seq: Option<u64>,
+}
 
 /// Whether any database has a rule.
 #[inline]
@@ -76,7 +84,7 @@ pub(crate) fn freeze_stops_expiry(core: &Core) -> bool {
 /// its entries could exceed the log's reserve.
 pub(crate) fn hold_expiry(core: &Core) -> bool {
     are_captured(core)
-        && (moves::is_deciding(core) && freeze_stops_expiry(core)
+        && (features::is_deciding_move(core) && freeze_stops_expiry(core)
             || log_space::holds_writes(core)
             || log_space::check_can_grow(core).is_err())
 }
@@ -98,9 +106,9 @@ pub(crate) fn bounding_expiry<R>(core: &mut Core, work: impl FnOnce(&mut Core) -
 /// Tells the consumers if this node's start may have dropped writes. Called when it starts to lead,
 /// which it does first: it is the only voter then.
 pub(crate) fn log_recovery(core: &mut Core) {
-    if core.process.topology().is_rewound {
+    if core.recovery.is_rewound {
         changes::mark_recovery(&mut core.group.engine());
-        core.process.topology_mut().recovery_seq = Some(core.group.keyspace().dirty.need_of_all());
+        core.recovery.seq = Some(core.group.keyspace().dirty.need_of_all());
     }
 }
 
@@ -108,11 +116,11 @@ pub(crate) fn log_recovery(core: &mut Core) {
 #[inline]
 pub(crate) fn finish_recovery(core: &mut Core) {
     let committed = core.group.committed();
-    let seq = &mut core.process.topology_mut().recovery_seq;
+    let seq = &mut core.recovery.seq;
     if seq.take_if(|seq| *seq <= committed).is_none() {
         return;
     }
-    core.process.topology_mut().is_rewound = false;
+    core.recovery.is_rewound = false;
     let dir = core.config.dir.clone();
     files::thread(core).spawn(move || {
         if let Err(error) = Marker::REWOUND.remove(&dir) {

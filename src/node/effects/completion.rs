@@ -9,8 +9,8 @@ use crate::client::session::Session;
 use crate::node::core::Core;
 use crate::node::effects::changes;
 use crate::node::effects::forwarded_reply;
-use crate::node::push;
 use crate::node::push::{publish, replicas, tracking};
+use crate::node::{features, push};
 use crate::raft_group::group_commit;
 use crate::raft_group::replication::Phase;
 
@@ -63,7 +63,7 @@ pub(crate) fn propagate(core: &mut Core) {
     replicas::feed(core);
     if !core.group.keyspace().discarded.is_empty() {
         let discarded = std::mem::take(&mut core.group.keyspace_mut().discarded);
-        core.process.lazy_free_mut().free(discarded);
+        core.lazy_free.free(discarded);
     }
     if !core.group.keyspace().notices.is_empty() {
         publish::notifications(core);
@@ -90,9 +90,9 @@ pub(crate) fn release_committed(core: &mut Core) {
     if !replication.may_serve() {
         return core.clients.release_writes(replication.committed());
     }
-    core.sharding.links.note_commit();
+    features::on_commit(core);
     let held_bytes_max = core.config.replication.tuning().held_bytes_max;
-    let traffic = &mut core.process.stats_mut().traffic;
+    let traffic = &mut core.stats.traffic;
     core.clients
         .release_replies(replication.committed(), held_bytes_max, traffic);
     if !replication.is_full() {

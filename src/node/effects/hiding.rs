@@ -2,6 +2,7 @@
 //! reasons calls [`update`], so that the end of one never cancels another.
 
 use crate::node::core::Core;
+use crate::node::features;
 
 /// Sets `Keyspace::hides_only` from its reasons.
 pub(crate) fn update(core: &mut Core) {
@@ -10,6 +11,6 @@ pub(crate) fn update(core: &mut Core) {
         || core.clients.pause().is_active()
         || core.execution.lacks_room_for_expiry();
     // A later command may extend the TTL of a key that looks overdue.
-    let replays_commands = core.has_primary() || core.jobs.queue().replays_commands;
+    let replays_commands = core.has_primary() || features::transfers(core).replays_commands;
     core.group.keyspace_mut().hides_only = cannot_write || replays_commands;
 }

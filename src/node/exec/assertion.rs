@@ -15,9 +15,9 @@ use crate::client::keys;
 use crate::client::refusal::Refusal;
 use crate::client::registry::{Found, Registered, Registry, Run};
 use crate::client::session::Session;
-use crate::monitoring;
 use crate::node::access::users;
 use crate::node::core::Core;
+use crate::node::features;
 
 /// The position of the command's name in an ASSERT line.
 pub(crate) const COMMAND_AT: usize = 2;
@@ -99,7 +99,7 @@ pub(crate) fn execute(
     session.need = outcome.need;
     if let Some(error) = outcome.error {
         let line = (assertion.command, &assertion.arguments[..]);
-        monitoring::ledgers::on_error(core, session.database, line, &error);
+        features::on_command_error(core, session.database, line, &error);
         return Err(error);
     }
     let value = scalar(reply.joined())?;

@@ -30,6 +30,7 @@ use crate::node::core::Core;
 use crate::node::effects::changes;
 use crate::node::effects::completion;
 use crate::node::exec::flow;
+use crate::node::features;
 use crate::platform::clock;
 use crate::raft_group::blocked::{DatabaseKey, Lane};
 use crate::raft_group::replication::Phase;
@@ -102,7 +103,7 @@ pub(crate) fn serve_touched_keys(core: &mut Core) {
         for (touched, touch) in core.group.keyspace_mut().interest.take_touched() {
             if touch != Touch::Wake {
                 watch::on_touch(&mut core.group, &touched, touch);
-                core.jobs.migrations_mut().touch(&touched);
+                features::migrating_keys_mut(core).touch(&touched);
             }
             // After a step-down, the writes of a suspended script are about to be dropped.
             if core.group.is_leading() {
@@ -275,7 +276,7 @@ fn record_blocked_call(
         return;
     };
     if let Some(text) = error {
-        core.process.stats_mut().count_error_for(session, text);
+        core.stats.count_error_for(session, text);
     }
     let failed = error.is_some();
     if blocked.is_work {

@@ -15,15 +15,13 @@ use crate::client::refusal::MemoryLimit;
 use crate::client::registry::{HandlerIndex, Registered, Run};
 use crate::client::replicas::Grouping;
 use crate::client::session::{ReplyMode, Session};
-use crate::monitoring;
 use crate::node::access::audit;
 use crate::node::core::Core;
 use crate::node::effects::changes;
-use crate::node::log_space;
 use crate::node::push::{monitor, publish, tracking};
+use crate::node::{features, log_space};
 use crate::platform::clock;
 use crate::platform::latency::Event;
-use crate::shards::series;
 
 /// The result of one attempt to execute a command.
 #[derive(Debug)]
@@ -152,7 +150,7 @@ fn run_guarded(
         _ => run(core, session, command, arguments, caller),
     };
     if let Some(error) = &error {
-        monitoring::ledgers::on_error(core, session.database, (command, arguments), error);
+        features::on_command_error(core, session.database, (command, arguments), error);
     }
     if command.is_audited {
         let status = error.as_ref().map_or(Status::Ok, |_| Status::Failed);
@@ -250,7 +248,7 @@ fn refusal(
     }
     let uses_any_key =
         command.has(Flags::TOUCHES_ARBITRARY_KEYS) && matches!(command.run, Run::Engine(_));
-    uses_any_key.then(|| series::refusal(core, command))?
+    uses_any_key.then(|| features::label_query_refusal(core, command))?
 }
 
 fn run_server_handler(
@@ -323,7 +321,7 @@ pub(super) fn add_to_statistics(
         failed: error.is_some(),
         ..CallFlags::default()
     };
-    let error = error.and_then(|error| core.process.stats_mut().count_error_of(error));
+    let error = error.and_then(|error| core.stats.count_error_of(error));
     count(core, session, command, arguments, executed.nanos, how);
     let line = (command, arguments);
     costs::charge(core, session, line, executed.nanos, executed.reply_bytes);
@@ -352,15 +350,14 @@ pub(crate) fn count(
         Event::Command
     };
     let threshold_ms = core.config.latency_threshold_ms;
-    core.process.latency_mut().note(event, micros, threshold_ms);
+    core.latency.note(event, micros, threshold_ms);
     session.usage.note_call();
     calls.count.set(calls.count.get() + 1);
     calls.micros.set(calls.micros.get() + micros);
     if how.failed {
         calls.failed.set(calls.failed.get() + 1);
     }
-    core.process
-        .stats_mut()
+    core.stats
         .record_command(command, micros, arguments, session);
 }
 

@@ -11,7 +11,7 @@ use crate::client::session::Session;
 use crate::client::stats::Cost;
 use crate::client::stats::command_log::request_bytes;
 use crate::node::core::Core;
-use crate::shards;
+use crate::node::features;
 
 /// Charges a command that has run on this node. The commands of a script are part of its cost.
 #[inline]
@@ -25,7 +25,7 @@ pub(super) fn charge(
     if session.is_script {
         return;
     }
-    let stats = core.process.stats_mut();
+    let stats = &mut core.stats;
     stats.record_sizes(command, arguments, reply_bytes, session);
     if stats.slots.is_some() || stats.hot_keys.as_ref().is_some_and(|it| !it.is_stopped()) {
         let cost = Cost {
@@ -52,9 +52,9 @@ fn charge_keys(core: &mut Core, command: &Registered, arguments: &[&[u8]], cost:
     // Open mode allows keys in several slots. Such a command counts for the first.
     let slot = keys
         .first()
-        .filter(|_| shards::is_on(core))
+        .filter(|_| features::is_sharded(core))
         .map(|key| hash_slot(key));
-    let stats = core.process.stats_mut();
+    let stats = &mut core.stats;
     if let (Some(slots), Some(slot)) = (&mut stats.slots, slot) {
         slots.add(slot, cost);
     }

@@ -31,7 +31,7 @@ pub(crate) fn write(
         return finish(core, Err(io::Error::other(reason)));
     }
     // A script cannot wait. It runs such commands only if DEBUG has allowed that.
-    let Some(shared) = core.process.files().shared().filter(|_| !session.is_script) else {
+    let Some(shared) = core.files.shared().filter(|_| !session.is_script) else {
         thread.flush();
         finish(core, write())?;
         session.out.reply.ok();
@@ -47,7 +47,7 @@ pub(crate) fn write(
         match finish(core, written) {
             Ok(()) => reply.ok(),
             Err(error) => {
-                core.process.stats_mut().count_error_of(&error);
+                core.stats.count_error_of(&error);
                 if let Some(command) = core.execution.registry().named(full_name.as_bytes()) {
                     command.calls.failed.update(|count| count + 1);
                 }

@@ -84,6 +84,6 @@ pub(crate) fn write_refusal(core: &mut Core, session: &mut Session, refusal: &Re
         transaction.is_broken = true;
     }
     let text = refusal.text(core.compatibility());
-    core.process.stats_mut().count_error_for(session, &text);
+    core.stats.count_error_for(session, &text);
     session.out.reply.error(&text);
 }

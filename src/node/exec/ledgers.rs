@@ -16,6 +16,7 @@ use crate::client::registry::{Registered, Registry};
 use crate::client::requests::Wait;
 use crate::client::session::{Origin, Session};
 use crate::node::core::Core;
+use crate::node::features;
 
 const IMPORT_RUNNING: &str =
     "LOADING an import is running, and may have brought only a part of this ledger";
@@ -32,14 +33,14 @@ pub(super) fn check(
 ) -> Result<(), CommandError> {
     let keyspace = core.group.keyspace();
     if command.writes_ledger {
-        let is_imported = core.jobs.queue().may_import(session.database, arguments[1]);
+        let is_imported = features::transfers(core).may_import(session.database, arguments[1]);
         return match is_imported && keyspace.format_level() >= LEVEL {
             true => Err(ClusterError::Refused(IMPORT_RUNNING.into()).into()),
             false => Ok(()),
         };
     }
     // A copy gets the changes of its primary's ledgers as ordinary commands.
-    if matches!(session.origin, Origin::Server) || core.jobs.is_import_interrupted() {
+    if matches!(session.origin, Origin::Server) || features::is_import_interrupted(core) {
         return Ok(());
     }
     guard::check(keyspace, session.database, command.spec, arguments)
@@ -57,7 +58,7 @@ pub(crate) fn check_flush(core: &Core) -> Result<(), CommandError> {
 /// The ledger for which [`check_flush`] fails.
 pub(crate) fn first_to_keep(core: &Core) -> Option<&[u8]> {
     let (_, name) = guarded(core.group.keyspace()).next()?;
-    (!core.jobs.is_import_interrupted()).then_some(name)
+    (!features::is_import_interrupted(core)).then_some(name)
 }
 
 /// The ledgers of all databases that only their own commands may change.

@@ -116,6 +116,14 @@ impl Execution {
         self.blocks.first().map(|it| it.scope)
     }
 
+    /// Whether the running transaction as a whole can still be taken back.
+    pub(crate) fn has_transaction_savepoint(&self) -> bool {
+        matches!(
+            self.outer_scope(),
+            Some(Scope::Transaction | Scope::TentativeTransaction)
+        )
+    }
+
     /// Whether a read is running whose removals of expired keys would not fit into the log.
     pub(crate) const fn lacks_room_for_expiry(&self) -> bool {
         self.lacks_room_for_expiry

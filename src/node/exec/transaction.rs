@@ -297,7 +297,7 @@ fn roll_back(
     } else {
         let reason = Refusal::Denied(error);
         let text = Refusal::ExecRefused(Box::new(reason)).to_string();
-        core.process.stats_mut().count_error_for(session, &text);
+        core.stats.count_error_for(session, &text);
         session.out.reply.error(text);
     }
     // The error reveals what the commands have read.
@@ -310,7 +310,7 @@ fn roll_back(
 
 fn write_rolled_back(core: &mut Core, session: &mut Session, position: usize, error: &str) {
     let start = format!("ROLLEDBACK {position} ");
-    core.process.stats_mut().count_error_for(session, &start);
+    core.stats.count_error_for(session, &start);
     session.out.reply.error(start + error);
 }
 
@@ -482,7 +482,7 @@ fn check_permission(
 
 /// Writes the error for a queued command that does not run.
 fn refuse(core: &mut Core, session: &mut Session, command: &Registered, text: &str) {
-    core.process.stats_mut().count_error_for(session, text);
+    core.stats.count_error_for(session, text);
     session.count_rejected(command);
     session.out.reply.error(text);
 }

@@ -48,7 +48,7 @@ pub(crate) struct Plan<'a> {
 impl<'a> Plan<'a> {
     /// A plan that knows what has been fetched for the session's command.
     pub(crate) fn new(core: &'a Core, session: &'a Session) -> Self {
-        let fetched = core.process.files().fetched.get(&session.id);
+        let fetched = core.files.fetched.get(&session.id);
         Self {
             core,
             session,
@@ -60,7 +60,7 @@ impl<'a> Plan<'a> {
 
     /// Declares all inputs of a command line.
     pub(crate) fn declare(&mut self, command: &Registered, line: &[&[u8]]) {
-        (self.core.process.files().declare)(self, command, line);
+        (self.core.files.declare)(self, command, line);
     }
 
     /// The declared inputs that have yet to be fetched.
@@ -136,7 +136,7 @@ pub(crate) fn value<I: Input>(core: &Core, session: &Session, input: &I) -> I::V
 
 /// Like [`value`], for an input that the command can do without.
 pub(crate) fn fetched<I: Input>(core: &Core, session: &Session, input: &I) -> Option<I::Value> {
-    let fetched = core.process.files().fetched.get(&session.id);
+    let fetched = core.files.fetched.get(&session.id);
     let fetched = fetched.filter(|_| !session.is_script);
     let slot = fetched.and_then(|fetched| find(&fetched.slots, input))?;
     slot.is_used.set(true);
@@ -145,7 +145,7 @@ pub(crate) fn fetched<I: Input>(core: &Core, session: &Session, input: &I) -> Op
 
 /// Lets the later commands of a transaction read what the running one is about to write.
 pub(crate) fn note_written(core: &mut Core, session: &Session, path: PathBuf, bytes: &Arc<[u8]>) {
-    if let Some(fetched) = core.process.files_mut().fetched.get_mut(&session.id) {
+    if let Some(fetched) = core.files.fetched.get_mut(&session.id) {
         fetched.slots.push(Box::new(Slot {
             input: Contents(path),
             value: Some(Ok(Arc::clone(bytes))),
@@ -158,12 +158,11 @@ pub(crate) fn note_written(core: &mut Core, session: &Session, path: PathBuf, by
 #[inline]
 pub(crate) fn are_possible(core: &Core, session: &Session, command: &Registered) -> bool {
     command.has(Flags::ADMIN)
-        || command.has(Flags::RUNS_TRANSACTION)
-            && core.process.files().fetched.contains_key(&session.id)
+        || command.has(Flags::RUNS_TRANSACTION) && core.files.fetched.contains_key(&session.id)
 }
 
 fn of(core: &mut Core, id: SessionId) -> &mut Fetched {
-    core.process.files_mut().fetched.entry(id).or_default()
+    core.files.fetched.entry(id).or_default()
 }
 
 pub(crate) fn start_fetch(
@@ -190,7 +189,7 @@ pub(crate) fn start_fetch(
             slots.extend(fetched.unwrap_or_default());
         }
         let core = &mut *shared.borrow_mut();
-        if let Some(fetched) = core.process.files_mut().fetched.get_mut(&id) {
+        if let Some(fetched) = core.files.fetched.get_mut(&id) {
             fetched.is_fetching = false;
             if fetched.generation == generation {
                 fetched.slots.append(&mut slots);
@@ -211,7 +210,7 @@ pub(crate) fn release(core: &mut Core, id: SessionId) {
 
 /// Drops the inputs of a session that has ended.
 pub(crate) fn forget(core: &mut Core, id: SessionId) {
-    let fetched = core.process.files_mut().fetched.remove(&id);
+    let fetched = core.files.fetched.remove(&id);
     for slot in fetched.into_iter().flat_map(|it| it.slots) {
         slot.revert_if_unused(core);
     }

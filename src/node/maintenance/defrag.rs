@@ -75,7 +75,7 @@ impl Defrag {
 
 /// Starts or stops a pass, or adjusts its speed. Called on each cron tick.
 pub(crate) fn plan(core: &mut Core) {
-    let (options, defrag) = (&core.config.defrag, core.process.defrag_mut());
+    let (options, defrag) = (&core.config.defrag, &mut core.defrag);
     // Resident memory differs between two runs of one seed.
     if !options.is_enabled || simulation::is_running() {
         defrag.trigger = Trigger::default();
@@ -101,9 +101,9 @@ pub(crate) fn plan(core: &mut Core) {
 
 /// The task that runs the slices.
 pub(crate) async fn run(shared: Shared) {
-    let has_work = Rc::clone(&shared.borrow().process.defrag().has_work);
+    let has_work = Rc::clone(&shared.borrow().defrag.has_work);
     loop {
-        let cpu_percent = shared.borrow().process.defrag().cpu_percent();
+        let cpu_percent = shared.borrow().defrag.cpu_percent();
         if cpu_percent == 0 {
             has_work.notified().await;
             continue;
@@ -122,7 +122,7 @@ pub(crate) async fn run(shared: Shared) {
 }
 
 fn run_slice(core: &mut Core, slice: Duration) {
-    let (keyspace, defrag) = (core.group.keyspace_mut(), core.process.defrag_mut());
+    let (keyspace, defrag) = (core.group.keyspace_mut(), &mut core.defrag);
     let Some(running) = &mut defrag.running else {
         return;
     };

@@ -22,13 +22,12 @@ use crate::node::core::{Core, Shared};
 use crate::node::effects::changes;
 use crate::node::effects::completion;
 use crate::node::exec::{blocking, inspect};
-use crate::node::log_space;
 use crate::node::push;
 use crate::node::timed;
+use crate::node::{features, log_space};
 use crate::platform::clock;
 use crate::platform::latency::Event;
 use crate::raft_group::role::Space;
-use crate::shards::moves;
 
 const NAME: &str = Event::ExpireCycle.name();
 
@@ -59,10 +58,10 @@ pub(crate) struct Expiry {
 
 /// The task that removes a backlog of expired keys.
 pub(crate) async fn run(shared: Shared) {
-    let backlog_begins = Rc::clone(&shared.borrow().process.expiry().backlog_begins);
+    let backlog_begins = Rc::clone(&shared.borrow().expiry.backlog_begins);
     loop {
         backlog_begins.notified().await;
-        while shared.borrow().process.expiry().has_backlog {
+        while shared.borrow().expiry.has_backlog {
             tokio::time::sleep(SLICE_PAUSE).await;
             expire_in_steps(&mut shared.borrow_mut(), usize::MAX, SLICE);
         }
@@ -72,15 +71,15 @@ pub(crate) async fn run(shared: Shared) {
 /// Runs one slice of expiry, and leaves any backlog to the task. Called on each cron tick.
 pub(crate) fn expire_due(core: &mut Core) {
     expire_in_steps(core, usize::MAX, SLICE);
-    if core.process.expiry().has_backlog {
-        core.process.expiry().backlog_begins.notify_one();
+    if core.expiry.has_backlog {
+        core.expiry.backlog_begins.notify_one();
     }
 }
 
 /// During a backlog, removes expired keys in proportion to the changes of a connection's time
 /// slice.
 pub(crate) fn expire_for_writer(core: &mut Core, changes_count: u64) {
-    if core.process.expiry().has_backlog && changes_count > 0 {
+    if core.expiry.has_backlog && changes_count > 0 {
         let count = usize::try_from(changes_count).unwrap_or(usize::MAX);
         expire_in_steps(core, count.saturating_mul(REMOVED_PER_CHANGE), WRITER_SLICE);
     }
@@ -161,12 +160,12 @@ fn expire_for_waiter(core: &mut Core, session: &mut Session, name: &[u8]) {
 /// Removes up to `count_max` expired keys and fields, until none remain or `time` has passed. It
 /// always takes one step.
 fn expire_in_steps(core: &mut Core, mut count_max: usize, time: Duration) {
-    if core.process.expiry().is_disabled
-        || core.process.debug().cron_is_paused
+    if core.expiry.is_disabled
+        || core.debug.cron_is_paused
         || changes::hold_expiry(core)
         || !core.may_log_in_background(Space::Reserve)
     {
-        core.process.expiry_mut().has_backlog = false;
+        core.expiry.has_backlog = false;
         return;
     }
     let began = clock::now();
@@ -194,13 +193,13 @@ fn expire_in_steps(core: &mut Core, mut count_max: usize, time: Duration) {
         }
     });
     let after = core.group.keyspace().stats;
-    let activity = &mut core.process.stats_mut().activity;
+    let activity = &mut core.stats.activity;
     activity.expired_keys += after.expired - before.expired;
     activity.expired_fields += after.expired_fields - before.expired_fields;
     // On a full disk the DELs use up the log's reserve, so run only one slice per tick.
-    core.process.expiry_mut().has_backlog = !is_done && !core.group.replication().is_log_full();
+    core.expiry.has_backlog = !is_done && !core.group.replication().is_log_full();
     blocking::serve_touched_keys(core);
-    core.process.stats_mut().expiry_took += clock::elapsed(began);
+    core.stats.expiry_took += clock::elapsed(began);
 }
 
 /// Releases an expired hold or forgets old ids, and returns whether a ledger was due. That adds to
@@ -210,7 +209,7 @@ fn take_ledger_step(core: &mut Core) -> bool {
     {
         return false;
     }
-    let frozen = moves::frozen_slots(core);
+    let frozen = features::frozen_slots(core);
     let is_writable = |slot| frozen.as_ref().is_none_or(|it| !it.contains(&slot));
     core.clients.replicas_mut().set_grouping(Grouping::Atomic);
     let was_due = ledger::take_upkeep_step(&mut core.group.engine(), is_writable);

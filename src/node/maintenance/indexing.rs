@@ -52,7 +52,7 @@ enum Progress {
 
 /// The task that builds indexes, and wakes the commands that [`holds`] has stopped.
 pub(crate) async fn run(shared: Shared) {
-    let has_work = Rc::clone(&shared.borrow().process.indexing().has_work);
+    let has_work = Rc::clone(&shared.borrow().indexing.has_work);
     loop {
         has_work.notified().await;
         tokio::task::yield_now().await;
@@ -71,7 +71,7 @@ pub(crate) async fn run(shared: Shared) {
 pub(crate) fn plan(core: &Core) {
     let mut indexes = core.group.keyspace().index_statuses();
     if indexes.any(|it| it.build_progress.is_some() || it.is_pending) {
-        core.process.indexing().has_work.notify_one();
+        core.indexing.has_work.notify_one();
     }
 }
 
@@ -138,7 +138,7 @@ pub(crate) fn holds(
     let is_held =
         awaits_build(core, session, arguments) || expires_slice(core, session, command, arguments);
     if is_held {
-        core.process.indexing().has_work.notify_one();
+        core.indexing.has_work.notify_one();
     }
     is_held
 }

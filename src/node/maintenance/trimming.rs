@@ -8,9 +8,9 @@ use crate::node::core::Core;
 use crate::node::effects::changes::are_captured;
 use crate::node::effects::completion;
 use crate::node::exec::blocking;
+use crate::node::features;
 use crate::platform::clock;
 use crate::raft_group::role::Space;
-use crate::shards::moves;
 
 const TRIM_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -19,7 +19,7 @@ pub(crate) fn trim_if_due(core: &mut Core, last_trim: &mut Instant) {
     if are_captured(core)
         && clock::elapsed(*last_trim) >= TRIM_INTERVAL
         && core.may_log_in_background(Space::Reserve)
-        && !moves::is_deciding(core)
+        && !features::is_deciding_move(core)
     {
         // A backlog continues on the next tick.
         if !changes::trim_step(&mut core.group.engine()) {

@@ -6,8 +6,8 @@ use holdfast_engine::notify::{self, Notice};
 use crate::client::pubsub::{ChannelKind, Message};
 use crate::client::session::{Session, SessionId};
 use crate::node::core::Core;
+use crate::node::features;
 use crate::node::push::{self, receipts};
-use crate::shards::relay;
 
 /// Something for subscribers, before its receivers are looked up.
 #[derive(Debug)]
@@ -99,7 +99,7 @@ fn receivers(
 }
 
 fn is_relayed(core: &Core, kind: ChannelKind) -> bool {
-    kind == ChannelKind::Plain && relay::is_needed(core)
+    kind == ChannelKind::Plain && features::relays_messages(core)
 }
 
 /// The backlog holds no more than one subscriber may be behind. It fills even without subscribers, so
@@ -119,7 +119,7 @@ fn send_message(
     deliveries: Vec<(SessionId, Message)>,
 ) {
     if is_relayed(core, kind) {
-        relay::publish(core, channel, payload);
+        features::relay_message(core, channel, payload);
     }
     send_in_shard(core, kind, (channel, payload), deliveries);
 }

@@ -21,9 +21,8 @@ use crate::client::replicas::delivery::{self, Chunk};
 use crate::client::replicas::options::{SentState, StreamFormat};
 use crate::client::replicas::uploads::NeedsFullSync;
 use crate::client::session::{Closing, SessionId};
-use crate::migration::state::primary_link::Failover;
 use crate::node::core::{Core, Shared};
-use crate::node::files;
+use crate::node::{features, files};
 use crate::platform::file_thread::Owned;
 use crate::raft_group::clock;
 use crate::storage::export::{back_lengths, convert, secrets};
@@ -93,7 +92,7 @@ fn disconnect_incomplete(core: &mut Core) {
 pub(crate) fn ping_if_due(core: &mut Core) {
     delivery::keep_waiting_alive(&mut core.clients, core.group.committed());
     // The replica takes over at the offset that it is told.
-    if *core.jobs.failover() == Failover::Telling {
+    if features::is_handing_over_to_replica(core) {
         return;
     }
     let period = Duration::from_secs(core.config.redis_replication.ping_seconds);
@@ -133,7 +132,7 @@ fn broadcast(core: &mut Core, chunks: &[(StreamFormat, Bytes)], required_seq: u6
 /// Repeats the full syncs in both directions if the wall clock has stepped. Their expiry times were
 /// translated by the old one.
 pub(crate) fn resync_after_clock_step(core: &mut Core) {
-    if core.jobs.is_loading_import() {
+    if features::is_loading_import(core) {
         return;
     }
     let keyspace = core.group.keyspace();
@@ -143,7 +142,7 @@ pub(crate) fn resync_after_clock_step(core: &mut Core) {
     if clock::is_step(before, record, now_ms) {
         core.clients.close_replicas();
         if core.has_primary() {
-            core.jobs.primary_mut().restart();
+            features::restart_primary_link(core);
         }
     }
 }

@@ -29,13 +29,12 @@ use crate::client::forwarding::survey::{Action, Found, Survey};
 use crate::client::session::{Closing, SessionId};
 use crate::node::cluster::introduction::Introduction;
 use crate::node::core::{Core, Shared};
+use crate::node::features;
+use crate::node::features::Answer;
+use crate::node::features::Shards;
+use crate::node::features::Wire;
 use crate::node::push::tracking;
 use crate::node::routing::survey;
-use crate::sentinel;
-use crate::shards::link;
-use crate::shards::link::Answer;
-use crate::shards::link::wire::Wire;
-use crate::shards::relay::Shards;
 
 /// How often the former leader says which shards it still owes messages.
 const REPORT_INTERVAL: Duration = Duration::from_millis(20);
@@ -70,13 +69,13 @@ fn compose(core: &Core) -> Briefing {
             .as_ref()
             .is_some_and(|it| it.is_broadcast());
         session.closing == Closing::No
-            && (is_broadcast || sentinel::is_subscribed_elsewhere(session))
+            && (is_broadcast || features::is_subscribed_elsewhere(session))
     });
     let term = core.group.replication().term();
     Briefing {
         subscribers: (subscribers.map(|it| (it.id, it.subscriptions.listed()))).collect(),
         prefixes: core.clients.tracking().prefixes().map(Box::from).collect(),
-        owed_shards: core.sharding.relay.owed(..=term),
+        owed_shards: features::shards_owed_messages(core, term),
     }
 }
 
@@ -100,7 +99,7 @@ async fn report(shared: Shared, wire: Wire, term: u64) {
         sleep(REPORT_INTERVAL).await;
         let report = {
             let core = shared.borrow();
-            let owed = core.sharding.relay.owed(..=term);
+            let owed = features::shards_owed_messages(&core, term);
             let has_failed = core.group.leading_term() == Some(term)
                 && !core.group.leadership().is_transferring();
             let is_over = began.elapsed() >= core.config.forwarding.leader_wait
@@ -132,7 +131,7 @@ async fn listen(shared: &Shared, mut wire: Wire, term: u64) -> io::Result<()> {
     let owed = Rc::new(RefCell::new(std::mem::take(&mut briefing.owed_shards)));
     {
         let core = &mut *shared.borrow_mut();
-        core.sharding.relay.follow(term, &owed);
+        features::follow_relay(core, term, &owed);
         core.clients.backlog_mut().keep_briefing(briefing);
         for node in core.group.raft().membership().nodes.into_keys() {
             tokio::task::spawn_local(forget_departed(Rc::clone(shared), node));
@@ -228,7 +227,7 @@ fn wire(core: &Core, stream: Stream, input: BytesMut) -> Wire {
     Wire {
         stream,
         input,
-        silence_max: link::timeout(core),
+        silence_max: features::link_timeout(core),
     }
 }
 

@@ -13,23 +13,20 @@ use crate::client::registry::{Found, Registered};
 use crate::client::requests::Wait;
 use crate::client::session::{Closing, NO_COMMAND, Session};
 use crate::node::access::audit;
-use crate::node::admission;
 use crate::node::admission::{backpressure, fetch, waiting};
 use crate::node::core::Core;
 use crate::node::exec::flow::{Flow, finish, hold_if_stale, refuse, write_refusal};
 use crate::node::exec::inspect::{inner_command_at, is_repeatable};
 use crate::node::exec::scripts::kept;
 use crate::node::exec::{blocking, call, transaction};
+use crate::node::features::Objection;
 use crate::node::files::inputs;
 use crate::node::logins;
 use crate::node::logins::Stop;
 use crate::node::push;
 use crate::node::routing::{reloading, route, step_down};
+use crate::node::{admission, features};
 use crate::raft_group::{RaftGroup, watch};
-use crate::shards;
-use crate::shards::strangers;
-use crate::shards::strangers::Objection;
-use crate::shards::{moves, strict};
 
 /// Dispatches a command line from a client, translating the names of `rename-command`.
 #[inline]
@@ -95,7 +92,7 @@ pub(crate) fn dispatch(core: &mut Core, session: &mut Session, arguments: &[&[u8
     }
     // Admission may evict keys. Their invalidations precede this command's reply.
     push::deliver_pending(core, session);
-    if core.sharding.evidence.is_in_doubt()
+    if features::may_be_stranger(core)
         && let Ok(command) = admitted
         && let Some(flow) = stop_at_stranger(core, session, command, arguments)
     {
@@ -103,8 +100,8 @@ pub(crate) fn dispatch(core: &mut Core, session: &mut Session, arguments: &[&[u8
     }
     match admitted {
         Ok(command)
-            if shards::is_on(core)
-                && !strict::is_plainly_local(core, session, command, arguments) =>
+            if features::is_sharded(core)
+                && !features::is_plainly_local(core, session, command, arguments) =>
         {
             run_in_cluster_mode(core, session, command, arguments)
         }
@@ -122,7 +119,7 @@ fn stop_at_stranger(
     arguments: &[&[u8]],
 ) -> Option<Flow> {
     Some(
-        match strangers::objection(core, session, command, arguments)? {
+        match features::stranger_objection(core, session, command, arguments)? {
             Objection::Wait => waiting::park(core, session, Wait::Slots),
             Objection::Refuse(error) => {
                 session.count_rejected(command);
@@ -144,16 +141,12 @@ fn run_in_cluster_mode(
     let is_transaction = command.has(Flags::RUNS_TRANSACTION);
     let is_queued = session.transaction.is_some() && !command.has(Flags::NEVER_QUEUED);
     let is_counted = !is_queued && !session.is_forwarded() && !session.requests.is_retrying();
-    let mut checked = strict::check(core, session, command, arguments);
-    if core.sharding.moves.is_pausing()
-        && moves::clients::parks(core, session, (command, arguments), &mut checked)
-        || core.group.keyspace().is_staging()
-            && moves::clients::parks_flush(core, session, (command, arguments), &mut checked)
-    {
+    let mut checked = features::check_slots(core, session, command, arguments);
+    if features::move_holds(core, session, (command, arguments), &mut checked) {
         return waiting::park(core, session, Wait::Slots);
     }
     match checked {
-        Err(error) if shards::is_strict(core) => {
+        Err(error) if features::is_strict(core) => {
             session.count_rejected(command);
             if is_transaction {
                 session.transaction = None;
@@ -167,7 +160,7 @@ fn run_in_cluster_mode(
                 && is_counted
                 && flow != Flow::Park
             {
-                strict::count(core, &error);
+                features::count_slot_violation(core, &error);
             }
             flow
         }

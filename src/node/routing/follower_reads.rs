@@ -21,9 +21,9 @@ use crate::node::cluster::questions::{Progress, Subject};
 use crate::node::core::Core;
 use crate::node::effects::hiding;
 use crate::node::exec::flow::Flow;
+use crate::node::features;
 use crate::node::routing::dispatch;
 use crate::raft_group::read_index;
-use crate::shards;
 
 /// Whether this node leads, and may let followers answer reads. It may not whenever it might hold
 /// or refuse a read of its own clients, so that the forwarded reads get the same treatment.
@@ -31,8 +31,8 @@ pub(crate) fn may_grant(core: &Core) -> bool {
     core.group.is_leading()
         && !core.is_quiesced()
         && !core.hides_stale_data()
-        && !core.jobs.is_loading_import()
-        && !shards::may_withhold_keys(core)
+        && !features::is_loading_import(core)
+        && !features::may_withhold_keys(core)
 }
 
 /// The leader's answer to a round of reads.

@@ -17,8 +17,8 @@ use crate::client::session::{OwnedCommand, Session, SessionId};
 use crate::node::access::audit;
 use crate::node::core::Core;
 use crate::node::exec::call;
+use crate::node::features;
 use crate::node::routing::resolve;
-use crate::sentinel;
 
 impl Host for Core {
     fn registry(&self) -> &Registry {
@@ -42,7 +42,7 @@ impl Host for Core {
     }
 
     fn count_error(&mut self, text: &str) {
-        self.process.stats_mut().count_error(text);
+        self.stats.count_error(text);
     }
 
     fn fail_watches(&mut self, id: SessionId) {
@@ -50,11 +50,11 @@ impl Host for Core {
     }
 
     fn needs_leaders_messages(&self, session: &Session) -> bool {
-        sentinel::needs_leaders_messages(session)
+        features::needs_leaders_messages(session)
     }
 
     fn is_large(&self, request_bytes: usize, reply_bytes: usize) -> bool {
-        let stats = self.process.stats();
+        let stats = &self.stats;
         stats.large_requests.takes(request_bytes as u64)
             || stats.large_replies.takes(reply_bytes as u64)
     }
@@ -62,7 +62,7 @@ impl Host for Core {
     fn log_if_large(&mut self, session: &Session, command: &OwnedCommand, reply_bytes: usize) {
         let arguments: Vec<&[u8]> = command.iter().map(AsRef::as_ref).collect();
         if let Found::Command(found) = self.execution.registry().find(&arguments) {
-            let stats = self.process.stats_mut();
+            let stats = &mut self.stats;
             stats.record_sizes(found, &arguments, reply_bytes, session);
         }
     }
@@ -81,7 +81,7 @@ fn count_report(core: &mut Core, session: &Session, mut report: &[u8], commands:
     let mut position = 0;
     while let Some(reported) = report::read(&mut report) {
         if !reported.error.is_empty() {
-            core.process.stats_mut().count_error(reported.error);
+            core.stats.count_error(reported.error);
         }
         let Some(command) = find_by_full_name(&registry, reported.name) else {
             core.group
@@ -104,8 +104,7 @@ fn count_report(core: &mut Core, session: &Session, mut report: &[u8], commands:
             };
             audit::on_reported(session, command, line.map_or(&[], Vec::as_slice), status);
         }
-        let is_slow =
-            core.process.stats().slowlog.takes(reported.nanos / 1000) && !reported.how.in_script;
+        let is_slow = core.stats.slowlog.takes(reported.nanos / 1000) && !reported.how.in_script;
         let line = is_slow.then(|| lines.get(position)).flatten();
         call::count(
             core,

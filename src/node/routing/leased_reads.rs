@@ -43,7 +43,7 @@ pub(super) fn route(
         if time_ms.is_some() {
             Rare::ReadUnderLease.note();
         }
-        let activity = &mut core.process.stats_mut().activity;
+        let activity = &mut core.stats.activity;
         activity.leased_reads += u64::from(time_ms.is_some());
         activity.unleased_reads += u64::from(time_ms.is_none());
     }

@@ -21,13 +21,12 @@ use crate::client::session::{Session, SessionId, Subscriptions};
 use crate::node::admission::waiting;
 use crate::node::cluster::introduction::passwords_digest;
 use crate::node::core::Core;
-use crate::node::push;
+use crate::node::features::{end_foreign_subscriptions, foreign_slot};
 use crate::node::push::tracking;
 use crate::node::routing::briefing;
+use crate::node::{features, push};
 use crate::platform::rare::Rare;
 use crate::raft_group::watch;
-use crate::sentinel;
-use crate::shards::moves::clients::{end_foreign_subscriptions, foreign_slot};
 
 // ---- the former leader -------------------------------------------------------------------------
 
@@ -93,7 +92,7 @@ pub(crate) fn detach_own(core: &mut Core) {
 
 fn detach(core: &mut Core, session: &mut Session, handback: Handback) {
     let watched = watch::take(&mut core.group, session);
-    let listens = sentinel::is_subscribed_elsewhere(session);
+    let listens = features::is_subscribed_elsewhere(session);
     let caches = handback.tracking.is_some() || handback.is_redirect_target;
     if watched.is_empty() && !listens && !caches {
         return;

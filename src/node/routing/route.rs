@@ -18,10 +18,9 @@ use crate::node::effects::hiding;
 use crate::node::exec::flow;
 use crate::node::exec::flow::Flow;
 use crate::node::exec::ledgers;
+use crate::node::features;
 use crate::node::settings::change;
 use crate::raft_group::watch;
-use crate::sentinel;
-use crate::shards;
 
 /// Whether a command must wait for the leader's replies to earlier ones: too many are pending, or
 /// one may change the session. Only subscription commands mean the same either way.
@@ -113,7 +112,7 @@ fn route_own_client(
         }
         // UNWATCH runs locally, and tells the leader if keys are watched there.
         Routing::Unwatches => return waiting::for_replies(session),
-        _ if changes_channels && sentinel::is_for_sentinel(session, arguments) => {
+        _ if changes_channels && features::is_for_sentinel(session, arguments) => {
             return waiting::for_replies(session);
         }
         _ => {}
@@ -214,7 +213,7 @@ fn overrides_local(
             change::needs_leader(core, session, command, arguments)
         }
         Routing::Leader => true,
-        Routing::LeaderInClusterMode => shards::is_on(core),
+        Routing::LeaderInClusterMode => features::is_sharded(core),
         // Until the state is logged, the leader may not be in cluster mode.
         Routing::LeaderWithSlots => core.group.keyspace().slots.is_some(),
         // These subcommands change the data, which only the leader may do.

@@ -63,7 +63,7 @@ pub(super) fn route(
         Ok(()) => forward(core, session, command, arguments),
         Err(error) => {
             let (reply_start, text) = (session.out.reply.len(), error.to_string());
-            core.process.stats_mut().count_error_for(session, &text);
+            core.stats.count_error_for(session, &text);
             session.out.reply.error(&text);
             flow::finish(core, session, reply_start, 0)
         }

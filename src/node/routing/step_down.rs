@@ -13,8 +13,8 @@ use crate::client::requests::{Retry, Returned};
 use crate::client::session::{Closing, Session, SessionId};
 use crate::node::core::Core;
 use crate::node::exec::blocking;
+use crate::node::features;
 use crate::platform::clock;
-use crate::sentinel;
 
 /// Hands the clients that followers have forwarded back to those followers.
 ///
@@ -164,7 +164,7 @@ fn settle(core: &mut Core, id: SessionId) -> Option<()> {
 /// Where a session's requests stand. One entry stands for all that have not started.
 fn queue_of(core: &Core, session: &Session) -> Vec<State> {
     // Held invalidations are dropped without harm, but a follower counts on every frame.
-    let needs_all = session.is_forwarded() || sentinel::needs_leaders_messages(session);
+    let needs_all = session.is_forwarded() || features::needs_leaders_messages(session);
     let held = session.out.held_states().map(|state| match state {
         State::Dispensable if needs_all => State::Held(Effect::None),
         state => state,

@@ -81,7 +81,7 @@ fn kill(core: &mut Core, session: &mut Session) {
         session.out.finish_as(FrameKind::Killed, 0, 0);
         // If the send fails, the follower sees the link close with replies pending, and tells its
         // client that they will not arrive.
-        drop(session.send(&mut core.process.stats_mut().traffic));
+        drop(session.send(&mut core.stats.traffic));
     }
     session.close_now();
     // Disconnect now, so that the leader learns of it before any later command.

@@ -62,7 +62,7 @@ impl Finding {
 
 /// The number of ways to get in without the password. Each has been logged as an alarm.
 pub(crate) fn bypasses_count(core: &Core) -> usize {
-    let reported = core.process.settings().access.reported.iter();
+    let reported = core.settings.access.reported.iter();
     let is_peer_port_open = peer_options::is_open_to_peers(&core.config)
         && !core.clients.users().is_loading
         && !core.clients.users().default_user().is_passwordless();
@@ -75,7 +75,7 @@ pub(super) fn report(core: &mut Core) {
         return;
     }
     let found = find(core);
-    let own = &mut core.process.settings_mut().access;
+    let own = &mut core.settings.access;
     own.seen.take_if(|(seen, _)| *seen != found);
     let (seen, since) = own.seen.get_or_insert_with(|| (found, clock::now()));
     if *seen == own.reported || clock::elapsed(*since) < REPORT_DELAY {
@@ -99,7 +99,7 @@ fn find(core: &Core) -> Vec<Finding> {
     } else if loan::is_in_force(core) {
         found.push(Finding::Borrowed);
     }
-    let differences = &core.process.settings().differences;
+    let differences = &core.settings.differences;
     if differences
         .iter()
         .any(|it| password::is_named(it.as_bytes()))
@@ -115,7 +115,7 @@ fn find(core: &Core) -> Vec<Finding> {
 
 /// The members that need no login, by their last answers.
 fn open_members(core: &Core) -> Vec<u64> {
-    let probes = &core.process.topology().probes;
+    let probes = &core.cluster.probes;
     let is_open = |id: &u64| {
         let description = probes.description(*id);
         description.is_some_and(|it| it.needs_login == Some(false))

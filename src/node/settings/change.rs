@@ -152,7 +152,7 @@ pub(crate) fn unset(
     }
     let changes = provisional::prepare(core, session, names())?;
     for name in names() {
-        core.process.settings_mut().layers.keep_configured(name);
+        core.settings.layers.keep_configured(name);
     }
     refresh(core, core.config.maxmemory);
     provisional::add(core, changes);
@@ -193,7 +193,7 @@ fn applies_to_all_nodes<'a>(
 
 /// On the leader, logs a change and ends the local values that would hide it.
 pub(super) fn log_for_all_nodes(core: &mut Core, change: Change) {
-    let layers = &mut core.process.settings_mut().layers;
+    let layers = &mut core.settings.layers;
     match &change {
         Change::Set(values) => values.keys().for_each(|name| layers.remove_local(name)),
         Change::Unset(names) => names.iter().for_each(|name| layers.remove_local(name)),
@@ -344,10 +344,7 @@ fn install(
     let changes = provisional::prepare(core, session, pairs.iter().map(|[name, _]| *name))?;
     network::switch(core, Some(session), pairs, &changed)?;
     for [name, _] in pairs {
-        core.process
-            .settings_mut()
-            .layers
-            .keep_local(name, &changed);
+        core.settings.layers.keep_local(name, &changed);
     }
     password::on_install(core, pairs);
     replace_config(core, changed);

@@ -59,7 +59,7 @@ pub(crate) fn expected(config: &Config) -> Compatibility {
 pub(crate) fn track(core: &mut Core) {
     let is_new = !core.group.replication().has_batches();
     let logged = core.group.keyspace().settings.compatibility();
-    let own = core.process.settings_mut();
+    let own = &mut core.settings;
     let of_data = match logged.or(own.mode.marked_at_start) {
         Some(mode) => mode,
         None if is_new => Compatibility::Eight,
@@ -71,13 +71,13 @@ pub(crate) fn track(core: &mut Core) {
         return super::refresh(core, core.config.maxmemory);
     }
     let mode = core.compatibility();
-    if core.process.settings().mode.marked == Some(mode) {
+    if core.settings.mode.marked == Some(mode) {
         return;
     }
     let is_known =
         core.group.is_leading() || !is_new && core.group.replication().has_replayed_log();
     if is_known && core.config.once.export.is_none() {
-        core.process.settings_mut().mode.marked = Some(mode);
+        core.settings.mode.marked = Some(mode);
         let dir = core.config.dir.clone();
         files::thread(core).spawn(move || {
             if let Err(error) = mark(&dir, mode) {
@@ -97,7 +97,7 @@ pub(super) fn add_to(core: &Core, values: &mut Values) {
 
 fn is_stated(core: &Core) -> bool {
     core.group.keyspace().settings.compatibility().is_some()
-        || core.process.settings().mode.marked_at_start == Some(Compatibility::Eight)
+        || core.settings.mode.marked_at_start == Some(Compatibility::Eight)
 }
 
 /// On the leader, logs its mode if the log has another. Returns whether it did.
@@ -107,7 +107,7 @@ pub(crate) fn log_if_due(core: &mut Core) -> bool {
 
 /// On the leader, takes the mode of a source whose data replaces this database's.
 pub(crate) fn adopt(core: &mut Core, mode: Compatibility) {
-    if !core.process.settings().mode.is_configured {
+    if !core.settings.mode.is_configured {
         log(core, mode);
     }
 }

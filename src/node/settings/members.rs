@@ -15,7 +15,7 @@ impl MemberOptions {
     pub(crate) fn own(core: &Core) -> Self {
         let values = values(core).map(|(name, value)| (name.to_owned(), value));
         // Until a difference is logged, it may only mean that this node is catching up.
-        let is_lasting = |name: &&&str| core.process.settings().reported.contains(name);
+        let is_lasting = |name: &&&str| core.settings.reported.contains(name);
         let differing = super::replicated_differing(core).iter().filter(is_lasting);
         Self {
             values: values.collect(),
@@ -42,7 +42,7 @@ fn values(core: &Core) -> impl Iterator<Item = (&'static str, String)> {
 /// The options that are not the same on all members. One that is down counts with its last answer,
 /// except for the replicated options, which it may get from the log before it serves again.
 pub(crate) fn differences(core: &Core) -> Vec<&'static str> {
-    let probes = &core.process.topology().probes;
+    let probes = &core.cluster.probes;
     let mut names = BTreeSet::from_iter(super::replicated_differing(core).iter().copied());
     for (id, member) in probes.options() {
         names.extend(member.disagreements(core));
@@ -56,7 +56,7 @@ pub(crate) fn differences(core: &Core) -> Vec<&'static str> {
 
 /// Closes the databases that another member lacks, on followers too, so that all nodes answer alike.
 pub(crate) fn limit_databases(core: &mut Core) {
-    let members = core.process.topology().probes.options();
+    let members = core.cluster.probes.options();
     let fewest_count = members.filter_map(|(_, it)| it.databases_count).min();
     let fewest_count = fewest_count.filter(|_| !has(Mutant::MemberLacksDatabase));
     core.group.keyspace_mut().limit_databases(fewest_count);

@@ -63,7 +63,7 @@ pub(crate) fn read_at_start(config: &mut Config) {
 /// existing keys are evicted. Called once, when the node has caught up, so a later CONFIG SET is obeyed.
 pub(crate) fn check_replicated(core: &mut Core) {
     super::sync(core);
-    let (replicated, own) = (core.config.maxmemory, core.process.settings());
+    let (replicated, own) = (core.config.maxmemory, &core.settings);
     let (limit, configured) = (own.memory_limit, own.memory_limit.configured);
     let is_from_log = replicated != configured && !own.layers.local().contains(&NAME);
     let Some(limit_bytes) = limit.exceeded_by(replicated).filter(|_| is_from_log) else {
@@ -88,10 +88,7 @@ pub(crate) fn check_replicated(core: &mut Core) {
         core.config.clone(),
         [(NAME, maxmemory.to_string().as_bytes())],
     );
-    core.process
-        .settings_mut()
-        .layers
-        .keep_local(NAME.as_bytes(), &lowered);
+    core.settings.layers.keep_local(NAME.as_bytes(), &lowered);
     super::refresh(core, replicated);
 }
 

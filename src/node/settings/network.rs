@@ -58,7 +58,7 @@ fn rebind(
     changed: &Config,
 ) -> Result<(), CommandError> {
     let addresses = addresses(core, session, changed)?;
-    let Some(listening) = core.process.listening_mut() else {
+    let Some(listening) = &mut core.listening else {
         return Ok(());
     };
     let result = listening.rebind(changed, &core.config, &addresses);

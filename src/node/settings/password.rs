@@ -16,6 +16,7 @@ use crate::client::session::Session;
 use crate::node::access::users;
 use crate::node::access::users::NAME;
 use crate::node::core::Core;
+use crate::node::features;
 use crate::platform::digest;
 use crate::raft_group::role::Space;
 
@@ -182,7 +183,7 @@ pub(super) fn on_install(core: &mut Core, pairs: &[Pair<'_>]) {
     if pairs.iter().any(|[name, _]| is_named(name)) {
         let is_open = core.clients.users().default_user().is_passwordless()
             || core.config.passwords.is_empty();
-        core.jobs.source_mut().restores.was_open |= is_open;
+        features::note_password_set(core, is_open);
         let table = core.clients.users_mut();
         table.shared_password.is_chosen = true;
         table.shared_password.is_owed |= table.default_user().is_passwordless();

@@ -103,7 +103,7 @@ impl Change {
 }
 
 fn own(core: &mut Core) -> &mut UndoLog {
-    &mut core.process.settings_mut().provisional
+    &mut core.settings.provisional
 }
 
 /// Notes the state of options that are about to change. The result is for [`add`].
@@ -134,7 +134,7 @@ fn changes_of(
     session: &Session,
     subjects: impl Iterator<Item = &'static str>,
 ) -> Result<Vec<Change>, CommandError> {
-    let count = core.process.settings().provisional.changes.len();
+    let count = core.settings.provisional.changes.len();
     if count == 0 && session.login.is_confirmed() {
         return Ok(Vec::new());
     }

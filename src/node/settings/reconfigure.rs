@@ -22,7 +22,7 @@ pub(crate) fn apply(core: &mut Core) {
     if let Some(history) = core.group.snapshots().history() {
         history.set_limits(config.history);
     }
-    core.process.stats_mut().configure(config);
+    core.stats.configure(config);
     core.clients.failures().set_limit(config.audit_failures_max);
     config.logging.level_control.set(config.logging.level);
     users::refresh_users(core, None);

@@ -24,7 +24,7 @@ pub(crate) struct Earlier {
 impl Earlier {
     /// The option as it is now.
     pub(crate) fn of(core: &Core, name: &'static str) -> Self {
-        let own = core.process.settings();
+        let own = &core.settings;
         Self {
             text: core.config.settings.text(name).unwrap_or_default().to_vec(),
             is_local: own.layers.local().contains(&name),
@@ -52,7 +52,7 @@ fn try_restore(core: &mut Core, values: &[(String, Earlier)]) -> Result<(), Comm
     let changed = with_values(core.config.clone(), texts.clone());
     let pairs: Vec<Pair<'_>> = texts.map(|(name, text)| [name.as_bytes(), text]).collect();
     network::switch(core, None, &pairs, &changed)?;
-    let layers = &mut core.process.settings_mut().layers;
+    let layers = &mut core.settings.layers;
     for (name, earlier) in values {
         match earlier.is_local {
             true => layers.keep_local(name.as_bytes(), &changed),

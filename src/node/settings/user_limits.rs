@@ -16,7 +16,7 @@ pub(super) fn report(core: &mut Core) {
     };
     let shown = |name: &[u8]| name.escape_ascii().to_string();
     let idle = Vec::from_iter(limits.users().filter(is_idle).map(shown)).join(" ");
-    let reported = &mut core.process.settings_mut().idle_user_limits;
+    let reported = &mut core.settings.idle_user_limits;
     if idle != *reported && !idle.is_empty() {
         warn!(
             users = idle,

@@ -21,12 +21,12 @@ use crate::node::cluster::priority;
 use crate::node::core::{Core, Shared};
 use crate::node::effects::completion;
 use crate::node::exec::blocking;
+use crate::node::features;
 use crate::node::routing::briefing;
 use crate::node::routing::step_down;
 use crate::platform::clock;
 use crate::raft_group::leadership::{self, TransferRequest, TransferStage};
 use crate::raft_group::{RaftGroup, format_level};
-use crate::sentinel::handover;
 
 /// How long writes may wait for a successor that is about to be ready.
 const SUCCESSOR_MAX: Duration = Duration::from_secs(1);
@@ -51,7 +51,7 @@ pub(crate) async fn run_transfers(shared: Shared) {
         }
         let core = &mut *shared.borrow_mut();
         core.group.leadership_mut().finish();
-        handover::on_transfer_ended(core);
+        features::on_transfer_ended(core);
         match request.requester {
             Some(id) if request.moves_requester && outcome.is_ok() => {
                 step_down::move_blocked_command(core, id);
@@ -81,7 +81,7 @@ pub(crate) async fn transfer_before_exit(shared: &Shared) {
     }
     poll_until(shared, |group| !group.leadership().is_transferring()).await;
     // A closing connection is no longer read, so its client could leave unnoticed.
-    while handover::is_holding(&shared.borrow()) {
+    while features::has_sentinel_hold(&shared.borrow()) {
         tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
@@ -96,7 +96,7 @@ async fn transfer(shared: &Shared, request: TransferRequest) -> Result<(), Chang
         }
     };
     advance(shared, TransferStage::Told)?;
-    handover::begin_if_needed(&mut shared.borrow_mut());
+    features::begin_sentinel_hold(&mut shared.borrow_mut());
     change(shared, Change::Transfer { to }).await?;
     // The step-down arrives as an event in log order. Nothing may run here before it.
     let told = clock::now();
@@ -136,7 +136,7 @@ async fn prepare(
     loop {
         if drain(&mut shared.borrow_mut()) {
             let quiet_for = clock::elapsed(*drained_at.get_or_insert_with(clock::now));
-            if quiet_for >= handover::quiet_period(&shared.borrow()) {
+            if quiet_for >= features::quiet_period_before_election(&shared.borrow()) {
                 break;
             }
         } else if clock::elapsed(began) >= drain_max {
@@ -216,7 +216,7 @@ fn drain(core: &mut Core) -> bool {
     let mut sessions = core.clients.sessions().iter();
     core.group.replication().uncommitted_bytes() == 0
         && !core.execution.scripts().is_busy()
-        && !core.sharding.relay.needs_leadership()
+        && !features::relay_needs_leadership(core)
         && !sessions.any(|session| session.out.is_holding())
 }
 

@@ -120,13 +120,13 @@ async fn check_periodically(shared: &Shared, rate: &Arc<AtomicU64>, is_wanted: &
             continue;
         }
         (began, divisor) = (Instant::now(), 1);
-        let damaged_before = shared.borrow().process.topology().disk_checks.damaged_count;
+        let damaged_before = shared.borrow().disk_checks.damaged_count;
         names::check(Rc::clone(shared)).await;
         check_snapshots(shared, rate).await;
         check_log(shared, rate).await;
         check_history(shared, rate).await;
         let mut core = shared.borrow_mut();
-        let checks = &mut core.process.topology_mut().disk_checks;
+        let checks = &mut core.disk_checks;
         checks.ended_count += 1;
         checks.last_ended_ms = Some(clock::wall_ms());
         let damaged_files = checks.damaged_count - damaged_before;
@@ -139,7 +139,7 @@ async fn check_periodically(shared: &Shared, rate: &Arc<AtomicU64>, is_wanted: &
 async fn check_rejected(shared: &Shared, is_wanted: &Notify) {
     let raft = shared.borrow().group.raft().clone();
     let newest = || shared.borrow().group.snapshots().newest_index();
-    let damaged_count = || shared.borrow().process.topology().disk_checks.damaged_count;
+    let damaged_count = || shared.borrow().disk_checks.damaged_count;
     let (mut checked, mut pause) = (None, RECHECK_PAUSE_MIN);
     loop {
         raft.snapshot_suspected().await;
@@ -176,7 +176,7 @@ async fn check_snapshots(shared: &Shared, rate: &Arc<AtomicU64>) {
 async fn check_snapshot(shared: &Shared, rate: &Arc<AtomicU64>, index: u64) {
     let path = files::path_of(&shared.borrow().config.dir, index);
     if let Some(fault) = read(rate, move |rereader| rereader.snapshot(&path)).await {
-        let lock = Rc::clone(&shared.borrow().process.topology().disk_checks.repair);
+        let lock = Rc::clone(&shared.borrow().disk_checks.repair);
         let _held = lock.lock().await;
         repair::snapshot(shared, index, &fault).await;
     }
@@ -185,7 +185,7 @@ async fn check_snapshot(shared: &Shared, rate: &Arc<AtomicU64>, index: u64) {
 async fn check_log(shared: &Shared, rate: &Arc<AtomicU64>) {
     let wal = shared.borrow().group.raft().wal().clone();
     if let Some(damage) = read(rate, move |rereader| rereader.log(&wal)).await {
-        let lock = Rc::clone(&shared.borrow().process.topology().disk_checks.repair);
+        let lock = Rc::clone(&shared.borrow().disk_checks.repair);
         repair::log(shared, &damage, &mut *lock.lock().await).await;
     }
 }
@@ -222,4 +222,31 @@ async fn read<T: Send + 'static>(
         error!(%error, "cannot start the thread that checks the disk");
         None
     })
+}
+
+/// The results of the checks since the process started.
+#[derive(Debug, Default)]
+pub(crate) struct DiskChecks {
+    /// The checks of all files that have ended.
+    pub(crate) ended_count: u64,
+    /// When the last one did, in Unix milliseconds.
+    pub(crate) last_ended_ms: Option<i64>,
+    /// How often a file was found damaged.
+    pub(crate) damaged_count: u64,
+    pub(crate) last_damage: Option<String>,
+    /// The damaged files that a start may need, and that no snapshot has replaced yet.
+    pub(crate) unreplaced_count: u64,
+    /// Held during a repair. It has the last log segment that was given up.
+    pub(crate) repair: std::rc::Rc<tokio::sync::Mutex<u64>>,
+    /// The device and the inode of the data directory at the start.
+    pub(crate) directory: Option<(u64, u64)>,
+    /// Why the last check of names could not give the node its files back.
+    pub(crate) lasting_loss: Option<String>,
+}
+
+impl DiskChecks {
+    /// Whether a shutdown should wait for a snapshot.
+    pub(crate) const fn is_repairing(&self) -> bool {
+        self.unreplaced_count > 0
+    }
 }

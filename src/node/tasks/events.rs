@@ -13,7 +13,6 @@ use tracing::{error, info};
 
 use super::load::{self, StartupLoad};
 use super::{commit, reload, snapshot};
-use crate::migration::state::source;
 use crate::node::access::users;
 use crate::node::admission::waiting;
 use crate::node::core::{Core, Shared};
@@ -25,21 +24,18 @@ use crate::node::exec::memory::eviction;
 use crate::node::exec::memory::process_memory;
 use crate::node::exec::pause;
 use crate::node::exec::scripts::suspended;
-use crate::node::logins;
 use crate::node::logins::restart;
 use crate::node::push::replicas;
 use crate::node::routing::briefing;
 use crate::node::routing::resolve;
 use crate::node::routing::{resume, step_down};
 use crate::node::settings;
+use crate::node::{features, logins};
 use crate::platform::clock::now;
 use crate::raft_group::leadership::TransferStage;
 use crate::raft_group::replication::{Change, ReplicationError};
 use crate::raft_group::snapshots::capture;
 use crate::raft_group::{clock, format_level, read_index};
-use crate::repair;
-use crate::sentinel;
-use crate::shards;
 
 /// How long a backlog of entries is applied before clients are served again.
 const TIME_SLICE: Duration = Duration::from_millis(2);
@@ -59,7 +55,7 @@ pub(crate) async fn run(shared: Shared, events: Events, startup: Option<StartupL
         failed = complete_reloads(&shared, &turn) => failed,
     };
     error!(%error, "replication failed; this node must exit");
-    repair::applicant::on_failure(&shared, &error).await;
+    features::on_replication_failure(&shared, &error).await;
     shared
         .borrow_mut()
         .process
@@ -146,14 +142,14 @@ fn apply(core: &mut Core, events: impl IntoIterator<Item = Event>) -> Result<(),
         on_change(core, change);
         step_down::end_wait_if_due(core);
         if joins {
-            source::sync(core);
+            features::sync_source(core);
         }
         if names_leader {
             on_leader_known(core);
         }
     }
     resolve::take_logged(&mut core.group, core.clients.trunks());
-    source::sync(core);
+    features::sync_source(core);
     settings::sync(core);
     users::edits::settle(core);
     read_index::wake_caught_up(&mut core.group, |id| core.clients.wake(id));
@@ -187,7 +183,7 @@ fn on_change(core: &mut Core, change: Option<Change>) {
         Some(Change::Frozen) => stop_leading(core),
         Some(Change::RolledBack) => {
             capture::abort_if_uncommitted(&mut core.group);
-            shards::moves::stop_leading(core);
+            features::abort_unlogged_moves(core);
             step_down::return_forwarded(core);
             suspended::discard(core);
             file_writes::give_up_uncommitted(core);
@@ -204,7 +200,7 @@ fn on_leader_known(core: &mut Core) {
     }
     core.clients.trunks().on_leader_change();
     core.clients.wake_parked_and_forwarding();
-    sentinel::announce_leader(core);
+    features::announce_leader(core);
 }
 
 fn start_leading(core: &mut Core) {
@@ -212,11 +208,11 @@ fn start_leading(core: &mut Core) {
     briefing::start_leading(core);
     settings::sync(core);
     settings::compatibility::log_if_due(core);
-    source::sync(core);
-    shards::start_leading(core);
+    features::sync_source(core);
+    features::start_leading_shard(core);
     hiding::update(core);
-    sentinel::announce_leader(core);
-    sentinel::promotion::begin(core);
+    features::announce_leader(core);
+    features::begin_promotion(core);
     core.clients.wake_parked_and_forwarding();
     if clock::term::start(&mut core.group, found_level, core.config.clock_ahead_max).is_err() {
         core.process
@@ -229,8 +225,8 @@ fn start_leading(core: &mut Core) {
     eviction::on_limit_changed(core);
     let keys = core.group.keyspace().keys_count();
     restart::start_leading(core);
-    source::sync(core);
-    source::lead(core);
+    features::sync_source(core);
+    features::lead_source(core);
     resolve::advance(core);
     completion::propagate(core);
     info!(keys, "ready to accept commands");
@@ -246,7 +242,7 @@ fn stop_leading(core: &mut Core) {
         suspended::discard(core);
         core.group.discard_open_batch();
     }
-    shards::moves::stop_leading(core);
+    features::abort_unlogged_moves(core);
     core.clients.close_replicas();
     file_writes::give_up_uncommitted(core);
     match cuts_script {
@@ -256,6 +252,6 @@ fn stop_leading(core: &mut Core) {
     }
     resume::detach_own(core);
     core.clients.wake_paused();
-    core.jobs.migrations_mut().abort_all();
-    source::sync(core);
+    features::migrating_keys_mut(core).abort_all();
+    features::sync_source(core);
 }

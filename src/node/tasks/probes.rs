@@ -2,15 +2,14 @@
 
 use std::time::Duration;
 
-use crate::migration::state::source::finding;
 use crate::node::access::users::loan;
 use crate::node::cluster::description::{Description, MemberOptions};
 use crate::node::cluster::priority::Reluctance;
 use crate::node::cluster::probes::{announced_ports, check_quorum, probe_members, report};
 use crate::node::cluster::{predecessors, priority, topology};
 use crate::node::core::{Core, Shared};
+use crate::node::features;
 use crate::node::settings::members::limit_databases;
-use crate::sentinel::{events, promotion};
 
 /// How often results are collected, and how often a member that is down is probed.
 const TICK: Duration = Duration::from_millis(200);
@@ -25,7 +24,7 @@ pub(crate) async fn run(shared: Shared) {
         tokio::time::sleep(TICK).await;
         let mut core = shared.borrow_mut();
         if let Some(leader) = topology::leader_id(&core) {
-            core.process.topology_mut().last_leader = Some(leader);
+            core.cluster.last_leader = Some(leader);
         }
         probe_members(&mut core);
         limit_databases(&mut core);
@@ -34,8 +33,8 @@ pub(crate) async fn run(shared: Shared) {
         check_quorum(&mut core, &status);
         report(&mut core, &status);
         reluctance.update(&mut core, &status);
-        events::announce_changes(&mut core, &status);
-        promotion::finish_if_due(&mut core);
+        features::announce_members(&mut core, &status);
+        features::finish_promotion_if_due(&mut core);
     }
 }
 
@@ -48,8 +47,8 @@ fn describe(core: &Core) {
         let mut description = Description::own(core);
         description.lags = peers.iter().map(|it| (it.id, it.lag_entries)).collect();
         description.options = Some(MemberOptions::own(core));
-        description.backup = finding::announced(core);
-        description.is_restoring = core.jobs.source().restores.is_running();
+        description.backup = features::backup_finding(core);
+        description.is_restoring = features::is_restoring(core);
         description.priority =
             Some(core.config.copy.priority).filter(|it| *it != priority::DEFAULT);
         description.is_stopping = core.process.shutdown().is_some();

@@ -57,8 +57,7 @@ fn release_memory(core: &mut Core) -> bool {
         capture::cancel(&mut core.group);
     }
     completion::propagate(core);
-    let is_free =
-        !capture::is_running(&core.group) && core.process.lazy_free().pending_count() == 0;
+    let is_free = !capture::is_running(&core.group) && core.lazy_free.pending_count() == 0;
     // In each round, so that no single call has much to do.
     allocator::collect();
     is_free

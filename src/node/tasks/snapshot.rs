@@ -14,8 +14,8 @@ use crate::node::core::{Core, Shared};
 use crate::node::effects::completion;
 use crate::node::exec::blocking;
 use crate::node::exec::memory::eviction;
-use crate::node::log_space;
 use crate::node::push::replicas::{Snapshot, send_snapshot};
+use crate::node::{features, log_space};
 use crate::raft_group::replication::Phase;
 use crate::raft_group::snapshots::capture::{self, Step};
 use crate::raft_group::snapshots::disk_space::{self, DataSize};
@@ -48,7 +48,7 @@ pub(crate) async fn run_capture(shared: Shared) {
 
 /// The writer's bytes per second. There is no limit while a shutdown waits for the repair of a damaged file.
 fn rate_limit(core: &Core) -> u64 {
-    match core.process.shutdown().is_some() && core.process.topology().disk_checks.is_repairing() {
+    match core.process.shutdown().is_some() && core.disk_checks.is_repairing() {
         true => 0,
         false => core.config.snapshot_rate_bytes_max,
     }
@@ -86,11 +86,12 @@ pub(crate) fn start_if_requested(core: &mut Core) {
         return;
     }
     // Backups copy the dump file, and must not get half of an import.
-    let dump_file = if core.jobs.is_loading_import() || core.group.keyspace().import.is_partial() {
-        String::new()
-    } else {
-        core.config.dump_file.clone()
-    };
+    let dump_file =
+        if features::is_loading_import(core) || core.group.keyspace().import.is_partial() {
+            String::new()
+        } else {
+            core.config.dump_file.clone()
+        };
     let data = data_size(core);
     match capture::start(&mut core.group, &core.config, dump_file, data) {
         Ok(()) => {
@@ -176,7 +177,7 @@ fn answer(core: &mut Core, id: SessionId, result: Result<(), &str>) {
 pub(crate) fn must_precede_shutdown(core: &Core, snapshot: LastSnapshot) -> bool {
     snapshot == LastSnapshot::Required
         && core.group.replication().can_save()
-        && !core.jobs.is_loading_import()
+        && !features::is_loading_import(core)
 }
 
 /// Cancels a shutdown that waits for a snapshot (SHUTDOWN ABORT). The snapshot continues.

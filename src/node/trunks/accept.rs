@@ -18,9 +18,9 @@ use crate::client::sessions::TOO_MANY_CLIENTS;
 use crate::node::cluster::introduction::{ClientIdentity, Introduction, passwords_digest};
 use crate::node::connection::Connection;
 use crate::node::core::{Core, Shared};
+use crate::node::features;
 use crate::node::routing::briefing;
 use crate::node::trunks::{leader, silence};
-use crate::shards::accept;
 
 /// Accepts the forwarding connections of other nodes.
 pub(crate) async fn run(shared: Shared, mut links: UnboundedReceiver<ClientLink>) {
@@ -34,7 +34,7 @@ pub(crate) async fn run(shared: Shared, mut links: UnboundedReceiver<ClientLink>
 
 fn accept(shared: &Shared, link: ClientLink) -> io::Result<()> {
     if link.from == ClientLink::OTHER_SHARD {
-        return accept::start(shared, link);
+        return features::accept_shard(shared, link);
     }
     let stream = Stream::of_peer(link.stream)?;
     match serde_json::from_slice(&link.introduction)? {
@@ -70,7 +70,7 @@ pub(super) fn refusal(core: &mut Core, identity: &ClientIdentity) -> Option<Vec<
     if would_run_as_default || is_another_user {
         return Some(head(FrameKind::Moved, 0).to_vec());
     }
-    core.process.stats_mut().connections += 1;
+    core.stats.connections += 1;
     // Only the leader enforces `maxclients`: any other node answers `Moved`. A client that
     // reconnects replaces its earlier session.
     let sessions = core.clients.sessions();
@@ -80,7 +80,7 @@ pub(super) fn refusal(core: &mut Core, identity: &ClientIdentity) -> Option<Vec<
     {
         return None;
     }
-    core.process.stats_mut().connections_rejected += 1;
+    core.stats.connections_rejected += 1;
     let head = head(FrameKind::Killed, TOO_MANY_CLIENTS.len());
     Some([&head, TOO_MANY_CLIENTS].concat())
 }

@@ -19,12 +19,12 @@ use crate::client::forwarding::trunks::Outage;
 use crate::node::admission::waiting;
 use crate::node::cluster::introduction::Introduction;
 use crate::node::core::{Core, Shared};
+use crate::node::features;
 use crate::node::routing::leased_reads;
 use crate::node::routing::resolve;
 use crate::node::routing::survey;
 use crate::platform::random::random_u64;
 use crate::platform::rare::Rare;
-use crate::sentinel;
 
 /// The pause after a failed attempt. It starts short because a node that has just been elected is
 /// about to serve, and doubles with each attempt.
@@ -253,7 +253,7 @@ fn on_message(core: &mut Core, trunk: &Trunk, watchdog: &mut Watchdog, json: &[u
                 core.clients.wake(id);
             }
         }
-        Some(Message::Transferring) if !sentinel::has_listeners(core) => {
+        Some(Message::Transferring) if !features::has_sentinel_listeners(core) => {
             Message::NoListeners.send(&trunk.multiplexer);
         }
         Some(

@@ -116,7 +116,7 @@ impl SentinelClient {
             }),
             Err(refusal) => Err(refusal.text(core.compatibility())),
         };
-        let events = &core.process.topology().events;
+        let events = &core.features.sentinel.events;
         self.subscriber_token = (self.subscriptions.count() > 0).then(|| events.subscriber_token());
         result.unwrap_or_else(|text| {
             self.reply.error(text);

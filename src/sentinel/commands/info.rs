@@ -15,7 +15,7 @@ pub(super) fn text(core: &Core, asker: Asker, names: &[&[u8]]) -> String {
         names.any(|name| name.eq_ignore_ascii_case(section.as_bytes()))
     };
     let shows_all = names.is_empty() || ["default", "all", "everything"].into_iter().any(is_named);
-    let clients_count = core.process.topology().events.clients_count();
+    let clients_count = core.features.sentinel.events.clients_count();
     let clients = vec![
         format!("connected_clients:{clients_count}"),
         format!("maxclients:{}", core.config.clients_max),
@@ -39,7 +39,7 @@ fn server(core: &Core) -> Vec<String> {
         0 => options.tls_port,
         port => port,
     };
-    let uptime = core.process.uptime_seconds();
+    let uptime = core.uptime_seconds();
     vec![
         format!("redis_version:{}", core.compatibility().redis_version()),
         format!("holdfast_version:{}", env!("CARGO_PKG_VERSION")),

@@ -65,7 +65,7 @@ pub(super) fn replicas(core: &Core, asker: Asker, reply: &mut Reply) {
     nodes.retain(|(id, _)| Some(*id) != status.leader);
     reply.array(nodes.len());
     for (id, address) in nodes {
-        let is_down = core.process.topology().probes.is_down(core, &status, id);
+        let is_down = core.cluster.probes.is_down(core, &status, id);
         let flags = if is_down {
             "slave,s_down,disconnected"
         } else {
@@ -97,7 +97,7 @@ pub(super) fn sentinels(core: &Core, asker: Asker, reply: &mut Reply) {
     }
     reply.array(others.len());
     for (id, address) in others {
-        let flags = if core.process.topology().probes.is_down(core, &status, id) {
+        let flags = if core.cluster.probes.is_down(core, &status, id) {
             "sentinel,s_down,disconnected"
         } else {
             "sentinel"
@@ -129,7 +129,7 @@ pub(super) fn check_quorum(
 ) -> Result<(), CommandError> {
     topology::leader_address(core, asker.port_kind).ok_or(CommandError::NoQuorum)?;
     let status = core.group.raft().status();
-    let is_up = |id: &&u64| !core.process.topology().probes.is_down(core, &status, **id);
+    let is_up = |id: &&u64| !core.cluster.probes.is_down(core, &status, **id);
     // A leader without a quorum stops serving, but its remaining followers may still hear it.
     let is_minority = status.voters.iter().filter(is_up).count() <= status.voters.len() / 2;
     if is_minority && !core.group.is_leading() {

@@ -51,7 +51,7 @@ impl LastCheck {
     /// Whether the next start may fail, although nobody has asked to skip the repair.
     pub(super) fn has_failed(&self, shared: &Shared) -> bool {
         let core = shared.borrow();
-        if let Some(why) = &core.process.topology().disk_checks.lasting_loss {
+        if let Some(why) = &core.disk_checks.lasting_loss {
             error!("ALARM: exiting without this node's files, because {why}");
             return true;
         }
@@ -61,7 +61,7 @@ impl LastCheck {
 
 fn is_repairing(shared: &Shared) -> bool {
     let core = shared.borrow();
-    core.process.topology().disk_checks.is_repairing()
+    core.disk_checks.is_repairing()
 }
 
 fn is_fatal(core: &Core) -> bool {

@@ -34,16 +34,20 @@ pub(super) struct Pause {
 
 /// Starts the pause, unless it has started.
 pub(super) fn pause(core: &mut Core, open: OpenMove) {
-    core.sharding.moves.pause.get_or_insert_with(|| Pause {
-        slots: open.slots(),
-        since: clock::now(),
-        waiting: BTreeMap::new(),
-    });
+    core.features
+        .shards
+        .moves
+        .pause
+        .get_or_insert_with(|| Pause {
+            slots: open.slots(),
+            since: clock::now(),
+            waiting: BTreeMap::new(),
+        });
 }
 
 /// Ends the pause. The commands that waited are checked again.
 pub(super) fn resume(core: &mut Core) {
-    let moves = &mut core.sharding.moves;
+    let moves = &mut core.features.shards.moves;
     if let Some(pause) = moves.pause.take() {
         moves.counts.last_pause = clock::elapsed(pause.since);
         moves.counts.longest_pause = moves.counts.longest_pause.max(moves.counts.last_pause);
@@ -61,7 +65,8 @@ pub(crate) fn parks(
     checked: &mut Result<(), ClusterError>,
 ) -> bool {
     let Some(slots) = core
-        .sharding
+        .features
+        .shards
         .moves
         .pause
         .as_ref()
@@ -88,7 +93,7 @@ pub(crate) fn parks(
         Ok(()) if inspect::any_about_to_run(registry, session, command, arguments, writes) => None,
         _ => return false,
     };
-    if let Some(pause) = &mut core.sharding.moves.pause {
+    if let Some(pause) = &mut core.features.shards.moves.pause {
         let arrived = pause.since.max(session.active);
         let since = *pause.waiting.entry(session.id).or_insert(arrived);
         if let Some(slot) = given
@@ -136,7 +141,7 @@ pub(crate) fn on_give(core: &mut Core, slots: RangeInclusive<u16>) {
     let is_leaving = |key: &[u8]| slots.contains(&hash_slot(key));
     core.group.watches_mut().fail_where(is_leaving);
     core.clients.tracking_mut().invalidate_where(is_leaving);
-    if let Some(stats) = &mut core.process.stats_mut().slots {
+    if let Some(stats) = &mut core.stats.slots {
         stats.reset(slots);
     }
 }

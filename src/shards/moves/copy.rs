@@ -65,7 +65,7 @@ pub(super) async fn send_all(
             finish.await?;
             next = Encoding::start(shared, copier)?;
         }
-        shared.borrow_mut().sharding.moves.keys.0 = keys_count;
+        shared.borrow_mut().features.shards.moves.keys.0 = keys_count;
     }
     Ok(())
 }
@@ -133,7 +133,7 @@ pub(crate) fn staged_digest(
     id: u64,
     name: &[u8],
 ) -> Result<Option<Digest>, MoveError> {
-    let moves = &mut core.sharding.moves;
+    let moves = &mut core.features.shards.moves;
     moves
         .incoming
         .filter(|it| it.0 == id)

@@ -20,6 +20,7 @@ use super::{
 };
 use crate::node::core::{Core, Shared};
 use crate::node::effects::changes;
+use crate::node::features;
 use crate::platform::allocator::Exemption;
 use crate::platform::rare::Rare;
 use crate::shards;
@@ -46,7 +47,7 @@ pub(crate) fn outcome(core: &Core, id: u64) -> Outcome {
     if has(Mutant::AbortedDuringGive) && stage(core) == Some("give") {
         return Outcome::Aborted;
     }
-    let attempt = core.sharding.moves.attempt;
+    let attempt = core.features.shards.moves.attempt;
     match open_as(core, Side::Giving, id) {
         Some(open) => Outcome::Given(open.time_ms),
         None if attempt.is_some_and(|it| it.open.id == id) => Outcome::Running,
@@ -68,7 +69,7 @@ pub(super) async fn attempt(shared: &Shared, attempt: Attempt) {
 
 /// Ends the attempt `id`, if it still runs.
 pub(super) fn abort(core: &mut Core, id: u64, error: MoveError) {
-    let moves = &mut core.sharding.moves;
+    let moves = &mut core.features.shards.moves;
     let Some(Attempt { open, stage, .. }) = moves.attempt.take_if(|it| it.open.id == id) else {
         return;
     };
@@ -84,7 +85,7 @@ pub(super) fn abort(core: &mut Core, id: u64, error: MoveError) {
     Rare::SlotMoveAborted.note();
     moves.counts.aborted += 1;
     // The error is left out, because it may quote a key.
-    core.process.topology_mut().journal.keep_warning(&format!(
+    core.cluster.journal.keep_warning(&format!(
         "a slot move to shard {} failed at stage {stage}, and the slots stay here; see SHARD STATUS",
         open.peer
     ));
@@ -153,7 +154,7 @@ fn check_target_level(core: &mut Core, open: OpenMove) -> Result<(), MoveError> 
 }
 
 fn running(core: &mut Core, open: OpenMove) -> Result<&mut Attempt, MoveError> {
-    let attempt = core.sharding.moves.attempt.as_mut();
+    let attempt = core.features.shards.moves.attempt.as_mut();
     let attempt = attempt.filter(|attempt| attempt.open.id == open.id);
     attempt.ok_or(MoveError::LeaderChanged)
 }
@@ -237,7 +238,7 @@ async fn copy(shared: &Shared, open: OpenMove) -> Result<(), MoveError> {
             "move {open} finds the tap of an earlier attempt"
         );
         engine.effects.start_tap(open.slots(), bytes_max);
-        core.sharding.moves.keys = (0, engine.keyspace.begin_slot_copy(open.slots()));
+        core.features.shards.moves.keys = (0, engine.keyspace.begin_slot_copy(open.slots()));
         Ok(())
     })
     .await?;
@@ -346,7 +347,7 @@ fn give(core: &mut Core, open: OpenMove) -> Result<(), MoveError> {
     );
     let has_changed = core.group.engine().effects.tap()?.bytes() > 0;
     // MIGRATE deletes its keys later, and could not reach them at the target.
-    if has_changed && !has(Mutant::MoveWithoutFreeze) || !core.jobs.migrations().is_idle() {
+    if has_changed && !has(Mutant::MoveWithoutFreeze) || !features::migrating_keys(core).is_idle() {
         return Err(MoveError::Changed);
     }
     let (slot, epoch) = (open.first, open.epoch - 1);
@@ -361,7 +362,7 @@ fn give(core: &mut Core, open: OpenMove) -> Result<(), MoveError> {
         return Err(MoveError::Target(open.peer));
     }
     let sent_bytes = running(core, open)?.sent_bytes;
-    let moves = &mut core.sharding.moves;
+    let moves = &mut core.features.shards.moves;
     moves.attempt = None;
     moves.counts.keys += moves.keys.1 as u64;
     moves.counts.bytes += sent_bytes;
@@ -397,8 +398,8 @@ pub(super) async fn finish(shared: &Shared, open: OpenMove) {
     let core = &mut *shared.borrow_mut();
     if open_as(core, Side::Giving, open.id).is_some() {
         log(core, Step::Done, open);
-        core.sharding.moves.counts.done += 1;
-        core.sharding.moves.done.notify_one();
+        core.features.shards.moves.counts.done += 1;
+        core.features.shards.moves.done.notify_one();
         debug!(
             first = open.first,
             last = open.last,

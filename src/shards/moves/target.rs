@@ -47,8 +47,8 @@ pub(crate) fn accept(core: &mut Core, offer: Offer) -> Result<(), MoveError> {
     check_available(core)?;
     check_offer(core, offer)?;
     log(core, Step::Expect, offer.open);
-    core.sharding.moves.incoming = Some((offer.open.id, 0));
-    core.sharding.moves.work.notify_one();
+    core.features.shards.moves.incoming = Some((offer.open.id, 0));
+    core.features.shards.moves.work.notify_one();
     Ok(())
 }
 
@@ -79,8 +79,7 @@ fn check_offer(
         return Err(MoveError::Definitions(open.peer, shard));
     }
     // The copy from an aborted attempt counts until it is freed, and a snapshot may still hold it.
-    let may_shrink =
-        core.process.lazy_free().pending_count() > 0 || capture::is_running(&core.group);
+    let may_shrink = core.lazy_free.pending_count() > 0 || capture::is_running(&core.group);
     let needed = eviction::counted_bytes(core).saturating_add(bytes);
     let lacks_room = (1..needed).contains(&core.config.maxmemory)
         || process_memory::lacks_room_for_data(core, bytes);
@@ -104,7 +103,7 @@ pub(crate) fn receive(
     piece: (&[u8], &[u8]),
 ) -> Result<(), MoveError> {
     let open = open_as(core, Side::Expecting, id).ok_or(MoveError::LeaderChanged)?;
-    let incoming = &mut core.sharding.moves.incoming;
+    let incoming = &mut core.features.shards.moves.incoming;
     let awaited = incoming.take_if(|next| *next == (id, number));
     awaited.ok_or(MoveError::LeaderChanged)?;
     check_writable(core)?;
@@ -114,9 +113,9 @@ pub(crate) fn receive(
     let (mut engine, table) = core.group.engine_with_replay_table();
     transfer::stage(&mut engine, table, open.slots(), piece)
         .inspect_err(|error| warn!(source = open.peer, %error, "cannot stage moving keys"))?;
-    core.sharding.moves.incoming = Some((id, number + 1));
-    core.sharding.moves.staged_digest = None;
-    core.sharding.moves.counts.received_bytes += piece.0.len() as u64;
+    core.features.shards.moves.incoming = Some((id, number + 1));
+    core.features.shards.moves.staged_digest = None;
+    core.features.shards.moves.counts.received_bytes += piece.0.len() as u64;
     Ok(())
 }
 
@@ -133,7 +132,7 @@ pub(crate) fn take(core: &mut Core, id: u64, time_ms: i64) {
     // A key that the source has seen expire must not come back.
     core.group.clock_mut().advance_to(time_ms);
     core.group.update_time();
-    core.sharding.moves.incoming = None;
+    core.features.shards.moves.incoming = None;
     Rare::SlotMoveTaken.note();
     log(core, Step::Take, OpenMove { time_ms, ..open });
 }
@@ -141,7 +140,7 @@ pub(crate) fn take(core: &mut Core, id: u64, time_ms: i64) {
 /// Logs DROP for an aborted move, if it is still expected.
 pub(crate) fn discard(core: &mut Core, id: u64) {
     if let Some(open) = open_as(core, Side::Expecting, id) {
-        core.sharding.moves.incoming = None;
+        core.features.shards.moves.incoming = None;
         Rare::SlotMoveDropped.note();
         log(core, Step::Drop, open);
     }

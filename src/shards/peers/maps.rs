@@ -22,7 +22,7 @@ pub(crate) async fn run(shared: Shared) {
     loop {
         tokio::time::sleep(super::POLL_PERIOD).await;
         log_own_nodes(&mut shared.borrow_mut());
-        if shared.borrow().sharding.is_fenced && !strangers::awaits_polls(&shared.borrow()) {
+        if shared.borrow().features.shards.is_fenced && !strangers::awaits_polls(&shared.borrow()) {
             claims::verify(&shared).await;
         }
         let Some((shard, digests)) = next_partner(&shared.borrow()) else {
@@ -32,7 +32,7 @@ pub(crate) async fn run(shared: Shared) {
             // An old copy that could not log the map does not know whom to ask for it.
             Ok(theirs) if theirs.shards.iter().count() < 2 => {}
             Ok(_) => {
-                let views = &mut shared.borrow_mut().sharding.peers.views;
+                let views = &mut shared.borrow_mut().features.shards.peers.views;
                 views
                     .entry(shard)
                     .and_modify(|it| it.exchanged = Some(digests));
@@ -81,7 +81,7 @@ pub(crate) fn merge(core: &mut Core, theirs: &SlotMap) -> bool {
         return false;
     }
     let is_old_copy = claims::predates(&map, theirs);
-    if core.sharding.evidence.is_replaced()
+    if core.features.shards.evidence.is_replaced()
         || !is_old_copy && claims::is_replaced(core, &map, theirs)
     {
         strangers::note_replacement(core, &map);
@@ -141,7 +141,7 @@ fn log_own_nodes(core: &mut Core) {
     let Some(logged) = map
         .shards
         .get(map.shard)
-        .filter(|_| shards::may_log(core) && !core.sharding.evidence.is_replaced())
+        .filter(|_| shards::may_log(core) && !core.features.shards.evidence.is_replaced())
     else {
         return;
     };
@@ -160,7 +160,7 @@ fn log_own_nodes(core: &mut Core) {
 
 /// A random shard whose map may hold something new, with its digest and this node's.
 fn next_partner(core: &Core) -> Option<(u32, (u64, u64))> {
-    let peers = &core.sharding.peers;
+    let peers = &core.features.shards.peers;
     let views = peers.views.iter().filter(|(_, view)| !view.is_down);
     let differing: Vec<_> = views
         .filter_map(|(shard, view)| {

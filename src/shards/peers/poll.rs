@@ -107,7 +107,14 @@ fn note_greeting(
             _ => false,
         },
     };
-    let foreign = &mut core.sharding.peers.views.entry(shard).or_default().foreign;
+    let foreign = &mut core
+        .features
+        .shards
+        .peers
+        .views
+        .entry(shard)
+        .or_default()
+        .foreign;
     foreign.remove(address);
     foreign.extend(is_foreign.then(|| address.to_owned()));
 }
@@ -116,7 +123,13 @@ fn take_report(core: &mut Core, to: Destination, report: Report) {
     if report.leader == Some(report.node) && report.map == super::map_digest(core) {
         strangers::note_comparison(core, to.shard);
     }
-    let view = core.sharding.peers.views.entry(to.shard).or_default();
+    let view = core
+        .features
+        .shards
+        .peers
+        .views
+        .entry(to.shard)
+        .or_default();
     (view.stranger, view.is_stranger_logged) = (None, false);
     if !report.nodes.is_empty() {
         view.nodes = report.nodes;
@@ -138,12 +151,12 @@ fn take_report(core: &mut Core, to: Destination, report: Report) {
     }
     if report.leader.is_some() && report.leader != view.leader {
         view.leader = report.leader;
-        core.sharding.links.close(to);
+        core.features.shards.links.close(to);
     }
 }
 
 fn set_stranger(core: &mut Core, shard: u32, address: &str) {
-    let view = core.sharding.peers.views.entry(shard).or_default();
+    let view = core.features.shards.peers.views.entry(shard).or_default();
     view.stranger = Some(address.to_owned());
     // A follower may have yet to apply the removal of that shard.
     if core.group.is_leading() && !view.is_stranger_logged {
@@ -153,7 +166,7 @@ fn set_stranger(core: &mut Core, shard: u32, address: &str) {
 }
 
 fn set_down(core: &mut Core, shard: u32, last_failure: &str) {
-    let view = core.sharding.peers.views.entry(shard).or_default();
+    let view = core.features.shards.peers.views.entry(shard).or_default();
     if !std::mem::replace(&mut view.is_down, true) {
         warn!(
             shard,

@@ -72,7 +72,7 @@ pub(crate) async fn serve(shared: &Shared, mut wire: Wire, to: Destination) -> i
 }
 
 fn summary(core: &Core) -> Report {
-    let digests = &core.sharding.peers.digests;
+    let digests = &core.features.shards.peers.digests;
     Report {
         node: core.group.raft().id(),
         leader: topology::leader_id(core),
@@ -89,7 +89,7 @@ fn summary(core: &Core) -> Report {
 }
 
 fn nodes(core: &Core) -> Vec<NodeReport> {
-    let (raft, probes) = (core.group.raft(), &core.process.topology().probes);
+    let (raft, probes) = (core.group.raft(), &core.cluster.probes);
     let status = raft.status();
     let nodes = peer_options::addressed_members(&core.config, raft).into_iter();
     nodes

@@ -150,13 +150,13 @@ pub(super) fn serve(
 }
 
 fn part<'a>(core: &'a Core, cut: &[u8]) -> Option<&'a Part> {
-    let part = core.sharding.plans.backup.as_ref();
+    let part = core.features.shards.plans.backup.as_ref();
     part.filter(|part| part.cut == cut)
 }
 
 fn prepare(core: &mut Core, shard: u32, cut: &[u8], dir: &Resolved) -> Result<(), String> {
     let path = dir.path.join(shard_file_name(shard));
-    let running = core.sharding.plans.backup.as_ref();
+    let running = core.features.shards.plans.backup.as_ref();
     if running.is_some_and(|part| !matches!(part.stage, Stage::Ended(_))) {
         return Err("ERR another backup is running".to_owned());
     } else if dir.shard_files.contains(&path) {
@@ -170,21 +170,21 @@ fn prepare(core: &mut Core, shard: u32, cut: &[u8], dir: &Resolved) -> Result<()
     }
     let wait_max = core.config.sharding.backup_wait_max;
     moves::hold(core, wait_max + core.config.sharding.backup_pause_max);
-    core.sharding.plans.backup = Some(Part {
+    core.features.shards.plans.backup = Some(Part {
         cut: cut.to_vec(),
         path,
         term: core.group.leading_term(),
         deadline: clock::now() + wait_max,
         stage: Stage::Prepared,
     });
-    if let Some(shared) = core.sharding.core.upgrade() {
+    if let Some(shared) = core.features.shards.core.upgrade() {
         tokio::task::spawn_local(watch(shared, cut.to_vec()));
     }
     Ok(())
 }
 
 fn advance(core: &mut Core, stage: Stage) {
-    if let Some(part) = &mut core.sharding.plans.backup {
+    if let Some(part) = &mut core.features.shards.plans.backup {
         if let Stage::Paused { .. } = stage {
             part.deadline = clock::now() + core.config.sharding.backup_pause_max;
         }

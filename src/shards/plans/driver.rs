@@ -41,7 +41,7 @@ enum Obstacle {
 
 /// Drives plans until the process exits.
 pub(crate) async fn run(shared: Shared) {
-    let started = Rc::clone(&shared.borrow().sharding.plans.started);
+    let started = Rc::clone(&shared.borrow().features.shards.plans.started);
     let mut failures = Failures::default();
     loop {
         let mut period = peers::POLL_PERIOD;
@@ -57,11 +57,11 @@ pub(crate) async fn run(shared: Shared) {
             };
         }
         let outcome = round(&shared, &plan, &map, &mut failures).await;
-        shared.borrow_mut().sharding.plans.is_moving = false;
+        shared.borrow_mut().features.shards.plans.is_moving = false;
         let note = match outcome {
             Ok(()) => {
                 failures = Failures::default();
-                shared.borrow_mut().sharding.plans.note.clear();
+                shared.borrow_mut().features.shards.plans.note.clear();
                 continue;
             }
             Err(Obstacle::Transient(note)) => note,
@@ -100,9 +100,9 @@ pub(crate) async fn run(shared: Shared) {
 }
 
 fn set_note(core: &mut Core, note: String) {
-    if core.sharding.plans.note != note {
+    if core.features.shards.plans.note != note {
         warn!(reason = note, "the plan has to wait");
-        core.sharding.plans.note = note;
+        core.features.shards.plans.note = note;
     }
 }
 
@@ -253,7 +253,7 @@ async fn move_some(
         if due(&shared.borrow()).is_none_or(|(current, _)| current.id != plan.id) {
             return Ok(());
         }
-        shared.borrow_mut().sharding.plans.is_moving = true;
+        shared.borrow_mut().features.shards.plans.is_moving = true;
         let words = [first.into(), rest.last.into(), target.into(), rest.epoch];
         let [first, last, to, epoch] = words.map(|word: u64| word.to_string().into_bytes());
         let started = link::call(shared, source, &[b"MOVE", &first, &last, &to, &epoch]).await;
@@ -290,13 +290,13 @@ async fn move_some(
 /// down, so it gives up once a later plan has replaced `plan`.
 async fn await_source(shared: &Shared, plan: &Plan, rest: SlotRange) -> Result<Progress, Obstacle> {
     let (source, slot) = (rest.owner, rest.first.to_string());
-    let done = Rc::clone(&shared.borrow().sharding.moves.done);
+    let done = Rc::clone(&shared.borrow().features.shards.moves.done);
     loop {
         let answer = link::call(shared, source, &[b"PROGRESS", slot.as_bytes()]).await;
         let answer = answer.map_err(|error| Obstacle::Transient(describe(source, &error)))?;
         match answer.items() {
             Some([Answer::Integer(1), ..]) if is_latest(&shared.borrow(), plan) => {
-                let note = &mut shared.borrow_mut().sharding.plans.note;
+                let note = &mut shared.borrow_mut().features.shards.plans.note;
                 if note.is_empty() {
                     *note = format!("shard {source} is moving slots");
                 }

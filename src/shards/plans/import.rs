@@ -12,9 +12,9 @@ use holdfast_engine::changes::{self, Rule, Rules};
 
 use super::report::{self, Scope};
 use super::{all_ok, ask_each, number, refusal, text};
-use crate::migration::state::queue::Job;
 use crate::node::core::{Core, Shared};
 use crate::node::exec::ledgers;
+use crate::node::features;
 use crate::node::files::import_options::{ImportOptions, Present};
 use crate::node::files::paths::Resolved;
 use crate::platform::random::random_hex;
@@ -45,17 +45,17 @@ pub(crate) fn start_here(core: &mut Core, options: ImportOptions) -> Result<(), 
     if options.present == Present::Flushed {
         ledgers::check_flush(core)?;
     }
-    if !core.jobs.queue_mut().begin(Job::Import(options)) {
+    if !features::begin_import(core, options) {
         return Err(CommandError::TransferUnderway);
     }
-    core.sharding.plans.import.clear();
-    core.sharding.plans.imported_rules = Rules::default();
+    core.features.shards.plans.import.clear();
+    core.features.shards.plans.imported_rules = Rules::default();
     Ok(())
 }
 
 /// Whether the last import on this node is a part of SHARD IMPORT.
 pub(crate) fn is_for_all_shards(core: &Core) -> bool {
-    !core.sharding.plans.import.is_empty()
+    !core.features.shards.plans.import.is_empty()
 }
 
 /// Coordinates the import of `name`, and replies with each shard's counts.
@@ -124,15 +124,15 @@ pub(super) fn begin(
         start_here(core, ImportOptions { path, present })
     };
     start().map_err(|error| error.to_string())?;
-    core.sharding.plans.import = id.to_vec();
+    core.features.shards.plans.import = id.to_vec();
     Ok(report::own_slots(core))
 }
 
 /// Answers `IMPORTED id`: Null while it runs, and then the keys that were taken and skipped, and
 /// the slots that the files lack.
 pub(super) fn outcome(core: &Core, id: &[u8]) -> Result<Answer, String> {
-    let jobs = core.jobs.queue();
-    let is_known = core.sharding.plans.import == id;
+    let jobs = features::transfers(core);
+    let is_known = core.features.shards.plans.import == id;
     match &jobs.last_import {
         _ if is_known && jobs.is_importing() => Ok(Answer::Null),
         Some(Ok(done)) if is_known => Ok(Answer::Array(vec![
@@ -149,14 +149,14 @@ pub(super) fn outcome(core: &Core, id: &[u8]) -> Result<Answer, String> {
 pub(crate) fn note_added_rules(core: &mut Core, before: &Rules) {
     let is_new = |rule: &&Rule| before.named(rule.database, &rule.name).is_none();
     let added = core.group.keyspace().change_rules.iter().filter(is_new);
-    core.sharding.plans.imported_rules = added.cloned().collect();
+    core.features.shards.plans.imported_rules = added.cloned().collect();
 }
 
 /// Answers `IMPORTFAILED id`. With these rules, the next attempt would skip the streams of its source,
 /// and capture every key.
 pub(super) fn remove_added_rules(core: &mut Core, id: &[u8]) -> Answer {
-    if core.sharding.plans.import == id {
-        for rule in std::mem::take(&mut core.sharding.plans.imported_rules).iter() {
+    if core.features.shards.plans.import == id {
+        for rule in std::mem::take(&mut core.features.shards.plans.imported_rules).iter() {
             changes::remove(&mut core.group.engine(), rule.database, &rule.name);
         }
     }

@@ -85,11 +85,11 @@ impl Scope {
 impl Report {
     /// This node's report, given its map.
     pub(crate) fn own(core: &Core, map: &SlotMap) -> Self {
-        let (keyspace, plans) = (core.group.keyspace(), &core.sharding.plans);
+        let (keyspace, plans) = (core.group.keyspace(), &core.features.shards.plans);
         let users = shards::compared_users(core);
         let libraries = keyspace.scripts.libraries();
         let record = map.shards.get(map.shard);
-        let settings = core.process.settings().layers.current_values();
+        let settings = core.settings.layers.current_values();
         let lost = ownerless::known(core)
             .into_iter()
             .filter(|it| it.owner == map.shard);

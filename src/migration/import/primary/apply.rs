@@ -90,7 +90,11 @@ impl<'a> Replicator<'a> {
     ) -> Result<Self, ImportError> {
         let core = &mut *shared.borrow_mut();
         let (slots, feed) = (feed.slots.clone(), SharedFeed::new(feed));
-        core.jobs.primary_mut().feeds.push(feed.clone());
+        core.features
+            .migration
+            .primary_mut()
+            .feeds
+            .push(feed.clone());
         Ok(Self {
             shared,
             feed,
@@ -192,7 +196,7 @@ impl<'a> Replicator<'a> {
             Event::MissingSlots(_) if self.slots.is_some() => {}
             Event::MissingSlots(slots) => {
                 let mut core = self.shared.borrow_mut();
-                core.jobs.primary_mut().copy.missing_slots = slots;
+                core.features.migration.primary_mut().copy.missing_slots = slots;
                 super::warn_of_missing_slots(&core);
             }
             Event::Syncing => {
@@ -234,7 +238,10 @@ impl<'a> Replicator<'a> {
 
     fn update(&self, change: impl FnOnce(&mut Feed)) {
         let mut core = self.shared.borrow_mut();
-        core.jobs.primary_mut().update(&self.feed, change);
+        core.features
+            .migration
+            .primary_mut()
+            .update(&self.feed, change);
     }
 
     fn set_link_state(&self, link: LinkState, error: Option<String>) {
@@ -253,7 +260,7 @@ impl<'a> Replicator<'a> {
     /// Records that the stream has been executed up to `offset`.
     fn record_executed(&mut self, offset: u64) {
         let mut core = self.shared.borrow_mut();
-        core.jobs.primary_mut().heard_at = Some(Instant::now());
+        core.features.migration.primary_mut().heard_at = Some(Instant::now());
         let required_seq = required_seq(&core.group);
         self.uncommitted
             .pop_back_if(|(batch, _)| *batch == required_seq);
@@ -287,8 +294,17 @@ impl<'a> Replicator<'a> {
             return self.load_between_entries(image).await;
         }
         // REPLICAOF is refused from here on, so this future cannot be cancelled.
-        self.shared.borrow_mut().jobs.set_loading_import(true);
-        self.shared.borrow_mut().jobs.primary_mut().begin_load();
+        self.shared
+            .borrow_mut()
+            .features
+            .migration
+            .set_loading_import(true);
+        self.shared
+            .borrow_mut()
+            .features
+            .migration
+            .primary_mut()
+            .begin_load();
         // Until it is loaded, this file is the only complete copy. A restart loads it again.
         let keep = move |dir: &Path| {
             let kept = image.into_inner().persist(dir.join(PRIMARY_IMAGE));
@@ -296,7 +312,11 @@ impl<'a> Replicator<'a> {
                 .and_then(|()| Marker::COPY.set(dir))
         };
         if let Err(error) = in_directory(self.shared, keep).await {
-            self.shared.borrow_mut().jobs.set_loading_import(false);
+            self.shared
+                .borrow_mut()
+                .features
+                .migration
+                .set_loading_import(false);
             return Err(ImportError::Mark(error));
         }
         self.shared.borrow_mut().clients.close_replicas();
@@ -329,7 +349,7 @@ impl<'a> Replicator<'a> {
             warn!(%error, "cannot remove {PRIMARY_IMAGE}, which is no longer needed");
         }
         let core = &mut *self.shared.borrow_mut();
-        core.jobs.primary_mut().copy.stage = Stage::Complete;
+        core.features.migration.primary_mut().copy.stage = Stage::Complete;
         import::end_import(core);
         Ok(())
     }
@@ -343,19 +363,25 @@ impl<'a> Replicator<'a> {
         let _turn = loading.lock().await;
         wait_until(self.shared, can_execute).await;
         self.shared.borrow_mut().clients.close_replicas();
-        self.shared.borrow_mut().jobs.primary_mut().begin_load();
+        self.shared
+            .borrow_mut()
+            .features
+            .migration
+            .primary_mut()
+            .begin_load();
         log_contents(&mut self.shared.borrow_mut(), Contents::Partial);
         self.load(&image).await?;
         wait_until(self.shared, can_execute).await;
         let core = &mut *self.shared.borrow_mut();
         if core
-            .jobs
+            .features
+            .migration
             .primary()
             .feeds
             .iter()
             .all(|it| it.borrow().is_loaded)
         {
-            core.jobs.primary_mut().copy.stage = Stage::Complete;
+            core.features.migration.primary_mut().copy.stage = Stage::Complete;
             log_contents(core, Contents::Copy);
         }
         Ok(())
@@ -390,7 +416,14 @@ impl<'a> Replicator<'a> {
 
     /// Removes all data but the slots of other masters that have been loaded.
     async fn remove_data(&mut self) -> Result<(), ImportError> {
-        let feeds = self.shared.borrow().jobs.primary().feeds.clone();
+        let feeds = self
+            .shared
+            .borrow()
+            .features
+            .migration
+            .primary()
+            .feeds
+            .clone();
         let has_others = feeds.iter().any(|it| it.borrow().is_loaded);
         let Some(slots) = self.slots.clone().filter(|_| has_others) else {
             self.execute_internal(&["FLUSHALL"]).await?;

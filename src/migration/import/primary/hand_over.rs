@@ -57,13 +57,15 @@ pub(crate) fn request(
     timeout: Option<Duration>,
 ) -> Result<(), CommandError> {
     end_of_stream(core, replica).map_err(refusal)?;
-    core.jobs.set_failover(Failover::Waiting(FailoverRequest {
-        replica,
-        address,
-        began: Instant::now(),
-        timeout: timeout.unwrap_or(core.config.redis_replication.timeout),
-    }));
-    core.jobs.primary_mut().restart();
+    core.features
+        .migration
+        .set_failover(Failover::Waiting(FailoverRequest {
+            replica,
+            address,
+            began: Instant::now(),
+            timeout: timeout.unwrap_or(core.config.redis_replication.timeout),
+        }));
+    core.features.migration.primary_mut().restart();
     Ok(())
 }
 
@@ -71,8 +73,8 @@ pub(crate) fn request(
 fn end_of_stream(core: &Core, id: SessionId) -> Result<(&Replica, Position), &'static str> {
     if core.has_primary() {
         return Err("FAILOVER is not valid when server is a replica.");
-    } else if core.jobs.is_import_running()
-        || core.jobs.is_loading_import()
+    } else if core.features.migration.is_import_running()
+        || core.features.migration.is_loading_import()
         || shards::is_strict(core)
     {
         return Err(
@@ -90,7 +92,7 @@ fn end_of_stream(core: &Core, id: SessionId) -> Result<(&Replica, Position), &'s
 
 /// Carries out a requested hand-over. If it succeeds, returns from where to follow the new primary.
 pub(super) async fn run_if_requested(shared: &Shared) -> Option<Resumption> {
-    let Failover::Waiting(request) = shared.borrow().jobs.failover().clone() else {
+    let Failover::Waiting(request) = shared.borrow().features.migration.failover().clone() else {
         return None;
     };
     let result = hand_over(shared, &request).await;
@@ -107,8 +109,8 @@ pub(super) async fn run_if_requested(shared: &Shared) -> Option<Resumption> {
         }
     };
     // Another request may have followed FAILOVER ABORT.
-    if !matches!(core.jobs.failover(), Failover::Waiting(next) if *next != request) {
-        core.jobs.set_failover(state);
+    if !matches!(core.features.migration.failover(), Failover::Waiting(next) if *next != request) {
+        core.features.migration.set_failover(state);
     }
     result.ok()
 }
@@ -145,7 +147,7 @@ async fn hand_over(shared: &Shared, request: &FailoverRequest) -> Result<Resumpt
     pause::end_for_failover(&mut shared.borrow_mut());
     write(shared, |core| {
         if answer.is_ok() && !is_deposed(core) {
-            core.jobs.primary_mut().copy.stage = Stage::Complete;
+            core.features.migration.primary_mut().copy.stage = Stage::Complete;
             source::copy::note_position(core, position.clone());
         }
         match (&answer, source::is_logged(core)) {
@@ -178,7 +180,7 @@ async fn await_replica(shared: &Shared, request: &FailoverRequest) -> Result<Pos
     while request.began.elapsed() < request.timeout {
         tokio::time::sleep(POLL_INTERVAL).await;
         let core = &mut *shared.borrow_mut();
-        if !matches!(core.jobs.failover(), Failover::Waiting(it) if it == request) {
+        if !matches!(core.features.migration.failover(), Failover::Waiting(it) if it == request) {
             return Err("it was aborted".into());
         }
         let (replica, end) = end_of_stream(core, request.replica)?;
@@ -202,7 +204,7 @@ async fn await_replica(shared: &Shared, request: &FailoverRequest) -> Result<Pos
 fn is_at_rest(core: &Core) -> bool {
     is_all_committed(core)
         && !core.execution.scripts().is_busy()
-        && core.jobs.migrations().is_idle()
+        && core.features.migration.migrations().is_idle()
         && core.group.may_serve()
         && core.group.has_space(Space::Ordinary)
         && !core.group.leadership().is_transferring()
@@ -217,7 +219,7 @@ fn is_all_committed(core: &Core) -> bool {
 
 /// Makes the group a replica whose data no full sync may replace. Returns the leader's term.
 fn stop_writes(core: &mut Core, address: Address) -> Option<u64> {
-    core.jobs.set_failover(Failover::Telling);
+    core.features.migration.set_failover(Failover::Telling);
     if source::is_logged(core) {
         source::log_primary(core, address, Contents::Own);
     } else {

@@ -61,7 +61,7 @@ pub(super) fn is_lost(error: &io::Error) -> bool {
 /// Whether a full sync may be loaded. The first one deletes the keys of all masters of a Redis Cluster,
 /// so over a complete copy it waits for those of the others.
 pub(super) fn may_replace(core: &Core) -> bool {
-    let mut feeds = core.jobs.primary().feeds.iter();
+    let mut feeds = core.features.migration.primary().feeds.iter();
     source::contents(&core.group) != Contents::Copy || feeds.all(|it| it.borrow().is_received)
 }
 

@@ -61,7 +61,14 @@ struct Watcher<'a> {
 
 impl Watcher<'_> {
     async fn follow_failovers(&mut self, mut view: View) -> Result<(), ImportError> {
-        let feeds = self.shared.borrow().jobs.primary().feeds.clone();
+        let feeds = self
+            .shared
+            .borrow()
+            .features
+            .migration
+            .primary()
+            .feeds
+            .clone();
         let mut epochs = vec![0; feeds.len()];
         loop {
             for (feed, epoch) in feeds.iter().zip(&mut epochs) {
@@ -123,7 +130,7 @@ impl Watcher<'_> {
     /// Once there are feeds, they report the nodes that matter.
     fn report(&self, error: String) {
         let mut core = self.shared.borrow_mut();
-        let primary = core.jobs.primary_mut();
+        let primary = core.features.migration.primary_mut();
         if primary.feeds.is_empty() && primary.error.replace(error).is_none() {
             warn!(
                 error = primary.error,

@@ -47,7 +47,7 @@ fn check_failover(
     id: &[u8],
     next_offset: i64,
 ) -> Result<(u64, Reader), &'static str> {
-    let feed = match &core.jobs.primary().feeds[..] {
+    let feed = match &core.features.migration.primary().feeds[..] {
         _ if !core.has_primary() => return Err("can't be sent to a master."),
         _ if !core.config.copy.accepts_failover => {
             return Err("needs `holdfast-accept-failover yes`");
@@ -85,7 +85,7 @@ pub(crate) fn promote(core: &mut Core, session: &Session) -> Result<(), CommandE
     let is_single_node = core.config.cluster.is_empty();
     if source::contents(&core.group) == Contents::Partial {
         return Err(CommandError::PartialCopy);
-    } else if is_single_node && core.jobs.is_loading_import() {
+    } else if is_single_node && core.features.migration.is_loading_import() {
         return Err(CommandError::Loading);
     }
     check_copy_fits(core)?;
@@ -93,18 +93,24 @@ pub(crate) fn promote(core: &mut Core, session: &Session) -> Result<(), CommandE
     let was_marked = is_single_node && record(core, session)?;
     let subject = if is_single_node { "node" } else { "cluster" };
     info!(
-        offset = core.jobs.primary().offset,
+        offset = core.features.migration.primary().offset,
         "this {subject} is no longer a replica and accepts writes"
     );
     source::copy::record(core);
-    let missing_slots = core.jobs.primary_mut().copy.missing_slots.take();
+    let missing_slots = core
+        .features
+        .migration
+        .primary_mut()
+        .copy
+        .missing_slots
+        .take();
     if was_marked || source::is_logged(core) {
         log_own(core);
     }
     source::use_primary(core, None);
     source::copy::record(core);
     // INFO goes on showing that the data is only a part.
-    core.jobs.primary_mut().copy.missing_slots = missing_slots;
+    core.features.migration.primary_mut().copy.missing_slots = missing_slots;
     Ok(())
 }
 
@@ -125,7 +131,7 @@ pub(crate) fn abort(core: &mut Core, session: &Session) -> Result<(), CommandErr
                 "replicas follow this copy, and would lose their data; detach them first",
             ));
         }
-        _ if core.jobs.is_loading_import() && !source::is_logged(core) => {
+        _ if core.features.migration.is_loading_import() && !source::is_logged(core) => {
             return Err(CommandError::Loading);
         }
         _ => {}
@@ -155,7 +161,7 @@ fn log_own(core: &mut Core) {
 
 /// Refuses to promote a copy that has failed. It does so only once, because the primary may be lost.
 fn report_failure(core: &mut Core) -> Result<(), CommandError> {
-    let primary = core.jobs.primary_mut();
+    let primary = core.features.migration.primary_mut();
     if primary.copy.stage != Stage::Failed
         || primary.has_own_data
         || std::mem::replace(&mut primary.is_failure_known, true)
@@ -171,7 +177,7 @@ fn report_failure(core: &mut Core) -> Result<(), CommandError> {
 /// A replica ignores `maxmemory`, so its promotion could evict much of a complete copy.
 fn check_copy_fits(core: &Core) -> Result<(), CommandError> {
     if core.has_primary() && !eviction::are_indexes_built(core) {
-        core.process.eviction().protect_copy();
+        core.eviction.protect_copy();
     }
     if !core.has_primary() || !eviction::is_imminent(core) {
         return Ok(());
@@ -198,9 +204,9 @@ impl Promotion {
     fn of(core: &Core) -> Self {
         Self {
             dir: core.config.dir.clone(),
-            is_protected: core.process.eviction().protects_copy()
+            is_protected: core.eviction.protects_copy()
                 || core.has_primary() && !eviction::are_indexes_built(core),
-            earlier_count: core.jobs.promotions_count(),
+            earlier_count: core.features.migration.promotions_count(),
         }
     }
 
@@ -228,7 +234,9 @@ impl Input for Promotion {
 
     fn revert(&self, was_copy: &Self::Value, core: &Core) {
         source::role::record(core);
-        if !matches!(was_copy, Ok(true)) || core.jobs.promotions_count() != self.earlier_count {
+        if !matches!(was_copy, Ok(true))
+            || core.features.migration.promotions_count() != self.earlier_count
+        {
             return;
         }
         let dir = self.dir.clone();
@@ -252,9 +260,12 @@ pub(crate) fn declare(plan: &mut Plan<'_>) {
 pub(crate) fn declare_markers(plan: &mut Plan<'_>) {
     let core = plan.core;
     let may_have_primary = core.has_primary()
-        || core.jobs.primary().error.is_some()
+        || core.features.migration.primary().error.is_some()
         || plan.session.transaction.is_some();
-    if core.config.cluster.is_empty() && may_have_primary && !core.jobs.is_loading_import() {
+    if core.config.cluster.is_empty()
+        && may_have_primary
+        && !core.features.migration.is_loading_import()
+    {
         plan.add(Promotion::of(core));
     }
 }
@@ -264,7 +275,7 @@ fn record(core: &mut Core, session: &Session) -> Result<bool, CommandError> {
     let promotion = Promotion::of(core);
     let was_copy = inputs::value(core, session, &promotion)
         .map_err(|error| CommandError::StillReplica(error.to_string().into()))?;
-    core.jobs.count_promotion();
+    core.features.migration.count_promotion();
     // Another client's attempt may have been reverted meanwhile.
     files::thread(core).spawn(move || {
         if let Err(error) = Marker::COPY.remove(&promotion.dir) {

@@ -109,7 +109,7 @@ impl Survey {
     pub(super) fn of(core: &Core) -> Option<Self> {
         source::cluster_nodes(&core.group).map(|_| Self {
             dialer: Dialer::new(&core.config),
-            feeds: core.jobs.primary().feeds.clone(),
+            feeds: core.features.migration.primary().feeds.clone(),
         })
     }
 

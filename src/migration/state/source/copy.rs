@@ -19,7 +19,7 @@ pub(crate) fn state(core: &Core) -> CopyState {
     let Some((host, port)) = primary(core) else {
         return ended(core);
     };
-    let mut state = core.jobs.primary().copy.clone();
+    let mut state = core.features.migration.primary().copy.clone();
     if is_logged(core) && !core.group.is_leading() {
         state = inherited(core);
     } else if core.config.transfers.skips_modules {
@@ -82,7 +82,7 @@ pub(crate) fn record(core: &mut Core) {
     let state = state(core);
     let is_due = is_logged(core) || !core.has_primary() || state.stage == Stage::Complete;
     // A hand-over that Redis refuses must leave the state as it was.
-    if is_due && core.jobs.failover().running_state().is_none() {
+    if is_due && core.features.migration.failover().running_state().is_none() {
         log(core, state);
     }
 }
@@ -98,7 +98,7 @@ pub(crate) fn note_import(core: &mut Core) {
 pub(crate) fn note_position(core: &mut Core, position: Position) {
     let mut state = core.group.keyspace().copy.clone();
     state.positions = vec![position];
-    core.jobs.primary_mut().copy.positions = state.positions.clone();
+    core.features.migration.primary_mut().copy.positions = state.positions.clone();
     log(core, state);
 }
 
@@ -131,7 +131,7 @@ pub(crate) fn has_outside_data(core: &Core) -> bool {
 pub(crate) fn is_in_doubt(core: &Core) -> bool {
     let has_own_data = match is_logged(core) {
         true => contents(&core.group) == Contents::Own && holds_data(core.group.keyspace()),
-        false => core.jobs.primary().has_own_data,
+        false => core.features.migration.primary().has_own_data,
     };
     has_own_data && state(core).stage == Stage::Failed
 }

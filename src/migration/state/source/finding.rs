@@ -7,12 +7,12 @@ use crate::node::core::Core;
 /// What this node tells the other members.
 pub(crate) fn announced(core: &Core) -> Option<Finding> {
     let is_wanted = core.config.backup_location.is_some() && super::awaits_import(&core.group);
-    is_wanted.then(|| core.jobs.source().finding.clone())
+    is_wanted.then(|| core.features.migration.source().finding.clone())
 }
 
 /// The findings of the other members that run. `None` while one of them has yet to tell.
 pub(crate) fn of_peers(core: &Core) -> Option<Vec<(u64, Finding)>> {
-    let (raft, probes) = (core.group.raft(), &core.process.topology().probes);
+    let (raft, probes) = (core.group.raft(), &core.cluster.probes);
     let mut findings = Vec::new();
     for id in raft.membership().nodes.into_keys() {
         match probes.description(id).map(|it| &it.backup) {

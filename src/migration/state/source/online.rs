@@ -14,7 +14,7 @@ pub(super) const INTERRUPTED: &str = "LOADING an import has stopped halfway, so 
 
 /// Logs that this leader begins to import. After an interruption, the group serves only once that has ended.
 pub(crate) fn begin(core: &mut Core, before: Stage) {
-    core.jobs.source_mut().importing_term = core.group.leading_term();
+    core.features.migration.source_mut().importing_term = core.group.leading_term();
     match before.is_partial() {
         true => log(core, Stage::Interrupted),
         false => log(core, Stage::Running),
@@ -28,14 +28,15 @@ pub(crate) fn end(core: &mut Core) {
 
 /// Notes that this node's import has stopped, whether or not it has logged its end.
 pub(crate) fn stop(core: &mut Core) {
-    core.jobs.source_mut().importing_term = None;
+    core.features.migration.source_mut().importing_term = None;
     sync(core);
     super::lead(core);
 }
 
 /// Whether the keyspace has a part of an import that nobody continues, as far as this node knows.
 pub(crate) fn is_interrupted(core: &Core) -> bool {
-    let is_importing_here = || core.jobs.source().importing_term == core.group.leading_term();
+    let is_importing_here =
+        || core.features.migration.source().importing_term == core.group.leading_term();
     match core.group.keyspace().import {
         Stage::Running => core.group.is_leading() && !is_importing_here(),
         stage => stage.is_partial(),
@@ -44,7 +45,9 @@ pub(crate) fn is_interrupted(core: &Core) -> bool {
 
 pub(super) fn sync(core: &mut Core) {
     let is_interrupted = is_interrupted(core);
-    core.jobs.set_import_interrupted(is_interrupted);
+    core.features
+        .migration
+        .set_import_interrupted(is_interrupted);
 }
 
 /// On the leader, tells the followers of an interruption.

@@ -93,7 +93,7 @@ impl Restores {
 
 /// Adds the audit records of its commands to the restore's last batch.
 pub(crate) fn log_records(core: &mut Core) {
-    let waiters = core.jobs.source().restores.waiters.iter();
+    let waiters = core.features.migration.source().restores.waiters.iter();
     for record in Vec::from_iter(waiters.map(|it| it.record.clone())) {
         audit::log(core, &record);
     }
@@ -101,7 +101,7 @@ pub(crate) fn log_records(core: &mut Core) {
 
 /// Ends the restore, and answers its sessions.
 pub(crate) fn finish(core: &mut Core, result: &Result<(), String>) {
-    let restores = &mut core.jobs.source_mut().restores;
+    let restores = &mut core.features.migration.source_mut().restores;
     restores.running = None;
     for Waiter { id, must_close, .. } in std::mem::take(&mut restores.waiters) {
         // CLIENT UNBLOCK may have ended the wait.
@@ -123,7 +123,7 @@ pub(crate) fn finish(core: &mut Core, result: &Result<(), String>) {
 pub(crate) fn has_configured_password(core: &Core, session: &Session) -> bool {
     let is_shared = core.config.passwords.is_empty()
         && shared_password::stored(&core.group.keyspace().users).is_some();
-    let was_open = is_shared || core.jobs.source().restores.was_open;
+    let was_open = is_shared || core.features.migration.source().restores.was_open;
     !(session.user.is_passwordless() || was_open && *session.user.name == *DEFAULT_USER)
 }
 
@@ -135,9 +135,9 @@ pub(crate) fn may_be_awaited(core: &Core) -> bool {
 
 /// Whether a member has a source for the initial import, as far as this node knows.
 pub(super) fn has_source(core: &Core, id: u64) -> bool {
-    let (import, probes) = (core.group.initial_import(), &core.process.topology().probes);
+    let (import, probes) = (core.group.initial_import(), &core.cluster.probes);
     if id == core.group.raft().id() {
-        return import.has_source() || core.jobs.source().restores.is_running();
+        return import.has_source() || core.features.migration.source().restores.is_running();
     }
     import.peer_has_source(id) || probes.description(id).is_some_and(|it| it.is_restoring)
 }
@@ -145,8 +145,11 @@ pub(super) fn has_source(core: &Core, id: u64) -> bool {
 /// The error for a command that needs the data of an unfinished import.
 #[cold]
 pub(crate) fn refusal(core: &Core) -> Refusal {
-    let (group, probes) = (&core.group, &core.process.topology().probes);
-    if core.jobs.is_import_interrupted() && !core.jobs.is_import_running() && !group.is_loading() {
+    let (group, probes) = (&core.group, &core.cluster.probes);
+    if core.features.migration.is_import_interrupted()
+        && !core.features.migration.is_import_running()
+        && !group.is_loading()
+    {
         return Refusal::NotWritable(super::online::INTERRUPTED);
     }
     let imports = |id| has_source(core, id) && !probes.has_failed(id);

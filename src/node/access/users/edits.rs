@@ -40,7 +40,7 @@ pub(crate) fn start(core: &mut Core, users: ConfiguredUsers) {
     let previous = users_file::CONFIGURED.read(&config.dir);
     let previous = previous.and_then(|it| Reading::decode(&it).filter(|_| !says_nothing));
     // A provisional password may be a stranger's.
-    let is_provisional = core.process.settings().provisional.has(users::NAME);
+    let is_provisional = core.settings.provisional.has(users::NAME);
     let configured = option_of(config).filter(|_| !is_provisional);
     let group = match config.cluster.is_empty() && !is_export {
         true => Group::Single,

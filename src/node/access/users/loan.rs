@@ -57,7 +57,7 @@ fn offer(core: &Core) -> Option<LentPassword> {
         || own.is_chosen && shared_password::stored(&core.group.keyspace().users).is_some();
     let is_lent = !core.config.passwords.is_empty()
         && !goes_through_log
-        && !core.process.settings().provisional.has(users::NAME);
+        && !core.settings.provisional.has(users::NAME);
     // The log may have replaced the option.
     let store = core.clients.users().logged(&core.group.keyspace().users);
     let rules = || match shared_password::is_overruled(store) {
@@ -116,7 +116,7 @@ pub(crate) fn follow_probes(core: &mut Core) {
 /// withdrawn. A member that is down counts with its last answer.
 fn next_loan(core: &Core) -> Loan {
     let announcements = || {
-        let options = core.process.topology().probes.options();
+        let options = core.cluster.probes.options();
         options.filter_map(|(id, it)| Some((id, it.lent_password.clone()?)))
     };
     let of_others = || announcements().find_map(|(id, it)| (it.lender == id).then_some(it));
@@ -138,7 +138,7 @@ fn next_loan(core: &Core) -> Loan {
 
 /// Whether the lack of offers is an operator's choice. A lender that has left the cluster has withdrawn nothing.
 fn is_withdrawn(core: &Core, loan: &Loan) -> bool {
-    let (raft, probes) = (core.group.raft(), &core.process.topology().probes);
+    let (raft, probes) = (core.group.raft(), &core.cluster.probes);
     let members = &raft.membership().nodes;
     let have_all_answered = raft.is_member() && probes.options().count() + 1 == members.len();
     let has_lender_left = matches!(loan, Loan::Held(lent) if !members.contains_key(&lent.lender));

@@ -11,8 +11,8 @@ use super::advice::{self, listed};
 use super::alarm::{Alarm, Edge};
 use crate::node::cluster::journal::Journal;
 use crate::node::core::Core;
-use crate::repair;
-use crate::shards::events::ShardEvents;
+use crate::node::features;
+use crate::node::features::ShardEvents;
 
 /// How long a member must be down, after the failure detector has said so.
 const DOWN_AFTER: Duration = Duration::from_secs(1);
@@ -115,7 +115,8 @@ impl Reports {
         // A node that catches up sees a removal before the record of its repair.
         let is_catching_up = view.core.config.repairs_itself() && !self.was_ready;
         let mut absent = configured.difference(&members);
-        let has_lost_node = !is_catching_up && absent.any(|id| !repair::is_open(view.core, **id));
+        let has_lost_node =
+            !is_catching_up && absent.any(|id| !features::has_open_repair(view.core, **id));
         let advice = if !members.contains(&view.status.id) {
             "; this node is not a member"
         } else if has_lost_node || !members.is_subset(&configured) {
@@ -180,11 +181,11 @@ impl Reports {
         journal: &mut Journal,
     ) {
         let id = member.id;
-        let delay = match view.core.process.topology().probes.has_answered(id) {
+        let delay = match view.core.cluster.probes.has_answered(id) {
             true => DOWN_AFTER,
             false => START_GRACE,
         };
-        let failure = view.core.process.topology().probes.failure(id);
+        let failure = view.core.cluster.probes.failure(id);
         let alarm = &mut self.members.entry(id).or_default().down;
         match alarm.update(member.is_down, view.scaled(delay), view.now) {
             None => {}
@@ -269,7 +270,7 @@ impl Reports {
         delay: Option<Duration>,
         journal: &mut Journal,
     ) -> bool {
-        let probes = &view.core.process.topology().probes;
+        let probes = &view.core.cluster.probes;
         let failures = down
             .iter()
             .filter_map(|id| Some((*id, probes.failure(*id)?)));
@@ -292,7 +293,7 @@ impl Reports {
         }
         let core = view.core;
         let is_applied = view.status.applied_index >= self.committed_index;
-        let is_loading = core.jobs.is_loading_import();
+        let is_loading = features::is_loading_import(core);
         if !self.was_ready && core.group.is_following() && is_applied && !is_loading {
             self.was_ready = true;
             journal.info(format!(
@@ -311,7 +312,10 @@ impl Reports {
             .update(holds, view.scaled(LASTING_AFTER), view.now);
         if edge == Some(Edge::Raised) {
             let others: Vec<u64> = list.iter().copied().filter(|it| *it != id).collect();
-            let advice = match others.iter().all(|id| repair::is_open(view.core, *id)) {
+            let advice = match others
+                .iter()
+                .all(|id| features::has_open_repair(view.core, *id))
+            {
                 true => "start, with empty directories,",
                 false => "run RAFT ADD and RAFT PROMOTE for",
             };

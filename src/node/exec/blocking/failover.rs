@@ -7,6 +7,7 @@ use crate::client::blocked_timeout;
 use crate::client::registry::{Found, Registered};
 use crate::client::session::{OwnedCommand, Session, SessionId};
 use crate::node::core::Core;
+use crate::node::features;
 use crate::platform::clock;
 use crate::platform::rare::Rare;
 
@@ -30,7 +31,7 @@ pub(crate) fn waits_for_data(core: &Core, session: &Session) -> bool {
     !matches!(found, Found::Command(command) if stays_here(command))
         && !session.requests.awaits_files()
         && !core.execution.scripts().runs_for(session.id)
-        && !core.jobs.migrations().is_running_for(session.id)
+        && !features::migrating_keys(core).is_running_for(session.id)
 }
 
 /// Ends a session's wait without a reply. Returns its command, with the remaining timeout.

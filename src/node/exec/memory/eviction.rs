@@ -20,9 +20,9 @@ use crate::node::core::{Core, Shared};
 use crate::node::effects::completion;
 use crate::node::exec::blocking;
 use crate::node::exec::memory::process_memory;
-use crate::node::files;
 use crate::node::push::tracking;
 use crate::node::timed;
+use crate::node::{features, files};
 use crate::platform::latency::Event;
 use crate::platform::rare::Rare;
 use crate::platform::{allocator, clock, simulation};
@@ -116,9 +116,9 @@ pub(crate) fn is_imminent(core: &Core) -> bool {
 }
 
 fn policy_in_force(core: &Core) -> EvictionPolicy {
-    let is_suspended = Rc::strong_count(&core.process.eviction().suspensions) > 1
-        || core.process.eviction().protects_copy();
-    match is_suspended || core.jobs.is_loading_import() {
+    let is_suspended =
+        Rc::strong_count(&core.eviction.suspensions) > 1 || core.eviction.protects_copy();
+    match is_suspended || features::is_loading_import(core) {
         true => EvictionPolicy::NoEviction,
         false => core.config.maxmemory_policy,
     }
@@ -127,12 +127,12 @@ fn policy_in_force(core: &Core) -> EvictionPolicy {
 /// Evicts keys before a command, for at most one slice.
 #[inline]
 pub(crate) fn make_room(core: &mut Core) -> Headroom {
-    core.process.eviction_mut().headroom = if must_evict(core) {
+    core.eviction.headroom = if must_evict(core) {
         begin_evicting(core)
     } else {
         Headroom::Enough
     };
-    core.process.eviction().headroom
+    core.eviction.headroom
 }
 
 /// Starts to enforce `maxmemory` without waiting for a command, after the option has changed or
@@ -146,15 +146,15 @@ pub(crate) fn on_limit_changed(core: &mut Core) {
         );
         interim_bytes_max = 0;
     }
-    core.process.eviction_mut().interim_bytes_max = interim_bytes_max;
-    core.process.eviction().backlog_begins.notify_one();
+    core.eviction.interim_bytes_max = interim_bytes_max;
+    core.eviction.backlog_begins.notify_one();
 }
 
 /// Starts eviction if memory is over the limit, even without commands. Called on each cron tick.
 pub(crate) fn check_limit(core: &Core) {
     measure_copy(core);
     if must_evict(core) {
-        core.process.eviction().backlog_begins.notify_one();
+        core.eviction.backlog_begins.notify_one();
     }
 }
 
@@ -170,7 +170,7 @@ pub(crate) fn make_room_for_build(core: &mut Core) -> bool {
         core.tick();
         let Engine { keyspace, effects } = core.group.engine();
         let has_failed = search::fail_pending(keyspace, effects);
-        core.process.eviction_mut().failed_builds_count += u64::from(has_failed);
+        core.eviction.failed_builds_count += u64::from(has_failed);
         completion::propagate(core);
     }
     if process_memory::refuses_writes(core) || process_memory::holds_writes(core) {
@@ -187,11 +187,11 @@ pub(crate) fn make_room_for_build(core: &mut Core) -> bool {
 
 /// Whether memory is over the limit, and some is about to be freed.
 pub(crate) fn awaits_lazy_free(core: &Core) -> bool {
-    core.process.lazy_free().pending_count() > 0 && is_over_limit(core)
+    core.lazy_free.pending_count() > 0 && is_over_limit(core)
 }
 
 fn measure_copy(core: &Core) {
-    let copy = &core.process.eviction().promoted_copy;
+    let copy = &core.eviction.promoted_copy;
     let is_leading = core.group.is_leading();
     let is_starting = !is_leading && core.config.cluster.is_empty();
     if copy.get().is_none() || is_starting || !are_indexes_built(core) {
@@ -215,12 +215,12 @@ fn measure_copy(core: &Core) {
 
 /// The task that continues an eviction that did not fit into a command's slice.
 pub(crate) async fn run(shared: Shared) {
-    let backlog_begins = Rc::clone(&shared.borrow().process.eviction().backlog_begins);
-    let has_freed = shared.borrow().process.lazy_free().freed_signal();
+    let backlog_begins = Rc::clone(&shared.borrow().eviction.backlog_begins);
+    let has_freed = shared.borrow().lazy_free.freed_signal();
     loop {
         backlog_begins.notified().await;
         while continue_evicting(&mut shared.borrow_mut()) {
-            if shared.borrow().process.lazy_free().pending_count() > 0 {
+            if shared.borrow().lazy_free.pending_count() > 0 {
                 has_freed.notified().await;
             }
             if shared.borrow().group.replication().is_full() {
@@ -256,50 +256,50 @@ fn is_over_limit(core: &Core) -> bool {
 #[cold]
 fn begin_evicting(core: &mut Core) -> Headroom {
     if core.execution.is_inside_command() {
-        return core.process.eviction().headroom;
+        return core.eviction.headroom;
     }
-    if !core.process.eviction().has_backlog {
+    if !core.eviction.has_backlog {
         let headroom = evict_slice(core);
         if headroom != Headroom::Coming {
             return headroom;
         }
-        core.process.eviction_mut().has_backlog = true;
-        core.process.eviction().backlog_begins.notify_one();
+        core.eviction.has_backlog = true;
+        core.eviction.backlog_begins.notify_one();
     }
     headroom_during_backlog(core)
 }
 
 /// Runs one slice of the task. Returns whether another is needed.
 fn continue_evicting(core: &mut Core) -> bool {
-    let bytes_before = counted_bytes(core).max(core.process.eviction().interim_bytes_max);
+    let bytes_before = counted_bytes(core).max(core.eviction.interim_bytes_max);
     let mut headroom = Headroom::Enough;
     if must_evict(core) {
         core.tick();
         headroom = evict_slice(core);
         blocking::serve_touched_keys(core);
     }
-    core.process.eviction_mut().has_backlog = headroom == Headroom::Coming;
-    if core.process.eviction().has_backlog {
+    core.eviction.has_backlog = headroom == Headroom::Coming;
+    if core.eviction.has_backlog {
         // Writers may use half of the freed memory.
         let freed_bytes = bytes_before.saturating_sub(counted_bytes(core));
-        let interim = &mut core.process.eviction_mut().interim_bytes_max;
+        let interim = &mut core.eviction.interim_bytes_max;
         *interim = interim.saturating_sub(freed_bytes / 2);
         headroom = headroom_during_backlog(core);
     } else if headroom == Headroom::Lacking || !is_over_limit(core) {
         // Otherwise eviction is only postponed, for example by CLIENT PAUSE.
-        core.process.eviction_mut().interim_bytes_max = 0;
+        core.eviction.interim_bytes_max = 0;
     }
-    core.process.eviction_mut().headroom = headroom;
+    core.eviction.headroom = headroom;
     if headroom != Headroom::Coming {
         completion::release_committed(core);
     }
-    core.process.eviction().has_backlog
+    core.eviction.has_backlog
 }
 
 /// The headroom for commands while the task is evicting.
 fn headroom_during_backlog(core: &Core) -> Headroom {
     let evicts = policy_in_force(core) != EvictionPolicy::NoEviction;
-    if evicts && !is_above(core, core.process.eviction().interim_bytes_max) {
+    if evicts && !is_above(core, core.eviction.interim_bytes_max) {
         Headroom::Enough
     } else {
         Headroom::Coming
@@ -324,7 +324,7 @@ fn evict_slice(core: &mut Core) -> Headroom {
 fn evict_one(core: &mut Core) -> Option<Headroom> {
     // Read this before the memory use. In the other order, a lazy free that ends in between would
     // show in neither, and a key would be evicted needlessly.
-    let is_freeing = core.process.lazy_free().pending_count() > 0;
+    let is_freeing = core.lazy_free.pending_count() > 0;
     if !is_above(core, core.config.maxmemory) {
         return Some(Headroom::Enough);
     }
@@ -344,7 +344,7 @@ fn evict_one(core: &mut Core) -> Option<Headroom> {
         Rare::Eviction.note();
     }
     let has_failed = is_oversized || (!has_evicted && search::fail_pending(keyspace, effects));
-    core.process.eviction_mut().failed_builds_count += u64::from(has_failed);
+    core.eviction.failed_builds_count += u64::from(has_failed);
     completion::propagate(core);
     // Until the broadcast is sent, the tracking table keeps the name of the key.
     tracking::send_broadcasts(core);

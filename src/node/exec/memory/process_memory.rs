@@ -61,7 +61,7 @@ impl ProcessMemory {
 /// Whether a write that needs memory is refused now.
 #[inline]
 pub(crate) fn check(core: &mut Core) -> bool {
-    let own = core.process.memory();
+    let own = &core.process_memory;
     if own.bytes_max.is_none() {
         return false;
     }
@@ -74,7 +74,7 @@ pub(crate) fn check(core: &mut Core) -> bool {
 /// [`check`] as of the last measurement.
 #[inline]
 pub(crate) fn refuses_writes(core: &Core) -> bool {
-    matches!(core.process.memory().state, State::Full { .. }) && decides(core)
+    matches!(core.process_memory.state, State::Full { .. }) && decides(core)
 }
 
 /// Whether such a write waits, because memory may be about to become free.
@@ -86,7 +86,7 @@ pub(crate) fn holds_writes(core: &Core) -> bool {
 /// Whether every write waits for a snapshot to catch up. It copies the keys that change, even by a delete.
 #[inline]
 pub(crate) fn holds_changes(core: &Core) -> bool {
-    core.process.memory().state != State::Open
+    core.process_memory.state != State::Open
         && core.group.is_leading()
         && capture::backlog_bytes(&core.group) > 2 * core.config.buffer_bytes()
 }
@@ -94,14 +94,14 @@ pub(crate) fn holds_changes(core: &Core) -> bool {
 /// Whether this much more data would be beyond the limit.
 pub(crate) fn lacks_room_for_data(core: &Core, bytes: usize) -> bool {
     let lacks = |bytes_max| usage(core).data_bytes + bytes > decision::data_bytes_max(bytes_max);
-    core.process.memory().bytes_max.is_some_and(lacks)
+    core.process_memory.bytes_max.is_some_and(lacks)
 }
 
 /// Whether the copies that a write of this size needs would get the node killed.
 #[cold]
 pub(crate) fn lacks_room_for_write(core: &Core, bytes: usize) -> bool {
     let lacks = |bytes_max| !decision::fits_write(bytes_max, usage(core), bytes);
-    decides(core) && core.process.memory().bytes_max.is_some_and(lacks)
+    decides(core) && core.process_memory.bytes_max.is_some_and(lacks)
 }
 
 /// Pauses a replay while memory is being freed. It runs faster than the writes did, so it would
@@ -132,7 +132,7 @@ pub(crate) async fn watch_cgroup(shared: Shared) {
 }
 
 fn set_cgroup(core: &mut Core, limit: Option<cgroup::Limit>) {
-    let before = std::mem::replace(&mut core.process.memory_mut().cgroup, limit);
+    let before = std::mem::replace(&mut core.process_memory.cgroup, limit);
     let [before, limit_bytes] = [before, limit].map(|it| it.map(|it| it.memory_bytes));
     if limit_bytes != before {
         let swap_bytes = limit.map(|it| it.swap_bytes);
@@ -147,7 +147,7 @@ fn set_cgroup(core: &mut Core, limit: Option<cgroup::Limit>) {
 /// Decides anew. Called on each cron tick, and when options change.
 #[cold]
 pub(crate) fn measure(core: &mut Core) {
-    let own = core.process.memory_mut();
+    let own = &mut core.process_memory;
     let had_limit = own.bytes_max.is_some();
     let is_tight = |limit_bytes| {
         PrivateMemory::read().is_some_and(|it| decision::is_tight(limit_bytes, it.resident_bytes))
@@ -176,16 +176,16 @@ pub(crate) fn measure(core: &mut Core) {
     }
     let usage = usage(core);
     let step = STEP_BYTES_MIN.max(decision::room_bytes(limit_bytes, usage) / STEP_DIVISOR);
-    let (own, counted) = (core.process.memory_mut(), allocator::counted_bytes());
+    let (own, counted) = (&mut core.process_memory, allocator::counted_bytes());
     own.measured_for = counted.saturating_sub(step)..counted.saturating_add(step);
     own.state = own.state.next(limit_bytes, usage, clock::now());
     if is_waiting(core) {
         // The purge thread can return only the pages that this thread has given up.
         allocator::collect();
     }
-    let warned_at = core.process.memory().warned_at;
+    let warned_at = core.process_memory.warned_at;
     if refuses_writes(core) && warned_at.is_none_or(|at| clock::elapsed(at) >= WARNING_INTERVAL) {
-        core.process.memory_mut().warned_at = Some(clock::now());
+        core.process_memory.warned_at = Some(clock::now());
         warn!(
             limit_bytes,
             data_bytes = usage.data_bytes,
@@ -219,7 +219,7 @@ fn usage(core: &Core) -> Usage {
     let resident_bytes = private.unwrap_or(allocated_bytes);
     // A leader cannot hold its writes for a whole pass or snapshot.
     let group = &core.group;
-    let is_compacting = core.process.defrag().cpu_percent() > 0;
+    let is_compacting = core.defrag.cpu_percent() > 0;
     let will_shrink = match group.is_following() && group.hears_leader() {
         true => is_compacting || capture::is_running(group),
         false => is_compacting && group.is_loading(),
@@ -228,7 +228,7 @@ fn usage(core: &Core) -> Usage {
         // The kernel does not charge for allocated pages that were never touched.
         data_bytes: resident_bytes.min(eviction::counted_bytes(core) + padding_bytes),
         resident_bytes,
-        is_freeing: core.process.lazy_free().pending_count() > 0,
+        is_freeing: core.lazy_free.pending_count() > 0,
         will_shrink,
         is_leading: group.is_leading(),
     }
@@ -236,7 +236,7 @@ fn usage(core: &Core) -> Usage {
 
 #[inline]
 fn is_waiting(core: &Core) -> bool {
-    matches!(core.process.memory().state, State::Waiting { .. })
+    matches!(core.process_memory.state, State::Waiting { .. })
 }
 
 /// A replica of a Redis server keeps exactly its primary's keys.

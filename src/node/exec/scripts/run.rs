@@ -26,13 +26,11 @@ use crate::node::exec::atomic::{self, Scope};
 use crate::node::exec::scripts::busy;
 use crate::node::exec::state::Execution;
 use crate::node::exec::{blocking, call, limits, memory, once, payments};
-use crate::node::log_space;
+use crate::node::features::Placement;
 use crate::node::log_space::{NO_ROOM, SMALL_WRITE_BYTES};
 use crate::node::push::tracking;
+use crate::node::{features, log_space};
 use crate::platform::{allocator, clock, simulation};
-use crate::shards;
-use crate::shards::strict;
-use crate::shards::strict::Placement;
 
 const TOO_LARGE: &str =
     "ERR the writes of this script are larger than holdfast-script-effects-max allows";
@@ -188,14 +186,14 @@ pub(crate) fn start(
         return Err(error(Outcome::failed(text)));
     }
     if start.flags.no_cluster
-        && shards::is_on(core)
-        && let Err(error) = strict::enforce(core, Err(ClusterError::ScriptNoCluster))
+        && features::is_sharded(core)
+        && let Err(error) = features::enforce_slot_check(core, Err(ClusterError::ScriptNoCluster))
     {
         core.execution.scripts_mut().put_back(start.kind, start.vm);
         return Err(error.into());
     }
     let has_one_slot =
-        !start.flags.is_plain && !start.flags.allow_cross_slot_keys && shards::is_on(core);
+        !start.flags.is_plain && !start.flags.allow_cross_slot_keys && features::is_sharded(core);
     if let Some(options) = &session.tracking {
         tracking::declare_keys(core, options, start.command);
     }
@@ -234,7 +232,7 @@ pub(crate) fn start(
         protocol: session.out.reply.protocol(),
         slice_ends: real_start(core) + busy_threshold(&core.config),
     };
-    if core.jobs.queue().runs_script_in(running.caller) {
+    if features::transfers(core).runs_script_in(running.caller) {
         vm.reset_random();
     }
     vm.start(start.job, invocation);
@@ -452,7 +450,7 @@ impl Running {
                 }
                 let bytes_before = allocator::thread_bytes_besides(&reply);
                 std::mem::swap(&mut *reply, &mut self.session.out.reply);
-                let is_imported = core.jobs.queue().runs_script_in(self.caller);
+                let is_imported = features::transfers(core).runs_script_in(self.caller);
                 if is_imported {
                     core.group.keyspace_mut().pause_expiry();
                 }
@@ -482,9 +480,7 @@ impl Running {
                 }
             }
             Err(text) => {
-                core.process
-                    .stats_mut()
-                    .count_error_for(&self.session, &text);
+                core.stats.count_error_for(&self.session, &text);
                 reply.error(&*text);
             }
         }
@@ -521,22 +517,17 @@ impl Running {
         {
             self.release_savepoint(core, vm)?;
         }
-        if let Some(logged) = &mut core.jobs.queue_mut().script
-            && logged.session == self.caller
-            && !logged.origin.agrees_in_script(
-                core.group.keyspace(),
-                self.session.database,
-                arguments,
-            )
-        {
-            logged.stopped_at = Some(command.full_name);
+        let database = self.session.database;
+        if features::stops_imported_script(core, self.caller, database, (command, arguments)) {
             vm.abort(OTHER_MEANING);
             return Err(OTHER_MEANING.into());
         }
         let mut checked = self.check_command(core, vm, command, arguments);
-        if checked.is_ok() && shards::is_on(core) {
-            let placed = strict::check_in_script(core, self.placement.as_mut(), command, arguments);
-            checked = strict::enforce(core, placed).map_err(|error| error.to_string().into());
+        if checked.is_ok() && features::is_sharded(core) {
+            let placed =
+                features::check_slots_in_script(core, self.placement.as_mut(), command, arguments);
+            checked = features::enforce_slot_check(core, placed)
+                .map_err(|error| error.to_string().into());
         }
         if checked.is_ok() {
             checked = self

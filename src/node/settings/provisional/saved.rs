@@ -54,7 +54,7 @@ pub(super) fn open_count(changes: &[Change]) -> usize {
 
 /// Notes that CONFIG REWRITE saves the current values. Returns what it must [`write`](fn@write) first.
 pub(crate) fn begin_rewrite(core: &mut Core) -> Vec<Change> {
-    let log = &mut core.process.settings_mut().provisional;
+    let log = &mut core.settings.provisional;
     log.in_file = (!log.changes.is_empty()).then(|| core.config.settings.clone());
     for change in &mut log.changes {
         change.is_saved = true;
@@ -81,10 +81,10 @@ pub(super) fn correct(core: &mut Core, values: Option<&BTreeMap<String, Vec<u8>>
         undo::with_values(config, values).settings
     });
     if let Some(corrected) = &corrected {
-        core.process.settings_mut().layers.note_saved(corrected);
+        core.settings.layers.note_saved(corrected);
         own(core).in_file = Some(corrected.clone());
     }
-    let (rewrite, changes) = (core.process.files().rewrite, to_write(core));
+    let (rewrite, changes) = (core.files.rewrite, to_write(core));
     files::thread(core).spawn(move || {
         let rewritten = corrected.map_or(Ok(()), |it| rewrite(&file, &it, Added::Changed));
         if let Err(error) = rewritten.and_then(|()| write(&file, &changes)) {
@@ -94,7 +94,7 @@ pub(super) fn correct(core: &mut Core, values: Option<&BTreeMap<String, Vec<u8>>
 }
 
 fn to_write(core: &Core) -> Vec<Change> {
-    let mut changes = core.process.settings().provisional.changes.clone();
+    let mut changes = core.settings.provisional.changes.clone();
     changes.retain(|it| it.is_saved);
     for change in &mut changes {
         for text in [&mut change.before.text, &mut change.after] {

@@ -43,12 +43,12 @@ pub(super) async fn note_directory(shared: &Shared) {
     let dir = shared.borrow().config.dir.clone();
     let inode = crate::node::files::run(shared, move || inode_of(&dir).ok()).await;
     let mut core = shared.borrow_mut();
-    core.process.topology_mut().disk_checks.directory = inode;
+    core.disk_checks.directory = inode;
 }
 
 /// Returns once a snapshot has replaced what was lost. The segments that it covers may still have to go.
 pub(crate) async fn check(shared: Shared) {
-    let lock = Rc::clone(&shared.borrow().process.topology().disk_checks.repair);
+    let lock = Rc::clone(&shared.borrow().disk_checks.repair);
     let mut given_up = lock.lock().await;
     // Until then, the data is not in memory.
     if shared.borrow().group.is_loading() || simulation::is_running() {
@@ -80,7 +80,7 @@ pub(crate) async fn check(shared: Shared) {
 }
 
 fn note_lasting_loss(core: &mut Core, why: Option<&String>) {
-    let noted = &mut core.process.topology_mut().disk_checks.lasting_loss;
+    let noted = &mut core.disk_checks.lasting_loss;
     if let (None, Some(why)) = (std::mem::replace(noted, why.cloned()), why) {
         let text = format!(
             "{why}; this node's next start will fail or find other data; put the directory back, or do not stop the node \
@@ -95,7 +95,7 @@ impl Known {
         let (group, owner) = (&core.group, core.group.replication().owner());
         Self {
             dir: core.config.dir.clone(),
-            inode: core.process.topology().disk_checks.directory,
+            inode: core.disk_checks.directory,
             identity: Identity {
                 node_id: group.raft().id(),
                 log_id: owner.log_id,

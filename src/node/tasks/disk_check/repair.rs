@@ -165,18 +165,17 @@ pub(super) fn report(core: &mut Core, text: &str) {
     // An error may quote a key, and INFO has one line for each field.
     let text = text.replace(char::is_control, " ");
     error!("ALARM: {text}");
-    let topology = core.process.topology_mut();
-    topology.journal.keep_warning(&text);
-    topology.disk_checks.damaged_count += 1;
-    topology.disk_checks.last_damage = Some(text);
+    core.cluster.journal.keep_warning(&text);
+    core.disk_checks.damaged_count += 1;
+    core.disk_checks.last_damage = Some(text);
 }
 
 fn delay_shutdown(core: &mut Core) {
-    core.process.topology_mut().disk_checks.unreplaced_count += 1;
+    core.disk_checks.unreplaced_count += 1;
 }
 
 fn allow_shutdown(core: &mut Core) {
-    core.process.topology_mut().disk_checks.unreplaced_count -= 1;
+    core.disk_checks.unreplaced_count -= 1;
 }
 
 async fn note_in_history(shared: &Shared, part: Part, damage: String) {

@@ -129,7 +129,7 @@ fn metrics(core: &Core) -> Vec<Metric<'_>> {
         "key-count",
         Box::new(move |slot| keys_count(keyspace, slot)),
     ));
-    let Some(stats) = &core.process.stats().slots else {
+    let Some(stats) = &core.stats.slots else {
         return metrics;
     };
     let mut add = |name, part: fn(Cost) -> u64| {

@@ -178,7 +178,7 @@ pub(super) fn join(
         .iter()
         .try_for_each(|it| foreign_state::record(core, it))?;
     users::refresh_users(core, None);
-    core.sharding.is_fenced = false;
+    core.features.shards.is_fenced = false;
     clients::on_give(core, 0..=LAST_SLOT);
     clients::on_done(core);
     reply_with_map(core, session)
