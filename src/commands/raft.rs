@@ -16,7 +16,7 @@ use super::info::replication::phase_name;
 use crate::client::refusal::NO_LEADER;
 use crate::client::registry::Found;
 use crate::client::session::Session;
-use crate::node::admission;
+use crate::node::admission::checks;
 use crate::node::cluster::{probes, topology};
 use crate::node::core::Core;
 use crate::node::exec::blocking;
@@ -475,7 +475,7 @@ fn admits(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result
     let registry = Rc::clone(core.execution.registry());
     let names: Vec<&[u8]> = args.next()?.splitn(2, |&byte| byte == b'|').collect();
     let refusal = match registry.find(&names) {
-        Found::Command(command) => admission::check_node_state(core, session, command).err(),
+        Found::Command(command) => checks::check_node_state(core, session, command).err(),
         Found::UnknownCommand | Found::UnknownSubcommand(_) => return Err(CommandError::Syntax),
     };
     match refusal {

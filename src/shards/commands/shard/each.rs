@@ -14,7 +14,7 @@ use crate::client::refusal::Refusal;
 use crate::client::registry::{Found, Registered};
 use crate::client::session::{OwnedCommand, Session};
 use crate::node::access::{audit, users};
-use crate::node::admission;
+use crate::node::admission::checks;
 use crate::node::core::{Core, Shared};
 use crate::node::exec::call;
 use crate::node::handlers::ServerHandler;
@@ -86,8 +86,8 @@ fn admit(
         let text = denied.text(core.compatibility(), &session.user.name, command);
         return Err(Refusal::Denied(text));
     }
-    admission::check_node_state(core, session, command)?;
-    admission::check_log_space(core, session, command, line)
+    checks::check_node_state(core, session, command)?;
+    checks::check_log_space(core, session, command, line)
 }
 
 fn run_here(
