@@ -27,7 +27,7 @@ const OTHER_DISKS_FULL: &str = "MISCONF Other nodes cannot extend their logs (ou
 const TIGHT_BYTES_MIN: u64 = 256 << 20;
 /// How long writes wait for a snapshot to free a full disk. Then they are refused.
 const FULL_DISK_WAIT: Duration = Duration::from_secs(2);
-/// A write up to this size is admitted without a look at the room.
+/// A write up to this size is admitted without measuring the free space.
 pub(crate) const SMALL_WRITE_BYTES: usize = 256 << 10;
 /// On a tight disk, writes wait while more than this is uncommitted. With one more small write it
 /// still fits into the smallest default segment.
@@ -47,7 +47,7 @@ pub(crate) struct LogSpace {
     expects_snapshot: bool,
     /// The size of the commands that the running transaction has yet to run.
     queued_bytes: usize,
-    /// Set while a transaction runs: the room that it needs if a script gives its savepoint up.
+    /// Set while a transaction runs: the room that it needs if a script releases its savepoint.
     transaction_bytes: Option<usize>,
 }
 
@@ -102,15 +102,15 @@ pub(crate) const fn limits_transactions(core: &Core) -> bool {
 #[inline]
 pub(crate) fn holds_writes(core: &Core) -> bool {
     is_tight(core)
-        && check_not_full(core).is_ok()
+        && check_can_grow_soon(core).is_ok()
         && (check_can_grow(core).is_err()
             || core.group.replication().uncommitted_bytes() > BACKLOG_BYTES_MAX)
 }
 
-/// Checks that a request of this size can be logged, for a handler that decides itself to log.
-pub(crate) fn admit(core: &Core, bytes: usize) -> Result<(), CommandError> {
+/// Checks that the logs can grow and that `bytes` fit. For handlers whose writes admission cannot foresee.
+pub(crate) fn check_handler_write(core: &Core, bytes: usize) -> Result<(), CommandError> {
     check_can_grow(core)
-        .and_then(|()| check_room(core, bytes))
+        .and_then(|()| check_size(core, bytes))
         .map_err(error)
 }
 
@@ -126,17 +126,17 @@ pub(crate) fn is_refusal(error: &CommandError) -> bool {
 
 /// Checks that the logs of this leader and of a quorum can grow, now or after [`holds_writes`].
 #[inline]
-pub(crate) fn check_not_full(core: &Core) -> Result<(), &'static str> {
+pub(crate) fn check_can_grow_soon(core: &Core) -> Result<(), &'static str> {
     if core.log_space.expects_snapshot {
         return Ok(());
     }
     match check_can_grow(core) {
-        Err(_) if must_finish(core) => Ok(()),
+        Err(_) if is_irreversible(core) => Ok(()),
         checked => checked,
     }
 }
 
-/// Checks that they can grow now.
+/// Checks that the logs of this leader and of a quorum can grow now.
 #[inline]
 pub(crate) fn check_can_grow(core: &Core) -> Result<(), &'static str> {
     let replication = core.group.replication();
@@ -147,37 +147,38 @@ pub(crate) fn check_can_grow(core: &Core) -> Result<(), &'static str> {
     }
 }
 
-/// Checks that the log has room for a write of this size.
+/// Checks that a write of this size may be logged. A small one always may.
 #[inline]
-pub(crate) fn check_room(core: &Core, bytes: usize) -> Result<(), &'static str> {
-    if bytes <= SMALL_WRITE_BYTES || admits(core, bytes) {
+pub(crate) fn check_size(core: &Core, bytes: usize) -> Result<(), &'static str> {
+    if bytes <= SMALL_WRITE_BYTES || may_log_more(core, bytes) {
         Ok(())
     } else {
         Err(NO_ROOM)
     }
 }
 
-/// Whether the running request may log `bytes` more.
-pub(crate) fn admits(core: &Core, bytes: usize) -> bool {
-    must_finish(core) || has_room(core, bytes)
+/// Whether the running request may log `bytes` more: they fit, or it is too late to refuse it.
+pub(crate) fn may_log_more(core: &Core, bytes: usize) -> bool {
+    is_irreversible(core) || fits(core, bytes)
 }
 
-/// Whether a transaction runs that cannot be taken back. Nothing of it is refused then, even if its
+/// Whether the running transaction can no longer be rolled back. Nothing of it is refused, even if its
 /// entry has to wait for disk space.
-fn must_finish(core: &Core) -> bool {
+fn is_irreversible(core: &Core) -> bool {
     core.log_space.transaction_bytes.is_some() && !core.execution.has_transaction_savepoint()
 }
 
-/// Whether a transaction that expects to log `bytes` besides its arguments may give its savepoint up.
-pub(crate) fn has_room_to_finish(core: &Core, bytes: usize) -> bool {
+/// Whether a transaction that expects to log `bytes` besides its arguments may release its savepoint.
+pub(crate) fn may_release_savepoint(core: &Core, bytes: usize) -> bool {
     bytes == 0
-        || check_not_full(core).is_ok() && (bytes <= unchecked_bytes(core) || has_room(core, bytes))
+        || check_can_grow_soon(core).is_ok()
+            && (bytes <= unchecked_bytes(core) || fits(core, bytes))
 }
 
-/// Whether the running script may give up the savepoint of its transaction, if there is one.
-pub(crate) fn lets_script_release(core: &Core) -> bool {
+/// Whether the running script may release the savepoint of its transaction, if there is one.
+pub(crate) fn script_may_release_savepoint(core: &Core) -> bool {
     let bytes = core.log_space.transaction_bytes;
-    must_finish(core) || has_room_to_finish(core, bytes.unwrap_or(0))
+    is_irreversible(core) || may_release_savepoint(core, bytes.unwrap_or(0))
 }
 
 pub(crate) fn begin_transaction(core: &mut Core, foreseen_bytes: usize) {
@@ -189,12 +190,12 @@ pub(crate) fn end_transaction(core: &mut Core) {
     (space.transaction_bytes, space.queued_bytes) = (None, 0);
 }
 
-/// Sets room aside for the rest of the running transaction, which is admitted already.
-pub(crate) fn set_aside(core: &mut Core, queued_bytes: usize) {
+/// Reserves room for the rest of the running transaction, which is admitted already.
+pub(crate) fn reserve_for_queued(core: &mut Core, queued_bytes: usize) {
     core.log_space.queued_bytes = queued_bytes;
 }
 
-/// How much more the running request may log without a look at the room. A request starts with
+/// How much more the running request may log without measuring the free space. A request starts with
 /// at least [`SMALL_WRITE_BYTES`], so a small one never fails halfway because of others.
 pub(crate) fn unchecked_bytes(core: &Core) -> usize {
     if !is_tight(core) {
@@ -209,8 +210,8 @@ fn admitted_bytes(core: &Core) -> usize {
         + core.log_space.queued_bytes
 }
 
-/// Whether the admitted writes and `bytes` more fit.
-pub(crate) fn has_room(core: &Core, bytes: usize) -> bool {
+/// Whether the admitted writes and `bytes` more fit on the disk, beside the reserve.
+pub(crate) fn fits(core: &Core, bytes: usize) -> bool {
     let needed_bytes = (admitted_bytes(core) as u64 + RESERVE_BYTES).saturating_add(bytes as u64);
     if !core.group.is_leading() {
         return true;

@@ -132,7 +132,7 @@ fn load_file(core: &mut Core, session: &mut Session, options: Options) -> Result
     } else {
         Present::Flushed
     };
-    log_space::admit(core, image.len())?;
+    log_space::check_handler_write(core, image.len())?;
     import(core, &replacement, present)?;
     reply_after_commit(core, session);
     Ok(())
@@ -171,7 +171,7 @@ pub(super) fn populate(
         return Err(CommandError::StringTooLong);
     }
     let key_bytes = POPULATE_EFFECT_BYTES + prefix.len() as u64 + size.unwrap_or(0);
-    log_space::admit(
+    log_space::check_handler_write(
         core,
         usize::try_from(count.saturating_mul(key_bytes)).unwrap_or(usize::MAX),
     )?;

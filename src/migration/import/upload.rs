@@ -135,7 +135,7 @@ impl Uploader {
         wait_until(shared, |core| {
             let is_sealed = core.group.keyspace().dirty.filling() != self.last_seq;
             !is_leading(core)
-                || is_sealed && can_write(core) && log_space::check_room(core, bytes).is_ok()
+                || is_sealed && can_write(core) && log_space::check_size(core, bytes).is_ok()
         })
         .await;
         is_leading(&shared.borrow())

@@ -285,7 +285,7 @@ pub(crate) fn check_log_space(
     arguments: &[&[u8]],
 ) -> Result<(), Refusal> {
     let checked = if command.has(Flags::WRITE) {
-        log_space::check_room(core, logged_bytes(arguments))
+        log_space::check_size(core, logged_bytes(arguments))
     } else if command.has(Flags::LOGGED) || command.has(Flags::RUNS_TRANSACTION) {
         check_other_logged(core, session, command, arguments)
     } else {
@@ -307,7 +307,7 @@ fn check_other_logged(
         .as_ref()
         .map_or_else(|| logged_bytes(arguments), |it| it.bytes);
     let Err(text) =
-        log_space::check_not_full(core).and_then(|()| log_space::check_room(core, bytes))
+        log_space::check_can_grow_soon(core).and_then(|()| log_space::check_size(core, bytes))
     else {
         return Ok(());
     };

@@ -231,7 +231,7 @@ pub(crate) fn check_writable(core: &mut Core) -> Result<(), &'static str> {
     } else if lacks_replicas(core) {
         Err(TOO_FEW_REPLICAS)
     } else {
-        log_space::check_not_full(core)
+        log_space::check_can_grow_soon(core)
     }
 }
 

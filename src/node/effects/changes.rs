@@ -94,7 +94,7 @@ pub(crate) fn hold_expiry(core: &Core) -> bool {
 pub(crate) fn bounding_expiry<R>(core: &mut Core, work: impl FnOnce(&mut Core) -> R) -> R {
     if are_captured(core) && log_space::is_tight(core) {
         let has_room =
-            log_space::unchecked_bytes(core) > 0 || log_space::has_room(core, SMALL_WRITE_BYTES);
+            log_space::unchecked_bytes(core) > 0 || log_space::fits(core, SMALL_WRITE_BYTES);
         let bytes_max = if has_room { SMALL_WRITE_BYTES } else { 0 };
         core.group.keyspace_mut().options.expiry_entries_bytes_max = Some(bytes_max);
     }

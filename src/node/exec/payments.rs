@@ -89,7 +89,7 @@ pub(super) fn keep_refusals(core: &mut Core, earlier_count: usize, error: &str) 
     let bytes = count * REFUSAL_BYTES_MAX;
     let are_kept = count == 0
         || core.group.is_leading()
-            && (bytes <= log_space::unchecked_bytes(core) || log_space::admits(core, bytes))
+            && (bytes <= log_space::unchecked_bytes(core) || log_space::may_log_more(core, bytes))
             && refusals::keep(&mut core.group.engine(), earlier_count);
     match are_kept {
         true => error.to_owned(),

@@ -29,7 +29,7 @@ pub(super) fn run(
     }
     // FT.DROPINDEX cannot be rolled back, but the size of its effects is known.
     let deletion_bytes = search::deletion_bytes(core.group.keyspace(), arguments);
-    if let Err(text) = log_space::check_room(core, deletion_bytes) {
+    if let Err(text) = log_space::check_size(core, deletion_bytes) {
         session.out.reply.error(text);
         let error = Some(log_space::error(text));
         return Outcome {
@@ -47,7 +47,7 @@ pub(super) fn run(
     atomic::begin(core, Scope::TentativeCommand);
     let mut outcome = execute(core, session);
     let has_effects = core.group.replication().effects.bytes() > bytes_before;
-    if !has_effects || log_space::unchecked_bytes(core) > 0 || log_space::admits(core, 0) {
+    if !has_effects || log_space::unchecked_bytes(core) > 0 || log_space::may_log_more(core, 0) {
         atomic::commit(core, Scope::TentativeCommand);
         return outcome;
     }

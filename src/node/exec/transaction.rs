@@ -327,7 +327,7 @@ impl Progress {
         let line = &self.commands[self.next - 1];
         let arguments: Vec<&[u8]> = line.iter().map(AsRef::as_ref).collect();
         self.queued_bytes -= log_space::logged_bytes(&arguments);
-        log_space::set_aside(core, self.queued_bytes);
+        log_space::reserve_for_queued(core, self.queued_bytes);
         // The lookup succeeded when the command was queued.
         let Found::Command(command) = registry.find(&arguments) else {
             return;

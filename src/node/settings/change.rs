@@ -75,7 +75,7 @@ pub(crate) fn set(
     let names = || pairs.iter().map(|[name, _]| *name);
     let is_for_all = applies_to_all_nodes(core, names())?;
     if is_for_all || password.is_some() {
-        log_space::admit(core, pairs.iter().map(|[_, value]| value.len()).sum())?;
+        log_space::check_handler_write(core, pairs.iter().map(|[_, value]| value.len()).sum())?;
     }
     // The follower applies the node-local options of a forwarded command.
     if !(session.is_forwarded() && are_replicated(core)) {

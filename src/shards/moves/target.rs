@@ -108,7 +108,7 @@ pub(crate) fn receive(
     awaited.ok_or(MoveError::LeaderChanged)?;
     check_writable(core)?;
     let shard = slot_map(core).ok_or(MoveError::Malformed)?.shard;
-    log_space::check_room(core, piece.0.len())
+    log_space::check_size(core, piece.0.len())
         .map_err(|reason| MoveError::Unavailable { shard, reason })?;
     let (mut engine, table) = core.group.engine_with_replay_table();
     transfer::stage(&mut engine, table, open.slots(), piece)

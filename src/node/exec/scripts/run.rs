@@ -646,7 +646,7 @@ impl Running {
             let bytes = log_space::logged_bytes(arguments);
             let batch_bytes = core.group.open_batch_bytes() + bytes;
             if batch_bytes > self.room_bytes {
-                if !log_space::admits(core, bytes + SMALL_WRITE_BYTES) {
+                if !log_space::may_log_more(core, bytes + SMALL_WRITE_BYTES) {
                     return Err(self.overflow(vm));
                 }
                 self.room_bytes = batch_bytes + SMALL_WRITE_BYTES;
@@ -668,7 +668,7 @@ impl Running {
     /// Gives up the savepoint that the script has not asked for, so that neither its rules nor its
     /// copies make the script fail. This is the last chance to refuse its transaction whole.
     fn release_savepoint(&mut self, core: &mut Core, vm: &Vm) -> Result<(), &'static str> {
-        if !log_space::lets_script_release(core) {
+        if !log_space::script_may_release_savepoint(core) {
             return Err(self.overflow(vm));
         }
         let bytes_before = allocator::thread_bytes();

@@ -52,7 +52,7 @@ pub(super) fn release(
     rest: &[OwnedCommand],
 ) -> Result<(), &'static str> {
     let bytes = foreseen_bytes(core, session, rest);
-    if !log_space::has_room_to_finish(core, bytes) {
+    if !log_space::may_release_savepoint(core, bytes) {
         return Err(NO_ROOM);
     }
     atomic::commit(core, Scope::TentativeTransaction);

@@ -82,7 +82,7 @@ pub(super) fn flush(
         let mut databases = (0..keyspace.served_databases_count()).map(DatabaseIndex);
         databases.try_for_each(|it| guard::check_slots(keyspace, it, slot..=slot))?;
         let bytes = deletion_bytes(keyspace, slot);
-        log_space::check_room(core, bytes).map_err(log_space::error)?;
+        log_space::check_size(core, bytes).map_err(log_space::error)?;
     }
     run_in_engine(core, session, args, slots::FLUSHSLOT)
 }
