@@ -177,9 +177,10 @@ fn echo(_core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<
 
 fn select(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<(), CommandError> {
     let number = args.next()?;
-    let is_from_follower = session.is_forwarded()
-        && !core.execution.is_atomic_block_open()
-        && !has(Mutant::ForwardedSelectFails);
+    let mut is_from_follower = session.is_forwarded() && !core.execution.is_atomic_block_open();
+    if has(Mutant::ForwardedSelectFails) {
+        is_from_follower = false;
+    }
     session.database = if is_from_follower {
         // The follower has accepted the client's SELECT, and has sent the commands behind it.
         // They must not run in another database.

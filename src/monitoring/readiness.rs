@@ -147,11 +147,14 @@ fn check_replication(core: &Core, status: &Status, raft: &RaftState) -> Result<(
 /// The leader opens Raft's connections, and a follower its trunk, so one may work without the other.
 /// Every leader change is a short outage, which only delays commands.
 fn check_route(core: &Core) -> Result<(), NotReady> {
+    if has(Mutant::ReadyWithoutRoute) {
+        return Ok(());
+    }
     let outage = core
         .clients
         .trunks()
         .outage_of(core.group.raft().leader_timeout());
-    let Some(outage) = outage.filter(|_| !has(Mutant::ReadyWithoutRoute)) else {
+    let Some(outage) = outage else {
         return Ok(());
     };
     let error = outage.error.as_deref().unwrap_or("it has not answered");

@@ -196,7 +196,10 @@ pub(crate) fn is_unchecked(core: &Core, session: &Session) -> bool {
 
 /// Whether this node's users include every acknowledged change, without anyone having to say so.
 fn has_authority(core: &Core) -> bool {
-    core.config.cluster.is_empty() || core.group.may_serve() || has(Mutant::LoginsUnchecked)
+    if has(Mutant::LoginsUnchecked) {
+        return true;
+    }
+    core.config.cluster.is_empty() || core.group.may_serve()
 }
 
 fn logged_rules(core: &Core, name: &[u8]) -> LoggedRules {

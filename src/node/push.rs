@@ -72,10 +72,10 @@ pub(crate) fn end_atomic_block(core: &mut Core, mut running: Option<&mut Session
     }
     let dirty = &core.group.keyspace().dirty;
     let (open_seq, committed) = (dirty.filling(), replication.committed());
-    let required_seq = match has(Mutant::MessagePrecedesCommit) {
-        true => committed,
-        false => dirty.need_of_all(),
-    };
+    let mut required_seq = dirty.need_of_all();
+    if has(Mutant::MessagePrecedesCommit) {
+        required_seq = committed;
+    }
     for id in core.clients.take_newest_waiters(open_seq) {
         let running = running.as_deref_mut().filter(|session| session.id == id);
         let exists = core.clients.sessions().contains(id);

@@ -215,9 +215,10 @@ pub(super) fn update_keyspace(group: &mut RaftGroup) {
     };
     let (now_ms, record) = own.unwrap_or_else(logged);
     group.keyspace.set_now_ms(now_ms);
-    if !has(Mutant::DeadlinesInLogTime) {
-        group.keyspace.wall_clock = record;
+    if has(Mutant::DeadlinesInLogTime) {
+        return;
     }
+    group.keyspace.wall_clock = record;
 }
 
 /// Keeps this node ready to continue the log's time. Called by the cron task.

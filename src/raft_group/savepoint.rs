@@ -40,7 +40,10 @@ impl Savepoint {
         }
         // The restored keys are still dirty, and the reply waits too. An empty batch would never
         // be sealed, so neither would be answered.
-        if had_effects && !has(Mutant::RollbackLeavesBatchEmpty) {
+        if had_effects {
+            if has(Mutant::RollbackLeavesBatchEmpty) {
+                return;
+            }
             receipts::open_batch(Engine { keyspace, effects });
         }
     }

@@ -437,7 +437,7 @@ fn on_failure(group: &mut RaftGroup, dir: &Path, error: &SaveError) {
 
 /// Tells Raft about the snapshot that ends at `index`, lets it purge the log up to
 /// `purge_through`, and deletes the snapshots that are no longer kept.
-fn purge(group: &RaftGroup, dir: &Path, index: u64, purge_through: Option<u64>) {
+fn purge(group: &RaftGroup, dir: &Path, index: u64, mut purge_through: Option<u64>) {
     let oldest = group
         .snapshots
         .generations
@@ -447,10 +447,9 @@ fn purge(group: &RaftGroup, dir: &Path, index: u64, purge_through: Option<u64>) 
         purge_through <= oldest,
         "purging the log through {purge_through:?} would cut it off from the snapshot at {oldest:?}"
     );
-    let purge_through = match has(Mutant::FallbackPurged) {
-        true => purge_through.and(Some(index)),
-        false => purge_through,
-    };
+    if has(Mutant::FallbackPurged) {
+        purge_through = purge_through.and(Some(index));
+    }
     group.raft().snapshot_taken(index, purge_through);
     let Some(oldest) = oldest else {
         return;

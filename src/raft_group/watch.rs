@@ -69,15 +69,21 @@ pub(crate) fn add(group: &mut RaftGroup, session: &mut Session, key: &[u8]) {
 /// fails unless the key has certainly not changed.
 pub(crate) fn resume(group: &mut RaftGroup, session: &mut Session, key: QualifiedKey, since: u64) {
     let (database, keyspace) = (key.0, &mut group.keyspace);
-    if !keyspace.provide_database(database) || has(Mutant::WatchEndsWithTerm) {
+    if !keyspace.provide_database(database) {
+        return group.watches.fail(session.id);
+    }
+    if has(Mutant::WatchEndsWithTerm) {
         return group.watches.fail(session.id);
     }
     let hashed = keyspace.key(&key.1);
     let stored = keyspace.stored(database, hashed);
     // An expiry that is not logged yet may have come after the WATCH.
-    let is_unchanged = keyspace.dirty.is_unchanged_since(since, database, hashed)
+    let mut is_unchanged = keyspace.dirty.is_unchanged_since(since, database, hashed)
         && !stored.is_some_and(|entry| entry.is_expired(keyspace.now_ms()));
-    if !is_unchanged && !has(Mutant::WatchSkipsGap) {
+    if has(Mutant::WatchSkipsGap) {
+        is_unchanged = true;
+    }
+    if !is_unchanged {
         group.watches.fail(session.id);
     }
     Rare::WatchResumed.note();

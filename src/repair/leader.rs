@@ -130,9 +130,11 @@ fn silent_member(
     let (_, asked_since) = *memory.asked_since.get_or_insert(first);
     let peer = status.peers.iter().find(|it| it.id == request.id);
     let silence = peer.ok_or(LATER)?.silence;
-    if silence.unwrap_or_else(|| clock::elapsed(asked_since)) < raft.scale_timeout(SILENCE_MIN)
-        && !has(Mutant::RepairDisplacesMember)
-    {
+    let mut silence = silence.unwrap_or_else(|| clock::elapsed(asked_since));
+    if has(Mutant::RepairDisplacesMember) {
+        silence = Duration::MAX;
+    }
+    if silence < raft.scale_timeout(SILENCE_MIN) {
         return Err(LATER);
     }
     let role = match status.voters.contains(&request.id) {

@@ -35,8 +35,11 @@ pub(super) enum Objection {
 pub(super) fn admit(repairs: &BTreeMap<u64, Repair>, case: Case) -> Result<Repair, Objection> {
     let known = repairs.get(&case.id).cloned();
     let mut repair = known.unwrap_or_else(|| Repair::of(case.id));
-    let is_wanted = matches!(repair.stage, Stage::Awaited | Stage::Running);
-    if case.member.is_none() && !is_wanted && !has(Mutant::RemovedNodeReturns) {
+    let mut is_wanted = matches!(repair.stage, Stage::Awaited | Stage::Running);
+    if has(Mutant::RemovedNodeReturns) {
+        is_wanted = true;
+    }
+    if case.member.is_none() && !is_wanted {
         return Err(Objection::NoMember);
     }
     let is_other = |it: &&Repair| it.node != case.id && it.stage == Stage::Running;

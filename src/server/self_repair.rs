@@ -88,8 +88,11 @@ pub(super) async fn await_removal(
     markers: Markers,
 ) -> io::Result<()> {
     let asking = async {
+        if has(Mutant::SetAsideBeforeRemoval) {
+            return;
+        }
         let mut answers = Answers::default();
-        while !has(Mutant::SetAsideBeforeRemoval) {
+        loop {
             let verdict = applicant.ask(Condition::Unusable).await;
             answers.log(&verdict);
             match verdict {

@@ -248,10 +248,11 @@ pub(super) fn begin_load(
     reconfigure::apply_to_keyspace(config, &mut keyspace);
     if !config.cluster.is_empty() {
         keyspace.use_replicated_thresholds(encodings, replicated_encodings);
+        if !has(Mutant::MemberLacksDatabase) {
+            keyspace.allow_more_databases();
+        }
     }
-    if !config.cluster.is_empty() && !has(Mutant::MemberLacksDatabase) {
-        keyspace.allow_more_databases();
-    }
+
     let begin = |generation| StartupLoad::begin(generation, &keyspace, identity.owner());
     let load = start_point.generation.clone().map(begin);
     (keyspace, load)

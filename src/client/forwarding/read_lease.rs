@@ -103,22 +103,27 @@ impl ReadLease {
 
     /// Takes a grant. It counts from the request, because the leader has granted it after that.
     pub(crate) fn on_grant(&mut self, grant: LeaseGrant, now_us: i64) {
+        if has(Mutant::ReadLeaseCountsFromGrant) && matches!(self.request, Request::SentAt(_)) {
+            self.request = Request::SentAt(now_us);
+        }
+        if has(Mutant::ReturnedLeaseRevived) && matches!(self.request, Request::Withdrawn) {
+            self.request = Request::SentAt(now_us);
+        }
         let asked_us = match std::mem::take(&mut self.request) {
-            Request::SentAt(_) if has(Mutant::ReadLeaseCountsFromGrant) => now_us,
             Request::SentAt(asked_us) => asked_us,
-            Request::Withdrawn if has(Mutant::ReturnedLeaseRevived) => now_us,
             Request::Withdrawn | Request::None => return,
         };
-        let used_percent = match has(Mutant::ReadLeaseWithoutMargin) {
-            true => 100,
-            false => USED_PERCENT,
-        };
+        let mut used_percent = USED_PERCENT;
+        if has(Mutant::ReadLeaseWithoutMargin) {
+            used_percent = 100;
+        }
         let percent_us = i64::from(grant.length_ms) * 10;
         self.held = Some((grant, asked_us + percent_us * used_percent));
         self.next_request_us = asked_us + percent_us * RENEWAL_PERCENT;
-        if self.mark_of_all == 0 || !has(Mutant::FloorKeptAfterGap) {
-            self.mark_of_all = self.mark_of_all.max(grant.floor);
+        if has(Mutant::FloorKeptAfterGap) && self.mark_of_all != 0 {
+            return;
         }
+        self.mark_of_all = self.mark_of_all.max(grant.floor);
     }
 
     /// Ends a request that the leader has declined.

@@ -294,8 +294,11 @@ impl TrunkChannel {
 
     /// The script of this channel that was busy when the leader was last heard.
     pub(super) fn busy_script(&self) -> Option<BusyScript> {
+        if has(Mutant::BusyScriptRetried) {
+            return None;
+        }
         let script = self.trunk.busy_script.borrow().clone();
-        script.filter(|it| it.channel == self.channel.id() && !has(Mutant::BusyScriptRetried))
+        script.filter(|it| it.channel == self.channel.id())
     }
 
     /// Passes the client's half-close on to the leader.

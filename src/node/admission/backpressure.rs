@@ -52,10 +52,11 @@ pub(crate) fn before_execution(
     // Without the lease, another node may lead. The outcome of a write would then be unknown,
     // whereas one that has waited can be forwarded. Even a read may write an expiry.
     let may_log_in = command.has(Flags::NO_AUTH.with(Flags::CHANGES_CONNECTION));
-    if (may_log_in || needs_leader(core, session, command, arguments))
-        && core.group.replication().awaits_lease()
-        && !(has(Mutant::WriteWithoutLease) && inspect::is_repeatable(&core.group, command))
-    {
+    let mut needs_lease = may_log_in || needs_leader(core, session, command, arguments);
+    if has(Mutant::WriteWithoutLease) && inspect::is_repeatable(&core.group, command) {
+        needs_lease = false;
+    }
+    if needs_lease && core.group.replication().awaits_lease() {
         return Some(Wait::Lease);
     }
     if let Some(wait) = ledgers::wait_for_moment(core, session, command, arguments) {

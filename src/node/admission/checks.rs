@@ -96,7 +96,8 @@ impl Request<'_> {
             && !self.command.has(Flags::RUNS_TRANSACTION)
     }
 
-    /// Like [`check_node_state`], but lets a consumer group be created although the memory is full.
+    /// Like [`check_node_state`], but a full memory does not refuse XGROUP for a group that a change
+    /// stream waits for.
     #[inline]
     pub(super) fn check_memory_and_availability(&self, core: &mut Core) -> Result<(), Refusal> {
         let Self {

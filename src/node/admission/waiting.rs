@@ -170,6 +170,9 @@ fn is_abandoned(core: &Core, session: &mut Session, line: &[&[u8]]) -> bool {
 
 /// Whether a client that has gone may have sent this command to the new leader.
 fn may_be_resent(core: &Core, session: &Session, line: &[&[u8]]) -> bool {
+    if has(Mutant::AbandonedCommandRuns) {
+        return false;
+    }
     let is_overtaken = match session.requests.is_retrying() {
         true => session.requests.overtaken_end.is_some(),
         false => has_overtaken_input(session),
@@ -181,10 +184,7 @@ fn may_be_resent(core: &Core, session: &Session, line: &[&[u8]]) -> bool {
         }
         Found::UnknownCommand | Found::UnknownSubcommand(_) => false,
     };
-    is_overtaken
-        && session.reply_mode == ReplyMode::On
-        && !only_sets_up()
-        && !has(Mutant::AbandonedCommandRuns)
+    is_overtaken && session.reply_mode == ReplyMode::On && !only_sets_up()
 }
 
 #[cold]

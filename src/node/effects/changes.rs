@@ -77,7 +77,10 @@ pub(crate) fn names_awaited_group(core: &Core, session: &Session, line: &[&[u8]]
 
 /// Whether the freeze of a slot move also stops expiry.
 pub(crate) fn freeze_stops_expiry(core: &Core) -> bool {
-    are_captured(core) && !has(Mutant::ExpiryInFrozenRange)
+    if has(Mutant::ExpiryInFrozenRange) {
+        return false;
+    }
+    are_captured(core)
 }
 
 /// Whether active expiry has to wait. In a frozen range it would abort the move, and on a full disk

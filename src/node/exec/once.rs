@@ -109,8 +109,12 @@ pub(super) fn execute(
     };
     let attempt = match look_up(core, session, line, request) {
         Ok(Lookup::Missing(attempt)) => attempt,
-        Ok(Lookup::Replayed) if has(Mutant::OnceReplayedEarly) => return (0, None),
-        Ok(Lookup::Replayed) => return (core.group.keyspace().dirty.need_of_all(), None),
+        Ok(Lookup::Replayed) => {
+            if has(Mutant::OnceReplayedEarly) {
+                return (0, None);
+            }
+            return (core.group.keyspace().dirty.need_of_all(), None);
+        }
         Err(error) => {
             session.out.reply.error(error.to_string());
             return (core.group.keyspace().dirty.need_of_all(), Some(error));

@@ -155,7 +155,10 @@ fn send_invalidation(core: &mut Core, id: SessionId, keys: Option<Vec<Bytes>>) {
 
 /// Continues the tracking of a session that comes from another leader, and invalidates everything.
 pub(crate) fn resume(core: &mut Core, session: &mut Session, handback: Handback) {
-    let invalidates = !has(Mutant::CacheSkipsGap);
+    let mut invalidates = true;
+    if has(Mutant::CacheSkipsGap) {
+        invalidates = false;
+    }
     if handback.is_redirect_target && invalidates {
         let message = Message::Invalidate {
             keys: None,

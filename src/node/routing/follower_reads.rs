@@ -75,15 +75,21 @@ pub(super) fn route(
     };
     let ticket = questions::join_round(&trunk, session);
     let log_ms = core.group.replication().log_time_ms();
-    let time_ms = match questions::progress(core, Some(&ticket), Subject::Keys) {
+    let mut progress = questions::progress(core, Some(&ticket), Subject::Keys);
+    if has(Mutant::FollowerReadsAtLogTime) && matches!(progress, Progress::Current(_)) {
+        progress = Progress::Current(Some(log_ms));
+    }
+    let time_ms = match progress {
         Progress::Asked => return Some(waiting::park(core, session, Wait::Replies)),
         Progress::Behind(end) => return Some(waiting::park(core, session, Wait::Applied(end))),
-        Progress::Current(_) if has(Mutant::FollowerReadsAtLogTime) => log_ms,
         Progress::Current(Some(leader_ms)) => log_ms.max(leader_ms),
         _ => return Some(forward(core, session, command, arguments)),
     };
-    let is_overdue = first_expiry_ms().is_some_and(|at_ms| at_ms <= time_ms);
-    Some(match is_overdue && !has(Mutant::FollowerHidesOverdue) {
+    let mut is_overdue = first_expiry_ms().is_some_and(|at_ms| at_ms <= time_ms);
+    if has(Mutant::FollowerHidesOverdue) {
+        is_overdue = false;
+    }
+    Some(match is_overdue {
         true => forward(core, session, command, arguments),
         false => run_at(core, session, command, arguments, time_ms),
     })

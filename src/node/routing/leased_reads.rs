@@ -83,10 +83,10 @@ fn time_under_lease(
     let grant = lease.valid_at(now_us)?;
 
     let (keyspace, replication) = (core.group.keyspace(), core.group.replication());
-    let names_count = match has(Mutant::ReadLeaseChecksFirstKey) {
-        true => 1,
-        false => usize::MAX,
-    };
+    let mut names_count = usize::MAX;
+    if has(Mutant::ReadLeaseChecksFirstKey) {
+        names_count = 1;
+    }
     let names = follower_reads::named_keys(command, arguments).take(names_count);
     let cells = names.map(|name| keyspace.key(name).changed_cell(session.database));
     // In any other phase, the keyspace differs from the applied log.
@@ -96,9 +96,11 @@ fn time_under_lease(
         return None;
     }
     let log_ms = replication.log_time_ms();
-    let may_be_overdue = first_expiry_ms(keyspace, session.database, command, arguments)
-        .is_some_and(|at_ms| at_ms <= grant.horizon_ms(log_ms))
-        && !has(Mutant::ReadLeaseIgnoresExpiry);
+    let mut may_be_overdue = first_expiry_ms(keyspace, session.database, command, arguments)
+        .is_some_and(|at_ms| at_ms <= grant.horizon_ms(log_ms));
+    if has(Mutant::ReadLeaseIgnoresExpiry) {
+        may_be_overdue = false;
+    }
     (!may_be_overdue).then_some(log_ms.max(grant.time_ms))
 }
 

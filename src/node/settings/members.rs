@@ -57,7 +57,9 @@ pub(crate) fn differences(core: &Core) -> Vec<&'static str> {
 /// Closes the databases that another member lacks, on followers too, so that all nodes answer alike.
 pub(crate) fn limit_databases(core: &mut Core) {
     let members = core.cluster.probes.options();
-    let fewest_count = members.filter_map(|(_, it)| it.databases_count).min();
-    let fewest_count = fewest_count.filter(|_| !has(Mutant::MemberLacksDatabase));
+    let mut fewest_count = members.filter_map(|(_, it)| it.databases_count).min();
+    if has(Mutant::MemberLacksDatabase) {
+        fewest_count = None;
+    }
     core.group.keyspace_mut().limit_databases(fewest_count);
 }

@@ -179,9 +179,11 @@ async fn drive(shared: Shared, trunk: Rc<Trunk>, mut driver: Driver, mut watchdo
             _ = keep_alive.tick() => {
                 trunk.multiplexer.send(&[]);
                 leased_reads::keep_up(&shared.borrow(), &trunk);
-                if watchdog.is_dead(&shared, &trunk, driver.silence())
-                    && !has(Mutant::SilentTrunkKept)
-                {
+                let mut is_dead = watchdog.is_dead(&shared, &trunk, driver.silence());
+                if has(Mutant::SilentTrunkKept) {
+                    is_dead = false;
+                }
+                if is_dead {
                     warn!(leader = trunk.leader, "replacing a silent connection to the leader");
                     Rare::SilentTrunkReplaced.note();
                     break "it carries nothing".to_owned();

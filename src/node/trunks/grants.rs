@@ -39,7 +39,7 @@ impl Grantor {
 
     /// Answers a request for a lease.
     pub(super) fn answer(&mut self, core: &mut Core) {
-        if !core.config.uses_read_leases && has(Mutant::OptionEndsReadLeases) {
+        if has(Mutant::OptionEndsReadLeases) && !core.config.uses_read_leases {
             self.on_return(core);
         }
         let may_grant = core.config.uses_read_leases && follower_reads::may_grant(core);

@@ -93,8 +93,11 @@ impl Vote {
         let system = clocks.system;
         let apart_ms = self.outvote.map_or(DISAGREEMENT_MS, |_| AGREEMENT_MS);
         let used_ms = used_us / US_PER_MS;
-        let others_ms = outvoting_ms(&clocks.peers, system.wall_ms(), used_ms, apart_ms);
-        let Some(ms) = others_ms.filter(|_| !has(Mutant::LeaderKeepsOwnClock)) else {
+        let mut others_ms = outvoting_ms(&clocks.peers, system.wall_ms(), used_ms, apart_ms);
+        if has(Mutant::LeaderKeepsOwnClock) {
+            others_ms = None;
+        }
+        let Some(ms) = others_ms else {
             if self.outvote.take().is_some_and(|it| it.is_reported) {
                 info!("the other nodes no longer outvote the system clock");
             }

@@ -94,10 +94,12 @@ impl Replication {
             seq > committed,
             "batch {seq} is sealed after batch {committed} has committed"
         );
-        assert!(
-            !keyspace.has_pending_changes() || has(Mutant::ChangeInNextBatch),
-            "batch {seq} lacks the entries of its changes"
-        );
+        if !has(Mutant::ChangeInNextBatch) {
+            assert!(
+                !keyspace.has_pending_changes(),
+                "batch {seq} lacks the entries of its changes"
+            );
+        }
         // A restart right after a step of the wall clock must not take the step for downtime.
         clock::log_if_new(keyspace, &mut self.effects);
         self.receipts.seal(&mut self.effects);

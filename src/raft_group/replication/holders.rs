@@ -54,10 +54,10 @@ impl Replication {
         let floor = match known {
             Some((_, floor)) => *floor,
             None => {
-                let floor = match has(Mutant::FloorOmitsBatchesInFlight) {
-                    true => self.lineage.last().seq,
-                    false => self.tip.seq,
-                };
+                let mut floor = self.tip.seq;
+                if has(Mutant::FloorOmitsBatchesInFlight) {
+                    floor = self.lineage.last().seq;
+                }
                 floors.push((to.clone(), floor));
                 floor
             }
@@ -87,10 +87,10 @@ impl Replication {
             keyspace.dirty.filling(),
             keyspace.dirty.take_changed_cells(),
         );
-        if cells
-            .as_ref()
-            .map_or(has(Mutant::NoticeNamesOnlyKeys), Vec::is_empty)
-        {
+        if has(Mutant::NoticeNamesOnlyKeys) && cells.is_none() {
+            return;
+        }
+        if cells.as_ref().is_some_and(Vec::is_empty) {
             return;
         }
         let leases = self.raft.read_leases();
@@ -113,12 +113,13 @@ impl Replication {
 
     /// Grants a node no lease for a while, on any trunk.
     pub(crate) fn suspend_holder(&mut self, node: u64) {
-        if !has(Mutant::SlowHolderRenewed) {
-            Rare::ReadLeaseSuspended.note();
-            let until = Instant::now() + SUSPENSION;
-            self.holders.suspended_until.insert(node, until);
-            self.holders.suspensions_count += 1;
+        if has(Mutant::SlowHolderRenewed) {
+            return;
         }
+        Rare::ReadLeaseSuspended.note();
+        let until = Instant::now() + SUSPENSION;
+        self.holders.suspended_until.insert(node, until);
+        self.holders.suspensions_count += 1;
     }
 
     /// How often a holder has been suspended.

@@ -341,13 +341,18 @@ fn check_groups(core: &Core, open: OpenMove, offered: &Rules) -> Result<(), Move
 
 /// Logs GIVE, unless the slots have changed since the freeze.
 fn give(core: &mut Core, open: OpenMove) -> Result<(), MoveError> {
-    assert!(
-        super::is_frozen(core) || has(Mutant::MoveWithoutFreeze),
-        "move {open} is decided without a freeze"
-    );
-    let has_changed = core.group.engine().effects.tap()?.bytes() > 0;
+    if !has(Mutant::MoveWithoutFreeze) {
+        assert!(
+            super::is_frozen(core),
+            "move {open} is decided without a freeze"
+        );
+    }
+    let mut has_changed = core.group.engine().effects.tap()?.bytes() > 0;
+    if has(Mutant::MoveWithoutFreeze) {
+        has_changed = false;
+    }
     // MIGRATE deletes its keys later, and could not reach them at the target.
-    if has_changed && !has(Mutant::MoveWithoutFreeze) || !features::migrating_keys(core).is_idle() {
+    if has_changed || !features::migrating_keys(core).is_idle() {
         return Err(MoveError::Changed);
     }
     let (slot, epoch) = (open.first, open.epoch - 1);
@@ -382,7 +387,9 @@ fn give(core: &mut Core, open: OpenMove) -> Result<(), MoveError> {
 
 /// Tells the target of a committed GIVE, and logs DONE when it has taken the slots.
 pub(super) async fn finish(shared: &Shared, open: OpenMove) {
-    if !has(Mutant::GiveBeforeCommit) && !link::committed(shared).await {
+    if has(Mutant::GiveBeforeCommit) {
+        // It does not wait.
+    } else if !link::committed(shared).await {
         return;
     }
     let (id, time_ms) = (open.id.to_string(), open.time_ms.to_string());

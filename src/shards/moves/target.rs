@@ -70,9 +70,11 @@ fn check_offer(
         return Err(MoveError::Unavailable { shard, reason });
     }
     let mut known = map.ranges_in(open.first, open.last);
-    if known.any(|range| range.epoch >= open.epoch || range.owner == shard)
-        && !has(Mutant::OfferEpochUnchecked)
-    {
+    let mut is_outdated = known.any(|range| range.epoch >= open.epoch || range.owner == shard);
+    if has(Mutant::OfferEpochUnchecked) {
+        is_outdated = false;
+    }
+    if is_outdated {
         return Err(MoveError::Stale(shard));
     }
     if definitions != shards::definitions_digest(core) {
@@ -147,7 +149,10 @@ pub(crate) fn discard(core: &mut Core, id: u64) {
 }
 
 fn is_stale(core: &Core, open: OpenMove) -> bool {
-    is_overtaken(core, open, open.epoch) && !has(Mutant::OfferEpochUnchecked)
+    if has(Mutant::OfferEpochUnchecked) {
+        return false;
+    }
+    is_overtaken(core, open, open.epoch)
 }
 
 /// After a pause, asks the source for the outcome and acts on it.
@@ -165,10 +170,12 @@ pub(super) async fn ask(shared: &Shared, open: OpenMove) {
         return;
     }
     let core = &mut *shared.borrow_mut();
+    if has(Mutant::DropOnTimeout) && answer.is_err() {
+        return discard(core, open.id);
+    }
     match answer {
         Ok(Answer::Integer(time_ms)) => take(core, open.id, time_ms),
         Ok(answer) if is_over || answer.text() == Some(ABORTED) => discard(core, open.id),
-        Err(_) if has(Mutant::DropOnTimeout) => discard(core, open.id),
         Ok(_) | Err(_) => {}
     }
 }

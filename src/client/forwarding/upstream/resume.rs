@@ -66,7 +66,10 @@ impl Upstream {
             // This node may be cut off, while another leader changes the cached keys.
             self.invalidate_cache(session);
         }
-        let needs_handback = self.caches() || listens && !has(Mutant::SubscriberSkipsGap);
+        let mut needs_handback = self.caches() || listens;
+        if has(Mutant::SubscriberSkipsGap) {
+            needs_handback = self.caches();
+        }
         if needs_handback && self.handback.is_none() {
             session.close_after_replies();
         }

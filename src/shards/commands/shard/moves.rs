@@ -24,8 +24,16 @@ type Handled = Result<(), CommandError>;
 
 /// Whether a deliberate bug sends the reply to this request before the commit.
 pub(super) fn replies_early(verb: &[u8]) -> bool {
-    has(Mutant::CheckBeforeCommit) && verb == b"STAGE"
-        || (has(Mutant::GiveBeforeCommit) || has(Mutant::AbortedDuringGive)) && verb == b"OUTCOME"
+    if has(Mutant::CheckBeforeCommit) && verb == b"STAGE" {
+        return true;
+    }
+    if has(Mutant::GiveBeforeCommit) && verb == b"OUTCOME" {
+        return true;
+    }
+    if has(Mutant::AbortedDuringGive) && verb == b"OUTCOME" {
+        return true;
+    }
+    false
 }
 
 /// `MOVE first last target epoch`: replies with the last slot that the move covers.
