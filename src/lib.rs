@@ -10,9 +10,16 @@
 //! | [`client`] | sessions, reply queues, the command table, ACL rules |
 //! | [`raft_group`] | one Raft group and its keyspace |
 //! | [`node`] | admits, forwards and executes commands; background tasks |
+//! | `shards` | cluster mode: slots, their moves, and the other groups |
+//! | `sentinel` | answers Sentinel clients |
+//! | `repair` | replaces a member whose directory is empty, damaged or outdated |
 //! | `migration` | import, export, REPLICAOF and MIGRATE |
-//! | [`commands`] | the handlers of the server's own commands, and INFO |
+//! | `monitoring` | what the HTTP port shows |
+//! | [`commands`] | the command table, the other handlers, and INFO |
 //! | [`server`] | startup, listeners, cron and shutdown |
+//!
+//! The five modules from `shards` to `monitoring` are the features. Each has its own state, tasks,
+//! commands and INFO fields. `node/features.rs` is the one file that may use a feature from below.
 //!
 //! `crates/` holds the crates below all of these:
 //!

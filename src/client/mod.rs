@@ -18,6 +18,7 @@
 //! | `pubsub`, `tracking`, `pending_pushes` | subscriptions; client-side caching; their messages |
 //! | `pause`, `replicas`, `stats` | CLIENT PAUSE; Redis replicas; counters, command logs and hot keys |
 //! | `blocked_timeout` | the timeout argument of a blocking command |
+//! | `info_text` | the lines of an INFO reply |
 //! | `forwarding` | the state of a client whose commands a follower forwards to the leader |
 
 pub mod acl;

@@ -6,7 +6,7 @@
 
 pub(crate) mod command_log;
 pub(crate) mod hot_keys;
-pub(crate) mod slots;
+mod slots;
 pub(crate) mod slow_calls;
 mod top_keys;
 

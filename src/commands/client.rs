@@ -316,7 +316,7 @@ fn unblock(
         .sessions()
         .get(id)
         .is_some_and(|other| other.blocked.is_some() && !other.requests.awaits_files())
-        && !core.features.migration.migrations().is_running_for(id);
+        && !core.features.migration.migrating_keys().is_running_for(id);
     if is_blocked && with_error {
         blocking::unblock_with_error(core, id, "UNBLOCKED client unblocked via CLIENT UNBLOCK");
     } else if is_blocked {

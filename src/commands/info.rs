@@ -5,9 +5,9 @@ mod changes;
 mod counters;
 mod history;
 pub(crate) mod leader_counts;
-pub(crate) mod node;
+mod node;
 pub(crate) mod replication;
-pub(crate) mod sections;
+mod sections;
 mod threads;
 
 use holdfast_engine::command::Arity::AtLeast;

@@ -1,26 +1,27 @@
 //! The handlers of server commands: those that need sessions, configuration or node state. Each
-//! module holds one command family. Data commands are in `holdfast_engine::commands`.
+//! module holds one command family. Data commands are in `holdfast_engine::commands`, and those of
+//! a feature are in its folder.
 
-pub(crate) mod acl;
+mod acl;
 mod atomic;
 mod changes;
-pub(crate) mod client;
-pub(crate) mod command;
-pub(crate) mod config;
-pub(crate) mod connection;
-pub(crate) mod debug;
+mod client;
+mod command;
+mod config;
+mod connection;
+mod debug;
 pub(crate) mod file_inputs;
 mod functions;
 mod hotkeys;
-pub(crate) mod info;
-pub(crate) mod latency;
-pub(crate) mod memory;
+mod info;
+mod latency;
+mod memory;
 mod once;
 mod persistence;
-pub(crate) mod pubsub;
+mod pubsub;
 mod raft;
 mod scripting;
-pub(crate) mod server;
+mod server;
 mod slowlog;
 mod transactions;
 

@@ -8,7 +8,7 @@
 
 mod art;
 mod failover;
-pub(crate) mod unsupported;
+mod unsupported;
 mod wait_aof;
 
 use std::time::Duration;

@@ -8,6 +8,7 @@
 //! - `online`: HOLDFAST IMPORT, while the node serves.
 //! - `primary`: REPLICAOF, from a running server.
 //! - `source`, `files`, `modules`: find and read the input on a separate thread.
+//! - `item`: one piece of that input.
 //! - `data_directory`: refuses a node's snapshot without the log that continues it.
 //! - `execute`, `commands`, `libraries`, `scripts`: execute the input in short time slices.
 //! - `state`: users, settings and change rules, and what is left behind.
@@ -32,7 +33,7 @@ mod files;
 mod identity;
 mod indexes;
 pub(crate) mod initial;
-pub(crate) mod item;
+mod item;
 mod ledgers;
 mod libraries;
 mod modules;
@@ -42,7 +43,7 @@ pub(crate) mod primary;
 pub(crate) mod restore;
 mod scripts;
 mod shards;
-pub(crate) mod source;
+mod source;
 mod state;
 mod upload;
 

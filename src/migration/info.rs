@@ -10,6 +10,7 @@ use crate::migration::state::queue::Jobs;
 use crate::migration::state::source;
 use crate::node::core::Core;
 
+/// The state of the copy of a primary.
 pub(crate) fn copy(core: &Core, text: &mut Text) {
     let state = source::copy::state(core);
     text.line("holdfast_copy_state", state.stage.name());

@@ -37,7 +37,7 @@ pub(crate) async fn run(shared: Shared) {
         .borrow_mut()
         .features
         .migration
-        .migrations_mut()
+        .migrating_keys_mut()
         .take_requests();
     while let Some(request) = receiver.recv().await {
         tokio::task::spawn_local(migrate(Rc::clone(&shared), request));
@@ -50,12 +50,12 @@ async fn migrate(shared: Shared, request: MigrationRequest) {
         core.group
             .replication()
             .is_applied_through(request.required_seq)
-            || core.features.migration.migrations().is_aborted(id)
+            || core.features.migration.migrating_keys().is_aborted(id)
     })
     .await;
     let may_send = {
         let core = shared.borrow();
-        !core.features.migration.migrations().is_aborted(id) && core.group.may_serve()
+        !core.features.migration.migrating_keys().is_aborted(id) && core.group.may_serve()
     };
     let sent = if may_send {
         send(request).await
@@ -90,7 +90,7 @@ fn end_migration(core: &mut Core, id: SessionId, sent: Sent, originals: Original
     if core.group.keyspace().interest.any_touched() {
         blocking::serve_touched_keys(core);
     }
-    let Some(migration) = core.features.migration.migrations_mut().finish(id) else {
+    let Some(migration) = core.features.migration.migrating_keys_mut().finish(id) else {
         return;
     };
     for name in &migration.names {
@@ -113,7 +113,7 @@ fn end_migration(core: &mut Core, id: SessionId, sent: Sent, originals: Original
         Ok(()) => reply.ok(),
         Err(error) => reply.error(error.to_string()),
     });
-    for waiting in core.features.migration.migrations_mut().take_waiting() {
+    for waiting in core.features.migration.migrating_keys_mut().take_waiting() {
         if let Some(session) = core.clients.sessions().get(waiting) {
             session.wake();
         }

@@ -1,11 +1,10 @@
-//! [`RunningJobs`]: the state of data that moves between this node and files or other servers.
-//! Dispatch and the background tasks consult it, and the `migration` module does the work.
+//! [`MigrationState`]: the state of data that moves between this node and files or other servers.
+//! Dispatch and the background tasks consult it, and the rest of `migration` does the work.
 //!
 //! - `queue`: HOLDFAST IMPORT and HOLDFAST EXPORT.
 //! - `primary_link`: REPLICAOF, and FAILOVER to a Redis replica.
 //! - `migrating_keys`: MIGRATE.
 //! - `source`: a cluster's initial import and REPLICAOF, as replicated state.
-//! - `state`: logs users, rules and other state that come from outside the group.
 //! - `uploads`: drops the pieces of values that nobody will finish.
 
 pub(crate) mod migrating_keys;
@@ -14,7 +13,7 @@ pub(crate) mod queue;
 pub(crate) mod source;
 pub(crate) mod uploads;
 
-use migrating_keys::Migrations;
+use migrating_keys::MigratingKeys;
 use primary_link::{Failover, Primary};
 use queue::Jobs;
 
@@ -22,18 +21,18 @@ use crate::migration::state::source::SourceTracker;
 
 /// Imports, exports, the link to a primary, and keys in migration.
 #[derive(Debug, Default)]
-pub(crate) struct RunningJobs {
+pub(crate) struct MigrationState {
     queue: Jobs,
     primary: Primary,
     failover: Failover,
-    migrations: Migrations,
+    migrating_keys: MigratingKeys,
     source: SourceTracker,
     is_loading_import: bool,
     is_import_interrupted: bool,
     promotions_count: u64,
 }
 
-impl RunningJobs {
+impl MigrationState {
     /// Whether an import is replacing all data, or has stopped halfway. Nothing is served until one has finished.
     pub(crate) const fn is_loading_import(&self) -> bool {
         self.is_loading_import | self.is_import_interrupted
@@ -98,11 +97,11 @@ impl RunningJobs {
         self.failover = state;
     }
 
-    pub(crate) const fn migrations(&self) -> &Migrations {
-        &self.migrations
+    pub(crate) const fn migrating_keys(&self) -> &MigratingKeys {
+        &self.migrating_keys
     }
 
-    pub(crate) const fn migrations_mut(&mut self) -> &mut Migrations {
-        &mut self.migrations
+    pub(crate) const fn migrating_keys_mut(&mut self) -> &mut MigratingKeys {
+        &mut self.migrating_keys
     }
 }

@@ -1,9 +1,10 @@
 //! What this node knows of the other members of its Raft group, and does for them.
 //!
 //! - `probes`, `journal`: which members are down; the recent events of the cluster.
+//! - `description`, `introduction`: what a node says about itself in a probe; when it connects.
+//! - `questions`: asks the leader whether this node is current.
 //! - `topology`: the cluster as ROLE, INFO and SENTINEL show it.
 //! - `priority`: keeps a member with `replica-priority 0` from leading.
-//! - `repair`: replaces a member whose directory is empty, damaged or outdated.
 //! - `predecessors`: the databases that this one continues after a recovery.
 
 pub(crate) mod description;

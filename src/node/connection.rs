@@ -5,8 +5,7 @@
 //! Each poll runs one bounded time slice of commands, so that no client starves the others. See
 //! "Bounded work" in `docs/internals/invariants.md`.
 //!
-//! `idle` and `memory_limit` close connections. `survey` lists and kills them on all nodes.
-//! `listeners` holds the sockets on which they arrive.
+//! `idle` closes connections that send nothing.
 
 mod commands;
 pub(crate) mod idle;

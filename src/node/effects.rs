@@ -8,6 +8,6 @@
 
 pub(crate) mod changes;
 pub(crate) mod completion;
-pub(crate) mod forwarded_reply;
+mod forwarded_reply;
 pub(crate) mod hiding;
 pub(crate) mod internal;

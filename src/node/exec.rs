@@ -1,17 +1,19 @@
-//! The path of a command. `dispatch` names the steps, in this order:
+//! Executes a command that `node::routing::dispatch` has admitted and kept on this node.
 //!
-//! 1. `node::access`, `node::admission` and `node::routing` decide whether, when and where it runs.
-//! 2. `call` runs its handler. `transaction`, `scripts`, `once` and `blocking` call it too.
-//!    `costs` charges the call to COMMANDLOG, HOTKEYS and the slot statistics.
-//!    `atomic` rolls a failed transaction or script back, and `assertion` evaluates ASSERT.
-//!    `conditions` evaluates the arguments of EXEC.
-//!    `ledgers` guards the keys of ledgers, and `payments` makes the writes beside a payment atomic.
-//!    `tentative` rolls a command back if the disk has no room for its effects.
-//! 3. `completion` holds the reply until its batch commits, and propagates the effects.
-//!    `changes` fills and trims the change streams.
-//!
-//! `internal` executes the writes that the server makes without a client. `hiding` decides whether
-//! reads remove the expired keys that they meet.
+//! | module | job |
+//! |---|---|
+//! | `state` | the command table, and the state of the running command |
+//! | `inspect` | what a command line may do, judged before it runs |
+//! | `pause`, `memory` | CLIENT PAUSE; memory limits, and the eviction that a command triggers |
+//! | `call` | runs a handler |
+//! | `transaction`, `scripts`, `once`, `blocking` | run further commands through `call` |
+//! | `conditions`, `assertion` | evaluate the arguments of EXEC; ASSERT |
+//! | `atomic`, `limits` | roll a transaction or script back when it fails; when it reaches a limit |
+//! | `tentative` | rolls a command back if the disk has no room for its effects |
+//! | `ledgers`, `payments` | guard the keys of ledgers; make the writes beside a payment atomic |
+//! | `costs` | charges a call to COMMANDLOG, HOTKEYS and the slot statistics |
+//! | `file_writes` | makes a reply wait for the files that its command writes |
+//! | `flow` | ends the command, and passes its reply to `node::effects` |
 
 pub(crate) mod assertion;
 pub(crate) mod atomic;
@@ -23,11 +25,11 @@ pub(crate) mod file_writes;
 pub(crate) mod flow;
 pub(crate) mod inspect;
 pub(crate) mod ledgers;
-pub(crate) mod limits;
+mod limits;
 pub(crate) mod memory;
 pub(crate) mod once;
 pub(crate) mod pause;
-pub(crate) mod payments;
+mod payments;
 pub(crate) mod scripts;
 pub(crate) mod state;
 mod tentative;

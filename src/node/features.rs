@@ -20,7 +20,7 @@ use crate::client::refusal::Refusal;
 use crate::client::registry::Registered;
 use crate::client::requests::Wait;
 use crate::client::session::{Requirements, Session, SessionId};
-use crate::migration::state::migrating_keys::Migrations;
+use crate::migration::state::migrating_keys::MigratingKeys;
 use crate::migration::state::primary_link::{Failover, Primary};
 use crate::migration::state::queue::{Job, Jobs};
 use crate::node::cluster::description::Finding;
@@ -43,7 +43,7 @@ pub(crate) struct Features {
     pub(crate) shards: shards::Sharding,
     pub(crate) sentinel: sentinel::Sentinel,
     pub(crate) repair: repair::RepairWork,
-    pub(crate) migration: migration::state::RunningJobs,
+    pub(crate) migration: migration::state::MigrationState,
     pub(crate) monitoring: monitoring::Monitoring,
 }
 
@@ -497,13 +497,13 @@ pub(crate) fn close_session(features: &mut Features, session: &mut Session) {
 
 /// The keys that MIGRATE is sending.
 #[inline]
-pub(crate) const fn migrating_keys(core: &Core) -> &Migrations {
-    core.features.migration.migrations()
+pub(crate) const fn migrating_keys(core: &Core) -> &MigratingKeys {
+    core.features.migration.migrating_keys()
 }
 
 #[inline]
-pub(crate) const fn migrating_keys_mut(core: &mut Core) -> &mut Migrations {
-    core.features.migration.migrations_mut()
+pub(crate) const fn migrating_keys_mut(core: &mut Core) -> &mut MigratingKeys {
+    core.features.migration.migrating_keys_mut()
 }
 
 // Monitoring

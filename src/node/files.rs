@@ -3,7 +3,9 @@
 //!
 //! - `inputs`: what a command needs from a file is fetched before it starts, for EXEC that of all
 //!   its commands. So it still runs in one step.
-//! - `outputs`: what it writes is queued while it runs, and its reply waits for the result.
+//! - `paths`, `import_options`: the paths that clients name; the arguments of an import.
+//!
+//! What a command writes is queued while it runs, and its reply waits (`exec::file_writes`).
 //!
 //! A task uses the thread directly. See "File I/O" in `docs/internals/invariants.md`.
 

@@ -7,7 +7,7 @@
 //! decide, and the login stays unconfirmed. `restart` provides those rules after a start.
 //!
 //! Invariant: no command of an unconfirmed login is logged or sent to another node. What it changes
-//! on this node is `provisional`.
+//! on this node is provisional (`settings::provisional`).
 
 pub(crate) mod certificate;
 pub(crate) mod check;

@@ -1,35 +1,34 @@
-//! A running node: admits, forwards and executes commands, and runs the background tasks. All of it
-//! happens on the command thread, whose state is [`core::Core`].
+//! A running node: admits, forwards and executes commands. All of it happens on the command thread.
+//! `routing::dispatch` names each step of a command.
 //!
-//! A command passes through these modules in order. `routing::dispatch` names each step.
-//!
-//! | module | job |
-//! |---|---|
-//! | `connection` | reads and writes a client's socket, and closes it at a limit |
-//! | `access` | makes sure that the session's user is current |
-//! | `admission` | refuses the command, or parks it until it may start |
-//! | `routing` | decides whether it runs here or on the leader, and sends it there |
-//! | `exec` | executes it, and holds its reply |
-//! | `push` | tells subscribers, monitors, tracking clients and Redis replicas |
-//! | `tasks` | commits it and releases the reply. Also snapshots, expiry, eviction and leadership transfer |
-//!
-//! The others keep the node running:
+//! [`core::Core`] holds the state of all modules, and `features` is the only way to the features.
+//! Every module may use these two. Otherwise each may use only those above it in this table, and
+//! `cargo xtask verify` checks that.
 //!
 //! | module | job |
 //! |---|---|
-//! | `core` | the state |
-//! | `cluster`, `sharding` | the other members of this group; the slots and the other groups |
-//! | `settings` | CONFIG SET, and what it changes in a running node |
-//! | `jobs` | the state of imports, exports, REPLICAOF and MIGRATE |
+//! | `process`, `timed` | the life cycle of the process; times background work |
 //! | `files` | lets commands and tasks use files without waiting for the disk |
-//! | `monitoring` | what the HTTP port shows |
-//! | `production` | what the node lacks for production |
-//!
-//! These modules call each other, because EXEC, scripts and unblocked commands re-enter execution.
+//! | `handlers`, `greeting` | what command handlers share; HELLO |
+//! | `listeners`, `client_memory` | the listening sockets; `maxmemory-clients` |
+//! | `log_space` | keeps writes from filling the disk |
+//! | `cluster` | what is known of the other members of this group |
+//! | `push` | tells subscribers, monitors, tracking clients and Redis replicas |
+//! | `effects` | holds a reply until its commit, and propagates the changes |
+//! | `access` | the ACL users and the audit log |
+//! | `exec` | executes commands, transactions and scripts; blocks clients; evicts keys |
+//! | `maintenance` | expiry, index builds and defragmentation |
+//! | `settings` | CONFIG SET, and what it changes in a running node |
+//! | `logins` | makes sure that a session's user is current |
+//! | `admission` | refuses a command, or parks it until it may start |
+//! | `routing` | dispatches a command: runs it here, or sends it to the leader |
+//! | `tasks` | group commit, Raft's events, snapshots and leadership transfers |
+//! | `connection` | reads and writes a client's socket |
+//! | `trunks` | the connections on which followers forward commands |
 
 pub(crate) mod access;
 pub(crate) mod admission;
-pub(crate) mod client_memory;
+mod client_memory;
 pub(crate) mod cluster;
 pub(crate) mod connection;
 pub mod core;

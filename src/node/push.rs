@@ -4,9 +4,8 @@
 //! own transaction or script. A session that cannot be given a message is closed. One command may
 //! cause any number of messages, so output limits are checked for each.
 //!
-//! The modules below produce what is pushed: `publish`, `monitor`, `tracking` and `sentinel` for
-//! clients, and `replicas` for Redis replicas. `briefing` prepares the next leader in a transfer, and
-//! `receipts` keeps a failover from repeating a message.
+//! The modules below produce what is pushed: `publish`, `monitor` and `tracking` for clients, and
+//! `replicas` for Redis replicas. `receipts` keeps a failover from repeating a message.
 
 pub(crate) mod monitor;
 pub(crate) mod publish;

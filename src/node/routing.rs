@@ -4,25 +4,26 @@
 //! Each such client gets a channel on the follower's one connection to the leader, its trunk. Its
 //! commands run there in an ordinary session that has the client's identity. A transaction is
 //! queued on the follower until EXEC. Commands about the follower itself run locally, in order with
-//! the others. `client::forwarding` holds the state of both ends.
+//! the others. `client::forwarding` holds the state of both ends, and `node::trunks` their tasks.
 //!
-//! - `trunk`: opens and serves trunks, and resolves the commands on a broken one from the log.
+//! - `dispatch`: names every step of a command.
 //! - `route`: decides whether a command runs locally, is forwarded, or waits.
 //! - `reloading`: which commands wait while this node reloads its data.
 //! - `send`: connects to the leader and sends a command.
 //! - `resume`: moves watches, subscriptions and tracking to the next leader.
 //! - `retry`: dispatches commands again that no leader has executed.
+//! - `resolve`: finds the outcomes of the commands on a broken trunk in the log.
 //! - `local`: commands that run on the follower, but consult the leader.
 //! - `follower_reads`: linearizable reads on a follower.
 //! - `leased_reads`: reads that a follower answers under its read lease.
-//! - `barrier`: finds out whether this node is current.
+//! - `barrier`: parks a command until this node is current.
 //! - `redirect`: registers the target of CLIENT TRACKING REDIRECT with the leader.
 //! - `scripts`: gives the leader the scripts that a connection has sent earlier.
-//! - `busy`: what followers and their clients are told about a script that blocks the leader.
 //! - `settings`: splits CONFIG SET between this node and the leader.
 //! - `host`: what a link to the leader needs from this node.
-//! - `accept`, `reply`: the leader's side.
 //! - `step_down`: passes this node's clients on when it stops leading.
+//! - `briefing`: prepares the next leader in a transfer.
+//! - `survey`: runs CLIENT LIST and CLIENT KILL on all nodes.
 //!
 //! Invariants:
 //!
@@ -30,21 +31,21 @@
 //! - A command goes to another leader only if it has certainly had no effect.
 //! - If the outcome of a write is unknown, the client is told so and its connection is closed.
 
-pub(crate) mod barrier;
+mod barrier;
 pub(crate) mod briefing;
 pub(crate) mod dispatch;
 pub(crate) mod follower_reads;
-pub(crate) mod host;
+mod host;
 pub(crate) mod leased_reads;
 mod local;
 mod redirect;
-pub(crate) mod reloading;
+mod reloading;
 pub(crate) mod resolve;
 pub(crate) mod resume;
 pub(crate) mod retry;
-pub(crate) mod route;
+mod route;
 mod scripts;
-pub(crate) mod send;
-pub(crate) mod settings;
+mod send;
+mod settings;
 pub(crate) mod step_down;
 pub(crate) mod survey;

@@ -5,7 +5,8 @@
 //! the certificates, and `access` reports a password that is not in force. `network` switches
 //! sockets and certificates for `change`, and for `undo`, which takes a change back. `memory_limit`
 //! compares `maxmemory` with the memory that the node has, and `user_limits` reports memory limits
-//! that apply to nobody.
+//! that apply to nobody. `provisional` undoes the changes of logins that turn out to be invalid, and
+//! `foreign_state` logs users, rules and settings that come from outside the group.
 //!
 //! A single node neither logs settings nor uses logged ones: as with Redis, its file and command
 //! line decide at each start. Only its compatibility mode is logged.
@@ -23,7 +24,7 @@ pub(crate) mod provisional;
 pub(crate) mod reconfigure;
 pub(crate) mod renewal;
 pub(crate) mod submitted;
-pub(crate) mod undo;
+mod undo;
 mod user_limits;
 
 use std::time::{Duration, Instant};

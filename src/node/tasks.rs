@@ -8,12 +8,8 @@
 //! | `reload`, `candidacy` | replace the keyspace of a running node; let another node lead meanwhile |
 //! | `disk_check` | finds and repairs damage in the snapshots, the log and the history |
 //! | `history` | starts the history's thread; purges the history |
-//! | `expiry`, `eviction` | remove keys by TTL; by `maxmemory` |
-//! | `process_memory` | refuses writes near the memory limit of the container |
-//! | `defrag` | defragments memory |
-//! | `indexing` | builds search indexes |
+//! | `probes` | finds out which members are down |
 //! | `admin`, `wait` | leadership transfers and membership changes; WAIT |
-//! | `timed` | reports their pauses to INFO and LATENCY |
 
 pub(crate) mod admin;
 pub(crate) mod candidacy;

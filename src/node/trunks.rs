@@ -1,17 +1,16 @@
-//! The tasks that keep trunks open, and resolve the broken ones. `client::forwarding::trunk`
-//! describes the protocol.
+//! The tasks that keep trunks open. `client::forwarding::trunk` describes the protocol.
 //!
 //! - `follower`: opens a trunk to each new leader.
+//! - `accept`: accepts the connections of other nodes.
 //! - `leader`: serves the trunks of followers.
 //! - `grants`: answers their requests for read leases.
-//! - `resolve`: gets end marks into the log, and reads receipts from it.
 //! - `silence`: detects a trunk that stays open but carries nothing.
 
 pub(crate) mod accept;
 pub(crate) mod follower;
 mod grants;
-pub(super) mod leader;
-pub(super) mod silence;
+mod leader;
+mod silence;
 
 use tokio::time::{Instant, Interval, MissedTickBehavior};
 

@@ -2,6 +2,7 @@
 
 use sha2::{Digest as _, Sha256};
 
+/// The first 64 bits of the SHA-256 of the parts, each preceded by its length.
 pub(crate) fn digest<'a>(parts: impl IntoIterator<Item = &'a [u8]>) -> u64 {
     let mut hash = Sha256::new();
     for part in parts {

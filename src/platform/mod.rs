@@ -5,6 +5,7 @@
 //! | `allocator`, `lazy_free` | count allocated bytes; free large values in the background |
 //! | `cgroup` | the memory limit of the container |
 //! | `clock`, `random` | the clocks; random identifiers |
+//! | `digest` | a short digest for comparisons between nodes |
 //! | `thread`, `simulation` | helper threads; what the deterministic simulation replaces |
 //! | `rare` | counts rare states for the simulation |
 //! | `file_thread` | the file I/O of the command thread |

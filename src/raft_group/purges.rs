@@ -1,4 +1,4 @@
-//! The state of HOLDFAST HISTORY PURGE on this node. `node::tasks::purge` carries it out.
+//! The state of HOLDFAST HISTORY PURGE on this node. `node::tasks::history` carries it out.
 //!
 //! A purge is replicated state: the time of the last one. Each node purges itself until its
 //! data directory records that time, so a purge reaches nodes that were down, and survives a crash.

@@ -4,6 +4,7 @@
 //! - `applicant`: asks for this node's replacement, and deletes its old files afterwards
 //! - `leader`: answers such requests, and completes the repairs that have begun
 //! - `rules`: which repair may begin
+//! - `info`: the fields of INFO
 //!
 //! `server::self_repair` does the same for a node that cannot start.
 

@@ -1,7 +1,10 @@
-//! Sentinel's pub/sub channels. Every node answers Sentinel clients as if it were a Sentinel of the
-//! cluster. `events` publishes the changes that it observes to its own subscribers. `handover`
-//! lets clients act on a planned change without doubling a write, and `promotion` corrects the role
-//! that they remember.
+//! Every node answers Sentinel clients as if it were a Sentinel of the cluster.
+//!
+//! - here: the state, and the pub/sub channels of Sentinel
+//! - `commands`: SENTINEL, and the commands of a Sentinel port
+//! - `events`: publishes the changes that this node observes to its own subscribers
+//! - `handover`: lets clients act on a planned leader change without doubling a write
+//! - `promotion`: corrects the role that they remember
 
 pub(crate) mod commands;
 pub(crate) mod events;

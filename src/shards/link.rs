@@ -6,7 +6,6 @@
 //!
 //! - here: finding the leader, and the pool of connections
 //! - `wire`, `answer`: one connection, and the replies on it
-//! - `accept`: the other side
 //! - `copies`: how both sides keep copies out
 
 mod answer;

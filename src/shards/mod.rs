@@ -4,13 +4,16 @@
 //! - `members`: the nodes and their addresses, as cluster clients see them
 //! - `strict`: what strict mode refuses, and open mode counts
 //! - `link`, `background`: requests to other shards, and the commands that wait for them
+//! - `accept`: the other side of those requests
 //! - `peers`: what is known about other shards, and how it spreads
 //! - `moves`: moving slots to another shard
 //! - `plans`: rebalancing, removing shards, and backups and imports of all shards
+//! - `pinned`: the slots of change streams, which move last
 //! - `relay`: PUBLISH across shards
 //! - `claims`, `ownerless`: outdated claims to slots, and slots without an owner
 //! - `strangers`: a group at the address of a shard that it is not
 //! - `watermark`: shows a recovery how long this shard was idle
+//! - `commands`, `info`, `events`: CLUSTER and SHARD; INFO cluster; lines for the status page
 
 pub(crate) mod accept;
 pub(crate) mod background;
@@ -19,11 +22,11 @@ pub(crate) mod commands;
 pub(crate) mod events;
 pub(crate) mod info;
 pub(crate) mod link;
-pub(crate) mod members;
+mod members;
 pub(crate) mod moves;
 pub(crate) mod ownerless;
 pub(crate) mod peers;
-pub(crate) mod pinned;
+mod pinned;
 pub(crate) mod plans;
 pub(crate) mod relay;
 pub(crate) mod series;

@@ -4,7 +4,6 @@
 //! - `driver`: the leader's task that carries a plan out, one slot move at a time
 //! - `aborts`: when it gives a move up
 //! - `balance`: which slots a rebalance or a removal moves
-//! - `pinned`: the slots of change streams, which move last
 //! - `report`: what each shard says about itself
 //! - `backup`: a consistent snapshot of all shards
 //! - `import`: one import on all shards

@@ -10,9 +10,11 @@
 //! | `links` | notices a path that leads to a volume that is not mounted |
 //! | `set_aside` | the folders with a node's former files |
 //! | `newer` | finds files that a newer version wrote |
-//! | `snapshot` | writes, verifies, names and reads snapshot files |
+//! | `snapshot` | encodes, names and reads snapshot files |
 //! | `history` | keeps base snapshots and archived segments within their limits |
+//! | `snapshot_writer` | writes, verifies and publishes a snapshot |
 //! | `export` | rewrites a snapshot for another server |
+//! | `losses` | what such a file cannot hold |
 //! | `reread` | finds damage in the stored files of a running node |
 
 pub(crate) mod clock_file;

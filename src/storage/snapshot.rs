@@ -7,7 +7,6 @@
 //!
 //! | module | job |
 //! |---|---|
-//! | `writer` | writes, verifies and publishes a snapshot |
 //! | `reader`, `damage` | load or check a snapshot; locate its corruption |
 //! | `decoder`, `sections` | decode its keys; do that on several threads |
 //! | `files` | names, lists and removes snapshot files |

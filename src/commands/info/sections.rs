@@ -1,14 +1,15 @@
-//! The table of INFO sections, and the formatting of their `name:value` lines. Field names match
-//! Redis's. A counter of something that cannot happen in Holdfast is always zero.
+//! The table of INFO sections. Field names match Redis's. A counter of something that cannot happen
+//! in Holdfast is always zero.
 //!
 //! | module | sections |
 //! |---|---|
-//! | `node` | server, tls, clients, memory, modules, cluster, scriptingengines |
+//! | `node` | server, tls, clients, memory, modules, scriptingengines |
 //! | `activity` | persistence, stats, cpu, hotkeys |
 //! | `changes` | changes |
 //! | `threads` | threads |
 //! | `replication` | replication, raft |
 //! | `counters` | commandstats, errorstats, latencystats, keyspace |
+//! | `shards::info` | cluster |
 
 use super::{activity, changes, counters, node, replication, threads};
 use crate::client::info_text::Text;

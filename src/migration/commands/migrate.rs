@@ -181,7 +181,7 @@ fn migrate(
         return Err(CommandError::MigrateInside);
     }
     let count_max = core.config.transfers.migrations_count_max;
-    core.features.migration.migrations_mut().begin(
+    core.features.migration.migrating_keys_mut().begin(
         &mut core.group.keyspace_mut().interest,
         names,
         order,

@@ -97,13 +97,13 @@ pub(crate) struct Migration {
 
 /// The running migrations, and the sessions that wait for them.
 #[derive(Debug, Default)]
-pub(crate) struct Migrations {
+pub(crate) struct MigratingKeys {
     running: HashMap<SessionId, Migration>,
     waiting: BTreeSet<SessionId>,
     requests: Mailbox<MigrationRequest>,
 }
 
-impl Migrations {
+impl MigratingKeys {
     /// Starts a migration unless `count_max` are running. The caller must then block the session.
     pub(crate) fn begin(
         &mut self,

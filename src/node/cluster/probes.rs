@@ -1,4 +1,4 @@
-//! Finds out which members are down. Raft tells that only to the leader, so every node also probes
+//! Which members are down. Raft tells that only to the leader, so every node also probes
 //! the others. Status replies, the readiness check, the server log and the comparison of options use
 //! the results; replication does not.
 

@@ -1,4 +1,4 @@
-//! When the leader fills and trims change streams. `holdfast_engine::changes` does the work. See
+//! When the leader fills change streams. `holdfast_engine::changes` does the work. See
 //! "Change streams" in `docs/internals/invariants.md`.
 
 use holdfast_engine::changes;

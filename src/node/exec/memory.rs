@@ -2,7 +2,7 @@
 //! `holdfast-maxmemory-users`, and `holdfast-process-memory-max`. All limit the memory of the whole node.
 //!
 //! The answer is found when a request is admitted, and holds until it ends. So no limit stops a
-//! transaction halfway.
+//! transaction halfway. `eviction` frees memory, and `process_memory` watches the whole process.
 
 pub(crate) mod eviction;
 pub(crate) mod process_memory;

@@ -1,8 +1,7 @@
-//! Answers "is this node current?" for reads, logins and commands that must see a write. The follower
-//! asks the leader after the command has arrived, and watches the [`progress`] of its ticket.
+//! Parks a command that must see a write until this node is current.
 //!
-//! Questions about reads and users go on the trunk. RAFT INDEX goes on the session's own link, so the
-//! leader holds or refuses it as it would the session's commands.
+//! It asks with RAFT INDEX on the session's own link, so the leader holds or refuses the question as it
+//! would the session's commands. Reads and logins ask on the trunk instead (`cluster::questions`).
 
 use super::send;
 use crate::client::forwarding::questions::{Promise, Ticket};

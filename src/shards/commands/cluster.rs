@@ -6,7 +6,7 @@
 //! - `migration`: the commands of Redis and Valkey that move slots
 
 mod keys;
-pub(super) mod migration;
+mod migration;
 mod topology;
 
 use std::borrow::Cow;

@@ -204,7 +204,7 @@ async fn await_replica(shared: &Shared, request: &FailoverRequest) -> Result<Pos
 fn is_at_rest(core: &Core) -> bool {
     is_all_committed(core)
         && !core.execution.scripts().is_busy()
-        && core.features.migration.migrations().is_idle()
+        && core.features.migration.migrating_keys().is_idle()
         && core.group.may_serve()
         && core.group.has_space(Space::Ordinary)
         && !core.group.leadership().is_transferring()
