@@ -1,6 +1,8 @@
 //! The text rules, one per file. `verify` runs them all.
 
 mod cycles;
+mod features;
+mod folders;
 mod imports;
 mod layers;
 mod places;
@@ -16,6 +18,8 @@ use crate::tree::Tree;
 pub(crate) fn all(tree: &Tree) -> Vec<Finding> {
     let mut findings = Vec::new();
     cycles::check(tree, &mut findings);
+    features::check(tree, &mut findings);
+    folders::check(tree, &mut findings);
     imports::check(tree, &mut findings);
     layers::check(tree, &mut findings);
     places::check(tree, &mut findings);

@@ -57,6 +57,35 @@ pub(crate) fn crate_paths(text: &str, module: &[&str]) -> Vec<Path> {
     paths
 }
 
+/// Like [`crate_paths`], and also the paths that continue an import, as `a::b` does after `use crate::a`.
+pub(crate) fn continued_paths(text: &str, module: &[&str]) -> Vec<Path> {
+    let mut paths = crate_paths(text, module);
+    let imports_count = paths.len();
+    let mut tokens = Tokens::of(text);
+    while !tokens.is_done() {
+        let is_start = tokens.peek(0) != "::" && tokens.peek(2) == "::";
+        tokens.next += 1;
+        let mut imports = paths[..imports_count].iter();
+        if is_start && let Some(import) = imports.find(|it| it.bound_name() == Some(tokens.peek(0)))
+        {
+            let (segments, start) = (import.segments.clone(), tokens.next);
+            tokens.next += 2;
+            tokens.read_tree(segments, &mut paths);
+            tokens.next = start;
+        }
+    }
+    paths
+}
+
+/// The line and `field` of each `parent.field` in the source.
+pub(crate) fn field_uses(text: &str, parent: &str) -> Vec<(usize, String)> {
+    let tokens = Tokens::of(text).tokens;
+    let uses = tokens
+        .windows(3)
+        .filter(|it| it[0].1 == parent && it[1].1 == ".");
+    uses.map(|it| (it[0].0, it[2].1.clone())).collect()
+}
+
 /// The top-level `mod` and `use` items of a crate root.
 #[derive(Debug, Default)]
 pub(crate) struct Root {

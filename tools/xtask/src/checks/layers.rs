@@ -2,7 +2,8 @@
 //!
 //! A file may name its own top-level module and the ones below it, in tests too. A name that the
 //! crate root re-exports counts as the module that it comes from. `lib.rs`, `main.rs` and nested
-//! crates are outside the order; `imports` checks dependencies between crates.
+//! crates are outside the order; `imports` checks dependencies between crates. The server's
+//! [`FEATURES_FILE`] is the only exception.
 
 use crate::finding::Finding;
 use crate::paths::{Root, crate_paths};
@@ -22,7 +23,11 @@ const CRATES: &[Layers] = &[
             "client",
             "raft_group",
             "node",
+            "shards",
+            "sentinel",
+            "repair",
             "migration",
+            "monitoring",
             "commands",
             "server",
         ],
@@ -45,6 +50,10 @@ const CRATES: &[Layers] = &[
         ],
     ),
 ];
+
+/// The one file through which the server's lower modules reach the features, and the highest of these.
+pub(super) const FEATURES_FILE: &str = "src/node/features.rs";
+const LAST_FEATURE: &str = "monitoring";
 
 const THIS_FILE: &str = "tools/xtask/src/checks/layers.rs";
 
@@ -103,7 +112,10 @@ fn check_file(
     root: &Root,
     findings: &mut Vec<Finding>,
 ) {
-    let own = module[0];
+    let own = match file.path.as_str() {
+        FEATURES_FILE => LAST_FEATURE,
+        _ => module[0],
+    };
     let rank = |layer: &str| order.iter().position(|&other| other == layer);
     for path in crate_paths(&file.text, module) {
         let name = path.segments.first().map_or("self", String::as_str);
@@ -221,6 +233,21 @@ mod tests {
             let found = found(&[("x/src/low/a.rs", text)]);
             assert_eq!(found.len(), 1, "{text}");
             assert!(found[0].contains("belongs to no layer"), "{found:?}");
+        }
+    }
+
+    #[test]
+    fn only_the_features_file_reaches_up_and_only_to_the_features() {
+        let root = Root::parse("mod node; mod monitoring; mod commands;");
+        for (path, text, count) in [
+            (FEATURES_FILE, "use crate::monitoring::A;", 0),
+            (FEATURES_FILE, "use crate::commands::A;", 1),
+            ("src/node/exec.rs", "use crate::monitoring::A;", 1),
+        ] {
+            let (tree, mut findings) = (Tree::of(&[(path, text)]), Vec::new());
+            let (file, module) = &modules(&tree, "src")[0];
+            check_file(file, module, CRATES[0].1, &root, &mut findings);
+            assert_eq!(findings.len(), count, "{path}: {text}");
         }
     }
 
