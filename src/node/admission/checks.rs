@@ -139,7 +139,7 @@ impl Request<'_> {
 
     /// See [`check_log_space`].
     #[inline]
-    pub(crate) fn check_log_space(&self, core: &Core) -> Result<(), Refusal> {
+    pub(super) fn check_log_space(&self, core: &Core) -> Result<(), Refusal> {
         check_log_space(core, self.session, self.command, self.arguments)
     }
 
