@@ -29,7 +29,7 @@ pub(super) struct Positions {
 }
 
 impl Lag {
-    /// Takes a sample. Without positions the node may be missing anything, and must catch up again.
+    /// Takes a sample. Without log positions the lag is unknown, and must catch up again.
     pub(super) fn update(&mut self, positions: Option<Positions>, lag_max: Duration, now: Instant) {
         let Some(positions) = positions else {
             *self = Self {

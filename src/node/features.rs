@@ -73,7 +73,7 @@ pub(crate) fn start_leading_shard(core: &mut Core) {
     shards::start_leading(core);
 }
 
-/// Starts serving a connection.
+/// Starts serving a connection of another shard.
 #[inline]
 pub(crate) fn accept_shard(shared: &Shared, link: ClientLink) -> io::Result<()> {
     shards::accept::start(shared, link)
@@ -146,7 +146,7 @@ pub(crate) fn label_query_refusal(core: &Core, command: &Registered) -> Option<C
     shards::series::refusal(core, command)
 }
 
-/// Checks an admitted command.
+/// Why an admitted command must not run on a node that may not be the shard that clients expect.
 #[inline]
 pub(crate) fn stranger_objection(
     core: &Core,
@@ -175,7 +175,7 @@ pub(crate) const fn is_deciding_move(core: &Core) -> bool {
     shards::moves::is_deciding(core)
 }
 
-/// Aborts what is not in the log. Called when this node stops leading or rolls back.
+/// Aborts the slot move that is not in the log. Called when this node stops leading or rolls back.
 #[inline]
 pub(crate) fn abort_unlogged_moves(core: &mut Core) {
     shards::moves::stop_leading(core);
@@ -280,7 +280,7 @@ pub(crate) fn announce_leader(core: &mut Core) {
     sentinel::announce_leader(core);
 }
 
-/// Publishes everything that has changed since the last call.
+/// Publishes Sentinel's events for everything that has changed since the last call.
 #[inline]
 pub(crate) fn announce_members(core: &mut Core, status: &Status) {
     sentinel::events::announce_changes(core, status);
@@ -292,13 +292,13 @@ pub(crate) fn quiet_period_before_election(core: &Core) -> Duration {
     sentinel::handover::quiet_period(core)
 }
 
-/// Starts the hold, just before the election.
+/// Starts to hold the writes of Sentinel clients, just before a planned election.
 #[inline]
 pub(crate) fn begin_sentinel_hold(core: &mut Core) {
     sentinel::handover::begin_if_needed(core);
 }
 
-/// What the command must wait for, if the hold applies to it.
+/// What the command must wait for, if it is such a held write.
 #[inline]
 pub(crate) fn sentinel_wait(
     core: &mut Core,
@@ -315,7 +315,7 @@ pub(crate) fn has_sentinel_hold(core: &Core) -> bool {
     sentinel::handover::is_holding(core)
 }
 
-/// Starts the clock of the hold. If this node still leads, nobody has a reason to leave.
+/// Starts the timer of that hold. If this node still leads, nobody has a reason to leave.
 #[inline]
 pub(crate) fn on_transfer_ended(core: &mut Core) {
     sentinel::handover::on_transfer_ended(core);
@@ -327,7 +327,7 @@ pub(crate) fn begin_promotion(core: &mut Core) {
     sentinel::promotion::begin(core);
 }
 
-/// Sends the message once those clients have had time to reconnect.
+/// Tells those clients of the new role, once they have had time to reconnect.
 #[inline]
 pub(crate) fn finish_promotion_if_due(core: &mut Core) {
     sentinel::promotion::finish_if_due(core);
@@ -367,7 +367,8 @@ pub(crate) fn sync_source(core: &mut Core) {
     migration::state::source::sync(core);
 }
 
-/// The leader's duties. Called when a node starts to lead, and on each cron tick.
+/// Does the leader's part of an initial import or a REPLICAOF. Called when a node starts to lead, and
+/// on each cron tick.
 #[inline]
 pub(crate) fn lead_source(core: &mut Core) {
     migration::state::source::lead(core);
@@ -379,7 +380,7 @@ pub(crate) fn use_primary(core: &mut Core, address: Option<Address>) {
     migration::state::source::use_primary(core, address);
 }
 
-/// What this node tells the other members.
+/// What this node has found at its backup location, for the other members.
 #[inline]
 pub(crate) fn backup_finding(core: &Core) -> Option<Finding> {
     migration::state::source::finding::announced(core)
@@ -508,14 +509,14 @@ pub(crate) const fn migrating_keys_mut(core: &mut Core) -> &mut MigratingKeys {
 
 // Monitoring
 
-/// Passes the options and the users on. Called whenever either changes, so that a password stops
-/// working for HTTP when it does for AUTH.
+/// Passes the options and the users to the HTTP thread. Called whenever either changes, so that a
+/// password stops working for HTTP when it does for AUTH.
 #[inline]
 pub(crate) fn configure_http(core: &Core) {
     monitoring::configure(core);
 }
 
-/// Raises the alarm if a command has failed with `BROKEN`.
+/// Raises the ledger alarm if a command has failed with `BROKEN`.
 #[inline]
 pub(crate) fn on_command_error(
     core: &mut Core,

@@ -139,8 +139,8 @@ async fn restart_after(shared: &Shared, prepare: fn(&Path) -> io::Result<()>) {
 }
 
 /// Whether an empty node should start again because the cluster that it had found is gone. A process
-/// that a cluster has known by another directory helps to form no new one, not even for a restore.
-/// A leftover `--import` must not get its turn that way.
+/// that a cluster has known with another directory never bootstraps a new cluster, not even for a
+/// restore. The restart must not run a leftover `--import`.
 fn must_forget(core: &Core, answered_at: Instant) -> bool {
     core.config.backup_location.is_some()
         && core.config.once.import.is_none()

@@ -21,7 +21,8 @@ use crate::platform::rare::Rare;
 use crate::raft_group::peer_options::is_responsive;
 use crate::storage::marker::Marker;
 
-/// How long a member must have been silent, so that a mere restart does not cost it its place.
+/// How long a member must have been silent, before it is replaced, so that a restart does not remove
+/// it.
 const SILENCE_MIN: Duration = Duration::from_secs(5);
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
@@ -66,7 +67,8 @@ async fn decide(
     let (id, raft) = (request.id, shared.borrow().group.raft().clone());
     check_leader(&shared.borrow())?;
     if raft.membership().voters.len() > 1 {
-        // Every change first completes the one that a former leader left behind. This one does no more.
+        // Every membership change first completes the one that a former leader left unfinished. This
+        // change does only that.
         step(shared, Change::Promote { id: raft.id() }).await?;
         return Err(LATER);
     }
@@ -197,7 +199,8 @@ async fn step(shared: &Shared, step: Change) -> Result<(), Verdict> {
     })
 }
 
-/// Carries out RAFT REMOVE for nodes with an open repair. That ends first, or the node would return.
+/// Carries out RAFT REMOVE for nodes with an open repair. The repair is ended first, or it would add
+/// the node again.
 async fn remove_named(shared: &Shared) {
     let take = |core: &mut Core| std::mem::take(&mut core.features.repair.removals);
     let removals = take(&mut shared.borrow_mut());
@@ -258,7 +261,8 @@ fn invitations(core: &Core) -> Vec<Repair> {
     ids.into_iter().map(record).collect()
 }
 
-/// The members before this node was last left alone, unless a snapshot has replaced that part of the log.
+/// The members from before this node last became the only one, unless a snapshot has replaced that part
+/// of the log.
 fn former_members(core: &Core) -> Option<Membership> {
     let raft = core.group.raft();
     let (mut index, mut was_alone) = (core.group.replication().applied_index()?, false);

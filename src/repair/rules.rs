@@ -7,7 +7,8 @@ use holdfast_wal::mutants::{Mutant, has};
 
 /// The period of `holdfast-self-repairs-per-day`.
 const DAY_MS: i64 = 24 * 60 * 60 * 1000;
-/// The times that a node's record keeps, and so the highest count. The default limit needs nine years to get there.
+/// How many start times a node's record keeps, which also caps the count of its repairs. The default
+/// limit needs nine years to get there.
 const TIMES_COUNT_MAX: usize = 10_000;
 
 /// A node that asks.

@@ -228,7 +228,7 @@ fn publish(core: &mut Core, port_kind: Port, channel: &'static str, text: String
     send_to_sentinel_port(core, port_kind, channel, text);
 }
 
-/// The subscribers that are connected to this node. The pub/sub table will not do: it lacks those
+/// The subscribers that are connected to this node. The pub/sub table is not enough: it lacks those
 /// that are registered with the leader, or on their way to the next one.
 pub(super) fn own_subscribers(clients: &mut Clients) -> impl Iterator<Item = &mut Session> {
     let sessions = clients.sessions_mut().iter_mut();

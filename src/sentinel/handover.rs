@@ -21,8 +21,8 @@ use crate::platform::clock;
 
 /// The quiet period, as a part of `sentinel-switch-hold-ms`.
 const QUIET_PERCENT: u32 = 5;
-/// Valkey GLIDE has no Sentinel mode, and its default timeout is shorter than a hold. Its name only
-/// saves it a delay.
+/// Valkey GLIDE has no Sentinel mode, and its default timeout is shorter than a hold. Recognizing it by
+/// name only avoids that delay.
 const EXEMPT_LIBRARY: &[u8] = b"Glide";
 
 /// The time in which a former leader holds its clients' writes.

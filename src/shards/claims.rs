@@ -146,7 +146,8 @@ pub(super) async fn verify(shared: &Shared) {
     let Some(mut map) = current_map(core, &others, &[]) else {
         return;
     };
-    // What is left of a higher epoch is a move that this shard has lost and nobody has finished.
+    // Any remaining range with a higher epoch belongs to an unfinished move whose record this shard has
+    // lost.
     for theirs in &others {
         let outdated = overlaps(&map, theirs).filter(|(own, hint)| hint.epoch > own.epoch);
         for (own, hint) in outdated.collect::<Vec<_>>() {
@@ -170,7 +171,7 @@ pub(super) async fn verify(shared: &Shared) {
     info!("all other shards have answered; this shard serves its slots");
 }
 
-/// The own slots that another shard's map proves to have moved on, with their new owners.
+/// The slots of this shard that have moved, according to another shard's map, with their new owners.
 pub(super) fn superseded(ours: &SlotMap, theirs: &SlotMap) -> Vec<SlotRange> {
     let has_moved_on = |(own, hint): &(SlotRange, SlotRange)| {
         if hint.owner == ours.shard {

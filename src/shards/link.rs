@@ -34,7 +34,7 @@ use wire::{Destination, Greeting, Introduction, Purpose, Wire};
 pub(crate) const NOT_LEADER: &str = "NOTLEADER";
 /// The greeting for polls, from the leader of another group than the wanted shard.
 pub(super) const STRANGER: &str = "STRANGER this node leads another group";
-/// The error code of a node that takes the caller for a copy, or that the caller takes for one.
+/// The error code of a node that considers the caller a copy, or that the caller considers one.
 pub(super) const COPY: &str = "COPY";
 /// The greeting of a node without `requirepass`, if the caller needs one.
 pub(crate) const NO_PASSWORD: &str = "NOPASSWORD this node has no `requirepass`";

@@ -105,7 +105,8 @@ impl Member {
     }
 }
 
-/// A member's address, if it is another one for a client that has reached this node at `local`.
+/// A member's address for a client that has reached this node at `local`, if it differs from the usual
+/// one.
 fn ip_for_client(core: &Core, description: &Description, local: Option<IpAddr>) -> Option<String> {
     let config = &core.config;
     let of_family = match local {
@@ -149,7 +150,7 @@ impl Members {
         let master = nodes.remove(&master_id).expect("it was chosen among these");
         let mut master = member(master_id, &master);
         let replicas: Vec<_> = nodes.iter().map(|(id, node)| member(*id, node)).collect();
-        // The offsets were sampled at different times, and the master has had every replica's.
+        // The offsets were sampled at different times, and no replica may appear ahead of its master.
         let offsets = replicas.iter().map(|replica| replica.description.offset);
         master.description.offset = offsets.fold(master.description.offset, u64::max);
         Self {

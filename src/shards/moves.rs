@@ -342,8 +342,8 @@ async fn writable(shared: &Shared) -> bool {
     }
 }
 
-/// Whether nothing more will come of a logged move: the other shard is gone, or the slots have an
-/// epoch of `epoch_min` or more.
+/// Whether a logged move can no longer complete: the other shard is gone, or the slots have an epoch of
+/// `epoch_min` or more.
 fn is_overtaken(core: &Core, open: OpenMove, epoch_min: u64) -> bool {
     slot_map(core).is_some_and(|map| {
         let peer = map.shards.get(open.peer);

@@ -132,7 +132,8 @@ fn others(core: &Core) -> Vec<Destination> {
         .collect()
 }
 
-/// The digest of the map as it is now. With the last period's, an old copy could pass for current.
+/// The digest of the map as it is now. With the digest of the last period, an old copy could appear
+/// current.
 fn map_digest(core: &Core) -> u64 {
     let digests = &core.features.shards.peers.digests;
     match &core.group.keyspace().slots {

@@ -233,7 +233,7 @@ pub(crate) fn objection(
     Some(Objection::Refuse(ClusterError::Refused(text.into())))
 }
 
-/// Whether a stranger's reply to a command would mislead a client of the deployment.
+/// Whether this command's reply would mislead a client if this node is not the shard that it expects.
 fn misleads(command: &Registered, line: &[&[u8]]) -> bool {
     const USE_SLOTS: [Flags; 5] = [
         Flags::READONLY,

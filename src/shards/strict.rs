@@ -20,7 +20,7 @@ use crate::node::exec::{blocking, inspect, once};
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Placement {
     slot: Option<u16>,
-    /// Whether a key is among it. Shard channels have a slot too, but every node serves them.
+    /// Whether it includes a key. Shard channels have a slot too, but every node serves them.
     has_keys: bool,
 }
 
@@ -136,8 +136,8 @@ pub(crate) fn check(
     }
 }
 
-/// Ends the waits that strict mode would not have let begin. A woken command is not checked again,
-/// and one with keys in two slots could write to a slot that has moved away.
+/// Unblocks the commands that strict mode would have refused. A woken command is not checked again, and
+/// one with keys in two slots could write to a slot that has moved away.
 pub(crate) fn refuse_blocked(core: &mut Core) {
     for id in core.clients.sessions().ids() {
         let refusal = core.clients.sessions().get(id).and_then(|session| {

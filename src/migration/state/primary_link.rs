@@ -62,7 +62,8 @@ impl Primary {
         self.feeds.iter().any(|it| it.borrow().is_last_copy)
     }
 
-    /// Notes that a full sync begins to replace the data. Only its end makes up for a failure.
+    /// Notes that a full sync begins to replace the data. An earlier failure stays reported until it
+    /// completes.
     pub(crate) fn begin_load(&mut self) {
         if self.copy.stage != Stage::Failed {
             self.copy.stage = Stage::Copying;

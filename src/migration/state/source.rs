@@ -64,7 +64,7 @@ pub(crate) struct SourceTracker {
     pub(crate) restores: restore::Restores,
 }
 
-/// Sets the `replicaof` option of a member aside: from now on the log names the primary.
+/// Stops using a member's `replicaof` option: from now on the log names the primary.
 pub(crate) fn start(core: &mut Core) {
     if !core.config.cluster.is_empty() {
         core.features.migration.source_mut().configured =
@@ -240,8 +240,8 @@ pub(crate) fn lead(core: &mut Core) {
     completion::propagate(core);
 }
 
-/// Ends the state that a single node has from its time as a member. Its clients may write, so no
-/// later cluster may take the data for a copy.
+/// Clears the copy state that a single node has kept from when it was a cluster member. Its clients may
+/// write, so no later cluster may treat the data as a copy.
 fn continue_alone(core: &mut Core) {
     match contents(&core.group) {
         Contents::Partial => {

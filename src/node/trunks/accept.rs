@@ -58,8 +58,9 @@ pub(super) fn close_earlier_session(core: &mut Core, identity: &ClientIdentity) 
     earlier.map(Session::close_now).is_some()
 }
 
-/// Counts a new client. Returns the frame that refuses it, if it exceeds `maxclients`, or if its
-/// user may have been deleted. The follower tries again, and knows once it has caught up.
+/// Counts a new client. Returns the frame that refuses it, if it exceeds `maxclients`, or if its user
+/// may have been deleted. The follower retries, and knows whether the user exists once it has caught
+/// up.
 pub(super) fn refusal(core: &mut Core, identity: &ClientIdentity) -> Option<Vec<u8>> {
     let users = core.clients.users();
     let would_run_as_default =

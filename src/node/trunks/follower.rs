@@ -127,7 +127,8 @@ async fn open(shared: &Shared, leader: u64) -> io::Result<Rc<Trunk>> {
         return Err(io::Error::other("the node has not accepted the connection"));
     }
     let trunk = Rc::new(Trunk::new(id, leader, driver.multiplexer().clone()));
-    // The same write has the kills that this node has missed. They precede its clients' commands.
+    // The same socket write carries the CLIENT KILL requests that this node has missed. They precede
+    // its clients' commands.
     let mut watchdog = Watchdog::default();
     while let Some(json) = received_message(&mut driver).await? {
         on_message(&mut shared.borrow_mut(), &trunk, &mut watchdog, &json);

@@ -21,7 +21,7 @@ use crate::node::core::Shared;
 pub(super) const SILENCE_MAX: Duration = Duration::from_secs(3);
 /// How long a keep-alive of a running node may take to arrive.
 const KEEP_ALIVE_WAIT: Duration = KEEP_ALIVE_INTERVAL.saturating_mul(3);
-/// How many keep-alives a leader sends without hearing anything before it says so.
+/// How many keep-alives a leader sends without receiving anything before it reports the silence.
 const UNHEARD_COUNT_MIN: u32 = 10;
 /// How long the follower's keep-alives must stay unheard after that.
 const COMPLAINT_MAX: Duration = Duration::from_secs(2);
@@ -102,7 +102,7 @@ pub(super) struct KeepAlives {
 }
 
 impl KeepAlives {
-    /// Sends the next one, which is a complaint if the follower has been silent for long.
+    /// Sends the next keep-alive. After a long silence of the follower, it reports that silence.
     pub(super) fn send(&mut self, driver: &Driver) {
         self.unanswered_count = match driver.silence() > KEEP_ALIVE_INTERVAL {
             true => self.unanswered_count.saturating_add(1),

@@ -184,7 +184,8 @@ fn check_data_fits(keyspace: &Keyspace) -> Result<(), ClusterError> {
 
 fn log(core: &mut Core, session: &mut Session, map: SlotMap) {
     shards::log(&mut core.group, map);
-    // Also without a change: another client may have made it, in a batch that is not committed.
+    // This applies even if nothing changes: another client may have made the change in an uncommitted
+    // batch.
     core.group.keyspace().observe_all();
     session.out.reply.ok();
 }

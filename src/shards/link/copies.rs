@@ -67,8 +67,8 @@ fn choose_test(core: &Core, shard: u32, peer: &Presence, mates: &[u128]) -> Test
     }
 }
 
-/// Whether the peer's group is another than the recorded one, and has none of its directories. A
-/// forced copy has one.
+/// Whether the peer's group differs from the recorded one, and has none of its directories. A forced
+/// copy has one.
 fn is_recovered(record: &ShardRecord, peer: &Presence, mates: &[u128]) -> bool {
     let group = peer.cluster.map(|it| u128::from_be_bytes(it.id));
     let has_mate = record.nodes.iter().any(|it| mates.contains(&it.dir_id));

@@ -282,7 +282,7 @@ async fn send_changes(
     Ok(())
 }
 
-/// Returns when the target has committed the piece and found what its check says.
+/// Returns when the target has committed the piece and verified it.
 async fn send(shared: &Shared, open: OpenMove, piece: &Piece) -> Result<(), MoveError> {
     let number = {
         let core = &mut *shared.borrow_mut();

@@ -144,7 +144,7 @@ async fn round(
     }
 }
 
-/// Replaces the steps that have not run with those that the current owners call for.
+/// Replaces the steps that have not run with steps computed from the current owners.
 async fn compute_steps(shared: &Shared, plan: &Plan) -> Result<(), Obstacle> {
     let gathered = report::gather(shared, Scope::Sizes).await;
     let (map, reports) = gathered.map_err(Obstacle::Transient)?;

@@ -63,7 +63,7 @@ fn ended(core: &Core) -> CopyState {
     state
 }
 
-/// The state of a running copy, by the log. A failure counts until a full sync has made up for it.
+/// The state of a running copy, by the log. A failure is reported until a full sync has completed.
 pub(super) fn inherited(core: &Core) -> CopyState {
     let mut state = core.group.keyspace().copy.clone();
     if matches!(state.stage, Stage::None | Stage::Promoted) {
@@ -126,8 +126,8 @@ pub(crate) fn has_outside_data(core: &Core) -> bool {
     state.is_imported || matches!(state.stage, Stage::Complete | Stage::Promoted)
 }
 
-/// Whether the node has a primary that it cannot copy, because the data here is its own. A hand-over
-/// without an answer ends so.
+/// Whether the node has a primary that it cannot copy, because the data here is its own. An unanswered
+/// FAILOVER leaves it in this state.
 pub(crate) fn is_in_doubt(core: &Core) -> bool {
     let has_own_data = match is_logged(core) {
         true => contents(&core.group) == Contents::Own && holds_data(core.group.keyspace()),

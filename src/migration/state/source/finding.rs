@@ -10,7 +10,7 @@ pub(crate) fn announced(core: &Core) -> Option<Finding> {
     is_wanted.then(|| core.features.migration.source().finding.clone())
 }
 
-/// The findings of the other members that run. `None` while one of them has yet to tell.
+/// The findings of the other running members. `None` until all of them have reported.
 pub(crate) fn of_peers(core: &Core) -> Option<Vec<(u64, Finding)>> {
     let (raft, probes) = (core.group.raft(), &core.cluster.probes);
     let mut findings = Vec::new();

@@ -33,7 +33,7 @@ pub(crate) fn stop(core: &mut Core) {
     super::lead(core);
 }
 
-/// Whether the keyspace has a part of an import that nobody continues, as far as this node knows.
+/// Whether the keyspace holds a partial import that is no longer running, as far as this node knows.
 pub(crate) fn is_interrupted(core: &Core) -> bool {
     let is_importing_here =
         || core.features.migration.source().importing_term == core.group.leading_term();

@@ -69,8 +69,8 @@ fn store(dir: &Path, primary: Option<&Address>) -> io::Result<()> {
     }
 }
 
-/// The primary in the marker's note. After a crash or a full disk has cut that short, it is an address
-/// where nothing listens, so that the node still takes no writes.
+/// The primary in the marker's note. If a crash or a full disk has truncated the note, this is an
+/// address where nothing listens, so that the node still takes no writes.
 pub(crate) fn primary_in(note: &str) -> Address {
     let words = note.strip_suffix('\n').and_then(|it| it.rsplit_once(' '));
     let found = words.and_then(|(host, port)| Some((host, port.parse().ok()?)));

@@ -266,7 +266,7 @@ async fn check_is_gone(
     Ok(())
 }
 
-/// A new shard is no copy, and would call the addresses that a copy's map still has.
+/// A new shard is not marked as a copy, so it would connect to the old addresses in a copy's map.
 fn check_no_original(core: &Core) -> Result<(), String> {
     let is_copy = (core.group.raft().peer_check()).is_some_and(|it| it.presence().is_copy);
     let mut others = (core.group.keyspace().slots.iter()).flat_map(shards::other_shards);
