@@ -134,14 +134,19 @@ async fn import(shared: &Shared, options: &ImportOptions) -> Result<Counts, Impo
         load(shared, settings, options.present),
     )
     .await;
-    shared
-        .borrow_mut()
-        .features
-        .migration
-        .queue_mut()
-        .replays_commands = false;
-    hiding::update(&mut shared.borrow_mut());
+    end_replay(&mut shared.borrow_mut());
     let counts = executed?;
+    await_commit(shared, term).await?;
+    Ok(counts)
+}
+
+fn end_replay(core: &mut Core) {
+    core.features.migration.queue_mut().replays_commands = false;
+    hiding::update(core);
+}
+
+/// Waits until all that this leader has executed is applied. Fails if its term ends first.
+async fn await_commit(shared: &Shared, term: u64) -> Result<(), ImportError> {
     let required_seq = {
         let core = shared.borrow();
         // `executed_seq` counts only sealed batches, so wait for the open one as well.
@@ -157,7 +162,7 @@ async fn import(shared: &Shared, options: &ImportOptions) -> Result<Counts, Impo
     if shared.borrow().group.replication().term() != term {
         return Err(ImportError::Stopped);
     }
-    Ok(counts)
+    Ok(())
 }
 
 /// Executes the source, and then adds its state other than keys.

@@ -181,16 +181,9 @@ pub(crate) fn start(
     let reached = session.usage.reached_memory_limit.get();
     let reached = reached.and_then(|_| memory::check(core, session));
     let memory_limit = reached.filter(|_| !start.flags.allow_oom);
-    if let Err(text) = may_run(core, &start, memory_limit) {
+    if let Err(error) = check_start(core, &start, memory_limit) {
         core.execution.scripts_mut().put_back(start.kind, start.vm);
-        return Err(error(Outcome::failed(text)));
-    }
-    if start.flags.no_cluster
-        && features::is_sharded(core)
-        && let Err(error) = features::enforce_slot_check(core, Err(ClusterError::ScriptNoCluster))
-    {
-        core.execution.scripts_mut().put_back(start.kind, start.vm);
-        return Err(error.into());
+        return Err(error);
     }
     let has_one_slot =
         !start.flags.is_plain && !start.flags.allow_cross_slot_keys && features::is_sharded(core);
@@ -253,6 +246,19 @@ pub(crate) fn start(
             Ok(())
         }
     }
+}
+
+/// Checks that the script's flags let it run on this node now.
+fn check_start(
+    core: &mut Core,
+    start: &Start<'_>,
+    memory_limit: Option<MemoryLimit>,
+) -> Result<(), CommandError> {
+    may_run(core, start, memory_limit).map_err(|text| error(Outcome::failed(text)))?;
+    if start.flags.no_cluster && features::is_sharded(core) {
+        features::enforce_slot_check(core, Err(ClusterError::ScriptNoCluster))?;
+    }
+    Ok(())
 }
 
 fn may_run(
