@@ -11,7 +11,7 @@ use crate::client::acl::DEFAULT_USER;
 use crate::client::session::{Closing, Reads, ReplyMode, Session};
 use crate::node::cluster::topology;
 use crate::node::core::Core;
-use crate::node::greeting::{HelloOptions, write_greeting};
+use crate::node::greeting::{Credentials, HelloOptions, write_greeting};
 use crate::node::handlers::ServerHandler;
 use crate::node::logins;
 use crate::node::push::tracking;
@@ -177,9 +177,10 @@ fn echo(_core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<
 
 fn select(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<(), CommandError> {
     let number = args.next()?;
-    let is_from_follower = session.is_forwarded()
-        && !core.execution.is_atomic_block_open()
-        && !has(Mutant::ForwardedSelectFails);
+    let mut is_from_follower = session.is_forwarded() && !core.execution.is_atomic_block_open();
+    if has(Mutant::ForwardedSelectFails) {
+        is_from_follower = false;
+    }
     session.database = if is_from_follower {
         // The follower has accepted the client's SELECT, and has sent the commands behind it.
         // They must not run in another database.
@@ -254,13 +255,6 @@ fn auth(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<(
     authenticate(core, session, Credentials { user, password }, command)?;
     session.out.reply.ok();
     Ok(())
-}
-
-/// A user name and password from AUTH or HELLO.
-#[derive(Clone, Copy)]
-pub(crate) struct Credentials<'a> {
-    pub(super) user: &'a [u8],
-    pub(super) password: &'a [u8],
 }
 
 /// Authenticates the session. `command` is the name as the client typed it, for ACL LOG.

@@ -16,7 +16,7 @@ use super::info::replication::phase_name;
 use crate::client::refusal::NO_LEADER;
 use crate::client::registry::Found;
 use crate::client::session::Session;
-use crate::node::admission;
+use crate::node::admission::checks;
 use crate::node::cluster::{probes, topology};
 use crate::node::core::Core;
 use crate::node::exec::blocking;
@@ -475,7 +475,7 @@ fn admits(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result
     let registry = Rc::clone(core.execution.registry());
     let names: Vec<&[u8]> = args.next()?.splitn(2, |&byte| byte == b'|').collect();
     let refusal = match registry.find(&names) {
-        Found::Command(command) => admission::check_node_state(core, session, command).err(),
+        Found::Command(command) => checks::check_node_state(core, session, command).err(),
         Found::UnknownCommand | Found::UnknownSubcommand(_) => return Err(CommandError::Syntax),
     };
     match refusal {
@@ -522,7 +522,7 @@ fn leader(core: &mut Core, session: &mut Session, _: &mut Args<'_>) -> Result<()
     let run_id = match core.group.may_serve() {
         true => Some(core.process.run_id()),
         false => topology::leader_id(core)
-            .and_then(|id| core.process.topology().probes.description(id))
+            .and_then(|id| core.cluster.probes.description(id))
             .map(|it| it.run_id.as_str()),
     };
     let reply = &mut session.out.reply;

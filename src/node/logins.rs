@@ -7,7 +7,7 @@
 //! decide, and the login stays unconfirmed. `restart` provides those rules after a start.
 //!
 //! Invariant: no command of an unconfirmed login is logged or sent to another node. What it changes
-//! on this node is `provisional`.
+//! on this node is provisional (`settings::provisional`).
 
 pub(crate) mod certificate;
 pub(crate) mod check;
@@ -149,7 +149,7 @@ fn update_rules(core: &mut Core, session: &mut Session, line: &[&[u8]]) -> Resul
     // The leader vouches for logged rules, not for a password that was set on this node.
     if session.login.was_current(&session.user)
         && session.login.certificate != Certificate::Doubtful
-        && !core.process.settings().provisional.has(users::NAME)
+        && !core.settings.provisional.has(users::NAME)
     {
         session.login.unconfirmed = None;
     }
@@ -196,7 +196,10 @@ pub(crate) fn is_unchecked(core: &Core, session: &Session) -> bool {
 
 /// Whether this node's users include every acknowledged change, without anyone having to say so.
 fn has_authority(core: &Core) -> bool {
-    core.config.cluster.is_empty() || core.group.may_serve() || has(Mutant::LoginsUnchecked)
+    if has(Mutant::LoginsUnchecked) {
+        return true;
+    }
+    core.config.cluster.is_empty() || core.group.may_serve()
 }
 
 fn logged_rules(core: &Core, name: &[u8]) -> LoggedRules {

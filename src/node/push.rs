@@ -4,9 +4,8 @@
 //! own transaction or script. A session that cannot be given a message is closed. One command may
 //! cause any number of messages, so output limits are checked for each.
 //!
-//! The modules below produce what is pushed: `publish`, `monitor`, `tracking` and `sentinel` for
-//! clients, and `replicas` for Redis replicas. `briefing` prepares the next leader in a transfer, and
-//! `receipts` keeps a failover from repeating a message.
+//! The modules below produce what is pushed: `publish`, `monitor` and `tracking` for clients, and
+//! `replicas` for Redis replicas. `receipts` keeps a failover from repeating a message.
 
 pub(crate) mod monitor;
 pub(crate) mod publish;
@@ -72,10 +71,10 @@ pub(crate) fn end_atomic_block(core: &mut Core, mut running: Option<&mut Session
     }
     let dirty = &core.group.keyspace().dirty;
     let (open_seq, committed) = (dirty.filling(), replication.committed());
-    let required_seq = match has(Mutant::MessagePrecedesCommit) {
-        true => committed,
-        false => dirty.need_of_all(),
-    };
+    let mut required_seq = dirty.need_of_all();
+    if has(Mutant::MessagePrecedesCommit) {
+        required_seq = committed;
+    }
     for id in core.clients.take_newest_waiters(open_seq) {
         let running = running.as_deref_mut().filter(|session| session.id == id);
         let exists = core.clients.sessions().contains(id);

@@ -21,7 +21,8 @@ use crate::platform::rare::Rare;
 use crate::raft_group::peer_options::is_responsive;
 use crate::storage::marker::Marker;
 
-/// How long a member must have been silent, so that a mere restart does not cost it its place.
+/// How long a member must have been silent, before it is replaced, so that a restart does not remove
+/// it.
 const SILENCE_MIN: Duration = Duration::from_secs(5);
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
@@ -40,7 +41,7 @@ struct Memory {
 /// Takes one step at a time, until the process exits.
 pub(crate) async fn run(shared: Shared) {
     let raft = shared.borrow().group.raft().clone();
-    let due = Rc::clone(&shared.borrow().process.topology().repair_work.due);
+    let due = Rc::clone(&shared.borrow().features.repair.due);
     let mut memory = Memory::default();
     loop {
         tokio::select! {
@@ -66,7 +67,8 @@ async fn decide(
     let (id, raft) = (request.id, shared.borrow().group.raft().clone());
     check_leader(&shared.borrow())?;
     if raft.membership().voters.len() > 1 {
-        // Every change first completes the one that a former leader left behind. This one does no more.
+        // Every membership change first completes the one that a former leader left unfinished. This
+        // change does only that.
         step(shared, Change::Promote { id: raft.id() }).await?;
         return Err(LATER);
     }
@@ -130,9 +132,11 @@ fn silent_member(
     let (_, asked_since) = *memory.asked_since.get_or_insert(first);
     let peer = status.peers.iter().find(|it| it.id == request.id);
     let silence = peer.ok_or(LATER)?.silence;
-    if silence.unwrap_or_else(|| clock::elapsed(asked_since)) < raft.scale_timeout(SILENCE_MIN)
-        && !has(Mutant::RepairDisplacesMember)
-    {
+    let mut silence = silence.unwrap_or_else(|| clock::elapsed(asked_since));
+    if has(Mutant::RepairDisplacesMember) {
+        silence = Duration::MAX;
+    }
+    if silence < raft.scale_timeout(SILENCE_MIN) {
         return Err(LATER);
     }
     let role = match status.voters.contains(&request.id) {
@@ -158,7 +162,7 @@ fn admit(core: &mut Core, id: u64, member: Option<(u128, Role)>) -> Result<Repai
             if known.as_ref() != Some(&repair) {
                 Rare::RepairBegun.note();
                 let text = format!("node {id} has no usable data, and is being replaced");
-                core.process.topology_mut().journal.warn(text);
+                core.cluster.journal.warn(text);
             }
             return Ok(repair);
         }
@@ -176,7 +180,7 @@ fn admit(core: &mut Core, id: u64, member: Option<(u128, Role)>) -> Result<Repai
             if known.is_none_or(|it| it.stage != Stage::Halted) {
                 Rare::RepairHalted.note();
                 error!("ALARM: {text}");
-                core.process.topology_mut().journal.keep_warning(&text);
+                core.cluster.journal.keep_warning(&text);
                 log(core, repair);
             }
             text
@@ -195,10 +199,10 @@ async fn step(shared: &Shared, step: Change) -> Result<(), Verdict> {
     })
 }
 
-/// Carries out RAFT REMOVE for nodes with an open repair. That ends first, or the node would return.
+/// Carries out RAFT REMOVE for nodes with an open repair. The repair is ended first, or it would add
+/// the node again.
 async fn remove_named(shared: &Shared) {
-    let take =
-        |core: &mut Core| std::mem::take(&mut core.process.topology_mut().repair_work.removals);
+    let take = |core: &mut Core| std::mem::take(&mut core.features.repair.removals);
     let removals = take(&mut shared.borrow_mut());
     for (id, session) in removals {
         let ended = ended(&shared.borrow(), id);
@@ -229,8 +233,7 @@ async fn invite(shared: &Shared) {
     if let Err(error) = files::run(shared, move || Marker::INVITATION_DUE.remove(&dir)).await {
         warn!(%error, "cannot remove the file `invitation-due`; delete it before the next start");
     }
-    let process = &mut shared.borrow_mut().process;
-    process.topology_mut().repair_work.must_invite = false;
+    shared.borrow_mut().features.repair.must_invite = false;
 }
 
 /// The records of the former members, and of the nodes that were on their way back. Each keeps its role.
@@ -258,7 +261,8 @@ fn invitations(core: &Core) -> Vec<Repair> {
     ids.into_iter().map(record).collect()
 }
 
-/// The members before this node was last left alone, unless a snapshot has replaced that part of the log.
+/// The members from before this node last became the only one, unless a snapshot has replaced that part
+/// of the log.
 fn former_members(core: &Core) -> Option<Membership> {
     let raft = core.group.raft();
     let (mut index, mut was_alone) = (core.group.replication().applied_index()?, false);
@@ -296,7 +300,7 @@ async fn complete(shared: &Shared, memory: &mut Memory) {
             log(core, repair);
             Rare::RepairFinished.note();
             let text = format!("node {id} is a full member again");
-            core.process.topology_mut().journal.info(text);
+            core.cluster.journal.info(text);
         }
     }
 }

@@ -7,7 +7,8 @@ use holdfast_wal::mutants::{Mutant, has};
 
 /// The period of `holdfast-self-repairs-per-day`.
 const DAY_MS: i64 = 24 * 60 * 60 * 1000;
-/// The times that a node's record keeps, and so the highest count. The default limit needs nine years to get there.
+/// How many start times a node's record keeps, which also caps the count of its repairs. The default
+/// limit needs nine years to get there.
 const TIMES_COUNT_MAX: usize = 10_000;
 
 /// A node that asks.
@@ -35,8 +36,11 @@ pub(super) enum Objection {
 pub(super) fn admit(repairs: &BTreeMap<u64, Repair>, case: Case) -> Result<Repair, Objection> {
     let known = repairs.get(&case.id).cloned();
     let mut repair = known.unwrap_or_else(|| Repair::of(case.id));
-    let is_wanted = matches!(repair.stage, Stage::Awaited | Stage::Running);
-    if case.member.is_none() && !is_wanted && !has(Mutant::RemovedNodeReturns) {
+    let mut is_wanted = matches!(repair.stage, Stage::Awaited | Stage::Running);
+    if has(Mutant::RemovedNodeReturns) {
+        is_wanted = true;
+    }
+    if case.member.is_none() && !is_wanted {
         return Err(Objection::NoMember);
     }
     let is_other = |it: &&Repair| it.node != case.id && it.stage == Stage::Running;

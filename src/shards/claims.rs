@@ -17,6 +17,7 @@ use crate::node::core::{Core, Shared};
 use crate::node::effects::completion;
 use crate::node::effects::internal;
 use crate::node::timed;
+use crate::platform::digest;
 use crate::shards;
 
 /// How far an epoch rises when slots are taken without a move. A lost log may have raised it by one.
@@ -36,16 +37,16 @@ pub(super) fn are_unverified(core: &Core) -> bool {
 
 /// Fences a node that starts to lead, unless its claims are verified.
 pub(super) fn check(core: &mut Core) {
-    core.sharding.is_fenced = are_unverified(core);
-    if core.sharding.is_fenced {
+    core.features.shards.is_fenced = are_unverified(core);
+    if core.features.shards.is_fenced {
         warn!("this shard was recovered, and serves no keys until all other shards have answered");
     }
 }
 
 /// Lifts the fence of a former leader whose successor has verified the claims.
 pub(super) fn review(core: &mut Core) {
-    if core.sharding.is_fenced && !core.group.is_leading() {
-        core.sharding.is_fenced = are_unverified(core);
+    if core.features.shards.is_fenced && !core.group.is_leading() {
+        core.features.shards.is_fenced = are_unverified(core);
     }
 }
 
@@ -56,7 +57,7 @@ pub(super) fn review(core: &mut Core) {
 pub(crate) fn detach(mut saved: SlotMap) -> SlotMap {
     let cut = saved.recovery().map_or(0, |it| it.cut);
     let id = [&saved.deployment.to_be_bytes()[..], &cut.to_be_bytes()];
-    saved.deployment ^= u128::from(shards::digest(id));
+    saved.deployment ^= u128::from(digest::digest(id));
     for (shard, record) in saved.shards.clone().iter() {
         // Any record that the shard itself logs has a higher version.
         let unknown = ShardRecord {
@@ -145,7 +146,8 @@ pub(super) async fn verify(shared: &Shared) {
     let Some(mut map) = current_map(core, &others, &[]) else {
         return;
     };
-    // What is left of a higher epoch is a move that this shard has lost and nobody has finished.
+    // Any remaining range with a higher epoch belongs to an unfinished move whose record this shard has
+    // lost.
     for theirs in &others {
         let outdated = overlaps(&map, theirs).filter(|(own, hint)| hint.epoch > own.epoch);
         for (own, hint) in outdated.collect::<Vec<_>>() {
@@ -165,11 +167,11 @@ pub(super) async fn verify(shared: &Shared) {
         map.shards.put(map.shard, record);
     }
     shards::log_and_propagate(core, map);
-    core.sharding.is_fenced = false;
+    core.features.shards.is_fenced = false;
     info!("all other shards have answered; this shard serves its slots");
 }
 
-/// The own slots that another shard's map proves to have moved on, with their new owners.
+/// The slots of this shard that have moved, according to another shard's map, with their new owners.
 pub(super) fn superseded(ours: &SlotMap, theirs: &SlotMap) -> Vec<SlotRange> {
     let has_moved_on = |(own, hint): &(SlotRange, SlotRange)| {
         if hint.owner == ours.shard {

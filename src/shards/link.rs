@@ -6,7 +6,6 @@
 //!
 //! - here: finding the leader, and the pool of connections
 //! - `wire`, `answer`: one connection, and the replies on it
-//! - `accept`: the other side
 //! - `copies`: how both sides keep copies out
 
 mod answer;
@@ -35,7 +34,7 @@ use wire::{Destination, Greeting, Introduction, Purpose, Wire};
 pub(crate) const NOT_LEADER: &str = "NOTLEADER";
 /// The greeting for polls, from the leader of another group than the wanted shard.
 pub(super) const STRANGER: &str = "STRANGER this node leads another group";
-/// The error code of a node that takes the caller for a copy, or that the caller takes for one.
+/// The error code of a node that considers the caller a copy, or that the caller considers one.
 pub(super) const COPY: &str = "COPY";
 /// The greeting of a node without `requirepass`, if the caller needs one.
 pub(crate) const NO_PASSWORD: &str = "NOPASSWORD this node has no `requirepass`";
@@ -175,7 +174,7 @@ pub(crate) async fn committed(shared: &Shared) -> bool {
     let (term, required_seq, commits) = {
         let core = shared.borrow();
         let required_seq = core.group.keyspace().dirty.need_of_all();
-        let commits = Rc::clone(&core.sharding.links.commits);
+        let commits = Rc::clone(&core.features.shards.links.commits);
         (core.group.leading_term(), required_seq, commits)
     };
     loop {
@@ -221,7 +220,7 @@ async fn request(
     let (began, limit) = (clock::now(), timeout(&shared.borrow()));
     loop {
         let mut reason = "the leader has just changed".to_owned();
-        let mut found = to.and_then(|to| shared.borrow_mut().sharding.links.take(to));
+        let mut found = to.and_then(|to| shared.borrow_mut().features.shards.links.take(to));
         if found.is_none() {
             let addresses = addresses(&shared.borrow());
             let searched = find_leader(shared, to, addresses).await;
@@ -260,7 +259,7 @@ async fn exchange(
         Ok(answer) => Some(Ok(answer)),
         Err(error) => Some(Err(LinkError::Unknown(error.to_string()))),
     };
-    let links = &mut shared.borrow_mut().sharding.links;
+    let links = &mut shared.borrow_mut().features.shards.links;
     match (to, &result) {
         (Some(to), Some(Ok(_) | Err(LinkError::Refused(_)))) => links.put_back(to, wire),
         (Some(to), _) => links.close(to),

@@ -105,7 +105,8 @@ impl Member {
     }
 }
 
-/// A member's address, if it is another one for a client that has reached this node at `local`.
+/// A member's address for a client that has reached this node at `local`, if it differs from the usual
+/// one.
 fn ip_for_client(core: &Core, description: &Description, local: Option<IpAddr>) -> Option<String> {
     let config = &core.config;
     let of_family = match local {
@@ -125,7 +126,7 @@ fn ip_for_client(core: &Core, description: &Description, local: Option<IpAddr>) 
 impl Members {
     /// The members, for the client on `stream`.
     pub(crate) fn new(core: &Core, stream: &Stream) -> Self {
-        let (raft, topology) = (core.group.raft(), core.process.topology());
+        let (raft, cluster) = (core.group.raft(), &core.cluster);
         let (status, mut nodes) = (raft.status(), raft.membership().nodes);
         // A node that has not joined yet, or was removed, still has a line for itself.
         nodes.entry(raft.id()).or_insert_with(|| Node {
@@ -135,7 +136,7 @@ impl Members {
         });
         let candidates = [
             leader_id(core),
-            topology.last_leader,
+            cluster.last_leader,
             status.voters.first().copied(),
         ];
         let mut candidates = candidates.into_iter().flatten();
@@ -143,13 +144,13 @@ impl Members {
             .find(|id| nodes.contains_key(id))
             .unwrap_or(raft.id());
         let member = |id: u64, node: &Node| Member {
-            is_down: topology.probes.is_down(core, &status, id) && id != raft.id(),
+            is_down: cluster.probes.is_down(core, &status, id) && id != raft.id(),
             ..Member::new(core, stream, id, node)
         };
         let master = nodes.remove(&master_id).expect("it was chosen among these");
         let mut master = member(master_id, &master);
         let replicas: Vec<_> = nodes.iter().map(|(id, node)| member(*id, node)).collect();
-        // The offsets were sampled at different times, and the master has had every replica's.
+        // The offsets were sampled at different times, and no replica may appear ahead of its master.
         let offsets = replicas.iter().map(|replica| replica.description.offset);
         master.description.offset = offsets.fold(master.description.offset, u64::max);
         Self {

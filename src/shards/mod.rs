@@ -4,13 +4,16 @@
 //! - `members`: the nodes and their addresses, as cluster clients see them
 //! - `strict`: what strict mode refuses, and open mode counts
 //! - `link`, `background`: requests to other shards, and the commands that wait for them
+//! - `accept`: the other side of those requests
 //! - `peers`: what is known about other shards, and how it spreads
 //! - `moves`: moving slots to another shard
 //! - `plans`: rebalancing, removing shards, and backups and imports of all shards
+//! - `pinned`: the slots of change streams, which move last
 //! - `relay`: PUBLISH across shards
 //! - `claims`, `ownerless`: outdated claims to slots, and slots without an owner
 //! - `strangers`: a group at the address of a shard that it is not
 //! - `watermark`: shows a recovery how long this shard was idle
+//! - `commands`, `info`, `events`: CLUSTER and SHARD; INFO cluster; lines for the status page
 
 pub(crate) mod accept;
 pub(crate) mod background;
@@ -19,11 +22,11 @@ pub(crate) mod commands;
 pub(crate) mod events;
 pub(crate) mod info;
 pub(crate) mod link;
-pub(crate) mod members;
+mod members;
 pub(crate) mod moves;
 pub(crate) mod ownerless;
 pub(crate) mod peers;
-pub(crate) mod pinned;
+mod pinned;
 pub(crate) mod plans;
 pub(crate) mod relay;
 pub(crate) mod series;
@@ -37,17 +40,16 @@ use std::rc::{Rc, Weak};
 
 use holdfast_engine::slots::members::ShardState;
 use holdfast_engine::slots::{self, SlotMap, SlotMode, SlotRange};
-use sha2::{Digest as _, Sha256};
 use tokio::task::LocalSet;
 use tracing::{error, info, warn};
 
 use crate::client::acl::older_words::compared_form;
 use crate::client::acl::shared_password;
-use crate::migration::state::source;
 use crate::node::core::{Core, Shared};
 use crate::node::effects::completion;
 use crate::node::effects::internal;
-use crate::node::timed;
+use crate::node::{features, timed};
+use crate::platform::digest::digest;
 use crate::raft_group::RaftGroup;
 use crate::raft_group::role::Space;
 pub(crate) use members::redirect;
@@ -72,7 +74,7 @@ pub(crate) struct Sharding {
 
 /// Spawns the tasks that talk to other shards.
 pub(crate) fn spawn_tasks(local: &LocalSet, shared: &Shared) {
-    shared.borrow_mut().sharding.core = Rc::downgrade(shared);
+    shared.borrow_mut().features.shards.core = Rc::downgrade(shared);
     local.spawn_local(relay::run(Rc::clone(shared)));
     local.spawn_local(plans::driver::run(Rc::clone(shared)));
     if !shared.borrow().config.cluster.is_empty() {
@@ -90,11 +92,11 @@ pub(crate) fn start_leading(core: &mut Core) {
     strangers::start_leading(core);
     moves::start_leading(core);
     // A primary could fill other databases and the slots of other shards.
-    if !source::is_logged(core) && core.has_primary() && is_strict(core) {
+    if !features::is_source_logged(core) && core.has_primary() && is_strict(core) {
         error!(
             "`replicaof` is not allowed in strict mode; start without it, and run SHARD MODE OPEN first"
         );
-        source::use_primary(core, None);
+        features::use_primary(core, None);
         core.process
             .request_shutdown(1, "`replicaof` in strict mode");
     }
@@ -157,8 +159,8 @@ pub(crate) fn is_retired(map: &SlotMap) -> bool {
 /// Whether this leader's claims to its slots may be out of date. It then serves and moves no keys.
 #[inline]
 pub(crate) fn is_fenced(core: &Core) -> bool {
-    core.sharding.is_fenced
-        || core.sharding.evidence.is_in_doubt() && strangers::mistaken_for(core).is_some()
+    core.features.shards.is_fenced
+        || core.features.shards.evidence.is_in_doubt() && strangers::mistaken_for(core).is_some()
 }
 
 /// Whether this leader refuses or holds commands on keys, because it may not own its slots.
@@ -196,16 +198,6 @@ fn compared_users(core: &Core) -> Vec<Vec<u8>> {
         .filter(|(name, rules)| !shared_password::is_shared(name, rules))
         .flat_map(|(name, rules)| [name.to_vec(), compared_form(registry, rules)])
         .collect()
-}
-
-pub(crate) fn digest<'a>(parts: impl IntoIterator<Item = &'a [u8]>) -> u64 {
-    let mut hash = Sha256::new();
-    for part in parts {
-        hash.update((part.len() as u64).to_le_bytes());
-        hash.update(part);
-    }
-    let bytes = hash.finalize().into_iter().take(size_of::<u64>());
-    bytes.fold(0, |sum, byte| (sum << 8) | u64::from(byte))
 }
 
 /// The shard's id in CLUSTER replies: 40 hex digits.

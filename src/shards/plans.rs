@@ -4,7 +4,6 @@
 //! - `driver`: the leader's task that carries a plan out, one slot move at a time
 //! - `aborts`: when it gives a move up
 //! - `balance`: which slots a rebalance or a removal moves
-//! - `pinned`: the slots of change streams, which move last
 //! - `report`: what each shard says about itself
 //! - `backup`: a consistent snapshot of all shards
 //! - `import`: one import on all shards
@@ -88,8 +87,8 @@ pub(crate) fn start(core: &mut Core, plan: Plan) -> Result<(), ClusterError> {
 
 fn log_started(core: &mut Core, map: SlotMap) {
     shards::log(&mut core.group, map);
-    core.sharding.plans.note.clear();
-    core.sharding.plans.started.notify_one();
+    core.features.shards.plans.note.clear();
+    core.features.shards.plans.started.notify_one();
 }
 
 /// Gives new shards their share, now or after the running plan.

@@ -1,14 +1,15 @@
-//! The table of INFO sections, and the formatting of their `name:value` lines. Field names match
-//! Redis's. A counter of something that cannot happen in Holdfast is always zero.
+//! The table of INFO sections. Field names match Redis's. A counter of something that cannot happen
+//! in Holdfast is always zero.
 //!
 //! | module | sections |
 //! |---|---|
-//! | `node` | server, tls, clients, memory, modules, cluster, scriptingengines |
+//! | `node` | server, tls, clients, memory, modules, scriptingengines |
 //! | `activity` | persistence, stats, cpu, hotkeys |
 //! | `changes` | changes |
 //! | `threads` | threads |
 //! | `replication` | replication, raft |
 //! | `counters` | commandstats, errorstats, latencystats, keyspace |
+//! | `shards::info` | cluster |
 
 use super::{activity, changes, counters, node, replication, threads};
 use crate::client::info_text::Text;
@@ -147,21 +148,5 @@ mod tests {
         assert_eq!(chosen(&[]), chosen(&[b"DEFAULT"]));
         assert_eq!(chosen(&[b"all"]).len(), SECTIONS.len());
         assert_eq!(chosen(&[b"cpu", b"Server", b"none"]), ["server", "cpu"]);
-    }
-
-    #[test]
-    fn a_value_stays_on_its_line() {
-        let mut text = Text::default();
-        text.line("path", "a\r\nrole:master\u{2028}b");
-        assert_eq!(text.0, "path:a  role:master b\r\n");
-    }
-
-    #[test]
-    fn bytes_are_shown_as_redis_shows_them() {
-        let shown: Vec<_> = [0, 1023, 1024, 1_572_864, 25_276_514_304]
-            .map(human)
-            .into_iter()
-            .collect();
-        assert_eq!(shown, ["0B", "1023B", "1.00K", "1.50M", "23.54G"]);
     }
 }

@@ -30,7 +30,12 @@ use crate::shards::plans::import::{is_for_all_shards, note_added_rules};
 pub(crate) async fn run(shared: Shared, options: ImportOptions) {
     let result = import(&shared, &options).await;
     stage::stop(&mut shared.borrow_mut());
-    shared.borrow_mut().jobs.queue_mut().kept_ledgers = None;
+    shared
+        .borrow_mut()
+        .features
+        .migration
+        .queue_mut()
+        .kept_ledgers = None;
     let path = options.path;
     let result = match result {
         Ok(counts) => {
@@ -50,7 +55,12 @@ pub(crate) async fn run(shared: Shared, options: ImportOptions) {
             Err(error.to_string())
         }
     };
-    shared.borrow_mut().jobs.queue_mut().last_import = Some(result);
+    shared
+        .borrow_mut()
+        .features
+        .migration
+        .queue_mut()
+        .last_import = Some(result);
 }
 
 fn settings(core: &Core, options: &ImportOptions) -> source::Settings {
@@ -106,11 +116,11 @@ async fn import(shared: &Shared, options: &ImportOptions) -> Result<Counts, Impo
         }
         completion::propagate(&mut core);
         ledgers::note_kept(&mut core);
-        core.jobs.queue_mut().replays_commands = options.present != Present::Replaced;
+        core.features.migration.queue_mut().replays_commands = options.present != Present::Replaced;
         hiding::update(&mut core);
         let settings = settings(&core, options);
-        core.jobs.queue_mut().foreign_count = Arc::clone(&settings.foreign_count);
-        core.jobs.queue_mut().missing_slots = Arc::clone(&settings.missing_slots);
+        core.features.migration.queue_mut().foreign_count = Arc::clone(&settings.foreign_count);
+        core.features.migration.queue_mut().missing_slots = Arc::clone(&settings.missing_slots);
         settings
     };
     let term = shared.borrow().group.replication().term();
@@ -124,9 +134,19 @@ async fn import(shared: &Shared, options: &ImportOptions) -> Result<Counts, Impo
         load(shared, settings, options.present),
     )
     .await;
-    shared.borrow_mut().jobs.queue_mut().replays_commands = false;
-    hiding::update(&mut shared.borrow_mut());
+    end_replay(&mut shared.borrow_mut());
     let counts = executed?;
+    await_commit(shared, term).await?;
+    Ok(counts)
+}
+
+fn end_replay(core: &mut Core) {
+    core.features.migration.queue_mut().replays_commands = false;
+    hiding::update(core);
+}
+
+/// Waits until all that this leader has executed is applied. Fails if its term ends first.
+async fn await_commit(shared: &Shared, term: u64) -> Result<(), ImportError> {
     let required_seq = {
         let core = shared.borrow();
         // `executed_seq` counts only sealed batches, so wait for the open one as well.
@@ -142,7 +162,7 @@ async fn import(shared: &Shared, options: &ImportOptions) -> Result<Counts, Impo
     if shared.borrow().group.replication().term() != term {
         return Err(ImportError::Stopped);
     }
-    Ok(counts)
+    Ok(())
 }
 
 /// Executes the source, and then adds its state other than keys.

@@ -13,11 +13,10 @@ use crate::node::exec::memory::eviction::Headroom;
 use crate::node::exec::memory::process_memory;
 use crate::node::exec::pause;
 use crate::node::exec::{inspect, ledgers};
-use crate::node::log_space;
 use crate::node::maintenance::expiry;
 use crate::node::maintenance::indexing;
 use crate::node::settings::change;
-use crate::sentinel::handover;
+use crate::node::{features, log_space};
 
 /// What the command must wait for before it is forwarded, queued or executed.
 #[inline]
@@ -30,7 +29,7 @@ pub(crate) fn before_routing(
     if pause::holds(core, session, command, arguments) {
         return Some(Wait::Pause);
     }
-    if let Some(wait) = handover::wait_of(core, session, command, arguments) {
+    if let Some(wait) = features::sentinel_wait(core, session, command, arguments) {
         return Some(wait);
     }
     if migration_holds(core, session, command, arguments) {
@@ -53,10 +52,11 @@ pub(crate) fn before_execution(
     // Without the lease, another node may lead. The outcome of a write would then be unknown,
     // whereas one that has waited can be forwarded. Even a read may write an expiry.
     let may_log_in = command.has(Flags::NO_AUTH.with(Flags::CHANGES_CONNECTION));
-    if (may_log_in || needs_leader(core, session, command, arguments))
-        && core.group.replication().awaits_lease()
-        && !(has(Mutant::WriteWithoutLease) && inspect::is_repeatable(&core.group, command))
-    {
+    let mut needs_lease = may_log_in || needs_leader(core, session, command, arguments);
+    if has(Mutant::WriteWithoutLease) && inspect::is_repeatable(&core.group, command) {
+        needs_lease = false;
+    }
+    if needs_lease && core.group.replication().awaits_lease() {
         return Some(Wait::Lease);
     }
     if let Some(wait) = ledgers::wait_for_moment(core, session, command, arguments) {
@@ -81,7 +81,7 @@ fn migration_holds(
     command: &Registered,
     arguments: &[&[u8]],
 ) -> bool {
-    let migrations = core.jobs.migrations();
+    let migrations = features::migrating_keys(core);
     if migrations.is_idle() {
         return false;
     }
@@ -121,8 +121,7 @@ fn lacks_capacity(
     command: &Registered,
     arguments: &[&[u8]],
 ) -> bool {
-    if (core.process.eviction().headroom() == Headroom::Coming
-        || process_memory::holds_writes(core))
+    if (core.eviction.headroom() == Headroom::Coming || process_memory::holds_writes(core))
         && inspect::may_use_memory(core, session, command, arguments)
     {
         return true;

@@ -20,7 +20,7 @@ pub(crate) fn fetch_then(
     arguments: &[&[u8]],
     run: fn(&mut Core, &mut Session, &Registered, &[&[u8]]) -> Flow,
 ) -> Flow {
-    let Some(shared) = core.process.files().shared() else {
+    let Some(shared) = core.files.shared() else {
         return run(core, session, command, arguments);
     };
     let id = session.id;
@@ -50,18 +50,11 @@ fn missing(
     command: &Registered,
     arguments: &[&[u8]],
 ) -> Vec<Box<dyn AnySlot>> {
-    let files = core.process.files();
-    let mut plan = Plan {
-        core,
-        session,
-        config: None,
-        known: files.fetched.get(&session.id).map_or(&[], |it| &it.slots),
-        missing: Vec::new(),
-    };
+    let mut plan = Plan::new(core, session);
     let registry = Rc::clone(core.execution.registry());
     inspect::any_about_to_run(&registry, session, command, arguments, |command, line| {
-        (files.declare)(&mut plan, command, line);
+        plan.declare(command, line);
         false
     });
-    plan.missing
+    plan.into_missing()
 }

@@ -1,4 +1,4 @@
-//! When the leader fills and trims change streams. `holdfast_engine::changes` does the work. See
+//! When the leader fills change streams. `holdfast_engine::changes` does the work. See
 //! "Change streams" in `docs/internals/invariants.md`.
 
 use holdfast_engine::changes;
@@ -7,12 +7,20 @@ use tracing::warn;
 
 use crate::client::session::Session;
 use crate::node::core::Core;
-use crate::node::files;
 use crate::node::log_space;
 use crate::node::log_space::SMALL_WRITE_BYTES;
+use crate::node::{features, files};
 use crate::raft_group::replication::Phase;
-use crate::shards::moves;
 use crate::storage::marker::Marker;
+
+/// How far the change streams have been told of a recovery.
+#[derive(Debug, Default)]
+pub(crate) struct Recovery {
+    /// Whether the data directory has the marker `rewound`.
+    pub(crate) is_rewound: bool,
+    /// The batch that tells them, until it has committed.
+    seq: Option<u64>,
+}
 
 /// Whether any database has a rule.
 #[inline]
@@ -69,14 +77,17 @@ pub(crate) fn names_awaited_group(core: &Core, session: &Session, line: &[&[u8]]
 
 /// Whether the freeze of a slot move also stops expiry.
 pub(crate) fn freeze_stops_expiry(core: &Core) -> bool {
-    are_captured(core) && !has(Mutant::ExpiryInFrozenRange)
+    if has(Mutant::ExpiryInFrozenRange) {
+        return false;
+    }
+    are_captured(core)
 }
 
 /// Whether active expiry has to wait. In a frozen range it would abort the move, and on a full disk
 /// its entries could exceed the log's reserve.
 pub(crate) fn hold_expiry(core: &Core) -> bool {
     are_captured(core)
-        && (moves::is_deciding(core) && freeze_stops_expiry(core)
+        && (features::is_deciding_move(core) && freeze_stops_expiry(core)
             || log_space::holds_writes(core)
             || log_space::check_can_grow(core).is_err())
 }
@@ -86,7 +97,7 @@ pub(crate) fn hold_expiry(core: &Core) -> bool {
 pub(crate) fn bounding_expiry<R>(core: &mut Core, work: impl FnOnce(&mut Core) -> R) -> R {
     if are_captured(core) && log_space::is_tight(core) {
         let has_room =
-            log_space::unchecked_bytes(core) > 0 || log_space::has_room(core, SMALL_WRITE_BYTES);
+            log_space::unchecked_bytes(core) > 0 || log_space::fits(core, SMALL_WRITE_BYTES);
         let bytes_max = if has_room { SMALL_WRITE_BYTES } else { 0 };
         core.group.keyspace_mut().options.expiry_entries_bytes_max = Some(bytes_max);
     }
@@ -98,9 +109,9 @@ pub(crate) fn bounding_expiry<R>(core: &mut Core, work: impl FnOnce(&mut Core) -
 /// Tells the consumers if this node's start may have dropped writes. Called when it starts to lead,
 /// which it does first: it is the only voter then.
 pub(crate) fn log_recovery(core: &mut Core) {
-    if core.process.topology().is_rewound {
+    if core.recovery.is_rewound {
         changes::mark_recovery(&mut core.group.engine());
-        core.process.topology_mut().recovery_seq = Some(core.group.keyspace().dirty.need_of_all());
+        core.recovery.seq = Some(core.group.keyspace().dirty.need_of_all());
     }
 }
 
@@ -108,11 +119,11 @@ pub(crate) fn log_recovery(core: &mut Core) {
 #[inline]
 pub(crate) fn finish_recovery(core: &mut Core) {
     let committed = core.group.committed();
-    let seq = &mut core.process.topology_mut().recovery_seq;
+    let seq = &mut core.recovery.seq;
     if seq.take_if(|seq| *seq <= committed).is_none() {
         return;
     }
-    core.process.topology_mut().is_rewound = false;
+    core.recovery.is_rewound = false;
     let dir = core.config.dir.clone();
     files::thread(core).spawn(move || {
         if let Err(error) = Marker::REWOUND.remove(&dir) {

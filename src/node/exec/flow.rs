@@ -5,7 +5,6 @@ use crate::client::session::{Closing, Session};
 use crate::node::core::Core;
 use crate::node::effects::completion;
 use crate::node::exec::file_writes;
-use crate::node::logins::Stop;
 use crate::raft_group::replication::receipts;
 use crate::raft_group::role::Space;
 
@@ -85,6 +84,6 @@ pub(crate) fn write_refusal(core: &mut Core, session: &mut Session, refusal: &Re
         transaction.is_broken = true;
     }
     let text = refusal.text(core.compatibility());
-    core.process.stats_mut().count_error_for(session, &text);
+    core.stats.count_error_for(session, &text);
     session.out.reply.error(&text);
 }

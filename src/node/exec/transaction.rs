@@ -297,7 +297,7 @@ fn roll_back(
     } else {
         let reason = Refusal::Denied(error);
         let text = Refusal::ExecRefused(Box::new(reason)).to_string();
-        core.process.stats_mut().count_error_for(session, &text);
+        core.stats.count_error_for(session, &text);
         session.out.reply.error(text);
     }
     // The error reveals what the commands have read.
@@ -310,7 +310,7 @@ fn roll_back(
 
 fn write_rolled_back(core: &mut Core, session: &mut Session, position: usize, error: &str) {
     let start = format!("ROLLEDBACK {position} ");
-    core.process.stats_mut().count_error_for(session, &start);
+    core.stats.count_error_for(session, &start);
     session.out.reply.error(start + error);
 }
 
@@ -327,7 +327,7 @@ impl Progress {
         let line = &self.commands[self.next - 1];
         let arguments: Vec<&[u8]> = line.iter().map(AsRef::as_ref).collect();
         self.queued_bytes -= log_space::logged_bytes(&arguments);
-        log_space::set_aside(core, self.queued_bytes);
+        log_space::reserve_for_queued(core, self.queued_bytes);
         // The lookup succeeded when the command was queued.
         let Found::Command(command) = registry.find(&arguments) else {
             return;
@@ -482,7 +482,7 @@ fn check_permission(
 
 /// Writes the error for a queued command that does not run.
 fn refuse(core: &mut Core, session: &mut Session, command: &Registered, text: &str) {
-    core.process.stats_mut().count_error_for(session, text);
+    core.stats.count_error_for(session, text);
     session.count_rejected(command);
     session.out.reply.error(text);
 }

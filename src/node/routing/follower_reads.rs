@@ -21,9 +21,9 @@ use crate::node::cluster::questions::{Progress, Subject};
 use crate::node::core::Core;
 use crate::node::effects::hiding;
 use crate::node::exec::flow::Flow;
+use crate::node::features;
 use crate::node::routing::dispatch;
 use crate::raft_group::read_index;
-use crate::shards;
 
 /// Whether this node leads, and may let followers answer reads. It may not whenever it might hold
 /// or refuse a read of its own clients, so that the forwarded reads get the same treatment.
@@ -31,8 +31,8 @@ pub(crate) fn may_grant(core: &Core) -> bool {
     core.group.is_leading()
         && !core.is_quiesced()
         && !core.hides_stale_data()
-        && !core.jobs.is_loading_import()
-        && !shards::may_withhold_keys(core)
+        && !features::is_loading_import(core)
+        && !features::may_withhold_keys(core)
 }
 
 /// The leader's answer to a round of reads.
@@ -75,15 +75,21 @@ pub(super) fn route(
     };
     let ticket = questions::join_round(&trunk, session);
     let log_ms = core.group.replication().log_time_ms();
-    let time_ms = match questions::progress(core, Some(&ticket), Subject::Keys) {
+    let mut progress = questions::progress(core, Some(&ticket), Subject::Keys);
+    if has(Mutant::FollowerReadsAtLogTime) && matches!(progress, Progress::Current(_)) {
+        progress = Progress::Current(Some(log_ms));
+    }
+    let time_ms = match progress {
         Progress::Asked => return Some(waiting::park(core, session, Wait::Replies)),
         Progress::Behind(end) => return Some(waiting::park(core, session, Wait::Applied(end))),
-        Progress::Current(_) if has(Mutant::FollowerReadsAtLogTime) => log_ms,
         Progress::Current(Some(leader_ms)) => log_ms.max(leader_ms),
         _ => return Some(forward(core, session, command, arguments)),
     };
-    let is_overdue = first_expiry_ms().is_some_and(|at_ms| at_ms <= time_ms);
-    Some(match is_overdue && !has(Mutant::FollowerHidesOverdue) {
+    let mut is_overdue = first_expiry_ms().is_some_and(|at_ms| at_ms <= time_ms);
+    if has(Mutant::FollowerHidesOverdue) {
+        is_overdue = false;
+    }
+    Some(match is_overdue {
         true => forward(core, session, command, arguments),
         false => run_at(core, session, command, arguments, time_ms),
     })

@@ -16,8 +16,9 @@ use crate::client::session::Session;
 use crate::node::access::users;
 use crate::node::access::users::NAME;
 use crate::node::core::Core;
+use crate::node::features;
+use crate::platform::digest;
 use crate::raft_group::role::Space;
-use crate::shards;
 
 /// A change of the default user that the leader has to log.
 #[derive(Debug)]
@@ -51,7 +52,7 @@ pub(super) fn compared_value(core: &Core) -> Option<(&'static str, String)> {
         return Some((NAME, "borrowed".to_owned()));
     }
     let hashes = table.default_user().permissions().password_texts().concat();
-    let digest = shards::digest([&cluster_id[..], hashes.as_bytes()]);
+    let digest = digest::digest([&cluster_id[..], hashes.as_bytes()]);
     Some((NAME, format!("{:08x}", digest >> 32)))
 }
 
@@ -182,7 +183,7 @@ pub(super) fn on_install(core: &mut Core, pairs: &[Pair<'_>]) {
     if pairs.iter().any(|[name, _]| is_named(name)) {
         let is_open = core.clients.users().default_user().is_passwordless()
             || core.config.passwords.is_empty();
-        core.jobs.source_mut().restores.was_open |= is_open;
+        features::note_password_set(core, is_open);
         let table = core.clients.users_mut();
         table.shared_password.is_chosen = true;
         table.shared_password.is_owed |= table.default_user().is_passwordless();

@@ -19,12 +19,12 @@ use crate::client::forwarding::trunks::Outage;
 use crate::node::admission::waiting;
 use crate::node::cluster::introduction::Introduction;
 use crate::node::core::{Core, Shared};
+use crate::node::features;
 use crate::node::routing::leased_reads;
 use crate::node::routing::resolve;
 use crate::node::routing::survey;
 use crate::platform::random::random_u64;
 use crate::platform::rare::Rare;
-use crate::sentinel;
 
 /// The pause after a failed attempt. It starts short because a node that has just been elected is
 /// about to serve, and doubles with each attempt.
@@ -127,7 +127,8 @@ async fn open(shared: &Shared, leader: u64) -> io::Result<Rc<Trunk>> {
         return Err(io::Error::other("the node has not accepted the connection"));
     }
     let trunk = Rc::new(Trunk::new(id, leader, driver.multiplexer().clone()));
-    // The same write has the kills that this node has missed. They precede its clients' commands.
+    // The same socket write carries the CLIENT KILL requests that this node has missed. They precede
+    // its clients' commands.
     let mut watchdog = Watchdog::default();
     while let Some(json) = received_message(&mut driver).await? {
         on_message(&mut shared.borrow_mut(), &trunk, &mut watchdog, &json);
@@ -179,9 +180,11 @@ async fn drive(shared: Shared, trunk: Rc<Trunk>, mut driver: Driver, mut watchdo
             _ = keep_alive.tick() => {
                 trunk.multiplexer.send(&[]);
                 leased_reads::keep_up(&shared.borrow(), &trunk);
-                if watchdog.is_dead(&shared, &trunk, driver.silence())
-                    && !has(Mutant::SilentTrunkKept)
-                {
+                let mut is_dead = watchdog.is_dead(&shared, &trunk, driver.silence());
+                if has(Mutant::SilentTrunkKept) {
+                    is_dead = false;
+                }
+                if is_dead {
                     warn!(leader = trunk.leader, "replacing a silent connection to the leader");
                     Rare::SilentTrunkReplaced.note();
                     break "it carries nothing".to_owned();
@@ -253,7 +256,7 @@ fn on_message(core: &mut Core, trunk: &Trunk, watchdog: &mut Watchdog, json: &[u
                 core.clients.wake(id);
             }
         }
-        Some(Message::Transferring) if !sentinel::has_listeners(core) => {
+        Some(Message::Transferring) if !features::has_sentinel_listeners(core) => {
             Message::NoListeners.send(&trunk.multiplexer);
         }
         Some(

@@ -47,8 +47,8 @@ pub(crate) fn accept(core: &mut Core, offer: Offer) -> Result<(), MoveError> {
     check_available(core)?;
     check_offer(core, offer)?;
     log(core, Step::Expect, offer.open);
-    core.sharding.moves.incoming = Some((offer.open.id, 0));
-    core.sharding.moves.work.notify_one();
+    core.features.shards.moves.incoming = Some((offer.open.id, 0));
+    core.features.shards.moves.work.notify_one();
     Ok(())
 }
 
@@ -70,17 +70,18 @@ fn check_offer(
         return Err(MoveError::Unavailable { shard, reason });
     }
     let mut known = map.ranges_in(open.first, open.last);
-    if known.any(|range| range.epoch >= open.epoch || range.owner == shard)
-        && !has(Mutant::OfferEpochUnchecked)
-    {
+    let mut is_outdated = known.any(|range| range.epoch >= open.epoch || range.owner == shard);
+    if has(Mutant::OfferEpochUnchecked) {
+        is_outdated = false;
+    }
+    if is_outdated {
         return Err(MoveError::Stale(shard));
     }
     if definitions != shards::definitions_digest(core) {
         return Err(MoveError::Definitions(open.peer, shard));
     }
     // The copy from an aborted attempt counts until it is freed, and a snapshot may still hold it.
-    let may_shrink =
-        core.process.lazy_free().pending_count() > 0 || capture::is_running(&core.group);
+    let may_shrink = core.lazy_free.pending_count() > 0 || capture::is_running(&core.group);
     let needed = eviction::counted_bytes(core).saturating_add(bytes);
     let lacks_room = (1..needed).contains(&core.config.maxmemory)
         || process_memory::lacks_room_for_data(core, bytes);
@@ -104,19 +105,19 @@ pub(crate) fn receive(
     piece: (&[u8], &[u8]),
 ) -> Result<(), MoveError> {
     let open = open_as(core, Side::Expecting, id).ok_or(MoveError::LeaderChanged)?;
-    let incoming = &mut core.sharding.moves.incoming;
+    let incoming = &mut core.features.shards.moves.incoming;
     let awaited = incoming.take_if(|next| *next == (id, number));
     awaited.ok_or(MoveError::LeaderChanged)?;
     check_writable(core)?;
     let shard = slot_map(core).ok_or(MoveError::Malformed)?.shard;
-    log_space::check_room(core, piece.0.len())
+    log_space::check_size(core, piece.0.len())
         .map_err(|reason| MoveError::Unavailable { shard, reason })?;
     let (mut engine, table) = core.group.engine_with_replay_table();
     transfer::stage(&mut engine, table, open.slots(), piece)
         .inspect_err(|error| warn!(source = open.peer, %error, "cannot stage moving keys"))?;
-    core.sharding.moves.incoming = Some((id, number + 1));
-    core.sharding.moves.staged_digest = None;
-    core.sharding.moves.counts.received_bytes += piece.0.len() as u64;
+    core.features.shards.moves.incoming = Some((id, number + 1));
+    core.features.shards.moves.staged_digest = None;
+    core.features.shards.moves.counts.received_bytes += piece.0.len() as u64;
     Ok(())
 }
 
@@ -133,7 +134,7 @@ pub(crate) fn take(core: &mut Core, id: u64, time_ms: i64) {
     // A key that the source has seen expire must not come back.
     core.group.clock_mut().advance_to(time_ms);
     core.group.update_time();
-    core.sharding.moves.incoming = None;
+    core.features.shards.moves.incoming = None;
     Rare::SlotMoveTaken.note();
     log(core, Step::Take, OpenMove { time_ms, ..open });
 }
@@ -141,14 +142,17 @@ pub(crate) fn take(core: &mut Core, id: u64, time_ms: i64) {
 /// Logs DROP for an aborted move, if it is still expected.
 pub(crate) fn discard(core: &mut Core, id: u64) {
     if let Some(open) = open_as(core, Side::Expecting, id) {
-        core.sharding.moves.incoming = None;
+        core.features.shards.moves.incoming = None;
         Rare::SlotMoveDropped.note();
         log(core, Step::Drop, open);
     }
 }
 
 fn is_stale(core: &Core, open: OpenMove) -> bool {
-    is_overtaken(core, open, open.epoch) && !has(Mutant::OfferEpochUnchecked)
+    if has(Mutant::OfferEpochUnchecked) {
+        return false;
+    }
+    is_overtaken(core, open, open.epoch)
 }
 
 /// After a pause, asks the source for the outcome and acts on it.
@@ -166,10 +170,12 @@ pub(super) async fn ask(shared: &Shared, open: OpenMove) {
         return;
     }
     let core = &mut *shared.borrow_mut();
+    if has(Mutant::DropOnTimeout) && answer.is_err() {
+        return discard(core, open.id);
+    }
     match answer {
         Ok(Answer::Integer(time_ms)) => take(core, open.id, time_ms),
         Ok(answer) if is_over || answer.text() == Some(ABORTED) => discard(core, open.id),
-        Err(_) if has(Mutant::DropOnTimeout) => discard(core, open.id),
         Ok(_) | Err(_) => {}
     }
 }

@@ -26,13 +26,11 @@ use crate::node::exec::atomic::{self, Scope};
 use crate::node::exec::scripts::busy;
 use crate::node::exec::state::Execution;
 use crate::node::exec::{blocking, call, limits, memory, once, payments};
-use crate::node::log_space;
+use crate::node::features::Placement;
 use crate::node::log_space::{NO_ROOM, SMALL_WRITE_BYTES};
 use crate::node::push::tracking;
+use crate::node::{features, log_space};
 use crate::platform::{allocator, clock, simulation};
-use crate::shards;
-use crate::shards::strict;
-use crate::shards::strict::Placement;
 
 const TOO_LARGE: &str =
     "ERR the writes of this script are larger than holdfast-script-effects-max allows";
@@ -59,7 +57,7 @@ pub(crate) struct ScriptFlags {
     no_cluster: bool,
     allow_cross_slot_keys: bool,
     /// Its source seems to have a command of the ledger.
-    pub(super) mentions_ledger: bool,
+    pub(crate) mentions_ledger: bool,
 }
 
 impl ScriptFlags {
@@ -183,19 +181,12 @@ pub(crate) fn start(
     let reached = session.usage.reached_memory_limit.get();
     let reached = reached.and_then(|_| memory::check(core, session));
     let memory_limit = reached.filter(|_| !start.flags.allow_oom);
-    if let Err(text) = may_run(core, &start, memory_limit) {
+    if let Err(error) = check_start(core, &start, memory_limit) {
         core.execution.scripts_mut().put_back(start.kind, start.vm);
-        return Err(error(Outcome::failed(text)));
-    }
-    if start.flags.no_cluster
-        && shards::is_on(core)
-        && let Err(error) = strict::enforce(core, Err(ClusterError::ScriptNoCluster))
-    {
-        core.execution.scripts_mut().put_back(start.kind, start.vm);
-        return Err(error.into());
+        return Err(error);
     }
     let has_one_slot =
-        !start.flags.is_plain && !start.flags.allow_cross_slot_keys && shards::is_on(core);
+        !start.flags.is_plain && !start.flags.allow_cross_slot_keys && features::is_sharded(core);
     if let Some(options) = &session.tracking {
         tracking::declare_keys(core, options, start.command);
     }
@@ -234,7 +225,7 @@ pub(crate) fn start(
         protocol: session.out.reply.protocol(),
         slice_ends: real_start(core) + busy_threshold(&core.config),
     };
-    if core.jobs.queue().runs_script_in(running.caller) {
+    if features::transfers(core).runs_script_in(running.caller) {
         vm.reset_random();
     }
     vm.start(start.job, invocation);
@@ -255,6 +246,19 @@ pub(crate) fn start(
             Ok(())
         }
     }
+}
+
+/// Checks that the script's flags let it run on this node now.
+fn check_start(
+    core: &mut Core,
+    start: &Start<'_>,
+    memory_limit: Option<MemoryLimit>,
+) -> Result<(), CommandError> {
+    may_run(core, start, memory_limit).map_err(|text| error(Outcome::failed(text)))?;
+    if start.flags.no_cluster && features::is_sharded(core) {
+        features::enforce_slot_check(core, Err(ClusterError::ScriptNoCluster))?;
+    }
+    Ok(())
 }
 
 fn may_run(
@@ -452,7 +456,7 @@ impl Running {
                 }
                 let bytes_before = allocator::thread_bytes_besides(&reply);
                 std::mem::swap(&mut *reply, &mut self.session.out.reply);
-                let is_imported = core.jobs.queue().runs_script_in(self.caller);
+                let is_imported = features::transfers(core).runs_script_in(self.caller);
                 if is_imported {
                     core.group.keyspace_mut().pause_expiry();
                 }
@@ -482,9 +486,7 @@ impl Running {
                 }
             }
             Err(text) => {
-                core.process
-                    .stats_mut()
-                    .count_error_for(&self.session, &text);
+                core.stats.count_error_for(&self.session, &text);
                 reply.error(&*text);
             }
         }
@@ -521,22 +523,17 @@ impl Running {
         {
             self.release_savepoint(core, vm)?;
         }
-        if let Some(logged) = &mut core.jobs.queue_mut().script
-            && logged.session == self.caller
-            && !logged.origin.agrees_in_script(
-                core.group.keyspace(),
-                self.session.database,
-                arguments,
-            )
-        {
-            logged.stopped_at = Some(command.full_name);
+        let database = self.session.database;
+        if features::stops_imported_script(core, self.caller, database, (command, arguments)) {
             vm.abort(OTHER_MEANING);
             return Err(OTHER_MEANING.into());
         }
         let mut checked = self.check_command(core, vm, command, arguments);
-        if checked.is_ok() && shards::is_on(core) {
-            let placed = strict::check_in_script(core, self.placement.as_mut(), command, arguments);
-            checked = strict::enforce(core, placed).map_err(|error| error.to_string().into());
+        if checked.is_ok() && features::is_sharded(core) {
+            let placed =
+                features::check_slots_in_script(core, self.placement.as_mut(), command, arguments);
+            checked = features::enforce_slot_check(core, placed)
+                .map_err(|error| error.to_string().into());
         }
         if checked.is_ok() {
             checked = self
@@ -655,7 +652,7 @@ impl Running {
             let bytes = log_space::logged_bytes(arguments);
             let batch_bytes = core.group.open_batch_bytes() + bytes;
             if batch_bytes > self.room_bytes {
-                if !log_space::admits(core, bytes + SMALL_WRITE_BYTES) {
+                if !log_space::may_log_more(core, bytes + SMALL_WRITE_BYTES) {
                     return Err(self.overflow(vm));
                 }
                 self.room_bytes = batch_bytes + SMALL_WRITE_BYTES;
@@ -677,7 +674,7 @@ impl Running {
     /// Gives up the savepoint that the script has not asked for, so that neither its rules nor its
     /// copies make the script fail. This is the last chance to refuse its transaction whole.
     fn release_savepoint(&mut self, core: &mut Core, vm: &Vm) -> Result<(), &'static str> {
-        if !log_space::lets_script_release(core) {
+        if !log_space::script_may_release_savepoint(core) {
             return Err(self.overflow(vm));
         }
         let bytes_before = allocator::thread_bytes();

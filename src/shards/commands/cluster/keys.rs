@@ -82,7 +82,7 @@ pub(super) fn flush(
         let mut databases = (0..keyspace.served_databases_count()).map(DatabaseIndex);
         databases.try_for_each(|it| guard::check_slots(keyspace, it, slot..=slot))?;
         let bytes = deletion_bytes(keyspace, slot);
-        log_space::check_room(core, bytes).map_err(log_space::error)?;
+        log_space::check_size(core, bytes).map_err(log_space::error)?;
     }
     run_in_engine(core, session, args, slots::FLUSHSLOT)
 }
@@ -129,7 +129,7 @@ fn metrics(core: &Core) -> Vec<Metric<'_>> {
         "key-count",
         Box::new(move |slot| keys_count(keyspace, slot)),
     ));
-    let Some(stats) = &core.process.stats().slots else {
+    let Some(stats) = &core.stats.slots else {
         return metrics;
     };
     let mut add = |name, part: fn(Cost) -> u64| {
