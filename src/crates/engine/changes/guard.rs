@@ -62,7 +62,7 @@ fn written_keys<'a>(
 ) -> Vec<(DatabaseIndex, &'a [u8])> {
     let mut keys = Vec::new();
     spec.for_each_written_key(selected, words, &mut |database, key| {
-        keys.push((database, key))
+        keys.push((database, key));
     });
     keys
 }

@@ -83,7 +83,7 @@ fn open(
     }
     if books.decimals(account.asset)?.is_none() {
         update.set(Part::Assets, account.asset, |it| {
-            it.number(account.decimals)
+            it.number(account.decimals);
         });
     }
     let change = Change::Open(terms_of(name, account), account.decimals);

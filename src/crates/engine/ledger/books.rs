@@ -10,7 +10,7 @@ use super::amount::{DECIMALS_MAX, Money};
 use super::codec::Reader;
 use super::fact::Occasion;
 use super::head::{Due, Head};
-use super::id::Id;
+use super::id::{Id, Uuid7};
 use super::keys::{Name, Part};
 use super::moments::{Step, TOLERANCE_MS, signed_time_of};
 use super::record::{Hold, Record};
@@ -171,7 +171,7 @@ impl<'a> Books<'a> {
     /// The record of an id. `None` means that the id was never used.
     pub(crate) fn record(&self, id: &Id<'_>) -> Result<Option<Record<'a>>, LedgerError> {
         let record = self.stored_record(id)?;
-        match id.timed().map(|uuid| uuid.time_ms()) {
+        match id.timed().map(Uuid7::time_ms) {
             Some(_) if record.is_some() => Ok(record),
             Some(ms) if self.head.generations.is_too_old(ms, &self.now) => Err(LedgerError::TooOld),
             Some(ms) if ms - ID_AHEAD_MS_MAX > self.now.wall_ms => Err(LedgerError::IdAhead),

@@ -161,7 +161,7 @@ pub(super) fn read<T>(entry: &Entry<'_>, read: impl FnOnce(&Change<'_>) -> T) ->
         return Some(read(&packed::unpack(entry.id, value, &mut [0; _])?.0));
     }
     let elements = entry.pairs().flat_map(<[_; 2]>::from);
-    let words: Vec<_> = elements.map(|it| it.to_vec()).collect();
+    let words: Vec<_> = elements.map(Element::to_vec).collect();
     Some(read(&Change::parse(entry.id, &words)?))
 }
 

@@ -3,7 +3,7 @@
 //! Any command could change its keys. So each table has a *mark*, a random number that the head has too,
 //! and every call compares them all. Each spelling of an id had a record of its own.
 
-use holdfast_formats::DecimalBuffer;
+use holdfast_formats::{DecimalBuffer, Element};
 
 use super::books::{Books, DIFFERS, broken};
 use super::codec::Reader;
@@ -59,7 +59,7 @@ pub(super) fn verify_marks(books: &Books<'_>, marks: &Marks) -> Result<(), Ledge
     for part in books.head.tables() {
         let mark = match books.table(part)? {
             Some(ValueRef::SortedSet(set)) => set.score(MARK_FIELD).map(|score| -score as i64),
-            Some(ValueRef::Hash(hash)) => hash.get(MARK_FIELD).and_then(|it| it.as_integer()),
+            Some(ValueRef::Hash(hash)) => hash.get(MARK_FIELD).and_then(Element::as_integer),
             _ => None,
         };
         if mark != Some(marks[part.table_index()]) {

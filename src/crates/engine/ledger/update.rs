@@ -142,7 +142,7 @@ impl Update {
             self.drop_generation(number);
         }
         self.set(Part::Generation(number), &uuid.field(), |it| {
-            record.write(it)
+            record.write(it);
         });
     }
 
