@@ -90,6 +90,29 @@ fn only_the_moments_of_a_fault_have_no_answer() {
 }
 
 #[test]
+fn a_payment_notes_a_step_that_the_log_does_not_have_yet() {
+    let mut harness = wallet();
+    let before = harness.pay();
+    let step = ClockRecord {
+        log_ms: harness.keyspace.now_ms(),
+        wall_ms: harness.wall_ms() + DAY_MS,
+        step_ms: DAY_MS,
+    };
+    // The size of a step is only filled in when it is logged.
+    harness.keyspace.wall_clock = ClockRecord { step_ms: 0, ..step };
+    harness.book("LEDGER.TRANSFER w early cash bob 1");
+    harness.keyspace.clock_records.push(step);
+    harness.wait_ms(100);
+    let during = harness.wall_ms() - DAY_MS;
+    harness.step_clock(-DAY_MS);
+    let after = harness.pay();
+    assert_eq!(
+        harness.balances_at(&[before, during, after]),
+        format!("1, {WRONG}, 3")
+    );
+}
+
+#[test]
 fn a_fault_without_an_entry_leaves_no_trace() {
     let mut harness = wallet();
     harness.pay();
