@@ -18,6 +18,7 @@ use crate::migration::import::primary::{self, promotion, replica_data};
 use crate::migration::state::primary_link::LinkState;
 use crate::migration::state::source;
 use crate::node::core::Core;
+use crate::node::exec::file_writes;
 use crate::node::handlers::ServerHandler;
 use crate::node::push::replicas;
 use crate::node::push::replicas::LOSSY_FORMAT;
@@ -320,6 +321,20 @@ fn replicaof(
             .simple("OK Already connected to specified master");
         return Ok(());
     }
-    session.out.reply.ok();
-    Ok(())
+    confirm_role(core, session)
+}
+
+/// Replies OK once a restart would keep the role. The command's inputs have recorded it already, but
+/// the link's task may have recorded the former role again before the command ran.
+fn confirm_role(core: &mut Core, session: &mut Session) -> Result<(), CommandError> {
+    let Some(job) = source::role::recording(core) else {
+        session.out.reply.ok();
+        return Ok(());
+    };
+    file_writes::write(core, session, "replicaof", job, |_, written| {
+        written.map_err(|error| {
+            let reason = format!("the role is set, but a restart may change it: {error}");
+            CommandError::Raft(reason.into())
+        })
+    })
 }

@@ -45,19 +45,27 @@ impl Input for Following {
 
 /// Has the file thread make the marker match the node's present role.
 pub(crate) fn record(core: &Core) {
-    if !core.config.cluster.is_empty() || core.config.once.export.is_some() {
+    let Some(job) = recording(core) else {
         return;
+    };
+    files::thread(core).spawn(move || {
+        if let Err(error) = job() {
+            warn!(%error, "cannot record whether this node is a replica, so a restart may change that");
+        }
+    });
+}
+
+/// The job of [`record`]. `None` for a member, and during an export.
+pub(crate) fn recording(core: &Core) -> Option<impl FnOnce() -> io::Result<()> + use<>> {
+    if !core.config.cluster.is_empty() || core.config.once.export.is_some() {
+        return None;
     }
     let primary = core.config.redis_replication.primary.clone();
     let (dir, primary) = (
         core.config.dir.clone(),
         primary.filter(|_| !is_logged(core)),
     );
-    files::thread(core).spawn(move || {
-        if let Err(error) = store(&dir, primary.as_ref()) {
-            warn!(%error, "cannot record whether this node is a replica, so a restart may change that");
-        }
-    });
+    Some(move || store(&dir, primary.as_ref()))
 }
 
 fn store(dir: &Path, primary: Option<&Address>) -> io::Result<()> {
