@@ -4,7 +4,7 @@ use holdfast_engine::command::Flags;
 use holdfast_engine::commands::CommandTable;
 
 use super::{PROTECTED, await_entries, book, expect_parts, open_wallet, transact, wallet};
-use crate::harness::{Client, Host, await_blocked, cluster, eventually, expect};
+use crate::harness::{Client, Host, Node, await_blocked, cluster, eventually, expect};
 
 const KEYS: [&str; 6] = [
     "wallet",
@@ -35,7 +35,10 @@ fn books(client: &mut Client) -> [String; 6] {
 
 #[test]
 fn no_write_of_the_command_table_changes_a_ledger() {
-    let (_node, mut client) = wallet();
+    // Only mode 8 lets a script call BLPOP and the other blocking commands.
+    let node = Node::start_with(&["--holdfast-compatibility", "8"]);
+    let mut client = node.client();
+    open_wallet(&mut client);
     book(&mut client, "LEDGER.HOLD wallet card ann bob 10 EX 9000");
     let (before, table) = (books(&mut client), CommandTable::default());
     let listed = client.ask("COMMAND LIST");

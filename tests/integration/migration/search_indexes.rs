@@ -191,10 +191,11 @@ fn a_replica_follows_the_definitions_through_a_second_full_sync() {
         &mut client,
         &[(&format!("REPLICAOF 127.0.0.1 {port}"), "OK")],
     );
-    for name in ["m", "n"] {
+    // A complete copy also asks for INFO, and follows only the history that it has.
+    for (name, info) in [("m", ""), ("n", "$0\r\n\r\n")] {
         let image = saved(23, TAGS);
         let replies = format!(
-            "+OK\r\n+OK\r\n+OK\r\n*0\r\n+FULLRESYNC {name} 0\r\n${}\r\n",
+            "+OK\r\n+OK\r\n+OK\r\n*0\r\n{info}+FULLRESYNC id 0\r\n${}\r\n",
             image.len()
         );
         let stream = commands(&[
