@@ -54,7 +54,7 @@ pub(super) fn implied_command<'r>(
     command: &Registered,
     line: &[&[u8]],
 ) -> Option<&'r Registered> {
-    let applies = |it: &Implied| *it != Implied::LedgerSet || ledger::grants_overdraft(line);
+    let applies = |it: &Implied| *it != Implied::LedgerSet || ledger::needs_set_right(line);
     let name = command.rules.implies.filter(applies)?.name();
     let implied = registry.named(name.as_bytes());
     Some(implied.expect("an implied command is in the table"))

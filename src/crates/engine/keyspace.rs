@@ -56,7 +56,7 @@ mod undo;
 mod warming;
 mod whole;
 
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
 use std::collections::BTreeSet;
 
 pub use access::{AccessClock, EvictionPolicy, Usage};
@@ -217,6 +217,10 @@ pub struct Keyspace {
     /// Who sends the running ledger command.
     pub ledger_sender: crate::ledger::Sender,
     pub(crate) ledger_refusals: Option<Vec<crate::ledger::refusals::Refusal>>,
+    /// What was read from volumes for the running command.
+    pub ledger_recall: RefCell<crate::ledger::history::Recall>,
+    /// The volumes of ledgers that this node has in memory.
+    pub volumes: crate::ledger::volume::UnwrittenVolumes,
     /// The replicated settings.
     pub settings: SettingStore,
     /// The state of a cluster's import or REPLICAOF, if it ever had one.
@@ -293,6 +297,8 @@ impl Keyspace {
             pending_changes: Pending::default(),
             ledger_sender: crate::ledger::Sender::default(),
             ledger_refusals: None,
+            ledger_recall: RefCell::default(),
+            volumes: crate::ledger::volume::UnwrittenVolumes::default(),
             settings: SettingStore::default(),
             source: None,
             slots: None,

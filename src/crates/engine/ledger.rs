@@ -8,9 +8,12 @@
 //! |---|---|
 //! | `amount`, `id`, `moments` | exact amounts; the spellings of an id; the times of entries |
 //! | `keys`, `head`, `generations` | the keys of a ledger, the one that describes the others, and those of UUIDv7 ids |
+//! | `order`, `notes`, `date` | the terms of a call |
 //! | `account`, `record`, `journal`, `codec` | what is stored of an account, an id and a change, and how |
-//! | `books`, `statement` | reading a ledger; statements and past balances |
-//! | `terms`, `payments`, `upkeep` | decide: on OPEN and SET; on transfers and holds; on expiry and forgetting |
+//! | `volume`, `history` | the files of old entries; reading entries at any age |
+//! | `books`, `lookup`, `statement`, `summary` | reading a ledger; its ids and references; its past; its size |
+//! | `terms`, `payments`, `reversals` | decide: on OPEN and SET; on transfers and holds; on reversals |
+//! | `upkeep`, `closing` | decide: on expiry and forgetting; on volumes |
 //! | `fact`, `booking`, `parties`, `update` | what was decided, what follows from it, and storing that |
 //! | `wording` | a logged fact in words, for the doctor |
 //! | `call` | takes a call or a logged fact through these steps |
@@ -22,32 +25,46 @@ pub(crate) mod amount;
 mod booking;
 pub(crate) mod books;
 pub(crate) mod call;
+pub(crate) mod closing;
 mod codec;
+mod date;
 pub(crate) mod fact;
 mod generations;
 pub mod guard;
 pub(crate) mod head;
-mod id;
+pub mod history;
+pub(crate) mod id;
 pub mod journal;
 mod keys;
 mod level8;
+pub(crate) mod lookup;
 mod moments;
+mod notes;
 mod old_data;
+pub(crate) mod order;
 mod parties;
 pub(crate) mod payments;
 pub(crate) mod record;
 pub mod refusals;
+pub(crate) mod reversals;
 pub(crate) mod statement;
+mod summary;
 pub(crate) mod terms;
 pub(crate) mod update;
 mod upkeep;
+pub mod volume;
 pub(crate) mod whole;
 mod wording;
 
 pub use amount::Money;
+pub use date::Date;
 pub use head::is_head;
-pub use keys::{KEY_PREFIX, journal_key, keys_of, later_ids_key, owner_of, staged_key};
+pub use keys::{
+    KEY_PREFIX, is_volume_list, journal_key, keys_of, later_ids_key, owner_of, staged_key,
+};
 pub use moments::{Moment, SEQUENCES_PER_MS, time_of};
+pub use notes::Notes;
+pub use summary::Summary;
 pub use upkeep::{damage, is_upkeep_due, take_upkeep_step};
 pub use wording::words_of_fact;
 
@@ -64,9 +81,11 @@ pub const LEVEL: FormatLevel = FormatLevel(9);
 pub struct Limits {
     /// How long a UUIDv7 is remembered.
     pub id_ms: i64,
+    /// What a journal keeps in memory.
+    pub journal_bytes: u64,
     /// The legs of one transfer.
     pub legs_max: usize,
-    /// The name of a ledger, an account or an asset, and an id.
+    /// The name of a ledger, an account or an asset, an id, and a reference.
     pub name_bytes_max: usize,
     /// A memo.
     pub memo_bytes_max: usize,
@@ -76,6 +95,7 @@ impl Default for Limits {
     fn default() -> Self {
         Self {
             id_ms: 7 * 24 * 3_600_000,
+            journal_bytes: 32 << 20,
             legs_max: 64,
             name_bytes_max: 256,
             memo_bytes_max: 1024,

@@ -81,6 +81,13 @@ pub(super) const OPTIONS: &[Definition] = &[
             Ok(())
         },
     ),
+    memory("holdfast-ledger-journal-bytes", 1 << 10, 1 << 40, "32mb").replicated().sets(
+        "How much of a ledger's journal stays in memory. Older entries move to volumes on disk.",
+        |config, value| {
+            config.engine.ledger.journal_bytes = value.number.cast_unsigned();
+            Ok(())
+        },
+    ),
     integer("holdfast-ledger-legs-max", 1, 1000, "64").replicated().sets(
         "Maximum number of legs of one LEDGER.TRANSFER.",
         |config, value| {
@@ -96,7 +103,7 @@ pub(super) const OPTIONS: &[Definition] = &[
         },
     ),
     memory("holdfast-ledger-name-bytes-max", 36, 4 << 10, "256").replicated().sets(
-        "Maximum size of an id, and of the name of a ledger, an account or an asset.",
+        "Maximum size of an id, of a REF, and of the name of a ledger, an account or an asset.",
         |config, value| {
             config.engine.ledger.name_bytes_max = value.size();
             Ok(())

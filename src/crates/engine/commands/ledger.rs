@@ -1,31 +1,39 @@
 //! The LEDGER commands: their arguments and replies. The rules are in [`crate::ledger`].
 
+mod booking;
+mod history;
+mod lookup;
+mod pay;
 mod read;
+mod terms;
 #[cfg(test)]
 mod tests;
 mod whole;
-mod write;
 
 use crate::command::{Arity, Categories, Command, Group, Implied, KeySpec, Reach};
 use crate::execute::Handler;
 use crate::ledger::call;
 
+pub use history::prepare;
 pub use read::{WAIT_MS_MAX, awaited_ms};
-pub use write::grants_overdraft;
 
 /// The commands of this family.
 pub const COMMANDS: &[Command<Handler>] = &[
-    writing(write::OPEN).implies(Implied::LedgerSet),
-    privileged(writing(write::SET)),
-    writing(write::TRANSFER),
-    writing(write::HOLD),
-    writing(write::CAPTURE),
-    writing(write::VOID),
-    reading(read::GET),
+    writing(terms::OPEN).implies(Implied::LedgerSet),
+    privileged(writing(terms::SET)),
+    writing(pay::TRANSFER).implies(Implied::LedgerSet),
+    writing(pay::REVERSE).implies(Implied::LedgerSet),
+    writing(pay::HOLD),
+    writing(pay::CAPTURE),
+    writing(pay::VOID),
+    reading(lookup::GET),
+    reading(lookup::FIND),
     reading(read::BALANCE),
     reading(read::ACCOUNT),
     reading(read::STATEMENT),
     reading(read::SCAN),
+    reading(history::ENTRIES),
+    privileged(of_ledger(history::VOLUME)).keys(&[KeySpec::UPDATE]),
     privileged(of_ledger(whole::DROP)).keys(&[KeySpec::REMOVE]),
     privileged(of_ledger(whole::RESTORE)).keys(&[KeySpec::UPDATE]),
 ];
@@ -34,6 +42,16 @@ pub const COMMANDS: &[Command<Handler>] = &[
 pub const EFFECTS: &[Command<Handler>] = &[writing(
     Command::write("ledger.book", Group::Module, call::replay).arity(Arity::Exactly(3)),
 )];
+
+/// Whether a line grants an overdraft, or passes one with FORCE. It need not be well-formed.
+#[must_use]
+pub fn needs_set_right(words: &[&[u8]]) -> bool {
+    if words[0].eq_ignore_ascii_case(b"LEDGER.OPEN") {
+        return terms::grants_overdraft(words);
+    }
+    words.iter().any(|it| it.eq_ignore_ascii_case(b"FORCE"))
+        && booking::in_line(words).is_some_and(|it| it.notes.is_forced)
+}
 
 /// These can create money or destroy its records, so `+@write` does not grant them.
 const fn privileged(command: Command<Handler>) -> Command<Handler> {

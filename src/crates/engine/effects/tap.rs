@@ -15,6 +15,7 @@ use crate::control::is_control;
 use crate::error::MoveError;
 use crate::hashing::hash_slot;
 use crate::keyspace::DatabaseIndex;
+use crate::ledger::is_volume_list;
 use crate::pieces::{Step, Upload};
 
 /// A piece of a move ends when it has this size. The target executes it in one step.
@@ -154,7 +155,8 @@ impl Tap {
         if !keys.iter().any(is_in_range) {
             return Ok(());
         }
-        if !keys.iter().all(is_in_range) {
+        // The target would list volumes that it has not got. A fact names only its ledger's head.
+        if !keys.iter().all(is_in_range) || keys.iter().any(|key| is_volume_list(key)) {
             return Err(MoveError::Changed);
         }
         match Upload::of(DatabaseIndex(0), words) {

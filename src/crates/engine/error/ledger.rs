@@ -12,10 +12,12 @@ pub(crate) enum LedgerError {
     Refused(Reason, u16),
     #[error("CONFLICT {0}")]
     Conflict(&'static str),
+    #[error("TOOOLD this id has not paid, and is too old to be used; use a new one")]
+    TooOld,
     #[error(
         "TOOOLD the ledger may have forgotten this id, so nothing was done; its journal tells what became of it"
     )]
-    TooOld,
+    Forgotten,
     #[error(
         "NOLEDGER no such ledger; LEDGER.OPEN creates a new one, but one that has vanished must be restored"
     )]
@@ -24,10 +26,18 @@ pub(crate) enum LedgerError {
     NoAccount,
     #[error("NOHOLD no hold has this id")]
     NoHold,
+    #[error("NOPAYMENT the original has paid nothing")]
+    NoPayment,
     #[error(
-        "ARCHIVED the answer needs entries that have left memory; holdfast-doctor ledger statement reads the archive"
+        "ARCHIVED the answer needs entries that are only in a journal archive; see docs/ledger.md"
     )]
     Archived,
+    #[error(
+        "ARCHIVED the answer needs entries that a script cannot wait for; send the command by itself"
+    )]
+    OnDisk,
+    #[error("IOERR {0}, so nothing was done")]
+    Unreadable(String),
     #[error("BROKEN the ledger's keys do not belong together: {0}; see docs/ledger.md#broken")]
     Broken(String),
     #[error("TRYAGAIN the ledger is still releasing holds that have expired, so nothing was done")]
@@ -59,8 +69,18 @@ pub(crate) enum LedgerError {
         "ERR an amount is a positive decimal number such as 12.50, with up to 19 digits before the point and 18 after it"
     )]
     InvalidAmount,
-    #[error("ERR an amount can have an exponent only after RAFT UPGRADE")]
-    EarlyExponent,
+    #[error("ERR {0} only after RAFT UPGRADE")]
+    Early(&'static str),
+    #[error("ERR DATE must be a day such as 2026-12-31")]
+    InvalidDate,
+    #[error("ERR the first leg must have the payer and the payee of the hold")]
+    OtherParties,
+    #[error("ERR a reversal cannot be reversed; book a new transfer")]
+    ReversedTwice,
+    #[error("ERR AMOUNTS needs one amount for each leg of the original, which has {0}")]
+    AmountsCount(usize),
+    #[error("ERR this is not the file of a volume: {0}")]
+    InvalidVolume(String),
     #[error("ERR the amount has more decimals than the asset")]
     TooManyDecimals,
     #[error("ERR DECIMALS must be between 0 and 18")]
@@ -124,10 +144,13 @@ pub(crate) enum Reason {
     Overflow,
     Voided,
     Expired,
+    Spent,
+    Exceeds,
+    Closed,
 }
 
 impl Reason {
-    const ALL: [Self; 8] = [
+    const ALL: [Self; 11] = [
         Self::NoFunds,
         Self::NoAccount,
         Self::Frozen,
@@ -136,6 +159,9 @@ impl Reason {
         Self::Overflow,
         Self::Voided,
         Self::Expired,
+        Self::Spent,
+        Self::Exceeds,
+        Self::Closed,
     ];
 
     pub(crate) fn of_number(number: usize) -> Option<Self> {
@@ -163,6 +189,12 @@ impl Reason {
             Self::Overflow => ("overflow", "a balance could exceed 38 digits"),
             Self::Voided => ("voided", "this id was voided"),
             Self::Expired => ("expired", "the hold has expired"),
+            Self::Spent => ("spent", "nothing is left of the hold"),
+            Self::Exceeds => (
+                "exceeds",
+                "the amount is more than is left of the hold, or of the original",
+            ),
+            Self::Closed => ("closed", "the payer's or the payee's account is closed"),
         }
     }
 }

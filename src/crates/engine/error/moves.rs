@@ -28,6 +28,8 @@ pub enum MoveError {
     FreezeTimeout,
     #[error("TRYAGAIN the source cannot start a thread: {0}")]
     Thread(String),
+    #[error("TRYAGAIN the source cannot read the ledger volume {0}")]
+    Volume(String),
 
     #[error("ERR this shard does not own slot {slot} at epoch {epoch}")]
     NotOwner { slot: u16, epoch: u64 },

@@ -17,7 +17,7 @@ use super::series_index::SeriesIndex;
 use super::{Key, KeyHash};
 use crate::hashing::{HashSeed, hash_slot};
 use crate::ledger::head::Due;
-use crate::ledger::owner_of;
+use crate::ledger::{is_volume_list, owner_of};
 use crate::table::Table;
 use crate::value::ValueRef;
 use crate::values::hash::HashValue;
@@ -350,7 +350,7 @@ impl Database {
 
     /// Removes a value from the index of field expiry times, of labels or of ledgers.
     fn forget(&mut self, key: Key<'_>, value: ValueRef<'_>) {
-        if self.ledgers.has_keys_in(key.place.slot) {
+        if self.ledgers.has_keys_in(key.place.slot) || is_volume_list(key.bytes) {
             self.ledgers.forget_key(key.bytes);
         }
         match value {
@@ -715,6 +715,7 @@ fn is_indexed(entry: &Entry) -> bool {
         || matches!(entry.value(), ValueRef::TimeSeries(_))
         || Due::of(entry.value()).is_some()
         || owner_of(entry.key()).is_some()
+        || is_volume_list(entry.key())
 }
 
 /// A key's SCAN position. A scan that reaches it has visited all lower positions.

@@ -11,23 +11,26 @@ use super::counts::SlotCounts;
 use super::{DatabaseIndex, Keyspace};
 use crate::hashing::hash_slot;
 use crate::ledger::head::Due;
-use crate::ledger::{KEY_PREFIX, LEVEL, owner_of};
+use crate::ledger::{KEY_PREFIX, LEVEL, is_volume_list, owner_of};
 
 /// How long a ledger waits after its upkeep was not possible.
 const RETRY_MS: i64 = 200;
 
-/// When a ledger's first hold expires, from when the age of its oldest ids counts, and when to convert it.
-type Times = [Option<i64>; 3];
+/// When a ledger's first hold expires, from when the age of its oldest ids counts, when to convert it or to try it
+/// again, and the negative size of its journal.
+type Times = [Option<i64>; 4];
 
 #[derive(Debug, Default)]
 pub(super) struct LedgerIndex {
     by_name: BTreeMap<Arc<[u8]>, Times>,
     /// One for each of the [`Times`].
-    queues: [BTreeSet<(i64, Arc<[u8]>)>; 3],
+    queues: [BTreeSet<(i64, Arc<[u8]>)>; 4],
     /// The ledgers that have a key other than a head.
     owners: BTreeMap<Box<[u8]>, Owner>,
     /// The listed heads and those other keys. Most databases never have one.
     key_counts: Option<SlotCounts>,
+    /// The keys that list volumes, also those of staged ledgers.
+    volume_lists: BTreeSet<Box<[u8]>>,
 }
 
 #[derive(Debug, Default)]
@@ -47,6 +50,9 @@ impl LedgerIndex {
     /// Counts a new key, if it is of a ledger and not its head.
     #[inline]
     pub(super) fn note_key(&mut self, key: &[u8]) {
+        if is_volume_list(key) {
+            self.volume_lists.insert(key.into());
+        }
         if key.starts_with(KEY_PREFIX)
             && let Some(name) = owner_of(key)
         {
@@ -57,6 +63,7 @@ impl LedgerIndex {
 
     /// Notes that any key was removed.
     pub(super) fn forget_key(&mut self, key: &[u8]) {
+        self.volume_lists.remove(key);
         let Some(name) = owner_of(key) else {
             return self.forget(key);
         };
@@ -112,6 +119,7 @@ impl LedgerIndex {
     /// Adds the index of other keys.
     pub(super) fn merge(&mut self, mut other: Self) {
         self.by_name.append(&mut other.by_name);
+        self.volume_lists.append(&mut other.volume_lists);
         for (own, theirs) in self.queues.iter_mut().zip(&mut other.queues) {
             own.append(theirs);
         }
@@ -125,7 +133,15 @@ impl LedgerIndex {
 }
 
 fn times_of(due: Due) -> Times {
-    [due.deadline_ms, due.ids_ms, due.is_old.then_some(0)]
+    // Only the first four bits of the size count, so that most calls leave the queues alone.
+    let shift = (due.journal_bytes | 8).ilog2() - 3;
+    let size = 0_i64.saturating_sub_unsigned(due.journal_bytes >> shift << shift);
+    [
+        due.deadline_ms,
+        due.ids_ms,
+        due.is_old.then_some(0),
+        Some(size),
+    ]
 }
 
 impl Keyspace {
@@ -168,6 +184,17 @@ impl Keyspace {
         owner.damage.as_deref()
     }
 
+    /// The keys that may list volumes, in any database.
+    pub fn volume_lists(&self) -> impl Iterator<Item = (DatabaseIndex, &[u8])> {
+        let databases = (0..).map(DatabaseIndex).zip(&self.databases);
+        databases.flat_map(|(index, it)| {
+            it.ledgers
+                .volume_lists
+                .iter()
+                .map(move |key| (index, &**key))
+        })
+    }
+
     /// Whether a hold of a ledger may expire.
     pub fn has_expiring_holds(&self) -> bool {
         self.databases
@@ -175,7 +202,7 @@ impl Keyspace {
             .any(|it| !it.ledgers.queues[0].is_empty())
     }
 
-    /// A ledger with a hold that has expired, with ids to forget, or in an old format.
+    /// A ledger with a hold that has expired, with ids to forget, in an old format, or with a full journal.
     pub(crate) fn first_due_ledger(&self) -> Option<(DatabaseIndex, &[u8])> {
         let limits = self.ledger_limits();
         let mut databases = (0..self.served_databases_count()).map(DatabaseIndex);
@@ -193,7 +220,11 @@ impl Keyspace {
         let Some(mut times) = head.and_then(|it| Due::of(it.value())).map(times_of) else {
             return self.database_mut(database).ledgers.forget(name);
         };
-        for (time, limit) in times.iter_mut().zip(self.ledger_limits()) {
+        let limits = self.ledger_limits();
+        if times[3].take_if(|size| Some(*size) <= limits[3]).is_some() {
+            times[2] = Some(0);
+        }
+        for (time, limit) in times[..3].iter_mut().zip(limits) {
             *time = time.map(|ms| limit.map_or(ms, |it| ms.max(it + RETRY_MS)));
         }
         self.database_mut(database).ledgers.list(name, times);
@@ -203,6 +234,7 @@ impl Keyspace {
     fn ledger_limits(&self) -> Times {
         let forgotten_ms = self.now_ms.saturating_sub(self.options.ledger.id_ms) - 1;
         let converted_ms = (self.format_level >= LEVEL).then_some(self.now_ms);
-        [Some(self.now_ms), Some(forgotten_ms), converted_ms]
+        let size = converted_ms.map(|_| -self.options.ledger.journal_bytes.cast_signed());
+        [Some(self.now_ms), Some(forgotten_ms), converted_ms, size]
     }
 }

@@ -221,6 +221,7 @@ impl Keyspace {
             source,
             slots,
             uploads,
+            volumes,
             databases: _,
             databases_count: _,
             databases_limit: _,
@@ -256,10 +257,12 @@ impl Keyspace {
             undo_log: _,
             ledger_sender: _,
             ledger_refusals: _,
+            ledger_recall: _,
             #[cfg(test)]
                 key_trace: _,
         } = fresh;
         self.replace_indexes(indexes);
+        self.volumes.append(volumes);
         self.format_level = format_level;
         self.last_purge_ms = last_purge_ms;
         self.last_purge_sender = last_purge_sender;

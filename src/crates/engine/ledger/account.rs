@@ -6,7 +6,7 @@ use holdfast_formats::rdb::StreamId;
 
 use super::amount::{DECIMALS_MAX, Money, UNITS_MAX};
 use super::codec::{Reader, Writer};
-use super::journal::Links;
+use super::journal::{Links, Standing};
 
 /// All amounts are in the asset's smallest unit.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -22,7 +22,7 @@ pub(crate) struct Account<'a> {
     pub(crate) overdraft: Option<i128>,
     /// The overdraft that a repeated OPEN names.
     pub(super) first_overdraft: Option<i128>,
-    pub(crate) is_frozen: bool,
+    pub(crate) standing: Standing,
     pub(super) trail: Trail<'a>,
 }
 
@@ -61,7 +61,7 @@ impl<'a> Account<'a> {
         }
         writer.optional(self.overdraft);
         writer.optional(self.first_overdraft);
-        writer.number(self.is_frozen);
+        writer.number(self.standing.number());
         self.trail.write(writer);
     }
 
@@ -74,7 +74,7 @@ impl<'a> Account<'a> {
             incoming: reader.signed()?,
             overdraft: reader.optional()?,
             first_overdraft: reader.optional()?,
-            is_frozen: reader.flag()?,
+            standing: Standing::of_number(reader.number()?),
             trail: Trail {
                 stored: reader.rest(),
                 added: None,
@@ -85,7 +85,7 @@ impl<'a> Account<'a> {
 }
 
 /// The entries that an account's next entries will link to, oldest first. The account keeps them
-/// because they may have been archived.
+/// because they may be on disk.
 ///
 /// The links are the jump pointers of Myers, "An applicative random-access stack" (1983): the
 /// entries form complete binary trees, and this is the list of their roots with their heights.

@@ -56,6 +56,14 @@ impl Amount {
             .then_some(Self(number))
     }
 
+    /// The inverse of [`Self::in_units`]. `None` if it is negative or too large.
+    pub(super) fn of(money: Money) -> Option<Self> {
+        let number = money.units.checked_mul(unit_of(money.decimals))?;
+        (0..=UNITS_MAX / 10)
+            .contains(&number)
+            .then_some(Self(number))
+    }
+
     /// In the smallest unit of an asset. `None` if it has more decimals than that.
     pub(crate) fn in_units(self, decimals: u8) -> Option<i128> {
         let unit = unit_of(decimals);

@@ -4,16 +4,18 @@
 //! A fact that fails leaves the update as it was.
 
 use super::account::Account;
-use super::amount::Amount;
+use super::amount::{Amount, Money};
 use super::books::Books;
-use super::fact::{Booking, Fact, Kind, Occasion};
+use super::fact::{Derived, Fact, Occasion};
 use super::id::Id;
-use super::journal::{Change, Terms};
+use super::journal::{Basis, Change, Lifetime, Terms};
 use super::keys::Part;
-use super::old_data;
-use super::parties::Parties;
-use super::record::{Accepted, Call, Hold, Record};
+use super::notes::Notes;
+use super::order::{Booking, Kind};
+use super::parties::{FIRST_PAIR, Parties};
+use super::record::{Accepted, Call, Ending, Hold, Record};
 use super::update::Update;
+use super::{closing, old_data};
 use crate::error::{LedgerError, Reason};
 
 pub(super) fn book(
@@ -48,19 +50,19 @@ pub(super) fn book(
         Fact::Set {
             account: name,
             overdraft,
-            is_frozen,
+            standing,
         } => {
             let mut account = books.account(name)?.ok_or(LedgerError::NoAccount)?;
-            (account.overdraft, account.is_frozen) = (overdraft, is_frozen);
-            update.add_entry(&Change::Set(terms_of(name, &account), is_frozen), now);
+            (account.overdraft, account.standing) = (overdraft, standing);
+            update.add_entry(&Change::Set(terms_of(name, &account), standing), now);
             update.put_account(name, &account);
         }
-        Fact::Book(ref booking, deadline) => {
+        Fact::Book(ref booking, ref derived) => {
             let identity = (&books.id(booking.id)?, booking.call());
-            return accept(books, update, booking, identity, deadline);
+            return accept(books, update, (booking, derived), identity);
         }
         Fact::Capture(id, amount) => capture(books, update, id, amount)?,
-        Fact::Release(id, reason) => release(books, update, id, reason, now)?,
+        Fact::Release(id, ending) => release(books, update, id, ending, now)?,
         Fact::Refuse(id, ref record) => update.put_record(&books.id(id)?, record, now),
         Fact::Forget(times, generation) => update.forget(times, generation),
         Fact::Step(step, log_ms) => {
@@ -68,6 +70,8 @@ pub(super) fn book(
             update.head.clock_ms = update.head.clock_ms.max(log_ms);
         }
         Fact::Convert => old_data::convert(books, update)?,
+        Fact::Close(last, count) => closing::close(books, update, last, count)?,
+        Fact::Prepend(volume, missing_count) => update.list(volume, missing_count),
     }
     update.finish(books, fact, now)
 }
@@ -104,43 +108,164 @@ fn terms_of<'a>(name: &'a [u8], account: &Account<'a>) -> Terms<'a> {
 pub(super) fn accept(
     books: &Books<'_>,
     update: &mut Update,
-    booking: &Booking<'_>,
+    (booking, derived): (&Booking<'_>, &Derived),
     (id, call): (&Id<'_>, Call),
-    deadline: Option<(i64, i64)>,
 ) -> Result<(), LedgerError> {
-    let (mut parties, entry) = (Parties::default(), update.entry);
-    let accepted = Accepted { call, entry };
-    if let Kind::Hold { .. } = booking.kind {
-        let order = &booking.orders[0];
-        let (pair, units) = parties.admit(books, order, 0)?;
-        parties.reserve(pair, units);
-        parties.check_range(pair, 0)?;
-        let reservation = parties.reservation(&id.text, pair, units);
-        let change = Change::Hold(reservation, booking.memo, deadline.map(|it| it.1));
-        update.add_entry(&change, &books.now);
-        let hold = Hold {
-            accepted,
-            from: order.from,
-            to: order.to,
-            amount: order.amount,
-            deadline_ms: deadline.map(|it| it.0),
-            memo: booking.memo,
-            spelling: (!id.is_standard()).then_some(&*id.text),
-        };
-        update.put_hold(id, &hold);
-    } else {
-        for (order, number) in booking.orders.iter().zip(1..=u16::MAX) {
-            let leg = if booking.orders.len() > 1 { number } else { 0 };
-            let (pair, units) = parties.admit(books, order, leg)?;
-            parties.pay(pair, units, entry);
-            parties.check_range(pair, leg)?;
-        }
-        let payment = parties.payment(&id.text, booking.memo);
-        update.add_entry(&Change::Transfer(payment), &books.now);
-        update.put_record(id, &Record::Booked(accepted), &books.now);
+    let entry = update.entry;
+    let identity = (id, Accepted { call, entry });
+    match booking.kind {
+        Kind::Hold(lifetime_ms) => hold(
+            books,
+            update,
+            booking,
+            identity,
+            derived.deadline.zip(lifetime_ms),
+        )?,
+        _ => transfer(books, update, booking, identity, &derived.reversed)?,
     }
+    update.finish(
+        books,
+        &Fact::Book(booking.clone(), derived.clone()),
+        &books.now,
+    )
+}
+
+/// How a refusal names a leg.
+pub(super) fn leg_number(at: usize, legs_count: usize) -> u16 {
+    u16::try_from(at + 1)
+        .ok()
+        .filter(|_| legs_count > 1)
+        .unwrap_or(0)
+}
+
+fn hold(
+    books: &Books<'_>,
+    update: &mut Update,
+    booking: &Booking<'_>,
+    (id, accepted): (&Id<'_>, Accepted),
+    expiry: Option<((i64, i64), i64)>,
+) -> Result<(), LedgerError> {
+    let (mut parties, order) = (Parties::default(), &booking.orders[0]);
+    let (pair, units) = parties.admit(books, order, 0, false)?;
+    parties.reserve(pair, units);
+    parties.check_funds(books)?;
+    parties.check_range(pair, 0)?;
+    let lifetime = expiry.map(|((_, deadline_ms), ms)| Lifetime {
+        deadline_ms,
+        lifetime_ms: (!books.head.is_old()).then_some(ms),
+    });
+    let reservation = parties.reservation(&id.text, pair, units);
+    update.add_entry(
+        &Change::Hold(reservation, booking.notes, lifetime),
+        &books.now,
+    );
+    let hold = Hold {
+        accepted,
+        from: order.from,
+        to: order.to,
+        amount: order.amount,
+        has_paid: false,
+        deadline_ms: expiry.map(|((log_ms, _), _)| log_ms),
+        memo: booking.notes.memo,
+        reference: booking.notes.reference,
+        spelling: (!id.is_standard()).then_some(&*id.text),
+    };
+    update.put_hold(id, &hold);
     parties.store(update);
-    update.finish(books, &Fact::Book(*booking, deadline), &books.now)
+    Ok(())
+}
+
+fn transfer(
+    books: &Books<'_>,
+    update: &mut Update,
+    booking: &Booking<'_>,
+    (id, accepted): (&Id<'_>, Accepted),
+    reversed: &[Money],
+) -> Result<(), LedgerError> {
+    let source = match booking.kind {
+        Kind::Against(hold) => Some(open_hold(books, hold)?),
+        _ => None,
+    };
+    let mut parties = Parties::default();
+    for (at, order) in booking.orders.iter().enumerate() {
+        let (leg, hold) = (
+            leg_number(at, booking.orders.len()),
+            source.as_ref().filter(|_| at == 0),
+        );
+        let (pair, units) =
+            parties.admit(books, order, leg, booking.notes.is_forced || hold.is_some())?;
+        match hold {
+            Some((_, hold)) if order.amount.0 > hold.amount.0 => {
+                return Err(LedgerError::Refused(Reason::Exceeds, leg));
+            }
+            Some(_) => parties.reserve(pair, -units),
+            None => {}
+        }
+        parties.pay(pair, units, update.entry);
+        parties.check_range(pair, leg)?;
+    }
+    if !booking.notes.is_forced {
+        parties.check_funds(books)?;
+    }
+    let basis = match (&source, &booking.kind) {
+        (Some((id, hold)), _) => {
+            let amount = Amount(hold.amount.0 - booking.orders[0].amount.0);
+            let rest = Hold {
+                amount,
+                has_paid: true,
+                ..*hold
+            };
+            let (left, held) = (books.amount_of(&rest)?, parties.held(FIRST_PAIR));
+            match amount {
+                Amount::ZERO => end_hold(update, (id, &rest), Ending::UsedUp, &books.now),
+                _ => update.put_hold(id, &rest),
+            }
+            Basis::Hold {
+                id: &id.text,
+                left,
+                held,
+            }
+        }
+        (_, Kind::Reverse(original, amounts)) => {
+            note_reversal(books, update, (original, amounts), reversed)?
+        }
+        _ => Basis::None,
+    };
+    let payment = parties.payment(&id.text, booking.notes, basis);
+    update.add_entry(&Change::Transfer(payment), &books.now);
+    update.put_record(id, &Record::Booked(accepted, None), &books.now);
+    parties.store(update);
+    Ok(())
+}
+
+/// Lets the original's record name this entry, unless that record is forgotten.
+fn note_reversal<'a>(
+    books: &Books<'_>,
+    update: &mut Update,
+    (original, amounts): (&'a [u8], &[Amount]),
+    reversed: &[Money],
+) -> Result<Basis<'a>, LedgerError> {
+    let money = |(amount, leg): (&Amount, &Money)| {
+        Some(Money {
+            units: amount.in_units(leg.decimals)?,
+            ..*leg
+        })
+    };
+    let amounts = amounts
+        .iter()
+        .zip(reversed)
+        .map(money)
+        .collect::<Option<_>>();
+    let basis = Basis::Original {
+        id: original,
+        amounts: amounts.ok_or(LedgerError::TooManyDecimals)?,
+        reversed: reversed.to_vec(),
+    };
+    let id = books.id(original)?;
+    if let Some((part, record)) = books.locate(&id)? {
+        update.replace_record(part, &id, &record.with_reversal(update.entry));
+    }
+    Ok(basis)
 }
 
 fn capture(
@@ -160,7 +285,15 @@ fn capture(
         units.ok_or(LedgerError::TooManyDecimals)?,
         update.entry,
     );
-    let change = Change::Capture(parties.payment(&id.text, hold.memo), parties.held(pair));
+    let notes = Notes {
+        memo: hold.memo,
+        reference: hold.reference,
+        ..Notes::default()
+    };
+    let change = Change::Capture(
+        parties.payment(&id.text, notes, Basis::None),
+        parties.held(pair),
+    );
     update.add_entry(&change, &books.now);
     parties.store(update);
     let record = Record::Captured {
@@ -168,6 +301,7 @@ fn capture(
         entry: update.entry,
         amount,
         is_whole: amount == hold.amount,
+        reversal: None,
     };
     update.remove_hold(&id, &hold);
     update.put_record(&id, &record, &books.now);
@@ -178,26 +312,37 @@ fn release(
     books: &Books<'_>,
     update: &mut Update,
     id: &[u8],
-    reason: Reason,
+    ending: Ending,
     now: &Occasion<'_>,
 ) -> Result<(), LedgerError> {
     let ((id, hold), mut parties) = (open_hold(books, id)?, Parties::default());
     let (pair, units) = parties.release(books, &hold)?;
     let reservation = parties.reservation(&id.text, pair, units);
-    let change = match reason {
-        Reason::Expired => Change::Expire(reservation),
-        _ => Change::Void(reservation),
+    let change = match ending {
+        Ending::Voided => Change::Void(reservation),
+        Ending::Expired => Change::Expire(reservation),
+        Ending::UsedUp | Ending::Released => Change::Release(reservation),
     };
     update.add_entry(&change, now);
     parties.store(update);
+    end_hold(update, (&id, &hold), ending, now);
+    Ok(())
+}
+
+fn end_hold(
+    update: &mut Update,
+    (id, hold): (&Id<'_>, &Hold<'_>),
+    ending: Ending,
+    now: &Occasion<'_>,
+) {
     let record = Record::Released {
         hold: hold.accepted,
         entry: update.entry,
-        reason,
+        ending,
+        has_paid: hold.has_paid,
     };
-    update.remove_hold(&id, &hold);
-    update.put_record(&id, &record, now);
-    Ok(())
+    update.remove_hold(id, hold);
+    update.put_record(id, &record, now);
 }
 
 /// An open hold, and its id as the hold has spelled it.

@@ -14,6 +14,7 @@ use super::id::Id;
 use super::keys::{Name, Part};
 use super::moments::{Step, TOLERANCE_MS, signed_time_of};
 use super::record::{Hold, Record};
+use super::volume::List;
 use super::{LEVEL, Limits, level8, old_data};
 use crate::clock::ClockRecord;
 use crate::context::ReadContext;
@@ -22,10 +23,8 @@ use crate::keyspace::{DatabaseIndex, Entry, Keyspace};
 use crate::value::{Collection as _, ValueRef};
 use crate::values::direction::Direction;
 use crate::values::hash::{HashRef, HashValue};
+use crate::values::sorted_set::SortedSet;
 use crate::values::stream::StreamValue;
-
-/// How far the time in a new UUIDv7 may be ahead of the clock.
-const ID_AHEAD_MS_MAX: i64 = 24 * 3_600_000;
 
 pub(crate) struct Books<'a> {
     pub(super) keyspace: &'a Keyspace,
@@ -122,7 +121,7 @@ impl<'a> Books<'a> {
                 "the key with its name was deleted or replaced, but the one that ends with `:{part}` is left"
             )));
         }
-        if self.keyspace.format_level() < LEVEL {
+        if self.is_below_level() {
             self.head = level8::new_head();
         }
         at_name.map_or(Ok(()), |_| Err(CommandError::WrongType.into()))
@@ -133,6 +132,11 @@ impl<'a> Books<'a> {
             Some(_) => Ok(()),
             None => Err(LedgerError::NoLedger),
         }
+    }
+
+    /// Whether a node of release 0.7.0 may take over, and so its rules hold.
+    pub(crate) fn is_below_level(&self) -> bool {
+        self.keyspace.format_level() < LEVEL
     }
 
     pub(super) const fn limits(&self) -> &'a Limits {
@@ -168,31 +172,32 @@ impl<'a> Books<'a> {
         }
     }
 
-    /// The record of an id. `None` means that the id was never used.
-    pub(crate) fn record(&self, id: &Id<'_>) -> Result<Option<Record<'a>>, LedgerError> {
-        let record = self.stored_record(id)?;
-        match id.timed().map(|uuid| uuid.time_ms()) {
-            Some(_) if record.is_some() => Ok(record),
-            Some(ms) if self.head.generations.is_too_old(ms, &self.now) => Err(LedgerError::TooOld),
-            Some(ms) if ms - ID_AHEAD_MS_MAX > self.now.wall_ms => Err(LedgerError::IdAhead),
-            _ => Ok(record),
-        }
+    /// The record of an id. `None` may also mean that it was forgotten.
+    pub(super) fn stored_record(&self, id: &Id<'_>) -> Result<Option<Record<'a>>, LedgerError> {
+        Ok(self.locate(id)?.map(|it| it.1))
     }
 
-    /// Like [`Self::record`], but `None` may also mean that the id was forgotten.
-    pub(super) fn stored_record(&self, id: &Id<'_>) -> Result<Option<Record<'a>>, LedgerError> {
-        if let Some(hold) = self.field(Part::Holds, id.field(), Record::read)? {
-            return Ok(Some(hold));
+    /// The same, with the table that has it.
+    #[inline]
+    pub(super) fn locate(&self, id: &Id<'_>) -> Result<Option<(Part, Record<'a>)>, LedgerError> {
+        let look = |part, field: &[u8]| {
+            Ok::<_, LedgerError>(self.field(part, field, Record::read)?.map(|it| (part, it)))
+        };
+        if let found @ Some(_) = look(Part::Holds, id.field())? {
+            return Ok(found);
         }
         if let Some(uuid) = id.uuid7 {
             for number in self.head.generations.covering(uuid.time_ms()) {
-                let record = self.field(Part::Generation(number), &uuid.field(), Record::read)?;
-                if record.is_some() {
-                    return Ok(record);
+                if let found @ Some(_) = look(Part::Generation(number), &uuid.field())? {
+                    return Ok(found);
                 }
             }
         }
-        self.field(Part::Ids, id.field(), Record::read)
+        look(Part::Ids, id.field())
+    }
+
+    pub(super) fn volumes(&self) -> Result<List<'a>, LedgerError> {
+        Ok(List(self.table(Part::Volumes)?.and_then(SortedSet::of)))
     }
 
     /// A hold's amount, with the decimals of its asset.
@@ -250,7 +255,7 @@ impl<'a> Books<'a> {
             sure_until_ms: before_ms.min(after_ms),
         };
         if after_ms < before_ms && signed_time_of(step.last) > after_ms {
-            // Entries from the future have wrong times. The first one may have been archived.
+            // Entries from the future have wrong times. The first one may have left the journal.
             let ms = u64::try_from(after_ms).unwrap_or(0);
             let from = StreamId { ms, sequence: 0 };
             let journal = self.journal.filter(|it| it.first_id() < from);
@@ -270,8 +275,8 @@ impl<'a> Books<'a> {
         }
         let value = self.value(part)?;
         let found_len = match value {
-            ValueRef::SortedSet(set) if part == Part::Deadlines => set.len(),
-            ValueRef::Hash(hash) if part != Part::Deadlines => hash.len(),
+            ValueRef::SortedSet(set) if part.is_sorted_set() => set.len(),
+            ValueRef::Hash(hash) if !part.is_sorted_set() => hash.len(),
             _ => 0,
         };
         if found_len as u64 != len {

@@ -4,11 +4,11 @@ use holdfast_resp::Reply;
 
 use super::books::Books;
 use super::codec::Reader;
-use super::fact::{Fact, Occasion, Orders};
+use super::fact::{Fact, Occasion};
 use super::head::Head;
 use super::keys::Name;
 use super::update::Update;
-use super::{LEVEL, booking, upkeep};
+use super::{booking, upkeep};
 use crate::args::Args;
 use crate::context::WriteContext;
 use crate::error::{CommandError, LedgerError};
@@ -33,7 +33,7 @@ pub(crate) fn run<T>(
         if update.is_empty() && (!is_overdue || releases_count == RELEASES_MAX) {
             return result;
         }
-        if !books.head.is_old() && books.keyspace.format_level() < LEVEL {
+        if !books.head.is_old() && books.is_below_level() {
             return Err(LedgerError::NeedsUpgrade);
         }
         let first = upkeep::before_change(&books);
@@ -61,10 +61,10 @@ pub(crate) fn replay(
 ) -> Result<(), CommandError> {
     let (name, bytes) = (Name::new(args.next()?)?, args.next()?);
     let mut update = {
-        let (mut id, mut orders) = ([0; _], Orders::new());
+        let id = &mut [0; _];
         let reader = &mut Reader(bytes);
         let now = Occasion::read(reader).ok_or(CommandError::Syntax)?;
-        let fact = Fact::read(reader, (&mut id, &mut orders)).filter(|_| reader.0.is_empty());
+        let fact = Fact::read(reader, id).filter(|_| reader.0.is_empty());
         let fact = fact.ok_or(CommandError::Syntax)?;
         let mut books = Books::open_or_new(&context.looking(), name)?;
         books.now = now;

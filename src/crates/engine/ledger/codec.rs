@@ -2,12 +2,13 @@
 //!
 //! The bytes may come from a file or from another server, so reading never trusts them.
 
+use std::borrow::Cow;
 use std::ops::Range;
 
 use holdfast_formats::rdb::StreamId;
 use uuid::Uuid;
 
-use super::amount::UNITS_MAX;
+use super::amount::{DECIMALS_MAX, Money, UNITS_MAX};
 use super::id::{self, UuidText};
 
 /// Encoded values.
@@ -87,6 +88,18 @@ impl Writer {
     pub(super) fn entry(&mut self, id: StreamId) {
         self.number(id.ms);
         self.number(id.sequence);
+    }
+
+    #[inline]
+    pub(super) fn money(&mut self, money: Money) {
+        self.signed(money.units);
+        self.number(money.decimals);
+    }
+
+    #[inline]
+    pub(super) fn list<T>(&mut self, items: &[T], write: impl Fn(&mut Self, &T)) {
+        self.number(items.len() as u64);
+        items.iter().for_each(|it| write(self, it));
     }
 }
 
@@ -182,6 +195,27 @@ impl<'a> Reader<'a> {
             }
             text => Some(text),
         }
+    }
+
+    /// The same, in the form of [`id::key_of`].
+    #[inline]
+    pub(super) fn id_key(&mut self) -> Option<Cow<'a, [u8]>> {
+        match self.text()? {
+            b"" => self.0.split_off(..16).map(Cow::from),
+            text => Some(id::key_of(text)),
+        }
+    }
+
+    #[inline]
+    pub(super) fn money(&mut self) -> Option<Money> {
+        Some(Money {
+            units: self.signed()?,
+            decimals: self.number().filter(|&it| it <= DECIMALS_MAX)?,
+        })
+    }
+
+    pub(super) fn list<T>(&mut self, read: impl Fn(&mut Self) -> Option<T>) -> Option<Vec<T>> {
+        (0..self.number::<u16>()?).map(|_| read(self)).collect()
     }
 
     #[inline]

@@ -2,18 +2,19 @@
 //!
 //! Booking a fact reads no clock and no option. What it needs of them is in its [`Occasion`].
 
-use smallvec::SmallVec;
-use twox_hash::XxHash3_64;
+use holdfast_formats::rdb::StreamId;
 
-use super::amount::{Amount, DECIMALS_MAX};
+use super::amount::{Amount, DECIMALS_MAX, Money};
 use super::codec::{Reader, Writer};
 use super::generations::Times;
 use super::head::{read_step, write_step};
 use super::id::UuidText;
+use super::journal::Standing;
 use super::keys::GENERATIONS_MAX;
 use super::moments::Step;
-use super::record::{Call, Record};
-use crate::error::Reason;
+use super::order::Booking;
+use super::record::{Ending, Record};
+use super::volume::Volume;
 use crate::keyspace::Keyspace;
 
 /// When a fact is booked, and for whom.
@@ -39,13 +40,13 @@ pub(super) enum Fact<'a> {
     Set {
         account: &'a [u8],
         overdraft: Option<i128>,
-        is_frozen: bool,
+        standing: Standing,
     },
-    /// A transfer or a hold. A deadline is in the log's time, and as its entry shows it.
-    Book(Booking<'a>, Option<(i64, i64)>),
+    /// A transfer, a hold or a reversal.
+    Book(Booking<'a>, Derived),
     Capture(&'a [u8], Amount),
-    /// A hold is voided, or has expired.
-    Release(&'a [u8], Reason),
+    /// A hold ends without a payment.
+    Release(&'a [u8], Ending),
     /// An id gets the record of a refusal, or of a VOID.
     Refuse(&'a [u8], Record<'a>),
     /// Ids are forgotten, and with them the generation of this number.
@@ -54,33 +55,19 @@ pub(super) enum Fact<'a> {
     Step(Step, i64),
     /// A ledger of release 0.7.0 gets the current format.
     Convert,
+    /// So many entries, up to this one, leave the journal for a volume.
+    Close(StreamId, u64),
+    /// A volume goes before all entries. So many are still missing before it.
+    Prepend(Volume, u64),
 }
 
-/// The arguments of LEDGER.TRANSFER or LEDGER.HOLD.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Booking<'a> {
-    pub(crate) id: &'a [u8],
-    /// A hold has one.
-    pub(crate) orders: &'a [Order<'a>],
-    pub(crate) memo: &'a [u8],
-    pub(crate) kind: Kind,
-}
-
-/// The legs of a call.
-pub(crate) type Orders<'a> = SmallVec<[Order<'a>; 2]>;
-
-/// A leg as a call gives it.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Order<'a> {
-    pub(crate) from: &'a [u8],
-    pub(crate) to: &'a [u8],
-    pub(crate) amount: Amount,
-}
-
-#[derive(Clone, Copy, Debug)]
-pub(crate) enum Kind {
-    Transfer,
-    Hold { lifetime_ms: Option<i64> },
+/// What the leader has worked out for a booking, from its clock or from entries that another node may have on disk.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Derived {
+    /// A hold's deadline in the log's time, and as its entry shows it.
+    pub(super) deadline: Option<(i64, i64)>,
+    /// For a reversal, what will have gone back of each leg of its original.
+    pub(super) reversed: Vec<Money>,
 }
 
 impl<'a> Occasion<'a> {
@@ -119,7 +106,11 @@ impl<'a> Fact<'a> {
     pub(super) const fn is_upkeep(&self) -> bool {
         matches!(
             self,
-            Self::Release(_, Reason::Expired) | Self::Forget(..) | Self::Step(..) | Self::Convert
+            Self::Release(_, Ending::Expired)
+                | Self::Forget(..)
+                | Self::Step(..)
+                | Self::Convert
+                | Self::Close(..)
         )
     }
 
@@ -143,25 +134,32 @@ impl<'a> Fact<'a> {
             Self::Set {
                 account,
                 overdraft,
-                is_frozen,
+                standing,
             } => {
                 begin(b's', account);
                 writer.optional(overdraft);
-                writer.number(is_frozen);
+                writer.number(standing.number());
             }
-            Self::Book(booking, deadline) => {
+            Self::Book(
+                ref booking,
+                Derived {
+                    deadline,
+                    ref reversed,
+                },
+            ) => {
                 begin(b'b', booking.id);
                 writer.optional(deadline.map(|it| it.0));
                 deadline.inspect(|it| writer.signed(it.1));
+                writer.list(reversed, |writer, it| writer.money(*it));
                 booking.write_terms(writer);
             }
             Self::Capture(id, amount) => {
                 begin(b'c', id);
                 writer.signed(amount.0);
             }
-            Self::Release(id, reason) => {
+            Self::Release(id, ending) => {
                 begin(b'l', id);
-                writer.number(reason as u8);
+                writer.number(ending as u8);
             }
             Self::Refuse(id, ref record) => {
                 begin(b'r', id);
@@ -179,14 +177,21 @@ impl<'a> Fact<'a> {
                 writer.time(log_ms);
             }
             Self::Convert => writer.number(b'u'),
+            Self::Close(last, count) => {
+                writer.number(b'v');
+                writer.entry(last);
+                writer.number(count);
+            }
+            Self::Prepend(volume, missing_count) => {
+                writer.number(b'p');
+                writer.text(&volume.to_bytes());
+                writer.number(missing_count);
+            }
         }
     }
 
-    /// The fact borrows room for a UUID and for legs.
-    pub(super) fn read<'b: 'a>(
-        reader: &mut Reader<'b>,
-        (id, orders): (&'b mut UuidText, &'a mut Orders<'b>),
-    ) -> Option<Self> {
+    /// The fact borrows room for a UUID.
+    pub(super) fn read(reader: &mut Reader<'a>, id: &'a mut UuidText) -> Option<Self> {
         Some(match reader.number()? {
             b'o' => Self::Open {
                 account: reader.id(id)?,
@@ -197,7 +202,7 @@ impl<'a> Fact<'a> {
             b's' => Self::Set {
                 account: reader.id(id)?,
                 overdraft: reader.optional()?,
-                is_frozen: reader.flag()?,
+                standing: Standing::of_number(reader.number()?),
             },
             b'b' => {
                 let id = reader.id(id)?;
@@ -205,10 +210,11 @@ impl<'a> Fact<'a> {
                     Some(log_ms) => Some((log_ms, reader.signed()?)),
                     None => None,
                 };
-                Self::Book(Booking::read(id, reader, orders)?, deadline)
+                let reversed = reader.list(Reader::money)?;
+                Self::Book(Booking::read(id, reader)?, Derived { deadline, reversed })
             }
             b'c' => Self::Capture(reader.id(id)?, Amount::stored(reader.signed()?)?),
-            b'l' => Self::Release(reader.id(id)?, Reason::of_number(reader.number()?)?),
+            b'l' => Self::Release(reader.id(id)?, Ending::of_number(reader.number()?)?),
             b'r' => Self::Refuse(reader.id(id)?, Record::read(reader)?),
             b'f' => {
                 let (times, generation) = ((reader.time()?, reader.time()?), reader.optional()?);
@@ -216,54 +222,9 @@ impl<'a> Fact<'a> {
             }
             b't' => Self::Step(read_step(reader)?, reader.time()?),
             b'u' => Self::Convert,
+            b'v' => Self::Close(reader.entry()?, reader.number()?),
+            b'p' => Self::Prepend(Volume::from_bytes(reader.text()?)?, reader.number()?),
             _ => return None,
-        })
-    }
-}
-
-impl<'a> Booking<'a> {
-    pub(super) fn call(&self) -> Call {
-        let mut terms = Writer::with_capacity(128);
-        self.write_terms(&mut terms);
-        Call(XxHash3_64::oneshot(&terms.0))
-    }
-
-    fn write_terms(&self, writer: &mut Writer) {
-        writer.optional(match self.kind {
-            Kind::Transfer => None,
-            Kind::Hold { lifetime_ms } => Some(lifetime_ms.unwrap_or(0)),
-        });
-        writer.text(self.memo);
-        for order in self.orders {
-            writer.text(order.from);
-            writer.text(order.to);
-            writer.signed(order.amount.0);
-        }
-    }
-
-    fn read<'b: 'a>(
-        id: &'a [u8],
-        reader: &mut Reader<'b>,
-        orders: &'a mut Orders<'b>,
-    ) -> Option<Self> {
-        let kind = reader.optional()?.map_or(Kind::Transfer, |ms: i64| {
-            let lifetime_ms = (ms > 0).then_some(ms);
-            Kind::Hold { lifetime_ms }
-        });
-        let memo = reader.text()?;
-        while orders.is_empty() || !reader.0.is_empty() {
-            let order = Order {
-                from: reader.text()?,
-                to: reader.text()?,
-                amount: Amount::stored(reader.signed()?)?,
-            };
-            orders.push(Some(order).filter(|it| it.from != it.to)?);
-        }
-        Some(Self {
-            id,
-            orders,
-            memo,
-            kind,
         })
     }
 }

@@ -53,6 +53,16 @@ impl Generations {
         self.forgotten.iter().any(refuses)
     }
 
+    /// Whether an id of this time may have had a record.
+    pub(super) fn has_forgotten(&self, time_ms: i64) -> bool {
+        self.forgotten.iter().any(|&it| covers(it, time_ms))
+    }
+
+    /// No later id is too old.
+    pub(super) fn forgotten_ms_max(&self) -> Option<i64> {
+        self.forgotten.iter().map(|it| it.1).max()
+    }
+
     /// Notes a new record. Returns the number of its generation, and whether that is new.
     pub(super) fn add(&mut self, time_ms: i64, now: &Occasion<'_>) -> (u8, bool) {
         // Ids of a wrong clock stay apart from the others, so that no range spans both.

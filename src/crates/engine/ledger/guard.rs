@@ -3,9 +3,9 @@
 
 use std::ops::RangeInclusive;
 
-use super::LEVEL;
 use super::head::Head;
 use super::keys::{KEY_PREFIX, Name, Part, journal_key, owner_of};
+use super::{LEVEL, volume};
 use crate::command::{Databases, Flags, Reach, Spec};
 use crate::commands::stream::trimming;
 use crate::error::{CommandError, LedgerError};
@@ -143,6 +143,8 @@ fn is_harmless(
     match spec.name {
         // They repair a ledger of release 0.7.0.
         "persist" | "hpersist" => true,
+        // Its handler then trims nothing.
+        "xtrim" if volume::closed_through(keyspace, database, key).is_some() => true,
         "xtrim" if is_journal => {
             let journal = keyspace.stored(database, keyspace.key(key));
             let journal = journal.and_then(|it| StreamValue::of(it.value()));

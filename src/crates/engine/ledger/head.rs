@@ -33,13 +33,15 @@ pub(super) struct Head {
     pub(super) marks: Option<Box<Marks>>,
 }
 
-/// What trimming leaves alone.
+/// The end of the journal, and its size.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct JournalEnd {
     pub(super) last: StreamId,
     pub(super) added_count: u64,
     /// The last entry's `check`.
     pub(super) check: u64,
+    /// About what its entries take in memory. It is the same on every node.
+    pub(super) bytes: u64,
 }
 
 impl Head {
@@ -51,11 +53,12 @@ impl Head {
         self.lens[table.table_index()]
     }
 
-    /// Its hashes and its sorted set.
+    /// Its hashes and its sorted sets.
     pub(super) fn tables(&self) -> impl Iterator<Item = Part> {
         let generations = self.generations.kept.iter();
         let generations = generations.map(|it| Part::Generation(it.number));
-        Part::TABLES.into_iter().chain(generations)
+        let volumes = (!self.is_old()).then_some(Part::Volumes);
+        Part::TABLES.into_iter().chain(generations).chain(volumes)
     }
 
     /// Each call reads and writes a head, so it is made of words.
@@ -64,6 +67,8 @@ impl Head {
         writer.number(VERSION);
         writer.time(self.deadline_ms.unwrap_or(-1));
         writer.time(self.generations.changed_ms_min().unwrap_or(-1));
+        writer.time(self.generations.forgotten_ms_max().unwrap_or(-1));
+        writer.word(self.journal.bytes);
         writer.text(name);
         let end = self.journal;
         for word in [end.last.ms, end.last.sequence, end.added_count, end.check] {
@@ -97,17 +102,18 @@ impl Head {
         };
         match due.is_old {
             true => old_data::read_head(&mut head, reader)?,
-            false => head.read(reader)?,
+            false => head.read(reader, due.journal_bytes)?,
         }
         Some(head)
     }
 
-    fn read(&mut self, reader: &mut Reader<'_>) -> Option<()> {
+    fn read(&mut self, reader: &mut Reader<'_>, bytes: u64) -> Option<()> {
         let (ms, sequence) = (reader.word()?, reader.word()?);
         self.journal = JournalEnd {
             last: StreamId { ms, sequence },
             added_count: reader.word()?,
             check: reader.word()?,
+            bytes,
         };
         self.clock_ms = reader.time()?;
         for _ in 0..reader.number::<u8>()? {
@@ -164,6 +170,10 @@ pub(crate) struct Due {
     pub(crate) deadline_ms: Option<i64>,
     /// The time from which the age of the oldest generation counts.
     pub(crate) ids_ms: Option<i64>,
+    /// No id with a later time was forgotten.
+    pub(crate) forgotten_ms: Option<i64>,
+    /// See [`JournalEnd::bytes`].
+    pub(crate) journal_bytes: u64,
     /// It has the format of release 0.7.0.
     pub(crate) is_old: bool,
 }
@@ -177,16 +187,23 @@ impl Due {
 
     fn read(reader: &mut Reader<'_>) -> Option<Self> {
         let time = |reader: &mut Reader<'_>| reader.time().map(|ms| (ms >= 0).then_some(ms));
-        let (deadline_ms, ids_ms, is_old) = match reader.number()? {
-            old_data::VERSION => (reader.optional()?, reader.optional()?, true),
-            VERSION => (time(reader)?, time(reader)?, false),
-            _ => return None,
-        };
-        Some(Self {
-            deadline_ms,
-            ids_ms,
-            is_old,
-        })
+        match reader.number()? {
+            old_data::VERSION => Some(Self {
+                deadline_ms: reader.optional()?,
+                ids_ms: reader.optional()?,
+                forgotten_ms: Some(i64::MAX),
+                journal_bytes: 0,
+                is_old: true,
+            }),
+            VERSION => Some(Self {
+                deadline_ms: time(reader)?,
+                ids_ms: time(reader)?,
+                forgotten_ms: time(reader)?,
+                journal_bytes: reader.word()?,
+                is_old: false,
+            }),
+            _ => None,
+        }
     }
 }
 

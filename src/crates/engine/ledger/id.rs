@@ -106,6 +106,20 @@ impl Uuid7 {
     }
 }
 
+/// The same bytes for all spellings of an id, and few of them.
+pub(super) fn key_of(text: &[u8]) -> Cow<'_, [u8]> {
+    match parse_uuid(text) {
+        Some(uuid) => uuid.as_bytes().to_vec().into(),
+        None if is_ulid(text) => text.to_ascii_uppercase().into(),
+        None => text.into(),
+    }
+}
+
+/// The time in an id that has the bits of a UUIDv7.
+pub(crate) fn time_in(text: &[u8]) -> Option<i64> {
+    parse_uuid(text).and_then(Uuid7::of).map(Uuid7::time_ms)
+}
+
 pub(super) fn spell(uuid: Uuid) -> UuidText {
     let mut text = [0; Hyphenated::LENGTH];
     uuid.hyphenated().encode_lower(&mut text);

@@ -5,38 +5,42 @@
 //! stored the text. Every entry ends with a checksum of itself and of the previous entry's.
 
 mod packed;
+mod stored;
 mod text;
 
-use holdfast_formats::Element;
 use holdfast_formats::rdb::StreamId;
 use smallvec::SmallVec;
 
-pub use packed::PACKED_FIELD;
-pub(super) use packed::pack;
+pub(super) use packed::{Names, pack};
+pub use packed::{PACKED_FIELD, Unpacked};
+pub(super) use stored::BlockWriter;
+pub use stored::{Stored, entries_in};
 pub use text::Words;
 
 use super::amount::Money;
 use super::codec::Writer;
+use super::notes::Notes;
 use crate::number::parse_i64;
-use crate::values::stream::Entry;
 
 /// What an entry records.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Change<'a> {
     /// An account was opened, with an asset of so many decimals.
     Open(Terms<'a>, u8),
-    /// An account's terms were set. The flag says whether it is frozen now.
-    Set(Terms<'a>, bool),
+    /// An account's terms were set.
+    Set(Terms<'a>, Standing),
     /// Money has moved.
     Transfer(Payment<'a>),
     /// A hold was captured. Its payer's other holds add up to this amount.
     Capture(Payment<'a>, Money),
-    /// Money was held, with a memo, and until a time in milliseconds since 1970.
-    Hold(Reservation<'a>, &'a [u8], Option<i64>),
+    /// Money was held.
+    Hold(Reservation<'a>, Notes<'a>, Option<Lifetime>),
     /// A hold was voided.
     Void(Reservation<'a>),
     /// A hold has expired.
     Expire(Reservation<'a>),
+    /// What was left of a hold was released by a capture of 0.
+    Release(Reservation<'a>),
 }
 
 /// The terms of an account.
@@ -50,13 +54,58 @@ pub struct Terms<'a> {
     pub overdraft: Option<Money>,
 }
 
-/// A transfer or a capture.
+/// What an account refuses.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Standing {
+    /// All but its open holds, and FORCE.
+    pub is_frozen: bool,
+    /// Everything.
+    pub is_closed: bool,
+}
+
+/// When a hold expires.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Lifetime {
+    /// In Unix milliseconds.
+    pub deadline_ms: i64,
+    /// As its call gave it. Entries of release 0.7.0 do not have it.
+    pub lifetime_ms: Option<i64>,
+}
+
+/// The earlier call that a transfer refers to.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Basis<'a> {
+    /// It stands alone.
+    None,
+    /// Its first leg is paid out of a hold.
+    Hold {
+        /// That of the hold.
+        id: &'a [u8],
+        /// What the hold has left. With 0 it has ended.
+        left: Money,
+        /// What the payer's open holds add up to afterwards.
+        held: Money,
+    },
+    /// It is a reversal.
+    Original {
+        /// That of the payment.
+        id: &'a [u8],
+        /// AMOUNTS, if the call gave them.
+        amounts: Vec<Money>,
+        /// What has gone back of each leg of that payment, this reversal included.
+        reversed: Vec<Money>,
+    },
+}
+
+/// A transfer, a reversal or a capture.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Payment<'a> {
     /// The caller's id.
     pub id: &'a [u8],
-    /// Empty if there is none.
-    pub memo: &'a [u8],
+    /// A capture has those of its hold, and a reversal the reference of its original.
+    pub notes: Notes<'a>,
+    /// A capture has none.
+    pub basis: Basis<'a>,
     /// In the order in which they ran.
     pub legs: SmallVec<[Leg<'a>; 1]>,
 }
@@ -105,7 +154,7 @@ pub struct Reservation<'a> {
     pub from: &'a [u8],
     /// The payee.
     pub to: &'a [u8],
-    /// The hold's amount.
+    /// The hold's amount, or what was left of it.
     pub amount: Money,
     /// What the payer's open holds add up to afterwards.
     pub held: Money,
@@ -123,6 +172,32 @@ impl<'a> Change<'a> {
             _ => None,
         }
     }
+
+    /// The caller's id.
+    #[must_use]
+    pub const fn id(&self) -> Option<&'a [u8]> {
+        match self {
+            Self::Open(..) | Self::Set(..) => None,
+            Self::Transfer(payment) | Self::Capture(payment, _) => Some(payment.id),
+            Self::Hold(it, ..) | Self::Void(it) | Self::Expire(it) | Self::Release(it) => {
+                Some(it.id)
+            }
+        }
+    }
+}
+
+impl Standing {
+    /// Release 0.7.0 knows only 0 and 1.
+    pub(super) const fn number(self) -> u8 {
+        self.is_frozen as u8 + 2 * self.is_closed as u8
+    }
+
+    pub(super) const fn of_number(number: u8) -> Self {
+        Self {
+            is_frozen: number & 1 != 0,
+            is_closed: number & 2 != 0,
+        }
+    }
 }
 
 impl Links {
@@ -137,9 +212,13 @@ impl Links {
 pub fn shown(entry: StreamId, field: &[u8], value: &[u8]) -> Option<Words> {
     let room = &mut [0; _];
     let unpacked = (field == PACKED_FIELD).then(|| packed::unpack(entry, value, room))?;
-    let (change, user, check) = unpacked?;
+    let Unpacked {
+        change,
+        user,
+        check,
+    } = unpacked?;
     let mut words = Words::of(entry, &change);
-    words.end(Some(user), check);
+    words.end(user, check);
     Some(words)
 }
 
@@ -147,22 +226,12 @@ pub fn shown(entry: StreamId, field: &[u8], value: &[u8]) -> Option<Words> {
 #[must_use]
 pub fn packed_from(entry: StreamId, words: &[impl AsRef<[u8]>]) -> Option<Vec<u8>> {
     let (change, mut writer) = (Change::parse(entry, words)?, Writer::default());
-    pack(entry, &change, user_of(words)?, 0, &mut writer);
+    pack(entry, &change, Some(user_of(words)?), 0, &mut writer);
     let mut value = writer.0.to_vec();
     *value.last_chunk_mut()? = parse_i64(words.last()?.as_ref())?.to_le_bytes();
     let own = shown(entry, PACKED_FIELD, &value)?;
     let is_exact = own.iter().skip(1).eq(words.iter().map(AsRef::as_ref));
     is_exact.then_some(value)
-}
-
-/// Calls `read` with what a stored entry records, in either form.
-pub(super) fn read<T>(entry: &Entry<'_>, read: impl FnOnce(&Change<'_>) -> T) -> Option<T> {
-    if let Some((Element::Text(PACKED_FIELD), Element::Text(value))) = entry.pairs().next() {
-        return Some(read(&packed::unpack(entry.id, value, &mut [0; _])?.0));
-    }
-    let elements = entry.pairs().flat_map(<[_; 2]>::from);
-    let words: Vec<_> = elements.map(|it| it.to_vec()).collect();
-    Some(read(&Change::parse(entry.id, &words)?))
 }
 
 /// The user in the text of an entry. Those of release 0.7.0 have none.
@@ -182,7 +251,13 @@ pub fn verify(previous_check: u64, entry: StreamId, words: &[impl AsRef<[u8]>]) 
         None => Words::from_fields(entry, fields).check(previous_check),
         Some(user) => {
             let change = Change::parse(entry, words)?;
-            let check = pack(entry, &change, user, previous_check, &mut Writer::default());
+            let check = pack(
+                entry,
+                &change,
+                Some(user),
+                previous_check,
+                &mut Writer::default(),
+            );
             // Parsing accepts other spellings too.
             let mut own = Words::of(entry, &change);
             own.end(Some(user), check);

@@ -32,6 +32,8 @@ pub(crate) enum Part {
     Ids,
     /// A hash of the records of UUIDv7 ids that were made during one period.
     Generation(u8),
+    /// A sorted set of the volumes. Release 0.7.0 does not have it.
+    Volumes,
 }
 
 impl Part {
@@ -45,7 +47,7 @@ impl Part {
     ];
 
     /// How many hashes and sorted sets a ledger may have.
-    pub(super) const TABLES_MAX: usize = Self::TABLES.len() + GENERATIONS_MAX as usize;
+    pub(super) const TABLES_MAX: usize = Self::TABLES.len() + GENERATIONS_MAX as usize + 1;
 
     /// A number below [`Self::TABLES_MAX`] for each but the journal.
     pub(super) const fn table_index(self) -> usize {
@@ -57,7 +59,12 @@ impl Part {
             Self::Deadlines => 3,
             Self::Ids => 4,
             Self::Generation(number) => Self::TABLES.len() + number as usize,
+            Self::Volumes => Self::TABLES_MAX - 1,
         }
+    }
+
+    pub(super) const fn is_sorted_set(self) -> bool {
+        matches!(self, Self::Deadlines | Self::Volumes)
     }
 
     pub(super) fn all() -> impl Iterator<Item = Self> {
@@ -66,6 +73,7 @@ impl Part {
             .into_iter()
             .chain(Self::TABLES)
             .chain(generations)
+            .chain([Self::Volumes])
     }
 
     fn write_suffix(self, key: &mut KeyName) {
@@ -77,6 +85,7 @@ impl Part {
             Self::Deadlines => b"deadlines",
             Self::Ids => b"ids",
             Self::Generation(_) => b"ids-",
+            Self::Volumes => b"volumes",
         });
         if let Self::Generation(number) = self {
             key.extend_from_slice(DecimalBuffer::new().format(number.into()));
@@ -208,6 +217,13 @@ pub fn owner_of(key: &[u8]) -> Option<&[u8]> {
         [b':', name @ ..] | [b'{', name @ .., b'}'] => Some(name),
         _ => None,
     }
+}
+
+/// Whether a key may list the volumes of a ledger, even of a staged one.
+#[inline]
+#[must_use]
+pub fn is_volume_list(key: &[u8]) -> bool {
+    key.ends_with(b":volumes") && key.windows(KEY_PREFIX.len()).any(|it| it == KEY_PREFIX)
 }
 
 #[cfg(test)]

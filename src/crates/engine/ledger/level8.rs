@@ -68,7 +68,7 @@ pub(super) fn write_head(head: &Head, marks: &Marks, name: &[u8], writer: &mut W
         .map(|it| it.changed_ms.max(it.ids_ms.1));
     writer.optional(latest.min());
     writer.text(name);
-    writer.optional(generations.forgotten.iter().map(|it| it.1).max());
+    writer.optional(generations.forgotten_ms_max());
     writer.entry(head.journal.last);
     writer.number(head.journal.added_count);
     writer.word(head.journal.check);

@@ -21,6 +21,9 @@ pub(super) const VERSION: u8 = b'1';
 /// The field or member that holds a table's mark. No name or id is empty.
 pub(super) const MARK_FIELD: &[u8] = b"";
 
+/// About what an entry of text takes in memory.
+const ENTRY_BYTES: u64 = 150;
+
 /// By [`Part::table_index`].
 pub(super) type Marks = [i64; Part::TABLES_MAX];
 
@@ -32,6 +35,7 @@ pub(super) fn read_head(head: &mut Head, reader: &mut Reader<'_>) -> Option<()> 
         last: reader.entry()?,
         added_count: reader.number()?,
         check: reader.word()?,
+        bytes: 0,
     };
     head.clock_ms = i64::MAX;
     let mut marks = Marks::default();
@@ -90,6 +94,7 @@ pub(super) fn convert(books: &Books<'_>, update: &mut Update) -> Result<(), Ledg
     for table in books.head.tables() {
         update.remove(table, MARK_FIELD);
     }
+    update.head.journal.bytes = books.journal.map_or(0, |it| it.len() * ENTRY_BYTES);
     (update.head.marks, update.head.clock_ms) = (None, books.now.log_ms);
     Ok(())
 }
@@ -114,7 +119,7 @@ fn respell(books: &Books<'_>, update: &mut Update, spelling: &[u8]) -> Result<()
         // The record of the standard spelling may be forgotten. A third spelling must not pay then.
         (Some(_), record) if books.field(Part::Ids, id.field(), Record::read)?.is_none() => {
             match record {
-                Record::Held(hold) => update.keep_record(&id, &Record::Booked(hold.accepted)),
+                Record::Held(hold) => update.keep_record(&id, &Record::Booked(hold.accepted, None)),
                 record => update.keep_record(&id, &record),
             }
         }

@@ -9,9 +9,10 @@ use smallvec::SmallVec;
 use super::account::Account;
 use super::amount::Money;
 use super::books::{Books, EDITED, broken};
-use super::fact::Order;
-use super::journal::{Leg, Links, Payment, Reservation, Side};
+use super::journal::{Basis, Leg, Links, Payment, Reservation, Side};
 use super::keys::Part;
+use super::notes::Notes;
+use super::order::Order;
 use super::record::Hold;
 use super::update::Update;
 use crate::error::{LedgerError, Reason};
@@ -29,10 +30,16 @@ struct Party<'a> {
     account: Account<'a>,
     /// Its links in the fact's entry, once its balance has moved.
     links: Option<Links>,
+    available_before: i128,
+    /// The last leg that it pays.
+    leg: u16,
 }
 
 /// The positions of a payer and a payee among the parties.
 pub(super) type Pair = [usize; 2];
+
+/// Those of the first leg.
+pub(super) const FIRST_PAIR: Pair = [0, 1];
 
 impl<'a> Parties<'a> {
     /// Takes a hold out of the sums of its accounts. Returns them, and its amount in their units.
@@ -50,25 +57,45 @@ impl<'a> Parties<'a> {
         Ok((pair, units))
     }
 
-    /// Checks that a leg may run now. Returns its accounts, and its amount in their units.
+    /// Checks that a leg may run, whatever the funds. Returns its accounts, and its amount in their units.
     pub(super) fn admit(
         &mut self,
         books: &Books<'a>,
         order: &Order<'a>,
         leg: u16,
+        passes_frozen: bool,
     ) -> Result<(Pair, i128), LedgerError> {
         let refused = |reason| Err(LedgerError::Refused(reason, leg));
         let Some(pair) = self.load(books, [order.from, order.to])? else {
             return refused(Reason::NoAccount);
         };
+        self.all[pair[0]].leg = leg;
         let [payer, payee] = pair.map(|at| &self.all[at].account);
+        let (one, other) = (payer.standing, payee.standing);
         match order.amount.in_units(payer.decimals) {
             _ if payer.asset != payee.asset => refused(Reason::Assets),
             Some(units) if books.now.is_replay => Ok((pair, units)),
-            _ if payer.is_frozen || payee.is_frozen => refused(Reason::Frozen),
+            _ if one.is_closed || other.is_closed => refused(Reason::Closed),
+            _ if (one.is_frozen || other.is_frozen) && !passes_frozen => refused(Reason::Frozen),
             None => refused(Reason::Decimals),
-            Some(units) if !payer.can_cover(units) => refused(Reason::NoFunds),
+            // Release 0.7.0 judges each leg by itself.
+            Some(units) if books.is_below_level() && !payer.can_cover(units) => {
+                refused(Reason::NoFunds)
+            }
             Some(units) => Ok((pair, units)),
+        }
+    }
+
+    /// Checks, after all legs, those accounts whose available money has fallen.
+    pub(super) fn check_funds(&self, books: &Books<'_>) -> Result<(), LedgerError> {
+        let is_short = |it: &&Party<'_>| {
+            it.account.available() < it.available_before && !it.account.can_cover(0)
+        };
+        match self.all.iter().find(is_short) {
+            Some(party) if !books.now.is_replay => {
+                Err(LedgerError::Refused(Reason::NoFunds, party.leg))
+            }
+            _ => Ok(()),
         }
     }
 
@@ -89,8 +116,10 @@ impl<'a> Parties<'a> {
                 self.totals = totals_of(self.totals, &account);
                 self.all.push(Party {
                     name,
+                    available_before: account.available(),
                     account,
                     links: None,
+                    leg: 0,
                 });
             }
         }
@@ -134,6 +163,7 @@ impl<'a> Parties<'a> {
             name,
             account,
             links,
+            ..
         } = &mut self.all[at];
         account.balance += units;
         Side {
@@ -144,9 +174,19 @@ impl<'a> Parties<'a> {
     }
 
     /// Takes the legs that have run.
-    pub(super) fn payment(&mut self, id: &'a [u8], memo: &'a [u8]) -> Payment<'a> {
+    pub(super) fn payment(
+        &mut self,
+        id: &'a [u8],
+        notes: Notes<'a>,
+        basis: Basis<'a>,
+    ) -> Payment<'a> {
         let legs = std::mem::take(&mut self.legs);
-        Payment { id, memo, legs }
+        Payment {
+            id,
+            notes,
+            basis,
+            legs,
+        }
     }
 
     pub(super) fn reservation(&self, id: &'a [u8], pair: Pair, units: i128) -> Reservation<'a> {

@@ -6,17 +6,21 @@
 use holdfast_formats::rdb::StreamId;
 
 use super::amount::Amount;
-use super::booking;
 use super::books::Books;
-use super::fact::{Booking, Fact, Kind};
-use super::record::{Hold, Record};
+use super::fact::{Derived, Fact};
+use super::history::History;
+use super::id::Id;
+use super::journal::Change;
+use super::order::{Booking, Kind, Order};
+use super::record::{Call, Ending, Hold, Record};
 use super::update::Update;
+use super::{booking, lookup, reversals};
 use crate::error::{LedgerError, Reason};
 
 /// The latest deadline, which is exact as a score.
 const DEADLINE_MS_MAX: i64 = 1 << 48;
 
-/// Books a transfer or a hold, and returns the id of its entry.
+/// Books a transfer, a hold or a reversal, and returns the id of its entry.
 pub(crate) fn book(
     books: &Books<'_>,
     update: &mut Update,
@@ -28,8 +32,7 @@ pub(crate) fn book(
         return record.repeat(call);
     }
     check_limits(books, booking)?;
-    let deadline = deadline_of(books, booking.kind)?;
-    let (reason, leg) = match booking::accept(books, update, booking, (&id, call), deadline) {
+    let (reason, leg) = match accept(books, update, booking, (&id, call)) {
         Err(LedgerError::Refused(reason, leg)) => (reason, leg),
         accepted => return accepted.map(|()| update.entry),
     };
@@ -41,30 +44,71 @@ pub(crate) fn book(
     Err(LedgerError::Refused(reason, leg))
 }
 
+fn accept(
+    books: &Books<'_>,
+    update: &mut Update,
+    booking: &Booking<'_>,
+    identity: (&Id<'_>, Call),
+) -> Result<(), LedgerError> {
+    let mut derived = Derived::default();
+    match &booking.kind {
+        Kind::Reverse(original, amounts) => {
+            return reversals::accept(books, update, booking, (original, amounts), identity);
+        }
+        Kind::Against(hold) => check_source(books, hold, &booking.orders[0])?,
+        Kind::Hold(Some(lifetime_ms)) => derived.deadline = Some(deadline_in(books, *lifetime_ms)?),
+        Kind::Hold(None) | Kind::Transfer => {}
+    }
+    booking::accept(books, update, (booking, &derived), identity)
+}
+
+/// Checks that the hold of AGAINST is open, and is between the accounts of a leg.
+pub(crate) fn check_source(
+    books: &Books<'_>,
+    id: &[u8],
+    leg: &Order<'_>,
+) -> Result<(), LedgerError> {
+    let check_parties = |from: &[u8], to: &[u8]| match (from, to) == (leg.from, leg.to) {
+        true => Ok(()),
+        false => Err(LedgerError::OtherParties),
+    };
+    let (hold, reason) = match books.known_record(&books.id(id)?)? {
+        Some(Record::Held(hold)) if is_due(books, &hold) => return Err(LedgerError::Overdue),
+        Some(Record::Held(hold)) => return check_parties(hold.from, hold.to),
+        Some(Record::Captured { hold, .. }) => (hold, Reason::Spent),
+        Some(Record::Released { hold, ending, .. }) => (hold, ending.reason()),
+        _ => return Err(LedgerError::NoHold),
+    };
+    lookup::read(&History::of(books)?.entry(hold.entry)?, |it| {
+        match it.change {
+            Change::Hold(hold, ..) => Some(check_parties(hold.from, hold.to)),
+            _ => None,
+        }
+    })??;
+    Err(LedgerError::Refused(reason, 0))
+}
+
 fn check_limits(books: &Books<'_>, booking: &Booking<'_>) -> Result<(), LedgerError> {
     books.check_name("id", booking.id)?;
     if booking.orders.len() > books.limits().legs_max {
         return Err(LedgerError::Exceeds("transfer", "legs"));
     }
-    if booking.memo.len() > books.limits().memo_bytes_max {
+    if booking.notes.reference.len() > books.limits().name_bytes_max {
+        return Err(LedgerError::Exceeds("reference", "name-bytes"));
+    }
+    if booking.notes.memo.len() > books.limits().memo_bytes_max {
         return Err(LedgerError::Exceeds("memo", "memo-bytes"));
     }
     books.check_memory()
 }
 
-fn deadline_of(books: &Books<'_>, kind: Kind) -> Result<Option<(i64, i64)>, LedgerError> {
-    let Kind::Hold {
-        lifetime_ms: Some(lifetime_ms),
-    } = kind
-    else {
-        return Ok(None);
-    };
+fn deadline_in(books: &Books<'_>, lifetime_ms: i64) -> Result<(i64, i64), LedgerError> {
     let now = books.keyspace.now();
     let at_ms = now
         .deadline_in(lifetime_ms)
         .filter(|&ms| ms <= DEADLINE_MS_MAX);
     let at_ms = at_ms.ok_or(LedgerError::InvalidLifetime)?;
-    Ok(Some((at_ms, now.clock.shown_deadline(at_ms))))
+    Ok((at_ms, now.clock.shown_deadline(at_ms)))
 }
 
 /// Whether an account of the call may have a hold that should have expired.
@@ -76,7 +120,8 @@ fn may_meet_overdue(books: &Books<'_>, booking: &Booking<'_>) -> Result<bool, Le
             return Ok(true);
         }
     }
-    Ok(false)
+    // Those of a reversal are not known here.
+    Ok(booking.orders.is_empty() && books.has_overdue_hold())
 }
 
 /// Pays `wanted` of a hold, or all of it, and releases the rest. Returns the id of the entry.
@@ -88,14 +133,23 @@ pub(crate) fn capture(
 ) -> Result<StreamId, LedgerError> {
     books.check_exists()?;
     let refused = |reason, leg| Err(LedgerError::Refused(reason, leg));
+    let repeat = |entry, amount, is_whole| match wanted.map_or(is_whole, |it| it == amount) {
+        true => Ok(entry),
+        false => Err(LedgerError::Conflict(
+            "the hold was captured with another amount",
+        )),
+    };
     match books.record(&books.id(id)?)? {
-        None | Some(Record::Booked(_)) => Err(LedgerError::NoHold),
+        None | Some(Record::Booked(..)) => Err(LedgerError::NoHold),
         Some(Record::Held(hold)) if is_due(books, &hold) => {
             release(books, update, id, &hold)?;
             refused(Reason::Expired, 0)
         }
         Some(Record::Held(hold)) => {
-            let fact = Fact::Capture(id, wanted.unwrap_or(hold.amount));
+            let fact = match wanted.unwrap_or(hold.amount) {
+                Amount::ZERO => Fact::Release(id, Ending::Released),
+                amount => Fact::Capture(id, amount),
+            };
             booking::book(books, update, &fact).map(|()| update.entry)
         }
         Some(Record::Captured {
@@ -103,13 +157,13 @@ pub(crate) fn capture(
             amount,
             is_whole,
             ..
-        }) => match wanted.map_or(is_whole, |it| it == amount) {
-            true => Ok(entry),
-            false => Err(LedgerError::Conflict(
-                "the hold was captured with another amount",
-            )),
-        },
-        Some(Record::Released { reason, .. }) => refused(reason, 0),
+        }) => repeat(entry, amount, is_whole),
+        Some(Record::Released {
+            entry,
+            ending: Ending::Released,
+            ..
+        }) => repeat(entry, Amount::ZERO, false),
+        Some(Record::Released { ending, .. }) => refused(ending.reason(), 0),
         Some(Record::Refused { reason, leg, .. }) => refused(reason, leg),
         Some(Record::Voided) => refused(Reason::Voided, 0),
     }
@@ -124,9 +178,14 @@ pub(crate) fn void(books: &Books<'_>, update: &mut Update, id: &[u8]) -> Result<
             books.check_memory()?;
             booking::book(books, update, &Fact::Refuse(id, Record::Voided))
         }
-        Some(Record::Held(hold)) => release(books, update, id, &hold),
-        Some(Record::Booked(_) | Record::Captured { .. }) => {
+        Some(Record::Held(hold)) if !hold.has_paid => release(books, update, id, &hold),
+        Some(Record::Booked(..) | Record::Captured { .. }) => {
             Err(LedgerError::Conflict("this id has moved money"))
+        }
+        Some(Record::Held(_) | Record::Released { has_paid: true, .. }) => {
+            Err(LedgerError::Conflict(
+                "a transfer was paid against this hold; a capture of 0 releases the rest",
+            ))
         }
         Some(Record::Released { .. } | Record::Refused { .. } | Record::Voided) => Ok(()),
     }
@@ -161,9 +220,9 @@ fn release(
     id: &[u8],
     hold: &Hold<'_>,
 ) -> Result<(), LedgerError> {
-    let reason = match is_due(books, hold) {
-        true => Reason::Expired,
-        false => Reason::Voided,
+    let ending = match is_due(books, hold) {
+        true => Ending::Expired,
+        false => Ending::Voided,
     };
-    booking::book(books, update, &Fact::Release(id, reason))
+    booking::book(books, update, &Fact::Release(id, ending))
 }

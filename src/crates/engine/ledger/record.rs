@@ -1,4 +1,4 @@
-//! What a ledger remembers of an id. Only the record of an open hold ever changes.
+//! What a ledger remembers of an id. Only the record of an open hold changes, and a payment's last reversal.
 
 use holdfast_formats::rdb::StreamId;
 
@@ -19,19 +19,21 @@ pub(crate) struct Accepted {
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Record<'a> {
-    Booked(Accepted),
+    /// With the entry of its last reversal.
+    Booked(Accepted, Option<StreamId>),
     Held(Hold<'a>),
     Captured {
         hold: Accepted,
         entry: StreamId,
         amount: Amount,
         is_whole: bool,
+        reversal: Option<StreamId>,
     },
-    /// The reason is `Voided` or `Expired`.
     Released {
         hold: Accepted,
         entry: StreamId,
-        reason: Reason,
+        ending: Ending,
+        has_paid: bool,
     },
     Refused {
         call: Call,
@@ -43,32 +45,87 @@ pub(crate) enum Record<'a> {
     Voided,
 }
 
+/// How a hold has ended without a payment of its own. The first two numbers are those of release 0.7.0.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Ending {
+    Voided = 6,
+    Expired = 7,
+    /// Transfers against it have taken all of it.
+    UsedUp = 8,
+    /// By a capture of 0.
+    Released = 9,
+}
+
+impl Ending {
+    pub(super) fn of_number(number: u8) -> Option<Self> {
+        let all = [Self::Voided, Self::Expired, Self::UsedUp, Self::Released];
+        all.into_iter().find(|&it| it as u8 == number)
+    }
+
+    /// Why nothing can be paid from the hold now.
+    pub(super) const fn reason(self) -> Reason {
+        match self {
+            Self::Voided => Reason::Voided,
+            Self::Expired => Reason::Expired,
+            Self::UsedUp | Self::Released => Reason::Spent,
+        }
+    }
+}
+
 /// An open hold.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Hold<'a> {
     pub(crate) accepted: Accepted,
     pub(crate) from: &'a [u8],
     pub(crate) to: &'a [u8],
+    /// What is left.
     pub(crate) amount: Amount,
+    /// A transfer was paid against it.
+    pub(super) has_paid: bool,
     /// In the log's time.
     pub(crate) deadline_ms: Option<i64>,
     pub(super) memo: &'a [u8],
+    pub(super) reference: &'a [u8],
     /// Its id as its entry has it, unless that is the standard spelling.
     pub(super) spelling: Option<&'a [u8]>,
 }
 
 impl<'a> Record<'a> {
-    /// The reply to a TRANSFER or HOLD with this record's id.
-    pub(super) fn repeat(&self, given: Call) -> Result<StreamId, LedgerError> {
-        let (call, reply) = match *self {
-            Self::Booked(first)
+    /// The call that has written the id's first entry.
+    pub(super) const fn accepted(&self) -> Option<Accepted> {
+        match *self {
+            Self::Booked(first, _)
             | Self::Held(Hold {
                 accepted: first, ..
             })
             | Self::Captured { hold: first, .. }
-            | Self::Released { hold: first, .. } => (first.call, Ok(first.entry)),
-            Self::Refused { call, reason, leg } => (call, Err(LedgerError::Refused(reason, leg))),
-            Self::Voided => (given, Err(LedgerError::Refused(Reason::Voided, 0))),
+            | Self::Released { hold: first, .. } => Some(first),
+            Self::Refused { .. } | Self::Voided => None,
+        }
+    }
+
+    pub(super) const fn reversal(&self) -> Option<StreamId> {
+        match *self {
+            Self::Booked(_, reversal) | Self::Captured { reversal, .. } => reversal,
+            _ => None,
+        }
+    }
+
+    pub(super) const fn with_reversal(mut self, entry: StreamId) -> Self {
+        if let Self::Booked(_, reversal) | Self::Captured { reversal, .. } = &mut self {
+            *reversal = Some(entry);
+        }
+        self
+    }
+
+    /// The reply to a TRANSFER, HOLD or REVERSE with this record's id.
+    pub(super) fn repeat(&self, given: Call) -> Result<StreamId, LedgerError> {
+        let (call, reply) = match (self.accepted(), self) {
+            (Some(first), _) => (first.call, Ok(first.entry)),
+            (_, &Self::Refused { call, reason, leg }) => {
+                (call, Err(LedgerError::Refused(reason, leg)))
+            }
+            _ => (given, Err(LedgerError::Refused(Reason::Voided, 0))),
         };
         match call == given {
             true => reply,
@@ -79,24 +136,26 @@ impl<'a> Record<'a> {
     /// The word that LEDGER.GET reports, and the entry of the latest change.
     pub(crate) const fn state(&self) -> (&'static str, Option<StreamId>) {
         match *self {
-            Self::Booked(first) => ("booked", Some(first.entry)),
+            Self::Booked(first, _) => ("booked", Some(first.entry)),
             Self::Held(ref hold) => ("held", Some(hold.accepted.entry)),
             Self::Captured { entry, .. } => ("captured", Some(entry)),
-            Self::Released { entry, reason, .. } => (reason.word(), Some(entry)),
+            Self::Released { entry, ending, .. } => (ending.reason().word(), Some(entry)),
             Self::Refused { .. } => ("refused", None),
             Self::Voided => ("voided", None),
         }
     }
 
+    /// What release 0.7.0 does not know is at the end, and is left out if it says nothing.
     pub(super) fn write(&self, writer: &mut Writer) {
         match *self {
-            Self::Booked(accepted) => accepted.write(b'b', writer),
+            Self::Booked(accepted, _) => accepted.write(b'b', writer),
             Self::Held(ref hold) => hold.write(writer),
             Self::Captured {
                 hold,
                 entry,
                 amount,
                 is_whole,
+                ..
             } => {
                 hold.write(b'c', writer);
                 writer.entry(entry);
@@ -106,11 +165,15 @@ impl<'a> Record<'a> {
             Self::Released {
                 hold,
                 entry,
-                reason,
+                ending,
+                has_paid,
             } => {
                 hold.write(b'l', writer);
                 writer.entry(entry);
-                writer.number(reason as u8);
+                writer.number(ending as u8);
+                if has_paid {
+                    writer.number(true);
+                }
             }
             Self::Refused { call, reason, leg } => {
                 writer.number(b'r');
@@ -120,23 +183,25 @@ impl<'a> Record<'a> {
             }
             Self::Voided => writer.number(b'v'),
         }
+        self.reversal().inspect(|&it| writer.entry(it));
     }
 
     pub(super) fn read(reader: &mut Reader<'a>) -> Option<Self> {
-        let reason = |reader: &mut Reader<'_>| Reason::of_number(reader.number()?);
         let accepted = |reader: &mut Reader<'_>| {
             let (call, entry) = (Call(reader.word()?), reader.entry()?);
             Some(Accepted { call, entry })
         };
         Some(match reader.number()? {
-            b'b' => Self::Booked(accepted(reader)?),
-            b'h' => Self::Held(Hold {
+            b'b' => Self::Booked(accepted(reader)?, reader.entry()),
+            kind @ (b'h' | b'H') => Self::Held(Hold {
                 accepted: accepted(reader)?,
                 from: reader.text()?,
                 to: reader.text()?,
                 amount: Amount::stored(reader.signed()?)?,
                 deadline_ms: reader.optional()?,
                 memo: reader.text()?,
+                reference: if kind == b'H' { reader.text()? } else { b"" },
+                has_paid: kind == b'H' && reader.flag()?,
                 spelling: Some(reader.rest()).filter(|it| !it.is_empty()),
             }),
             b'c' => Self::Captured {
@@ -144,15 +209,17 @@ impl<'a> Record<'a> {
                 entry: reader.entry()?,
                 amount: Amount::stored(reader.signed()?)?,
                 is_whole: reader.flag()?,
+                reversal: reader.entry(),
             },
             b'l' => Self::Released {
                 hold: accepted(reader)?,
                 entry: reader.entry()?,
-                reason: reason(reader)?,
+                ending: Ending::of_number(reader.number()?)?,
+                has_paid: reader.flag().unwrap_or(false),
             },
             b'r' => Self::Refused {
                 call: Call(reader.word()?),
-                reason: reason(reader)?,
+                reason: Reason::of_number(reader.number()?)?,
                 leg: reader.number()?,
             },
             b'v' => Self::Voided,
@@ -171,12 +238,18 @@ impl Accepted {
 
 impl Hold<'_> {
     pub(super) fn write(&self, writer: &mut Writer) {
-        self.accepted.write(b'h', writer);
+        let is_plain = self.reference.is_empty() && !self.has_paid;
+        self.accepted
+            .write(if is_plain { b'h' } else { b'H' }, writer);
         writer.text(self.from);
         writer.text(self.to);
         writer.signed(self.amount.0);
         writer.optional(self.deadline_ms);
         writer.text(self.memo);
+        if !is_plain {
+            writer.text(self.reference);
+            writer.number(self.has_paid);
+        }
         writer.bytes(self.spelling.unwrap_or_default());
     }
 }

@@ -4,7 +4,7 @@
 use holdfast_resp::{Protocol, Reply};
 
 use super::codec::{Reader, Writer};
-use super::fact::Booking;
+use super::order::Booking;
 use super::record::Record;
 use super::{call, payments};
 use crate::args::Args;
@@ -89,7 +89,15 @@ fn record(
     let (name, id) = (args.next()?, args.next()?);
     let record = Reader::whole(args.next()?, Record::read).expect("`note` has written it");
     call::run(context, name, |books, update| {
-        payments::bar(books, update, id, &record)
+        // The entries of an id that is too old answer for it.
+        let parsed = books.id(id)?;
+        match parsed.timed().is_some()
+            && books.may_have_forgotten(&parsed)
+            && books.stored_record(&parsed)?.is_none()
+        {
+            true => Ok(false),
+            false => payments::bar(books, update, id, &record),
+        }
     })?;
     Ok(())
 }

@@ -6,11 +6,11 @@ use std::rc::Rc;
 
 use holdfast_formats::rdb::StreamId;
 
-use super::account::Account;
 use super::amount::Money;
-use super::books::{Books, EDITED, broken};
-use super::journal::{self, Links, Payment};
-use super::keys::Part;
+use super::books::Books;
+use super::history::{History, Question};
+use super::journal::{Links, Payment, Stored};
+use super::lookup;
 use super::moments::{Moment, Step};
 use crate::commands::stream::ids;
 use crate::error::LedgerError;
@@ -78,49 +78,69 @@ pub(crate) struct Line {
     pub(crate) memo: Rc<[u8]>,
 }
 
-/// The entries of one account.
-pub(crate) struct History<'a, 'k> {
-    books: &'a Books<'k>,
-    name: &'a [u8],
-    account: Account<'k>,
+/// A page of lines, newest first, and the cursor of the next page unless the period has no more.
+pub(crate) type Page = (Option<Cursor>, Vec<Line>);
+
+/// An account's balance at the end of a millisecond.
+pub(crate) fn balance_at(books: &Books<'_>, account: &[u8], ms: i64) -> Result<Money, LedgerError> {
+    let (trace, history) = (Trace::of(books, account)?, History::of(books)?);
+    let balance = trace.balance_at(ms, &mut |id| history.known(id));
+    history.or_ask(balance, || Question::Balance(trace, ms))
+}
+
+pub(crate) fn page(books: &Books<'_>, account: &[u8], query: Query) -> Result<Page, LedgerError> {
+    let (trace, history) = (Trace::of(books, account)?, History::of(books)?);
+    let page = trace.page(query, &mut |id| history.known(id));
+    history.or_ask(page, || Question::Page(trace, query))
+}
+
+/// Gives the entry with an id.
+type Entries<'a, 'e> = &'a mut dyn FnMut(StreamId) -> Result<Stored<'e>, LedgerError>;
+
+/// All that a walk through the entries of one account needs beside them, so that any thread can take it.
+#[derive(Debug)]
+pub(super) struct Trace {
+    name: Vec<u8>,
+    balance: Money,
+    last: Option<StreamId>,
     steps: Vec<Step>,
 }
 
-impl<'a, 'k> History<'a, 'k> {
-    pub(crate) fn of(books: &'a Books<'k>, name: &'a [u8]) -> Result<Self, LedgerError> {
+impl Trace {
+    fn of(books: &Books<'_>, name: &[u8]) -> Result<Self, LedgerError> {
         let account = books.account(name)?.ok_or(LedgerError::NoAccount)?;
         let mut steps = books.head.steps.clone();
         steps.extend(books.new_steps().into_iter().map(|it| it.0));
         Ok(Self {
-            books,
-            name,
-            account,
+            name: name.to_vec(),
+            balance: account.money(account.balance),
+            last: account.trail.last(),
             steps,
         })
     }
 
-    /// The balance at the end of a millisecond.
-    pub(crate) fn balance_at(&self, ms: i64) -> Result<Money, LedgerError> {
-        let moment = Moment::find(ms, &self.steps)?;
-        let (_, balance_before) = self.rewind(self.account.trail.last(), moment)?;
-        Ok(self
-            .account
-            .money(balance_before.unwrap_or(self.account.balance)))
+    pub(super) fn balance_at(
+        &self,
+        ms: i64,
+        entries: Entries<'_, '_>,
+    ) -> Result<Money, LedgerError> {
+        let (_, before) = self.rewind(self.last, Moment::find(ms, &self.steps)?, entries)?;
+        let units = before.unwrap_or(self.balance.units);
+        Ok(Money {
+            units,
+            ..self.balance
+        })
     }
 
-    /// A page of lines, newest first, and the cursor of the next page unless the period has no more.
-    pub(crate) fn page(&self, query: Query) -> Result<(Option<Cursor>, Vec<Line>), LedgerError> {
+    pub(super) fn page(&self, query: Query, entries: Entries<'_, '_>) -> Result<Page, LedgerError> {
         if let Some(cursor) = query.cursor
-            && let Err(LedgerError::Broken(_)) = self.lines(cursor.entry)
+            && let Err(LedgerError::Broken(_)) = self.lines(cursor.entry, entries)
         {
             return Err(LedgerError::InvalidCursor);
         }
-        let start = query
-            .cursor
-            .map(|it| it.entry)
-            .or(self.account.trail.last());
+        let start = query.cursor.map(|it| it.entry).or(self.last);
         let before = Moment::find(query.from_ms - 1, &self.steps)?;
-        let (first, _) = self.rewind(start, Moment::find(query.to_ms, &self.steps)?)?;
+        let (first, _) = self.rewind(start, Moment::find(query.to_ms, &self.steps)?, entries)?;
         let mut next = query
             .cursor
             .filter(|it| Some(it.entry) == first)
@@ -132,7 +152,7 @@ impl<'a, 'k> History<'a, 'k> {
             let Some(mut cursor) = next.filter(|_| has_room(&page, bytes)) else {
                 return Ok((next, page));
             };
-            let (lines, links) = match self.lines(cursor.entry) {
+            let (lines, links) = match self.lines(cursor.entry, entries) {
                 Err(LedgerError::Archived) if !page.is_empty() => return Ok((next, page)),
                 found => found?,
             };
@@ -154,10 +174,11 @@ impl<'a, 'k> History<'a, 'k> {
         &self,
         start: Option<StreamId>,
         moment: Moment,
+        entries: Entries<'_, '_>,
     ) -> Result<(Option<StreamId>, Option<i128>), LedgerError> {
         let (mut next, mut balance_before) = (start, None);
         while let Some(entry) = next.filter(|&it| moment.precedes(it)) {
-            let (lines, links) = self.lines(entry)?;
+            let (lines, links) = self.lines(entry, entries)?;
             balance_before = lines
                 .first()
                 .map(|it| it.balance.units.saturating_sub(it.amount.units));
@@ -167,23 +188,21 @@ impl<'a, 'k> History<'a, 'k> {
     }
 
     /// The account's lines in one entry, in the order of their legs, and its links there.
-    fn lines(&self, entry: StreamId) -> Result<(Vec<Line>, Links), LedgerError> {
-        let journal = self.books.journal.ok_or(LedgerError::NoLedger)?;
-        let Some(found) = journal.get(entry) else {
-            return Err(match journal.is_empty() || entry < journal.first_id() {
-                true => LedgerError::Archived,
-                false => broken(Part::Journal, &format!("has lost the entry {entry}")),
-            });
-        };
-        let lines = journal::read(&found, |change| self.lines_of(entry, change.payment()?));
-        lines.flatten().ok_or_else(|| broken(Part::Journal, EDITED))
+    fn lines(
+        &self,
+        entry: StreamId,
+        entries: Entries<'_, '_>,
+    ) -> Result<(Vec<Line>, Links), LedgerError> {
+        lookup::read(&entries(entry)?, |it| {
+            self.lines_of(entry, it.change.payment()?)
+        })
     }
 
     fn lines_of(&self, entry: StreamId, payment: &Payment<'_>) -> Option<(Vec<Line>, Links)> {
-        let (id, memo) = (Rc::from(payment.id), Rc::from(payment.memo));
+        let (id, memo) = (Rc::from(payment.id), Rc::from(payment.notes.memo));
         let (mut lines, mut links) = (Vec::new(), None);
         for leg in &payment.legs {
-            let (own, other, units) = match self.name {
+            let (own, other, units) = match &self.name[..] {
                 name if name == leg.from.account => (leg.from, leg.to, -leg.amount.units),
                 name if name == leg.to.account => (leg.to, leg.from, leg.amount.units),
                 _ => continue,

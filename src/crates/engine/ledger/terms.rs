@@ -3,11 +3,12 @@
 use holdfast_formats::DecimalBuffer;
 
 use super::amount::Amount;
+use super::booking;
 use super::books::Books;
 use super::fact::Fact;
+use super::journal::Standing;
 use super::keys::Part;
 use super::update::Update;
-use super::{LEVEL, booking};
 use crate::error::LedgerError;
 use crate::keyspace::EvictionPolicy;
 
@@ -102,7 +103,7 @@ pub(crate) fn open(
 fn check_new_asset(books: &Books<'_>, asset: &[u8]) -> Result<(), LedgerError> {
     books.check_name("asset", asset)?;
     let assets = books.hash(Part::Assets)?;
-    let assets = assets.filter(|_| books.keyspace.format_level() >= LEVEL);
+    let assets = assets.filter(|_| !books.is_below_level());
     let folded = |name: &[u8]| str::from_utf8(name).ok().map(str::to_lowercase);
     let (own, buffer) = (folded(asset), &mut DecimalBuffer::new());
     let mut known = assets.iter().flat_map(|it| it.iter());
@@ -120,6 +121,7 @@ pub(crate) struct Setting<'a> {
     pub(crate) account: &'a [u8],
     pub(crate) overdraft: Option<Overdraft>,
     pub(crate) is_frozen: Option<bool>,
+    pub(crate) is_closed: Option<bool>,
 }
 
 pub(crate) fn set(
@@ -134,18 +136,26 @@ pub(crate) fn set(
         Some(overdraft) => overdraft.in_units(account.decimals)?,
         None => account.overdraft,
     };
-    let is_frozen = setting.is_frozen.unwrap_or(account.is_frozen);
-    if (overdraft, is_frozen) == (account.overdraft, account.is_frozen) {
+    let standing = Standing {
+        is_frozen: setting.is_frozen.unwrap_or(account.standing.is_frozen),
+        is_closed: setting.is_closed.unwrap_or(account.standing.is_closed),
+    };
+    if (overdraft, standing) == (account.overdraft, account.standing) {
         return Ok(());
     }
+    if standing.is_closed && [account.balance, account.held, account.incoming] != [0; 3] {
+        return Err(LedgerError::Conflict(
+            "only an account without a balance and without open holds can be closed",
+        ));
+    }
     // A full memory must not keep anybody from stopping a fraud.
-    if account.is_frozen || !is_frozen {
+    if account.standing.is_frozen || !standing.is_frozen {
         books.check_memory()?;
     }
     let fact = Fact::Set {
         account: setting.account,
         overdraft,
-        is_frozen,
+        standing,
     };
     booking::book(books, update, &fact)
 }

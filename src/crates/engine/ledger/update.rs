@@ -18,6 +18,7 @@ use super::id::Id;
 use super::journal::{self, Change};
 use super::keys::{Name, Part};
 use super::record::{Hold, Record};
+use super::volume::Volume;
 use super::{EFFECT, level8, moments};
 use crate::commands::stream::ids;
 use crate::context::WriteContext;
@@ -31,6 +32,9 @@ use crate::values::stream::StreamValue;
 
 /// Enough for all values of an ordinary transfer.
 const BYTES_EXPECTED: usize = 1024;
+
+/// About what a journal needs for an entry beside its value.
+const ENTRY_OVERHEAD_BYTES: usize = 8;
 
 const VERIFIED: &str = "the books have verified the type";
 
@@ -46,8 +50,10 @@ pub(crate) struct Update {
     fact: Span,
     /// The names and values of its entry, if it has one.
     entry_words: SmallVec<[Span; 2]>,
-    /// A generation that is deleted before the edits.
-    dropped: Option<Part>,
+    /// Generations that are deleted before the edits.
+    dropped: SmallVec<[Part; 2]>,
+    /// Its entries leave the journal after the edits.
+    closed: Option<Volume>,
     edits: SmallVec<[Edit; 4]>,
 }
 
@@ -75,7 +81,8 @@ impl Update {
             bytes: Writer::with_capacity(BYTES_EXPECTED),
             fact: 0..0,
             entry_words: SmallVec::new(),
-            dropped: None,
+            dropped: SmallVec::new(),
+            closed: None,
             edits: SmallVec::new(),
         })
     }
@@ -88,8 +95,8 @@ impl Update {
         self.edits.iter().any(|it| it.part == table)
     }
 
-    pub(super) const fn drops_generation(&self) -> bool {
-        self.dropped.is_some()
+    pub(super) fn drops_generation(&self) -> bool {
+        !self.dropped.is_empty()
     }
 
     /// Adds the fact's one entry to the journal.
@@ -100,8 +107,11 @@ impl Update {
         } else {
             self.add_entry_word(journal::PACKED_FIELD);
             let id = self.entry;
-            let pack = |it: &mut Writer| check = journal::pack(id, change, now.user, check, it);
-            self.entry_words.push(self.bytes.span(pack));
+            let pack =
+                |it: &mut Writer| check = journal::pack(id, change, Some(now.user), check, it);
+            let value = self.bytes.span(pack);
+            self.head.journal.bytes += (value.len() + ENTRY_OVERHEAD_BYTES) as u64;
+            self.entry_words.push(value);
         }
         let end = &mut self.head.journal;
         (end.last, end.added_count, end.check) =
@@ -141,9 +151,32 @@ impl Update {
             // An import over an older state of the ledger may have left a key with this number.
             self.drop_generation(number);
         }
-        self.set(Part::Generation(number), &uuid.field(), |it| {
-            record.write(it)
-        });
+        self.replace_record(Part::Generation(number), id, record);
+    }
+
+    /// Stores a final record in a table that the head has.
+    pub(super) fn replace_record(&mut self, part: Part, id: &Id<'_>, record: &Record<'_>) {
+        match (part, id.uuid7) {
+            (Part::Generation(_), Some(uuid)) => {
+                self.set(part, &uuid.field(), |it| record.write(it))
+            }
+            _ => self.keep_record(id, record),
+        }
+    }
+
+    /// Lists a volume that so many entries precede.
+    pub(super) fn list(&mut self, volume: Volume, earlier_count: u64) {
+        self.edit(
+            Part::Volumes,
+            &volume.to_bytes(),
+            Action::Score(earlier_count.cast_signed()),
+        );
+    }
+
+    /// Lists a volume, and moves the journal's first entries into it.
+    pub(super) fn close(&mut self, volume: Volume, earlier_count: u64) {
+        self.list(volume, earlier_count);
+        self.closed = Some(volume);
     }
 
     /// Stores a final record for good.
@@ -162,7 +195,7 @@ impl Update {
     fn drop_generation(&mut self, number: u8) {
         let part = Part::Generation(number);
         self.head.lens[part.table_index()] = 0;
-        assert!(self.dropped.replace(part).is_none(), "a fact drops one");
+        self.dropped.push(part);
     }
 
     pub(super) fn set(&mut self, part: Part, field: &[u8], write: impl FnOnce(&mut Writer)) {
@@ -196,7 +229,7 @@ impl Update {
     ) -> Result<(), LedgerError> {
         assert!(self.is_empty(), "an update has one fact");
         let tables = self.edits.iter().map(|it| it.part);
-        let mut kept = tables.filter(|&it| self.dropped != Some(it));
+        let mut kept = tables.filter(|it| !self.dropped.contains(it));
         kept.try_for_each(|table| books.verify(table))?;
         self.fact = self.bytes.span(|writer| {
             now.write(writer);
@@ -209,7 +242,7 @@ impl Update {
         if self.head.is_old() {
             level8::mark_tables(self, context.keyspace.random());
         }
-        if let Some(part) = self.dropped {
+        for &part in &self.dropped {
             delete(context, context.key(&name.key(part)));
         }
         if !self.entry_words.is_empty() {
@@ -219,15 +252,18 @@ impl Update {
             let (part, bytes) = (edits[0].part, &self.bytes.0);
             let key = name.key(part);
             let key = context.key(&key);
-            let len = match part {
-                Part::Deadlines => edit_deadlines(context, key, (edits, bytes), &mut self.head),
-                _ => edit_hash(context, key, (edits, bytes)),
+            let len = match part.is_sorted_set() {
+                true => edit_sorted_set(context, key, (edits, bytes), &mut self.head),
+                false => edit_hash(context, key, (edits, bytes)),
             };
             self.head.lens[part.table_index()] = len as u64;
             match len {
                 0 => delete(context, key),
                 _ => context.changed_quietly(key),
             }
+        }
+        if let Some(volume) = self.closed {
+            move_entries(context, context.key(&name.key(Part::Journal)), volume);
         }
         let head = self.bytes.span(|writer| match &self.head.marks {
             Some(marks) => level8::write_head(&self.head, marks, name.bytes, writer),
@@ -258,7 +294,7 @@ impl Update {
 
     /// The ordinary commands that make the same changes.
     fn for_each_command(&self, name: Name<'_>, head: &[u8], each: &mut dyn FnMut(&[&[u8]])) {
-        if let Some(part) = self.dropped {
+        for &part in &self.dropped {
             each(&[b"DEL", &name.key(part)]);
         }
         if !self.entry_words.is_empty() {
@@ -275,6 +311,14 @@ impl Update {
                 Action::Remove if edit.part == Part::Deadlines => each(&[b"ZREM", key, field]),
                 Action::Remove => each(&[b"HDEL", key, field]),
             }
+        }
+        if let Some(first_kept) = self.closed.and_then(|it| it.last.next()) {
+            each(&[
+                b"XTRIM",
+                &name.key(Part::Journal),
+                b"MINID",
+                &ids::text(first_kept),
+            ]);
         }
         each(&[b"SET", name.bytes, head]);
     }
@@ -297,6 +341,15 @@ fn delete(context: &mut WriteContext<'_>, key: Key<'_>) {
     }
 }
 
+fn move_entries(context: &mut WriteContext<'_>, journal: Key<'_>, volume: Volume) {
+    let stream = context
+        .get_or_create::<StreamValue>(journal)
+        .expect(VERIFIED);
+    let entries = stream.split_off_front(volume.last);
+    context.keyspace.volumes.add_closed(volume, entries);
+    context.changed(journal, NotifyClasses::STREAM, "xtrim");
+}
+
 /// Returns the new number of fields.
 fn edit_hash(context: &mut WriteContext<'_>, key: Key<'_>, edits: Edits<'_>) -> usize {
     let encodings = context.encodings();
@@ -312,8 +365,8 @@ fn edit_hash(context: &mut WriteContext<'_>, key: Key<'_>, edits: Edits<'_>) -> 
     hash.as_ref().len()
 }
 
-/// Returns the new number of members, and gives the head the first deadline.
-fn edit_deadlines(
+/// Returns the new number of members, and keeps the head's first deadline current.
+fn edit_sorted_set(
     context: &mut WriteContext<'_>,
     key: Key<'_>,
     edits: Edits<'_>,
@@ -329,6 +382,9 @@ fn edit_deadlines(
             set.remove(member);
         }
     }
-    head.deadline_ms = super::upkeep::first_to_expire(set.as_ref()).map(|it| it.1.max(0.0) as i64);
+    if edits.0[0].part == Part::Deadlines {
+        head.deadline_ms =
+            super::upkeep::first_to_expire(set.as_ref()).map(|it| it.1.max(0.0) as i64);
+    }
     set.as_ref().len()
 }

@@ -1,5 +1,5 @@
 //! What a leader does for ledgers without a call: it converts old ones, releases the holds that have
-//! expired, and forgets old ids.
+//! expired, forgets old ids, and moves old entries into volumes.
 
 use holdfast_formats::Element;
 use holdfast_resp::{Protocol, Reply};
@@ -7,12 +7,12 @@ use holdfast_resp::{Protocol, Reply};
 use super::books::{Books, EDITED, broken};
 use super::fact::Fact;
 use super::keys::{Name, Part};
-use super::record::Record;
+use super::record::{Ending, Record};
 use super::update::Update;
-use super::{LEVEL, booking, call, guard, payments};
+use super::{booking, call, closing, guard, payments};
 use crate::args::Args;
 use crate::context::{Caller, ReadContext, WriteContext};
-use crate::error::{CommandError, LedgerError, Reason};
+use crate::error::{CommandError, LedgerError};
 use crate::execute::{Engine, Handler};
 use crate::hashing::hash_slot;
 use crate::keyspace::{DatabaseIndex, Keyspace};
@@ -25,7 +25,7 @@ pub fn is_upkeep_due(keyspace: &Keyspace) -> bool {
     keyspace.first_due_ledger().is_some()
 }
 
-/// Converts a ledger, releases one hold or drops one generation of ids, and returns whether a ledger was
+/// Converts a ledger, releases one hold, drops one generation of ids or closes one volume, and returns whether a ledger was
 /// due. One that is broken, or in a slot that is not writable, is tried again later.
 pub fn take_upkeep_step(engine: &mut Engine<'_>, is_writable: impl Fn(u16) -> bool) -> bool {
     let Some((database, name)) = engine.keyspace.first_due_ledger() else {
@@ -86,10 +86,10 @@ fn step(
         if books.has_overdue_hold() {
             return expire_first(books, update);
         }
-        match books.head.generations.first_due(&books.now) {
-            Some(it) => booking::book(books, update, &Fact::Forget(it.ids_ms, Some(it.number))),
-            None => Ok(()),
-        }
+        let generation = books.head.generations.first_due(&books.now);
+        let fact = generation.map(|it| Fact::Forget(it.ids_ms, Some(it.number)));
+        let fact = fact.or_else(|| closing::due(books));
+        fact.map_or(Ok(()), |it| booking::book(books, update, &it))
     })?)
 }
 
@@ -105,7 +105,7 @@ pub(super) fn before_change(books: &Books<'_>) -> Option<Fact<'static>> {
 }
 
 fn is_to_convert(books: &Books<'_>) -> bool {
-    books.head.is_old() && books.keyspace.format_level() >= LEVEL
+    books.head.is_old() && !books.is_below_level()
 }
 
 pub(super) fn expire_first(books: &Books<'_>, update: &mut Update) -> Result<(), LedgerError> {
@@ -114,7 +114,7 @@ pub(super) fn expire_first(books: &Books<'_>, update: &mut Update) -> Result<(),
     let id = id.unwrap_or_default();
     match books.field(Part::Holds, &id, Record::read)? {
         Some(Record::Held(hold)) if payments::is_due(books, &hold) => {
-            booking::book(books, update, &Fact::Release(&id, Reason::Expired))
+            booking::book(books, update, &Fact::Release(&id, Ending::Expired))
         }
         _ => Err(broken(Part::Deadlines, EDITED)),
     }

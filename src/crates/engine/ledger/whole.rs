@@ -9,7 +9,7 @@ use super::generations::Times;
 use super::head::{Due, Head};
 use super::keys::{Name, Part};
 use super::record::Record;
-use super::{LEVEL, booking, call, id, payments};
+use super::{booking, call, id, payments};
 use crate::context::WriteContext;
 use crate::error::{CommandError, LedgerError};
 use crate::keyspace::Expiry;
@@ -63,7 +63,7 @@ pub(crate) fn restore(
             .check_exists()
             .map_err(|_| LedgerError::NothingStaged)?;
         books.head.tables().try_for_each(|it| books.verify(it))?;
-        if !books.head.is_old() && books.keyspace.format_level() < LEVEL {
+        if !books.head.is_old() && books.is_below_level() {
             return Err(LedgerError::NeedsUpgrade.into());
         }
         let mut forgotten = forgotten_by(context, live);

@@ -2,20 +2,21 @@
 
 use super::amount::{Amount, DECIMALS_MAX, Money};
 use super::codec::Reader;
-use super::fact::{Booking, Fact, Kind, Occasion, Orders};
-use super::record::Record;
+use super::fact::{Fact, Occasion};
+use super::order::{Booking, Kind};
+use super::record::{Ending, Record};
 use crate::error::Reason;
 
 /// The words for the last argument of [`super::EFFECT`]. `None` if it is malformed.
 ///
-/// The id follows TRANSFER, HOLD, CAPTURE, VOID, EXPIRE and REFUSE. The last also stands for a VOID of an unknown id.
+/// The id follows TRANSFER, HOLD, REVERSE, CAPTURE, VOID, EXPIRE and REFUSE. The last also stands for a VOID of an unknown id.
 #[must_use]
 pub fn words_of_fact(bytes: &[u8]) -> Option<Vec<Vec<u8>>> {
-    let (reader, mut id, mut orders) = (&mut Reader(bytes), [0; _], Orders::new());
+    let (reader, id) = (&mut Reader(bytes), &mut [0; _]);
     let now = Occasion::read(reader)?;
     let mut words = Vec::new();
     let mut add = |more: &[&[u8]]| words.extend(more.iter().map(|it| it.to_vec()));
-    match Fact::read(reader, (&mut id, &mut orders))? {
+    match Fact::read(reader, id)? {
         Fact::Open {
             account,
             asset,
@@ -29,17 +30,21 @@ pub fn words_of_fact(bytes: &[u8]) -> Option<Vec<Vec<u8>>> {
         Fact::Set {
             account,
             overdraft,
-            is_frozen,
+            standing,
         } => {
             // The fact does not have the decimals of the asset.
             let units = overdraft.map_or_else(|| "UNLIMITED".to_owned(), |it| it.to_string());
             add(&[b"SET", account, b"OVERDRAFT-UNITS", units.as_bytes()]);
-            add(&[b"FROZEN", if is_frozen { b"YES" } else { b"NO" }]);
+            add(&[b"FROZEN", if standing.is_frozen { b"YES" } else { b"NO" }]);
+            if standing.is_closed {
+                add(&[b"CLOSED", b"YES"]);
+            }
         }
         Fact::Book(booking, _) => add_booking(&booking, &mut add),
         Fact::Capture(id, amount) => add(&[b"CAPTURE", id, &text_of(amount)]),
-        Fact::Release(id, Reason::Expired) => add(&[b"EXPIRE", id]),
-        Fact::Release(id, _) => add(&[b"VOID", id]),
+        Fact::Release(id, Ending::Expired) => add(&[b"EXPIRE", id]),
+        Fact::Release(id, Ending::Voided) => add(&[b"VOID", id]),
+        Fact::Release(id, _) => add(&[b"CAPTURE", id, b"0"]),
         Fact::Refuse(id, Record::Refused { reason, .. }) => {
             add(&[b"REFUSE", id, reason.word().as_bytes()]);
         }
@@ -47,6 +52,8 @@ pub fn words_of_fact(bytes: &[u8]) -> Option<Vec<Vec<u8>>> {
         Fact::Forget(..) => add(&[b"FORGET-OLD-IDS"]),
         Fact::Step(..) => add(&[b"CLOCK-STEP"]),
         Fact::Convert => add(&[b"CONVERT"]),
+        Fact::Close(last, _) => add(&[b"CLOSE-VOLUME", last.to_string().as_bytes()]),
+        Fact::Prepend(volume, _) => add(&[b"ADD-VOLUME", volume.name().to_string().as_bytes()]),
     }
     if !now.user.is_empty() {
         add(&[b"USER", now.user]);
@@ -56,8 +63,9 @@ pub fn words_of_fact(bytes: &[u8]) -> Option<Vec<Vec<u8>>> {
 
 fn add_booking(booking: &Booking<'_>, add: &mut dyn FnMut(&[&[u8]])) {
     match booking.kind {
-        Kind::Transfer => add(&[b"TRANSFER", booking.id]),
-        Kind::Hold { .. } => add(&[b"HOLD", booking.id]),
+        Kind::Transfer | Kind::Against(_) => add(&[b"TRANSFER", booking.id]),
+        Kind::Hold(_) => add(&[b"HOLD", booking.id]),
+        Kind::Reverse(original, _) => add(&[b"REVERSE", booking.id, original]),
     }
     for (index, order) in booking.orders.iter().enumerate() {
         if index > 0 {
@@ -65,14 +73,24 @@ fn add_booking(booking: &Booking<'_>, add: &mut dyn FnMut(&[&[u8]])) {
         }
         add(&[order.from, order.to, &text_of(order.amount)]);
     }
-    if let Kind::Hold {
-        lifetime_ms: Some(ms),
-    } = booking.kind
-    {
-        add(&[b"PX", ms.to_string().as_bytes()]);
+    match booking.kind {
+        Kind::Hold(Some(ms)) => add(&[b"PX", ms.to_string().as_bytes()]),
+        Kind::Against(hold) => add(&[b"AGAINST", hold]),
+        _ => {}
     }
-    if !booking.memo.is_empty() {
-        add(&[b"MEMO", booking.memo]);
+    let notes = booking.notes;
+    let date = notes.date.map(|it| it.to_string()).unwrap_or_default();
+    for (name, value) in [
+        ("MEMO", notes.memo),
+        ("REF", notes.reference),
+        ("DATE", date.as_bytes()),
+    ] {
+        if !value.is_empty() {
+            add(&[name.as_bytes(), value]);
+        }
+    }
+    if notes.is_forced {
+        add(&[b"FORCE"]);
     }
 }
 

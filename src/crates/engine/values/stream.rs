@@ -145,6 +145,22 @@ impl StreamValue {
         self.0.entries.range(from, to, direction)
     }
 
+    /// The id of the entry that so many precede.
+    pub(crate) fn id_at(&self, position: u64) -> Option<StreamId> {
+        self.0.entries.id_at(position)
+    }
+
+    /// A stream that shares the entries, and has no groups.
+    pub(crate) fn entries_alone(&self) -> Self {
+        Self::of_entries(self.0.entries.clone())
+    }
+
+    fn of_entries(entries: Entries) -> Self {
+        let mut stream = Self::new();
+        stream.0.entries = entries;
+        stream
+    }
+
     /// The generated id of an entry added at `now_ms`. `None` if the ids are exhausted.
     #[must_use]
     pub fn next_id(last: StreamId, now_ms: i64) -> Option<StreamId> {
@@ -209,6 +225,11 @@ impl StreamValue {
     /// Removes entries from the front. Returns their number.
     pub fn trim(&mut self, trim: &Trim) -> u64 {
         self.0.entries.trim(trim)
+    }
+
+    /// Trims the entries up to an id, and returns them as a stream without groups.
+    pub(crate) fn split_off_front(&mut self, last: StreamId) -> Self {
+        Self::of_entries(self.0.entries.split_off_front(last))
     }
 
     /// The entries that a trim with DELREF takes.

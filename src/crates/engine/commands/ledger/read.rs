@@ -1,8 +1,8 @@
-//! The commands that read a ledger.
+//! The commands that read accounts.
 
 use holdfast_resp::Reply;
 
-use super::write::{self, ID, LEDGER};
+use super::terms::{self, LEDGER};
 use crate::args::Args;
 use crate::command::Arity::{AtLeast, Exactly};
 use crate::command::{Argument, Command, Group};
@@ -14,8 +14,7 @@ use crate::error::{CommandError, LedgerError};
 use crate::execute::Handler;
 use crate::ledger::books::{Books, Listing};
 use crate::ledger::journal::UNLIMITED;
-use crate::ledger::record::{Hold, Record};
-use crate::ledger::statement::{Cursor, History, Query};
+use crate::ledger::statement::{self, Cursor, Query};
 use crate::number::parse_i64;
 
 const LINES_COUNT_DEFAULT: usize = 100;
@@ -24,17 +23,7 @@ const NAMES_COUNT_MAX: usize = 10_000;
 /// How long BALANCE AT waits for its moment.
 pub const WAIT_MS_MAX: i64 = 1000;
 
-const COUNT: Argument = Argument::integer("count").token("COUNT").optional();
-
-pub(super) const GET: Command<Handler> = Command::read("ledger.get", Group::Module, get)
-    .arity(Exactly(3))
-    .fast()
-    .doc(
-        "0.7.0",
-        "O(1)",
-        "Returns what became of an id.",
-        &[LEDGER, ID],
-    );
+pub(super) const COUNT: Argument = Argument::integer("count").token("COUNT").optional();
 
 pub(super) const BALANCE: Command<Handler> =
     Command::read("ledger.balance", Group::Module, balance)
@@ -46,7 +35,7 @@ pub(super) const BALANCE: Command<Handler> =
             "Returns an account's balance, now or at an earlier moment.",
             &[
                 LEDGER,
-                write::ACCOUNT,
+                terms::ACCOUNT,
                 Argument::integer("unix-ms").token("AT").optional(),
             ],
         );
@@ -59,7 +48,7 @@ pub(super) const ACCOUNT: Command<Handler> =
             "0.7.0",
             "O(1)",
             "Returns an account's terms, balance and held money.",
-            &[LEDGER, write::ACCOUNT],
+            &[LEDGER, terms::ACCOUNT],
         );
 
 pub(super) const STATEMENT: Command<Handler> =
@@ -71,7 +60,7 @@ pub(super) const STATEMENT: Command<Handler> =
             "Returns a page of an account's payments, newest first.",
             &[
                 LEDGER,
-                write::ACCOUNT,
+                terms::ACCOUNT,
                 Argument::integer("from-ms").token("FROM").optional(),
                 Argument::integer("to-ms").token("TO").optional(),
                 COUNT,
@@ -100,50 +89,6 @@ pub(super) const SCAN: Command<Handler> = Command::read("ledger.scan", Group::Mo
         ],
     );
 
-fn get(
-    context: &ReadContext<'_>,
-    args: &mut Args<'_>,
-    reply: &mut Reply,
-) -> Result<(), CommandError> {
-    let books = Books::open(context, args.next()?)?;
-    let Some(record) = books.record(&books.id(args.next()?)?)? else {
-        reply.null();
-        return Ok(());
-    };
-    reply.map(match record {
-        Record::Held(_) => 6,
-        Record::Refused { .. } => 3,
-        _ => 2,
-    });
-    let (state, entry) = record.state();
-    field(reply, "state", state.as_bytes());
-    reply.bulk(b"entry");
-    reply.bulk_or_null(entry.map(ids::text).as_deref());
-    match record {
-        Record::Held(hold) => write_hold(context, &books, &hold, reply)?,
-        Record::Refused { reason, .. } => field(reply, "reason", reason.word().as_bytes()),
-        _ => {}
-    }
-    Ok(())
-}
-
-fn write_hold(
-    context: &ReadContext<'_>,
-    books: &Books<'_>,
-    hold: &Hold<'_>,
-    reply: &mut Reply,
-) -> Result<(), LedgerError> {
-    field(reply, "from", hold.from);
-    field(reply, "to", hold.to);
-    field(reply, "amount", &books.amount_of(hold)?.text());
-    reply.bulk(b"deadline");
-    match hold.deadline_ms {
-        Some(ms) => reply.integer(context.keyspace.now().clock.shown_deadline(ms)),
-        None => reply.null(),
-    }
-    Ok(())
-}
-
 fn balance(
     context: &ReadContext<'_>,
     args: &mut Args<'_>,
@@ -158,7 +103,7 @@ fn balance(
             let account = books.account(account)?.ok_or(LedgerError::NoAccount)?;
             account.money(account.balance)
         }
-        Some((ms, ..0)) => History::of(&books, account)?.balance_at(ms)?,
+        Some((ms, ..0)) => statement::balance_at(&books, account, ms)?,
         Some((_, 0..=WAIT_MS_MAX)) => return Err(LedgerError::NotPast.into()),
         Some(_) => return Err(LedgerError::TimeAhead.into()),
     };
@@ -186,7 +131,7 @@ fn account(
     let books = Books::open(context, args.next()?)?;
     let account = books.account(args.next()?)?.ok_or(LedgerError::NoAccount)?;
     let text = |units| account.money(units).text();
-    reply.map(7);
+    reply.map(if books.is_below_level() { 7 } else { 8 });
     field(reply, "asset", account.asset);
     field(reply, "balance", &text(account.balance));
     field(reply, "held", &text(account.held));
@@ -197,8 +142,12 @@ fn account(
         account.overdraft.map(text).as_deref().unwrap_or(UNLIMITED),
     );
     reply.bulk(b"frozen");
-    reply.integer(account.is_frozen.into());
+    reply.integer(account.standing.is_frozen.into());
     field(reply, "entry", &ids::text(books.last_entry()));
+    if !books.is_below_level() {
+        reply.bulk(b"closed");
+        reply.integer(account.standing.is_closed.into());
+    }
     Ok(())
 }
 
@@ -228,7 +177,7 @@ fn statement(
         }
     }
     let books = Books::open(context, name)?;
-    let (next, lines) = History::of(&books, account)?.page(query)?;
+    let (next, lines) = statement::page(&books, account, query)?;
     reply.array(2);
     match next {
         Some(cursor) => reply.bulk_display(cursor),
@@ -293,12 +242,12 @@ fn time(args: &mut Args<'_>) -> Result<i64, CommandError> {
     }
 }
 
-fn count(args: &mut Args<'_>) -> Result<usize, CommandError> {
+pub(super) fn count(args: &mut Args<'_>) -> Result<usize, CommandError> {
     let count = usize::try_from(args.next_i64()?).ok();
     count.filter(|&it| it > 0).ok_or(CommandError::NotPositive)
 }
 
-fn field(reply: &mut Reply, name: &str, value: &[u8]) {
+pub(super) fn field(reply: &mut Reply, name: &str, value: &[u8]) {
     reply.bulk(name.as_bytes());
     reply.bulk(value);
 }

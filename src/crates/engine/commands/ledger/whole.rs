@@ -2,7 +2,7 @@
 
 use holdfast_resp::Reply;
 
-use super::write::LEDGER;
+use super::terms::LEDGER;
 use crate::args::Args;
 use crate::command::Arity::Exactly;
 use crate::command::{Argument, Command, Group};

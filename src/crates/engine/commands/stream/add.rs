@@ -18,6 +18,7 @@ use crate::context::WriteContext;
 use crate::error::{CommandError, StreamError};
 use crate::execute::Handler;
 use crate::keyspace::{Key, Part};
+use crate::ledger::volume;
 use crate::notify::NotifyClasses;
 use crate::values::encodings::Encodings;
 use crate::values::stream::StreamValue;
@@ -229,7 +230,11 @@ fn xtrim(
     let trimming = options.finish(&context.encodings())?;
     let trimming = trimming.ok_or(CommandError::TrimMissing)?;
     let is_held = trimming.heeds_groups() && context.awaits_group(key.bytes);
-    let found = context.get_mut::<StreamValue>(key)?.filter(|_| !is_held);
+    // A journal with volumes keeps all that they lack. Only a copy of a ledger has other entries.
+    let closed = volume::closed_through(context.keyspace, context.database, key.bytes);
+    let may_trim =
+        |it: &&mut StreamValue| !is_held && closed.is_none_or(|last| it.first_id() <= last);
+    let found = context.get_mut::<StreamValue>(key)?.filter(may_trim);
     let trimmed = found.map(|stream| trimming.apply(stream));
     let trimmed = trimmed.unwrap_or_default();
     reply.integer(counter(trimmed.count()));

@@ -1,49 +1,107 @@
-//! An entry as the journal stores it: one value, in the order of its text.
+//! An entry as journals and volumes store it: one value.
+
+use std::borrow::Cow;
 
 use holdfast_formats::rdb::StreamId;
 use smallvec::SmallVec;
 use twox_hash::XxHash3_64;
 
-use super::{Change, Leg, Links, Payment, Reservation, Side, Terms};
-use crate::ledger::amount::{DECIMALS_MAX, Money};
+use super::{Basis, Change, Leg, Lifetime, Links, Payment, Reservation, Side, Standing, Terms};
 use crate::ledger::codec::{Reader, Writer};
-use crate::ledger::id::UuidText;
+use crate::ledger::id::{self, UuidText};
+use crate::ledger::notes::Notes;
 
 /// The name of the one field of a packed entry.
 pub const PACKED_FIELD: &[u8] = b"\xffLEDGER2";
 
-/// Writes an entry, and returns its check. That has 63 bits, so that it is a positive integer as text.
+/// Stands for the user in an entry of release 0.7.0. No user's name has a space.
+const NO_USER: &[u8] = b" ";
+
+/// A packed entry that has been read.
+#[derive(Debug)]
+pub struct Unpacked<'a> {
+    /// What it records.
+    pub change: Change<'a>,
+    /// Entries of release 0.7.0 have none.
+    pub user: Option<&'a [u8]>,
+    /// Its checksum.
+    pub check: u64,
+}
+
+/// Writes an entry, and returns its check.
 pub(in crate::ledger) fn pack(
     entry: StreamId,
     change: &Change<'_>,
-    user: &[u8],
+    user: Option<&[u8]>,
     previous_check: u64,
     writer: &mut Writer,
 ) -> u64 {
-    let mut packer = Packer { writer, entry };
-    let start = packer.writer.0.len();
-    packer.change(change);
-    writer.text(user);
-    // The check covers the id, which the stream stores.
-    let end = writer.0.len();
-    writer.word(entry.ms);
-    writer.word(entry.sequence);
-    let check = XxHash3_64::oneshot_with_seed(previous_check, &writer.0[start..]) >> 1;
-    writer.0.truncate(end);
+    let start = writer.0.len();
+    Packer { writer, entry }.change(change);
+    writer.text(user.unwrap_or(NO_USER));
+    let check = check_of(entry, writer, start, previous_check);
     writer.word(check);
     check
 }
 
-/// Returns what it records, its user and its check.
+/// The check of what `writer` has from `start` on. It has 63 bits, so that it is a positive integer as text.
+pub(super) fn check_of(entry: StreamId, writer: &mut Writer, start: usize, previous: u64) -> u64 {
+    // It covers the id, which is stored beside the value.
+    let end = writer.0.len();
+    writer.word(entry.ms);
+    writer.word(entry.sequence);
+    let check = XxHash3_64::oneshot_with_seed(previous, &writer.0[start..]) >> 1;
+    writer.0.truncate(end);
+    check
+}
+
+/// Reads an entry. An id that is a UUID is spelled out in `room`. `None` if no ledger has packed it.
 pub(super) fn unpack<'a>(
     entry: StreamId,
     bytes: &'a [u8],
     room: &'a mut UuidText,
-) -> Option<(Change<'a>, &'a [u8], u64)> {
+) -> Option<Unpacked<'a>> {
     Reader::whole(bytes, |reader| {
-        let change = Unpacker { reader, entry }.change(room)?;
-        Some((change, reader.text()?, reader.word()?))
+        Some(Unpacked {
+            change: Unpacker { reader, entry }.change(room)?,
+            user: Some(reader.text()?).filter(|&it| it != NO_USER),
+            check: reader.word()?,
+        })
     })
+}
+
+/// What an entry is found by. Ids are in the form of [`id::key_of`], and a missing name is empty.
+#[derive(Debug, Default)]
+pub(in crate::ledger) struct Names<'a> {
+    pub(in crate::ledger) id: Cow<'a, [u8]>,
+    /// It is a transfer or a hold, and so the first entry of its id.
+    pub(in crate::ledger) is_first: bool,
+    /// Only a first entry is found by it.
+    pub(in crate::ledger) reference: &'a [u8],
+    pub(in crate::ledger) against: Cow<'a, [u8]>,
+    pub(in crate::ledger) original: Cow<'a, [u8]>,
+}
+
+impl<'a> Names<'a> {
+    /// Reads only the start of an entry. `None` if that has no id.
+    pub(in crate::ledger) fn of(bytes: &'a [u8]) -> Option<Self> {
+        let reader = &mut Reader(bytes);
+        let kind = reader.number().filter(|it| b"tchver".contains(it))?;
+        let mut names = Self {
+            id: reader.id_key()?,
+            is_first: matches!(kind, b't' | b'h'),
+            ..Self::default()
+        };
+        if names.is_first {
+            names.reference = Notes::read(reader)?.reference;
+        }
+        match (kind, reader.number()?) {
+            (b't', b'h') => names.against = id::key_of(reader.text()?),
+            (b't', b'o') => names.original = id::key_of(reader.text()?),
+            _ => {}
+        }
+        Some(names)
+    }
 }
 
 struct Packer<'w> {
@@ -55,19 +113,20 @@ impl Packer<'_> {
     fn change(&mut self, change: &Change<'_>) {
         match change {
             Change::Open(terms, decimals) => self.terms(b'o', terms, *decimals),
-            Change::Set(terms, is_frozen) => self.terms(b's', terms, u8::from(*is_frozen)),
+            Change::Set(terms, standing) => self.terms(b's', terms, standing.number()),
             Change::Transfer(payment) => self.payment(b't', payment),
             Change::Capture(payment, held) => {
                 self.payment(b'c', payment);
-                self.money(*held);
+                self.writer.money(*held);
             }
-            Change::Hold(reservation, memo, deadline_ms) => {
-                self.reservation(b'h', reservation);
-                self.writer.text(memo);
-                self.writer.optional(*deadline_ms);
+            Change::Hold(reservation, notes, lifetime) => {
+                self.reservation(b'h', reservation, Some(notes));
+                self.writer.optional(lifetime.map(|it| it.deadline_ms));
+                lifetime.inspect(|it| self.writer.optional(it.lifetime_ms));
             }
-            Change::Void(reservation) => self.reservation(b'v', reservation),
-            Change::Expire(reservation) => self.reservation(b'e', reservation),
+            Change::Void(reservation) => self.reservation(b'v', reservation, None),
+            Change::Expire(reservation) => self.reservation(b'e', reservation, None),
+            Change::Release(reservation) => self.reservation(b'r', reservation, None),
         }
     }
 
@@ -76,20 +135,44 @@ impl Packer<'_> {
         self.writer.text(terms.account);
         self.writer.text(terms.asset);
         self.writer.number(terms.overdraft.is_some());
-        terms.overdraft.inspect(|it| self.money(*it));
+        terms.overdraft.inspect(|it| self.writer.money(*it));
         self.writer.number(last);
     }
 
     fn payment(&mut self, kind: u8, payment: &Payment<'_>) {
         self.writer.number(kind);
         self.writer.id(payment.id);
-        self.writer.text(payment.memo);
+        payment.notes.write(self.writer);
+        self.basis(&payment.basis);
         self.writer.number(payment.legs.len() as u64);
         for leg in &payment.legs {
             self.writer.text(leg.asset);
-            self.money(leg.amount);
+            self.writer.money(leg.amount);
             self.side(&leg.from);
             self.side(&leg.to);
+        }
+    }
+
+    fn basis(&mut self, basis: &Basis<'_>) {
+        let writer = &mut *self.writer;
+        match basis {
+            Basis::None => writer.number(0_u8),
+            Basis::Hold { id, left, held } => {
+                writer.number(b'h');
+                writer.text(id);
+                writer.money(*left);
+                writer.money(*held);
+            }
+            Basis::Original {
+                id,
+                amounts,
+                reversed,
+            } => {
+                writer.number(b'o');
+                writer.text(id);
+                writer.list(amounts, |writer, it| writer.money(*it));
+                writer.list(reversed, |writer, it| writer.money(*it));
+            }
         }
     }
 
@@ -104,19 +187,15 @@ impl Packer<'_> {
         }
     }
 
-    fn reservation(&mut self, kind: u8, reservation: &Reservation<'_>) {
+    fn reservation(&mut self, kind: u8, reservation: &Reservation<'_>, notes: Option<&Notes<'_>>) {
         self.writer.number(kind);
         self.writer.id(reservation.id);
+        notes.inspect(|it| it.write(self.writer));
+        self.writer.money(reservation.amount);
+        self.writer.money(reservation.held);
         for name in [reservation.asset, reservation.from, reservation.to] {
             self.writer.text(name);
         }
-        self.money(reservation.amount);
-        self.money(reservation.held);
-    }
-
-    fn money(&mut self, money: Money) {
-        self.writer.signed(money.units);
-        self.writer.number(money.decimals);
     }
 }
 
@@ -127,18 +206,28 @@ struct Unpacker<'r, 'a> {
 
 impl<'a> Unpacker<'_, 'a> {
     fn change(&mut self, room: &'a mut UuidText) -> Option<Change<'a>> {
-        Some(match self.reader.number()? {
-            b'o' => Change::Open(self.terms()?, self.reader.number()?),
-            b's' => Change::Set(self.terms()?, self.reader.flag()?),
-            b't' => Change::Transfer(self.payment(room)?),
-            b'c' => Change::Capture(self.payment(room)?, self.money()?),
-            b'h' => Change::Hold(
-                self.reservation(room)?,
-                self.reader.text()?,
-                self.reader.optional()?,
-            ),
-            b'v' => Change::Void(self.reservation(room)?),
-            b'e' => Change::Expire(self.reservation(room)?),
+        let kind = self.reader.number()?;
+        match kind {
+            b'o' => return Some(Change::Open(self.terms()?, self.reader.number()?)),
+            b's' => {
+                return Some(Change::Set(
+                    self.terms()?,
+                    Standing::of_number(self.reader.number()?),
+                ));
+            }
+            _ => {}
+        }
+        let id = self.reader.id(room)?;
+        Some(match kind {
+            b't' => Change::Transfer(self.payment(id)?),
+            b'c' => Change::Capture(self.payment(id)?, self.reader.money()?),
+            b'h' => {
+                let notes = Notes::read(self.reader)?;
+                Change::Hold(self.reservation(id)?, notes, self.lifetime()?)
+            }
+            b'v' => Change::Void(self.reservation(id)?),
+            b'e' => Change::Expire(self.reservation(id)?),
+            b'r' => Change::Release(self.reservation(id)?),
             _ => return None,
         })
     }
@@ -148,32 +237,53 @@ impl<'a> Unpacker<'_, 'a> {
             account: self.reader.text()?,
             asset: self.reader.text()?,
             overdraft: match self.reader.flag()? {
-                true => Some(self.money()?),
+                true => Some(self.reader.money()?),
                 false => None,
             },
         })
     }
 
-    fn payment(&mut self, room: &'a mut UuidText) -> Option<Payment<'a>> {
-        let (id, memo) = (self.reader.id(room)?, self.reader.text()?);
-        let mut legs = SmallVec::new();
+    fn payment(&mut self, id: &'a [u8]) -> Option<Payment<'a>> {
+        let mut payment = Payment {
+            id,
+            notes: Notes::read(self.reader)?,
+            basis: self.basis()?,
+            legs: SmallVec::new(),
+        };
         for _ in 0..self.reader.number::<u16>().filter(|&count| count > 0)? {
-            let (asset, amount) = (self.reader.text()?, self.money()?);
-            legs.push(Leg {
+            let (asset, amount) = (self.reader.text()?, self.reader.money()?);
+            payment.legs.push(Leg {
                 asset,
                 amount,
                 from: self.side(amount.decimals)?,
                 to: self.side(amount.decimals)?,
             });
         }
-        Some(Payment { id, memo, legs })
+        Some(payment)
+    }
+
+    fn basis(&mut self) -> Option<Basis<'a>> {
+        Some(match self.reader.number()? {
+            0 => Basis::None,
+            b'h' => Basis::Hold {
+                id: self.reader.text()?,
+                left: self.reader.money()?,
+                held: self.reader.money()?,
+            },
+            b'o' => Basis::Original {
+                id: self.reader.text()?,
+                amounts: self.reader.list(Reader::money)?,
+                reversed: self.reader.list(Reader::money)?,
+            },
+            _ => return None,
+        })
     }
 
     fn side(&mut self, decimals: u8) -> Option<Side<'a>> {
         let (account, units) = (self.reader.text()?, self.reader.signed()?);
         Some(Side {
             account,
-            balance: Money { units, decimals },
+            balance: crate::ledger::Money { units, decimals },
             links: Links {
                 previous: self.link()?,
                 skip: self.link()?,
@@ -192,21 +302,24 @@ impl<'a> Unpacker<'_, 'a> {
         (link < self.entry).then_some(Some(link))
     }
 
-    fn reservation(&mut self, room: &'a mut UuidText) -> Option<Reservation<'a>> {
+    fn reservation(&mut self, id: &'a [u8]) -> Option<Reservation<'a>> {
         Some(Reservation {
-            id: self.reader.id(room)?,
+            id,
+            amount: self.reader.money()?,
+            held: self.reader.money()?,
             asset: self.reader.text()?,
             from: self.reader.text()?,
             to: self.reader.text()?,
-            amount: self.money()?,
-            held: self.money()?,
         })
     }
 
-    fn money(&mut self) -> Option<Money> {
-        Some(Money {
-            units: self.reader.signed()?,
-            decimals: self.reader.number().filter(|&it| it <= DECIMALS_MAX)?,
+    fn lifetime(&mut self) -> Option<Option<Lifetime>> {
+        Some(match self.reader.optional()? {
+            Some(deadline_ms) => Some(Lifetime {
+                deadline_ms,
+                lifetime_ms: self.reader.optional()?,
+            }),
+            None => None,
         })
     }
 }

@@ -1,4 +1,5 @@
-//! An entry as the names and values that XRANGE shows.
+//! An entry as the names and values that XRANGE shows. A field that release 0.7.0 does not know
+//! is there only if it has something to say.
 
 use std::borrow::Cow;
 
@@ -6,9 +7,13 @@ use holdfast_formats::rdb::StreamId;
 use smallvec::SmallVec;
 use twox_hash::XxHash3_64;
 
-use super::{Change, Leg, Links, Payment, Reservation, Side, Terms, UNLIMITED};
+use super::{
+    Basis, Change, Leg, Lifetime, Links, Payment, Reservation, Side, Standing, Terms, UNLIMITED,
+};
 use crate::commands::stream::ids;
 use crate::ledger::amount::Money;
+use crate::ledger::date::Date;
+use crate::ledger::notes::Notes;
 use crate::number::{DecimalBuffer, parse_i64};
 
 /// The fields of a leg. From the second leg on, `.2` and so on follows each name.
@@ -37,16 +42,13 @@ impl<'a> Change<'a> {
                 source.terms()?,
                 parse_i64(source.take("decimals")?)?.try_into().ok()?,
             ),
-            b"set" => Self::Set(source.terms()?, source.take("frozen")? == b"yes"),
+            b"set" => Self::Set(source.terms()?, source.standing()?),
             b"transfer" => Self::Transfer(source.payment()?),
             b"capture" => Self::Capture(source.payment()?, source.money("held")?),
-            b"hold" => Self::Hold(
-                source.reservation()?,
-                source.take("memo")?,
-                parse_i64(source.take("deadline")?),
-            ),
+            b"hold" => Self::Hold(source.reservation()?, source.notes()?, source.lifetime()?),
             b"void" => Self::Void(source.reservation()?),
             b"expire" => Self::Expire(source.reservation()?),
+            b"release" => Self::Release(source.reservation()?),
             _ => return None,
         };
         source.take("user");
@@ -106,23 +108,26 @@ impl Words {
                 words.terms("open", terms);
                 words.field("decimals", DecimalBuffer::new().format((*decimals).into()));
             }
-            Change::Set(terms, is_frozen) => {
+            Change::Set(terms, standing) => {
                 words.terms("set", terms);
-                words.field("frozen", if *is_frozen { b"yes" } else { b"no" });
+                words.field("frozen", if standing.is_frozen { b"yes" } else { b"no" });
+                words.optional("closed", standing.is_closed.then_some("yes"));
             }
             Change::Transfer(payment) => words.payment("transfer", payment, entry),
             Change::Capture(payment, held) => {
                 words.payment("capture", payment, entry);
                 words.field("held", &held.text());
             }
-            Change::Hold(reservation, memo, deadline_ms) => {
+            Change::Hold(reservation, notes, lifetime) => {
                 words.reservation("hold", reservation);
-                words.field("memo", memo);
-                let deadline = deadline_ms.map(|ms| ms.to_string()).unwrap_or_default();
-                words.field("deadline", deadline.as_bytes());
+                words.notes(notes);
+                let deadline = lifetime.map(|it| it.deadline_ms.to_string());
+                words.field("deadline", deadline.unwrap_or_default().as_bytes());
+                words.optional("lifetime", lifetime.and_then(|it| it.lifetime_ms));
             }
             Change::Void(reservation) => words.reservation("void", reservation),
             Change::Expire(reservation) => words.reservation("expire", reservation),
+            Change::Release(reservation) => words.reservation("release", reservation),
         }
         words
     }
@@ -158,6 +163,47 @@ impl Words {
         self.push(value);
     }
 
+    fn optional(&mut self, name: &str, value: Option<impl ToString>) {
+        if let Some(value) = value {
+            self.field(name, value.to_string().as_bytes());
+        }
+    }
+
+    fn notes(&mut self, notes: &Notes<'_>) {
+        self.field("memo", notes.memo);
+        if !notes.reference.is_empty() {
+            self.field("ref", notes.reference);
+        }
+        self.optional("date", notes.date);
+        self.optional("forced", notes.is_forced.then_some("yes"));
+    }
+
+    fn basis(&mut self, basis: &Basis<'_>) {
+        let list = |all: &[Money]| {
+            all.iter()
+                .map(|it| it.text())
+                .collect::<Vec<_>>()
+                .join(&b' ')
+        };
+        match basis {
+            Basis::None => {}
+            Basis::Hold { id, left, held } => {
+                self.field("against", id);
+                self.field("left", &left.text());
+                self.field("held", &held.text());
+            }
+            Basis::Original {
+                id,
+                amounts,
+                reversed,
+            } => {
+                self.field("original", id);
+                self.field("amounts", &list(amounts));
+                self.field("reversed", &list(reversed));
+            }
+        }
+    }
+
     fn terms(&mut self, kind: &str, terms: &Terms<'_>) {
         self.field("kind", kind.as_bytes());
         self.field("account", terms.account);
@@ -169,7 +215,8 @@ impl Words {
     fn payment(&mut self, kind: &str, payment: &Payment<'_>, entry: StreamId) {
         self.field("kind", kind.as_bytes());
         self.field("id", payment.id);
-        self.field("memo", payment.memo);
+        self.notes(&payment.notes);
+        self.basis(&payment.basis);
         for (
             index,
             Leg {
@@ -244,13 +291,66 @@ impl<'a> Source<'a> {
         })
     }
 
+    fn standing(&mut self) -> Option<Standing> {
+        Some(Standing {
+            is_frozen: self.take("frozen")? == b"yes",
+            is_closed: self.take("closed").is_some(),
+        })
+    }
+
+    fn notes(&mut self) -> Option<Notes<'a>> {
+        Some(Notes {
+            memo: self.take("memo")?,
+            reference: self.take("ref").unwrap_or_default(),
+            date: self.take("date").and_then(Date::parse),
+            is_forced: self.take("forced").is_some(),
+        })
+    }
+
+    fn lifetime(&mut self) -> Option<Option<Lifetime>> {
+        Some(
+            parse_i64(self.take("deadline")?).map(|deadline_ms| Lifetime {
+                deadline_ms,
+                lifetime_ms: self.take("lifetime").and_then(parse_i64),
+            }),
+        )
+    }
+
+    fn basis(&mut self) -> Option<Basis<'a>> {
+        if let Some(id) = self.take("against") {
+            let (left, held) = (self.money("left")?, self.money("held")?);
+            return Some(Basis::Hold { id, left, held });
+        }
+        let Some(id) = self.take("original") else {
+            return Some(Basis::None);
+        };
+        let mut list = |name| {
+            let texts = self.take(name)?.split(|&byte| byte == b' ');
+            texts
+                .filter(|it| !it.is_empty())
+                .map(Money::parse)
+                .collect::<Option<_>>()
+        };
+        let (amounts, reversed) = (list("amounts")?, list("reversed")?);
+        Some(Basis::Original {
+            id,
+            amounts,
+            reversed,
+        })
+    }
+
     fn payment(&mut self) -> Option<Payment<'a>> {
-        let (id, memo) = (self.take("id")?, self.take("memo")?);
+        let (id, notes, basis) = (self.take("id")?, self.notes()?, self.basis()?);
         let mut legs = SmallVec::from_buf([self.leg(0)?]);
         while self.words.get(self.at)?.starts_with(b"asset.") {
             legs.push(self.leg(legs.len())?);
         }
-        Some(Payment { id, memo, legs })
+        Some(Payment {
+            id,
+            notes,
+            basis,
+            legs,
+        })
     }
 
     fn leg(&mut self, index: usize) -> Option<Leg<'a>> {

@@ -194,6 +194,36 @@ impl Entries {
         removed
     }
 
+    /// Takes the entries up to an id. Their nodes are not copied.
+    pub(super) fn split_off_front(&mut self, last: StreamId) -> Self {
+        let mut front = Self::default();
+        for (master, node) in self.nodes.range(StreamId::MIN, last) {
+            front.insert(master, node.clone());
+        }
+        while let Some(entry) = front.edge(Direction::Backward).filter(|it| it.id > last) {
+            front.remove(entry.id);
+        }
+        self.trim(&Trim {
+            bound: Bound::Length(self.length - front.length),
+            only_whole_nodes: false,
+            removed_max: None,
+        });
+        front
+    }
+
+    /// The id of the entry that so many precede.
+    pub(super) fn id_at(&self, mut position: u64) -> Option<StreamId> {
+        for (master, node) in self.nodes() {
+            if position < node.living() {
+                let mut entries =
+                    node.range(master, StreamId::MIN, StreamId::MAX, Direction::Forward);
+                return entries.nth(position as usize).map(|it| it.id);
+            }
+            position -= node.living();
+        }
+        None
+    }
+
     /// Selects the entries to trim one by one, as Redis does for DELREF and ACKED. Even an
     /// approximate trim may then remove part of a node. Entries after `last` are kept.
     pub(super) fn to_trim(

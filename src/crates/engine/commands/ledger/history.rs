@@ -1,0 +1,151 @@
+//! The commands that carry a ledger's history, and the preparation of any command that may need its volumes.
+
+use holdfast_resp::{Protocol, Reply};
+
+use super::terms::{LEDGER, check_level};
+use super::{COMMANDS, booking};
+use crate::args::Args;
+use crate::command::Arity::{AtLeast, Exactly};
+use crate::command::{Argument, Command, Group};
+use crate::commands::stream::ids;
+use crate::context::{Caller, ReadContext, WriteContext};
+use crate::error::{CommandError, LedgerError};
+use crate::execute::Handler;
+use crate::keyspace::{DatabaseIndex, Keyspace};
+use crate::ledger::books::Books;
+use crate::ledger::head::Due;
+use crate::ledger::history::{History, Recall};
+use crate::ledger::order::Kind;
+use crate::ledger::{call, closing, id, payments, reversals, volume};
+
+pub(super) const ENTRIES: Command<Handler> =
+    Command::read("ledger.entries", Group::Module, entries)
+        .arity(Exactly(3))
+        .doc(
+            "0.8.0",
+            "O(1) for each call",
+            "Returns the entries after an id in binary form, for holdfast-doctor.",
+            &[LEDGER, Argument::string("after")],
+        );
+
+pub(super) const VOLUME: Command<Handler> = Command::write(
+    "ledger.volume",
+    Group::Module,
+    add_volume,
+)
+.arity(AtLeast(3))
+.doc(
+    "0.8.0",
+    "O(N) with N bytes of the file",
+    "Brings the file of a volume to every node, for holdfast-doctor, imports and slot moves.",
+    &[
+        LEDGER,
+        Argument::string("file"),
+        Argument::string("entry").token("BEFORE").optional(),
+    ],
+)
+.of_the_system();
+
+/// Notes in [`Keyspace::ledger_recall`] which entries a command line needs that are not in memory. The line need
+/// not be well-formed.
+#[inline]
+pub fn prepare(keyspace: &Keyspace, database: DatabaseIndex, words: &[&[u8]]) {
+    let [command, _, _, ..] = words else {
+        return;
+    };
+    if command
+        .get(..7)
+        .is_some_and(|it| it.eq_ignore_ascii_case(b"LEDGER."))
+        && may_need_history(keyspace, database, words)
+    {
+        let context = ReadContext {
+            keyspace,
+            database,
+            caller: Caller::default(),
+        };
+        // The command meets any error again when it runs.
+        Recall::prepare(keyspace, || drop(rehearse(&context, words)));
+    }
+}
+
+/// It spares an ordinary payment the rehearsal.
+fn may_need_history(keyspace: &Keyspace, database: DatabaseIndex, words: &[&[u8]]) -> bool {
+    let is = |name: &str| words[0][7..].eq_ignore_ascii_case(name.as_bytes());
+    if is("TRANSFER") || is("HOLD") || is("CAPTURE") || is("VOID") {
+        let head = keyspace.stored(database, keyspace.key(words[1]));
+        let forgotten_ms = head.and_then(|it| Due::of(it.value())?.forgotten_ms);
+        return forgotten_ms
+            .is_some_and(|last_ms| id::time_in(words[2]).is_some_and(|ms| ms <= last_ms))
+            || words[3..]
+                .iter()
+                .any(|it| it.eq_ignore_ascii_case(b"AGAINST"));
+    }
+    is("BALANCE") && words.len() > 3
+        || ["GET", "REVERSE", "STATEMENT", "FIND", "ENTRIES"]
+            .into_iter()
+            .any(is)
+}
+
+/// Runs a read, or the lookups of a write.
+fn rehearse(context: &ReadContext<'_>, words: &[&[u8]]) -> Result<(), CommandError> {
+    let command = COMMANDS
+        .iter()
+        .find(|it| it.spec.name.as_bytes().eq_ignore_ascii_case(words[0]));
+    if let Some(Handler::Read(read)) = command.map(|it| it.run) {
+        return read(
+            context,
+            &mut Args::new(words, 1),
+            &mut Reply::new(Protocol::Resp2),
+        );
+    }
+    let books = Books::open(context, words[1])?;
+    if let (None, Some(booking)) = (books.record(&books.id(words[2])?)?, booking::in_line(words)) {
+        match booking.kind {
+            Kind::Against(hold) => payments::check_source(&books, hold, &booking.orders[0])?,
+            Kind::Reverse(original, _) => drop(reversals::entries_of(&books, original)?),
+            Kind::Transfer | Kind::Hold(_) => {}
+        }
+    }
+    Ok(())
+}
+
+/// Replies with the number of entries that the ledger lacks, and with a block.
+fn entries(
+    context: &ReadContext<'_>,
+    args: &mut Args<'_>,
+    reply: &mut Reply,
+) -> Result<(), CommandError> {
+    let (books, after) = (
+        Books::open(context, args.next()?)?,
+        ids::parse(args.next()?, 0)?,
+    );
+    let history = History::of(&books)?;
+    let block = history.block_after(after)?;
+    reply.array(2);
+    reply.integer(history.missing_count().cast_signed());
+    reply.bulk(&block);
+    Ok(())
+}
+
+fn add_volume(
+    context: &mut WriteContext<'_>,
+    args: &mut Args<'_>,
+    reply: &mut Reply,
+) -> Result<(), CommandError> {
+    let (name, file) = (args.next()?, args.next()?);
+    let before = args.accept("BEFORE").then(|| args.next()).transpose()?;
+    args.finish()?;
+    check_level(context.keyspace.format_level(), "a ledger has volumes")?;
+    let volume = volume::verify(file).map_err(|it| LedgerError::InvalidVolume(it.to_string()))?;
+    if let Some(next) = before {
+        let next = (next != b"+").then(|| ids::parse(next, 0)).transpose()?;
+        call::run(context, name, |books, update| {
+            closing::prepend(books, update, volume, next)
+        })?;
+    }
+    context.keyspace.volumes.add_received(volume, file.to_vec());
+    context.changed_beside(context.key(name));
+    context.log_with_substitutes(&[volume::COMMAND, name, file], Default::default);
+    reply.ok();
+    Ok(())
+}

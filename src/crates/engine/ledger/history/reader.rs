@@ -1,0 +1,196 @@
+//! `Reader`: all entries of a ledger at one moment, for a thread that may read files.
+
+use std::fs::File;
+use std::sync::Arc;
+use std::{fmt, io};
+
+use holdfast_formats::rdb::StreamId;
+use thiserror::Error;
+use zstd::bulk::Decompressor;
+
+use super::search::{Hits, Search};
+use super::{BLOCK_BYTES, History, block_of};
+use crate::context::{Caller, ReadContext};
+use crate::error::{CommandError, LedgerError};
+use crate::keyspace::{DatabaseIndex, Keyspace};
+use crate::ledger::books::{Books, EDITED, broken};
+use crate::ledger::journal::{BlockWriter, Stored};
+use crate::ledger::keys::Part;
+use crate::ledger::volume::{Bytes, Contents, Folder, Unwritten, Volume, VolumeFile, VolumeName};
+use crate::values::stream::StreamValue;
+
+/// A volume is missing or damaged.
+#[derive(Debug, Error)]
+#[error("the volume {name} cannot be read: {source}")]
+pub struct ReadError {
+    /// The volume.
+    pub name: VolumeName,
+    /// What is wrong with it.
+    pub source: io::Error,
+}
+
+/// It shares the journal's memory, and sees no later change.
+pub struct Reader {
+    /// The last entry, and its check.
+    pub(super) end: (StreamId, u64),
+    missing_count: u64,
+    journal: StreamValue,
+    volumes: Vec<Volume>,
+    unwritten: Vec<Arc<Unwritten>>,
+    decompressor: Decompressor<'static>,
+}
+
+impl fmt::Debug for Reader {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.end.fmt(formatter)
+    }
+}
+
+/// The entries of a volume.
+enum Source<'a> {
+    Closed(&'a StreamValue),
+    File(VolumeFile<'a>),
+}
+
+impl Reader {
+    /// The entries of a ledger.
+    ///
+    /// # Errors
+    /// There is no such ledger, or it is broken.
+    pub fn of(
+        keyspace: &Keyspace,
+        database: DatabaseIndex,
+        ledger: &[u8],
+    ) -> Result<Self, CommandError> {
+        let context = ReadContext {
+            keyspace,
+            database,
+            caller: Caller::default(),
+        };
+        Ok(Self::of_books(&Books::open(&context, ledger)?)?)
+    }
+
+    pub(super) fn of_books(books: &Books<'_>) -> Result<Self, LedgerError> {
+        let history = History::of(books)?;
+        let volumes = (0..history.volumes.len()).map(|at| history.volumes.get(at));
+        Ok(Self {
+            end: (books.head.journal.last, books.head.journal.check),
+            missing_count: history.missing_count(),
+            journal: history.journal.entries_alone(),
+            volumes: volumes
+                .collect::<Option<_>>()
+                .ok_or_else(|| broken(Part::Volumes, EDITED))?,
+            unwritten: books.keyspace.volumes.all().cloned().collect(),
+            decompressor: Decompressor::default(),
+        })
+    }
+
+    /// How many of the oldest entries are in neither the journal nor a volume.
+    #[must_use]
+    pub const fn missing_count(&self) -> u64 {
+        self.missing_count
+    }
+
+    /// A block of the entries that follow an id, as LEDGER.ENTRIES gives it. It is empty at the end.
+    ///
+    /// # Errors
+    /// The volume that has them cannot be read.
+    pub fn block_after(&mut self, after: StreamId, folder: &Folder) -> Result<Vec<u8>, ReadError> {
+        let at = self.volumes.partition_point(|it| it.last <= after);
+        if at == self.volumes.len() {
+            return Ok(block_of(&self.journal, after));
+        }
+        self.read(at, folder, |source, decompressor| {
+            let file = match source {
+                Source::Closed(entries) => return Ok(block_of(entries, after)),
+                Source::File(file) => file,
+            };
+            let (mut block, mut page) = (BlockWriter::default(), file.page_of(after)?);
+            while page < file.entry_pages_count && block.len() < BLOCK_BYTES {
+                file.read_page(page, decompressor, |entries| {
+                    let later = entries.iter().filter(|it| it.id > after);
+                    later.for_each(|it| block.push(it));
+                })?;
+                page += 1;
+            }
+            Ok(block.finish())
+        })
+    }
+
+    pub(super) fn entry(
+        &mut self,
+        id: StreamId,
+        folder: &Folder,
+    ) -> Result<Option<Stored<'static>>, ReadError> {
+        let get = |entries: &StreamValue| entries.get(id).map(|it| Stored::of(&it).into_owned());
+        let at = self.volumes.partition_point(|it| it.last < id);
+        if self.volumes.get(at).is_none_or(|it| id < it.first) {
+            return Ok(get(&self.journal));
+        }
+        self.read(at, folder, |source, decompressor| match source {
+            Source::Closed(entries) => Ok(get(entries)),
+            Source::File(file) => file.read_page(file.page_of(id)?, decompressor, |entries| {
+                entries
+                    .into_iter()
+                    .find(|it| it.id == id)
+                    .map(Stored::into_owned)
+            }),
+        })
+    }
+
+    pub(super) fn search(
+        &mut self,
+        search: &Search,
+        folder: &Folder,
+    ) -> Result<Vec<Stored<'static>>, ReadError> {
+        let mut hits = Hits::of(search);
+        hits.scan(&self.journal, StreamId::MIN);
+        for at in (0..self.volumes.partition_point(|it| it.first <= search.last())).rev() {
+            if hits.is_complete() {
+                break;
+            }
+            self.read(at, folder, |source, decompressor| match source {
+                Source::Closed(entries) => {
+                    hits.scan(entries, StreamId::MIN);
+                    Ok(())
+                }
+                Source::File(file) => search_file(&file, search, &mut hits, decompressor),
+            })?;
+        }
+        Ok(hits.found)
+    }
+
+    fn read<T>(
+        &mut self,
+        at: usize,
+        folder: &Folder,
+        read: impl FnOnce(Source<'_>, &mut Decompressor<'_>) -> io::Result<T>,
+    ) -> Result<T, ReadError> {
+        let (volume, name) = (self.volumes[at], self.volumes[at].name());
+        let open = |bytes| VolumeFile::open(bytes, Some(name)).map(Source::File);
+        let unwritten = self.unwritten.iter().find(|it| it.volume == volume);
+        let source = match unwritten.map(|it| &it.contents) {
+            Some(Contents::Closed(entries)) => Ok(Source::Closed(entries)),
+            Some(Contents::Received(bytes)) => open(Bytes::Memory(bytes)),
+            None => File::open(folder.path_of(name)).and_then(|it| open(Bytes::File(it))),
+        };
+        let result = source.and_then(|it| read(it, &mut self.decompressor));
+        result.map_err(|source| ReadError { name, source })
+    }
+}
+
+fn search_file(
+    file: &VolumeFile<'_>,
+    search: &Search,
+    hits: &mut Hits<'_>,
+    decompressor: &mut Decompressor<'_>,
+) -> io::Result<()> {
+    for page in file.pages_with(search.name())?.into_iter().rev() {
+        if !hits.is_complete() {
+            let offer =
+                |entries: Vec<Stored<'_>>| entries.into_iter().rev().for_each(|it| hits.offer(it));
+            file.read_page(page, decompressor, offer)?;
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,163 @@
+//! `Recall`: what one command or transaction asks of the volumes, and what has been read for it.
+
+use std::collections::BTreeMap;
+
+use holdfast_formats::rdb::StreamId;
+
+use super::reader::{ReadError, Reader};
+use super::search::Search;
+use crate::error::LedgerError;
+use crate::keyspace::Keyspace;
+use crate::ledger::books::Books;
+use crate::ledger::journal::Stored;
+use crate::ledger::statement::{Query, Trace};
+use crate::ledger::volume::{Folder, Pin, VolumeName};
+
+/// What one command or transaction may have read.
+const BYTES_MAX: usize = 64 << 20;
+
+/// The server keeps one for a command that waits, and puts it into the keyspace to prepare or run that command.
+#[derive(Debug, Default)]
+pub struct Recall {
+    is_asking: bool,
+    /// For each ledger.
+    questions: Vec<(Reader, Vec<Question>)>,
+    pub(super) findings: Vec<Findings>,
+    bytes: usize,
+    pin: Option<Pin>,
+}
+
+#[derive(Debug)]
+pub(in crate::ledger) enum Question {
+    Entry(StreamId),
+    Search(Search),
+    /// The entries that a past balance reads.
+    Balance(Trace, i64),
+    /// The entries that a page of a statement reads.
+    Page(Trace, Query),
+    /// The block after an id.
+    Block(StreamId),
+}
+
+/// What was read of one ledger at one moment.
+#[derive(Debug, Default)]
+pub(super) struct Findings {
+    /// Its last entry then, and that entry's check.
+    pub(super) through: (StreamId, u64),
+    /// `None` if there is no such entry.
+    pub(super) entries: BTreeMap<StreamId, Option<Stored<'static>>>,
+    pub(super) searches: BTreeMap<Search, Vec<Stored<'static>>>,
+    pub(super) blocks: BTreeMap<StreamId, Vec<u8>>,
+    /// Why a question has no answer.
+    pub(super) failure: Option<String>,
+    bytes: usize,
+}
+
+impl Recall {
+    /// Runs `rehearse`, and notes a question for each entry that it misses.
+    pub(crate) fn prepare(keyspace: &Keyspace, rehearse: impl FnOnce()) {
+        keyspace.ledger_recall.borrow_mut().is_asking = true;
+        rehearse();
+        keyspace.ledger_recall.borrow_mut().is_asking = false;
+        // No command is running, so the next one would remove what has expired.
+        drop(keyspace.observed.take_unseen());
+        drop(keyspace.observed.take_due_fields());
+    }
+
+    /// Whether the command must wait for [`Self::read`], and then be prepared again.
+    #[must_use]
+    pub const fn has_questions(&self) -> bool {
+        !self.questions.is_empty()
+    }
+
+    /// Answers the questions, on any thread but the command thread. Returns the volumes that could not be read.
+    pub fn read(&mut self, folder: &Folder) -> Vec<VolumeName> {
+        let mut unreadable = Vec::new();
+        for (mut reader, questions) in std::mem::take(&mut self.questions) {
+            let mut findings = Findings {
+                through: reader.end,
+                ..Findings::default()
+            };
+            for question in questions {
+                if self.bytes + findings.bytes > BYTES_MAX {
+                    findings.failure = Some(format!(
+                        "a transaction reads at most {} MiB of old entries",
+                        BYTES_MAX >> 20
+                    ));
+                } else if let Err(error) = findings.answer(question, &mut reader, folder) {
+                    findings.failure = Some(error.to_string());
+                    unreadable.push(error.name);
+                }
+            }
+            self.bytes += findings.bytes;
+            self.findings.push(findings);
+        }
+        unreadable
+    }
+
+    pub(super) fn ask(&mut self, books: &Books<'_>, question: impl FnOnce() -> Question) {
+        if !self.is_asking {
+            return;
+        }
+        let end = (books.head.journal.last, books.head.journal.check);
+        if let Some((_, questions)) = self.questions.iter_mut().find(|it| it.0.end == end) {
+            return questions.push(question());
+        }
+        self.pin.get_or_insert_with(|| books.keyspace.volumes.pin());
+        let reader = Reader::of_books(books).map(|it| (it, vec![question()]));
+        self.questions.extend(reader);
+    }
+}
+
+impl Findings {
+    fn answer(
+        &mut self,
+        question: Question,
+        reader: &mut Reader,
+        folder: &Folder,
+    ) -> Result<(), ReadError> {
+        let mut failure = None;
+        // The command meets any other error of a walk again.
+        let mut entry = |id| match self.entry(id, reader, folder) {
+            Ok(found) => found.ok_or(LedgerError::Archived),
+            Err(error) => {
+                failure = Some(error);
+                Err(LedgerError::OnDisk)
+            }
+        };
+        match question {
+            Question::Entry(id) => drop(entry(id)),
+            Question::Balance(trace, ms) => drop(trace.balance_at(ms, &mut entry)),
+            Question::Page(trace, query) => drop(trace.page(query, &mut entry)),
+            Question::Search(search) => {
+                let found = reader.search(&search, folder)?;
+                for it in &found {
+                    self.bytes += 2 * it.bytes.len();
+                    self.entries.insert(it.id, Some(it.clone()));
+                }
+                self.searches.insert(search, found);
+            }
+            Question::Block(after) => {
+                let block = reader.block_after(after, folder)?;
+                self.bytes += block.len();
+                self.blocks.insert(after, block);
+            }
+        }
+        failure.map_or(Ok(()), Err)
+    }
+
+    fn entry(
+        &mut self,
+        id: StreamId,
+        reader: &mut Reader,
+        folder: &Folder,
+    ) -> Result<Option<Stored<'static>>, ReadError> {
+        if let Some(known) = self.entries.get(&id) {
+            return Ok(known.clone());
+        }
+        let found = reader.entry(id, folder)?;
+        self.bytes += found.as_ref().map_or(0, |it| it.bytes.len());
+        self.entries.insert(id, found.clone());
+        Ok(found)
+    }
+}

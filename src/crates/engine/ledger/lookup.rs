@@ -1,0 +1,182 @@
+//! What became of an id, at any age, and which ids have a reference.
+
+use holdfast_formats::rdb::StreamId;
+
+use super::amount::{Amount, Money};
+use super::books::{Books, EDITED, broken};
+use super::history::{History, Search};
+use super::id::{self, Id};
+use super::journal::{Basis, Change, Stored, Unpacked};
+use super::keys::Part;
+use super::moments::signed_time_of;
+use super::order::Booking;
+use super::record::{Accepted, Ending, Record};
+use crate::error::LedgerError;
+
+/// How far the time in a new UUIDv7 may be ahead of the clock.
+const ID_AHEAD_MS_MAX: i64 = 24 * 3_600_000;
+
+/// The entries that a record names.
+pub(crate) struct Entries<'a> {
+    /// That of the call which has used the id.
+    pub(crate) first: Stored<'a>,
+    /// That of its latest change, which may be the same.
+    pub(crate) last: Stored<'a>,
+    /// What has gone back of each leg. Empty if nothing has.
+    pub(crate) reversed: Vec<Money>,
+}
+
+impl<'a> Books<'a> {
+    /// The record of an id that a call wants to use. `None` means that the id is new.
+    pub(crate) fn record(&self, id: &Id<'_>) -> Result<Option<Record<'a>>, LedgerError> {
+        let record = self.known_record(id)?;
+        match id.timed().map(|uuid| uuid.time_ms()) {
+            Some(_) if record.is_some() => Ok(record),
+            Some(_) if self.may_have_forgotten(id) && self.is_below_level() => {
+                Err(LedgerError::Forgotten)
+            }
+            Some(_) if self.may_have_forgotten(id) => Err(LedgerError::TooOld),
+            Some(ms) if ms - ID_AHEAD_MS_MAX > self.now.wall_ms => Err(LedgerError::IdAhead),
+            _ => Ok(record),
+        }
+    }
+
+    /// The record of an id, from its entries if it was forgotten. `None` means that it has no entry.
+    pub(crate) fn known_record(&self, id: &Id<'_>) -> Result<Option<Record<'a>>, LedgerError> {
+        let record = self.stored_record(id)?;
+        if record.is_some() || !self.may_have_forgotten(id) || self.is_below_level() {
+            return Ok(record);
+        }
+        let key = id::key_of(id.field());
+        match History::of(self)?.search(&Search::Id(key.to_vec()))? {
+            (_, false) => Err(LedgerError::Archived),
+            (entries, _) if entries.is_empty() => Ok(None),
+            (entries, _) => record_of(&key, &entries).map(Some).ok_or_else(edited),
+        }
+    }
+
+    /// Without hyphens, an id is new unless it has entries.
+    pub(super) fn may_have_forgotten(&self, id: &Id<'_>) -> bool {
+        let generations = &self.head.generations;
+        match id.timed() {
+            Some(uuid) => generations.is_too_old(uuid.time_ms(), &self.now),
+            None => id
+                .uuid7
+                .is_some_and(|it| generations.has_forgotten(it.time_ms())),
+        }
+    }
+
+    /// `None` for an id that has none.
+    pub(crate) fn entries(&self, record: &Record<'_>) -> Result<Option<Entries<'a>>, LedgerError> {
+        let (Some(first), Some(last)) = (record.accepted(), record.state().1) else {
+            return Ok(None);
+        };
+        // All three are asked for before the first miss ends the call.
+        let history = History::of(self)?;
+        let (first, last) = (history.entry(first.entry), history.entry(last));
+        let reversal = record.reversal().map(|it| history.entry(it));
+        let reversed = match reversal.transpose()? {
+            Some(entry) => read(&entry, |it| match &it.change.payment()?.basis {
+                Basis::Original { reversed, .. } => Some(reversed.clone()),
+                _ => None,
+            })?,
+            None => Vec::new(),
+        };
+        Ok(Some(Entries {
+            first: first?,
+            last: last?,
+            reversed,
+        }))
+    }
+
+    /// The ids with a reference from an entry back, and the entry at which the next page begins.
+    pub(crate) fn ids_with(
+        &self,
+        reference: &[u8],
+        last: StreamId,
+        count: usize,
+    ) -> Result<(Option<StreamId>, Vec<Vec<u8>>), LedgerError> {
+        let search = Search::Reference(reference.to_vec(), last, count + 1);
+        let (entries, is_complete) = History::of(self)?.search(&search)?;
+        let next = match entries.get(count) {
+            None if !is_complete => entries.last().and_then(|it| it.id.previous()),
+            next => next.map(|it| it.id),
+        };
+        if next.is_none() && !is_complete {
+            return Err(LedgerError::Archived);
+        }
+        let id_of = |entry| read(entry, |it| it.change.id().map(<[u8]>::to_vec));
+        let ids = entries.iter().take(count).map(id_of);
+        Ok((next, ids.collect::<Result<_, _>>()?))
+    }
+}
+
+/// Reads an entry that the books lead to. It is damage if `read` gives nothing.
+pub(crate) fn read<T>(
+    entry: &Stored<'_>,
+    read: impl FnOnce(&Unpacked<'_>) -> Option<T>,
+) -> Result<T, LedgerError> {
+    entry.read(read).flatten().ok_or_else(edited)
+}
+
+pub(crate) fn edited() -> LedgerError {
+    broken(Part::Journal, EDITED)
+}
+
+/// Makes the record that an id had from the entries of [`Search::Id`].
+fn record_of(key: &[u8], entries: &[Stored<'_>]) -> Option<Record<'static>> {
+    let (first, later) = entries.split_last()?;
+    let (booking_call, mut left) = first.read(|it| {
+        let booking = Booking::of_entry(&it.change, signed_time_of(first.id))?;
+        Some((
+            booking.call(),
+            matches!(it.change, Change::Hold(..)).then_some(booking.orders[0].amount),
+        ))
+    })??;
+    let (hold, mut has_paid) = (
+        Accepted {
+            call: booking_call,
+            entry: first.id,
+        },
+        false,
+    );
+    let mut record = left.is_none().then_some(Record::Booked(hold, None));
+    for stored in later.iter().rev() {
+        let entry = stored.id;
+        let released = |ending, has_paid| {
+            Some(Record::Released {
+                hold,
+                entry,
+                ending,
+                has_paid,
+            })
+        };
+        stored.read(|it| {
+            match &it.change {
+                Change::Transfer(payment) => match &payment.basis {
+                    Basis::Hold { id, left: rest, .. } if *id::key_of(id) == *key => {
+                        (left, has_paid) = (Amount::of(*rest), true);
+                        record = released(Ending::UsedUp, true).filter(|_| rest.units == 0);
+                    }
+                    _ => record = Some(record.take()?.with_reversal(entry)),
+                },
+                Change::Capture(payment, _) => {
+                    let amount = Amount::of(payment.legs[0].amount)?;
+                    record = Some(Record::Captured {
+                        hold,
+                        entry,
+                        amount,
+                        is_whole: Some(amount) == left,
+                        reversal: None,
+                    });
+                }
+                Change::Void(_) => record = released(Ending::Voided, has_paid),
+                Change::Expire(_) => record = released(Ending::Expired, has_paid),
+                Change::Release(_) => record = released(Ending::Released, has_paid),
+                _ => return None,
+            }
+            Some(())
+        })??;
+    }
+    record
+}

@@ -1,0 +1,180 @@
+//! `Booking`: the terms of a call that pays or holds money, and their digest.
+
+use smallvec::SmallVec;
+use twox_hash::XxHash3_64;
+
+use super::amount::Amount;
+use super::codec::{Reader, Writer};
+use super::id;
+use super::journal::{Basis, Change};
+use super::notes::Notes;
+use super::record::Call;
+
+// The terms begin with one of these, or with the lifetime of a plain hold. The plain forms are those of
+// release 0.7.0, whose records have their digests.
+const PLAIN_TRANSFER: i64 = -1;
+const TRANSFER: i64 = -2;
+const AGAINST: i64 = -3;
+const HOLD: i64 = -4;
+const REVERSE: i64 = -5;
+
+/// The arguments of LEDGER.TRANSFER, LEDGER.HOLD or LEDGER.REVERSE.
+#[derive(Clone, Debug)]
+pub(crate) struct Booking<'a> {
+    pub(crate) id: &'a [u8],
+    /// A hold has one. A reversal gets them, and its reference, from its original.
+    pub(crate) orders: Orders<'a>,
+    pub(crate) notes: Notes<'a>,
+    pub(crate) kind: Kind<'a>,
+}
+
+/// The legs of a call.
+pub(crate) type Orders<'a> = SmallVec<[Order<'a>; 2]>;
+
+/// A leg as a call gives it.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Order<'a> {
+    pub(crate) from: &'a [u8],
+    pub(crate) to: &'a [u8],
+    pub(crate) amount: Amount,
+}
+
+#[derive(Clone, Debug)]
+pub(crate) enum Kind<'a> {
+    Transfer,
+    /// A transfer whose first leg is paid out of the hold with this id.
+    Against(&'a [u8]),
+    /// With its lifetime in milliseconds.
+    Hold(Option<i64>),
+    /// The id of the original, and an amount for each of its legs. Without any, all that is left goes back.
+    Reverse(&'a [u8], Vec<Amount>),
+}
+
+impl<'a> Booking<'a> {
+    /// The call that has written an entry. `None` unless that is a transfer or a hold.
+    pub(super) fn of_entry(change: &Change<'a>, time_ms: i64) -> Option<Self> {
+        let order = |from, to, money| Amount::of(money).map(|amount| Order { from, to, amount });
+        match change {
+            Change::Transfer(payment) => Some(Self {
+                id: payment.id,
+                orders: (payment.legs.iter())
+                    .map(|leg| order(leg.from.account, leg.to.account, leg.amount))
+                    .collect::<Option<_>>()?,
+                notes: payment.notes,
+                kind: match &payment.basis {
+                    Basis::None => Kind::Transfer,
+                    Basis::Hold { id, .. } => Kind::Against(id),
+                    Basis::Original { id, amounts, .. } => {
+                        let amounts = amounts.iter().copied().map(Amount::of);
+                        Kind::Reverse(id, amounts.collect::<Option<_>>()?)
+                    }
+                },
+            }),
+            Change::Hold(hold, notes, lifetime) => Some(Self {
+                id: hold.id,
+                orders: Orders::from_slice(&[order(hold.from, hold.to, hold.amount)?]),
+                notes: *notes,
+                kind: Kind::Hold(lifetime.map(|it| {
+                    it.lifetime_ms
+                        .unwrap_or(it.deadline_ms.saturating_sub(time_ms))
+                })),
+            }),
+            _ => None,
+        }
+    }
+
+    /// Whether release 0.7.0 knows all its terms.
+    pub(crate) const fn is_plain(&self) -> bool {
+        self.notes.is_only_memo() && matches!(self.kind, Kind::Transfer | Kind::Hold(_))
+    }
+
+    /// It covers only what the caller has given, and any spelling of another id is the same.
+    pub(super) fn call(&self) -> Call {
+        let mut terms = Writer::with_capacity(128);
+        match &self.kind {
+            Kind::Transfer | Kind::Hold(_) => self.write_terms(&mut terms),
+            Kind::Against(hold) => Booking {
+                kind: Kind::Against(&id::key_of(hold)),
+                orders: self.orders.iter().copied().collect(),
+                ..*self
+            }
+            .write_terms(&mut terms),
+            Kind::Reverse(original, amounts) => Booking {
+                id: self.id,
+                orders: Orders::new(),
+                notes: Notes {
+                    reference: b"",
+                    ..self.notes
+                },
+                kind: Kind::Reverse(&id::key_of(original), amounts.clone()),
+            }
+            .write_terms(&mut terms),
+        }
+        Call(XxHash3_64::oneshot(&terms.0))
+    }
+
+    /// All but its id. The legs take up the rest of the bytes.
+    pub(super) fn write_terms(&self, writer: &mut Writer) {
+        match &self.kind {
+            Kind::Transfer if self.is_plain() => writer.signed(PLAIN_TRANSFER),
+            Kind::Hold(lifetime_ms) if self.is_plain() => writer.signed(lifetime_ms.unwrap_or(0)),
+            Kind::Transfer => writer.signed(TRANSFER),
+            Kind::Against(hold) => {
+                writer.signed(AGAINST);
+                writer.text(hold);
+            }
+            Kind::Hold(lifetime_ms) => {
+                writer.signed(HOLD);
+                writer.optional(*lifetime_ms);
+            }
+            Kind::Reverse(original, amounts) => {
+                writer.signed(REVERSE);
+                writer.text(original);
+                writer.list(amounts, |writer, it| writer.signed(it.0));
+            }
+        }
+        match self.is_plain() {
+            true => writer.text(self.notes.memo),
+            false => self.notes.write(writer),
+        }
+        for order in &self.orders {
+            writer.text(order.from);
+            writer.text(order.to);
+            writer.signed(order.amount.0);
+        }
+    }
+
+    pub(super) fn read(id: &'a [u8], reader: &mut Reader<'a>) -> Option<Self> {
+        let first: i64 = reader.signed()?;
+        let kind = match first {
+            0.. => Kind::Hold((first > 0).then_some(first)),
+            PLAIN_TRANSFER | TRANSFER => Kind::Transfer,
+            AGAINST => Kind::Against(reader.text()?),
+            HOLD => Kind::Hold(reader.optional()?),
+            REVERSE => Kind::Reverse(reader.text()?, reader.list(|it| it.signed().map(Amount))?),
+            _ => return None,
+        };
+        let notes = match first {
+            PLAIN_TRANSFER.. => Notes {
+                memo: reader.text()?,
+                ..Notes::default()
+            },
+            _ => Notes::read(reader)?,
+        };
+        let mut orders = Orders::new();
+        while orders.is_empty() || !reader.0.is_empty() {
+            let order = Order {
+                from: reader.text()?,
+                to: reader.text()?,
+                amount: Amount::stored(reader.signed()?)?,
+            };
+            orders.push(Some(order).filter(|it| it.from != it.to)?);
+        }
+        Some(Self {
+            id,
+            orders,
+            notes,
+            kind,
+        })
+    }
+}
