@@ -40,7 +40,7 @@ pub use transport::starting::StartNotice;
 pub use transport::{
     Accept, ClientLink, Dial, Dialing, Founding, Incoming, Listed, LogTime, PeerCheck, PeerClocks,
     PeerOptions, PeerStream, ProbeAnswer, ProbeFailure, SentinelPorts, SnapshotFiles, TcpAccept,
-    TcpDial, is_incoming_snapshot,
+    TcpDial, VolumeFiles, is_incoming_snapshot,
 };
 pub use types::cluster_identity::{Belonging, ClusterId};
 pub use types::error::{ProposeError, RaftError};

@@ -20,7 +20,7 @@
 //! | `standing` | whether this process may act as its member |
 //! | `vote_gate` | when this node stays out of elections |
 //! | `refusal_log` | rate-limited logging of refusals |
-//! | `snapshot` | snapshot transfer |
+//! | `snapshot`, `volumes`, `parts` | the transfer of a snapshot and of its volumes; how a file is streamed |
 //! | `forwarding` | connections that carry a client's commands |
 //! | `repair` | a node's request to be replaced |
 //! | `shards` | connections to the nodes of other Raft groups |
@@ -44,6 +44,7 @@ mod local_node;
 mod membership_status;
 pub(crate) mod message;
 mod options;
+mod parts;
 pub(crate) mod peer_check;
 pub(crate) mod pending_handshakes;
 mod placements;
@@ -57,6 +58,7 @@ pub(crate) mod shards;
 mod snapshot;
 pub(crate) mod standing;
 pub(crate) mod starting;
+pub(crate) mod volumes;
 pub(crate) mod vote_gate;
 
 pub(crate) use announced::Init;
@@ -67,7 +69,7 @@ pub use holdfast_net::peer::{
 };
 pub(crate) use local_node::LocalNode;
 pub(crate) use membership_status::MembershipStatus;
-pub use options::{Founding, PeerOptions, SnapshotFiles};
+pub use options::{Founding, PeerOptions, SnapshotFiles, VolumeFiles};
 pub use peer_check::PeerCheck;
 pub use probe::{ProbeAnswer, ProbeFailure, SentinelPorts};
 pub use snapshot::is_incoming_snapshot;
@@ -100,4 +102,6 @@ pub(crate) enum Purpose {
     Shard,
     /// A request to be replaced, or only the question of `peer_check`.
     Repair,
+    /// A request for a volume. Only groups at format level 9 or later have any.
+    Volume,
 }

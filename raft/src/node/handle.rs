@@ -442,6 +442,19 @@ impl Raft {
         drop(self.shared.control.send(Control::Probe(to, Box::new(done))));
     }
 
+    /// Replaces this node's file of a volume with that of member `from`. Returns whether that has an intact one.
+    /// Only one call may run at a time.
+    ///
+    /// # Errors
+    /// The member is unreachable, or the file cannot be stored.
+    pub async fn fetch_volume(&self, from: u64, name: u128) -> std::io::Result<bool> {
+        let (sender, result) = tokio::sync::oneshot::channel();
+        let done = Box::new(|fetched| drop(sender.send(fetched)));
+        // A stopped node drops `done`.
+        drop((self.shared.control).send(Control::FetchVolume(from, name, done)));
+        result.await.map_err(std::io::Error::other)?
+    }
+
     /// Sets the ports that other nodes learn from [`Self::probe`]. Only the first call counts.
     pub fn announce_sentinel_ports(&self, ports: crate::SentinelPorts) {
         drop(self.shared.control.send(Control::Announce(ports)));

@@ -32,6 +32,7 @@ use crate::transport::pending_handshakes::PendingHandshakes;
 use crate::transport::probe::{self, Probed, SentinelPorts};
 use crate::transport::server::Service;
 use crate::transport::shards;
+use crate::transport::volumes::{self, Fetched};
 use crate::types::error::fatal;
 use crate::types::{LogId, TypeConfig};
 use crate::{Options, RaftError};
@@ -47,6 +48,8 @@ pub(crate) enum Control {
     ConnectShard(String, bytes::Bytes, shards::Connected),
     /// Check whether a member is running.
     Probe(u64, Probed),
+    /// Fetch this volume from a member.
+    FetchVolume(u64, u128, Fetched),
     /// Name these ports in every later handshake.
     Announce(SentinelPorts),
     /// Answer every later probe with this description.
@@ -134,6 +137,15 @@ pub(crate) async fn run(raft: OpenRaft, options: &Options, mut parts: Parts) {
             }
             Control::Probe(to, done) => {
                 tokio::spawn(probe_member(raft.clone(), parts.local.clone(), to, done));
+            }
+            Control::FetchVolume(from, name, done) => {
+                tokio::spawn(fetch_volume(
+                    raft.clone(),
+                    parts.local.clone(),
+                    from,
+                    name,
+                    done,
+                ));
             }
             Control::Announce(ports) => {
                 if let Some(local) = &parts.local {
@@ -315,5 +327,18 @@ async fn probe_member(raft: OpenRaft, local: Option<LocalNode>, to: u64, done: P
     done(match (local, membership::member(&raft, to)) {
         (Some(local), Ok(node)) => probe::call(&local, to, &node).await,
         _ => Err(probe::ProbeFailure::Down),
+    });
+}
+
+async fn fetch_volume(
+    raft: OpenRaft,
+    local: Option<LocalNode>,
+    from: u64,
+    name: u128,
+    done: Fetched,
+) {
+    done(match (local, membership::member(&raft, from)) {
+        (Some(local), Ok(node)) => volumes::call(&local, from, &node, name).await,
+        _ => Err(std::io::ErrorKind::NotConnected.into()),
     });
 }

@@ -118,6 +118,12 @@ const SNAPSHOTS: SnapshotFiles = SnapshotFiles {
     check_place: |_, _, _| Ok(()),
 };
 
+const VOLUMES: crate::VolumeFiles = crate::VolumeFiles {
+    path: |dir, name| dir.join(format!("{name}.vol")),
+    named_by: |_| Ok(Vec::new()),
+    check: |_, _| Ok(()),
+};
+
 /// A payload that fails `check_payload`.
 const JUNK: &[u8] = b"junk";
 
@@ -226,6 +232,7 @@ impl Cluster {
             dir: disk.dir.path().to_owned(),
             check_payload,
             snapshots: SNAPSHOTS,
+            volumes: VOLUMES,
             transfer_bytes_per_second: 0,
             clocks: PeerClocks::new(|| 0),
         });

@@ -51,6 +51,9 @@ pub(crate) mod kind {
     pub(crate) const SNAPSHOT_END: u8 = 33;
     pub(crate) const SNAPSHOT_INSTALLED: u8 = 34;
     pub(crate) const SNAPSHOT_BUSY: u8 = 35;
+    /// The name of a volume; its size, or 0 for none. Its parts are like a snapshot's. See `volumes.rs`.
+    pub(crate) const VOLUME_WANTED: u8 = 36;
+    pub(crate) const VOLUME_SIZE: u8 = 37;
 }
 
 const LOG_ID_ABSENT: u8 = 0;

@@ -34,6 +34,8 @@ pub struct PeerOptions {
     pub check_payload: fn(&Bytes) -> io::Result<()>,
     /// How to find and validate snapshot files.
     pub snapshots: SnapshotFiles,
+    /// How to find and validate their volumes.
+    pub volumes: VolumeFiles,
     /// The rate limit for sending a snapshot; 0 for none.
     pub transfer_bytes_per_second: u64,
     /// Keep a clone to compare this node's clock with those of others.
@@ -61,6 +63,29 @@ pub struct SnapshotFiles {
     pub check: fn(&Path) -> io::Result<()>,
     /// Reads a file's header, and fails unless it names this cluster and this log position.
     pub check_place: fn(&Path, ClusterId, &SnapshotPosition) -> io::Result<()>,
+}
+
+/// The same for volumes: immutable files in one folder, which a snapshot names by numbers.
+#[derive(Clone, Copy, Debug)]
+pub struct VolumeFiles {
+    /// The path of a volume in a data directory.
+    pub path: fn(&Path, u128) -> PathBuf,
+    /// The volumes that a snapshot file needs.
+    pub named_by: fn(&Path) -> io::Result<Vec<u128>>,
+    /// Reads a whole file, and fails unless it is this volume and intact.
+    pub check: fn(&Path, u128) -> io::Result<()>,
+}
+
+impl VolumeFiles {
+    /// The files in that folder into which a volume is received: for an install, and for a replacement.
+    pub const UNFINISHED: [&str; 2] = ["incoming.tmp", "replacement.tmp"];
+
+    /// Whether an error of reading a volume shows that the node needs another file. A lack of descriptors does not.
+    #[must_use]
+    pub fn is_loss(error: &io::Error) -> bool {
+        let kinds = [io::ErrorKind::NotFound, io::ErrorKind::PermissionDenied];
+        holdfast_wal::is_damage(error) || kinds.contains(&error.kind())
+    }
 }
 
 impl PeerOptions {

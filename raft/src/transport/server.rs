@@ -120,6 +120,7 @@ impl Service {
                 let store = &self.admission.store;
                 super::repair::answer(&self.local, &self.raft, store, link, &caller).await
             }
+            Purpose::Volume => super::volumes::answer(&self.local, link).await,
             Purpose::Probe => super::probe::answer(&self.local, link).await,
         }
     }

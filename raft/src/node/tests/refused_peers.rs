@@ -95,6 +95,7 @@ impl FakePeer {
             dir: own,
             check_payload,
             snapshots: SNAPSHOTS,
+            volumes: VOLUMES,
             transfer_bytes_per_second: 0,
             clocks: PeerClocks::new(|| 0),
         }
