@@ -40,6 +40,7 @@ use holdfast_engine::commands::CommandTable;
 use holdfast_engine::{Engine, Keyspace};
 use holdfast_raft::{Event, FormatLevels, InitialImport, Raft};
 
+use crate::storage::volumes::Store;
 use blocked::BlockedKeys;
 use clock::LeaderClock;
 use consistency::ConsistencyCheck;
@@ -191,6 +192,17 @@ impl RaftGroup {
         {
             snapshots::capture::abort_if_uncommitted(self);
         }
+    }
+
+    /// The files with the ledgers' old entries.
+    pub(crate) const fn volumes(&self) -> &Store {
+        &self.replication.volumes
+    }
+
+    /// The memory of the volumes that have no file yet. Their files will be smaller.
+    pub(crate) fn unwritten_volume_bytes(&self) -> u64 {
+        let unwritten = self.keyspace.volumes.to_write();
+        unwritten.map(|it| it.bytes() as u64).sum()
     }
 
     pub(crate) const fn raft(&self) -> &Raft {

@@ -180,6 +180,7 @@ pub(crate) fn peers(
         dir: config.dir.clone(),
         check_payload,
         snapshots: snapshot::TRANSFER_FILES,
+        volumes: crate::storage::volumes::files::TRANSFER_FILES,
         transfer_bytes_per_second: config.laggards.transfer_rate_bytes_max,
         clocks: PeerClocks::new(wall_ms),
     }))

@@ -56,6 +56,7 @@ use tokio::sync::Notify;
 use tokio::time::Instant;
 
 use crate::storage::identity::Owner;
+use crate::storage::volumes::Store;
 use holders::Holders;
 use leader::Leader;
 use receipts::Receipts;
@@ -150,6 +151,7 @@ pub(crate) struct Replication {
     limits: ReplicationLimits,
     /// The data directory, whose snapshots a reload reads.
     dir: PathBuf,
+    pub(super) volumes: Store,
     owner: Owner,
 }
 
@@ -186,6 +188,7 @@ impl Replication {
             reload_begun: Arc::default(),
             times: BatchTimes::default(),
             limits,
+            volumes: Store::of_directory(&dir),
             dir,
             owner,
         }

@@ -436,7 +436,7 @@ fn on_failure(group: &mut RaftGroup, dir: &Path, error: &SaveError) {
 }
 
 /// Tells Raft about the snapshot that ends at `index`, lets it purge the log up to
-/// `purge_through`, and deletes the snapshots that are no longer kept.
+/// `purge_through`, and deletes the snapshots that are no longer kept, with the volumes that only they named.
 fn purge(group: &RaftGroup, dir: &Path, index: u64, mut purge_through: Option<u64>) {
     let oldest = group
         .snapshots
@@ -454,7 +454,7 @@ fn purge(group: &RaftGroup, dir: &Path, index: u64, mut purge_through: Option<u6
     let Some(oldest) = oldest else {
         return;
     };
-    let dir = dir.to_owned();
+    let (dir, volumes) = (dir.to_owned(), group.volumes().clone());
     let (history, anchor) = (
         group.snapshots.history.clone(),
         group.snapshots.anchor.clone(),
@@ -466,6 +466,9 @@ fn purge(group: &RaftGroup, dir: &Path, index: u64, mut purge_through: Option<u6
         anchor.iter().for_each(Anchor::stop_if_replaced);
         if let Err(error) = files::remove_before(&dir, oldest) {
             error!(%error, "cannot delete old snapshots");
+        }
+        if let Err(error) = volumes.collect() {
+            error!(%error, "cannot delete unused volumes");
         }
         history.iter().for_each(History::update);
     });

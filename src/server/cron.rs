@@ -23,7 +23,7 @@ use crate::node::routing::briefing;
 use crate::node::routing::resolve;
 use crate::node::routing::{retry, step_down};
 use crate::node::settings;
-use crate::node::tasks::{events, history, snapshot};
+use crate::node::tasks::{events, history, snapshot, volumes};
 use crate::node::timed;
 use crate::platform::allocator::Trimmer;
 use crate::platform::clock;
@@ -78,6 +78,7 @@ fn run_once(core: &mut Core, last_idle_check: &mut Instant) {
     briefing::expire(core, core.config.forwarding.leader_wait);
     loading::report(&mut core.group, &core.config);
     snapshot::plan(core);
+    volumes::plan(core);
     history::plan(core);
     repair::plan(core);
     indexing::plan(core);

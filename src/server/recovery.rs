@@ -5,6 +5,7 @@
 //! member of a cluster never abandons data on its own.
 
 use holdfast_config::Config;
+use holdfast_engine::ledger::volume::Folder;
 use holdfast_raft::{Loss, RaftError};
 use holdfast_wal::WalError;
 use tracing::error;
@@ -17,6 +18,7 @@ use crate::storage::identity::Identity;
 use crate::storage::set_aside::staging_folder;
 use crate::storage::snapshot::files::{self, Generation};
 use crate::storage::snapshot::{dump, reader};
+use crate::storage::volumes;
 
 /// Removes what a crash has left of unfinished work, and lists the snapshots, newest first.
 pub(super) fn list_snapshots(
@@ -30,6 +32,7 @@ pub(super) fn list_snapshots(
     // It is missing, or empty and meaningless.
     drop(std::fs::remove_dir(staging_folder(&config.dir)));
     files::remove_temporaries(&config.dir).map_err(failed)?;
+    volumes::files::remove_unfinished(&Folder::of_directory(&config.dir)).map_err(failed)?;
     // The file may be the source of the import.
     if config.once.import.is_none() {
         check_dump(config)?;

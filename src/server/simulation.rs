@@ -12,6 +12,7 @@ use std::rc::Rc;
 use bytes::Bytes;
 use holdfast_config::LastSnapshot;
 use holdfast_engine::Keyspace;
+use holdfast_engine::ledger::volume::VolumeName;
 use holdfast_engine::repairs::Stage;
 use holdfast_net::Stream;
 use holdfast_raft::simulation::Relay;
@@ -23,6 +24,7 @@ use super::{listeners, shutdown};
 use crate::node::core::{Core, Shared};
 use crate::node::logins::check;
 use crate::node::routing::leased_reads;
+use crate::node::tasks::volumes;
 use crate::platform::simulation::WallClock;
 use crate::raft_group::replication::Phase;
 use crate::raft_group::snapshots::{self, Purpose};
@@ -254,6 +256,18 @@ impl Node {
     #[must_use]
     pub fn repairs_at(&self, stage: Stage) -> Vec<u64> {
         repair::nodes_at(&self.shared.borrow(), stage).collect()
+    }
+
+    /// The volumes of its ledgers that it can read only from a file.
+    #[must_use]
+    pub fn owed_volumes(&self) -> Vec<VolumeName> {
+        volumes::repair::owed(&self.shared.borrow())
+    }
+
+    /// The volumes for which it has raised the alarm.
+    #[must_use]
+    pub fn damaged_volumes(&self) -> Vec<VolumeName> {
+        self.shared.borrow().group.volumes().damaged()
     }
 
     /// Looks at the keyspace, if that holds exactly the applied entries.

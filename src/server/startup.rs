@@ -186,6 +186,7 @@ pub(super) fn build_core(
     core.group.set_initial_import(claim.initial_import.clone());
     source::start(&mut core);
     core.group.snapshots_mut().set_anchor(claim.anchor.clone());
+    core.group.volumes().watch(claim.anchor.clone());
     crate::node::files::thread(&core).watch(claim.anchor.clone());
     core.group
         .snapshots_mut()

@@ -21,7 +21,9 @@ use crate::node::maintenance::expiry;
 use crate::node::maintenance::indexing;
 use crate::node::routing::survey;
 use crate::node::tasks::load::StartupLoad;
-use crate::node::tasks::{admin, candidacy, commit, disk_check, events, history, snapshot, wait};
+use crate::node::tasks::{
+    admin, candidacy, commit, disk_check, events, history, snapshot, volumes, wait,
+};
 use crate::node::timed;
 use crate::node::trunks::{accept, follower};
 use crate::repair;
@@ -102,6 +104,8 @@ pub(super) fn spawn_node_tasks(
     timed::spawn(shared, "monitoring", crate::migration::takeover::run);
     timed::spawn(shared, "snapshot", snapshot::run_capture);
     timed::spawn(shared, "snapshot", snapshot::run_results);
+    timed::spawn(shared, "snapshot", volumes::run);
+    timed::spawn(shared, "log-check", volumes::repair::run);
     timed::spawn(shared, "busy-script", suspended::run);
     timed::spawn(shared, "history", history::run_purges);
     timed::spawn(shared, "log-check", disk_check::run);

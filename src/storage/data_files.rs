@@ -8,6 +8,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use holdfast_config::Config;
+use holdfast_engine::ledger::volume::Folder;
 use holdfast_wal::archive::{self, HISTORY_DIRECTORY};
 
 use crate::storage::history::{self, records};
@@ -33,6 +34,11 @@ pub(crate) fn list(config: &Config) -> io::Result<Vec<PathBuf>> {
     }
     paths.retain(|path| exists(path));
     paths.extend(default_history(config));
+    // The name alone could be that of another program's folder.
+    let volumes = Folder::of_directory(dir);
+    if volumes.list().is_ok_and(|it| !it.is_empty()) {
+        paths.push(volumes.path().to_owned());
+    }
     for entry in dir.read_dir()? {
         let entry = entry?;
         if entry.file_name().to_str().is_some_and(is_own_name) && !paths.contains(&entry.path()) {

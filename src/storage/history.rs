@@ -10,7 +10,7 @@
 //! | `space` | the share of the disk, and how much of it goes to bases |
 //! | `forecast` | the write rate, and the space that the window needs |
 //! | `folder` | lists, adds and removes the files |
-//! | `keeper` | one round of that work; giving way on a full disk; purging; damage |
+//! | `keeper` | one round of that work; giving way on a full disk; purging; damage; the volumes of the bases |
 //! | `origin` | the time at which the log began |
 //! | `records` | the files that name the archive and record the last purge |
 
@@ -30,6 +30,7 @@ use std::thread::Thread;
 use std::time::{Duration, Instant};
 
 use holdfast_config::{Config, HistoryLimits};
+use holdfast_engine::ledger::volume::{Folder as Volumes, VolumeName};
 use holdfast_wal::archive::{Control, HISTORY_DIRECTORY, directory_of};
 use holdfast_wal::{Covered, GroupId, Recovery, Wal, WalError, WalOptions};
 
@@ -239,6 +240,21 @@ impl History {
     /// The bases and archived segments that are not known to be damaged. Blocks.
     pub(crate) fn files(&self) -> Vec<(Part, PathBuf)> {
         self.0.keeper().files()
+    }
+
+    /// Where it keeps the volumes of its bases. Blocks.
+    pub(crate) fn volumes(&self) -> Volumes {
+        self.0.keeper().volumes()
+    }
+
+    /// Those of them that are no links to the node's own files. Blocks.
+    pub(crate) fn separate_volumes(&self) -> Vec<VolumeName> {
+        self.0.keeper().separate_volumes()
+    }
+
+    /// Takes the node's file of a volume in place of its own, if it needs that volume. Blocks.
+    pub(crate) fn renew_volume(&self, name: VolumeName) -> io::Result<()> {
+        allocator::exempt(|| self.0.keeper().renew_volume(name))
     }
 
     /// Records that no state can be restored from this part. Blocks.

@@ -11,6 +11,7 @@
 //! | `set_aside` | the folders with a node's former files |
 //! | `newer` | finds files that a newer version wrote |
 //! | `snapshot` | encodes, names and reads snapshot files |
+//! | `volumes` | writes and collects the files with the ledgers' old entries |
 //! | `history` | keeps base snapshots and archived segments within their limits |
 //! | `snapshot_writer` | writes, verifies and publishes a snapshot |
 //! | `export` | rewrites a snapshot for another server |
@@ -32,3 +33,4 @@ pub(crate) mod set_aside;
 pub mod snapshot;
 pub(crate) mod snapshot_writer;
 pub(crate) mod users_file;
+pub(crate) mod volumes;

@@ -13,6 +13,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
+use holdfast_engine::ledger::volume::{Folder, VolumeName};
 use holdfast_engine::level::FormatLevel;
 use holdfast_wal::archive::verify_archived;
 use holdfast_wal::uncached::{self, ReadOnce};
@@ -61,6 +62,17 @@ impl Rereader {
             let verified = allocator::exempt(|| verify_archived(path, &mut pace));
             uncache(&file, size);
             verified
+        })
+    }
+
+    /// What is wrong with the file of a volume, if it has one.
+    pub(crate) fn volume(&mut self, folder: &Folder, name: VolumeName) -> Option<String> {
+        examine(&folder.path_of(name), |file, _, is_named| {
+            allocator::exempt(|| {
+                let mut bytes = Vec::new();
+                Paced(ReadOnce::new(file), self, is_named).read_to_end(&mut bytes)?;
+                name.verify(&bytes)
+            })
         })
     }
 

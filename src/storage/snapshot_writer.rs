@@ -2,7 +2,8 @@
 //! and publishes it.
 //!
 //! Nothing is written until the snapshot's log position is known, which means that its last batch
-//! has committed. No file is published until it has been read back and matches the capture.
+//! has committed. No file is published until it has been read back and matches the capture, and its
+//! volumes are synced.
 
 use std::fs::File;
 use std::io::{self, BufReader, Write};
@@ -15,6 +16,7 @@ use std::time::{Duration, Instant};
 use holdfast_engine::captured::{CapturedKey, CapturedKeys, Piece};
 use holdfast_engine::digest::streamed::Digests;
 use holdfast_engine::keyspace::DatabaseIndex;
+use holdfast_engine::ledger::volume::Unwritten;
 use holdfast_engine::saved::Beyond;
 use holdfast_engine::values::encodings::Encodings;
 use holdfast_formats::rdb::{Compression, KeyAttributes, RdbWriter};
@@ -31,6 +33,7 @@ use crate::storage::snapshot::files;
 use crate::storage::snapshot::files::Generation;
 use crate::storage::snapshot::position::{LogPosition, Summary};
 use crate::storage::snapshot::{InstallError, dump, reader};
+use crate::storage::volumes::Store;
 
 /// The disk space that a copy of a snapshot leaves to the log.
 const DUMP_LEAVES_FREE_BYTES: u64 = 256 << 20;
@@ -91,6 +94,9 @@ pub(crate) struct Job {
     pub(crate) compression: Compression,
     pub(crate) encodings: Encodings,
     pub(crate) aux: AuxFields,
+    pub(crate) volumes: Store,
+    /// The volumes that may have no file yet. The snapshot writes them itself, so that it fails if they do.
+    pub(crate) unwritten: Vec<Arc<Unwritten>>,
     /// For each database, the number of keys and of keys with a TTL.
     pub(crate) sizes: Vec<(usize, usize)>,
     pub(crate) progress: Arc<Progress>,
@@ -219,6 +225,7 @@ fn write_and_publish(job: &Job, messages: &Receiver<Message>) -> Result<Publishe
         source,
     })?;
     let verified_in = started.elapsed();
+    write_volumes(job)?;
     let has_dump = !job.dump_file.is_empty();
     if has_dump {
         stage_dump(job, &path, bytes).map_err(failed("copy"))?;
@@ -238,6 +245,16 @@ fn write_and_publish(job: &Job, messages: &Receiver<Message>) -> Result<Publishe
         losses,
         wrote_in,
         verified_in,
+    })
+}
+
+fn write_volumes(job: &Job) -> Result<(), SaveError> {
+    job.unwritten.iter().try_for_each(|it| {
+        job.volumes.write(it).map_err(|source| SaveError::Io {
+            action: "write",
+            path: job.volumes.folder().path_of(it.volume.name()),
+            source,
+        })
     })
 }
 

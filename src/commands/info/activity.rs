@@ -128,6 +128,10 @@ fn disk_checks(core: &Core, text: &mut Text) {
     );
     text.line("disk_check_damaged_files", checks.damaged_count);
     text.line("disk_check_last_damage", damage);
+    text.line(
+        "ledger_damaged_volumes",
+        core.group.volumes().damaged().len(),
+    );
 }
 
 /// Holdfast's own fields on snapshots and the Raft log.

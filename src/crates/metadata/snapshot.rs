@@ -6,6 +6,7 @@ use std::io::Read;
 
 use holdfast_engine::batch::BatchId;
 use holdfast_engine::clock::{self, ClockRecords};
+use holdfast_engine::ledger::volume::{self, VolumeName};
 use holdfast_engine::level::FormatLevel;
 use holdfast_engine::saved::KeyPrefix;
 use holdfast_formats::FormatError;
@@ -139,6 +140,13 @@ impl SnapshotFields {
     /// The digest of the keys and their values. This field follows them.
     pub fn digest(&self) -> Result<&str, InvalidField> {
         self.required("hf-digest", Some)
+    }
+
+    /// The volumes that the snapshot needs.
+    #[must_use]
+    pub fn volumes(&self) -> Vec<VolumeName> {
+        let value = self.0.get(volume::SNAPSHOT_FIELD);
+        value.map_or_else(Vec::new, |it| volume::names_in_field(it).collect())
     }
 
     /// The value of any of Holdfast's fields, if it is UTF-8.

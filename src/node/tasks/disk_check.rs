@@ -4,10 +4,11 @@
 //! |---|---|
 //! | Once the snapshot has loaded | The log segments that startup has skipped |
 //! | Every minute, and before a stop | The names of the files, and the identity file |
-//! | Every `holdfast-disk-check-seconds` | The same, the snapshots, the log and the history |
+//! | Every `holdfast-disk-check-seconds` | The same, the snapshots, the log, the history and the volumes |
 //! | After a snapshot transfer was rejected | The newest snapshot without a rate limit, and then all of that |
 //!
-//! The keyspace is in memory, so `repair` can replace whatever the next start would need.
+//! The keyspace is in memory, so `repair` can replace whatever the next start would need. Volumes are not, and
+//! `volumes::repair` fetches them.
 
 pub(crate) mod names;
 mod repair;
@@ -20,13 +21,15 @@ use std::time::{Duration, Instant};
 
 use holdfast_wal::{Wal, WalError};
 use tokio::sync::Notify;
-use tracing::{error, info};
+use tracing::{error, info, warn};
 
+use super::volumes;
 use crate::node::core::Shared;
 use crate::platform::{allocator, clock, simulation, thread};
 use crate::storage::history::Part;
 use crate::storage::reread::Rereader;
 use crate::storage::snapshot::{files, lower_priority};
+pub(super) use repair::report;
 
 /// How long the disk is left to the clients and followers that return after a restart.
 const START_DELAY: Duration = Duration::from_secs(2);
@@ -125,6 +128,8 @@ async fn check_periodically(shared: &Shared, rate: &Arc<AtomicU64>, is_wanted: &
         check_snapshots(shared, rate).await;
         check_log(shared, rate).await;
         check_history(shared, rate).await;
+        check_volumes(shared, rate).await;
+        check_volumes_of_history(shared, rate).await;
         let mut core = shared.borrow_mut();
         let checks = &mut core.disk_checks;
         checks.ended_count += 1;
@@ -203,6 +208,55 @@ async fn check_history(shared: &Shared, rate: &Arc<AtomicU64>) {
         });
         if let Some(damage) = found.await {
             repair::history(shared, part, &damage).await;
+        }
+    }
+}
+
+async fn check_volumes(shared: &Shared, rate: &Arc<AtomicU64>) {
+    let names = volumes::repair::owed(&shared.borrow());
+    for name in names {
+        let store = shared.borrow().group.volumes().clone();
+        let checking = read(rate, move |rereader| {
+            let is_lost =
+                store.measure(name).is_err() || rereader.volume(store.folder(), name).is_some();
+            is_lost.then(|| store.suspect([name]))
+        });
+        checking.await;
+    }
+}
+
+/// Those that are no links to the node's own: copies on another disk, and the volumes of a dropped ledger.
+async fn check_volumes_of_history(shared: &Shared, rate: &Arc<AtomicU64>) {
+    let Some(history) = shared.borrow().group.snapshots().history().cloned() else {
+        return;
+    };
+    let listed = history.clone();
+    let names = read(rate, move |_| Some(listed.separate_volumes())).await;
+    for name in names.into_iter().flatten() {
+        let history = history.clone();
+        let found = read(rate, move |rereader| {
+            let folder = history.volumes();
+            let (path, fault) = (folder.path_of(name), rereader.volume(&folder, name));
+            if fault.is_none() && path.exists() {
+                return None;
+            }
+            let renewed = history.renew_volume(name);
+            if let Err(error) = &renewed {
+                // No alarm by itself: a base may name a volume that was on its way, and never arrived.
+                warn!(path = %path.display(), %error, "cannot replace a volume of the history");
+            }
+            let outcome = renewed.map_or(
+                "restore earlier states from another node or a backup",
+                |()| "it was replaced",
+            );
+            Some(format!(
+                "in the history, {} is damaged: {}; {outcome}; check the disk",
+                path.display(),
+                fault?
+            ))
+        });
+        if let Some(text) = found.await {
+            report(&mut shared.borrow_mut(), &text);
         }
     }
 }

@@ -3,7 +3,7 @@
 //! 1. The log wipes its spare segments and moves to one of them.
 //! 2. A snapshot covers every entry before that segment.
 //! 3. The log is purged up to the snapshot, and the old segments are wiped or removed.
-//! 4. The older snapshots and the history are removed. The new snapshot becomes the first base.
+//! 4. The older snapshots, their volumes and the history are removed. The new snapshot becomes the first base.
 //!
 //! Clients are served throughout. After a crash or a failure, a logged purge starts again.
 
@@ -183,11 +183,13 @@ async fn remove_files(shared: &Shared, index: u64, time_ms: i64) -> io::Result<(
     let dir = shared.borrow().config.dir.clone();
     let dump_file = shared.borrow().config.dump_file.clone();
     let owner = shared.borrow().group.replication().owner();
+    let volumes = shared.borrow().group.volumes().clone();
     let (sender, result) = oneshot::channel();
     thread::spawn("purge", move || {
         let removed = history.map_or(Ok(()), |history| history.purge(index));
         let removed = removed.and_then(|()| files::remove_kept_dumps(&dir, &dump_file, owner));
         let removed = removed.and_then(|()| data_files::remove_torn_copies(&dir));
+        let removed = removed.and_then(|()| volumes.collect());
         let noted = removed.and_then(|()| match time_ms {
             0 => Ok(()),
             _ => records::note_purge(&dir, time_ms),

@@ -17,6 +17,7 @@ use super::apply::{check_chain, replay_failed};
 use crate::storage::identity::Owner;
 use crate::storage::snapshot::files;
 use crate::storage::snapshot::reader::{self, LoadProgress, ReadMode};
+use crate::storage::volumes::Store;
 
 /// The entries that a rebuild has yet to replay. The command thread adds to them.
 #[derive(Debug, Default)]
@@ -35,6 +36,7 @@ pub(super) struct Backlog {
 pub(crate) struct Rebuild {
     pub(super) raft: Raft,
     pub(super) dir: PathBuf,
+    pub(super) volumes: Store,
     pub(super) owner: Owner,
     pub(super) mode: ReadMode,
     pub(super) progress: Arc<LoadProgress>,
@@ -98,11 +100,23 @@ impl Rebuild {
                 next = entry.index + 1;
                 self.replay(entry, &table)?;
             }
+            self.write_volumes();
             self.backlog.next.store(next, Ordering::Relaxed);
             if next == end {
                 return Ok(self);
             }
         }
+    }
+
+    /// Keeps a long replay from filling the memory. What cannot be written now is left to the node's task.
+    fn write_volumes(&mut self) {
+        let in_memory = self.data.volumes_mut();
+        let written = in_memory
+            .to_write()
+            .take_while(|it| self.volumes.write(it).is_ok());
+        let written: Vec<_> = written.map(|it| it.volume).collect();
+        written.iter().for_each(|it| in_memory.note_written(it));
+        in_memory.release();
     }
 
     /// Replays an entry that this node has proposed.

@@ -174,6 +174,7 @@ impl Replication {
         Rebuild {
             raft: self.raft.clone(),
             dir: self.dir.clone(),
+            volumes: self.volumes.clone(),
             owner: self.owner,
             mode,
             progress,

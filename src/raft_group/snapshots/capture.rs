@@ -132,10 +132,14 @@ pub(crate) fn start(
             backup: group.snapshots.backup.take(),
             ..AuxFields::of(&group.keyspace)
         },
+        volumes: group.volumes().clone(),
+        unwritten: group.keyspace.volumes.to_write().cloned().collect(),
         sizes,
         progress: Arc::clone(&progress),
         written,
     };
+    job.volumes
+        .begin_snapshot(&job.aux.volumes, &group.keyspace.volumes);
     let (sender, messages) = mpsc::channel();
     if let Err(error) = start_writer(group, job, messages) {
         group.keyspace.end_capture();

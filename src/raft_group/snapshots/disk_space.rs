@@ -45,7 +45,7 @@ impl SizeSample {
     }
 }
 
-/// Tells the log how much space to leave for snapshots. Called by the cron task.
+/// Tells the log how much space to leave for snapshots, and for the volumes that they need. Called by the cron task.
 pub(crate) fn reserve(group: &mut RaftGroup, dir: &Path, now: DataSize) {
     if group.raft().is_disk_full() {
         keep_newest_only(group, dir);
@@ -69,6 +69,7 @@ pub(crate) fn reserve(group: &mut RaftGroup, dir: &Path, now: DataSize) {
             rest.saturating_add(expected.saturating_sub(released))
         }
     };
+    let needed = needed.saturating_add(group.unwritten_volume_bytes());
     group.raft().leave_room_for_snapshot(needed);
 }
 

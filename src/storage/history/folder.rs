@@ -1,4 +1,4 @@
-//! The files of one log's history. Besides segments and bases, the folder has these empty files:
+//! The files of one log's history. Besides segments, bases and their `volumes`, the folder has these empty files:
 //!
 //! | name | meaning |
 //! |---|---|
@@ -6,14 +6,15 @@
 //! | `gap-<index>` | the log continued from a snapshot at this index, or is damaged before it |
 //! | `hold-<index>`, `hold-<index>-<time>` | a restore asks to keep this state; the node has agreed |
 //!
-//! A base has its final name only once it is complete. It is removed before its segments, so a crash leaves no base
-//! that promises more than there is.
+//! A base has its final name only once it is complete and has its volumes. It is removed before them and its segments,
+//! so a crash leaves no base that promises more than there is.
 
 use std::fs::{self, File};
 use std::io::{self, ErrorKind, Read as _};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
+use holdfast_engine::ledger::volume::Folder as Volumes;
 use holdfast_wal::RemovedFile;
 use holdfast_wal::archive::{ArchivedSegment, Base, Hold};
 use holdfast_wal::durable;
@@ -165,7 +166,8 @@ impl Folder {
     pub(super) fn remove_base(&mut self, base: Base, pace: Pace) -> io::Result<()> {
         self.remove(&base.file_name(), pace)?;
         self.catalog.bases.retain(|(it, _)| *it != base);
-        Ok(())
+        self.sync()?;
+        self.prune_volumes(pace)
     }
 
     pub(super) fn grant_hold(&mut self, request: Hold, now_ms: i64) -> io::Result<()> {
@@ -203,6 +205,7 @@ impl Folder {
             self.remove(&base.file_name(), pace)?;
         }
         self.sync()?;
+        self.prune_volumes(pace)?;
         for (segment, _) in &files.segments {
             self.remove(&segment.file_name(), pace)?;
         }
@@ -275,9 +278,12 @@ impl Folder {
     }
 }
 
-/// Whether a file in a history's folder is a segment, a base or a marker, judged by its name.
+/// Whether a file in a history's folder is a segment, a base, the volumes or a marker, judged by its name.
 pub(crate) fn is_own_name(name: &str) -> bool {
-    ArchivedSegment::of_name(name).is_some() || Base::of_name(name).is_some() || is_marker(name)
+    ArchivedSegment::of_name(name).is_some()
+        || Base::of_name(name).is_some()
+        || name == Volumes::NAME
+        || is_marker(name)
 }
 
 fn is_marker(name: &str) -> bool {

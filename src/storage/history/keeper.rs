@@ -7,6 +7,7 @@ pub(super) mod damage;
 mod holds;
 mod reconcile;
 mod status;
+mod volumes;
 
 use std::fs;
 use std::io;
@@ -364,7 +365,8 @@ impl Keeper {
                 return Ok(());
             };
             let snapshot = files::path_of(&self.dir, base.index);
-            match self.folder.add_base(&snapshot, base) {
+            let linked = self.add_volumes(&snapshot);
+            match linked.and_then(|()| self.folder.add_base(&snapshot, base)) {
                 Ok(()) => info!(index = base.index, bytes, "added a base to the history"),
                 Err(_) if !snapshot.exists() => self.snapshots.retain(|it| it.base != base),
                 Err(error) => return Err(error),

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use holdfast_engine::Keyspace;
 use holdfast_engine::clock::ClockRecord;
 use holdfast_engine::keyspace::Replacement;
+use holdfast_engine::ledger::volume::{self, VolumeName};
 use holdfast_engine::level::FormatLevel;
 use holdfast_engine::pieces::CapturedUploads;
 use holdfast_engine::settings::SettingStore;
@@ -21,6 +22,8 @@ use crate::platform::allocator::Exemption;
 #[derive(Clone, Debug, Default)]
 pub(crate) struct AuxFields {
     pub(crate) state: Vec<Field>,
+    /// The volumes that the keys list. They are written for those who read only the head of the file.
+    pub(crate) volumes: Vec<VolumeName>,
     /// The backup of all shards that the snapshot is taken for. It is written, but not loaded.
     pub(crate) backup: Option<Vec<u8>>,
     /// Stored with the log position, so an image has none.
@@ -35,6 +38,7 @@ impl AuxFields {
     pub(crate) fn of(keyspace: &Keyspace) -> Self {
         Self {
             state: Field::all_of(keyspace),
+            volumes: volume::named_by(keyspace),
             backup: None,
             format_level: keyspace.format_level(),
             uploads: keyspace.uploads.capture(),
@@ -47,6 +51,13 @@ impl AuxFields {
     /// # Errors
     /// The stream fails.
     pub(crate) fn write<W: Write>(&self, writer: &mut RdbWriter<W>) -> io::Result<()> {
+        // First, because such a reader stops after a few fields.
+        if !self.volumes.is_empty() {
+            writer.aux(
+                volume::SNAPSHOT_FIELD,
+                &volume::names_to_field(&self.volumes),
+            )?;
+        }
         self.state.iter().try_for_each(|it| it.write(writer))?;
         if let Some(cut) = &self.backup {
             writer.aux(slots::backup::FIELD, cut)?;
@@ -97,6 +108,9 @@ impl AuxFields {
     pub(crate) fn check_same(&self, other: &Self) -> Result<(), InstallError> {
         if self.format_level != other.format_level {
             return Err(InstallError::Field("hf-format"));
+        }
+        if self.volumes != other.volumes {
+            return Err(InstallError::Field("hf-volumes"));
         }
         let differing = Kind::all().find(|kind| self.values(*kind).ne(other.values(*kind)));
         differing.map_or(Ok(()), |kind| Err(InstallError::Field(kind.field())))

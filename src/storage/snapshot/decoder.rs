@@ -300,6 +300,7 @@ impl Found {
     /// The metadata of a whole file.
     pub(super) fn into_metadata(mut self) -> Result<Metadata, InstallError> {
         self.aux.format_level = self.fields.format_level()?;
+        self.aux.volumes = self.fields.volumes();
         let read = Metadata {
             position: LogPosition::of(&self.fields)?,
             summary: Summary::of(&self.fields)?,

@@ -138,6 +138,11 @@ impl Replacement {
         Ok(())
     }
 
+    /// The volumes that its replay has made.
+    pub const fn volumes_mut(&mut self) -> &mut crate::ledger::volume::UnwrittenVolumes {
+        &mut self.0.volumes
+    }
+
     /// Takes the encoding thresholds from its own settings, which may be older than the node's.
     pub fn update_thresholds(&mut self) {
         self.0.update_thresholds();

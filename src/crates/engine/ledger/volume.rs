@@ -68,7 +68,9 @@ impl Volume {
         bytes.as_flattened().try_into().expect("six words")
     }
 
-    pub(super) fn from_bytes(bytes: &[u8]) -> Option<Self> {
+    /// Parses a member of a ledger's list.
+    #[must_use]
+    pub fn from_bytes(bytes: &[u8]) -> Option<Self> {
         let (words, []) = bytes.as_chunks() else {
             return None;
         };
@@ -124,7 +126,22 @@ pub fn names_in_field(value: &[u8]) -> impl Iterator<Item = VolumeName> {
 /// The volumes that any key lists, even one that is staged for a slot move or a restore. Sorted.
 #[must_use]
 pub fn named_by(keyspace: &Keyspace) -> Vec<VolumeName> {
-    let lists = keyspace.volume_lists();
+    names_in(keyspace, keyspace.volume_lists())
+}
+
+/// The same without the staged keys, whose volumes may not have arrived yet.
+#[must_use]
+pub fn of_all_ledgers(keyspace: &Keyspace) -> Vec<VolumeName> {
+    let lists = keyspace.volume_lists().filter(|(database, key)| {
+        database.0 < keyspace.databases_count() && super::owner_of(key).is_some()
+    });
+    names_in(keyspace, lists)
+}
+
+fn names_in<'a>(
+    keyspace: &Keyspace,
+    lists: impl Iterator<Item = (DatabaseIndex, &'a [u8])>,
+) -> Vec<VolumeName> {
     let volumes = lists.flat_map(|(database, key)| listed_at(keyspace, database, key));
     let mut names: Vec<_> = volumes.map(|it| it.name()).collect();
     names.sort_unstable();

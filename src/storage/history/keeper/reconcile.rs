@@ -4,7 +4,7 @@ use std::{fs, io};
 
 use tracing::warn;
 
-use super::{GROUP, Keeper, Kind, lock};
+use super::{GROUP, Keeper, Kind, Pace, lock};
 use crate::storage::snapshot::files;
 use crate::storage::snapshot::reader::{self, ReadMode};
 
@@ -46,6 +46,7 @@ impl Keeper {
             }
         }
         self.folder.refresh()?;
+        self.folder.prune_volumes(Pace::Immediate)?;
         let live = self.control.extent(GROUP).map_err(io::Error::other)?;
         let catalog = self.folder.catalog.clone();
         let last_segment = catalog.segments.last().map(|(it, _)| it.sequence);
