@@ -32,6 +32,13 @@ pub(crate) fn is_secret(arguments: &[&[u8]], at: usize) -> bool {
     if is(0, b"sentinel") && is(1, b"set") {
         return follows(arguments, at, b"auth-pass", 3, 1);
     }
+    if is(0, b"ledger.volume") {
+        // It has megabytes of other people's payments.
+        return at == 2;
+    }
+    if is(0, b"once") {
+        return at >= 3 && is_secret(&arguments[3..], at - 3);
+    }
     if is(0, b"hello") {
         return follows(arguments, at, b"auth", 2, 2);
     }
@@ -80,6 +87,11 @@ mod tests {
             ("migrate h 1 k 0 5 AUTH p", "migrate h 1 k 0 5 AUTH ?"),
             ("migrate h 1 k 0 5 AUTH2 u p", "migrate h 1 k 0 5 AUTH2 ? ?"),
             ("migrate h 1 auth 0 5", "migrate h 1 auth 0 5"),
+            (
+                "ledger.volume w file BEFORE +",
+                "ledger.volume w ? BEFORE +",
+            ),
+            ("once k 5 ledger.volume w f", "once k 5 ledger.volume w ?"),
             ("set auth b", "set auth b"),
         ] {
             let words: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();

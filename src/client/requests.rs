@@ -28,7 +28,7 @@ use crate::client::transaction::Transaction;
 use crate::client::types::OwnedCommand;
 use crate::platform::clock;
 
-pub(crate) use current::{BlockedCall, Current, LoginCheck};
+pub(crate) use current::{BlockedCall, Current, LoginCheck, Turn};
 pub(crate) use sent::{Exec, Forwarded, Purpose, Sent, SentQueue, Span};
 pub(crate) use wait::Wait;
 

@@ -20,6 +20,8 @@ pub(crate) struct Transaction {
     pub(crate) writes: Writes,
     /// Whether a script is among them that may write.
     pub(crate) has_script: bool,
+    /// Whether one of them calls a ledger.
+    pub(crate) has_ledger: bool,
     /// The latest moment that one of them asks a ledger about.
     pub(crate) last_moment_ms: Option<i64>,
 }

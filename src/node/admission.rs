@@ -3,12 +3,14 @@
 //!
 //! [`check`] lists them, and `checks` has each one. An admitted command may still have to wait:
 //!
-//! - `backpressure` lists the reasons, and `fetch` waits for what the command needs from files.
+//! - `backpressure` lists the reasons.
+//! - `fetch` waits for what the command needs from files, and `recall` for a ledger's old entries.
 //! - `waiting` parks the command, and drops it if its client has gone.
 
 pub(crate) mod backpressure;
 pub(crate) mod checks;
 pub(crate) mod fetch;
+mod recall;
 pub(crate) mod waiting;
 
 use holdfast_engine::command::Flags;

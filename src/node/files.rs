@@ -18,10 +18,12 @@ use std::collections::BTreeMap;
 use std::io;
 use std::path::Path;
 use std::rc::{Rc, Weak};
+use std::sync::Arc;
 use std::time::Duration;
 
 use holdfast_config::options::Settings;
 use holdfast_config::rewrite::Added;
+use tokio::sync::Semaphore;
 
 use crate::client::session::SessionId;
 use crate::node::core::{Core, Shared};
@@ -31,6 +33,8 @@ use inputs::{Declare, Fetched};
 
 /// How often a failed write of a [`UsersFile`] is repeated.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
+/// How many commands read volumes at a time, each on a thread.
+const VOLUME_READERS_MAX: usize = 2;
 
 /// Rewrites the configuration file.
 pub(crate) type Rewrite = fn(&Path, &Settings, Added) -> io::Result<()>;
@@ -46,6 +50,8 @@ pub(crate) struct Files {
     pub(crate) rewrite: Rewrite,
     /// The sessions that have sent an administrator's command.
     fetched: BTreeMap<SessionId, Fetched>,
+    /// One for each command that may read a ledger's volumes now.
+    pub(crate) seats: Arc<Semaphore>,
 }
 
 impl Files {
@@ -58,7 +64,15 @@ impl Files {
             declare: |_, _, _| {},
             rewrite: |_, _, _| Err(io::Error::other("the node does not serve yet")),
             fetched: BTreeMap::new(),
+            seats: Arc::new(Semaphore::new(VOLUME_READERS_MAX)),
         }
+    }
+
+    /// The core, for a task that a client's command starts.
+    pub(crate) fn core(&self) -> Shared {
+        self.core
+            .upgrade()
+            .expect("it was connected before it served")
     }
 
     /// The core, unless the I/O has to run at once.

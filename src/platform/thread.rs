@@ -38,6 +38,19 @@ pub(crate) async fn run<T: Send + 'static>(
     result.await.map_err(io::Error::other)
 }
 
+/// Like [`run`], for short and frequent work. It uses the runtime's threads.
+pub(crate) async fn run_on_pool<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
+    let result = match simulation::is_running() {
+        true => run("pool", work).await.ok(),
+        false => tokio::task::spawn_blocking(work).await.ok(),
+    };
+    match result {
+        Some(result) => result,
+        // The runtime is shutting down.
+        None => std::future::pending().await,
+    }
+}
+
 /// Like tokio's function of this name. A simulation waits for `work` at once, so it must end without help there.
 pub(crate) fn spawn_blocking<T: Send + 'static>(
     work: impl FnOnce() -> T + Send + 'static,

@@ -1,14 +1,20 @@
 //! [`Current`]: the record of the command that a session is dispatching, or in which it is parked or
 //! blocked on this node.
 
+use std::cell::RefCell;
 use std::collections::BTreeSet;
+use std::rc::Weak;
 use std::time::Instant;
+
+use holdfast_engine::ledger::history::Recall;
+use tokio::sync::OwnedSemaphorePermit;
 
 use super::unwritten::Unwritten;
 use super::wait::Wait;
 use crate::client::audit::{Record, Sender};
 use crate::client::forwarding::questions::Ticket;
 use crate::client::types::OwnedCommand;
+use crate::platform::allocator::Exemption;
 use crate::platform::clock;
 
 /// All that a command keeps from one dispatch to the next.
@@ -33,8 +39,28 @@ pub(crate) struct Current {
     pub(crate) has_fetched: bool,
     /// The hashes whose expired fields must be removed before it runs.
     pub(crate) expiring: BTreeSet<Box<[u8]>>,
+    /// Where its turn arrives. It dangles if none is on its way, or the command has not taken it in time.
+    pub(crate) turn: Weak<RefCell<Option<Turn>>>,
     pub(crate) blocked_call: BlockedCall,
     pub(crate) unwritten: Unwritten,
+}
+
+/// A command's right to read a ledger's volumes, and what it has read.
+#[derive(Debug)]
+pub(crate) struct Turn {
+    pub(crate) recall: Recall,
+    pub(crate) memory: Exemption,
+    _seat: OwnedSemaphorePermit,
+}
+
+impl Turn {
+    pub(crate) fn new(seat: OwnedSemaphorePermit) -> Self {
+        Self {
+            recall: Recall::default(),
+            memory: Exemption::default(),
+            _seat: seat,
+        }
+    }
 }
 
 /// What a command has to do with the latest check of its session's login.

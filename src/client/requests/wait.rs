@@ -35,6 +35,8 @@ pub(crate) enum Wait {
     Index,
     /// The rest of the time until a moment that it asks a ledger about has passed.
     Moment(Duration),
+    /// A ledger's old entries, or its turn to read them.
+    Volumes,
     /// A leader, or what it must know first. With a backoff, the command tries again after it.
     Leader(Option<Duration>),
     /// The entries before this read index.

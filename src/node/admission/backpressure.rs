@@ -4,6 +4,7 @@
 use holdfast_engine::command::Flags;
 use holdfast_wal::mutants::{Mutant, has};
 
+use super::recall;
 use crate::client::keys;
 use crate::client::registry::Registered;
 use crate::client::requests::Wait;
@@ -66,7 +67,11 @@ pub(crate) fn before_execution(
         return Some(Wait::Expiry);
     }
     let has_indexes = core.group.keyspace().has_indexes();
-    (has_indexes && indexing::holds(core, session, command, arguments)).then_some(Wait::Index)
+    if has_indexes && indexing::holds(core, session, command, arguments) {
+        return Some(Wait::Index);
+    }
+    // Last, because the command must run while its findings are in place.
+    recall::holds(core, session, command, arguments).then_some(Wait::Volumes)
 }
 
 #[inline]

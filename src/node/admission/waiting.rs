@@ -47,8 +47,8 @@ pub(crate) fn for_replies(session: &mut Session) -> Option<Flow> {
 /// Arranges that the session is woken when the wait may be over.
 pub(crate) fn wake_after(core: &mut Core, session: &Session, wait: Wait) {
     match wait {
-        // Its link wakes it, or the pause that has counted it.
-        Wait::Replies | Wait::Pause => {}
+        // Its link wakes it, the pause that has counted it, or its read.
+        Wait::Replies | Wait::Pause | Wait::Volumes => {}
         Wait::SentinelHold(remaining) | Wait::Moment(remaining) => session.wake_in(remaining),
         Wait::Migration => features::migrating_keys_mut(core).add_waiting(session.id),
         Wait::Applied(end) => read_index::wait_for(&mut core.group, end, session.id),

@@ -74,16 +74,34 @@ pub(super) fn name_sender(core: &mut Core, session: &Session) {
     user.extend_from_slice(&session.user.name);
 }
 
-/// The moment that a line asks about, also through ONCE or ASSERT.
+/// Passes the ledger command that a line is, or that it asserts on, to `look`.
 #[inline]
-pub(super) fn moment_of(registry: &Registry, command: &Registered, line: &[&[u8]]) -> Option<i64> {
-    if command.rules.reach == Reach::Ledger {
-        awaited_ms(line)
-    } else if command.has(Flags::MAKES_ATOMIC) {
-        awaited_ms(&Assertion::of(registry, command, line)?.arguments)
-    } else {
-        awaited_ms(once::wrapped(registry, command, line)?.1)
+pub(crate) fn with_call<T>(
+    registry: &Registry,
+    command: &Registered,
+    line: &[&[u8]],
+    look: impl FnOnce(&[&[u8]]) -> T,
+) -> Option<T> {
+    if !command.has(Flags::MAKES_ATOMIC) {
+        return (command.rules.reach == Reach::Ledger).then(|| look(line));
     }
+    let assertion = Assertion::of(registry, command, line)?;
+    (assertion.command.rules.reach == Reach::Ledger).then(|| look(&assertion.arguments))
+}
+
+/// Drops the old entries that were read for a command, unless it goes on after a suspended script.
+#[cold]
+pub(crate) fn end_recall(core: &Core) {
+    if !core.execution.scripts().is_busy() {
+        core.group.keyspace().ledger_recall.take();
+    }
+}
+
+/// The moment that a line asks about, also through ONCE.
+#[inline]
+fn moment_of(registry: &Registry, command: &Registered, line: &[&[u8]]) -> Option<i64> {
+    let (command, line) = once::wrapped(registry, command, line).unwrap_or((command, line));
+    with_call(registry, command, line, awaited_ms)?
 }
 
 /// The wait of a command, or of EXEC for its commands, until a moment has passed. One that is further ahead gets

@@ -35,8 +35,10 @@ use record::{Record, Request};
 pub(crate) const PREFIX_LEN: usize = 3;
 
 /// The codes of the temporary errors that a request can still meet after its admission.
-const REFUSAL_CODES: [&str; 8] = [
+const REFUSAL_CODES: [&str; 10] = [
+    "ARCHIVED",
     "CLUSTERDOWN",
+    "IOERR",
     "LOADING",
     "MISCONF",
     "NOPERM",

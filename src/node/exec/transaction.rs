@@ -8,6 +8,7 @@ mod disk;
 use std::rc::Rc;
 
 use holdfast_engine::command::Flags;
+use holdfast_engine::commands::ledger::awaited_ms;
 use holdfast_engine::error::AtomicError;
 use holdfast_engine::keyspace::DatabaseIndex;
 use holdfast_engine::{Caller, CommandError};
@@ -110,8 +111,10 @@ pub(crate) fn queue(
         return;
     };
     transaction.note(command);
-    let moment_ms = ledgers::moment_of(core.execution.registry(), command, arguments);
-    transaction.last_moment_ms = transaction.last_moment_ms.max(moment_ms);
+    ledgers::with_call(core.execution.registry(), command, arguments, |call| {
+        transaction.has_ledger = true;
+        transaction.last_moment_ms = transaction.last_moment_ms.max(awaited_ms(call));
+    });
     transaction.bytes += arguments
         .iter()
         .map(|argument| argument.len() + ARGUMENT_OVERHEAD_BYTES)

@@ -18,7 +18,7 @@ use crate::node::core::Core;
 use crate::node::exec::flow::{Flow, finish, hold_if_stale, refuse, write_refusal};
 use crate::node::exec::inspect::{inner_command_at, is_repeatable};
 use crate::node::exec::scripts::kept;
-use crate::node::exec::{blocking, call, transaction};
+use crate::node::exec::{blocking, call, ledgers, transaction};
 use crate::node::features::Objection;
 use crate::node::files::inputs;
 use crate::node::logins;
@@ -222,13 +222,16 @@ pub(crate) fn run_here(
         return finish(core, session, reply_start, 0);
     }
 
-    // 5. Wait for the leader lease, a search index, or the removal of many expired hash fields.
+    // 5. Wait for the leader lease, a search index, a ledger's old entries and the like.
     if let Some(wait) = backpressure::before_execution(core, session, command, arguments) {
         return waiting::park(core, session, wait);
     }
 
     // 6. Execute it: change the keyspace, record the effects, and write the reply.
     let executed = call::execute_top_level(core, session, command, arguments);
+    if session.requests.current().is_some() {
+        ledgers::end_recall(core);
+    }
 
     // 7. Check that no other leader can have made the reply stale.
     let is_stale = may_be_stale(&core.group, session, command, executed.required_seq);

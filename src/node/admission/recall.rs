@@ -1,0 +1,125 @@
+//! Parks a ledger's command until the old entries that it needs have been read on another thread.
+//!
+//! Only a few commands have a [`Turn`] at a time, which bounds the threads, the reads of the disk and the memory.
+//! The others queue, and keep nothing meanwhile.
+
+use std::cell::RefCell;
+use std::mem::take;
+use std::pin::pin;
+use std::rc::{Rc, Weak};
+use std::sync::Arc;
+use std::time::Duration;
+
+use holdfast_engine::command::{Flags, Reach};
+use holdfast_engine::commands::ledger;
+use tokio::time::{sleep, timeout};
+
+use crate::client::registry::Registered;
+use crate::client::requests::Turn;
+use crate::client::session::{Session, SessionId};
+use crate::node::core::{Core, Shared};
+use crate::node::exec::{inspect, ledgers};
+use crate::platform::thread;
+
+/// How long a turn waits for its command, which something else may hold up.
+const OFFER_TIME: Duration = Duration::from_millis(100);
+/// How often a waiting command is dispatched again. A new leader may take it over, and the disk may never answer.
+const WAKE_INTERVAL: Duration = Duration::from_millis(100);
+
+/// Whether the command must wait. If not, its findings are in the keyspace until [`ledgers::end_recall`].
+#[inline]
+pub(super) fn holds(
+    core: &mut Core,
+    session: &mut Session,
+    command: &Registered,
+    line: &[&[u8]],
+) -> bool {
+    let may_recall = match command.has(Flags::RUNS_TRANSACTION) {
+        true => session.transaction.as_ref().is_some_and(|it| it.has_ledger),
+        false => command.rules.reach == Reach::Ledger || command.has(Flags::WRAPS_COMMAND),
+    };
+    may_recall && lacks_entries(core, session, command, line)
+}
+
+fn lacks_entries(
+    core: &mut Core,
+    session: &mut Session,
+    command: &Registered,
+    line: &[&[u8]],
+) -> bool {
+    let keyspace = core.group.keyspace();
+    let mut turn = None;
+    if let Some(offer) = session.requests.current().and_then(|it| it.turn.upgrade()) {
+        turn = offer.take();
+        let Some(turn) = &mut turn else {
+            return true;
+        };
+        session.requests.current_mut().turn = Weak::new();
+        keyspace.ledger_recall.replace(take(&mut turn.recall));
+    }
+    prepare(core, session, command, line);
+    if !keyspace.ledger_recall.borrow().has_questions() {
+        return false;
+    }
+    // No reply depends on what the preparation has seen.
+    keyspace.observed.take_need();
+    let recall = keyspace.ledger_recall.take();
+    let free_seat = || Arc::clone(&core.files.seats).try_acquire_owned().ok();
+    let mut turn = turn.or_else(|| free_seat().map(Turn::new));
+    if let Some(turn) = &mut turn {
+        turn.recall = recall;
+    }
+    let offer = Rc::default();
+    session.requests.current_mut().turn = Rc::downgrade(&offer);
+    tokio::task::spawn_local(serve(core.files.core(), session.id, turn, offer));
+    true
+}
+
+/// Notes the questions of a command, or of the commands that it runs.
+fn prepare(core: &Core, session: &Session, command: &Registered, line: &[&[u8]]) {
+    let (keyspace, registry) = (core.group.keyspace(), core.execution.registry());
+    let mut database = session.database;
+    inspect::any_about_to_run(registry, session, command, line, |command, line| {
+        if let (true, [_, index]) = (command.selects_database(), line) {
+            database = keyspace.database_named(index).unwrap_or(database);
+        }
+        ledgers::with_call(registry, command, line, |call| {
+            ledger::prepare(keyspace, database, call);
+        });
+        false
+    });
+}
+
+/// Answers the questions of a turn, or waits for a turn if there is none, and offers it to its command.
+async fn serve(
+    shared: Shared,
+    id: SessionId,
+    turn: Option<Turn>,
+    offer: Rc<RefCell<Option<Turn>>>,
+) {
+    let mut next = pin!(next_turn(&shared, turn));
+    loop {
+        let turn = timeout(WAKE_INTERVAL, &mut next).await.ok();
+        if Rc::weak_count(&offer) == 0 {
+            return;
+        }
+        shared.borrow().clients.wake(id);
+        if turn.is_some() {
+            offer.replace(turn);
+            return sleep(OFFER_TIME).await;
+        }
+    }
+}
+
+async fn next_turn(shared: &Shared, turn: Option<Turn>) -> Turn {
+    let Some(mut turn) = turn else {
+        let seats = Arc::clone(&shared.borrow().files.seats);
+        return Turn::new(seats.acquire_owned().await.expect("it is never closed"));
+    };
+    let store = shared.borrow().group.volumes().clone();
+    let read = move || {
+        store.suspect(turn.memory.cover(|| turn.recall.read(store.folder())));
+        turn
+    };
+    thread::run_on_pool(read).await
+}
