@@ -4,6 +4,7 @@
 //! An export takes a snapshot, which `storage::export` converts for the target server on another
 //! thread. It never overwrites a file, and the output gets its final name only after it has been
 //! synced and read back. A key that the target cannot hold fails it, unless the user allows the loss.
+//! The volumes of its ledgers are copied beside it.
 
 use std::fs::File;
 use std::io;
@@ -99,6 +100,7 @@ fn prepare(
         io::Result::Ok((file, size))
     };
     let (encodings, options) = (group.keyspace().encodings, options.clone());
+    let folder = group.volumes().folder().clone();
     Ok(move || {
         if let [Some(_)] = holdfast_files::leading_fields(&path, [imports::FIELD.as_bytes()]) {
             let why = "an import is unfinished, so only a part of the data is here";
@@ -112,6 +114,7 @@ fn prepare(
         Ok(Job {
             snapshot,
             size,
+            folder,
             encodings,
             target: options.target,
             allows_loss: options.allows_loss,

@@ -13,6 +13,7 @@
 //! - `execute`, `commands`, `libraries`, `scripts`: execute the input in short time slices.
 //! - `state`: users, settings and change rules, and what is left behind.
 //! - `ledgers`: keeps an import and the node's ledgers apart.
+//! - `volumes`: the old entries of the source's ledgers.
 //! - `upload`: stores large keys in pieces.
 //! - `shards`: directories with a dump of each shard, and what strict mode refuses.
 //! - `cluster_nodes`, `coverage`: the nodes of a Redis Cluster, and the slots that a copy of it lacks.
@@ -46,6 +47,7 @@ mod shards;
 mod source;
 mod state;
 mod upload;
+mod volumes;
 
 use std::future::poll_fn;
 use std::io;
@@ -291,6 +293,7 @@ async fn load_and_verify(
     let mut settings =
         source::Settings::new(&shared.borrow(), path, Commands::Executed, Route::Recovery);
     settings.now_ms = settings.clock.log_ms_at(settings.wall_ms);
+    volumes::check(shared, settings.clone()).await?;
     let executed = read_and_execute(shared, settings.clone(), present).await;
     if matches!(executed, Err(ImportError::Memory)) {
         log_needed_memory(shared, settings).await;

@@ -3,6 +3,7 @@
 //! - here: the state in memory, starting a move, and the task that drives both sides
 //! - `source`, `target`: the two sides of the protocol
 //! - `copy`: sends the keys, and compares the large ones
+//! - `volumes`: the old entries of ledgers
 //! - `clients`: what the clients of the source see
 //!
 //! Everything here belongs to one leadership. What must outlast it is in the log.
@@ -11,6 +12,7 @@ pub(crate) mod clients;
 pub(crate) mod copy;
 pub(crate) mod source;
 pub(crate) mod target;
+mod volumes;
 
 use std::ops::RangeInclusive;
 use std::rc::Rc;

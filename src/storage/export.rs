@@ -4,6 +4,7 @@
 pub(crate) mod back_lengths;
 pub(crate) mod convert;
 pub(crate) mod secrets;
+pub(crate) mod volumes;
 
 use std::io;
 use std::path::{Path, PathBuf};

@@ -20,7 +20,7 @@ use crate::migration::state::source;
 use crate::node::core::Core;
 use crate::node::handlers::ServerHandler;
 use crate::node::push::replicas;
-use crate::node::push::replicas::LOSSY_FORMAT;
+use crate::node::push::replicas::{LOSES_VOLUMES, LOSSY_FORMAT};
 use crate::platform::random;
 use crate::raft_group::snapshots::{self, Purpose};
 use crate::shards;
@@ -151,6 +151,9 @@ fn start_full_sync(
     if may_overwrite_primary(core, session) {
         let reason = "NOMASTERLINK Can't SYNC while not connected with my master";
         return Err(ClusterError::Refused(reason.into()).into());
+    }
+    if !core.config.replica_allows_loss && replicas::has_volumes(core) {
+        return Err(ClusterError::Refused(format!("ERR {LOSES_VOLUMES}").into()).into());
     }
     let format = format_for(core, session, known);
     if !core.config.replica_allows_loss && core.clients.replicas().has_refused(format) {

@@ -10,11 +10,11 @@ use holdfast_engine::{Caller, CommandError, Engine, Keyspace, ledger};
 use holdfast_lua::Limits;
 use holdfast_resp::{Protocol, Reply};
 
-use super::ImportError;
 use super::indexes::{self, mirror::IndexMirror};
 use super::libraries::LibraryCheck;
 use super::modules::{ModulePolicy, Omissions, Unsupported};
 use super::source::Settings;
+use super::{ImportError, volumes};
 
 /// How many words of a failed command its error shows.
 const SHOWN_WORDS_MAX: usize = 12;
@@ -52,6 +52,7 @@ impl Replayer {
         database: DatabaseIndex,
         command: &[&[u8]],
     ) -> Result<(), ImportError> {
+        volumes::check_command(command)?;
         if indexes::definition_in(command).is_some() {
             return indexes::apply(engine, table, command, self.policy, &mut self.omissions);
         }
@@ -145,9 +146,11 @@ pub(super) fn execute(
     if found.is_some_and(|it| it.spec.name == "acl" || it.spec.name.starts_with("holdfast")) {
         return Err(unknown());
     }
-    let is_fact =
-        found.is_some_and(|it| ledger::EFFECT.eq_ignore_ascii_case(it.spec.name.as_bytes()));
-    if is_fact && engine.keyspace.format_level() < ledger::LEVEL {
+    let is =
+        |name: &[u8]| found.is_some_and(|it| name.eq_ignore_ascii_case(it.spec.name.as_bytes()));
+    if (is(ledger::EFFECT) || is(ledger::volume::COMMAND))
+        && engine.keyspace.format_level() < ledger::LEVEL
+    {
         return Err(ImportError::NewerLedger);
     }
     let mut result = Ok(());

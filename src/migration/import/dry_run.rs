@@ -186,7 +186,7 @@ impl<'a> DryRun<'a> {
             }
             (Batch::Piece(_, _, piece), Keys::Dropped) => return Ok(self.note_members(piece)),
             (Batch::End(key), Keys::Dropped) => return Ok(self.note_large_key(key)),
-            (Batch::Users(..), _) => {}
+            (Batch::Users(..) | Batch::Volume(..), _) => {}
             (Batch::Items(items), _) => {
                 for item in items {
                     if !self.execute(item)? {

@@ -24,7 +24,7 @@ use super::state::restore_users;
 use super::upload::Uploader;
 use super::{
     BATCHES_WAITING_MAX, ImportError, POLL_INTERVAL, REPORT_INTERVAL, scripts, verify_totals,
-    wait_until,
+    volumes, wait_until,
 };
 use crate::client::refusal::OUT_OF_PROCESS_MEMORY;
 use crate::migration::import::item::Item;
@@ -160,6 +160,7 @@ async fn execute_all(
             Batch::Users(source, route) => {
                 write(shared, |core| restore_users(core, source, *route)).await?;
             }
+            Batch::Volume(file, listed) => volumes::add(shared, file.clone(), listed).await?,
             Batch::End(key) => {
                 tally.large_digest = tally.large_digest.plus(uploader.finish(shared, key).await?);
                 tally.keys += 1;

@@ -70,6 +70,6 @@ fn for_each_key(batch: &Batch, visit: &mut impl FnMut(DatabaseIndex, &[u8])) {
             }
         }
         Batch::End(key) => visit(key.upload.database, &key.upload.key),
-        Batch::Users(..) | Batch::Piece(..) => {}
+        Batch::Users(..) | Batch::Piece(..) | Batch::Volume(..) => {}
     }
 }

@@ -14,7 +14,7 @@ use tracing::{error, info};
 use super::dry_run::validate;
 use super::execute::{read_and_execute, write};
 use super::source::{self, Commands};
-use super::{ImportError, as_long_as, identity, ledgers, state, wait_until};
+use super::{ImportError, as_long_as, identity, ledgers, state, volumes, wait_until};
 use crate::migration::state::queue::{Counts, Imported};
 use crate::migration::state::source::online as stage;
 use crate::node::core::{Core, Shared};
@@ -84,9 +84,10 @@ async fn import(shared: &Shared, options: &ImportOptions) -> Result<Counts, Impo
     if options.present != Present::Replaced {
         identity::refuse_one_shard(shared, &options.path).await?;
     }
+    let for_checks = settings(&shared.borrow(), options);
+    volumes::check(shared, for_checks.clone()).await?;
     if options.present == Present::Flushed {
-        let settings = settings(&shared.borrow(), options);
-        validate(shared, settings).await?;
+        validate(shared, for_checks).await?;
     }
     // The flush must not land between two commands of a suspended script.
     wait_until(shared, |core| !core.execution.scripts().is_busy()).await;

@@ -23,7 +23,7 @@ use holdfast_engine::slots::{SlotMap, SlotMode};
 use holdfast_engine::state::{Entries, Route};
 use holdfast_engine::values::encodings::Encodings;
 use holdfast_files::{
-    Decoding, FilesError, Names, Opened, Tail, has_commands_after_rdb, has_valid_checksum,
+    Decoding, FilesError, Names, Opened, Tail, has_commands_after_rdb, has_valid_checksum, locate,
 };
 use holdfast_formats::FormatError;
 use holdfast_formats::aof::{self, AofReader, AofStart, AofStep, AofTail, ManifestError};
@@ -34,6 +34,7 @@ use tracing::{info, warn};
 use super::coverage::DumpCoverage;
 use super::files::{self, files_of};
 use super::modules::{ModulePolicy, Omissions, Unsupported};
+use super::volumes::Listed;
 use super::{data_directory, shards};
 use crate::migration::import::item::Item;
 use crate::migration::state::primary_link::Slots;
@@ -139,6 +140,8 @@ pub(super) enum Batch {
     Piece(Upload, Step, Vec<u8>),
     /// Follows its last piece.
     End(Box<LargeKey>),
+    /// A volume beside this file. It follows all keys of the file.
+    Volume(PathBuf, Listed),
 }
 
 /// Why the files cannot be read.
@@ -246,12 +249,26 @@ pub(crate) enum SourceError {
     /// A file other than the last is truncated.
     #[error("{} is truncated inside a command or transaction, but is not the last file", .0.display())]
     Torn(PathBuf),
+    /// A volume beside a file is missing or damaged.
+    #[error("a ledger's old entries must lie in the folder `volumes` beside its RDB file: {0}")]
+    Volume(#[source] io::Error),
+    /// A primary or a command lists volumes, which neither can bring.
+    #[error(
+        "'{0}' lists old entries of a ledger, which only an RDB file with its folder `volumes` can bring; import an export or a backup"
+    )]
+    WithoutVolumes(String),
     /// The receiver of the items is gone.
     #[error("the node stopped")]
     Stopped,
     /// The reader thread panicked.
     #[error("the import's reader thread panicked")]
     Died,
+}
+
+impl SourceError {
+    pub(super) fn without_volumes(list: &[u8]) -> Self {
+        Self::WithoutVolumes(list.escape_ascii().to_string())
+    }
 }
 
 fn alternatives(paths: &[PathBuf]) -> String {
@@ -269,6 +286,14 @@ fn alternatives(paths: &[PathBuf]) -> String {
 enum Position {
     Last,
     NotLast,
+}
+
+/// The files of the source.
+pub(super) fn files_at(settings: &Settings) -> Result<Vec<PathBuf>, SourceError> {
+    match shards::dumps(&settings.path, settings.slots.as_ref())? {
+        Some(dumps) => Ok(dumps),
+        None => Ok(locate(&settings.path, &settings.names)?.data.files()),
+    }
 }
 
 /// Reads all files of the source, and sends their items in order.
@@ -321,6 +346,7 @@ pub(super) fn read_into(
         change_rules: Rules::default(),
         has_unsent_users: false,
         has_data: false,
+        volumes: Vec::new(),
         coverage,
     };
     for (number, path) in files {
@@ -399,6 +425,8 @@ struct Reader<'s> {
     has_unsent_users: bool,
     /// Whether any file has RDB data or a complete command.
     has_data: bool,
+    /// Those that the keys of the current file list.
+    volumes: Vec<Listed>,
     /// The slots of the keys so far, if the files may be some of the dumps of a cluster.
     coverage: Option<DumpCoverage>,
 }
@@ -423,6 +451,14 @@ impl Reader<'_> {
         self.batch_bytes = 0;
         let batch = std::mem::take(&mut self.batch);
         (self.batches)(Batch::Items(batch))
+    }
+
+    fn send_volumes(&mut self, path: &Path) -> Result<(), SourceError> {
+        for listed in std::mem::take(&mut self.volumes) {
+            self.send_batch()?;
+            (self.batches)(Batch::Volume(path.to_owned(), listed))?;
+        }
+        Ok(())
     }
 
     fn read_file(&mut self, path: &Path, position: Position) -> Result<(), SourceError> {
@@ -451,6 +487,7 @@ impl Reader<'_> {
                 };
                 self.read_rdb(path, &mut rdb, now_ms)?;
                 self.settings.origin.get_or_init(|| self.origin);
+                self.send_volumes(path)?;
                 self.has_data = true;
                 let mut commands = AofReader::after_preamble(rdb);
                 let next = commands.peek().map_err(format_error(path))?;

@@ -25,7 +25,7 @@ use crate::node::core::{Core, Shared};
 use crate::node::{features, files};
 use crate::platform::file_thread::Owned;
 use crate::raft_group::clock;
-use crate::storage::export::{back_lengths, convert, secrets};
+use crate::storage::export::{back_lengths, convert, secrets, volumes};
 use crate::storage::losses::Losses;
 
 /// A snapshot file is read and sent in chunks of this size.
@@ -36,6 +36,10 @@ const PAUSE: Duration = Duration::from_millis(2);
 /// Why a replica is refused.
 pub(crate) const LOSSY_FORMAT: &str = "the replica's format cannot hold all data; \
     correct holdfast-replica-format, or accept the loss with holdfast-replica-allow-loss";
+
+/// Why any replica is refused.
+pub(crate) const LOSES_VOLUMES: &str = "a ledger has old entries in volumes, which replication cannot carry; \
+    use HOLDFAST EXPORT or a backup, or accept the loss with holdfast-replica-allow-loss";
 
 /// Asks a replica for its offset. Redis does not count this command in its answer.
 pub(crate) const GETACK: &[u8] = b"*3\r\n$8\r\nREPLCONF\r\n$6\r\nGETACK\r\n$1\r\n*\r\n";
@@ -52,6 +56,9 @@ pub(crate) fn feed(core: &mut Core) {
     // The effects of a suspended script may still be dropped.
     if core.execution.outer_scope().is_some() || core.execution.limits().is_open() {
         return;
+    }
+    if has_volumes(core) && core.clients.replicas_mut().note_all_incomplete() {
+        warn!("the replicas lack data: {LOSES_VOLUMES}");
     }
     let buffer_bytes_max = core.config.output_limits.replica.hard_bytes;
     let engine = core.group.engine();
@@ -71,6 +78,12 @@ pub(crate) fn feed(core: &mut Core) {
         Ok(chunks) => broadcast(core, &chunks, required_seq),
         Err(NeedsFullSync) => delivery::force_full_sync(&mut core.clients),
     }
+}
+
+/// Whether a replica would lack entries of a ledger.
+pub(crate) fn has_volumes(core: &Core) -> bool {
+    let mut lists = core.group.keyspace().volume_lists();
+    lists.any(|(_, key)| volumes::ledger_listed_by(key).is_some())
 }
 
 /// Disconnects the replicas whose format cannot hold some data, unless the user allows that loss.

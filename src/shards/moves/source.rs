@@ -16,7 +16,8 @@ use holdfast_wal::mutants::{Mutant, has};
 use tracing::{debug, warn};
 
 use super::{
-    ABORTED_AT, Attempt, call, clients, copy, is_overtaken, log, open_as, slot_map, stage, writable,
+    ABORTED_AT, Attempt, call, clients, copy, is_overtaken, log, open_as, slot_map, stage, volumes,
+    writable,
 };
 use crate::node::core::{Core, Shared};
 use crate::node::effects::changes;
@@ -99,14 +100,9 @@ async fn run_steps(shared: &Shared, attempt: Attempt) -> Result<(), MoveError> {
     let offered = offer(shared, attempt).await?;
     copy(shared, open).await?;
     for _ in 0..ROUNDS_MAX {
-        let pieces = step(shared, open, "catch-up", |core| {
-            let is_far_behind = core.group.engine().effects.tap()?.bytes() > FREEZE_BYTES_MAX;
-            is_far_behind.then(|| take_changes(core, open)).transpose()
-        });
-        let Some(pieces) = pieces.await? else {
+        if !catch_up(shared, open).await? {
             break;
-        };
-        send_changes(shared, open, pieces).await?;
+        }
     }
     let pieces = step(shared, open, "check", |core| freeze(core, open)).await?;
     let decide = async {
@@ -230,7 +226,7 @@ fn time_and_level(answer: &link::Answer) -> Option<(i64, FormatLevel)> {
 }
 
 async fn copy(shared: &Shared, open: OpenMove) -> Result<(), MoveError> {
-    step(shared, open, "copy", |core| {
+    let listed = step(shared, open, "copy", |core| {
         let bytes_max = core.config.sharding.moves.backlog_bytes_max;
         let engine = core.group.engine();
         assert!(
@@ -239,14 +235,34 @@ async fn copy(shared: &Shared, open: OpenMove) -> Result<(), MoveError> {
         );
         engine.effects.start_tap(open.slots(), bytes_max);
         core.features.shards.moves.keys = (0, engine.keyspace.begin_slot_copy(open.slots()));
-        Ok(())
+        Ok(volumes::listed(engine.keyspace, &open.slots()))
     })
     .await?;
     committed(shared).await?;
     copy::send_all(shared, open, async |piece| {
         send_copy(shared, open, piece).await
     })
-    .await
+    .await?;
+    for volume in listed {
+        if let Some((piece, _memory)) = volumes::piece_of(shared, volume).await? {
+            send(shared, open, &piece).await?;
+        }
+        // Otherwise the writes would outrun a long history.
+        catch_up(shared, open).await?;
+    }
+    Ok(())
+}
+
+/// Sends the writes that the target lacks, unless they are few. Returns whether it has sent any.
+async fn catch_up(shared: &Shared, open: OpenMove) -> Result<bool, MoveError> {
+    let pieces = step(shared, open, "catch-up", |core| {
+        let is_far_behind = core.group.engine().effects.tap()?.bytes() > FREEZE_BYTES_MAX;
+        is_far_behind.then(|| take_changes(core, open)).transpose()
+    });
+    match pieces.await? {
+        Some(pieces) => send_changes(shared, open, pieces).await.map(|()| true),
+        None => Ok(false),
+    }
 }
 
 /// Sends a piece of the copy, and checks that the move can still succeed.

@@ -15,6 +15,7 @@ use std::time::{Duration, Instant};
 
 use holdfast_engine::CommandError;
 use holdfast_engine::error::ClusterError;
+use holdfast_engine::ledger::volume::Folder;
 use holdfast_engine::slots::backup::FIELD;
 use holdfast_files::{leading_fields, shard_file_name};
 use holdfast_wal::durable::sync_directory;
@@ -30,6 +31,7 @@ use crate::raft_group::snapshots::{self, Purpose};
 use crate::shards;
 use crate::shards::link::Answer;
 use crate::shards::moves;
+use crate::storage::export::volumes;
 
 /// How often a leader looks at its part.
 const WATCH_INTERVAL: Duration = Duration::from_millis(1);
@@ -247,11 +249,12 @@ async fn save(shared: &Shared, path: PathBuf, cut: Vec<u8>, ends_at: u64) -> io:
             (error, _) => return Err(io::Error::other(error.clone().unwrap_or_default())),
         }
     };
-    tokio::task::spawn_blocking(move || copy(File::open(snapshot)?, &path, cut)).await?
+    let folder = shared.borrow().group.volumes().folder().clone();
+    tokio::task::spawn_blocking(move || copy(File::open(snapshot)?, &folder, &path, cut)).await?
 }
 
-/// The copy gets its name only once it is synced and has been read back.
-fn copy(mut snapshot: File, path: &Path, cut: Vec<u8>) -> io::Result<()> {
+/// The copy gets its name only once it is synced, has been read back, and has its volumes beside it.
+fn copy(mut snapshot: File, folder: &Folder, path: &Path, cut: Vec<u8>) -> io::Result<()> {
     let dir = path.parent().unwrap_or(Path::new("."));
     fs::create_dir_all(dir)?;
     let mut file = tempfile::Builder::new().prefix("temp-").tempfile_in(dir)?;
@@ -263,6 +266,7 @@ fn copy(mut snapshot: File, path: &Path, cut: Vec<u8>) -> io::Result<()> {
     if !holdfast_files::has_valid_checksum(file.path()).unwrap_or(false) {
         return Err(io::Error::other("the copy has a wrong checksum"));
     }
+    volumes::copy_beside(file.path(), folder)?;
     file.persist_noclobber(path)?;
     sync_directory(dir)?;
     sync_directory(dir.parent().unwrap_or(dir))

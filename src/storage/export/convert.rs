@@ -11,6 +11,7 @@ use holdfast_config::ExportTarget;
 use holdfast_engine::digest::Digest;
 use holdfast_engine::digest::streamed::{Digests, StreamedDigest};
 use holdfast_engine::keyspace::STAGING;
+use holdfast_engine::ledger::volume::Folder;
 use holdfast_engine::saved::{self, ArrivingDeadlines, Beyond, KeyPrefix, ValueCopier};
 use holdfast_engine::settings::SettingStore;
 use holdfast_engine::state::{Entries, Kind, Route};
@@ -24,7 +25,7 @@ use holdfast_formats::rdb::{
 };
 use holdfast_wal::durable::{self, Staged, directory_of, sync_directory};
 
-use super::{ExportError, Exported};
+use super::{ExportError, Exported, volumes};
 use crate::platform::allocator;
 use crate::storage::losses::{Losses, MissingModules, file_version, keeps, stream_layout_max};
 use crate::storage::snapshot::decoder::{Decoder, key_digest, no_value};
@@ -40,6 +41,8 @@ const MANIFEST: &str = "appendonly.aof.manifest";
 pub(crate) struct Job {
     pub(crate) snapshot: File,
     pub(crate) size: u64,
+    /// The snapshot's volumes.
+    pub(crate) folder: Folder,
     pub(crate) encodings: Encodings,
     pub(crate) target: ExportTarget,
     pub(crate) allows_loss: bool,
@@ -119,6 +122,7 @@ fn write_all(job: Job) -> Result<Exported, ExportError> {
     let Job {
         snapshot,
         size,
+        folder,
         encodings,
         target,
         allows_loss,
@@ -148,6 +152,7 @@ fn write_all(job: Job) -> Result<Exported, ExportError> {
         path: image.clone(),
         source,
     })?;
+    volumes::copy_beside(&image, &folder).map_err(failed("copy the volumes for", output.path()))?;
     if let Output::AppendOnly(_) = output {
         write_manifest(&temporary).map_err(failed("write", &temporary))?;
     }

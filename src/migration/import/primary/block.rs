@@ -45,6 +45,9 @@ pub(super) fn execute_block(
         None => execute_command(core, session, find(&registry, arguments)?, arguments),
     };
     // A transaction with an unsupported command is not begun.
+    for arguments in &commands {
+        import::volumes::check_command(arguments)?;
+    }
     for arguments in commands.iter().filter(|_| block.len() > 1) {
         let is_mirrored = indexes.is_some() && origin.index_change(arguments).is_some();
         if !is_mirrored && !import::indexes::is_own(arguments) {

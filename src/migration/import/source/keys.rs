@@ -7,9 +7,11 @@ use holdfast_engine::clock::ClockRecord;
 use holdfast_engine::digest;
 use holdfast_engine::hashing::hash_slot;
 use holdfast_engine::keyspace::DatabaseIndex;
+use holdfast_engine::ledger::volume;
 use holdfast_engine::newer::Omitted;
 use holdfast_engine::pieces::{self, Checksum, SharedValue, Splitter, Step, Upload};
 use holdfast_engine::saved::{self, KeyPrefix};
+use holdfast_engine::state::Route;
 use holdfast_engine::value::Value;
 use holdfast_files::Opened;
 use holdfast_formats::parse_i64;
@@ -19,7 +21,9 @@ use super::{Batch, Reader, SourceError, format_error};
 use crate::migration::import::item::Item;
 use crate::migration::import::modules::{KEY_METADATA, ModuleFilter, ModulePolicy};
 use crate::migration::import::shards;
+use crate::migration::import::volumes::Listed;
 use crate::platform::random;
+use crate::storage::export::volumes::ledger_listed_by;
 
 /// A key that is being read. It is held back until the fields that follow it have been read.
 pub(super) struct OpenKey {
@@ -240,7 +244,24 @@ impl Reader<'_> {
         Ok(map.owns(hash_slot(&key.record.key)))
     }
 
+    fn note_volumes(&mut self, database: u32, key: &[u8], part: &Value) -> Result<(), SourceError> {
+        let Some(ledger) = ledger_listed_by(key) else {
+            return Ok(());
+        };
+        if self.settings.route == Route::Replica {
+            return Err(SourceError::without_volumes(key));
+        }
+        let listed = volume::listed_in(key, part.as_ref());
+        self.volumes.extend(listed.iter().map(|it| Listed {
+            database: DatabaseIndex(database),
+            ledger: ledger.to_vec(),
+            name: it.name(),
+        }));
+        Ok(())
+    }
+
     fn send_fragment(&mut self, key: &mut OpenKey, fragment: &Value) -> Result<(), SourceError> {
+        self.note_volumes(key.database, &key.record.key, fragment)?;
         let mut step = Step::Add;
         if key.sent.is_none() {
             step = Step::Begin;
@@ -272,6 +293,7 @@ impl Reader<'_> {
         }: OpenKey,
         value: &Value,
     ) -> Result<(), SourceError> {
+        self.note_volumes(database, &record.key, value)?;
         let (index, of_value) = (DatabaseIndex(database), digest::of_value(value.as_ref()));
         let digest = digest::of_key(index, &record.key, record.expires_at_ms, of_value);
         self.counts.digest = self.counts.digest.plus(digest);

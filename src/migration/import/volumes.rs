@@ -1,0 +1,81 @@
+//! Imports the volumes of a source's ledgers from the folder beside its files. They follow the keys
+//! that list them. A source that cannot bring them is refused.
+
+use std::path::{Path, PathBuf};
+
+use holdfast_engine::keyspace::DatabaseIndex;
+use holdfast_engine::ledger::volume::{COMMAND, VolumeName};
+use holdfast_engine::ledger::{LEVEL, is_volume_list};
+
+use super::execute::write;
+use super::source::{self, SourceError};
+use super::{ImportError, commands, in_background, wait_until};
+use crate::node::core::{Core, Shared};
+use crate::storage::export::volumes;
+
+/// A volume that a key of the source lists.
+#[derive(Debug)]
+pub(super) struct Listed {
+    pub(super) database: DatabaseIndex,
+    pub(super) ledger: Vec<u8>,
+    pub(super) name: VolumeName,
+}
+
+/// Reads every volume that the source needs, before the import changes anything.
+///
+/// # Errors
+/// One is missing or damaged, or this group cannot log it yet.
+pub(super) async fn check(shared: &Shared, settings: source::Settings) -> Result<(), ImportError> {
+    let level = shared.borrow().group.keyspace().format_level();
+    let check_all = move || {
+        // The import itself reports the faults of its files. A pipe can be read only once.
+        let files = source::files_at(&settings).unwrap_or_default();
+        for file in files.iter().filter(|it| it.is_file()) {
+            for name in volumes::needed_by(file).unwrap_or_default() {
+                if level < LEVEL {
+                    return Err(ImportError::NewerLedger);
+                }
+                read(file, name)?;
+            }
+        }
+        Ok(())
+    };
+    in_background(check_all).await?
+}
+
+/// Refuses a command that would make a ledger list a volume.
+pub(super) fn check_command(command: &[&[u8]]) -> Result<(), SourceError> {
+    let is = |name: &[u8]| {
+        command
+            .first()
+            .is_some_and(|it| it.eq_ignore_ascii_case(name))
+    };
+    let mut keys = command.iter().skip(1).take(2);
+    match keys.find(|it| is_volume_list(it)) {
+        Some(key) if !is(b"DEL") && !is(b"UNLINK") => Err(SourceError::without_volumes(key)),
+        _ => Ok(()),
+    }
+}
+
+/// Logs a volume of `file`.
+pub(super) async fn add(
+    shared: &Shared,
+    file: PathBuf,
+    listed: &Listed,
+) -> Result<(), ImportError> {
+    let name = listed.name;
+    let bytes = in_background(move || read(&file, name)).await??;
+    // Each stays in memory until it is written.
+    let has_room = |core: &Core| core.group.keyspace().volumes.to_write().nth(1).is_none();
+    wait_until(shared, |core| has_room(core) || !core.group.is_leading()).await;
+    write(shared, |core| {
+        let (mut engine, table) = core.group.engine_with_replay_table();
+        let command = [COMMAND, &listed.ledger, &bytes];
+        commands::execute(&mut engine, table, listed.database, &command)
+    })
+    .await
+}
+
+fn read(file: &Path, name: VolumeName) -> Result<Vec<u8>, SourceError> {
+    volumes::read(&volumes::folder_beside(file), name).map_err(SourceError::Volume)
+}
