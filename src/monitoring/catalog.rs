@@ -2,11 +2,14 @@
 //! server log.
 
 use holdfast_engine::Keyspace;
-use holdfast_http::report::{Catalog, ChangeStream, SearchIndex};
+use holdfast_http::report::{Catalog, ChangeStream, Ledger, SearchIndex};
 use tracing::warn;
 
-pub(super) fn build(keyspace: &Keyspace) -> Catalog {
-    let mut catalog = Catalog::default();
+pub(super) fn build(keyspace: &Keyspace, ledgers: &[Ledger]) -> Catalog {
+    let mut catalog = Catalog {
+        ledgers: ledgers.to_vec(),
+        ..Catalog::default()
+    };
     for rule in keyspace.change_rules.iter() {
         let backlog = rule.backlog(keyspace);
         catalog.change_streams.push(ChangeStream {

@@ -5,6 +5,7 @@
 //! - `cluster`: the members and shards
 //! - `catalog`: the change streams and search indexes
 //! - `ledgers`: the alarm for broken ledgers
+//! - `ledger_sizes`: the entries and bytes of each ledger
 //! - `settings`: options that differ, and changes that are pending or were dropped
 //! - `production`: the checks for production
 //! - `readiness`: whether this node can serve
@@ -17,6 +18,7 @@ mod backup_location;
 pub(crate) mod catalog;
 mod cluster;
 mod lag;
+mod ledger_sizes;
 pub(crate) mod ledgers;
 pub(crate) mod production;
 mod readiness;
@@ -71,11 +73,15 @@ async fn publish(shared: Shared) {
     let Some(http) = shared.borrow().features.monitoring.http.clone() else {
         return;
     };
-    let mut lag = lag::Lag::default();
+    let (mut lag, mut survey) = (lag::Lag::default(), ledger_sizes::Survey::default());
     http.watch_backup(shared.borrow().config.dir.clone());
     loop {
         http.set_change_streams(report::change_streams(&shared.borrow().group));
-        http.set_catalog(catalog::build(shared.borrow().group.keyspace()));
+        survey.step(&shared.borrow().group);
+        http.set_catalog(catalog::build(
+            shared.borrow().group.keyspace(),
+            &survey.shown,
+        ));
         http.set_option_states(settings::build(&shared.borrow()));
         http.set_production_checks(production::build(&shared.borrow()));
         let mut repairs = repair::report(&shared.borrow());

@@ -46,6 +46,7 @@ const ERROR_CODES: &[&str] = &[
     "NOGROUP",
     "NOHOLD",
     "NOLEDGER",
+    "NOPAYMENT",
     "NOPERM",
     "NOREPLICAS",
     "NOSCRIPT",
@@ -145,6 +146,7 @@ fn data(core: &Core) -> Data {
         used_bytes_max: core.config.maxmemory as u64,
         evicts: core.config.maxmemory_policy != EvictionPolicy::NoEviction,
         broken_ledgers_count: core.features.monitoring.ledgers.count() as u64,
+        damaged_volumes_count: core.group.volumes().damaged().len() as u64,
     }
 }
 

@@ -514,3 +514,24 @@ tests:
             exp_annotations:
               summary: "bad has a broken ledger"
               description: "Its payments fail. An ALARM in the server log names it: docs/ledger.md#broken."
+  - interval: 1m
+    input_series:
+      - {series: 'holdfast_ledger_volumes_damaged{job="holdfast", instance="bad"}', values: "0x10 1x50"}
+      - {series: 'holdfast_ledger_volumes_damaged{job="holdfast", instance="healed"}', values: "0x27 1x3 0x30"}
+      - {series: 'holdfast_ledger_consumer_behind{job="holdfast", instance="bad", database="0", ledger="wallet"}', values: "0x10 1x50"}
+      - {series: 'holdfast_ledger_consumer_behind{job="holdfast", instance="bad", database="0", ledger="burst"}', values: "0x24 1x8 0x30"}
+    alert_rule_test:
+      - eval_time: 30m
+        alertname: HoldfastLedgerVolumeDamaged
+        exp_alerts:
+          - exp_labels: {job: "holdfast", instance: "bad", severity: "critical"}
+            exp_annotations:
+              summary: "bad cannot read old entries of a ledger"
+              description: "No peer or backup has replaced the volume. The server log names its file: docs/monitoring.md#ledgers."
+      - eval_time: 30m
+        alertname: HoldfastLedgerConsumerBehind
+        exp_alerts:
+          - exp_labels: {job: "holdfast", instance: "bad", database: "0", ledger: "wallet", severity: "warning"}
+            exp_annotations:
+              summary: "A consumer group keeps old entries of wallet in the memory of bad"
+              description: "The journal grows until payments get OOM. The status page names the group: docs/monitoring.md#ledgers."

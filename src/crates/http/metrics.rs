@@ -1,8 +1,9 @@
 //! `/metrics`: the last report in Prometheus's text format. `docs/monitoring.md` lists the metrics.
 //!
-//! No label value comes from a client: they are names from fixed tables, and the ids of nodes and
-//! shards. A figure that is unknown has no sample.
+//! Label values are names from fixed tables, the ids of nodes and shards, and the names of a bounded
+//! number of ledgers. A figure that is unknown has no sample.
 
+mod ledgers;
 mod writer;
 
 use std::fmt;
@@ -56,6 +57,7 @@ impl Collector for Scrape {
         connections(out, &report.clients)?;
         commands(out, &report.clients)?;
         data(out, &report.data)?;
+        ledgers::write(out, &report.data, &self.view.catalog.ledgers)?;
         fragmentation(out, &self.view.fragmentation)?;
         change_streams(out, &self.view.change_streams)?;
         options(out, &self.view.option_states)?;
@@ -159,8 +161,6 @@ fn data(out: &mut Writer<'_>, data: &Data) -> fmt::Result {
         .is(data.expired_count)?;
     out.counter("holdfast_keys_evicted", "Keys that were evicted.")
         .is(data.evicted_count)?;
-    out.gauge("holdfast_ledgers_broken", "Ledgers that answer BROKEN.")
-        .is(data.broken_ledgers_count)?;
     out.gauge("holdfast_memory_used_bytes", "Allocated memory.")
         .is(data.used_bytes)?;
     out.gauge(

@@ -163,6 +163,8 @@ pub struct Data {
     pub evicts: bool,
     /// The ledgers that this node knows to be broken.
     pub broken_ledgers_count: u64,
+    /// The volumes of ledgers that are missing or damaged on this node.
+    pub damaged_volumes_count: u64,
 }
 
 /// The Raft log and the snapshots.
@@ -390,13 +392,34 @@ pub struct ProductionCheck {
     pub page: &'static str,
 }
 
-/// Each change stream and search index. It has their names, but not their prefixes.
+/// Each change stream, search index and ledger. It has their names, but not their prefixes.
 #[derive(Clone, Debug, Default, Serialize)]
 pub struct Catalog {
     /// Ordered by database and name.
     pub change_streams: Vec<ChangeStream>,
     /// Ordered by name.
     pub indexes: Vec<SearchIndex>,
+    /// If there are many, only those that need attention and the largest.
+    pub ledgers: Vec<Ledger>,
+}
+
+/// One ledger on this node.
+#[derive(Clone, Debug, Default, Serialize)]
+pub struct Ledger {
+    /// Its name, escaped.
+    pub name: String,
+    /// The number of its database.
+    pub database: u32,
+    /// All entries that it has ever had.
+    pub entries_count: u64,
+    /// Those in neither memory nor a volume.
+    pub missing_count: u64,
+    /// The memory of its keys.
+    pub memory_bytes: u64,
+    /// The size of its volumes.
+    pub disk_bytes: u64,
+    /// The consumer group that keeps old entries in memory.
+    pub holding_group: Option<String>,
 }
 
 /// One change stream on this shard.

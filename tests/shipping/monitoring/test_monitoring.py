@@ -145,9 +145,11 @@ def check_catalog(browser: Browser, port: int) -> None:
         client.execute_command("FT.CREATE accounts PREFIX 1 account: SCHEMA balance NUMERIC")
         client.hset("account:1", "balance", 5)
         client.hset("account:private", "balance", "private")
+        client.execute_command("LEDGER.OPEN", '<b>"wallet', "ann", "EUR")
     wait_for(lambda: browser.texts("#changes td")[1:3] == ["0", "2"], "the page shows a backlog")
     assert browser.texts("#changes td")[0].startswith("<b>feedA PREFIX is not a pattern")
     wait_for(lambda: browser.texts("#indexes td")[1:] == ["complete", "1", "1"], "the page shows a failure of an index")
+    wait_for(lambda: browser.texts("#ledgers td")[:2] == ['<b>\\"wallet', "1"], "the page shows a ledger")
 
 
 def check_production(browser: Browser, port: int) -> None:

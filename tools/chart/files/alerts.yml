@@ -144,6 +144,20 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has a broken ledger"
           description: "Its payments fail. An ALARM in the server log names it: docs/ledger.md#broken."
+      - alert: HoldfastLedgerVolumeDamaged
+        expr: holdfast_ledger_volumes_damaged > 0
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} cannot read old entries of a ledger"
+          description: "No peer or backup has replaced the volume. The server log names its file: docs/monitoring.md#ledgers."
+      - alert: HoldfastLedgerConsumerBehind
+        expr: holdfast_ledger_consumer_behind == 1
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "A consumer group keeps old entries of {{ $labels.ledger }} in the memory of {{ $labels.instance }}"
+          description: "The journal grows until payments get OOM. The status page names the group: docs/monitoring.md#ledgers."
       - alert: HoldfastHistorySuspended
         expr: holdfast_history_state{state=~"no-space|too-large"} == 1
         for: 10m

@@ -81,11 +81,19 @@ impl Metric<'_, '_> {
         label: &str,
         samples: impl IntoIterator<Item = (impl Display, impl Figure)>,
     ) -> fmt::Result {
+        let samples = samples.into_iter();
+        self.each(samples.map(|(value, figure)| ([(label, value.to_string())], figure)))
+    }
+
+    /// Writes one sample for each set of labels.
+    pub(super) fn each<'l, const COUNT: usize>(
+        self,
+        samples: impl Iterator<Item = ([(&'l str, String); COUNT], impl Figure)>,
+    ) -> fmt::Result {
         let mut encoder = self
             .encoder
             .encode_descriptor(self.name, self.help, None, self.kind)?;
-        for (value, figure) in samples {
-            let labels = [(label, value.to_string())];
+        for (labels, figure) in samples {
             write_sample(encoder.encode_family(&labels)?, self.kind, figure.value())?;
         }
         Ok(())

@@ -68,7 +68,7 @@ function backupLag({ lag_ms: lagMs }) {
 }
 
 // Everything that needs attention, as [tone, headline, detail].
-function problems({ not_ready: notReady, report, history_forecast: forecast, backup, options }) {
+function problems({ not_ready: notReady, report, history_forecast: forecast, backup, options, ledgers }) {
   const found = notReady ? [["bad", "This node cannot serve.", `${capitalized(notReady.message)}.`]] : [];
   if (!report) {
     return found;
@@ -98,6 +98,13 @@ function problems({ not_ready: notReady, report, history_forecast: forecast, bac
   const broken = report.data.broken_ledgers_count;
   if (broken > 0) {
     found.push(["bad", `${counted(broken, "ledger")} ${broken === 1 ? "is" : "are"} broken.`, "Payments fail. An ALARM in the server log has the name and the cause."]);
+  }
+  const damaged = report.data.damaged_volumes_count;
+  if (damaged > 0) {
+    found.push(["bad", `${counted(damaged, "ledger volume")} cannot be read.`, "Calls that need those entries fail on this node. The server log names the files."]);
+  }
+  for (const { name, holding_group: group } of ledgers.filter((ledger) => ledger.holding_group !== null)) {
+    found.push(["warn", `The journal of ${name} grows in memory.`, `Its consumer group ${group} has not acknowledged old entries.`]);
   }
   if (options.differing.length > 0) {
     found.push(["warn", "The nodes differ in their options.", `Give them the same ${options.differing.join(", ")}.`]);
@@ -362,9 +369,24 @@ function drawList(card, headings, rows) {
   fill(card.querySelector("table"), [element("thead", "", head), element("tbody", "", ...rows.map(row))]);
 }
 
+const inDatabase = ({ name, database }) => (database === 0 ? name : `${name} (database ${database})`);
+
+function drawLedgers({ ledgers }) {
+  drawList(select("#ledgers"), ["Ledger", "Entries", "Memory", "Disk"], ledgers.map((ledger) => [
+    inDatabase(ledger),
+    [
+      ledger.holding_group !== null && `the consumer group ${ledger.holding_group} keeps old entries in memory`,
+      ledger.missing_count > 0 && `it lacks its oldest entries: ${whole(ledger.missing_count)}`,
+    ],
+    whole(ledger.entries_count),
+    bytes(ledger.memory_bytes),
+    bytes(ledger.disk_bytes),
+  ]));
+}
+
 function drawChanges({ change_streams: streams }) {
   drawList(select("#changes"), ["Stream", "Groups", "Backlog", "Oldest"], streams.map((stream) => [
-    stream.database === 0 ? stream.name : `${stream.name} (database ${stream.database})`,
+    inDatabase(stream),
     [stream.warning, stream.awaited_groups_count > 0 && `it waits for ${counted(stream.awaited_groups_count, "group")} to return`],
     whole(stream.groups_count),
     whole(stream.entries_count),
@@ -407,7 +429,7 @@ function draw() {
   drawProduction(latest);
   Object.assign(select("main"), { hidden: !latest.report, className: "" });
   if (latest.report) {
-    [drawTiles, drawNodes, drawCharts, drawHistory, drawChanges, drawIndexes, drawBackup, drawEvents].forEach((part) => part(latest));
+    [drawTiles, drawNodes, drawCharts, drawHistory, drawLedgers, drawChanges, drawIndexes, drawBackup, drawEvents].forEach((part) => part(latest));
   }
 }
 

@@ -1,0 +1,82 @@
+//! The size of each ledger, for the status page and the metrics. A round looks at a few ledgers for each report.
+
+use std::cmp::Reverse;
+
+use holdfast_engine::keyspace::{DatabaseIndex, Entry};
+use holdfast_engine::ledger::volume::Volume;
+use holdfast_engine::ledger::{Summary, keys_of};
+use holdfast_http::report::Ledger;
+
+use crate::raft_group::RaftGroup;
+
+const MEASURED_PER_STEP: usize = 32;
+/// The steps without work after a round, because a ledger takes time for each of its volumes.
+const PAUSE_STEPS_COUNT: u32 = 9;
+/// Bounds the series of the metrics.
+const SHOWN_COUNT_MAX: usize = 100;
+
+/// The results of the last round, and the progress of the current one.
+#[derive(Debug, Default)]
+pub(super) struct Survey {
+    /// Those with a consumer that holds entries back, and then the largest.
+    pub(super) shown: Vec<Ledger>,
+    found: Vec<Ledger>,
+    /// The last ledger that was measured.
+    cursor: (DatabaseIndex, Box<[u8]>),
+    pause_steps_count: u32,
+}
+
+impl Survey {
+    pub(super) fn step(&mut self, group: &RaftGroup) {
+        if self.pause_steps_count > 0 {
+            self.pause_steps_count -= 1;
+            return;
+        }
+        let (keyspace, (first, after)) = (group.keyspace(), &self.cursor);
+        let databases = (first.0..keyspace.served_databases_count()).map(DatabaseIndex);
+        let names = databases.flat_map(|database| {
+            let after: &[u8] = if database == *first { after } else { b"" };
+            let names = keyspace.ledger_names(database, after);
+            names.map(move |name| (database, Box::<[u8]>::from(name)))
+        });
+        let next: Vec<_> = names.take(MEASURED_PER_STEP).collect();
+        let measured = next.iter().filter_map(|it| measure(group, it.0, &it.1));
+        self.found.extend(measured);
+        // No reply depends on this.
+        keyspace.observed.take_need();
+        let rank = |it: &Ledger| Reverse((it.holding_group.is_some(), it.entries_count));
+        self.found.sort_by_key(rank);
+        self.found.truncate(SHOWN_COUNT_MAX);
+        match next.into_iter().nth(MEASURED_PER_STEP - 1) {
+            Some(last) => self.cursor = last,
+            None => {
+                *self = Self {
+                    shown: std::mem::take(&mut self.found),
+                    pause_steps_count: PAUSE_STEPS_COUNT,
+                    ..Self::default()
+                };
+            }
+        }
+    }
+}
+
+fn measure(group: &RaftGroup, database: DatabaseIndex, name: &[u8]) -> Option<Ledger> {
+    let keyspace = group.keyspace();
+    let (summary, keys) = (Summary::of(keyspace, database, name)?, keys_of(name)?);
+    let stored = keys
+        .iter()
+        .filter_map(|it| keyspace.stored(database, keyspace.key(it)));
+    Some(Ledger {
+        name: name.escape_ascii().to_string(),
+        database: database.0,
+        entries_count: summary.entries_count,
+        missing_count: summary.missing_count,
+        memory_bytes: stored.map(Entry::allocated_bytes).sum::<usize>() as u64,
+        disk_bytes: group
+            .volumes()
+            .bytes_of(summary.volumes.iter().map(Volume::name)),
+        holding_group: summary
+            .holding_group
+            .map(|it| it.escape_ascii().to_string()),
+    })
+}
