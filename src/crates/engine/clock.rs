@@ -161,13 +161,18 @@ impl fmt::Display for ClockRecords {
 
 /// On the leader, logs [`Keyspace::wall_clock`] unless the log has it. Returns whether it did.
 pub fn log_if_new(keyspace: &mut Keyspace, effects: &mut Effects) -> bool {
+    let record = unlogged(keyspace);
+    record.inspect(|it| log(keyspace, effects, *it)).is_some()
+}
+
+/// [`Keyspace::wall_clock`] with the step that has led to it, unless the log has it.
+pub(crate) fn unlogged(keyspace: &Keyspace) -> Option<ClockRecord> {
     let (record, last) = (keyspace.wall_clock, keyspace.clock_records.last());
     let is_new = (record.log_ms, record.wall_ms) != (last.log_ms, last.wall_ms);
-    if is_new {
-        let step_ms = record.wall_ms - last.wall_ms_at(record.log_ms);
-        log(keyspace, effects, ClockRecord { step_ms, ..record });
-    }
-    is_new
+    is_new.then(|| ClockRecord {
+        step_ms: record.wall_ms - last.wall_ms_at(record.log_ms),
+        ..record
+    })
 }
 
 /// On the leader, logs a record.

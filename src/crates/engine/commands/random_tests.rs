@@ -63,6 +63,7 @@ impl Random {
                     let kind = ["l", "S", "z", "H"][self.index(4)];
                     harness.dumped(&format!("{kind}:{}", self.below(3)))
                 }
+                "V" => volume_file(),
                 "E" => self.stream_entry(harness).into_bytes(),
                 "=" => {
                     let reply = harness.run_words(&[b"GET", &words[1]]);
@@ -129,6 +130,15 @@ impl Random {
             other => other.to_owned(),
         }
     }
+}
+
+fn volume_file() -> Vec<u8> {
+    let mut builder = crate::ledger::volume::Builder::default();
+    builder.push(&crate::ledger::journal::Stored::of_words(
+        Default::default(),
+        &["check", "1"],
+    ));
+    builder.finish().expect("it has an entry").1
 }
 
 #[test]

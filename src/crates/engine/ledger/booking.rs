@@ -164,7 +164,7 @@ fn hold(
         from: order.from,
         to: order.to,
         amount: order.amount,
-        has_paid: false,
+        last_payment: None,
         deadline_ms: expiry.map(|((log_ms, _), _)| log_ms),
         memo: booking.notes.memo,
         reference: booking.notes.reference,
@@ -212,7 +212,7 @@ fn transfer(
             let amount = Amount(hold.amount.0 - booking.orders[0].amount.0);
             let rest = Hold {
                 amount,
-                has_paid: true,
+                last_payment: Some(update.entry),
                 ..*hold
             };
             let (left, held) = (books.amount_of(&rest)?, parties.held(FIRST_PAIR));
@@ -339,7 +339,7 @@ fn end_hold(
         hold: hold.accepted,
         entry: update.entry,
         ending,
-        has_paid: hold.has_paid,
+        has_paid: hold.last_payment.is_some(),
     };
     update.remove_hold(id, hold);
     update.put_record(id, &record, now);

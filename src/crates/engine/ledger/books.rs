@@ -16,7 +16,7 @@ use super::moments::{Step, TOLERANCE_MS, signed_time_of};
 use super::record::{Hold, Record};
 use super::volume::List;
 use super::{LEVEL, Limits, level8, old_data};
-use crate::clock::ClockRecord;
+use crate::clock::{self, ClockRecord};
 use crate::context::ReadContext;
 use crate::error::{CommandError, LedgerError};
 use crate::keyspace::{DatabaseIndex, Entry, Keyspace};
@@ -226,11 +226,11 @@ impl<'a> Books<'a> {
         let (logged, newest) = (&self.keyspace.clock_records, self.keyspace.wall_clock);
         let mut steps = Vec::new();
         if self.journal.is_some() && newest.log_ms >= self.head.clock_ms {
-            let unlogged = Some(&newest).filter(|it| **it != logged.last());
+            let unlogged = clock::unlogged(self.keyspace);
             let is_new = |it: &&ClockRecord| {
                 it.log_ms >= self.head.clock_ms && it.step_ms.abs() > TOLERANCE_MS
             };
-            for it in logged.as_slice().iter().chain(unlogged).filter(is_new) {
+            for it in logged.as_slice().iter().chain(&unlogged).filter(is_new) {
                 steps.push((
                     self.step(it.wall_ms - it.step_ms, it.wall_ms),
                     it.log_ms + 1,

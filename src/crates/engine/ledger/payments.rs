@@ -178,7 +178,9 @@ pub(crate) fn void(books: &Books<'_>, update: &mut Update, id: &[u8]) -> Result<
             books.check_memory()?;
             booking::book(books, update, &Fact::Refuse(id, Record::Voided))
         }
-        Some(Record::Held(hold)) if !hold.has_paid => release(books, update, id, &hold),
+        Some(Record::Held(hold)) if hold.last_payment.is_none() => {
+            release(books, update, id, &hold)
+        }
         Some(Record::Booked(..) | Record::Captured { .. }) => {
             Err(LedgerError::Conflict("this id has moved money"))
         }

@@ -80,8 +80,8 @@ pub(crate) struct Hold<'a> {
     pub(crate) to: &'a [u8],
     /// What is left.
     pub(crate) amount: Amount,
-    /// A transfer was paid against it.
-    pub(super) has_paid: bool,
+    /// The entry of the last transfer against it.
+    pub(super) last_payment: Option<StreamId>,
     /// In the log's time.
     pub(crate) deadline_ms: Option<i64>,
     pub(super) memo: &'a [u8],
@@ -134,10 +134,10 @@ impl<'a> Record<'a> {
     }
 
     /// The word that LEDGER.GET reports, and the entry of the latest change.
-    pub(crate) const fn state(&self) -> (&'static str, Option<StreamId>) {
+    pub(crate) fn state(&self) -> (&'static str, Option<StreamId>) {
         match *self {
             Self::Booked(first, _) => ("booked", Some(first.entry)),
-            Self::Held(ref hold) => ("held", Some(hold.accepted.entry)),
+            Self::Held(ref hold) => ("held", hold.last_payment.or(Some(hold.accepted.entry))),
             Self::Captured { entry, .. } => ("captured", Some(entry)),
             Self::Released { entry, ending, .. } => (ending.reason().word(), Some(entry)),
             Self::Refused { .. } => ("refused", None),
@@ -201,7 +201,10 @@ impl<'a> Record<'a> {
                 deadline_ms: reader.optional()?,
                 memo: reader.text()?,
                 reference: if kind == b'H' { reader.text()? } else { b"" },
-                has_paid: kind == b'H' && reader.flag()?,
+                last_payment: match kind == b'H' && reader.flag()? {
+                    true => Some(reader.entry()?),
+                    false => None,
+                },
                 spelling: Some(reader.rest()).filter(|it| !it.is_empty()),
             }),
             b'c' => Self::Captured {
@@ -238,7 +241,7 @@ impl Accepted {
 
 impl Hold<'_> {
     pub(super) fn write(&self, writer: &mut Writer) {
-        let is_plain = self.reference.is_empty() && !self.has_paid;
+        let is_plain = self.reference.is_empty() && self.last_payment.is_none();
         self.accepted
             .write(if is_plain { b'h' } else { b'H' }, writer);
         writer.text(self.from);
@@ -248,7 +251,8 @@ impl Hold<'_> {
         writer.text(self.memo);
         if !is_plain {
             writer.text(self.reference);
-            writer.number(self.has_paid);
+            writer.number(self.last_payment.is_some());
+            self.last_payment.inspect(|&it| writer.entry(it));
         }
         writer.bytes(self.spelling.unwrap_or_default());
     }

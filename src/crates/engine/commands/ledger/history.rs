@@ -109,7 +109,7 @@ fn rehearse(context: &ReadContext<'_>, words: &[&[u8]]) -> Result<(), CommandErr
     Ok(())
 }
 
-/// Replies with the number of entries that the ledger lacks, and with a block.
+/// Replies with the number of entries that the ledger lacks, a block, and the id of the ledger's last entry.
 fn entries(
     context: &ReadContext<'_>,
     args: &mut Args<'_>,
@@ -121,9 +121,10 @@ fn entries(
     );
     let history = History::of(&books)?;
     let block = history.block_after(after)?;
-    reply.array(2);
+    reply.array(3);
     reply.integer(history.missing_count().cast_signed());
     reply.bulk(&block);
+    ids::write(reply, books.last_entry());
     Ok(())
 }
 

@@ -4,8 +4,11 @@ mod clocks;
 mod damage;
 mod guard;
 mod history;
+mod parcels;
+mod reversals;
 mod spellings;
 mod time;
+mod volumes;
 mod whole;
 
 use crate::commands::testing::{Harness, START_MS};
@@ -283,13 +286,13 @@ fn a_refusal_outlives_a_rollback() {
 }
 
 #[test]
-fn legs_run_in_order_and_all_or_none() {
+fn all_legs_run_or_none() {
     let mut harness = wallet();
     let refusal = harness.texts("LEDGER.TRANSFER w a ann bob 50 AND bob cash 50.01");
     assert!(refusal.starts_with("-REFUSED nofunds") && refusal.ends_with("(leg 2)"));
     assert_eq!(harness.funds("ann"), "100.00 held 0.00 available 100.00");
     harness.expect_starts(&[(
-        "LEDGER.TRANSFER w b bob cash 1 AND ann bob 50",
+        "LEDGER.TRANSFER w b bob cash 51 AND ann bob 50",
         "-REFUSED nofunds",
         true,
     )]);
@@ -515,7 +518,7 @@ fn no_policy_evicts_a_ledger() {
 #[test]
 fn only_an_overdraft_needs_the_right_to_set_one() {
     let grants = |line: &str| {
-        super::grants_overdraft(&line.split(' ').map(str::as_bytes).collect::<Vec<_>>())
+        super::needs_set_right(&line.split(' ').map(str::as_bytes).collect::<Vec<_>>())
     };
     assert!(grants("LEDGER.OPEN w a EUR decimals 2 overdraft 0.01"));
     assert!(grants("LEDGER.OPEN w a EUR OVERDRAFT unlimited"));

@@ -55,7 +55,9 @@ fn run(templates: &[&str], seed: u64) -> [Mirror; 3] {
     harness.keyspace.encodings.stream_node_max_entries = 3;
     let mut mirrors = DATABASES.map(|database| {
         harness.database = database;
-        let rule = format!("{STREAM} PREFIX  OPS put,ttl,del,expired,evicted VALUES BOTH");
+        let rule = format!(
+            "{STREAM} PREFIX  PREFIX hf-ledger: OPS put,ttl,del,expired,evicted VALUES BOTH"
+        );
         create(&mut harness, &rule).unwrap();
         Mirror::default()
     });

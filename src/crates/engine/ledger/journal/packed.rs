@@ -95,10 +95,12 @@ impl<'a> Names<'a> {
         if names.is_first {
             names.reference = Notes::read(reader)?.reference;
         }
-        match (kind, reader.number()?) {
-            (b't', b'h') => names.against = id::key_of(reader.text()?),
-            (b't', b'o') => names.original = id::key_of(reader.text()?),
-            _ => {}
+        if kind == b't' {
+            match reader.number()? {
+                b'h' => names.against = id::key_of(reader.text()?),
+                b'o' => names.original = id::key_of(reader.text()?),
+                _ => {}
+            }
         }
         Some(names)
     }

@@ -136,11 +136,14 @@ fn a_corrected_clock_makes_no_new_id_too_old() {
     harness.wait_ms(100 * DAY_MS);
     // Only some clients share the wrong clock.
     let paid = [harness.wall_ms(), START_MS].map(transfer);
-    paid.iter().for_each(|line| drop(harness.book(line)));
+    let entries = paid.each_ref().map(|line| harness.book(line));
     assert_eq!(harness.pass_ms(8 * DAY_MS), 2);
     harness.step_clock(-100 * DAY_MS);
     harness.book(&transfer(harness.wall_ms()));
-    harness.expect_starts(&[(&paid[0], "-TOOOLD", false), (&paid[1], "-TOOOLD", false)]);
+    harness.expect_starts(&[
+        (&paid[0], &entries[0], false),
+        (&paid[1], &entries[1], false),
+    ]);
 }
 
 #[test]
@@ -149,7 +152,28 @@ fn ids_are_forgotten_in_time_after_a_clock_that_was_behind() {
     harness.keyspace.options.ledger.id_ms = 1000;
     harness.step_clock(20 * DAY_MS);
     let id = uuid(harness.wall_ms() - START_MS, 0);
-    harness.book(&format!("LEDGER.TRANSFER w {id} cash bob 1"));
+    harness.book(&format!("LEDGER.VOID w {id}"));
     assert_eq!(harness.pass_ms(1200), 1);
     harness.expect_starts(&[(&format!("LEDGER.GET w {id}"), "-TOOOLD", false)]);
+}
+
+#[test]
+fn a_payment_sees_a_step_that_is_not_logged_yet() {
+    let mut harness = wallet();
+    let before = harness.pay();
+    let record = ClockRecord {
+        log_ms: harness.keyspace.now_ms(),
+        wall_ms: harness.wall_ms() + HOUR_MS,
+        step_ms: 0,
+    };
+    harness.keyspace.wall_clock = record;
+    let during = harness.pay() - HOUR_MS;
+    let step_ms = HOUR_MS;
+    (harness.keyspace.clock_records).push(ClockRecord { step_ms, ..record });
+    harness.step_clock(-HOUR_MS);
+    let after = harness.pay();
+    assert_eq!(
+        harness.balances_at(&[before, during, after]),
+        format!("1, {WRONG}, 3")
+    );
 }

@@ -159,7 +159,7 @@ fn the_journal_has_one_chained_entry_for_each_change() {
     );
     let users = ["", "", "", ""].into_iter().chain(["carol"; 7]).chain([""]);
     let users = users.map(|it| Some(it.as_bytes().to_vec())).collect();
-    assert_eq!(journal_of(wallet()), (2_221_785_920_319_598_065, users));
+    assert_eq!(journal_of(wallet()), (4_497_423_780_494_429_228, users));
 }
 
 /// Makes each kind of change, and compares their entries. Returns the last check, and the users.
@@ -207,6 +207,7 @@ fn journal_of(mut harness: Harness) -> (u64, Vec<Option<Vec<u8>>>) {
         users.push(user);
         lines.push(String::from_utf8(words.join(&b' ')).unwrap());
     }
+    let is_old = users.contains(&None);
     let wanted = [
         "kind open account cash asset EUR overdraft unlimited decimals 2",
         "kind open account ann asset EUR overdraft 0.00 decimals 2",
@@ -217,14 +218,19 @@ fn journal_of(mut harness: Harness) -> (u64, Vec<Option<Vec<u8>>>) {
         "kind transfer id t memo rent asset EUR from ann to bob amount 10.00 from-balance 90.00 to-balance 10.00 \
          from-links 2-3 to-links  asset.2 EUR from.2 bob to.2 cash amount.2 0.50 from-balance.2 9.50 \
          to-balance.2 -99.50 from-links.2  to-links.2 2-3",
-        "kind hold id h1 asset EUR from ann to bob amount 20.00 held 20.00 memo hotel deadline 1700000001003",
+        "kind hold id h1 asset EUR from ann to bob amount 20.00 held 20.00 memo hotel deadline 1700000001003 lifetime 1000",
         "kind hold id h2 asset EUR from ann to bob amount 1.00 held 21.00 memo  deadline ",
-        "kind hold id h3 asset EUR from ann to bob amount 2.00 held 23.00 memo  deadline 1700000000010",
+        "kind hold id h3 asset EUR from ann to bob amount 2.00 held 23.00 memo  deadline 1700000000010 lifetime 5",
         "kind capture id h1 memo hotel asset EUR from ann to bob amount 15.00 from-balance 75.00 to-balance 24.50 \
          from-links 4-0 to-links 4-0 held 3.00",
         "kind void id h2 asset EUR from ann to bob amount 1.00 held 2.00",
         "kind expire id h3 asset EUR from ann to bob amount 2.00 held 0.00",
     ];
-    assert_eq!(lines, wanted);
+    let of_level = |line: &'static str| {
+        line.split_once(" lifetime")
+            .filter(|_| is_old)
+            .map_or(line, |it| it.0)
+    };
+    assert_eq!(lines, wanted.map(of_level));
     (check, users)
 }

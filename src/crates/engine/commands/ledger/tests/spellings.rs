@@ -53,10 +53,11 @@ fn only_an_id_with_hyphens_is_judged_or_forgotten_by_its_time() {
     let mut harness = wallet();
     let (kept, gone) = (spellings(&uuid(0, 1)), spellings(&uuid(0, 2)));
     let entry = harness.book(&transfer(&kept[7]));
-    harness.book(&transfer(&gone[2]));
+    let forgotten = harness.book(&transfer(&gone[2]));
     harness.pass_ms(8 * DAY_MS);
     assert_all_answer(&mut harness, &kept, &entry);
-    assert_all_answer(&mut harness, &gone[..5], "-TOOOLD");
+    assert_all_answer(&mut harness, &gone, &forgotten);
+    assert_all_answer(&mut harness, &spellings(&uuid(0, 4))[..5], "-TOOOLD");
     let ahead = spellings(&uuid(99 * DAY_MS, 3));
     assert_all_answer(&mut harness, &ahead[..5], "-ERR the time");
     harness.book(&transfer(&ahead[7]));

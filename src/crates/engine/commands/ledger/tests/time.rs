@@ -16,7 +16,7 @@ fn holds_expire_in_order_without_a_call() {
     assert!(
         harness
             .texts("LEDGER.GET w soon")
-            .ends_with(&format!("deadline :{}", START_MS + 1000))
+            .contains(&format!("deadline :{} ", START_MS + 1000))
     );
     assert_eq!(harness.pass_ms(999), 0);
     assert_eq!(harness.pass_ms(1), 1);
@@ -81,7 +81,7 @@ fn upkeep_returns_to_a_ledger_that_was_frozen_broken_or_rolled_back() {
 }
 
 #[test]
-fn a_forgotten_id_is_too_old_for_every_call() {
+fn a_forgotten_id_never_pays_again() {
     let mut harness = wallet();
     let (old, older, newer) = (uuid(0, 1), uuid(-5, 1), uuid(1, 1));
     let line = format!("LEDGER.TRANSFER w {old} ann bob 1");
@@ -93,9 +93,10 @@ fn a_forgotten_id_is_too_old_for_every_call() {
     // No clock makes it pay again.
     harness.keyspace.go_back_to_ms(START_MS);
     harness.expect_starts(&[
-        (&line, "-TOOOLD", false),
-        (&format!("LEDGER.GET w {old}"), "-TOOOLD", false),
-        (&format!("LEDGER.VOID w {old}"), "-TOOOLD", false),
+        (&line, &entry, false),
+        (&format!("LEDGER.GET w {old}"), "state booked", false),
+        (&format!("LEDGER.VOID w {old}"), "-CONFLICT", false),
+        (&format!("LEDGER.VOID w {}", uuid(0, 2)), "-TOOOLD", false),
         (&format!("LEDGER.HOLD w {newer} ann bob 1"), "1", true),
         ("LEDGER.GET w in", "state booked", false),
     ]);
@@ -113,10 +114,8 @@ fn a_record_stays_for_a_week_after_its_time_and_its_last_change() {
     assert_eq!(harness.pass_ms(DAY_MS), 1);
     let capture = format!("LEDGER.CAPTURE w {held}");
     let entry = harness.book(&capture);
-    harness.pass_ms(7 * DAY_MS);
+    assert_eq!((harness.pass_ms(7 * DAY_MS), harness.pass_ms(1)), (0, 1));
     harness.expect_starts(&[(&capture, &entry, false)]);
-    harness.pass_ms(1);
-    harness.expect_starts(&[(&capture, "-TOOOLD", false)]);
 }
 
 #[test]
