@@ -29,7 +29,7 @@ pub(crate) fn check_replies(client: &mut Client, file: &str) {
             .iter()
             .any(|it| command[0].starts_with(it));
         assert!(
-            agrees(&reply, &recorded, has_doubles),
+            agrees(&reply, &recorded, has_doubles) || answers_for_old_entries(&reply, &recorded),
             "{file}: {command:?}\n   found: {reply}\nrecorded: {recorded}"
         );
     }
@@ -55,6 +55,16 @@ fn agrees(reply: &Json, recorded: &Json, has_doubles: bool) -> bool {
             reply == recorded || has_doubles && is_short_form(reply, recorded)
         }
         _ => reply == recorded,
+    }
+}
+
+/// Where release 0.7.0 had forgotten an id, the entries now tell its first reply, unless they are archived. The recorded
+/// balances show that it has not paid again.
+fn answers_for_old_entries(reply: &Json, recorded: &Json) -> bool {
+    let is = |it: &Json, code: &str| it["error"].as_str().is_some_and(|it| it.starts_with(code));
+    match is(recorded, "TOOOLD") {
+        true => is(reply, "TOOOLD") || is(reply, "ARCHIVED") || reply.is_string(),
+        false => is(recorded, "ARCHIVED") && is(reply, "ARCHIVED"),
     }
 }
 

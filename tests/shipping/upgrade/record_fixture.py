@@ -25,7 +25,7 @@ READS = [
     (["CONFIG", "GET", "holdfast-json-depth-max"], {"holdfast-json-depth-max": "64"}),
     (["CONFIG", "GET", "holdfast-ledger-id-seconds"], {"holdfast-ledger-id-seconds": "2000000000"}),
     (["CONFIG", "GET", "holdfast-maxmemory-users"], {"holdfast-maxmemory-users": "saved-user 80% logged-user 2gb"}),
-    (["DBSIZE"], 38),
+    (["DBSIZE"], 40),
     (["SMEMBERS", "uploaded"], ["x", "y", "z"]),
     (["FT.TAGVALS", "saved:index", "weight"], ["texts"]),
     (["FT.TAGVALS", "logged:index", "weight"], ["texts"]),
@@ -88,7 +88,7 @@ XREADGROUP GROUP g reader STREAMS @:groups 0
 ACL SETUSER @-user on nopass ~* +@json +xnack +ft.aggregate +incrbydecimal db=0,2
 ACL SETUSER @-teller on nopass ~* +@transaction -assert (~account:* +atomic)
 ACL SETUSER @-shop on nopass ~wallet +@ledger -ledger.set
-ACL SETUSER @-keeper on nopass ~wallet +ledger.drop +ledger.restore
+ACL SETUSER @-keeper on nopass ~wallet +ledger.drop +ledger.restore +ledger.volume +ledger.reverse +ledger.find +ledger.entries
 """
 LEDGER_WRITES = f"""
 LEDGER.OPEN @:wallet bank EUR DECIMALS 3 OVERDRAFT UNLIMITED
@@ -105,6 +105,15 @@ LEDGER.HOLD @:wallet card ann bob 10 EX 2000000000
 LEDGER.HOLD @:wallet brief ann bob 2 PX 1
 LEDGER.HOLD @:wallet {HOLD_ID} ann bob 3E-1
 LEDGER.VOID @:wallet unseen
+LEDGER.OPEN @:wallet eve EUR
+LEDGER.SET @:wallet eve CLOSED YES
+LEDGER.TRANSFER @:wallet sale bank bob 9 AND bob bank 1 REF order-1 DATE 2026-12-31
+LEDGER.REVERSE @:wallet refund sale AMOUNTS 2 4 0 FORCE
+LEDGER.HOLD @:wallet parcels bank bob 8 REF order-1
+LEDGER.TRANSFER @:wallet parcel bank bob 3 AGAINST parcels
+LEDGER.HOLD @:wallet rest bank bob 2
+LEDGER.TRANSFER @:wallet part bank bob 1 AGAINST rest
+LEDGER.CAPTURE @:wallet rest 0
 """
 # Their replies contain times, so they are recorded from the leader.
 NEWER_READS = f"""
@@ -133,6 +142,12 @@ LEDGER.GET @:wallet card
 LEDGER.GET @:wallet brief
 LEDGER.GET @:wallet {HOLD_ID.lower()}
 LEDGER.GET @:wallet unseen
+LEDGER.GET @:wallet sale
+LEDGER.GET @:wallet refund
+LEDGER.GET @:wallet parcels
+LEDGER.GET @:wallet rest
+LEDGER.ACCOUNT @:wallet eve
+LEDGER.FIND @:wallet order-1
 """
 NEWER_CONTINUATION = [
     ("XTRIM @:changes MAXLEN 0", 5),
@@ -184,6 +199,7 @@ def write(cluster, server):
         follower("REPLICAOF", "NO", "ONE")
     follower("CONFIG", "SET", "maxmemory-policy", "volatile-ttl")
     follower("CONFIG", "SET", "holdfast-ledger-id-seconds", 2_000_000_000)
+    follower("CONFIG", "SET", "holdfast-ledger-journal-bytes", "1kb")
     follower("SET", "in-snapshot", "one")
     follower("INCR", "in-both")
     for command in commands(NEWER_WRITES, "saved") + commands(LEDGER_WRITES, "saved"):
@@ -235,6 +251,7 @@ def write(cluster, server):
     for _ in range(20):
         follower("SET", "in-snapshot", "one")
         time.sleep(1)
+    follower("LEDGER.VOLUME", "logged:wallet", min(cluster.directory(1).glob("volumes/*.vol")).read_bytes().decode("latin-1"))
     # A failover with a command in flight makes the follower resolve its connection.
     follower.socket.sendall(b"BLPOP absent 0\r\n")
     cluster.kill(1)
