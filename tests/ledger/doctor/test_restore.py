@@ -57,25 +57,21 @@ def make_later_calls(wallet):
 
 def test_a_whole_ledger_returns_to_an_earlier_moment(node, wallet_at):
     wallet, neighbour = wallet_at(node), wallet_at(node, "wallet2")
-    wallet.archive()
     wallet("HOLD", "brief", "ann", "bob", "4", "EX", 3)
     index = last_index(wallet, node, wallet.name)
     later = uuid7(time.time_ns() // 1_000_000)
     wallet("OPEN", "eve", "EUR")
     wallet("TRANSFER", later, "cash", "eve", "50")
     neighbour("TRANSFER", "later", "cash", "bob", "1")
-    wallet.archive()
 
     restore(wallet, node, "--to-index", index, "--exact", "--pattern", f"{wallet.prefix}*")
-    wallet.archive("--rewind")
 
     expect_voided(wallet, later)
     wait_for(lambda: wallet("ACCOUNT", "ann")["held"] == "3.00", "the expiry of the restored hold")
-    assert "is intact (entries: 15, accounts: 4, open holds: 2" in wallet.audit(*wallet.archived)
+    assert "is intact (entries: 15, accounts: 4, open holds: 2" in wallet.audit()
     wallet("OPEN", "eve", "EUR")
     wallet("TRANSFER", "again", "cash", "eve", "50")
-    wallet.archive()
-    assert "is intact (entries: 17, accounts: 5" in wallet.audit(*wallet.archived)
+    assert "is intact (entries: 17, accounts: 5" in wallet.audit()
     assert neighbour("BALANCE", "bob") == "26.25"
     assert node.call("KEYS", "hf-restore:*") == []
 
@@ -85,7 +81,14 @@ def test_a_whole_ledger_returns_to_an_earlier_moment(node, wallet_at):
 def test_the_later_ids_are_voided_and_listed(request, wallet_at, level, is_dropped):
     node = request.getfixturevalue("node" if level == 9 else "old_node")
     wallet = wallet_at(node)
-    flags = ("--to-index", last_index(wallet, node, wallet.name), "--pattern", wallet.name, "--keys-file", "later.jsonl")
+    flags = (
+        "--to-index",
+        last_index(wallet, node, wallet.name),
+        "--pattern",
+        wallet.name,
+        "--keys-file",
+        "later.jsonl",
+    )
     later = make_later_calls(wallet)
     if is_dropped:
         assert wallet("DROP") == 1
@@ -94,7 +97,9 @@ def test_the_later_ids_are_voided_and_listed(request, wallet_at, level, is_dropp
         assert later_file(wallet) == (set(), set())
         flags += ("--replace",)
     before = node.call("DUMP", wallet.name)
-    assert "would be restored whole; later entries LOST: 5; later ids voided: 6" in restore(wallet, node, *flags, "--dry-run")
+    assert "would be restored whole; later entries LOST: 5; later ids voided: 6" in restore(
+        wallet, node, *flags, "--dry-run"
+    )
     assert later_file(wallet) == (later | {"open-1"}, set())
     assert node.call("DUMP", wallet.name) == before
 
@@ -168,7 +173,9 @@ def test_a_moment_after_the_damage_changes_nothing(old_node, wallet_at):
     old_node.call("DEL", wallet.accounts)
     index = last_index(wallet, old_node, wallet.accounts)
     wallet("DROP")
-    assert "BROKEN at that moment too" in restore(wallet, old_node, "--to-index", index, "--pattern", wallet.name, status=1)
+    assert "BROKEN at that moment too" in restore(
+        wallet, old_node, "--to-index", index, "--pattern", wallet.name, status=1
+    )
     assert old_node.call("KEYS", "*wallet*") == []
 
 
@@ -176,7 +183,9 @@ def test_exact_keeps_a_ledger_that_was_created_since(old_node, wallet_at):
     old_node.call("SET", "wallet-count", 1)
     wallet = wallet_at(old_node)
     index = last_index(wallet, old_node, "wallet-count")
-    assert "only LEDGER.DROP deletes it" in restore(wallet, old_node, "--to-index", index, "--exact", "--pattern", "*wallet*", status=1)
+    assert "only LEDGER.DROP deletes it" in restore(
+        wallet, old_node, "--to-index", index, "--exact", "--pattern", "*wallet*", status=1
+    )
     assert "is intact" in wallet.audit()
 
 
@@ -258,7 +267,11 @@ def test_conversions_keep_a_ledger_and_show_its_entries_as_text(node, wallet_at)
 def test_the_history_of_any_key_shows_the_calls_in_words(node, wallet_at):
     wallet = wallet_at(node)
     wallet_at(node, "other")
-    for words in (["history", wallet.name], ["history", wallet.accounts], ["inspect", "--commands", "--pattern", wallet.journal]):
+    for words in (
+        ["history", wallet.name],
+        ["history", wallet.accounts],
+        ["inspect", "--commands", "--pattern", wallet.journal],
+    ):
         output, _ = wallet.run(words[0], node.directory, *words[1:])
         calls = [line.partition("LEDGER.BOOK ")[2] for line in output.splitlines() if "LEDGER.BOOK" in line]
         assert len(calls) == 13
@@ -270,14 +283,14 @@ def test_the_history_of_any_key_shows_the_calls_in_words(node, wallet_at):
         ]
 
 
-def test_a_restored_ledger_that_lacks_archived_entries_is_not_intact(node, wallet_at):
-    wallet = wallet_at(node)
+def test_a_restored_ledger_that_lacks_archived_entries_is_not_intact(old_node, wallet_at):
+    wallet = wallet_at(old_node)
     wallet.archive()
     last = wallet("TRANSFER", "kept", "cash", "ann", "1")
-    index = last_index(wallet, node, wallet.name)
+    index = last_index(wallet, old_node, wallet.name)
     wallet("TRANSFER", "forgotten", "cash", "ann", "900")
     wallet.archive()
-    restore(wallet, node, "--to-index", index, "--replace", "--pattern", wallet.name)
+    restore(wallet, old_node, "--to-index", index, "--replace", "--pattern", wallet.name)
 
     for payment in ("first", "second"):
         assert "(findings: 1)" in wallet.audit(*wallet.archived, status=1)
@@ -335,7 +348,9 @@ def test_skip_flush_refuses_a_ledger_that_a_later_flush_removed(old_node, wallet
 def test_skip_flush_refuses_a_deleted_journal(old_node, wallet_at):
     wallet = wallet_at(old_node)
     old_node.call("DEL", wallet.journal)
-    assert "restore the whole ledger" in restore(wallet, old_node, "--skip-flush", "--pattern", wallet.journal, status=4)
+    assert "restore the whole ledger" in restore(
+        wallet, old_node, "--skip-flush", "--pattern", wallet.journal, status=4
+    )
     assert old_node.call("EXISTS", wallet.journal) == 0
 
 

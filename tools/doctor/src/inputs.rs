@@ -11,6 +11,7 @@
 //! | `timeline` | the bases and committed entries of a data directory, archive or backup |
 //! | `backup` | backups in a directory or in S3 |
 //! | `journal` | archives of old stream entries, in the same stores |
+//! | `volumes` | the files that hold the old entries of ledgers |
 //! | `shards` | a snapshot of each shard, as SHARD BACKUP writes them |
 //! | `newer` | refuses Holdfast's files of a newer format |
 //! | `payload` | DUMP payloads |
@@ -27,3 +28,4 @@ pub mod rdb;
 mod seam;
 pub(crate) mod shards;
 pub(crate) mod timeline;
+pub(crate) mod volumes;

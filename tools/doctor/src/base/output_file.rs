@@ -16,8 +16,8 @@ use super::error::DoctorError;
 
 const BUFFER_BYTES: usize = 256 * 1024;
 /// Outputs hold keys and password hashes, so they get the modes of the server's data files. The umask can narrow them.
-const FILE_MODE: u32 = 0o640;
-const FOLDER_MODE: u32 = 0o750;
+pub(crate) const FILE_MODE: u32 = 0o640;
+pub(crate) const FOLDER_MODE: u32 = 0o750;
 
 /// An output file that is still being written.
 #[derive(Debug)]

@@ -324,6 +324,9 @@ pub struct Report {
     /// Whether the check counted keys. If not, the text omits the counts.
     #[serde(skip)]
     pub counts_keys: bool,
+    /// Whether it is an intact RDB file with a key that lists the volumes of a ledger.
+    #[serde(skip)]
+    pub lists_volumes: bool,
     /// What each server would do with the input.
     pub verdicts: Vec<Verdict>,
 }
@@ -339,6 +342,7 @@ impl Report {
             findings_left_out: 0,
             keys: KeyCounts::default(),
             counts_keys: true,
+            lists_volumes: false,
             verdicts: Vec::new(),
         }
     }

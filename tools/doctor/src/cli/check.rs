@@ -21,7 +21,7 @@ use crate::inputs::detect::{InputKind, RDB_NAME};
 use crate::inputs::open::Input;
 use crate::inputs::payload::Undone;
 use crate::inputs::timeline::ranges::Restorable;
-use crate::inputs::{aof, backup, journal, log, payload, rdb, shards};
+use crate::inputs::{aof, backup, journal, log, payload, rdb, shards, volumes};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -78,6 +78,16 @@ pub(crate) fn run(
         print(&render(arguments, &report, lost_keys, None, &[]))?;
         return Ok(report.outcome());
     }
+    if volumes::check::is_volume(&arguments.input) {
+        let report = volumes::check::of_volume(&arguments.input)?;
+        print(&render(arguments, &report, LostKeys::Counted, None, &[]))?;
+        return Ok(report.outcome());
+    }
+    check_input(arguments, interrupt)
+}
+
+/// For the files and directories of servers.
+fn check_input(arguments: &CheckArguments, interrupt: &Interrupt) -> Result<Outcome, DoctorError> {
     let input = Input::open(&arguments.input)?;
     let (path, kind) = (&input.path, input.kind);
     if !kind.is_of_log() && (arguments.archive.is_some() || !arguments.snapshot.is_empty()) {
@@ -113,6 +123,13 @@ pub(crate) fn run(
     if kind == InputKind::AofDirectory {
         report.findings.extend(image_beside(path));
     }
+    let can_be_repaired = match kind {
+        _ if kind.is_of_log() => has_repairable_damage(&report, kind, restorable.as_ref()),
+        _ => kind != InputKind::DumpPayload && report.outcome() == Outcome::Damaged,
+    };
+    if report.lists_volumes {
+        add_volumes(&input, &mut report, interrupt)?;
+    }
     print(&render(
         arguments,
         &report,
@@ -120,10 +137,6 @@ pub(crate) fn run(
         restorable.as_ref(),
         &[],
     ))?;
-    let can_be_repaired = match kind {
-        _ if kind.is_of_log() => has_repairable_damage(&report, kind, restorable.as_ref()),
-        _ => kind != InputKind::DumpPayload && report.outcome() == Outcome::Damaged,
-    };
     if can_be_repaired && !input.is_beyond_repair() && !arguments.json {
         print(&next_step::after_check(&input, &report)?)?;
     }
@@ -136,7 +149,7 @@ pub(crate) fn run(
 
 /// A backup has no local file to recognize, and nothing to repair.
 fn check_backup(arguments: &CheckArguments, interrupt: &Interrupt) -> Result<Outcome, DoctorError> {
-    const ADVICE: &str = "Delete the damaged bases and chunks, and run `holdfast-doctor backup` again: it uploads them again \
+    const ADVICE: &str = "Delete the damaged bases, chunks and volumes, and run `holdfast-doctor backup` again: it uploads them again \
      if the node still has their data.\n";
     const EARLIER_ADVICE: &str = "The damage is in another generation. An earlier one is never uploaded again, \
      and expires. To check only one, add /generations/NUMBER to the location.\n";
@@ -287,6 +300,22 @@ fn examine(
         }),
     }?;
     Ok((report, LostKeys::Counted))
+}
+
+/// No repair brings a volume back, and only Holdfast misses it.
+fn add_volumes(
+    input: &Input,
+    report: &mut Report,
+    interrupt: &Interrupt,
+) -> Result<(), DoctorError> {
+    let findings = volumes::check::of_rdb(&input.path, &input.shown, interrupt)?;
+    let verdicts = report.verdicts.iter_mut();
+    for verdict in verdicts.filter(|it| it.target == Target::Holdfast && !findings.is_empty()) {
+        let reason = "a volume of a ledger is missing or damaged".to_owned();
+        verdict.action = Action::Refuses { reason };
+    }
+    findings.into_iter().for_each(|it| report.add(it));
+    Ok(())
 }
 
 /// Only Holdfast decompresses a file or restores its line ends. No server skips blank lines.

@@ -27,6 +27,7 @@ use crate::inputs::log::Origin;
 use crate::inputs::open::Input;
 use crate::inputs::payload::Undone;
 use crate::inputs::rdb::{self, Method, RepairPaths, RepairReport};
+use crate::inputs::volumes::{Delivery, Volumes, folder_beside, listed_by_keys};
 use crate::ops::convert::Changes;
 use crate::ops::restore::{self, OnDamage, Until};
 use serde::Serialize;
@@ -356,7 +357,26 @@ fn repair_rdb(
     } else {
         String::new()
     };
-    Ok((report.outcome().into(), next))
+    let lost_volumes = copy_volumes(input, paths, interrupt)?;
+    Ok((Shortfall::from(report.outcome()).with(lost_volumes), next))
+}
+
+/// Copies the volumes that the repaired file lists. Says if some are lost.
+fn copy_volumes(
+    input: &Input,
+    paths: &RepairPaths,
+    interrupt: &Interrupt,
+) -> Result<Option<String>, DoctorError> {
+    let Some(output) = paths.output.as_deref().filter(|it| it.exists()) else {
+        return Ok(None);
+    };
+    let (names, delivery) = (
+        listed_by_keys(output, interrupt)?,
+        Delivery::Into(folder_beside(output)),
+    );
+    let count = Volumes::beside(&input.shown).deliver(&names, &delivery, interrupt)?;
+    Ok((count > 0)
+        .then(|| format!("{count} volumes with the old entries of ledgers are missing or damaged")))
 }
 
 /// Like `repair_rdb`, for append-only files.
@@ -428,6 +448,11 @@ fn repair_log(
         },
         bound: arguments.bound,
     };
+    let new_folder = arguments
+        .output
+        .as_deref()
+        .map(folder_beside)
+        .filter(|it| !it.path().exists());
     let restored = restore::restore(&origin, &options, interrupt)?;
     if let Some(path) = &arguments.report {
         write_report(path, &restored)?;
@@ -436,6 +461,9 @@ fn repair_log(
     let output = arguments.output.as_deref().filter(|it| it.exists());
     if let Some(output) = output {
         give_to_owner_of(path, output)?;
+    }
+    if let Some(folder) = new_folder.filter(|it| it.path().exists()) {
+        give_to_owner_of(path, folder.path())?;
     }
     let is_imported = |_: &&Path| options.form.version().is_some() || options.form == Form::Aof;
     let next = output.filter(is_imported).map(next_step::after_rebuild);

@@ -52,7 +52,8 @@ must therefore say which keys to repair. It also undoes the DEL of a stream, if 
 stream's name or no flush has removed a selected key. It refuses the keys of a ledger.
 
 Any key of a ledger selects all of it. --into restores it in one step, and voids the ids of its later
-calls, so that no resend pays again. Those calls are lost; --dry-run lists their ids.
+calls, so that no resend pays again. Those calls are lost; --dry-run lists their ids. --output writes
+its volumes to the folder `volumes` beside an RDB file; any other output lacks them.
 
 Examples:
   holdfast-doctor restore /var/lib/holdfast --to-time '10m ago' --pattern 'acct:*' --into redis://127.0.0.1:6379
@@ -327,7 +328,7 @@ impl<'r> Run<'r> {
                 output::dry_run(&mut state, selection, path, self.form)?;
             }
             Some(path) => output::write(&mut state, selection, path, self.form)?,
-            None => state.for_each_part(&mut |_, _| Ok(()))?,
+            None => state.verify(selection)?,
         }
         if arguments.output.is_some() && state.restored.keys == 0 {
             let why = match selection.is_all() {

@@ -28,8 +28,8 @@ use crate::ops::selection::Selection;
 
 const EXAMPLES: &str = "\
 Restores the newest state to a file in TMPDIR, as the server's --import does, reads it back and
-deletes it. A success is recorded in the backup. Nodes that run `backup --follow` then report its
-age as the metric holdfast_backup_trial_age_seconds.
+deletes it. It also reads the volumes of all ledgers. A success is recorded in the backup. Nodes that
+run `backup --follow` then report its age as the metric holdfast_backup_trial_age_seconds.
 
 Examples:
   holdfast-doctor trial s3://backups/ledger --key-file backup.key";
@@ -94,13 +94,7 @@ pub(super) fn run(
     };
     let all = Selection::default();
     let mut state = Target::new(&backup, &options, &all, interrupt).rebuild()?;
-    output::write(
-        &mut state,
-        &all,
-        &folder.path().join("trial.rdb"),
-        options.form,
-    )?;
-    state.restored.output = None;
+    output::write_trial(&mut state, &folder.path().join("trial.rdb"), options.form)?;
     print(&state.restored.to_text())?;
     if let Some(path) = &arguments.node
         && let Some(why) = node::staleness(path, (&*store, &backup), interrupt)?

@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Write};
 
 use clap::ValueEnum;
+use holdfast_engine::ledger::volume::{Volume, VolumeName, listed_in};
 use holdfast_engine::state::{Entry, Kind};
 use holdfast_formats::aof::AofWriter;
 use holdfast_formats::rdb::{
@@ -27,6 +28,10 @@ use crate::model::{AuxField, Item, Key, Value, document, json_text};
 
 /// The maximum number of keys listed per kind of loss.
 const NAMED_KEYS_MAX: usize = 10;
+
+const UNDELIVERED_VOLUMES: &str =
+    "volumes with the old entries of ledgers, which can only lie beside an RDB file";
+const LOST_VOLUMES: &str = "volumes with the old entries of ledgers, which are missing or damaged";
 
 /// A form to write keys in.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -162,6 +167,8 @@ pub struct FormWriter<W: Write> {
     wanted: Wanted,
     /// The kinds of state that are neither wanted nor written.
     unwanted: BTreeSet<Kind>,
+    /// The volumes that its keys list, until the caller takes them. The rest is lost.
+    volumes: BTreeSet<VolumeName>,
     /// A reusable line buffer.
     line: Vec<u8>,
     text: TextOptions,
@@ -203,6 +210,7 @@ impl<W: Write> FormWriter<W> {
             losses: Losses::new(),
             wanted: Wanted::Everything,
             unwanted: BTreeSet::new(),
+            volumes: BTreeSet::new(),
             line: Vec::new(),
             text: TextOptions::default(),
         })
@@ -270,6 +278,11 @@ impl<W: Write> FormWriter<W> {
             return self.key(&key.decode());
         };
         let LargeKey { database, entry } = key;
+        self.volumes.extend(
+            listed_in(entry.key(), entry.value())
+                .iter()
+                .map(Volume::name),
+        );
         self.keys += 1;
         if self.database.replace(database) != Some(database) {
             writer.select_db(database)?;
@@ -294,6 +307,7 @@ impl<W: Write> FormWriter<W> {
             return Ok(());
         }
         self.keys += 1;
+        self.volumes.extend(key.volumes());
         let is_new = self.database.replace(key.database) != Some(key.database);
         let mut lost = Vec::new();
         match &mut self.stream {
@@ -384,6 +398,16 @@ impl<W: Write> FormWriter<W> {
         Ok(())
     }
 
+    /// The volumes that the keys since the last call list. The caller must deliver them.
+    pub(crate) fn take_volumes(&mut self) -> Vec<VolumeName> {
+        std::mem::take(&mut self.volumes).into_iter().collect()
+    }
+
+    /// Counts the volumes that the caller could not deliver.
+    pub(crate) fn lose_volumes(&mut self, count: u64) {
+        (0..count).for_each(|_| self.lose(LOST_VOLUMES, None));
+    }
+
     fn lose_state(&mut self, kind: Kind, what: &str) {
         match self.wanted {
             Wanted::Everything => self.lose(what, None),
@@ -405,7 +429,10 @@ impl<W: Write> FormWriter<W> {
     ///
     /// # Errors
     /// If a write fails.
-    pub fn finish(self) -> io::Result<(W, u64, Losses)> {
+    pub fn finish(mut self) -> io::Result<(W, u64, Losses)> {
+        for _ in self.take_volumes() {
+            self.lose(UNDELIVERED_VOLUMES, None);
+        }
         if !self.unwanted.is_empty() {
             let names = Vec::from_iter(self.unwanted.iter().map(|kind| kind.name()));
             note(&format!(

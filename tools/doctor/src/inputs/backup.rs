@@ -3,7 +3,7 @@
 //! | module | job |
 //! |---|---|
 //! | `store` | named objects in a directory or a bucket |
-//! | `manifest`, `chunk`, `base_object` | the kinds of object |
+//! | `manifest`, `chunk`, `base_object`, `volume_object` | the kinds of object |
 //! | `generations` | the backups that share a location after takeovers |
 //! | `keys` | the keys of an encrypted backup |
 //! | `trailer` | the checksum that ends a chunk or a base |
@@ -27,6 +27,7 @@ pub(crate) mod span;
 pub(crate) mod store;
 mod trailer;
 pub(crate) mod trial;
+pub(crate) mod volume_object;
 
 use std::path::Path;
 

@@ -8,7 +8,7 @@ use holdfast_engine::slots::{self, SlotMap};
 use holdfast_files::{dumps_in, is_shard_file, leading_fields};
 
 use super::open::Input;
-use super::rdb;
+use super::{rdb, volumes};
 use crate::base::error::DoctorError;
 use crate::base::progress::Interrupt;
 use crate::base::report::{Finding, LostKeys, Report, Severity, shown_path};
@@ -70,6 +70,10 @@ fn add_file(
     let input = Input::open(file)?;
     let assessed = rdb::assess(&input.path, interrupt);
     let (mut own, lost_keys) = assessed.map_err(|error| input.rename(error))?;
+    if own.lists_volumes {
+        own.findings
+            .extend(volumes::check::of_rdb(&input.path, file, interrupt)?);
+    }
     input.complete(&mut own);
     report.keys.good += own.keys.good;
     report.keys.suspect += own.keys.suspect;

@@ -32,6 +32,7 @@ use super::backup::reader::Backup;
 use super::backup::store::Access;
 use super::log::Origin;
 use super::log::snapshot_position::position_in;
+use super::volumes::Volumes;
 use crate::base::error::DoctorError;
 use crate::base::progress::Interrupt;
 use crate::base::report::{Finding, shown_path};
@@ -95,6 +96,9 @@ pub(crate) trait Timeline {
 
     /// Makes a base available as a local file. `None` if it was removed or overwritten since it was listed.
     fn fetch(&self, base: &Base, interrupt: &Interrupt) -> Result<Option<BaseFile>, DoctorError>;
+
+    /// Where the volumes that its bases name are.
+    fn volumes(&self) -> Result<Volumes, DoctorError>;
 
     /// The committed entries from index `first` on. Seeks, and does not read what is before it.
     fn entries(&self, first: u64) -> Result<Box<dyn Entries + '_>, DoctorError>;

@@ -6,6 +6,8 @@
 use std::borrow::Cow;
 use std::collections::HashSet;
 
+use holdfast_engine::ledger::is_volume_list;
+use holdfast_engine::ledger::volume::{Volume, VolumeName};
 use holdfast_formats::rdb::{
     ARRAY_ID, Part, Refused, ReleasedEntry, StreamId, StreamMeta, ValueSink, array_len, module_name,
 };
@@ -33,6 +35,17 @@ pub struct Key {
 }
 
 impl Key {
+    /// The volumes that it lists, if it is that key of a ledger.
+    pub(crate) fn volumes(&self) -> impl Iterator<Item = VolumeName> {
+        let members = match &self.value {
+            Value::Zset(members) if is_volume_list(&self.name) => &members[..],
+            _ => &[],
+        };
+        members
+            .iter()
+            .filter_map(|(member, _)| Some(Volume::from_bytes(member)?.name()))
+    }
+
     /// Translates the expiry times of the key and its fields.
     pub(crate) fn translate_deadlines(&mut self, translate: impl Fn(i64) -> i64) {
         self.expires_at_ms = self.expires_at_ms.map(&translate);

@@ -12,6 +12,7 @@
 //! | `recipients` | refuses keys that do not fit the backup |
 //! | `copier` | uploads new entries, and the base after a gap |
 //! | `plan`, `upkeep` | choose and run further bases, merges and retention |
+//! | `volumes` | uploads and deletes the volumes of ledgers, and mends the node's own |
 //! | `node` | finds the local node's directory, and compares a backup with it |
 //! | `first_import` | keeps a backup from beginning during the node's import |
 //! | `takeover`, `predecessor` | give the location to a recovered database; expire the earlier backup |
@@ -34,6 +35,7 @@ mod sibling;
 mod status;
 mod takeover;
 mod upkeep;
+mod volumes;
 
 use std::cell::OnceCell;
 use std::path::PathBuf;

@@ -25,6 +25,7 @@ use crate::encode::format::{Form, FormWriter, Losses};
 use crate::encode::{json, time_series};
 use crate::inputs::detect::InputKind;
 use crate::inputs::rdb::{self, HASHES_BYTES_MAX, NameHashes};
+use crate::inputs::volumes::Delivery;
 use crate::model::{Item, Key};
 use written_keys::{Occurrence, WrittenKeys};
 use written_state::WrittenState;
@@ -101,7 +102,14 @@ impl Conversion<'_> {
         output: &Path,
     ) -> Result<Converted, DoctorError> {
         let write = |note: KeyObserver<'_>| {
-            self.write(text, changes, OutputFile::create(output)?, output, note)
+            let delivery = Delivery::beside(output, self.form);
+            self.write(
+                text,
+                changes,
+                OutputFile::create(output)?,
+                (output, &delivery),
+                note,
+            )
         };
         let written = match self.inputs {
             _ if self.is_built()? => Some(write(&mut |_| Ok(Occurrence::New))?),
@@ -136,7 +144,7 @@ impl Conversion<'_> {
             true => &mut |_| Ok(Occurrence::New),
             false => &mut |key| names.note(key),
         };
-        self.write(text, changes, stream, name, note)
+        self.write(text, changes, stream, (name, &Delivery::Impossible), note)
     }
 
     /// Whether a cheap check shows that no key occurs twice.
@@ -163,7 +171,7 @@ impl Conversion<'_> {
         text: TextOptions,
         changes: &Changes,
         stream: W,
-        name: &Path,
+        (name, delivery): (&Path, &Delivery),
         note: KeyObserver<'_>,
     ) -> Result<(W, Converted), DoctorError> {
         let failed = || DoctorError::io("write", name);
@@ -174,25 +182,26 @@ impl Conversion<'_> {
         let wants = changes.exclusions.with(self.selection);
         let mut state = WrittenState::new(self.inputs.len());
         for input in self.inputs {
-            Source::open(input)?
-                .within(self.bound)
-                .reading(text)
-                .for_each_wanted(self.interrupt, &wants, &mut |mut item| {
-                    let occurrence = match &item {
-                        Item::Key(key) if !self.selection.wants(key) => return Ok(()),
-                        Item::Key(key) if !changes.exclusions.keeps(key) => return Ok(()),
-                        Item::Key(key) => note(key)?,
-                        _ => {
-                            return state
-                                .merge(changes.loadable(item))
-                                .write(&mut writer)
-                                .map_err(failed());
-                        }
-                    };
-                    time_series::for_redis(&mut item);
-                    changes.ttls.apply(&mut item);
-                    occurrence.write(&item, &mut writer).map_err(failed())
-                })?;
+            let source = Source::open(input)?.within(self.bound).reading(text);
+            source.for_each_wanted(self.interrupt, &wants, &mut |mut item| {
+                let occurrence = match &item {
+                    Item::Key(key) if !self.selection.wants(key) => return Ok(()),
+                    Item::Key(key) if !changes.exclusions.keeps(key) => return Ok(()),
+                    Item::Key(key) => note(key)?,
+                    _ => {
+                        return state
+                            .merge(changes.loadable(item))
+                            .write(&mut writer)
+                            .map_err(failed());
+                    }
+                };
+                time_series::for_redis(&mut item);
+                changes.ttls.apply(&mut item);
+                occurrence.write(&item, &mut writer).map_err(failed())
+            })?;
+            source
+                .into_volumes()
+                .deliver_for(&mut writer, delivery, self.interrupt)?;
         }
         let (stream, keys, losses) = writer.finish().map_err(failed())?;
         Ok((stream, Converted { keys, losses }))

@@ -35,6 +35,9 @@ mod timestamp;
 
 use std::path::{Path, PathBuf};
 
+use holdfast_engine::Keyspace;
+use holdfast_engine::hashing::hash_slot;
+
 use self::replay::Tail;
 use super::selection::Selection;
 use super::source::hand_over;
@@ -43,7 +46,9 @@ use crate::base::memory_bound::MemoryBound;
 use crate::base::progress::Interrupt;
 use crate::encode::format::Form;
 use crate::inputs::log::Origin;
+use crate::inputs::timeline::Timeline;
 use crate::inputs::timeline::wall_clock::WallClock;
+use crate::inputs::volumes::{Shelf, Volumes};
 use crate::model::Item;
 use crate::model::key_stats::{KeyInfo, Wants};
 
@@ -104,12 +109,53 @@ pub fn restore(
     let mut rebuilt = Target::new(origin, options, &all, interrupt).rebuild()?;
     match &options.output {
         Some(path) => output::write(&mut rebuilt, &all, path, options.form)?,
-        None => rebuilt.for_each_part(&mut |_, _| Ok(()))?,
+        None => rebuilt.verify(&all)?,
     }
     Ok(rebuilt.restored)
 }
 
-/// Passes each item of the newest state of a data directory, log or archive to `sink`.
+impl RestoreOptions {
+    const fn newest(bound: MemoryBound) -> Self {
+        Self {
+            until: Until::End,
+            on_damage: OnDamage::Refuse,
+            output: None,
+            form: Form::Rdb12,
+            bound,
+        }
+    }
+}
+
+/// Calls `read` with a keyspace that has the newest state of a ledger, its volumes, and the wall time of the
+/// last write. `None` if there is no such key.
+pub(crate) fn with_ledger<T>(
+    timeline: &dyn Timeline,
+    (database, name): (u64, &[u8]),
+    bound: MemoryBound,
+    interrupt: &Interrupt,
+    read: impl FnOnce(&Keyspace, &mut Shelf, Option<i64>) -> T,
+) -> Result<Option<T>, DoctorError> {
+    let needed = Selection {
+        databases: vec![database],
+        slots: Some((hash_slot(name), hash_slot(name))),
+        ..Selection::default()
+    };
+    let mut state =
+        Target::new(timeline, &RestoreOptions::newest(bound), &needed, interrupt).rebuild()?;
+    let clock = WallClock::of(timeline, interrupt)?;
+    let time_ms = state.restored.time_ms.map(|it| clock.wall_ms(it));
+    let (mut shelf, mut read, mut result) = (Shelf::of(state.volumes()?), Some(read), None);
+    state.for_each_part(&mut |part, _| {
+        if let Some(read) = read.take_if(|_| part.has(database, name)) {
+            result = Some(read(part.keyspace(), &mut shelf, time_ms));
+        }
+        Ok(())
+    })?;
+    Ok(result)
+}
+
+/// Passes each item of the newest state of a data directory, log or archive to `sink`. Returns where
+/// its volumes are.
 ///
 /// # Errors
 /// If that state cannot be fully rebuilt, or `sink` fails.
@@ -119,15 +165,9 @@ pub(crate) fn for_each_item(
     interrupt: &Interrupt,
     wants: Wants<'_>,
     sink: &mut dyn FnMut(Item) -> Result<(), DoctorError>,
-) -> Result<(), DoctorError> {
+) -> Result<Volumes, DoctorError> {
     let origin = Origin::open(path, None, &[])?;
-    let options = RestoreOptions {
-        until: Until::End,
-        on_damage: OnDamage::Refuse,
-        output: None,
-        form: Form::Rdb12,
-        bound,
-    };
+    let options = RestoreOptions::newest(bound);
     let mut target = Target::new(&origin, &options, &Selection::default(), interrupt);
     target.tail = Tail::Logged;
     let mut state = target.rebuild()?;
@@ -146,5 +186,6 @@ pub(crate) fn for_each_item(
             }
             sink(item)
         })
-    })
+    })?;
+    state.volumes()
 }

@@ -34,6 +34,7 @@ use crate::inputs::backup::is_backup;
 use crate::inputs::detect::InputKind;
 use crate::inputs::open::Input;
 use crate::inputs::rdb::{has_magic, refuse_unsupported};
+use crate::inputs::volumes::Volumes;
 use crate::model::json_text::Charset;
 use crate::model::key_stats::Wants;
 use crate::model::stored::Stored;
@@ -54,6 +55,8 @@ pub struct Source {
     input: Input,
     bound: MemoryBound,
     json: TextOptions,
+    /// A replay adds to them.
+    volumes: RefCell<Volumes>,
 }
 
 impl Source {
@@ -88,6 +91,7 @@ impl Source {
             | InputKind::Archive
             | InputKind::DataDirectory
             | InputKind::Empty => Ok(Self {
+                volumes: Volumes::beside(path).into(),
                 input,
                 bound: MemoryBound::NONE,
                 json: TextOptions::default(),
@@ -128,6 +132,11 @@ impl Source {
     #[must_use]
     pub fn kind(&self) -> InputKind {
         self.input.kind
+    }
+
+    /// Where the volumes of the keys that it has yielded are.
+    pub(crate) fn into_volumes(self) -> Volumes {
+        self.volumes.into_inner()
     }
 
     /// The file that names the server which wrote the input, if it has one.
@@ -183,6 +192,7 @@ impl Source {
             InputKind::JsonLines => self.read_lines(interrupt, sink),
             InputKind::Log | InputKind::Archive | InputKind::DataDirectory => {
                 past::for_each_item(&self.input.path, self.bound, interrupt, wants, sink)
+                    .map(|volumes| drop(self.volumes.replace(volumes)))
             }
             InputKind::Empty => Ok(()),
             _ => return self.read_commands(interrupt, wants, sink),
@@ -349,7 +359,9 @@ impl Source {
             )))?;
         }
         let (mut is_first, mut skipped, mut keys) = (true, Skipped::default(), Vec::new());
-        build.finish()?.for_each_part(&mut |replay| {
+        let built = build.finish()?;
+        self.volumes.borrow_mut().made = built.volumes();
+        built.for_each_part(&mut |replay| {
             skipped.extend(replay.skipped());
             keys.extend(replay.not_executed().map(|(database, key)| {
                 let key = printable(key);

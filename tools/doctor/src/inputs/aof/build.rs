@@ -2,7 +2,8 @@
 //!
 //! One `Replay` holds the keys while they fit. After that, the keys and all further commands spill
 //! to temporary files. These are split into partitions with no key in common, and each partition is
-//! built in the same way. Only one `Replay` holds keys at a time.
+//! built in the same way. Only one `Replay` holds keys at a time. The volumes that ledgers close go to
+//! temporary files at once.
 
 use holdfast_engine::hashing::HashSeed;
 use holdfast_engine::origin::Origin;
@@ -16,6 +17,7 @@ use crate::base::error::DoctorError;
 use crate::base::memory_bound::MemoryBound;
 use crate::base::os_memory::used_bytes;
 use crate::base::progress::{Interrupt, Progress};
+use crate::inputs::volumes::Scratch;
 use crate::model::{Item, Key};
 
 /// Maximum partitioning depth. Keys that still do not fit are treated as inseparable.
@@ -39,6 +41,7 @@ pub struct Build {
     defrag: Defrag,
     /// The server that wrote the append-only files. `None` for a Raft log.
     origin: Option<Origin>,
+    volumes: Scratch,
 }
 
 #[derive(Debug)]
@@ -56,6 +59,7 @@ pub struct Built {
     seed: HashSeed,
     state: State,
     origin: Option<Origin>,
+    volumes: Scratch,
 }
 
 #[derive(Debug)]
@@ -94,6 +98,7 @@ impl Build {
             held: Storage::Keys(replay),
             defrag: Defrag::new(),
             origin: None,
+            volumes: Scratch::default(),
         }
     }
 
@@ -213,6 +218,7 @@ impl Build {
     /// Defragments the keys, and spills all of them to disk if they exceed the memory limit.
     fn make_room(&mut self) -> Result<(), DoctorError> {
         if let Storage::Keys(replay) = &mut self.held {
+            self.volumes.take_from(&mut replay.keyspace_mut().volumes)?;
             self.defrag.run_if_due(replay.keyspace_mut());
         }
         let keys_bytes = used_bytes().saturating_sub(self.used_before);
@@ -257,11 +263,17 @@ impl Build {
             seed: self.seed,
             state,
             origin: self.origin,
+            volumes: self.volumes,
         })
     }
 }
 
 impl Built {
+    /// The volumes that the replay has made. Those of a partition are there once it is visited.
+    pub(crate) fn volumes(&self) -> Scratch {
+        self.volumes.clone()
+    }
+
     /// Calls `each` for every key.
     ///
     /// # Errors
@@ -289,6 +301,7 @@ impl Built {
         for file in &parts.files {
             let times_sorted = self.times_sorted + 1;
             let mut build = Build::sorted(self.seed, self.bound, &self.interrupt, times_sorted);
+            build.volumes = self.volumes.clone();
             if let Some(origin) = self.origin {
                 build.set_origin(origin);
             }

@@ -7,6 +7,7 @@ use std::fs::File;
 use std::io::{self, Read, Seek as _, Write};
 use std::path::Path;
 
+use holdfast_engine::ledger::volume::VolumeName;
 use holdfast_formats::crc64;
 use holdfast_metadata::SnapshotPosition;
 use holdfast_wal::archive::Base;
@@ -17,6 +18,7 @@ use super::trailer::{Verified, WithTrailer};
 use crate::base::progress::Interrupt;
 use crate::inputs::log::snapshot_position::head_fields;
 use crate::inputs::timeline::BaseFile;
+use crate::inputs::volumes::named_by_snapshot;
 
 pub(super) const FOLDER: &str = "bases";
 const SUFFIX: &str = ".zst";
@@ -95,6 +97,19 @@ pub(super) fn position(
     let head = head.map_err(|error| BackupError::of_stream(store.path_of(&name), error))?;
     let position = position_in(&head).map(|(position, _)| position);
     Ok(position.filter(|it| is_at(base, it)))
+}
+
+/// The volumes that a base names, from the beginning of its object.
+pub(crate) fn volumes(store: &dyn Store, base: Base) -> Result<Vec<VolumeName>, BackupError> {
+    let name = name_of(base);
+    let names = zstd::Decoder::new(store.open(&name)?).and_then(named_by_snapshot);
+    names.map_err(|error| BackupError::of_stream(store.path_of(&name), error))
+}
+
+/// The volumes that a snapshot file names.
+pub(crate) fn volumes_of(file: &BaseFile) -> Result<Vec<VolumeName>, BackupError> {
+    let names = from_start(file).and_then(named_by_snapshot);
+    names.map_err(|error| BackupError::of_stream(file.path().to_path_buf(), error))
 }
 
 /// Releases up to 0.6.0 upload a base that another log's snapshot of the same index has overwritten.

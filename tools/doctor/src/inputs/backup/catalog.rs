@@ -6,13 +6,14 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
+use holdfast_engine::ledger::volume::VolumeName;
 use holdfast_wal::archive::Base;
 
-use super::base_object;
 use super::chunk::{self, Chunk};
 use super::error::BackupError;
 use super::manifest::{Manifest, joined};
 use super::store::{Store, Version};
+use super::{base_object, volume_object};
 use crate::inputs::timeline::ranges::{Moment, Range};
 
 /// Maximum number of listings while successive ones disagree on what is missing.
@@ -25,6 +26,7 @@ pub(crate) struct Catalog {
     /// The bases, with their sizes in bytes.
     pub(crate) bases: BTreeMap<Base, u64>,
     pub(crate) chunks: BTreeMap<Chunk, u64>,
+    pub(crate) volumes: BTreeMap<VolumeName, u64>,
     /// `None` if it is missing or damaged.
     pub(crate) manifest: Option<Manifest>,
     /// `None` if the manifest is missing.
@@ -35,6 +37,7 @@ pub(crate) struct Catalog {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Lack {
     Base(Base),
+    Volume(VolumeName),
     Entries { first: u64, last: u64 },
 }
 
@@ -42,6 +45,7 @@ impl fmt::Display for Lack {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         match *self {
             Self::Base(base) => formatter.write_str(&base_object::name_of(base)),
+            Self::Volume(name) => formatter.write_str(&volume_object::name_of(name)),
             Self::Entries { first, last } => write!(formatter, "entries {first} to {last}"),
         }
     }
@@ -82,6 +86,8 @@ impl Catalog {
                 .chunks
                 .extend(chunk.map(|chunk| (chunk, object.bytes)));
         }
+        // They come after the bases, because they are uploaded before them.
+        catalog.volumes = volume_object::list(store)?;
         Ok(catalog)
     }
 
@@ -156,6 +162,10 @@ impl Catalog {
         };
         let absent = |base: &Base| !self.bases.contains_key(base);
         let mut lacks: Vec<Lack> = manifest.bases().filter(absent).map(Lack::Base).collect();
+        let volumes = manifest
+            .volumes()
+            .filter(|it| !self.volumes.contains_key(it));
+        lacks.extend(volumes.map(Lack::Volume));
         let named = manifest.entries().iter().copied();
         for (first, end) in joined(named.chain(self.needed_entries(manifest))) {
             let mut reached = self.reach(first.saturating_sub(1));

@@ -5,13 +5,13 @@ use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use super::base_object;
-use super::catalog::Catalog;
+use super::catalog::{Catalog, Lack};
 use super::error::BackupError;
 use super::generations::Generation;
 use super::keys::{KeyUsage, Keys};
 use super::manifest::{MANIFEST_NAME, ROOT_NAME};
 use super::reader::Backup;
+use super::{base_object, volume_object};
 use crate::base::error::DoctorError;
 use crate::base::progress::{Interrupt, Progress};
 use crate::base::report::{Finding, Report, Severity};
@@ -40,7 +40,8 @@ pub(crate) fn check(
         let catalog = Catalog::load(&*backup.store)?;
         if verify_all(backup, &catalog, &mut verdicts, interrupt)? {
             let usage = take_usage().unwrap_or_default();
-            let (report, mut ranges) = report(backup, catalog, &verdicts);
+            let lacks = lacks(backup, &catalog)?;
+            let (report, mut ranges) = report(backup, catalog, &lacks, &verdicts);
             for range in &mut ranges {
                 range.convert_to_wall_time(WallClock::of(backup, interrupt)?);
             }
@@ -96,7 +97,8 @@ fn verify_all(
     interrupt: &Interrupt,
 ) -> Result<bool, BackupError> {
     let store = &*backup.store;
-    let bytes = catalog.bases.values().chain(catalog.chunks.values()).sum();
+    let sizes = catalog.bases.values().chain(catalog.chunks.values());
+    let bytes = sizes.chain(catalog.volumes.values()).sum();
     let progress = Progress::new("Checking", bytes, interrupt);
     let (mut done_bytes, mut is_complete) = (0, true);
     let mut verify = |name: String, bytes: u64, read: &dyn Fn() -> Result<(), BackupError>| {
@@ -124,13 +126,48 @@ fn verify_all(
             Ok(entries.try_for_each(|entry| newer::check_entry(store.location(), &entry))?)
         })?;
     }
+    for (&name, &bytes) in &catalog.volumes {
+        verify(volume_object::name_of(name), bytes, &|| {
+            volume_object::download(store, name).map(drop)
+        })?;
+    }
     Ok(is_complete)
 }
 
-fn report(backup: &Backup, mut catalog: Catalog, verdicts: &Verdicts) -> (Report, Vec<Range>) {
+/// What the listing lacks. It also asks the bases for their volumes, because the manifest may be older, or lost.
+fn lacks(backup: &Backup, catalog: &Catalog) -> Result<Vec<Lack>, BackupError> {
+    let mut lacks = catalog.lacks();
+    for &base in catalog.bases.keys() {
+        let names = match base_object::volumes(&*backup.store, base) {
+            // It has just expired, or has a finding of its own.
+            Err(error) if error.is_loss() => continue,
+            names => names?,
+        };
+        for name in names
+            .into_iter()
+            .filter(|it| !catalog.volumes.contains_key(it))
+        {
+            if !lacks.contains(&Lack::Volume(name)) {
+                lacks.push(Lack::Volume(name));
+            }
+        }
+    }
+    Ok(lacks)
+}
+
+fn report(
+    backup: &Backup,
+    mut catalog: Catalog,
+    lacks: &[Lack],
+    verdicts: &Verdicts,
+) -> (Report, Vec<Range>) {
     let store = &*backup.store;
     let (bases, chunks) = (catalog.bases.len(), catalog.chunks.len());
-    let kind = format!("a Holdfast backup (bases: {bases}, log chunks: {chunks})");
+    let volumes = match catalog.volumes.len() {
+        0 => String::new(),
+        count => format!(", volumes: {count}"),
+    };
+    let kind = format!("a Holdfast backup (bases: {bases}, log chunks: {chunks}{volumes})");
     let mut report = Report::new(store.location(), kind);
     report.counts_keys = false;
     let mut add = |file: PathBuf, expected: &str, found: &str| {
@@ -159,7 +196,7 @@ fn report(backup: &Backup, mut catalog: Catalog, verdicts: &Verdicts) -> (Report
             add(store.path_of(name), INTACT, found);
         }
     }
-    for lack in catalog.lacks() {
+    for lack in lacks {
         add(store.location().to_path_buf(), &lack.to_string(), MISSING);
     }
     let mut is_intact = |name: String| {
@@ -171,6 +208,7 @@ fn report(backup: &Backup, mut catalog: Catalog, verdicts: &Verdicts) -> (Report
     };
     (catalog.bases).retain(|base, _| is_intact(base_object::name_of(*base)));
     catalog.chunks.retain(|chunk, _| is_intact(chunk.name()));
+    (catalog.volumes).retain(|name, _| is_intact(volume_object::name_of(*name)));
     let ranges = catalog.ranges();
     if ranges.is_empty() {
         let expected = "a base snapshot, or the log from entry 1";

@@ -51,6 +51,11 @@ impl BackupError {
         matches!(self, Self::Missing { .. } | Self::Conflict { .. })
     }
 
+    /// Whether the file or object is missing or damaged.
+    pub(crate) fn is_loss(&self) -> bool {
+        matches!(self, Self::Missing { .. } | Self::Damaged { .. })
+    }
+
     /// Whether the store works, but denies this request, as S3 does for an object in cold storage.
     pub(crate) fn is_denied(&self) -> bool {
         matches!(self, Self::Doctor(DoctorError::Io { source, .. }) if source.kind() == io::ErrorKind::PermissionDenied)

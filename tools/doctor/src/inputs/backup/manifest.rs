@@ -4,9 +4,10 @@
 //! the backup should hold, so that a missing object is noticed. Runs replace it by compare-and-swap,
 //! which is how they notice each other. A restore needs neither.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
+use holdfast_engine::ledger::volume::VolumeName;
 use holdfast_engine::level::NewerFormat;
 use holdfast_wal::Entry;
 use holdfast_wal::archive::Base;
@@ -234,6 +235,9 @@ pub(crate) struct Manifest {
     bases: Vec<(u64, i64)>,
     /// The first and last index of each unbroken run of entries, in order.
     entries: Vec<(u64, u64)>,
+    /// The volumes that the bases name, each with the index of the newest that does.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    volumes: BTreeMap<String, u64>,
 }
 
 /// A log position with enough information to detect a diverged log.
@@ -290,6 +294,18 @@ impl Manifest {
         &self.entries
     }
 
+    pub(crate) fn volumes(&self) -> impl Iterator<Item = VolumeName> {
+        self.volumes.keys().filter_map(|name| name.parse().ok())
+    }
+
+    /// Adds the volumes that a base names.
+    pub(crate) fn expect_volumes(&mut self, base: Base, names: &[VolumeName]) {
+        for name in names {
+            let newest = self.volumes.entry(name.to_string()).or_default();
+            *newest = base.index.max(*newest);
+        }
+    }
+
     /// The index of the oldest state that the backup should restore. 0 is the empty state.
     pub(crate) fn start(&self) -> Option<u64> {
         let of_entries = self.entries.first().map(|run| run.0.saturating_sub(1));
@@ -309,6 +325,7 @@ impl Manifest {
         self.bases.retain(|base| base.0 >= floor);
         self.bases.sort_unstable();
         self.bases.dedup();
+        self.volumes.retain(|_, index| *index >= floor);
         let runs = self.entries.iter().copied().chain(entries);
         let kept = runs.filter(|run| run.1 > floor);
         self.entries = joined(kept.map(|(first, last)| (first.max(floor + 1), last)));

@@ -22,6 +22,7 @@ use crate::base::error::DoctorError;
 use crate::base::progress::Interrupt;
 use crate::inputs::newer;
 use crate::inputs::timeline::{Base, BaseFile, Entries, Next, Timeline, wall_clock};
+use crate::inputs::volumes::Volumes;
 
 /// An opened backup.
 pub(crate) struct Backup {
@@ -156,6 +157,13 @@ impl Timeline for Backup {
             return Ok(None);
         }
         BaseFile::temporary(file.into_temp_path()).map(Some)
+    }
+
+    fn volumes(&self) -> Result<Volumes, DoctorError> {
+        Ok(Volumes {
+            backup: Some(Arc::clone(&self.store)),
+            ..Volumes::default()
+        })
     }
 
     fn entries(&self, first: u64) -> Result<Box<dyn Entries + '_>, DoctorError> {

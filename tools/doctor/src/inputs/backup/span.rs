@@ -4,11 +4,10 @@
 
 use serde::Serialize;
 
-use super::base_object;
 use super::chunk::{self, Chunk};
 use super::error::BackupError;
-use super::manifest;
 use super::store::{ENCRYPTED_SUFFIX, Store};
+use super::{base_object, manifest, volume_object};
 
 /// The times are those of the log, in Unix milliseconds.
 #[derive(Debug, Serialize)]
@@ -42,16 +41,22 @@ impl Span {
     }
 }
 
-/// The real name of each base and chunk, encrypted or not, with its first and last time.
+/// The real name of each base, chunk and volume, encrypted or not, with its first and last time. A volume's are 0.
 pub(crate) fn stored_objects(store: &dyn Store) -> Result<Vec<(String, [i64; 2])>, BackupError> {
     let mut objects = Vec::new();
-    for folder in [base_object::FOLDER, chunk::FOLDER] {
+    for folder in [base_object::FOLDER, chunk::FOLDER, volume_object::FOLDER] {
         for object in store.list_as_stored(folder)? {
             let name = format!("{folder}/{}", object.name);
             let stem = name.strip_suffix(ENCRYPTED_SUFFIX).unwrap_or(&name);
             let of_base = base_object::of_name(stem).map(|it| [it.log_time_ms; 2]);
             let of_chunk = Chunk::of_name(stem).map(|it| [it.first_time_ms, it.last_time_ms]);
-            objects.extend(of_base.or(of_chunk).map(|times| (name, times)));
+            let of_volume = volume_object::of_name(stem).map(|_| [0; 2]);
+            objects.extend(
+                of_base
+                    .or(of_chunk)
+                    .or(of_volume)
+                    .map(|times| (name, times)),
+            );
         }
     }
     Ok(objects)

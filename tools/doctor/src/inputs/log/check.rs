@@ -13,8 +13,8 @@ use crate::base::error::DoctorError;
 use crate::base::progress::Interrupt;
 use crate::base::report::{Finding, Report, Severity};
 use crate::inputs::detect::InputKind;
-use crate::inputs::rdb;
 use crate::inputs::timeline::ranges::Range;
+use crate::inputs::{rdb, volumes};
 
 const REFUSES: &str = "a node refuses to start without it";
 
@@ -58,6 +58,7 @@ pub(crate) fn assess(
     };
     let origin = Origin::open(path, archive, snapshots)?;
     let ranges = check_history(&origin, &mut report, interrupt)?;
+    volumes::check::of_timeline(&origin, &mut report, interrupt)?;
     Ok((report, Some(ranges)))
 }
 

@@ -4,6 +4,7 @@ use std::fs;
 use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
 
+use holdfast_engine::ledger::volume::Folder;
 use holdfast_metadata::{IDENTITY_FILE, IdentityText, SnapshotPosition};
 use holdfast_wal::GroupId;
 use holdfast_wal::archive::{
@@ -24,6 +25,7 @@ use crate::inputs::newer;
 use crate::inputs::timeline::{
     Base, BaseFile, Entries, Next, Timeline, overwritten_text, wall_clock,
 };
+use crate::inputs::volumes::{Volumes, folder_beside};
 
 /// The WAL group that holds the Raft log.
 pub(super) const GROUP: GroupId = GroupId(0);
@@ -362,6 +364,22 @@ impl Timeline for Origin {
             }
         }
         Ok(files)
+    }
+
+    fn volumes(&self) -> Result<Volumes, DoctorError> {
+        let own = self.is_data_directory().then(|| self.path.clone());
+        let archives = self.archives()?;
+        let directories = own
+            .into_iter()
+            .chain(archives.iter().map(|it| directory_of(it, &self.log_id)));
+        let mut volumes = Volumes::default();
+        let given = self.snapshots.iter().map(|it| folder_beside(it));
+        for folder in directories.map(|it| Folder::of_directory(&it)).chain(given) {
+            if !volumes.folders.contains(&folder) {
+                volumes.folders.push(folder);
+            }
+        }
+        Ok(volumes)
     }
 
     fn entries(&self, first: u64) -> Result<Box<dyn Entries + '_>, DoctorError> {

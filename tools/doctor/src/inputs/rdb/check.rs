@@ -74,6 +74,7 @@ pub(crate) fn verdicts_and_last_database(
 fn good(path: &Path, size: u64, survey: &Survey, tail: Option<Finding>) -> Report {
     let mut report = Report::new(path, kind(survey.header));
     report.keys.good = survey.keys;
+    report.lists_volumes = survey.lists_volumes;
     report.verdicts = verdict::of_good(survey);
     report
         .findings

@@ -11,6 +11,7 @@ use std::os::unix::fs::FileExt as _;
 use std::path::Path;
 use std::thread;
 
+use holdfast_engine::ledger::is_volume_list;
 use holdfast_engine::saved::absent_module;
 use holdfast_engine::values::time_series::TimeSeries;
 use holdfast_formats::rdb::{
@@ -71,6 +72,7 @@ pub(crate) struct Survey {
     pub(crate) has_failing_library: bool,
     /// Whether one of them loads only with Valkey's Lua names.
     pub(crate) has_valkey_library: bool,
+    pub(crate) lists_volumes: bool,
     /// Names of modules with values or fields.
     pub(crate) modules: BTreeSet<String>,
     /// The first thing in it that Holdfast cannot hold.
@@ -107,6 +109,7 @@ impl Survey {
             functions: 0,
             has_failing_library: false,
             has_valkey_library: false,
+            lists_volumes: false,
             modules: BTreeSet::new(),
             foreign: None,
             inside: Vec::new(),
@@ -285,6 +288,7 @@ fn read(
             }
         };
         survey.count(&key, content, now_ms);
+        survey.lists_volumes |= is_volume_list(&key.key);
         survey.note_modules(&key, distinct.module.take());
         if depth != Depth::Shallow {
             names.add(database, &key.key);

@@ -5,7 +5,7 @@
 //! from the next base.
 
 use super::destination::{self, Destination};
-use super::{BackupOptions, BackupReport, agreement};
+use super::{BackupOptions, BackupReport, agreement, volumes};
 use crate::base::clock::now_ms;
 use crate::base::error::DoctorError;
 use crate::base::progress::Interrupt;
@@ -210,7 +210,7 @@ impl<'s> Copier<'s> {
         let mut uploaded = None;
         for base in self.source.bases()?.into_iter().filter(is_useful) {
             let is_first = destination.catalog().is_empty();
-            match self.upload_base(&base, destination, interrupt) {
+            match self.upload_base(&base, destination, report, interrupt) {
                 Ok(bytes) => report.count_base(bytes),
                 Err(error @ BackupError::Damaged { .. }) => {
                     report.note_damage(&error.to_string());
@@ -235,10 +235,12 @@ impl<'s> Copier<'s> {
         Ok(())
     }
 
+    /// Nothing else leads past the gap, so it also takes a base that lacks a volume. The manifest then shows the loss.
     fn upload_base(
         &self,
         base: &Base,
         destination: &mut Destination<'_>,
+        report: &mut BackupReport,
         interrupt: &Interrupt,
     ) -> Result<u64, BackupError> {
         let file = self.source.fetch(base, interrupt)?;
@@ -251,8 +253,20 @@ impl<'s> Copier<'s> {
             term: base_object::term_of(&file)?,
             checksum: None,
         })?;
+        let names = base_object::volumes_of(&file)?;
+        let copied = volumes::upload(
+            &*destination.store,
+            &self.source.volumes()?,
+            &names,
+            interrupt,
+        )?;
+        let is_whole = copied.lost.is_empty();
+        destination.add_volumes(copied, report);
         let bytes = destination::put_base(&*destination.store, stored(base), &file, interrupt)?;
-        destination.update(|catalog| catalog.bases.extend([(stored(base), bytes)]));
+        destination.add_base(stored(base), bytes, &names);
+        if !is_whole {
+            destination.write_manifest()?;
+        }
         Ok(bytes)
     }
 }

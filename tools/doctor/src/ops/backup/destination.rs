@@ -4,7 +4,7 @@
 //!
 //! 1. The manifest's tip moves to the end of what is about to be uploaded. Only one run can win
 //!    that compare-and-swap, and the others must first compare their log with the new tip.
-//! 2. The object is uploaded and read back.
+//! 2. The object is uploaded and read back. A base follows the volumes that it names.
 //! 3. A later manifest names it. Retention drops an object from the manifest before deleting it.
 //!
 //! A versioned bucket keeps every manifest. So for a while after it has won step 1, a run that follows
@@ -16,17 +16,19 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use holdfast_engine::ledger::volume::VolumeName;
 use holdfast_wal::archive::Base;
 
+use super::volumes::Copied;
 use super::{BackupOptions, BackupReport, agreement, recipients, takeover};
 use crate::base::error::DoctorError;
 use crate::base::progress::Interrupt;
-use crate::inputs::backup::base_object;
 use crate::inputs::backup::catalog::Catalog;
 use crate::inputs::backup::chunk::{Chunk, ChunkWriter};
 use crate::inputs::backup::error::BackupError;
 use crate::inputs::backup::manifest::{self, MANIFEST_NAME, Manifest, ROOT_NAME, Tip};
 use crate::inputs::backup::store::{Store, is_s3};
+use crate::inputs::backup::{base_object, volume_object};
 use crate::inputs::timeline::{BaseFile, Timeline};
 
 const KEEP_DEFAULT: Duration = Duration::from_secs(7 * 24 * 3600);
@@ -108,6 +110,7 @@ impl<'o> Destination<'o> {
         destination.apply_options();
         let keys = &mut destination.manifest.keys;
         *keys = recipients::update(&**store, keys, &options.dropped_recipients)?;
+        destination.recover_volumes()?;
         destination.expect_listed();
         destination.recover_tip()?;
         Ok(destination)
@@ -197,6 +200,19 @@ impl<'o> Destination<'o> {
         Ok(())
     }
 
+    /// Takes the volumes from the bases that the manifest does not name, because it is older or was lost.
+    fn recover_volumes(&mut self) -> Result<(), BackupError> {
+        let (known, floor) = (Vec::from_iter(self.manifest.bases()), self.manifest.floor);
+        let bases = self.catalog.bases.keys();
+        for &base in bases.filter(|it| it.index >= floor && !known.contains(it)) {
+            match base_object::volumes(&*self.store, base) {
+                Err(error) if error.is_unreadable() => {}
+                names => self.manifest.expect_volumes(base, &names?),
+            }
+        }
+        Ok(())
+    }
+
     pub(super) fn catalog(&self) -> &Catalog {
         &self.catalog
     }
@@ -269,7 +285,8 @@ impl<'o> Destination<'o> {
         self.listed_at.elapsed() >= self.period() && self.catalog.version.is_some()
     }
 
-    fn period(&self) -> Duration {
+    /// The time between two audits.
+    pub(super) fn period(&self) -> Duration {
         let interval = self.options.follow.unwrap_or_default();
         MANIFEST_PERIOD_MAX.min(interval.saturating_mul(MANIFEST_INTERVALS))
     }
@@ -328,6 +345,18 @@ impl<'o> Destination<'o> {
         self.expect_listed();
     }
 
+    /// Records a new base, with the volumes that it names.
+    pub(super) fn add_base(&mut self, base: Base, bytes: u64, volumes: &[VolumeName]) {
+        self.manifest.expect_volumes(base, volumes);
+        self.update(|catalog| catalog.bases.extend([(base, bytes)]));
+    }
+
+    /// Records and reports copied volumes.
+    pub(super) fn add_volumes(&mut self, copied: Copied, report: &mut BackupReport) {
+        report.count_volumes(&copied);
+        self.catalog.volumes.extend(copied.stored);
+    }
+
     fn expect_listed(&mut self) {
         let bases = self.catalog.bases.keys().copied();
         self.manifest.expect(bases, self.catalog.runs().into_iter());
@@ -365,7 +394,8 @@ impl<'o> Destination<'o> {
             (_, Some(chunk)) => {
                 chunk.last <= self.manifest.floor.max(self.catalog.reach(chunk.first - 1))
             }
-            _ => false,
+            _ => volume_object::of_name(name)
+                .is_some_and(|it| self.catalog.volumes.contains_key(&it)),
         };
         match self.root_id.get().is_some() {
             true => self.store.clear_leftovers(&is_needless),
@@ -432,7 +462,7 @@ pub(super) fn compression_error(
     BackupError::io("compress entries for", store.location())
 }
 
-fn discard_if_damaged<T>(
+pub(super) fn discard_if_damaged<T>(
     store: &dyn Store,
     name: String,
     read_back: Result<T, BackupError>,

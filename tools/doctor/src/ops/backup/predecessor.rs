@@ -43,8 +43,8 @@ impl Predecessor {
         Ok(found)
     }
 
-    /// Deletes all but the root object, which records the succession. Returns the number of bases and
-    /// chunks.
+    /// Deletes all but the root object, which records the succession. Returns the number of bases,
+    /// chunks and volumes.
     pub(super) fn delete(&self) -> Result<u64, BackupError> {
         let objects = span::stored_objects(&*self.store)?;
         let names: Vec<_> = objects.into_iter().map(|(name, _)| name).collect();

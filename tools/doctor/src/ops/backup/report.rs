@@ -1,19 +1,22 @@
 //! What a run of `backup` has done, and its log lines while it follows.
 
 use std::fmt::Write as _;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
+use holdfast_engine::ledger::volume::VolumeName;
 use serde::Serialize;
 
 use super::BackupOptions;
 use super::status::StatusFile;
+use super::volumes::Copied;
 use crate::base::clock::{now_ms, utc_text};
 use crate::base::outcome::{Outcome, Shortfall};
 use crate::base::report::{FINDINGS_MAX, shown_path};
 use crate::base::stdio::note;
 use crate::inputs::backup::catalog::Catalog;
 use crate::inputs::backup::chunk::Chunk;
+use crate::inputs::backup::error::BackupError;
 use crate::inputs::backup::store::Store;
 use crate::inputs::backup::trial;
 use crate::inputs::timeline::ranges::Restorable;
@@ -27,6 +30,9 @@ pub(crate) struct BackupReport {
     pub(super) bases_uploaded: u64,
     pub(super) chunks_uploaded: u64,
     entries_uploaded: u64,
+    volumes_uploaded: u64,
+    /// The node's missing or damaged volumes that the backup's have replaced.
+    volumes_mended: u64,
     pub(super) bytes_uploaded: u64,
     pub(super) chunks_merged: u64,
     pub(super) objects_expired: u64,
@@ -54,6 +60,9 @@ pub(crate) struct BackupReport {
     /// The source's files that it has warned of.
     #[serde(skip)]
     overwritten: Vec<PathBuf>,
+    /// The volumes whose absence it has warned of.
+    #[serde(skip)]
+    awaited: Vec<VolumeName>,
     #[serde(skip)]
     status_file: Option<StatusFile>,
 }
@@ -111,6 +120,37 @@ impl BackupReport {
         self.bases_uploaded += 1;
         self.bytes_uploaded += bytes;
         self.log(&format!("uploaded a base snapshot of {bytes} bytes"));
+    }
+
+    pub(super) fn count_volumes(&mut self, copied: &Copied) {
+        self.volumes_uploaded += copied.uploaded.len() as u64;
+        self.bytes_uploaded += copied.uploaded.iter().sum::<u64>();
+        self.volumes_mended += copied.mended.len() as u64;
+        for path in &copied.mended {
+            self.log(&format!(
+                "{} was missing or damaged, and is put back from the backup",
+                shown_path(path)
+            ));
+        }
+        // The catalog reports what the backup lacks, until that is replaced.
+        for (_, error) in copied
+            .lost
+            .iter()
+            .filter(|it| !matches!(it.1, BackupError::Missing { .. }))
+        {
+            self.note_damage(&error.to_string());
+        }
+    }
+
+    /// Only warns: the volume may be on its way in a slot move or a restore, and the backup's log can make it.
+    pub(super) fn note_awaited(&mut self, base: &Path, name: VolumeName) {
+        if !self.awaited.contains(&name) {
+            self.awaited.push(name);
+            note(&format!(
+                "warning: {} is not uploaded while the node lacks its volume {name}",
+                shown_path(base)
+            ));
+        }
     }
 
     pub(super) fn count_chunk(&mut self, chunk: Chunk, bytes: u64) {
@@ -271,6 +311,8 @@ impl BackupReport {
             self.destination, self.bytes_uploaded, self.bases_uploaded, self.entries_uploaded
         );
         for (count, what) in [
+            (self.volumes_uploaded, "volumes uploaded"),
+            (self.volumes_mended, "volumes put back on the node"),
             (self.chunks_merged, "small chunks merged"),
             (self.objects_expired, "expired objects deleted"),
             (self.leftovers_removed, "interrupted uploads removed"),

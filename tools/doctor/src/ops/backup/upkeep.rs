@@ -1,30 +1,34 @@
-//! `Upkeep`: uploads further bases, merges small chunks and applies the retention.
+//! `Upkeep`: mends volumes, uploads further bases, merges small chunks and applies the retention.
 //!
 //! It runs one job at a time on a thread of its own, so that a large base does not delay new
 //! entries. Nothing is deleted until the object that replaces it has been read and found intact.
 
-use std::collections::HashSet;
+use std::collections::{BTreeSet, HashSet};
 use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
+use holdfast_engine::ledger::volume::VolumeName;
 use holdfast_wal::archive::Base;
 
 use super::agreement::{self, Agreement};
 use super::destination::{self, Destination};
 use super::predecessor::Predecessor;
+use super::volumes::{self, Copied, Mending, Verified};
 use super::{BackupOptions, BackupReport, plan};
 use crate::base::clock::now_ms;
 use crate::base::error::DoctorError;
 use crate::base::progress::Interrupt;
 use crate::inputs::backup::base_object;
+use crate::inputs::backup::catalog::Lack;
 use crate::inputs::backup::chunk::{Chunk, ChunkWriter};
 use crate::inputs::backup::error::BackupError;
 use crate::inputs::backup::reader::stored;
 use crate::inputs::backup::store::Store;
 use crate::inputs::timeline::{BaseFile, Timeline};
+use crate::inputs::volumes::Volumes;
 
 /// With `--follow`, upkeep rests this long after a failure.
 const FAILURE_PAUSE: Duration = Duration::from_secs(30);
@@ -35,10 +39,13 @@ const BASES_PER_PERIOD_MIN: u32 = 4;
 type Context<'c> = (&'c dyn Timeline, &'c BackupOptions);
 
 enum Job {
-    Upload(Base, BaseFile),
-    /// Reads the base that is to become the oldest.
-    Verify(Base),
-    Expire(Vec<Base>, Vec<Chunk>),
+    Mend(Mending),
+    /// With the volumes that the backup has lost already, which do not stop it.
+    Upload(Base, BaseFile, Volumes, Vec<Lack>),
+    /// Reads the base that is to become the oldest. The second is the oldest so far.
+    Verify(Base, Option<Base>),
+    /// With the volumes that the manifest no longer names.
+    Expire(Vec<Base>, Vec<Chunk>, BTreeSet<VolumeName>),
     Merge(Vec<Chunk>),
     /// Deletes the parts of an interrupted or concurrent merge.
     Supersede(Chunk, Vec<Chunk>),
@@ -47,9 +54,11 @@ enum Job {
 }
 
 enum Done {
-    Uploaded(Base, u64),
+    Mended(Copied, Verified),
+    /// With its size, and the volumes that it names.
+    Uploaded(Base, u64, Vec<VolumeName>, Copied),
     Verified(Base),
-    Expired(Vec<Base>, Vec<Chunk>),
+    Expired(Vec<Base>, Vec<Chunk>, BTreeSet<VolumeName>),
     Merged(Option<(Chunk, u64)>, Vec<Chunk>),
     /// With the number of objects.
     Retired(u64),
@@ -63,6 +72,8 @@ pub(super) struct Upkeep {
     /// Files and objects that turned out to be damaged, or to need another key.
     unreadable: HashSet<PathBuf>,
     failed_at: Option<Instant>,
+    mended_at: Option<Instant>,
+    verified: Verified,
     is_stopped: bool,
     /// Oldest first.
     predecessors: Vec<Predecessor>,
@@ -77,6 +88,8 @@ impl Upkeep {
             finished: None,
             unreadable: HashSet::new(),
             failed_at: None,
+            mended_at: None,
+            verified: Verified::default(),
             is_stopped: false,
             predecessors: Vec::new(),
         }
@@ -105,9 +118,11 @@ impl Upkeep {
         let mut job = None;
         match self.finished.take() {
             None => {}
-            Some(Ok(done)) => {
-                if matches!(done, Done::Retired(_)) {
-                    self.predecessors.remove(0);
+            Some(Ok(mut done)) => {
+                match &mut done {
+                    Done::Retired(_) => drop(self.predecessors.remove(0)),
+                    Done::Mended(_, verified) => self.verified = std::mem::take(verified),
+                    _ => {}
                 }
                 job = record(done, destination, report)?;
             }
@@ -121,7 +136,13 @@ impl Upkeep {
             return Ok(false);
         }
         if job.is_none() {
-            job = self.choose(context, destination)?;
+            job = self.choose_mending(context, destination)?;
+        }
+        if job.is_none() {
+            job = self.choose_upload(context, destination, report)?;
+        }
+        if job.is_none() {
+            job = self.choose_cleaning(context.1, destination);
         }
         if matches!(job, Some(Job::Upload(..)))
             && agreement::confirm(context.0, destination, &self.interrupt)? == Agreement::Behind
@@ -177,23 +198,60 @@ impl Upkeep {
         Ok(())
     }
 
-    fn choose(
-        &self,
+    /// A single run mends once, and a run that follows as often as it audits the backup.
+    fn choose_mending(
+        &mut self,
         (source, options): Context<'_>,
         destination: &Destination<'_>,
     ) -> Result<Option<Job>, BackupError> {
-        let (catalog, manifest) = (destination.catalog(), destination.manifest());
-        let keep_ms = destination.keep_ms();
-        let keep = Duration::from_millis(keep_ms.unsigned_abs());
+        let is_due = |at: Instant| options.follow.is_some() && at.elapsed() >= destination.period();
+        if !self.mended_at.is_none_or(is_due) {
+            return Ok(None);
+        }
+        self.mended_at = Some(Instant::now());
+        Ok(Mending::plan(source, destination.catalog(), &mut self.verified)?.map(Job::Mend))
+    }
+
+    fn choose_upload(
+        &self,
+        (source, options): Context<'_>,
+        destination: &Destination<'_>,
+        report: &mut BackupReport,
+    ) -> Result<Option<Job>, BackupError> {
+        let catalog = destination.catalog();
+        let keep = Duration::from_millis(destination.keep_ms().unsigned_abs());
         let interval = options.base_interval.min(keep / BASES_PER_PERIOD_MIN);
         for base in source.bases()? {
             if !self.unreadable.contains(&base.location)
                 && plan::is_due(catalog, stored(&base), interval)
                 && let Some(file) = source.fetch(&base, &self.interrupt)?
             {
-                return Ok(Some(Job::Upload(stored(&base), file)));
+                let (volumes, lacks) = (source.volumes()?, catalog.lacks());
+                let is_new = |it: &VolumeName| {
+                    !catalog.volumes.contains_key(it) && !lacks.contains(&Lack::Volume(*it))
+                };
+                // The upload reports a damaged beginning.
+                let names = base_object::volumes_of(&file).unwrap_or_default();
+                match names
+                    .into_iter()
+                    .filter(is_new)
+                    .find(|it| !volumes.may_have(*it))
+                {
+                    Some(name) => report.note_awaited(&base.location, name),
+                    None => return Ok(Some(Job::Upload(stored(&base), file, volumes, lacks))),
+                }
             }
         }
+        Ok(None)
+    }
+
+    fn choose_cleaning(
+        &self,
+        options: &BackupOptions,
+        destination: &Destination<'_>,
+    ) -> Option<Job> {
+        let (catalog, manifest) = (destination.catalog(), destination.manifest());
+        let keep_ms = destination.keep_ms();
         let is_intact = |name: String| !self.unreadable.contains(&self.store.path_of(&name));
         let cutoff_ms = plan::cutoff_ms(catalog, now_ms(), keep_ms);
         if let Some(oldest) = self
@@ -205,7 +263,7 @@ impl Upkeep {
         {
             let newest = catalog.bases.keys().next_back().copied();
             if newest.is_none_or(|base| is_intact(base_object::name_of(base))) {
-                return Ok(Some(Job::Retire(newest, oldest.clone())));
+                return Some(Job::Retire(newest, oldest.clone()));
             }
         }
         let oldest = catalog.bases.keys().rfind(|base| {
@@ -217,7 +275,7 @@ impl Upkeep {
             let (bases, chunks) = plan::expired(catalog, base.index);
             let is_expected = manifest.start().is_some_and(|start| start < base.index);
             if is_expected || !bases.is_empty() || !chunks.is_empty() {
-                return Ok(Some(Job::Verify(base)));
+                return Some(Job::Verify(base, bases.first().copied()));
             }
         }
         let mut chunks: Vec<_> = catalog
@@ -229,10 +287,10 @@ impl Upkeep {
             chunks.retain(|(chunk, _)| is_intact(chunk.name()));
         }
         if let Some((larger, parts)) = plan::superseded(&chunks) {
-            return Ok(Some(Job::Supersede(larger, parts)));
+            return Some(Job::Supersede(larger, parts));
         }
         let bases: Vec<u64> = catalog.bases.keys().map(|base| base.index).collect();
-        Ok(plan::merge(&chunks, &bases, options.chunk_bytes).map(Job::Merge))
+        plan::merge(&chunks, &bases, options.chunk_bytes).map(Job::Merge)
     }
 }
 
@@ -243,23 +301,28 @@ fn record(
     report: &mut BackupReport,
 ) -> Result<Option<Job>, BackupError> {
     match done {
-        Done::Uploaded(base, bytes) => {
+        Done::Mended(copied, _) => destination.add_volumes(copied, report),
+        Done::Uploaded(base, bytes, names, copied) => {
             report.count_base(bytes);
-            destination.update(|catalog| catalog.bases.extend([(base, bytes)]));
+            destination.add_volumes(copied, report);
+            destination.add_base(base, bytes, &names);
         }
         Done::Verified(base) if destination.catalog().bases.contains_key(&base) => {
             destination.raise_floor(base.index)?;
             let (bases, chunks) = plan::expired(destination.catalog(), base.index);
-            return Ok(Some(Job::Expire(bases, chunks)));
+            let stored = BTreeSet::from_iter(destination.catalog().volumes.keys().copied());
+            let unnamed = &stored - &destination.manifest().volumes().collect();
+            return Ok(Some(Job::Expire(bases, chunks, unnamed)));
         }
         Done::Verified(_) => {}
         Done::Retired(count) => {
             report.objects_expired += count;
             report.log("an earlier generation has expired, and is deleted");
         }
-        Done::Expired(bases, chunks) => {
-            report.objects_expired += (bases.len() + chunks.len()) as u64;
+        Done::Expired(bases, chunks, volumes) => {
+            report.objects_expired += (bases.len() + chunks.len() + volumes.len()) as u64;
             destination.update(|catalog| {
+                catalog.volumes.retain(|name, _| !volumes.contains(name));
                 catalog.bases.retain(|base, _| !bases.contains(base));
                 catalog
                     .chunks
@@ -292,22 +355,43 @@ impl Job {
         };
         interrupt.check()?;
         Ok(match self {
-            Self::Upload(base, file) => {
-                Done::Uploaded(base, destination::put_base(store, base, &file, interrupt)?)
+            Self::Mend(mending) => {
+                let (copied, verified) = mending.run(store, interrupt)?;
+                Done::Mended(copied, verified)
             }
-            Self::Verify(base) => {
+            Self::Upload(base, file, source, lacks) => {
+                let names = base_object::volumes_of(&file)?;
+                let copied = volumes::upload(store, &source, &names, interrupt)?;
+                // Without this base, the log that can make the volume again does not expire.
+                if let Some((_, error)) = copied
+                    .lost
+                    .iter()
+                    .find(|it| !lacks.contains(&Lack::Volume(it.0)))
+                {
+                    return Err(volumes::unusable(file.path().to_path_buf(), error));
+                }
+                Done::Uploaded(
+                    base,
+                    destination::put_base(store, base, &file, interrupt)?,
+                    names,
+                    copied,
+                )
+            }
+            Self::Verify(base, older) => {
                 base_object::download(store, base, &mut io::sink(), interrupt)?;
+                volumes::verify_added(store, base, older, interrupt)?;
                 Done::Verified(base)
             }
-            Self::Expire(bases, chunks) => {
+            Self::Expire(bases, chunks, unnamed) => {
                 let names: Vec<_> = bases.iter().copied().map(base_object::name_of).collect();
                 store.delete(&names)?;
                 delete(&chunks)?;
-                Done::Expired(bases, chunks)
+                Done::Expired(bases, chunks, volumes::delete_unnamed(store, unnamed)?)
             }
             Self::Retire(base, predecessor) => {
                 if let Some(base) = base {
                     base_object::download(store, base, &mut io::sink(), interrupt)?;
+                    volumes::verify_added(store, base, None, interrupt)?;
                 }
                 Done::Retired(predecessor.delete()?)
             }

@@ -15,6 +15,7 @@ use crate::base::output_file::OutputFile;
 use crate::base::text_options::TextOptions;
 use crate::encode::format::FormWriter;
 use crate::encode::time_series;
+use crate::inputs::volumes::Delivery;
 use crate::model::{Item, Key};
 use crate::ops::exclusions::Exclusions;
 use crate::ops::selection::{Type, type_of};
@@ -121,6 +122,10 @@ impl Conversion<'_> {
                 }
                 Ok(())
             })?;
+            let volumes = source.into_volumes();
+            for (output, writer) in &mut writers {
+                volumes.deliver_for(writer, &Delivery::beside(output, form), interrupt)?;
+            }
         }
         let mut written = Vec::new();
         let count = writers.len();

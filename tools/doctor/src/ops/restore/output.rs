@@ -1,4 +1,5 @@
-//! Writes the selected keys of a rebuilt state to a file, with its users and functions.
+//! Writes the selected keys of a rebuilt state to a file, with its users and functions, and the
+//! volumes of its ledgers beside it.
 
 use std::collections::BTreeMap;
 use std::fmt::Display;
@@ -6,6 +7,7 @@ use std::fs::File;
 use std::io::{self, BufReader, BufWriter, Write};
 use std::path::Path;
 
+use holdfast_engine::ledger::{is_volume_list, owner_of};
 use holdfast_engine::pieces::{Checksum, SharedValue, Splitter};
 use holdfast_engine::saved::KeyPrefix;
 use holdfast_engine::slots;
@@ -26,6 +28,7 @@ use crate::encode::rdb_value::Loss;
 use crate::encode::time_series;
 use crate::inputs::aof::replay::Replay;
 use crate::inputs::timeline::wall_clock::WallClock;
+use crate::inputs::volumes::Delivery;
 use crate::model::stored::Stored;
 use crate::model::{AuxField, ImageError, Item, digest, name_digest, read_image_except};
 use crate::ops::selection::{Selection, is_standard_output};
@@ -49,6 +52,20 @@ pub(crate) fn write(
     Ok(())
 }
 
+/// Like [`write`], for a file that is deleted again. It only reads the volumes, which may be far larger.
+pub(crate) fn write_trial(
+    state: &mut Rebuilt<'_>,
+    path: &Path,
+    form: Form,
+) -> Result<(), DoctorError> {
+    let (keys, losses) = write_with(path, form, state.interrupt, &mut |file| {
+        file.delivery = Delivery::Verify;
+        file.add_selected(state, &Selection::default())
+    })?;
+    report(&mut state.restored, keys, losses);
+    Ok(())
+}
+
 /// Reports the keys, losses and errors of [`write`], and leaves no file.
 pub(crate) fn dry_run(
     state: &mut Rebuilt<'_>,
@@ -59,9 +76,13 @@ pub(crate) fn dry_run(
     if !is_standard_output(path) {
         drop(OutputFile::create(path)?);
     }
-    let (written, losses) = encode(path, &mut io::sink(), form, &mut |file| {
-        file.add_selected(state, selection)
-    })?;
+    let (written, losses) = encode(
+        path,
+        &mut io::sink(),
+        form,
+        delivery_for(path, form).dry(),
+        &mut |file| file.add_selected(state, selection),
+    )?;
     report(&mut state.restored, written.count(), losses);
     Ok(())
 }
@@ -85,11 +106,17 @@ pub(crate) fn write_with(
 ) -> Result<(u64, Losses), DoctorError> {
     if is_standard_output(path) {
         let mut stream = BufWriter::new(io::stdout().lock());
-        let (written, losses) = encode(OUTPUT.as_ref(), &mut stream, form, fill)?;
+        let (written, losses) = encode(
+            OUTPUT.as_ref(),
+            &mut stream,
+            form,
+            Delivery::Impossible,
+            fill,
+        )?;
         return Ok((written.count(), losses));
     }
     let mut file = OutputFile::create(path)?;
-    let (want, losses) = encode(path, &mut file, form, fill)?;
+    let (want, losses) = encode(path, &mut file, form, delivery_for(path, form), fill)?;
     if form.version().is_some() && losses.is_empty() {
         let found = read_back(file.temporary_path(), &want, interrupt);
         if found.map_err(|error| error.at(path))? != want {
@@ -103,10 +130,18 @@ pub(crate) fn write_with(
     Ok((want.count(), losses))
 }
 
+fn delivery_for(path: &Path, form: Form) -> Delivery {
+    match is_standard_output(path) {
+        true => Delivery::Impossible,
+        false => Delivery::beside(path, form),
+    }
+}
+
 fn encode<'e>(
     path: &'e Path,
     stream: &'e mut dyn Write,
     form: Form,
+    delivery: Delivery,
     fill: Fill<'_>,
 ) -> Result<(KeysDigest, Losses), DoctorError> {
     let failed = |error| DoctorError::io("write", path)(error);
@@ -114,6 +149,7 @@ fn encode<'e>(
         path,
         form,
         writer: FormWriter::new(stream, form).map_err(failed)?,
+        delivery,
         written: KeysDigest::default(),
         has_others: false,
     };
@@ -128,6 +164,7 @@ pub(crate) struct Encoder<'e> {
     path: &'e Path,
     form: Form,
     writer: FormWriter<&'e mut dyn Write>,
+    delivery: Delivery,
     written: KeysDigest,
     /// Whether it has the state other than keys.
     has_others: bool,
@@ -185,7 +222,9 @@ impl Encoder<'_> {
             }
             part.for_each_stored(&mut |key| {
                 interrupt.check()?;
-                if !is_wanted(part, &key) {
+                // An unfinished `restore --into` may not have sent the volumes of its list.
+                let is_staged_list = is_volume_list(key.name()) && owner_of(key.name()).is_none();
+                if is_staged_list || !is_wanted(part, &key) {
                     return Ok(());
                 }
                 key.with_deadlines(
@@ -207,7 +246,10 @@ impl Encoder<'_> {
                     },
                 )
             })
-        })
+        })?;
+        state
+            .volumes()?
+            .deliver_for(&mut self.writer, &self.delivery, interrupt)
     }
 }
 

@@ -20,6 +20,7 @@ use crate::inputs::timeline::batch_cursor::BatchCursor;
 use crate::inputs::timeline::batches::Chain;
 use crate::inputs::timeline::wall_clock::WallClock;
 use crate::inputs::timeline::{Next, Timeline};
+use crate::inputs::volumes::{Delivery, Volumes};
 use crate::model::stored::Stored;
 use crate::ops::selection::{Selection, slots_text};
 
@@ -195,6 +196,32 @@ impl<'t> Rebuilt<'t> {
         if let Some(digest) = digest {
             (self.restored.parts, self.restored.keys) = (parts, keys);
             self.restored.digest = digest.to_string();
+        }
+        Ok(())
+    }
+
+    /// Where the volumes that its keys list are. Those of a part are complete once it is visited.
+    pub(super) fn volumes(&self) -> Result<Volumes, DoctorError> {
+        Ok(Volumes {
+            made: self.built.volumes(),
+            ..self.timeline.volumes()?
+        })
+    }
+
+    /// Visits the state, and reads the volumes of the selected ledgers. The report says if one is lost.
+    pub(crate) fn verify(&mut self, selection: &Selection) -> Result<(), DoctorError> {
+        let mut names = Vec::new();
+        self.for_each_part(&mut |part, _| {
+            names.extend(part.selected_volumes(selection));
+            Ok(())
+        })?;
+        if let count @ 1.. = self
+            .volumes()?
+            .deliver(&names, &Delivery::Verify, self.interrupt)?
+        {
+            let what =
+                format!("{count} volumes with the old entries of ledgers are missing or damaged");
+            self.restored.missing.push(what);
         }
         Ok(())
     }

@@ -43,6 +43,7 @@ impl Replay {
         }
         std::mem::swap(&mut more.scripts, &mut self.keyspace.scripts);
         std::mem::swap(&mut more.users, &mut self.keyspace.users);
+        std::mem::swap(&mut more.volumes, &mut self.keyspace.volumes);
         more.change_rules = self.keyspace.change_rules.clone();
         let before = std::mem::replace(&mut self.keyspace, more);
         let selected = self.database;

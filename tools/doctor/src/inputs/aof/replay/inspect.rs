@@ -1,6 +1,7 @@
 //! Questions about a replayed state that need no copy of a value.
 
 use holdfast_engine::keyspace::Entry;
+use holdfast_engine::ledger::volume::{self, Volume, VolumeName};
 use holdfast_engine::value::ValueRef;
 use holdfast_engine::{Keyspace, ledger};
 
@@ -81,6 +82,24 @@ impl Replay {
                 let mut keys = self.ledger_keys(key.database(), name);
                 keys.any(|it| selection.wants_stored(&it))
             })
+    }
+
+    /// The volumes of the selected ledgers. Staged ones do not count.
+    pub(crate) fn selected_volumes(&self, selection: &Selection) -> Vec<VolumeName> {
+        let mut names = Vec::new();
+        for (database, key) in self.keyspace.volume_lists() {
+            let list = self.key(database.0.into(), key);
+            if let Some(name) = ledger::owner_of(key)
+                && list.is_some_and(|it| self.is_selected(selection, &it))
+            {
+                names.extend(
+                    volume::of_ledger(&self.keyspace, database, name)
+                        .iter()
+                        .map(Volume::name),
+                );
+            }
+        }
+        names
     }
 
     /// Why the keys of a ledger do not belong together.

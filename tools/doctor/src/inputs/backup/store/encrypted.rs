@@ -1,4 +1,4 @@
-//! A store that keeps each base, chunk and journal file as an age file in another store.
+//! A store that keeps each base, chunk, volume and journal file as an age file in another store.
 //!
 //! Callers use the names without the suffix, and see no object that lacks it. The root object and
 //! the manifest stay plaintext.

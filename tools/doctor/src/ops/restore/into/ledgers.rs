@@ -81,10 +81,11 @@ pub(super) fn put_all(
     let mut pending: BTreeMap<_, _> = ledgers.into_iter().map(unread).collect();
     let (read, interrupt) = (read_later(state, &mut pending), state.interrupt);
     interrupt.check()?;
+    let volumes = state.volumes()?;
     state.for_each_part(&mut |part, _| {
         let is_here = |id: &LedgerId, _: &mut Later| part.ledger_keys(id.0, &id.1).next().is_some();
         for (id, later) in pending.extract_if(.., is_here) {
-            restorer.put_ledger(part, &id, &later, on_existing);
+            restorer.put_ledger((part, &volumes), &id, &later, on_existing);
             interrupt.check()?;
         }
         Ok(())
@@ -148,7 +149,9 @@ impl Later {
         let (has_entry, state) = match kind.as_slice() {
             b"OPEN" | b"SET" => (true, None),
             b"HOLD" => (true, Some(IdState::Held)),
-            b"TRANSFER" | b"CAPTURE" | b"VOID" | b"EXPIRE" => (true, Some(IdState::Final)),
+            b"TRANSFER" | b"REVERSE" | b"CAPTURE" | b"VOID" | b"EXPIRE" => {
+                (true, Some(IdState::Final))
+            }
             b"REFUSE" => (false, Some(IdState::Final)),
             _ => (false, None),
         };

@@ -1,10 +1,12 @@
-//! Restores one ledger: stages its keys under other names, and lets LEDGER.RESTORE swap them in.
+//! Restores one ledger: stages its keys under other names, sends its volumes, and lets LEDGER.RESTORE swap them in.
 //!
 //! Each run has a prefix of its own, so that two runs never mix their keys. One further key holds that
 //! prefix, so that the next run finds what a killed one has left.
 
 use std::hash::{BuildHasher as _, RandomState};
 
+use holdfast_engine::keyspace::DatabaseIndex;
+use holdfast_engine::ledger::volume;
 use holdfast_engine::ledger::{journal_key, keys_of, later_ids_key, owner_of, staged_key};
 
 use super::{
@@ -12,6 +14,7 @@ use super::{
 };
 use crate::base::report::printable;
 use crate::inputs::aof::replay::Replay;
+use crate::inputs::volumes::Volumes;
 use crate::model::memory_estimate::memory_of;
 use crate::model::stored::Stored;
 use crate::ops::journal::reply::Nested;
@@ -31,6 +34,7 @@ const VALID: &str = "the state has a ledger of this name, and the prefix has no 
 #[derive(Clone, Copy)]
 struct Ledger<'l> {
     part: &'l Replay,
+    volumes: &'l Volumes,
     source: u64,
     name: &'l [u8],
     prefix: &'l [u8],
@@ -49,7 +53,7 @@ impl Restorer<'_> {
     /// Restores a ledger, unless the restore has stopped. It counts as one key.
     pub(in crate::ops::restore::into) fn put_ledger(
         &mut self,
-        part: &Replay,
+        (part, volumes): (&Replay, &Volumes),
         id @ (source, name): &LedgerId,
         later: &Later,
         on_existing: &OnExisting,
@@ -71,6 +75,7 @@ impl Restorer<'_> {
         let run = format!("{}:", RandomState::new().hash_one(name));
         let ledger = Ledger {
             part,
+            volumes,
             source: *source,
             name,
             prefix: &[STAGING, run.as_bytes()].concat(),
@@ -117,7 +122,10 @@ impl Restorer<'_> {
         self.memory
             .reserve_pieces(&mut self.nodes, &self.plan, name, sizes)?;
         let (voided_ids, listed) = match self.plan.is_dry_run {
-            true => (later.ids.len() as u64, later.ids.keys().cloned().collect()),
+            true => {
+                self.send_volumes(ledger)?;
+                (later.ids.len() as u64, later.ids.keys().cloned().collect())
+            }
             false => self.replace_ledger(ledger, later, occupant)?,
         };
         self.count(subject, &found, Ok(Vec::new()))?;
@@ -234,6 +242,7 @@ impl Restorer<'_> {
         self.send(name, &[b"SET", &pointer, ledger.prefix])?;
         let swapped = self
             .stage(ledger, later)
+            .and_then(|()| self.send_volumes(ledger))
             .and_then(|()| self.swap(ledger, occupant));
         if let Err(error) = self.unstage(name, ledger.prefix, &pointer) {
             self.tally.warnings.push(format!(
@@ -271,6 +280,28 @@ impl Restorer<'_> {
             true => Ok(()),
             false => Err("ERR a staged key was deleted; is another restore running?".to_owned()),
         }
+    }
+
+    /// They follow the staged list, which keeps the nodes from deleting them. A dry run only reads them.
+    fn send_volumes(&mut self, ledger: Ledger<'_>) -> Result<(), String> {
+        let database =
+            DatabaseIndex(u32::try_from(ledger.source).expect("an engine holds the ledger"));
+        for it in volume::of_ledger(ledger.part.keyspace(), database, ledger.name) {
+            self.plan.interrupt.check().map_err(|_| "interrupted")?;
+            let file = ledger
+                .volumes
+                .read(it.name())
+                .map_err(|error| match error.is_loss() {
+                    true => {
+                        format!("BROKEN in this source, so use another node or a backup: {error}")
+                    }
+                    false => format!("cannot read a volume: {error}"),
+                })?;
+            if !self.plan.is_dry_run {
+                self.send(ledger.name, &[volume::COMMAND, ledger.name, &file])?;
+            }
+        }
+        Ok(())
     }
 
     fn swap(&mut self, Ledger { name, prefix, .. }: Ledger<'_>, occupant: Occupant) -> Reply {
