@@ -1,4 +1,4 @@
-//! `journal archive` and `journal read`.
+//! `journal archive`, `journal read` and `journal import`.
 
 use std::ffi::OsString;
 use std::io::{self, BufWriter};
@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
+use holdfast_engine::ledger::journal_key;
 
 use super::flags::{Shared as _, Takes};
 use super::keys::{Encryption, KeyFile};
@@ -17,6 +18,8 @@ use crate::base::report::printable;
 use crate::base::stdio::note;
 use crate::inputs::backup::store;
 use crate::ops::journal::archive::{self, OnMismatch, OnOtherOwner, Options, Trim};
+use crate::ops::journal::client::Client;
+use crate::ops::journal::import::import;
 use crate::ops::journal::read::{self, Range};
 use crate::ops::live::server::{Endpoint, Login};
 
@@ -27,6 +30,7 @@ Runs may be killed or overlap: an entry is trimmed only after its file has been 
 Examples:
   holdfast-doctor journal archive redis://localhost --to /mnt/journal --pattern '*journal'
   holdfast-doctor journal read /mnt/journal '{bank}journal' --live redis://localhost
+  holdfast-doctor journal import /mnt/journal wallet --into redis://localhost
   holdfast-doctor check /mnt/journal
 
 Exit status:
@@ -49,6 +53,9 @@ pub(super) enum JournalCommand {
     /// Print a stream's entries as JSON lines, from the archive and then from the server
     #[command(after_help = EXAMPLES)]
     Read(ReadArguments),
+    /// Give a ledger the entries that release 0.7.0 has archived; safe to run again
+    #[command(after_help = EXAMPLES)]
+    Import(ImportArguments),
 }
 
 #[derive(Args, Debug)]
@@ -107,11 +114,27 @@ pub(super) struct ReadArguments {
     login: Login,
 }
 
+#[derive(Args, Debug)]
+pub(super) struct ImportArguments {
+    /// The archive: a directory, or s3://bucket/prefix
+    path: PathBuf,
+    /// The ledger's name
+    ledger: OsString,
+    /// Any node: redis://[[user]:password@]host[:port][/database], or rediss:// for TLS
+    #[arg(long, value_name = "URL")]
+    into: String,
+    #[command(flatten)]
+    key_file: KeyFile,
+    #[command(flatten)]
+    login: Login,
+}
+
 pub(super) fn run(command: &JournalCommand) -> Result<Shortfall, DoctorError> {
     let interrupt = Interrupt::install()?;
     match command {
         JournalCommand::Archive(arguments) => run_archive(arguments, &interrupt).map(Into::into),
         JournalCommand::Read(arguments) => run_read(arguments, &interrupt),
+        JournalCommand::Import(arguments) => run_import(arguments, &interrupt),
     }
 }
 
@@ -184,4 +207,27 @@ fn run_read(arguments: &ReadArguments, interrupt: &Interrupt) -> Result<Shortfal
         note(&format!("holdfast-doctor: {}: {error}", printable(key)));
         error.outcome().into()
     }))
+}
+
+fn run_import(
+    arguments: &ImportArguments,
+    interrupt: &Interrupt,
+) -> Result<Shortfall, DoctorError> {
+    let endpoint = Endpoint::new("--into", &arguments.into, &arguments.login)?;
+    let name = arguments.ledger.as_encoded_bytes();
+    let shown = printable(name);
+    let invalid = || DoctorError::Usage(format!("`{shown}` is no valid name of a ledger"));
+    let journal = journal_key(name).ok_or_else(invalid)?;
+    let store = store::open(&arguments.path, &arguments.key_file.access(interrupt))?;
+    let mut client = Client::new(
+        &endpoint,
+        endpoint.address().database.unwrap_or(0),
+        interrupt,
+    );
+    Ok(
+        import(&mut client, &*store, (name, &journal)).unwrap_or_else(|error| {
+            note(&format!("holdfast-doctor: {shown}: {error}"));
+            error.outcome().into()
+        }),
+    )
 }

@@ -16,6 +16,7 @@
 //! | `set_aside` | names and describes what `--rewind` has moved |
 //! | `read` | prints the files, and then the stream |
 //! | `feed` | gives their entries to a caller that follows the stream, or stops early |
+//! | `import` | turns the archive of a ledger into volumes |
 //! | `mark` | the mark, and the script that moves it and trims |
 //! | `cursor`, `state` | a stream's entries in pages; its counters and groups |
 //! | `client`, `reply` | requests that outlast a failover; their nested replies |
@@ -30,6 +31,7 @@ mod destination;
 pub(crate) mod error;
 pub(crate) mod feed;
 mod gone;
+pub(crate) mod import;
 mod lagging;
 mod listing;
 mod mark;

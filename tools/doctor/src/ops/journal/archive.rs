@@ -76,10 +76,11 @@ pub(crate) fn archive(endpoint: &Endpoint, options: &Options) -> Result<Outcome,
         listing,
         tally: Tally::new(),
     };
-    let streams = run.find_streams();
+    let mut streams = run.find_streams();
     if streams.keys.is_empty() && streams.gone.is_empty() {
         return Ok(run.tally.outcome);
     }
+    run.skip_ledgers(&mut streams)?;
     if !exists {
         refuse_second_archive(&mut run.client, &destination, &streams.keys)?;
         destination.start()?;
@@ -187,6 +188,21 @@ impl<'r> Run<'r> {
         streams
     }
 
+    /// Leaves out the journals of ledgers that have volumes for their old entries. They count as finished.
+    fn skip_ledgers(&mut self, streams: &mut Streams) -> Result<(), JournalError> {
+        let mut skipped = BTreeSet::new();
+        for key in streams.keys.iter().chain(streams.gone.values()) {
+            if self.client.keeps_own_history(key)? {
+                note_skipped(key);
+                skipped.insert(key.clone());
+            }
+        }
+        streams.keys.retain(|key| !skipped.contains(key));
+        streams.gone.retain(|_, key| !skipped.contains(key));
+        (self.tally.streams_count, self.tally.finished_count) = (skipped.len(), skipped.len());
+        Ok(())
+    }
+
     /// Fails unless this server may write to the archive.
     fn update_manifest(&mut self, streams: &Streams) -> Result<(), JournalError> {
         let (options, owner) = (self.options, self.manifest.owner.as_ref());
@@ -229,7 +245,7 @@ impl<'r> Run<'r> {
     }
 
     fn archive_all(&mut self, keys: &BTreeSet<Vec<u8>>, due: StreamId) {
-        self.tally.streams_count = keys.len();
+        self.tally.streams_count += keys.len();
         let (is_s3, mut failures_count) = (store::is_s3(&self.options.to), 0);
         for key in keys {
             let files_count = self.tally.files_count;
@@ -276,6 +292,13 @@ impl<'r> Run<'r> {
             &mut self.tally,
         )
     }
+}
+
+pub(super) fn note_skipped(journal: &[u8]) {
+    note(&format!(
+        "{}: skipped, because the ledger keeps its own history; `journal import` gives it the entries that earlier runs have archived",
+        printable(journal)
+    ));
 }
 
 fn last_due_id(now: Duration, older_than: Duration) -> StreamId {

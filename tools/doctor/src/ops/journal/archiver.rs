@@ -11,11 +11,10 @@ mod identity;
 
 use std::collections::BTreeSet;
 
-use holdfast_engine::ledger::{SEQUENCES_PER_MS, owner_of, time_of};
 use holdfast_formats::rdb::StreamId;
 
 pub(super) use self::identity::Evidence;
-use super::archive::{OnMismatch, Options, Tally};
+use super::archive::{OnMismatch, Options, Tally, note_skipped};
 use super::client::Client;
 use super::cursor::{Cursor, Entry};
 use super::destination::Destination;
@@ -86,8 +85,13 @@ impl<'a, 'e> Archiver<'a, 'e> {
     /// Archives the entries up to `due` that the stream has now.
     pub(super) fn run(mut self, due: StreamId) -> Result<(), JournalError> {
         let mut state = State::read(self.client, self.key)?;
-        let (until, mut attempts) = (self.last_due(&state, due)?.min(state.last_id), 0);
+        let (until, mut attempts) = (due.min(state.last_id), 0);
         while attempts < ATTEMPTS_MAX {
+            // After an upgrade during the run, `state` may lack the entries that volumes have taken.
+            if self.client.keeps_own_history(self.key)? {
+                note_skipped(self.key);
+                return Ok(());
+            }
             self.tally.show_progress(self.key, state.mark.id, until);
             let refusal = match self.step(&state, until) {
                 Ok(Step::Done) => return Ok(()),
@@ -106,20 +110,6 @@ impl<'a, 'e> Archiver<'a, 'e> {
             }
         }
         Err(JournalError::Changed)
-    }
-
-    /// After a clock was set back, a ledger's ids keep their milliseconds, and count the time in their
-    /// sequence numbers. Once such an entry is due, so are those with wrong times before it.
-    fn last_due(&mut self, state: &State, due: StreamId) -> Result<StreamId, JournalError> {
-        let StreamId { ms, .. } = state.last_id;
-        if due >= state.last_id || owner_of(self.key).is_none() || time_of(state.last_id) == ms {
-            return Ok(due);
-        }
-        let sequence = due.ms.saturating_add(1).saturating_mul(SEQUENCES_PER_MS) - 1;
-        let (start, until) = (StreamId { ms, sequence: 0 }, StreamId { ms, sequence });
-        let page = Cursor::new(self.key, start, until).next_page(self.client)?;
-        let is_due = page.state.mark.id > start || !page.entries.is_empty();
-        Ok(if is_due { until } else { due })
     }
 
     fn step(&mut self, state: &State, until: StreamId) -> Result<Step, JournalError> {

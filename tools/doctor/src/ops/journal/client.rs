@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use holdfast_engine::ledger;
 use holdfast_resp::ReplyError;
 
 use super::error::JournalError;
@@ -106,6 +107,21 @@ impl<'e> Client<'e> {
                 })
                 .collect()
         })
+    }
+
+    /// Whether a key is the journal of a ledger, on a shard whose format level gives it volumes.
+    pub(super) fn keeps_own_history(&mut self, key: &[u8]) -> Result<bool, JournalError> {
+        if ledger::owner_of(key)
+            .and_then(ledger::journal_key)
+            .is_none_or(|it| it != key)
+        {
+            return Ok(false);
+        }
+        // This finds the key's shard, even if the key is gone.
+        self.ask_each(key, &[vec![b"XINFO", b"GROUPS", key]])?;
+        let info = self.retry(|nodes| nodes.info(nodes.owner(key)))?;
+        let level = info.get("raft_format_level").and_then(|it| it.parse().ok());
+        Ok(level >= Some(ledger::LEVEL.0))
     }
 
     /// The server's clock, as the time since the Unix epoch.

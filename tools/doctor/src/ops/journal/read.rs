@@ -6,6 +6,7 @@
 
 use std::io::Write;
 
+use holdfast_engine::ledger;
 use holdfast_formats::rdb::StreamId;
 
 use super::client::Client;
@@ -205,12 +206,19 @@ impl Reader<'_> {
             }
             page = cursor.next_page(client)?;
         }
+        let is_ledger = ledger::owner_of(key).is_some();
         match page.state.lost_since(
             self.last_file
                 .as_ref()
                 .map_or(0, |file| file.header.counted),
         ) {
             Some(0) => {}
+            // A ledger moves only its oldest entries to volumes.
+            Some(_) if is_ledger && page.state.first_id.is_some_and(|it| it <= after) => {}
+            Some(count) if is_ledger => self.lacks.push(format!(
+                "{count} entries have left the journal without being archived; from format level 9 on, \
+                 the ledger keeps them in its volumes, and `ledger export` prints them"
+            )),
             Some(lost) => self.lacks.push(loss_text(lost)),
             None => self
                 .lacks
