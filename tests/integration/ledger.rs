@@ -4,10 +4,13 @@ mod access;
 mod alarm;
 mod blocks;
 mod guard;
+mod history;
 mod moments;
 mod replication;
 mod shortages;
 mod travels;
+mod volume_files;
+mod volumes;
 
 use crate::harness::{Client, Node, eventually, expect};
 

@@ -72,6 +72,45 @@ fn an_overdraft_needs_the_right_to_run_ledger_set_on_that_ledger() {
 }
 
 #[test]
+fn force_needs_the_right_to_run_ledger_set() {
+    let node = Node::start();
+    let (mut admin, mut app) = (node.client(), node.client());
+    open_wallet(&mut admin);
+    let rules = "ACL SETUSER app on nopass ~* +@all -ledger.set";
+    expect(&mut admin, &[(rules, "OK")]);
+    expect(&mut app, &[("AUTH app x", "OK")]);
+    let forced = [
+        "LEDGER.TRANSFER wallet fine bob bank 500 MEMO x force",
+        "LEDGER.REVERSE wallet back deposit FORCE",
+    ];
+    let denial = "no permissions to run the 'ledger.set' command";
+    for line in forced {
+        let script = format!("EVAL \"return redis.call(unpack(ARGV))\" 0 {line}");
+        expect_parts(
+            &mut app,
+            &[
+                (line, denial),
+                (&format!("ONCE op 9000 {line}"), denial),
+                (&script, denial),
+                ("MULTI", "OK"),
+                (line, denial),
+                ("EXEC", "EXECABORT"),
+            ],
+        );
+    }
+    book(
+        &mut app,
+        "LEDGER.TRANSFER wallet FORCE ann bob 1 MEMO FORCE",
+    );
+    book(&mut app, "LEDGER.REVERSE wallet refund FORCE");
+    expect(&mut admin, &[("ACL SETUSER app +ledger.set", "OK")]);
+    for line in forced {
+        book(&mut app, line);
+    }
+    expect(&mut app, &[("LEDGER.BALANCE wallet bob", "-500.00")]);
+}
+
+#[test]
 fn the_options_limit_legs_names_memos_and_the_memory_for_ids() {
     let node = Node::start();
     let mut client = node.client();
@@ -105,9 +144,10 @@ fn the_options_limit_legs_names_memos_and_the_memory_for_ids() {
         &mut client,
         &[("CONFIG SET holdfast-ledger-id-seconds 1", "OK")],
     );
-    book(&mut client, &old);
+    let entry = book(&mut client, &old);
+    let unused = format!("LEDGER.GET wallet {}", id.replace("8000", "9000"));
     eventually("the id is forgotten", || {
-        client.ask(&old).starts_with("TOOOLD")
+        client.ask(&unused).starts_with("TOOOLD")
     });
-    expect(&mut client, &[(JOURNAL_LENGTH, "8")]);
+    expect(&mut client, &[(&old, &entry), (JOURNAL_LENGTH, "8")]);
 }

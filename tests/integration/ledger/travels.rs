@@ -5,11 +5,11 @@ use std::fs;
 use super::{JOURNAL_LENGTH, PROTECTED, book, expect_parts, open_wallet};
 use crate::harness::{Client, Group, Host, deployment, eventually, expect};
 
-const FILES: [&str; 2] = ["--holdfast-files-dir", "../files"];
+pub(super) const FILES: [&str; 2] = ["--holdfast-files-dir", "../files"];
 const PAY: &str = "LEDGER.TRANSFER wallet rent ann bob 30";
 
 /// Runs HOLDFAST IMPORT or EXPORT, and returns INFO once it has ended.
-fn transfer(client: &mut Client, line: &str) -> String {
+pub(super) fn transfer(client: &mut Client, line: &str) -> String {
     expect_parts(client, &[(line, "started")]);
     let mut info = String::new();
     eventually(line, || {
@@ -90,7 +90,10 @@ fn a_copy_follows_a_ledger_of_either_format_without_changing_it() {
         book(&mut writer, "LEDGER.HOLD wallet card ann bob 10 PX 200");
         eventually("the hold ends", || client.ask(JOURNAL_LENGTH) == "7");
         for line in ["GET wallet", "LEDGER.ACCOUNT wallet ann"] {
-            assert_eq!(client.ask(line), writer.ask(line), "{line}");
+            // Format level 8 does not show this field.
+            let [own, theirs] =
+                [&mut client, &mut writer].map(|it| it.ask(line).replace(" closed 0", ""));
+            assert_eq!(own, theirs, "{line}");
         }
         expect(&mut client, &[("REPLICAOF NO ONE", "OK"), (PAY, &entry)]);
         book(&mut client, "LEDGER.TRANSFER wallet food ann bob 5");
@@ -98,7 +101,7 @@ fn a_copy_follows_a_ledger_of_either_format_without_changing_it() {
 }
 
 /// Sends a line to one shard after the other, until one owns its key.
-fn ask_owner(shards: &[Group; 2], line: &str) -> String {
+pub(super) fn ask_owner(shards: &[Group; 2], line: &str) -> String {
     let (mut clients, mut reply) = (shards.each_ref().map(Group::client), String::new());
     eventually(line, || {
         clients.iter_mut().any(|client| {
