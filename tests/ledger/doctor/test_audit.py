@@ -10,8 +10,10 @@ import pytest
 from servers.polling import wait_for
 from servers.resp3 import Client
 
+from .wallet import SMALL_JOURNAL, volumes_of
+
 SUMMARY = "is intact (entries: 13, accounts: 4, open holds: 2, assets: 2)"
-# As in docs/doctor.md.
+# As in docs/doctor.md of release 0.7.0.
 READER = "+ledger.account +ledger.get +ledger.scan +xrange +xrevrange +xinfo|stream +get"
 
 
@@ -35,44 +37,66 @@ def repeating(*steps):
         thread.result()
 
 
-def test_an_encrypted_archive_needs_its_key(wallet):
-    wallet.run("keygen", "--output", "key")
-    wallet.archive("--key-file", "key")
-    assert SUMMARY in wallet.audit(*wallet.archived, "--key-file", "key")
-    assert "this archive is encrypted" in wallet.audit(*wallet.archived, status=4)
+def test_an_encrypted_archive_needs_its_key(old_wallet):
+    old_wallet.run("keygen", "--output", "key")
+    old_wallet.archive("--key-file", "key")
+    assert SUMMARY in old_wallet.audit(*old_wallet.archived, "--key-file", "key")
+    assert "this archive is encrypted" in old_wallet.audit(*old_wallet.archived, status=4)
 
 
-def test_right_books_pass_in_memory_and_in_the_archive(wallet):
-    assert SUMMARY in wallet.audit()
-    wallet.archive("--file-bytes", 500)
-    assert SUMMARY in wallet.audit(*wallet.archived)
-    assert "have been archived; give their location with --archive" in wallet.audit(status=4)
-    wallet("HOLD", "brief", "ann", "bob", "1", "PX", 1)
-    wait_for(lambda: wallet("ACCOUNT", "ann")["held"] == "3.00", "the expiry")
-    assert "entries: 15, accounts: 4, open holds: 2" in wallet.audit(*wallet.archived)
+def test_right_books_pass_in_memory_and_in_the_archive(old_wallet):
+    assert SUMMARY in old_wallet.audit()
+    old_wallet.archive("--file-bytes", 500)
+    assert SUMMARY in old_wallet.audit(*old_wallet.archived)
+    assert "have been archived; give their location with --archive" in old_wallet.audit(status=4)
+    old_wallet("HOLD", "brief", "ann", "bob", "1", "PX", 1)
+    wait_for(lambda: old_wallet("ACCOUNT", "ann")["held"] == "3.00", "the expiry")
+    assert "entries: 15, accounts: 4, open holds: 2" in old_wallet.audit(*old_wallet.archived)
 
 
-def test_a_follower_audits_while_payments_and_archive_runs_go_on(cluster, wallet_at, seed):
-    wallet, choice, numbers = wallet_at(cluster.followers()[0]), random.Random(seed), itertools.count()
+def audit_under_load(wallet, client, seed, *, step, beside=(), flags=()):
+    """`step` makes further calls in each round of payments, and the jobs of `beside` run all the while."""
+    choice, numbers = random.Random(seed), itertools.count()
     names = [f"account-{number}" for number in range(400)]
-    with Client(cluster.leader().port) as client:
-        script = "for _, name in ipairs(ARGV) do redis.call('LEDGER.OPEN', KEYS[1], name, 'EUR') end"
-        client("EVAL", script, 1, wallet.name, *names)
-        wallet.archive()
+    script = "for _, name in ipairs(ARGV) do redis.call('LEDGER.OPEN', KEYS[1], name, 'EUR') end"
+    client("EVAL", script, 1, wallet.name, *names)
+    for job in beside:
+        job()
 
-        def pay():
-            number, payee = next(numbers), choice.choice(names)
-            client("LEDGER.OPEN", wallet.name, f"new-{number}", "EUR")
-            client("LEDGER.TRANSFER", wallet.name, f"pay-{number}", "cash", payee, "2", "AND", payee, "bob", "1")
-            client("LEDGER.HOLD", wallet.name, f"brief-{number}", "cash", payee, "1", "PX", choice.randrange(1, 200))
-            client("LEDGER.HOLD", wallet.name, f"hold-{number}", "cash", payee, "1")
-            if number >= 3:
-                client(choice.choice(["LEDGER.CAPTURE", "LEDGER.VOID"]), wallet.name, f"hold-{number - 3}")
+    def pay():
+        number, payee = next(numbers), choice.choice(names)
+        client("LEDGER.OPEN", wallet.name, f"new-{number}", "EUR")
+        client("LEDGER.TRANSFER", wallet.name, f"pay-{number}", "cash", payee, "2", "AND", payee, "bob", "1")
+        client("LEDGER.HOLD", wallet.name, f"brief-{number}", "cash", payee, "1", "PX", choice.randrange(1, 200))
+        client("LEDGER.HOLD", wallet.name, f"hold-{number}", "cash", payee, "1")
+        step(number)
+        if number >= 3:
+            client(choice.choice(["LEDGER.CAPTURE", "LEDGER.VOID"]), wallet.name, f"hold-{number - 3}")
 
-        with repeating(pay, wallet.archive):
-            reports = set()
-            wait_for(lambda: reports.add(wallet.audit(*wallet.archived)) or len(reports) == 3, "three different audits")
+    with repeating(pay, *beside):
+        reports = set()
+        wait_for(lambda: reports.add(wallet.audit(*flags)) or len(reports) == 3, "three different audits")
     assert all("is intact" in report for report in reports)
+
+
+def test_a_follower_audits_while_payments_go_on_and_volumes_are_closed(start_group, wallet_at, seed):
+    cluster = start_group(*SMALL_JOURNAL)
+    wallet = wallet_at(cluster.followers()[0])
+    wallet("HOLD", "order", "cash", "bob", "1000000")
+    with Client(cluster.leader().port) as client:
+
+        def step(number):
+            client("LEDGER.TRANSFER", wallet.name, f"parcel-{number}", "cash", "bob", "1", "AGAINST", "order")
+            client("LEDGER.REVERSE", wallet.name, f"refund-{number}", f"pay-{number // 2}", "AMOUNTS", 2, "0.50", "0.25")
+
+        audit_under_load(wallet, client, seed, step=step)
+    assert volumes_of(cluster.leader())
+
+
+def test_the_audit_passes_while_payments_and_archive_runs_go_on(old_node, wallet_at, seed):
+    wallet = wallet_at(old_node)
+    with Client(old_node.port) as client:
+        audit_under_load(wallet, client, seed, step=lambda _: None, beside=[wallet.archive], flags=wallet.archived)
 
 
 def test_a_failover_gives_no_false_verdict(cluster, wallet_at):
@@ -171,49 +195,48 @@ def test_a_deleted_key_is_damage(old_wallet, key):
     assert "BROKEN" in old_wallet.audit(status=1)
 
 
-def test_a_missing_file_is_damage(wallet):
-    wallet.archive("--file-bytes", 500)
-    missing = wallet.files()[1]
+def test_a_missing_file_is_damage(old_wallet):
+    old_wallet.archive("--file-bytes", 500)
+    missing = old_wallet.files()[1]
     missing.unlink()
-    assert missing.name in wallet.audit(*wallet.archived, status=1)
+    assert missing.name in old_wallet.audit(*old_wallet.archived, status=1)
 
 
-def test_what_cannot_be_audited_gets_no_verdict(wallet):
-    assert "there is no journal archive" in wallet.audit("--archive", wallet.directory, status=4)
-    wallet.archive()
-    wallet.call("XGROUP", "DESTROY", wallet.journal, "holdfast-journal")
-    assert "has lost its mark" in wallet.audit(*wallet.archived, status=4)
-    wallet.name = "unknown"
-    assert "NOLEDGER" in wallet.audit(status=4)
-    wallet.name = "a{"
-    assert "no valid name" in wallet.audit(status=2)
+def test_what_cannot_be_audited_gets_no_verdict(old_wallet):
+    assert "there is no journal archive" in old_wallet.audit("--archive", old_wallet.directory, status=4)
+    old_wallet.archive()
+    old_wallet.call("XGROUP", "DESTROY", old_wallet.journal, "holdfast-journal")
+    assert "has lost its mark" in old_wallet.audit(*old_wallet.archived, status=4)
+    old_wallet.name = "unknown"
+    assert "NOLEDGER" in old_wallet.audit(status=4)
+    old_wallet.name = "a{"
+    assert "no valid name" in old_wallet.audit(status=2)
 
 
 @pytest.mark.parametrize("commands", [READER, READER.removesuffix(" +get"), "+@read"])
-def test_a_user_who_may_only_read_gets_the_audit_and_statements(wallet, commands):
-    wallet.archive()
-    wallet("TRANSFER", "later", "cash", "bob", "1")
-    keys = (f"%R~{wallet.name}", f"%R~{wallet.journal}")
-    wallet.call("ACL", "SETUSER", "auditor", "reset", "on", ">secret", *keys, *commands.split())
-    wallet.url = wallet.url.replace("//", "//auditor:secret@")
-    assert "is intact" in wallet.audit(*wallet.archived)
-    assert wallet.statement("bob", *wallet.archived, "--after", "1h ago")[-1]["balance"] == "26.25"
-    wallet.call("ACL", "SETUSER", "auditor", "-ledger.get")
-    assert "NOPERM" in wallet.audit(*wallet.archived, status=4)
+def test_a_user_who_may_only_read_gets_the_audit_and_statements(old_wallet, commands):
+    old_wallet.archive()
+    old_wallet("TRANSFER", "later", "cash", "bob", "1")
+    keys = (f"%R~{old_wallet.name}", f"%R~{old_wallet.journal}")
+    old_wallet.call("ACL", "SETUSER", "auditor", "reset", "on", ">secret", *keys, *commands.split())
+    old_wallet.url = old_wallet.url.replace("//", "//auditor:secret@")
+    assert "is intact" in old_wallet.audit(*old_wallet.archived)
+    assert old_wallet.statement("bob", *old_wallet.archived, "--after", "1h ago")[-1]["balance"] == "26.25"
+    old_wallet.call("ACL", "SETUSER", "auditor", "-ledger.get")
+    assert "NOPERM" in old_wallet.audit(*old_wallet.archived, status=4)
 
 
-def test_any_shard_leads_to_the_ledger_and_its_archive_after_a_move(start_deployment, wallet_at):
+def test_any_shard_leads_to_the_ledger_also_after_a_move(start_deployment, wallet_at):
     deployment = start_deployment(2, size=1)
     deployment.join_all()
     wallet = wallet_at(deployment.nodes[0], "{eu}wallet", deployment.call_by_key)
-    wallet.archive()
     for shard in (1, 2):
         deployment.move_slot("eu", shard)
         wallet("TRANSFER", f"on-{shard}", "cash", "bob", "1")
         for node in deployment.nodes:
             wallet.url = f"redis://{node.address}"
-            assert f"is intact (entries: {13 + shard}," in wallet.audit(*wallet.archived)
-            assert wallet.statement("bob", *wallet.archived)[-1]["id"] == f"on-{shard}"
+            assert f"is intact (entries: {13 + shard}," in wallet.audit()
+            assert wallet.statement("bob")[-1]["id"] == f"on-{shard}"
 
 
 def test_a_packed_entry_that_was_changed_in_a_file_is_found(wallet, shared_node, start_group, files):

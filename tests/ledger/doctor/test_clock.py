@@ -1,4 +1,4 @@
-"""Statements and archive runs go by the entries' times after a clock was set back. It needs Debian's libfaketime."""
+"""Statements, balances and exports go by the entries' times after a clock was set back. It needs Debian's libfaketime."""
 
 import datetime
 import time
@@ -45,26 +45,15 @@ def corrected(server, stack, wallet_at):
 def test_a_period_has_the_entries_of_its_true_times(corrected):
     wallet, (during, between, end) = corrected
     wallet("TRANSFER", "third", "cash", "bob", "1")
-    for flags in ((), wallet.archived):
-        [line] = wallet.statement("bob", *flags, "--after", between, "--until", end)
-        assert line["id"] == "second"
-        assert between < datetime.datetime.fromisoformat(line["time"]).timestamp() * 1000 <= end
-        assert [it["id"] for it in wallet.statement("bob", *flags, "--until", between)][-2:] == ["wrong", "first"]
-        assert "clock was wrong" in wallet.refused_statement("bob", *flags, "--until", during, status=4)
-        assert "is intact" in wallet.audit(*flags)
-        wallet.archive()
+    [line] = wallet.statement("bob", "--after", between, "--until", end)
+    assert line["id"] == "second"
+    assert between < datetime.datetime.fromisoformat(line["time"]).timestamp() * 1000 <= end
+    assert [it["id"] for it in wallet.statement("bob", "--until", between)][-2:] == ["wrong", "first"]
+    assert [it["id"] for it in wallet.rows("export", "--after", between, "--until", end)] == ["second"] * 2
+    assert [it["balance"] for it in wallet.rows("balances", "--at", between) if it["name"] == "bob"] == ["27.25"]
+    assert "clock was wrong" in wallet.refused_statement("bob", "--until", during, status=4)
+    assert "clock was wrong" in wallet.report("balances", "--at", during, status=4)[1]
+    assert "is intact" in wallet.audit()
     wallet.call("ACL", "SETUSER", "auditor", "on", ">secret", "~*", "+@read", "+ping", "-get")
     wallet.url = wallet.url.replace("//", "//auditor:secret@")
-    assert "permission to GET" in wallet.refused_statement("bob", *wallet.archived, "--until", between, status=4)
-
-
-def test_entries_are_archived_by_their_true_age(corrected):
-    wallet, _ = corrected
-
-    def archive(age):
-        wallet.run("journal", "archive", wallet.url, "--to", wallet.archived[1], "--pattern", wallet.journal, "--older-than", age)
-        return len(wallet.entries())
-
-    assert archive("20m") == 16
-    assert archive("1ms") == 0
-    assert "is intact (entries: 16," in wallet.audit(*wallet.archived)
+    assert "permission to GET" in wallet.refused_statement("bob", "--until", between, status=4)

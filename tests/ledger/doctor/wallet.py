@@ -2,8 +2,15 @@
 
 import json
 import subprocess
+from pathlib import Path
 
 from servers.polling import WAIT_SECONDS_MAX
+
+SMALL_JOURNAL = ("--holdfast-ledger-journal-bytes", "4kb")
+
+
+def volumes_of(node):
+    return sorted(Path(node.directory).glob("volumes/*.vol"))
 
 
 class Wallet:
@@ -52,6 +59,14 @@ class Wallet:
 
     def audit(self, *flags, **expected):
         return "".join(self.run("ledger", "audit", self.url, self.name, *flags, **expected))
+
+    def report(self, command, *flags, source=None, **expected):
+        return self.run("ledger", command, source or self.url, self.name, *flags, **expected)
+
+    def rows(self, command, *flags, **source):
+        """What `balances` or `export` writes."""
+        output, _ = self.report(command, "--to", "json", *flags, **source)
+        return [json.loads(line) for line in output.split("\n")[:-1]]
 
     def statement(self, account, *flags):
         output, messages = self.run("ledger", "statement", self.url, self.name, account, "--json", *flags)

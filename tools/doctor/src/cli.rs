@@ -102,7 +102,7 @@ enum Command {
     /// Move old stream entries into verified files, and read them again
     #[command(subcommand)]
     Journal(journal::JournalCommand),
-    /// Audit a ledger, or print an account's statement
+    /// Audit a ledger, or write its statements, balances or postings
     #[command(subcommand)]
     Ledger(ledger::LedgerCommand),
     /// Move a running Redis, its Sentinels or a Redis Cluster to Holdfast

@@ -128,6 +128,12 @@ impl Progress {
         Self::with_template("{msg}: entry {pos}, {elapsed}", doing, u64::MAX, interrupt)
     }
 
+    /// Starts a bar for a span of time.
+    pub(crate) fn of_span(doing: &'static str, span_ms: u64, interrupt: &Interrupt) -> Self {
+        let template = "{msg} [{bar:30}] {percent}%, {eta} left";
+        Self::with_template(template, doing, span_ms, interrupt)
+    }
+
     fn with_template(template: &str, doing: &'static str, end: u64, interrupt: &Interrupt) -> Self {
         let style = ProgressStyle::with_template(template).expect("the template is well formed");
         let bar = ProgressBar::new(end).with_style(style).with_message(doing);

@@ -54,7 +54,9 @@ fn main_flags(subcommand: &str) -> &'static [&'static str] {
         "recover" => &["to-time", "shard"],
         "migrate" => &["check", "cut-over", "abort", "go-back"],
         "archive" => &["older-than"],
-        "read" | "audit" | "statement" => &["live", "archive", "after", "until"],
+        "read" => &["live", "after", "until"],
+        "statement" | "export" => &["after", "until", "output"],
+        "balances" => &["at", "group", "output"],
         _ => &[],
     }
 }

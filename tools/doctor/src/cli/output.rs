@@ -74,9 +74,9 @@ pub(super) fn fits(output: &Path, ending: &str) -> bool {
 
 /// The usual ending of the format that a name promises.
 pub(super) fn promised(path: &Path) -> Option<&'static str> {
-    const ENDINGS: [&str; 16] = [
+    const ENDINGS: [&str; 17] = [
         "rdb", "aof", "resp", "json", "csv", "html", "tsv", "xls", "xlsx", "xml", "pdf", "gz",
-        "zst", "xz", "bz2", "zip",
+        "zst", "xz", "bz2", "zip", "parquet",
     ];
     match path.extension()?.to_ascii_lowercase().to_str()? {
         "jsonl" | "ndjson" => Some("json"),

@@ -12,7 +12,8 @@ use crate::inputs::journal::line::parse_id;
 use crate::ops::restore::parse_moment;
 
 /// The id and the name of each flag that takes a time, and its unit in milliseconds.
-const TIME_FLAGS: [(&str, &str, i64); 5] = [
+const TIME_FLAGS: [(&str, &str, i64); 6] = [
+    ("at", "--at", 1),
     ("since", "--since", 1),
     ("after", "--after", 1),
     ("until", "--until", 1),

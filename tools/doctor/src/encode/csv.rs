@@ -85,7 +85,7 @@ fn as_value(bytes: &[u8]) -> Cow<'_, [u8]> {
 }
 
 /// One stray byte would make a spreadsheet refuse or garble the whole file.
-fn as_utf8(bytes: Cow<'_, [u8]>) -> Cow<'_, [u8]> {
+pub(crate) fn as_utf8(bytes: Cow<'_, [u8]>) -> Cow<'_, [u8]> {
     if std::str::from_utf8(&bytes).is_ok() {
         return bytes;
     }

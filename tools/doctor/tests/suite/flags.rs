@@ -50,12 +50,13 @@ fn run_with(variable: (&str, &str), line: &str, folder: &Path) -> (String, Strin
 #[test]
 fn subcommands_have_the_whole_of_each_shared_group_of_flags() {
     let all = subcommands();
-    let servers = "restore,diff,migrate,journal archive,journal read,ledger audit,ledger statement";
+    let servers = "restore,diff,migrate,journal archive,journal read,journal import,\
+        ledger audit,ledger statement,ledger balances,ledger export";
     for (longs, names) in [
         (FILTERS, "restore,convert,merge,split,diff,memory,inspect"),
         (EXCLUSIONS, "convert,merge,split,diff,memory,inspect"),
         (LOGIN, servers),
-        ("after until", "journal read,ledger statement"),
+        ("after until", "journal read,ledger statement,ledger export"),
     ] {
         let shape = |name: &str, long| {
             let flag = flag(&all[name], long).unwrap_or_else(|| panic!("{name} lacks --{long}"));
@@ -147,7 +148,9 @@ fn a_dash_is_standard_output_or_is_refused() {
     ];
     for (name, command) in subcommands() {
         let outputs = ["output", "output-prefix", "suspects", "report", "keys-file"];
-        let is_stream = |long| long == "output" && streams.contains_key(&*name);
+        let is_stream = |long| {
+            long == "output" && (streams.contains_key(&*name) || name.starts_with("ledger "))
+        };
         let outputs = outputs
             .into_iter()
             .filter(|it| flag(&command, it).is_some() && !is_stream(*it));
@@ -201,6 +204,8 @@ fn every_time_needs_its_offset_and_is_repeated() {
     let operands = BTreeMap::from([
         ("history", "absent"),
         ("journal read", "absent key"),
+        ("ledger balances", "absent ledger"),
+        ("ledger export", "absent ledger"),
         ("ledger statement", "no-url ledger account"),
         ("recover", "absent --output out"),
         ("repair", "absent"),
@@ -254,7 +259,7 @@ fn every_time_needs_its_offset_and_is_repeated() {
             flags_count += 1;
         }
     }
-    assert_eq!(flags_count, 10);
+    assert_eq!(flags_count, 13);
 }
 
 #[test]

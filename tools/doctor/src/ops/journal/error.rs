@@ -11,6 +11,9 @@ pub(crate) enum JournalError {
     /// The stream and the archive disagree, or the server refuses a command.
     #[error("{0}")]
     Refused(String),
+    /// A ledger's entries are lost, changed or unreadable.
+    #[error("{0}")]
+    Damaged(String),
     /// What was read is out of date. A new attempt may succeed.
     #[error(
         "another client changed the stream or its archive position during this run; run the command again"
@@ -39,7 +42,8 @@ impl JournalError {
 
     pub(crate) fn outcome(&self) -> Outcome {
         match self {
-            Self::Store(BackupError::Missing { .. } | BackupError::Damaged { .. }) => {
+            Self::Damaged(_)
+            | Self::Store(BackupError::Missing { .. } | BackupError::Damaged { .. }) => {
                 Outcome::Damaged
             }
             Self::Store(BackupError::Doctor(error)) => error.outcome(),

@@ -27,16 +27,15 @@ pub(crate) struct Feed<'f> {
     /// The id of the last entry that was visited or skipped.
     position: StreamId,
     last_file: Option<Summary>,
-    has_begun: bool,
 }
 
-/// What precedes the entries that follow a `skip_to`.
+/// The last entry up to some id.
 pub(crate) enum Before {
     Nothing,
-    /// Its names and values.
-    Entry(Vec<Vec<u8>>),
+    /// Its id, and its names and values.
+    Entry(StreamId, Vec<Vec<u8>>),
     /// An entry of the archive, which was not given. No entry has been lost since.
-    Archived,
+    Archived(StreamId),
 }
 
 /// Why a `catch_up` has ended.
@@ -64,7 +63,6 @@ impl<'f> Feed<'f> {
             chain: store.map(|store| Chain::of(store, client.database, key)),
             position: StreamId::MIN,
             last_file: None,
-            has_begun: false,
         })
     }
 
@@ -85,15 +83,24 @@ impl<'f> Feed<'f> {
         rewound::find(client, chain, self.key, &mark, period)
     }
 
-    /// Skips the entries up to `after`, and returns the last of them.
-    pub(crate) fn skip_to(
-        &mut self,
+    /// Lets the next `catch_up` begin after this id.
+    pub(crate) fn go_to(&mut self, position: StreamId) {
+        // A visitor may have stopped within the last file.
+        if self.position != position
+            || self
+                .last_file
+                .as_ref()
+                .is_some_and(|it| position < it.last_id)
+        {
+            (self.position, self.last_file) = (position, None);
+        }
+    }
+
+    pub(crate) fn last_until(
+        &self,
         client: &mut Client<'_>,
         after: StreamId,
     ) -> Result<Before, JournalError> {
-        if after == StreamId::MIN {
-            return Ok(Before::Nothing);
-        }
         let (key, end) = (self.key, after.to_string());
         let newest: [&[u8]; 6] = [b"XREVRANGE", key, end.as_bytes(), b"-", b"COUNT", b"1"];
         let replies = client.ask(key, &[&newest, &State::command(key)], usize::MAX)?;
@@ -111,15 +118,9 @@ impl<'f> Feed<'f> {
             (None, None) if after < state.mark.id || state.may_have_lost_entries() => {
                 return Err(needs_archive(&state.mark));
             }
-            (None, None) => {
-                self.position = state.mark.id;
-                return Ok(Before::Archived);
-            }
+            (None, None) => return Ok(Before::Archived(state.mark.id)),
         };
-        Ok(found.map_or(Before::Nothing, |(id, words)| {
-            self.position = id;
-            Before::Entry(words)
-        }))
+        Ok(found.map_or(Before::Nothing, |(id, words)| Before::Entry(id, words)))
     }
 
     /// Visits at least the entries that exist now, unless the visitor stops.
@@ -130,9 +131,6 @@ impl<'f> Feed<'f> {
     ) -> Result<End, JournalError> {
         // It is read before the first page, so that an empty page proves a loss.
         let state = State::read(client, self.key)?;
-        if !std::mem::replace(&mut self.has_begun, true) && state.mark.number == 0 {
-            self.check_unmarked(client)?;
-        }
         if state.last_id < self.position {
             return Err(JournalError::Changed);
         }
@@ -159,10 +157,13 @@ impl<'f> Feed<'f> {
     }
 
     /// A stream without a mark continues the archive only if no run has trimmed it yet.
-    fn check_unmarked(&self, client: &mut Client<'_>) -> Result<(), JournalError> {
+    pub(crate) fn check_archive(&self, client: &mut Client<'_>) -> Result<(), JournalError> {
         let Some(chain) = &self.chain else {
             return Ok(());
         };
+        if State::read(client, self.key)?.mark.number > 0 {
+            return Ok(());
+        }
         let Some(&number) = chain.numbers()?.first() else {
             return gone::verify_seen(client, chain, self.key);
         };

@@ -1,6 +1,6 @@
-//! `ledger audit`: recomputes the books from the journal, and compares the server's with them.
+//! `ledger audit`: recomputes the books from the entries, and compares the stored ones with them.
 //!
-//! The server is never seen at one moment. Each reply names the entry at which it was true, and is
+//! A server is never seen at one moment. Each reply names the entry at which it was true, and is
 //! compared when the books have got exactly that far.
 
 use std::collections::VecDeque;
@@ -11,6 +11,7 @@ use holdfast_formats::rdb::StreamId;
 use super::books::Books;
 use super::checksums::lost_end;
 use super::observation::{Kind, Observation};
+use super::source::failure;
 use super::{BROKEN, Ledger};
 use crate::base::outcome::Outcome;
 use crate::base::report::Printable;
@@ -25,8 +26,8 @@ const PAGE_NAMES: usize = 250;
 
 /// Prints the verdict. An error leaves none, unless damage was found before it.
 pub(crate) fn audit(ledger: Ledger<'_>) -> Result<Outcome, JournalError> {
-    let name = Printable(ledger.name);
-    let books = Books::new();
+    let name = Printable(ledger.source.name);
+    let books = Books::default();
     let mut audit = Audit { ledger, books };
     match audit.run() {
         Err(error) if audit.books.findings.count == 0 => return Err(error),
@@ -58,6 +59,11 @@ struct Audit<'a> {
 
 impl Audit<'_> {
     fn run(&mut self) -> Result<(), JournalError> {
+        match self.ledger.check_has(None) {
+            // The listing of the accounts reports it.
+            Err(JournalError::Damaged(error)) if code_of(&error) == BROKEN => {}
+            checked => checked?,
+        }
         // The accounts come first: a hold is known to be closed only once the books are current.
         for kind in [Kind::Account, Kind::Hold] {
             if let Err(broken) = self.compare_listed(kind)? {
@@ -75,9 +81,35 @@ impl Audit<'_> {
         for finding in sums.map(finding).collect::<Vec<_>>() {
             self.books.findings.add(finding);
         }
-        if let Some(finding) = self.ledger.find_rewound([StreamId::MIN, StreamId::MAX])? {
+        if let Some(finding) = self
+            .ledger
+            .source
+            .find_rewound([StreamId::MIN, StreamId::MAX])?
+        {
             self.books.findings.add(finding);
         }
+        self.check_originals()
+    }
+
+    /// Reads the entries again, up to the last payment that was reversed.
+    fn check_originals(&mut self) -> Result<(), JournalError> {
+        let (Ledger { source, entries }, books) = (&mut self.ledger, &mut self.books);
+        let (end, reversals) = (entries.position, &mut books.reversals);
+        if reversals.is_empty() {
+            return Ok(());
+        }
+        entries.go_to(source, StreamId::MIN)?;
+        entries.catch_up(source, &mut |entry, unpacked, _| {
+            let payment = unpacked.and_then(|it| it.change.payment());
+            if let Some(finding) = payment.and_then(|it| reversals.check(entry, it)) {
+                books.findings.add(finding);
+            }
+            match reversals.is_empty() || entry >= end {
+                true => ControlFlow::Break(()),
+                false => ControlFlow::Continue(()),
+            }
+        })?;
+        reversals.unchecked().for_each(|it| books.findings.add(it));
         Ok(())
     }
 
@@ -90,11 +122,14 @@ impl Audit<'_> {
         };
         loop {
             let arguments: [&[u8]; 4] = [&cursor, listing, b"COUNT", count.as_bytes()];
-            let page = match self.ledger.ask("LEDGER.SCAN", &arguments)? {
+            let page = match self.ledger.source.ask("LEDGER.SCAN", &arguments)? {
                 Err(error) if code_of(&error) == BROKEN => return Ok(Err(error)),
-                reply => reply.map_err(JournalError::Refused)?,
+                reply => reply.map_err(failure)?,
             };
-            let (next, names) = parse_page(Nested(&page)).ok_or_else(JournalError::malformed)?;
+            let (next, mut names) =
+                parse_page(Nested(&page)).ok_or_else(JournalError::malformed)?;
+            // A hold's reply needs its entry. So those that the books have are compared later, one volume after the other.
+            names.retain(|it| kind == Kind::Account || !self.books.holds.contains_key(*it));
             self.compare(kind, &names)?;
             if next == b"0" {
                 return Ok(Ok(()));
@@ -108,9 +143,9 @@ impl Audit<'_> {
             Kind::Account => b"LEDGER.ACCOUNT",
             Kind::Hold => b"LEDGER.GET",
         };
-        let (ledger, position) = (self.ledger.name, self.ledger.feed.position());
+        let (ledger, position) = (self.ledger.source.name, self.ledger.entries.position);
         let commands: Vec<_> = names.iter().map(|it| vec![command, ledger, it]).collect();
-        let replies = self.ledger.client.ask_each(ledger, &commands)?;
+        let replies = self.ledger.source.ask_each(&commands)?;
         let mut observations = Vec::new();
         for (name, reply) in names.iter().zip(replies) {
             match reply {
@@ -127,18 +162,19 @@ impl Audit<'_> {
 
     /// Adds the new entries to the books, and compares each observation on the way.
     fn catch_up(&mut self, mut waiting: VecDeque<Observation<'_>>) -> Result<(), JournalError> {
-        let (Ledger { client, feed, .. }, books) = (&mut self.ledger, &mut self.books);
-        let end = feed.catch_up(client, &mut |entry, words| {
-            let due_count = waiting.partition_point(|it| it.at < entry);
-            waiting.drain(..due_count).for_each(|it| it.compare(books));
-            books.add(entry, words);
+        let (Ledger { source, entries }, books) = (&mut self.ledger, &mut self.books);
+        let end = entries.catch_up(source, &mut |entry, unpacked, fault| {
+            while let Some(due) = waiting.pop_front_if(|it| it.at < entry) {
+                due.compare(books);
+            }
+            books.add(entry, unpacked.map(|it| &it.change), fault);
             ControlFlow::Continue(())
         })?;
         if end == End::Lost {
-            books.findings.add(lost_end(feed.position()));
+            books.findings.add(lost_end(entries.position));
         }
         for observation in waiting {
-            if observation.kind == Kind::Account && observation.at > feed.position() {
+            if observation.kind == Kind::Account && observation.at > entries.position {
                 return Err(JournalError::Changed);
             }
             observation.compare(books);

@@ -1,24 +1,28 @@
-//! `Books`: the accounts and open holds that a journal's entries add up to.
+//! `Books`: the accounts and open holds that a journal's entries add up to, and the rules that each entry obeys.
 //!
 //! Where an entry states another sum, the books note that and go on with the stated one, so that one
 //! lost entry does not make all later ones wrong.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::BTreeMap;
 
+use foldhash::HashMap;
 use holdfast_engine::ledger::Money;
-use holdfast_engine::ledger::journal::{Change, Leg, Reservation, Side, Terms};
+use holdfast_engine::ledger::journal::{
+    Basis, Change, Leg, Payment, Reservation, Side, Standing, Terms,
+};
 use holdfast_formats::rdb::StreamId;
 
-use super::checksums::Checksums;
 use super::findings::Findings;
+use super::reversals::Reversals;
 use crate::base::report::Printable;
 
+#[derive(Default)]
 pub(super) struct Books {
     pub(super) accounts: HashMap<Box<[u8]>, Account>,
     pub(super) holds: HashMap<Box<[u8]>, Hold>,
+    pub(super) reversals: Reversals,
     pub(super) entries_count: u64,
     pub(super) findings: Findings,
-    checksums: Checksums,
     /// The entry that is being added.
     entry: StreamId,
 }
@@ -31,59 +35,56 @@ pub(super) struct Account {
     pub(super) held: i128,
     /// `None` is unlimited.
     pub(super) overdraft: Option<i128>,
-    pub(super) is_frozen: bool,
+    pub(super) standing: Standing,
+    /// The open holds that name it.
+    holds_count: u64,
     pub(super) is_compared: bool,
 }
 
 pub(super) struct Hold {
+    /// That of its latest change.
     pub(super) entry: StreamId,
     pub(super) from: Box<[u8]>,
     pub(super) to: Box<[u8]>,
+    /// What is left.
     pub(super) amount: Money,
     pub(super) has_deadline: bool,
     pub(super) is_compared: bool,
 }
 
-impl Books {
-    pub(super) fn new() -> Self {
-        Self {
-            accounts: HashMap::new(),
-            holds: HashMap::new(),
-            entries_count: 0,
-            findings: Findings::default(),
-            checksums: Checksums::START,
-            entry: StreamId::MIN,
-        }
-    }
+/// What lets a leg pass a frozen account.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Privilege {
+    None,
+    /// It is paid out of a hold.
+    Held,
+    Forced,
+}
 
-    /// Takes the next entry.
-    pub(super) fn add(&mut self, entry: StreamId, words: &[&[u8]]) {
+impl Books {
+    /// Takes the next entry, and what is wrong with its place or its form.
+    pub(super) fn add(
+        &mut self,
+        entry: StreamId,
+        change: Option<&Change<'_>>,
+        fault: Option<&str>,
+    ) {
         (self.entry, self.entries_count) = (entry, self.entries_count + 1);
-        let (change, fault) = self.checksums.take(entry, words);
-        if let Some(fault) = fault {
-            self.findings.add(fault);
-        }
-        let Some(change) = change else { return };
-        for leg in change.payment().iter().flat_map(|it| &it.legs) {
-            self.book(leg, &leg.from, -leg.amount.units);
-            self.book(leg, &leg.to, leg.amount.units);
-        }
-        match &change {
-            Change::Open(terms, decimals) => self.open(terms, *decimals),
-            Change::Set(terms, is_frozen) => {
-                if let Some(account) = self.account(terms.account, terms.asset) {
-                    account.overdraft = terms.overdraft.map(|it| it.units);
-                    account.is_frozen = *is_frozen;
-                }
+        fault.inspect(|it| self.note(it));
+        match change {
+            None => {}
+            Some(Change::Open(terms, decimals)) => self.open(terms, *decimals),
+            Some(Change::Set(terms, standing)) => self.set(terms, *standing),
+            Some(Change::Transfer(payment)) => self.transfer(payment),
+            Some(Change::Capture(payment, held)) => {
+                self.draw(&taken_by(&payment.legs[0], payment.id, *held), 0);
+                self.pay(payment, Privilege::Held);
             }
-            Change::Transfer(_) => {}
-            Change::Capture(payment, held) => {
-                let leg = payment.legs[0];
-                self.release(payment.id, leg.from.account, leg.asset, *held);
+            Some(Change::Hold(hold, _, lifetime)) => {
+                self.hold(hold, lifetime.map(|it| it.deadline_ms));
             }
-            Change::Hold(hold, _, deadline_ms) => self.hold(hold, *deadline_ms),
-            Change::Void(hold) | Change::Expire(hold) => {
-                self.release(hold.id, hold.from, hold.asset, hold.held);
+            Some(Change::Void(hold) | Change::Expire(hold) | Change::Release(hold)) => {
+                self.draw(hold, 0);
             }
         }
     }
@@ -109,18 +110,93 @@ impl Books {
             balance: 0,
             held: 0,
             overdraft: terms.overdraft.map(|it| it.units),
-            is_frozen: false,
+            standing: Standing::default(),
+            holds_count: 0,
             is_compared: false,
         };
         self.accounts.insert(terms.account.into(), account);
     }
 
-    fn book(&mut self, leg: &Leg<'_>, side: &Side<'_>, units: i128) {
-        if let Some(account) = self.account(side.account, leg.asset) {
-            let sum = account.money(account.balance.saturating_add(units));
-            account.balance = side.balance.units;
-            self.compare("balance", side.account, side.balance, sum);
+    fn set(&mut self, terms: &Terms<'_>, standing: Standing) {
+        let Some(account) = self.account(terms.account, terms.asset) else {
+            return;
+        };
+        (account.overdraft, account.standing) = (terms.overdraft.map(|it| it.units), standing);
+        if standing.is_closed && (account.balance != 0 || account.holds_count > 0) {
+            let name = Printable(terms.account);
+            self.note(&format!(
+                "it closes {name}, which has a balance or an open hold"
+            ));
         }
+    }
+
+    fn transfer(&mut self, payment: &Payment<'_>) {
+        let (leg, mut first) = (&payment.legs[0], Privilege::None);
+        match &payment.basis {
+            Basis::None => {}
+            Basis::Hold { id, left, held } => {
+                let before = self.draw(&taken_by(leg, id, *held), left.units);
+                if before.is_some_and(|it| it.saturating_sub(leg.amount.units) != left.units) {
+                    self.note(&format!(
+                        "the hold {} does not have {left} left",
+                        Printable(id)
+                    ));
+                }
+                first = Privilege::Held;
+            }
+            Basis::Original { id, reversed, .. } => {
+                if !self.reversals.add(self.entry, id, reversed, &payment.legs) {
+                    let id = Printable(id);
+                    self.note(&format!(
+                        "its legs do not fit what it states of the reversals of {id}"
+                    ));
+                }
+            }
+        }
+        self.pay(payment, first);
+    }
+
+    /// Funds are judged after all legs, and only where the available money has fallen.
+    fn pay(&mut self, payment: &Payment<'_>, first: Privilege) {
+        let privilege_of = |at| match at {
+            _ if payment.notes.is_forced => Privilege::Forced,
+            0 => first,
+            _ => Privilege::None,
+        };
+        let mut short = Vec::new();
+        for (at, leg) in payment.legs.iter().enumerate() {
+            let (units, privilege) = (leg.amount.units, privilege_of(at));
+            let is_short = self.book(leg, &leg.from, -units, privilege);
+            self.book(leg, &leg.to, units, privilege);
+            if is_short && privilege == Privilege::None && !short.contains(&leg.from.account) {
+                short.push(leg.from.account);
+            }
+        }
+        for name in short {
+            let gains = payment.legs.iter().enumerate().map(|(at, leg)| match name {
+                _ if name == leg.to.account => leg.amount.units,
+                _ if name == leg.from.account && privilege_of(at) == Privilege::None => {
+                    -leg.amount.units
+                }
+                _ => 0,
+            });
+            if gains.fold(0, i128::saturating_add) < 0 {
+                self.check_funds(name);
+            }
+        }
+    }
+
+    /// Returns whether the account is beyond its overdraft then.
+    fn book(&mut self, leg: &Leg<'_>, side: &Side<'_>, units: i128, privilege: Privilege) -> bool {
+        let Some(account) = self.account(side.account, leg.asset) else {
+            return false;
+        };
+        let sum = account.money(account.balance.saturating_add(units));
+        account.balance = side.balance.units;
+        let (standing, is_short) = (account.standing, account.is_short());
+        self.compare("balance", side.account, side.balance, sum);
+        self.check_standing(side.account, standing, privilege);
+        is_short
     }
 
     fn hold(&mut self, new: &Reservation<'_>, deadline_ms: Option<i64>) {
@@ -135,22 +211,67 @@ impl Books {
         if self.holds.insert(new.id.into(), hold).is_some() {
             self.note(&format!("the hold {} is open already", Printable(new.id)));
         }
-        self.reserve(new.from, new.asset, new.amount.units, new.held);
-    }
-
-    fn release(&mut self, id: &[u8], payer: &[u8], asset: &[u8], held: Money) {
-        let hold = self.holds.remove(id);
-        if hold.is_none() {
-            self.note(&format!("the hold {} is not open", Printable(id)));
+        for name in [new.from, new.to] {
+            if let Some(account) = self.account(name, new.asset) {
+                account.holds_count += 1;
+                let standing = account.standing;
+                self.check_standing(name, standing, Privilege::None);
+            }
         }
-        self.reserve(payer, asset, -hold.map_or(0, |it| it.amount.units), held);
+        self.reserve(new, new.amount.units);
+        self.check_funds(new.from);
     }
 
-    fn reserve(&mut self, payer: &[u8], asset: &[u8], units: i128, stated: Money) {
-        if let Some(account) = self.account(payer, asset) {
+    /// Takes an amount out of a hold, which keeps `left`, and ends if that is 0. Returns what it had.
+    fn draw(&mut self, taken: &Reservation<'_>, left: i128) -> Option<i128> {
+        let id = taken.id;
+        let Some(hold) = self.holds.get_mut(id) else {
+            self.note(&format!("the hold {} is not open", Printable(id)));
+            self.reserve(taken, 0);
+            return None;
+        };
+        let before = hold.amount.units;
+        (hold.amount.units, hold.entry) = (left, self.entry);
+        if (&*hold.from, &*hold.to) != (taken.from, taken.to) || taken.amount.units > before {
+            self.note(&format!(
+                "the hold {} has other accounts, or less than that",
+                Printable(id)
+            ));
+        }
+        if left == 0
+            && let Some(hold) = self.holds.remove(id)
+        {
+            for name in [hold.from, hold.to] {
+                let account = self.accounts.entry(name);
+                account.and_modify(|it| it.holds_count = it.holds_count.saturating_sub(1));
+            }
+        }
+        self.reserve(taken, left.saturating_sub(before));
+        Some(before)
+    }
+
+    fn reserve(&mut self, stated: &Reservation<'_>, units: i128) {
+        if let Some(account) = self.account(stated.from, stated.asset) {
             let sum = account.money(account.held.saturating_add(units));
-            account.held = stated.units;
-            self.compare("held sum", payer, stated, sum);
+            account.held = stated.held.units;
+            self.compare("held sum", stated.from, stated.held, sum);
+        }
+    }
+
+    fn check_funds(&mut self, name: &[u8]) {
+        if self.accounts.get(name).is_some_and(Account::is_short) {
+            self.note(&format!(
+                "it takes {} beyond its overdraft",
+                Printable(name)
+            ));
+        }
+    }
+
+    fn check_standing(&mut self, name: &[u8], standing: Standing, privilege: Privilege) {
+        if standing.is_closed {
+            self.note(&format!("{} is closed", Printable(name)));
+        } else if standing.is_frozen && privilege == Privilege::None {
+            self.note(&format!("{} is frozen", Printable(name)));
         }
     }
 
@@ -185,4 +306,25 @@ impl Account {
         let decimals = self.decimals;
         Money { units, decimals }
     }
+
+    fn is_short(&self) -> bool {
+        let available = self.balance.saturating_sub(self.held);
+        self.overdraft
+            .is_some_and(|it| available.saturating_add(it) < 0)
+    }
 }
+
+/// What a leg takes out of a hold, after which its payer's holds add up to `held`.
+const fn taken_by<'a>(leg: &Leg<'a>, id: &'a [u8], held: Money) -> Reservation<'a> {
+    Reservation {
+        id,
+        asset: leg.asset,
+        from: leg.from.account,
+        to: leg.to.account,
+        amount: leg.amount,
+        held,
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,10 +1,10 @@
-//! `Bound`: an end of a statement's period. After a clock was set back, an entry's id no longer starts
+//! `Bound`: an end of a period. After a clock was set back, an entry's id no longer starts
 //! with its time, so a time is placed by the steps of the clock that the ledger's head lists.
 
 use holdfast_engine::ledger::Moment;
 use holdfast_formats::rdb::StreamId;
 
-use super::Ledger;
+use super::source::Source;
 use crate::ops::journal::error::JournalError;
 use crate::ops::journal::reply::Nested;
 use crate::ops::live::nodes::code_of;
@@ -18,14 +18,13 @@ pub(super) enum Bound {
 }
 
 impl Bound {
-    /// An id with the highest sequence number stands for its millisecond.
-    pub(super) fn of(ledger: &mut Ledger<'_>, id: StreamId) -> Result<Self, JournalError> {
-        let (Ok(ms), u64::MAX) = (i64::try_from(id.ms), id.sequence) else {
+    pub(super) fn of(source: &mut Source<'_>, id: StreamId) -> Result<Self, JournalError> {
+        let Some(ms) = time_in(id) else {
             return Ok(Self::Entry(id));
         };
-        let name = ledger.name;
+        let name = source.name;
         let find = |head| Moment::in_ledger(ms, name, head).map_err(JournalError::Refused);
-        match &ledger.ask("GET", &[])? {
+        match &source.ask("GET", &[])? {
             Ok(reply) => find(Nested(reply).bytes().unwrap_or_default()).map(Self::Time),
             Err(error) if code_of(error) == "NOPERM" => find(b"").map(Self::UncheckedTime),
             Err(error) => Err(JournalError::Refused(error.clone())),
@@ -50,4 +49,9 @@ impl Bound {
             Self::Time(moment) | Self::UncheckedTime(moment) => moment.passed_id(),
         }
     }
+}
+
+/// An id with the highest sequence number stands for its millisecond.
+pub(super) fn time_in(id: StreamId) -> Option<i64> {
+    id.ms.try_into().ok().filter(|_| id.sequence == u64::MAX)
 }

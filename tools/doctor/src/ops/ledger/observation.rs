@@ -1,8 +1,9 @@
-//! `Observation`: the server's reply about an account or a hold, and its comparison with the books.
+//! `Observation`: the source's reply about an account or a hold, and its comparison with the books.
 
 use holdfast_formats::rdb::StreamId;
 
 use super::books::Books;
+use super::source::failure;
 use crate::base::report::Printable;
 use crate::ops::journal::error::JournalError;
 use crate::ops::journal::reply::Nested;
@@ -21,7 +22,7 @@ pub(super) enum Kind {
 }
 
 /// The texts of the fields that `Kind::fields` names.
-type Values = [Vec<u8>; 5];
+type Values = Vec<Vec<u8>>;
 
 /// What the server has said about an account or a hold.
 pub(super) struct Observation<'o> {
@@ -43,17 +44,19 @@ impl<'o> Observation<'o> {
     ) -> Result<Self, JournalError> {
         let reply = match reply {
             Err(error) if matches!(code_of(&error), "NOACCOUNT" | "TOOOLD") => Vec::new(),
-            reply => reply.map_err(JournalError::Refused)?,
+            reply => reply.map_err(failure)?,
         };
         let map = Nested(&reply);
         let state = map.field("state").and_then(Nested::bytes);
         let entry = map.field("entry").and_then(Nested::id);
         let entry = entry.ok_or_else(JournalError::malformed);
-        let values = Some(kind.fields().map(|(field, _)| text_of(map, field)));
+        let values = Some(Vec::from_iter(
+            kind.fields().iter().map(|it| text_of(map, it.0)),
+        ));
         let (values, at) = match kind {
             Kind::Account if reply.is_empty() => (None, position),
             Kind::Account => (values, entry?),
-            // A hold has been open ever since its entry.
+            // A hold has been as it is ever since its latest entry.
             Kind::Hold if state == Some(b"held") => (values, entry?.max(position)),
             // It may have closed meanwhile, which the books show once they are current.
             Kind::Hold => (None, StreamId::MAX),
@@ -94,16 +97,17 @@ impl<'o> Observation<'o> {
 
 impl Kind {
     /// The compared fields of a reply, and what a finding calls them.
-    const fn fields(self) -> [(&'static str, &'static str); 5] {
+    const fn fields(self) -> &'static [(&'static str, &'static str)] {
         match self {
-            Self::Account => [
+            Self::Account => &[
                 ("asset", "asset"),
                 ("balance", "balance"),
                 ("held", "held sum"),
                 ("overdraft", "overdraft"),
                 ("frozen", "frozen flag"),
+                ("closed", "closed flag"),
             ],
-            Self::Hold => [
+            Self::Hold => &[
                 ("entry", "entry"),
                 ("from", "payer"),
                 ("to", "payee"),
@@ -117,16 +121,17 @@ impl Kind {
         match self {
             Self::Account => books.accounts.get(name).map(|it| {
                 let text = |units| it.money(units).to_string().into_bytes();
-                [
+                vec![
                     it.asset.to_vec(),
                     text(it.balance),
                     text(it.held),
                     it.overdraft.map_or_else(|| "unlimited".into(), text),
-                    u8::from(it.is_frozen).to_string().into(),
+                    u8::from(it.standing.is_frozen).to_string().into(),
+                    u8::from(it.standing.is_closed).to_string().into(),
                 ]
             }),
             Self::Hold => books.holds.get(name).map(|it| {
-                [
+                vec![
                     it.entry.to_string().into(),
                     it.from.to_vec(),
                     it.to.to_vec(),
@@ -147,13 +152,14 @@ impl Kind {
         }
     }
 
-    /// Those that the scan has not returned: they are new, or the server lacks them.
+    /// Those that no observation has covered yet. Holds are in the order of their entries.
     pub(super) fn uncompared(self, books: &Books) -> Vec<Box<[u8]>> {
         let accounts = books.accounts.iter().filter(|it| !it.1.is_compared);
-        let holds = books.holds.iter().filter(|it| !it.1.is_compared);
+        let mut holds = Vec::from_iter(books.holds.iter().filter(|it| !it.1.is_compared));
+        holds.sort_unstable_by_key(|it| it.1.entry);
         match self {
             Self::Account => accounts.map(|it| it.0.clone()).collect(),
-            Self::Hold => holds.map(|it| it.0.clone()).collect(),
+            Self::Hold => holds.iter().map(|it| it.0.clone()).collect(),
         }
     }
 
@@ -170,6 +176,8 @@ fn text_of(map: Nested<'_>, field: &str) -> Vec<u8> {
     match (field, value.and_then(Nested::count)) {
         ("deadline", Some(_)) => SET.into(),
         ("deadline", None) => UNSET.into(),
+        // Release 0.7.0 cannot close an account.
+        ("closed", None) => "0".into(),
         (_, Some(number)) => number.to_string().into(),
         (_, None) => value.and_then(Nested::bytes).unwrap_or_default().into(),
     }

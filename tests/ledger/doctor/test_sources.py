@@ -1,0 +1,139 @@
+"""Each `ledger` command gives the same result from a server, a data directory and a backup, or fails."""
+
+import re
+
+import pytest
+from servers import repository_root
+from servers.polling import wait_for
+from servers.resp3 import Client
+
+from .test_audit import READER
+from .wallet import SMALL_JOURNAL, volumes_of
+
+COMMANDS = [("audit",), ("statement", "bob"), ("balances",), ("export",)]
+PAYMENTS_COUNT = 300
+
+
+def pay(wallet, node):
+    """Fills several volumes."""
+    with Client(node.port) as client:
+        for number in range(PAYMENTS_COUNT):
+            client("LEDGER.TRANSFER", wallet.name, f"pay-{number}", "cash", "bob", "1")
+    wait_for(lambda: len(volumes_of(node)) > 2 and wallet.call("XLEN", wallet.journal) < 100, "volumes")
+
+
+def results(wallet, *flags, **source):
+    return [wallet.report(*command, *flags, **source)[0] for command in COMMANDS]
+
+
+def log_in(wallet, rules):
+    wallet.call("ACL", "SETUSER", "reader", "reset", "on", ">secret", *rules.split())
+    return wallet.url.replace("//", "//reader:secret@")
+
+
+@pytest.fixture
+def node(start_group):
+    return start_group(*SMALL_JOURNAL, size=1).leader()
+
+
+@pytest.fixture
+def aged(node, wallet_at):
+    """A ledger with every kind of call, whose first entries are in volumes that a snapshot names."""
+    wallet = wallet_at(node)
+    wallet("OPEN", "shop", "EUR")
+    wallet("HOLD", "order", "ann", "shop", "30", "REF", "17")
+    wallet("TRANSFER", "parcel", "ann", "shop", "20", "AND", "shop", "cash", "1", "AGAINST", "order")
+    wallet("TRANSFER", "payout", "shop", "cash", "19")
+    wallet("CAPTURE", "open-2", "0")
+    pay(wallet, node)
+    node.call("SAVE")
+    wallet("REVERSE", "chargeback", "parcel", "AMOUNTS", 2, "10", "0", "FORCE")
+    wallet("TRANSFER", "in-debt", "ann", "shop", "5", "AND", "shop", "cash", "1")
+    wallet("REVERSE", "refund", "captured")
+    wallet("SET", "yen", "CLOSED", "YES")
+    return wallet
+
+
+def test_all_sources_agree(node, aged):
+    wanted = results(aged)
+    assert wanted[0] == f"wallet is intact (entries: {22 + PAYMENTS_COUNT}, accounts: 5, open holds: 2, assets: 2)\n"
+    assert len(wanted[3].splitlines()) == 1 + 2 * (11 + PAYMENTS_COUNT)
+    aged.run("keygen", "--output", "key")
+    aged.run("backup", node.directory, "--to", "backup", "--key-file", "key")
+    page = (repository_root() / "docs" / "doctor.md").read_text(encoding="utf-8")
+    for rules in (re.search("^%R~wallet .*", page, re.MULTILINE)[0], "%R~wallet +@read +ping"):
+        assert results(aged, source=log_in(aged, rules)) == wanted
+    assert results(aged, source=node.directory) == wanted
+    node.kill()
+    assert results(aged, source=node.directory) == wanted
+    assert results(aged, "--key-file", "key", source="backup") == wanted
+
+
+@pytest.mark.parametrize("damage", ["missing", "changed"])
+def test_a_bad_volume_fails_every_command(node, aged, damage):
+    aged.run("backup", node.directory, "--to", "backup")
+    name = volumes_of(node)[1].stem
+    copies = [path for root in (node.directory, aged.directory) for path in root.rglob(f"{name}*")]
+    assert len(copies) > 1
+    for path, data in [(path, path.read_bytes()) for path in copies]:
+        path.unlink()
+        if damage == "changed":
+            path.write_bytes(bytes(byte ^ (60 < at < 200) for at, byte in enumerate(data)))
+    for source in (aged.url, node.directory, "backup"):
+        for command in COMMANDS:
+            file = ("--output", "rows.csv") if command == ("export",) else ()
+            output, messages = aged.report(*command, *file, source=source, status=1)
+            assert name in messages, (source, command)
+            assert output == ""
+    assert not (aged.directory / "rows.csv").exists()
+
+
+def test_a_copy_answers_only_for_the_time_that_it_covers(node, wallet_at):
+    wallet = wallet_at(node)
+    moment = int(wallet("TRANSFER", "last", "cash", "bob", "1").partition("-")[0]) + 50
+    wallet.run("backup", node.directory, "--to", "backup")
+    wanted = wallet.rows("balances", "--at", moment)
+    for command in (("balances", "--at"), ("export", "--until"), ("statement", "bob", "--until")):
+        assert "its last write is from" in wallet.report(*command, moment, source="backup", status=4)[1]
+    wallet.call("SET", "any", "key")
+    wallet.run("backup", node.directory, "--to", "backup")
+    assert wallet.rows("balances", "--at", moment, source="backup") == wanted
+
+
+def test_a_wrong_source_is_named(node, wallet_at):
+    wallet = wallet_at(node)
+    assert "no such ledger" in wallet.report("audit", "--db", 3, source=node.directory, status=4)[1]
+    assert "--archive does not apply" in wallet.report("audit", *wallet.archived, source=node.directory, status=2)[1]
+    assert "different databases" in wallet.report("audit", "--db", 1, source=f"{wallet.url}/2", status=2)[1]
+    assert "secret" not in wallet.report("audit", source="user:secret@localhost", status=2)[1]
+
+
+def test_a_user_with_the_old_rules_gets_no_verdict_on_volumes(aged):
+    url = log_in(aged, f"%R~wallet %R~{aged.journal} {READER}")
+    for command in COMMANDS:
+        assert "only LEDGER.ENTRIES reads" in aged.report(*command, source=url, status=4)[1]
+
+
+def test_an_archive_of_the_last_release_continues_in_volumes(old_node, wallet_at):
+    wallet = wallet_at(old_node)
+    wallet.archive("--file-bytes", 500)
+    first_kept = wallet("TRANSFER", "kept", "cash", "bob", "1")
+    wanted = results(wallet, *wallet.archived)
+    old_node.call("RAFT", "UPGRADE")
+    old_node.call("CONFIG", "SET", "holdfast-ledger-journal-bytes", "4kb")
+    pay(wallet, old_node)
+    wallet("REVERSE", "refund", "kept")
+    audit, statement, _, export = results(wallet, *wallet.archived)
+    assert f"is intact (entries: {15 + PAYMENTS_COUNT}," in audit
+    assert statement.startswith(wanted[1])
+    assert export.startswith(wanted[3])
+    for command in COMMANDS:
+        assert "--archive" in wallet.report(*command, status=4)[1]
+        assert "only in a journal archive" in wallet.report(*command, source=old_node.directory, status=4)[1]
+    for source in (wallet.url, old_node.directory):
+        assert len(wallet.rows("export", "--after", first_kept, source=source)) == 2 * (1 + PAYMENTS_COUNT)
+
+
+def test_the_jobs_of_the_last_release_work_on_a_new_ledger(aged):
+    aged.archive()
+    assert results(aged, *aged.archived) == results(aged)
