@@ -19,6 +19,12 @@ CAPTURE 2 42
 HOLD 3 ann shop 1
 VOID 3
 HOLD 4 ann shop 2 EX 3600
+TRANSFER 5 ann shop 1 AGAINST 4 REF order DATE 2026-11-30
+REVERSE 6 5 AMOUNTS 1 1 FORCE
+HOLD 7 ann shop 1 REF order
+CAPTURE 7 0
+OPEN eve EUR
+SET eve CLOSED YES
 SET shop FROZEN YES
 """
 
@@ -51,8 +57,8 @@ def test_the_commands_are_in_the_documented_categories(node):
 @pytest.mark.parametrize(
     ("user", "allowed", "denied"),
     [
-        ("The application", ["LEDGER.OPEN wallet eve EUR"], ["LEDGER.OPEN wallet bob EUR OVERDRAFT 1", "LEDGER.DROP wallet"]),
-        ("Who grants overdrafts and freezes accounts", ["LEDGER.SET wallet ann OVERDRAFT 1"], ["LEDGER.DROP wallet"]),
+        ("The application", ["LEDGER.OPEN wallet mia EUR"], ["LEDGER.OPEN wallet bob EUR OVERDRAFT 1", "LEDGER.REVERSE wallet 8 2 FORCE", "LEDGER.DROP wallet"]),
+        ("Who grants overdrafts, books chargebacks and freezes accounts", ["LEDGER.SET wallet ann OVERDRAFT 1"], ["LEDGER.DROP wallet"]),
         (
             "A consumer of the journal",
             [f"XGROUP CREATE {JOURNAL} mail 0", f"XREADGROUP GROUP mail one STREAMS {JOURNAL} >", f"XACK {JOURNAL} mail 1-1"],
