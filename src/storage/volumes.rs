@@ -11,6 +11,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
 use holdfast_engine::ledger::volume::{Folder, Unwritten, UnwrittenVolumes, VolumeName};
+use holdfast_wal::RemovedFile;
 
 use crate::platform::allocator;
 use crate::platform::anchor::Anchor;
@@ -159,7 +160,7 @@ impl Store {
             let removed = files::unlink(self.folder(), unnamed)?;
             self.known().bytes.retain(|it, _| !unnamed.contains(it));
             drop(held);
-            removed.into_iter().try_for_each(|it| it.give_back())?;
+            removed.into_iter().try_for_each(RemovedFile::give_back)?;
         }
     }
 

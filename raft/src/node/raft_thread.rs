@@ -138,15 +138,7 @@ pub(crate) async fn run(raft: OpenRaft, options: &Options, mut parts: Parts) {
             Control::Probe(to, done) => {
                 tokio::spawn(probe_member(raft.clone(), parts.local.clone(), to, done));
             }
-            Control::FetchVolume(from, name, done) => {
-                tokio::spawn(fetch_volume(
-                    raft.clone(),
-                    parts.local.clone(),
-                    from,
-                    name,
-                    done,
-                ));
-            }
+            Control::FetchVolume(from, name, done) => start_fetch(&raft, &parts, from, name, done),
             Control::Announce(ports) => {
                 if let Some(local) = &parts.local {
                     local.sentinel_ports.get_or_init(|| ports);
@@ -330,15 +322,12 @@ async fn probe_member(raft: OpenRaft, local: Option<LocalNode>, to: u64, done: P
     });
 }
 
-async fn fetch_volume(
-    raft: OpenRaft,
-    local: Option<LocalNode>,
-    from: u64,
-    name: u128,
-    done: Fetched,
-) {
-    done(match (local, membership::member(&raft, from)) {
-        (Some(local), Ok(node)) => volumes::call(&local, from, &node, name).await,
-        _ => Err(std::io::ErrorKind::NotConnected.into()),
+fn start_fetch(raft: &OpenRaft, parts: &Parts, from: u64, name: u128, done: Fetched) {
+    let (local, member) = (parts.local.clone(), membership::member(raft, from));
+    tokio::spawn(async move {
+        done(match (local, member) {
+            (Some(local), Ok(node)) => volumes::call(&local, from, &node, name).await,
+            _ => Err(std::io::ErrorKind::NotConnected.into()),
+        });
     });
 }
