@@ -60,6 +60,7 @@ rare_states! {
     SlotMoveAborted => "slot-move-aborted",
     Eviction => "eviction",
     OlderSnapshotUsed => "older-snapshot-used",
+    VolumeWriteFailed => "volume-write-failed",
     VolumeReplaced => "volume-replaced",
     LossAccepted => "loss-accepted",
     ClusterForced => "cluster-forced",

@@ -15,6 +15,7 @@ use tokio::sync::Notify;
 use tracing::{error, info};
 
 use crate::node::core::{Core, Shared};
+use crate::platform::rare::Rare;
 use crate::platform::thread;
 use crate::storage::history::History;
 use crate::storage::volumes::Store;
@@ -64,6 +65,7 @@ pub(crate) async fn run(shared: Shared) {
         let result = write_some(&shared).await;
         note(&mut shared.borrow_mut(), &result);
         if result.is_err() {
+            Rare::VolumeWriteFailed.note();
             tokio::time::sleep(RETRY_INTERVAL).await;
         }
     }

@@ -232,7 +232,7 @@ impl State {
             self.synced
                 .retain(|inode, _| names.values().any(|it| *it == Some(*inode)));
             self.names.clear();
-        } else if self.is_full && metadata.len() > 0 {
+        } else if self.is_full && metadata.len() > self.synced_bytes(metadata.ino()) {
             file.set_len(0)?;
             return Err(io::ErrorKind::StorageFull.into());
         } else if let Some((file, synced)) = self.synced.get_mut(&metadata.ino()) {
@@ -240,6 +240,10 @@ impl State {
         }
         self.names.push(names);
         Ok(())
+    }
+
+    fn synced_bytes(&self, inode: u64) -> u64 {
+        self.synced.get(&inode).map_or(0, |it| it.1.len() as u64)
     }
 
     /// The names as they are now. A file that is new has synced nothing.

@@ -73,7 +73,8 @@ pub fn generate(seed: u64, bias: &Bias) -> Plan {
 fn choose(chance: &mut Chance, bias: &Bias) -> Vec<&'static Feature> {
     let (step_percent, mut chosen) = (chance.any(&[8, 15, 30, 60]), Vec::new());
     for feature in FEATURES {
-        let has_shards = chosen.iter().any(|it: &&Feature| it.name == "shards");
+        let has = |name| chosen.iter().any(|it: &&Feature| it.name == name);
+        let has_shards = has("shards");
         let percent = match feature.part {
             Part::Setting(percent) => percent,
             Part::Bootstrap | Part::Closed | Part::Lasting => 6,
@@ -91,6 +92,7 @@ fn choose(chance: &mut Chance, bias: &Bias) -> Vec<&'static Feature> {
                 _ if !has_shards && feature.part == Part::Resharding => 0,
                 [true, _] => 0,
                 [_, true] => WEIGHT_MAX,
+                _ if feature.name == "lost-volume" && !has("volumes") => 0,
                 _ => drawn,
             };
         chosen.extend((0..weight).map(|_| feature));
@@ -118,6 +120,10 @@ impl Writer {
                 // Of two numbers of nodes, the later counts.
                 if template.starts_with("nodes") {
                     self.lines.retain(|it| !it.starts_with("nodes"));
+                }
+                // The same holds for a workload.
+                if template.starts_with("workload ledger") {
+                    self.lines.retain(|it| !it.contains("ledger"));
                 }
                 self.lines.extend(lines);
             }

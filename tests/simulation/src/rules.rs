@@ -22,6 +22,7 @@ pub enum Rule {
     /// A node with intact data starts, and exits only when told to.
     Exit,
     /// A quorum has synced each committed entry, and a restarted log has every vote and entry that it had synced.
+    /// A node has the volumes of its ledgers.
     Durability,
     /// All nodes commit the same entries in order, and a term has one leader.
     Log,

@@ -8,6 +8,7 @@
 //! | `observer`, `quorums`, `leases`, `repairs` | what is checked while the nodes run |
 //! | `limits`, `progress`, `unknowns` | whether the faults leave a quorum; writes resume in time; no `UNKNOWN` comes early |
 //! | `old_machines` | the machines that nodes have moved from |
+//! | `volumes` | the files of the ledgers' volumes |
 //! | `ending` | the recovery, and the last checks |
 
 mod conditions;
@@ -28,12 +29,14 @@ mod steps;
 mod supervisor;
 mod topology;
 mod unknowns;
+mod volumes;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::OnceLock;
 
 use holdfast::platform::rare;
+use holdfast_engine::ledger::volume::VolumeName;
 use holdfast_wal::mutants;
 use serde::{Deserialize, Serialize};
 
@@ -130,6 +133,8 @@ struct World<'p> {
     progress: progress::Progress,
     unknowns: unknowns::Unknowns,
     old_machines: BTreeMap<u64, old_machines::OldMachine>,
+    /// Those that the plan has damaged or deleted at any node.
+    damaged_volumes: BTreeSet<VolumeName>,
     cursor: steps::Cursor,
     trace: Trace,
     chance: Chance,
@@ -159,6 +164,7 @@ impl<'p> World<'p> {
             limits: limits::Limits::default(),
             progress: progress::Progress::default(),
             unknowns: unknowns::Unknowns::default(),
+            damaged_volumes: BTreeSet::new(),
             old_machines: BTreeMap::new(),
             cursor: steps::Cursor::default(),
             trace,

@@ -4,6 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
 
+use holdfast_engine::ledger::volume::{Folder, VolumeName};
+
 use super::frames::{BLOCK_BYTES, Frame, Record, Segments};
 use super::{LOG_FOLDER, is_segment};
 use crate::chance::Chance;
@@ -17,11 +19,14 @@ pub(crate) struct Image(pub(super) BTreeMap<PathBuf, Option<Rc<[u8]>>>);
 pub(crate) enum Damage {
     /// All of the log is gone.
     Log,
+    /// The file of a volume is gone.
+    VolumeFile,
     /// A block behind the header of a segment in use reads as zeros, as after a write that the disk has lost.
     Block,
     /// The others have one changed byte.
     Segment,
     Snapshot,
+    Volume,
     Identity,
 }
 
@@ -35,6 +40,7 @@ pub(crate) enum Hit {
     Frame(Option<usize>),
     /// The snapshot that includes the entries before this index.
     Snapshot(u64),
+    Volume(VolumeName),
     Identity,
 }
 
@@ -51,6 +57,7 @@ impl Image {
             Damage::Block => name_in_log(path).is_some_and(|it| segments.has(it)),
             Damage::Segment => path.starts_with(LOG_FOLDER) && is_segment(path),
             Damage::Snapshot => snapshot_end(path).is_some(),
+            Damage::Volume | Damage::VolumeFile => volume_at(path).is_some(),
             Damage::Identity => path == "identity",
         };
         let files = self.0.iter().filter(|it| is_hit(it.0));
@@ -65,8 +72,13 @@ impl Image {
         };
         let hit = match damage {
             Damage::Identity => Hit::Identity,
+            Damage::Volume | Damage::VolumeFile => Hit::Volume(volume_at(path)?),
             _ => snapshot_end(path).map_or_else(|| self.hit_in_log(path, at), Hit::Snapshot),
         };
+        if damage == Damage::VolumeFile {
+            self.0.remove(&path.clone());
+            return Some(hit);
+        }
         let (intact, mut bytes) = (Rc::clone(intact), intact.to_vec());
         match bytes.chunks_mut(block).nth(at / block) {
             Some(bytes) if damage == Damage::Block => bytes.fill(0),
@@ -131,6 +143,11 @@ impl Image {
 
 fn name_in_log(path: &Path) -> Option<&str> {
     path.strip_prefix(LOG_FOLDER).ok()?.to_str()
+}
+
+fn volume_at(path: &Path) -> Option<VolumeName> {
+    let name = path.strip_prefix(Folder::NAME).ok()?.to_str()?;
+    name.strip_suffix(".vol")?.parse().ok()
 }
 
 pub(super) fn snapshot_end(path: &Path) -> Option<u64> {

@@ -153,6 +153,13 @@ pub(super) const FEATURES: &[Feature] = &[
             "workload ledger [20..120]\noption all holdfast-ledger-id-seconds [1..5]",
         ],
     ),
+    setting(
+        "volumes",
+        12,
+        &[
+            "workload ledger [10..60]\noption all holdfast-ledger-journal-bytes 4kb\n[|option all holdfast-ledger-id-seconds [1..3]]",
+        ],
+    ),
     feature(
         "bootstrap",
         Part::Bootstrap,
@@ -389,6 +396,10 @@ pub(super) const FEATURES: &[Feature] = &[
             "[wipe NODE|damage NODE log] for SHORT\n+0 when [state repair-begun|member it|behind it] for 6500\n+[0..30] [wipe it|kill leader|power-cut it|save group\n+0 pause followers] for SHORT\nWHOLE",
             "start NODE rejoin\n[+0 slow-disk it 50 for 2000|]\n+0 replace it\n+0 when behind it for 2000\n+[0|[0..60]] [power-cut it|cut it all|kill leader] for TIME\nWHOLE",
         ],
+    ),
+    step(
+        "lost-volume",
+        &["[save NODE|save NODE\nsave it]\ndamage it [volume|volume-file] for SHORT"],
     ),
     step(
         "leftover-flag",

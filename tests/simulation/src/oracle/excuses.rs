@@ -17,6 +17,8 @@ pub(crate) enum Excuse {
     Drift,
     /// The log's time may jump, because a step of most clocks cannot be told from downtime.
     ClockJump,
+    /// A call that needs old entries of a ledger may get IOERR.
+    DamagedVolume,
 }
 
 /// The times at which each excuse holds.

@@ -69,6 +69,8 @@ pub(crate) enum NodeState {
     Follows,
     /// Its process has saved a snapshot of all that it has applied.
     Saved,
+    /// Its ledgers have volumes, and each of them is in memory or has an intact file.
+    VolumesIntact,
     /// No client of the `keys` workload has had an error there.
     Unnoticed,
     /// It has left a machine behind, and all members have had its new address.

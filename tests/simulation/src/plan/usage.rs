@@ -14,9 +14,9 @@ pub(super) const STEPS: &str = "cut A B, block A B, lose A B PERCENT, delay A B 
     ask NAME A COMMANDS => TEXT, repeat-offer A B, when CONDITION, await CONDITION, check CONDITION, heal, set-up";
 
 pub(super) const CONDITIONS: &str = "up A, ready A, member A, voter A, candidate A, elected A, serves A, leased A, \
-    behind A, ahead A, follows A, saved A, set-aside A N, time A OFFSET, logged NAME VALUE N, unnoticed A, replaced A, \
-    resumed, together, whole, moving, stage A NAME, owns A SLOT, state NAME, reached NAME N, says A TEXT, \
-    reply A COMMANDS => TEXT, not CONDITION";
+    behind A, ahead A, follows A, saved A, volumes-intact A, set-aside A N, time A OFFSET, logged NAME VALUE N, \
+    unnoticed A, replaced A, resumed, together, whole, moving, stage A NAME, owns A SLOT, state NAME, reached NAME N, \
+    says A TEXT, reply A COMMANDS => TEXT, not CONDITION";
 
 /// The form that has this name, or else all names.
 pub(super) fn usage(forms: &str, name: &str) -> String {

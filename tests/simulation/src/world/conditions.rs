@@ -145,6 +145,7 @@ impl World<'_> {
                 .core()
                 .and_then(Node::saved_index)
                 .is_some_and(|it| Some(it) == machine.applied_index()),
+            NodeState::VolumesIntact => super::volumes::has_intact_volumes(machine),
             NodeState::Replaced => self.has_old_machine(machine.id),
             NodeState::Unnoticed => self.workloads.keys.is_unnoticed_at(machine.id),
         }

@@ -108,16 +108,20 @@ impl World<'_> {
         });
         let is_needed = match hit {
             Hit::Nothing => false,
+            Hit::Volume(name) => {
+                self.note_damaged_volume(name);
+                false
+            }
             Hit::Snapshot(end) => {
                 directory.damaged_snapshots.insert(end);
-                !has_fallback(machine, &directory, &image)
+                !has_fallback(&self.machines[&host], &directory, &image)
             }
             Hit::Log | Hit::Frame(_) | Hit::Identity => true,
         };
         if is_needed && directory.damage != Some(Hit::Identity) {
             directory.damage = Some(hit);
         }
-        directory.is_worn |= hit != Hit::Nothing;
+        directory.is_worn |= !matches!(hit, Hit::Nothing | Hit::Volume(_));
         self.note(format_args!("the damage hits {hit:?}"));
         let end = self.kept_end(&directory, &image);
         self.replace_directory(host, &image, directory);

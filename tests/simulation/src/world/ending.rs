@@ -27,6 +27,7 @@ impl World<'_> {
         self.operator.consoles.clear();
         self.heal();
         if self.recover(Self::obstacle)
+            && self.recover(Self::unreplaced_volume)
             && self.recover(Self::memory_limit)
             && self.recover(Self::wrong_time)
             && self.recover(Self::unsettled_slots)

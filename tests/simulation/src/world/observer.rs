@@ -174,6 +174,7 @@ impl World<'_> {
         if state.inspected_index != Some(index) {
             core.inspect(|keyspace| self.oracle.inspect(database, host, index, keyspace))?;
             state.inspected_index = Some(index);
+            self.check_volumes(host);
         }
         Some(())
     }

@@ -3,6 +3,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use holdfast_engine::ledger::volume::VolumeName;
+
 use super::World;
 use super::faults::{Effect, Fault};
 use crate::hosts::{Group, group_of};
@@ -240,6 +242,16 @@ impl World<'_> {
 
     /// Nothing can be asked of a group without a majority.
     pub(super) fn note_lost_majority(&mut self) {
+        self.waive(&[Rule::Liveness]);
+    }
+
+    pub(super) fn note_damaged_volume(&mut self, name: VolumeName) {
+        self.damaged_volumes.insert(name);
+        self.excuse(Excuse::DamagedVolume, u64::MAX);
+    }
+
+    /// No member has an intact file of it, so the calls and the slot moves that need it cannot end.
+    pub(super) fn note_lost_volume(&mut self) {
         self.waive(&[Rule::Liveness]);
     }
 
