@@ -1,7 +1,7 @@
 //! The workload `ledger`: payments and holds in one ledger, by clients of all nodes.
 //!
 //! A client resends its call blindly after any error, and some give up while their call is still on its way. Copies of old
-//! calls arrive much later. From format level 9 on, they spell their ids in any way, and try to damage the ledger with plain
+//! calls arrive much later. From format level 9 on, they spell their ids in any way, pay parcels, reverse payments, and try to damage the ledger with plain
 //! commands. `calls` draws the payments, and `books` judges the journal and the replies.
 
 mod books;
@@ -16,7 +16,7 @@ use crate::plan::{Action, NodeAction, Plan, Step};
 use crate::rules::{Rule, Violation};
 use crate::trace::Trace;
 use books::{Books, Sending, Timing};
-use calls::{ACCOUNTS, Call, MISUSES, Payment, any_account};
+use calls::{ACCOUNTS, Call, MISUSES, Payment, REFERENCES_COUNT, any_account};
 
 /// The option for the memory of ids, and its default.
 const ID_SECONDS: (&str, u64) = ("holdfast-ledger-id-seconds", 604_800);
@@ -55,8 +55,6 @@ struct Attempt {
     sending: Sending,
     command: String,
     wrapping: Wrapping,
-    /// Whether the rules of format level 9 held when it was sent.
-    is_current: bool,
     node: u64,
     sent_ms: u64,
     console: Console,
@@ -80,8 +78,13 @@ pub(super) struct Ledger {
 
 impl Ledger {
     pub(super) fn new(plan: &Plan, pause_ms: u64) -> Self {
+        let (mut books, mut steps) = (
+            Books::new(timing_of(plan)),
+            plan.options.iter().chain(&plan.steps),
+        );
+        books.may_have_volumes = steps.any(|it| it.text.contains("holdfast-ledger-journal-bytes"));
         Self {
-            books: Books::new(timing_of(plan)),
+            books,
             due: Vec::new(),
             attempts: Vec::new(),
             answered: Vec::new(),
@@ -93,13 +96,14 @@ impl Ledger {
         }
     }
 
-    fn draw(&mut self, now_ms: u64) {
+    fn draw(&mut self, now_ms: u64, is_current: bool) {
         let accounts = (0..ACCOUNTS.len()).map(Call::Open);
         let missing = Vec::from_iter(accounts.filter(|it| !self.books.has_entry(*it)));
         let calls = match self.chance.below(100) {
             0..70 if !missing.is_empty() => missing,
-            0..50 => return self.draw_payment(now_ms),
-            50..75 => Vec::from_iter(self.chance.one_of(&self.answered)),
+            0..50 => return self.draw_payment(now_ms, is_current),
+            50..58 => vec![self.draw_question(now_ms)],
+            58..75 => Vec::from_iter(self.chance.one_of(&self.answered)),
             75..80 => vec![Call::Misuse(
                 self.chance.below(MISUSES.len() as u64) as usize
             )],
@@ -115,10 +119,30 @@ impl Ledger {
         self.due.extend(calls.into_iter().map(|it| (now_ms, it)));
     }
 
+    /// A read that may need entries of any age.
+    fn draw_question(&mut self, now_ms: u64) -> Call {
+        let (account, count) = (
+            any_account(&mut self.chance),
+            self.books.payments.len() as u64,
+        );
+        match self.chance.below(4) {
+            0 if count > 0 => Call::Get(self.chance.below(count) as usize),
+            1 if self.books.timing.has_true_clocks => Call::BalanceAt(
+                account,
+                EPOCH_MS + self.chance.below(now_ms + 1).cast_signed(),
+            ),
+            2 => Call::Find(self.chance.below(REFERENCES_COUNT)),
+            _ => Call::Statement(account),
+        }
+    }
+
     /// Its calls are independent, so a CAPTURE or a VOID may overtake the others.
-    fn draw_payment(&mut self, now_ms: u64) {
+    fn draw_payment(&mut self, now_ms: u64, is_current: bool) {
         let number = self.books.payments.len();
-        let payment = Payment::draw(number, now_ms, &mut self.chance);
+        let mut payment = Payment::draw(number, now_ms, &mut self.chance);
+        if is_current && self.chance.percent(60) {
+            payment.extend(&self.books.payments, &mut self.chance);
+        }
         let [captures, voids] = payment.hold.map_or([0, 15], |_| [65, 30]);
         self.books.payments.push(payment);
         match self.chance.percent(15) {
@@ -142,7 +166,7 @@ impl Ledger {
 
     fn send_due(&mut self, scene: Scene<'_>, machines: &mut Machines) {
         if !scene.oracle.is_ledger_current() {
-            self.due.retain(|it| !matches!(it.1, Call::Misuse(_)));
+            self.due.retain(|it| it.1.is_plain(&self.books.payments));
         }
         let due = Vec::from_iter(self.due.extract_if(.., |it| it.0 <= scene.now_ms));
         for (_, call) in due {
@@ -186,10 +210,9 @@ impl Ledger {
             self.books.permit(call);
         }
         Some(Attempt {
-            sending: self.books.sending(call),
+            sending: self.books.sending(call, is_current),
             command,
             wrapping,
-            is_current,
             node,
             sent_ms: scene.now_ms,
             console: Console::send_all(
@@ -210,14 +233,15 @@ impl Ledger {
         };
         let cause = cause.map(|it| Reply::Error(it.to_owned()));
         match cause.as_ref().unwrap_or(reply) {
-            error if error.failure().is_some() => {
+            error if error.failure().is_some() || matches!(error.code(), "ARCHIVED" | "IOERR") => {
                 if !self.explains(error, attempt, scene) {
                     return Err("the plan gives no cause for that".to_owned());
                 }
             }
             error if cause.is_some() && error.code() == "ASSERT" => {}
             // At format level 8, a rollback takes a refusal back too.
-            error if cause.is_some() && error.code() == "REFUSED" && !attempt.is_current => {}
+            error
+                if cause.is_some() && error.code() == "REFUSED" && !attempt.sending.is_current => {}
             _ if attempt.must_roll_back(reply) && cause.is_none() => {
                 return Err("the write beside it has stayed".to_owned());
             }
@@ -240,6 +264,11 @@ impl Ledger {
         match error.code() {
             "MISCONF" => lacks(Excuse::FullDisk),
             "OOM" => lacks(Excuse::MemoryLimit) && (is_new || attempt.wrapping != Wrapping::Plain),
+            "IOERR" => scene
+                .oracle
+                .excuses
+                .has(Excuse::DamagedVolume, attempt.sent_ms..=scene.now_ms),
+            "ARCHIVED" => attempt.wrapping == Wrapping::Script,
             "BUSY" => self.may_be_busy,
             "MOVED" => scene.is_sharded,
             _ => true,
@@ -252,7 +281,7 @@ impl Workload for Ledger {
         let has_room = self.due.len() + self.attempts.len() < OPEN_COUNT_MAX;
         if has_room && scene.now_ms >= self.next_ms {
             self.next_ms = scene.now_ms + self.chance.below(self.pause_ms);
-            self.draw(scene.now_ms);
+            self.draw(scene.now_ms, scene.oracle.is_ledger_current());
         }
         self.send_due(scene, machines);
     }
@@ -277,7 +306,7 @@ impl Workload for Ledger {
             return None;
         }
         let reads = (0..ACCOUNTS.len())
-            .map(Call::Account)
+            .flat_map(|it| [Call::Account(it), Call::Statement(it)])
             .chain([Call::Journal]);
         self.due.extend(reads.map(|it| (scene.now_ms, it)));
         Some("the ledger is not read".to_owned())
@@ -344,7 +373,7 @@ impl Attempt {
     fn must_roll_back(&self, reply: &Reply) -> bool {
         let is_of_ledger = !matches!(self.sending.call, Call::Misuse(_));
         let has_write = self.wrapping == Wrapping::AfterWrite;
-        self.is_current && is_of_ledger && has_write && !reply.code().is_empty()
+        self.sending.is_current && is_of_ledger && has_write && !reply.code().is_empty()
     }
 
     /// The first error, or the reply to the call itself.

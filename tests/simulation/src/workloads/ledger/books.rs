@@ -4,13 +4,14 @@
 //! and each reply must agree with the books when it arrives. Every posting stays within one asset, so the balances that
 //! the books accept add up to 0.
 
+mod postings;
+mod reads;
+
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::calls::{ACCOUNTS, Call, Leg, Payment, amount};
+use super::calls::{ACCOUNTS, Basis, Call, Leg, MISUSES, Payment};
 use crate::clients::Reply;
-
-/// The balance and the held sum of each account that is open, in cents.
-type Sums = [Option<(i64, i64)>; ACCOUNTS.len()];
+use postings::{Funds, Posting, Sums};
 
 /// What the plan says about time.
 #[derive(Clone, Copy, Debug)]
@@ -29,6 +30,8 @@ pub(super) struct Sending {
     position: usize,
     /// Whether the call had its final reply by then.
     is_repeat: bool,
+    /// Whether the rules of format level 9 held by then.
+    pub(super) is_current: bool,
 }
 
 #[derive(Debug)]
@@ -48,11 +51,17 @@ pub(super) struct Books {
     entered: BTreeMap<Call, usize>,
     /// The final replies: an entry's id, OK, or REFUSED and its reason.
     finals: BTreeMap<Call, String>,
+    /// The ids that were told `TOOOLD` at format level 9.
+    too_old: BTreeSet<usize>,
+    /// The cents that each hold with an entry has left for a capture.
+    rests: BTreeMap<usize, i64>,
+    /// The legs of each id that has paid, with the cents that have not gone back.
+    reversible: BTreeMap<usize, Vec<Leg>>,
+    /// How many entries were written at format level 8.
+    old_count: usize,
     pub(super) timing: Timing,
+    pub(super) may_have_volumes: bool,
 }
-
-/// What a leg does: the cents that it moves, and those that it adds to its payer's holds.
-struct Posting(Leg, i64, i64);
 
 impl Books {
     pub(super) fn new(timing: Timing) -> Self {
@@ -65,7 +74,12 @@ impl Books {
             told_until_ms: [0; _],
             entered: BTreeMap::new(),
             finals: BTreeMap::new(),
+            too_old: BTreeSet::new(),
+            rests: BTreeMap::new(),
+            reversible: BTreeMap::new(),
+            old_count: 0,
             timing,
+            may_have_volumes: false,
         }
     }
 
@@ -74,7 +88,7 @@ impl Books {
         let old = std::mem::replace(self, Self::new(self.timing));
         self.payments = old.payments;
         self.tried = old.tried.into_keys().map(|it| (it, 0)).collect();
-        self.sent = old.sent;
+        (self.sent, self.may_have_volumes) = (old.sent, old.may_have_volumes);
     }
 
     pub(super) fn has_entry(&self, call: Call) -> bool {
@@ -93,12 +107,13 @@ impl Books {
         self.sent.insert(call);
     }
 
-    pub(super) fn sending(&mut self, call: Call) -> Sending {
+    pub(super) fn sending(&mut self, call: Call, is_current: bool) -> Sending {
         self.tried.entry(call).or_insert(self.entries.len());
         Sending {
             call,
             position: self.entries.len(),
             is_repeat: self.finals.contains_key(&call),
+            is_current,
         }
     }
 
@@ -133,18 +148,27 @@ impl Books {
         if let Call::Pay(number) | Call::Capture(number) = call {
             require(!self.is_declined(number), "follows REFUSED or VOID's OK")?;
         }
-        if let Call::Capture(number) | Call::Void(number) = call {
-            require(self.is_held(number), "ends no open hold")?;
+        if let Some(number) = self.hold_of(call) {
+            require(self.is_held(number), "needs a hold that is not open")?;
             self.check_deadline(number, entry)?;
+            let is_void = field(entry, "kind") == Some("void");
+            require(
+                !is_void || !self.is_paid(number),
+                "voids a hold that has paid",
+            )?;
         }
-        let mut sums = self.sums[self.entries.len()];
+        let (mut sums, is_old) = (
+            self.sums[self.entries.len()],
+            field(entry, "user").is_none(),
+        );
         if let Call::Open(account) = call {
             sums[account] = Some((0, 0));
         }
-        for (place, posting) in (1..).zip(self.postings(call)) {
-            sums = posting
-                .after(sums)
-                .ok_or("has a leg that must be refused")?;
+        let postings = self.postings(call).ok_or("pays more than is left")?;
+        let all_sums = postings::run(&postings, sums, self.funds_of(call, is_old));
+        let all_sums = all_sums.ok_or("has a leg that must be refused")?;
+        for ((place, &posting), after) in (1..).zip(&postings).zip(all_sums) {
+            sums = after;
             let Posting(Leg { from, to, .. }, moved, _) = posting;
             let told_until_ms = self.told_until_ms[from].max(self.told_until_ms[to]);
             let is_later = moved == 0 || time_of(entry) > told_until_ms;
@@ -158,6 +182,8 @@ impl Books {
                 require(is_right, &format!("should have {name} {wanted}"))?;
             }
         }
+        self.note_rests(call, &postings);
+        self.old_count += usize::from(is_old);
         self.entered.insert(call, self.entries.len());
         self.entries.push(entry.to_vec());
         self.sums.push(sums);
@@ -171,7 +197,7 @@ impl Books {
         let call = match field(entry, "kind")? {
             "open" => Call::Open(ACCOUNTS.iter().position(|it| has("account", it.0))?),
             "transfer" | "hold" => Call::Pay(payment()?),
-            "capture" => Call::Capture(payment()?),
+            "capture" | "release" => Call::Capture(payment()?),
             "void" => Call::Void(payment()?),
             "expire" => {
                 let expiring = payment().filter(|it| self.payments[*it].lifetime_ms().is_some());
@@ -192,23 +218,22 @@ impl Books {
         let at_ms = time_of(entry);
         match field(entry, "kind") {
             Some("expire") => require(at_ms >= deadline_ms, "precedes its hold's deadline"),
-            Some("capture") => require(at_ms <= deadline_ms, "follows its hold's deadline"),
+            Some("capture" | "transfer") => {
+                require(at_ms <= deadline_ms, "follows its hold's deadline")
+            }
             _ => Ok(()),
         }
     }
 
-    fn postings(&self, call: Call) -> Vec<Posting> {
-        let (Call::Pay(number) | Call::Capture(number) | Call::Void(number)) = call else {
-            return Vec::new();
-        };
-        let Payment { legs, hold, .. } = &self.payments[number];
-        let posting = |&leg: &Leg| match (call, hold) {
-            (_, None) => Posting(leg, leg.cents, 0),
-            (Call::Pay(_), _) => Posting(leg, 0, leg.cents),
-            (Call::Capture(_), Some(it)) => Posting(leg, it.part.unwrap_or(leg.cents), -leg.cents),
-            _ => Posting(leg, 0, -leg.cents),
-        };
-        legs.iter().map(posting).collect()
+    /// The hold that must be open for a call.
+    fn hold_of(&self, call: Call) -> Option<usize> {
+        match call {
+            Call::Capture(number) | Call::Void(number) => Some(number),
+            Call::Pay(number) if let Some(Basis::Against(hold)) = self.payments[number].basis => {
+                Some(hold)
+            }
+            _ => None,
+        }
     }
 
     /// Judges a reply that is no error of a fault.
@@ -226,26 +251,45 @@ impl Books {
                 Reply::Number(1) => lacked(call),
                 _ => *reply == Reply::Number(0),
             },
-            (Call::Balance(account) | Call::Account(account), "") => {
-                let sums = self.sums[position..].iter().filter_map(|it| it[account]);
-                return require(shows_one_of(reply, sums), "the account had no such sums");
+            (_, "") if call.only_reads() => return self.check_read(sending, reply),
+            // It removes nothing from a journal with volumes.
+            (Call::Misuse(it), "") if self.may_have_volumes && MISUSES[it].starts_with("XTRIM") => {
+                *reply == Reply::Number(0)
             }
-            (Call::BalanceAt(account, ms), "") => return self.check_past(account, ms, reply),
-            (Call::Journal, "") => return self.check_journal(reply, position),
             (Call::Misuse(_), _) => {
                 let is_refused = reply.to_string().contains("would change the ledger");
                 return require(is_refused, "only ledger commands may change it");
             }
-            (Call::Balance(it) | Call::BalanceAt(it, _) | Call::Account(it), "NOACCOUNT") => {
-                lacked(Call::Open(it))
-            }
+            (
+                Call::Balance(it)
+                | Call::BalanceAt(it, _)
+                | Call::Account(it)
+                | Call::Statement(it),
+                "NOACCOUNT",
+            ) => lacked(Call::Open(it)),
             (_, "NOLEDGER") => position == 0,
             (Call::Capture(it), "NOHOLD") => lacked(Call::Pay(it)) && !sending.is_repeat,
+            (Call::Pay(it), "NOHOLD" | "NOPAYMENT") => {
+                match (self.payments[it].basis, reply.code()) {
+                    (Some(Basis::Against(hold)), "NOHOLD") => lacked(Call::Pay(hold)),
+                    (Some(Basis::Reverse(original, _)), "NOPAYMENT") => {
+                        lacked(self.paying_call(original))
+                            || !self.reversible.contains_key(&original)
+                    }
+                    _ => false,
+                }
+            }
+            (Call::Capture(it), "ERR") => {
+                self.rests.contains_key(&it) && self.postings(call).is_none()
+            }
             (Call::Void(it), "CONFLICT") => self.is_paid(it),
-            (Call::Pay(it) | Call::Capture(it) | Call::Void(it), "TOOOLD") => {
+            (Call::Pay(it) | Call::Capture(it) | Call::Void(it) | Call::Get(it), "TOOOLD") => {
                 let is_old = |made_ms| now_ms >= made_ms + self.timing.memory_ms;
                 let stayed_held = self.is_held(it) && !lacked(Call::Pay(it));
-                self.payments[it].made_ms.is_some_and(is_old) && !stayed_held
+                let is_hidden = sending.is_current && self.has_entry(Call::Pay(it));
+                self.too_old
+                    .extend((sending.is_current && self.timing.has_true_clocks).then_some(it));
+                self.payments[it].made_ms.is_some_and(is_old) && !stayed_held && !is_hidden
             }
             (Call::Pay(it) | Call::Capture(it), "" | "REFUSED") | (Call::Void(it), "") => {
                 return self.answer_finally(call, it, reply);
@@ -279,95 +323,74 @@ impl Books {
         }
         if call == Call::Capture(number) {
             let may_expire = self.payments[number].lifetime_ms().is_some();
-            return may_expire || !self.has_entry(Call::Pay(number));
+            return may_expire || self.rests.get(&number).is_none_or(|it| *it == 0);
         }
-        let postings = self.postings(call);
-        let fails = |sums: &Sums| postings.iter().try_fold(*sums, |sums, it| it.after(sums));
-        let since = |position: &usize| self.sums[*position..].iter().any(|it| fails(it).is_none());
-        self.tried.get(&call).is_some_and(since)
-    }
-
-    /// The clocks are true. No later entry may change the answer.
-    fn check_past(&mut self, account: usize, ms: i64, reply: &Reply) -> Result<(), String> {
-        self.told_until_ms[account] = self.told_until_ms[account].max(ms);
-        let position = self.entries.partition_point(|it| time_of(it) <= ms);
-        let balance = amount(self.sums[position][account].unwrap_or_default().0);
-        require(reply.to_string() == balance, &format!("it was {balance}"))
-    }
-
-    fn check_journal(&self, reply: &Reply, position: usize) -> Result<(), String> {
-        let Reply::Array(found) = reply else {
-            return Err("that is no journal".to_owned());
+        // What is left of a hold or of an original only shrinks.
+        let postings = self
+            .postings(call)
+            .filter(|_| self.hold_of(call).is_none_or(|it| self.is_held(it)));
+        let Some(postings) = postings.filter(|_| !self.may_have_had_other_legs(number)) else {
+            return true;
         };
-        let is_whole = (position..=self.entries.len()).contains(&found.len());
-        require(is_whole, &format!("the log has {position} entries"))?;
-        found.iter().zip(&self.entries).try_for_each(|(found, it)| {
-            let logged = format!("[{} [{}]]", it[0], it[1..].join(" "));
-            let is_same = found.to_string() == logged;
-            require(is_same, &format!("the log has {logged}"))
+        let fails = |at: usize| {
+            postings::run(
+                &postings,
+                self.sums[at],
+                self.funds_of(call, at <= self.old_count),
+            )
+            .is_none()
+        };
+        self.tried
+            .get(&call)
+            .is_some_and(|&position| (position..self.sums.len()).any(fails))
+    }
+
+    /// Whether it reverses all that is left, and some has gone back.
+    fn may_have_had_other_legs(&self, number: usize) -> bool {
+        let Some(Basis::Reverse(original, None)) = self.payments[number].basis else {
+            return false;
+        };
+        let mut all = self.payments.iter().enumerate();
+        all.any(|(other, it)| {
+            matches!(it.basis, Some(Basis::Reverse(it, _)) if it == original)
+                && self.has_entry(Call::Pay(other))
         })
+    }
+
+    fn funds_of(&self, call: Call, is_old: bool) -> Funds {
+        match call {
+            Call::Pay(number) if !self.payments[number].is_forced && is_old => Funds::AfterEachLeg,
+            Call::Pay(number) if !self.payments[number].is_forced => Funds::AfterAllLegs,
+            _ => Funds::Unchecked,
+        }
     }
 
     fn is_held(&self, number: usize) -> bool {
         let entered = [Call::Pay, Call::Capture, Call::Void].map(|it| self.has_entry(it(number)));
-        self.payments[number].hold.is_some() && entered == [true, false, false]
+        self.payments[number].hold.is_some()
+            && entered == [true, false, false]
+            && self.rests[&number] > 0
     }
 
+    fn paying_call(&self, number: usize) -> Call {
+        self.payments[number]
+            .hold
+            .map_or(Call::Pay(number), |_| Call::Capture(number))
+    }
+
+    /// Whether it has moved money, itself or through a parcel.
     fn is_paid(&self, number: usize) -> bool {
-        self.has_entry(match self.payments[number].hold {
-            Some(_) => Call::Capture(number),
-            None => Call::Pay(number),
-        })
+        let whole = self.payments[number].legs[0].cents;
+        self.reversible.contains_key(&number)
+            || self.rests.get(&number).is_some_and(|it| *it < whole)
     }
 
     /// Whether a client was told that this id never moves money.
     fn is_declined(&self, number: usize) -> bool {
         let calls = [Call::Pay, Call::Capture, Call::Void].into_iter();
         let mut replies = calls.filter_map(|it| self.finals.get(&it(number)));
-        replies.any(|it| it == "OK" || it.starts_with("REFUSED"))
+        self.too_old.contains(&number) || replies.any(|it| it == "OK" || it.starts_with("REFUSED"))
     }
-}
-
-impl Posting {
-    /// `None` if an account is missing, the assets differ, or the payer's overdraft is exceeded.
-    fn after(&self, mut sums: Sums) -> Option<Sums> {
-        let Self(Leg { from, to, .. }, moved, held) = *self;
-        sums[to].as_mut()?.0 += moved;
-        let payer = sums[from].as_mut()?;
-        *payer = (payer.0 - moved, payer.1 + held);
-        let (_, asset, overdraft) = ACCOUNTS[from];
-        let is_covered = overdraft.is_none_or(|it| payer.0 - payer.1 >= -it);
-        (is_covered && asset == ACCOUNTS[to].1).then_some(sums)
-    }
-
-    /// What its entry must say, given the sums after it.
-    fn fields(&self, sums: &Sums) -> Vec<(&'static str, String)> {
-        let Self(Leg { from, to, .. }, moved, held) = *self;
-        let [payer, payee] = [from, to].map(|it| sums[it].unwrap_or_default());
-        let cents = if moved == 0 { held.abs() } else { moved };
-        let mut fields = vec![
-            ("from", ACCOUNTS[from].0.to_owned()),
-            ("to", ACCOUNTS[to].0.to_owned()),
-            ("amount", amount(cents)),
-        ];
-        if moved != 0 {
-            fields.push(("from-balance", amount(payer.0)));
-            fields.push(("to-balance", amount(payee.0)));
-        }
-        fields.extend((held != 0).then(|| ("held", amount(payer.1))));
-        fields
-    }
-}
-
-/// Whether the reply of BALANCE or ACCOUNT shows one of these balances, with its held sum.
-fn shows_one_of(reply: &Reply, mut sums: impl Iterator<Item = (i64, i64)>) -> bool {
-    let has = |name, cents| reply.field(name).map(Reply::to_string) == Some(amount(cents));
-    sums.any(|(balance, held)| match reply {
-        Reply::Array(_) => {
-            has("balance", balance) && has("held", held) && has("available", balance - held)
-        }
-        _ => reply.to_string() == amount(balance),
-    })
 }
 
 /// When an entry was written, if the clocks are true.

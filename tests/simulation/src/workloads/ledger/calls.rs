@@ -25,13 +25,17 @@ pub(super) const MISUSES: [&str; 8] = [
     "XADD #journal * kind transfer",
 ];
 const CENTS_MAX: u64 = 3000;
+/// How many references the payments share.
+pub(super) const REFERENCES_COUNT: u64 = 8;
+/// Most parcels and reversals refer to one of so many latest payments.
+const RECENT_COUNT: usize = 12;
 const LIFETIME_MS_MAX: u64 = 1200;
 
 /// A command, by the number of its account or payment. Each repeat has the same terms.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Call {
     Open(usize),
-    /// TRANSFER or HOLD.
+    /// TRANSFER, HOLD or REVERSE.
     Pay(usize),
     Capture(usize),
     Void(usize),
@@ -39,6 +43,10 @@ pub(super) enum Call {
     /// With a moment in Unix milliseconds.
     BalanceAt(usize, i64),
     Account(usize),
+    Statement(usize),
+    Get(usize),
+    /// With the number of a reference.
+    Find(u64),
     Journal,
     /// One of [`MISUSES`].
     Misuse(usize),
@@ -52,14 +60,28 @@ pub(super) struct Leg {
 }
 
 /// The terms of one id.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct Payment {
     /// All spellings of the id. Only the first is safe below format level 9.
     pub(super) spellings: Vec<String>,
     /// The world's time that a UUIDv7 holds.
     pub(super) made_ms: Option<u64>,
+    /// A reversal has those of its original.
     pub(super) legs: Vec<Leg>,
     pub(super) hold: Option<Hold>,
+    pub(super) basis: Option<Basis>,
+    pub(super) reference: Option<u64>,
+    pub(super) is_forced: bool,
+    /// Whether it is safe below format level 9.
+    pub(super) is_plain: bool,
+}
+
+/// The earlier payment that one refers to, by its number.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Basis {
+    Against(usize),
+    /// With the cents that go back of the first leg. Without them, all that is left goes back.
+    Reverse(usize, Option<i64>),
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -73,8 +95,23 @@ impl Call {
     pub(super) const fn only_reads(self) -> bool {
         matches!(
             self,
-            Self::Balance(_) | Self::BalanceAt(..) | Self::Account(_) | Self::Journal
+            Self::Balance(_)
+                | Self::BalanceAt(..)
+                | Self::Account(_)
+                | Self::Statement(_)
+                | Self::Get(_)
+                | Self::Find(_)
+                | Self::Journal
         )
+    }
+
+    /// Whether it is safe below format level 9.
+    pub(super) fn is_plain(self, payments: &[Payment]) -> bool {
+        match self {
+            Self::Pay(number) | Self::Capture(number) => payments[number].is_plain,
+            Self::Find(_) | Self::Misuse(_) => false,
+            _ => true,
+        }
     }
 
     /// Any number chooses a spelling of its id, and 0 the first.
@@ -89,7 +126,7 @@ impl Call {
                 let overdraft = overdraft.map_or("UNLIMITED".to_owned(), amount);
                 ("OPEN", format!("{name} {asset} OVERDRAFT {overdraft}"))
             }
-            Self::Pay(number) => payments[number].command(&id_of(number)),
+            Self::Pay(number) => payments[number].command(&id_of(number), id_of),
             Self::Capture(number) => {
                 let (id, hold) = (id_of(number), payments[number].hold);
                 let part = hold.and_then(|it| it.part).map(amount);
@@ -100,6 +137,11 @@ impl Call {
             Self::Balance(account) => ("BALANCE", ACCOUNTS[account].0.to_owned()),
             Self::BalanceAt(account, ms) => ("BALANCE", format!("{} AT {ms}", ACCOUNTS[account].0)),
             Self::Account(account) => ("ACCOUNT", ACCOUNTS[account].0.to_owned()),
+            Self::Statement(account) => {
+                ("STATEMENT", format!("{} COUNT 9999", ACCOUNTS[account].0))
+            }
+            Self::Get(number) => ("GET", id_of(number)),
+            Self::Find(reference) => ("FIND", format!("r{reference} COUNT 1000")),
             Self::Journal => return format!("XRANGE {JOURNAL} - +"),
             Self::Misuse(number) => {
                 let start = JOURNAL.trim_end_matches("journal");
@@ -147,6 +189,42 @@ impl Payment {
             made_ms,
             legs,
             hold,
+            is_plain: true,
+            ..Self::default()
+        }
+    }
+
+    /// Gives it terms of format level 9.
+    pub(super) fn extend(&mut self, earlier: &[Self], chance: &mut Chance) {
+        self.is_plain = false;
+        self.reference = Some(chance.below(REFERENCES_COUNT));
+        if let Some(hold) = &mut self.hold {
+            hold.part = chance.percent(30).then_some(0).or(hold.part);
+            return;
+        }
+        self.is_forced = chance.percent(15);
+        let span = if chance.percent(70) {
+            RECENT_COUNT
+        } else {
+            usize::MAX
+        };
+        let numbers = Vec::from_iter((0..earlier.len()).rev().take(span));
+        let Some(number) = chance.one_of(&numbers) else {
+            return;
+        };
+        let other = &earlier[number];
+        let cents = chance
+            .between(1, other.legs[0].cents.unsigned_abs())
+            .cast_signed();
+        if other.hold.is_some() && chance.percent(70) {
+            self.basis = Some(Basis::Against(number));
+            self.legs[0] = Leg {
+                cents: chance.any(&[cents, cents, other.legs[0].cents]),
+                ..other.legs[0]
+            };
+        } else if !matches!(other.basis, Some(Basis::Reverse(..))) {
+            self.basis = Some(Basis::Reverse(number, chance.percent(60).then_some(cents)));
+            (self.legs, self.reference) = (other.legs.clone(), other.reference);
         }
     }
 
@@ -154,14 +232,30 @@ impl Payment {
         self.hold?.lifetime_ms
     }
 
-    fn command(&self, id: &str) -> (&'static str, String) {
+    fn command(&self, id: &str, id_of: impl Fn(usize) -> String) -> (&'static str, String) {
+        let force = if self.is_forced { " FORCE" } else { "" };
+        let against = match self.basis {
+            Some(Basis::Reverse(original, cents)) => {
+                let (count, others) = (self.legs.len(), " 0".repeat(self.legs.len() - 1));
+                let amounts = cents.map(|it| format!(" AMOUNTS {count} {}{others}", amount(it)));
+                let amounts = amounts.unwrap_or_default();
+                return (
+                    "REVERSE",
+                    format!("{id} {}{amounts}{force}", id_of(original)),
+                );
+            }
+            Some(Basis::Against(hold)) => Some(format!(" AGAINST {}", id_of(hold))),
+            None => None,
+        };
         let legs = self.legs.iter().map(|it| {
             let (from, to) = (ACCOUNTS[it.from].0, ACCOUNTS[it.to].0);
             format!("{from} {to} {}", amount(it.cents))
         });
         let legs = Vec::from_iter(legs).join(" AND ");
         let expiry = self.lifetime_ms().map(|ms| format!(" PX {ms}"));
-        let arguments = format!("{id} {legs}{}", expiry.unwrap_or_default());
+        let reference = self.reference.map(|it| format!(" REF r{it}"));
+        let options = String::from_iter([expiry, reference, against].into_iter().flatten());
+        let arguments = format!("{id} {legs}{options}{force}");
         (self.hold.map_or("TRANSFER", |_| "HOLD"), arguments)
     }
 }

@@ -38,9 +38,25 @@ fn fault_of(events: &[Event]) -> Option<String> {
             made_ms: Some(0),
             legs: vec![Leg { from, to, cents }],
             hold,
+            ..Payment::default()
         });
     }
-    let calls = [Call::Open(0), Call::Open(1), Call::Pay(1), Call::Capture(1)];
+    for id in ["back", "again"] {
+        books.payments.push(Payment {
+            spellings: vec![id.to_owned()],
+            legs: books.payments[0].legs.clone(),
+            basis: Some(Basis::Reverse(0, Some(300))),
+            ..Payment::default()
+        });
+    }
+    let calls = [
+        Call::Pay(3),
+        Call::Pay(4),
+        Call::Open(0),
+        Call::Open(1),
+        Call::Pay(1),
+        Call::Capture(1),
+    ];
     calls.into_iter().for_each(|it| books.permit(it));
     let mut journal = Vec::new();
     let opening = [
@@ -57,12 +73,12 @@ fn fault_of(events: &[Event]) -> Option<String> {
         }
         Sent(call) => {
             books.permit(call);
-            books.sending(call);
+            books.sending(call, true);
             Ok(())
         }
         Answer(call, text) => {
             books.permit(call);
-            let sending = books.sending(call);
+            let sending = books.sending(call, true);
             books.answer(sending, &reply_of(text), 100)
         }
     });
@@ -103,9 +119,14 @@ fn each_wrong_history_is_found() {
     let miscounted =
         "kind transfer id pay from bank to ann amount 5.00 from-balance -5.00 to-balance 6.00";
     let respelled = "kind transfer id PAY from bank to ann amount 5.00";
+    let back =
+        "kind transfer id back from ann to bank amount 3.00 from-balance 2.00 to-balance -2.00";
     let refused = || Answer(OVERDRAW, "REFUSED nofunds");
     #[rustfmt::skip]
-    let cases: [(&[Event], &str); 21] = [
+    let cases: [(&[Event], &str); 24] = [
+        (&[Entry(3, PAID), Entry(4, back), Entry(5, "kind transfer id again")], "more than is left"),
+        (&[Entry(3, PAID), Answer(Call::Pay(3), "NOPAYMENT")], "no cause"),
+        (&[Entry(3, PAID), Answer(Call::Get(0), "[]")], "not its latest entry"),
         (&[Entry(3, PAID), Entry(4, respelled)], "repeats an earlier one"),
         (&[Entry(3, PAID), Answer(Call::BalanceAt(1, 2), "5.00")], "it was 0.00"),
         (&[Answer(Call::BalanceAt(1, 3), "0.00"), Entry(3, PAID)], "changes a past balance"),
