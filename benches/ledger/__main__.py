@@ -3,7 +3,7 @@
     git clone https://github.com/pgr0ss/pgledger ../pgledger
     python3 benches/ledger --pgledger ../pgledger                           about five minutes
     python3 benches/ledger --pgledger ../pgledger --rounds 1 --size 2000    a trial
-    python3 benches/ledger --part costs                                     only Holdfast
+    python3 benches/ledger --part costs history                             only Holdfast
     python3 benches/ledger --part tigerbeetle --tigerbeetle BINARY --seconds 4
 
 The parts fast and cloud need Valkey (python3 tests/servers/references.py), PostgreSQL 15 or later with pgbench, and for the
@@ -24,6 +24,7 @@ from typing import Any
 sys.path[1:1] = [str(Path(__file__).resolve().parents[2] / it) for it in ("tests", "benches/transfers", "benches/cloud")]
 
 import costs
+import history
 import pgledger
 import tigerbeetle
 from imitation import Delays, imitated
@@ -33,7 +34,7 @@ from servers import Server, flavour_of, target_directory, temporary_directory
 from servers.generators import load_generator
 from servers.references import VALKEY_9
 
-_DEFAULT_PARTS = ("fast", "cloud", "costs")
+_DEFAULT_PARTS = ("fast", "cloud", "costs", "history")
 _PARTS = (*_DEFAULT_PARTS, "tigerbeetle")
 _DELAYS = Delays(sync_micros=1000, round_trip_micros=0)
 _HOT_ACCOUNTS_COUNT = 10
@@ -59,6 +60,9 @@ def main() -> None:
         shares.append(print_beside_tigerbeetle(options))
     if "costs" in options.part:
         print_table(f"Costs at a size of {options.size:,}", ("Figure", "Measured"), costs.measure(options.server, options.size))
+    if "history" in options.part:
+        rows = history.measure(options.server, Path(options.server).with_name("holdfast-doctor"), options.size, options.transfers or 5 * options.size)
+        print_table(f"A long history of {options.size:,} accounts", ("Figure", "Measured"), rows)
     if max(shares, default=0) > _GENERATOR_SHARE_MAX:
         sys.exit(f"a load generator used {max(shares):.0%} of a core, so it may have been the limit")
 
@@ -72,6 +76,7 @@ def parse_options() -> argparse.Namespace:
     parser.add_argument("--rounds", type=int, default=3)
     parser.add_argument("--seconds", type=int, default=1, help="of one run")
     parser.add_argument("--size", type=int, default=1_000_000, help="how many accounts, entries, ids and holds")
+    parser.add_argument("--transfers", type=int, help="of the long history; by default five times the size")
     options = parser.parse_args()
     if min(options.rounds, options.seconds) < 1 or options.size < costs.SIZE_MIN:
         parser.error(f"--rounds and --seconds must be positive, and --size at least {costs.SIZE_MIN}")

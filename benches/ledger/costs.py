@@ -1,12 +1,10 @@
-"""What a ledger costs on one node: memory, log, the time of reads in a long history, and pauses."""
+"""What a ledger costs on one node: memory, log and pauses."""
 
 import contextlib
-import random
-import re
 import time
 from collections.abc import Callable, Iterator
 
-from resp_ledgers import JOURNAL, LEDGER, BuiltIn, open_accounts, repeat
+from resp_ledgers import JOURNAL, LEDGER, BuiltIn, entries_count, open_accounts, repeat
 from servers import Server, flavour_of
 from servers.generators import load_generator
 from servers.polling import wait_for
@@ -14,17 +12,13 @@ from servers.probe import Probe
 from servers.resp3 import Client
 
 SIZE_MIN = 1000
+NO_VOLUMES = ("--holdfast-ledger-journal-bytes", "1024gb")
 _BUCKETS = "hf-ledger:*:ids-*"
 _ARCHIVER_GROUP = "holdfast-journal"
 # The padding of the log's frames is small beside pipelines of this depth.
 _LOG_DEPTH = 200
-_READS_COUNT = 1000
-_PAGE_LINES_COUNT = 100
 _PROBES_PER_SECOND = 1000
 _ID_SECONDS = 2
-_STEADY_SECONDS = 20
-_STEADY_SAMPLES_COUNT = 5
-_TICKS_PER_SECOND = 10
 # Large values are freed in the background.
 _SETTLING_SECONDS = 1
 
@@ -32,7 +26,7 @@ Row = tuple[str, str]
 
 
 def measure(binary: str, size: int) -> Iterator[Row]:
-    with _node(binary) as (_, client):
+    with _node(binary, *NO_VOLUMES) as (_, client):
         yield from _memory(client, size)
     with _node(binary) as (port, client):
         yield _log_bytes(port, client)
@@ -42,12 +36,9 @@ def measure(binary: str, size: int) -> Iterator[Row]:
         repeat(client, size, _call("TRANSFER", 2))
         # The holds must all exist before their deadline. Each takes about as long as a transfer.
         lead_ms = int(1000 * (2 + 2.5 * (time.monotonic() - began)))
-        yield from _history(client)
         yield _forgotten_ids(port, client)
     with _node(binary) as (port, client):
         yield _expiring_holds(port, client, size, lead_ms)
-    with _node(binary, "--holdfast-ledger-id-seconds", str(_ID_SECONDS)) as (_, client):
-        yield _steady_memory(client, size)
 
 
 @contextlib.contextmanager
@@ -64,10 +55,10 @@ def _call(command: str, accounts_count: int, *options: str) -> str:
     return f"redis.call('LEDGER.{command}', KEYS[1], {', '.join(words)})"
 
 
-def _trim(client: Client, *bound: object) -> None:
+def _trim(client: Client) -> None:
     """Only archived entries may be trimmed, so it first moves the archiver's mark to the end."""
     client("XGROUP", "SETID" if client("XINFO", "GROUPS", JOURNAL) else "CREATE", JOURNAL, _ARCHIVER_GROUP, "$")
-    client("XTRIM", JOURNAL, *bound)
+    client("XTRIM", JOURNAL, "MAXLEN", 0)
 
 
 def _memory(client: Client, size: int) -> Iterator[Row]:
@@ -79,11 +70,11 @@ def _memory(client: Client, size: int) -> Iterator[Row]:
 
     empty = used_bytes()
     open_accounts(client, size)
-    _trim(client, "MAXLEN", 0)
+    _trim(client)
     opened = used_bytes()
     repeat(client, size, _call("TRANSFER", size))
     full = used_bytes()
-    _trim(client, "MAXLEN", 0)
+    _trim(client)
     trimmed = used_bytes()
     ids_bytes = sum(client("MEMORY", "USAGE", key, "SAMPLES", 0) for key in client("KEYS", _BUCKETS))
     yield "Bytes for an entry", f"{(full - trimmed) / size:.0f}"
@@ -101,27 +92,11 @@ def _log_bytes(port: int, client: Client) -> Row:
     return "Bytes of log for a transfer", f"{written / run.transfers_count:.0f}"
 
 
-def _history(client: Client) -> Iterator[Row]:
-    """Reads at random moments, of an account that has a part in every transfer."""
-    entries = (client("XRANGE", JOURNAL, "-", "+", "COUNT", 2 * _PAGE_LINES_COUNT)[-1], client("XREVRANGE", JOURNAL, "+", "-", "COUNT", 1)[0])
-    first_ms, last_ms = (int(entry_id.partition("-")[0]) for entry_id, _ in entries)
-    client("CONFIG", "RESETSTAT")
-    for moment in random.Random(0).choices(range(first_ms, last_ms + 1), k=_READS_COUNT):
-        client("LEDGER.BALANCE", LEDGER, "0000000", "AT", moment)
-        _, lines = client("LEDGER.STATEMENT", LEDGER, "0000000", "TO", moment, "COUNT", _PAGE_LINES_COUNT)
-        if len(lines) != _PAGE_LINES_COUNT:
-            raise RuntimeError(f"the page up to {moment} has {len(lines)} lines")
-    info = client.info()
-    for title, command in (f"A statement's page of {_PAGE_LINES_COUNT} lines", "statement"), ("A past balance", "balance"):
-        [micros] = re.findall(r"usec_per_call=([\d.]+)", info[f"cmdstat_ledger.{command}"])
-        yield title, f"{float(micros) / 1000:.3f} ms"
-
-
 def _expiring_holds(port: int, client: Client, size: int, lead_ms: int) -> Row:
     open_accounts(client, SIZE_MIN)
     due_ms = int(1000 * time.time()) + lead_ms
     repeat(client, size, _call("HOLD", SIZE_MIN, "'PX'", f"math.max(1, {due_ms} - now)"))
-    return "All holds expire at once", _pauses(port, client, due_ms, lambda: client("XLEN", JOURNAL) == SIZE_MIN + 2 * size)
+    return "All holds expire at once", _pauses(port, client, due_ms, lambda: entries_count(client) == SIZE_MIN + 2 * size)
 
 
 def _forgotten_ids(port: int, client: Client) -> Row:
@@ -149,19 +124,3 @@ def _pauses(port: int, client: Client, due_ms: int, is_done: Callable[[], bool])
         turn_ms = int(client.info()["longest_turn_usec"]) / 1000
     write_ms = probe.between(began, time.monotonic()).longest
     return f"Longest pause {turn_ms:.1f} ms, slowest write {write_ms:.1f} ms, done after {seconds:.1f} s"
-
-
-def _steady_memory(client: Client, size: int) -> Row:
-    """Spreads half as many transfers as `size` evenly, and trims the entries that are a second old, as an archiver would."""
-    open_accounts(client, SIZE_MIN)
-    ticks_count = _STEADY_SECONDS * _TICKS_PER_SECOND
-    each, began, used = size // 2 // ticks_count, time.monotonic(), []
-    for tick in range(ticks_count):
-        time.sleep(max(0, began + tick / _TICKS_PER_SECOND - time.monotonic()))
-        repeat(client, each, _call("TRANSFER", SIZE_MIN))
-        _trim(client, "MINID", int(1000 * time.time()) - 1000)
-        used.append(int(client.info()["used_memory"]))
-    rate = each * ticks_count / (time.monotonic() - began)
-    step = ticks_count // _STEADY_SAMPLES_COUNT
-    peaks = ", ".join(f"{max(used[first : first + step]) / 1e6:.1f}" for first in range(0, ticks_count, step))
-    return f"Peak MB in each fifth of {_STEADY_SECONDS} s, at {rate:,.0f} transfers a second", peaks

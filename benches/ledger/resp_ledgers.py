@@ -53,6 +53,11 @@ def open_accounts(client: Client, count: int) -> None:
     repeat(client, count, f"redis.call('LEDGER.OPEN', KEYS[1], name(n), 'EUR', 'OVERDRAFT', {OPENING_BALANCE})")
 
 
+def entries_count(client: Client) -> int:
+    """In the journal and in volumes."""
+    return int(client("XINFO", "STREAM", JOURNAL)["entries-added"])
+
+
 class _RespLedger(ABC):
     """Opens the accounts on a running, empty server."""
 
@@ -87,7 +92,7 @@ class BuiltIn(_RespLedger):
 
     def _funds_and_transfers(self, client: Client) -> tuple[int, int]:
         adding = f"sum = sum + {OPENING_BALANCE} + redis.call('LEDGER.BALANCE', KEYS[1], name(n))"
-        return repeat(client, self._accounts_count, adding), client("XLEN", JOURNAL) - self._accounts_count
+        return repeat(client, self._accounts_count, adding), entries_count(client) - self._accounts_count
 
 
 class Scripted(_RespLedger):
