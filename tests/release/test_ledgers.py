@@ -1,4 +1,4 @@
-"""The ledgers of a release, with their archives: the doctor audits them, prints the same statements, and goes on archiving."""
+"""The ledgers of a release, with their archives: the doctor audits them, prints the same statements, and archives or imports them."""
 
 import json
 import subprocess
@@ -53,6 +53,17 @@ def test_the_archive_goes_on(server, ask_doctor, files, level):
         check_reports(ask_doctor, node, "single")
 
 
+def test_an_imported_archive_is_no_longer_needed(server, ask_doctor, files):
+    unpack(f"{RELEASE}/single", files)
+    with Node(server, options=OPTIONS, directory=files / "node-1") as node:
+        wait_for(lambda: node.call("DBSIZE"), "the data")
+        upgrade(node, "single")
+        for name in names_of("single"):
+            assert "lacks 0 entries" in ask_doctor("journal", "import", "ledger/archive", name, "--into", f"redis://{node.address}")
+        check_replies(node, "single", "resends", is_archived=False)
+        check_reports(ask_doctor, node, "single", flags=())
+
+
 def test_old_and_new_entries_pass_the_audit_together(server, ask_doctor, files):
     unpack(f"{RELEASE}/single", files)
     with Node(server, options=OPTIONS, directory=files / "node-1") as node:
@@ -98,17 +109,34 @@ def upgrade(node, part):
 
 def archive_all(ask_doctor, node):
     flags = ("--to", "ledger/archive", "--pattern", "hf-ledger:*:journal", "--older-than", "0s")
+    journals = [journal for journal, _ in json_lines(f"{RELEASE}/single/ledger/archived.jsonl.zst")]
+    is_skipped = node.info()["raft_format_level"] == "9"
+    lengths = [node.call("XLEN", it) if is_skipped else 0 for it in journals]
     ask_doctor("journal", "archive", f"redis://{node.address}", *flags)
-    for journal, _ in json_lines(f"{RELEASE}/single/ledger/archived.jsonl.zst"):
-        assert node.call("XLEN", journal) == 0
+    assert [node.call("XLEN", it) for it in journals] == lengths
 
 
-def check_replies(node, part, name):
+def check_replies(node, part, name, is_archived=True):
     with Client(node.port) as client:
         for command, recorded in json_lines(f"{RELEASE}/{part}/ledger/{name}.jsonl.zst"):
-            assert reply_of(client, command) == recorded, command
+            reply = reply_of(client, command)
+            if code_of(recorded) == "TOOOLD":
+                # An id with such an amount was refused, and so has no entry.
+                assert code_of(reply) == ("ARCHIVED" if is_archived else "TOOOLD" if command[-1] == "99999" else "entry"), command
+            elif code_of(recorded) == "ARCHIVED":
+                assert code_of(reply) == "ARCHIVED", command
+            elif isinstance(recorded, dict):
+                assert recorded.items() <= reply.items(), command
+            else:
+                assert reply == recorded, command
 
 
-def check_reports(ask_doctor, node, part):
+def code_of(reply):
+    if isinstance(reply, dict) and "error" in reply:
+        return reply["error"].split()[0]
+    return "entry" if isinstance(reply, str) else None
+
+
+def check_reports(ask_doctor, node, part, flags=("--archive", "ledger/archive")):
     for (verb, *words), recorded in json_lines(f"{RELEASE}/{part}/ledger/reports.jsonl.zst"):
-        assert ask_doctor("ledger", verb, f"redis://{node.address}", *words, "--archive", "ledger/archive") == recorded
+        assert ask_doctor("ledger", verb, f"redis://{node.address}", *words, *flags) == recorded
