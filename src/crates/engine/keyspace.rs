@@ -6,7 +6,7 @@
 //!
 //! | modules | job |
 //! |---|---|
-//! | `entry`, `database`, `counts` | one key, one database, and key counts per hash slot |
+//! | `key`, `entry`, `database`, `counts` | a key's address, its entry, one database, and key counts per hash slot |
 //! | `dirty`, `observed` | uncommitted changes, and the reads that depend on them |
 //! | `interest`, `changed`, `notices` | changed keys, for WATCH, blocked commands, client tracking and subscribers |
 //! | `access`, `evict`, `expiry` | LRU and LFU clocks, eviction and expiry |
@@ -41,6 +41,7 @@ mod evict;
 mod expiry;
 mod indexing;
 mod interest;
+mod key;
 mod ledger_index;
 mod level;
 pub(crate) mod loans;
@@ -56,7 +57,7 @@ mod undo;
 mod warming;
 mod whole;
 
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
 use std::collections::BTreeSet;
 
 pub use access::{AccessClock, EvictionPolicy, Usage};
@@ -70,6 +71,7 @@ pub use discarded::Discarded;
 pub(crate) use entry::Contents;
 pub use entry::{Compact, CompactKind, CompactMut, Entry, ONCE_RECORD_TAG};
 pub use interest::{Interest, Touch};
+pub use key::{DatabaseIndex, Key, KeyHash};
 pub use observed::{MetKey, Observed, Unseen};
 pub use replacement::{ArrivingKey, Replacement};
 pub use staging::STAGING;
@@ -98,28 +100,6 @@ use crate::values::encodings::Encodings;
 
 /// Values with more parts than this are freed by the server's background thread.
 const WEIGHT_FREED_IN_PLACE_MAX: usize = 64;
-
-/// The number of a database.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, PartialOrd, Ord)]
-pub struct DatabaseIndex(pub u32);
-
-/// A key's hash slot and hash. They are equal on all nodes because the seed is replicated.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct KeyHash {
-    /// The cluster's hash slot.
-    pub slot: u16,
-    /// The hash of the whole key.
-    pub hash: u64,
-}
-
-/// A key with its hash: computed once for each argument.
-#[derive(Clone, Copy, Debug)]
-pub struct Key<'a> {
-    /// The key.
-    pub bytes: &'a [u8],
-    /// Its hash slot and hash.
-    pub place: KeyHash,
-}
 
 /// What happens to a key's TTL when a value is stored.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -217,6 +197,10 @@ pub struct Keyspace {
     /// Who sends the running ledger command.
     pub ledger_sender: crate::ledger::Sender,
     pub(crate) ledger_refusals: Option<Vec<crate::ledger::refusals::Refusal>>,
+    /// What was read from volumes for the running command.
+    pub ledger_recall: RefCell<crate::ledger::history::Recall>,
+    /// The volumes of ledgers that this node has in memory.
+    pub volumes: crate::ledger::volume::UnwrittenVolumes,
     /// The replicated settings.
     pub settings: SettingStore,
     /// The state of a cluster's import or REPLICAOF, if it ever had one.
@@ -293,6 +277,8 @@ impl Keyspace {
             pending_changes: Pending::default(),
             ledger_sender: crate::ledger::Sender::default(),
             ledger_refusals: None,
+            ledger_recall: RefCell::default(),
+            volumes: crate::ledger::volume::UnwrittenVolumes::default(),
             settings: SettingStore::default(),
             source: None,
             slots: None,

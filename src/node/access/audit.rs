@@ -29,8 +29,10 @@ pub(crate) fn on_executed(
     if session.user.is_internal && !session.origin.is_shard() {
         return;
     }
-    let is_unfinished =
-        goes_on(command) || session.blocked.is_some() || session.requests.awaits_files();
+    // A new role holds at once. Its file only keeps it through a restart.
+    let awaits_files =
+        session.requests.awaits_files() && !matches!(command.spec.name, "replicaof" | "slaveof");
+    let is_unfinished = goes_on(command) || session.blocked.is_some() || awaits_files;
     let status = match status {
         Status::Ok if is_unfinished => Status::Started,
         status => status,

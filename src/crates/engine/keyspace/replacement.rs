@@ -138,6 +138,11 @@ impl Replacement {
         Ok(())
     }
 
+    /// The volumes that its replay has made.
+    pub const fn volumes_mut(&mut self) -> &mut crate::ledger::volume::UnwrittenVolumes {
+        &mut self.0.volumes
+    }
+
     /// Takes the encoding thresholds from its own settings, which may be older than the node's.
     pub fn update_thresholds(&mut self) {
         self.0.update_thresholds();
@@ -221,6 +226,7 @@ impl Keyspace {
             source,
             slots,
             uploads,
+            volumes,
             databases: _,
             databases_count: _,
             databases_limit: _,
@@ -256,10 +262,12 @@ impl Keyspace {
             undo_log: _,
             ledger_sender: _,
             ledger_refusals: _,
+            ledger_recall: _,
             #[cfg(test)]
                 key_trace: _,
         } = fresh;
         self.replace_indexes(indexes);
+        self.volumes.append(volumes);
         self.format_level = format_level;
         self.last_purge_ms = last_purge_ms;
         self.last_purge_sender = last_purge_sender;
