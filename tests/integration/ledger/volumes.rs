@@ -232,9 +232,9 @@ fn a_backup_of_shards_has_the_volumes_and_no_shard_imports_it_without_them() {
 
     let files = [one, two].map(|it| volumes_in(it, "files/night").remove(0));
     let flip_all = || {
-        files
-            .iter()
-            .for_each(|it| flip(it, |bytes| bytes.len() / 2))
+        for file in &files {
+            flip(file, |bytes| bytes.len() / 2);
+        }
     };
     flip_all();
     expect_parts(&mut first, &[("SHARD IMPORT night", "folder `volumes`")]);
