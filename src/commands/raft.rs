@@ -16,6 +16,7 @@ use super::info::replication::phase_name;
 use crate::client::refusal::NO_LEADER;
 use crate::client::registry::Found;
 use crate::client::session::Session;
+use crate::migration::state::source::restore;
 use crate::node::admission::checks;
 use crate::node::cluster::{probes, topology};
 use crate::node::core::Core;
@@ -252,6 +253,17 @@ fn id_and_address(core: &Core, args: &mut Args<'_>) -> Result<(u64, String), Com
 }
 
 fn init(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<(), CommandError> {
+    let cluster_id = core.group.replication().owner().cluster_id;
+    if let Some(id) = cluster_id
+        .filter(|_| restore::is_awaited(core))
+        .map(hex::encode)
+    {
+        // Scripts recognize a cluster that exists by the first words.
+        let text = format!(
+            "this node is in cluster {id}, which waits for a restore; send HOLDFAST RESTORE"
+        );
+        return Err(CommandError::Raft(text.into()));
+    }
     begin(core, session, args, Change::Init);
     Ok(())
 }

@@ -8,6 +8,7 @@ use holdfast_engine::copies::Skipping;
 use crate::client::info_text::Text;
 use crate::migration::state::queue::Jobs;
 use crate::migration::state::source;
+use crate::node::access::users;
 use crate::node::core::Core;
 
 /// The state of the copy of a primary.
@@ -28,6 +29,10 @@ pub(crate) fn copy(core: &Core, text: &mut Text) {
     }
     if source::copy::is_in_doubt(core) {
         text.line("holdfast_copy_in_doubt", 1);
+    }
+    // A copy would outlast that password.
+    if users::has_temporary_password(core) {
+        text.line("holdfast_password_is_temporary", 1);
     }
     // A copy that was promoted before it had any data leaves no logged state.
     let remembered = &core.features.migration.primary().copy.missing_slots;

@@ -46,6 +46,12 @@ pub(crate) fn is_open_to_peers(config: &Config) -> bool {
     !config.cluster.is_empty() && accepts_no_secret(config) && !config.tls.is_between_nodes()
 }
 
+/// Whether `requirepass` also opens the peer port.
+pub(crate) fn is_secret_a_password(config: &Config) -> bool {
+    let secret = config.cluster_secret.as_bytes();
+    !secret.is_empty() && config.passwords.iter().any(|it| **it == *secret)
+}
+
 fn accepts_no_secret(config: &Config) -> bool {
     config.cluster_secret.is_empty() || config.is_secret_optional()
 }

@@ -21,6 +21,9 @@ use crate::storage::users_file;
 
 type Check = fn(&Config) -> Result<(), ServerError>;
 
+const SECRET_AS_PASSWORD: &str = "`requirepass` equals `cluster-secret`, so every client could act as a node; \
+    give each a value of its own, and see docs/runbooks/rotate-secret.md if the cluster runs";
+
 /// Of the options against each other.
 const CHECKS: [Check; 5] = [
     peer_tls::check,
@@ -130,6 +133,9 @@ fn check_cluster(config: &Config) -> Result<(), ServerError> {
     warn_of_unknown_id(config);
     if config.cluster.is_empty() {
         return Ok(());
+    }
+    if peer_options::is_secret_a_password(config) {
+        return Err(ServerError::Cluster(SECRET_AS_PASSWORD.to_owned()));
     }
     if config.busy_reply_threshold_ms == 0 {
         warn!(

@@ -120,6 +120,35 @@ impl SharedPassword {
         !(has_password && is_shared(name, rules))
     }
 
+    /// The shared password of a backup, if its cluster had already replaced every password that this one has.
+    /// A single node returns to its file instead, as at any start.
+    pub(crate) fn successor_in<'b>(
+        &self,
+        backup: &'b UserStore,
+        store: &UserStore,
+    ) -> Option<&'b Arc<[u8]>> {
+        let mut own = Vec::from_iter(logged_passwords(store));
+        own.extend(self.configured.filter(|_| own.is_empty()));
+        let is_known = |it| backup.has_seeded(known_digest(it).as_bytes());
+        let is_outdated = self.group == Group::Cluster
+            && logged(store) != Logged::ClosedRules
+            && logged(backup) == Logged::Shared
+            && own.into_iter().all(is_known);
+        stored(backup).filter(|_| is_outdated)
+    }
+
+    /// Whether a restart with the configuration of this start would leave the node without a password.
+    pub(crate) fn would_restart_open(&self, store: &UserStore) -> bool {
+        let restarted = Self {
+            is_chosen: false,
+            ..self.clone()
+        };
+        matches!(
+            restarted.decide(store, self.configured),
+            Decision::Open | Decision::LogRemoval
+        )
+    }
+
     /// The changes of `requirepass` since `earlier` are undone.
     pub(crate) const fn return_to(&mut self, earlier: &Self) {
         (self.is_owed, self.is_chosen) = (earlier.is_owed, earlier.is_chosen);

@@ -7,6 +7,7 @@ use std::path::Path;
 use holdfast_engine::changes::{self, Rules};
 use holdfast_engine::settings::{Change, parse_field};
 use holdfast_engine::state::{Entries, Entry, Field, Kind, Route};
+use holdfast_engine::users::{UserStore, split_field};
 use holdfast_files::{Names, for_each_leading_field, locate};
 use tracing::{info, warn};
 
@@ -115,6 +116,9 @@ pub(super) fn restore_users(
     route: Route,
 ) -> Result<(), ImportError> {
     remove_revoked_users(core, source, route)?;
+    if route == Route::Recovery {
+        replace_revoked_password(core, source)?;
+    }
     for entry in source
         .of_kind(Kind::Users)
         .chain(source.of_kind(Kind::UserDigests))
@@ -124,6 +128,23 @@ pub(super) fn restore_users(
     keep_closed(core)?;
     users::sync_users(core);
     Ok(())
+}
+
+/// Takes the source's `requirepass` in place of a configured one that the source had replaced.
+fn replace_revoked_password(core: &mut Core, source: &Entries) -> Result<(), ImportError> {
+    let mut backup = UserStore::default();
+    let users = source.of_kind(Kind::Users);
+    for (name, rules) in users.filter_map(|it| split_field(&it.value)) {
+        backup.set(name, rules);
+    }
+    for digest in source.of_kind(Kind::UserDigests) {
+        backup.note_seeded(&digest.value);
+    }
+    let shared = &core.clients.users().shared_password;
+    match shared.successor_in(&backup, &core.group.keyspace().users) {
+        Some(rules) => users::record_user(core, DEFAULT_USER, rules).map_err(failed("ACL SETUSER")),
+        None => Ok(()),
+    }
 }
 
 /// Keeps the passwords that are in force for the default user, if the source is from a time without any.

@@ -84,8 +84,8 @@ pub(crate) const CHECKS: &[Check] = &[
         page: "docs/runbooks/rotate-secret.md",
         fails: |config, _| {
             let secret = config.cluster_secret.as_bytes();
-            let is_password = config.passwords.iter().any(|it| **it == *secret);
-            !secret.is_empty() && (is_password || config.sentinel.password == secret)
+            peer_options::is_secret_a_password(config)
+                || !secret.is_empty() && config.sentinel.password == secret
         },
     },
     Check {

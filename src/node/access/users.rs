@@ -79,6 +79,15 @@ pub(crate) fn is_open(core: &Core) -> bool {
     core.clients.users().default_user().is_passwordless()
 }
 
+/// Whether only CONFIG SET has closed this node, and the log does not keep it closed.
+pub(crate) fn has_temporary_password(core: &Core) -> bool {
+    let (table, store) = (core.clients.users(), &core.group.keyspace().users);
+    !is_open(core)
+        && table
+            .shared_password
+            .would_restart_open(table.logged(store))
+}
+
 /// Makes the clients that connected before the imported or current users arrived authenticate like any other.
 fn log_out_anonymous(core: &mut Core) {
     let default = Rc::clone(core.clients.users().default_user());

@@ -148,6 +148,10 @@ fn the_check_and_a_start_refuse_alike_before_the_directory_exists() {
         ("--cluster 1=192.0.2.1:1", "is no address of this machine"),
         ("--cluster 1=127.0.0.1:1 --requirepass x", "unauthenticated"),
         (
+            "--cluster 1=127.0.0.1:1 --requirepass x --cluster-secret x",
+            "`requirepass` equals `cluster-secret`",
+        ),
+        (
             "--cluster 1=127.0.0.1:1:2 --port 2",
             "the peer port must differ from port",
         ),

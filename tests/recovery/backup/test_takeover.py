@@ -8,11 +8,12 @@ import urllib.request
 import zlib
 from concurrent.futures import ThreadPoolExecutor
 
+import pytest
 import redis
 from servers.polling import WAIT_SECONDS_MAX, wait_for
 from servers.resp3 import Client
 
-from .restoring import await_restore_advice, may_have_restored, restore, send, waiting_cluster
+from .restoring import ask, await_restore_advice, may_have_restored, restore, send, waiting_cluster
 from .scene import KEY_FILE, Node
 from .seaweedfs import next_port
 from .shards import Shards, bootstrap
@@ -180,9 +181,44 @@ def test_a_superseded_backup_is_restored_only_with_a_time(scene):
     end = scene.latest(scene.url)
     scene.run("backup", database(scene, "recovered", 150).name, "--to", scene.url, "--take-over")
     node = waiting_cluster(scene, "new")[0]
+    assert re.search("this node is in cluster .* send HOLDFAST RESTORE", ask(node, "RAFT", "INIT"))
     assert "another database has taken this location over" in restore(node)
     assert may_have_restored(reply := restore(node, "TIME", end)), reply
     assert node.wait_until_serving().client.get("balance") == b"100", "the cluster has another state"
+
+
+@pytest.mark.parametrize(("in_file", "in_force"), [("one", "two"), ("three", "three")])
+def test_a_restore_revives_no_password_that_its_cluster_had_replaced(scene, in_file, in_force):
+    def start(name, *options):
+        nodes = [Node(scene, f"{name}{number}", options) for number in (1, 2, 3)]
+        for node in nodes:
+            node.join(nodes)
+            node.launch()
+        return nodes
+
+    def insist(node, password, *words):
+        with node.redis_py(password=password) as client:
+            return wait_for(lambda: client.execute_command(*words), words[0], tolerated=redis.RedisError)
+
+    def expect_only_one_password(node):
+        assert insist(node, in_force, "GET", "balance") == "100"
+        for password in {"one", "two", "three"} - {in_force}:
+            with pytest.raises(redis.AuthenticationError), node.redis_py(password=password) as client:
+                client.ping()
+
+    old = start("old", "--requirepass", "one")
+    insist(old[0], "one", "SET", "balance", 1)
+    insist(old[0], "one", "CONFIG", "SET", "requirepass", "two")
+    insist(old[0], "two", "SET", "balance", 100)
+    wait_for(lambda: "balance 100" in scene.run("history", "old1", "balance"), "the commit on this node's disk")
+    scene.run("backup", "old1", "--to", "off")
+    for node in old:
+        node.kill()
+    new = start("new", "--requirepass", in_file, "--import", "off")
+    for node in new:
+        expect_only_one_password(node)
+    new[0].kill()
+    expect_only_one_password(new[0].launch())
 
 
 def test_a_time_before_the_first_write_is_refused_and_a_restore_reports_its_state(scene):

@@ -145,21 +145,25 @@ pub(super) fn has_source(core: &Core, id: u64) -> bool {
 /// The error for a command that needs the data of an unfinished import.
 #[cold]
 pub(crate) fn refusal(core: &Core) -> Refusal {
-    let (group, probes) = (&core.group, &core.cluster.probes);
     if core.features.migration.is_import_interrupted()
         && !core.features.migration.is_import_running()
-        && !group.is_loading()
+        && !core.group.is_loading()
     {
         return Refusal::NotWritable(super::online::INTERRUPTED);
     }
-    let imports = |id| has_source(core, id) && !probes.has_failed(id);
-    // A node that replays its log passes through the same state.
-    let is_awaited = group.keyspace().source == Some(Source::AWAITED)
-        && !group.is_loading()
-        && group.replication().has_regained_data()
-        && !group.raft().membership().nodes.into_keys().any(imports);
-    match is_awaited {
+    match is_awaited(core) {
         true => Refusal::NotWritable(AWAITED),
         false => Refusal::Loading,
     }
+}
+
+/// Whether the cluster waits for an import that no node has begun.
+pub(crate) fn is_awaited(core: &Core) -> bool {
+    let (group, probes) = (&core.group, &core.cluster.probes);
+    let imports = |id| has_source(core, id) && !probes.has_failed(id);
+    // A node that replays its log passes through the same state.
+    group.keyspace().source == Some(Source::AWAITED)
+        && !group.is_loading()
+        && group.replication().has_regained_data()
+        && !group.raft().membership().nodes.into_keys().any(imports)
 }
