@@ -8,6 +8,7 @@ import subprocess
 from urllib.parse import urlsplit
 
 import pytest
+from redis import RedisError
 from servers.interceptor import intercepting
 from servers.polling import WAIT_SECONDS_MAX, wait_for
 from servers.process import free_port
@@ -177,7 +178,7 @@ def test_each_side_gets_the_login_of_the_other(start_move, doctor):
     [redis], [node] = move.masters, move.nodes
     redis.call("SET", "first", 1)
     redis.call("CONFIG", "SET", "requirepass", "old-secret")
-    node.call("CONFIG", "SET", "requirepass", "new-secret")
+    node.call("ACL", "SETUSER", "default", ">new-secret")
     for password, flag, status in (("wrong-secret", "--check", NOT_DONE), ("new-secret", "--cut-over", 0), ("new-secret", "--go-back", 0)):
         command = [doctor, "migrate", f"redis://:old-secret@{redis.address}", f"redis://:{password}@{node.address}", flag]
         run = subprocess.run(command, capture_output=True, text=True, check=False)
@@ -193,6 +194,37 @@ def test_a_source_with_a_password_is_not_copied_into_an_open_holdfast(start_move
     move.login = ":old-secret@"
     assert "set `requirepass`" in move.run(status=NOT_DONE)
     assert dict(node.call("CONFIG", "GET", "masterauth")) == {"masterauth": ""}
+
+
+def test_a_single_node_needs_a_lasting_password_and_gets_its_login_again_after_a_restart(start_move, doctor):
+    move = start_move("primary")
+    [redis], [node] = move.masters, move.nodes
+    redis.call("SET", "first", 1)
+    redis.call("CONFIG", "SET", "requirepass", "old-secret")
+    node.call("CONFIG", "SET", "requirepass", "new-secret")
+
+    def run(*flags, status=0):
+        command = [doctor, "migrate", f"redis://:old-secret@{redis.address}", f"redis://:new-secret@{node.address}", *flags]
+        done = subprocess.run(command, capture_output=True, text=True, check=False)
+        assert done.returncode == status, done.stdout + done.stderr
+        return done.stdout
+
+    def restart():
+        node.kill()
+        with node.launch().redis_py(password="new-secret") as client:
+            wait_for(lambda: client.dbsize() >= 0, "the restart", tolerated=RedisError)
+
+    assert "its password from CONFIG SET" in run(status=NOT_DONE)
+    run("--check", "--ignore", "requirepass")
+    node.extra += ("--requirepass", "new-secret")
+    restart()
+    run()
+    restart()
+    with node.redis_py(password="new-secret") as client:
+        wait_for(lambda: client.info().get("master_link_error"), "the refusal of the link")
+    assert "without --check" in run("--check", status=NOT_DONE)
+    assert "login again" in run()
+    run("--cut-over")
 
 
 def test_restored_sentinels_get_a_login_that_the_replicas_accept(start_move, sources):
@@ -229,7 +261,7 @@ def test_a_password_file_is_for_both_servers_unless_one_has_its_own(start_move, 
     [redis], [node] = move.masters, move.nodes
     for name, server in (("old", redis), ("new", node)):
         (files / name).write_text(f"{name}-secret\n")
-        server.call("CONFIG", "SET", "requirepass", f"{name}-secret")
+        server.call("ACL", "SETUSER", "default", f">{name}-secret")
     shared = [f"redis://{redis.address}", f"redis://{node.address}", "--password-file", files / "old"]
 
     def needs(own, *words):

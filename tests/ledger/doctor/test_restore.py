@@ -212,6 +212,7 @@ def test_a_large_ledger_goes_in_pieces_from_a_state_in_partitions(node, wallet_a
         node.call("SET", f"filler-{number}", "f" * 1_000_000)
     wallet("TRANSFER", "last", "cash", "bob", "1")
     index = last_index(wallet, node, wallet.name)
+    node.call("SET", "later", 1)
     assert "DIFFER" not in restore(wallet, node, "--to-index", index, "--pattern", wallet.name)
     node.call("EVAL", script, 1, wallet.name, 3001, 5500, "")
     wallet("DROP")

@@ -57,11 +57,13 @@ class Window:
         return bool(self.client.info("persistence")["log_purged_index"] - last_index < 20)
 
     def restore(self, index, *options):
+        # The newest state would be refused.
+        self.client.incr("restores")
         url = f"redis://127.0.0.1:{self.server.port}"
         return doctor.run("restore", self.data, "--to-index", index, "--into", url, "--replace", "--json", *options)
 
     def hold(self):
-        """Restores the current state, and returns its index."""
+        """Restores the state of a moment ago, and returns its index."""
         wait_for(lambda: self.info("bases"), "a base")
         index = int(self.info("latest_index"))
         assert WARNING not in self.restore(index).stderr

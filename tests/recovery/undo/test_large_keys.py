@@ -39,6 +39,7 @@ def test_a_user_with_only_restore_brings_back_every_type(scene):
 def test_existing_keys_are_compared_without_dump(scene):
     client = filled(scene)
     before, moment = digests(client), mark_time()
+    run_lines(client, "SET later 1", "DEL later")
     assert scene.counts(moment) == {"kept": 5}
     run_lines(client, "LSET list 699 x", "SPOP set", "SADD set x", "HPERSIST hash FIELDS 1 7", "ZPOPMAX zset", "ZADD zset 1 x")
     run_lines(client, "XACK stream group 1", "XCLAIM stream group worker 0 20 FORCE")
@@ -70,7 +71,9 @@ def test_every_replay_follows_the_pieces_in_a_snapshot_and_in_the_log(scene, fil
     run_lines(client, "SADD one a", "SADD two b")
     client.execute_command("RESTORE", "both", 0, client.dump("one"), "PIECES", "BEGIN", "id")
     run_lines(client, "SAVE")
-    scene.restore(mark_time(), "--replace")
+    unfinished = mark_time()
+    run_lines(client, "SET later 1", "DEL later")
+    scene.restore(unfinished, "--replace")
     client.execute_command("RESTORE", "both", 0, client.dump("two"), "PIECES", "ADD", "id")
     run_lines(client, "RESTORE both 0 2 PIECES END id")
     moment, digest = mark_time(), client.execute_command("DEBUG", "DIGEST").decode()

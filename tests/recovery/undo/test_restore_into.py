@@ -138,7 +138,7 @@ def test_the_url_can_name_a_database(scene, client):
     scene.connect(db=1).set("one", 1)
     before = mark_time()
     client.flushall()
-    assert scene.counts(before, url=f"{scene.url}/1") == {"restored": 1, "other_databases": 1}
+    assert scene.counts(before, url=f"{scene.url}/1", status=1) == {"restored": 1, "other_databases": 1}
     assert scene.counts(before, "--db", "0", url=f"{scene.url}/5") == {"restored": 1}
     assert scene.counts(before, "--db", "0", url=f"{scene.url}/99", status=1) == {"refused": 1}
     assert [scene.connect(db=db).keys() for db in (0, 1, 5)] == [[], [b"one"], [b"zero"]]
@@ -150,6 +150,7 @@ def test_passwords_come_from_the_url_a_file_or_the_environment(scene, files):
     client.execute_command("ACL SETUSER narrow on >secret ~a +restore")
     client.mset({"a": 1, "b": 2})
     before = mark_time()
+    client.set("later", 3)
     assert "NOAUTH" in scene.restore(before, status=4).stderr
     wrong = scene.restore(before, url=scene.url.replace("//", "//:mistaken@"), status=4).stderr
     assert "WRONGPASS" in wrong

@@ -124,7 +124,7 @@ def test_exact_deletes_only_in_slots_that_its_source_owned(scene, start_deployme
             said = scene.restore(alone, "--exact", *selection, status=4).stdout
             assert "had not joined" in said and "nothing was changed" in said and "command again" not in said
             assert "shard 1 are not restored" in scene.restore(joined, "--exact", *selection, status=1).stdout
-        done = scene.restore(alone, "--replace", "--pattern", "*theirs*", status=1)
+        done = scene.restore(alone, "--replace", "--pattern", "*theirs*", "--allow-other-database", status=1)
         assert "had not joined" in done.stderr and "--exact deletes" not in done.stdout
         assert deployment.call_by_key("EXISTS", "theirs", "{theirs}new") == 2
 
@@ -192,6 +192,42 @@ def test_a_source_of_another_database_destroys_keys_only_on_request(scene, clien
     assert production.mget("acct:test", "acct:ann") == [b"1", None]
     assert "WARNING" not in scene.restore(before, "--exact").stdout
     assert production.mget("acct:test", "acct:ann") == [b"3", b"100"]
+
+
+def test_a_source_of_another_database_adds_keys_only_to_a_new_server_or_on_request(scene, client):
+    client.mset({"a": 1, "b": 2})
+    staging, production = scene.directory, scene.start()
+    restore = functools.partial(doctor.run, "restore", staging, "--into", scene.url)
+    # A restore into a new server can go on.
+    restore("--pattern", "a")
+    restore()
+    for lines in ["DEL a", "SET own 1"], ["FLUSHALL"], ["SAVE"]:
+        run_lines(production, *lines)
+        said = restore(status=4).stdout
+        assert re.search("(?s)REFUSED: .*ANOTHER DATABASE.*nothing was changed", said) and "STOPPED" not in said
+        assert not production.exists("a")
+    restore("--allow-other-database")
+    assert production.mget("a", "b") == [b"1", b"2"]
+
+
+def test_the_time_of_the_last_write_undoes_nothing_and_the_advice_does(scene, client):
+    run_lines(client, "SET other 1", "SET d 1", "DEL d")
+    last = doctor.history(scene.directory, "d")[-1]
+    for moment in ["--to-time", last["time_ms"]], ["--to-time", mark_time()], ["--to-index", last["index"]], []:
+        why = scene.predicted(*moment, status=4)["into"]["stopped"]
+        assert "undoes NO mistake" in why
+    scene.predicted(*why.split("`")[1].split())
+    assert client.get("d") == b"1"
+
+
+@pytest.mark.parametrize("way", [("--before-flush",), SKIP])
+def test_flushed_keys_that_the_url_excludes_are_left_undone(scene, client, way):
+    run_lines(scene.connect(db=2), "SET two 2")
+    run_lines(client, "SET zero 0", "FLUSHALL")
+    restore = functools.partial(doctor.run, "restore", scene.directory, *way, "--into", f"{scene.url}/0")
+    assert "NOT DONE: 1 keys are in other databases" in restore(status=1).stderr
+    restore("--db", 0)
+    assert (client.keys(), scene.connect(db=2).keys()) == ([b"zero"], [])
 
 
 def test_a_restore_that_undoes_nothing_fails(scene, client, files):

@@ -113,7 +113,12 @@ pub(super) fn write(
         conversion.to_file(text, changes, output)?
     };
     let wanted = changes.exclusions.wanted_with(conversion.selection);
-    Ok(say(&converted).and(unmatched(wanted, [&converted])))
+    let shortfall = say(&converted);
+    // With a target server, the version is no choice.
+    if changes.target.is_none() {
+        say_version(conversion.form, &converted);
+    }
+    Ok(shortfall.and(unmatched(wanted, [&converted])))
 }
 
 /// A filter that matches no key is likely mistyped.
@@ -150,4 +155,11 @@ pub(super) fn say(converted: &Converted) -> Shortfall {
         true => Outcome::Good,
         false => Outcome::Damaged,
     })
+}
+
+/// Says on standard error which RDB version would have lost less.
+pub(super) fn say_version(form: Form, converted: &Converted) {
+    if let Some(text) = loss_text::about_version(form, &converted.losses) {
+        note(&text);
+    }
 }

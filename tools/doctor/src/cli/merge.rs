@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use clap::{ArgGroup, Args};
 
-use super::convert::{say, unmatched, write};
+use super::convert::{say, say_version, unmatched, write};
 use super::flags::{Shared as _, Takes};
 use super::output::form_for;
 use crate::base::error::DoctorError;
@@ -138,6 +138,7 @@ pub(crate) fn split(
     for (output, converted) in &written {
         note(&format!("{}:", shown_path(output)));
         shortfall = shortfall.and(say(converted));
+        say_version(arguments.to, converted);
     }
     Ok(shortfall)
 }

@@ -116,7 +116,7 @@ pub(super) struct RestoreArguments {
     /// Go on even if the server evicts keys to make room
     #[arg(long, requires = "into")]
     allow_eviction: bool,
-    /// Overwrite or delete keys even if the input is from another database than the server's
+    /// Restore even if the input is from another database, and the server is not new
     #[arg(long, requires = "into")]
     allow_other_database: bool,
     /// Where to list the keys that need attention, as JSON lines. Without it, a long list goes to TMPDIR
@@ -382,7 +382,9 @@ impl<'r> Run<'r> {
             allows_eviction: arguments.allow_eviction,
             allows_other_database: arguments.allow_other_database,
             on_surplus: arguments.on_surplus(),
-            is_newest_state: self.until == Until::End && !arguments.undoes_flush(),
+            is_newest_state: (self.until == Until::End || moment.is_newest)
+                && !arguments.undoes_flush(),
+            last_change_index: moment.last_index,
             is_dry_run: arguments.dry_run,
             interrupt: self.interrupt,
         };
@@ -478,11 +480,11 @@ impl<'r> Run<'r> {
         if self.until == Until::End {
             state.restored.missing = check_earlier_flushes(&self.target(), &flush, &removed)?;
         }
-        if arguments.skip_flush {
-            return Ok((state, removed, None));
+        if !arguments.skip_flush {
+            let note = "this also brings back keys that clients deleted after the flush, such as a session after a logout";
+            state.restored.notes.push(note.to_owned());
         }
-        let note = "this also brings back keys that clients deleted after the flush, such as a session after a logout";
-        state.restored.notes.push(note.to_owned());
+        // The keys that the URL excludes stay selected, so that they count as left undone.
         Ok((state, flush.removed_of(selection), None))
     }
 }

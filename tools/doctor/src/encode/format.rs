@@ -33,6 +33,9 @@ const UNDELIVERED_VOLUMES: &str =
     "volumes with the old entries of ledgers, which can only lie beside an RDB file";
 const LOST_VOLUMES: &str = "volumes with the old entries of ledgers, which are missing or damaged";
 
+pub(super) const LOST_ARRAYS: &str = "arrays, which only `--to rdb14` keeps";
+pub(super) const LOST_VECTOR_SETS: &str = "vector sets, which only Redis 8 has";
+
 /// A form to write keys in.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum Form {
@@ -105,9 +108,9 @@ impl Form {
         let is_vector_set = module_version(*id, *b"vectorset").is_some();
         match self {
             Self::Rdb14 | Self::Aof | Self::Resp | Self::Json | Self::Csv => None,
-            _ if *id == ARRAY_ID => Some("arrays, which only `--to rdb14` keeps"),
+            _ if *id == ARRAY_ID => Some(LOST_ARRAYS),
             Self::Rdb12 => None,
-            _ => is_vector_set.then_some("vector sets, which only Redis 8 has"),
+            _ => is_vector_set.then_some(LOST_VECTOR_SETS),
         }
     }
 

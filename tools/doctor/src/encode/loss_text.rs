@@ -3,9 +3,11 @@
 //! The name of a loss is a key of `Losses` and of `losses` in JSON reports. Programs look it up, so
 //! it never changes. The wording for people is here, and may.
 
+use clap::ValueEnum as _;
+use holdfast_engine::state::Kind;
 use holdfast_formats::rdb::RELEASED_ENTRIES;
 
-use super::format::Lost;
+use super::format::{Form, LOST_ARRAYS, LOST_VECTOR_SETS, Losses, Lost};
 use super::rdb_value::Loss;
 
 /// The names that do not explain themselves, each with its description.
@@ -59,6 +61,30 @@ const DESCRIPTIONS: &[(&str, &str)] = &[
 /// The line of a report for one kind of loss.
 pub(crate) fn line(name: &str, lost: &Lost) -> String {
     format!("lost: {} ({})", describe(name), lost.count)
+}
+
+/// Names the RDB version that has caused a loss, and the oldest one of Redis that avoids all such losses.
+pub(crate) fn about_version(form: Form, losses: &Losses) -> Option<String> {
+    let kept_from = [
+        (Some(Loss::Producers.name()), Form::Rdb14),
+        (Some(RELEASED_ENTRIES), Form::Rdb14),
+        (Some(LOST_ARRAYS), Form::Rdb14),
+        (Some(LOST_VECTOR_SETS), Form::Rdb12),
+        (Some(Loss::FieldDeadlines.name()), Form::Rdb12),
+        (Some(Loss::ConsumerActivity.name()), Form::Rdb11),
+        (Some(Loss::StreamCounters.name()), Form::Rdb10),
+        (Kind::Libraries.loss(), Form::Rdb10),
+    ];
+    let is_lost = |name: &str| form.version().is_some() && losses.contains_key(name);
+    let (_, newer) = kept_from
+        .into_iter()
+        .find(|(name, _)| name.is_some_and(is_lost))?;
+    let (old, new) = (form.to_possible_value()?, newer.to_possible_value()?);
+    Some(format!(
+        "the output's version is {}; `--to {}` holds more, but only newer servers load it",
+        old.get_name(),
+        new.get_name()
+    ))
 }
 
 /// Replaces the name of a loss at the start of `text` with its description.

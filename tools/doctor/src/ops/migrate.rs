@@ -196,6 +196,11 @@ impl Migration<'_> {
             holdfast,
             is_armed: leader.options.text("holdfast-accept-failover") == "yes",
             is_last_copy: seems_last || leader.info.number("holdfast_copy_is_last") == 1,
+            lacks_login: self
+                .source
+                .nodes
+                .first()
+                .is_some_and(|it| leader.lacks_login_for(it)),
             has_full_buffer: drops_count > self.first_drops_count,
             has_saved_sentinels: self.saved_sentinels().is_some(),
         }

@@ -48,6 +48,9 @@ fn a_lossy_conversion_is_reported_and_exits_with_1() {
         said.contains("lost: hash field TTLs, so these fields will never expire (1)"),
         "{said}"
     );
+    let by_default = doctor(&["convert", "in.aof", "--output", "default.rdb"], folder);
+    let said = String::from_utf8_lossy(&by_default.stderr);
+    assert!(said.contains("version is rdb9; `--to rdb12`"), "{said}");
     let whole = [
         "convert",
         "in.aof",

@@ -42,6 +42,7 @@ impl Migration<'_> {
 
     fn of_move(&mut self) -> Result<Vec<String>, String> {
         let mut findings = self.of_servers();
+        findings.extend(self.of_password());
         findings.extend(self.of_memory());
         findings.extend(self.of_rights_to_copy()?);
         findings.extend(self.of_sentinels());
@@ -86,14 +87,26 @@ impl Migration<'_> {
                 "Holdfast uses TLS to the source exactly with `tls-replication yes`; change that option or the source's URL".to_owned(),
             ),
             (
-                source.endpoint.address().password.is_some() && leader.is_open() && !source.is_open(),
-                "the source needs a password, but anyone could read its keys and that password at Holdfast; set `requirepass` on every node".to_owned(),
-            ),
-            (
                 needed > leader.options.number("databases"),
                 format!("the source has keys in a database that Holdfast lacks; set `databases` to at least {needed} on every node"),
             ),
         ])
+    }
+
+    /// Keys that need a password at the source must need one at Holdfast, also after its restart.
+    fn of_password(&self) -> Option<String> {
+        let (source, leader) = (&self.source.nodes[0], self.group.leader());
+        if source.endpoint.address().password.is_none() || source.is_open() {
+            None
+        } else if leader.is_open() {
+            Some("the source needs a password, but anyone could read its keys and that password at Holdfast; set `requirepass` in the configuration of every node".to_owned())
+        } else if leader.info.number("holdfast_password_is_temporary") == 1 {
+            let text = "Holdfast has its password from CONFIG SET, so anyone could read the keys after a restart; \
+                        start it with `requirepass` in its configuration";
+            self.options.finding("requirepass", text)
+        } else {
+            None
+        }
     }
 
     /// A copy ignores these limits, so they would first show when the clients write. Any member may lead.

@@ -15,6 +15,8 @@ pub(super) struct Facts {
     pub(super) is_last_copy: bool,
     /// Whether the source has dropped a client for a full output buffer during this run.
     pub(super) has_full_buffer: bool,
+    /// Whether Holdfast lacks the login of the source's URL. A single node forgets it in a restart.
+    pub(super) lacks_login: bool,
 }
 
 /// The source's primary, or a whole Redis Cluster.

@@ -13,6 +13,7 @@ pub(super) const fn of_step(step: Step) -> &'static str {
     match step {
         Step::Check => "Checking both sides",
         Step::Copy => "Starting the copy",
+        Step::Login => "Giving Holdfast the source's login again",
         Step::Users => "Copying the users",
         Step::Prepare => "Copying the settings, and noting the source's nodes",
         Step::Compare => "Comparing the keys",
@@ -80,6 +81,7 @@ impl Migration<'_> {
             ),
             Finding::Syncing => "the copy goes on. Run this again to wait for it".to_owned(),
             Finding::NoLink => format!("Holdfast cannot copy {copied}: {link_error}.{} It keeps trying; correct that, or use --abort", self.of_buffer()),
+            Finding::NoLogin => "Holdfast has no link to the source and lacks its login, as after a restart. Run this again without --check".to_owned(),
             Finding::CopyFailed => format!("the copy has failed: {link_error}. Correct that, and run this again"),
             Finding::Occupied => "Holdfast has keys that no running copy has brought. Use a Holdfast with new data directories".to_owned(),
             Finding::Foreign => format!("Holdfast copies {copied}. Give that as the source, or send REPLICAOF to Holdfast if this source has replaced it with all its data"),

@@ -139,6 +139,14 @@ impl Peer {
         reply.map_err(|error| self.refusal("CONFIG SET", &error))
     }
 
+    /// Whether this program has a password for the primary, and this server has another login or none.
+    pub(super) fn lacks_login_for(&self, primary: &Self) -> bool {
+        let address = primary.endpoint.address();
+        let user = address.user.as_deref().unwrap_or_default();
+        let own = ["masteruser", "masterauth"].map(|name| self.options.text(name).as_bytes());
+        (address.password.as_deref()).is_some_and(|password| own != [user, password])
+    }
+
     pub(super) fn read_info(&mut self) -> Result<(), String> {
         let text = self.ask(&["INFO"])?.concat();
         let fields = text.lines().filter_map(|line| line.split_once(':'));

@@ -20,6 +20,7 @@ pub(crate) enum Goal {
 pub(super) enum Step {
     Check,
     Copy,
+    Login,
     Users,
     Prepare,
     Compare,
@@ -45,6 +46,7 @@ pub(super) enum Finding {
     NoSource,
     Syncing,
     NoLink,
+    NoLogin,
     CopyFailed,
     Occupied,
     Foreign,
@@ -149,6 +151,7 @@ fn check_only(facts: &Facts, mut run: Run) -> Next {
         Next::Do(Step::Save) => {
             (run.require(Step::Check, Finding::MayRestart)).unwrap_or(Next::Done)
         }
+        Next::Do(Step::Login) => Next::Stop(Finding::NoLogin),
         Next::Do(_) => Next::Stop(Finding::Unfinished),
         other => other,
     }
@@ -226,7 +229,9 @@ fn before_promotion(facts: &Facts, goal: Goal, run: Run) -> Next {
         (_, Holdfast::Syncing) => Next::Wait(Finding::Syncing),
         // Each further attempt would cost the source a fork, and end the same way.
         (_, Holdfast::Unlinked) if facts.has_full_buffer => Next::Stop(Finding::NoLink),
-        (_, Holdfast::Unlinked) => Next::Wait(Finding::NoLink),
+        (_, Holdfast::Unlinked) => (run.once(Step::Login))
+            .filter(|_| facts.lacks_login)
+            .unwrap_or(Next::Wait(Finding::NoLink)),
         (_, Holdfast::InSync) => (run.users())
             .or(run.once(Step::Prepare))
             .or(run.once(Step::Compare))

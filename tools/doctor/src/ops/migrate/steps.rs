@@ -19,6 +19,7 @@ impl Migration<'_> {
         match step {
             Step::Check => self.check(),
             Step::Copy => self.copy(),
+            Step::Login => give_login(leader, &nodes[0]),
             Step::Users => {
                 let source = nodes.first_mut().ok_or("the source is stopped")?;
                 users::copy(source, leader, self.options)

@@ -70,8 +70,8 @@ pub(crate) fn restore(
     restorer.finish(result)
 }
 
-/// Why the restore must not begin. Evicted and overwritten keys do not come back, so a dry run
-/// goes first wherever the restore may cost keys that the user has not given up.
+/// Why the restore must not begin. Evicted and overwritten keys do not come back, and foreign ones
+/// cannot be told apart later, so a dry run goes first wherever either may happen.
 fn refusal(
     mut trial: Restorer<'_>,
     relation: Relation,
@@ -80,13 +80,14 @@ fn refusal(
 ) -> Option<String> {
     let plan = trial.plan;
     if relation.is_pointless(state, &plan) {
-        return Some(source::undoes_nothing(state, &trial.tally));
+        return Some(source::undoes_nothing(state, &plan, &trial.tally));
     }
     if let Err(error) = surplus::check_can_delete(state, selection, &mut trial) {
         return trial.finish(Err(error)).stopped;
     }
     let must_destroy_nothing = relation.must_destroy_nothing(&plan);
-    if !must_destroy_nothing && !trial.may_evict() {
+    let keys_count = relation.keys_of_used_server(&mut trial);
+    if !must_destroy_nothing && keys_count.is_none() && !trial.may_evict() {
         return None;
     }
     let mut result = keys(state, &mut trial);
@@ -94,9 +95,14 @@ fn refusal(
         result = result.and_then(|()| surplus::settle(state, selection, &mut trial));
     }
     let tally = trial.finish(result);
-    match must_destroy_nothing && tally.destroyed_count() > 0 {
-        true => Some(source::would_destroy(state, &tally)),
-        false => tally.stopped,
+    if must_destroy_nothing && tally.destroyed_count() > 0 {
+        return Some(source::would_destroy(state, &tally));
+    }
+    match keys_count {
+        Some(count) if tally.stopped.is_none() && !tally.has_found_only_restored(count) => {
+            Some(source::would_mix(state, &tally))
+        }
+        _ => tally.stopped,
     }
 }
 

@@ -27,6 +27,12 @@ pub(crate) struct Moment {
     /// The last wall time before that change.
     #[serde(skip)]
     pub(crate) last_ms: Option<i64>,
+    /// The index of the last change before the moment.
+    #[serde(skip)]
+    pub(crate) last_index: Option<u64>,
+    /// Whether the log is known to have no change after the moment.
+    #[serde(skip)]
+    pub(crate) is_newest: bool,
 }
 
 impl Moment {
@@ -64,6 +70,8 @@ impl Moment {
         clock: &WallClock,
         first: u64,
     ) -> Result<(), DoctorError> {
+        // An earlier search may have begun inside the next batch, and missed it.
+        self.is_newest = false;
         let included_count = state.next_batch.as_ref().map_or(0, |it| it.changes_count);
         let boundary = (state.restored.last_index + 1, included_count);
         let mut batches = BatchCursor::open(state.timeline, first, Chain::default())?;
@@ -71,7 +79,7 @@ impl Moment {
             // The nearest change may be in a gap.
             match batches.resumed_at.take() {
                 Some(index) if index > boundary.0 => return Ok(()),
-                Some(_) => self.last_change_before = None,
+                Some(_) => (self.last_change_before, self.last_index) = (None, None),
                 None => {}
             }
             for (position, line) in lines_of(&batch, clock.wall_ms(batch.time_ms))
@@ -83,10 +91,12 @@ impl Moment {
                     self.last_ms = Some(clock.wall_ms(batch.time_ms) - 1);
                     return batches.check_is_complete();
                 }
-                self.last_change_before = Some(line);
+                (self.last_change_before, self.last_index) = (Some(line), Some(batch.index));
             }
         }
-        batches.check_is_complete()
+        batches.check_is_complete()?;
+        self.is_newest = true;
+        Ok(())
     }
 
     pub(crate) fn to_text(&self) -> String {

@@ -39,12 +39,14 @@ pub(crate) struct Plan<'p> {
     /// Whether keys of another database go into the one that the URL names. Else they are skipped.
     pub(crate) changes_database: bool,
     pub(crate) allows_eviction: bool,
-    /// Whether a source from another database may overwrite and delete keys.
+    /// Whether a source from another database may change a server that is not new.
     pub(crate) allows_other_database: bool,
     /// `None` if the restore only adds keys.
     pub(crate) on_surplus: Option<OnSurplus>,
-    /// Whether no flag has chosen a moment.
+    /// Whether the source has no change after the state.
     pub(crate) is_newest_state: bool,
+    /// The index of the last change that the state has.
+    pub(crate) last_change_index: Option<u64>,
     pub(crate) is_dry_run: bool,
     pub(crate) interrupt: &'p Interrupt,
 }

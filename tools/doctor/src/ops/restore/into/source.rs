@@ -1,8 +1,10 @@
 //! Recognizes a source that is probably the wrong one: another database, or the server's own
 //! newest state.
 //!
-//! Another database may add keys, because keys are also copied between databases on purpose. To
-//! overwrite or delete any, it needs `--allow-other-database`.
+//! Another database may fill a new server, and go on with one that has only the restored keys.
+//! Anything else needs `--allow-other-database`.
+
+use std::collections::HashMap;
 
 use holdfast_engine::slots::SlotMap;
 
@@ -14,6 +16,9 @@ use crate::inputs::journal::owner::Group;
 use crate::ops::live::layout::{group_of, primaries};
 use crate::ops::live::nodes::Nodes;
 use crate::ops::restore::target::Rebuilt;
+
+const OTHER_DATABASE_REMEDY: &str =
+    "Check the source and the URL; if both are right, add --allow-other-database";
 
 /// What the source is to the server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -45,6 +50,20 @@ impl Relation {
         self == Self::Foreign && plan.on_surplus.is_some() && !plan.allows_other_database
     }
 
+    /// The number of keys of a server that is not new, if the source has no right to add to them.
+    pub(super) fn keys_of_used_server(
+        self,
+        Restorer { plan, nodes, .. }: &mut Restorer<'_>,
+    ) -> Option<u64> {
+        if self != Self::Foreign || plan.allows_other_database {
+            return None;
+        }
+        let shards = primaries(nodes).unwrap_or_default().into_keys();
+        let infos = Vec::from_iter(shards.map(|node| nodes.info(node).unwrap_or_default()));
+        let is_new = !infos.is_empty() && infos.iter().all(has_never_had_keys);
+        (!is_new).then(|| infos.iter().map(keys_count).sum())
+    }
+
     /// Runs after the last key. `untouched_ms` is a time before the first write.
     pub(super) fn comment(
         self,
@@ -57,12 +76,12 @@ impl Relation {
         match self {
             _ if tally.stopped.is_some() => {}
             Self::Own if plan.is_newest_state && tally.restored + destroyed == 0 => {
-                tally.warnings.push(undoes_nothing(state, tally));
+                tally.warnings.push(undoes_nothing(state, plan, tally));
             }
             Self::Foreign if destroyed > 0 && !plan.is_dry_run => {
                 let text = format!(
-                    "{} were overwritten or deleted. If that was a mistake, restore them from the server's own \
-                     data directory, with --exact --to-time {}",
+                    "{}; {destroyed} of the server's keys were overwritten or deleted. If that was a mistake, \
+                     restore them from the server's own data directory, with --exact --to-time {}",
                     about_other_database(state, tally),
                     utc_text(untouched_ms)
                 );
@@ -77,10 +96,16 @@ impl Relation {
     }
 }
 
-pub(super) fn undoes_nothing(state: &Rebuilt<'_>, tally: &Tally) -> String {
+pub(super) fn undoes_nothing(state: &Rebuilt<'_>, plan: &Plan<'_>, tally: &Tally) -> String {
+    let before = plan.last_change_index.map_or_else(String::new, |index| {
+        format!(
+            ". `--to-index {}` is the state before its last change",
+            index.saturating_sub(1)
+        )
+    });
     format!(
         "this undoes NO mistake, because it restores the newest state of {}, which is that of {} itself; \
-         choose a moment with --to-time, --to-index or --before-flush",
+         choose an earlier moment with --to-time, --to-index or --before-flush{before}",
         shown_path(state.timeline.location()),
         tally.server
     )
@@ -88,18 +113,39 @@ pub(super) fn undoes_nothing(state: &Rebuilt<'_>, tally: &Tally) -> String {
 
 pub(super) fn would_destroy(state: &Rebuilt<'_>, tally: &Tally) -> String {
     format!(
-        "{} would be overwritten or deleted. Check the source and the URL; if both are right, add --allow-other-database",
+        "{}; {} of the server's keys would be overwritten or deleted. {OTHER_DATABASE_REMEDY}",
+        about_other_database(state, tally),
+        tally.destroyed_count()
+    )
+}
+
+pub(super) fn would_mix(state: &Rebuilt<'_>, tally: &Tally) -> String {
+    format!(
+        "{}; the server is not new. {OTHER_DATABASE_REMEDY}",
         about_other_database(state, tally)
     )
 }
 
 fn about_other_database(state: &Rebuilt<'_>, tally: &Tally) -> String {
     format!(
-        "{} is from ANOTHER DATABASE than {}, unless that server was restored from it; {} of the server's keys",
+        "{} is from ANOTHER DATABASE than {}, unless that server was restored from it",
         shown_path(state.timeline.location()),
-        tally.server,
-        tally.destroyed_count()
+        tally.server
     )
+}
+
+/// A node counts the changes of keys since its last snapshot, also those that it has replayed at its start.
+fn has_never_had_keys(info: &HashMap<String, String>) -> bool {
+    let is = |name: &str, value| info.get(name).is_some_and(|it| it == value);
+    is("raft_snapshot_index", "-1")
+        && is("rdb_changes_since_last_save", "0")
+        && keys_count(info) == 0
+}
+
+fn keys_count(info: &HashMap<String, String>) -> u64 {
+    let databases = info.iter().filter(|(name, _)| name.starts_with("db"));
+    let counts = databases.filter_map(|(_, it)| it.strip_prefix("keys=")?.split(',').next());
+    counts.filter_map(|it| it.parse::<u64>().ok()).sum()
 }
 
 /// The server's shards that have slots. `None` if any does not tell, like Redis or release 0.4.0.

@@ -151,6 +151,12 @@ impl Tally {
         self.overwritten + self.surplus.deleted
     }
 
+    /// Whether the server has keys, and all `keys_count` of them have their restored values already.
+    pub(super) const fn has_found_only_restored(&self, keys_count: u64) -> bool {
+        keys_count > 0
+            && self.kept + self.replaced == keys_count + self.differing + self.overwritten
+    }
+
     /// Whether nothing was written, although the server is not known to be right as it is.
     pub(crate) const fn has_undone_nothing(&self) -> bool {
         let is_right = self.differing == 0 && self.kept + self.expired > 0;
@@ -160,7 +166,8 @@ impl Tally {
     /// Whether the selection had neither a key of the state, nor one to delete.
     const fn has_matched_nothing(&self) -> bool {
         let written = self.restored + self.replaced + self.surplus.deleted;
-        written + self.kept + self.expired + self.refused + self.unrepaired == 0
+        written + self.kept + self.expired + self.refused + self.unrepaired + self.other_databases
+            == 0
     }
 
     /// What the counts show to be left undone. The report names the keys.
@@ -174,6 +181,10 @@ impl Tally {
             (
                 self.surplus.once_records,
                 "ONCE records of undone requests remain",
+            ),
+            (
+                self.other_databases,
+                "keys are in other databases than the URL's; remove its number, or choose a database with --db",
             ),
             (self.lost_groups, "consumer groups have lost changes"),
         ];
@@ -240,11 +251,13 @@ impl Tally {
         text.extend(self.ledgers.iter().map(|it| it.to_text(is)));
         text += &self.named.to_text();
         if let Some(why) = &self.stopped {
-            let _ = writeln!(text, "STOPPED before the last key: {why}");
-            text.push_str(match self.is_refused {
-                true => "nothing was changed\n",
-                false => "to restore the rest, remove the cause and run the command again, with an absolute time in place of one like '10m ago'\n",
-            });
+            text += &match self.is_refused {
+                true => format!("REFUSED: {why}\nnothing was changed\n"),
+                false => format!(
+                    "STOPPED before the last key: {why}\nto restore the rest, remove the cause and run the command again, \
+                     with an absolute time in place of one like '10m ago'\n"
+                ),
+            };
         }
         text
     }

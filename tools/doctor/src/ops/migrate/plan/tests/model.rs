@@ -83,6 +83,8 @@ impl World {
             is_armed: self.is_armed,
             is_last_copy: self.has_source_lost,
             has_full_buffer: self.mishap == Some(Mishap::FullBuffer),
+            // Any link may have broken in a restart.
+            lacks_login: self.holdfast == Holdfast::Unlinked,
         };
         if self.is_hidden.0 {
             (facts.source, facts.fence) = (Source::Unknown, Fence::Off);
@@ -123,7 +125,7 @@ impl World {
             return None;
         }
         match (step, self.source, self.holdfast) {
-            (Step::Check | Step::Users | Step::Compare, ..) => {}
+            (Step::Check | Step::Login | Step::Users | Step::Compare, ..) => {}
             (Step::Prepare | Step::Save, ..) => {
                 self.is_secured = self.holdfast == Holdfast::Promoted;
             }
