@@ -70,6 +70,23 @@ pub(super) struct Derived {
     pub(super) reversed: Vec<Money>,
 }
 
+impl Derived {
+    fn write(&self, writer: &mut Writer) {
+        writer.optional(self.deadline.map(|it| it.0));
+        self.deadline.inspect(|it| writer.signed(it.1));
+        writer.list(&self.reversed, |writer, it| writer.money(*it));
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Option<Self> {
+        let deadline = match reader.optional()? {
+            Some(log_ms) => Some((log_ms, reader.signed()?)),
+            None => None,
+        };
+        let reversed = reader.list(Reader::money)?;
+        Some(Self { deadline, reversed })
+    }
+}
+
 impl<'a> Occasion<'a> {
     pub(super) fn of(keyspace: &'a Keyspace) -> Self {
         let now = keyspace.now();
@@ -140,17 +157,9 @@ impl<'a> Fact<'a> {
                 writer.optional(overdraft);
                 writer.number(standing.number());
             }
-            Self::Book(
-                ref booking,
-                Derived {
-                    deadline,
-                    ref reversed,
-                },
-            ) => {
+            Self::Book(ref booking, ref derived) => {
                 begin(b'b', booking.id);
-                writer.optional(deadline.map(|it| it.0));
-                deadline.inspect(|it| writer.signed(it.1));
-                writer.list(reversed, |writer, it| writer.money(*it));
+                derived.write(writer);
                 booking.write_terms(writer);
             }
             Self::Capture(id, amount) => {
@@ -205,13 +214,8 @@ impl<'a> Fact<'a> {
                 standing: Standing::of_number(reader.number()?),
             },
             b'b' => {
-                let id = reader.id(id)?;
-                let deadline = match reader.optional()? {
-                    Some(log_ms) => Some((log_ms, reader.signed()?)),
-                    None => None,
-                };
-                let reversed = reader.list(Reader::money)?;
-                Self::Book(Booking::read(id, reader)?, Derived { deadline, reversed })
+                let (id, derived) = (reader.id(id)?, Derived::read(reader)?);
+                Self::Book(Booking::read(id, reader)?, derived)
             }
             b'c' => Self::Capture(reader.id(id)?, Amount::stored(reader.signed()?)?),
             b'l' => Self::Release(reader.id(id)?, Ending::of_number(reader.number()?)?),

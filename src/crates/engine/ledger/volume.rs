@@ -187,7 +187,7 @@ pub(super) struct List<'a>(pub(super) Option<SortedSetRef<'a>>);
 
 impl List<'_> {
     pub(super) fn len(self) -> usize {
-        self.0.map_or(0, |it| it.len())
+        self.0.map_or(0, SortedSetRef::len)
     }
 
     pub(super) fn get(self, at: usize) -> Option<Volume> {

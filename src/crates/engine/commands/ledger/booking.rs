@@ -89,7 +89,7 @@ fn options<'a>(
             ("MEMO", _) => notes.memo = args.next()?,
             ("REF", _) => notes.reference = args.next()?,
             ("DATE", _) => {
-                notes.date = Some(Date::parse(args.next()?).ok_or(LedgerError::InvalidDate)?)
+                notes.date = Some(Date::parse(args.next()?).ok_or(LedgerError::InvalidDate)?);
             }
             ("FORCE", _) => notes.is_forced = true,
             ("AGAINST", _) => kind = Kind::Against(args.next()?),

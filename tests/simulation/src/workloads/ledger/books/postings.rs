@@ -58,7 +58,7 @@ impl Books {
         match (postings[0], self.payments[number].basis) {
             (Posting(_, 0, cents @ 1..), _) => drop(self.rests.insert(number, cents)),
             (Posting(_, cents, _), Some(Basis::Against(hold))) => {
-                *self.rests.entry(hold).or_default() -= cents
+                *self.rests.entry(hold).or_default() -= cents;
             }
             (_, Some(Basis::Reverse(original, cents))) => {
                 let left = self.reversible.entry(original).or_default();
