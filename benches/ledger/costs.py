@@ -4,7 +4,7 @@ import contextlib
 import time
 from collections.abc import Callable, Iterator
 
-from resp_ledgers import JOURNAL, LEDGER, BuiltIn, entries_count, open_accounts, repeat
+from resp_ledgers import JOURNAL, BuiltIn, entries_count, open_accounts, repeat
 from servers import Server, flavour_of
 from servers.generators import load_generator
 from servers.polling import wait_for

@@ -78,6 +78,7 @@ const ALL: &[&str] = &[
     "holdfast-resp",
     "holdfast-formats",
     "holdfast-engine",
+    "holdfast-metadata",
     "holdfast-wal",
     "holdfast-raft",
     "holdfast-net",
