@@ -12,7 +12,7 @@ pub(crate) enum LedgerError {
     Refused(Reason, u16),
     #[error("CONFLICT {0}")]
     Conflict(&'static str),
-    #[error("TOOOLD this id has not paid, and is too old to be used; use a new one")]
+    #[error("TOOOLD this id has not paid, and is too old to do so now")]
     TooOld,
     #[error(
         "TOOOLD the ledger may have forgotten this id, so nothing was done; its journal tells what became of it"
@@ -26,7 +26,9 @@ pub(crate) enum LedgerError {
     NoAccount,
     #[error("NOHOLD no hold has this id")]
     NoHold,
-    #[error("NOPAYMENT the original has paid nothing")]
+    #[error(
+        "NOPAYMENT the original is no transfer or capture; the parcels of a hold are reversed by their own ids"
+    )]
     NoPayment,
     #[error(
         "ARCHIVED the answer needs entries that are only in a journal archive; see docs/ledger.md"
@@ -79,6 +81,8 @@ pub(crate) enum LedgerError {
     ReversedTwice,
     #[error("ERR AMOUNTS needs one amount for each leg of the original, which has {0}")]
     AmountsCount(usize),
+    #[error("ERR AMOUNTS takes the number of legs, and then an amount for each")]
+    InvalidAmounts,
     #[error("ERR this is not the file of a volume: {0}")]
     InvalidVolume(String),
     #[error("ERR the amount has more decimals than the asset")]

@@ -45,11 +45,11 @@ impl Generations {
         covering.map(|it| it.number)
     }
 
-    /// Whether an id of this time that has no record is refused. Those between the forgotten ranges
-    /// are refused too, unless the clock says that they are recent.
+    /// Whether an id of this time that has no record is refused. So are those before a forgotten range, unless
+    /// that lies in the future.
     pub(super) fn is_too_old(&self, time_ms: i64, now: &Occasion<'_>) -> bool {
-        let is_old = time_ms < now.wall_ms.saturating_sub(now.id_ms);
-        let refuses = |&times: &Times| covers(times, time_ms) || is_old && time_ms <= times.1;
+        let refuses =
+            |&times: &Times| covers(times, time_ms) || (time_ms..now.wall_ms).contains(&times.1);
         self.forgotten.iter().any(refuses)
     }
 

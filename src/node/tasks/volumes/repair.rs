@@ -18,7 +18,7 @@ use crate::platform::{clock, thread};
 use crate::storage::volumes::Store;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
-/// The time between two checks of the names. A new snapshot causes one too.
+/// The time between two checks of the names. A new snapshot causes one too, and so does a failed read.
 const NAMES_INTERVAL: Duration = Duration::from_secs(60);
 /// The time between two attempts to replace a volume.
 const RETRY_INTERVAL: Duration = Duration::from_secs(5);
@@ -33,12 +33,14 @@ pub(crate) async fn run(shared: Shared) {
             continue;
         }
         let snapshot = shared.borrow().group.snapshots().newest_index();
-        if listed.is_none_or(|(at, then)| then != snapshot || clock::elapsed(at) >= NAMES_INTERVAL)
-        {
+        let mut suspects = store.take_suspects();
+        let is_due = |(at, then)| then != snapshot || clock::elapsed(at) >= NAMES_INTERVAL;
+        if !suspects.is_empty() || listed.is_none_or(is_due) {
             listed = Some((clock::now(), snapshot));
             look_for_missing(&shared).await;
         }
-        let (mut suspects, damaged) = (store.take_suspects(), store.damaged());
+        suspects.append(&mut store.take_suspects());
+        let damaged = store.damaged();
         if clock::elapsed(retried) >= RETRY_INTERVAL {
             retried = clock::now();
             suspects.extend(damaged);

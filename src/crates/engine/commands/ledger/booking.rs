@@ -112,8 +112,10 @@ fn options<'a>(
 
 /// Some may be 0, but not all.
 fn amounts(args: &mut Args<'_>) -> Result<Vec<Amount>, CommandError> {
+    let count = args.next_i64().ok().and_then(|it| usize::try_from(it).ok());
+    let count = count.filter(|it| (1..=args.remaining()).contains(it));
     let mut amounts = Vec::new();
-    for _ in 0..args.next_i64()? {
+    for _ in 0..count.ok_or(LedgerError::InvalidAmounts)? {
         amounts.push(amount_or_zero(args.next()?, LEVEL)?);
     }
     match amounts.iter().all(|&it| it == Amount::ZERO) {

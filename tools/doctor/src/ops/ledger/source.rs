@@ -1,5 +1,7 @@
 //! `Source`: where a ledger is. All places answer the same commands, so each job is written once.
 
+use std::time::Duration;
+
 use holdfast_engine::commands::ledger::WAIT_MS_MAX;
 use holdfast_formats::rdb::StreamId;
 
@@ -15,6 +17,9 @@ use crate::ops::live::server::{Endpoint, Reply};
 
 const NEEDS_SERVER: &str = "the ledger's oldest entries are only in a journal archive, or are lost; \
     give a server's URL and --archive, or bring them back with `holdfast-doctor journal import`";
+
+/// A node fetches a volume again once a read of it has failed.
+const REPAIR_PAUSES: [Duration; 2] = [Duration::from_millis(500), Duration::from_secs(2)];
 
 pub(super) struct Source<'s> {
     pub(super) name: &'s [u8],
@@ -53,7 +58,17 @@ impl<'s> Source<'s> {
 
     pub(super) fn ask_each(&mut self, commands: &[Vec<&[u8]>]) -> Result<Vec<Reply>, JournalError> {
         match &mut self.place {
-            Place::Server(client, _) => client.ask_each(self.name, commands),
+            Place::Server(client, _) => {
+                let lacks_volume = |it: &Reply| it.as_ref().is_err_and(|it| code_of(it) == "IOERR");
+                for pause in REPAIR_PAUSES {
+                    let replies = client.ask_each(self.name, commands)?;
+                    if !replies.iter().any(lacks_volume) {
+                        return Ok(replies);
+                    }
+                    std::thread::sleep(pause);
+                }
+                client.ask_each(self.name, commands)
+            }
             Place::Offline(state) => commands.iter().map(|it| state.ask(it)).collect(),
         }
     }

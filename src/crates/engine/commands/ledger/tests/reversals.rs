@@ -30,6 +30,11 @@ fn the_reversals_of_a_leg_never_exceed_it() {
             "-ERR an amount",
             false,
         ),
+        (
+            "LEDGER.REVERSE w d sale AMOUNTS 10",
+            "-ERR AMOUNTS takes",
+            false,
+        ),
         ("LEDGER.REVERSE w d a", "-ERR a reversal cannot", false),
         ("LEDGER.REVERSE w d b", "-NOPAYMENT", false),
         ("LEDGER.REVERSE w d unknown", "-NOPAYMENT", false),

@@ -90,6 +90,8 @@ fn a_forgotten_id_never_pays_again() {
     harness.expect_starts(&[(&line.replace("7abc", "7ABC"), &entry, false)]);
     assert_eq!(harness.pass_ms(1), 1);
     harness.expect_starts(&[(&format!("LEDGER.CAPTURE w {older}"), "-TOOOLD", false)]);
+    harness.keyspace.options.ledger.id_ms *= 10;
+    harness.expect_starts(&[(&format!("LEDGER.VOID w {older}"), "-TOOOLD", false)]);
     // No clock makes it pay again.
     harness.keyspace.go_back_to_ms(START_MS);
     harness.expect_starts(&[
