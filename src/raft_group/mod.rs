@@ -36,7 +36,10 @@ pub(crate) mod snapshots;
 pub(crate) mod sync_waits;
 pub(crate) mod watch;
 
+use std::collections::BTreeSet;
+
 use holdfast_engine::commands::CommandTable;
+use holdfast_engine::ledger::volume::{self, VolumeName};
 use holdfast_engine::{Engine, Keyspace};
 use holdfast_raft::{Event, FormatLevels, InitialImport, Raft};
 
@@ -203,6 +206,15 @@ impl RaftGroup {
     pub(crate) fn unwritten_volume_bytes(&self) -> u64 {
         let unwritten = self.keyspace.volumes.to_write();
         unwritten.map(|it| it.bytes() as u64).sum()
+    }
+
+    /// The volumes of its ledgers that must have a file now, sorted.
+    pub(crate) fn owed_volumes(&self) -> Vec<VolumeName> {
+        let unwritten = self.keyspace.volumes.to_write();
+        let unwritten: BTreeSet<_> = unwritten.map(|it| it.volume.name()).collect();
+        let mut names = volume::of_all_ledgers(&self.keyspace);
+        names.retain(|it| !unwritten.contains(it));
+        names
     }
 
     pub(crate) const fn raft(&self) -> &Raft {

@@ -24,7 +24,6 @@ use super::{listeners, shutdown};
 use crate::node::core::{Core, Shared};
 use crate::node::logins::check;
 use crate::node::routing::leased_reads;
-use crate::node::tasks::volumes;
 use crate::platform::simulation::WallClock;
 use crate::raft_group::replication::Phase;
 use crate::raft_group::snapshots::{self, Purpose};
@@ -261,7 +260,7 @@ impl Node {
     /// The volumes of its ledgers that it can read only from a file.
     #[must_use]
     pub fn owed_volumes(&self) -> Vec<VolumeName> {
-        volumes::repair::owed(&self.shared.borrow())
+        self.shared.borrow().group.owed_volumes()
     }
 
     /// The volumes for which it has raised the alarm.

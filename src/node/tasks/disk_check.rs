@@ -23,7 +23,6 @@ use holdfast_wal::{Wal, WalError};
 use tokio::sync::Notify;
 use tracing::{error, info, warn};
 
-use super::volumes;
 use crate::node::core::Shared;
 use crate::platform::{allocator, clock, simulation, thread};
 use crate::storage::history::Part;
@@ -213,7 +212,7 @@ async fn check_history(shared: &Shared, rate: &Arc<AtomicU64>) {
 }
 
 async fn check_volumes(shared: &Shared, rate: &Arc<AtomicU64>) {
-    let names = volumes::repair::owed(&shared.borrow());
+    let names = shared.borrow().group.owed_volumes();
     for name in names {
         let store = shared.borrow().group.volumes().clone();
         let checking = read(rate, move |rereader| {

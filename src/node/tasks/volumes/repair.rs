@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use std::io;
 use std::time::Duration;
 
-use holdfast_engine::ledger::volume::{self, VolumeName};
+use holdfast_engine::ledger::volume::VolumeName;
 use holdfast_raft::VolumeFiles;
 use tracing::{debug, info, warn};
 
@@ -58,21 +58,8 @@ fn has_all_lists(core: &Core) -> bool {
         && keyspace.source.as_ref().is_none_or(|it| !it.is_partial())
 }
 
-/// The volumes that must have a file now, sorted.
-pub(crate) fn owed(core: &Core) -> Vec<VolumeName> {
-    let keyspace = core.group.keyspace();
-    let unwritten: BTreeSet<_> = keyspace
-        .volumes
-        .to_write()
-        .map(|it| it.volume.name())
-        .collect();
-    let mut names = volume::of_all_ledgers(keyspace);
-    names.retain(|it| !unwritten.contains(it));
-    names
-}
-
 async fn look_for_missing(shared: &Shared) {
-    let names = owed(&shared.borrow());
+    let names = shared.borrow().group.owed_volumes();
     if names.is_empty() {
         return;
     }
@@ -103,7 +90,7 @@ async fn examine(shared: &Shared, suspects: BTreeSet<VolumeName>) {
     if !has_all_lists(&shared.borrow()) {
         return store.suspect(faults.iter().map(|it| it.0));
     }
-    let owed = owed(&shared.borrow());
+    let owed = shared.borrow().group.owed_volumes();
     let (lost, needless): (Vec<_>, _) = faults
         .into_iter()
         .partition(|it| owed.binary_search(&it.0).is_ok());
