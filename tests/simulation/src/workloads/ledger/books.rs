@@ -318,12 +318,13 @@ impl Books {
     }
 
     fn may_refuse(&self, call: Call, number: usize) -> bool {
-        if self.sent.contains(&Call::Void(number)) {
+        // A rollback may have taken back the entry of an expiry, but not the refusal that followed it.
+        let may_expire = |it: usize| self.payments[it].lifetime_ms().is_some();
+        if self.sent.contains(&Call::Void(number)) || self.hold_of(call).is_some_and(may_expire) {
             return true;
         }
         if call == Call::Capture(number) {
-            let may_expire = self.payments[number].lifetime_ms().is_some();
-            return may_expire || self.rests.get(&number).is_none_or(|it| *it == 0);
+            return self.rests.get(&number).is_none_or(|it| *it == 0);
         }
         // What is left of a hold or of an original only shrinks.
         let postings = self
