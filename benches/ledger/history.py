@@ -39,7 +39,7 @@ def measure(binary: str, doctor: Path, accounts_count: int, transfers_count: int
             yield "A snapshot", f"{_seconds(lambda: client('SAVE')):.2f} s"
         server.kill()
         yield "A restart", f"{_seconds(server.start):.2f} s"
-        audit = [doctor, "ledger", "audit", f"redis://127.0.0.1:{server.port}", LEDGER]
+        audit = [str(doctor), "ledger", "audit", f"redis://127.0.0.1:{server.port}", LEDGER]
         yield "Entries that the audit reads in a second", f"{count / _seconds(lambda: subprocess.run(audit, check=True, capture_output=True)):,.0f}"
     yield _rate_with_volumes(binary, accounts_count)
 
