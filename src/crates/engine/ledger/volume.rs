@@ -132,7 +132,7 @@ pub fn named_by(keyspace: &Keyspace) -> Vec<VolumeName> {
 #[must_use]
 pub fn of_all_ledgers(keyspace: &Keyspace) -> Vec<VolumeName> {
     let lists = keyspace.volume_lists().filter(|(database, key)| {
-        database.0 < keyspace.databases_count() && super::owner_of(key).is_some()
+        database.0 < keyspace.served_databases_count() && super::owner_of(key).is_some()
     });
     names_in(keyspace, lists)
 }
