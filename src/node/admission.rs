@@ -27,6 +27,7 @@ use crate::node::logins;
 ///
 /// # Errors
 /// The reason why the command cannot run.
+#[inline]
 pub(crate) fn admit<'r>(
     core: &mut Core,
     session: &mut Session,

@@ -217,6 +217,7 @@ impl Replication {
 
     /// Whether this node is the leader but has no valid lease. Either a quorum is about to answer,
     /// as at the start of a term, or this node will soon be fenced.
+    #[inline]
     pub(crate) fn awaits_lease(&self) -> bool {
         self.phase == Phase::Leading && !self.lease.is_valid_in(self.term)
     }

@@ -107,6 +107,7 @@ fn migration_holds(
 }
 
 /// Whether a leadership transfer holds the command.
+#[inline]
 fn transfer_holds(
     core: &Core,
     session: &Session,
@@ -120,6 +121,7 @@ fn transfer_holds(
 }
 
 /// Whether a lack of memory, a tight disk or the limit on uncommitted effects holds the command.
+#[inline]
 fn lacks_capacity(
     core: &Core,
     session: &Session,

@@ -87,6 +87,7 @@ impl Histogram {
 }
 
 /// The bucket of a duration. Below 16 ns each value has its own bucket.
+#[inline]
 const fn bucket_of(nanos: u64) -> usize {
     let nanos = if nanos > NANOS_MAX { NANOS_MAX } else { nanos };
     if nanos < BUCKETS_PER_POWER as u64 {
