@@ -73,7 +73,11 @@ pub(crate) fn check_source(
         false => Err(LedgerError::OtherParties),
     };
     let (hold, reason) = match books.known_record(&books.id(id)?)? {
-        Some(Record::Held(hold)) if is_due(books, &hold) => return Err(LedgerError::Overdue),
+        Some(Record::Held(hold)) if is_due(books, &hold) => {
+            // The call is decided again after the expiry, and then needs this entry.
+            drop(History::of(books)?.entry(hold.accepted.entry));
+            return Err(LedgerError::Overdue);
+        }
         Some(Record::Held(hold)) => return check_parties(hold.from, hold.to),
         Some(Record::Captured { hold, .. }) => (hold, Reason::Spent),
         Some(Record::Released { hold, ending, .. }) => (hold, ending.reason()),
