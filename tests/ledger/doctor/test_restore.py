@@ -230,7 +230,8 @@ def test_a_whole_database_with_ledgers_is_restored_into_shards(start_deployment,
     for tag, shard in (("eu", 1), ("us", 2)):
         deployment.move_slot(tag, shard)
     sources = [group.leader() for group in deployment.groups]
-    indexes = [source.info()["raft_applied_index"] for source in sources]
+    # A sole voter replies once it has synced a write, which may be before Raft counts it as applied.
+    indexes = [source.info()["raft_last_log_index"] for source in sources]
     for wallet in wallets:
         wallet("TRANSFER", "later", "cash", "bob", "1")
     wallets[1]("DROP")
