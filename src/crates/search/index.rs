@@ -7,6 +7,7 @@
 mod documents;
 mod id_pool;
 mod numbers;
+mod ordered;
 mod paged;
 mod postings;
 mod sequence;
@@ -22,7 +23,10 @@ use smallvec::SmallVec;
 pub use documents::DocumentKey;
 use documents::Documents;
 pub(crate) use numbers::Numbers;
-pub(crate) use terms::{Term, Terms, for_each_term};
+pub(crate) use ordered::BLOCK_LEN_MAX;
+use ordered::Ordered;
+pub(crate) use postings::Postings;
+pub(crate) use terms::{Term, Terms, for_each_term, sort_value, sorts_in_lower_case};
 pub(crate) use vectors::Vectors;
 
 use crate::error::SearchError;
@@ -45,6 +49,8 @@ pub struct Index {
     pub(crate) schema: Schema,
     pub(crate) documents: Documents,
     pub(crate) live: RoaringBitmap,
+    /// The live documents.
+    pub(crate) by_key: Ordered<()>,
     /// The documents that are left out, each with the first field that does not fit.
     failures: BTreeMap<Id, usize>,
     /// In the order of the schema's fields.
@@ -73,6 +79,7 @@ impl Index {
         Self {
             documents: Documents::default(),
             live: RoaringBitmap::new(),
+            by_key: Ordered::default(),
             failures: BTreeMap::new(),
             columns: schema.fields.iter().map(column).collect(),
             present: vec![RoaringBitmap::new(); schema.fields.len()],
@@ -93,6 +100,7 @@ impl Index {
             self.clear(id);
             self.failures.insert(id, position);
         } else if self.live.insert(id) {
+            self.by_key.insert((), id, &self.documents);
             self.failures.remove(&id);
         }
     }
@@ -110,7 +118,12 @@ impl Index {
                 return Err(position);
             }
             let encoded = value.encoded();
-            self.columns[position].set(id, encoded.unwrap_or_default(), &self.schema, field);
+            let (bytes, documents) = (encoded.unwrap_or_default(), &self.documents);
+            match &mut self.columns[position] {
+                Column::Terms(terms) => terms.set(id, bytes, &self.schema, field, documents),
+                Column::Numbers(numbers) => numbers.set(id, bytes, documents),
+                Column::Vectors(vectors) => vectors.set(id, bytes),
+            }
             match encoded {
                 Some(_) if field.has(Flag::IndexMissing) => self.present[position].insert(id),
                 _ => self.present[position].remove(id),
@@ -123,13 +136,15 @@ impl Index {
         self.fill(id, &mut |_, _| {})
             .expect("a missing value fits every field");
         self.live.remove(id);
+        self.by_key.remove(&(), id, &self.documents);
         self.failures.remove(&id);
     }
 
     /// Removes a document, if it is there.
     pub fn remove(&mut self, key: DocumentKey<'_>) {
-        if let Some(id) = self.documents.remove(key) {
+        if let Some(id) = self.documents.find(key) {
             self.clear(id);
+            self.documents.remove(key, id);
         }
     }
 
@@ -175,16 +190,6 @@ impl Index {
     pub fn failures(&self) -> impl ExactSizeIterator<Item = (&[u8], &Field)> {
         let failures = self.failures.iter();
         failures.map(|(&id, &position)| (self.documents.key(id), &self.schema.fields[position]))
-    }
-}
-
-impl Column {
-    fn set(&mut self, id: Id, encoded: &[u8], schema: &Schema, field: &Field) {
-        match self {
-            Self::Terms(terms) => terms.set(id, encoded, schema, field),
-            Self::Numbers(numbers) => numbers.set(id, encoded),
-            Self::Vectors(vectors) => vectors.set(id, encoded),
-        }
     }
 }
 

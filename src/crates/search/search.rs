@@ -5,16 +5,22 @@
 //! | `plan` | looks the terms up |
 //! | `selectivity` | orders the operands of intersections |
 //! | `filter`, `pattern` | find the documents that match |
+//! | `matches` | the result as a set, which may be a part of the index |
+//! | `walk` | reads an early page from an order that the index keeps |
 //! | `score` | BM25 |
 //! | `rank`, `best` | the nearest neighbours, and the order of the results |
 
 mod best;
 mod filter;
+mod matches;
 mod pattern;
 mod plan;
 mod rank;
 mod score;
 mod selectivity;
+mod walk;
+
+use std::borrow::Cow;
 
 use crate::error::SearchError;
 use crate::index::{Column, Id, Index, Numbers, Terms, Vectors};
@@ -22,6 +28,7 @@ use crate::limits::Budget;
 use crate::query::Probe;
 use crate::request::{Order, Request};
 pub(crate) use best::Best;
+use matches::Matches;
 use score::Scores;
 
 /// The result of a search.
@@ -68,18 +75,26 @@ impl Index {
             budget,
         };
         let plan = search.plan(&query.filter);
-        let mut matches = search.filter(&plan, &self.live)?;
+        let mut matches = search.matches(&plan)?;
         if let Some((probe, count)) = query.nearest {
-            matches = search.nearest(&query.probes[probe], count, &matches)?;
+            let within = search.list(&plan, &matches)?;
+            let nearest = search.nearest(&query.probes[probe], count, &within)?;
+            matches = Matches::Listed(Cow::Owned(nearest));
         }
-        let total = matches.len() as usize;
+        let total = matches.len();
         let mut hits = Vec::new();
         if request.page.start < request.page.end.min(total) {
             let mut scores = Scores::default();
             if request.has_scores || request.order == Order::Score {
                 scores = search.scores(&plan, &matches)?;
             }
-            for id in search.page(request, &matches, &scores)? {
+            let page = if let Some(page) = search.walk(request, &plan, &matches)? {
+                page
+            } else {
+                let ids = search.list(&plan, &matches)?;
+                search.page(request, &ids, &scores)?
+            };
+            for id in page {
                 hits.push(search.hit(id, &scores)?);
             }
         }

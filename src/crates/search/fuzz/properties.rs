@@ -6,7 +6,7 @@ use holdfast_search::{
     Budget, DocumentKey, Found, Index, Limits, Request, Scalar, Schema, SearchError,
 };
 
-const SCHEMA: &str = "SCHEMA t TAG INDEXMISSING INDEXEMPTY n NUMERIC x TEXT y TEXT NOSTEM WEIGHT 2 \
+const SCHEMA: &str = "SCHEMA t TAG INDEXMISSING INDEXEMPTY n NUMERIC x TEXT y TEXT NOSTEM WEIGHT 2 SORTABLE \
                       v VECTOR FLAT 6 TYPE FLOAT32 DIM 1 DISTANCE_METRIC L2";
 
 /// An index of five fields. The vector of a document is its number.

@@ -79,11 +79,10 @@ impl Documents {
         id
     }
 
-    pub(super) fn remove(&mut self, key: DocumentKey<'_>) -> Option<Id> {
-        let id = self.find(key)?;
+    pub(super) fn remove(&mut self, key: DocumentKey<'_>, id: Id) {
         let ids = &mut self.ids[key.table()];
         ids.find_entry(widen(key.hash), |it| it.1 == id)
-            .ok()?
+            .expect("the id was found by this key")
             .remove();
         if ids.len() < ids.num_buckets() / 4 {
             ids.shrink_to(ids.len() * 3 / 2, |it| widen(it.0));
@@ -92,7 +91,6 @@ impl Documents {
         self.with_long_key.remove(id);
         self.set_expiry(id, None);
         self.pool.give_back(id);
-        Some(id)
     }
 
     pub(super) fn set_expiry(&mut self, id: Id, expires_at_ms: Option<i64>) {

@@ -9,13 +9,15 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use roaring::RoaringBitmap;
 
+use super::documents::Documents;
 use super::id_pool::IdPool;
+use super::ordered::Ordered;
 use super::paged::Paged;
 use super::postings::Postings;
 use super::sequence::{self, GAP, STOPWORD, Sequence};
 use super::spelling::Spelling;
 use super::{Bytes, Id};
-use crate::schema::{Field, FieldKind, Flag, Schema};
+use crate::schema::{Field, FieldKind, Flag, KeyType, Schema};
 use crate::text;
 use crate::value::strings;
 
@@ -24,6 +26,8 @@ pub(crate) struct Terms {
     values: Paged<Bytes>,
     /// The sum of the lengths of the values.
     pub(crate) values_bytes: usize,
+    /// Only in a SORTABLE field: the documents by their [`sort_value`].
+    pub(crate) sorted: Ordered<Bytes>,
     dictionary: BTreeMap<Spelling, Term>,
     numbers: IdPool,
     /// The stem and the word, for each word that differs from its stem.
@@ -49,12 +53,28 @@ impl Term {
 }
 
 impl Terms {
-    pub(super) fn set(&mut self, id: Id, encoded: &[u8], schema: &Schema, field: &Field) {
+    pub(super) fn set(
+        &mut self,
+        id: Id,
+        encoded: &[u8],
+        schema: &Schema,
+        field: &Field,
+        documents: &Documents,
+    ) {
         if self.value(id) == encoded {
             return;
         }
         let before = self.values.replace(id, Bytes::from_slice(encoded));
         self.values_bytes = self.values_bytes + encoded.len() - before.len();
+        if field.has(Flag::Sortable) {
+            let value_of = |it| sort_value(it, schema, field).map(|it| Bytes::from_slice(&it));
+            if let Some(value) = value_of(&before) {
+                self.sorted.remove(&value, id, documents);
+            }
+            if let Some(value) = value_of(encoded) {
+                self.sorted.insert(value, id, documents);
+            }
+        }
         if field.has(Flag::NoIndex) {
             return;
         }
@@ -171,6 +191,27 @@ pub(crate) fn for_each_term(string: &[u8], field: &Field, mut visit: impl FnMut(
         }
         _ => text::words(string).for_each(visit),
     }
+}
+
+/// What SORTBY compares of an encoded value.
+pub(crate) fn sort_value<'a>(
+    encoded: &'a [u8],
+    schema: &Schema,
+    field: &Field,
+) -> Option<Cow<'a, [u8]>> {
+    let first = strings(encoded, schema.key_type).next()?;
+    Some(if sorts_in_lower_case(schema, field) {
+        text::lowercase(first)
+    } else {
+        first.into()
+    })
+}
+
+pub(crate) fn sorts_in_lower_case(schema: &Schema, field: &Field) -> bool {
+    schema.key_type == KeyType::Hash
+        && field.has(Flag::Sortable)
+        && !field.has(Flag::Unnormalized)
+        && !field.has(Flag::CaseSensitive)
 }
 
 fn inflection(word: &[u8], field: &Field) -> Option<(Bytes, Bytes)> {

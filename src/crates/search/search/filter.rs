@@ -13,13 +13,13 @@ use crate::index::{Id, Term};
 use crate::text;
 use crate::value::strings;
 
-pub(super) type Matches = Result<RoaringBitmap, SearchError>;
+pub(super) type Filtered = Result<RoaringBitmap, SearchError>;
 
 /// Copying or combining this many bytes of bitmaps costs one step.
 const STEP_BYTES: usize = 16;
 
 impl Search<'_, '_> {
-    pub(super) fn filter(&mut self, plan: &Plan<'_>, within: &RoaringBitmap) -> Matches {
+    pub(super) fn filter(&mut self, plan: &Plan<'_>, within: &RoaringBitmap) -> Filtered {
         let mut found = RoaringBitmap::new();
         match plan {
             _ if within.is_empty() => {}
@@ -95,7 +95,7 @@ impl Search<'_, '_> {
     }
 
     /// The candidates that have all of the words. If there are none, those that have none.
-    fn with_all(&mut self, field: usize, words: &[&Term], within: &RoaringBitmap) -> Matches {
+    fn with_all(&mut self, field: usize, words: &[&Term], within: &RoaringBitmap) -> Filtered {
         if words.is_empty() {
             self.spend_on(within)?;
             return Ok(within & &self.terms(field).wordless);
@@ -111,7 +111,7 @@ impl Search<'_, '_> {
         Ok(candidates.into_owned())
     }
 
-    fn with_phrase(&mut self, field: usize, words: &[&Term], within: &RoaringBitmap) -> Matches {
+    fn with_phrase(&mut self, field: usize, words: &[&Term], within: &RoaringBitmap) -> Filtered {
         let phrase: Vec<u32> = words.iter().map(|it| it.number).collect();
         let terms = self.terms(field);
         select(within, |id| {
@@ -119,7 +119,7 @@ impl Search<'_, '_> {
         })
     }
 
-    fn with_value(&mut self, field: usize, whole: &[u8], within: &RoaringBitmap) -> Matches {
+    fn with_value(&mut self, field: usize, whole: &[u8], within: &RoaringBitmap) -> Filtered {
         let (terms, key_type) = (self.terms(field), self.index.schema.key_type);
         select(within, |id| {
             self.budget.spend(2 + terms.value(id).len() / 128)?;
@@ -143,7 +143,7 @@ impl Search<'_, '_> {
         field: usize,
         ordinals: &RangeInclusive<i64>,
         within: &RoaringBitmap,
-    ) -> Matches {
+    ) -> Filtered {
         let numbers = self.numbers(field);
         let listed_max = within.len() as usize / 8;
         let mut ids: Vec<Id> = Vec::new();
@@ -168,7 +168,7 @@ impl Search<'_, '_> {
 pub(super) fn select(
     within: &RoaringBitmap,
     mut is_match: impl FnMut(Id) -> Result<bool, SearchError>,
-) -> Matches {
+) -> Filtered {
     let mut ids = Vec::new();
     for id in within {
         ids.extend(is_match(id)?.then_some(id));

@@ -1,4 +1,4 @@
-//! Matches prefixes, suffixes and infixes. It reads either the dictionary or the values of the
+//! Filtered prefixes, suffixes and infixes. It reads either the dictionary or the values of the
 //! candidates, whichever is less work.
 
 use std::collections::BTreeSet;
@@ -7,7 +7,7 @@ use memchr::memmem::Finder;
 use roaring::RoaringBitmap;
 
 use super::Search;
-use super::filter::{Matches, select};
+use super::filter::{Filtered, select};
 use crate::error::SearchError;
 use crate::index::{Id, Term, Terms, for_each_term};
 use crate::limits::Budget;
@@ -73,7 +73,7 @@ impl Pattern {
 }
 
 impl Search<'_, '_> {
-    pub(super) fn with_pattern(&mut self, pattern: &Pattern, within: &RoaringBitmap) -> Matches {
+    pub(super) fn with_pattern(&mut self, pattern: &Pattern, within: &RoaringBitmap) -> Filtered {
         let mut found = RoaringBitmap::new();
         for &field in &pattern.fields {
             if self.prefers_dictionary(pattern, field, within)? {

@@ -9,13 +9,11 @@ use super::Search;
 use super::best::Best;
 use super::score::Scores;
 use crate::error::SearchError;
-use crate::index::{Column, Id};
+use crate::index::{Column, Id, sort_value, sorts_in_lower_case};
 use crate::limits::COMPARED_BYTES;
 use crate::query::Probe;
 use crate::request::{Order, Request};
-use crate::schema::{Flag, KeyType};
-use crate::text;
-use crate::value::{ordinal, strings};
+use crate::value::ordinal;
 
 /// What it costs to compare a document with the best so far.
 const OFFER_STEPS: usize = 3;
@@ -147,24 +145,15 @@ impl<'a> Search<'a, '_> {
         let Column::Terms(terms) = &self.index.columns[position] else {
             return Ok(self.numbers(position).of(id).next().map(SortValue::Number));
         };
-        let (key_type, field) = (
-            self.index.schema.key_type,
-            &self.index.schema.fields[position],
-        );
-        let ignores_case = key_type == KeyType::Hash
-            && field.has(Flag::Sortable)
-            && !field.has(Flag::Unnormalized)
-            && !field.has(Flag::CaseSensitive);
-        let step_bytes = if ignores_case { 8 } else { 64 };
-        self.budget.spend(1 + terms.value(id).len() / step_bytes)?;
-        let first = strings(terms.value(id), key_type).next();
-        Ok(first.map(|it| {
-            SortValue::Text(if ignores_case {
-                text::lowercase(it)
-            } else {
-                it.into()
-            })
-        }))
+        let schema = &self.index.schema;
+        let (encoded, field) = (terms.value(id), &schema.fields[position]);
+        let step_bytes = if sorts_in_lower_case(schema, field) {
+            8
+        } else {
+            64
+        };
+        self.budget.spend(1 + encoded.len() / step_bytes)?;
+        Ok(sort_value(encoded, schema, field).map(SortValue::Text))
     }
 }
 

@@ -5,6 +5,7 @@ use roaring::RoaringBitmap;
 use smallvec::SmallVec;
 
 use super::Search;
+use super::matches::Matches;
 use super::plan::Plan;
 use crate::error::SearchError;
 use crate::index::{Id, Term, Terms};
@@ -40,10 +41,11 @@ impl Search<'_, '_> {
     pub(super) fn scores(
         &mut self,
         plan: &Plan<'_>,
-        matches: &RoaringBitmap,
+        matches: &Matches<'_>,
     ) -> Result<Scores, SearchError> {
         let mut scores = Scores::default();
         if self.has_words(plan) {
+            let matches = &*self.list(plan, matches)?;
             self.budget.spend_each(matches.len(), 1)?;
             scores.0.extend(matches.iter().map(|id| (id, 0.0)));
             self.add_plan(plan, matches, &mut scores)?;
@@ -51,7 +53,7 @@ impl Search<'_, '_> {
         Ok(scores)
     }
 
-    fn has_words(&self, plan: &Plan<'_>) -> bool {
+    pub(super) fn has_words(&self, plan: &Plan<'_>) -> bool {
         match plan {
             Plan::And(operands) | Plan::Or(operands) => {
                 operands.iter().any(|it| self.has_words(it))

@@ -7,6 +7,8 @@ mod properties;
 #[path = "queries/user_input.rs"]
 mod user_input;
 
+use std::collections::BTreeMap;
+
 use holdfast_search::{Schema, SearchError};
 use properties::{Sample, key, words};
 use proptest::collection::vec;
@@ -109,6 +111,59 @@ fn every_page_orders_ties_by_key_in_the_direction_of_sortby() {
             assert_eq!(found(&sample, "*", &options), page.concat(), "{options}");
         }
         keys.reverse();
+    }
+}
+
+#[test]
+fn every_page_of_a_changed_index_is_a_part_of_the_sorted_matches() {
+    let (mut sample, mut stored) = (Sample::empty(), BTreeMap::new());
+    for step in 0..6000_u32 {
+        let name = format!("{},", step * 7919 % 2503);
+        // Some are removed, some do not fit, and some lack their values.
+        let number = (step % 11 > 0).then_some(step * 31 % 97);
+        let text = number.map_or("-".into(), |it| {
+            format!("{}{it:02}", ["w", "W"][step as usize % 2])
+        });
+        let digits = number.map_or("-".into(), |it| it.to_string());
+        stored.remove(&name);
+        match step % 7 {
+            0 => sample.index.remove(key(&name)),
+            1 => sample.put(&name, ["all", "unfit", "-", &text]),
+            _ => {
+                let tag = if name.starts_with('2') { "late" } else { "all" };
+                sample.put(&name, [tag, &digits, "-", &text]);
+                stored.insert(name, number);
+            }
+        }
+    }
+    type Condition = fn(&str, Option<u32>) -> bool;
+    let queries: [(&str, Condition); 5] = [
+        ("*", |_, _| true),
+        ("@t:{late}", |name, _| name.starts_with('2')),
+        ("@n:[20 (80]", |_, n| matches!(n, Some(20..80))),
+        ("-@n:[5 inf]", |_, n| n < Some(5)),
+        ("@n:[50 inf] @t:{all}", |name, n| {
+            n >= Some(50) && !name.starts_with('2')
+        }),
+    ];
+    for (query, condition) in queries {
+        for order in ["", "SORTBY n", "SORTBY n DESC", "SORTBY y", "SORTBY y DESC"] {
+            let mut want = Vec::from_iter(stored.iter().filter(|it| condition(it.0, *it.1)));
+            want.sort_by_key(|it| it.1.filter(|_| !order.is_empty()));
+            if order.ends_with("DESC") {
+                want.reverse();
+            }
+            want.sort_by_key(|it| it.1.is_none() && !order.is_empty());
+            for (at, page) in want.chunks(37).enumerate() {
+                let options = format!("{order} LIMIT {} 37", at * 37);
+                let keys = String::from_iter(page.iter().map(|it| &it.0[..]));
+                assert_eq!(found(&sample, query, &options), keys, "{query} {options}");
+            }
+            assert_eq!(
+                sample.search(query.as_bytes(), order).unwrap().total,
+                want.len()
+            );
+        }
     }
 }
 

@@ -16,7 +16,7 @@ fn logins() -> Sample {
         );
         sample.put(
             &format!("{number:05},"),
-            [&tags, &number.to_string(), &text, "-"],
+            [&tags, &number.to_string(), &text, "same"],
         );
     }
     sample
@@ -37,7 +37,7 @@ fn a_selective_search_takes_few_steps_in_a_large_index() {
         assert_eq!(found(&sample, query, ""), "00077,", "{query}");
     }
     assert!(matches!(
-        sample.search(b"*", ""),
+        sample.search(b"fox", ""),
         Err(SearchError::TooManySteps(_))
     ));
     sample.limits.steps_max = COUNT;
@@ -45,6 +45,31 @@ fn a_selective_search_takes_few_steps_in_a_large_index() {
         found(&sample, r#"@n:[0 inf] "red fox" @n:[77 377]"#, "LIMIT 0 1"),
         "00077,"
     );
+}
+
+#[test]
+fn counts_and_first_pages_take_few_steps_however_many_match() {
+    let mut sample = logins();
+    sample.limits.steps_max = 1000;
+    for (query, options, total, keys) in [
+        ("*", "LIMIT 0 2", COUNT, "00000,00001,"),
+        ("*", "SORTBY n DESC LIMIT 1 1", COUNT, "19998,"),
+        ("*", "SORTBY y DESC LIMIT 0 1", COUNT, "19999,"),
+        ("@t:{all}", "LIMIT 5 1", COUNT, "00005,"),
+        ("@n:[10 inf]", "LIMIT 0 1", COUNT - 10, "00010,"),
+        ("@n:[5000 (15000]", "LIMIT 0 0", 10_000, ""),
+        ("@n:[5000 (15000]", "SORTBY n LIMIT 0 1", 10_000, "05000,"),
+        (
+            "@n:[5000 (15000]",
+            "SORTBY n DESC LIMIT 0 1",
+            10_000,
+            "14999,",
+        ),
+    ] {
+        assert_eq!(found(&sample, query, options), keys, "{query} {options}");
+        let counted = sample.search(query.as_bytes(), options).map(|it| it.total);
+        assert_eq!(counted, Ok(total), "{query} {options}");
+    }
 }
 
 #[test]

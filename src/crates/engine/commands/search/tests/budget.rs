@@ -47,7 +47,7 @@ fn values_and_names_cost_their_bytes() {
 
 #[test]
 fn comparisons_and_numbers_cost_their_bytes() {
-    let first = "FT.SEARCH h * LIMIT 0 1 NOCONTENT";
+    let first = "FT.SEARCH h * SORTBY t LIMIT 0 1 NOCONTENT";
     assert_size_counts(&["HSET ~# v 1"], first, "x", 70_000);
     let by_tag = "FT.SEARCH h * SORTBY t NOCONTENT";
     assert_size_counts(&["HSET k# t ~"], by_tag, "x", 30_000);
