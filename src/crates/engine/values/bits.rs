@@ -7,6 +7,8 @@ mod overflow;
 
 use std::ops::RangeInclusive;
 
+use fearless_simd::{Level, dispatch};
+
 pub use overflow::Overflow;
 
 /// The bit at a position.
@@ -45,15 +47,18 @@ fn mask_of(position: u64) -> u8 {
 
 /// How many bits are set in the whole string.
 pub fn count(bytes: &[u8]) -> u64 {
-    let words = bytes.chunks_exact(8);
-    let rest: u64 = words
-        .remainder()
-        .iter()
-        .map(|byte| u64::from(byte.count_ones()))
-        .sum();
-    rest + words
-        .map(|word| u64::from(word_of(word).count_ones()))
-        .sum::<u64>()
+    let (words, rest) = bytes.as_chunks::<8>();
+    let in_rest: u32 = rest.iter().map(|byte| byte.count_ones()).sum();
+    u64::from(in_rest) + dispatch!(Level::new(), _ => count_in_words(words))
+}
+
+#[inline(always)] // So that it is compiled for each set of vector instructions.
+fn count_in_words(words: &[[u8; 8]]) -> u64 {
+    let mut count = 0;
+    for word in words {
+        count += u64::from(u64::from_ne_bytes(*word).count_ones());
+    }
+    count
 }
 
 fn word_of(bytes: &[u8]) -> u64 {

@@ -1,5 +1,7 @@
 //! Registers of six bits each, back to back, lowest bit first.
 
+use fearless_simd::{Level, dispatch};
+
 use super::{HEADER_BYTES, REGISTERS_COUNT, Registers};
 
 const REGISTER_BITS: usize = 6;
@@ -45,25 +47,37 @@ fn pair(dense: &[u8], at: usize) -> u16 {
     u16::from_le_bytes([dense[at], dense.get(at + 1).copied().unwrap_or(0)])
 }
 
-/// All registers in order, in groups of four (three bytes).
-pub(super) fn groups(dense: &[u8]) -> impl Iterator<Item = [u8; 4]> {
-    dense.chunks_exact(3).map(|bytes| {
-        let [one, two, three] = <[u8; 3]>::try_from(bytes).expect("a chunk has three bytes");
-        [
-            one & 0x3f,
-            one >> 6 | two << 2 & 0x3f,
-            two >> 4 | three << 4 & 0x3f,
-            three >> 2,
-        ]
-    })
+/// Raises each of `ranks` to at least the value of its register in `dense`.
+pub(super) fn merge_into(dense: &[u8], ranks: &mut [u8; REGISTERS_COUNT]) {
+    dispatch!(Level::new(), _ => unpack_max(dense, ranks));
 }
 
 /// Appends all registers to a header.
 pub(super) fn push_all(bytes: &mut Vec<u8>, registers: &Registers) {
     bytes.reserve_exact(BYTES);
-    for group in registers.all().chunks_exact(4) {
-        let [a, b, c, d] = <[u8; 4]>::try_from(group).expect("a chunk has four registers");
-        bytes.extend_from_slice(&[a | b << 6, b >> 2 | c << 4, c >> 4 | d << 2]);
+    bytes.resize(STRING_BYTES, 0);
+    dispatch!(Level::new(), _ => pack(registers.all(), &mut bytes[HEADER_BYTES..]));
+}
+
+/// Three bytes hold four registers. The compiler vectorizes these two loops, but not both in one.
+#[inline(always)] // So that it is compiled for each set of vector instructions.
+fn unpack_max(dense: &[u8], ranks: &mut [u8; REGISTERS_COUNT]) {
+    let mut groups = [[0; 4]; REGISTERS_COUNT / 4];
+    for (group, &[one, two, three]) in groups.iter_mut().zip(dense.as_chunks().0) {
+        let bits = u32::from_le_bytes([one, two, three, 0]);
+        let spread =
+            bits & 0x3f | bits << 2 & 0x3f00 | bits << 4 & 0x3f_0000 | bits << 6 & 0x3f00_0000;
+        *group = spread.to_le_bytes();
+    }
+    for (rank, &other) in ranks.iter_mut().zip(groups.as_flattened()) {
+        *rank = other.max(*rank);
+    }
+}
+
+#[inline(always)] // Likewise.
+fn pack(ranks: &[u8], dense: &mut [u8]) {
+    for (bytes, &[a, b, c, d]) in dense.as_chunks_mut().0.iter_mut().zip(ranks.as_chunks().0) {
+        *bytes = [a | b << 6, b >> 2 | c << 4, c >> 4 | d << 2];
     }
 }
 
@@ -79,8 +93,12 @@ mod tests {
             assert_eq!(raise(&mut bytes, index, rank), rank > 0);
         }
         let singles: Vec<u8> = (0..REGISTERS_COUNT).map(|at| get(&bytes, at)).collect();
-        let grouped: Vec<u8> = groups(&bytes).flatten().collect();
-        assert_eq!(singles, grouped);
+        let mut merged = [0; REGISTERS_COUNT];
+        merge_into(&bytes, &mut merged);
+        assert_eq!(singles, merged);
+        let mut packed = vec![0; BYTES];
+        pack(&merged, &mut packed);
+        assert_eq!(packed, bytes);
         assert!(
             singles
                 .iter()

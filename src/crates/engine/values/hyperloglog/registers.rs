@@ -32,11 +32,7 @@ impl Registers {
     pub fn merge(&mut self, bytes: &[u8]) -> Result<(), Corrupt> {
         let (known, body) = parts(bytes)?;
         if known == Encoding::Dense {
-            for (own, others) in self.0.chunks_exact_mut(4).zip(dense::groups(body)) {
-                for (own, other) in own.iter_mut().zip(others) {
-                    *own = other.max(*own);
-                }
-            }
+            dense::merge_into(body, &mut self.0);
             return Ok(());
         }
         let mut at = 0;
@@ -53,11 +49,15 @@ impl Registers {
 
     /// The estimated cardinality.
     pub fn estimate(&self) -> u64 {
-        let mut histogram = [0; HISTOGRAM_LEN];
-        for &value in self.all() {
-            histogram[usize::from(value)] += 1;
+        // Most registers have the same few values, and each count would wait for the one before it.
+        let mut partial = [[0_u32; HISTOGRAM_LEN]; 8];
+        for values in self.0.as_chunks::<8>().0 {
+            for (counts, &value) in partial.iter_mut().zip(values) {
+                counts[usize::from(value) % HISTOGRAM_LEN] += 1;
+            }
         }
-        estimate(&histogram)
+        let total = |value: usize| partial.iter().map(|it| it[value] as usize).sum();
+        estimate(&std::array::from_fn(total))
     }
 }
 
@@ -80,25 +80,20 @@ const fn whole(registers_count: usize) -> Result<(), Corrupt> {
 /// The runs are corrupt, or the string is not a HyperLogLog.
 pub fn estimate_of(bytes: &[u8]) -> Result<u64, Corrupt> {
     let (known, body) = parts(bytes)?;
-    let mut histogram = [0; HISTOGRAM_LEN];
     if known == Encoding::Dense {
-        for group in dense::groups(body) {
-            for value in group {
-                histogram[usize::from(value)] += 1;
-            }
-        }
-    } else {
-        let mut count = 0;
-        for run in runs(body) {
-            let (value, len) = match run {
-                Run::Zeros { len, .. } => (0, len),
-                Run::Value { value, len } => (value, len),
-            };
-            histogram[usize::from(value)] += len;
-            count += len;
-        }
-        whole(count)?;
+        let mut registers = Registers::default();
+        registers.merge(bytes)?;
+        return Ok(registers.estimate());
     }
+    let mut histogram = [0; HISTOGRAM_LEN];
+    for run in runs(body) {
+        let (value, len) = match run {
+            Run::Zeros { len, .. } => (0, len),
+            Run::Value { value, len } => (value, len),
+        };
+        histogram[usize::from(value)] += len;
+    }
+    whole(histogram.iter().sum())?;
     Ok(estimate(&histogram))
 }
 
