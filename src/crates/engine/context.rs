@@ -5,6 +5,8 @@
 //! [`WriteContext::log_as_given`] if the command is deterministic, and [`WriteContext::log`] with
 //! the resolved result if randomness, time or iteration order played a part.
 
+use std::ops::Range;
+
 use bytes::BytesMut;
 use holdfast_resp::{Reply, encode_command};
 
@@ -451,16 +453,23 @@ impl<'a> WriteContext<'a> {
         self.notify_overwritten(key, old_type);
     }
 
-    /// Changes the bytes of a string in place; an absent one starts empty.
+    /// Changes the bytes of a string in place; an absent one starts empty. `edit` may append to it,
+    /// and overwrite the bytes in `ranges`.
     ///
     /// # Errors
     /// `WRONGTYPE` if the key holds another type.
     pub fn edit_string<R>(
         &mut self,
         key: Key<'_>,
+        ranges: impl IntoIterator<Item = Range<usize>>,
         edit: impl FnOnce(&mut Vec<u8>) -> R,
     ) -> Result<R, CommandError> {
-        if let Some(entry) = self.entry_mut(key) {
+        self.expire_if_due(key);
+        let part = Part::Bytes(&mut ranges.into_iter());
+        if let Some(entry) = self
+            .keyspace
+            .read_mut(self.database, key, Counts::AsWriter, part)
+        {
             return entry.edit_string(edit).ok_or(CommandError::WrongType);
         }
         let mut bytes = Vec::new();

@@ -49,6 +49,7 @@ mod notices;
 mod observed;
 mod ordered;
 pub(crate) mod outgoing;
+mod part;
 mod replacement;
 mod series_index;
 mod staging;
@@ -69,13 +70,13 @@ pub use defrag::DefragPass;
 pub use dirty::DirtyTable;
 pub use discarded::Discarded;
 pub(crate) use entry::Contents;
-pub use entry::{Compact, CompactKind, CompactMut, Entry, ONCE_RECORD_TAG};
+pub use entry::{Compact, CompactBlock, CompactKind, CompactMut, Entry, ONCE_RECORD_TAG};
 pub use interest::{Interest, Touch};
 pub use key::{DatabaseIndex, Key, KeyHash};
 pub use observed::{MetKey, Observed, Unseen};
 pub use replacement::{ArrivingKey, Replacement};
 pub use staging::STAGING;
-pub(crate) use undo::Part;
+pub(crate) use part::Part;
 pub use undo::Restored;
 pub use warming::KEYS_WARMED_AT_ONCE;
 
@@ -557,7 +558,7 @@ impl Keyspace {
         count: usize,
         visit: &mut dyn FnMut(&Entry),
     ) -> Option<u64> {
-        self.database(index).scan(from, count, visit)
+        self.database(index).scan((from, count), |_| true, visit)
     }
 
     // ---- changing ------------------------------------------------------------------------------

@@ -8,22 +8,17 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use holdfast_formats::DecimalBuffer;
-
 use super::CapturedValue;
 use super::piece::{Contents, Head, Items, Piece};
 use crate::hashing::HashSeed;
 use crate::keyspace::{DatabaseIndex, Entry, Keyspace, Part};
 use crate::table::position_of;
 use crate::value::ValueRef;
-use crate::values::direction::Direction;
 use crate::values::unordered::{Item, Unordered, Visitor};
 
 /// A piece has about this many bytes, and at most this many items.
 const PIECE_BYTES: usize = 256 << 10;
 const PIECE_LEN_MAX: usize = 1024;
-/// For a change of more items than this, a clone is cheaper than their before-images.
-const CHANGED_LEN_MAX: usize = 4096;
 /// What a before-image takes beside its texts, in a B-tree whose nodes are two thirds full.
 const IMAGE_BYTES: usize = size_of::<(Place, Image)>() * 3 / 2;
 
@@ -129,21 +124,9 @@ impl LargeKey {
         }
         let items = Unordered::of(value).expect(LIVE);
         let needed_from = if self.passes_left == 1 { self.next } else { 0 };
-        let mut keep = |name: &[u8]| self.images.keep(items, name, needed_from);
-        match (part, items) {
-            (Part::Ttl, _) => {}
-            (Part::Elements(names), _) => names.for_each(keep),
-            (Part::DueFields { now_ms, count_max }, Unordered::Hash(hash)) => {
-                hash.for_each_due(*now_ms, *count_max, &mut keep);
-            }
-            (Part::Ranks(ranks), Unordered::SortedSet(set))
-                if ranks(set).len() <= CHANGED_LEN_MAX =>
-            {
-                for (member, _) in set.range(ranks(set), Direction::Forward) {
-                    keep(member.to_bytes(&mut DecimalBuffer::new()));
-                }
-            }
-            _ => self.clone_value(value),
+        let keep = |name: &[u8]| self.images.keep(items, name, needed_from);
+        if part.for_each_name(items, keep).is_none() {
+            self.clone_value(value);
         }
     }
 

@@ -76,7 +76,7 @@ fn edit<R>(
 /// Converts the string to the `raw` encoding, as Redis does before it inspects a HyperLogLog. Only
 /// OBJECT ENCODING shows the difference.
 fn make_raw(context: &mut WriteContext<'_>, key: Key<'_>) -> Result<(), CommandError> {
-    context.edit_string(key, |_| ())
+    context.edit_string(key, [], |_| ())
 }
 
 /// The size limit of the sparse encoding. Replay has none, because conversions are logged.

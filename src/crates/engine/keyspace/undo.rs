@@ -5,34 +5,17 @@
 //! record. Logs nest: an inner one that is closed hands its records to the outer one.
 //! See "Rollbacks" in `docs/internals/invariants.md`.
 
+mod bytes;
 mod elements;
-
-use std::ops::Range;
 
 use hashbrown::HashTable;
 
-use super::{DatabaseIndex, Entry, Expiry, Key, KeyHash, Keyspace, KeyspaceStats};
+use self::bytes::Bytes;
+use super::{DatabaseIndex, Entry, Expiry, Key, KeyHash, Keyspace, KeyspaceStats, Part};
 use crate::effects::Effects;
 use crate::value::{Collection as _, Value};
-use crate::values::sorted_set::SortedSetRef;
 use crate::values::stream::{End, StreamValue};
 use elements::Elements;
-
-/// What a change is about to touch.
-pub(crate) enum Part<'p, 'n> {
-    /// The whole key.
-    All,
-    /// Only its TTL.
-    Ttl,
-    /// Only the end of its stream, by exactly one new entry.
-    StreamEnd,
-    /// Only these fields or members of its hash, set or sorted set.
-    Elements(&'p mut dyn Iterator<Item = &'n [u8]>),
-    /// Only the members at these ranks of its sorted set.
-    Ranks(&'p dyn Fn(SortedSetRef<'_>) -> Range<usize>),
-    /// Only the first expired fields of its hash.
-    DueFields { now_ms: i64, count_max: usize },
-}
 
 #[derive(Debug)]
 pub(super) struct UndoLog {
@@ -75,6 +58,7 @@ enum Saved {
     Absent,
     Whole(Value, Option<i64>),
     Ttl(Option<i64>),
+    Bytes(Bytes),
     StreamEnd(End),
     Elements(Elements),
 }
@@ -170,6 +154,11 @@ impl Keyspace {
             Saved::Ttl(expires_at_ms) => {
                 self.set_deadline(index, key, expires_at_ms);
             }
+            Saved::Bytes(bytes) => {
+                let entry = self.entry_mut(index, key);
+                let edited = entry.and_then(|it| it.edit_string(|string| bytes.restore(string)));
+                edited.expect("later changes are undone");
+            }
             Saved::StreamEnd(end) => {
                 let entry = self.entry_mut(index, key);
                 let stream = entry.and_then(Entry::collection_mut::<StreamValue>);
@@ -237,10 +226,13 @@ impl UndoLog {
 impl Saved {
     fn of(entry: &Entry, part: Part<'_, '_>) -> Self {
         let partial = match part {
-            Part::All | Part::Ranks(_) | Part::DueFields { .. } => None,
+            Part::All => None,
             Part::Ttl => Some(Self::Ttl(entry.expires_at_ms())),
+            Part::Bytes(ranges) => Bytes::save(entry, ranges).map(Self::Bytes),
             Part::StreamEnd => StreamValue::of(entry.value()).map(|it| Self::StreamEnd(it.end())),
-            Part::Elements(names) => Elements::save(entry.value(), names).map(Self::Elements),
+            Part::Elements(_) | Part::Ranks(_) | Part::DueFields { .. } => {
+                Elements::save(entry.value(), part).map(Self::Elements)
+            }
         };
         partial.unwrap_or_else(|| Self::Whole(entry.value().to_value(), entry.expires_at_ms()))
     }
@@ -276,13 +268,15 @@ mod tests {
             }
         }
         harness.run("XADD x 1-1 f v");
+        harness.run(&format!("SET v {}", "x".repeat(1_000)));
         harness
     }
 
     #[test]
-    fn commands_that_name_their_elements_copy_no_large_collection() {
+    fn commands_that_change_a_part_copy_no_large_value_and_are_undone() {
         let mut harness = with_large_collections();
         harness.run("HEXPIRE h 100 FIELDS 1 1");
+        let mark = harness.effects.mark();
         let lines = [
             "HSET h 1 2 new 3",
             "HMSET h 1 2",
@@ -297,12 +291,26 @@ mod tests {
             "ZADD z 5 1 6 new",
             "ZINCRBY z 5 2",
             "ZREM z 3",
+            "ZREMRANGEBYSCORE z 6 6",
+            "ZPOPMIN z",
+            "ZPOPMAX z 3",
+            "ZMPOP 1 z MIN COUNT 2",
+            "ZREMRANGEBYRANK z 5 9",
+            "APPEND v tail",
+            "SETRANGE v 1002 across-the-end",
+            "SETRANGE v 5 inside",
+            "SETBIT v 7 1",
+            "SETBIT v 9000 1",
+            "BITFIELD v SET u16 3 9 GET u8 80 INCRBY i64 7001 -5",
             "GEOADD z 13 38 place",
             "XADD x * f v",
             "EXPIRE z 100",
         ];
         run_in_block(&mut harness, &lines);
         assert_eq!(copies_count(&harness), 0);
+        harness.effects.truncate(mark);
+        drop(harness.keyspace.undo());
+        harness.compare();
     }
 
     #[test]
@@ -325,7 +333,13 @@ mod tests {
     #[test]
     fn a_key_is_copied_once() {
         let mut harness = with_large_collections();
-        let lines = ["ZPOPMIN z", "ZPOPMIN z", "DEL z", "SET z 1", "INCR z"];
+        let lines = [
+            "ZUNIONSTORE z 1 z",
+            "ZPOPMIN z",
+            "DEL z",
+            "SET z 1",
+            "INCR z",
+        ];
         run_in_block(&mut harness, &lines);
         assert_eq!(copies_count(&harness), 1);
     }

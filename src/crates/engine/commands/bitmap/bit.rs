@@ -54,7 +54,8 @@ fn setbit(
         Some(1) => true,
         _ => return Err(CommandError::BitValue),
     };
-    let (was, changes) = offset::edit_with_room(context, key, position, |bytes, grows| {
+    let written = std::iter::once(position..=position);
+    let (was, changes) = offset::edit_with_room(context, key, written, |bytes, grows| {
         let was = bits::set(bytes, position, bit);
         (was, grows || was != bit)
     })?;

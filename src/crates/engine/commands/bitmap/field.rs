@@ -95,13 +95,13 @@ fn bitfield(
 ) -> Result<(), CommandError> {
     let key = context.key(args.next()?);
     let steps = Step::read_all(context.keyspace, args)?;
-    let writes = steps.iter().filter(|step| !step.is_get());
-    let Some(last_bit) = writes.map(Step::last_bit).max() else {
+    if steps.iter().all(Step::is_get) {
         look(context.reading(&[key]).string(key)?, &steps, reply);
         return Ok(());
-    };
+    }
+    let written = steps.iter().filter(|step| !step.is_get()).map(Step::bits);
     reply.array(steps.len());
-    let (grows, done) = offset::edit_with_room(context, key, last_bit, |bytes, grows| {
+    let (grows, done) = offset::edit_with_room(context, key, written, |bytes, grows| {
         let each = steps.iter().map(|step| run(*step, bytes, reply));
         (grows, each.fold(Done::default(), Done::and))
     })?;

@@ -1,5 +1,7 @@
 //! Parses BITFIELD's operations, with their field types and offsets.
 
+use std::ops::RangeInclusive;
+
 use super::offset;
 use crate::args::Args;
 use crate::error::CommandError;
@@ -67,8 +69,8 @@ impl Step {
     }
 
     /// The offset of the field's last bit.
-    pub(super) fn last_bit(&self) -> u64 {
-        self.position + u64::from(self.field.bits) - 1
+    pub(super) fn bits(&self) -> RangeInclusive<u64> {
+        self.position..=self.position + u64::from(self.field.bits) - 1
     }
 }
 

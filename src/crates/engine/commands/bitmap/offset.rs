@@ -1,5 +1,7 @@
 //! Parses bit offsets, and grows a string to include one.
 
+use std::ops::RangeInclusive;
+
 use crate::context::WriteContext;
 use crate::error::CommandError;
 use crate::keyspace::{Key, Keyspace, Mode};
@@ -35,16 +37,19 @@ fn checked(keyspace: &Keyspace, position: Option<i64>) -> Result<u64, CommandErr
     position.filter(is_allowed).ok_or(CommandError::BitOffset)
 }
 
-/// Pads the string with zeros to include bit `position`, then calls `edit`. The second argument of
-/// `edit` is true if the string was created or extended.
+/// Pads the string with zeros to include the `written` bits, then calls `edit`. The second argument
+/// of `edit` is true if the string was created or extended.
 pub(super) fn edit_with_room<R>(
     context: &mut WriteContext<'_>,
     key: Key<'_>,
-    position: u64,
+    written: impl Iterator<Item = RangeInclusive<u64>> + Clone,
     edit: impl FnOnce(&mut [u8], bool) -> R,
 ) -> Result<R, CommandError> {
-    let bytes_min = usize::try_from(position >> 3).map_err(|_| CommandError::BitOffset)? + 1;
-    context.edit_string(key, |bytes| {
+    let last_bit = written.clone().map(|bits| *bits.end()).max().unwrap_or(0);
+    let bytes_min = usize::try_from(last_bit >> 3).map_err(|_| CommandError::BitOffset)? + 1;
+    let byte_of = |bit: &u64| (bit >> 3) as usize;
+    let ranges = written.map(|bits| byte_of(bits.start())..byte_of(bits.end()) + 1);
+    context.edit_string(key, ranges, |bytes| {
         let grows = bytes.len() < bytes_min;
         if grows {
             bytes.resize(bytes_min, 0);

@@ -67,8 +67,9 @@ fn count_one(context: &mut WriteContext<'_>, key: Key<'_>) -> Result<u64, Comman
         return Ok(count);
     }
     let (at, coded) = hyperloglog::count_bytes(count);
-    context.edit_string(key, |bytes| {
-        bytes[at..at + coded.len()].copy_from_slice(&coded);
+    let range = at..at + coded.len();
+    context.edit_string(key, Some(range.clone()), |bytes| {
+        bytes[range].copy_from_slice(&coded);
     })?;
     context.changed_quietly(key);
     // The estimate uses floating point, so log the result instead of recomputing it in replay.

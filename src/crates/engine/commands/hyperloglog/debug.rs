@@ -68,7 +68,7 @@ fn pfdebug(
 /// Converts to the dense encoding. Returns whether the value was sparse.
 fn make_dense(context: &mut WriteContext<'_>, key: Key<'_>) -> Result<bool, CommandError> {
     let changes = context
-        .edit_string(key, hyperloglog::make_dense)?
+        .edit_string(key, Some(0..usize::MAX), hyperloglog::make_dense)?
         .map_err(corrupt)?;
     if changes {
         context.changed_quietly(key);

@@ -157,7 +157,7 @@ fn append(
         None => context.put_string(key, value, Expiry::Never),
         Some(_) => {
             check_len(context, new_len)?;
-            context.edit_string(key, |bytes| bytes.extend_from_slice(value))?;
+            context.edit_string(key, [], |bytes| bytes.extend_from_slice(value))?;
         }
     }
     context.changed(key, NotifyClasses::STRING, "append");
@@ -182,7 +182,7 @@ fn setrange(
     }
     let end = offset.saturating_add(value.len());
     check_len(context, end)?;
-    let new_len = context.edit_string(key, |bytes| {
+    let new_len = context.edit_string(key, Some(offset..end), |bytes| {
         if bytes.len() < end {
             bytes.resize(end, 0);
         }

@@ -1,7 +1,9 @@
 //! Saves and restores single elements of a large hash, set or sorted set, which is too costly to
 //! copy for each transaction.
 
-use crate::keyspace::Entry;
+use std::collections::BTreeSet;
+
+use crate::keyspace::{Entry, Part};
 use crate::value::ValueRef;
 use crate::values::encodings::Encodings;
 use crate::values::hash::HashValue;
@@ -31,13 +33,16 @@ pub(super) struct Field {
 }
 
 impl Elements {
-    /// Saves the named elements. `None` if the whole value has to be copied instead.
-    pub(super) fn save(
-        value: ValueRef<'_>,
-        names: &mut dyn Iterator<Item = &[u8]>,
-    ) -> Option<Self> {
+    /// Saves the elements of `part`. `None` if the whole value has to be copied instead.
+    pub(super) fn save(value: ValueRef<'_>, mut part: Part<'_, '_>) -> Option<Self> {
         // Only a copy restores a compact encoding, and with it the order that other nodes have.
-        Unordered::of(value).filter(|it| it.len() > COPIED_LEN_MAX && !it.is_packed())?;
+        let items =
+            Unordered::of(value).filter(|it| it.len() > COPIED_LEN_MAX && !it.is_packed())?;
+        // A command may name one large field many times.
+        let mut names = BTreeSet::new();
+        part.for_each_name(items, |name| {
+            names.insert(Name::from(name));
+        })?;
         match value {
             ValueRef::Hash(hash) => {
                 let field = |name: &[u8]| {
@@ -78,7 +83,7 @@ impl Elements {
                 }
             }
             Self::Set(members) => {
-                let set = entry.collection_mut::<SetValue>().expect(SAME_TYPE);
+                let mut set = entry.collection_mut::<SetValue>().expect(SAME_TYPE);
                 for (name, was_member) in members {
                     if was_member {
                         set.add(&name, encodings);
@@ -101,14 +106,10 @@ impl Elements {
     }
 }
 
-/// Each distinct name with its state. A command may name one large field many times.
-fn states<State>(
-    names: &mut dyn Iterator<Item = &[u8]>,
-    state_of: impl Fn(&[u8]) -> State,
-) -> Vec<(Name, State)> {
-    let mut names: Vec<&[u8]> = names.collect();
-    names.sort_unstable();
-    names.dedup();
-    let states = names.into_iter().map(|name| (name.into(), state_of(name)));
-    states.collect()
+fn states<State>(names: BTreeSet<Name>, state_of: impl Fn(&[u8]) -> State) -> Vec<(Name, State)> {
+    let with_state = |name: Name| {
+        let state = state_of(&name);
+        (name, state)
+    };
+    names.into_iter().map(with_state).collect()
 }
