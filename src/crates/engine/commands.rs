@@ -7,6 +7,7 @@ pub mod bitmap;
 pub mod bloom;
 mod choose;
 pub(crate) mod cursors;
+mod difference;
 mod element;
 pub mod expiry;
 pub mod generic;

@@ -6,7 +6,9 @@
 //! Each shard has its own hash seed, and so its own order. The check bits of an element's cursor name
 //! the shard. A cursor whose check bits fail starts again, as after the move of its key.
 
-use std::cell::Cell;
+use std::cell::RefCell;
+
+use smallvec::SmallVec;
 
 use crate::hashing::hash_slot;
 use crate::keyspace::{KeyHash, Keyspace, SLOTS, scan_position};
@@ -87,14 +89,16 @@ impl Scanned {
         let position = |name: &[u8]| self.position(keyspace, name);
         let tag = self.shard_tag(keyspace);
         let from = self.lengthen(cursor, tag);
-        let last = Cell::new(from);
+        // A copy of each name costs less than its position.
+        let last_name = RefCell::new(None::<SmallVec<[u8; 64]>>);
         let mut next = scan(from, count, &|name| {
-            last.set(position(name));
+            last_name.replace(Some(SmallVec::from_slice(name)));
             true
         })?;
+        let last = last_name.take().map_or(from, |name| position(&name));
         let (all_bits, kept_bits) = self.bits();
         let step = 1 << (all_bits - kept_bits);
-        let end = last.get().max(from) / step * step + step;
+        let end = last.max(from) / step * step + step;
         while next < end {
             next = scan(next, EXTENSION_COUNT, &|name| position(name) < end)
                 .map_or(end, |it| it.min(end));

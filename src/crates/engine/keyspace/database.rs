@@ -593,11 +593,12 @@ impl Database {
     }
 
     /// Visits about `count` keys and returns the next position, or `None` at the end. A position is
-    /// a slot and a position within it, and is valid on any node with the same seed.
+    /// a slot and a position within it, and is valid on any node with the same seed. In the slots that
+    /// it passes whole, it skips the keys that `is_wanted` refuses.
     pub(super) fn scan(
         &self,
-        from: u64,
-        count: usize,
+        (from, count): (u64, usize),
+        is_wanted: impl Fn(&Entry) -> bool,
         visit: &mut dyn FnMut(&Entry),
     ) -> Option<u64> {
         let mut slot = u16::try_from(from >> SCAN_PLACE_BITS).ok()?;
@@ -610,16 +611,20 @@ impl Database {
             }
             let table = &self.slots[usize::from(occupied)];
             let left = count.saturating_sub(visited).max(1);
-            let mut count_and_visit = |entry: &Entry| {
+            let rehash = |entry: &Entry| seed.hash(entry.key());
+            if place == 0 && table.len() <= left {
+                visited += table.len();
+                let hash_of = |entry: &Entry| is_wanted(entry).then(|| rehash(entry));
+                table
+                    .in_order(Entry::warm_key, hash_of)
+                    .for_each(&mut *visit);
+            } else if let Some(place) = table.scan(place, left, rehash, &mut |entry| {
                 visited += 1;
                 visit(entry);
-            };
-            let rehash = |entry: &Entry| seed.hash(entry.key());
-            match table.scan(place, left, rehash, &mut count_and_visit) {
-                Some(place) => return Some(position(occupied, place)),
-                None => slot = occupied + 1,
+            }) {
+                return Some(position(occupied, place));
             }
-            place = 0;
+            (slot, place) = (occupied + 1, 0);
             if visited >= count {
                 let next = self.counts.next_occupied(slot)?;
                 return Some(position(next, 0));
@@ -637,7 +642,7 @@ impl Database {
     ) -> Option<u64> {
         let position_of = |entry: &Entry| scan_position(place_of(self.seed, entry.key()));
         let (mut last, mut skipped) = (None, None);
-        let next = self.scan(from, budget.count, &mut |entry| {
+        let next = self.scan((from, budget.count), |_| true, &mut |entry| {
             if last.is_some_and(|last| skipped.is_some() || position_of(entry) != last) {
                 skipped.get_or_insert_with(|| position_of(entry));
             } else {
@@ -691,11 +696,10 @@ fn note_first_deadline(entry: &mut Entry) -> Option<i64> {
     let ValueRef::Hash(hash) = entry.value() else {
         return None;
     };
-    if !hash.is_expiring() {
-        return None;
-    }
     let first = hash.first_deadline();
-    if let Some(mut hash) = entry.collection_mut::<HashValue>() {
+    if first != hash.noted_ms()
+        && let Some(mut hash) = entry.collection_mut::<HashValue>()
+    {
         hash.set_noted_ms(first);
     }
     first

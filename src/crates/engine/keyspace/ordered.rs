@@ -13,6 +13,18 @@ impl Keyspace {
         slots.flat_map(move |slot| self.slot_in_order(index, slot, keeps))
     }
 
+    /// Like [`Self::scan`], but it may skip the entries that `is_wanted` refuses. If it ends inside a
+    /// slot, it has visited the last entry before that position.
+    pub(crate) fn scan_for(
+        &self,
+        index: DatabaseIndex,
+        (from, count): (u64, usize),
+        is_wanted: impl Fn(&Entry) -> bool,
+        visit: &mut dyn FnMut(&Entry),
+    ) -> Option<u64> {
+        self.database(index).scan((from, count), is_wanted, visit)
+    }
+
     /// The entries of one hash slot that `keeps` accepts, expired or not.
     pub fn slot_in_order(
         &self,

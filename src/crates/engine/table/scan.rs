@@ -31,7 +31,7 @@ impl<T, H: Hold<Item = T>> Table<T, H> {
     ) -> impl Iterator<Item = &'t T> {
         self.segments_from(0).flat_map(move |items| {
             items.iter().for_each(&warm);
-            let mut found = Vec::with_capacity(items.len());
+            let mut found: SmallVec<[(u64, &T); 32]> = SmallVec::with_capacity(items.len());
             found.extend(items.iter().filter_map(|item| Some((hash_of(item)?, item))));
             found.sort_unstable_by_key(|&(hash, _)| hash);
             found.into_iter().map(|(_, item)| item)

@@ -139,7 +139,7 @@ fn scan(
         &mut |from, wanted, admit| {
             context
                 .keyspace
-                .scan(context.database, from, wanted, &mut |entry| {
+                .scan_for(context.database, (from, wanted), selects, &mut |entry| {
                     if admit(entry.key()) && selects(entry) && is_visible(context, entry) {
                         keys.bulk(entry.key());
                         count += 1;

@@ -3,6 +3,10 @@
 //! With STORE, the result is logged as DEL and RPUSH, because set order, the keys that a pattern
 //! names and the collation may differ between nodes.
 
+use std::borrow::Cow;
+use std::cmp::Ordering;
+use std::ops::Range;
+
 use holdfast_formats::Element;
 use holdfast_resp::Reply;
 
@@ -22,6 +26,8 @@ use crate::notify::NotifyClasses;
 use crate::value::{Collection, ValueRef};
 use crate::values::direction::Direction;
 use crate::values::list::{End, ListValue};
+use crate::values::set::SetRef;
+use crate::values::sorted_set::SortedSetRef;
 
 const CATEGORIES: Categories = Categories::SET
     .with(Categories::SORTED_SET)
@@ -184,14 +190,17 @@ fn sorted(
 ) -> Result<Output, CommandError> {
     let value = context.value(key);
     let order = Order::of(value, options, context.caller);
-    let mut elements = elements_of(value, order, options)?;
-    match order {
-        Order::AsStored => {}
-        Order::ByText => sort_by_text(context, &mut elements, options)?,
-        Order::ByNumber => sort_by_number(context, &mut elements, options)?,
-    }
-    let range = options.range(elements.len());
-    let chosen = elements.drain(range);
+    let source = Source::of(value)?;
+    let (all, range) = (0..source.len(), options.range(source.len()));
+    let chosen = match order {
+        Order::AsStored if options.descending => source.elements(range, Direction::Backward),
+        Order::AsStored => source.elements(range, Direction::Forward),
+        Order::ByText => sort_by_text(context, source.elements(all, Direction::Forward), options)?,
+        Order::ByNumber => {
+            sort_by_number(context, source.elements(all, Direction::Forward), options)?
+        }
+    };
+    let chosen = chosen.into_iter();
     let mut budget = OutputBudget::of(context.keyspace);
     if options.get.is_empty() {
         return match options.store {
@@ -233,91 +242,123 @@ impl Order {
     }
 }
 
-fn elements_of(
-    value: Option<ValueRef<'_>>,
-    order: Order,
-    options: &SortOptions<'_>,
-) -> Result<Vec<Vec<u8>>, CommandError> {
-    Ok(match value {
-        None => Vec::new(),
-        Some(ValueRef::List(list)) => {
-            let mut elements: Vec<_> = list.iter().map(Element::to_vec).collect();
-            if order == Order::AsStored && options.descending {
-                elements.reverse();
+/// What is sorted.
+#[derive(Clone, Copy)]
+enum Source<'a> {
+    Absent,
+    List(&'a ListValue),
+    Set(SetRef<'a>),
+    SortedSet(SortedSetRef<'a>),
+}
+
+impl<'a> Source<'a> {
+    const fn of(value: Option<ValueRef<'a>>) -> Result<Self, CommandError> {
+        match value {
+            None => Ok(Self::Absent),
+            Some(ValueRef::List(list)) => Ok(Self::List(list)),
+            Some(ValueRef::Set(set)) => Ok(Self::Set(set)),
+            Some(ValueRef::SortedSet(set)) => Ok(Self::SortedSet(set)),
+            Some(_) => Err(CommandError::WrongType),
+        }
+    }
+
+    fn len(self) -> usize {
+        match self {
+            Self::Absent => 0,
+            Self::List(list) => list.len(),
+            Self::Set(set) => set.len(),
+            Self::SortedSet(set) => set.len(),
+        }
+    }
+
+    /// The elements at these positions, counted in `direction`. A set has no direction.
+    fn elements(self, range: Range<usize>, direction: Direction) -> Vec<Vec<u8>> {
+        let ranks = match direction {
+            Direction::Forward => range.clone(),
+            Direction::Backward => self.len() - range.end..self.len() - range.start,
+        };
+        match self {
+            Self::Absent => Vec::new(),
+            Self::List(list) => list.range(ranks, direction).map(Element::to_vec).collect(),
+            Self::Set(set) => {
+                let members = set.in_order().take(range.end).skip(range.start);
+                members.map(Element::to_vec).collect()
             }
-            elements
+            Self::SortedSet(set) => {
+                let members = set.range(ranks, direction);
+                members.map(|(member, _)| member.to_vec()).collect()
+            }
         }
-        Some(ValueRef::Set(set)) => set.in_order().map(Element::to_vec).collect(),
-        Some(ValueRef::SortedSet(set)) => {
-            let is_reversed = order == Order::AsStored && options.descending;
-            let direction = if is_reversed {
-                Direction::Backward
-            } else {
-                Direction::Forward
-            };
-            let members = set.range(0..set.len(), direction);
-            members.map(|(member, _)| member.to_vec()).collect()
-        }
-        Some(
-            ValueRef::String(_)
-            | ValueRef::Hash(_)
-            | ValueRef::Stream(_)
-            | ValueRef::Bloom(_)
-            | ValueRef::Json(_)
-            | ValueRef::TimeSeries(_),
-        ) => {
-            return Err(CommandError::WrongType);
-        }
-    })
+    }
 }
 
 /// An element's sort key: the result of the BY lookup, or the element itself.
-fn weight(context: &ReadContext<'_>, element: &[u8], options: &SortOptions<'_>) -> Option<Vec<u8>> {
+fn weight<'e>(
+    context: &ReadContext<'_>,
+    element: &'e [u8],
+    options: &SortOptions<'_>,
+) -> Option<Cow<'e, [u8]>> {
     match options.by.filter(|_| !options.is_as_stored()) {
-        Some(pattern) => Pattern::new(pattern).look_up(context, element),
-        None => Some(element.to_vec()),
+        Some(pattern) => Pattern::new(pattern)
+            .look_up(context, element)
+            .map(Cow::Owned),
+        None => Some(Cow::Borrowed(element)),
     }
 }
 
 fn sort_by_text(
     context: &ReadContext<'_>,
-    elements: &mut Vec<Vec<u8>>,
+    elements: Vec<Vec<u8>>,
     options: &SortOptions<'_>,
-) -> Result<(), CommandError> {
+) -> Result<Vec<Vec<u8>>, CommandError> {
     let mut budget = OutputBudget::of(context.keyspace);
     let mut weighed = Vec::with_capacity(elements.len());
-    for element in elements.drain(..) {
-        let mut text = weight(context, &element, options);
+    for (position, element) in elements.into_iter().enumerate() {
+        let mut text = weight(context, &element, options).map(Cow::into_owned);
         if options.by.is_some() {
             // Each element of a list may name the same large key.
             text = budget.keep(text)?;
         }
-        weighed.push((text, element));
+        weighed.push(((text, position), element));
     }
-    weighed.sort_by(|one, other| options.directed(one.0.cmp(&other.0)));
-    elements.extend(weighed.into_iter().map(|(_, element)| element));
-    Ok(())
+    Ok(sort_range(weighed, options, |(one, _), (other, _)| {
+        options
+            .directed(one.0.cmp(&other.0))
+            .then(one.1.cmp(&other.1))
+    }))
 }
 
 fn sort_by_number(
     context: &ReadContext<'_>,
-    elements: &mut Vec<Vec<u8>>,
+    elements: Vec<Vec<u8>>,
     options: &SortOptions<'_>,
-) -> Result<(), CommandError> {
+) -> Result<Vec<Vec<u8>>, CommandError> {
     let mut weighed = Vec::with_capacity(elements.len());
-    for element in elements.drain(..) {
+    for element in elements {
         let score = match weight(context, &element, options) {
             Some(text) => score_of(&text).ok_or(CommandError::SortScores)?,
             None => 0.0,
         };
         weighed.push((score, element));
     }
-    weighed.sort_by(|one, other| {
+    Ok(sort_range(weighed, options, |one, other| {
         let by_score = one.0.partial_cmp(&other.0).expect("scores are not NaN");
         options.directed(by_score.then_with(|| one.1.cmp(&other.1)))
-    });
-    elements.extend(weighed.into_iter().map(|(_, element)| element));
-    Ok(())
+    }))
+}
+
+/// The elements that LIMIT selects. Those after them are not sorted.
+fn sort_range<Weight>(
+    mut weighed: Vec<(Weight, Vec<u8>)>,
+    options: &SortOptions<'_>,
+    compare: impl Fn(&(Weight, Vec<u8>), &(Weight, Vec<u8>)) -> Ordering,
+) -> Vec<Vec<u8>> {
+    let range = options.range(weighed.len());
+    if range.end < weighed.len() {
+        weighed.select_nth_unstable_by(range.end, &compare);
+    }
+    weighed[..range.end].sort_unstable_by(&compare);
+    weighed.drain(range).map(|(_, element)| element).collect()
 }
 
 /// Parses a sort score. Unlike `parse_f64`, it allows leading whitespace and reads an empty string

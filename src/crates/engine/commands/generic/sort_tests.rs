@@ -180,3 +180,27 @@ fn a_result_stored_over_an_expired_weight_key_survives() {
     harness.wait_ms(10);
     harness.expect(&[("SORT l BY w_* STORE w_1", ":1"), ("LLEN w_1", ":1")]);
 }
+
+#[test]
+fn limit_gives_that_part_of_the_whole_result() {
+    let mut harness = Harness::new();
+    for number in (0..300).map(|it| it * 77 % 300) {
+        for line in ["RPUSH l #", "SADD s #.5", "ZADD z -# #"] {
+            harness.run(&line.replace('#', &number.to_string()));
+        }
+        harness.run(&format!("SET w:{number} {}", number % 7));
+    }
+    for key in ["l", "s", "z"] {
+        for order in ["", " ALPHA", " BY nosort", " BY w:*", " BY w:* ALPHA"] {
+            for direction in ["ASC", "DESC"] {
+                let sort = format!("SORT {key}{order} {direction}");
+                let whole = items(&harness.run(&sort));
+                for (offset, count) in [(0, 0), (0, 5), (140, 9), (295, 9), (0, 300), (400, 1)] {
+                    let part = Vec::from_iter(whole.split(' ').skip(offset).take(count));
+                    let line = format!("{sort} LIMIT {offset} {count}");
+                    assert_eq!(items(&harness.run(&line)), part.join(" "), "{line}");
+                }
+            }
+        }
+    }
+}

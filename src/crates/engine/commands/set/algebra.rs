@@ -6,6 +6,7 @@ use holdfast_resp::Reply;
 use crate::args::Args;
 use crate::command::Arity::AtLeast;
 use crate::command::{Argument, Command, Flags, Group, KeySpec};
+use crate::commands::difference::{set_of, unite_small};
 use crate::commands::element::write_element;
 use crate::context::{ReadContext, WriteContext};
 use crate::error::CommandError;
@@ -14,7 +15,7 @@ use crate::keyspace::Key;
 use crate::notify::NotifyClasses;
 use crate::value::Collection;
 use crate::values::encodings::Encodings;
-use crate::values::set::SetValue;
+use crate::values::set::{SetRef, SetValue};
 
 const KEYS: &[Argument] = &[Argument::key("key").multiple()];
 const STORE: &[Argument] = &[
@@ -118,7 +119,7 @@ enum Algebra {
     Difference,
 }
 
-type Sets<'a> = Vec<Option<&'a SetValue>>;
+type Sets<'a> = Vec<Option<SetRef<'a>>>;
 
 fn sets<'a>(context: &ReadContext<'a>, keys: &[Key<'_>]) -> Result<Sets<'a>, CommandError> {
     keys.iter()
@@ -128,8 +129,10 @@ fn sets<'a>(context: &ReadContext<'a>, keys: &[Key<'_>]) -> Result<Sets<'a>, Com
 
 /// An intersection or a difference: the members of one set that pass a test against the others.
 struct Filter<'a> {
-    source: &'a SetValue,
-    others: Vec<&'a SetValue>,
+    source: SetRef<'a>,
+    others: Vec<SetRef<'a>>,
+    /// Members that are left out in any case.
+    excluded: SetValue,
     /// Whether a member must be in all of the others, or in none.
     wants_shared: bool,
 }
@@ -142,16 +145,23 @@ impl<'a> Filter<'a> {
         Some(Self {
             source: others.remove(0),
             others,
+            excluded: SetValue::new(),
             wants_shared: true,
         })
     }
 
     /// `None` if a missing key leaves no members.
-    fn difference(sets: &Sets<'a>) -> Option<Self> {
+    fn difference(sets: &Sets<'a>, encodings: &Encodings) -> Option<Self> {
         let (&first, others) = sets.split_first()?;
+        let (source, mut others) = (first?, others.iter().copied().flatten().collect());
         Some(Self {
-            source: first?,
-            others: others.iter().copied().flatten().collect(),
+            source,
+            excluded: unite_small(
+                (source, &mut others),
+                (SetRef::len, SetRef::iter),
+                encodings,
+            ),
+            others,
             wants_shared: false,
         })
     }
@@ -167,28 +177,22 @@ impl<'a> Filter<'a> {
     fn keeps(&self, member: Element<'_>) -> bool {
         let mut text = DecimalBuffer::new();
         let (bytes, mut others) = (member.to_bytes(&mut text), self.others.iter());
+        let excluded = self.excluded.as_ref();
         others.all(|set| set.contains(bytes) == self.wants_shared)
+            && (excluded.is_empty() || !excluded.contains(bytes))
     }
-}
-
-fn collect<'a>(members: impl Iterator<Item = Element<'a>>, encodings: &Encodings) -> SetValue {
-    let (mut all, mut text) = (SetValue::new(), DecimalBuffer::new());
-    for member in members {
-        all.add(member.to_bytes(&mut text), encodings);
-    }
-    all
 }
 
 impl Algebra {
     fn to_set(self, sets: &Sets<'_>, encodings: &Encodings) -> SetValue {
         let filter = match self {
             Self::Intersection => Filter::intersection(sets),
-            Self::Difference => Filter::difference(sets),
+            Self::Difference => Filter::difference(sets, encodings),
             Self::Union => {
-                return collect(sets.iter().flatten().flat_map(|set| set.iter()), encodings);
+                return set_of(sets.iter().flatten().flat_map(|set| set.iter()), encodings);
             }
         };
-        collect(filter.iter().flat_map(Filter::iter), encodings)
+        set_of(filter.iter().flat_map(Filter::iter), encodings)
     }
 
     fn answer(
@@ -205,11 +209,11 @@ impl Algebra {
         let sets = sets(context, &keys)?;
         let filter = match self {
             Self::Intersection => Filter::intersection(&sets),
-            Self::Difference => Filter::difference(&sets),
+            Self::Difference => Filter::difference(&sets, &context.keyspace.encodings),
             Self::Union => {
                 let all = self.to_set(&sets, &context.keyspace.encodings);
-                reply.set(all.len());
-                all.in_order().for_each(|it| write_element(reply, it));
+                reply.set(all.as_ref().len());
+                all.as_ref().in_order().for_each(|it| write_element(reply, it));
                 return Ok(());
             }
         };
@@ -233,7 +237,7 @@ impl Algebra {
             .collect();
         let encodings = context.encodings();
         let result = self.to_set(&sets(&context.reading(&keys), &keys)?, &encodings);
-        let count = result.len();
+        let count = result.as_ref().len();
         if count > 0 {
             context.overwrite(destination, result.into_value());
             context.changed(destination, NotifyClasses::SET, event);

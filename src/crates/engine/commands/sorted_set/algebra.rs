@@ -10,13 +10,15 @@ use super::{write_header, write_member};
 use crate::args::Args;
 use crate::command::Arity::AtLeast;
 use crate::command::{Argument, ArgumentKind, Command, Flags, Group, KeySpec};
+use crate::commands::difference::unite_small;
 use crate::context::{ReadContext, WriteContext};
 use crate::error::CommandError;
 use crate::execute::Handler;
 use crate::keyspace::Key;
 use crate::number::{parse_f64, parse_i64};
 use crate::value::ValueRef;
-use crate::values::set::SetValue;
+use crate::values::encodings::Encodings;
+use crate::values::set::SetRef;
 use crate::values::sorted_set::{SortedSet, SortedSetRef};
 
 const NUMKEYS: Argument = Argument::integer("numkeys");
@@ -233,11 +235,11 @@ impl<'a> Operands<'a> {
     }
 
     /// The distinct members of the result with their scores, unordered.
-    fn compute(self, algebra: Algebra) -> Vec<(Vec<u8>, f64)> {
-        let mut weighted: Vec<_> = self.sources.into_iter().zip(self.weights).collect();
+    fn compute(self, algebra: Algebra, encodings: &Encodings) -> Vec<(Vec<u8>, f64)> {
         if algebra == Algebra::Difference {
-            return subtract(&weighted);
+            return subtract(&self.sources, encodings);
         }
+        let mut weighted: Vec<_> = self.sources.into_iter().zip(self.weights).collect();
         // Floating-point sums depend on order, so start with the smallest set, as Redis does.
         weighted.sort_by_key(|(source, _)| source.len());
         match algebra {
@@ -259,7 +261,7 @@ impl<'a> Operands<'a> {
 enum Source<'a> {
     Absent,
     Sorted(SortedSetRef<'a>),
-    Plain(&'a SetValue),
+    Plain(SetRef<'a>),
 }
 
 /// The score of every member of a plain set.
@@ -280,6 +282,10 @@ impl<'a> Source<'a> {
             Self::Sorted(set) => set.score(member),
             Self::Plain(set) => set.contains(member).then_some(PLAIN_SCORE),
         }
+    }
+
+    fn members(self) -> impl Iterator<Item = Element<'a>> {
+        self.iter().map(|(member, _)| member)
     }
 
     fn iter(self) -> Box<dyn Iterator<Item = (Element<'a>, f64)> + 'a> {
@@ -350,19 +356,20 @@ fn intersect(
     }
 }
 
-fn subtract(sources: &[(Source<'_>, f64)]) -> Vec<(Vec<u8>, f64)> {
-    let Some((&(first, _), others)) = sources.split_first() else {
+fn subtract(sources: &[Source<'_>], encodings: &Encodings) -> Vec<(Vec<u8>, f64)> {
+    let Some((&first, others)) = sources.split_first() else {
         return Vec::new();
     };
-    first
-        .iter()
-        .map(|(member, score)| (member.to_vec(), score))
-        .filter(|(member, _)| {
-            others
-                .iter()
-                .all(|(other, _)| other.score(member).is_none())
-        })
-        .collect()
+    let mut others = others.to_vec();
+    let small = unite_small(
+        (first, &mut others),
+        (Source::len, Source::members),
+        encodings,
+    );
+    others.push(Source::Plain(&small));
+    let elements = first.iter().map(|(member, score)| (member.to_vec(), score));
+    let is_left = |member: &[u8]| others.iter().all(|other| other.score(member).is_none());
+    elements.filter(|(member, _)| is_left(member)).collect()
 }
 
 impl Algebra {
@@ -378,7 +385,7 @@ impl Algebra {
         // As in Redis, types are checked before options.
         let operands = Operands::read(args, sources(context, &keys)?, self, false)?;
         let with_scores = operands.with_scores;
-        let elements = operands.compute(self);
+        let elements = operands.compute(self, &context.keyspace.encodings);
         let set =
             SortedSet::from_elements(elements, &context.keyspace.encodings).unwrap_or_default();
         let set = set.as_ref();
@@ -399,6 +406,7 @@ impl Algebra {
         let destination = context.key(args.next()?);
         let keys = read_keys(args, name)?;
         let keys: Vec<Key<'_>> = keys.iter().map(|key| context.key(key)).collect();
+        let encodings = context.encodings();
         let reading = context.reading(&keys);
         let operands = Operands::read(args, sources(&reading, &keys)?, self, true)?;
         // Older Redis replicas cannot replay AGGREGATE COUNT.
@@ -407,7 +415,7 @@ impl Algebra {
         } else {
             store
         };
-        let elements = operands.compute(self);
+        let elements = operands.compute(self, &encodings);
         store(context, destination, elements, name, reply);
         Ok(())
     }
