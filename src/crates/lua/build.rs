@@ -14,6 +14,13 @@ const PATCHES: &[(&str, &str, &str)] = &[
     // Hash every byte of a string, as Redis does. Stock Lua samples 32 bytes, so long strings that
     // differ in a few places share one bucket and interning them takes quadratic time.
     ("lstring.c", "step = (l>>5)+1;", "step = 1;"),
+    // The logarithm of a negative number is the NaN of `0/0`, as in Redis on glibc 2.29 and later. The
+    // portable packages call an older version of `log`, whose NaN has the other sign.
+    (
+        "lmathlib.c",
+        "lua_pushnumber(L, log(luaL_checknumber(L, 1)));",
+        "lua_Number x = luaL_checknumber(L, 1); lua_pushnumber(L, x < 0 ? (x - x) / (x - x) : log(x));",
+    ),
     // mlua keeps its references on the stack of a thread that never runs a function. Exempt such a
     // thread from the limit of 8,000 slots, which is meant for C functions.
     (
