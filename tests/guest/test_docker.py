@@ -18,7 +18,7 @@ _SESSION = "s" * 1000
 _BATCH_COUNT = 200
 # A health check takes seconds of CPU in emulation.
 _SLOW_CHECKS = {"interval": "20s", "timeout": "60s", "start_interval": "10s", "start_period": "300s"}
-_COMPOSE = "cd /srv/container; docker compose --progress quiet"
+_COMPOSE = "cd /srv/tools/container; docker compose --progress quiet"
 
 
 @pytest.fixture
@@ -84,13 +84,13 @@ def test_compose_outlives_a_kill_and_new_addresses(guest):
     slow = {"healthcheck": _SLOW_CHECKS, "environment": {f"HOLDFAST_{name.upper().replace('-', '_')}": value for name, value in SLOW_TIMERS.items()}}
     names = ["node1", "node2", "node3"]
     guest.run(f"""
-        cd /srv/container
+        cd /srv/tools/container
         echo '{json.dumps({"services": dict.fromkeys(names, slow)})}' > compose.override.yaml
         mkdir -m 700 secrets
         for name in cluster-secret password; do openssl rand -hex 24 > secrets/$name; chmod 644 secrets/$name; done
         {_COMPOSE} up --wait
     """)
-    load = Load(guest.run("cat /srv/container/secrets/password"))
+    load = Load(guest.run("cat /srv/tools/container/secrets/password"))
     nodes = [("127.0.0.1", port) for port in (7001, 7002, 7003)]
     for _, port in nodes:
         guest.forward(port)
