@@ -87,7 +87,9 @@ def test_install_from_git(scratch):
     command = shlex.split(line)
     command[0], command[command.index("--git") + 1] = shutil.which("cargo"), repository.as_uri()
     environment = {**os.environ, "CARGO_HOME": str(home), "RUSTC_WRAPPER": str(compiler), "CARGO_TERM_COLOR": "never"}
-    command += ["--keep-going", "--root", scratch / "installed", "--target-dir", scratch / "target"]
+    # With one build directory, the second program reuses the crates of the first.
+    command[command.index("--target-dir") + 1] = scratch / "target"
+    command += ["--keep-going", "--root", scratch / "installed"]
     said = subprocess.run(command, env=environment, cwd=scratch, capture_output=True, text=True, check=False).stderr
 
     for name in ("holdfast", "holdfast-doctor"):
