@@ -30,7 +30,7 @@ const LOGGED_COUNT_MAX: usize = 16;
 pub(crate) const DIVERGED: &str = "ALARM: this node has committed entries that its cluster's leader lacks, because a majority \
     runs on old copies of its directories; this directory may have the only copy of acknowledged writes; to keep them, stop the \
     other nodes and start this one with --force-new-cluster; to give them up, start it with --rejoin (\"Old copies\" in \
-    docs/runbooks/dead-node.md)";
+    docs/runbooks/lost-disk.md#dead-node)";
 
 /// Logs each answer once, although a node asks again and again.
 #[derive(Debug, Default)]

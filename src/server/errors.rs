@@ -25,7 +25,7 @@ pub enum ServerError {
     #[error(transparent)]
     Raft(#[from] RaftError),
     /// The log is damaged.
-    #[error("{source}; nothing was changed; look at it with `holdfast-doctor check {}`; import a backup into a new directory, or abandon the damaged part: with --accept-data-loss on a single node, or with --rejoin if the other nodes have a quorum; the last survivor of a cluster needs --force-new-cluster --accept-data-loss (docs/runbooks/lost-quorum.md)", path.display())]
+    #[error("{source}; nothing was changed; look at it with `holdfast-doctor check {}`; import a backup into a new directory, or abandon the damaged part: with --accept-data-loss on a single node, or with --rejoin if the other nodes have a quorum; the last survivor of a cluster needs --force-new-cluster --accept-data-loss (docs/runbooks/lost-disk.md#lost-quorum)", path.display())]
     Log {
         /// The log's directory.
         path: PathBuf,
@@ -77,7 +77,7 @@ pub enum ServerError {
         source: io::Error,
     },
     /// The snapshot cannot be used.
-    #[error("{}: {source}; nothing was changed; look at it with `holdfast-doctor check {}`; on a single node, import a backup into a new directory; on a member of a cluster, use --rejoin (docs/runbooks/damaged-disk.md)", path.display(), path.display())]
+    #[error("{}: {source}; nothing was changed; look at it with `holdfast-doctor check {}`; on a single node, import a backup into a new directory; on a member of a cluster, use --rejoin (docs/runbooks/lost-disk.md#damaged-disk)", path.display(), path.display())]
     Snapshot {
         /// The snapshot's file.
         path: PathBuf,

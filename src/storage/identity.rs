@@ -27,7 +27,7 @@ pub(crate) const SET_ASIDE_PREFIX: &str = "set-aside-";
 
 /// What to do about an identity file that is damaged or missing.
 const REMEDY: &str = "on a single node, put back a copy of that file alone, or import a backup into a new directory; \
-    replace a member of a cluster: start it with --rejoin, then run RAFT REPLACE (docs/runbooks/damaged-disk.md)";
+    replace a member of a cluster: start it with --rejoin, then run RAFT REPLACE (docs/runbooks/lost-disk.md#damaged-disk)";
 
 /// The contents of the identity file.
 #[derive(Clone, Debug, PartialEq, Eq)]

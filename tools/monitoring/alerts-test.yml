@@ -12,7 +12,7 @@ tests:
           - exp_labels: {job: "holdfast", instance: "bad", severity: "warning"}
             exp_annotations:
               summary: "bad cannot be scraped"
-              description: "Restart or replace the node: docs/runbooks/dead-node.md."
+              description: "Restart or replace the node: docs/runbooks/lost-disk.md#dead-node."
   - interval: 1m
     input_series:
       - {series: 'holdfast_self_repair_halted_nodes{job="holdfast", instance="bad"}', values: "1x60"}
@@ -26,14 +26,14 @@ tests:
           - exp_labels: {job: "holdfast", instance: "bad", severity: "critical"}
             exp_annotations:
               summary: "bad reports a node that has needed too many repairs"
-              description: "self_repair_halted in INFO names it. Replace its disk: docs/runbooks/damaged-disk.md."
+              description: "self_repair_halted in INFO names it. Replace its disk: docs/runbooks/lost-disk.md#damaged-disk."
       - eval_time: 40m
         alertname: HoldfastSelfRepairSlow
         exp_alerts:
           - exp_labels: {job: "holdfast", instance: "bad", severity: "warning"}
             exp_annotations:
               summary: "bad reports a repair that has not ended"
-              description: "self_repair_running in INFO names the node. Read its server log: docs/runbooks/dead-node.md."
+              description: "self_repair_running in INFO names the node. Read its server log: docs/runbooks/lost-disk.md#dead-node."
   - interval: 1m
     input_series:
       - {series: 'holdfast_backup_ahead{job="holdfast", instance="bad"}', values: "1x60"}
@@ -80,7 +80,7 @@ tests:
           - exp_labels: {job: "holdfast", instance: "bad", severity: "critical"}
             exp_annotations:
               summary: "bad has no leader"
-              description: "Bring a majority of the voters back: docs/runbooks/lost-quorum.md."
+              description: "Bring a majority of the voters back: docs/runbooks/lost-disk.md#lost-quorum."
   - interval: 1m
     input_series:
       - {series: 'holdfast_ready{job="holdfast", instance="bad"}', values: "0x60"}
@@ -104,7 +104,7 @@ tests:
           - exp_labels: {job: "holdfast", instance: "bad", peer: "3", severity: "warning"}
             exp_annotations:
               summary: "bad cannot reach node 3"
-              description: "Restart or replace that node before another fails: docs/runbooks/dead-node.md."
+              description: "Restart or replace that node before another fails: docs/runbooks/lost-disk.md#dead-node."
   - interval: 1m
     input_series:
       - {series: 'holdfast_peer_lag_entries{job="holdfast", instance="bad", peer="3"}', values: "20000x60"}
@@ -489,7 +489,7 @@ tests:
           - exp_labels: {job: "holdfast", group: "gone", severity: "critical"}
             exp_annotations:
               summary: "All nodes of Raft group gone have vanished"
-              description: "Start them, or follow docs/runbooks/lost-cluster.md. Silence this for a day if the group was removed or recovered."
+              description: "Start them, or follow docs/runbooks/lost-disk.md#lost-cluster. Silence this for a day if the group was removed or recovered."
   - interval: 1m
     input_series:
       - {series: 'holdfast_clock_distance_seconds{job="holdfast", instance="right"}', values: "0.3x10"}

@@ -137,7 +137,7 @@ fn announce_force(local: &LocalNode, forced: u64) -> String {
     );
     tracing::error!(
         "ALARM: {reason}; to join the new cluster, start this node with --rejoin, which sets its data aside; to keep \
-         the old cluster instead, stop node {forced} and this node, delete {}, and start node {forced} only with --rejoin; see docs/runbooks/lost-quorum.md",
+         the old cluster instead, stop node {forced} and this node, delete {}, and start node {forced} only with --rejoin; see docs/runbooks/lost-disk.md#lost-quorum",
         local.options.dir.join(FORCED_OUT_FILE).display()
     );
     reason

@@ -103,7 +103,7 @@ impl DivergenceCheck {
         if !self.has_alarmed.swap(true, Ordering::Relaxed) {
             tracing::error!(
                 "ALARM: {diverged}; stop this node and copy its directory, which may have the only copy \
-                 of acknowledged writes; see \"Old copies\" in docs/runbooks/dead-node.md"
+                 of acknowledged writes; see \"Old copies\" in docs/runbooks/lost-disk.md"
             );
         }
         io::Error::other(diverged)

@@ -340,7 +340,7 @@ async fn examine(
     {
         return Verdict::Refused(format!(
             "the leader lacks the committed entry {index}, so this directory may have the only copy of \
-             acknowledged writes; see \"Old copies\" in docs/runbooks/dead-node.md"
+             acknowledged writes; see \"Old copies\" in docs/runbooks/lost-disk.md"
         ));
     }
     if let Some(verdict) = obstacle(local, caller, member, condition).await {

@@ -123,7 +123,7 @@ fn of_obstacle(config: &Config, obstacle: &Obstacle) -> Option<String> {
         ),
         Obstacle::BackupExists => format!(
             "but {location} has a backup; recover it with HOLDFAST RESTORE in a cluster, or with --import \
-             (docs/runbooks/lost-cluster.md), or give a new database another `holdfast-backup-location`"
+             (docs/runbooks/lost-disk.md#lost-cluster), or give a new database another `holdfast-backup-location`"
         ),
         Obstacle::UncheckedBackup(why) => format!(
             "and {location} cannot be checked for a backup: {why}; to create an empty database regardless, start once \
@@ -237,7 +237,7 @@ pub(super) fn announce_set_aside(config: &Config, reason: Staging, folder: &Path
             %aside,
             "ALARM: this node's files were set aside because they do not match its cluster; they are \
              intact, and are kept; if nodes were started on old copies, these files may have the only copy of \
-             acknowledged writes (\"Old copies\" in docs/runbooks/dead-node.md); otherwise delete that folder"
+             acknowledged writes (\"Old copies\" in docs/runbooks/lost-disk.md); otherwise delete that folder"
         ),
         Staging::Repair { is_kept: false } => {
             warn!(%aside, "this node's files were set aside, and are deleted once it is repaired");

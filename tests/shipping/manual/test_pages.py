@@ -17,7 +17,7 @@ from .transcript import Programs, run_steps
 # These fail if they have nothing to run, as does every runbook.
 MUST_RUN = [ROOT / "README.md", *(ROOT / "docs" / name for name in ("getting-started.md", "ledger.md", "production.md"))]
 RUNBOOKS = ROOT / "docs" / "runbooks"
-RUNBOOK_NAMES = ["dead-node.md", "lost-quorum.md", "lost-cluster.md", "lost-shard.md", "damaged-disk.md", "full-disk.md"]
+RUNBOOK_NAMES = ["lost-disk.md", "lost-shard.md", "full-disk.md"]
 # Go programs use Debian's packages.
 GO_CACHE = target_directory().resolve() / "proof" / "go-cache"
 GO_ENVIRONMENT = {"GO111MODULE": "off", "GOPATH": "/usr/share/gocode", "GOCACHE": str(GO_CACHE)}

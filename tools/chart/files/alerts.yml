@@ -9,14 +9,14 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} cannot be scraped"
-          description: "Restart or replace the node: docs/runbooks/dead-node.md."
+          description: "Restart or replace the node: docs/runbooks/lost-disk.md#dead-node."
       - alert: HoldfastNoLeader
         expr: holdfast_raft_has_leader == 0 and holdfast_raft_voters > 1
         for: 30s
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} has no leader"
-          description: "Bring a majority of the voters back: docs/runbooks/lost-quorum.md."
+          description: "Bring a majority of the voters back: docs/runbooks/lost-disk.md#lost-quorum."
       - alert: HoldfastNotReady
         expr: holdfast_ready == 0
         for: 5m
@@ -30,7 +30,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} cannot reach node {{ $labels.peer }}"
-          description: "Restart or replace that node before another fails: docs/runbooks/dead-node.md."
+          description: "Restart or replace that node before another fails: docs/runbooks/lost-disk.md#dead-node."
       - alert: HoldfastPeerLagging
         expr: holdfast_peer_lag_entries > 10000 and holdfast_peer_up == 1
         for: 5m
@@ -235,7 +235,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "All nodes of Raft group {{ $labels.group }} have vanished"
-          description: "Start them, or follow docs/runbooks/lost-cluster.md. Silence this for a day if the group was removed or recovered."
+          description: "Start them, or follow docs/runbooks/lost-disk.md#lost-cluster. Silence this for a day if the group was removed or recovered."
       - alert: HoldfastOptionsDiffer
         expr: holdfast_config_differing_options > 0
         for: 15m
@@ -256,14 +256,14 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} reports a node that has needed too many repairs"
-          description: "self_repair_halted in INFO names it. Replace its disk: docs/runbooks/damaged-disk.md."
+          description: "self_repair_halted in INFO names it. Replace its disk: docs/runbooks/lost-disk.md#damaged-disk."
       - alert: HoldfastSelfRepairSlow
         expr: holdfast_self_repair_running_nodes > 0
         for: 30m
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} reports a repair that has not ended"
-          description: "self_repair_running in INFO names the node. Read its server log: docs/runbooks/dead-node.md."
+          description: "self_repair_running in INFO names the node. Read its server log: docs/runbooks/lost-disk.md#dead-node."
       - alert: HoldfastShardDown
         expr: holdfast_shard_up == 0
         for: 1m

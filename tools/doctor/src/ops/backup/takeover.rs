@@ -155,7 +155,7 @@ fn warn_of_lacked_writes(earlier: &str, end_ms: i64) {
     note(&format!(
         "WARNING: this node lacks the end of the earlier backup, which has writes until {}. \
          To get them, run `holdfast-doctor restore {} --output FILE`; to go back to that state, \
-         restore the cluster with that time (docs/runbooks/lost-cluster.md)",
+         restore the cluster with that time (docs/runbooks/lost-disk.md#lost-cluster)",
         utc_text(end_ms),
         quoted_word(earlier.into())
     ));
