@@ -127,6 +127,12 @@ fn library_functions_take_and_return_thousands_of_strings() {
         ),
         ("return #redis.call('mget', more(8, unpack(t)))", "7998"),
         ("return #cmsgpack.pack(unpack(t))", "46833"),
+        ("return #cmsgpack.pack(more(2000, unpack(t)))", "50833"),
+        ("return string.find('ax', more(1, 1, unpack(t)))", "2"),
+        (
+            "return select('#', cmsgpack.unpack_limit(('\\144'):rep(7000), 7000, 0, unpack(t)))",
+            "7001",
+        ),
         (
             "local all = {} for i = 1, 20000 do all[i] = t[1]:gmatch('%d') end return all[20000]()",
             "1",
@@ -135,14 +141,8 @@ fn library_functions_take_and_return_thousands_of_strings() {
         let script = format!("{setup} {body}");
         assert_eq!(eval(&mut client, &script), reply, "{body}");
     }
-    for function in ["cmsgpack.pack", "redis.acl_check_cmd", "string.find"] {
-        let script = format!("{setup} return {function}(more(2000, unpack(t)))");
-        assert_fails(&mut client, &script, "too many arguments");
-    }
     let script = "return struct.unpack(('c1'):rep(20000), ('x'):rep(20000))";
     assert_fails(&mut client, script, "too many results");
-    let call = "cmsgpack.unpack_limit(('\\144'):rep(7000), 7000, 0, unpack(t))";
-    assert_fails(&mut client, &format!("{setup} {call}"), "out of Lua stack");
 }
 
 #[test]

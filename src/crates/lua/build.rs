@@ -21,14 +21,6 @@ const PATCHES: &[(&str, &str, &str)] = &[
         "lua_pushnumber(L, log(luaL_checknumber(L, 1)));",
         "lua_Number x = luaL_checknumber(L, 1); lua_pushnumber(L, x < 0 ? (x - x) / (x - x) : log(x));",
     ),
-    // mlua keeps its references on the stack of a thread that never runs a function. Exempt such a
-    // thread from the limit of 8,000 slots, which is meant for C functions.
-    (
-        "lapi.c",
-        "if (size > LUAI_MAXCSTACK || (L->top - L->base + size) > LUAI_MAXCSTACK)",
-        "if (size > LUAI_MAXCSTACK ||
-            (L->ci != L->base_ci && (L->top - L->base + size) > LUAI_MAXCSTACK))",
-    ),
     // Make `lua_checkstack` return 0 when memory runs out. Stock Lua raises an error instead, which
     // exits the process if the stack belongs to a suspended coroutine.
     (
@@ -43,6 +35,27 @@ const PATCHES: &[(&str, &str, &str)] = &[
         "if (L->stack_last - L->top <= size && luaD_rawrunprotected(L, grow_stack, &size) != 0)
             res = 0;
         else",
+    ),
+    // Let Rust catch an error, return from its own frames, and then pass the error on. Unlike
+    // `lua_pcall`, this makes no call frame, and the script's message handler sees the error where it arose.
+    (
+        "lapi.c",
+        "LUA_API int lua_error (",
+        "LUA_API int lua_try (lua_State *L, Pfunc work, void *data, int taken) {
+            return luaD_pcall(L, work, data, savestack(L, L->top - taken), L->errfunc);
+        }
+        LUA_API void lua_rethrow (lua_State *L, int status) { luaD_throw(L, status); }
+        LUA_API int lua_error (",
+    ),
+    // Like `lua_checkstack`, but the arguments of a function do not count against a limit.
+    (
+        "lapi.c",
+        "LUA_API void lua_xmove (",
+        "LUA_API void lua_reserve (lua_State *L, int size) {
+            luaD_checkstack(L, size);
+            if (L->ci->top < L->top + size) L->ci->top = L->top + size;
+        }
+        LUA_API void lua_xmove (",
     ),
 ];
 

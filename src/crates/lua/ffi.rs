@@ -1,150 +1,24 @@
-//! `redis.call`, `redis.pcall` and the call into a script, written against Lua's C API. Going
-//! through mlua would create a handle for every argument and result, which costs as much as the
-//! command.
+//! The call into a script and the [`Frame`] of a library function, written against Lua's C API. Going
+//! through mlua would create a handle for every argument and result, which costs more than most functions.
 //!
 //! Lua raises errors with `longjmp`. So wherever Lua can raise, no Rust frame may hold a value that
-//! needs a drop.
+//! needs a drop. The methods of a frame catch the error and return it, so library functions are safe Rust.
 #![allow(unsafe_code, reason = "Lua's C API")]
 
-use std::cell::RefCell;
-use std::ffi::{c_char, c_int};
+use std::cell::Cell;
+use std::ffi::{CStr, c_char, c_int, c_void};
+use std::ops::ControlFlow;
 use std::ptr;
+use std::rc::Rc;
 
-use holdfast_engine::options::Compatibility;
-use holdfast_resp::{Reply, Token};
-use mlua::{Function, LightUserData, Lua, Table, Value, ffi, lua_State};
+use corosensei::Yielder;
+use mlua::{Function, IntoLuaMulti, LightUserData, Lua, ffi, lua_State};
 
-use crate::argv::{Argv, number_argument};
-use crate::native::VALUES_MAX;
-use crate::vm::KEPT_REPLY_BYTES_MAX;
+use crate::argv::Argv;
+use crate::native::{self, NativeError, Returned, Value};
+use crate::vm::{Mailbox, Request};
 
-/// The deepest nesting of a command's reply.
-const DEPTH_MAX: usize = 256;
-/// Lua stack slots needed per nesting level.
-const SLOTS_PER_LEVEL: c_int = 8;
-pub(crate) const ARGUMENTS_TOO_LARGE: &str =
-    "ERR the arguments of this command are larger than holdfast-script-memory-max allows";
-const UNREADABLE: &str = "a command's reply cannot be read";
-
-/// Executes a script's commands.
-pub trait Host {
-    /// Executes a command and leaves its reply in `reply`. It may suspend the script's stack.
-    ///
-    /// # Errors
-    /// The script must abort with this error.
-    fn execute(&self, words: &mut Argv, reply: &mut Reply) -> Result<(), &'static str>;
-
-    /// The largest total size of one command's arguments.
-    fn arguments_bytes_max(&self) -> usize {
-        usize::MAX
-    }
-
-    /// Called when a command's arguments exceed that size.
-    fn on_arguments_too_large(&self) {}
-
-    /// The mode, which decides the text of a number that is passed to a command.
-    fn compatibility(&self) -> Compatibility {
-        Compatibility::Seven
-    }
-}
-
-/// The host and the reusable buffers, shared by `redis.call` and `redis.pcall`.
-struct Bridge<'h> {
-    host: &'h dyn Host,
-    words: RefCell<Argv>,
-    reply: RefCell<Reply>,
-}
-
-/// A userdata that both closures hold. It points to the bridge, or is null once that is gone.
-type Slot = *const Bridge<'static>;
-
-/// Nulls the slot before the bridge is dropped. Holding the closures keeps the slot alive.
-struct Open {
-    slot: *mut Slot,
-    call: Function,
-    protected_call: Function,
-}
-
-impl Drop for Open {
-    fn drop(&mut self) {
-        // SAFETY: the slot is Lua's memory, which lives while the functions are held.
-        unsafe { self.slot.write(ptr::null()) };
-    }
-}
-
-/// Passes `redis.call` and `redis.pcall` to `run`. Calling them after `run` has returned is an
-/// error.
-///
-/// # Errors
-/// Lua is out of memory, or `run` fails.
-pub fn with_calls<R>(
-    lua: &Lua,
-    host: &dyn Host,
-    run: impl FnOnce(&Function, &Function) -> mlua::Result<R>,
-) -> mlua::Result<R> {
-    let bridge = Bridge {
-        host,
-        words: RefCell::default(),
-        reply: RefCell::default(),
-    };
-    let mut slot: *mut Slot = ptr::null_mut();
-    // SAFETY: leaves exactly the two closures on the stack, and holds nothing that needs a drop if
-    // Lua runs out of memory.
-    let functions: mlua::Result<(Function, Function)> = unsafe {
-        lua.exec_raw((), |state| {
-            slot = ffi::lua_newuserdata(state, size_of::<Slot>()).cast();
-            slot.write(ptr::null());
-            ffi::lua_pushvalue(state, 1);
-            ffi::lua_pushcclosure(state, call, 1);
-            ffi::lua_pushvalue(state, 1);
-            ffi::lua_pushcclosure(state, protected_call, 1);
-            ffi::lua_remove(state, 1);
-        })
-    };
-    let (call, protected_call) = functions?;
-    let open = Open {
-        slot,
-        call,
-        protected_call,
-    };
-    // SAFETY: `open` keeps the slot alive. It is declared after the bridge, so it nulls the slot
-    // before the bridge is dropped, and the erased lifetime is never outlived.
-    unsafe { slot.write(ptr::from_ref(&bridge).cast()) };
-    run(&open.call, &open.protected_call)
-}
-
-/// Wraps an mlua callback so that it refuses more than [`VALUES_MAX`] arguments. mlua creates a handle
-/// for each argument before the callback runs, and panics if it has no room for one.
-pub(crate) fn limit_arguments(lua: &Lua, callback: Function) -> mlua::Result<Function> {
-    let info = callback.info();
-    assert_eq!(
-        (info.what, info.num_upvalues),
-        ("C", 1),
-        "an mlua callback is a C closure with one upvalue"
-    );
-    // SAFETY: replaces the callback, the frame's only value, with a closure over its upvalue and itself.
-    unsafe {
-        lua.exec_raw(callback, |state| {
-            ffi::lua_getupvalue(state, 1, 1);
-            ffi::lua_insert(state, 1);
-            ffi::lua_pushcclosure(state, call_limited, 2);
-        })
-    }
-}
-
-/// # Safety
-/// Only Lua calls this, as the closure made by [`limit_arguments`].
-unsafe extern "C-unwind" fn call_limited(state: *mut lua_State) -> c_int {
-    // SAFETY: the callback finds its own upvalue at index 1 of this closure. Running it in this frame
-    // keeps the function name and line in error messages. Nothing here needs a drop.
-    unsafe {
-        let fits = usize::try_from(ffi::lua_gettop(state)).is_ok_and(|count| count <= VALUES_MAX);
-        match ffi::lua_tocfunction(state, ffi::lua_upvalueindex(2)) {
-            Some(callback) if fits => callback(state),
-            _ => ffi::luaL_error(state, c"too many arguments".as_ptr()),
-        }
-    }
-}
+// ---- the call into a script --------------------------------------------------------------------
 
 /// The upvalues of `enter`: the message handler, the globals table or nil, and the names KEYS and
 /// ARGV.
@@ -154,7 +28,7 @@ const NAMES: [c_int; 2] = [3, 4];
 
 /// The protected entry point into scripts.
 #[derive(Debug)]
-pub struct Entry(Function);
+pub(crate) struct Entry(Function);
 
 /// The arguments of one call. The first `keys` of them are keys.
 struct Given<'w> {
@@ -168,7 +42,11 @@ impl Entry {
     ///
     /// # Errors
     /// Lua is out of memory.
-    pub fn new(lua: &Lua, describe: &Function, globals: Option<&Table>) -> mlua::Result<Self> {
+    pub(crate) fn new(
+        lua: &Lua,
+        describe: &Function,
+        globals: Option<&mlua::Table>,
+    ) -> mlua::Result<Self> {
         let upvalues = (describe, globals, "KEYS", "ARGV");
         // SAFETY: takes the four values of the frame, and leaves the function.
         let function =
@@ -181,12 +59,12 @@ impl Entry {
     ///
     /// # Errors
     /// Lua has no memory for KEYS and ARGV.
-    pub fn call(
+    pub(crate) fn call(
         &self,
         script: &Function,
         words: &Argv,
         keys: usize,
-    ) -> mlua::Result<(bool, Value)> {
+    ) -> mlua::Result<(bool, mlua::Value)> {
         let given = Given { words, keys };
         let given = LightUserData(ptr::from_ref(&given).cast_mut().cast());
         self.0.call((script, given))
@@ -243,332 +121,475 @@ unsafe extern "C-unwind" fn enter(state: *mut lua_State) -> c_int {
 }
 
 /// # Safety
-/// Only Lua calls this, as a closure made by `with_calls`.
-unsafe extern "C-unwind" fn call(state: *mut lua_State) -> c_int {
-    // SAFETY: Lua calls this with the state that it was made in; nothing here needs a drop.
-    unsafe {
-        match answer(state) {
-            Answer::Value => 1,
-            Answer::Refusal | Answer::Abort => ffi::lua_error(state),
-        }
-    }
-}
-
-/// # Safety
-/// Only Lua calls this, as a closure made by `with_calls`.
-unsafe extern "C-unwind" fn protected_call(state: *mut lua_State) -> c_int {
-    // SAFETY: as in `call`.
-    unsafe {
-        match answer(state) {
-            Answer::Value | Answer::Refusal => 1,
-            Answer::Abort => ffi::lua_error(state),
-        }
-    }
-}
-
-/// What a call has left on top of the stack.
-enum Answer {
-    /// The command's reply.
-    Value,
-    /// An error table that the script can catch.
-    Refusal,
-    /// The message that aborts the script.
-    Abort,
-}
-
-/// Executes the command whose arguments are on the stack.
-///
-/// # Safety
-/// To be called by the functions that `with_calls` makes, with the state that Lua gave them.
-unsafe fn answer(state: *mut lua_State) -> Answer {
-    // SAFETY: the first upvalue is the slot, and the bridge is alive while the slot is not null.
-    // Only the host borrows the reply, in `execute`, and no script code runs while it is read here.
-    unsafe {
-        let slot: *const Slot = ffi::lua_touserdata(state, ffi::lua_upvalueindex(1)).cast();
-        let Some(bridge) = (*slot).as_ref() else {
-            push_text(state, b"commands can only be called from a running script");
-            return Answer::Abort;
-        };
-        match execute(state, bridge) {
-            Ok(()) => {}
-            Err(Refusal::Arguments(text)) => {
-                push_error(state, text.as_bytes(), false);
-                return Answer::Refusal;
-            }
-            Err(Refusal::Abort(text)) => {
-                push_text(state, text.as_bytes());
-                return Answer::Abort;
-            }
-        }
-        // The arguments may have used up the stack slots that the reply needs.
-        ffi::lua_settop(state, 0);
-        let reply = (*bridge.reply.as_ptr()).joined();
-        if let Some(text) = reply.strip_prefix(b"-") {
-            push_error(state, text.trim_ascii_end(), true);
-            return Answer::Refusal;
-        }
-        let mut reader = Reader { state, rest: reply };
-        if reader.value(0).is_some() {
-            free_if_large(&mut bridge.reply.borrow_mut());
-            return Answer::Value;
-        }
-        push_text(state, UNREADABLE.as_bytes());
-        Answer::Abort
-    }
-}
-
-fn free_if_large(reply: &mut Reply) {
-    if reply.capacity() > KEPT_REPLY_BYTES_MAX {
-        reply.discard();
-    }
-}
-
-enum Refusal {
-    /// The arguments are invalid.
-    Arguments(&'static str),
-    /// The script must abort.
-    Abort(&'static str),
-}
-
-/// Passes the arguments on the stack to the host. Lua raises nothing here.
-///
-/// # Safety
-/// As for `answer`.
-unsafe fn execute(state: *mut lua_State, bridge: &Bridge<'_>) -> Result<(), Refusal> {
-    let mut words = bridge.words.borrow_mut();
-    words.clear();
-    let bytes_max = bridge.host.arguments_bytes_max();
-    // SAFETY: only reads values on the stack. Their strings stay alive while they are there.
-    unsafe {
-        let count = ffi::lua_gettop(state);
-        if count == 0 {
-            return Err(Refusal::Arguments(
-                "ERR Please specify at least one argument for this redis lib call",
-            ));
-        }
-        for place in 1..=count {
-            match ffi::lua_type(state, place) {
-                ffi::LUA_TSTRING => {
-                    let mut bytes = 0;
-                    let text = ffi::lua_tolstring(state, place, &raw mut bytes);
-                    if !words.try_push(std::slice::from_raw_parts(text.cast(), bytes), bytes_max) {
-                        words.clear();
-                        bridge.host.on_arguments_too_large();
-                        return Err(Refusal::Arguments(ARGUMENTS_TOO_LARGE));
-                    }
-                }
-                ffi::LUA_TNUMBER => {
-                    let number = ffi::lua_tonumber(state, place);
-                    number_argument(number, bridge.host.compatibility(), |text| words.push(text));
-                }
-                _ => {
-                    return Err(Refusal::Arguments(
-                        "ERR Lua redis lib command arguments must be strings or integers",
-                    ));
-                }
-            }
-        }
-    }
-    let mut reply = bridge.reply.borrow_mut();
-    free_if_large(&mut reply);
-    let executed = bridge.host.execute(&mut words, &mut reply);
-    words.clear();
-    executed.map_err(Refusal::Abort)
-}
-
-/// # Safety
 /// Lua may raise here. The stack must have a free slot.
 unsafe fn push_text(state: *mut lua_State, text: &[u8]) {
     // SAFETY: Lua copies the text.
     unsafe { ffi::lua_pushlstring_(state, text.as_ptr().cast::<c_char>(), text.len()) };
 }
 
-/// Pushes an error table. `is_counted` marks an error that is already in the error statistics.
-///
-/// # Safety
-/// Lua may raise here. The stack must have a few free slots.
-unsafe fn push_error(state: *mut lua_State, text: &[u8], is_counted: bool) {
-    // SAFETY: the table is on the top whenever something is put into it.
+// ---- library functions -------------------------------------------------------------------------
+
+type Work = unsafe extern "C-unwind" fn(*mut lua_State, *mut c_void);
+
+// SAFETY: `build.rs` adds these to Lua.
+unsafe extern "C-unwind" {
+    fn lua_try(state: *mut lua_State, work: Work, data: *mut c_void, taken: c_int) -> c_int;
+    fn lua_rethrow(state: *mut lua_State, status: c_int) -> !;
+    fn lua_reserve(state: *mut lua_State, size: c_int);
+}
+
+/// The most that one method of a frame pushes.
+const STEP_VALUES_MAX: c_int = 5;
+/// The most values that a function may have above its arguments, as in Lua's own libraries.
+const PUSHED_MAX: c_int = 8000;
+
+/// Lets frames suspend the stack on which they run.
+#[derive(Debug, Default)]
+pub(crate) struct Suspender(Cell<Option<ptr::NonNull<Yielder<(), Request>>>>);
+
+impl Suspender {
+    /// `run` must create and close the Lua state.
+    pub(crate) fn lend<R>(&self, yielder: &Yielder<(), Request>, run: impl FnOnce() -> R) -> R {
+        self.0.set(Some(yielder.into()));
+        let result = run();
+        self.0.set(None);
+        result
+    }
+}
+
+/// What a new table has room for.
+#[derive(Clone, Copy)]
+pub(crate) enum Room {
+    Elements(usize),
+    Fields(u8),
+}
+
+/// The status of an error that Lua has raised. Its value is on top of the stack.
+#[derive(Debug)]
+pub(crate) struct Thrown(c_int);
+
+type Body = Box<dyn Fn(&Frame<'_>) -> Returned>;
+
+/// The upvalues before the bound values: a pointer to the mailbox and the body, and their owner.
+const OWN_UPVALUES: c_int = 2;
+
+/// Creates a library function, which finds the `bound` values in its frame.
+pub(crate) fn function(lua: &Lua, bound: impl IntoLuaMulti, body: Body) -> mlua::Result<Function> {
+    let native = Rc::new((native::mailbox(lua), body));
+    let pointer = LightUserData(Rc::as_ptr(&native).cast_mut().cast());
+    let upvalues = (pointer, lua.create_any_userdata(native)?, bound);
+    // SAFETY: takes all values of the frame, and leaves the function.
     unsafe {
-        ffi::lua_createtable(state, 0, 2);
-        push_text(state, b"err");
-        push_text(state, text);
-        ffi::lua_rawset(state, -3);
-        if is_counted {
-            push_text(state, b"ignore_error_stats_update");
-            ffi::lua_pushboolean(state, 1);
-            ffi::lua_rawset(state, -3);
+        lua.exec_raw(upvalues, |state| {
+            ffi::lua_pushcclosure(state, call_native, ffi::lua_gettop(state));
+        })
+    }
+}
+
+/// # Safety
+/// Only Lua calls this, as a closure that has the first upvalues of [`function`].
+unsafe extern "C-unwind" fn call_native(state: *mut lua_State) -> c_int {
+    // SAFETY: the second upvalue keeps alive what the first points to. A frame needs no drop.
+    unsafe {
+        let (mailbox, body): &(Rc<Mailbox>, Body) =
+            &*ffi::lua_touserdata(state, ffi::lua_upvalueindex(1)).cast();
+        let count = ffi::lua_gettop(state);
+        let frame = Frame {
+            state,
+            mailbox,
+            count,
+            pinned: Cell::new(count),
+            steps: Cell::new(0),
+        };
+        match frame.run(body) {
+            Ok(()) => frame.top() - count,
+            Err(Thrown(status)) => lua_rethrow(state, status),
         }
     }
 }
 
-/// Converts a RESP reply to Lua values, as
-/// <https://redis.io/docs/latest/develop/programmability/lua-api/> specifies. Methods return `None`
-/// for a malformed reply, and may leave values on the stack then.
-struct Reader<'a> {
+/// The Lua stack of one call of a library function. What the function leaves above its arguments are
+/// its results. A [`Place`] is never popped while it can be used, so its string stays alive.
+pub(crate) struct Frame<'m> {
     state: *mut lua_State,
-    rest: &'a [u8],
+    pub mailbox: &'m Mailbox,
+    /// The number of arguments.
+    count: c_int,
+    /// The highest index that a place may have.
+    pinned: Cell<c_int>,
+    pub steps: Cell<u64>,
 }
 
-impl Reader<'_> {
-    /// Pushes the next value.
-    ///
-    /// # Safety
-    /// Lua may raise here, so the caller must hold nothing that needs a drop.
-    unsafe fn value(&mut self, depth: usize) -> Option<()> {
-        let state = self.state;
-        if depth > DEPTH_MAX {
-            return None;
-        }
-        let token = Token::take(&mut self.rest).ok()?;
-        // SAFETY: the stack has room for this level's values, and each one is stored in the table
-        // below it.
-        unsafe {
-            match token {
-                Token::Bulk(bytes) => push_text(state, bytes),
-                Token::NullBulk | Token::NullArray => ffi::lua_pushboolean(state, 0),
-                Token::Integer(value) => ffi::lua_pushnumber(state, value as f64),
-                Token::Simple(text) => self.field(b"ok", text),
-                Token::Error(text) => self.field(b"err", text),
-                Token::Array(count) | Token::Push(count) => self.array(count, depth)?,
-                Token::Null => ffi::lua_pushnil(state),
-                Token::Boolean(value) => ffi::lua_pushboolean(state, c_int::from(value)),
-                Token::Double(text) => {
-                    let number = std::str::from_utf8(text).ok()?.parse().unwrap_or(f64::NAN);
-                    self.open(b"double");
-                    ffi::lua_pushnumber(state, number);
-                    ffi::lua_rawset(state, -3);
-                }
-                Token::BigNumber(text) => self.field(b"big_number", text),
-                Token::Verbatim(format, text) => self.verbatim(format, text),
-                Token::Map(count) => self.pairs(count, depth)?,
-                Token::Set(count) => self.set(count, depth)?,
-                Token::Attribute(count) => {
-                    // Scripts do not see attributes. Skip them and read the value that follows.
-                    for _ in 0..count.saturating_mul(2) {
-                        self.value(depth + 1)?;
-                        ffi::lua_pop(state, 1);
-                    }
-                    self.value(depth)?;
-                }
-                _ => return None,
-            }
-        }
-        Some(())
-    }
+/// An argument, a bound value, or a pinned value on the stack.
+#[derive(Clone, Copy)]
+pub(crate) struct Place<'f>(&'f Frame<'f>, c_int);
 
-    /// Reserves stack slots for a nested value.
-    ///
-    /// # Safety
-    /// See `value`.
-    unsafe fn make_room(&self) {
-        // SAFETY: `luaL_checkstack` is valid on any state.
-        unsafe { ffi::luaL_checkstack(self.state, SLOTS_PER_LEVEL, c"reply".as_ptr()) };
-    }
+/// A place that holds a table.
+#[derive(Clone, Copy)]
+pub(crate) struct Table<'f>(Place<'f>);
 
-    /// Pushes a table and the name of its only field.
-    ///
-    /// # Safety
-    /// As for `value`, for all that follow.
-    unsafe fn open(&self, name: &[u8]) {
-        // SAFETY: `value` has made room.
-        unsafe {
-            ffi::lua_createtable(self.state, 0, 1);
-            push_text(self.state, name);
-        }
-    }
-
-    /// # Safety
-    /// See `open`.
-    unsafe fn field(&self, name: &[u8], text: &[u8]) {
-        // SAFETY: the table and the name are below the text.
-        unsafe {
-            self.open(name);
-            push_text(self.state, text);
-            ffi::lua_rawset(self.state, -3);
-        }
-    }
-
-    /// # Safety
-    /// See `open`.
-    unsafe fn array(&mut self, count: usize, depth: usize) -> Option<()> {
-        let room = count.min(self.rest.len());
-        // SAFETY: each element is above the table.
-        unsafe {
-            self.make_room();
-            ffi::lua_createtable(self.state, c_int::try_from(room).ok()?, 0);
-            for place in 1..=c_int::try_from(count).ok()? {
-                self.value(depth + 1)?;
-                ffi::lua_rawseti_(self.state, -2, place);
-            }
-        }
-        Some(())
-    }
-
-    /// # Safety
-    /// See `open`.
-    unsafe fn pairs(&mut self, count: usize, depth: usize) -> Option<()> {
-        let state = self.state;
-        // SAFETY: key and value are above the inner table, which is above its name and the outer one.
-        unsafe {
-            self.make_room();
-            self.open(b"map");
-            ffi::lua_createtable(state, 0, 0);
-            for _ in 0..count {
-                self.value(depth + 1)?;
-                self.value(depth + 1)?;
-                if ffi::lua_type(state, -2) == ffi::LUA_TNIL {
-                    ffi::lua_pop(state, 2);
-                } else {
-                    ffi::lua_rawset(state, -3);
+impl Frame<'_> {
+    #[inline]
+    fn run(&self, body: &Body) -> Result<(), Thrown> {
+        let mut result = body(self);
+        loop {
+            match result {
+                Ok(()) => return Ok(()),
+                Err(NativeError::Lua(thrown)) => return Err(thrown),
+                Err(error) => {
+                    // SAFETY: the function has returned, so nothing is pinned.
+                    unsafe { ffi::lua_settop(self.state, self.count) };
+                    result = self.push_error(error).and_then(|()| self.raise());
                 }
             }
-            ffi::lua_rawset(state, -3);
         }
-        Some(())
     }
 
-    /// # Safety
-    /// See `open`.
-    unsafe fn set(&mut self, count: usize, depth: usize) -> Option<()> {
-        let state = self.state;
-        // SAFETY: as for `pairs`.
+    /// Fails with the value on top as the error.
+    pub(crate) fn raise(&self) -> Returned {
+        // SAFETY: the value is there.
+        self.attempt(1, |state| unsafe { ffi::lua_error(state) })
+    }
+
+    /// Lets the server answer a request.
+    pub(crate) fn suspend(&self, request: Request) {
+        let yielder = self.mailbox.suspender.0.get();
+        // SAFETY: the yielder is lent for as long as the Lua state lives, on the stack that runs it.
+        unsafe { yielder.expect("a frame runs in a VM").as_ref() }.suspend(request);
+    }
+
+    pub(crate) const fn len(&self) -> usize {
+        self.count as usize
+    }
+
+    /// The argument at this 1-based position.
+    pub(crate) fn get(&self, number: usize) -> Option<Place<'_>> {
+        (1..=self.len())
+            .contains(&number)
+            .then_some(Place(self, number as c_int))
+    }
+
+    /// The bound value at this 0-based position.
+    pub(crate) const fn bound(&self, index: u8) -> Place<'_> {
+        Place(
+            self,
+            ffi::lua_upvalueindex(OWN_UPVALUES + 1 + index as c_int),
+        )
+    }
+
+    /// The number of values above the arguments.
+    pub(crate) fn pushed_count(&self) -> usize {
+        (self.top() - self.count) as usize
+    }
+
+    fn top(&self) -> c_int {
+        // SAFETY: a frame exists only during its call.
+        unsafe { ffi::lua_gettop(self.state) }
+    }
+
+    /// Returns the state once the `taken` values on top are known to be unpinned, and there is room.
+    #[inline]
+    fn prepare(&self, taken: c_int) -> Result<*mut lua_State, NativeError> {
+        let top = self.top();
+        assert!(top - taken >= self.pinned.get(), "a pinned value is taken");
+        if top - self.count > ffi::LUA_MINSTACK - STEP_VALUES_MAX {
+            self.grow()?;
+        }
+        Ok(self.state)
+    }
+
+    #[cold]
+    fn grow(&self) -> Returned {
+        if self.top() - self.count > PUSHED_MAX {
+            return native::text("stack overflow (too many results)");
+        }
+        // SAFETY: it may only raise. Every stack has spare slots for the error.
+        self.catch(0, |state| unsafe { lua_reserve(state, STEP_VALUES_MAX) })
+    }
+
+    #[inline]
+    fn attempt(&self, taken: c_int, work: impl Fn(*mut lua_State) + Copy) -> Returned {
+        self.prepare(taken)?;
+        self.catch(taken, work)
+    }
+
+    /// Catches what Lua raises in `work`. A `Copy` closure needs no drop.
+    #[inline]
+    fn catch<F: Fn(*mut lua_State) + Copy>(&self, taken: c_int, mut work: F) -> Returned {
+        unsafe extern "C-unwind" fn run<F: Fn(*mut lua_State)>(
+            state: *mut lua_State,
+            work: *mut c_void,
+        ) {
+            // SAFETY: this is the closure that `catch` passes.
+            unsafe { (*work.cast::<F>())(state) }
+        }
+        // SAFETY: `work` outlives the call, and the error takes the place of the taken values.
+        match unsafe { lua_try(self.state, run::<F>, (&raw mut work).cast(), taken) } {
+            ffi::LUA_OK => Ok(()),
+            status => Err(NativeError::Lua(Thrown(status))),
+        }
+    }
+
+    #[inline]
+    pub(crate) fn push(&self, value: Value<'_>) -> Returned {
+        // SAFETY: there is room, and only a string allocates. No function can reach the places of another call.
         unsafe {
-            self.make_room();
-            self.open(b"set");
-            ffi::lua_createtable(state, 0, 0);
-            for _ in 0..count {
-                self.value(depth + 1)?;
-                if ffi::lua_type(state, -1) == ffi::LUA_TNIL {
-                    ffi::lua_pop(state, 1);
-                } else {
-                    ffi::lua_pushboolean(state, 1);
-                    ffi::lua_rawset(state, -3);
+            match value {
+                Value::Nil => ffi::lua_pushnil(self.prepare(0)?),
+                Value::Null => ffi::lua_pushlightuserdata(self.prepare(0)?, ptr::null_mut()),
+                Value::Boolean(value) => ffi::lua_pushboolean(self.prepare(0)?, value.into()),
+                Value::Number(number) => ffi::lua_pushnumber(self.prepare(0)?, number),
+                Value::String(text) => self.attempt(0, |state| push_text(state, text))?,
+                Value::Table(Table(place)) | Value::Other(_, place) => {
+                    ffi::lua_pushvalue(self.prepare(0)?, place.1);
                 }
             }
-            ffi::lua_rawset(state, -3);
         }
-        Some(())
+        Ok(())
     }
 
-    /// # Safety
-    /// See `open`.
-    unsafe fn verbatim(&self, format: &[u8], text: &[u8]) {
-        let state = self.state;
-        // SAFETY: the inner table is above its name and the outer one.
-        unsafe {
-            self.open(b"verbatim_string");
-            ffi::lua_createtable(state, 0, 2);
-            push_text(state, b"string");
-            push_text(state, text);
-            ffi::lua_rawset(state, -3);
-            push_text(state, b"format");
-            push_text(state, format);
-            ffi::lua_rawset(state, -3);
-            ffi::lua_rawset(state, -3);
-        }
+    /// Pushes a value of Lua's registry.
+    pub(crate) fn push_registered(&self, name: &CStr) -> Returned {
+        // SAFETY: the registry is a table without a metatable.
+        self.attempt(0, |state| unsafe {
+            ffi::lua_getfield_(state, ffi::LUA_REGISTRYINDEX, name.as_ptr());
+        })
+    }
+
+    /// Pushes a table, and lets `fill` fill it.
+    pub(crate) fn push_table(
+        &self,
+        room: Room,
+        fill: impl FnOnce(Table<'_>) -> Returned,
+    ) -> Returned {
+        let (len, fields_count) = match room {
+            Room::Elements(len) => (c_int::try_from(len).unwrap_or(0), 0),
+            Room::Fields(count) => (0, count.into()),
+        };
+        // SAFETY: there is room.
+        self.attempt(0, |state| unsafe {
+            ffi::lua_createtable(state, len, fields_count);
+        })?;
+        self.peek(|place| fill(Table(place)))
+    }
+
+    /// Replaces a function and its `count` arguments by its first result.
+    pub(crate) fn call(&self, count: u8) -> Returned {
+        // SAFETY: the function and its arguments are there.
+        self.attempt(c_int::from(count) + 1, |state| unsafe {
+            ffi::lua_call(state, count.into(), 1);
+        })
+    }
+
+    /// Moves the value on top below all others that are not pinned.
+    pub(crate) fn make_first(&self) -> Returned {
+        // SAFETY: only values that are not pinned move.
+        unsafe { ffi::lua_insert(self.prepare(1)?, self.pinned.get() + 1) };
+        Ok(())
+    }
+
+    /// Pins the value on top while `visit` runs.
+    #[inline]
+    pub(crate) fn peek<R>(&self, visit: impl FnOnce(Place<'_>) -> R) -> R {
+        let top = self.top();
+        let before = self.pinned.replace(top);
+        assert!(top > before, "no value was pushed");
+        let result = visit(Place(self, top));
+        self.pinned.set(before);
+        result
+    }
+
+    /// Like [`Self::peek`], and then pops the value. After an error, the stack stays as it is.
+    #[inline]
+    pub(crate) fn take<R>(
+        &self,
+        visit: impl FnOnce(Place<'_>) -> Result<R, NativeError>,
+    ) -> Result<R, NativeError> {
+        let (index, result) = self.peek(|place| (place.1, visit(place)));
+        // SAFETY: the value is no longer pinned.
+        result.inspect(|_| unsafe { ffi::lua_settop(self.state, index - 1) })
     }
 }
 
-#[cfg(test)]
-mod tests;
+impl<'f> Place<'f> {
+    #[inline]
+    pub(crate) fn value(self) -> Value<'f> {
+        let (state, index) = (self.0.state, self.1);
+        // SAFETY: none of these raises for its type. The place keeps a string alive.
+        unsafe {
+            match ffi::lua_type(state, index) {
+                ffi::LUA_TNIL | ffi::LUA_TNONE => Value::Nil,
+                ffi::LUA_TBOOLEAN => Value::Boolean(ffi::lua_toboolean(state, index) != 0),
+                ffi::LUA_TNUMBER => Value::Number(ffi::lua_tonumber(state, index)),
+                ffi::LUA_TSTRING => {
+                    let mut len = 0;
+                    let text = ffi::lua_tolstring(state, index, &raw mut len);
+                    Value::String(std::slice::from_raw_parts(text.cast(), len))
+                }
+                ffi::LUA_TTABLE => Value::Table(Table(self)),
+                ffi::LUA_TFUNCTION => Value::Other("function", self),
+                ffi::LUA_TTHREAD => Value::Other("thread", self),
+                _ if ffi::lua_touserdata(state, index).is_null() => Value::Null,
+                _ => Value::Other("userdata", self),
+            }
+        }
+    }
+
+    /// A number, or a string that stands for one.
+    #[inline]
+    pub(crate) fn to_number(self) -> Option<f64> {
+        // SAFETY: these neither raise nor change the value.
+        unsafe {
+            let number = ffi::lua_tonumber(self.0.state, self.1);
+            (number != 0.0 || ffi::lua_isnumber(self.0.state, self.1) != 0).then_some(number)
+        }
+    }
+
+    /// A string, or a number, which becomes a string in its place.
+    #[inline]
+    pub(crate) fn to_text(self) -> Result<Option<&'f [u8]>, NativeError> {
+        loop {
+            match self.value() {
+                Value::String(text) => return Ok(Some(text)),
+                // SAFETY: nothing borrows from a number.
+                Value::Number(_) => self.0.attempt(0, |state| unsafe {
+                    ffi::lua_tolstring(state, self.1, ptr::null_mut());
+                })?,
+                _ => return Ok(None),
+            }
+        }
+    }
+
+    /// Replaces one number by another.
+    pub(crate) fn set_number(self, number: f64) -> Returned {
+        assert!(matches!(self.value(), Value::Number(_)), "not a number");
+        self.0.push(Value::Number(number))?;
+        // SAFETY: takes the number that was pushed. Nothing borrows from the old one.
+        unsafe { ffi::lua_replace(self.0.state, self.1) };
+        Ok(())
+    }
+
+    /// Pushes a copy of this library function, with other bound values.
+    pub(crate) fn push_rebound(self, bound: [Place<'_>; 3]) -> Returned {
+        // SAFETY: the copy gets the own upvalues of a function that is checked to have them.
+        self.0.attempt(0, |state| unsafe {
+            let own: ffi::lua_CFunction = call_native;
+            assert!(ffi::lua_tocfunction(state, self.1).is_some_and(|it| ptr::fn_addr_eq(it, own)));
+            (1..=OWN_UPVALUES).for_each(|it| _ = ffi::lua_getupvalue(state, self.1, it));
+            bound.iter().for_each(|it| ffi::lua_pushvalue(state, it.1));
+            ffi::lua_pushcclosure(state, own, OWN_UPVALUES + 3);
+        })
+    }
+}
+
+impl Table<'_> {
+    pub(crate) fn address(self) -> usize {
+        // SAFETY: only reads the place.
+        unsafe { ffi::lua_topointer(self.0.0.state, self.0.1).addr() }
+    }
+
+    pub(crate) fn len(self) -> usize {
+        // SAFETY: the length of a table ignores its metatable.
+        unsafe { ffi::lua_objlen(self.0.0.state, self.0.1) }
+    }
+
+    /// Visits the element at an index, ignoring the metatable.
+    #[inline]
+    pub(crate) fn with_element<R>(
+        self,
+        index: usize,
+        visit: impl FnOnce(Value<'_>) -> Result<R, NativeError>,
+    ) -> Result<R, NativeError> {
+        let Table(Place(frame, table)) = self;
+        let index = c_int::try_from(index).unwrap_or(c_int::MAX);
+        // SAFETY: there is room, and a raw lookup never raises.
+        unsafe { ffi::lua_rawgeti_(frame.prepare(0)?, table, index) };
+        frame.take(|element| visit(element.value()))
+    }
+
+    /// Visits a field, ignoring the metatable.
+    pub(crate) fn with_field<R>(
+        self,
+        name: &str,
+        visit: impl FnOnce(Value<'_>) -> Result<R, NativeError>,
+    ) -> Result<R, NativeError> {
+        let frame = self.0.0;
+        frame.push(Value::String(name.as_bytes()))?;
+        frame.take(|key| {
+            self.push_field(key)?;
+            frame.peek(|field| visit(field.value()))
+        })
+    }
+
+    /// Pushes the value of a key, ignoring the metatable.
+    pub(crate) fn push_field(self, key: Place<'_>) -> Returned {
+        let state = self.0.0.prepare(0)?;
+        // SAFETY: there is room, and a raw lookup never raises.
+        unsafe {
+            ffi::lua_pushvalue(state, key.1);
+            ffi::lua_rawget_(state, self.0.1);
+        }
+        Ok(())
+    }
+
+    /// Replaces the key on top by its value, as indexing in Lua does.
+    pub(crate) fn index(self) -> Returned {
+        // SAFETY: the key is there.
+        self.0
+            .0
+            .attempt(1, |state| unsafe { ffi::lua_gettable_(state, self.0.1) })
+    }
+
+    /// Pushes the metatable, if there is one.
+    pub(crate) fn push_metatable(self) -> Result<bool, NativeError> {
+        // SAFETY: there is room.
+        Ok(unsafe { ffi::lua_getmetatable(self.0.0.prepare(0)?, self.0.1) } != 0)
+    }
+
+    pub(crate) fn set_metatable(self, metatable: Table<'_>) -> Returned {
+        self.0.0.push(Value::Table(metatable))?;
+        // SAFETY: takes the table that was pushed.
+        unsafe { ffi::lua_setmetatable(self.0.0.state, self.0.1) };
+        Ok(())
+    }
+
+    /// Pops a value, and stores it at an index.
+    pub(crate) fn set_element(self, index: usize) -> Returned {
+        let index = c_int::try_from(index).unwrap_or(c_int::MAX);
+        // SAFETY: the value is there.
+        self.0.0.attempt(1, |state| unsafe {
+            ffi::lua_rawseti_(state, self.0.1, index);
+        })
+    }
+
+    /// Pops a value and the key below it, and stores them.
+    pub(crate) fn set_field(self) -> Returned {
+        // SAFETY: the key and the value are there.
+        self.0
+            .0
+            .attempt(2, |state| unsafe { ffi::lua_rawset(state, self.0.1) })
+    }
+
+    /// Visits keys and values in the order of `next`. Returns whether it has visited all.
+    pub(crate) fn visit(
+        self,
+        mut visit: impl FnMut(Value<'_>, Value<'_>) -> Result<ControlFlow<()>, NativeError>,
+    ) -> Result<bool, NativeError> {
+        let Table(Place(frame, table)) = self;
+        let key = frame.top() + 1;
+        frame.push(Value::Nil)?;
+        loop {
+            // SAFETY: the previous key is there.
+            frame.attempt(1, |state| _ = unsafe { ffi::lua_next(state, table) })?;
+            if frame.top() < key {
+                return Ok(true);
+            }
+            if frame
+                .take(|value| visit(Place(frame, key).value(), value.value()))?
+                .is_break()
+            {
+                return frame.take(|_| Ok(false));
+            }
+        }
+    }
+}

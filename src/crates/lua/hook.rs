@@ -91,9 +91,10 @@ fn check(lua: &Lua, mailbox: &Rc<Mailbox>) -> mlua::Result<()> {
     let Some(reason) = mailbox.abort_reason.get() else {
         return Ok(());
     };
+    // Check at every instruction, so that `pcall` cannot swallow the abort. The server may have aborted
+    // the script during a call, and each coroutine has an interval of its own.
+    every(lua, mailbox, 1)?;
     if !was_aborted {
-        // Check at every instruction, so that `pcall` cannot swallow the abort.
-        every(lua, mailbox, 1)?;
         mailbox.position.replace(native::position(lua));
     }
     Err(mlua::Error::runtime(reason))

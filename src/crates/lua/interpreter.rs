@@ -10,15 +10,14 @@ use corosensei::Yielder;
 use holdfast_engine::options::Compatibility;
 use holdfast_engine::scripts::{Header, ScriptSha};
 use holdfast_resp::Protocol;
-use mlua::{
-    ChunkMode, Function, Lua, LuaOptions, MultiValue, StdLib, String as LuaString, Table, Value,
-};
+use mlua::{ChunkMode, Function, Lua, LuaOptions, StdLib, String as LuaString, Table, Value};
 
-use crate::native::{self, ArgType, NativeError, PRELUDE};
+use crate::ffi::{Entry, Frame};
+use crate::native::{self, PRELUDE, Returned};
 use crate::slots::{self, Slot, Slots};
 use crate::stdlib::{bit, cjson, cmsgpack, random, redis, string, structs};
 use crate::vm::{Job, Mailbox, Outcome, Request};
-use crate::{Entry, Kind, ffi, hook, limits, result};
+use crate::{Kind, hook, limits, result};
 use libraries::Libraries;
 
 const PRELUDE_CODE: &str = include_str!("stdlib/prelude.lua");
@@ -39,7 +38,10 @@ pub(crate) fn run(
     kind: Kind,
     redis_version: &str,
 ) {
-    if let Err(error) = try_run(yielder, mailbox, kind, redis_version) {
+    let ran = mailbox
+        .suspender
+        .lend(yielder, || try_run(yielder, mailbox, kind, redis_version));
+    if let Err(error) = ran {
         let text = format!("ERR cannot start the Lua interpreter: {error}");
         mailbox.outcome.replace(Some(Outcome::failed(text)));
     }
@@ -53,70 +55,76 @@ fn try_run(
 ) -> mlua::Result<()> {
     let libraries = StdLib::TABLE | StdLib::STRING | StdLib::MATH;
     let lua = Lua::new_with(libraries, LuaOptions::default())?;
-    let commands = redis::Commands { yielder, mailbox };
-    // The functions that yield borrow the yielder, so they are valid only inside these scopes.
-    ffi::with_calls(&lua, &commands, |call, protected_call| {
-        lua.scope(|scope| {
-            let check = |lua: &Lua, argv: MultiValue| redis::check(lua, yielder, mailbox, &argv);
-            let check = ffi::limit_arguments(&lua, scope.create_function(check)?)?;
-            let tick = |_: &Lua, ()| {
-                mailbox.has_computed.set(true);
-                if Instant::now() >= mailbox.slice_ends.get() {
-                    yielder.suspend(Request::Tick);
-                }
-                let reason = mailbox.abort_reason.get();
-                reason.map_or(Ok(()), |reason| Err(mlua::Error::runtime(reason)))
-            };
-            let natives = natives(&lua, mailbox, redis_version)?;
-            natives.raw_set("call", call)?;
-            natives.raw_set("pcall", protected_call)?;
-            natives.raw_set("acl_check_cmd", check)?;
-            lua.set_named_registry_value("tick", scope.create_function(tick)?)?;
-            let mut interpreter = Interpreter::new(&lua, mailbox, &natives, kind)?;
-            while let Some(job) = mailbox.job.take().filter(|job| !matches!(job, Job::Quit)) {
-                let outcome = interpreter.perform(job);
-                mailbox.outcome.replace(Some(outcome));
-                mailbox.used_bytes.set(interpreter.heap_bytes());
-                yielder.suspend(Request::Done);
-            }
-            Ok(())
-        })
-    })
+    native::install(&lua, mailbox)?;
+    let mut interpreter = Interpreter::new(&lua, mailbox, &natives(&lua, redis_version)?, kind)?;
+    while let Some(job) = mailbox.job.take().filter(|job| !matches!(job, Job::Quit)) {
+        let outcome = interpreter.perform(job);
+        mailbox.outcome.replace(Some(outcome));
+        mailbox.used_bytes.set(interpreter.heap_bytes());
+        yielder.suspend(Request::Done);
+    }
+    Ok(())
 }
 
 /// The table of Rust functions that the prelude builds on.
-fn natives(lua: &Lua, mailbox: &Rc<Mailbox>, redis_version: &str) -> mlua::Result<Table> {
+fn natives(lua: &Lua, redis_version: &str) -> mlua::Result<Table> {
     let table = lua.create_table()?;
     string::register(lua, &table)?;
-    random::register(lua, &table, Rc::clone(&mailbox.random))?;
-    redis::register(lua, &table, mailbox, redis_version)?;
+    random::register(lua, &table)?;
+    redis::register(lua, &table, redis_version)?;
     table.raw_set("bit", bit::table(lua)?)?;
     table.raw_set("struct", structs::table(lua)?)?;
     table.raw_set("cmsgpack", cmsgpack::table(lua)?)?;
     table.raw_set("cjson", lua.create_function(|lua, ()| cjson::table(lua))?)?;
-    table.raw_set("expect", native::function(lua, &[], native::expect)?)?;
-    table.raw_set("fail", native::function(lua, &[], native::fail)?)?;
+    native::register(
+        lua,
+        &table,
+        &[
+            ("expect", native::expect),
+            ("fail", native::fail),
+            ("loadstring", loadstring),
+        ],
+    )?;
+    lua.set_named_registry_value("compile", lua.create_function(compile_string)?)?;
     // Scripts subtract two readings, and never wait, so elapsed time stands in for processor time.
     let started = Instant::now();
     let clock = move |_: &Lua, ()| Ok(started.elapsed().as_micros() as f64 / 1e6);
     table.raw_set("clock", lua.create_function(clock)?)?;
     let int = |_: &Lua, number: f64| Ok(native::int(number));
     table.raw_set("int", lua.create_function(int)?)?;
-    let takes = &[ArgType::Str, ArgType::OptionalStr];
-    table.raw_set("loadstring", native::function(lua, takes, loadstring)?)?;
     Ok(table)
 }
 
-fn loadstring(
-    lua: &Lua,
-    (code, name): (LuaString, Option<LuaString>),
-) -> Result<(Value, Option<String>), NativeError> {
-    let name = limits::message(lua, &name.as_ref().unwrap_or(&code).as_bytes());
+fn loadstring(frame: &Frame<'_>) -> Returned {
+    use native::Value::{Nil, String};
+    let code = frame.string(1)?;
+    let name = if matches!(frame.value(2), Nil) {
+        code
+    } else {
+        frame.string(2)?
+    };
+    frame.push_registered(c"compile")?;
+    frame.push(String(code))?;
+    frame.push(String(name))?;
+    frame.call(2)?;
+    let has_failed = frame.peek(|it| matches!(it.value(), String(_)));
+    frame.push(Nil)?;
+    if has_failed {
+        frame.make_first()
+    } else {
+        Ok(())
+    }
+}
+
+/// Returns the function, or the message of a syntax error.
+fn compile_string(lua: &Lua, (code, name): (LuaString, LuaString)) -> mlua::Result<Value> {
+    let name = limits::message(lua, &name.as_bytes());
     let name = name.split('\0').next().unwrap_or_default();
     match compile(lua, &code.as_bytes(), name) {
-        Ok(function) => Ok((Value::Function(function), None)),
-        Err(mlua::Error::SyntaxError { message, .. }) => Ok((Value::Nil, Some(message))),
-        Err(error) => Err(NativeError::Lua(error)),
+        Err(mlua::Error::SyntaxError { message, .. }) => {
+            lua.create_string(message).map(Value::String)
+        }
+        compiled => compiled.map(Value::Function),
     }
 }
 
@@ -141,6 +149,7 @@ struct Interpreter<'l> {
     lua: &'l Lua,
     mailbox: &'l Rc<Mailbox>,
     entry: Entry,
+    writer: result::TableWriter,
     slots: Slots,
     scripts: HashMap<ScriptSha, Slot>,
     libraries: Libraries<'l>,
@@ -167,7 +176,7 @@ impl<'l> Interpreter<'l> {
         let describe = lua.create_function(describe)?;
         natives.raw_set("describe", &describe)?;
         let prelude: Table = lua.load(PRELUDE_CODE).set_name(PRELUDE).call(natives)?;
-        for name in ["environment", "gmatch_iterator", cjson::ARRAY_METATABLE] {
+        for name in ["environment", &cjson::ARRAY_METATABLE.to_string_lossy()] {
             lua.set_named_registry_value(name, prelude.raw_get::<Value>(name)?)?;
         }
         hook::install(lua, mailbox)?;
@@ -187,6 +196,7 @@ impl<'l> Interpreter<'l> {
             lua,
             mailbox,
             entry,
+            writer: result::TableWriter::new(lua)?,
             slots: Slots::new(lua)?,
             scripts: HashMap::new(),
             libraries,
@@ -212,6 +222,7 @@ impl<'l> Interpreter<'l> {
             self.mailbox.note_error(text.as_bytes());
         }
         self.mailbox.abort_reason.set(None);
+        self.mailbox.arguments.borrow_mut().clear();
         self.mailbox.argv.borrow_mut().clear();
         hook::reset(self.lua, self.mailbox);
         self.collect_if_due();
@@ -312,11 +323,9 @@ impl<'l> Interpreter<'l> {
         };
         let function = self.slots.get(slot)?;
         self.mailbox.protocol.set(Protocol::Resp2);
-        // The script's commands reuse the mailbox's `argv`.
-        let argv = self.mailbox.argv.take();
-        let called = self.entry.call(&function, &argv, keys);
-        self.mailbox.argv.replace(argv);
-        let (returned, value) = called?;
+        let (returned, value) =
+            self.entry
+                .call(&function, &self.mailbox.arguments.borrow(), keys)?;
         self.mailbox.has_returned.set(returned);
         if let Some(reason) = self.mailbox.abort_reason.get() {
             return Ok(Outcome::failed(self.located(reason)));
@@ -332,9 +341,7 @@ impl<'l> Interpreter<'l> {
             let text = format!("ERR {}", text.unwrap_or_default());
             return Ok(Outcome::failed(self.located(&text)));
         }
-        let mut reply = self.mailbox.result.borrow_mut();
-        let written = result::write(self.lua, &value, &mut reply, self.mailbox.protocol.get());
-        Ok(match written {
+        Ok(match result::write(self.mailbox, &value, &self.writer) {
             Ok(()) => Outcome::Done,
             Err(error) => {
                 let text = format!("ERR {}", redis::message(self.lua, &error));

@@ -10,13 +10,15 @@
 //! | `functions` | which library defines which function |
 //! | `stdlib/` | the globals and libraries that scripts see |
 //! | `native` | argument checks and errors for library functions written in Rust |
-//! | `ffi`, `argv` | `redis.call` on Lua's C API, and its arguments |
+//! | `ffi` | the stack of a library function, on Lua's C API |
+//! | `command`, `argv` | `redis.call`: a command's arguments, and its reply as Lua values |
 //! | `result` | converts a script's return value to a reply |
 //! | `limits`, `output`, `hook` | bounds on memory, buffers and time |
 //! | `slots` | storage for compiled scripts and registered functions |
 //! | `build.rs` | compiles Lua with a few patches |
 
 mod argv;
+mod command;
 mod ffi;
 mod functions;
 mod hook;
@@ -30,7 +32,6 @@ mod stdlib;
 mod vm;
 
 pub use argv::{Argv, number_text};
-pub use ffi::{Entry, Host, with_calls};
 pub use functions::{FunctionInfo, FunctionRegistry, LoadedLibrary};
 pub use limits::Limits;
 pub use vm::{Invocation, Job, Kind, Outcome, Request, Vm};

@@ -1,23 +1,66 @@
 //! Support for library functions written in Rust: argument checks, errors worded and positioned
-//! like Lua's own, and yielding from long loops.
+//! like Lua's own, and yielding from long loops. A function pushes its results onto its [`Frame`].
 
-use mlua::{
-    FromLuaMulti, Function, IntoLuaMulti, Lua, MultiValue, String as LuaString, Table, Value,
-};
+use std::ops::ControlFlow;
+use std::rc::Rc;
+use std::time::Instant;
 
-use crate::{ffi, limits};
+use mlua::{Function, Lua};
+
+use crate::ffi::{self, Frame, Place, Table, Thrown};
+use crate::limits;
+use crate::vm::{Mailbox, Request};
 
 /// The chunk name of the sandbox's own Lua code.
 pub(crate) const PRELUDE: &str = "=holdfast";
 /// How many stack frames are searched for the script's line.
 const LEVELS_MAX: usize = 64;
-/// The most arguments or results of one native call. `unpack` returns fewer than 8,000 values.
-pub(crate) const VALUES_MAX: usize = 8_100;
-/// The longest error message of a native function. It lives outside the Lua heap until the error
-/// value is collected, so the memory limit does not see it.
+/// The longest error message of a native function.
 const MESSAGE_BYTES_MAX: usize = 1 << 10;
-/// The same holds for mlua's traceback. A longer one triggers a collection.
+/// mlua's traceback lives outside the Lua heap until the error value is collected, so the memory limit
+/// does not see it. A longer one triggers a collection.
 const TRACEBACK_BYTES_MAX: usize = 16 << 10;
+/// Steps between two checks of the clock.
+const STEPS_PER_TICK: u64 = 1 << 16;
+/// Copied bytes per step.
+const BYTES_PER_STEP: usize = 64;
+/// The most steps for one call: about a second.
+const STEPS_MAX: u64 = 1 << 26;
+
+pub(crate) type Returned = Result<(), NativeError>;
+
+/// A Lua value in a frame.
+#[derive(Clone, Copy)]
+pub(crate) enum Value<'f> {
+    Nil,
+    /// `cjson.null`.
+    Null,
+    Boolean(bool),
+    Number(f64),
+    String(&'f [u8]),
+    Table(Table<'f>),
+    /// A value of the type with this name.
+    Other(&'static str, Place<'f>),
+}
+
+impl Value<'_> {
+    /// The value's type, as Lua's `type` names it.
+    pub(crate) const fn kind(self) -> &'static str {
+        match self {
+            Self::Nil => "nil",
+            Self::Null => "userdata",
+            Self::Boolean(_) => "boolean",
+            Self::Number(_) => "number",
+            Self::String(_) => "string",
+            Self::Table(_) => "table",
+            Self::Other(kind, _) => kind,
+        }
+    }
+
+    pub(crate) const fn is_true(self) -> bool {
+        !matches!(self, Self::Nil | Self::Boolean(false))
+    }
+}
 
 /// An error in a native function.
 #[derive(Debug)]
@@ -28,14 +71,8 @@ pub(crate) enum NativeError {
     Argument(usize, String),
     /// An error table, as `redis.call` raises it.
     Reply(String),
-    /// An error from Lua itself: out of memory, or an abort.
-    Lua(mlua::Error),
-}
-
-impl From<mlua::Error> for NativeError {
-    fn from(error: mlua::Error) -> Self {
-        Self::Lua(error)
-    }
+    /// An error from Lua itself: out of memory, an abort, or the failure of a function that was called.
+    Lua(Thrown),
 }
 
 pub(crate) fn text<R>(message: impl Into<String>) -> Result<R, NativeError> {
@@ -50,106 +87,166 @@ pub(crate) fn bad_argument<R>(number: usize, message: impl Into<String>) -> Resu
     Err(NativeError::Argument(number, message.into()))
 }
 
-/// The expected type of an argument.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum ArgType {
-    Anything,
-    Str,
-    OptionalStr,
-    Number,
-    OptionalNumber,
-    Table,
-    OptionalTable,
-    Function,
-    OptionalFunction,
-    Coroutine,
+/// Prepares a Lua state for native functions.
+pub(crate) fn install(lua: &Lua, mailbox: &Rc<Mailbox>) -> mlua::Result<()> {
+    lua.set_app_data(Rc::clone(mailbox));
+    lua.set_named_registry_value("error_value", lua.create_function(error_value)?)?;
+    lua.set_named_registry_value("tick", function(lua, tick)?)
 }
 
-impl ArgType {
-    const fn of(letter: u8) -> Self {
-        match letter {
-            b's' => Self::Str,
-            b'n' => Self::Number,
-            b'N' => Self::OptionalNumber,
-            b't' => Self::Table,
-            b'T' => Self::OptionalTable,
-            b'f' => Self::Function,
-            b'F' => Self::OptionalFunction,
-            b'c' => Self::Coroutine,
-            _ => Self::Anything,
+pub(crate) fn mailbox(lua: &Lua) -> Rc<Mailbox> {
+    Rc::clone(&lua.app_data_ref().expect("`install` comes first"))
+}
+
+pub(crate) fn function(
+    lua: &Lua,
+    body: impl Fn(&Frame<'_>) -> Returned + 'static,
+) -> mlua::Result<Function> {
+    ffi::function(lua, (), Box::new(body))
+}
+
+/// A function with its name.
+pub(crate) type Named = (&'static str, fn(&Frame<'_>) -> Returned);
+
+/// Adds functions to a table.
+pub(crate) fn register(lua: &Lua, into: &mlua::Table, functions: &[Named]) -> mlua::Result<()> {
+    functions
+        .iter()
+        .try_for_each(|&(name, body)| into.raw_set(name, function(lua, body)?))
+}
+
+/// Arguments are named by their 1-based position.
+impl Frame<'_> {
+    /// A missing argument is nil.
+    pub(crate) fn value(&self, number: usize) -> Value<'_> {
+        self.get(number).map_or(Value::Nil, Place::value)
+    }
+
+    pub(crate) fn arguments(&self) -> impl Iterator<Item = Value<'_>> {
+        (1..=self.len()).map(|number| self.value(number))
+    }
+
+    #[inline]
+    pub(crate) fn number(&self, number: usize) -> Result<f64, NativeError> {
+        let found = self.get(number).and_then(Place::to_number);
+        found.map_or_else(|| mismatch(number, "number", self.get(number)), Ok)
+    }
+
+    pub(crate) fn optional_number(&self, number: usize) -> Result<Option<f64>, NativeError> {
+        match self.value(number) {
+            Value::Nil => Ok(None),
+            _ => self.number(number).map(Some),
         }
     }
 
-    /// Checks the argument at this 1-based position.
-    fn check(self, lua: &Lua, arguments: &MultiValue, number: usize) -> Result<(), NativeError> {
-        let value = arguments.get(number - 1);
-        let is_absent = matches!(value, None | Some(Value::Nil));
-        let wanted = match self {
-            Self::Anything if value.is_none() => return bad_argument(number, "value expected"),
-            Self::Anything => return Ok(()),
-            Self::OptionalStr | Self::OptionalNumber | Self::OptionalFunction if is_absent => {
-                return Ok(());
-            }
-            Self::OptionalTable if matches!(value, Some(Value::Nil | Value::Table(_))) => {
-                return Ok(());
-            }
-            Self::OptionalTable => return bad_argument(number, "nil or table expected"),
-            Self::Coroutine if matches!(value, Some(Value::Thread(_))) => return Ok(()),
-            Self::Coroutine => return bad_argument(number, "coroutine expected"),
-            Self::Str | Self::OptionalStr => "string",
-            Self::Number | Self::OptionalNumber => "number",
-            Self::Table => "table",
-            Self::Function | Self::OptionalFunction => "function",
-        };
-        let fits = match value {
-            Some(Value::Table(_)) => wanted == "table",
-            Some(Value::Function(_)) => wanted == "function",
-            _ if !matches!(wanted, "string" | "number") => false,
-            Some(Value::Integer(_) | Value::Number(_)) => true,
-            Some(Value::String(_)) if wanted == "string" => true,
-            Some(text @ Value::String(_)) => lua.coerce_number(text.clone())?.is_some(),
-            _ => false,
-        };
-        if fits {
-            return Ok(());
+    #[inline]
+    pub(crate) fn string(&self, number: usize) -> Result<&[u8], NativeError> {
+        let found = self.get(number).map_or(Ok(None), Place::to_text)?;
+        found.map_or_else(|| mismatch(number, "string", self.get(number)), Ok)
+    }
+
+    /// The largest buffer that Rust code may build for a script.
+    pub(crate) fn buffer_bytes_max(&self) -> usize {
+        self.mailbox.limits.get().memory_bytes_max
+    }
+
+    /// Counts the work of a long call, so that it can yield and be killed.
+    #[inline]
+    pub(crate) fn take_steps(&self, count: u64) -> Returned {
+        let before = self.steps.replace(self.steps.get() + count);
+        if before % STEPS_PER_TICK + count >= STEPS_PER_TICK {
+            return tick(self);
         }
-        let found = value.map_or("no value", kind);
-        bad_argument(number, format!("{wanted} expected, got {found}"))
+        Ok(())
+    }
+
+    /// Counts bytes that were copied or scanned.
+    #[inline]
+    pub(crate) fn take_bytes(&self, bytes: usize) -> Returned {
+        self.take_steps((bytes / BYTES_PER_STEP) as u64)
+    }
+
+    /// Lets the steps so far no longer count against the limit of one call.
+    pub(crate) fn renew_steps(&self) {
+        self.steps.set(self.steps.get() % STEPS_PER_TICK);
+    }
+
+    /// Fails if the server has aborted the script.
+    pub(crate) fn check_abort(&self) -> Returned {
+        self.mailbox.abort_reason.get().map_or(Ok(()), |reason| {
+            self.push(Value::String(reason.as_bytes()))?;
+            self.raise()
+        })
+    }
+
+    /// Pushes the value that the script sees of an error.
+    #[cold]
+    pub(crate) fn push_error(&self, error: NativeError) -> Returned {
+        self.mailbox.native_error.replace(Some(error));
+        self.push_registered(c"error_value")?;
+        self.call(0)
     }
 }
 
-/// The value's type, as Lua's `type` names it.
-pub(crate) fn kind(value: &Value) -> &'static str {
-    match value {
-        Value::Integer(_) => "number",
-        Value::LightUserData(_) | Value::Error(_) => "userdata",
-        other => other.type_name(),
+/// Yields if the time slice is used up.
+#[cold]
+fn tick(frame: &Frame<'_>) -> Returned {
+    if frame.steps.get() >= STEPS_MAX {
+        return text("pattern too complex");
+    }
+    frame.mailbox.has_computed.set(true);
+    if Instant::now() >= frame.mailbox.slice_ends.get() {
+        frame.suspend(Request::Tick);
+    }
+    frame.check_abort()
+}
+
+#[cold]
+fn mismatch<R>(number: usize, wanted: &str, found: Option<Place<'_>>) -> Result<R, NativeError> {
+    let found = found.map_or("no value", |it| it.value().kind());
+    bad_argument(number, format!("{wanted} expected, got {found}"))
+}
+
+impl Table<'_> {
+    /// Calls `run` for each key and value, in the order of `next`.
+    pub(crate) fn for_each(
+        self,
+        mut run: impl FnMut(Value<'_>, Value<'_>) -> Returned,
+    ) -> Returned {
+        self.visit(|key, value| run(key, value).map(ControlFlow::Continue))
+            .map(drop)
+    }
+
+    /// The number of keys.
+    pub(crate) fn count(self) -> Result<usize, NativeError> {
+        let mut count = 0;
+        self.for_each(|_, _| {
+            count += 1;
+            Ok(())
+        })?;
+        Ok(count)
+    }
+
+    /// `None` unless all keys are positive integers.
+    pub(crate) fn indexes(self) -> Result<Option<Indexes>, NativeError> {
+        let mut indexes = Indexes::default();
+        let is_array = self.visit(|key, _| match key {
+            Value::Number(index) if index >= 1.0 && long(index) as f64 == index => {
+                indexes.count += 1;
+                indexes.largest = indexes.largest.max(index as usize);
+                Ok(ControlFlow::Continue(()))
+            }
+            _ => Ok(ControlFlow::Break(())),
+        })?;
+        Ok(is_array.then_some(indexes))
     }
 }
 
-/// The argument at this 1-based position, as a number.
-pub(crate) fn number_at(
-    lua: &Lua,
-    arguments: &MultiValue,
-    number: usize,
-) -> Result<f64, NativeError> {
-    ArgType::Number.check(lua, arguments, number)?;
-    let value = arguments.get(number - 1).cloned().unwrap_or(Value::Nil);
-    Ok(lua.coerce_number(value)?.unwrap_or_default())
-}
-
-/// The argument at this 1-based position, as a string.
-pub(crate) fn string_at(
-    lua: &Lua,
-    arguments: &MultiValue,
-    number: usize,
-) -> Result<LuaString, NativeError> {
-    ArgType::Str.check(lua, arguments, number)?;
-    let value = arguments.get(number - 1).cloned().unwrap_or(Value::Nil);
-    match lua.coerce_string(value)? {
-        Some(text) => Ok(text),
-        None => bad_argument(number, "string expected"),
-    }
+/// The keys of an array, which may have holes.
+#[derive(Default)]
+pub(crate) struct Indexes {
+    pub count: usize,
+    pub largest: usize,
 }
 
 /// Converts a number to a 64-bit integer as C does on x86-64, where NaN and values out of range give
@@ -168,126 +265,74 @@ pub(crate) fn int(number: f64) -> i32 {
     long(number) as i32
 }
 
-/// Creates a Lua function that checks its arguments against `takes` and then calls `run`.
-pub(crate) fn function<A, R>(
-    lua: &Lua,
-    takes: &'static [ArgType],
-    run: impl Fn(&Lua, A) -> Result<R, NativeError> + 'static,
-) -> mlua::Result<Function>
-where
-    A: FromLuaMulti,
-    R: IntoLuaMulti,
-{
-    let callback = lua.create_function(move |lua, arguments: MultiValue| {
-        let checked = takes
-            .iter()
-            .zip(1..)
-            .try_for_each(|(takes, number)| takes.check(lua, &arguments, number));
-        let result = checked
-            .and_then(|()| A::from_lua_multi(arguments, lua).map_err(NativeError::from))
-            .and_then(|arguments| run(lua, arguments));
-        raise(lua, result)
-    })?;
-    ffi::limit_arguments(lua, callback)
-}
-
-/// `native.expect(letters, ...)`: checks arguments for the prelude. Each letter names a type.
-pub(crate) fn expect(lua: &Lua, mut arguments: MultiValue) -> Result<(), NativeError> {
-    let Some(Value::String(letters)) = arguments.pop_front() else {
-        return Ok(());
-    };
-    let letters = letters.as_bytes();
-    letters
-        .iter()
-        .zip(1..)
-        .try_for_each(|(&letter, number)| ArgType::of(letter).check(lua, &arguments, number))
+/// `native.expect(letters, ...)`: checks arguments for the prelude. Each letter names a type, and a
+/// capital one also allows nil.
+pub(crate) fn expect(frame: &Frame<'_>) -> Returned {
+    for (&letter, number) in frame.string(1)?.iter().zip(1..) {
+        let place = frame.get(number + 1);
+        let kind = place.map(|it| it.value().kind());
+        match (letter, kind) {
+            (b'a', None) => return bad_argument(number, "value expected"),
+            (b'a', _)
+            | (b'N' | b'F', None | Some("nil"))
+            | (b't', Some("table"))
+            | (b'T', Some("nil" | "table"))
+            | (b'f' | b'F', Some("function"))
+            | (b'c', Some("thread")) => {}
+            (b'n' | b'N', _) if place.and_then(Place::to_number).is_some() => {}
+            (b'n' | b'N', _) => return mismatch(number, "number", place),
+            (b't', _) => return mismatch(number, "table", place),
+            (b'T', _) => return bad_argument(number, "nil or table expected"),
+            (b'c', _) => return bad_argument(number, "coroutine expected"),
+            _ => return mismatch(number, "function", place),
+        }
+    }
+    Ok(())
 }
 
 /// `native.fail(message)`: raises an error at the script's line, not the prelude's.
-pub(crate) fn fail(_: &Lua, message: LuaString) -> Result<(), NativeError> {
-    text(limits::truncated(&message.as_bytes(), MESSAGE_BYTES_MAX))
-}
-
-/// The error that a native function raises. The prelude's `pcall` converts it to a Lua value.
-#[derive(Clone, Debug, thiserror::Error)]
-#[error("{}", String::from_utf8_lossy(.text))]
-pub(crate) struct Raised {
-    text: Box<[u8]>,
-    form: Form,
-}
-
-/// The Lua value that a script catches.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Form {
-    /// A string.
-    Text,
-    /// A table with the field `err`.
-    Reply,
-}
-
-impl Raised {
-    fn new(text: &[u8], form: Form) -> Self {
-        Self {
-            text: text.get(..MESSAGE_BYTES_MAX).unwrap_or(text).into(),
-            form,
-        }
-    }
-
-    /// The error as a Lua value.
-    fn value(&self, lua: &Lua) -> mlua::Result<Value> {
-        let text = lua.create_string(&self.text)?;
-        if self.form == Form::Text {
-            return Ok(Value::String(text));
-        }
-        let table = lua.create_table_with_capacity(0, 1)?;
-        table.raw_set("err", text)?;
-        Ok(Value::Table(table))
-    }
+pub(crate) fn fail(frame: &Frame<'_>) -> Returned {
+    text(limits::truncated(frame.string(1)?, MESSAGE_BYTES_MAX))
 }
 
 /// Converts a caught mlua error to the value that the script sees.
-pub(crate) fn unwrap(lua: &Lua, error: &mlua::Error) -> mlua::Result<Value> {
-    match error {
-        mlua::Error::CallbackError { cause, traceback } => {
-            if traceback.len() > TRACEBACK_BYTES_MAX {
-                lua.gc_collect()?;
-            }
-            unwrap(lua, cause)
-        }
-        mlua::Error::ExternalError(error) if error.is::<Raised>() => error
-            .downcast_ref::<Raised>()
-            .map_or(Ok(Value::Nil), |raised| raised.value(lua)),
-        other => {
-            let message = crate::stdlib::redis::message(lua, other);
-            lua.create_string(message).map(Value::String)
-        }
+pub(crate) fn unwrap(lua: &Lua, error: &mlua::Error) -> mlua::Result<mlua::Value> {
+    if matches!(error, mlua::Error::CallbackError { traceback, .. } if traceback.len() > TRACEBACK_BYTES_MAX)
+    {
+        lua.gc_collect()?;
     }
+    let message = crate::stdlib::redis::message(lua, error);
+    lua.create_string(message).map(mlua::Value::String)
 }
 
-/// Converts a [`NativeError`] to the error that is raised.
-pub(crate) fn raise<R>(lua: &Lua, result: Result<R, NativeError>) -> mlua::Result<R> {
-    result.map_err(|error| {
-        let message = match error {
-            NativeError::Reply(message) => {
-                let raised = Raised::new(message.as_bytes(), Form::Reply);
-                return mlua::Error::external(raised);
-            }
-            NativeError::Lua(error) => return error,
-            NativeError::Text(message) => located(lua, |_| message),
-            NativeError::Argument(number, message) => located(lua, |name| {
-                let name = name.unwrap_or("?");
-                format!("bad argument #{number} to '{name}' ({message})")
-            }),
-        };
-        mlua::Error::external(Raised::new(message.as_bytes(), Form::Text))
-    })
+/// The Lua value for the error in the mailbox. The failing function calls this.
+fn error_value(lua: &Lua, (): ()) -> mlua::Result<mlua::Value> {
+    let mailbox = mailbox(lua);
+    let create = |message: &str| {
+        mailbox.note_error(message.as_bytes());
+        let bytes = message.as_bytes();
+        lua.create_string(bytes.get(..MESSAGE_BYTES_MAX).unwrap_or(bytes))
+    };
+    let message = match mailbox.native_error.take() {
+        Some(NativeError::Reply(message)) => {
+            let table = lua.create_table_from([("err", create(&message)?)])?;
+            return Ok(mlua::Value::Table(table));
+        }
+        Some(NativeError::Text(message)) => located(lua, |_| message),
+        Some(NativeError::Argument(number, message)) => located(lua, |name| {
+            let name = name.unwrap_or("?");
+            format!("bad argument #{number} to '{name}' ({message})")
+        }),
+        Some(NativeError::Lua(_)) | None => unreachable!("an error of Lua has its value already"),
+    };
+    create(&message).map(mlua::Value::String)
 }
 
 /// Prefixes a message with the caller's position, as Lua's own functions do. A C caller has none.
-/// `message` receives the name under which the function was called.
+/// `message` receives the name under which the function was called. That function is at level 1.
 fn located(lua: &Lua, message: impl FnOnce(Option<&str>) -> String) -> String {
-    let (mut name, mut place) = (name_at(lua, 0), None);
-    for level in 1..LEVELS_MAX {
+    let (mut name, mut place) = (name_at(lua, 1), None);
+    for level in 2..LEVELS_MAX {
         let found = lua.inspect_stack(level, |debug| {
             let source = debug.source();
             let is_prelude = source.source.is_some_and(|source| source == PRELUDE);
@@ -334,90 +379,4 @@ pub(crate) fn position(lua: &Lua) -> Option<(String, i32)> {
         }
     }
     None
-}
-
-/// A summary of a table's keys.
-pub(crate) struct Shape {
-    pub count: usize,
-    /// Whether all keys are positive integers.
-    pub is_array: bool,
-    pub largest: i64,
-}
-
-impl Shape {
-    pub(crate) fn of(table: &Table) -> mlua::Result<Self> {
-        let mut shape = Self {
-            count: 0,
-            is_array: true,
-            largest: 0,
-        };
-        // Any value converts to a boolean, which needs no handle.
-        table.for_each(|key: Value, _: bool| {
-            shape.count += 1;
-            match key {
-                Value::Integer(index) if index > 0 => shape.largest = shape.largest.max(index),
-                _ => shape.is_array = false,
-            }
-            Ok(())
-        })?;
-        Ok(shape)
-    }
-}
-
-/// Calls `run` for each pair of a table, in no particular order.
-pub(crate) fn each_pair(
-    table: &Table,
-    mut run: impl FnMut(&Value, &Value) -> Result<(), NativeError>,
-) -> Result<(), NativeError> {
-    let mut error = None;
-    let walked = table.for_each(|key: Value, value: Value| {
-        run(&key, &value).map_err(|found| {
-            error = Some(found);
-            mlua::Error::runtime("stopped")
-        })
-    });
-    match error {
-        Some(error) => Err(error),
-        None => Ok(walked?),
-    }
-}
-
-/// Counts the work of a long native call, so that it can yield and be killed.
-pub(crate) struct Steps<'l> {
-    lua: &'l Lua,
-    taken: u64,
-}
-
-/// Steps between two checks of the clock.
-const STEPS_PER_TICK: u64 = 1 << 16;
-/// Copied bytes per step.
-const BYTES_PER_STEP: usize = 64;
-/// The most steps for one call: about a second.
-const STEPS_MAX: u64 = 1 << 26;
-
-impl<'l> Steps<'l> {
-    pub(crate) const fn new(lua: &'l Lua) -> Self {
-        Self { lua, taken: 0 }
-    }
-
-    /// Counts copied bytes.
-    pub(crate) fn copied(&mut self, bytes: usize) -> Result<(), NativeError> {
-        for _ in 0..bytes / BYTES_PER_STEP {
-            self.take()?;
-        }
-        Ok(())
-    }
-
-    /// Counts one step.
-    pub(crate) fn take(&mut self) -> Result<(), NativeError> {
-        self.taken += 1;
-        if self.taken.is_multiple_of(STEPS_PER_TICK) {
-            if self.taken >= STEPS_MAX {
-                return text("pattern too complex");
-            }
-            let tick: Function = self.lua.named_registry_value("tick")?;
-            tick.call::<()>(())?;
-        }
-        Ok(())
-    }
 }

@@ -6,10 +6,8 @@
 use std::collections::HashMap;
 use std::ops::Range;
 
-use mlua::{Lua, String as LuaString, Table};
-
-use crate::limits;
-use crate::native::{NativeError, text};
+use crate::ffi::{Frame, Table};
+use crate::native::{NativeError, Returned, Value, text};
 
 /// The error for a string that would exceed the memory limit.
 pub(crate) const TOO_LARGE: &str = "resulting string too large for holdfast-script-memory-max";
@@ -21,8 +19,6 @@ const CACHED_BYTES_MIN: usize = 256;
 const CACHED_TABLES_MAX: usize = 1 << 18;
 /// The first capacity. It holds a typical job or session.
 const FIRST_BYTES: usize = 256;
-/// What Lua stores for a string besides its bytes.
-const STRING_HEADER_BYTES_MAX: usize = 64;
 
 /// Serialized bytes, up to the memory limit.
 pub(crate) struct Output {
@@ -35,10 +31,12 @@ pub(crate) struct Output {
 }
 
 impl Output {
-    pub(crate) fn new(lua: &Lua) -> Self {
+    pub(crate) fn new(frame: &Frame<'_>) -> Self {
         Self {
             bytes: Vec::new(),
-            bytes_max: limits::buffer_bytes_max(lua),
+            bytes_max: frame
+                .buffer_bytes_max()
+                .saturating_sub(frame.mailbox.held_bytes.get()),
             has_overflowed: false,
             tables: HashMap::new(),
         }
@@ -73,18 +71,25 @@ impl Output {
         Ok(())
     }
 
-    /// The contents as a Lua string.
-    pub(crate) fn finish(self, lua: &Lua) -> Result<LuaString, NativeError> {
-        let bytes = self.bytes()?;
-        let heap_bytes = bytes.len() + STRING_HEADER_BYTES_MAX;
-        limits::prepaid(lua, heap_bytes, || Ok(lua.create_string(bytes)?))
+    /// Pushes the contents as a Lua string.
+    pub(crate) fn finish(self, frame: &Frame<'_>) -> Returned {
+        frame.push(Value::String(self.bytes()?))
+    }
+
+    /// Runs script code, whose buffers share the limit with this one.
+    pub(crate) fn hold<R>(&self, frame: &Frame<'_>, run: impl FnOnce() -> R) -> R {
+        let held_bytes = &frame.mailbox.held_bytes;
+        let before = held_bytes.replace(held_bytes.get() + self.len());
+        let result = run();
+        held_bytes.set(before);
+        result
     }
 
     /// Appends the cached encoding of `table` and returns `None`. If there is none, returns the
     /// current offset: the caller encodes the table and passes the offset to [`Self::end_table`].
-    pub(crate) fn begin_table(&mut self, table: &Table, depth: usize) -> Option<usize> {
+    pub(crate) fn begin_table(&mut self, table: Table<'_>, depth: usize) -> Option<usize> {
         if !self.tables.is_empty()
-            && let Some(range) = self.tables.get(&(table.to_pointer().addr(), depth))
+            && let Some(range) = self.tables.get(&(table.address(), depth))
         {
             let range = range.clone();
             if self.reserve(range.len()) {
@@ -96,13 +101,13 @@ impl Output {
     }
 
     /// Records that the bytes from `start` on encode `table`.
-    pub(crate) fn end_table(&mut self, table: &Table, depth: usize, start: usize) {
+    pub(crate) fn end_table(&mut self, table: Table<'_>, depth: usize, start: usize) {
         let end = self.len();
         if end >= CACHE_FROM_BYTES
             && end - start >= CACHED_BYTES_MIN
             && self.tables.len() < CACHED_TABLES_MAX
         {
-            let key = (table.to_pointer().addr(), depth);
+            let key = (table.address(), depth);
             self.tables.insert(key, start..end);
         }
     }

@@ -1,24 +1,32 @@
 //! Converts a script's return value to a reply, by the rules of Redis's Lua API.
 
-use holdfast_engine::options::Compatibility;
 use holdfast_resp::{Protocol, Reply};
-use mlua::{Lua, String as LuaString, Table, Value};
+use mlua::{Function, Lua};
 
-use crate::argv::number_argument;
+use crate::ffi::{self, Frame, Table};
+use crate::limits;
+use crate::native::{self, NativeError, Returned, Value, text};
 use crate::output::Output;
-use crate::{limits, native};
+use crate::vm::Mailbox;
 
 /// The deepest nesting. It also stops tables that contain themselves.
 const DEPTH_MAX: usize = 256;
-/// Reading a table allocates only the names of the special fields.
-const NAMES_BYTES_MAX: usize = 1 << 10;
 const TOO_LARGE: &str = "the reply of this script is larger than holdfast-script-memory-max allows";
+/// The fields that make a table something other than an array. The first that fits decides.
+const SPECIAL_FIELDS: [&str; 7] = [
+    "err",
+    "ok",
+    "double",
+    "map",
+    "set",
+    "big_number",
+    "verbatim_string",
+];
 
 /// If the value is an error table: its message, and whether the error statistics already include it.
-pub(crate) fn error_of(lua: &Lua, value: &Value) -> Option<(String, bool)> {
+pub(crate) fn error_of(lua: &Lua, value: &mlua::Value) -> Option<(String, bool)> {
     let table = value.as_table()?;
-    let Ok(Value::String(text)) = limits::prepaid(lua, NAMES_BYTES_MAX, || table.raw_get("err"))
-    else {
+    let Ok(mlua::Value::String(text)) = table.raw_get("err") else {
         return None;
     };
     let counted = table.raw_get::<bool>("ignore_error_stats_update");
@@ -26,60 +34,76 @@ pub(crate) fn error_of(lua: &Lua, value: &Value) -> Option<(String, bool)> {
     Some((text, counted.unwrap_or(false)))
 }
 
-/// Writes the value to `reply`, which is empty. `script` is the protocol chosen by `redis.setresp`.
+/// A native function that writes its argument. Its bound values are the [`SPECIAL_FIELDS`].
+pub(crate) struct TableWriter(Function);
+
+impl TableWriter {
+    pub(crate) fn new(lua: &Lua) -> mlua::Result<Self> {
+        let write = |frame: &Frame<'_>| {
+            let mut writer = Writer {
+                frame,
+                scratch: &mut frame.mailbox.result.borrow_mut(),
+                out: Output::new(frame),
+            };
+            writer.value(frame.value(1), 0)?;
+            writer.scratch.raw(writer.out.bytes()?);
+            Ok(())
+        };
+        let names = mlua::Variadic::from_iter(SPECIAL_FIELDS);
+        ffi::function(lua, names, Box::new(write)).map(Self)
+    }
+}
+
+/// Writes the value to the mailbox's result, which is empty.
 pub(crate) fn write(
-    lua: &Lua,
-    value: &Value,
-    reply: &mut Reply,
-    script: Protocol,
+    mailbox: &Mailbox,
+    value: &mlua::Value,
+    writer: &TableWriter,
 ) -> mlua::Result<()> {
-    let Value::Table(table) = value else {
-        scalar(value, reply, script);
-        return Ok(());
+    let write = |value: Value<'_>| {
+        scalar(
+            value,
+            &mut mailbox.result.borrow_mut(),
+            mailbox.protocol.get(),
+        );
     };
-    let mut writer = Writer {
-        lua,
-        script,
-        scratch: reply,
-        out: Output::new(lua),
-    };
-    limits::prepaid(lua, NAMES_BYTES_MAX, || writer.table(table, 0))?;
-    let bytes = writer.out.bytes().map_err(|_| too_large())?;
-    writer.scratch.raw(bytes);
+    match *value {
+        mlua::Value::Table(ref table) => return writer.0.call(table),
+        mlua::Value::String(ref text) => write(Value::String(&text.as_bytes())),
+        mlua::Value::Boolean(value) => write(Value::Boolean(value)),
+        mlua::Value::Integer(number) => write(Value::Number(number as f64)),
+        mlua::Value::Number(number) => write(Value::Number(number)),
+        _ => write(Value::Nil),
+    }
     Ok(())
 }
 
-fn scalar(value: &Value, reply: &mut Reply, script: Protocol) {
+/// `script` is the protocol chosen by `redis.setresp`.
+fn scalar(value: Value<'_>, reply: &mut Reply, script: Protocol) {
     match value {
-        Value::String(text) => reply.bulk(&text.as_bytes()),
-        Value::Boolean(value) if script == Protocol::Resp3 => reply.boolean(*value),
+        Value::String(text) => reply.bulk(text),
+        Value::Boolean(value) if script == Protocol::Resp3 => reply.boolean(value),
         Value::Boolean(true) => reply.integer(1),
-        Value::Integer(number) => reply.integer(*number),
-        Value::Number(number) => reply.integer(native::long(*number)),
+        Value::Number(number) => reply.integer(native::long(number)),
         _ => reply.null(),
     }
 }
 
-fn too_large() -> mlua::Error {
-    mlua::Error::runtime(TOO_LARGE)
-}
-
 struct Writer<'a> {
-    lua: &'a Lua,
-    script: Protocol,
+    frame: &'a Frame<'a>,
     /// Encodes one element at a time, in the caller's protocol.
     scratch: &'a mut Reply,
     out: Output,
 }
 
 impl Writer<'_> {
-    fn value(&mut self, value: &Value, depth: usize) -> mlua::Result<()> {
-        let script = self.script;
+    fn value(&mut self, value: Value<'_>, depth: usize) -> Returned {
+        let script = self.frame.mailbox.protocol.get();
         match value {
             Value::Table(table) => self.table(table, depth)?,
             other => self.emit(|reply| scalar(other, reply, script)),
         }
-        self.out.check().map_err(|_| too_large())
+        self.out.check().or_else(|_| text(TOO_LARGE))
     }
 
     fn emit(&mut self, encode: impl FnOnce(&mut Reply)) {
@@ -88,108 +112,94 @@ impl Writer<'_> {
         self.scratch.truncate(0);
     }
 
-    fn table(&mut self, table: &Table, depth: usize) -> mlua::Result<()> {
+    fn table(&mut self, table: Table<'_>, depth: usize) -> Returned {
         if depth >= DEPTH_MAX {
-            return Err(mlua::Error::runtime("reached lua stack limit"));
+            return text("reached lua stack limit");
         }
         let Some(start) = self.out.begin_table(table, depth) else {
             return Ok(());
         };
-        if let Value::String(text) = table.raw_get("err")? {
-            self.emit(|reply| reply.error(&*text.as_bytes()));
-        } else if let Value::String(text) = table.raw_get("ok")? {
-            self.emit(|reply| reply.simple(&*text.as_bytes()));
-        } else if let Some(number) = number(&table.raw_get("double")?) {
-            self.emit(|reply| reply.double(number));
-        } else if let Value::Table(map) = table.raw_get("map")? {
-            self.map(&map, depth)?;
-        } else if let Value::Table(set) = table.raw_get("set")? {
-            self.set(&set, depth)?;
-        } else if let Value::String(digits) = table.raw_get("big_number")? {
-            self.big_number(&digits)?;
-        } else if let Value::Table(verbatim) = table.raw_get("verbatim_string")? {
-            self.verbatim(&verbatim)?;
-        } else {
+        if !self.special(table, depth)? {
             self.array(table, depth)?;
         }
         self.out.end_table(table, depth, start);
         Ok(())
     }
 
-    fn map(&mut self, map: &Table, depth: usize) -> mlua::Result<()> {
-        let count = count(map)?;
+    /// Writes a table that has one of the special fields. Returns whether it has.
+    fn special(&mut self, table: Table<'_>, depth: usize) -> Result<bool, NativeError> {
+        let frame = self.frame;
+        for (name, index) in SPECIAL_FIELDS.into_iter().zip(0..) {
+            table.push_field(frame.bound(index))?;
+            if frame.take(|field| self.field(name, field.value(), depth))? {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
+    fn field(&mut self, name: &str, value: Value<'_>, depth: usize) -> Result<bool, NativeError> {
+        match (value, name) {
+            (Value::String(text), "err") => self.emit(|reply| reply.error(text)),
+            (Value::String(text), "ok") => self.emit(|reply| reply.simple(text)),
+            (Value::Number(number), "double") => self.emit(|reply| reply.double(number)),
+            (Value::Table(map), "map") => self.map(map, depth)?,
+            (Value::Table(set), "set") => self.set(set, depth)?,
+            (Value::String(digits), "big_number") => self.big_number(digits)?,
+            (Value::Table(verbatim), "verbatim_string") => self.verbatim(verbatim)?,
+            _ => return Ok(false),
+        }
+        Ok(true)
+    }
+
+    fn map(&mut self, map: Table<'_>, depth: usize) -> Returned {
+        let count = map.count()?;
         self.emit(|reply| reply.map(count));
-        map.for_each(|key: Value, value: Value| {
-            self.value(&key, depth + 1)?;
-            self.value(&value, depth + 1)
+        map.for_each(|key, value| {
+            self.value(key, depth + 1)?;
+            self.value(value, depth + 1)
         })
     }
 
-    fn set(&mut self, set: &Table, depth: usize) -> mlua::Result<()> {
-        let count = count(set)?;
+    fn set(&mut self, set: Table<'_>, depth: usize) -> Returned {
+        let count = set.count()?;
         self.emit(|reply| reply.set(count));
-        set.for_each(|key: Value, _: Value| self.value(&key, depth + 1))
+        set.for_each(|key, _| self.value(key, depth + 1))
     }
 
-    fn big_number(&mut self, digits: &LuaString) -> mlua::Result<()> {
-        if digits.as_bytes().len() > limits::message_bytes_max(self.lua) {
-            return Err(too_large());
+    fn big_number(&mut self, digits: &[u8]) -> Returned {
+        if digits.len() > self.frame.mailbox.limits.get().message_bytes_max() {
+            return text(TOO_LARGE);
         }
-        let digits = digits.to_string_lossy().replace(['\r', '\n'], " ");
+        let digits = String::from_utf8_lossy(digits).replace(['\r', '\n'], " ");
         self.emit(|reply| reply.big_number(&digits));
         Ok(())
     }
 
-    fn verbatim(&mut self, table: &Table) -> mlua::Result<()> {
-        let (Value::String(text), Value::String(format)) =
-            (table.raw_get("string")?, table.raw_get("format")?)
-        else {
-            self.emit(Reply::null);
-            return Ok(());
-        };
-        let mut tag = *b"txt";
-        for (to, from) in tag.iter_mut().zip(format.as_bytes().iter()) {
-            *to = *from;
-        }
-        self.emit(|reply| reply.verbatim(tag, &text.as_bytes()));
-        Ok(())
+    fn verbatim(&mut self, table: Table<'_>) -> Returned {
+        table.with_field("string", |text| {
+            table.with_field("format", |format| {
+                self.emit(|reply| match (text, format) {
+                    (Value::String(text), Value::String(format)) => {
+                        let mut tag = *b"txt";
+                        tag.iter_mut()
+                            .zip(format)
+                            .for_each(|(to, from)| *to = *from);
+                        reply.verbatim(tag, text);
+                    }
+                    _ => reply.null(),
+                });
+                Ok(())
+            })
+        })
     }
 
-    fn array(&mut self, table: &Table, depth: usize) -> mlua::Result<()> {
-        let mut count = 0_usize;
-        while !table.raw_get::<Value>(count + 1)?.is_nil() {
+    fn array(&mut self, table: Table<'_>, depth: usize) -> Returned {
+        let mut count = 0;
+        while table.with_element(count + 1, |it| Ok(!matches!(it, Value::Nil)))? {
             count += 1;
         }
         self.emit(|reply| reply.array(count));
-        (1..=count).try_for_each(|index| self.value(&table.raw_get(index)?, depth + 1))
+        (1..=count).try_for_each(|index| table.with_element(index, |it| self.value(it, depth + 1)))
     }
-}
-
-fn count(table: &Table) -> mlua::Result<usize> {
-    let mut count = 0;
-    table.for_each(|_: Value, _: Value| {
-        count += 1;
-        Ok(())
-    })?;
-    Ok(count)
-}
-
-fn number(value: &Value) -> Option<f64> {
-    match value {
-        Value::Integer(number) => Some(*number as f64),
-        Value::Number(number) => Some(*number),
-        _ => None,
-    }
-}
-
-/// Calls `push` with the value as a command argument. Returns false unless it is a string or number.
-pub(crate) fn argument(value: &Value, mode: Compatibility, push: impl FnOnce(&[u8])) -> bool {
-    match value {
-        Value::String(text) => push(&text.as_bytes()),
-        _ => match number(value) {
-            Some(number) => number_argument(number, mode, push),
-            None => return false,
-        },
-    }
-    true
 }

@@ -2,14 +2,12 @@
 //!
 //! An mlua handle occupies a slot on an auxiliary stack, and mlua panics when that stack cannot grow.
 //! So handles are never stored: the interpreter stores a [`Slot`] and fetches the function for each
-//! call. [`reserve_handles`] sizes the auxiliary stack for the handles that one native call can hold.
+//! call. [`reserve_handles`] sizes the auxiliary stack for the handles that are in use at one time.
 
 use mlua::{Function, Lua, Table, Value};
 
-use crate::native::VALUES_MAX;
-
-/// The arguments or results of one native call, plus its temporaries and the interpreter's own handles.
-const HANDLES_MAX: usize = VALUES_MAX + 500;
+/// The handles of the interpreter and of its callbacks, none of which runs script code, and mlua's own.
+const HANDLES_MAX: usize = 200;
 
 /// Grows mlua's auxiliary stack now, while no memory limit applies. It never shrinks.
 pub(crate) fn reserve_handles(lua: &Lua) -> mlua::Result<()> {

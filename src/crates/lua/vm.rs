@@ -17,7 +17,9 @@ use holdfast_engine::options::Compatibility;
 use holdfast_engine::scripts::ScriptSha;
 use holdfast_resp::{Protocol, Reply};
 
+use crate::ffi::Suspender;
 use crate::hook::Interval;
+use crate::native::NativeError;
 use crate::stdlib::random;
 use crate::{Argv, FunctionInfo, Limits, interpreter, limits};
 
@@ -26,8 +28,6 @@ use crate::{Argv, FunctionInfo, Limits, interpreter, limits};
 const STACK_BYTES: usize = 16 << 20;
 /// Reply buffers larger than this are freed instead of reused.
 pub(crate) const KEPT_REPLY_BYTES_MAX: usize = 1 << 20;
-const REPLY_TOO_LARGE: &str =
-    "ERR the reply of this command is larger than holdfast-script-memory-max allows";
 
 /// One Lua state.
 pub struct Vm {
@@ -182,7 +182,7 @@ impl Vm {
     pub fn start(&self, job: Job, invocation: Invocation<'_>) {
         self.submit(job);
         let mailbox = &self.mailbox;
-        let mut argv = mailbox.argv.borrow_mut();
+        let mut argv = mailbox.arguments.borrow_mut();
         argv.clear();
         for argument in invocation.arguments {
             argv.push(argument);
@@ -337,10 +337,13 @@ pub(crate) struct Mailbox {
     pub compatibility: Cell<Compatibility>,
     pub job: RefCell<Option<Job>>,
     pub outcome: RefCell<Option<Outcome>>,
-    /// The invocation's arguments, then each command that the script calls.
+    pub suspender: Suspender,
+    /// The invocation's arguments.
+    pub arguments: RefCell<Argv>,
+    /// The command that the script calls.
     pub argv: RefCell<Argv>,
     /// The last command's reply, in the script's protocol.
-    reply: RefCell<Reply>,
+    pub reply: RefCell<Reply>,
     /// The answer to [`Request::Check`].
     pub permission: Cell<Result<bool, &'static str>>,
     /// The script's protocol (`redis.setresp`).
@@ -359,12 +362,16 @@ pub(crate) struct Mailbox {
     pub abort_reason: Cell<Option<&'static str>>,
     /// The chunk name and line of the last error.
     pub position: RefCell<Option<(String, i32)>>,
+    /// The error of a library function, on its way to becoming a Lua value.
+    pub native_error: RefCell<Option<NativeError>>,
+    /// The size of the buffers that wait for script code to return.
+    pub held_bytes: Cell<usize>,
     /// Set whenever the instruction hook runs.
     pub has_computed: Cell<bool>,
     pub has_returned: Cell<bool>,
     pub has_reached_limit: Cell<bool>,
     /// The state of `math.random`.
-    pub random: Rc<Cell<u64>>,
+    pub random: Cell<u64>,
     pub used_bytes: Cell<usize>,
 }
 
@@ -375,6 +382,8 @@ impl Mailbox {
             compatibility: Cell::new(Compatibility::Seven),
             job: RefCell::default(),
             outcome: RefCell::default(),
+            suspender: Suspender::default(),
+            arguments: RefCell::default(),
             argv: RefCell::default(),
             reply: RefCell::default(),
             permission: Cell::new(Ok(false)),
@@ -387,21 +396,13 @@ impl Mailbox {
             interval: Interval::default(),
             abort_reason: Cell::new(None),
             position: RefCell::default(),
+            native_error: RefCell::default(),
+            held_bytes: Cell::new(0),
             has_computed: Cell::new(false),
             has_returned: Cell::new(false),
             has_reached_limit: Cell::new(false),
-            random: Rc::new(Cell::new(random::UNSEEDED)),
+            random: Cell::new(random::UNSEEDED),
             used_bytes: Cell::new(0),
-        }
-    }
-
-    /// Swaps the last command's reply into `reply`. An error replaces a reply that overflowed.
-    pub(crate) fn take_reply(&self, reply: &mut Reply) {
-        std::mem::swap(&mut *self.reply.borrow_mut(), reply);
-        if reply.has_overflowed() {
-            *reply = Reply::default();
-            reply.error(REPLY_TOO_LARGE);
-            self.has_reached_limit.set(true);
         }
     }
 
@@ -412,3 +413,6 @@ impl Mailbox {
         }
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -38,6 +38,7 @@ fn copies_of_shared_values_are_limited() {
         "return cjson.encode(('\\1'):rep(2^22))",
         "return struct.pack(('s'):rep(#t), unpack(t))",
         "return s:gsub('.+', ('%0'):rep(8000))",
+        "return (('y'):rep(8000):gsub('.', {y = s}))",
         "return s:rep(8000)",
         "return redis.call('exists', unpack(t))",
         "return redis.acl_check_cmd('exists', unpack(t))",
@@ -48,7 +49,6 @@ fn copies_of_shared_values_are_limited() {
     for body in [
         "return table.concat(t)",
         "return string.format(('%s'):rep(#t), unpack(t))",
-        "return (('y'):rep(8000):gsub('.', {y = s}))",
     ] {
         assert_fails(
             &mut client,

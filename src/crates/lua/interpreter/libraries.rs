@@ -165,7 +165,7 @@ impl<'l> Libraries<'l> {
         index: usize,
         bytes: &mut usize,
     ) -> mlua::Result<FunctionInfo> {
-        let bytes_max = limits::buffer_bytes_max(self.lua);
+        let bytes_max = self.mailbox.limits.get().memory_bytes_max;
         let mut copy = |text: LuaString| {
             let text = text.as_bytes();
             *bytes += size_of::<Vec<u8>>() + text.len();

@@ -1,51 +1,33 @@
 //! The `bit` library: operations on 32-bit integers, as BitOp defines them.
 
-use mlua::{Lua, MultiValue, Table};
+use mlua::{Lua, Table};
 
-use crate::native::ArgType::Number;
-use crate::native::{self, NativeError, number_at};
+use crate::ffi::Frame;
+use crate::native::{self, Named, Returned, Value};
 
-type Operation = fn(u32, u32) -> u32;
-type Single = fn(u32) -> u32;
+const FUNCTIONS: &[Named] = &[
+    ("band", |it| fold(it, |one, other| one & other)),
+    ("bor", |it| fold(it, |one, other| one | other)),
+    ("bxor", |it| fold(it, |one, other| one ^ other)),
+    ("lshift", |it| shift(it, |bits, count| bits << count)),
+    ("rshift", |it| shift(it, |bits, count| bits >> count)),
+    ("arshift", |it| {
+        shift(it, |bits, count| {
+            (bits.cast_signed() >> count).cast_unsigned()
+        })
+    }),
+    ("rol", |it| shift(it, u32::rotate_left)),
+    ("ror", |it| shift(it, u32::rotate_right)),
+    ("tobit", |it| push(it, bits(it.number(1)?))),
+    ("bnot", |it| push(it, !bits(it.number(1)?))),
+    ("bswap", |it| push(it, bits(it.number(1)?).swap_bytes())),
+    ("tohex", hexadecimal),
+];
 
 /// Creates the library's table.
 pub(crate) fn table(lua: &Lua) -> mlua::Result<Table> {
     let library = lua.create_table()?;
-    let folding: [(&str, Operation); 3] = [
-        ("band", |one, other| one & other),
-        ("bor", |one, other| one | other),
-        ("bxor", |one, other| one ^ other),
-    ];
-    for (name, operation) in folding {
-        library.raw_set(
-            name,
-            native::function(lua, &[], move |lua, all| fold(lua, &all, operation))?,
-        )?;
-    }
-    let shifting: [(&str, Operation); 5] = [
-        ("lshift", |bits, count| bits << (count & 31)),
-        ("rshift", |bits, count| bits >> (count & 31)),
-        ("arshift", |bits, count| {
-            (bits.cast_signed() >> (count & 31)).cast_unsigned()
-        }),
-        ("rol", |bits, count| bits.rotate_left(count & 31)),
-        ("ror", |bits, count| bits.rotate_right(count & 31)),
-    ];
-    for (name, operation) in shifting {
-        let run =
-            move |_: &Lua, (one, count): (f64, f64)| Ok(signed(operation(bits(one), bits(count))));
-        library.raw_set(name, native::function(lua, &[Number, Number], run)?)?;
-    }
-    let single: [(&str, Single); 3] = [
-        ("tobit", |bits| bits),
-        ("bnot", |bits| !bits),
-        ("bswap", u32::swap_bytes),
-    ];
-    for (name, operation) in single {
-        let run = move |_: &Lua, number: f64| Ok(signed(operation(bits(number))));
-        library.raw_set(name, native::function(lua, &[Number], run)?)?;
-    }
-    library.raw_set("tohex", native::function(lua, &[Number], hexadecimal)?)?;
+    native::register(lua, &library, FUNCTIONS)?;
     Ok(library)
 }
 
@@ -56,23 +38,30 @@ const fn bits(number: f64) -> u32 {
     (number + SHIFTED).to_bits() as u32
 }
 
-fn signed(bits: u32) -> f64 {
-    f64::from(bits.cast_signed())
+fn push(frame: &Frame<'_>, bits: u32) -> Returned {
+    frame.push(Value::Number(bits.cast_signed().into()))
 }
 
-fn fold(lua: &Lua, all: &MultiValue, operation: Operation) -> Result<f64, NativeError> {
-    let mut folded = bits(number_at(lua, all, 1)?);
+fn fold(frame: &Frame<'_>, operation: impl Fn(u32, u32) -> u32) -> Returned {
+    let mut folded = bits(frame.number(1)?);
     // BitOp checks the remaining arguments from last to first.
-    for number in (2..=all.len()).rev() {
-        folded = operation(folded, bits(number_at(lua, all, number)?));
+    for number in (2..=frame.len()).rev() {
+        folded = operation(folded, bits(frame.number(number)?));
     }
-    Ok(signed(folded))
+    push(frame, folded)
 }
 
-fn hexadecimal(lua: &Lua, arguments: MultiValue) -> Result<String, NativeError> {
-    let bits_of = |number| number_at(lua, &arguments, number).map(bits);
+fn shift(frame: &Frame<'_>, operation: impl Fn(u32, u32) -> u32) -> Returned {
+    push(
+        frame,
+        operation(bits(frame.number(1)?), bits(frame.number(2)?) & 31),
+    )
+}
+
+fn hexadecimal(frame: &Frame<'_>) -> Returned {
+    let bits_of = |number| frame.number(number).map(bits);
     let number = bits_of(1)?;
-    let digits = if arguments.len() < 2 {
+    let digits = if frame.len() < 2 {
         8
     } else {
         bits_of(2)?.cast_signed()
@@ -83,5 +72,5 @@ fn hexadecimal(lua: &Lua, arguments: MultiValue) -> Result<String, NativeError> 
     } else {
         format!("{number:08x}")
     };
-    Ok(all.get(8 - count..).unwrap_or_default().to_owned())
+    frame.push(Value::String(&all.as_bytes()[8 - count..]))
 }

@@ -6,24 +6,24 @@ mod decode;
 mod encode;
 mod number;
 
-use std::cell::RefCell;
+use std::cell::Cell;
+use std::ffi::CStr;
 use std::ops::RangeInclusive;
 use std::rc::Rc;
 
-use mlua::{Lua, MultiValue, Table, Value};
+use mlua::{Lua, Table};
 
+use crate::ffi::Frame;
 use crate::limits;
-use crate::native::{self, NativeError, bad_argument};
+use crate::native::{self, NativeError, Returned, Value, bad_argument};
 
 /// The nesting limit, whatever a script sets. It protects the Rust stack.
 const DEPTH_LIMIT: usize = 1000;
-/// The most heap that decoding takes for one byte: `[` makes a table, and an element in another.
-pub(crate) const HEAP_BYTES_PER_BYTE_MAX: usize = 256;
 const PRECISION_MAX: i32 = 14;
 /// A table whose metatable has this field is encoded as an array, even if it is empty.
 const ARRAY_MARK: &str = "__is_cjson_array";
 /// The name in the Lua registry of the read-only metatable with that field. It is an empty proxy.
-pub(crate) const ARRAY_METATABLE: &str = "array_metatable";
+pub(crate) const ARRAY_METATABLE: &CStr = c"array_metatable";
 
 /// The settings of one `cjson` instance.
 #[derive(Clone, Copy, Debug)]
@@ -64,49 +64,43 @@ impl Default for Settings {
     }
 }
 
-type Shared = Rc<RefCell<Settings>>;
+type Shared = Rc<Cell<Settings>>;
 
 /// Creates a `cjson` instance with its own settings.
 pub(crate) fn table(lua: &Lua) -> mlua::Result<Table> {
     let library = lua.create_table()?;
     library.raw_set("_NAME", "cjson")?;
     library.raw_set("_VERSION", "2.1.0")?;
-    library.raw_set("null", Value::NULL)?;
+    library.raw_set("null", mlua::Value::NULL)?;
     let shared = Shared::default();
     let settings = Rc::clone(&shared);
-    let encode = move |lua: &Lua, arguments: MultiValue| {
-        let value = only(arguments)?;
-        let settings = *settings.borrow();
-        encode::write(lua, &value, &settings)?.finish(lua)
+    let encode = move |frame: &Frame<'_>| {
+        expect_one(frame)?;
+        encode::write(frame, frame.value(1), &settings.get())?.finish(frame)
     };
-    library.raw_set("encode", native::function(lua, &[], encode)?)?;
+    library.raw_set("encode", native::function(lua, encode)?)?;
     let settings = Rc::clone(&shared);
-    let decode = move |lua: &Lua, arguments: MultiValue| {
-        let arguments = MultiValue::from_iter([only(arguments)?]);
-        let json = native::string_at(lua, &arguments, 1)?;
-        let settings = *settings.borrow();
-        let json = json.as_bytes();
-        let bytes_max = json.len().saturating_mul(HEAP_BYTES_PER_BYTE_MAX);
-        limits::prepaid(lua, bytes_max, || decode::read(lua, &json, &settings))
+    let decode = move |frame: &Frame<'_>| {
+        expect_one(frame)?;
+        decode::read(frame, frame.string(1)?, &settings.get())
     };
-    library.raw_set("decode", native::function(lua, &[], decode)?)?;
+    library.raw_set("decode", native::function(lua, decode)?)?;
     sizes(lua, &library, &shared)?;
     choices(lua, &library, &shared)?;
     switches(lua, &library, &shared)?;
     Ok(library)
 }
 
-/// Requires exactly one argument.
-fn only(mut arguments: MultiValue) -> Result<Value, NativeError> {
-    match (arguments.len(), arguments.pop_front()) {
-        (1, Some(value)) => Ok(value),
-        _ => bad_argument(1, "expected 1 argument"),
+fn expect_one(frame: &Frame<'_>) -> Returned {
+    if frame.len() != 1 {
+        return bad_argument(1, "expected 1 argument");
     }
+    Ok(())
 }
 
 /// Refuses more than `count` arguments.
-fn at_most(count: usize, arguments: &MultiValue) -> Result<(), NativeError> {
-    if arguments.len() > count {
+fn at_most(count: usize, frame: &Frame<'_>) -> Returned {
+    if frame.len() > count {
         return bad_argument(count + 1, "found too many arguments");
     }
     Ok(())
@@ -114,15 +108,13 @@ fn at_most(count: usize, arguments: &MultiValue) -> Result<(), NativeError> {
 
 /// An optional integer argument within `range`.
 fn wanted(
-    lua: &Lua,
-    arguments: &MultiValue,
+    frame: &Frame<'_>,
     number: usize,
     range: RangeInclusive<i32>,
 ) -> Result<Option<usize>, NativeError> {
-    if matches!(arguments.get(number - 1), None | Some(Value::Nil)) {
+    let Some(wanted) = frame.optional_number(number)?.map(native::int) else {
         return Ok(None);
-    }
-    let wanted = native::int(native::number_at(lua, arguments, number)?);
+    };
     if range.contains(&wanted) {
         return Ok(usize::try_from(wanted).ok());
     }
@@ -132,18 +124,16 @@ fn wanted(
 }
 
 /// The index of the optional first argument in `words`. False and true mean 0 and 1.
-fn choice(lua: &Lua, arguments: &MultiValue, words: &[&str]) -> Result<Option<usize>, NativeError> {
-    match arguments.front() {
-        None | Some(Value::Nil) => return Ok(None),
-        Some(Value::Boolean(value)) => return Ok(Some(usize::from(*value))),
-        Some(_) => {}
-    }
-    let word = native::string_at(lua, arguments, 1)?;
-    let word = word.as_bytes();
-    match words.iter().position(|known| known.as_bytes() == &*word) {
+fn choice(frame: &Frame<'_>, words: &[&str]) -> Result<Option<usize>, NativeError> {
+    let word = match frame.value(1) {
+        Value::Nil => return Ok(None),
+        Value::Boolean(value) => return Ok(Some(usize::from(value))),
+        _ => frame.string(1)?,
+    };
+    match words.iter().position(|known| known.as_bytes() == word) {
         Some(place) => Ok(Some(place)),
         None => {
-            let word = limits::message(lua, &word);
+            let word = limits::truncated(word, frame.mailbox.limits.get().message_bytes_max());
             bad_argument(1, format!("invalid option '{word}'"))
         }
     }
@@ -165,16 +155,18 @@ fn sizes(lua: &Lua, library: &Table, shared: &Shared) -> mlua::Result<()> {
     ];
     for (name, largest, place) in all {
         let shared = Rc::clone(shared);
-        let set = move |lua: &Lua, arguments: MultiValue| {
-            at_most(1, &arguments)?;
-            let mut settings = shared.borrow_mut();
+        let set = move |frame: &Frame<'_>| {
+            at_most(1, frame)?;
+            let mut settings = shared.get();
             let value = place(&mut settings);
-            if let Some(wanted) = wanted(lua, &arguments, 1, 1..=largest)? {
+            if let Some(wanted) = wanted(frame, 1, 1..=largest)? {
                 *value = wanted;
             }
-            Ok(*value as f64)
+            let now = *value as f64;
+            shared.set(settings);
+            frame.push(Value::Number(now))
         };
-        library.raw_set(name, native::function(lua, &[], set)?)?;
+        library.raw_set(name, native::function(lua, set)?)?;
     }
     Ok(())
 }
@@ -193,40 +185,49 @@ fn choices(lua: &Lua, library: &Table, shared: &Shared) -> mlua::Result<()> {
         } else {
             &["off", "on"]
         };
-        let set = move |lua: &Lua, arguments: MultiValue| {
-            at_most(1, &arguments)?;
-            let mut settings = shared.borrow_mut();
+        let set = move |frame: &Frame<'_>| {
+            at_most(1, frame)?;
+            let mut settings = shared.get();
             let value = place(&mut settings);
-            match choice(lua, &arguments, words)? {
+            match choice(frame, words)? {
                 None => {}
                 Some(0) => *value = Invalid::Refused,
                 Some(1) => *value = Invalid::Written,
                 Some(_) => *value = Invalid::Null,
             }
-            Ok(match value {
+            let now = *value;
+            shared.set(settings);
+            frame.push(match now {
                 Invalid::Refused => Value::Boolean(false),
                 Invalid::Written => Value::Boolean(true),
-                Invalid::Null => Value::String(lua.create_string("null")?),
+                Invalid::Null => Value::String(b"null"),
             })
         };
-        library.raw_set(name, native::function(lua, &[], set)?)?;
+        library.raw_set(name, native::function(lua, set)?)?;
     }
-    let sparse = Rc::clone(shared);
-    let set = move |lua: &Lua, arguments: MultiValue| {
-        at_most(3, &arguments)?;
-        let place = &mut sparse.borrow_mut().sparse;
-        if let Some(chosen) = choice(lua, &arguments, &["off", "on"])? {
+    let settings = Rc::clone(shared);
+    let set = move |frame: &Frame<'_>| {
+        at_most(3, frame)?;
+        let mut place = settings.get().sparse;
+        // As in lua-cjson, a wrong argument leaves those before it in force.
+        let store = |sparse| settings.update(|it| Settings { sparse, ..it });
+        if let Some(chosen) = choice(frame, &["off", "on"])? {
             place.0 = chosen == 1;
+            store(place);
         }
-        if let Some(ratio) = wanted(lua, &arguments, 2, 0..=i32::MAX)? {
+        if let Some(ratio) = wanted(frame, 2, 0..=i32::MAX)? {
             place.1 = ratio;
+            store(place);
         }
-        if let Some(safe) = wanted(lua, &arguments, 3, 0..=i32::MAX)? {
+        if let Some(safe) = wanted(frame, 3, 0..=i32::MAX)? {
             place.2 = safe;
+            store(place);
         }
-        Ok((place.0, place.1 as f64, place.2 as f64))
+        frame.push(Value::Boolean(place.0))?;
+        frame.push(Value::Number(place.1 as f64))?;
+        frame.push(Value::Number(place.2 as f64))
     };
-    library.raw_set("encode_sparse_array", native::function(lua, &[], set)?)
+    library.raw_set("encode_sparse_array", native::function(lua, set)?)
 }
 
 /// Adds the settings that are on or off.
@@ -238,16 +239,18 @@ fn switches(lua: &Lua, library: &Table, shared: &Shared) -> mlua::Result<()> {
     ];
     for (name, place) in all {
         let shared = Rc::clone(shared);
-        let set = move |lua: &Lua, arguments: MultiValue| {
-            at_most(1, &arguments)?;
-            let mut settings = shared.borrow_mut();
+        let set = move |frame: &Frame<'_>| {
+            at_most(1, frame)?;
+            let mut settings = shared.get();
             let value = place(&mut settings);
-            if let Some(chosen) = choice(lua, &arguments, &["off", "on"])? {
+            if let Some(chosen) = choice(frame, &["off", "on"])? {
                 *value = chosen == 1;
             }
-            Ok(*value)
+            let now = *value;
+            shared.set(settings);
+            frame.push(Value::Boolean(now))
         };
-        library.raw_set(name, native::function(lua, &[], set)?)?;
+        library.raw_set(name, native::function(lua, set)?)?;
     }
     Ok(())
 }

@@ -1,52 +1,53 @@
 //! The `cmsgpack` library: MessagePack encoding and decoding, with nesting limits.
 
-use mlua::{Lua, MultiValue, String as LuaString, Table, Value};
+use mlua::Lua;
 
-use crate::limits;
-use crate::native::ArgType::Str;
-use crate::native::{self, NativeError, Shape, bad_argument, number_at, string_at, text};
+use crate::ffi::{Frame, Room, Table};
+use crate::native::{self, Named, NativeError, Returned, Value, bad_argument, text};
 use crate::output::Output;
 
 /// Deeper tables are encoded as nil, as in Redis.
 const WRITTEN_DEPTH_MAX: usize = 16;
 const READ_DEPTH_MAX: usize = 128;
-/// The most heap that decoding takes for one byte. Each open array may reserve 16 bytes for it.
-pub(crate) const HEAP_BYTES_PER_BYTE_MAX: usize = 256 + 16 * (READ_DEPTH_MAX + 1);
+const FUNCTIONS: &[Named] = &[
+    ("pack", pack),
+    ("unpack", |it| unpack(it, 0, 0)),
+    ("unpack_one", |it| unpack(it, 1, offset(it, 2)?)),
+    ("unpack_limit", |it| {
+        unpack(it, native::long(it.number(2)?), offset(it, 3)?)
+    }),
+];
 
 /// Creates the library's table.
-pub(crate) fn table(lua: &Lua) -> mlua::Result<Table> {
+pub(crate) fn table(lua: &Lua) -> mlua::Result<mlua::Table> {
     let library = lua.create_table()?;
     library.raw_set("_NAME", "cmsgpack")?;
     library.raw_set("_VERSION", "lua-cmsgpack 0.4.0")?;
     library.raw_set("_DESCRIPTION", "MessagePack for Lua scripts")?;
     library.raw_set("_COPYRIGHT", "")?;
-    library.raw_set("pack", native::function(lua, &[], pack)?)?;
-    library.raw_set("unpack", native::function(lua, &[Str], unpack)?)?;
-    library.raw_set("unpack_one", native::function(lua, &[], unpack_one)?)?;
-    library.raw_set("unpack_limit", native::function(lua, &[], unpack_limit)?)?;
+    native::register(lua, &library, FUNCTIONS)?;
     Ok(library)
 }
 
 // ---- writing -----------------------------------------------------------------------------------
 
-fn pack(lua: &Lua, values: MultiValue) -> Result<LuaString, NativeError> {
-    if values.is_empty() {
+fn pack(frame: &Frame<'_>) -> Returned {
+    if frame.len() == 0 {
         return bad_argument(0, "MessagePack pack needs input.");
     }
-    let mut packed = Output::new(lua);
-    for value in &values {
+    let mut packed = Output::new(frame);
+    for value in frame.arguments() {
         write(value, &mut packed, 0)?;
     }
-    packed.finish(lua)
+    packed.finish(frame)
 }
 
-fn write(value: &Value, into: &mut Output, depth: usize) -> Result<(), NativeError> {
+fn write(value: Value<'_>, into: &mut Output, depth: usize) -> Returned {
     match value {
         Value::Boolean(false) => into.push(0xc2),
         Value::Boolean(true) => into.push(0xc3),
-        Value::Integer(number) => write_integer(*number, into),
-        Value::Number(number) => write_number(*number, into),
-        Value::String(string) => write_string(&string.as_bytes(), into),
+        Value::Number(number) => write_number(number, into),
+        Value::String(string) => write_string(string, into),
         Value::Table(table) if depth < WRITTEN_DEPTH_MAX => {
             if let Some(start) = into.begin_table(table, depth) {
                 write_table(table, into, depth)?;
@@ -80,8 +81,7 @@ fn write_integer(number: i64, into: &mut Output) {
 }
 
 fn write_number(number: f64, into: &mut Output) {
-    const EXACT_MAX: f64 = 9.2e18;
-    if number.trunc() == number && number.abs() < EXACT_MAX {
+    if native::long(number) as f64 == number {
         return write_integer(number as i64, into);
     }
     let short = number as f32;
@@ -103,26 +103,26 @@ fn write_string(string: &[u8], into: &mut Output) {
     into.put(string);
 }
 
-fn write_table(table: &Table, into: &mut Output, depth: usize) -> Result<(), NativeError> {
-    let shape = Shape::of(table)?;
-    let count = shape.count as u64;
-    if shape.is_array && shape.largest.unsigned_abs() == count {
+fn write_table(table: Table<'_>, into: &mut Output, depth: usize) -> Returned {
+    if let Some(indexes) = table.indexes()?.filter(|it| it.largest == it.count) {
+        let count = indexes.count as u64;
         match count {
             0..=15 => into.push(0x90 | count as u8),
             16..=0xffff => marked(0xdc, count, 2, into),
             _ => marked(0xdd, count, 4, into),
         }
-        for index in 1..=shape.largest {
-            write(&table.raw_get::<Value>(index)?, into, depth + 1)?;
+        for index in 1..=indexes.count {
+            table.with_element(index, |element| write(element, into, depth + 1))?;
         }
         return Ok(());
     }
+    let count = table.count()? as u64;
     match count {
         0..=15 => into.push(0x80 | count as u8),
         16..=0xffff => marked(0xde, count, 2, into),
         _ => marked(0xdf, count, 4, into),
     }
-    native::each_pair(table, |key, value| {
+    table.for_each(|key, value| {
         write(key, into, depth + 1)?;
         write(value, into, depth + 1)
     })
@@ -130,39 +130,13 @@ fn write_table(table: &Table, into: &mut Output, depth: usize) -> Result<(), Nat
 
 // ---- reading -----------------------------------------------------------------------------------
 
-fn unpack(lua: &Lua, data: LuaString) -> Result<MultiValue, NativeError> {
-    let data = data.as_bytes();
-    read_several(lua, &data, 0, usize::MAX).map(|(values, _)| values)
+fn offset(frame: &Frame<'_>, number: usize) -> Result<i64, NativeError> {
+    Ok(frame.optional_number(number)?.map_or(0, native::long))
 }
 
-fn unpack_one(lua: &Lua, mut arguments: MultiValue) -> Result<MultiValue, NativeError> {
-    // Surplus arguments would hold the handles that the results need.
-    arguments.truncate(2);
-    let offset = offset(lua, &arguments, 2)?;
-    unpack_some(lua, &string_at(lua, &arguments, 1)?, 1, offset)
-}
-
-fn unpack_limit(lua: &Lua, mut arguments: MultiValue) -> Result<MultiValue, NativeError> {
-    arguments.truncate(3);
-    let limit = native::long(number_at(lua, &arguments, 2)?);
-    let offset = offset(lua, &arguments, 3)?;
-    unpack_some(lua, &string_at(lua, &arguments, 1)?, limit, offset)
-}
-
-fn offset(lua: &Lua, arguments: &MultiValue, number: usize) -> Result<i64, NativeError> {
-    match arguments.get(number - 1) {
-        None | Some(Value::Nil) => Ok(0),
-        Some(_) => number_at(lua, arguments, number).map(native::long),
-    }
-}
-
-fn unpack_some(
-    lua: &Lua,
-    data: &LuaString,
-    limit: i64,
-    offset: i64,
-) -> Result<MultiValue, NativeError> {
-    let data = data.as_bytes();
+fn unpack(frame: &Frame<'_>, limit: i64, offset: i64) -> Returned {
+    const VALUES_MAX: usize = 7000;
+    let data = frame.string(1)?;
     let (Ok(limit), Ok(from)) = (usize::try_from(limit), usize::try_from(offset)) else {
         return text(format!(
             "Invalid request to unpack with offset of {offset} and limit of {}.",
@@ -176,46 +150,34 @@ fn unpack_some(
         ));
     }
     // A limit and offset of 0 mean everything, and no next offset is returned.
-    if limit == 0 && from == 0 {
-        return read_several(lua, &data, from, usize::MAX).map(|(values, _)| values);
-    }
-    let (mut values, at) = read_several(lua, &data, from, limit)?;
-    let next = if at == data.len() { -1.0 } else { at as f64 };
-    values.push_front(Value::Number(next));
-    Ok(values)
-}
-
-fn read_several(
-    lua: &Lua,
-    data: &[u8],
-    offset: usize,
-    limit: usize,
-) -> Result<(MultiValue, usize), NativeError> {
-    const VALUES_MAX: usize = 7000;
+    let is_whole = limit == 0 && from == 0;
     let mut reader = Reader {
-        lua,
-        rest: data.get(offset..).unwrap_or_default(),
+        frame,
+        rest: &data[from..],
     };
-    let mut values = MultiValue::new();
-    let bytes_max = reader.rest.len().saturating_mul(HEAP_BYTES_PER_BYTE_MAX);
-    limits::prepaid(lua, bytes_max, || {
-        while !reader.rest.is_empty() && values.len() < limit {
-            if values.len() >= VALUES_MAX {
-                return text("too many results to unpack");
-            }
-            values.push_back(reader.value(0)?);
+    while !reader.rest.is_empty() && (is_whole || frame.pushed_count() < limit) {
+        if frame.pushed_count() >= VALUES_MAX {
+            return text("too many results to unpack");
         }
-        Ok((values, data.len() - reader.rest.len()))
-    })
+        reader.value(0)?;
+    }
+    if is_whole {
+        return Ok(());
+    }
+    frame.push(Value::Number(match reader.rest.len() {
+        0 => -1.0,
+        left => (data.len() - left) as f64,
+    }))?;
+    frame.make_first()
 }
 
 struct Reader<'a> {
-    lua: &'a Lua,
+    frame: &'a Frame<'a>,
     rest: &'a [u8],
 }
 
-impl Reader<'_> {
-    fn take(&mut self, count: usize) -> Result<&[u8], NativeError> {
+impl<'a> Reader<'a> {
+    fn take(&mut self, count: usize) -> Result<&'a [u8], NativeError> {
         match self.rest.split_at_checked(count) {
             Some((taken, rest)) => {
                 self.rest = rest;
@@ -232,7 +194,7 @@ impl Reader<'_> {
             .fold(0, |number, &byte| number << 8 | u64::from(byte)))
     }
 
-    fn signed(&mut self, bytes: usize) -> Result<Value, NativeError> {
+    fn signed(&mut self, bytes: usize) -> Result<Value<'a>, NativeError> {
         let unused = 64 - 8 * bytes as u32;
         let bits = self.unsigned(bytes)?;
         Ok(Value::Number(
@@ -245,16 +207,17 @@ impl Reader<'_> {
         usize::try_from(len).or_else(|_| text("Missing bytes in input."))
     }
 
-    fn value(&mut self, depth: usize) -> Result<Value, NativeError> {
+    /// Pushes the next value.
+    fn value(&mut self, depth: usize) -> Returned {
         if depth > READ_DEPTH_MAX {
             return text("Too many nested data structures.");
         }
         let marker = self.unsigned(1)? as u8;
-        Ok(match marker {
+        let value = match marker {
             0x00..=0x7f => Value::Number(f64::from(marker)),
             0xe0..=0xff => Value::Number(f64::from(marker.cast_signed())),
-            0x80..=0x8f => self.map(usize::from(marker & 15), depth)?,
-            0x90..=0x9f => self.array(usize::from(marker & 15), depth)?,
+            0x80..=0x8f => return self.map(usize::from(marker & 15), depth),
+            0x90..=0x9f => return self.array(usize::from(marker & 15), depth),
             0xa0..=0xbf => self.string(usize::from(marker & 31))?,
             0xc0 => Value::Nil,
             0xc2 => Value::Boolean(false),
@@ -268,51 +231,52 @@ impl Reader<'_> {
             0xd0..=0xd3 => self.signed(1 << (marker - 0xd0))?,
             0xdc | 0xdd => {
                 let count = self.len(if marker == 0xdc { 2 } else { 4 })?;
-                self.array(count, depth)?
+                return self.array(count, depth);
             }
             0xde | 0xdf => {
                 let count = self.len(if marker == 0xde { 2 } else { 4 })?;
-                self.map(count, depth)?
+                return self.map(count, depth);
             }
             _ => return text("Bad data format in input."),
-        })
+        };
+        self.frame.push(value)
     }
 
-    fn string(&mut self, len: usize) -> Result<Value, NativeError> {
-        let lua = self.lua;
-        let bytes = self.take(len)?;
-        Ok(Value::String(lua.create_string(bytes)?))
+    fn string(&mut self, len: usize) -> Result<Value<'a>, NativeError> {
+        self.take(len).map(Value::String)
     }
 
-    fn string_with_len(&mut self, bytes: usize) -> Result<Value, NativeError> {
+    fn string_with_len(&mut self, bytes: usize) -> Result<Value<'a>, NativeError> {
         let len = self.len(bytes)?;
         self.string(len)
     }
 
-    fn array(&mut self, count: usize, depth: usize) -> Result<Value, NativeError> {
+    fn array(&mut self, count: usize, depth: usize) -> Returned {
         // Each element takes at least one byte, which bounds the preallocation.
-        let table = self
-            .lua
-            .create_table_with_capacity(count.min(self.rest.len()), 0)?;
-        for index in 1..=count {
-            table.raw_seti(index, self.value(depth + 1)?)?;
-        }
-        Ok(Value::Table(table))
+        let room = Room::Elements(count.min(self.rest.len()));
+        self.frame.push_table(room, |table| {
+            (1..=count).try_for_each(|index| {
+                self.value(depth + 1)?;
+                table.set_element(index)
+            })
+        })
     }
 
-    fn map(&mut self, count: usize, depth: usize) -> Result<Value, NativeError> {
-        let table = self.lua.create_table()?;
-        for _ in 0..count {
-            let key = self.value(depth + 1)?;
-            let value = self.value(depth + 1)?;
-            match &key {
-                Value::Nil => return text("Bad data format in input."),
-                Value::Number(number) if number.is_nan() => {
+    fn map(&mut self, count: usize, depth: usize) -> Returned {
+        let frame = self.frame;
+        frame.push_table(Room::Fields(0), |table| {
+            (0..count).try_for_each(|_| {
+                self.value(depth + 1)?;
+                let is_key = frame.peek(|key| match key.value() {
+                    Value::Number(number) => !number.is_nan(),
+                    other => !matches!(other, Value::Nil),
+                });
+                self.value(depth + 1)?;
+                if !is_key {
                     return text("Bad data format in input.");
                 }
-                _ => table.raw_set(key, value)?,
-            }
-        }
-        Ok(Value::Table(table))
+                table.set_field()
+            })
+        })
     }
 }

@@ -1,7 +1,8 @@
 //! Lua pattern matching with limits on depth and steps. Lua's own matcher can overflow the C stack
 //! and cannot be interrupted.
 
-use crate::native::{NativeError, Steps, text};
+use crate::ffi::Frame;
+use crate::native::{NativeError, Value, text};
 
 const CAPTURES_MAX: usize = 32;
 /// The recursion limit. Captures and backtracking recurse.
@@ -16,33 +17,25 @@ enum Capture {
     Position(usize),
 }
 
-/// The value of a capture.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Captured<'s> {
-    Text(&'s [u8]),
-    /// A 1-based position.
-    Position(usize),
-}
-
 /// Matches one pattern against one subject.
-pub(super) struct Matcher<'s, 'l, 'b> {
+pub(super) struct Matcher<'s> {
     subject: &'s [u8],
     pattern: &'s [u8],
     captures: Vec<Capture>,
     depth: usize,
-    steps: &'b mut Steps<'l>,
+    frame: &'s Frame<'s>,
 }
 
 type Found = Result<Option<usize>, NativeError>;
 
-impl<'s, 'l, 'b> Matcher<'s, 'l, 'b> {
-    pub(super) fn new(subject: &'s [u8], pattern: &'s [u8], steps: &'b mut Steps<'l>) -> Self {
+impl<'s> Matcher<'s> {
+    pub(super) fn new(subject: &'s [u8], pattern: &'s [u8], frame: &'s Frame<'s>) -> Self {
         Self {
             subject,
             pattern,
             captures: Vec::new(),
             depth: 0,
-            steps,
+            frame,
         }
     }
 
@@ -52,7 +45,16 @@ impl<'s, 'l, 'b> Matcher<'s, 'l, 'b> {
         from: usize,
         anchored: bool,
     ) -> Result<Option<(usize, usize)>, NativeError> {
+        let first_end = if anchored {
+            None
+        } else {
+            self.required_first()
+        };
         for start in from..=self.subject.len() {
+            if first_end.is_some_and(|end| !self.fits(start, 0, end)) {
+                self.frame.take_steps(1)?;
+                continue;
+            }
             self.captures.clear();
             self.depth = 0;
             if let Some(end) = self.run(start, 0)? {
@@ -65,19 +67,28 @@ impl<'s, 'l, 'b> Matcher<'s, 'l, 'b> {
         Ok(None)
     }
 
-    /// The captures of the last match, or the whole match if the pattern has none.
-    pub(super) fn captured(&self, whole: (usize, usize)) -> Result<Vec<Captured<'s>>, NativeError> {
-        if self.captures.is_empty() {
-            return Ok(vec![Captured::Text(self.part(whole.0, whole.1))]);
+    /// The end of the pattern's first item, if that is a class which every match starts with.
+    fn required_first(&self) -> Option<usize> {
+        if let [] | [0 | b'(' | b')' | b'$', ..] | [ESCAPE, b'b' | b'f' | b'0'..=b'9', ..] =
+            self.pattern
+        {
+            return None;
         }
-        let parts = self.captures.iter();
-        parts
-            .map(|capture| match *capture {
-                Capture::Open(_) => text("unfinished capture"),
-                Capture::Closed(from, to) => Ok(Captured::Text(self.part(from, to))),
-                Capture::Position(at) => Ok(Captured::Position(at + 1)),
-            })
-            .collect()
+        let end = self.class_end(0).ok()?;
+        (!matches!(self.byte(end), Some(b'?' | b'*' | b'-'))).then_some(end)
+    }
+
+    /// The captures of the last match, or the whole match if the pattern has none.
+    pub(super) fn captured(
+        &self,
+        whole: (usize, usize),
+    ) -> impl Iterator<Item = Result<Value<'s>, NativeError>> {
+        (0..self.captures.len().max(1)).map(move |index| match self.captures.get(index) {
+            None => Ok(Value::String(self.part(whole.0, whole.1))),
+            Some(Capture::Open(_)) => text("unfinished capture"),
+            Some(&Capture::Closed(from, to)) => Ok(Value::String(self.part(from, to))),
+            Some(&Capture::Position(at)) => Ok(Value::Number((at + 1) as f64)),
+        })
     }
 
     /// Whether the pattern captures anything.
@@ -85,7 +96,7 @@ impl<'s, 'l, 'b> Matcher<'s, 'l, 'b> {
         !self.captures.is_empty()
     }
 
-    fn part(&self, from: usize, to: usize) -> &'s [u8] {
+    pub(super) fn part(&self, from: usize, to: usize) -> &'s [u8] {
         self.subject.get(from..to).unwrap_or_default()
     }
 
@@ -106,7 +117,7 @@ impl<'s, 'l, 'b> Matcher<'s, 'l, 'b> {
 
     fn run_items(&mut self, mut at: usize, mut item: usize) -> Found {
         loop {
-            self.steps.take()?;
+            self.frame.take_steps(1)?;
             let Some(byte) = self.byte(item) else {
                 return Ok(Some(at));
             };
@@ -163,7 +174,7 @@ impl<'s, 'l, 'b> Matcher<'s, 'l, 'b> {
     fn longest(&mut self, at: usize, item: usize, end: usize) -> Found {
         let mut count = 0;
         while self.fits(at + count, item, end) {
-            self.steps.take()?;
+            self.frame.take_steps(1)?;
             count += 1;
         }
         loop {
@@ -235,7 +246,7 @@ impl<'s, 'l, 'b> Matcher<'s, 'l, 'b> {
         }
         let mut depth = 1;
         for (index, &byte) in self.subject.iter().enumerate().skip(at + 1) {
-            self.steps.take()?;
+            self.frame.take_steps(1)?;
             if byte == close {
                 depth -= 1;
                 if depth == 0 {
@@ -299,6 +310,7 @@ impl<'s, 'l, 'b> Matcher<'s, 'l, 'b> {
         }
     }
 
+    #[inline]
     fn fits(&self, at: usize, item: usize, end: usize) -> bool {
         let Some(&byte) = self.subject.get(at) else {
             return false;
@@ -348,6 +360,7 @@ enum Next {
     End(Option<usize>),
 }
 
+#[inline]
 fn in_class(byte: u8, class: u8) -> bool {
     let fits = match class.to_ascii_lowercase() {
         b'a' => byte.is_ascii_alphabetic(),

@@ -28,7 +28,7 @@ local function refuse()
 end
 
 -- An argument error from a built-in function would name a line of this file. So wrappers check
--- arguments first, and raise the error at the script's line. `ArgType::of` defines the letters.
+-- arguments first, and raise the error at the script's line. `native::expect` defines the letters.
 local function expect_table(letters, ...)
     if type((...)) ~= "table" then
         native.expect(letters, ...)
@@ -49,8 +49,7 @@ local function noted(problem)
     return problem
 end
 
--- Native functions raise userdata, which must become a string or table before a script sees it.
--- They are not wrapped in Lua functions, because a tail call would then lose the script's line.
+-- The hook and mlua's callbacks raise userdata, which must become a string before a script sees it.
 local function caught(ok, ...)
     local problem = ...
     if not ok and type(problem) == "userdata" then
@@ -283,83 +282,12 @@ end
 
 local strings = copy(string)
 strings.find, strings.match, strings.rep = native.find, native.match, native.rep
-
--- Returns the first and last position of a match, and its replacement.
-local function replaced(replacement, subject, first, last, capture, ...)
-    if first == nil then
-        return nil
-    end
-    local value
-    if type(replacement) == "function" then
-        value = replacement(capture, ...)
-    else
-        value = replacement[capture]
-    end
-    if not value then
-        value = strings.sub(subject, first, last)
-    elseif type(value) ~= "string" and type(value) ~= "number" then
-        native.fail("invalid replacement value (a " .. type(value) .. ")")
-    end
-    return first, last, value
-end
-
-strings.gsub = function(...)
-    local subject, pattern, replacement, limit = ...
-    local kind = type(replacement)
-    if kind == "string" and type(subject) == "string" and type(pattern) == "string" and limit == nil then
-        local result, count = native.gsub(subject, pattern, replacement)
-        return result, count
-    end
-    native.check_gsub(...)
-    if kind ~= "function" and kind ~= "table" then
-        local result, count = native.gsub(subject, pattern, replacement, limit)
-        return result, count
-    end
-    subject, pattern, limit = tostring(subject), tostring(pattern), limit and to_int(limit)
-    local pieces, count, at = {}, 0, 1
-    while (not limit or count < limit) and at <= #subject + 1 do
-        local first, last, value = replaced(replacement, subject, native.gsub_next(subject, pattern, at))
-        if not first then
-            break
-        end
-        pieces[#pieces + 1] = strings.sub(subject, at, first - 1)
-        pieces[#pieces + 1] = value
-        count = count + 1
-        at = last + 1
-        if last < first then
-            pieces[#pieces + 1] = strings.sub(subject, at, at)
-            at = at + 1
-        end
-        if strings.sub(pattern, 1, 1) == "^" then
-            break
-        end
-    end
-    pieces[#pieces + 1] = strings.sub(subject, at)
-    return concat(pieces), count
-end
+strings.gsub, strings.gmatch, strings.gfind = native.gsub, native.gmatch, native.gmatch
 
 -- Bytecode can be neither dumped nor loaded.
 strings.dump = function()
     return "\27"
 end
-
-local function gmatch_iterator(subject, pattern)
-    local at = 1
-    local function advance(first, last, ...)
-        if not first then
-            at = #subject + 2
-            return nil
-        end
-        at = last < first and last + 2 or last + 1
-        return ...
-    end
-    return function()
-        return advance(native.gmatch_next(subject, pattern, at))
-    end
-end
-
-strings.gmatch = native.gmatch
-strings.gfind = strings.gmatch
 
 local maths = copy(math)
 maths.random, maths.randomseed = native.random, native.randomseed
@@ -454,7 +382,6 @@ return {
     environment = environment,
     environment_metatable = environment_metatable,
     globals = globals,
-    gmatch_iterator = gmatch_iterator,
     redis = redis,
     constants = constants,
     copy = copy,

@@ -2,11 +2,11 @@
 //! gives the same numbers on both.
 
 use std::cell::Cell;
-use std::rc::Rc;
 
-use mlua::{Lua, MultiValue, Table};
+use mlua::{Lua, Table};
 
-use crate::native::{self, ArgType, NativeError, bad_argument, number_at, text};
+use crate::ffi::Frame;
+use crate::native::{self, NativeError, Returned, Value, bad_argument, text};
 
 const MASK: u64 = (1 << 48) - 1;
 const FACTOR: u64 = 0x5_deec_e66d;
@@ -15,39 +15,38 @@ const STEP: u64 = 0xb;
 pub(crate) const UNSEEDED: u64 = 0x1234_abcd_330e;
 /// The state after `randomseed(0)`.
 pub(crate) const SEED_ZERO: u64 = 0x330e;
-const LARGEST: f64 = 2_147_483_647.0;
+const LARGEST: u64 = 2_147_483_647;
 
 /// Adds the functions to the table of natives.
-pub(crate) fn register(lua: &Lua, into: &Table, state: Rc<Cell<u64>>) -> mlua::Result<()> {
-    let seeded = Rc::clone(&state);
-    let random = move |lua: &Lua, arguments: MultiValue| {
-        let share = next(&state);
-        between(lua, share, &arguments)
-    };
-    into.raw_set("random", native::function(lua, &[], random)?)?;
-    let seed = move |_: &Lua, seed: f64| {
-        let low = u64::from(native::int(seed).cast_unsigned());
-        seeded.set((low << 16) + SEED_ZERO);
-        Ok(())
-    };
-    into.raw_set(
-        "randomseed",
-        native::function(lua, &[ArgType::Number], seed)?,
-    )
+pub(crate) fn register(lua: &Lua, into: &Table) -> mlua::Result<()> {
+    native::register(lua, into, &[("random", random), ("randomseed", seed)])
+}
+
+fn random(frame: &Frame<'_>) -> Returned {
+    let share = next(&frame.mailbox.random);
+    frame.push(Value::Number(between(frame, share)?))
+}
+
+fn seed(frame: &Frame<'_>) -> Returned {
+    let low = u64::from(native::int(frame.number(1)?).cast_unsigned());
+    frame.mailbox.random.set((low << 16) + SEED_ZERO);
+    Ok(())
 }
 
 fn next(state: &Cell<u64>) -> f64 {
     let stepped = state.get().wrapping_mul(FACTOR).wrapping_add(STEP) & MASK;
     state.set(stepped);
-    let number = (stepped >> 17) as f64;
-    number % LARGEST / LARGEST
+    ((stepped >> 17) % LARGEST) as f64 / LARGEST as f64
 }
 
 /// Scales a number in [0, 1) to the range that the arguments give.
-fn between(lua: &Lua, share: f64, arguments: &MultiValue) -> Result<f64, NativeError> {
-    let bound =
-        |number| number_at(lua, arguments, number).map(|bound| f64::from(native::int(bound)));
-    match arguments.len() {
+fn between(frame: &Frame<'_>, share: f64) -> Result<f64, NativeError> {
+    let bound = |number| {
+        frame
+            .number(number)
+            .map(|bound| f64::from(native::int(bound)))
+    };
+    match frame.len() {
         0 => Ok(share),
         1 => match bound(1)? {
             upper if upper >= 1.0 => Ok((share * upper).floor() + 1.0),

@@ -1,19 +1,16 @@
-//! The Rust part of the `redis` table: commands, error handling and logging.
+//! The Rust part of the `redis` table: constants, settings, error handling and logging.
 
-use std::rc::Rc;
-
-use crate::{Argv, Host};
-use corosensei::Yielder;
 use holdfast_engine::options::Compatibility;
 use holdfast_engine::scripts::ScriptSha;
-use holdfast_resp::{Protocol, Reply};
-use mlua::{Lua, MultiValue, String as LuaString, Table, Value};
+use holdfast_resp::Protocol;
+use mlua::{Lua, Table, Value};
 use tracing::{debug, info, warn};
 
-use crate::ffi::ARGUMENTS_TOO_LARGE;
-use crate::native::{self, NativeError, position, reply};
-use crate::vm::{Mailbox, Request};
-use crate::{limits, result};
+use crate::argv::number_text;
+use crate::ffi::{Frame, Place};
+use crate::native::{self, Named, Returned, position, reply};
+use crate::vm::Mailbox;
+use crate::{command, limits};
 
 /// The release of Valkey whose commands and Lua API scripts may use.
 const VALKEY_VERSION: &str = "9.1.0";
@@ -25,14 +22,22 @@ const REPLICATION: [(&str, i64); 5] = [
     ("REPL_REPLICA", 2),
     ("REPL_ALL", 3),
 ];
+const FUNCTIONS: &[Named] = &[
+    ("call", command::call),
+    ("pcall", command::protected_call),
+    ("acl_check_cmd", command::check),
+    ("log", log),
+    ("sha1hex", sha1hex),
+    ("set_repl", set_repl),
+    ("setresp", set_protocol),
+    ("note_error", note_error),
+    ("error_text", |it| {
+        it.push(native::Value::String(&error_text(it.string(1)?)))
+    }),
+];
 
 /// Adds the functions and constants to the table of natives.
-pub(crate) fn register(
-    lua: &Lua,
-    into: &Table,
-    mailbox: &Rc<Mailbox>,
-    version: &str,
-) -> mlua::Result<()> {
+pub(crate) fn register(lua: &Lua, into: &Table, version: &str) -> mlua::Result<()> {
     let constants = lua.create_table()?;
     for (level, name) in LOG_LEVELS.into_iter().enumerate() {
         constants.raw_set(name, level)?;
@@ -43,32 +48,12 @@ pub(crate) fn register(
     set_version(&constants, "REDIS", version)?;
     into.raw_set("constants", constants)?;
     into.raw_set("valkey_constants", valkey_constants(lua)?)?;
-    let shared = Rc::clone(mailbox);
-    let log =
-        move |lua: &Lua, arguments: MultiValue| log(lua, shared.compatibility.get(), arguments);
-    into.raw_set("log", native::function(lua, &[], log)?)?;
-    into.raw_set("sha1hex", native::function(lua, &[], sha1hex)?)?;
-    let shared = Rc::clone(mailbox);
-    let set_repl = move |lua: &Lua, arguments: MultiValue| {
-        set_repl(lua, shared.compatibility.get(), arguments)
-    };
-    into.raw_set("set_repl", native::function(lua, &[], set_repl)?)?;
-    let shared = Rc::clone(mailbox);
-    let setresp = move |lua: &Lua, arguments: MultiValue| set_protocol(lua, &shared, arguments);
-    into.raw_set("setresp", native::function(lua, &[], setresp)?)?;
+    native::register(lua, into, FUNCTIONS)?;
     let unwrap = |lua: &Lua, error: Value| match error {
         Value::Error(error) => native::unwrap(lua, &error),
         other => Ok(other),
     };
-    into.raw_set("unwrap", lua.create_function(unwrap)?)?;
-    let shared = Rc::clone(mailbox);
-    let note_error = move |_: &Lua, text: LuaString| {
-        shared.note_error(&text.as_bytes());
-        Ok(())
-    };
-    into.raw_set("note_error", lua.create_function(note_error)?)?;
-    let error_text = |lua: &Lua, text: LuaString| lua.create_string(error_text(&text.as_bytes()));
-    into.raw_set("error_text", lua.create_function(error_text)?)
+    into.raw_set("unwrap", lua.create_function(unwrap)?)
 }
 
 /// The constants that only Valkey has.
@@ -89,66 +74,8 @@ pub(crate) fn set_version(table: &Table, product: &str, version: &str) -> mlua::
     table.raw_set(format!("{product}_VERSION_NUM"), number)
 }
 
-/// Executes a script's commands by yielding to the server.
-pub(crate) struct Commands<'a> {
-    pub yielder: &'a Yielder<(), Request>,
-    pub mailbox: &'a Mailbox,
-}
-
-impl Host for Commands<'_> {
-    fn execute(&self, words: &mut Argv, reply: &mut Reply) -> Result<(), &'static str> {
-        let mailbox = self.mailbox;
-        std::mem::swap(&mut *mailbox.argv.borrow_mut(), words);
-        self.yielder.suspend(Request::Call);
-        std::mem::swap(&mut *mailbox.argv.borrow_mut(), words);
-        mailbox.take_reply(reply);
-        mailbox.abort_reason.get().map_or(Ok(()), Err)
-    }
-
-    fn arguments_bytes_max(&self) -> usize {
-        self.mailbox.limits.get().memory_bytes_max
-    }
-
-    fn on_arguments_too_large(&self) {
-        self.mailbox.has_reached_limit.set(true);
-    }
-
-    fn compatibility(&self) -> Compatibility {
-        self.mailbox.compatibility.get()
-    }
-}
-
-/// `redis.acl_check_cmd`.
-pub(crate) fn check(
-    lua: &Lua,
-    yielder: &Yielder<(), Request>,
-    mailbox: &Mailbox,
-    words: &MultiValue,
-) -> mlua::Result<bool> {
-    let result = give_words(mailbox, words).map_or_else(reply, |()| {
-        yielder.suspend(Request::Check);
-        mailbox.permission.get().or_else(reply)
-    });
-    native::raise(lua, result)
-}
-
-fn give_words(mailbox: &Mailbox, words: &MultiValue) -> Result<(), &'static str> {
-    if words.is_empty() {
-        return Err("Please specify at least one argument for this redis lib call");
-    }
-    let mut given = mailbox.argv.borrow_mut();
-    given.clear();
-    let bytes_max = mailbox.limits.get().memory_bytes_max;
-    let mode = mailbox.compatibility.get();
-    for word in words {
-        let mut fits = true;
-        if !result::argument(word, mode, |word| fits = given.try_push(word, bytes_max)) {
-            return Err("Lua redis lib command arguments must be strings or integers");
-        }
-        if !fits {
-            return Err(ARGUMENTS_TOO_LARGE.trim_start_matches("ERR "));
-        }
-    }
+fn note_error(frame: &Frame<'_>) -> Returned {
+    frame.mailbox.note_error(frame.string(1)?);
     Ok(())
 }
 
@@ -175,68 +102,67 @@ fn error_text(text: &[u8]) -> Vec<u8> {
     line
 }
 
-fn log(lua: &Lua, compatibility: Compatibility, arguments: MultiValue) -> Result<(), NativeError> {
-    let mut arguments = arguments.iter();
-    let (Some(level), Some(first)) = (arguments.next(), arguments.next()) else {
+fn log(frame: &Frame<'_>) -> Returned {
+    if frame.len() < 2 {
         return reply("redis.log() requires two arguments or more.");
-    };
-    let level = match level {
-        Value::Integer(level) => native::int(*level as f64),
-        Value::Number(level) => native::int(*level),
-        _ => return reply("First argument must be a number (log level)."),
+    }
+    let native::Value::Number(level) = frame.value(1) else {
+        return reply("First argument must be a number (log level).");
     };
     let (mut message, mut bytes) = (Vec::new(), 0);
-    let kept_bytes_max = limits::message_bytes_max(lua);
-    for part in std::iter::once(first).chain(arguments) {
+    let kept_bytes_max = frame.mailbox.limits.get().message_bytes_max();
+    for part in frame.arguments().skip(1) {
         if (1..kept_bytes_max).contains(&message.len()) {
             message.push(b' ');
         }
-        result::argument(part, Compatibility::Seven, |part| {
+        let mut append = |part: &[u8]| {
             bytes += part.len();
             let kept = part.get(..kept_bytes_max - message.len());
             message.extend_from_slice(kept.unwrap_or(part));
-        });
+        };
+        match part {
+            native::Value::String(text) => append(text),
+            native::Value::Number(number) => number_text(number, append),
+            _ => {}
+        }
     }
-    if bytes > limits::buffer_bytes_max(lua) {
+    if bytes > frame.buffer_bytes_max() {
         return reply("this log message is larger than holdfast-script-memory-max allows");
     }
     let message = String::from_utf8_lossy(&message);
-    match level {
+    match native::int(level) {
         0 | 1 => debug!(%message, "script log"),
         2 => info!(%message, "script log"),
         3 => warn!(%message, "script log"),
-        _ if compatibility.is_eight() => return reply("Invalid log level."),
+        _ if frame.mailbox.compatibility.get().is_eight() => return reply("Invalid log level."),
         _ => return reply("Invalid debug level."),
     }
     Ok(())
 }
 
-fn sha1hex(lua: &Lua, mut arguments: MultiValue) -> Result<String, NativeError> {
-    let (1, Some(value)) = (arguments.len(), arguments.pop_front()) else {
+fn sha1hex(frame: &Frame<'_>) -> Returned {
+    let (1, Some(value)) = (frame.len(), frame.get(1)) else {
         return reply("wrong number of arguments");
     };
     // Other types count as the empty string, as in Redis.
-    let digest = match lua.coerce_string(value)? {
-        Some(text) => ScriptSha::of(&text.as_bytes()),
-        None => ScriptSha::of(b""),
-    };
-    Ok(digest.as_str().to_owned())
+    let digest = ScriptSha::of(value.to_text()?.unwrap_or_default());
+    frame.push(native::Value::String(digest.as_str().as_bytes()))
+}
+
+/// The only argument as an integer. Other types count as 0, as in Redis.
+fn only_int(frame: &Frame<'_>) -> Option<i32> {
+    let number = frame.get(1).and_then(Place::to_number).unwrap_or_default();
+    (frame.len() == 1).then_some(native::int(number))
 }
 
 /// Validates the flags and ignores them: every write is always replicated.
-fn set_repl(
-    lua: &Lua,
-    compatibility: Compatibility,
-    mut arguments: MultiValue,
-) -> Result<(), NativeError> {
-    let (1, Some(flags)) = (arguments.len(), arguments.pop_front()) else {
-        return reply(match compatibility {
+fn set_repl(frame: &Frame<'_>) -> Returned {
+    let Some(flags) = only_int(frame) else {
+        return reply(match frame.mailbox.compatibility.get() {
             Compatibility::Seven => "redis.set_repl() requires two arguments.",
             Compatibility::Eight => "redis.set_repl() requires one argument.",
         });
     };
-    // Other types count as REPL_NONE, as in Redis.
-    let flags = native::int(lua.coerce_number(flags)?.unwrap_or_default());
     if (0..=3).contains(&flags) {
         Ok(())
     } else {
@@ -244,16 +170,11 @@ fn set_repl(
     }
 }
 
-fn set_protocol(
-    lua: &Lua,
-    mailbox: &Mailbox,
-    mut arguments: MultiValue,
-) -> Result<(), NativeError> {
-    let (1, Some(version)) = (arguments.len(), arguments.pop_front()) else {
+fn set_protocol(frame: &Frame<'_>) -> Returned {
+    let Some(version) = only_int(frame) else {
         return reply("redis.setresp() requires one argument.");
     };
-    let version = native::int(lua.coerce_number(version)?.unwrap_or_default());
-    mailbox.protocol.set(match version {
+    frame.mailbox.protocol.set(match version {
         2 => Protocol::Resp2,
         3 => Protocol::Resp3,
         _ => return reply("RESP version must be 2 or 3."),
@@ -298,7 +219,7 @@ fn shown(lua: &Lua, error: &Value) -> Vec<u8> {
         other => match lua.coerce_string(other.clone()) {
             Ok(Some(string)) => {
                 let bytes = string.as_bytes();
-                let kept = bytes.get(..limits::message_bytes_max(lua));
+                let kept = bytes.get(..native::mailbox(lua).limits.get().message_bytes_max());
                 text.extend_from_slice(kept.unwrap_or(&bytes));
             }
             _ => text.extend_from_slice(other.type_name().as_bytes()),

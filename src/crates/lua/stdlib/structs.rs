@@ -1,9 +1,9 @@
 //! The `struct` library: packs numbers and strings by a format string.
 
-use mlua::{Lua, MultiValue, String as LuaString, Table, Value};
+use mlua::{Lua, Table};
 
-use crate::native::ArgType::{OptionalNumber, Str};
-use crate::native::{self, NativeError, bad_argument, number_at, string_at, text};
+use crate::ffi::Frame;
+use crate::native::{self, NativeError, Returned, Value, bad_argument, text};
 use crate::output::Output;
 
 const INTEGER_BYTES_MAX: usize = 32;
@@ -13,10 +13,11 @@ const INTEGER_BYTES_USED: usize = 8;
 /// Creates the library's table.
 pub(crate) fn table(lua: &Lua) -> mlua::Result<Table> {
     let library = lua.create_table()?;
-    const UNPACKED: &[native::ArgType] = &[Str, Str, OptionalNumber];
-    library.raw_set("pack", native::function(lua, &[Str], pack)?)?;
-    library.raw_set("unpack", native::function(lua, UNPACKED, unpack)?)?;
-    library.raw_set("size", native::function(lua, &[Str], size)?)?;
+    native::register(
+        lua,
+        &library,
+        &[("pack", pack), ("unpack", unpack), ("size", size)],
+    )?;
     Ok(library)
 }
 
@@ -90,13 +91,9 @@ impl<'f> Layout<'f> {
         if digits == 0 {
             return Ok(otherwise);
         }
-        let number = std::str::from_utf8(number)
-            .ok()
-            .and_then(|number| number.parse().ok());
-        let number: Option<i32> = number;
-        number
-            .and_then(|number| usize::try_from(number).ok())
-            .map_or_else(|| text("integral size overflow"), Ok)
+        let append = |sum: i32, digit: &u8| sum.checked_mul(10)?.checked_add((digit - b'0').into());
+        let number = number.iter().try_fold(0, append);
+        number.map_or_else(|| text("integral size overflow"), |it| Ok(it as usize))
     }
 
     fn integer_bytes(&mut self, otherwise: usize) -> Result<usize, NativeError> {
@@ -148,12 +145,24 @@ impl<'f> Layout<'f> {
         Ok(None)
     }
 
-    fn ordered(&self, little: &[u8]) -> Vec<u8> {
-        let mut bytes = little.to_vec();
+    /// Appends the lowest `count` bytes of a number.
+    fn put(&self, bits: u64, count: usize, packed: &mut Output) {
+        let mut all = [0; INTEGER_BYTES_MAX];
+        all[..INTEGER_BYTES_USED].copy_from_slice(&bits.to_le_bytes());
         if !self.is_little {
-            bytes.reverse();
+            all[..count].reverse();
         }
-        bytes
+        packed.put(&all[..count]);
+    }
+
+    /// The lowest 64 bits of a number.
+    fn bits(&self, bytes: &[u8]) -> u64 {
+        let append = |bits: u64, byte: &u8| bits << 8 | u64::from(*byte);
+        if self.is_little {
+            bytes.iter().rfold(0, append)
+        } else {
+            bytes.iter().fold(0, append)
+        }
     }
 }
 
@@ -170,54 +179,36 @@ fn integer(number: f64) -> u64 {
     }
 }
 
-fn pack(lua: &Lua, mut arguments: MultiValue) -> Result<LuaString, NativeError> {
-    let format = string_at(lua, &arguments, 1)?;
-    // Redis reports the first missing argument as nil, not as "no value".
-    arguments.push_back(Value::Nil);
-    let format = format.as_bytes();
-    let mut layout = Layout::new(&format);
-    let mut packed = Output::new(lua);
+fn pack(frame: &Frame<'_>) -> Returned {
+    let mut layout = Layout::new(frame.string(1)?);
+    let mut packed = Output::new(frame);
     let mut number = 2;
     while let Some((item, padding)) = layout.next(packed.len())? {
         (0..padding).for_each(|_| packed.push(0));
+        let bits = |convert: fn(f64) -> u64| frame.number(number).map(convert);
         match item {
             Item::Padding => packed.push(0),
             Item::Unknown(option) => return unknown(option),
-            Item::Signed(bytes) | Item::Unsigned(bytes) => {
-                let mut little = [0; INTEGER_BYTES_MAX];
-                let value = integer(number_at(lua, &arguments, number)?).to_le_bytes();
-                for (to, from) in little.iter_mut().zip(value) {
-                    *to = from;
-                }
-                packed.put(&layout.ordered(little.get(..bytes).unwrap_or_default()));
+            // Redis reports the first missing argument as nil, not as "no value".
+            Item::Terminated | Item::Bytes(_) if number > frame.len() => {
+                return bad_argument(number, "string expected, got nil");
             }
-            Item::Float => {
-                let value = number_at(lua, &arguments, number)? as f32;
-                packed.put(&layout.ordered(&value.to_le_bytes()));
+            _ if number > frame.len() => return bad_argument(number, "number expected, got nil"),
+            Item::Signed(count) | Item::Unsigned(count) => {
+                layout.put(bits(integer)?, count, &mut packed);
             }
-            Item::Double => {
-                let value = number_at(lua, &arguments, number)?;
-                packed.put(&layout.ordered(&value.to_le_bytes()));
-            }
-            Item::Terminated | Item::Bytes(_) => {
-                pack_string(lua, &arguments, number, item, &mut packed)?;
-            }
+            Item::Float => layout.put(bits(|it| (it as f32).to_bits().into())?, 4, &mut packed),
+            Item::Double => layout.put(bits(f64::to_bits)?, 8, &mut packed),
+            Item::Terminated | Item::Bytes(_) => pack_string(frame, number, item, &mut packed)?,
         }
         number += usize::from(item != Item::Padding);
         packed.check()?;
     }
-    packed.finish(lua)
+    packed.finish(frame)
 }
 
-fn pack_string(
-    lua: &Lua,
-    arguments: &MultiValue,
-    number: usize,
-    item: Item,
-    packed: &mut Output,
-) -> Result<(), NativeError> {
-    let string = string_at(lua, arguments, number)?;
-    let string = string.as_bytes();
+fn pack_string(frame: &Frame<'_>, number: usize, item: Item, packed: &mut Output) -> Returned {
+    let string = frame.string(number)?;
     let count = match item {
         Item::Bytes(count) if count > 0 => count,
         _ => string.len(),
@@ -233,22 +224,15 @@ fn pack_string(
     Ok(())
 }
 
-fn unpack(
-    lua: &Lua,
-    (format, data, from): (LuaString, LuaString, Option<f64>),
-) -> Result<MultiValue, NativeError> {
-    let (format, data) = (format.as_bytes(), data.as_bytes());
-    let mut at = match from.map_or(1, native::long) {
+fn unpack(frame: &Frame<'_>) -> Returned {
+    let (format, data) = (frame.string(1)?, frame.string(2)?);
+    let mut at = match frame.optional_number(3)?.map_or(1, native::long) {
         0 => return bad_argument(3, "offset must be 1 or greater"),
         // A negative offset wraps around, far past the end.
         from => usize::try_from(from).unwrap_or(usize::MAX) - 1,
     };
-    let mut layout = Layout::new(&format);
-    let mut found = MultiValue::new();
+    let mut layout = Layout::new(format);
     while let Some((item, padding)) = layout.next(at)? {
-        if found.len() >= native::VALUES_MAX {
-            return text("stack overflow (too many results)");
-        }
         at = at.saturating_add(padding);
         let too_short = || bad_argument(2, "data string too short");
         let Some(rest) = data.get(at..) else {
@@ -256,7 +240,7 @@ fn unpack(
         };
         let count = match item {
             Item::Unknown(option) => return unknown(option),
-            Item::Bytes(0) => count_before(lua, &mut found)?,
+            Item::Bytes(0) => count_before(frame)?,
             Item::Terminated => match rest.iter().position(|&byte| byte == 0) {
                 Some(end) => end,
                 None => return text("unfinished string in data"),
@@ -269,31 +253,24 @@ fn unpack(
         at += count + usize::from(item == Item::Terminated);
         match item {
             Item::Padding => {}
-            Item::Terminated | Item::Bytes(_) => {
-                found.push_back(Value::String(lua.create_string(part)?));
-            }
-            _ => found.push_back(Value::Number(decoded(item, &layout.ordered(part)))),
+            Item::Terminated | Item::Bytes(_) => frame.push(Value::String(part))?,
+            _ => frame.push(Value::Number(decoded(item, layout.bits(part))))?,
         }
     }
-    found.push_back(Value::Number((at + 1) as f64));
-    Ok(found)
+    frame.push(Value::Number((at + 1) as f64))
 }
 
 /// `c0` takes its length from the previous value.
-fn count_before(lua: &Lua, found: &mut MultiValue) -> Result<usize, NativeError> {
-    let before = found.pop_back().unwrap_or(Value::Nil);
-    match lua.coerce_number(before)? {
-        Some(count) => Ok(usize::try_from(native::long(count)).unwrap_or(usize::MAX)),
-        None => text("format 'c0' needs a previous size"),
+fn count_before(frame: &Frame<'_>) -> Result<usize, NativeError> {
+    if frame.pushed_count() > 0
+        && let Some(count) = frame.take(|before| Ok(before.to_number()))?
+    {
+        return Ok(usize::try_from(native::long(count)).unwrap_or(usize::MAX));
     }
+    text("format 'c0' needs a previous size")
 }
 
-fn decoded(item: Item, little: &[u8]) -> f64 {
-    let mut wide = [0; 8];
-    for (to, from) in wide.iter_mut().zip(little) {
-        *to = *from;
-    }
-    let bits = u64::from_le_bytes(wide);
+fn decoded(item: Item, bits: u64) -> f64 {
     match item {
         Item::Float => f64::from(f32::from_bits(bits as u32)),
         Item::Double => f64::from_bits(bits),
@@ -306,9 +283,8 @@ fn decoded(item: Item, little: &[u8]) -> f64 {
     }
 }
 
-fn size(_: &Lua, format: LuaString) -> Result<f64, NativeError> {
-    let format = format.as_bytes();
-    let mut layout = Layout::new(&format);
+fn size(frame: &Frame<'_>) -> Returned {
+    let mut layout = Layout::new(frame.string(1)?);
     let mut at = 0_usize;
     while let Some((item, padding)) = layout.next(at)? {
         match item {
@@ -321,5 +297,5 @@ fn size(_: &Lua, format: LuaString) -> Result<f64, NativeError> {
             return text("format result too large");
         }
     }
-    Ok(at as f64)
+    frame.push(Value::Number(at as f64))
 }

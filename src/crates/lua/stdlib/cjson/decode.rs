@@ -2,27 +2,26 @@
 
 use std::borrow::Cow;
 
-use mlua::{Lua, Value};
-
 use super::{ARRAY_METATABLE, DEPTH_LIMIT, Invalid, Settings, number};
-use crate::native::{NativeError, Steps, text};
+use crate::ffi::{Frame, Room, Table};
+use crate::native::{NativeError, Returned, Value, text};
 
-pub(super) fn read(lua: &Lua, json: &[u8], settings: &Settings) -> Result<Value, NativeError> {
+/// Pushes the value of a document.
+pub(super) fn read(frame: &Frame<'_>, json: &[u8], settings: &Settings) -> Returned {
     if let [0, ..] | [_, 0, ..] = json {
         return text("JSON parser does not support UTF-16 or UTF-32");
     }
     let mut reader = Reader {
-        lua,
+        frame,
         json,
         at: 0,
         start_of_last: 0,
         wrong_at: 0,
         settings,
-        steps: Steps::new(lua),
     };
-    let value = reader.value(0)?;
+    reader.value(0)?;
     match reader.token()? {
-        Token::End => Ok(value),
+        Token::End => Ok(()),
         _ => reader.expected("the end"),
     }
 }
@@ -65,7 +64,7 @@ impl Token<'_> {
 }
 
 struct Reader<'a> {
-    lua: &'a Lua,
+    frame: &'a Frame<'a>,
     json: &'a [u8],
     at: usize,
     /// The offset of the last token.
@@ -73,7 +72,6 @@ struct Reader<'a> {
     /// The offset to report in an error.
     wrong_at: usize,
     settings: &'a Settings,
-    steps: Steps<'a>,
 }
 
 impl<'a> Reader<'a> {
@@ -96,22 +94,27 @@ impl<'a> Reader<'a> {
         text(message)
     }
 
-    fn value(&mut self, depth: usize) -> Result<Value, NativeError> {
+    fn value(&mut self, depth: usize) -> Returned {
         let token = self.token()?;
         self.value_of(token, depth)
     }
 
-    fn value_of(&mut self, token: Token<'_>, depth: usize) -> Result<Value, NativeError> {
-        self.steps.take()?;
-        Ok(match token {
-            Token::String(string) => Value::String(self.lua.create_string(&string)?),
-            Token::Number(number) => Value::Number(number),
-            Token::Boolean(value) => Value::Boolean(value),
-            Token::Null => Value::NULL,
-            Token::ObjectBegin => self.object(depth + 1)?,
-            Token::ArrayBegin => self.array(depth + 1)?,
-            _ => return self.expected("value"),
-        })
+    fn value_of(&mut self, token: Token<'_>, depth: usize) -> Returned {
+        self.frame.take_steps(1)?;
+        let frame = self.frame;
+        match token {
+            Token::String(string) => frame.push(Value::String(&string)),
+            Token::Number(number) => frame.push(Value::Number(number)),
+            Token::Boolean(value) => frame.push(Value::Boolean(value)),
+            Token::Null => frame.push(Value::Null),
+            Token::ObjectBegin => {
+                frame.push_table(Room::Fields(0), |it| self.object(it, depth + 1))
+            }
+            Token::ArrayBegin => {
+                frame.push_table(Room::Elements(0), |it| self.array(it, depth + 1))
+            }
+            _ => self.expected("value"),
+        }
     }
 
     fn check_depth(&self, depth: usize) -> Result<(), NativeError> {
@@ -124,12 +127,11 @@ impl<'a> Reader<'a> {
         ))
     }
 
-    fn object(&mut self, depth: usize) -> Result<Value, NativeError> {
+    fn object(&mut self, table: Table<'_>, depth: usize) -> Returned {
         self.check_depth(depth)?;
-        let table = self.lua.create_table()?;
         let mut token = self.token()?;
         if matches!(token, Token::ObjectEnd) {
-            return Ok(Value::Table(table));
+            return Ok(());
         }
         loop {
             let Token::String(name) = token else {
@@ -138,37 +140,40 @@ impl<'a> Reader<'a> {
             if !matches!(self.token()?, Token::Colon) {
                 return self.expected("colon");
             }
-            let value = self.value(depth)?;
-            table.raw_set(self.lua.create_string(&name)?, value)?;
+            self.frame.push(Value::String(&name))?;
+            self.value(depth)?;
+            table.set_field()?;
             match self.token()? {
-                Token::ObjectEnd => return Ok(Value::Table(table)),
+                Token::ObjectEnd => return Ok(()),
                 Token::Comma => token = self.token()?,
                 _ => return self.expected("comma or object end"),
             }
         }
     }
 
-    fn array(&mut self, depth: usize) -> Result<Value, NativeError> {
+    fn array(&mut self, table: Table<'_>, depth: usize) -> Returned {
         self.check_depth(depth)?;
-        let table = self.lua.create_table()?;
         if self.settings.marks_arrays {
-            let metatable: mlua::Table = self.lua.named_registry_value(ARRAY_METATABLE)?;
-            table.set_metatable(Some(metatable))?;
+            self.frame.push_registered(ARRAY_METATABLE)?;
+            self.frame.take(|metatable| match metatable.value() {
+                Value::Table(metatable) => table.set_metatable(metatable),
+                _ => unreachable!("the interpreter registers this table"),
+            })?;
         }
         let mut token = self.token()?;
         if matches!(token, Token::ArrayEnd) {
-            return Ok(Value::Table(table));
+            return Ok(());
         }
         for index in 1.. {
-            let value = self.value_of(token, depth)?;
-            table.raw_seti(index, value)?;
+            self.value_of(token, depth)?;
+            table.set_element(index)?;
             match self.token()? {
                 Token::ArrayEnd => break,
                 Token::Comma => token = self.token()?,
                 _ => return self.expected("comma or array end"),
             }
         }
-        Ok(Value::Table(table))
+        Ok(())
     }
 
     // ---- tokens --------------------------------------------------------------------------------
@@ -238,7 +243,7 @@ impl<'a> Reader<'a> {
     fn string(&mut self) -> Result<Token<'a>, NativeError> {
         let mut string = Cow::<[u8]>::Borrowed(&[]);
         loop {
-            self.steps.take()?;
+            self.frame.take_steps(1)?;
             let plain = self
                 .rest()
                 .iter()

@@ -1,38 +1,39 @@
 //! `cjson.encode`: Lua values to JSON.
 
 use holdfast_resp::DecimalText;
-use mlua::{Lua, Table, Value};
 
 use super::{ARRAY_MARK, ARRAY_METATABLE, DEPTH_LIMIT, Invalid, Settings};
-use crate::native::{self, NativeError, Shape, Steps, text};
+use crate::ffi::{Frame, Table};
+use crate::native::{NativeError, Returned, Value, text};
 use crate::output::Output;
 
-pub(super) fn write(lua: &Lua, value: &Value, settings: &Settings) -> Result<Output, NativeError> {
+pub(super) fn write(
+    frame: &Frame<'_>,
+    value: Value<'_>,
+    settings: &Settings,
+) -> Result<Output, NativeError> {
     let mut writer = Writer {
-        lua,
-        out: Output::new(lua),
+        frame,
+        out: Output::new(frame),
         settings,
-        steps: Steps::new(lua),
     };
     writer.value(value, 0)?;
     Ok(writer.out)
 }
 
-struct Writer<'l, 's> {
-    lua: &'l Lua,
+struct Writer<'a> {
+    frame: &'a Frame<'a>,
     out: Output,
-    settings: &'s Settings,
-    steps: Steps<'l>,
+    settings: &'a Settings,
 }
 
-impl Writer<'_, '_> {
-    fn value(&mut self, value: &Value, depth: usize) -> Result<(), NativeError> {
-        self.steps.take()?;
+impl Writer<'_> {
+    fn value(&mut self, value: Value<'_>, depth: usize) -> Returned {
+        self.frame.take_steps(1)?;
         self.out.check()?;
         match value {
-            Value::String(string) => self.string(&string.as_bytes()),
-            Value::Integer(number) => self.number(*number as f64)?,
-            Value::Number(number) => self.number(*number)?,
+            Value::String(string) => self.string(string),
+            Value::Number(number) => self.number(number)?,
             Value::Boolean(true) => self.out.put(b"true"),
             Value::Boolean(false) => self.out.put(b"false"),
             Value::Table(table) => {
@@ -41,21 +42,15 @@ impl Writer<'_, '_> {
                     self.out.end_table(table, depth, start);
                 }
             }
-            Value::Nil => self.out.put(b"null"),
-            Value::LightUserData(pointer) if pointer.0.is_null() => {
-                self.out.put(b"null");
-            }
-            other => {
-                return text(format!(
-                    "Cannot serialise {}: type not supported",
-                    native::kind(other)
-                ));
+            Value::Nil | Value::Null => self.out.put(b"null"),
+            Value::Other(kind, _) => {
+                return text(format!("Cannot serialise {kind}: type not supported"));
             }
         }
         Ok(())
     }
 
-    fn number(&mut self, number: f64) -> Result<(), NativeError> {
+    fn number(&mut self, number: f64) -> Returned {
         if !number.is_finite() {
             match self.settings.encode_invalid {
                 Invalid::Refused => {
@@ -100,28 +95,30 @@ impl Writer<'_, '_> {
         self.out.push(b'"');
     }
 
-    fn table(&mut self, table: &Table, depth: usize) -> Result<(), NativeError> {
+    fn table(&mut self, table: Table<'_>, depth: usize) -> Returned {
         if depth > self.settings.encode_depth_max.min(DEPTH_LIMIT) {
             return text(format!("Cannot serialise, excessive nesting ({depth})"));
         }
-        if let Some(metatable) = table.metatable()
-            && (metatable.raw_get::<bool>(ARRAY_MARK)?
-                || metatable == self.lua.named_registry_value::<Table>(ARRAY_METATABLE)?)
-        {
-            let len = i64::try_from(table.raw_len()).unwrap_or(i64::MAX);
-            return self.array(table, len, depth);
+        if table.push_metatable()? && self.frame.take(|it| self.marks_arrays(it.value()))? {
+            return self.array(table, table.len(), depth);
         }
-        // One name makes it an object, so the other keys need no look.
-        let first = table.pairs::<Value, bool>().next().transpose()?;
-        if matches!(first, Some((Value::String(_), _))) {
-            return self.object(table, depth);
+        match table.indexes()? {
+            Some(it) if it.count > 0 && !self.is_too_sparse(it.largest, it.count)? => {
+                self.array(table, it.largest, depth)
+            }
+            _ => self.object(table, depth),
         }
-        let shape = Shape::of(table)?;
-        let len = usize::try_from(shape.largest).unwrap_or(usize::MAX);
-        if shape.is_array && shape.count > 0 && !self.is_too_sparse(len, shape.count)? {
-            return self.array(table, shape.largest, depth);
-        }
-        self.object(table, depth)
+    }
+
+    fn marks_arrays(&self, metatable: Value<'_>) -> Result<bool, NativeError> {
+        let Value::Table(metatable) = metatable else {
+            return Ok(false);
+        };
+        self.frame.push_registered(ARRAY_METATABLE)?;
+        let is_own = self.frame.take(|own| {
+            Ok(matches!(own.value(), Value::Table(it) if it.address() == metatable.address()))
+        })?;
+        Ok(is_own || metatable.with_field(ARRAY_MARK, |it| Ok(it.is_true()))?)
     }
 
     /// Whether an array is so sparse that it is encoded as an object.
@@ -136,35 +133,34 @@ impl Writer<'_, '_> {
         Ok(false)
     }
 
-    fn array(&mut self, table: &Table, len: i64, depth: usize) -> Result<(), NativeError> {
+    fn array(&mut self, table: Table<'_>, len: usize, depth: usize) -> Returned {
         self.out.push(b'[');
         for index in 1..=len {
             if index > 1 {
                 self.out.push(b',');
             }
-            let element: Value = table.raw_get(index)?;
-            self.value(&element, depth)?;
+            table.with_element(index, |element| self.value(element, depth))?;
         }
         self.out.push(b']');
         Ok(())
     }
 
-    fn object(&mut self, table: &Table, depth: usize) -> Result<(), NativeError> {
+    fn object(&mut self, table: Table<'_>, depth: usize) -> Returned {
         self.out.push(b'{');
         let mut is_first = true;
-        native::each_pair(table, |key, value| {
+        table.for_each(|key, value| {
             if !std::mem::replace(&mut is_first, false) {
                 self.out.push(b',');
             }
             match key {
-                Value::String(name) => self.string(&name.as_bytes()),
-                Value::Integer(_) | Value::Number(_) => {
+                Value::String(name) => self.string(name),
+                Value::Number(_) => {
                     self.out.push(b'"');
                     self.value(key, depth)?;
                     self.out.push(b'"');
                 }
                 other => {
-                    let kind = native::kind(other);
+                    let kind = other.kind();
                     return text(format!(
                         "Cannot serialise {kind}: table key must be a number or string"
                     ));

@@ -1,0 +1,266 @@
+//! Scripts in a VM whose server gives the same reply to every command.
+
+use super::*;
+
+const MEMORY_BYTES_MAX: usize = 2 << 20;
+
+struct Server {
+    vm: Vm,
+    reply: Vec<u8>,
+    /// The last command.
+    words: Vec<Vec<u8>>,
+    /// Aborts the script at this kind of request.
+    aborts_at: Option<Request>,
+}
+
+impl Server {
+    fn new(reply: impl Into<Vec<u8>>) -> Self {
+        let limits = Limits {
+            memory_bytes_max: MEMORY_BYTES_MAX,
+            steps_max: 0,
+            load_time_max: Duration::MAX,
+        };
+        Self {
+            vm: Vm::new(Kind::Eval, limits, "7.0.0").unwrap(),
+            reply: reply.into(),
+            words: Vec::new(),
+            aborts_at: None,
+        }
+    }
+
+    /// The string that the script returns, or its error. Its time slice is always used up.
+    fn run(&mut self, code: &str) -> Result<String, String> {
+        let (vm, sha) = (&mut self.vm, ScriptSha::of(code.as_bytes()));
+        let compiled = vm.perform(Job::Compile(sha, code.as_bytes().into()));
+        assert!(matches!(compiled, Outcome::Done), "{compiled:?}");
+        let invocation = Invocation {
+            name: "test",
+            arguments: &[b"k1", b"k2", b"a1"],
+            protocol: Protocol::Resp2,
+            slice_ends: Instant::now(),
+        };
+        vm.start(Job::Run(sha, 2), invocation);
+        loop {
+            match vm.resume() {
+                Request::Done => break,
+                request if Some(request) == self.aborts_at => vm.abort("ERR the end"),
+                Request::Call => {
+                    self.words = vm.command().iter().map(<[u8]>::to_vec).collect();
+                    vm.command_reply().raw(&self.reply);
+                }
+                _ => {}
+            }
+        }
+        if let Outcome::Failed { text, .. } = vm.outcome() {
+            return Err(text);
+        }
+        let mut reply = Reply::default();
+        vm.take_result(&mut reply);
+        let text = String::from_utf8_lossy(reply.joined());
+        Ok(text.split("\r\n").nth(1).unwrap().to_owned())
+    }
+
+    #[track_caller]
+    fn assert_fails(&mut self, code: &str, part: &str) {
+        let error = self.run(code).unwrap_err();
+        assert!(error.contains(part), "{code}: {error}");
+    }
+}
+
+/// Formats a value recursively.
+const SHOW: &str = "
+    local function show(value)
+        if type(value) ~= 'table' then return type(value) .. ' ' .. tostring(value) end
+        local parts = {}
+        for key, element in pairs(value) do parts[#parts + 1] = tostring(key) .. '=' .. show(element) end
+        table.sort(parts)
+        return '{' .. table.concat(parts, ', ') .. '}'
+    end
+    return show(redis.call('a'))";
+
+#[test]
+fn each_kind_of_reply_is_the_value_that_redis_documents() {
+    for (reply, value) in [
+        (&b"$3\r\na\0b\r\n"[..], "string a\0b"),
+        (b"$0\r\n\r\n", "string "),
+        (b"$-1\r\n", "boolean false"),
+        (b"*-1\r\n", "boolean false"),
+        (b":-12\r\n", "number -12"),
+        (b"+OK\r\n", "{ok=string OK}"),
+        (b"_\r\n", "nil nil"),
+        (b"#t\r\n", "boolean true"),
+        (b",1.5\r\n", "{double=number 1.5}"),
+        (b"(12\r\n", "{big_number=string 12}"),
+        (b"*0\r\n", "{}"),
+        (
+            b"*3\r\n:1\r\n$1\r\nx\r\n*1\r\n+in\r\n",
+            "{1=number 1, 2=string x, 3={1={ok=string in}}}",
+        ),
+        (
+            b"*2\r\n-ERR no\r\n$-1\r\n",
+            "{1={err=string ERR no}, 2=boolean false}",
+        ),
+        (b"%1\r\n$1\r\nk\r\n:1\r\n", "{map={k=number 1}}"),
+        (
+            b"~2\r\n$1\r\na\r\n:7\r\n",
+            "{set={7=boolean true, a=boolean true}}",
+        ),
+        (
+            b"=7\r\ntxt:abc\r\n",
+            "{verbatim_string={format=string txt, string=string abc}}",
+        ),
+        (b"|1\r\n+key\r\n:1\r\n:5\r\n", "number 5"),
+    ] {
+        let shown = Server::new(reply).run(SHOW).unwrap();
+        assert_eq!(shown, value, "{}", reply.escape_ascii());
+    }
+}
+
+#[test]
+fn a_reply_that_ends_too_early_or_goes_too_deep_is_refused() {
+    let whole = b"%1\r\n$1\r\nk\r\n*2\r\n=7\r\ntxt:abc\r\n~1\r\n:1\r\n";
+    for end in 0..whole.len() {
+        Server::new(&whole[..end]).assert_fails(SHOW, "cannot be read");
+    }
+    let deep = [b"*1\r\n".repeat(250), b":1\r\n".to_vec()].concat();
+    let many = "return type(redis.call(unpack(cjson.decode('[' .. ('1,'):rep(7990) .. '1]'))))";
+    assert_eq!(Server::new(deep).run(many).unwrap(), "table");
+    Server::new(b"*1\r\n".repeat(10_000)).assert_fails(SHOW, "cannot be read");
+    Server::new(b"*1000000000\r\n:1\r\n").assert_fails(SHOW, "cannot be read");
+}
+
+#[test]
+fn arguments_must_be_strings_or_numbers() {
+    let mut server = Server::new(b"+OK\r\n");
+    server
+        .run("redis.call('set', 1, 0.5, 'a\\0b', '') return ''")
+        .unwrap();
+    let words: Vec<&[u8]> = vec![b"set", b"1", b"0.5", b"a\0b", b""];
+    assert_eq!(server.words, words);
+    for (arguments, message) in [
+        ("", "at least one argument"),
+        ("'a', {}", "strings or integers"),
+    ] {
+        let text = server
+            .run(&format!("return redis.pcall({arguments}).err"))
+            .unwrap();
+        assert!(text.contains(message), "{text}");
+    }
+}
+
+#[test]
+fn call_raises_errors_and_pcall_returns_them() {
+    let mut server = Server::new(b"-WRONGTYPE what\r\n");
+    let returned =
+        "local e = redis.pcall('a') return e.err .. tostring(e.ignore_error_stats_update)";
+    assert_eq!(server.run(returned).unwrap(), "WRONGTYPE whattrue");
+    let raised = "local ok, e = pcall(redis.call, 'a') return tostring(ok) .. e";
+    assert_eq!(server.run(raised).unwrap(), "falseWRONGTYPE what");
+}
+
+#[test]
+fn a_script_is_given_its_keys_and_its_arguments() {
+    let code = "return table.concat(KEYS, ',') .. ';' .. table.concat(ARGV, ',')";
+    assert_eq!(Server::new("").run(code).unwrap(), "k1,k2;a1");
+}
+
+#[test]
+fn no_script_outlasts_an_abort() {
+    let forever = "while true do pcall(function() while true do end end) end";
+    for (request, first) in [
+        (Request::Call, "pcall(redis.call, 'a')"),
+        (Request::Call, "pcall(redis.pcall, 'a')"),
+        (Request::Tick, "pcall(string.find, ('a'):rep(1e5), '%d')"),
+        (
+            Request::Tick,
+            "pcall(coroutine.wrap(function() while true do end end))",
+        ),
+    ] {
+        let mut server = Server::new(b"+OK\r\n");
+        server.aborts_at = Some(request);
+        server.assert_fails(&format!("{first} {forever}"), "the end");
+    }
+}
+
+#[test]
+fn a_long_library_call_yields() {
+    for call in [
+        "s:gsub('a', {})",
+        "s:gsub('a', string.upper)",
+        "s:gsub('%d', '')",
+        "s:gmatch('%d')()",
+        "cjson.decode('[' .. ('1,'):rep(#s) .. '1]')",
+    ] {
+        let mut server = Server::new("");
+        server.aborts_at = Some(Request::Tick);
+        server.vm.set_limits(Limits {
+            memory_bytes_max: 64 << 20,
+            ..server.vm.limits()
+        });
+        server.assert_fails(&format!("local s = ('a'):rep(1e5) {call}"), "the end");
+    }
+}
+
+#[test]
+fn running_out_of_memory_anywhere_in_a_function_does_not_affect_the_next_call() {
+    let texts = (0..300).map(|it| format!("*1\r\n$8\r\n{it:08}\r\n"));
+    let mut server = Server::new(format!("*300\r\n{}", String::from_iter(texts)));
+    for call in [
+        "redis.call('a')",
+        "cjson.decode(json)",
+        "cmsgpack.unpack(packed)",
+        "struct.unpack(format, json)",
+        "json:gsub('%w+', function(word) return #word / 7 end)",
+        "json:gmatch(12.5)",
+        "bit.band(json)",
+    ] {
+        // Each round frees one more table for the call.
+        let script = format!(
+            "local json = ('[1,\"a\",{{\"b\":'):rep(40) .. '0' .. ('}}]'):rep(40) \
+             local packed, format = ('\\146\\161a'):rep(90) .. '\\0', ('c3'):rep(150) \
+             local function run() return {call} end \
+             local kept local function fill() while true do kept = {{kept}} end end \
+             pcall(fill) for i = 1, 300 do kept = kept[1] if i % 20 == 0 then collectgarbage() end pcall(run) end \
+             kept = nil return 'survived'"
+        );
+        let result = server.run(&script).unwrap_or_else(|error| error);
+        assert!(
+            result == "survived" || result.contains("not enough memory"),
+            "{call}: {result}"
+        );
+        assert!(server.vm.has_reached_limit());
+        assert_eq!(
+            server.run("return redis.call('a')[300][1]").unwrap(),
+            "00000299"
+        );
+    }
+}
+
+#[test]
+fn nested_substitutions_share_the_memory_limit() {
+    let nested = |depth| {
+        format!(
+            "local s = ('x'):rep(300000) .. 'y' \
+             local function f(n) if n > 0 then s:gsub('y', function() f(n - 1) return ('z'):gsub('z', s) and '' end) end end \
+             f({depth}) return 'done'"
+        )
+    };
+    let mut server = Server::new("");
+    assert_eq!(server.run(&nested(2)).unwrap(), "done");
+    server.assert_fails(&nested(10), "holdfast-script-memory-max");
+    assert_eq!(server.run(&nested(2)).unwrap(), "done");
+}
+
+#[test]
+fn an_error_in_a_replacement_function_keeps_its_line_and_its_value() {
+    let mut server = Server::new("");
+    let code = "local function f()\n error('no')\n end\n string.gsub('a', 'a', f)";
+    server.assert_fails(code, "user_script:2: no script: test, on @user_script:2.");
+    let code =
+        "local _, e = pcall(string.gsub, 'a', 'a', function() error({'own'}) end) return e[1]";
+    assert_eq!(server.run(code).unwrap(), "own");
+    server.assert_fails(
+        "local function f() string.gsub('a', 'a', f) end f()",
+        "stack overflow",
+    );
+}
