@@ -8,6 +8,7 @@
 //! `check`. A position is valid until the next change at or before it.
 
 mod back_length;
+mod builder;
 mod element;
 mod entry;
 mod error;
@@ -15,6 +16,7 @@ mod iter;
 mod view;
 
 pub use back_length::BackLength;
+pub use builder::ListpackBuilder;
 pub use element::Element;
 use entry::{END, Encoded};
 pub use error::ListpackError;
@@ -37,6 +39,15 @@ pub const LISTPACK_BYTES_MAX: usize = 1 << 30;
 pub struct Position(u32);
 
 impl Position {
+    /// Where the element is after a change before it took the listpack from `old_bytes` to
+    /// `new_bytes`.
+    #[inline]
+    #[must_use]
+    pub fn shifted(self, old_bytes: usize, new_bytes: usize) -> Self {
+        let offset = self.offset().saturating_add(new_bytes);
+        Self::new(offset.saturating_sub(old_bytes))
+    }
+
     #[inline(always)]
     fn new(offset: usize) -> Self {
         Self(u32::try_from(offset).unwrap_or(u32::MAX))
@@ -71,19 +82,10 @@ impl Listpack {
     /// If it would exceed `LISTPACK_BYTES_MAX`.
     #[must_use]
     pub fn from_elements(elements: &[Element<'_>]) -> Self {
-        let mut listpack = Self::new();
-        let bytes = elements.iter().map(|it| it.encoded_bytes()).sum();
-        listpack.open_gap(HEADER_BYTES, 0, bytes);
-        let mut gap = listpack.block.get_mut(HEADER_BYTES..).unwrap_or_default();
-        for &element in elements {
-            let entry = Encoded::verbatim(element);
-            entry.write(
-                gap.split_off_mut(..entry.len())
-                    .expect("the gap fits them all"),
-            );
-        }
-        listpack.recount(0, elements.len());
-        listpack
+        let bytes = elements.iter().map(|it| it.encoded_bytes());
+        let mut builder = ListpackBuilder::new(bytes.fold(EMPTY_BYTES, usize::saturating_add));
+        elements.iter().for_each(|&element| builder.push(element));
+        builder.finish()
     }
 
     /// Validates untrusted bytes in full and copies them. They may have either [`BackLength`].
@@ -462,10 +464,15 @@ impl Listpack {
         block::grow(&mut self.block, after);
         self.block
             .copy_within(at.saturating_add(removed)..used, at.saturating_add(added));
-        if let Some(size) = self.block.first_chunk_mut() {
-            *size = u32::try_from(after).unwrap_or(u32::MAX).to_le_bytes();
-        }
+        self.set_stored_size(after);
         block::shrink(&mut self.block, after);
+    }
+
+    #[inline(always)]
+    fn set_stored_size(&mut self, bytes: usize) {
+        if let Some(size) = self.block.first_chunk_mut() {
+            *size = u32::try_from(bytes).unwrap_or(u32::MAX).to_le_bytes();
+        }
     }
 
     /// Updates the stored element count, unless it is `COUNT_UNKNOWN`.
@@ -529,8 +536,13 @@ fn stored_count(block: &[u8]) -> u16 {
 
 /// The size of the first entry in `rest`, if it decodes, fits before the end byte and has a correct
 /// back length.
+#[inline(always)]
 fn check_entry(rest: &[u8]) -> Option<usize> {
-    let (_, data) = entry::decode(rest)?;
+    // Any bytes are valid data, so they need no decoding.
+    let data = entry::data_bytes(rest)?;
+    if let (Ok(short @ 0..=127), Some(&[back, _, ..])) = (u8::try_from(data), rest.get(data..)) {
+        return (back == short).then_some(data.saturating_add(1));
+    }
     let entry = data.checked_add(entry::back_bytes(data))?;
     // At least the end byte must follow.
     if entry >= rest.len() {

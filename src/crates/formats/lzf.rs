@@ -9,7 +9,6 @@
 use crate::integer::size_from_u32;
 
 const LITERALS_MAX: usize = 32;
-const MATCH_BYTES_MIN: usize = 3;
 const MATCH_BYTES_MAX: usize = 264;
 const DISTANCE_MAX: usize = 8192;
 /// Three bytes of input give at most `MATCH_BYTES_MAX` of output.
@@ -17,6 +16,12 @@ const EXPANSION_MAX: usize = 88;
 /// Bounds on the hash table's size, which scales with the input.
 const TABLE_BITS_MIN: u32 = 8;
 const TABLE_BITS_MAX: u32 = 14;
+/// Short items are copied as this many bytes, which takes neither a call nor a branch.
+const WIDE_BYTES: usize = 32;
+/// After each so many bytes without a match, the search advances one byte more at a time.
+const LITERALS_PER_STRIDE: usize = 128;
+/// A prime, so that two passes over the same bytes meet at some offset.
+const STRIDE_MAX: usize = 13;
 
 /// An LZF decompression error.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -57,67 +62,72 @@ pub(crate) fn decompress_into(
     }
     output.clear();
     output.reserve_exact(expected);
-    let mut rest = input;
-    while let Some((&control, after)) = rest.split_first() {
-        let room = expected.saturating_sub(output.len());
+    output.resize(expected, 0);
+    let (mut rest, mut at) = (input, 0usize);
+    while let Some((&control, mut after)) = rest.split_first() {
         if control < 32 {
             let count = usize::from(control).saturating_add(1);
-            let (literals, after) = after.split_at_checked(count).ok_or(LzfError::Cut)?;
-            if count > room {
-                return Err(size_error);
-            }
-            output.extend_from_slice(literals);
-            rest = after;
+            rest = after.get(count..).ok_or(LzfError::Cut)?;
+            let room = output.get_mut(at..).unwrap_or_default();
+            copy_start(after, room, count).ok_or(size_error)?;
+            at = at.saturating_add(count);
             continue;
         }
         let mut length = usize::from(control >> 5);
-        let mut after = after;
         if length == 7 {
-            let (&more, later) = after.split_first().ok_or(LzfError::Cut)?;
+            let &more = after.split_off_first().ok_or(LzfError::Cut)?;
             length = length.saturating_add(usize::from(more));
-            after = later;
         }
-        let (&low, after) = after.split_first().ok_or(LzfError::Cut)?;
+        let &low = after.split_off_first().ok_or(LzfError::Cut)?;
         let distance = usize::from(u16::from_be_bytes([control & 0x1f, low])).saturating_add(1);
         let length = length.saturating_add(2);
-        if length > room {
+        if length > expected.saturating_sub(at) {
             return Err(size_error);
         }
-        copy_back(output, distance, length)?;
-        rest = after;
+        let start = at.checked_sub(distance).ok_or(LzfError::Distance)?;
+        copy_back(
+            output.get_mut(start..).unwrap_or_default(),
+            distance,
+            length,
+        );
+        (rest, at) = (after, at.saturating_add(length));
     }
-    if output.len() == expected {
-        Ok(())
-    } else {
-        Err(size_error)
-    }
+    (at == expected).then_some(()).ok_or(size_error)
 }
 
-/// Appends `length` bytes from `distance` bytes back. Source and destination may overlap.
-fn copy_back(output: &mut Vec<u8>, distance: usize, length: usize) -> Result<(), LzfError> {
-    let start = output
-        .len()
-        .checked_sub(distance)
-        .ok_or(LzfError::Distance)?;
-    if let Some(&[byte]) = output.get(start..) {
-        output.resize(output.len().saturating_add(length), byte);
-        return Ok(());
+/// Copies the first `count` bytes, and may overwrite later ones. `None` if either has fewer.
+#[inline(always)]
+fn copy_start(from: &[u8], to: &mut [u8], count: usize) -> Option<()> {
+    match (from.first_chunk::<WIDE_BYTES>(), to.first_chunk_mut()) {
+        (Some(from), Some(to)) if count <= WIDE_BYTES => *to = *from,
+        _ => to.get_mut(..count)?.copy_from_slice(from.get(..count)?),
     }
-    let mut left = length;
-    while left > 0 {
+    Some(())
+}
+
+/// Repeats the first `distance` bytes of `window` over the next `length`. May overwrite later ones.
+#[inline(always)]
+fn copy_back(window: &mut [u8], distance: usize, length: usize) {
+    if length <= distance.min(WIDE_BYTES) && distance.saturating_add(WIDE_BYTES) <= window.len() {
+        return window.copy_within(..WIDE_BYTES, distance);
+    }
+    let (mut at, end) = (distance, distance.saturating_add(length));
+    if let (1, Some([byte, run @ ..])) = (distance, window.get_mut(..end)) {
+        return run.fill(*byte);
+    }
+    while at < end {
         // The pattern repeats, so each iteration can copy twice as much as the previous one.
-        let count = left.min(output.len().saturating_sub(start));
-        output.extend_from_within(start..start.saturating_add(count));
-        left = left.saturating_sub(count);
+        let count = at.min(end.saturating_sub(at));
+        window.copy_within(..count, at);
+        at = at.saturating_add(count);
     }
-    Ok(())
 }
 
 /// Compresses strings, reusing the allocation of its hash table.
 #[derive(Debug, Default)]
 pub struct Compressor {
-    /// Maps the hash of three bytes to their last offset plus one. Zero marks an empty entry.
-    table: Vec<u32>,
+    /// Maps the hash of four bytes to the low bits of their last offset. An entry is only a guess.
+    table: Vec<u16>,
 }
 
 impl Compressor {
@@ -129,87 +139,101 @@ impl Compressor {
 
     /// The compressed form of `input`, or `None` if it would be longer than `output_max` bytes.
     pub fn compress(&mut self, input: &[u8], output_max: usize) -> Option<Vec<u8>> {
-        let bits = u32::try_from(input.len())
-            .ok()?
-            .checked_ilog2()?
-            .clamp(TABLE_BITS_MIN, TABLE_BITS_MAX);
-        let slots = 1usize.checked_shl(bits)?;
+        let bits = u32::try_from(input.len()).ok()?.checked_ilog2()?;
+        let bits = bits.clamp(TABLE_BITS_MIN, TABLE_BITS_MAX);
         self.table.clear();
-        self.table.resize(slots, 0);
+        self.table.resize(1usize.checked_shl(bits)?, 0);
 
-        let mut output = Vec::with_capacity(output_max.min(input.len()) / 2);
-        let mut literals_from = 0usize;
-        let mut at = 0usize;
-        while let Some(three) = input.get(at..).and_then(<[u8]>::first_chunk::<3>) {
-            let found = self.remember(three, at, bits);
-            match match_bytes(input, found, at) {
-                Some((distance, length)) => {
-                    put_literals(&mut output, input.get(literals_from..at)?);
-                    put_match(&mut output, distance, length);
-                    at = at.saturating_add(length);
-                    literals_from = at;
-                }
-                None => at = at.saturating_add(1),
-            }
+        let likely_bytes = (input.len() / 2).max(input.len().min(DISTANCE_MAX));
+        let mut output = Vec::with_capacity(likely_bytes.saturating_add(WIDE_BYTES));
+        let mut done = 0usize;
+        while let Some((at, earlier)) = next_match(&mut self.table, bits, input, done) {
+            let length = match_bytes(input.get(earlier..)?, input.get(at..)?);
+            put_literals(&mut output, input.get(done..)?, at.wrapping_sub(done));
+            put_match(&mut output, at.wrapping_sub(earlier), length);
+            done = at.wrapping_add(length);
             if output.len() > output_max {
                 return None;
             }
         }
-        put_literals(&mut output, input.get(literals_from..)?);
+        let rest = input.get(done..)?;
+        if output.len().saturating_add(rest.len()) > output_max {
+            return None;
+        }
+        put_literals(&mut output, rest, rest.len());
         (output.len() <= output_max).then_some(output)
     }
+}
 
-    /// Records that `three` occurs at `at`, and returns the previous table entry for its hash.
-    fn remember(&mut self, three: &[u8; 3], at: usize, bits: u32) -> u32 {
-        let [a, b, c] = *three;
-        let hash = u32::from_le_bytes([0, a, b, c]).wrapping_mul(0x9e37_79b1);
-        let slot = size_from_u32(hash.checked_shr(32u32.saturating_sub(bits)).unwrap_or(0));
-        match self.table.get_mut(slot) {
-            Some(place) => {
-                let now = u32::try_from(at).unwrap_or(u32::MAX).saturating_add(1);
-                std::mem::replace(place, now)
-            }
-            None => 0,
+/// An offset from `from` on whose four bytes have occurred within reach, and that earlier offset.
+/// The format allows matches of three, but those save little and slow down both directions.
+#[inline(always)]
+fn next_match(table: &mut [u16], bits: u32, input: &[u8], from: usize) -> Option<(usize, usize)> {
+    let four_at = |at: usize| Some(u32::from_le_bytes(*input.get(at..)?.first_chunk()?));
+    let mut at = from;
+    loop {
+        let four = four_at(at)?;
+        let hash = four.wrapping_mul(0x9e37_79b1);
+        let slot = size_from_u32(hash.wrapping_shr(u32::BITS.wrapping_sub(bits)));
+        let low = u16::try_from(at & 0xffff).unwrap_or(0);
+        let last = std::mem::replace(table.get_mut(slot)?, low);
+        let distance = usize::from(low.wrapping_sub(last));
+        let earlier = at.wrapping_sub(distance);
+        if four_at(earlier) == Some(four) && (1..=DISTANCE_MAX).contains(&distance) {
+            return Some((at, earlier));
         }
+        let stride = (at.wrapping_sub(from) / LITERALS_PER_STRIDE).wrapping_add(1);
+        at = at.wrapping_add(stride.min(STRIDE_MAX));
     }
 }
 
-/// The distance and length of the match between offsets `at` and `found - 1`.
-fn match_bytes(input: &[u8], found: u32, at: usize) -> Option<(usize, usize)> {
-    let earlier = size_from_u32(found).checked_sub(1)?;
-    let distance = at.checked_sub(earlier)?;
-    if distance > DISTANCE_MAX {
-        return None;
+/// How many bytes at the start of both are equal, up to the longest match. `later` is the shorter.
+#[inline(always)]
+fn match_bytes(earlier: &[u8], later: &[u8]) -> usize {
+    let later = later.get(..MATCH_BYTES_MAX).unwrap_or(later);
+    let (words, tail) = later.as_chunks();
+    let mut length = 0usize;
+    for (&one, &two) in earlier.as_chunks().0.iter().zip(words) {
+        let difference = u64::from_le_bytes(one) ^ u64::from_le_bytes(two);
+        if difference != 0 {
+            return length.wrapping_add(size_from_u32(difference.trailing_zeros() / 8));
+        }
+        length = length.wrapping_add(8);
     }
-    let length = input
-        .get(earlier..)?
-        .iter()
-        .zip(input.get(at..)?)
-        .take(MATCH_BYTES_MAX)
-        .take_while(|(one, two)| one == two)
-        .count();
-    (length >= MATCH_BYTES_MIN).then_some((distance, length))
+    let pairs = earlier.iter().skip(length).zip(tail);
+    length.wrapping_add(pairs.take_while(|(one, two)| one == two).count())
 }
 
-fn put_literals(output: &mut Vec<u8>, literals: &[u8]) {
-    for run in literals.chunks(LITERALS_MAX) {
-        output.push(u8::try_from(run.len().saturating_sub(1)).unwrap_or(0));
-        output.extend_from_slice(run);
+/// Appends the first `count` bytes of `input`.
+#[inline(always)]
+fn put_literals(output: &mut Vec<u8>, mut input: &[u8], mut count: usize) {
+    while count > 0 {
+        let run = count.min(LITERALS_MAX);
+        output.push(u8::try_from(run.wrapping_sub(1)).unwrap_or(0));
+        let end = output.len().wrapping_add(run);
+        match input.first_chunk::<LITERALS_MAX>() {
+            Some(wide) => output.extend_from_slice(wide),
+            None => output.extend_from_slice(input),
+        }
+        output.truncate(end);
+        (input, count) = (
+            input.get(run..).unwrap_or_default(),
+            count.wrapping_sub(run),
+        );
     }
 }
 
+#[inline(always)]
 fn put_match(output: &mut Vec<u8>, distance: usize, length: usize) {
     let back = u16::try_from(distance.saturating_sub(1)).unwrap_or(0);
     let [high, low] = back.to_be_bytes();
-    let length = u16::try_from(length.saturating_sub(2)).unwrap_or(0);
-    match u8::try_from(length) {
-        Ok(short @ 0..=6) => output.push((short << 5) | high),
+    match u8::try_from(length.saturating_sub(2)) {
+        Ok(short @ 0..=6) => output.extend_from_slice(&[(short << 5) | high, low]),
         _ => {
-            output.push((7 << 5) | high);
-            output.push(u8::try_from(length.saturating_sub(7)).unwrap_or(u8::MAX));
+            let more = u8::try_from(length.saturating_sub(9)).unwrap_or(u8::MAX);
+            output.extend_from_slice(&[(7 << 5) | high, more, low]);
         }
     }
-    output.push(low);
 }
 
 #[cfg(test)]
@@ -232,6 +256,20 @@ mod tests {
         let input: Vec<u8> = (0..=255).collect();
         assert_eq!(Compressor::new().compress(&input, 252), None);
         assert_eq!(Compressor::new().compress(b"", 10), None);
+    }
+
+    #[test]
+    fn matches_are_found_behind_noise_and_beyond_the_offsets_of_the_table() {
+        let noise = (0..25_000u64).flat_map(|n| crate::crc64(0, &n.to_be_bytes()).to_le_bytes());
+        let mut input: Vec<u8> = noise.collect();
+        let noise_bytes = input.len();
+        input.extend((0..20_000).flat_map(|n| format!("a line with the number {n}").into_bytes()));
+        let packed = Compressor::new()
+            .compress(&input, input.len())
+            .expect("shorter");
+        let bytes_max = noise_bytes + (input.len() - noise_bytes) / 3;
+        assert!(packed.len() < bytes_max, "{}", packed.len());
+        assert_eq!(decompress(&packed, input.len()), Ok(input));
     }
 
     #[test]

@@ -62,6 +62,7 @@ pub use json::{JSON_ID, JSON_TYPE, JSON_VERSIONS, json_payload, json_text};
 pub use module_aux::{ModuleAux, module_name};
 pub use module_values::{ModuleReader, ModuleWriter, module_id, module_version};
 pub use output::{Compression, put_length};
+pub use packed::is_map;
 pub use part::{Part, Refused, ReleasedEntry, StreamCounters, StreamId, StreamMeta, ValueSink};
 pub use reader::{Checksum, KeyRecord, Next, RdbReader, Record};
 pub use salvage::{Completeness, Salvaged, SalvagedKind};

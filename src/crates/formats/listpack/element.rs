@@ -46,7 +46,7 @@ impl<'a> Element<'a> {
     }
 
     /// What it takes in a listpack made by [`super::Listpack::from_elements`].
-    #[inline]
+    #[inline(always)]
     #[must_use]
     pub fn encoded_bytes(self) -> usize {
         Encoded::verbatim(self).len()

@@ -252,6 +252,18 @@ impl<'a> Encoded<'a> {
             .saturating_add(self.back_bytes)
     }
 
+    /// Adds the entry at the end of `bytes`.
+    #[inline]
+    pub(super) fn append_to(&self, bytes: &mut Vec<u8>) {
+        bytes.extend(self.head.iter().take(self.head_bytes));
+        if !self.text.is_empty() {
+            bytes.extend_from_slice(self.text);
+        }
+        for &byte in self.back.iter().take(self.back_bytes) {
+            bytes.push(byte);
+        }
+    }
+
     /// Copies the entry into `gap`, which has exactly `len` bytes.
     #[inline]
     pub(super) fn write(&self, gap: &mut [u8]) {

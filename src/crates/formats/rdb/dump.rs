@@ -41,7 +41,8 @@ pub enum RestoreError {
 pub fn restore(payload: &[u8], sink: &mut dyn ValueSink) -> Result<(), RestoreError> {
     let (body, dialect) = check_trailer(payload).ok_or(RestoreError::VersionOrChecksum)?;
     let bad_data = |error| RestoreError::BadData(Some(error));
-    let mut input = Input::new(body, u64::try_from(body.len()).ok());
+    // The trailer's checksum has covered it.
+    let mut input = Input::resume(body, u64::try_from(body.len()).ok(), 0);
     let mut code = input.byte().map_err(bad_data)?;
     if code == KEY_META_OR_SLOT_IMPORT && dialect == Dialect::Redis {
         read_key_metadata(&mut input).map_err(bad_data)?;

@@ -13,6 +13,8 @@ use crate::lzf::Compressor;
 
 /// The buffer is written to the stream when it reaches this size.
 const BUFFER_BYTES: usize = 64 * 1024;
+/// The first capacity of an output in memory, which spares a small value three reallocations.
+const PAYLOAD_BYTES_MIN: usize = 64;
 /// The longest text that may be an integer of 32 bits.
 const INTEGER_TEXT_BYTES_MAX: usize = 11;
 /// Shorter strings are never compressed.
@@ -173,7 +175,7 @@ impl<W: Write> Output<W> {
 impl Output<io::Empty> {
     /// An output that keeps everything in memory.
     pub(crate) fn in_memory(compression: Compression) -> Self {
-        let mut output = Self::with_capacity(io::empty(), compression, 0);
+        let mut output = Self::with_capacity(io::empty(), compression, PAYLOAD_BYTES_MIN);
         output.buffer_bytes_max = usize::MAX;
         output
     }

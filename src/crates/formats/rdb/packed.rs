@@ -2,7 +2,7 @@
 //!
 //! It runs before a packed part reaches the sink, so the engine can store the listpack unchanged.
 
-use crate::integer::DecimalBuffer;
+use crate::integer::{DecimalBuffer, size_from_u32};
 use crate::listpack::{Element, Listpack};
 
 /// The order of a valid packed sorted set.
@@ -17,17 +17,19 @@ pub(super) enum ZsetOrder {
 /// The end byte of a listpack or a ziplist.
 pub(super) const BLOCK_END: u8 = 0xff;
 
-/// Up to this many elements, the duplicate check tries a bitmap filter before sorting.
-const FILTERED_MAX: usize = 64;
-/// The base-2 logarithm of the filter's size in bits.
-const FILTER_BITS_LOG: u32 = 12;
+/// Up to this many elements, the duplicate check compares hashes before it sorts.
+const HASHED_MAX: usize = 1024;
+/// Up to this many, their table is on the stack.
+const ON_STACK_MAX: usize = 32;
+/// That table is at most a quarter full.
+const SLOTS_PER_HASH: usize = 4;
 
 /// Whether no two of `elements` are equal.
 pub(super) fn all_differ<'a>(
     elements: impl Iterator<Item = Element<'a>> + Clone,
     count: usize,
 ) -> bool {
-    if count <= FILTERED_MAX && all_hashes_differ(elements.clone()) {
+    if count <= HASHED_MAX && all_hashes_differ(elements.clone(), count) {
         return true;
     }
     // Normalize numbers that are stored as text, so that they equal their integer encoding.
@@ -43,47 +45,56 @@ pub(super) fn all_differ<'a>(
     keys.array_windows().all(|[one, two]| one != two)
 }
 
-/// Whether each element hashes to a different bit, which proves that there are no duplicates.
+/// Whether the `count` elements have different hashes, which proves that there are no duplicates.
 /// Loading checks every small hash, and sorting their fields would take a third of the load time.
-fn all_hashes_differ<'a>(elements: impl Iterator<Item = Element<'a>>) -> bool {
-    let mut filter = [0u64; 1 << (FILTER_BITS_LOG - 6)];
+fn all_hashes_differ<'a>(elements: impl Iterator<Item = Element<'a>>, count: usize) -> bool {
+    let (mut on_stack, mut on_heap);
+    let slots: &mut [u32] = if count <= ON_STACK_MAX {
+        on_stack = [0; ON_STACK_MAX * SLOTS_PER_HASH];
+        &mut on_stack
+    } else {
+        on_heap = vec![0; count.saturating_mul(SLOTS_PER_HASH).next_power_of_two()];
+        &mut on_heap
+    };
+    let mask = slots.len().saturating_sub(1);
     for element in elements {
         let digest = match (element, element.as_integer()) {
-            (_, Some(value)) | (Element::Integer(value), None) => {
-                u64::from_le_bytes(value.to_le_bytes())
+            (_, Some(value)) | (Element::Integer(value), None) => mix(value.cast_unsigned()),
+            (Element::Text(text), None) => hash_of_text(text),
+        };
+        let hash = u32::try_from(mix(digest) >> 32).unwrap_or(0);
+        let (mut at, mark) = (size_from_u32(hash), hash.max(1));
+        loop {
+            match slots.get_mut(at & mask) {
+                Some(slot @ 0) => break *slot = mark,
+                Some(slot) if *slot != mark => at = at.wrapping_add(1),
+                _ => return false,
             }
-            (Element::Text(text), None) => both_ends(text),
-        };
-        let hash = digest.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> (64 - FILTER_BITS_LOG);
-        let word = usize::try_from(hash >> 6)
-            .ok()
-            .and_then(|at| filter.get_mut(at));
-        let Some(word) = word else {
-            return false;
-        };
-        let bit = 1u64.rotate_left(u32::try_from(hash & 63).unwrap_or(0));
-        if *word & bit != 0 {
-            return false;
         }
-        *word |= bit;
     }
     true
 }
 
-/// A cheap hash of the first and last eight bytes of `text`.
-fn both_ends(text: &[u8]) -> u64 {
-    match (text.first_chunk(), text.last_chunk()) {
-        (Some(first), Some(last)) => {
-            u64::from_le_bytes(*first).rotate_left(29) ^ u64::from_le_bytes(*last)
-        }
-        _ => text
+#[inline]
+fn hash_of_text(text: &[u8]) -> u64 {
+    let Some(&last) = text.last_chunk() else {
+        return mix(text
             .iter()
-            .fold(0, |sum, byte| (sum << 8) | u64::from(*byte)),
-    }
+            .fold(1, |sum, byte| (sum << 8) | u64::from(*byte)));
+    };
+    let words = text.as_chunks().0.iter();
+    let hash = words.fold(0, |hash, &word| mix(hash ^ u64::from_le_bytes(word)));
+    mix(hash ^ u64::from_le_bytes(last))
+}
+
+const fn mix(number: u64) -> u64 {
+    let product = number.wrapping_mul(0x9e37_79b9_7f4a_7c15);
+    product ^ (product >> 32)
 }
 
 /// Whether `list` consists of complete pairs with unique keys.
-pub(super) fn is_map(list: &Listpack) -> bool {
+#[must_use]
+pub fn is_map(list: &Listpack) -> bool {
     let count = list.len();
     count.is_multiple_of(2) && all_differ(list.iter().step_by(2), count / 2)
 }
@@ -100,8 +111,9 @@ pub(super) fn zset_order(list: &Listpack) -> Option<ZsetOrder> {
     }
     let mut order = ZsetOrder::Ascending;
     let mut previous: Option<(f64, Element<'_>)> = None;
-    for (member, score) in pairs(list) {
-        let score = score_of(score)?;
+    let mut elements = list.iter();
+    while let Some(member) = elements.next() {
+        let score = score_of(elements.next()?)?;
         if let Some((previous_score, previous_member)) = previous
             && (previous_score > score
                 || (previous_score == score && !is_below(previous_member, member)))
@@ -126,6 +138,7 @@ pub(super) fn pairs(list: &Listpack) -> impl Iterator<Item = (Element<'_>, Eleme
 }
 
 /// Parses a score. `None` if it is malformed or NaN.
+#[inline]
 pub(super) fn score_of(element: Element<'_>) -> Option<f64> {
     match element {
         Element::Integer(value) => match i32::try_from(value) {
@@ -165,7 +178,7 @@ mod tests {
 
     #[test]
     fn duplicate_members_are_detected_at_any_set_size() {
-        for count in [1usize, 2, 10, 60, 64, 65, 200] {
+        for count in [1usize, 2, 10, 15, 16, 17, 200, 511, 512, 600] {
             let mut list = Listpack::new();
             for index in 0..count {
                 list.push_back(format!("the same start {index} the same end").as_bytes());

@@ -333,11 +333,16 @@ fn read_owned<R: Read>(
     mut each: impl FnMut(&Pending),
 ) -> Result<(), FormatError> {
     let owned = input.length()?;
+    let mut next = 0;
     for _ in 0..owned {
         let id = read_raw_id(input)?;
-        let entry = pending
-            .binary_search_by_key(&id, |entry| entry.id)
-            .ok()
+        // A consumer gets successive entries together.
+        let found = match pending.get(next) {
+            Some(entry) if entry.id == id => Some(next),
+            _ => pending.binary_search_by_key(&id, |entry| entry.id).ok(),
+        };
+        next = found.unwrap_or(0).saturating_add(1);
+        let entry = found
             .and_then(|index| pending.get_mut(index))
             .filter(|entry| entry.consumer.is_none())
             .ok_or_else(|| {

@@ -7,6 +7,7 @@
 use std::io::Write;
 use std::ops::Range;
 
+use holdfast_formats::rdb::is_map;
 use holdfast_formats::{DecimalBuffer, Element, Listpack, ListpackRef, Position};
 
 use super::Inserted;
@@ -30,7 +31,6 @@ impl Pairs {
 
     /// Validates an untrusted listpack. `None` if it breaks an invariant of this module.
     pub(super) fn from_block(block: Listpack) -> Option<Self> {
-        let mut identities = Vec::with_capacity(block.len() / 2);
         let mut previous: Option<(Element<'_>, f64)> = None;
         let mut elements = block.iter();
         while let Some(member) = elements.next() {
@@ -41,13 +41,9 @@ impl Pairs {
                 return None;
             }
             previous = Some((member, score));
-            identities.push(Identity::of(member));
         }
         // The order proves that pairs differ, not that members do.
-        identities.sort_unstable();
-        let unique = identities.is_sorted_by(|one, two| one < two);
-        drop(identities);
-        unique.then_some(Self { block })
+        is_map(&block).then_some(Self { block })
     }
 
     /// Wraps a listpack that came from a `Pairs`, without checks.
@@ -199,23 +195,6 @@ pub(super) fn read_score(element: Element<'_>) -> Option<f64> {
             let score: f64 = std::str::from_utf8(text).ok()?.parse().ok()?;
             // A loaded listpack may contain -0.0; see `SortedSet::insert`.
             (!score.is_nan()).then_some(score + 0.0)
-        }
-    }
-}
-
-/// A normalized member for finding duplicates. Its ordering is arbitrary.
-#[derive(PartialEq, Eq, PartialOrd, Ord)]
-enum Identity<'a> {
-    Number(i64),
-    Text(&'a [u8]),
-}
-
-impl<'a> Identity<'a> {
-    fn of(member: Element<'a>) -> Self {
-        // A foreign block may hold the same number as a number and as text.
-        match (member.as_integer(), member) {
-            (Some(number), _) | (None, Element::Integer(number)) => Self::Number(number),
-            (None, Element::Text(text)) => Self::Text(text),
         }
     }
 }

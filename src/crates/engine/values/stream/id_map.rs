@@ -59,9 +59,13 @@ impl<V> IdMap<V> {
     /// Where an id is, or would be put.
     fn place_of(&self, id: StreamId) -> (usize, Result<usize, usize>) {
         let chunk = self.chunk_of(id);
-        let slot = self.chunks.get(chunk).map_or(Err(0), |chunk| {
-            chunk.binary_search_by_key(&id, |(other, _)| *other)
-        });
+        let slot = self
+            .chunks
+            .get(chunk)
+            .map_or(Err(0), |chunk| match chunk.last() {
+                Some((last, _)) if *last < id => Err(chunk.len()),
+                _ => chunk.binary_search_by_key(&id, |(other, _)| *other),
+            });
         (chunk, slot)
     }
 

@@ -90,7 +90,7 @@ impl<'a> Fields<'a> {
 impl<'a> Iterator for Fields<'a> {
     type Item = Pair<'a>;
 
-    #[inline]
+    #[inline(always)]
     fn next(&mut self) -> Option<Pair<'a>> {
         self.left = self.left.checked_sub(1)?;
         let Some(shared) = &mut self.shared else {
@@ -137,15 +137,14 @@ impl Node {
     /// A node with one entry, whose id is the master id.
     pub(super) fn holding(fields: &[&[u8]]) -> Self {
         let pairs = pairs_of(fields);
-        let mut node = Self::with_header(&pairs, 0);
+        let mut node = Self::with_header(&pairs);
         node.append(StreamId::MIN, StreamId::MIN, SAME_FIELDS, &pairs);
         node
     }
 
-    fn with_header(pairs: &[Pair<'_>], capacity_bytes: usize) -> Self {
+    fn with_header(pairs: &[Pair<'_>]) -> Self {
         let (mut node, mut tokens) = (Self::default(), Tokens::default());
         counted_pairs(&mut tokens, pairs);
-        node.reallocate(capacity_bytes);
         node.push_frame(0, &tokens);
         node.elements_bytes = listpack::header_bytes(pairs);
         node
@@ -181,21 +180,12 @@ impl Node {
 
     fn append(&mut self, master: StreamId, id: StreamId, flags: u8, pairs: &[Pair<'_>]) {
         let mut tokens = Tokens::default();
-        tokens.number(id.ms.wrapping_sub(master.ms));
-        // The sequence restarts with each millisecond, so a difference could be negative.
-        tokens.number(id.sequence ^ master.sequence);
-        if flags & SAME_FIELDS == 0 {
-            counted_pairs(&mut tokens, pairs);
-        } else {
-            for (&(_, value), (_, first)) in pairs.iter().zip(self.header().0) {
-                // Another writer may have stored an equal number as text, which has another size.
-                match discriminant(&value) == discriminant(&first) && value == first {
-                    true => tokens.repeat(),
-                    false => tokens.element(value),
-                }
-            }
-        }
+        entry_tokens(&mut tokens, master, id, flags, pairs, self.header().0);
         self.push_frame(flags, &tokens);
+        self.count_entry(master, id, flags, pairs);
+    }
+
+    fn count_entry(&mut self, master: StreamId, id: StreamId, flags: u8, pairs: &[Pair<'_>]) {
         self.elements_bytes += listpack::entry_bytes(master, id, flags, pairs.iter().copied());
         match flags & DELETED {
             0 => self.living += 1,
@@ -204,25 +194,22 @@ impl Node {
     }
 
     fn push_frame(&mut self, flags: u8, tokens: &Tokens<'_>) {
-        let (start, size) = (self.used().len(), tokens.bytes() as u64);
-        let end = start + frame_bytes(size);
+        let start = self.used().len();
+        let end = start + frame_bytes(tokens.bytes() as u64);
         if end > self.block.len() {
             self.reallocate(end);
         }
-        let frame = &mut Arc::make_mut(&mut self.block)[start..end];
-        let tail = tokens.write(write_number(frame, size << FLAGS_BITS | u64::from(flags)));
-        write_number(tail, size);
-        tail.reverse();
+        write_frame(
+            &mut Arc::make_mut(&mut self.block)[start..end],
+            flags,
+            tokens,
+        );
         self.used_bytes = u32::try_from(end).expect("a node fits in a listpack");
     }
 
     /// Moves the frames to a block with room for at least this many bytes.
     fn reallocate(&mut self, bytes: usize) {
-        let bytes = class_bytes(COUNTS_BYTES + bytes) - COUNTS_BYTES;
-        let mut block: Arc<[u8]> = std::iter::repeat_n(0, bytes).collect();
-        let used = self.used();
-        Arc::make_mut(&mut block)[..used.len()].copy_from_slice(used);
-        self.block = block;
+        self.block = block_with(self.used(), bytes);
     }
 
     /// Removes the last entry. It must be live, and not the only one.
@@ -347,7 +334,7 @@ struct Walk<'a> {
 impl<'a> Iterator for Walk<'a> {
     type Item = Placed<'a>;
 
-    #[inline]
+    #[inline(always)]
     fn next(&mut self) -> Option<Placed<'a>> {
         let frames = self.frames;
         let at = match self.direction {
@@ -382,6 +369,46 @@ impl<'a> Iterator for Walk<'a> {
 /// The size of a frame around tokens of this size.
 const fn frame_bytes(size: u64) -> usize {
     number_bytes(size << FLAGS_BITS) + size as usize + number_bytes(size)
+}
+
+/// A block that starts with `frames`, and has room for at least this many bytes.
+fn block_with(frames: &[u8], bytes: usize) -> Arc<[u8]> {
+    let bytes = class_bytes(COUNTS_BYTES + bytes) - COUNTS_BYTES;
+    let mut block: Arc<[u8]> = std::iter::repeat_n(0, bytes).collect();
+    Arc::make_mut(&mut block)[..frames.len()].copy_from_slice(frames);
+    block
+}
+
+/// Fills a frame that has the size for these tokens.
+#[inline]
+fn write_frame(frame: &mut [u8], flags: u8, tokens: &Tokens<'_>) {
+    let size = tokens.bytes() as u64;
+    let tail = tokens.write(write_number(frame, size << FLAGS_BITS | u64::from(flags)));
+    write_number(tail, size);
+    tail.reverse();
+}
+
+fn entry_tokens<'a, 'h>(
+    tokens: &mut Tokens<'a>,
+    master: StreamId,
+    id: StreamId,
+    flags: u8,
+    pairs: &[Pair<'a>],
+    header: impl Iterator<Item = Pair<'h>>,
+) {
+    tokens.number(id.ms.wrapping_sub(master.ms));
+    // The sequence restarts with each millisecond, so a difference could be negative.
+    tokens.number(id.sequence ^ master.sequence);
+    if flags & SAME_FIELDS == 0 {
+        return counted_pairs(tokens, pairs);
+    }
+    for (&(_, value), (_, first)) in pairs.iter().zip(header) {
+        // Another writer may have stored an equal number as text, which has another size.
+        match discriminant(&value) == discriminant(&first) && value == first {
+            true => tokens.repeat(),
+            false => tokens.element(value),
+        }
+    }
 }
 
 fn counted_pairs<'a>(tokens: &mut Tokens<'a>, pairs: &[Pair<'a>]) {

@@ -31,6 +31,12 @@ impl<'a> Tokens<'a> {
         self.bytes
     }
 
+    pub(super) fn clear(&mut self) {
+        self.tokens.clear();
+        self.bytes = 0;
+    }
+
+    #[inline(always)]
     pub(super) fn number(&mut self, number: u64) {
         self.push(number, &[]);
     }
@@ -39,6 +45,7 @@ impl<'a> Tokens<'a> {
         self.number(REPEAT);
     }
 
+    #[inline(always)]
     pub(super) fn element(&mut self, element: Element<'a>) {
         match element {
             Element::Text(text) => self.push(EMPTY_TEXT + 2 * text.len() as u64, text),
@@ -53,6 +60,7 @@ impl<'a> Tokens<'a> {
         }
     }
 
+    #[inline(always)]
     fn push(&mut self, number: u64, text: &'a [u8]) {
         self.bytes += number_bytes(number) + text.len();
         self.tokens.push((number, text));
@@ -61,9 +69,12 @@ impl<'a> Tokens<'a> {
     /// Writes them at the start of `room`, and returns the rest of it.
     pub(super) fn write<'r>(&self, mut room: &'r mut [u8]) -> &'r mut [u8] {
         for &(number, text) in &self.tokens {
-            let (own, rest) = write_number(room, number).split_at_mut(text.len());
-            own.copy_from_slice(text);
-            room = rest;
+            room = write_number(room, number);
+            if !text.is_empty() {
+                let (own, rest) = room.split_at_mut(text.len());
+                own.copy_from_slice(text);
+                room = rest;
+            }
         }
         room
     }
@@ -74,6 +85,7 @@ pub(super) const fn number_bytes(number: u64) -> usize {
 }
 
 /// Writes a number at the start of `room`, and returns the rest of it.
+#[inline]
 pub(super) fn write_number(room: &mut [u8], mut number: u64) -> &mut [u8] {
     let mut at = 0;
     while number >= u64::from(MORE) {
@@ -103,8 +115,12 @@ pub(super) fn read_number<'a>(bytes: impl Iterator<Item = &'a u8>) -> u64 {
 pub(super) struct Reader<'a>(pub(super) &'a [u8]);
 
 impl<'a> Reader<'a> {
-    #[inline]
+    #[inline(always)]
     pub(super) fn number(&mut self) -> u64 {
+        if let [first @ ..MORE, rest @ ..] = self.0 {
+            self.0 = rest;
+            return (*first).into();
+        }
         let mut bytes = self.0.iter();
         let number = read_number(&mut bytes);
         self.0 = bytes.as_slice();
@@ -119,7 +135,7 @@ impl<'a> Reader<'a> {
     }
 
     /// The next element, or `None` if it repeats the header's value.
-    #[inline]
+    #[inline(always)]
     pub(super) fn element(&mut self) -> Option<Element<'a>> {
         Some(match self.number() {
             REPEAT => return None,

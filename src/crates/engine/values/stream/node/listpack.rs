@@ -5,13 +5,37 @@
 //! values or its counted pairs, and the number of these elements.
 
 use holdfast_formats::rdb::StreamId;
-use holdfast_formats::{Element, Listpack, ListpackIter};
+use holdfast_formats::{Element, Listpack, ListpackBuilder, ListpackIter};
 
-use super::{FLAGS, Node, Pair, SAME_FIELDS};
+use super::{
+    FLAGS, Node, Pair, SAME_FIELDS, Tokens, block_with, entry_tokens, frame_bytes, write_frame,
+};
 use crate::values::direction::Direction;
 
 /// The size, the element count and the end byte.
 const EMPTY_BYTES: usize = 7;
+
+/// Takes the elements of a listpack. Unlike a closure it is inlined, which matters for each of them.
+trait Output {
+    fn put(&mut self, element: Element<'_>);
+}
+
+impl Output for ListpackBuilder {
+    #[inline(always)]
+    fn put(&mut self, element: Element<'_>) {
+        self.push(element);
+    }
+}
+
+/// Counts their bytes.
+struct Size(usize);
+
+impl Output for Size {
+    #[inline(always)]
+    fn put(&mut self, element: Element<'_>) {
+        self.0 += element.encoded_bytes();
+    }
+}
 
 impl Node {
     /// `None` if the listpack is malformed or has no entry.
@@ -29,23 +53,40 @@ impl Node {
         let values = pairs.iter().map(|(_, value)| *value);
         let values = values.chain(std::iter::repeat(Element::Integer(0)));
         let header: Vec<_> = names.iter().copied().zip(values).collect();
-        let mut node = Self::with_header(&header, block.bytes_len());
+        let mut node = Self::with_header(&header);
+        let mut frames = node.used().to_vec();
+        frames.reserve(block.bytes_len());
+        let mut tokens = Tokens::default();
         while elements.position().is_some() {
             let (id, flags) = read_entry(&mut elements, master, &names, &mut pairs)?;
-            node.append(master, id, flags, &pairs);
+            tokens.clear();
+            entry_tokens(
+                &mut tokens,
+                master,
+                id,
+                flags,
+                &pairs,
+                header.iter().copied(),
+            );
+            let start = frames.len();
+            frames.resize(start + frame_bytes(tokens.bytes() as u64), 0);
+            write_frame(&mut frames[start..], flags, &tokens);
+            node.count_entry(master, id, flags, &pairs);
         }
-        node.reallocate(node.used().len());
+        node.used_bytes = u32::try_from(frames.len()).ok()?;
+        node.block = block_with(&frames, frames.len());
         Some(node)
     }
 
     pub(in crate::values::stream) fn to_listpack(&self, master: StreamId) -> Listpack {
-        let mut elements = self.counts().to_vec();
-        header_elements(self.header().0, |it| elements.push(it));
+        let mut builder = ListpackBuilder::new(self.listpack_bytes());
+        self.counts().into_iter().for_each(|it| builder.push(it));
+        header_elements(self.header().0, &mut builder);
         for placed in self.walk(master, Direction::Forward) {
             let (id, pairs) = (placed.entry.id, placed.entry.fields);
-            entry_elements(master, id, placed.flags, pairs, |it| elements.push(it));
+            entry_elements(master, id, placed.flags, pairs, &mut builder);
         }
-        Listpack::from_elements(&elements)
+        builder.finish()
     }
 
     /// The size of [`Self::to_listpack`], in constant time.
@@ -61,9 +102,9 @@ impl Node {
 
 /// What a header takes in the listpack, after the counts.
 pub(super) fn header_bytes(pairs: &[Pair<'_>]) -> u32 {
-    let mut bytes = 0;
-    header_elements(pairs.iter().copied(), |it| bytes += it.encoded_bytes());
-    bytes as u32
+    let mut size = Size(0);
+    header_elements(pairs.iter().copied(), &mut size);
+    size.0 as u32
 }
 
 /// What an entry takes in the listpack.
@@ -73,18 +114,15 @@ pub(super) fn entry_bytes<'a>(
     flags: u8,
     pairs: impl ExactSizeIterator<Item = Pair<'a>>,
 ) -> u32 {
-    let mut bytes = 0;
-    entry_elements(master, id, flags, pairs, |it| bytes += it.encoded_bytes());
-    bytes as u32
+    let mut size = Size(0);
+    entry_elements(master, id, flags, pairs, &mut size);
+    size.0 as u32
 }
 
-fn header_elements<'a>(
-    pairs: impl ExactSizeIterator<Item = Pair<'a>>,
-    mut emit: impl FnMut(Element<'a>),
-) {
-    emit(integer(pairs.len() as u64));
-    pairs.for_each(|(name, _)| emit(name));
-    emit(integer(0));
+fn header_elements<'a>(pairs: impl ExactSizeIterator<Item = Pair<'a>>, output: &mut impl Output) {
+    output.put(integer(pairs.len() as u64));
+    pairs.for_each(|(name, _)| output.put(name));
+    output.put(integer(0));
 }
 
 fn entry_elements<'a>(
@@ -92,19 +130,24 @@ fn entry_elements<'a>(
     id: StreamId,
     flags: u8,
     pairs: impl ExactSizeIterator<Item = Pair<'a>>,
-    mut emit: impl FnMut(Element<'a>),
+    output: &mut impl Output,
 ) {
     let count = pairs.len() as u64;
-    emit(integer(flags.into()));
-    emit(integer(id.ms.wrapping_sub(master.ms)));
-    emit(integer(id.sequence.wrapping_sub(master.sequence)));
+    output.put(integer(flags.into()));
+    output.put(integer(id.ms.wrapping_sub(master.ms)));
+    output.put(integer(id.sequence.wrapping_sub(master.sequence)));
     if flags & SAME_FIELDS != 0 {
-        pairs.for_each(|(_, value)| emit(value));
-        emit(integer(count + 3));
+        for (_, value) in pairs {
+            output.put(value);
+        }
+        output.put(integer(count + 3));
     } else {
-        emit(integer(count));
-        pairs.flat_map(<[_; 2]>::from).for_each(&mut emit);
-        emit(integer(2 * count + 4));
+        output.put(integer(count));
+        for (name, value) in pairs {
+            output.put(name);
+            output.put(value);
+        }
+        output.put(integer(2 * count + 4));
     }
 }
 
