@@ -150,6 +150,7 @@ fn of_item(item: Item<&[u8]>) -> Digest {
     hash.finish()
 }
 
+#[inline(always)]
 fn feed_item(hash: &mut Hash, item: Item<&[u8]>) {
     hash.bytes(item.name());
     match item {
@@ -337,10 +338,12 @@ impl Hash {
         hash
     }
 
+    #[inline(always)]
     fn number(&mut self, number: u64) {
-        self.state.write(&number.to_le_bytes());
+        self.state.write_u64(number.to_le());
     }
 
+    #[inline]
     fn bytes(&mut self, bytes: &[u8]) {
         self.number(bytes.len() as u64);
         let bytes = self
@@ -360,9 +363,11 @@ impl Hash {
     }
 
     fn digest(&mut self, digest: Digest) {
-        self.state.write(&digest.0.to_le_bytes());
+        self.number(digest.0 as u64);
+        self.number((digest.0 >> 64) as u64);
     }
 
+    #[inline]
     fn finish(&self) -> Digest {
         Digest(self.state.finish128().as_u128())
     }

@@ -98,6 +98,40 @@ fn capturing() -> (Harness, Digest) {
     (harness, digest)
 }
 
+#[test]
+fn packed_values_verify_and_each_has_a_digest_of_its_own() {
+    let disputed = "x".repeat(16_378);
+    let lines = [
+        "HSET k a 1",
+        "HSET k a 2",
+        "HSET k a 1 b 2",
+        "HSET k a 1;HPEXPIRE k 50 FIELDS 1 a",
+        "HSET k a 1;HPEXPIRE k 60 FIELDS 1 a",
+        "HSET k a 3;HPEXPIRE k 60 FIELDS 1 a;HPERSIST k FIELDS 1 a",
+        &format!("HSET k a {disputed}"),
+        "ZADD k 1 a",
+        "ZADD k 0 a -0 b inf c 1e18 d 0.1 7",
+        &format!("ZADD k 1 {disputed}"),
+        "SADD k 1",
+        "SADD k 1 70000;SREM k 1",
+        "SADD k a 1",
+    ];
+    let mut seen = Vec::new();
+    for line in lines {
+        let mut harness = Harness::new();
+        harness.keyspace.encodings.hash_max_listpack_value = 20_000;
+        harness.keyspace.encodings.zset_max_listpack_value = 20_000;
+        run(&mut harness, &Vec::from_iter(line.split(';')), 0);
+        let captured = CapturedKeys::of(&harness.keyspace, DatabaseIndex(0), &[b"k"]);
+        let digests = captured.iter().next().unwrap().digests();
+        assert!(!seen.contains(&digests.streamed), "{line:.40}");
+        seen.push(digests.streamed);
+        harness.keyspace.begin_capture(100);
+        let logical = finish_capture(&mut harness, |_| ());
+        assert_eq!(logical, digest::of_keys(&harness.keyspace), "{line:.40}");
+    }
+}
+
 fn change_items(harness: &mut Harness, round: usize) {
     let lines = [
         "HINCRBY h # 1",

@@ -2,9 +2,12 @@
 //!
 //! It covers the same data as the logical digest, in the order of an RDB file. The two differ for a
 //! stream, whose counters follow its entries there, and for a hash with field TTLs, which precede
-//! the key in a snapshot. It is never stored, so its definition may change.
+//! the key in a snapshot. A value that is written as one packed block is compared by its bytes. The
+//! digest is never stored, so its definition may change.
 
+use holdfast_formats::DecimalBuffer;
 use holdfast_formats::rdb::{Part, Refused, ReleasedEntry, StreamId, ValueSink};
+use twox_hash::XxHash3_128;
 
 use super::{
     Digest, Hash, feed_stream_entries, feed_stream_ids, feed_stream_state, of_item, of_unordered,
@@ -29,6 +32,10 @@ impl Digests {
     /// The digests of a value in memory.
     #[must_use]
     pub fn of_value(value: ValueRef<'_>) -> Self {
+        if let Some(streamed) = of_packed(value) {
+            let logical = super::of_value(value);
+            return Self { logical, streamed };
+        }
         if let Some(items) = Unordered::of(value) {
             let mut sums = ItemSums::new(items.kind());
             items.for_each(&mut |item| sums.add(item));
@@ -99,6 +106,21 @@ impl ItemSums {
     }
 }
 
+/// The streamed digest of a value that every file has as the block that it is in memory.
+fn of_packed(value: ValueRef<'_>) -> Option<Digest> {
+    let (kind, block) = match value {
+        ValueRef::Set(set) => return Some(of_block(Kind::Set, set.as_intset()?.bytes())),
+        ValueRef::Hash(hash) if !hash.has_deadlines() => (Kind::Hash, hash.as_listpack()?),
+        ValueRef::SortedSet(set) => (Kind::SortedSet, set.as_listpack()?),
+        _ => return None,
+    };
+    (!block.is_disputed()).then(|| of_block(kind, block.bytes()))
+}
+
+fn of_block(kind: Kind, bytes: &[u8]) -> Digest {
+    Digest(XxHash3_128::oneshot(bytes).wrapping_add(kind as u128))
+}
+
 fn of_deadline(field: &[u8], at_ms: i64) -> Digest {
     let mut hash = Hash::new();
     hash.bytes(field);
@@ -131,7 +153,8 @@ pub struct StreamedDigest<'e> {
 #[derive(Debug)]
 enum Elements {
     None,
-    String(Digest),
+    /// A string or a packed block.
+    Whole(Digest),
     List(Hash),
     Unordered(ItemSums),
     /// The entries, and the id of the last one.
@@ -179,7 +202,7 @@ impl<'e> StreamedDigest<'e> {
         let deadlines = self.deadlines;
         let digest = match &self.elements {
             Elements::None => Digests::of_value(self.into_rest()?.as_ref()).streamed,
-            Elements::String(digest) => *digest,
+            Elements::Whole(digest) => *digest,
             Elements::List(hash) => hash.finish(),
             Elements::Unordered(sums) => sums.finish().streamed,
             Elements::Stream(..) => {
@@ -209,10 +232,17 @@ impl<'e> StreamedDigest<'e> {
 }
 
 impl Elements {
-    fn starting_with(part: &Part<'_>) -> Self {
+    /// `deadlines` is the sum of the field TTLs before the key.
+    fn starting_with(part: &Part<'_>, deadlines: Digest) -> Self {
         match part {
+            Part::HashPacked(_) if deadlines != Digest::default() => {
+                Self::Unordered(ItemSums::new(Kind::Hash))
+            }
+            Part::HashPacked(block) => Self::Whole(of_block(Kind::Hash, block.bytes())),
+            Part::ZsetPacked(block) => Self::Whole(of_block(Kind::SortedSet, block.bytes())),
+            Part::SetIntset(block) => Self::Whole(of_block(Kind::Set, block.bytes())),
             Part::String(text) => {
-                Self::String(super::of_value(ValueRef::String(StringRef::Whole(text))))
+                Self::Whole(super::of_value(ValueRef::String(StringRef::Whole(text))))
             }
             Part::ListElement(_) | Part::ListPacked(_) => Self::List(Hash::of_type("list")),
             Part::HashStart { .. } => Self::Unordered(ItemSums::new(Kind::Hash)),
@@ -229,13 +259,24 @@ impl Elements {
 impl ValueSink for StreamedDigest<'_> {
     fn part(&mut self, part: Part<'_>) -> Result<(), Refused> {
         if matches!(self.elements, Elements::None) {
-            self.elements = Elements::starting_with(&part);
+            self.elements = Elements::starting_with(&part, self.deadlines);
         }
         match (&mut self.elements, part) {
-            (Elements::String(_), _) => {}
+            (Elements::Whole(_), _) => {}
             (Elements::List(hash), Part::ListElement(text)) => hash.bytes(text),
             (Elements::List(hash), Part::ListPacked(block)) => {
                 block.iter().for_each(|element| hash.element(element));
+            }
+            (Elements::Unordered(sums), Part::HashPacked(block)) => {
+                let (mut name_text, mut value_text) = (DecimalBuffer::new(), DecimalBuffer::new());
+                let mut elements = block.iter();
+                while let (Some(name), Some(value)) = (elements.next(), elements.next()) {
+                    let (name, value) = (
+                        name.to_bytes(&mut name_text),
+                        value.to_bytes(&mut value_text),
+                    );
+                    sums.add(Item::Field(name, value, None));
+                }
             }
             (Elements::Unordered(sums), part) => {
                 item_of(&part).into_iter().for_each(|it| sums.add(it));
