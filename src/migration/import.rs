@@ -395,10 +395,12 @@ async fn verify_keyspace(shared: &Shared, counts: &Counts) -> Result<(), ImportE
                 .group
                 .keyspace()
                 .scan_step(database, from, &mut visit);
-            let digests = shared_keys.into_iter().map(move |(name, at_ms, value)| {
-                digest::of_key(database, &name, at_ms, value.digest())
-            });
-            digest = in_background(move || digests.fold(digest, Digest::plus)).await?;
+            if !shared_keys.is_empty() {
+                let digests = shared_keys.into_iter().map(move |(name, at_ms, value)| {
+                    digest::of_key(database, &name, at_ms, value.digest())
+                });
+                digest = in_background(move || digests.fold(digest, Digest::plus)).await?;
+            }
             // That has not yielded if the other thread was quick.
             tokio::task::yield_now().await;
         }

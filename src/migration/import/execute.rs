@@ -8,9 +8,10 @@ use std::time::{Duration, Instant};
 
 use holdfast_engine::digest::{self, Digest};
 use holdfast_engine::error::ClusterError;
-use holdfast_engine::keyspace::DatabaseIndex;
+use holdfast_engine::keyspace::{DatabaseIndex, KEYS_WARMED_AT_ONCE};
 use holdfast_engine::options::Compatibility;
 use holdfast_engine::state::Entries;
+use holdfast_formats::DecimalBuffer;
 use smallvec::SmallVec;
 use tokio::sync::mpsc;
 use tracing::{info, warn};
@@ -191,21 +192,25 @@ async fn execute_items(
     replayer: &mut Replayer,
     tally: &mut Tally,
 ) -> Result<(), ImportError> {
-    let mut items = items.iter().peekable();
-    while items.peek().is_some() {
+    let mut done_count = 0;
+    while done_count < items.len() {
         let must_wait = {
             let mut core = shared.borrow_mut();
             if !core.group.is_leading() {
                 return Err(ImportError::Stopped);
             }
             let slice_start = clock::now();
+            core.tick();
             while can_write(&core)
                 && clock::elapsed(slice_start) < TIME_SLICE_MAX
-                && let Some(item) = items.next()
+                && let Some(item) = items.get(done_count)
             {
-                core.tick();
+                if done_count.is_multiple_of(KEYS_WARMED_AT_ONCE) {
+                    warm(&core, &items[done_count..]);
+                }
                 execute_item(&mut core, item, present, replayer, tally)?;
                 tally.items_count += 1;
+                done_count += 1;
             }
             core.features.migration.queue_mut().items_count = tally.items_count;
             !can_write(&core)
@@ -218,6 +223,17 @@ async fn execute_items(
         await_seal_of_large_batch(shared).await;
     }
     Ok(())
+}
+
+/// Prefetches the places of the next keys, which a file has in no useful order.
+fn warm(core: &Core, items: &[Item]) {
+    if let Some(Item::Key { database, .. }) = items.first() {
+        let keys = items.iter().map_while(|item| match item {
+            Item::Key { key, .. } => Some(key.as_slice()),
+            _ => None,
+        });
+        core.group.keyspace().warm(DatabaseIndex(*database), keys);
+    }
 }
 
 /// The open batch grows while commits are slow, and a follower applies it in one step.
@@ -351,12 +367,12 @@ fn restore_key(
         return Ok(());
     };
     tally.keys += 1;
-    let ttl = expires_at_ms.unwrap_or(0).to_string();
+    let mut ttl = DecimalBuffer::new();
     with_restore_options(present, (*idle_seconds, *frequency), |options| {
         let mut command = SmallVec::<[&[u8]; 8]>::from_slice(&[
             b"RESTORE",
             key,
-            ttl.as_bytes(),
+            ttl.format(expires_at_ms.unwrap_or(0)),
             payload,
             b"ABSTTL",
         ]);

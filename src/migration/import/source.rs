@@ -288,6 +288,15 @@ enum Position {
     NotLast,
 }
 
+/// Why the files are read.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Purpose {
+    /// The keys are stored, and then compared with their digests.
+    Import,
+    /// The keys are only looked at.
+    Survey,
+}
+
 /// The files of the source.
 pub(super) fn files_at(settings: &Settings) -> Result<Vec<PathBuf>, SourceError> {
     match shards::dumps(&settings.path, settings.slots.as_ref())? {
@@ -301,16 +310,24 @@ pub(super) fn files_at(settings: &Settings) -> Result<Vec<PathBuf>, SourceError>
 /// # Errors
 /// Stops at the first unreadable, damaged or unsupported input.
 pub(super) fn read(settings: &Settings, batches: &Sender<Batch>) -> Result<Counts, SourceError> {
-    read_into(settings, &mut |batch| {
+    read_files(settings, Purpose::Import, &mut |batch| {
         batches
             .blocking_send(batch)
             .map_err(|_| SourceError::Stopped)
     })
 }
 
-/// Like [`read`], but hands the items to a function.
+/// Like [`read`], but hands the items to a function, without their digests and checksums.
 pub(super) fn read_into(
     settings: &Settings,
+    batches: &mut dyn FnMut(Batch) -> Result<(), SourceError>,
+) -> Result<Counts, SourceError> {
+    read_files(settings, Purpose::Survey, batches)
+}
+
+fn read_files(
+    settings: &Settings,
+    purpose: Purpose,
     batches: &mut dyn FnMut(Batch) -> Result<(), SourceError>,
 ) -> Result<Counts, SourceError> {
     data_directory::check(settings)?;
@@ -336,6 +353,7 @@ pub(super) fn read_into(
     }
     let mut reader = Reader {
         settings,
+        purpose,
         batches,
         batch: Vec::new(),
         batch_bytes: 0,
@@ -413,6 +431,7 @@ fn format_error(path: &Path) -> impl Fn(FormatError) -> SourceError {
 /// Turns files into batches of items.
 struct Reader<'s> {
     settings: &'s Settings,
+    purpose: Purpose,
     batches: &'s mut dyn FnMut(Batch) -> Result<(), SourceError>,
     batch: Vec<Item>,
     batch_bytes: usize,

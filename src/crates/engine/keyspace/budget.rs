@@ -33,19 +33,18 @@ impl Budget {
 }
 
 impl Keyspace {
-    /// Like [`Self::scan`], for as many keys as can be read whole between two commands.
+    /// Like [`Self::scan`], for as many keys as can be read whole between two commands, in no order.
     pub fn scan_step(
         &self,
         index: DatabaseIndex,
         from: u64,
         visit: &mut dyn FnMut(&Entry),
     ) -> Option<u64> {
-        let mut budget = SCAN_STEP;
-        self.database(index)
-            .scan_within(from, &mut budget, &mut |entry| {
-                visit(entry);
-                entry.budget_bytes()
-            })
+        let (mut budget, mut next) = (SCAN_STEP, from);
+        while !budget.is_spent() {
+            next = self.database(index).walk(next, &mut budget, visit)?;
+        }
+        Some(next)
     }
 }
 

@@ -1,11 +1,9 @@
 //! A checksum that is the same for a value and for its fragments. The logical digest cannot serve
 //! here: that of a stream starts with counters that a file has after the entries.
 
-use std::hash::Hasher as _;
-
 use holdfast_formats::rdb::StreamId;
 use holdfast_formats::{DecimalBuffer, Element};
-use siphasher::sip::SipHasher13;
+use twox_hash::XxHash3_64;
 
 use super::SharedValue;
 use crate::captured::CapturedValue;
@@ -63,14 +61,13 @@ impl Checksum {
         numbers: impl IntoIterator<Item = u64>,
         strings: impl IntoIterator<Item = Element<'a>>,
     ) {
-        let (mut hash, mut buffer) = (SipHasher13::new(), DecimalBuffer::new());
-        numbers.into_iter().for_each(|it| hash.write_u64(it));
+        let (mut hash, mut buffer) = (0u64, DecimalBuffer::new());
+        let mut feed = |bytes: &[u8]| hash = XxHash3_64::oneshot_with_seed(hash, bytes);
+        numbers.into_iter().for_each(|it| feed(&it.to_le_bytes()));
         for string in strings {
-            let bytes = string.to_bytes(&mut buffer);
-            hash.write_usize(bytes.len());
-            hash.write(bytes);
+            feed(string.to_bytes(&mut buffer));
         }
         self.elements_count += 1;
-        self.sum = self.sum.wrapping_add(hash.finish());
+        self.sum = self.sum.wrapping_add(hash);
     }
 }

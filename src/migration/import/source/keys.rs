@@ -4,7 +4,7 @@ use std::path::Path;
 use std::sync::atomic::Ordering;
 
 use holdfast_engine::clock::ClockRecord;
-use holdfast_engine::digest;
+use holdfast_engine::digest::{self, Digest};
 use holdfast_engine::hashing::hash_slot;
 use holdfast_engine::keyspace::DatabaseIndex;
 use holdfast_engine::ledger::volume;
@@ -17,7 +17,7 @@ use holdfast_files::Opened;
 use holdfast_formats::parse_i64;
 use holdfast_formats::rdb::{Compression, Content, DumpWriter, KeyRecord, RdbReader, Refused};
 
-use super::{Batch, Reader, SourceError, format_error};
+use super::{Batch, Purpose, Reader, SourceError, format_error};
 use crate::migration::import::item::Item;
 use crate::migration::import::modules::{KEY_METADATA, ModuleFilter, ModulePolicy};
 use crate::migration::import::shards;
@@ -279,7 +279,9 @@ impl Reader<'_> {
         });
         let value = SharedValue::of(fragment.as_ref());
         large.length += value.length();
-        large.checksum.add(&value);
+        if self.purpose == Purpose::Import {
+            large.checksum.add(&value);
+        }
         large.bytes += fragment.as_ref().allocated_bytes();
         value.cut(&mut |piece| {
             (self.batches)(Batch::Piece(large.upload.clone(), step.advance(), piece))
@@ -294,8 +296,13 @@ impl Reader<'_> {
         value: &Value,
     ) -> Result<(), SourceError> {
         self.note_volumes(database, &record.key, value)?;
-        let (index, of_value) = (DatabaseIndex(database), digest::of_value(value.as_ref()));
-        let digest = digest::of_key(index, &record.key, record.expires_at_ms, of_value);
+        let digest = match self.purpose {
+            Purpose::Import => {
+                let (index, of_value) = (DatabaseIndex(database), digest::of_value(value.as_ref()));
+                digest::of_key(index, &record.key, record.expires_at_ms, of_value)
+            }
+            Purpose::Survey => Digest::default(),
+        };
         self.counts.digest = self.counts.digest.plus(digest);
         self.counts.keys += 1;
         let mut writer = DumpWriter::new(Compression::None);
