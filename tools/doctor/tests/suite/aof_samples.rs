@@ -1,12 +1,14 @@
 //! Loads and repairs append-only files of real servers, intact and damaged, and compares the result
 //! with what those servers held.
 
+use std::collections::BTreeSet;
 use std::path::Path;
 
 use holdfast_doctor::base::memory_bound::MemoryBound;
 use holdfast_doctor::base::progress::Interrupt;
 use holdfast_doctor::base::report::KeyName;
 use holdfast_doctor::base::target::Target;
+use holdfast_doctor::inputs::aof::check;
 use holdfast_doctor::inputs::aof::layout::Layout;
 use holdfast_doctor::inputs::aof::loader::start;
 use holdfast_doctor::inputs::aof::plan::UnknownCommands;
@@ -72,6 +74,24 @@ fn simulated_servers_load_what_servers_load() {
     let count = right + wrong.len();
     eprintln!("{right} of {count} equal:\n{}", wrong.join("\n"));
     assert!(wrong.len() * 100 <= count, "{}", wrong.join("\n"));
+}
+
+#[test]
+fn a_check_predicts_what_a_full_simulation_finds() {
+    let damaged = rows(&["corrupt-aof"]);
+    let intact: BTreeSet<_> = damaged.iter().map(|it| &it["base_for_score"]).collect();
+    assert!(!intact.is_empty());
+    for file in intact {
+        let (path, interrupt) = (samples::path(file), Interrupt::default());
+        let report = check(&path, MemoryBound::NONE, &interrupt).expect("readable");
+        let layout = Layout::of(&path).expect("append-only files");
+        for target in Target::ALL {
+            let started = start(target, &layout, MemoryBound::NONE, &interrupt).expect("readable");
+            let verdict = report.verdicts.iter().find(|it| it.target == target);
+            let action = verdict.map(|it| &it.action);
+            assert_eq!(action, Some(&started.action), "{file} {target:?}");
+        }
+    }
 }
 
 /// Counts the keys that match the ground truth, and those that differ without being suspect.

@@ -5,7 +5,7 @@ use std::path::Path;
 
 use super::choice::Choice;
 use super::layout::{Layout, ManifestState};
-use super::loader::{Started, start};
+use super::loader::{Loaded, Started, rehearse, start};
 use super::pages;
 use super::plan::{Dropped, Plan, Reason, UnknownCommands};
 use super::salvage::{Gaps, Salvage, SalvageOptions, Salvaged, salvage};
@@ -61,16 +61,16 @@ pub(crate) fn assess(
             report.add(finding);
         }
     }
-    let (summary, gaps) = salvage.summary_and_gaps()?;
-    report.keys = summary.counts;
+    let (counts, gaps) = salvage.counts_and_gaps(&mut |_| ())?;
+    report.keys = counts;
     add_skipped(&mut report, &gaps, of_rejection);
     let lost_keys = salvage.lost_keys(&layout);
-    let imported = import(
-        &layout,
-        &salvage,
-        &gaps,
-        report.keys.good + report.keys.suspect - gaps.expired,
-    );
+    let expired = gaps.expired;
+    let keys = report.keys.good + report.keys.suspect - expired;
+    let imported = import(&layout, &salvage, &gaps, keys);
+    let whole = salvage
+        .is_verbatim(&layout)
+        .then_some(Loaded { keys, expired });
     // Free these keys before the simulated servers load theirs.
     drop(salvage);
     let mut starts: Vec<Started> = Vec::new();
@@ -80,8 +80,7 @@ pub(crate) fn assess(
         let action = match known {
             Some(started) => started.action.clone(),
             None => {
-                let mut started = start(target, &layout, bound, interrupt)?;
-                started.state = None;
+                let started = predict(target, &layout, whole, bound, interrupt)?;
                 let action = started.action.clone();
                 starts.push(started);
                 action
@@ -94,6 +93,24 @@ pub(crate) fn assess(
         action: imported,
     });
     Ok((report, lost_keys))
+}
+
+/// Simulates a server's start. It replays the files again only if `whole` does not tell the result.
+fn predict(
+    target: Target,
+    layout: &Layout,
+    whole: Option<Loaded>,
+    bound: MemoryBound,
+    interrupt: &Interrupt,
+) -> Result<Started, DoctorError> {
+    if let Some(whole) = whole
+        && let Some(started) = rehearse(target, layout, whole, interrupt)?
+    {
+        return Ok(started);
+    }
+    let mut started = start(target, layout, bound, interrupt)?;
+    started.state = None;
+    Ok(started)
 }
 
 /// Reports the commands that were not replayed. In a damaged file a rejection is only a warning,

@@ -58,24 +58,12 @@ pub fn start(
     bound: MemoryBound,
     interrupt: &Interrupt,
 ) -> Result<Started, DoctorError> {
-    let mut loader = Loader {
-        answers: Answers::of(target),
-        build: Build::new(bound, interrupt),
-        interrupt: interrupt.clone(),
-        missing: Vec::new(),
-        destroyed: Vec::new(),
-        last_database: 0,
-    };
+    let mut loader = Loader::new(target, Some(Build::new(bound, interrupt)), interrupt);
     let result = loader.load(layout)?;
-    if loader.last_database >= DATABASES {
-        loader.missing.push(format!(
-            "its databases from {DATABASES} on, whose writes fail or go to another database; {}",
-            database_refusal(loader.last_database)
-        ));
-    }
-    let state = loader.build.finish()?;
+    let build = loader.build.take().filter(|_| result.is_ok());
+    let state = build.map(Build::finish).transpose()?;
     let (mut keys, mut expired) = (0u64, 0);
-    if result.is_ok() {
+    if let Some(state) = &state {
         state.for_each_part(&mut |part| {
             let gone = part.expired_count();
             keys = keys.saturating_add(part.len() - gone);
@@ -83,47 +71,42 @@ pub fn start(
             Ok(())
         })?;
     }
-    let (action, is_started) = match result {
-        Err(reason) => match loader.destroyed.is_empty() {
-            true => (Action::Refuses { reason }, false),
-            false => {
-                let what = format!(
-                    "{}; then does not start: {reason}",
-                    loader.destroyed.join("; ")
-                );
-                (Action::Destroys { what }, false)
-            }
-        },
-        Ok(()) if !loader.destroyed.is_empty() => {
-            let what = format!("starts with {keys} keys; {}", loader.destroyed.join("; "));
-            (Action::Destroys { what }, true)
-        }
-        Ok(()) if !loader.missing.is_empty() => {
-            let what = loader.missing.join("; ");
-            (Action::Loses { keys, what }, true)
-        }
-        Ok(()) => {
-            let empty = 0;
-            (
-                Action::Loads {
-                    keys,
-                    expired,
-                    empty,
-                },
-                true,
-            )
-        }
-    };
-    Ok(Started {
-        action,
-        state: is_started.then_some(state),
-        answers: loader.answers,
-    })
+    Ok(loader.end(result, Loaded { keys, expired }, state))
+}
+
+/// The keys that a server has after its start, and those that have expired by then.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Loaded {
+    pub(super) keys: u64,
+    pub(super) expired: u64,
+}
+
+/// Like [`start`], but executes nothing: `whole` is what all commands of the files give. `None` if the
+/// server would start with only some of them.
+///
+/// # Errors
+/// If a file cannot be read.
+pub(super) fn rehearse(
+    target: Target,
+    layout: &Layout,
+    whole: Loaded,
+    interrupt: &Interrupt,
+) -> Result<Option<Started>, DoctorError> {
+    let mut loader = Loader::new(target, None, interrupt);
+    let result = loader.load(layout)?;
+    let started = loader.end(result, whole, None);
+    let is_known = matches!(
+        started.action,
+        Action::Loads { .. } | Action::Refuses { .. }
+    );
+    Ok(is_known.then_some(started))
 }
 
 struct Loader {
     answers: Answers,
-    build: Build,
+    /// `None` in a rehearsal.
+    build: Option<Build>,
+    is_in_transaction: bool,
     interrupt: Interrupt,
     /// Descriptions of the data that the server silently omits.
     missing: Vec<String>,
@@ -166,6 +149,57 @@ enum Step {
 }
 
 impl Loader {
+    fn new(target: Target, build: Option<Build>, interrupt: &Interrupt) -> Self {
+        Self {
+            answers: Answers::of(target),
+            build,
+            is_in_transaction: false,
+            interrupt: interrupt.clone(),
+            missing: Vec::new(),
+            destroyed: Vec::new(),
+            last_database: 0,
+        }
+    }
+
+    fn end(mut self, result: Result<(), Refusal>, loaded: Loaded, state: Option<Built>) -> Started {
+        if self.last_database >= DATABASES {
+            self.missing.push(format!(
+                "its databases from {DATABASES} on, whose writes fail or go to another database; {}",
+                database_refusal(self.last_database)
+            ));
+        }
+        let (Loaded { keys, expired }, destroyed) = (loaded, self.destroyed.join("; "));
+        let action = match result {
+            Err(reason) if destroyed.is_empty() => Action::Refuses { reason },
+            Err(reason) => Action::Destroys {
+                what: format!("{destroyed}; then does not start: {reason}"),
+            },
+            Ok(()) if !destroyed.is_empty() => Action::Destroys {
+                what: format!("starts with {keys} keys; {destroyed}"),
+            },
+            Ok(()) if !self.missing.is_empty() => Action::Loses {
+                keys,
+                what: self.missing.join("; "),
+            },
+            Ok(()) => Action::Loads {
+                keys,
+                expired,
+                empty: 0,
+            },
+        };
+        Started {
+            action,
+            state,
+            answers: self.answers,
+        }
+    }
+
+    /// Discards an unfinished transaction, and selects database 0.
+    fn begin_file(&mut self) -> Result<(), DoctorError> {
+        self.is_in_transaction = false;
+        self.build.as_mut().map_or(Ok(()), Build::begin_file)
+    }
+
     fn load(&mut self, layout: &Layout) -> Result<Result<(), Refusal>, DoctorError> {
         if layout.is_multi_part() && !self.answers.takes(Question::Folder) {
             self.missing.push(
@@ -230,24 +264,26 @@ impl Loader {
 
     fn load_file(&mut self, name: &str, path: &Path, is_last: bool) -> Result<(), Stop> {
         let bytes = &FileBytes::open(path)?;
-        self.build.begin_file()?;
+        self.begin_file()?;
         let mut at = 0;
         if has_magic(bytes) {
-            self.build.note_writer(bytes);
+            if let Some(build) = &mut self.build {
+                build.note_writer(bytes);
+            }
             at = self.load_image(path, bytes)?;
         }
         let mut cut = Truncation::default();
         let mut words = Vec::new();
         loop {
             match self.step(bytes, at, &mut words) {
-                Step::End if !self.build.in_transaction() => return Ok(()),
+                Step::End if !self.is_in_transaction => return Ok(()),
                 Step::End => {
                     cut.whole = cut.before_transaction;
                     break;
                 }
                 Step::Short => {
                     // A transaction that never ended was queued, not executed.
-                    if self.build.in_transaction() {
+                    if self.is_in_transaction {
                         cut.whole = cut.before_transaction;
                     }
                     break;
@@ -263,7 +299,7 @@ impl Loader {
                 }
             }
         }
-        self.build.begin_file()?;
+        self.begin_file()?;
         self.cut(name, bytes, &cut);
         if is_last {
             return Ok(());
@@ -301,7 +337,7 @@ impl Loader {
         if name.eq_ignore_ascii_case(b"multi") {
             (cut.before_transaction, cut.selected_before) = (cut.whole, cut.selected);
             // Servers queue a second MULTI like any command, and run all at the next EXEC.
-            if self.build.in_transaction() {
+            if self.is_in_transaction {
                 self.missing.push(format!(
                     "the end of a torn transaction before byte {at}: it runs only the first part"
                 ));
@@ -316,7 +352,12 @@ impl Loader {
         if named >= DATABASES {
             return Ok(());
         }
-        Ok(self.build.execute(&words)?)
+        self.is_in_transaction |= name.eq_ignore_ascii_case(b"multi");
+        self.is_in_transaction &= !name.eq_ignore_ascii_case(b"exec");
+        Ok(self
+            .build
+            .as_mut()
+            .map_or(Ok(()), |it| it.execute(&words))?)
     }
 
     /// Records what is lost when the server truncates a file.
@@ -358,7 +399,7 @@ impl Loader {
             self.interrupt.check()
         };
         match read_image(&mut reader, &mut step, &mut |item| {
-            self.build.put_item(item)
+            self.build.as_mut().map_or(Ok(()), |it| it.put_item(item))
         }) {
             Ok(()) => Ok(usize::try_from(reader.position()).unwrap_or(bytes.len())),
             Err(ImageError::Format(error)) => Err(error.to_string().into()),

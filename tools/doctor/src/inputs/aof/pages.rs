@@ -106,7 +106,12 @@ fn damaged(plan: &Plan) -> Vec<Range<u64>> {
 /// Whether a value is text, except for whole sectors of zeros.
 pub(super) fn is_zeroed_text(value: &[u8]) -> bool {
     const TEXT_BYTES_MIN: usize = 16;
-    if value.len() < SECTOR.len() || memmem::find(value, &SECTOR).is_none() {
+    // A sector of zeros covers one of these bytes.
+    let mut samples = value.iter().step_by(SECTOR.len());
+    if value.len() < SECTOR.len()
+        || !samples.any(|it| *it == 0)
+        || memmem::find(value, &SECTOR).is_none()
+    {
         return false;
     }
     let is_control = |byte: &u8| byte.is_ascii_control() && !byte.is_ascii_whitespace();

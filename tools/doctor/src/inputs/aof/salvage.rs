@@ -18,6 +18,7 @@ use super::gaps::{Habits, doubt_base};
 use super::layout::{Layout, Role};
 pub use super::mend::{ImageDamage, Mended};
 use super::plan::UnknownCommands;
+use super::replay::Replay;
 use super::skipped::Skipped;
 use super::suspect_keys::SuspectKeys;
 use super::unplaced::{Doubts, Placed};
@@ -121,14 +122,38 @@ impl Salvage {
     }
 
     pub(super) fn summary_and_gaps(&self) -> Result<(Summary, Gaps), DoctorError> {
+        let mut summary = Summary::default();
+        let mut is_first = true;
+        let (counts, gaps) = self.counts_and_gaps(&mut |replay| {
+            let suspects = self.suspects.iter();
+            let digests = suspects.filter_map(|key| replay.digest_of_key(key.database, &key.key));
+            summary.suspects_digest = digests.fold(summary.suspects_digest, Digest::plus);
+            // Every partition has the same users, so include them only once.
+            let digest = match std::mem::take(&mut is_first) {
+                true => replay.digest(),
+                false => replay.digest_of_keys(),
+            };
+            summary.digest = summary.digest.plus(digest);
+            let name = |(database, key): (u64, &[u8])| KeyName {
+                database,
+                key: key.to_vec(),
+            };
+            summary.not_executed.extend(replay.not_executed().map(name));
+        })?;
+        Ok((Summary { counts, ..summary }, gaps))
+    }
+
+    /// Counts the keys in one pass, which also shows each partition to `visit`.
+    pub(super) fn counts_and_gaps(
+        &self,
+        visit: &mut dyn FnMut(&Replay),
+    ) -> Result<(KeyCounts, Gaps), DoctorError> {
         let mut gaps = Gaps::default();
         let (mut keys, mut suspect) = (0u64, 0);
-        let mut summary = Summary::default();
         let suspects = &self.suspects;
         let last = self.files.iter().rfind(|file| !file.bytes.is_empty());
         let torn = last.iter().flat_map(|it| it.plan.keys_at_end(&it.bytes));
         let mut absent: BTreeSet<_> = torn.filter(|key| !suspects.contains(key)).collect();
-        let mut is_first = true;
         self.state.for_each_part(&mut |replay| {
             let is_there = |key: &&KeyName| replay.has(key.database, &key.key);
             suspect += suspects.iter().filter(is_there).count();
@@ -144,27 +169,25 @@ impl Salvage {
                 gaps.foreign =
                     Some("more than 16 databases are used: increase `databases`".to_owned());
             }
-            let digests = suspects
-                .iter()
-                .filter_map(|key| replay.digest_of_key(key.database, &key.key));
-            summary.suspects_digest = digests.fold(summary.suspects_digest, Digest::plus);
             keys = keys.saturating_add(replay.len());
-            // Every partition has the same users, so include them only once.
-            let digest = match std::mem::take(&mut is_first) {
-                true => replay.digest(),
-                false => replay.digest_of_keys(),
-            };
-            summary.digest = summary.digest.plus(digest);
-            let name = |(database, key): (u64, &[u8])| KeyName {
-                database,
-                key: key.to_vec(),
-            };
-            summary.not_executed.extend(replay.not_executed().map(name));
+            visit(replay);
             Ok(())
         })?;
-        summary.counts = self.key_counts(keys, suspect);
-        summary.counts.lost = summary.counts.lost.saturating_add(absent.len() as u64);
-        Ok((summary, gaps))
+        let mut counts = self.key_counts(keys, suspect);
+        counts.lost = counts.lost.saturating_add(absent.len() as u64);
+        Ok((counts, gaps))
+    }
+
+    /// Whether it has replayed exactly the files that a server loads, with every command as it is.
+    pub(super) fn is_verbatim(&self, layout: &Layout) -> bool {
+        let named = layout.parts.iter().filter(|part| part.is_named);
+        let is_whole = |file: &Salvaged| {
+            file.faults() == 0 && file.select().is_empty() && file.unplaced.withheld.is_empty()
+        };
+        let used = self.files.iter().map(|file| &file.part.name);
+        used.eq(named.map(|part| &part.name))
+            && self.files.iter().all(is_whole)
+            && self.suspects.is_empty()
     }
 
     fn key_counts(&self, keys: u64, suspect: usize) -> KeyCounts {
