@@ -74,9 +74,9 @@ pub use entry::{Compact, CompactBlock, CompactKind, CompactMut, Entry, ONCE_RECO
 pub use interest::{Interest, Touch};
 pub use key::{DatabaseIndex, Key, KeyHash};
 pub use observed::{MetKey, Observed, Unseen};
+pub(crate) use part::Part;
 pub use replacement::{ArrivingKey, Replacement};
 pub use staging::STAGING;
-pub(crate) use part::Part;
 pub use undo::Restored;
 pub use warming::KEYS_WARMED_AT_ONCE;
 

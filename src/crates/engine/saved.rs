@@ -36,7 +36,7 @@ use crate::values::encodings::Encodings;
 use crate::values::hash::{HashRef, HashValue, SetField};
 use crate::values::json::Document;
 use crate::values::list::{End, ListValue, NodeBytes};
-use crate::values::set::SetValue;
+use crate::values::set::{SetRef, SetValue};
 use crate::values::sorted_set::{SortedSet, SortedSetBuilder, SortedSetRef};
 use crate::values::stream::StreamBuilder;
 use crate::values::string::{IntegerText, StringValue};
@@ -213,9 +213,9 @@ fn write_list<W: Write>(list: &ListValue, writer: &mut ValueWriter<'_, W>) -> io
     Ok(())
 }
 
-fn write_set<W: Write>(set: &SetValue, writer: &mut ValueWriter<'_, W>) -> io::Result<()> {
+fn write_set<W: Write>(set: SetRef<'_>, writer: &mut ValueWriter<'_, W>) -> io::Result<()> {
     if let Some(integers) = set.as_intset() {
-        return writer.intset(integers);
+        return writer.intset(&integers);
     }
     writer.set_members(set.len())?;
     let mut text = DecimalBuffer::new();
@@ -242,9 +242,8 @@ fn write_expiring_fields<W: Write>(
     writer: &mut ValueWriter<'_, W>,
 ) -> io::Result<()> {
     let (mut field_text, mut value_text) = (DecimalBuffer::new(), DecimalBuffer::new());
-    hash.in_order().try_for_each(|(field, value)| {
+    hash.in_order_timed().try_for_each(|(field, value, at_ms)| {
         let field = field.to_bytes(&mut field_text);
-        let at_ms = hash.deadline(field);
         writer.expiring_pair(field, value.to_bytes(&mut value_text), at_ms)
     })
 }

@@ -10,7 +10,7 @@ use crate::values::bloom::BloomFilter;
 use crate::values::hash::{HashRef, HashValue};
 use crate::values::json::Document;
 use crate::values::list::ListValue;
-use crate::values::set::SetValue;
+use crate::values::set::{SetRef, SetValue};
 use crate::values::sorted_set::{SortedSet, SortedSetRef};
 use crate::values::stream::StreamValue;
 use crate::values::string::{StringRef, StringValue};
@@ -47,7 +47,7 @@ pub enum ValueRef<'a> {
     /// A list.
     List(&'a ListValue),
     /// A set.
-    Set(&'a SetValue),
+    Set(SetRef<'a>),
     /// A hash.
     Hash(HashRef<'a>),
     /// A sorted set.
@@ -68,7 +68,7 @@ impl Value {
         match self {
             Self::String(value) => ValueRef::String(value.as_ref()),
             Self::List(value) => ValueRef::List(value),
-            Self::Set(value) => ValueRef::Set(value),
+            Self::Set(value) => ValueRef::Set(value.as_ref()),
             Self::Hash(value) => ValueRef::Hash(value.as_ref()),
             Self::SortedSet(value) => ValueRef::SortedSet(value.as_ref()),
             Self::Stream(value) => ValueRef::Stream(value),
@@ -181,7 +181,7 @@ impl ValueRef<'_> {
         match self {
             Self::String(value) => Value::String(value.to_value()),
             Self::List(value) => Value::List(value.clone()),
-            Self::Set(value) => Value::Set(value.clone()),
+            Self::Set(value) => Value::Set(value.to_value()),
             Self::Hash(value) => Value::Hash(value.to_value()),
             Self::SortedSet(value) => Value::SortedSet(value.to_value()),
             Self::Stream(value) => Value::Stream(value.clone()),
@@ -300,7 +300,7 @@ macro_rules! collection {
 }
 
 collection!(ListValue, List, &Self, own_allocations!(List));
-collection!(SetValue, Set, &Self, own_allocations!(Set));
+collection!(SetValue, Set, SetRef<'_>, shared_allocation!(Set, SetRef));
 collection!(StreamValue, Stream, &Self, own_allocations!(Stream));
 collection!(
     HashValue,

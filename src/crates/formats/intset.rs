@@ -63,11 +63,14 @@ pub enum IntsetError {
 }
 
 /// An owned intset. It takes 16 bytes plus one allocation, rounded up to a size class.
-#[derive(Clone)]
-pub struct Intset {
+#[derive(Clone, Copy)]
+pub struct Intset<Block = Box<[u8]>> {
     /// The encoded bytes, then spare capacity. The header gives the used length.
-    block: Box<[u8]>,
+    block: Block,
 }
+
+/// A borrowed, read-only intset.
+pub type IntsetRef<'a> = Intset<&'a [u8]>;
 
 impl Intset {
     /// Creates an empty set.
@@ -117,42 +120,10 @@ impl Intset {
         Ok(set)
     }
 
-    /// The encoded bytes, as stored in RDB files and DUMP payloads.
-    #[must_use]
-    pub fn bytes(&self) -> &[u8] {
-        self.block.get(..self.used()).unwrap_or(&[])
-    }
-
-    /// The size of `bytes`.
-    #[must_use]
-    #[cfg(test)]
-    pub(crate) fn bytes_len(&self) -> usize {
-        self.used()
-    }
-
     /// The requested allocation size, for memory accounting.
     #[must_use]
     pub fn allocated_bytes(&self) -> usize {
         self.block.len()
-    }
-
-    /// How many integers there are.
-    #[inline]
-    #[must_use]
-    pub fn len(&self) -> usize {
-        match self.block.first_chunk() {
-            Some(&[_, _, _, _, c0, c1, c2, c3]) => {
-                size_from_u32(u32::from_le_bytes([c0, c1, c2, c3]))
-            }
-            None => 0,
-        }
-    }
-
-    /// Whether the set is empty.
-    #[inline]
-    #[must_use]
-    pub fn is_empty(&self) -> bool {
-        self.len() == 0
     }
 
     /// Adds an integer. Returns false if it was already present.
@@ -192,63 +163,6 @@ impl Intset {
         true
     }
 
-    /// Whether the set contains `value`.
-    #[inline]
-    #[must_use]
-    pub fn contains(&self, value: i64) -> bool {
-        self.search(value).is_ok()
-    }
-
-    /// The integer at `index` in ascending order; a caller's random index gives a random member.
-    #[inline]
-    #[must_use]
-    pub fn get(&self, index: usize) -> Option<i64> {
-        if index >= self.len() {
-            return None;
-        }
-        let rest = self.block.get(offset(index, self.width().bytes())..)?;
-        Some(match self.width() {
-            Width::Two => i64::from(i16::from_le_bytes(*rest.first_chunk()?)),
-            Width::Four => i64::from(i32::from_le_bytes(*rest.first_chunk()?)),
-            Width::Eight => i64::from_le_bytes(*rest.first_chunk()?),
-        })
-    }
-
-    /// The largest integer.
-    #[must_use]
-    pub fn last(&self) -> Option<i64> {
-        self.get(self.len().checked_sub(1)?)
-    }
-
-    /// Iterates over the integers in ascending order.
-    pub fn iter(&self) -> impl DoubleEndedIterator<Item = i64> + ExactSizeIterator + '_ {
-        // Every index below `len` is valid, so the default is never used.
-        (0..self.len()).map(|index| self.get(index).unwrap_or_default())
-    }
-
-    /// Returns `Ok` with the index of `value`, or `Err` with its insertion point.
-    #[inline]
-    fn search(&self, value: i64) -> Result<usize, usize> {
-        let integers = self
-            .block
-            .get(HEADER_BYTES..self.used())
-            .unwrap_or_default();
-        match self.width() {
-            Width::Two => integers
-                .as_chunks()
-                .0
-                .binary_search_by_key(&value, |chunk| i64::from(i16::from_le_bytes(*chunk))),
-            Width::Four => integers
-                .as_chunks()
-                .0
-                .binary_search_by_key(&value, |chunk| i64::from(i32::from_le_bytes(*chunk))),
-            Width::Eight => integers
-                .as_chunks()
-                .0
-                .binary_search_by_key(&value, |chunk| i64::from_le_bytes(*chunk)),
-        }
-    }
-
     /// Rewrites every integer in the larger `width`.
     fn upgrade(&mut self, width: Width) {
         let mut wider = Vec::with_capacity(offset(self.len(), width.bytes()));
@@ -278,10 +192,129 @@ impl Intset {
             place.copy_from_slice(&count.to_le_bytes());
         }
     }
+}
+
+impl<'a> IntsetRef<'a> {
+    /// Wraps bytes that came from an `Intset`, without validation.
+    #[inline]
+    #[must_use]
+    pub const fn of_bytes(block: &'a [u8]) -> Self {
+        Self { block }
+    }
+
+    /// Copies the view into an owned intset.
+    #[must_use]
+    pub fn to_intset(self) -> Intset {
+        Intset {
+            block: block::from_bytes(self.bytes()),
+        }
+    }
+}
+
+impl<Block: AsRef<[u8]>> Intset<Block> {
+    /// A borrowed view.
+    #[inline]
+    #[must_use]
+    pub fn view(&self) -> IntsetRef<'_> {
+        IntsetRef::of_bytes(self.bytes())
+    }
+
+    /// The encoded bytes, as stored in RDB files and DUMP payloads.
+    #[must_use]
+    pub fn bytes(&self) -> &[u8] {
+        self.block.as_ref().get(..self.used()).unwrap_or(&[])
+    }
+
+    /// The size of `bytes`.
+    #[must_use]
+    #[cfg(test)]
+    pub(crate) fn bytes_len(&self) -> usize {
+        self.used()
+    }
+
+    /// How many integers there are.
+    #[inline]
+    #[must_use]
+    pub fn len(&self) -> usize {
+        match self.block.as_ref().first_chunk() {
+            Some(&[_, _, _, _, c0, c1, c2, c3]) => {
+                size_from_u32(u32::from_le_bytes([c0, c1, c2, c3]))
+            }
+            None => 0,
+        }
+    }
+
+    /// Whether the set is empty.
+    #[inline]
+    #[must_use]
+    pub fn is_empty(&self) -> bool {
+        self.len() == 0
+    }
+
+    /// Whether the set contains `value`.
+    #[inline]
+    #[must_use]
+    pub fn contains(&self, value: i64) -> bool {
+        self.search(value).is_ok()
+    }
+
+    /// The integer at `index` in ascending order; a caller's random index gives a random member.
+    #[inline]
+    #[must_use]
+    pub fn get(&self, index: usize) -> Option<i64> {
+        if index >= self.len() {
+            return None;
+        }
+        let rest = self
+            .block
+            .as_ref()
+            .get(offset(index, self.width().bytes())..)?;
+        Some(match self.width() {
+            Width::Two => i64::from(i16::from_le_bytes(*rest.first_chunk()?)),
+            Width::Four => i64::from(i32::from_le_bytes(*rest.first_chunk()?)),
+            Width::Eight => i64::from_le_bytes(*rest.first_chunk()?),
+        })
+    }
+
+    /// The largest integer.
+    #[must_use]
+    pub fn last(&self) -> Option<i64> {
+        self.get(self.len().checked_sub(1)?)
+    }
+
+    /// Iterates over the integers in ascending order.
+    pub fn iter(&self) -> impl DoubleEndedIterator<Item = i64> + ExactSizeIterator {
+        // Every index below `len` is valid, so the default is never used.
+        (0..self.len()).map(|index| self.get(index).unwrap_or_default())
+    }
+
+    /// Returns `Ok` with the index of `value`, or `Err` with its insertion point.
+    #[inline]
+    fn search(&self, value: i64) -> Result<usize, usize> {
+        let integers = self
+            .block
+            .as_ref()
+            .get(HEADER_BYTES..self.used())
+            .unwrap_or_default();
+        match self.width() {
+            Width::Two => integers
+                .as_chunks()
+                .0
+                .binary_search_by_key(&value, |chunk| i64::from(i16::from_le_bytes(*chunk))),
+            Width::Four => integers
+                .as_chunks()
+                .0
+                .binary_search_by_key(&value, |chunk| i64::from(i32::from_le_bytes(*chunk))),
+            Width::Eight => integers
+                .as_chunks()
+                .0
+                .binary_search_by_key(&value, |chunk| i64::from_le_bytes(*chunk)),
+        }
+    }
 
     #[inline(always)]
     fn width(&self) -> Width {
-        match self.block.first() {
+        match self.block.as_ref().first() {
             Some(2) => Width::Two,
             Some(4) => Width::Four,
             _ => Width::Eight,
@@ -290,7 +323,7 @@ impl Intset {
 
     #[inline(always)]
     fn used(&self) -> usize {
-        offset(self.len(), self.width().bytes()).min(self.block.len())
+        offset(self.len(), self.width().bytes()).min(self.block.as_ref().len())
     }
 }
 
@@ -314,7 +347,7 @@ impl PartialEq for Intset {
 
 impl Eq for Intset {}
 
-impl std::fmt::Debug for Intset {
+impl<Block: AsRef<[u8]>> std::fmt::Debug for Intset<Block> {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_set().entries(self.iter()).finish()
     }

@@ -39,7 +39,7 @@ pub use block::class_bytes;
 pub use crc64::{crc64, crc64_joined};
 pub use error::FormatError;
 pub use integer::{DecimalBuffer, decimal_len, parse_i64};
-pub use intset::{Intset, IntsetError};
+pub use intset::{Intset, IntsetError, IntsetRef};
 pub use listpack::{
     BackLength, Element, Iter as ListpackIter, LISTPACK_BYTES_MAX, Listpack, ListpackBuilder,
     ListpackError, ListpackRef, Position, Positions as ListpackPositions,

@@ -40,16 +40,16 @@ fn sets(count: u64, encodings: &Encodings) {
         set.add(text(number).as_bytes(), encodings);
         number += 1;
     });
-    let stated = set.allocated_bytes() as f64 / count as f64;
+    let stated = set.as_ref().allocated_bytes() as f64 / count as f64;
     println!("  bytes per member, stated: {stated:.1}");
     measure("SISMEMBER", ROUNDS, || {
-        black_box(set.contains(text(next() % count).as_bytes()));
+        black_box(set.as_ref().contains(text(next() % count).as_bytes()));
     });
     measure("SRANDMEMBER", ROUNDS, || {
-        black_box(set.random(&mut next));
+        black_box(set.as_ref().random(&mut next));
     });
     let spent = time(|| {
-        black_box(set.iter().map(Element::bytes_len).sum::<usize>());
+        black_box(set.as_ref().iter().map(Element::bytes_len).sum::<usize>());
     });
     println!("  SMEMBERS: {spent:?}");
     let mut copy = SetValue::new();

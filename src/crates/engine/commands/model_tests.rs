@@ -59,6 +59,8 @@ fn command(random: &mut Random) -> Vec<String> {
         "k" => format!("k{}", random.index(3 * types_count)),
         // Too long for the compact encodings.
         "v" if random.below(20) == 0 => "long".repeat(20),
+        // Too long for the block of a small set.
+        "v" if random.below(200) == 0 => "longer".repeat(50),
         "v" => (1 + random.below(12)).to_string(),
         "i" => (random.below(13).cast_signed() - 6).to_string(),
         "t" => random.below(100).to_string(),

@@ -1,17 +1,17 @@
 //! One key with its value, expiry time and access clock, behind a single pointer.
 //!
-//! Most keys hold a short string, a small hash or a small sorted set. Key, value and expiry time
+//! Most keys hold a short string, or a small hash, set or sorted set. Key, value and expiry time
 //! then share one allocation with an eight-byte header ([`CompactHead`]). Any other key has a
 //! [`RoomyHead`] with a separate value.
 //!
 //! A compact entry stores the key, then the string (an integer as eight bytes) or the collection's
-//! listpack, then the expiry time (eight bytes) if there is one.
+//! block, then the expiry time (eight bytes) if there is one.
 
 mod compact_mut;
 
 use std::cell::Cell;
 
-use holdfast_formats::{Listpack, ListpackRef};
+use holdfast_formats::ListpackRef;
 
 pub use compact_mut::CompactMut;
 
@@ -20,6 +20,7 @@ use crate::packed::{Kind, Packed, PackedEither};
 use crate::relocate::{Mover, Reallocate};
 use crate::value::{Collection, Value, ValueRef};
 use crate::values::hash::HashRef;
+use crate::values::set::SetRef;
 use crate::values::sorted_set::SortedSetRef;
 use crate::values::string::{StringRef, StringValue};
 
@@ -29,7 +30,7 @@ pub const ONCE_RECORD_TAG: &[u8] = b"\xffONCE1";
 /// Longer strings get a separate allocation, which an overwrite releases.
 const COMPACT_STRING_BYTES_MAX: usize = 16 * 1024;
 
-/// Larger listpacks get a separate allocation, because every change copies an inline one.
+/// Larger blocks get a separate allocation, because every change copies an inline one.
 const COMPACT_BLOCK_BYTES_MAX: usize = 1024;
 
 /// The size of an integer value or an expiry time.
@@ -73,23 +74,44 @@ impl Deadline {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum CompactKind {
     /// A string.
-    Bytes,
+    Bytes = 0,
     /// An integer-encoded string.
-    Integer,
+    Integer = 1,
     /// The listpack of a hash.
-    Hash,
+    Hash = 2,
     /// The listpack of a sorted set.
-    SortedSet,
+    SortedSet = 3,
+    /// The listpack of a hash, and the TTLs of its fields.
+    TimedHash = 4,
+    /// A set of integers.
+    Intset = 5,
+    /// The members of any other set.
+    Set = 6,
 }
 
-/// A collection that is one listpack while it is small, and then shares its key's allocation.
+impl CompactKind {
+    /// A block of this kind that is in one piece.
+    pub(crate) const fn with(self, bytes: &[u8]) -> CompactBlock<'_> {
+        CompactBlock {
+            kind: self,
+            parts: [bytes, &[]],
+        }
+    }
+}
+
+/// The entire state of a small collection. An entry stores the parts joined.
+#[derive(Clone, Copy, Debug)]
+pub struct CompactBlock<'a> {
+    pub(crate) kind: CompactKind,
+    pub(crate) parts: [&'a [u8]; 2],
+}
+
+/// A collection that is one block of bytes while it is small, and then shares its key's allocation.
 pub trait Compact: Collection {
-    /// The type tag of its compact entries.
-    const KIND: CompactKind;
-    /// The listpack, if that holds the collection's entire state.
-    fn as_mere_block(&self) -> Option<ListpackRef<'_>>;
-    /// Rebuilds the collection from the listpack of [`Self::as_mere_block`].
-    fn of_own_block(block: Listpack) -> Self;
+    /// The block, if the collection is no more than that.
+    fn as_mere_block(&self) -> Option<CompactBlock<'_>>;
+    /// A copy that owns its contents.
+    fn copy_of(found: Self::Ref<'_>) -> Self;
 }
 
 /// The layout of a compact entry: key length, value kind and whether it has an expiry time.
@@ -99,8 +121,8 @@ struct Shape(u32);
 impl Shape {
     const KEY_BYTES_MAX: usize = (1 << Self::KIND_SHIFT) - 1;
     const HAS_DEADLINE: u32 = 1 << 31;
-    const KIND_SHIFT: u32 = 29;
-    const KIND_MASK: u32 = 3 << Self::KIND_SHIFT;
+    const KIND_SHIFT: u32 = 28;
+    const KIND_MASK: u32 = 7 << Self::KIND_SHIFT;
 
     fn of_key(key: &[u8]) -> Option<Self> {
         let len = u32::try_from(key.len()).ok()?;
@@ -116,13 +138,7 @@ impl Shape {
     }
 
     const fn with_kind(self, kind: CompactKind) -> Self {
-        let bits = match kind {
-            CompactKind::Bytes => 0,
-            CompactKind::Integer => 1,
-            CompactKind::Hash => 2,
-            CompactKind::SortedSet => 3,
-        };
-        Self(self.0 & !Self::KIND_MASK | bits << Self::KIND_SHIFT)
+        Self(self.0 & !Self::KIND_MASK | (kind as u32) << Self::KIND_SHIFT)
     }
 
     const fn kind(self) -> CompactKind {
@@ -130,6 +146,9 @@ impl Shape {
             1 => CompactKind::Integer,
             2 => CompactKind::Hash,
             3 => CompactKind::SortedSet,
+            4 => CompactKind::TimedHash,
+            5 => CompactKind::Intset,
+            6 => CompactKind::Set,
             _ => CompactKind::Bytes,
         }
     }
@@ -178,12 +197,9 @@ impl Contents<'_> {
         let string = match self {
             Self::String(string) => *string,
             Self::Value(Value::String(string)) => string.as_ref(),
-            Self::Value(Value::Hash(hash)) => {
-                return CompactValue::of_block(CompactKind::Hash, hash.as_mere_block());
-            }
-            Self::Value(Value::SortedSet(set)) => {
-                return CompactValue::of_block(CompactKind::SortedSet, set.as_mere_block());
-            }
+            Self::Value(Value::Hash(hash)) => return CompactValue::of(hash),
+            Self::Value(Value::Set(set)) => return CompactValue::of(set),
+            Self::Value(Value::SortedSet(set)) => return CompactValue::of(set),
             Self::Value(_) => return None,
         };
         match string {
@@ -208,22 +224,22 @@ impl Contents<'_> {
 enum CompactValue<'a> {
     Integer([u8; NUMBER_BYTES]),
     Bytes(&'a [u8]),
-    Block(CompactKind, &'a [u8]),
+    Block(CompactBlock<'a>),
 }
 
 impl<'a> CompactValue<'a> {
-    /// Wraps a collection's listpack if it is small enough to store inline.
-    fn of_block(kind: CompactKind, block: Option<ListpackRef<'a>>) -> Option<Self> {
-        let bytes = block?.bytes();
-        (bytes.len() <= COMPACT_BLOCK_BYTES_MAX).then_some(Self::Block(kind, bytes))
+    /// Wraps a collection's block if it is small enough to store inline.
+    fn of(collection: &'a impl Compact) -> Option<Self> {
+        let block = collection.as_mere_block()?;
+        let [first, second] = block.parts;
+        (first.len() + second.len() <= COMPACT_BLOCK_BYTES_MAX).then_some(Self::Block(block))
     }
-}
 
-impl CompactValue<'_> {
-    fn bytes(&self) -> &[u8] {
+    fn parts(&self) -> [&[u8]; 2] {
         match self {
-            Self::Integer(bytes) => bytes,
-            Self::Bytes(bytes) | Self::Block(_, bytes) => bytes,
+            Self::Integer(bytes) => [bytes, &[]],
+            Self::Bytes(bytes) => [bytes, &[]],
+            Self::Block(block) => block.parts,
         }
     }
 
@@ -231,7 +247,7 @@ impl CompactValue<'_> {
         match self {
             Self::Integer(_) => CompactKind::Integer,
             Self::Bytes(_) => CompactKind::Bytes,
-            Self::Block(kind, _) => *kind,
+            Self::Block(block) => block.kind,
         }
     }
 }
@@ -255,7 +271,8 @@ impl Entry {
                     .with_deadline(deadline.is_some()),
             };
             let deadline = deadline.as_ref().map_or(&[][..], |bytes| bytes);
-            let packed = Packed::new(head, &[key, value.bytes(), deadline]);
+            let [first, second] = value.parts();
+            let packed = Packed::new(head, &[key, first, second, deadline]);
             return Self(PackedEither::first(packed));
         }
         Self::roomy(key, contents.into_value(), expires_at_ms, access)
@@ -380,11 +397,9 @@ impl Entry {
         C::edit(self)
     }
 
-    /// The kind and value bytes of a compact entry. The bytes are a listpack only for collections.
-    fn compact_block(&self) -> Option<(CompactKind, ListpackRef<'_>)> {
-        let compact = self.0.as_first()?;
-        let block = ListpackRef::of_bytes(value_bytes(compact));
-        Some((compact.header().shape.kind(), block))
+    /// Whether the value shares the key's allocation.
+    fn is_compact(&self) -> bool {
+        self.0.as_first().is_some()
     }
 
     /// The value, unless the entry is compact.
@@ -450,14 +465,15 @@ impl Entry {
             .then(|| compact.bytes().last_chunk().copied())
             .flatten();
         let deadline = deadline.as_ref().map_or(&[][..], |bytes| bytes);
-        compact.replace_tail(shape.key_len(), &[value.bytes(), deadline]);
+        let [first, second] = value.parts();
+        compact.replace_tail(shape.key_len(), &[first, second, deadline]);
         compact.header_mut().shape = shape.with_kind(value.kind());
         true
     }
 
     /// Changes the bytes of a string in place.
     pub(crate) fn edit_string<R>(&mut self, edit: impl FnOnce(&mut Vec<u8>) -> R) -> Option<R> {
-        if self.0.as_first().is_some() {
+        if self.is_compact() {
             let value = Value::String(self.string()?.to_value());
             let roomy = Self::roomy(self.key(), value, self.expires_at_ms(), self.access());
             *self = roomy;
@@ -562,6 +578,9 @@ fn compact_value(compact: &Packed<CompactHead>) -> ValueRef<'_> {
         (CompactKind::SortedSet, _) => {
             ValueRef::SortedSet(SortedSetRef::of_listpack(ListpackRef::of_bytes(bytes)))
         }
+        (CompactKind::TimedHash, _) => ValueRef::Hash(HashRef::of_timed(bytes)),
+        (CompactKind::Intset, _) => ValueRef::Set(SetRef::of_intset(bytes)),
+        (CompactKind::Set, _) => ValueRef::Set(SetRef::of_block(bytes)),
         _ => ValueRef::String(StringRef::Whole(bytes)),
     }
 }

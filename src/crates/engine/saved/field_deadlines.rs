@@ -7,6 +7,7 @@
 use std::collections::BTreeMap;
 use std::io::{self, Write};
 
+use holdfast_formats::DecimalBuffer;
 use holdfast_formats::rdb::{RdbWriter, Refused};
 
 use crate::hashing::HashSeed;
@@ -31,7 +32,7 @@ pub fn write_field_deadlines<W: Write>(
     };
     let mut chunk = DeadlineChunk::default();
     for (field, at_ms) in hash.deadlines() {
-        chunk.add(field, at_ms, writer)?;
+        chunk.add(field.to_bytes(&mut DecimalBuffer::new()), at_ms, writer)?;
     }
     chunk.flush(writer)
 }

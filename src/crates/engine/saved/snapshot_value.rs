@@ -40,7 +40,7 @@ impl<'e> SnapshotValue<'e> {
             Value::SortedSet(set) if set.as_ref().as_listpack().is_some_and(was_table) => {
                 set.make_indexed(encodings);
             }
-            Value::Set(set) if self.is_table && set.as_intset().is_some() => {
+            Value::Set(set) if self.is_table && set.as_ref().as_intset().is_some() => {
                 set.convert(encodings.seed);
             }
             _ => {}

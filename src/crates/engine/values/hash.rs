@@ -1,20 +1,23 @@
-//! Hashes: fields and values (`plain`), and field expiry times, or deadlines (`deadlines`).
+//! Hashes: fields and values (`plain`), and field expiry times, or deadlines. A listpack has them in
+//! an array (`timed`), a table in indexes of their own (`deadlines`).
 //!
 //! Only an existing field can have a deadline. A hash that never had one uses no memory for field
 //! expiry.
 
 mod deadlines;
 mod plain;
+mod timed;
 mod unexpired;
 
-use holdfast_formats::{Element, Listpack, ListpackRef};
+use holdfast_formats::{DecimalBuffer, Element, Listpack, ListpackRef};
 
 use super::encodings::Encodings;
 use crate::hashing::HashSeed;
-use crate::keyspace::{Compact, CompactKind};
+use crate::keyspace::{Compact, CompactBlock, CompactKind};
 use crate::relocate::{Mover, Reallocate};
 use deadlines::Deadlines;
 use plain::{PlainHash, PlainRef};
+use timed::{Timed, TimedRef};
 pub(crate) use unexpired::UnexpiredFields;
 
 /// A hash.
@@ -24,10 +27,12 @@ pub struct HashValue(Inner);
 #[derive(Clone, Debug)]
 enum Inner {
     Plain(PlainHash),
+    /// A listpack that has, or had, a field with a deadline.
+    Timed(Box<Timed>),
     Expiring(Box<Expiring>),
 }
 
-/// A hash that has, or had, a field with a deadline.
+/// A table that has, or had, a field with a deadline.
 #[derive(Clone, Debug)]
 struct Expiring {
     plain: PlainHash,
@@ -66,111 +71,146 @@ impl HashValue {
     /// A borrowed view.
     #[inline]
     pub fn as_ref(&self) -> HashRef<'_> {
-        let (plain, beside) = match &self.0 {
-            Inner::Plain(plain) => (plain, None),
-            Inner::Expiring(expiring) => (&expiring.plain, Some(&**expiring)),
-        };
-        HashRef {
-            plain: plain.view(),
-            beside,
-        }
-    }
-
-    fn plain_mut(&mut self) -> &mut PlainHash {
-        match &mut self.0 {
-            Inner::Plain(plain) => plain,
-            Inner::Expiring(expiring) => &mut expiring.plain,
-        }
-    }
-
-    fn expiring_mut(&mut self) -> Option<&mut Expiring> {
-        match &mut self.0 {
-            Inner::Plain(_) => None,
-            Inner::Expiring(expiring) => Some(expiring),
-        }
+        HashRef(match &self.0 {
+            Inner::Plain(plain) => View::Plain(plain.view()),
+            Inner::Timed(timed) => View::Timed(timed.view()),
+            Inner::Expiring(expiring) => View::Expiring(expiring),
+        })
     }
 
     /// Sets a field and clears its TTL.
     pub fn set(&mut self, name: &[u8], value: &[u8], encodings: &Encodings) -> SetField {
-        if let Some(expiring) = self.expiring_mut() {
-            expiring.deadlines.remove(name);
+        let done = self.set_value(name, value, encodings);
+        if done == SetField::Replaced {
+            self.clear_deadline(name);
         }
-        self.set_value(name, value, encodings)
+        done
+    }
+
+    fn clear_deadline(&mut self, name: &[u8]) {
+        match &mut self.0 {
+            Inner::Plain(_) => {}
+            Inner::Timed(timed) => _ = timed.set_deadline(name, None),
+            Inner::Expiring(expiring) => expiring.deadlines.remove(name),
+        }
     }
 
     /// Sets a field and keeps its TTL.
     pub fn set_value(&mut self, name: &[u8], value: &[u8], encodings: &Encodings) -> SetField {
-        self.plain_mut().set(name, value, encodings)
+        match &mut self.0 {
+            Inner::Plain(plain) => plain.set(name, value, encodings),
+            Inner::Timed(timed) if plain::takes(timed.view().block(), name, value, encodings) => {
+                let done = timed.set(name, value);
+                if plain::has_too_many(timed.view().block(), encodings) {
+                    self.convert(encodings.seed);
+                }
+                done
+            }
+            Inner::Timed(_) => {
+                self.convert(encodings.seed);
+                self.set_value(name, value, encodings)
+            }
+            Inner::Expiring(expiring) => expiring.plain.set(name, value, encodings),
+        }
     }
 
     /// Removes a field. Returns whether it existed.
     pub fn remove(&mut self, name: &[u8]) -> bool {
-        if let Some(expiring) = self.expiring_mut() {
-            expiring.deadlines.remove(name);
+        match &mut self.0 {
+            Inner::Plain(plain) => plain.remove(name),
+            Inner::Timed(timed) => timed.remove(name),
+            Inner::Expiring(expiring) => {
+                expiring.deadlines.remove(name);
+                expiring.plain.remove(name)
+            }
         }
-        self.plain_mut().remove(name)
     }
 
     /// Sets or removes the deadline of a field. Returns whether the field is there.
     pub fn set_deadline(&mut self, name: &[u8], at_ms: Option<i64>, seed: HashSeed) -> bool {
-        if !self.as_ref().contains(name) {
-            return false;
-        }
-        match at_ms {
-            Some(at_ms) => self.make_expiring(seed).deadlines.insert(name, at_ms),
-            None => {
-                if let Some(expiring) = self.expiring_mut() {
-                    expiring.deadlines.remove(name);
-                }
+        match (&mut self.0, at_ms) {
+            (Inner::Timed(timed), _) => return timed.set_deadline(name, at_ms),
+            (Inner::Plain(plain), Some(_)) if plain.view().contains(name) => {
+                self.0 = match plain.take_listpack() {
+                    Some(block) => Inner::Timed(Box::new(Timed::new(block))),
+                    None => Inner::Expiring(Box::new(Expiring {
+                        plain: std::mem::replace(plain, PlainHash::new()),
+                        deadlines: Deadlines::new(seed),
+                        noted_ms: None,
+                    })),
+                };
+                return self.set_deadline(name, at_ms, seed);
             }
+            (Inner::Expiring(expiring), Some(at_ms)) if expiring.plain.view().contains(name) => {
+                expiring.deadlines.insert(name, at_ms);
+                return true;
+            }
+            (_, Some(_)) => return false,
+            (_, None) => self.clear_deadline(name),
         }
-        true
+        self.as_ref().contains(name)
     }
 
     /// Moves the fields into a table, however few they are.
     pub(crate) fn convert(&mut self, seed: HashSeed) {
-        self.plain_mut().convert(seed);
+        match &mut self.0 {
+            Inner::Plain(plain) => plain.convert(seed),
+            Inner::Timed(timed) => {
+                let (mut deadlines, mut text) = (Deadlines::new(seed), DecimalBuffer::new());
+                for (name, at_ms) in HashRef(View::Timed(timed.view())).deadlines() {
+                    deadlines.insert(name.to_bytes(&mut text), at_ms);
+                }
+                let (noted_ms, mut plain) = (timed.view().noted_ms(), timed.take_plain());
+                plain.convert(seed);
+                self.0 = Inner::Expiring(Box::new(Expiring {
+                    plain,
+                    deadlines,
+                    noted_ms,
+                }));
+            }
+            Inner::Expiring(_) => {}
+        }
     }
 
     /// Removes the TTLs of all fields.
     pub fn forget_deadlines(&mut self) {
-        if let Inner::Expiring(expiring) = &mut self.0 {
-            let plain = std::mem::replace(&mut expiring.plain, PlainHash::new());
-            self.0 = Inner::Plain(plain);
-        }
-    }
-
-    fn make_expiring(&mut self, seed: HashSeed) -> &mut Expiring {
-        if let Inner::Plain(plain) = &mut self.0 {
-            let plain = std::mem::replace(plain, PlainHash::new());
-            self.0 = Inner::Expiring(Box::new(Expiring {
-                plain,
-                deadlines: Deadlines::new(seed),
-                noted_ms: None,
-            }));
-        }
-        self.expiring_mut().expect("it was just made so")
+        self.0 = Inner::Plain(match &mut self.0 {
+            Inner::Plain(_) => return,
+            Inner::Timed(timed) => timed.take_plain(),
+            Inner::Expiring(expiring) => std::mem::replace(&mut expiring.plain, PlainHash::new()),
+        });
     }
 
     /// Removes up to `count_max` fields whose deadlines are at or before `now_ms`, the earliest
     /// first, and returns their names.
     pub fn take_due(&mut self, now_ms: i64, count_max: usize) -> Vec<Box<[u8]>> {
-        let Some(expiring) = self.expiring_mut() else {
-            return Vec::new();
-        };
-        let due: Vec<_> = std::iter::from_fn(|| expiring.deadlines.take_due(now_ms))
-            .take(count_max)
-            .collect();
-        for name in &due {
-            expiring.plain.remove(name);
+        match &mut self.0 {
+            Inner::Plain(_) => Vec::new(),
+            Inner::Timed(timed) => {
+                let due = timed.view().due(now_ms, count_max);
+                // Of fields with one deadline, the last leaves the fewest bytes to move.
+                for name in due.iter().rev() {
+                    timed.remove(name);
+                }
+                due
+            }
+            Inner::Expiring(expiring) => {
+                let due = std::iter::from_fn(|| expiring.deadlines.take_due(now_ms));
+                let due: Vec<_> = due.take(count_max).collect();
+                for name in &due {
+                    expiring.plain.remove(name);
+                }
+                due
+            }
         }
-        due
     }
 
     /// Records the deadline under which the expiry index lists the hash.
     pub fn set_noted_ms(&mut self, noted_ms: Option<i64>) {
-        if let Some(expiring) = self.expiring_mut() {
-            expiring.noted_ms = noted_ms;
+        match &mut self.0 {
+            Inner::Plain(_) => {}
+            Inner::Timed(timed) => timed.set_noted_ms(noted_ms),
+            Inner::Expiring(expiring) => expiring.noted_ms = noted_ms,
         }
     }
 
@@ -178,6 +218,7 @@ impl HashValue {
     pub(crate) fn unshare(&mut self) {
         match &mut self.0 {
             Inner::Plain(plain) => plain.unshare(),
+            Inner::Timed(_) => {}
             Inner::Expiring(expiring) => {
                 expiring.plain.unshare();
                 expiring.deadlines.unshare();
@@ -189,6 +230,10 @@ impl HashValue {
     pub(crate) fn relocate(&mut self, mover: &mut Mover<'_>) {
         match &mut self.0 {
             Inner::Plain(plain) => plain.relocate(mover),
+            Inner::Timed(timed) => {
+                timed.offer(mover);
+                timed.relocate(mover);
+            }
             Inner::Expiring(expiring) => {
                 expiring.offer(mover);
                 expiring.plain.relocate(mover);
@@ -201,81 +246,102 @@ impl HashValue {
 }
 
 impl Compact for HashValue {
-    const KIND: CompactKind = CompactKind::Hash;
-
-    /// `None` if any field has, or had, a deadline.
-    fn as_mere_block(&self) -> Option<ListpackRef<'_>> {
+    fn as_mere_block(&self) -> Option<CompactBlock<'_>> {
         match &self.0 {
-            Inner::Plain(plain) => plain.view().as_listpack(),
+            Inner::Plain(plain) => {
+                Some(CompactKind::Hash.with(plain.view().as_listpack()?.bytes()))
+            }
+            Inner::Timed(timed) => timed.as_mere_block(),
             Inner::Expiring(_) => None,
         }
     }
 
-    fn of_own_block(block: Listpack) -> Self {
-        Self(Inner::Plain(PlainHash::of_own_block(block)))
+    fn copy_of(found: HashRef<'_>) -> Self {
+        found.to_value()
     }
 }
 
 /// A borrowed view of a hash. A small hash may share an allocation with its key.
 #[derive(Clone, Copy, Debug)]
-pub struct HashRef<'a> {
-    plain: PlainRef<'a>,
-    beside: Option<&'a Expiring>,
+pub struct HashRef<'a>(View<'a>);
+
+#[derive(Clone, Copy, Debug)]
+enum View<'a> {
+    Plain(PlainRef<'a>),
+    Timed(TimedRef<'a>),
+    Expiring(&'a Expiring),
 }
 
 impl<'a> HashRef<'a> {
     /// A view of a listpack of fields and values without TTLs.
     #[inline]
     pub(crate) const fn of_listpack(block: ListpackRef<'a>) -> Self {
-        Self {
-            plain: PlainRef::Listpack(block),
-            beside: None,
+        Self(View::Plain(PlainRef::Listpack(block)))
+    }
+
+    /// A view of the bytes of a [`CompactKind::TimedHash`].
+    #[inline]
+    pub(crate) const fn of_timed(bytes: &'a [u8]) -> Self {
+        Self(View::Timed(TimedRef::Inline(bytes)))
+    }
+
+    #[inline]
+    fn plain(self) -> PlainRef<'a> {
+        match self.0 {
+            View::Plain(plain) => plain,
+            View::Timed(timed) => PlainRef::Listpack(timed.block()),
+            View::Expiring(expiring) => expiring.plain.view(),
         }
     }
 
-    /// The listpack, if the hash uses that encoding.
-    pub const fn as_listpack(self) -> Option<ListpackRef<'a>> {
-        self.plain.as_listpack()
+    /// The listpack of fields and values, if the hash uses that encoding.
+    pub fn as_listpack(self) -> Option<ListpackRef<'a>> {
+        self.plain().as_listpack()
     }
 
     /// A copy that owns its contents.
     pub fn to_value(self) -> HashValue {
-        HashValue(match self.beside {
-            None => Inner::Plain(self.plain.to_plain()),
-            Some(expiring) => Inner::Expiring(Box::new(expiring.clone())),
+        HashValue(match self.0 {
+            View::Plain(plain) => Inner::Plain(plain.to_plain()),
+            View::Timed(timed) => Inner::Timed(Box::new(timed.to_timed())),
+            View::Expiring(expiring) => Inner::Expiring(Box::new(expiring.clone())),
         })
     }
 
     /// A copy with the TTLs of its fields translated. `None` if that changes none.
     pub(crate) fn with_deadlines(self, translate: impl Fn(i64) -> i64) -> Option<HashValue> {
-        let seed = self.beside?.deadlines.seed();
-        let mut copy = None;
+        let seed = match self.0 {
+            View::Plain(_) => return None,
+            // A listpack has no use for a seed.
+            View::Timed(_) => HashSeed::default(),
+            View::Expiring(expiring) => expiring.deadlines.seed(),
+        };
+        let (mut copy, mut text) = (None, DecimalBuffer::new());
         for (name, at_ms) in self.deadlines() {
             let translated_ms = translate(at_ms);
             if translated_ms != at_ms {
                 let copy = copy.get_or_insert_with(|| self.to_value());
-                copy.set_deadline(name, Some(translated_ms), seed);
+                copy.set_deadline(name.to_bytes(&mut text), Some(translated_ms), seed);
             }
         }
         copy
     }
 
-    /// A read-only copy. It shares the deadline table and omits the index by time.
+    /// A read-only copy. It shares a table's deadlines and omits their index by time.
     pub fn to_captured(self) -> HashValue {
-        let plain = self.plain.to_plain();
-        HashValue(match self.beside {
-            None => Inner::Plain(plain),
-            Some(expiring) => Inner::Expiring(Box::new(Expiring {
-                plain,
-                deadlines: expiring.deadlines.to_captured(),
-                noted_ms: None,
-            })),
-        })
+        let View::Expiring(expiring) = self.0 else {
+            return self.to_value();
+        };
+        HashValue(Inner::Expiring(Box::new(Expiring {
+            plain: expiring.plain.clone(),
+            deadlines: expiring.deadlines.to_captured(),
+            noted_ms: None,
+        })))
     }
 
     /// Number of fields.
     pub fn len(self) -> usize {
-        self.plain.len()
+        self.plain().len()
     }
 
     /// Whether there is no field.
@@ -285,22 +351,28 @@ impl<'a> HashRef<'a> {
 
     /// The value of a field.
     pub fn get(self, name: &[u8]) -> Option<Element<'a>> {
-        self.plain.get(name)
+        match self.0 {
+            View::Timed(timed) => timed.get(name),
+            _ => self.plain().get(name),
+        }
     }
 
     /// Whether there is such a field.
     pub fn contains(self, name: &[u8]) -> bool {
-        self.plain.contains(name)
+        match self.0 {
+            View::Timed(timed) => timed.get(name).is_some(),
+            _ => self.plain().contains(name),
+        }
     }
 
     /// All fields and values: in insertion order for a listpack, otherwise unordered.
     pub fn iter(self) -> impl Iterator<Item = (Element<'a>, Element<'a>)> {
-        self.plain.iter()
+        self.plain().iter()
     }
 
     /// Like [`Self::iter`], but slower, and in an order that is the same on every node.
     pub(crate) fn in_order(self) -> impl Iterator<Item = (Element<'a>, Element<'a>)> {
-        self.plain.in_order()
+        self.plain().in_order()
     }
 
     /// Visits about `count` fields from a cursor; `None` once all have been visited. A packed hash
@@ -311,46 +383,62 @@ impl<'a> HashRef<'a> {
         count: usize,
         visit: &mut dyn FnMut(Element<'_>, Element<'_>),
     ) -> Option<u64> {
-        self.plain.scan(from, count, visit)
+        self.plain().scan(from, count, visit)
     }
 
     /// A uniformly random field.
     pub fn random(self, random: &mut dyn FnMut() -> u64) -> Option<(Element<'a>, Element<'a>)> {
-        self.plain.random(random)
+        let View::Timed(timed) = self.0 else {
+            return self.plain().random(random);
+        };
+        timed.pair(usize::try_from(random().checked_rem(self.len() as u64)?).ok()?)
     }
 
     /// The name that `OBJECT ENCODING` reports.
     pub fn encoding_name(self) -> &'static str {
-        match self.beside {
-            Some(_) if self.as_listpack().is_some() => "listpackex",
-            _ => self.plain.encoding_name(),
+        match self.0 {
+            View::Timed(_) => "listpackex",
+            _ => self.plain().encoding_name(),
         }
     }
 
     /// The heap size in bytes.
     pub fn allocated_bytes(self) -> usize {
-        let beside = self.beside.map_or(0, |expiring| {
-            size_of::<Expiring>() + expiring.deadlines.allocated_bytes()
-        });
-        self.plain.allocated_bytes() + beside
+        let beside = match self.0 {
+            View::Plain(_) => 0,
+            View::Timed(timed) => timed.allocated_bytes(),
+            View::Expiring(it) => size_of::<Expiring>() + it.deadlines.allocated_bytes(),
+        };
+        self.plain().allocated_bytes() + beside
     }
 
     /// The number of allocations, as a measure of the cost of freeing it.
     pub fn weight(self) -> usize {
-        let deadlines_count = self.beside.map_or(0, |it| it.deadlines.len());
-        self.plain.weight() + deadlines_count
+        self.plain().weight() + self.indexes().map_or(0, Deadlines::len)
     }
 
     // ---- deadlines -----------------------------------------------------------------------------
 
+    /// The deadlines of a table.
+    const fn indexes(self) -> Option<&'a Deadlines> {
+        match self.0 {
+            View::Plain(_) | View::Timed(_) => None,
+            View::Expiring(expiring) => Some(&expiring.deadlines),
+        }
+    }
+
     /// Whether any field has, or had, a deadline.
     pub fn is_expiring(self) -> bool {
-        self.beside.is_some()
+        !matches!(self.0, View::Plain(_))
     }
 
     /// Whether any field has a deadline.
     pub fn has_deadlines(self) -> bool {
-        self.beside.is_some_and(|it| it.deadlines.len() > 0)
+        match self.0 {
+            View::Plain(_) => false,
+            View::Timed(timed) => timed.deadlines().any(|at_ms| at_ms.is_some()),
+            View::Expiring(expiring) => expiring.deadlines.len() > 0,
+        }
     }
 
     /// Whether the expiry index lists the hash although no field has a deadline any longer.
@@ -360,95 +448,105 @@ impl<'a> HashRef<'a> {
 
     /// When a field expires, in milliseconds since 1970.
     pub fn deadline(self, name: &[u8]) -> Option<i64> {
-        self.beside?.deadlines.get(name)
+        match self.0 {
+            View::Timed(timed) => timed.get_timed(name)?.1,
+            _ => self.indexes()?.get(name),
+        }
+    }
+
+    /// The value and the deadline of a field.
+    pub(crate) fn get_timed(self, name: &[u8]) -> Option<(Element<'a>, Option<i64>)> {
+        match self.0 {
+            View::Timed(timed) => timed.get_timed(name),
+            _ => Some((self.plain().get(name)?, self.deadline(name))),
+        }
+    }
+
+    /// Like [`Self::in_order`], with the deadline of each field.
+    pub(crate) fn in_order_timed(
+        self,
+    ) -> impl Iterator<Item = (Element<'a>, Element<'a>, Option<i64>)> {
+        let mut text = DecimalBuffer::new();
+        self.in_order()
+            .enumerate()
+            .map(move |(nth, (name, value))| {
+                let at_ms = match self.0 {
+                    View::Timed(timed) => timed.deadline_of(nth),
+                    _ => self.deadline(name.to_bytes(&mut text)),
+                };
+                (name, value, at_ms)
+            })
     }
 
     /// The fields that expire, with their deadlines, in no particular order.
-    pub fn deadlines(self) -> impl Iterator<Item = (&'a [u8], i64)> {
-        self.beside.into_iter().flat_map(|it| it.deadlines.iter())
+    pub fn deadlines(self) -> impl Iterator<Item = (Element<'a>, i64)> {
+        let in_listpack = matches!(self.0, View::Timed(_)).then(|| self.in_order_timed());
+        let in_table = self.indexes().into_iter().flat_map(Deadlines::iter);
+        (in_listpack.into_iter().flatten())
+            .filter_map(|(name, _, at_ms)| Some((name, at_ms?)))
+            .chain(in_table.map(|(name, at_ms)| (Element::Text(name), at_ms)))
     }
 
     /// The earliest deadline of all fields.
+    #[inline]
     pub fn first_deadline(self) -> Option<i64> {
-        self.beside?.deadlines.first()
+        match self.0 {
+            View::Timed(timed) => timed.first(),
+            _ => self.indexes()?.first(),
+        }
+    }
+
+    /// The number of fields that have expired at `now_ms`.
+    fn due_count(self, now_ms: i64) -> usize {
+        match self.0 {
+            View::Timed(timed) => timed.due_count(now_ms),
+            _ => self.indexes().map_or(0, |it| it.due_count(now_ms)),
+        }
     }
 
     /// Whether more than `count` fields have expired at `now_ms`.
     pub(crate) fn has_more_due_than(self, count: usize, now_ms: i64) -> bool {
-        self.beside
-            .is_some_and(|beside| beside.deadlines.are_more_due_than(count, now_ms))
+        match self.indexes() {
+            Some(deadlines) => deadlines.are_more_due_than(count, now_ms),
+            None => self.len() > count && self.due_count(now_ms) > count,
+        }
     }
 
     /// Visits at least the names that [`HashValue::take_due`] would return.
     pub(crate) fn for_each_due(self, now_ms: i64, count_max: usize, visit: &mut dyn FnMut(&[u8])) {
-        if let Some(beside) = self.beside {
-            beside.deadlines.for_each_due(now_ms, count_max, visit);
+        match self.0 {
+            View::Plain(_) => {}
+            View::Timed(timed) => timed.due(now_ms, count_max).iter().for_each(|it| visit(it)),
+            View::Expiring(it) => it.deadlines.for_each_due(now_ms, count_max, visit),
         }
     }
 
     /// When the last field expires, if all of them do.
     pub fn final_deadline(self) -> Option<i64> {
-        let deadlines = &self.beside?.deadlines;
+        if let View::Timed(timed) = self.0 {
+            let mut deadlines = timed.deadlines();
+            let first = deadlines.next()??;
+            return deadlines.try_fold(first, |last, at_ms| Some(last.max(at_ms?)));
+        }
+        let deadlines = self.indexes()?;
         deadlines.last().filter(|_| deadlines.len() == self.len())
     }
 
     /// Whether every field has expired at `now_ms`.
     pub(crate) fn is_all_due(self, now_ms: i64) -> bool {
-        self.final_deadline().is_some_and(|at_ms| at_ms <= now_ms)
+        let is_due = |at_ms: Option<i64>| at_ms.is_some_and(|at_ms| at_ms <= now_ms);
+        is_due(self.first_deadline()) && is_due(self.final_deadline())
     }
 
     /// The deadline under which the expiry index lists the hash. No field expires earlier.
     pub fn noted_ms(self) -> Option<i64> {
-        self.beside?.noted_ms
+        match self.0 {
+            View::Plain(_) => None,
+            View::Timed(timed) => timed.noted_ms(),
+            View::Expiring(expiring) => expiring.noted_ms,
+        }
     }
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::value::Value;
-    use crate::values::string::StringValue;
-
-    #[test]
-    fn a_hash_without_field_ttls_has_no_memory_overhead() {
-        // A key holds a `Value`, which is as large as its largest type: a hash adds nothing to it.
-        assert_eq!(size_of::<Value>(), size_of::<StringValue>());
-        let encodings = Encodings::default();
-        let (mut hash, mut plain) = (HashValue::new(), PlainHash::new());
-        for number in 0..1000_u32 {
-            hash.set(number.to_string().as_bytes(), b"value", &encodings);
-            plain.set(number.to_string().as_bytes(), b"value", &encodings);
-        }
-        assert!(!hash.set_deadline(b"none", Some(1), encodings.seed));
-        assert!(hash.set_deadline(b"7", None, encodings.seed));
-        assert_eq!(
-            hash.as_ref().allocated_bytes(),
-            plain.view().allocated_bytes()
-        );
-    }
-
-    #[test]
-    fn setting_or_removing_a_field_clears_its_ttl() {
-        let encodings = Encodings::default();
-        let mut hash = HashValue::new();
-        for name in [b"a", b"b", b"c"] {
-            hash.set(name, b"1", &encodings);
-            assert!(hash.set_deadline(name, Some(50), encodings.seed));
-        }
-        assert_eq!(hash.as_ref().encoding_name(), "listpackex");
-        hash.set_value(b"a", b"2", &encodings);
-        assert_eq!(hash.as_ref().deadline(b"a"), Some(50));
-        hash.set(b"a", b"3", &encodings);
-        assert!(hash.remove(b"b"));
-        assert_eq!(
-            hash.as_ref().deadlines().collect::<Vec<_>>(),
-            [(&b"c"[..], 50)]
-        );
-        assert!(hash.take_due(49, 9).is_empty());
-        assert_eq!(hash.take_due(50, 9), [Box::from(*b"c")]);
-        assert_eq!(
-            (hash.as_ref().len(), hash.as_ref().first_deadline()),
-            (1, None)
-        );
-    }
-}
+mod tests;

@@ -1,14 +1,18 @@
-//! Sets: an intset while the members are few and all integers, otherwise a hash table. As in Redis
-//! 7.0, there is no listpack encoding.
+//! Sets: an intset while the members are few and all integers, otherwise a block (`block`) while
+//! they are few, and a hash table after that. Clients cannot tell a block from a table.
 
-use holdfast_formats::{DecimalBuffer, Element, Intset, parse_i64};
+mod block;
+
+use holdfast_formats::{DecimalBuffer, Element, Intset, IntsetRef, parse_i64};
 
 use super::encodings::Encodings;
 use crate::hashing::HashSeed;
+use crate::keyspace::{Compact, CompactBlock, CompactKind};
 use crate::options::Options;
 use crate::packed::Packed;
 use crate::relocate::{Mover, Reallocate};
 use crate::table::SharedTable;
+use block::{Block, BlockRef};
 
 /// A set.
 #[derive(Clone, Debug)]
@@ -17,6 +21,7 @@ pub struct SetValue(Inner);
 #[derive(Clone, Debug)]
 enum Inner {
     Integers(Intset),
+    Block(Block),
     Table(Box<Members>),
 }
 
@@ -27,9 +32,14 @@ struct Members {
     seed: HashSeed,
     /// Bytes of the members' own allocations.
     bytes: usize,
-    /// The high-water marks of member count and member length.
-    peak_count: u32,
-    peak_member_bytes: u32,
+    peaks: Peaks,
+}
+
+/// The high-water marks of member count and member length.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+struct Peaks {
+    count: u32,
+    member_bytes: u32,
 }
 
 type Member = Packed<()>;
@@ -40,9 +50,18 @@ impl Members {
             table: SharedTable::new(),
             seed,
             bytes: 0,
-            peak_count: 0,
-            peak_member_bytes: 0,
+            peaks: Peaks::default(),
         }
+    }
+
+    fn of_block(block: BlockRef<'_>) -> Self {
+        let mut members = Self::new(block.seed());
+        members.table = SharedTable::with_capacity(block.len());
+        members.peaks = block.peaks();
+        for member in block.iter_from(0) {
+            members.add(member);
+        }
+        members
     }
 
     fn contains(&self, text: &[u8]) -> bool {
@@ -67,8 +86,8 @@ impl Members {
         self.table
             .insert_paced(hash, member, 0, Packed::warm, rehash);
         let raised = |peak: u32, now: usize| peak.max(u32::try_from(now).unwrap_or(u32::MAX));
-        self.peak_count = raised(self.peak_count, self.table.len());
-        self.peak_member_bytes = raised(self.peak_member_bytes, text.len());
+        self.peaks.count = raised(self.peaks.count, self.table.len());
+        self.peaks.member_bytes = raised(self.peaks.member_bytes, text.len());
         true
     }
 
@@ -107,71 +126,55 @@ impl SetValue {
         set
     }
 
-    /// The intset, if the set uses that encoding.
-    pub const fn as_intset(&self) -> Option<&Intset> {
-        match &self.0 {
-            Inner::Integers(integers) => Some(integers),
-            Inner::Table(_) => None,
-        }
-    }
-
-    fn as_table(&self) -> Option<&Members> {
-        match &self.0 {
-            Inner::Integers(_) => None,
-            Inner::Table(members) => Some(members),
-        }
-    }
-
-    /// Number of members.
-    pub fn len(&self) -> usize {
-        match &self.0 {
-            Inner::Integers(integers) => integers.len(),
-            Inner::Table(members) => members.table.len(),
-        }
-    }
-
-    /// Whether there is no member.
-    pub fn is_empty(&self) -> bool {
-        self.len() == 0
-    }
-
-    /// Whether it has this member.
-    pub fn contains(&self, member: &[u8]) -> bool {
-        match &self.0 {
-            Inner::Integers(integers) => {
-                parse_i64(member).is_some_and(|integer| integers.contains(integer))
-            }
-            Inner::Table(members) => members.contains(member),
-        }
+    /// A borrowed view.
+    #[inline]
+    pub fn as_ref(&self) -> SetRef<'_> {
+        SetRef(match &self.0 {
+            Inner::Integers(integers) => View::Integers(integers.view()),
+            Inner::Block(block) => View::Block(block.view()),
+            Inner::Table(members) => View::Table(members),
+        })
     }
 
     /// Adds a member. Returns whether it is new.
     pub fn add(&mut self, member: &[u8], encodings: &Encodings) -> bool {
-        if let Inner::Integers(integers) = &mut self.0 {
-            if let Some(integer) = parse_i64(member) {
-                let is_new = integers.add(integer);
-                // Without a change nothing is logged, and other nodes would keep the intset.
-                if is_new && integers.len() > encodings.set_max_intset_entries {
-                    self.convert(encodings.seed);
-                }
-                return is_new;
+        if let Inner::Integers(integers) = &mut self.0
+            && let Some(integer) = parse_i64(member)
+        {
+            let is_new = integers.add(integer);
+            // Without a change nothing is logged, and other nodes would keep the intset.
+            if is_new && integers.len() > encodings.set_max_intset_entries {
+                self.convert(encodings.seed);
             }
-            self.convert(encodings.seed);
+            return is_new;
         }
-        match &mut self.0 {
-            Inner::Integers(_) => false,
-            Inner::Table(members) => members.add(member),
+        self.add_text(member, encodings.seed)
+    }
+
+    fn add_text(&mut self, member: &[u8], seed: HashSeed) -> bool {
+        loop {
+            match &mut self.0 {
+                Inner::Integers(_) => self.convert(seed),
+                Inner::Block(block) => match block.add(member) {
+                    Some(is_new) => return is_new,
+                    None => self.0 = Inner::Table(Box::new(Members::of_block(block.view()))),
+                },
+                Inner::Table(members) => return members.add(member),
+            }
         }
     }
 
-    /// Moves the members into a table, however few they are.
+    /// Ends the intset encoding, however few the members are.
     pub(crate) fn convert(&mut self, seed: HashSeed) {
-        let mut members = Members::new(seed);
+        let mut texts = Self(match self.as_ref().len() {
+            0..=block::COUNT_MAX => Inner::Block(Block::new(seed)),
+            _ => Inner::Table(Box::new(Members::new(seed))),
+        });
         let mut text = DecimalBuffer::new();
-        for member in self.iter() {
-            members.add(member.to_bytes(&mut text));
+        for member in self.as_ref().iter() {
+            texts.add_text(member.to_bytes(&mut text), seed);
         }
-        self.0 = Inner::Table(Box::new(members));
+        *self = texts;
     }
 
     /// Removes a member. Returns whether it existed.
@@ -180,117 +183,8 @@ impl SetValue {
             Inner::Integers(integers) => {
                 parse_i64(member).is_some_and(|integer| integers.remove(integer))
             }
+            Inner::Block(block) => block.remove(member),
             Inner::Table(members) => members.remove(member),
-        }
-    }
-
-    /// All members: integers in order, others in no order.
-    pub fn iter(&self) -> impl Iterator<Item = Element<'_>> {
-        let integers = self.as_intset().into_iter().flat_map(Intset::iter);
-        let texts = self.as_table().into_iter().flat_map(|it| it.table.iter());
-        integers
-            .map(Element::Integer)
-            .chain(texts.map(|member| Element::Text(member.bytes())))
-    }
-
-    /// Like [`Self::iter`], but slower, and in an order that is the same on every node.
-    pub(crate) fn in_order(&self) -> impl Iterator<Item = Element<'_>> {
-        self.in_order_where(|_| true)
-    }
-
-    /// Like [`Self::in_order`], but sorts only the members that `keeps` accepts.
-    pub(crate) fn in_order_where(
-        &self,
-        keeps: impl Fn(Element<'_>) -> bool + Copy,
-    ) -> impl Iterator<Item = Element<'_>> {
-        let integers = self.as_intset().into_iter().flat_map(Intset::iter);
-        let texts = self.as_table().into_iter().flat_map(move |members| {
-            members.table.in_order(Packed::warm, move |member| {
-                let text = member.bytes();
-                keeps(Element::Text(text)).then(|| members.seed.hash(text))
-            })
-        });
-        integers
-            .map(Element::Integer)
-            .filter(move |&integer| keeps(integer))
-            .chain(texts.map(|member| Element::Text(member.bytes())))
-    }
-
-    /// Visits about `count` members from a cursor; `None` once all have been visited. An array of
-    /// integers is visited as a whole.
-    pub fn scan(&self, from: u64, count: usize, visit: &mut dyn FnMut(Element<'_>)) -> Option<u64> {
-        match &self.0 {
-            Inner::Integers(integers) => {
-                integers
-                    .iter()
-                    .for_each(|integer| visit(Element::Integer(integer)));
-                None
-            }
-            Inner::Table(members) => {
-                let seed = members.seed;
-                let rehash = |member: &Member| seed.hash(member.bytes());
-                members.table.scan(from, count, rehash, &mut |member| {
-                    visit(Element::Text(member.bytes()));
-                })
-            }
-        }
-    }
-
-    /// A uniformly random member.
-    pub fn random(&self, random: &mut dyn FnMut() -> u64) -> Option<Element<'_>> {
-        match &self.0 {
-            Inner::Integers(integers) => {
-                let count = u64::try_from(integers.len())
-                    .ok()
-                    .filter(|&count| count > 0)?;
-                let nth = usize::try_from(random() % count).ok()?;
-                integers.get(nth).map(Element::Integer)
-            }
-            Inner::Table(members) => Some(Element::Text(members.table.random(random)?.bytes())),
-        }
-    }
-
-    /// The name that `OBJECT ENCODING` reports.
-    pub const fn encoding_name(&self) -> &'static str {
-        match &self.0 {
-            Inner::Integers(_) => "intset",
-            Inner::Table(_) => "hashtable",
-        }
-    }
-
-    /// Whether to report the encoding as `listpack`. Redis 8.8 uses one for a set that has never
-    /// exceeded the limits.
-    pub(crate) fn counts_as_listpack(&self, options: &Options) -> bool {
-        options.compatibility.is_eight()
-            && matches!(&self.0, Inner::Table(members)
-                if members.peak_count as usize <= options.set_max_listpack_entries
-                    && members.peak_member_bytes as usize <= options.set_max_listpack_value)
-    }
-
-    /// Whether Redis 8.8 would load it as a listpack. Unlike [`Self::counts_as_listpack`], this is
-    /// the same on every node.
-    pub(crate) fn fits_listpack(&self, options: &Options) -> bool {
-        let is_short = |member: Element<'_>| member.bytes_len() <= options.set_max_listpack_value;
-        options.compatibility.is_eight()
-            && self.len() <= options.set_max_listpack_entries
-            && self.iter().all(is_short)
-    }
-
-    /// The heap size in bytes.
-    pub fn allocated_bytes(&self) -> usize {
-        match &self.0 {
-            Inner::Integers(integers) => integers.allocated_bytes(),
-            Inner::Table(members) => {
-                size_of::<Members>() + members.table.allocated_bytes() + members.bytes
-            }
-        }
-    }
-
-    /// The number of allocations, as a measure of the cost of freeing it.
-    pub fn weight(&self) -> usize {
-        match &self.0 {
-            Inner::Integers(_) => 1,
-            Inner::Table(members) => members.table.len(),
         }
     }
 
@@ -305,6 +199,7 @@ impl SetValue {
     pub(crate) fn relocate(&mut self, mover: &mut Mover<'_>) {
         match &mut self.0 {
             Inner::Integers(block) => block.offer(mover),
+            Inner::Block(block) => block.relocate(mover),
             Inner::Table(members) => {
                 members.offer(mover);
                 members.table.relocate(mover);
@@ -313,54 +208,206 @@ impl SetValue {
     }
 }
 
-#[cfg(test)]
-mod tests {
-    use std::collections::BTreeSet;
-
-    use proptest::prelude::*;
-
-    use super::*;
-
-    fn contents(set: &SetValue) -> BTreeSet<Vec<u8>> {
-        set.iter().map(Element::to_vec).collect()
-    }
-
-    proptest! {
-        #[test]
-        fn a_set_behaves_like_a_set_in_either_encoding(
-            steps in prop::collection::vec(("[0-9]{1,2}|[a-z]{1,2}", any::<bool>()), 1..200),
-            integers_max in 0_usize..30,
-        ) {
-            let encodings = Encodings { set_max_intset_entries: integers_max, ..Encodings::default() };
-            let mut set = SetValue::new();
-            let mut model = BTreeSet::new();
-            for (member, is_added) in steps {
-                let member = member.into_bytes();
-                if is_added {
-                    prop_assert_eq!(set.add(&member, &encodings), model.insert(member.clone()));
-                } else {
-                    prop_assert_eq!(set.remove(&member), model.remove(&member));
-                }
-                prop_assert_eq!(set.len(), model.len());
-                prop_assert_eq!(set.contains(&member), model.contains(&member));
-            }
-            prop_assert_eq!(contents(&set), model.clone());
-            prop_assert_eq!(contents(&set.clone()), model);
+impl Compact for SetValue {
+    fn as_mere_block(&self) -> Option<CompactBlock<'_>> {
+        match &self.0 {
+            Inner::Integers(integers) => Some(CompactKind::Intset.with(integers.bytes())),
+            Inner::Block(block) => Some(CompactKind::Set.with(block.view().0)),
+            Inner::Table(_) => None,
         }
     }
 
-    #[test]
-    fn encodings_change_at_the_threshold_and_with_the_first_text() {
-        let encodings = Encodings::default();
-        let mut set = SetValue::new();
-        for number in 0..512_u32 {
-            set.add(number.to_string().as_bytes(), &encodings);
-        }
-        assert_eq!(set.encoding_name(), "intset");
-        set.add(b"512", &encodings);
-        assert_eq!(set.encoding_name(), "hashtable");
-        let mut text = SetValue::new();
-        text.add(b"01", &encodings);
-        assert_eq!(text.encoding_name(), "hashtable");
+    fn copy_of(found: SetRef<'_>) -> Self {
+        found.to_value()
     }
 }
+
+/// A borrowed view of a set. A small set may share an allocation with its key.
+#[derive(Clone, Copy, Debug)]
+pub struct SetRef<'a>(View<'a>);
+
+#[derive(Clone, Copy, Debug)]
+enum View<'a> {
+    Integers(IntsetRef<'a>),
+    Block(BlockRef<'a>),
+    Table(&'a Members),
+}
+
+impl<'a> SetRef<'a> {
+    /// A view of the bytes of a [`CompactKind::Intset`].
+    #[inline]
+    pub(crate) const fn of_intset(bytes: &'a [u8]) -> Self {
+        Self(View::Integers(IntsetRef::of_bytes(bytes)))
+    }
+
+    /// A view of the bytes of a [`CompactKind::Set`].
+    #[inline]
+    pub(crate) const fn of_block(bytes: &'a [u8]) -> Self {
+        Self(View::Block(BlockRef(bytes)))
+    }
+
+    /// A copy that owns its contents.
+    pub fn to_value(self) -> SetValue {
+        SetValue(match self.0 {
+            View::Integers(integers) => Inner::Integers(integers.to_intset()),
+            View::Block(block) => Inner::Block(block.to_block()),
+            View::Table(members) => Inner::Table(Box::new(members.clone())),
+        })
+    }
+
+    /// The intset, if the set uses that encoding.
+    pub const fn as_intset(self) -> Option<IntsetRef<'a>> {
+        match self.0 {
+            View::Integers(integers) => Some(integers),
+            View::Block(_) | View::Table(_) => None,
+        }
+    }
+
+    /// Number of members.
+    pub fn len(self) -> usize {
+        match self.0 {
+            View::Integers(integers) => integers.len(),
+            View::Block(block) => block.len(),
+            View::Table(members) => members.table.len(),
+        }
+    }
+
+    /// Whether there is no member.
+    pub fn is_empty(self) -> bool {
+        self.len() == 0
+    }
+
+    /// Whether it has this member.
+    pub fn contains(self, member: &[u8]) -> bool {
+        match self.0 {
+            View::Integers(integers) => {
+                parse_i64(member).is_some_and(|integer| integers.contains(integer))
+            }
+            View::Block(block) => block.find(member).is_some(),
+            View::Table(members) => members.contains(member),
+        }
+    }
+
+    /// All members: integers in order, others in no order.
+    pub fn iter(self) -> impl Iterator<Item = Element<'a>> {
+        self.iter_by(|_| true, |members| members.table.iter())
+    }
+
+    /// Like [`Self::iter`], but slower, and in an order that is the same on every node.
+    pub(crate) fn in_order(self) -> impl Iterator<Item = Element<'a>> {
+        self.in_order_where(|_| true)
+    }
+
+    /// Like [`Self::in_order`], but sorts only the members that `keeps` accepts.
+    pub(crate) fn in_order_where(
+        self,
+        keeps: impl Fn(Element<'_>) -> bool + Copy,
+    ) -> impl Iterator<Item = Element<'a>> {
+        self.iter_by(keeps, move |members| {
+            members.table.in_order(Packed::warm, move |member| {
+                let text = member.bytes();
+                keeps(Element::Text(text)).then(|| members.seed.hash(text))
+            })
+        })
+    }
+
+    /// The members that `of_table` yields for a table, and otherwise those that `keeps` accepts.
+    fn iter_by<I: Iterator<Item = &'a Member>>(
+        self,
+        keeps: impl Fn(Element<'_>) -> bool,
+        of_table: impl Fn(&'a Members) -> I,
+    ) -> impl Iterator<Item = Element<'a>> {
+        let (integers, block, members) = match self.0 {
+            View::Integers(integers) => (Some(integers), None, None),
+            View::Block(block) => (None, Some(block.iter_from(0)), None),
+            View::Table(members) => (None, None, Some(of_table(members))),
+        };
+        let integers = integers.map(|it| (0..it.len()).filter_map(move |nth| it.get(nth)));
+        let in_table = members.into_iter().flatten();
+        (integers.into_iter().flatten().map(Element::Integer))
+            .chain(block.into_iter().flatten().map(Element::Text))
+            .filter(move |&member| keeps(member))
+            .chain(in_table.map(|member| Element::Text(member.bytes())))
+    }
+
+    /// Visits about `count` members from a cursor; `None` once all have been visited. An array of
+    /// integers is visited as a whole.
+    pub fn scan(self, from: u64, count: usize, visit: &mut dyn FnMut(Element<'_>)) -> Option<u64> {
+        match self.0 {
+            View::Integers(integers) => {
+                integers.iter().map(Element::Integer).for_each(visit);
+                None
+            }
+            View::Block(block) => block.scan(from, count, |member| visit(Element::Text(member))),
+            View::Table(members) => {
+                let seed = members.seed;
+                let rehash = |member: &Member| seed.hash(member.bytes());
+                members.table.scan(from, count, rehash, &mut |member| {
+                    visit(Element::Text(member.bytes()));
+                })
+            }
+        }
+    }
+
+    /// A uniformly random member.
+    pub fn random(self, random: &mut dyn FnMut() -> u64) -> Option<Element<'a>> {
+        let mut nth = || usize::try_from(random().checked_rem(self.len() as u64)?).ok();
+        match self.0 {
+            View::Integers(integers) => integers.get(nth()?).map(Element::Integer),
+            View::Block(block) => block.iter_from(nth()?).next().map(Element::Text),
+            View::Table(members) => Some(Element::Text(members.table.random(random)?.bytes())),
+        }
+    }
+
+    /// The name that `OBJECT ENCODING` reports.
+    pub const fn encoding_name(self) -> &'static str {
+        match self.0 {
+            View::Integers(_) => "intset",
+            View::Block(_) | View::Table(_) => "hashtable",
+        }
+    }
+
+    /// Whether to report the encoding as `listpack`. Redis 8.8 uses one for a set that has never
+    /// exceeded the limits.
+    pub(crate) fn counts_as_listpack(self, options: &Options) -> bool {
+        let peaks = match self.0 {
+            View::Integers(_) => return false,
+            View::Block(block) => block.peaks(),
+            View::Table(members) => members.peaks,
+        };
+        options.compatibility.is_eight()
+            && peaks.count as usize <= options.set_max_listpack_entries
+            && peaks.member_bytes as usize <= options.set_max_listpack_value
+    }
+
+    /// Whether Redis 8.8 would load it as a listpack. Unlike [`Self::counts_as_listpack`], this is
+    /// the same on every node.
+    pub(crate) fn fits_listpack(self, options: &Options) -> bool {
+        let is_short = |member: Element<'_>| member.bytes_len() <= options.set_max_listpack_value;
+        options.compatibility.is_eight()
+            && self.len() <= options.set_max_listpack_entries
+            && self.iter().all(is_short)
+    }
+
+    /// The heap size in bytes.
+    pub fn allocated_bytes(self) -> usize {
+        match self.0 {
+            View::Integers(integers) => integers.bytes().len(),
+            View::Block(block) => block.0.len(),
+            View::Table(members) => {
+                size_of::<Members>() + members.table.allocated_bytes() + members.bytes
+            }
+        }
+    }
+
+    /// The number of allocations, as a measure of the cost of freeing it.
+    pub fn weight(self) -> usize {
+        match self.0 {
+            View::Integers(_) | View::Block(_) => 1,
+            View::Table(members) => members.table.len(),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests;

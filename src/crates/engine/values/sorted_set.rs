@@ -23,7 +23,7 @@ mod view;
 
 use std::ops::Range;
 
-use holdfast_formats::{Listpack, ListpackRef};
+use holdfast_formats::Listpack;
 
 pub(crate) use builder::SortedSetBuilder;
 pub use iter::Iter;
@@ -31,7 +31,7 @@ pub use range::{LexBound, LexRange, ScoreBound, ScoreRange};
 pub use shared::SharedElements;
 pub use view::SortedSetRef;
 
-use crate::keyspace::{Compact, CompactKind};
+use crate::keyspace::{Compact, CompactBlock, CompactKind};
 use crate::relocate::{Mover, Reallocate};
 use crate::values::direction::Direction;
 use crate::values::encodings::Encodings;
@@ -290,16 +290,12 @@ impl SortedSet {
 }
 
 impl Compact for SortedSet {
-    const KIND: CompactKind = CompactKind::SortedSet;
-
-    fn as_mere_block(&self) -> Option<ListpackRef<'_>> {
-        self.as_ref().as_listpack()
+    fn as_mere_block(&self) -> Option<CompactBlock<'_>> {
+        Some(CompactKind::SortedSet.with(self.as_ref().as_listpack()?.bytes()))
     }
 
-    fn of_own_block(block: Listpack) -> Self {
-        Self {
-            form: Form::Pairs(Pairs::of_own_block(block)),
-        }
+    fn copy_of(found: SortedSetRef<'_>) -> Self {
+        found.to_value()
     }
 }
 

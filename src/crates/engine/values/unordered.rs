@@ -4,7 +4,7 @@
 use holdfast_formats::{DecimalBuffer, Element};
 
 use super::hash::HashRef;
-use super::set::SetValue;
+use super::set::SetRef;
 use super::sorted_set::SortedSetRef;
 use crate::value::ValueRef;
 
@@ -12,7 +12,7 @@ use crate::value::ValueRef;
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Unordered<'a> {
     Hash(HashRef<'a>),
-    Set(&'a SetValue),
+    Set(SetRef<'a>),
     SortedSet(SortedSetRef<'a>),
 }
 
@@ -73,8 +73,8 @@ impl<'a> Unordered<'a> {
     pub(crate) fn get(self, name: &[u8]) -> Option<Item<Box<[u8]>>> {
         match self {
             Self::Hash(hash) => {
-                let value = hash.get(name)?.to_vec();
-                Some(Item::Field(name.into(), value.into(), hash.deadline(name)))
+                let (value, at_ms) = hash.get_timed(name)?;
+                Some(Item::Field(name.into(), value.to_vec().into(), at_ms))
             }
             Self::Set(set) => set.contains(name).then(|| Item::Member(name.into())),
             Self::SortedSet(set) => Some(Item::Scored(name.into(), set.score(name)?)),
@@ -83,7 +83,12 @@ impl<'a> Unordered<'a> {
 
     pub(crate) fn for_each(self, visit: Visitor<'_>) {
         match self {
-            Self::Hash(hash) => hash.iter().for_each(|it| field(hash, it.0, it.1, visit)),
+            Self::Hash(hash) if self.is_packed() => hash
+                .in_order_timed()
+                .for_each(|(name, value, at_ms)| field(name, value, |_| at_ms, visit)),
+            Self::Hash(hash) => hash
+                .iter()
+                .for_each(|(name, value)| field(name, value, |it| hash.deadline(it), visit)),
             Self::Set(set) => set.iter().for_each(|name| member(name, visit)),
             Self::SortedSet(set) => set.iter().for_each(|it| scored(it.0, it.1, visit)),
         }
@@ -92,22 +97,27 @@ impl<'a> Unordered<'a> {
     /// Visits about `count` items in position order. Returns the next position, if there is one.
     pub(crate) fn scan(self, from: u64, count: usize, visit: Visitor<'_>) -> Option<u64> {
         match self {
-            Self::Hash(hash) => {
-                hash.scan(from, count, &mut |name, it| field(hash, name, it, visit))
-            }
+            Self::Hash(hash) => hash.scan(from, count, &mut |name, value| {
+                field(name, value, |it| hash.deadline(it), visit);
+            }),
             Self::Set(set) => set.scan(from, count, &mut |name| member(name, visit)),
             Self::SortedSet(set) => set.scan(from, count, &mut |name, it| scored(name, it, visit)),
         }
     }
 }
 
-fn field(hash: HashRef<'_>, name: Element<'_>, value: Element<'_>, visit: Visitor<'_>) {
+fn field(
+    name: Element<'_>,
+    value: Element<'_>,
+    deadline: impl Fn(&[u8]) -> Option<i64>,
+    visit: Visitor<'_>,
+) {
     let (mut name_text, mut value_text) = (DecimalBuffer::new(), DecimalBuffer::new());
     let (name, value) = (
         name.to_bytes(&mut name_text),
         value.to_bytes(&mut value_text),
     );
-    visit(Item::Field(name, value, hash.deadline(name)));
+    visit(Item::Field(name, value, deadline(name)));
 }
 
 fn member(name: Element<'_>, visit: Visitor<'_>) {

@@ -145,7 +145,7 @@ impl<'w, W: Write> ValueWriter<'w, W> {
     ///
     /// # Errors
     /// Same as `string`.
-    pub fn intset(&mut self, set: &Intset) -> io::Result<()> {
+    pub fn intset(&mut self, set: &Intset<impl AsRef<[u8]>>) -> io::Result<()> {
         self.start(code::SET_INTSET, Kind::Whole)?;
         self.output.string(set.bytes())
     }

@@ -371,8 +371,8 @@ fn set_pairs(
     for pair in pairs.chunks_exact(2) {
         let [field, value] = pair else { continue };
         match expiration {
-            Expiration::Word => hash.set_value(field, value, &encodings),
-            Expiration::Unsaid | Expiration::At(_) => hash.set(field, value, &encodings),
+            Expiration::Word | Expiration::At(_) => hash.set_value(field, value, &encodings),
+            Expiration::Unsaid => hash.set(field, value, &encodings),
         };
         if let Expiration::At(at_ms) = expiration {
             hash.set_deadline(field, Some(at_ms), encodings.seed);

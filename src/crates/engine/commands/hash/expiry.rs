@@ -394,20 +394,18 @@ fn set_deadlines(
     };
     let mut changed = Vec::new();
     for &field in fields {
-        let answer = if !hash.as_ref().contains(field) {
-            NO_FIELD
-        } else if !condition.allows(hash.as_ref().deadline(field), deadline) {
-            NOT_MET
-        } else {
-            changed.push(field);
-            if is_past {
-                hash.remove(field);
-                REMOVED
-            } else {
-                hash.set_deadline(field, Some(deadline), seed);
-                SET
-            }
+        let is_refused = condition != Condition::Always
+            && (hash.as_ref().get_timed(field))
+                .is_some_and(|(_, old)| !condition.allows(old, deadline));
+        let answer = match is_past {
+            _ if is_refused => NOT_MET,
+            true if hash.remove(field) => REMOVED,
+            false if hash.set_deadline(field, Some(deadline), seed) => SET,
+            _ => NO_FIELD,
         };
+        if matches!(answer, SET | REMOVED) {
+            changed.push(field);
+        }
         reply.integer(answer);
     }
     drop(hash);
@@ -440,14 +438,14 @@ fn hpersist(
     };
     let mut changed = Vec::new();
     for &field in fields {
-        reply.integer(if !hash.as_ref().contains(field) {
-            NO_FIELD
-        } else if hash.as_ref().deadline(field).is_none() {
-            -1
-        } else {
-            hash.set_deadline(field, None, seed);
-            changed.push(field);
-            1
+        reply.integer(match hash.as_ref().get_timed(field) {
+            None => NO_FIELD,
+            Some((_, None)) => -1,
+            Some((_, Some(_))) => {
+                hash.set_deadline(field, None, seed);
+                changed.push(field);
+                1
+            }
         });
     }
     drop(hash);
@@ -512,11 +510,10 @@ fn reply_deadlines(
     let fields = read_fields(args)?;
     reply.array(fields.len());
     for field in fields {
-        let found = hash.filter(|hash| hash.contains(field));
-        reply.integer(match found.map(|hash| hash.deadline(field)) {
+        reply.integer(match hash.and_then(|hash| hash.get_timed(field)) {
             None => NO_FIELD,
-            Some(None) => -1,
-            Some(Some(at)) => of(at),
+            Some((_, None)) => -1,
+            Some((_, Some(at))) => of(at),
         });
     }
     Ok(())

@@ -213,7 +213,9 @@ impl Algebra {
             Self::Union => {
                 let all = self.to_set(&sets, &context.keyspace.encodings);
                 reply.set(all.as_ref().len());
-                all.as_ref().in_order().for_each(|it| write_element(reply, it));
+                all.as_ref()
+                    .in_order()
+                    .for_each(|it| write_element(reply, it));
                 return Ok(());
             }
         };

@@ -17,7 +17,7 @@ use crate::execute::Handler;
 use crate::keyspace::Key;
 use crate::notify::NotifyClasses;
 use crate::value::Collection as _;
-use crate::values::set::SetValue;
+use crate::values::set::{SetRef, SetValue};
 
 const KEY_AND_COUNT: &[Argument] = &[Argument::key("key"), Argument::integer("count").optional()];
 /// The maximum number of members in one effect of SPOP.
@@ -91,7 +91,7 @@ fn srandmember(
 
 /// Samples up to `count` distinct members.
 fn distinct<'a>(
-    set: &'a SetValue,
+    set: SetRef<'a>,
     count: usize,
     random: &mut dyn FnMut() -> u64,
 ) -> Vec<Element<'a>> {
@@ -173,20 +173,24 @@ fn take(
     members: &[Vec<u8>],
     is_counted: bool,
 ) -> Result<(), CommandError> {
-    if let Some(set) = context.elements_mut::<SetValue>(key, members.iter().map(Vec::as_slice))? {
-        if set.len() == members.len() {
-            context.remove(key);
-            context.changed(key, NotifyClasses::SET, "spop");
-            context.changed(key, NotifyClasses::GENERIC, "del");
-            match members {
-                [member] if !is_counted => context.log(&[b"SREM", key.bytes, member]),
-                _ => context.log(&[b"DEL", key.bytes]),
-            }
-            return Ok(());
-        }
-        for member in members {
+    let mut is_emptied = false;
+    if let Some(mut set) =
+        context.elements_mut::<SetValue>(key, members.iter().map(Vec::as_slice))?
+    {
+        is_emptied = set.as_ref().len() == members.len();
+        for member in members.iter().filter(|_| !is_emptied) {
             set.remove(member);
         }
+    }
+    if is_emptied {
+        context.remove(key);
+        context.changed(key, NotifyClasses::SET, "spop");
+        context.changed(key, NotifyClasses::GENERIC, "del");
+        match members {
+            [member] if !is_counted => context.log(&[b"SREM", key.bytes, member]),
+            _ => context.log(&[b"DEL", key.bytes]),
+        }
+        return Ok(());
     }
     context.changed(key, NotifyClasses::SET, "spop");
     for piece in members.chunks(MEMBERS_PER_EFFECT) {

@@ -12,7 +12,7 @@ use crate::context::ReadContext;
 use crate::error::CommandError;
 use crate::execute::Handler;
 use crate::table::POSITION_BITS;
-use crate::values::set::SetValue;
+use crate::values::set::{SetRef, SetValue};
 
 pub(super) const SISMEMBER: Command<Handler> = Command::read("sismember", Group::Set, sismember)
     .arity(Exactly(3))
@@ -107,7 +107,7 @@ fn scard(
     reply: &mut Reply,
 ) -> Result<(), CommandError> {
     let key = context.key(args.next()?);
-    let count = context.get::<SetValue>(key)?.map_or(0, SetValue::len);
+    let count = context.get::<SetValue>(key)?.map_or(0, SetRef::len);
     reply.integer(i64::try_from(count).unwrap_or(i64::MAX));
     Ok(())
 }
@@ -119,9 +119,9 @@ fn smembers(
 ) -> Result<(), CommandError> {
     let key = context.key(args.next()?);
     let set = context.get::<SetValue>(key)?;
-    reply.set(set.map_or(0, SetValue::len));
+    reply.set(set.map_or(0, SetRef::len));
     // A `for` loop would descend through the iterator's layers for each member.
-    let members = set.into_iter().flat_map(SetValue::in_order);
+    let members = set.into_iter().flat_map(SetRef::in_order);
     members.for_each(|member| write_element(reply, member));
     Ok(())
 }

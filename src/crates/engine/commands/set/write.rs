@@ -63,11 +63,12 @@ fn sadd(
 ) -> Result<(), CommandError> {
     let (key, members) = (context.key(args.next()?), args.take_rest());
     let encodings = context.encodings();
-    let set = context.elements_or_create::<SetValue>(key, members.iter().copied())?;
+    let mut set = context.elements_or_create::<SetValue>(key, members.iter().copied())?;
     let added = members
         .iter()
         .filter(|member| set.add(member, &encodings))
         .count();
+    drop(set);
     if added > 0 {
         context.changed(key, NotifyClasses::SET, "sadd");
         context.log_as_given();
@@ -83,7 +84,7 @@ fn srem(
 ) -> Result<(), CommandError> {
     let (key, members) = (context.key(args.next()?), args.take_rest());
     let mut removed = 0;
-    if let Some(set) = context.elements_mut::<SetValue>(key, members.iter().copied())? {
+    if let Some(mut set) = context.elements_mut::<SetValue>(key, members.iter().copied())? {
         removed = members.iter().filter(|member| set.remove(member)).count();
     }
     if removed > 0 {
@@ -114,7 +115,7 @@ fn smove(
         reply.integer(i64::from(is_there));
         return Ok(());
     }
-    if let Some(set) = context.elements_mut::<SetValue>(source, [member])? {
+    if let Some(mut set) = context.elements_mut::<SetValue>(source, [member])? {
         set.remove(member);
     }
     context.changed(source, NotifyClasses::SET, "srem");

@@ -366,7 +366,7 @@ fn subtract(sources: &[Source<'_>], encodings: &Encodings) -> Vec<(Vec<u8>, f64)
         (Source::len, Source::members),
         encodings,
     );
-    others.push(Source::Plain(&small));
+    others.push(Source::Plain(small.as_ref()));
     let elements = first.iter().map(|(member, score)| (member.to_vec(), score));
     let is_left = |member: &[u8]| others.iter().all(|other| other.score(member).is_none());
     elements.filter(|(member, _)| is_left(member)).collect()

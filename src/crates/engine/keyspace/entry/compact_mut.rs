@@ -1,5 +1,5 @@
-//! Mutable access to a stored hash or sorted set. A small one shares its key's allocation, so it is
-//! copied out, changed and written back.
+//! Mutable access to a stored hash, set or sorted set. A small one shares its key's allocation, so
+//! it is copied out, changed and written back.
 
 use std::ops::{Deref, DerefMut};
 
@@ -21,13 +21,10 @@ enum Place<'a, C> {
 impl<'a, C: Compact> CompactMut<'a, C> {
     /// The entry's collection, if it holds one of this type.
     pub(crate) fn of(entry: &'a mut Entry) -> Option<Self> {
-        let Some((kind, block)) = entry.compact_block() else {
+        if !entry.is_compact() {
             return C::of_mut(entry.own_value_mut()?).map(|own| Self(Place::Own(own)));
-        };
-        if kind != C::KIND {
-            return None;
         }
-        let taken = C::of_own_block(block.to_listpack());
+        let taken = C::copy_of(C::of(entry.value())?);
         Some(Self(Place::Taken(entry, taken)))
     }
 }
@@ -57,7 +54,7 @@ impl<C: Compact> Drop for CompactMut<'_, C> {
         let Place::Taken(entry, taken) = &mut self.0 else {
             return;
         };
-        match CompactValue::of_block(C::KIND, taken.as_mere_block()) {
+        match CompactValue::of(taken) {
             Some(value) => {
                 entry.set_compact(value);
             }

@@ -21,20 +21,23 @@ fn a_short_string_costs_its_bytes_and_twelve_more() {
 #[test]
 fn every_change_of_value_keeps_key_deadline_and_access() {
     let long = vec![b'x'; COMPACT_STRING_BYTES_MAX + 1];
-    let contents: [fn(&[u8]) -> Contents<'_>; 7] = [
+    let contents: [fn(&[u8]) -> Contents<'_>; 10] = [
         |_| Contents::String(StringRef::Integer(-7)),
         |long| whole(&long[..9]),
         |_| Contents::Value(Value::Hash(hash_of(3))),
         |_| Contents::Value(Value::SortedSet(sorted_set_of(3))),
+        |_| Contents::Value(set_of(["1", "2"]).into_value()),
+        |_| Contents::Value(set_of(["a", "b"]).into_value()),
+        |_| Contents::Value(Value::Hash(timed_hash_of(3))),
         whole,
-        |_| Contents::Value(SetValue::empty().into_value()),
+        |_| Contents::Value(set_of([&"long".repeat(99), "b"]).into_value()),
         |_| Contents::Value(Value::Hash(hash_of(100))),
     ];
     for deadline in [None, Some(i64::MAX)] {
-        for (from, to) in (0..7).flat_map(|from| (0..7).map(move |to| (from, to))) {
+        for (from, to) in (0..10).flat_map(|from| (0..10).map(move |to| (from, to))) {
             let mut entry = Entry::new(b"key", contents[from](&long), deadline, 5);
             let old = entry.replace(contents[to](&long));
-            assert_eq!(old.is_some(), from >= 4, "{from} to {to}");
+            assert_eq!(old.is_some(), from >= 7, "{from} to {to}");
             let want = contents[to](&long).into_value();
             assert_eq!(
                 format!("{:?}", entry.value()),
@@ -53,6 +56,33 @@ fn hash_of(fields: u32) -> HashValue {
         hash.set(text.as_bytes(), b"value", &Encodings::default());
     }
     hash
+}
+
+fn timed_hash_of(fields: u32) -> HashValue {
+    let mut hash = hash_of(fields);
+    hash.set_deadline(b"field 1", Some(9), Encodings::default().seed);
+    hash
+}
+
+fn set_of(members: [&str; 2]) -> SetValue {
+    let mut set = SetValue::new();
+    for member in members {
+        set.add(member.as_bytes(), &Encodings::default());
+    }
+    set
+}
+
+#[test]
+fn small_sets_and_hashes_with_ttls_share_the_allocation_of_their_key() {
+    let plain_bytes = hash_of(10).as_ref().allocated_bytes();
+    for (value, bytes) in [
+        (set_of(["1", "2"]).into_value(), 8 + 2 * 2),
+        (set_of(["ab", "cd"]).into_value(), 11 + 2 * (2 + 2)),
+        (timed_hash_of(10).into_value(), plain_bytes + 8 + 10 * 8),
+    ] {
+        let entry = Entry::new(b"key", value.into(), None, 1);
+        assert_eq!(entry.allocated_bytes(), 12 + 3 + bytes, "{entry:?}");
+    }
 }
 
 fn sorted_set_of(members: u32) -> SortedSet {
@@ -103,13 +133,13 @@ fn listpack_bytes(entry: &Entry) -> usize {
 #[test]
 fn a_small_hash_costs_its_listpack_and_twelve_bytes_more() {
     let hash = hash_of(3);
-    let listpack = hash.as_mere_block().expect("small").bytes_len();
+    let listpack = hash.as_ref().as_listpack().expect("small").bytes_len();
     let entry = Entry::new(b"key", Value::Hash(hash).into(), None, 1);
     assert_eq!(entry.allocated_bytes(), 12 + 3 + listpack);
 }
 
 #[test]
-fn a_hash_stays_inline_until_it_is_large_or_has_field_ttls() {
+fn a_hash_stays_inline_until_it_is_large() {
     let encodings = Encodings::default();
     for deadline in [None, Some(7)] {
         let mut entry = Entry::new(b"key", Value::Hash(HashValue::new()).into(), deadline, 5);

@@ -1,4 +1,4 @@
-//! The expiry times (deadlines) of a hash's fields, indexed by field and by time.
+//! The expiry times (deadlines) of the fields of a table, indexed by field and by time.
 //!
 //! `by_time` holds exactly the deadlines of `by_field`, each with the hash of its field name. A
 //! field costs its name, a 12-byte header, a table slot and 16 bytes in `by_time`.

@@ -101,12 +101,20 @@ impl PlainHash {
     /// Creates a hash from a listpack of distinct fields and their values. Converts it to a table
     /// if there are too many. As in Redis, values over the length threshold do not convert it.
     pub(super) fn from_listpack(block: Listpack, encodings: &Encodings) -> Self {
-        let fits = block.len() / 2 <= encodings.hash_max_listpack_entries;
+        let fits = !has_too_many(block.view(), encodings);
         let mut hash = Self(Inner::Listpack(block));
         if !fits {
             hash.convert(encodings.seed);
         }
         hash
+    }
+
+    /// Takes the listpack, if the hash uses that encoding, and leaves an empty one.
+    pub(super) fn take_listpack(&mut self) -> Option<Listpack> {
+        match &mut self.0 {
+            Inner::Listpack(block) => Some(std::mem::take(block)),
+            Inner::Table(_) => None,
+        }
     }
 
     #[inline]
@@ -118,7 +126,10 @@ impl PlainHash {
     }
 
     pub(super) fn set(&mut self, name: &[u8], value: &[u8], encodings: &Encodings) -> SetField {
-        self.convert_if_due(name, value, encodings);
+        if matches!(&self.0, Inner::Listpack(block) if !takes(block.view(), name, value, encodings))
+        {
+            self.convert(encodings.seed);
+        }
         match &mut self.0 {
             Inner::Listpack(block) => {
                 let done = if let Some(at) = value_position(block.view(), name) {
@@ -128,23 +139,12 @@ impl PlainHash {
                     block.append_pair(name, value);
                     SetField::Added
                 };
-                // Check after a replacement too: the threshold can be lowered at run time.
-                if block.len() / 2 > encodings.hash_max_listpack_entries {
+                if has_too_many(block.view(), encodings) {
                     self.convert(encodings.seed);
                 }
                 done
             }
             Inner::Table(fields) => fields.set(name, value),
-        }
-    }
-
-    fn convert_if_due(&mut self, name: &[u8], value: &[u8], encodings: &Encodings) {
-        let Inner::Listpack(block) = &self.0 else {
-            return;
-        };
-        let is_long = name.len().max(value.len()) > encodings.hash_max_listpack_value;
-        if is_long || !block.has_room_for(name.len() + value.len(), 2) {
-            self.convert(encodings.seed);
         }
     }
 
@@ -336,11 +336,28 @@ impl<'a> PlainRef<'a> {
     }
 }
 
+/// Whether a hash stays a listpack with a field and a value of these lengths.
+pub(super) fn takes(
+    block: ListpackRef<'_>,
+    name: &[u8],
+    value: &[u8],
+    encodings: &Encodings,
+) -> bool {
+    name.len().max(value.len()) <= encodings.hash_max_listpack_value
+        && block.has_room_for(name.len() + value.len(), 2)
+}
+
+/// Whether a hash has outgrown its listpack. Ask after a replacement too: the threshold can be
+/// lowered at run time.
+pub(super) fn has_too_many(block: ListpackRef<'_>, encodings: &Encodings) -> bool {
+    block.len() / 2 > encodings.hash_max_listpack_entries
+}
+
 fn value_position(block: ListpackRef<'_>, name: &[u8]) -> Option<Position> {
     block.next(block.find(name, 1)?)
 }
 
-fn pairs(block: ListpackRef<'_>) -> impl Iterator<Item = (Element<'_>, Element<'_>)> {
+pub(super) fn pairs(block: ListpackRef<'_>) -> impl Iterator<Item = (Element<'_>, Element<'_>)> {
     let mut elements = block.iter();
     std::iter::from_fn(move || Some((elements.next()?, elements.next()?)))
 }

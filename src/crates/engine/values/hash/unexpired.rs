@@ -41,15 +41,17 @@ impl<'a> UnexpiredFields<'a> {
         for (name, value) in self.iter() {
             let name = name.to_bytes(&mut name_text);
             copy.set(name, value.to_bytes(&mut value_text), encodings);
-            copy.set_deadline(name, self.deadline(name), encodings.seed);
+            copy.set_deadline(name, self.hash.deadline(name), encodings.seed);
         }
         copy
     }
 
     /// The number of fields.
     pub(crate) fn len(self) -> usize {
-        let hidden = self.hash.beside.zip(self.hides_at_ms);
-        self.hash.len() - hidden.map_or(0, |(it, now_ms)| it.deadlines.due_count(now_ms))
+        self.hash.len()
+            - self
+                .hides_at_ms
+                .map_or(0, |now_ms| self.hash.due_count(now_ms))
     }
 
     /// The value of a field.
@@ -67,9 +69,9 @@ impl<'a> UnexpiredFields<'a> {
         self.hash.contains(name) && self.shows(name)
     }
 
-    /// When a field expires, in milliseconds since 1970.
-    pub(crate) fn deadline(self, name: &[u8]) -> Option<i64> {
-        self.hash.deadline(name)
+    /// The value of a field, and when it expires in milliseconds since 1970.
+    pub(crate) fn get_timed(self, name: &[u8]) -> Option<(Element<'a>, Option<i64>)> {
+        self.hash.get_timed(name).filter(|_| self.shows(name))
     }
 
     /// All fields with their values, in the order of [`HashRef::in_order`].
@@ -93,7 +95,7 @@ impl<'a> UnexpiredFields<'a> {
     }
 
     fn shows(self, name: &[u8]) -> bool {
-        let is_live_at = |now_ms| self.deadline(name).is_none_or(|at_ms| at_ms > now_ms);
+        let is_live_at = |now_ms| self.hash.deadline(name).is_none_or(|at_ms| at_ms > now_ms);
         self.hides_at_ms.is_none_or(is_live_at)
     }
 
