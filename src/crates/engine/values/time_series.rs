@@ -107,8 +107,7 @@ impl TimeSeries {
         let chunks = self.chunks.iter().skip(skipped);
         chunks
             .take_while(move |chunk| chunk.first().ms <= to)
-            .flat_map(|chunk| chunk.iter())
-            .skip_while(move |sample| sample.ms < from)
+            .flat_map(move |chunk| chunk.iter_from(from))
             .take_while(move |sample| sample.ms <= to)
     }
 
@@ -118,13 +117,8 @@ impl TimeSeries {
         let chunks = self.chunks.iter().take(end).rev();
         chunks
             .take_while(move |chunk| chunk.last().ms >= from)
-            .flat_map(move |chunk| {
-                let samples: Vec<Sample> = chunk
-                    .iter()
-                    .filter(|sample| (from..=to).contains(&sample.ms))
-                    .collect();
-                samples.into_iter().rev()
-            })
+            .flat_map(move |chunk| chunk.iter_back_from(to))
+            .take_while(move |sample| sample.ms >= from)
     }
 
     /// The last sample before a time.

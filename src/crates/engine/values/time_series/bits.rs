@@ -1,6 +1,8 @@
 //! Sequential bit streams, most significant bit first.
 
-#[derive(Clone, Debug, Default)]
+use std::ops::Range;
+
+#[derive(Clone, Debug)]
 pub(super) struct BitWriter {
     bytes: Vec<u8>,
     /// The number of bits used in the last byte, or 8 if there is no byte.
@@ -17,20 +19,44 @@ impl BitWriter {
 
     /// Adds the lowest `count` bits of a number, the highest of them first.
     pub(super) fn push(&mut self, bits: u64, count: u8) {
-        let mut left = count;
-        while left > 0 {
-            if self.used == 8 {
-                self.bytes.push(0);
-                self.used = 0;
-            }
-            let take = left.min(8 - self.used);
-            let piece = (bits >> (left - take)) as u8 & (0xff >> (8 - take));
-            if let Some(last) = self.bytes.last_mut() {
-                *last |= piece << (8 - self.used - take);
-            }
-            self.used += take;
-            left -= take;
+        if count == 0 {
+            return;
         }
+        let free = 8 - self.used;
+        let aligned = bits << (64 - count);
+        if let Some(last) = self.bytes.last_mut() {
+            *last |= (aligned >> 56).unbounded_shr(self.used.into()) as u8;
+        }
+        let added = count.saturating_sub(free).div_ceil(8);
+        self.bytes.extend(
+            (aligned << free)
+                .to_be_bytes()
+                .into_iter()
+                .take(added.into()),
+        );
+        self.used = self.used + count - 8 * added;
+    }
+
+    /// Adds a range of the bits of another stream.
+    pub(super) fn extend_from(&mut self, other: &Self, range: Range<usize>) {
+        let mut reader = BitReader::new(&other.bytes, range.start);
+        let mut take = |count: usize| {
+            reader
+                .take(count as u8)
+                .expect("the range is within the stream")
+        };
+        // Once the last byte is full, whole words need no shift here.
+        let head = range.len().min((8 - self.used).into());
+        self.push(take(head), head as u8);
+        let (words, tail) = ((range.len() - head) / 64, (range.len() - head) % 64);
+        self.bytes.reserve(8 * words + 8);
+        (0..words).for_each(|_| self.bytes.extend_from_slice(&take(64).to_be_bytes()));
+        self.push(take(tail), tail as u8);
+    }
+
+    /// The number of bits.
+    pub(super) const fn len(&self) -> usize {
+        self.bytes.len() * 8 + self.used as usize - 8
     }
 
     pub(super) fn bytes(&self) -> &[u8] {
@@ -50,28 +76,29 @@ impl BitWriter {
 pub(super) struct BitReader<'a> {
     bytes: &'a [u8],
     /// The next bit.
-    at: usize,
+    pub(super) at: usize,
 }
 
 impl<'a> BitReader<'a> {
-    pub(super) const fn new(bytes: &'a [u8]) -> Self {
-        Self { bytes, at: 0 }
+    pub(super) const fn new(bytes: &'a [u8], at: usize) -> Self {
+        Self { bytes, at }
     }
 
     /// Reads `count` bits. `None` if fewer remain.
+    #[inline]
     pub(super) fn take(&mut self, count: u8) -> Option<u64> {
-        let mut number = 0;
-        let mut left = usize::from(count);
-        while left > 0 {
-            let byte = *self.bytes.get(self.at / 8)?;
-            let used = self.at % 8;
-            let take = left.min(8 - used);
-            let piece = byte << used >> (8 - take);
-            number = number << take | u64::from(piece);
-            self.at += take;
-            left -= take;
+        let end = self.at + usize::from(count);
+        if end > self.bytes.len() * 8 {
+            return None;
         }
-        Some(number)
+        let rest = &self.bytes[self.at / 8..];
+        let window = rest
+            .first_chunk()
+            .copied()
+            .unwrap_or_else(|| std::array::from_fn(|index| rest.get(index).copied().unwrap_or(0)));
+        let aligned = (u128::from_be_bytes(window) << (self.at % 8) >> 64) as u64;
+        self.at = end;
+        Some(aligned.unbounded_shr(64 - u32::from(count)))
     }
 
     pub(super) fn flag(&mut self) -> Option<bool> {
@@ -98,7 +125,7 @@ mod tests {
             writer.push(bits, count);
             pieces.push((bits, count));
         }
-        let mut reader = BitReader::new(writer.bytes());
+        let mut reader = BitReader::new(writer.bytes(), 0);
         for (bits, count) in pieces {
             assert_eq!(reader.take(count), Some(bits), "{count} bits");
         }

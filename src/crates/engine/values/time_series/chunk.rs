@@ -2,6 +2,8 @@
 //!
 //! A chunk has at least one sample, and its timestamps strictly increase.
 
+use std::ops::RangeInclusive;
+
 use super::compressed::Compressed;
 use super::{Packing, Sample};
 
@@ -76,13 +78,55 @@ impl Chunk {
         }
     }
 
+    /// A copy in which `new` stands for the samples at these times. `None` if it would be empty.
+    pub(super) fn spliced(
+        &self,
+        times: &RangeInclusive<u64>,
+        new: Option<Sample>,
+        packing: Packing,
+    ) -> Option<Self> {
+        if let (Self::Compressed(samples), Packing::Compressed) = (self, packing) {
+            let mut copy = samples.spliced(times, new)?;
+            copy.shrink();
+            return Some(Self::Compressed(copy));
+        }
+        let before = self.iter().take_while(|it| it.ms < *times.start());
+        let after = self
+            .iter_from(*times.end())
+            .filter(|it| it.ms > *times.end());
+        Self::of(&Vec::from_iter(before.chain(new).chain(after)), packing)
+    }
+
     pub(super) fn iter(&self) -> impl Iterator<Item = Sample> + Clone {
+        self.iter_from(0)
+    }
+
+    /// The samples from a time on.
+    pub(super) fn iter_from(&self, ms: u64) -> impl Iterator<Item = Sample> + Clone {
         let (plain, compressed) = match self {
-            Self::Plain(samples) => (Some(samples), None),
-            Self::Compressed(samples) => (None, Some(samples)),
+            Self::Plain(all) => (&all[all.partition_point(|it| it.ms < ms)..], None),
+            Self::Compressed(samples) => (&[][..], Some(samples.iter_from(ms))),
         };
-        let plain = plain.into_iter().flatten().copied();
-        plain.chain(compressed.into_iter().flat_map(Compressed::iter))
+        plain
+            .iter()
+            .copied()
+            .chain(compressed.into_iter().flatten())
+    }
+
+    /// The samples up to a time, latest first. They are decoded from one mark to the next.
+    pub(super) fn iter_back_from(&self, mut to: u64) -> impl Iterator<Item = Sample> {
+        let marked = match self {
+            Self::Plain(_) => None,
+            Self::Compressed(samples) => Some(samples.marked_times()),
+        };
+        let starts = marked.into_iter().flatten().rev().chain([0]);
+        starts
+            .filter(move |&from| from <= to)
+            .flat_map(move |from| {
+                let samples = Vec::from_iter(self.iter_from(from).take_while(|it| it.ms <= to));
+                to = from.saturating_sub(1);
+                samples.into_iter().rev()
+            })
     }
 
     pub(super) fn allocated_bytes(&self) -> usize {

@@ -67,7 +67,7 @@ impl TimeSeries {
         }
     }
 
-    fn put_inside(&mut self, sample: Sample, duplicates: DuplicatePolicy) -> bool {
+    fn put_inside(&mut self, mut sample: Sample, duplicates: DuplicatePolicy) -> bool {
         let behind = self
             .chunks
             .partition_point(|chunk| chunk.first().ms <= sample.ms);
@@ -75,33 +75,38 @@ impl TimeSeries {
         let Some(chunk) = self.chunks.get(number) else {
             return false;
         };
-        let mut samples: Vec<Sample> = chunk.iter().collect();
-        match samples.binary_search_by_key(&sample.ms, |known| known.ms) {
-            Ok(at) => {
-                let Some(value) = duplicates.combine(samples[at].value, sample.value) else {
-                    return false;
-                };
-                samples[at].value = value;
-            }
-            Err(at) => {
-                samples.insert(at, sample);
-                self.len += 1;
-            }
+        if let Some(known) = chunk
+            .iter_from(sample.ms)
+            .next()
+            .filter(|it| it.ms == sample.ms)
+        {
+            let Some(value) = duplicates.combine(known.value, sample.value) else {
+                return false;
+            };
+            sample.value = value;
+        } else {
+            self.len += 1;
         }
-        self.replace_chunk(number, &samples);
+        let changed = chunk.spliced(
+            &(sample.ms..=sample.ms),
+            Some(sample),
+            self.settings.packing,
+        );
+        self.replace_chunk(number, changed);
         self.find_last();
         true
     }
 
-    /// Replaces a chunk with zero, one or two chunks that hold `samples`.
-    fn replace_chunk(&mut self, number: usize, samples: &[Sample]) {
+    /// Replaces a chunk with zero, one or two chunks that hold the samples of `changed`.
+    fn replace_chunk(&mut self, number: usize, changed: Option<Chunk>) {
         let packing = self.settings.packing;
-        let Some(chunk) = Chunk::of(samples, packing) else {
+        let Some(chunk) = changed else {
             self.chunks.remove(number);
             return;
         };
         let bytes_max = self.chunk_bytes() / SPLIT_DENOMINATOR * SPLIT_NUMERATOR;
-        if chunk.bytes() > bytes_max && samples.len() > 1 {
+        if chunk.bytes() > bytes_max && chunk.len() > 1 {
+            let samples = Vec::from_iter(chunk.iter());
             let (early, late) = samples.split_at(samples.len() / 2);
             let parts = [early, late].map(|part| Chunk::of(part, packing));
             self.chunks.remove(number);
@@ -125,18 +130,15 @@ impl TimeSeries {
             && chunk.first().ms <= to
         {
             let (before, chunks_before) = (chunk.len(), self.chunks.len());
-            let kept: Vec<Sample> = chunk
-                .iter()
-                .filter(|sample| !(from..=to).contains(&sample.ms))
-                .collect();
             // A deletion that matches nothing logs no effect, so it must not split a chunk: chunk
             // boundaries would then differ between nodes.
-            if kept.len() as u64 == before {
+            if chunk.iter_from(from).next().is_none_or(|it| it.ms > to) {
                 number += 1;
                 continue;
             }
-            removed += before - kept.len() as u64;
-            self.replace_chunk(number, &kept);
+            let kept = chunk.spliced(&(from..=to), None, self.settings.packing);
+            removed += before - kept.as_ref().map_or(0, Chunk::len);
+            self.replace_chunk(number, kept);
             number += 1 + self.chunks.len() - chunks_before;
         }
         self.len -= removed;
