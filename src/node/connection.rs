@@ -5,9 +5,10 @@
 //! Each poll runs one bounded time slice of commands, so that no client starves the others. See
 //! "Bounded work" in `docs/internals/invariants.md`.
 //!
-//! `idle` closes connections that send nothing.
+//! `drain` paces a pipeline with large replies. `idle` closes connections that send nothing.
 
 mod commands;
+mod drain;
 pub(crate) mod idle;
 
 use std::future::Future;
@@ -36,6 +37,7 @@ use crate::node::push::tracking;
 use crate::platform::clock;
 use crate::raft_group::watch;
 use commands::check_query_buffer;
+use drain::Drain;
 
 /// The least free capacity for one read from the socket.
 const READ_BYTES: usize = 16 * 1024;
@@ -60,6 +62,8 @@ pub(crate) struct Connection {
     /// Whether the last poll left complete commands unexecuted. Reading then pauses, or a
     /// pipelining client's input would grow while other connections run.
     has_backlog: bool,
+    /// Set while that backlog waits for the client to read.
+    drain: Option<Drain>,
     /// Whether the last poll put off sending. See [`Self::defers_send`].
     is_send_deferred: bool,
 }
@@ -97,6 +101,7 @@ impl Connection {
             parser: CommandParser::new(),
             block_timer: None,
             has_backlog: false,
+            drain: None,
             is_send_deferred: false,
         }
     }
@@ -148,7 +153,7 @@ impl Connection {
         let count_before = session.commands_count;
         let limit = output_limit(&core.config.output_limits, session);
         session.out.reply.set_bytes_max(limit.bytes_max());
-        let ran = self.run_commands(core, session);
+        let ran = self.run_unless_draining(core, session, context);
         session.out.reply.set_bytes_max(usize::MAX);
         if session.out.reply.has_overflowed() {
             close_for_output(session);
@@ -178,8 +183,8 @@ impl Connection {
         if sent && self.may_end(session) && is_flushed(session, context) {
             return Next::End;
         }
-        if was_held_back && !is_held_back(session) {
-            read = Next::Again; // There is room for more of the leader's replies.
+        if was_held_back && !is_held_back(session) || sent && self.drain.is_some() {
+            read = Next::Again; // There is room for more replies.
         }
         if was_read_paused && !self.is_read_paused(core, session) {
             // Reading was skipped, so no waker is registered for input that has arrived since.
@@ -197,6 +202,28 @@ impl Connection {
         } else {
             Next::Wait
         }
+    }
+
+    /// Runs a time slice, unless the client is still reading the replies of the last one.
+    #[inline]
+    fn run_unless_draining(
+        &mut self,
+        core: &mut Core,
+        session: &mut Session,
+        context: &mut Context<'_>,
+    ) -> Next {
+        if let Some(drain) = &mut self.drain {
+            if session.closing == Closing::No && !drain.is_over(session, context) {
+                return Next::Wait;
+            }
+            self.drain = None;
+        }
+        let earlier_bytes = session.out.len();
+        let ran = self.run_commands(core, session);
+        if ran == Next::Again && self.has_backlog {
+            self.drain = Drain::after_slice(session, earlier_bytes);
+        }
+        ran
     }
 
     /// Whether to let the other ready connections run before these replies are sent. Sending
