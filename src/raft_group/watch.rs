@@ -16,7 +16,15 @@ type QualifiedKey = (DatabaseIndex, Box<[u8]>);
 /// The watched keys, and the sessions for which one of them has changed.
 #[derive(Debug, Default)]
 pub(crate) struct Watches {
-    watchers: HashMap<QualifiedKey, HashMap<SessionId, Watcher>>,
+    watchers: HashMap<QualifiedKey, Watchers>,
+    failed: HashSet<SessionId>,
+}
+
+/// The sessions that watch one key.
+#[derive(Debug, Default)]
+struct Watchers {
+    waiting: HashMap<SessionId, Watcher>,
+    /// Those that a change of the key has failed, and that further changes skip.
     failed: HashSet<SessionId>,
 }
 
@@ -36,15 +44,14 @@ impl Watches {
 
     /// Fails every watch, because this node can no longer tell what happened to the keys.
     pub(crate) fn fail_all(&mut self) {
-        let watching = self.watchers.values().flatten();
-        self.failed.extend(watching.map(|(&id, _)| id));
+        self.fail_where(|_| true);
     }
 
     /// Fails the watches on the keys that `is_failed` accepts.
     pub(crate) fn fail_where(&mut self, is_failed: impl Fn(&[u8]) -> bool) {
         let keys = self.watchers.iter().filter(|((_, key), _)| is_failed(key));
         self.failed
-            .extend(keys.flat_map(|(_, watchers)| watchers.keys().copied()));
+            .extend(keys.flat_map(|(_, watchers)| watchers.waiting.keys().copied()));
     }
 
     /// Fails a session's next transaction, because its keys went unwatched for a while.
@@ -99,7 +106,7 @@ pub(crate) fn take(group: &mut RaftGroup, session: &mut Session) -> WatchedKeys 
     for watched in &session.watched {
         let key = (watched.database, watched.key.clone());
         let watchers = group.watches.watchers.get(&key);
-        let watcher = watchers.and_then(|watchers| watchers.get(&session.id));
+        let watcher = watchers.and_then(|watchers| watchers.waiting.get(&session.id));
         keys.add(key, watcher.map_or(0, |watcher| watcher.since));
     }
     clear(group, session);
@@ -115,10 +122,12 @@ fn add_since(
     let was_alive = is_alive(&group.keyspace, database, key);
     let watchers = group.watches.watchers.entry((database, key.into()));
     let watchers = watchers.or_default();
-    if watchers.contains_key(&session.id) {
+    if watchers.waiting.contains_key(&session.id) || watchers.failed.contains(&session.id) {
         return;
     }
-    watchers.insert(session.id, Watcher { was_alive, since });
+    watchers
+        .waiting
+        .insert(session.id, Watcher { was_alive, since });
     group.keyspace.interest.register(database, key);
     session.watched.push(Watched {
         database,
@@ -134,8 +143,10 @@ pub(crate) fn clear(group: &mut RaftGroup, session: &mut Session) {
         group.keyspace.interest.release(database, &key);
         let key = (database, key);
         if let Some(watchers) = watches.watchers.get_mut(&key) {
-            watchers.remove(&session.id);
-            if watchers.is_empty() {
+            if watchers.waiting.remove(&session.id).is_none() {
+                watchers.failed.remove(&session.id);
+            }
+            if watchers.waiting.is_empty() && watchers.failed.is_empty() {
                 watches.watchers.remove(&key);
             }
         }
@@ -148,14 +159,15 @@ pub(crate) fn clear(group: &mut RaftGroup, session: &mut Session) {
 /// was watched is no change.
 pub(crate) fn on_touch(group: &mut RaftGroup, key: &QualifiedKey, touch: Touch) {
     let Watches { watchers, failed } = &mut group.watches;
-    let Some(watchers) = watchers.get(key) else {
+    let Some(watchers) = watchers.get_mut(key) else {
         return;
     };
     let is_gone = touch == Touch::Gone && !is_alive(&group.keyspace, key.0, &key.1);
-    let affected = watchers
-        .iter()
-        .filter(|(_, watcher)| !is_gone || watcher.was_alive);
-    failed.extend(affected.map(|(&id, _)| id));
+    let is_affected = |_: &SessionId, watcher: &mut Watcher| !is_gone || watcher.was_alive;
+    for (id, _) in watchers.waiting.extract_if(is_affected) {
+        watchers.failed.insert(id);
+        failed.insert(id);
+    }
 }
 
 /// Whether a key that the session watches has changed, or has expired since it was watched.
