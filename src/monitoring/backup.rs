@@ -46,7 +46,7 @@ pub(super) async fn watch(shared: Shared) {
             core.features.migration.source_mut().uploader_place = status.place;
             judge(core, &status, &mut verdict);
         }
-        tokio::time::sleep(READ_INTERVAL).await;
+        clock::tick(READ_INTERVAL).await;
     }
 }
 

@@ -27,6 +27,7 @@ use tokio::sync::Semaphore;
 
 use crate::client::session::SessionId;
 use crate::node::core::{Core, Shared};
+use crate::platform::clock;
 use crate::platform::file_thread::FileThread;
 use crate::storage::users_file::{self, UsersFile};
 use inputs::{Declare, Fetched};
@@ -112,7 +113,7 @@ pub(crate) fn users_file_job(core: &Core, file: UsersFile, text: Vec<u8>) -> imp
 /// The task that saves what [`users_file_job`] could not, as on a full disk.
 pub(crate) async fn retry_users_files(shared: Shared) {
     loop {
-        tokio::time::sleep(RETRY_INTERVAL).await;
+        clock::tick(RETRY_INTERVAL).await;
         let writer = shared.borrow().files.users_writer.clone();
         let dir = shared.borrow().config.dir.clone();
         run(&shared, move || writer.retry(&dir)).await;

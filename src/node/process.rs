@@ -1,6 +1,9 @@
 //! [`Process`]: this run of the server, from its start to the request to exit.
 
+use std::rc::Rc;
+
 use holdfast_config::LastSnapshot;
+use tokio::sync::Notify;
 
 use crate::platform::{allocator, clock, random};
 
@@ -15,6 +18,8 @@ pub(crate) struct Process {
     /// seconds.
     memory_peak: (usize, i64),
     shutdown: Option<Shutdown>,
+    /// Notified when `shutdown` is set.
+    pub(crate) shutdown_requested: Rc<Notify>,
     saves_at_exit: bool,
     skips_grace: bool,
     is_signalled: bool,
@@ -44,6 +49,7 @@ impl Process {
         Self {
             run_id: random::random_hex(),
             shutdown: None,
+            shutdown_requested: Rc::default(),
             saves_at_exit: false,
             skips_grace: false,
             is_signalled: false,
@@ -83,6 +89,7 @@ impl Process {
             exit_code,
             reason: reason.to_owned(),
         });
+        self.shutdown_requested.notify_one();
     }
 
     /// Asks the process to exit successfully. A final snapshot that fails does not stop it.

@@ -4,6 +4,7 @@
 //! The command thread reads time here or from tokio, never from the standard library, so that the
 //! simulation can control it.
 
+use std::sync::LazyLock;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 /// The monotonic clock, as tokio's timers see it. Outside of tests that is [`Instant::now`].
@@ -16,6 +17,17 @@ pub(crate) fn now() -> Instant {
 #[inline]
 pub(crate) fn elapsed(since: Instant) -> Duration {
     now().saturating_duration_since(since)
+}
+
+/// Sleeps until the next multiple of `period`, so that periodic tasks share their wake-ups. Those are
+/// most of what an idle node costs. In a simulation they drift apart instead, and meet in more orders.
+pub(crate) async fn tick(period: Duration) {
+    static ORIGIN: LazyLock<Instant> = LazyLock::new(now);
+    let passed = match super::simulation::is_running() {
+        true => Duration::ZERO,
+        false => Duration::from_nanos_u128(elapsed(*ORIGIN).as_nanos() % period.as_nanos()),
+    };
+    tokio::time::sleep(period.saturating_sub(passed)).await;
 }
 
 /// A monotonic clock in microseconds. Unlike [`now`], it keeps counting while the host is suspended.

@@ -43,7 +43,7 @@ pub(super) async fn run(shared: Shared) {
     log_space::measure(&mut shared.borrow_mut());
     loop {
         let hz = shared.borrow().config.hz.clamp(1, 500);
-        tokio::time::sleep(Duration::from_millis(u64::from(1000 / hz))).await;
+        clock::tick(Duration::from_millis(u64::from(1000 / hz))).await;
         log_space::probe(&shared, &mut space_probe).await;
         let mut core = shared.borrow_mut();
         events::check_lease(&mut core);

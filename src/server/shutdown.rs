@@ -75,11 +75,12 @@ pub(super) async fn wait_for_request(shared: &Shared) -> Shutdown {
             warn!(%error, "cannot handle signals; use SHUTDOWN for a graceful shutdown");
         }
     }
+    let requested = Rc::clone(&shared.borrow().process.shutdown_requested);
     loop {
         if let Some(shutdown) = shared.borrow().process.shutdown().cloned() {
             return shutdown;
         }
-        tokio::time::sleep(Duration::from_millis(10)).await;
+        requested.notified().await;
     }
 }
 

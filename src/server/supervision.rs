@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 use crate::migration::state::source;
 use crate::node::cluster::probes;
 use crate::node::core::{Core, Shared};
+use crate::platform::clock;
 use crate::platform::systemd::{Stage, Systemd};
 use crate::raft_group::loading;
 use crate::raft_group::replication::Phase;
@@ -29,7 +30,7 @@ pub(super) async fn run(shared: Shared, systemd: Rc<Systemd>) {
             (stage, status) = next;
             systemd.report(stage, &status);
         }
-        tokio::time::sleep(TICK).await;
+        clock::tick(TICK).await;
     }
 }
 

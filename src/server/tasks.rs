@@ -40,7 +40,9 @@ pub(super) fn spawn_cluster_tasks(
     local.spawn_local(admin::run_transfers(Rc::clone(shared)));
     local.spawn_local(admin::run_answers(Rc::clone(shared)));
     local.spawn_local(accept::run(Rc::clone(shared), forwarded));
-    local.spawn_local(follower::run(Rc::clone(shared)));
+    if !shared.borrow().config.cluster.is_empty() {
+        local.spawn_local(follower::run(Rc::clone(shared)));
+    }
     local.spawn_local(survey::run_completions(Rc::clone(shared)));
     local.spawn_local(candidacy::run(Rc::clone(shared)));
     local.spawn_local(wait::run(Rc::clone(shared)));

@@ -10,6 +10,7 @@ use holdfast_files::Takeover;
 
 use crate::node::core::{Core, Shared};
 use crate::node::files;
+use crate::platform::clock;
 use crate::storage::identity::parse_hex;
 
 /// How often the doctor's report of a takeover is read.
@@ -53,6 +54,6 @@ pub(crate) async fn run(shared: Shared) {
         if let Ok(takeover) = files::run(&shared, move || Takeover::read(&dir)).await {
             shared.borrow_mut().cluster.takeover = takeover;
         }
-        tokio::time::sleep(READ_INTERVAL).await;
+        clock::tick(READ_INTERVAL).await;
     }
 }

@@ -10,6 +10,7 @@ use tracing::{info, warn};
 use super::inputs::Certificates;
 use crate::node::core::Shared;
 use crate::node::files;
+use crate::platform::clock;
 
 /// The unit of the interval, which CONFIG SET may change at any time.
 const TICK: Duration = Duration::from_secs(1);
@@ -31,7 +32,7 @@ async fn run(shared: Shared, mut hangups: Option<Signal>) {
     loop {
         let is_asked = tokio::select! {
             Some(()) = async { hangups.as_mut()?.recv().await } => true,
-            () = tokio::time::sleep(TICK) => false,
+            () = clock::tick(TICK) => false,
         };
         let interval = shared.borrow().config.tls_reload_interval;
         if !is_asked && !is_waiting && (interval.is_zero() || checked_at.elapsed() < interval) {

@@ -11,6 +11,7 @@ use tracing::{info, warn};
 use super::admin;
 use crate::node::cluster::priority;
 use crate::node::core::Shared;
+use crate::platform::clock;
 use crate::platform::rare::Rare;
 use crate::raft_group::loading;
 
@@ -35,7 +36,7 @@ pub(crate) async fn run(shared: Shared) {
             transfer(&shared).await;
         }
         was_blocking = is_blocking;
-        tokio::time::sleep(INTERVAL).await;
+        clock::tick(INTERVAL).await;
     }
 }
 

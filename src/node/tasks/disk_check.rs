@@ -109,7 +109,7 @@ async fn follow_rate_limit(shared: &Shared, rate: &Arc<AtomicU64>) {
     loop {
         let limit = shared.borrow().config.disk_check_rate_bytes_max;
         rate.store(limit, Ordering::Relaxed);
-        tokio::time::sleep(POLL_INTERVAL).await;
+        clock::tick(POLL_INTERVAL).await;
     }
 }
 

@@ -10,6 +10,7 @@ use crate::node::cluster::{predecessors, priority, topology};
 use crate::node::core::{Core, Shared};
 use crate::node::features;
 use crate::node::settings::members::limit_databases;
+use crate::platform::clock;
 
 /// How often results are collected, and how often a member that is down is probed.
 const TICK: Duration = Duration::from_millis(200);
@@ -21,7 +22,7 @@ pub(crate) async fn run(shared: Shared) {
     let mut reluctance = Reluctance::default();
     loop {
         describe(&shared.borrow());
-        tokio::time::sleep(TICK).await;
+        clock::tick(TICK).await;
         let mut core = shared.borrow_mut();
         if let Some(leader) = topology::leader_id(&core) {
             core.cluster.last_leader = Some(leader);

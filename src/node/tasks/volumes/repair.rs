@@ -28,7 +28,7 @@ pub(crate) async fn run(shared: Shared) {
     let store = shared.borrow().group.volumes().clone();
     let (mut listed, mut retried) = (None, clock::now());
     loop {
-        tokio::time::sleep(POLL_INTERVAL).await;
+        clock::tick(POLL_INTERVAL).await;
         if !has_all_lists(&shared.borrow()) {
             continue;
         }
