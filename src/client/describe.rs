@@ -11,6 +11,8 @@ use crate::platform::clock;
 
 /// Output up to this size is reported as `obl`, and larger output as `omem`.
 const REDIS_BUFFER_BYTES: usize = 16 * 1024;
+/// Enough for a usual line.
+const LINE_BYTES: usize = 512;
 
 /// The CLIENT LIST line of a session, including the newline.
 pub(crate) fn describe(session: &Session) -> String {
@@ -26,15 +28,18 @@ pub(crate) fn describe(session: &Session) -> String {
         i64::try_from(multi.commands.len()).unwrap_or(i64::MAX)
     });
     let subscriptions = &session.subscriptions;
-    let mut line = format!(
+    let (mut line, now) = (String::with_capacity(LINE_BYTES), clock::now());
+    // Writing to a string cannot fail.
+    let _ = write!(
+        line,
         "id={} addr={} laddr={} fd={} name={} age={} idle={} flags={} db={} sub={} psub={} ssub={}",
         session.id.0,
         session.address(),
-        local_address(session),
+        session.local_address(),
         session.stream.as_raw_fd(),
         String::from_utf8_lossy(&session.name),
-        clock::elapsed(session.since).as_secs(),
-        clock::elapsed(session.active).as_secs(),
+        now.saturating_duration_since(session.since).as_secs(),
+        now.saturating_duration_since(session.active).as_secs(),
         flags(session),
         session.database.0,
         subscriptions.channels.len(),
@@ -45,7 +50,6 @@ pub(crate) fn describe(session: &Session) -> String {
         Protocol::Resp2 => 2,
         Protocol::Resp3 => 3,
     };
-    // Writing to a string cannot fail.
     let _ = write!(
         line,
         " multi={queued} qbuf={} qbuf-free={} argv-mem={} multi-mem={multi_bytes} rbs={} rbp={output_bytes} obl={buffer_bytes} oll={} \
@@ -173,13 +177,5 @@ pub(crate) fn flags(session: &Session) -> String {
         "N".to_owned()
     } else {
         shown
-    }
-}
-
-/// The address that the client connected to.
-pub(crate) fn local_address(session: &Session) -> String {
-    match session.stream.local() {
-        Some(address) => address.to_string(),
-        None => format!("{}:0", session.stream.unix_path().unwrap_or_default()),
     }
 }

@@ -12,9 +12,15 @@ impl Text {
     /// Writes a field. Its value may hold a path or a message, and still stays on one line.
     pub(crate) fn line(&mut self, name: &str, value: impl Display) {
         use std::fmt::Write;
-        let value = value.to_string().replace(may_break_line, " ");
+        self.0.extend([name, ":"]);
+        let start = self.0.len();
         // Writing to a string cannot fail.
-        let _ = write!(self.0, "{name}:{value}\r\n");
+        let _ = write!(self.0, "{value}");
+        if self.0[start..].contains(may_break_line) {
+            let value = self.0.split_off(start);
+            self.0.push_str(&value.replace(may_break_line, " "));
+        }
+        self.0.push_str("\r\n");
     }
 
     /// Writes a byte count, followed by its `_human` form.

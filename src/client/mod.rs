@@ -17,6 +17,7 @@
 //! | `acl`, `audit`, `redaction` | users and permissions; who did what; secrets that logs must not show |
 //! | `pubsub`, `tracking`, `pending_pushes` | subscriptions; client-side caching; their messages |
 //! | `pause`, `replicas`, `stats` | CLIENT PAUSE; Redis replicas; counters, command logs and hot keys |
+//! | `census` | the figures on sessions that INFO shows |
 //! | `blocked_timeout` | the timeout argument of a blocking command |
 //! | `info_text` | the lines of an INFO reply |
 //! | `forwarding` | the state of a client whose commands a follower forwards to the leader |
@@ -25,6 +26,7 @@ pub mod acl;
 pub(crate) mod audit;
 mod backlog;
 pub(crate) mod blocked_timeout;
+pub(crate) mod census;
 pub(crate) mod describe;
 pub(crate) mod filter;
 pub(crate) mod forwarding;

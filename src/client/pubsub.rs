@@ -273,7 +273,10 @@ impl PubSub {
     }
 
     /// The channels that have subscribers, each with their number.
-    pub(crate) fn channels(&self, kind: ChannelKind) -> impl Iterator<Item = (&[u8], usize)> {
+    pub(crate) fn channels(
+        &self,
+        kind: ChannelKind,
+    ) -> impl ExactSizeIterator<Item = (&[u8], usize)> {
         let channels = match kind {
             ChannelKind::Plain => &self.channels,
             ChannelKind::Shard => &self.shard_channels,

@@ -3,7 +3,7 @@
 
 mod metadata;
 
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
 use std::collections::HashMap;
 use std::hash::{BuildHasherDefault, Hasher};
 
@@ -12,6 +12,7 @@ use holdfast_engine::command::{
     Arity, Categories, Command, Databases, Flags, Group, Needs, Reach, Rules, Spec,
 };
 use holdfast_engine::options::Compatibility;
+use holdfast_resp::Protocol;
 
 use crate::client::stats::slow_calls::SlowCalls;
 use crate::platform::latency::histogram::Histogram;
@@ -268,6 +269,8 @@ pub(crate) struct Registry {
     by_name: HashMap<&'static [u8], usize, BuildHasherDefault<NameHasher>>,
     /// The index of the last command found. Clients tend to repeat the same command.
     latest: Cell<usize>,
+    /// The last reply to COMMAND, and what it depends on. Some clients ask on each connection.
+    pub(crate) described: RefCell<Option<(Protocol, Compatibility, Vec<u8>)>>,
 }
 
 /// A fast hash for command names. Clients cannot add names, so they cannot force collisions.
@@ -332,6 +335,7 @@ impl Registry {
             by_name,
             ids_count: ids.start,
             latest: Cell::new(0),
+            described: RefCell::default(),
         };
         (registry, handlers)
     }

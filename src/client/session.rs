@@ -8,6 +8,7 @@ mod origin;
 mod parts;
 mod usage;
 
+use std::cell::OnceCell;
 use std::rc::Rc;
 use std::task::Waker;
 use std::time::{Duration, Instant};
@@ -59,6 +60,10 @@ pub struct Session {
     pub(crate) id: SessionId,
     /// The socket.
     pub(crate) stream: Rc<Stream>,
+    /// Its remote and its local address, once they are needed. Each costs a system call.
+    addresses: OnceCell<Box<[String; 2]>>,
+    /// Whether the table of sessions keeps its share of the census.
+    pub(super) is_settled: bool,
     /// Replies and push messages that have not been sent yet.
     pub(crate) out: ReplyQueue,
     /// The batch that the current reply depends on. Set by the handlers of server commands.
@@ -152,6 +157,8 @@ impl Session {
             scripts: KeptScripts::default(),
             id,
             stream,
+            addresses: OnceCell::new(),
+            is_settled: false,
             out: ReplyQueue::new(Protocol::Resp2),
             need: 0,
             database: DatabaseIndex::default(),
@@ -234,10 +241,23 @@ impl Session {
         if let Some(forwarded) = &self.passed {
             return forwarded.address.clone();
         }
-        match self.stream.peer() {
-            Some(peer) => peer.to_string(),
-            None => format!("{}:0", self.stream.unix_path().unwrap_or_default()),
-        }
+        self.addresses()[0].clone()
+    }
+
+    /// The address that the client connected to.
+    pub(crate) fn local_address(&self) -> &str {
+        &self.addresses()[1]
+    }
+
+    fn addresses(&self) -> &[String; 2] {
+        self.addresses.get_or_init(|| {
+            Box::new(
+                [self.stream.peer(), self.stream.local()].map(|it| match it {
+                    Some(address) => address.to_string(),
+                    None => format!("{}:0", self.stream.unix_path().unwrap_or_default()),
+                }),
+            )
+        })
     }
 
     /// Marks the session as forwarded by a follower. Its output is framed from now on.

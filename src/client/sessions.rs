@@ -1,8 +1,13 @@
 //! The table of sessions. A session that runs a command is taken out and put back afterwards, so
 //! that the command can borrow it and the rest of the server's state at the same time.
+//!
+//! Quiet sessions are *settled*: their census is kept, so that INFO visits only the others. Every
+//! method that lets a session change first unsettles it.
 
 use std::collections::HashMap;
+use std::time::Instant;
 
+use crate::client::census::Census;
 use crate::client::session::{Session, SessionId};
 
 /// In a cluster, the bits of a session id from this one up hold the node id, which makes session
@@ -24,11 +29,32 @@ pub(crate) const TOO_MANY_CLIENTS: &[u8] = b"-ERR max number of clients reached\
 pub(crate) struct Sessions {
     // Boxed, so that taking a session out moves only a pointer.
     all: HashMap<SessionId, Option<Box<Session>>, std::hash::BuildHasherDefault<IdHasher>>,
+    settlement: Settlement,
     newest: u64,
     /// The session that ran commands last.
     last_active: Option<SessionId>,
     /// The memory of all sessions. Maintained only while `maxmemory-clients` is set.
     pub(crate) counted_bytes: usize,
+}
+
+#[derive(Debug, Default)]
+struct Settlement {
+    /// The census of the settled sessions.
+    census: Census,
+    /// All others, and those that have been removed since [`Sessions::visit_and_settle`].
+    unsettled: Vec<SessionId>,
+}
+
+impl Settlement {
+    #[inline]
+    fn unsettle<'s>(&mut self, session: &'s mut Session) -> &'s mut Session {
+        if session.is_settled {
+            session.is_settled = false;
+            self.census.remove(session);
+            self.unsettled.push(session.id);
+        }
+        session
+    }
 }
 
 /// A multiplicative hash for session ids. Clients cannot choose ids, so they cannot force
@@ -73,12 +99,15 @@ impl Sessions {
 
     /// Adds a session.
     pub(crate) fn add(&mut self, session: Session) {
+        self.settlement.unsettled.push(session.id);
         self.all.insert(session.id, Some(Box::new(session)));
     }
 
     /// Takes a session out. Its id stays in the table.
     pub(crate) fn take(&mut self, id: SessionId) -> Option<Box<Session>> {
-        self.all.get_mut(&id)?.take()
+        let mut session = self.all.get_mut(&id)?.take()?;
+        self.settlement.unsettle(&mut session);
+        Some(session)
     }
 
     /// Puts back a session that was taken out.
@@ -90,16 +119,16 @@ impl Sessions {
 
     /// Removes a session and its id.
     pub(crate) fn remove(&mut self, id: SessionId) -> Option<Box<Session>> {
-        let removed = self.all.remove(&id)?;
-        if let Some(session) = &removed {
-            self.counted_bytes -= session.usage.counted_bytes();
-        }
-        removed
+        let mut session = self.all.remove(&id)??;
+        self.settlement.unsettle(&mut session);
+        self.counted_bytes -= session.usage.counted_bytes();
+        Some(session)
     }
 
     /// The session with this id, unless it is taken out.
     pub(crate) fn get_mut(&mut self, id: SessionId) -> Option<&mut Session> {
-        self.all.get_mut(&id)?.as_deref_mut()
+        let session = self.all.get_mut(&id)?.as_deref_mut()?;
+        Some(self.settlement.unsettle(session))
     }
 
     /// The session with this id, unless it is taken out.
@@ -133,7 +162,42 @@ impl Sessions {
     pub(crate) fn iter_mut(&mut self) -> impl Iterator<Item = &mut Session> {
         self.all
             .values_mut()
-            .filter_map(|entry| entry.as_deref_mut())
+            .filter_map(|entry| Some(self.settlement.unsettle(entry.as_deref_mut()?)))
+    }
+
+    /// Like [`Self::iter`], without the settled sessions. No replica is settled.
+    pub(crate) fn unsettled(&self) -> impl Iterator<Item = &Session> {
+        let ids = self.settlement.unsettled.iter();
+        ids.filter_map(|&id| self.get(id))
+    }
+
+    /// Visits the sessions that are not taken out, and then settles each that is quiet.
+    pub(crate) fn visit_and_settle(&mut self, now: Instant, mut visit: impl FnMut(&mut Session)) {
+        let mut settlement = Settlement::default();
+        for (&id, entry) in &mut self.all {
+            let Some(session) = entry else {
+                settlement.unsettled.push(id);
+                continue;
+            };
+            visit(session);
+            session.is_settled = Census::is_quiet(session, now) && !session.is_replica();
+            match session.is_settled {
+                true => settlement.census.add(session, now),
+                false => settlement.unsettled.push(id),
+            }
+        }
+        self.settlement = settlement;
+    }
+
+    /// The census of the table, and of the `running` session, which is taken out.
+    pub(crate) fn census(&self, running: &Session, now: Instant) -> Census {
+        let add = |mut census: Census, session| {
+            census.add(session, now);
+            census
+        };
+        let census = self.unsettled().fold(self.settlement.census, add);
+        debug_assert_eq!(census, self.iter().fold(Census::default(), add));
+        add(census, running)
     }
 
     /// Whether a session is blocked in the command of this name.

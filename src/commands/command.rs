@@ -5,12 +5,11 @@
 mod describe;
 mod docs;
 
-use std::rc::Rc;
-
 use holdfast_engine::command::Arity::{AtLeast, Exactly};
 use holdfast_engine::command::{Argument, Categories, Command, Flags, Group};
 use holdfast_engine::pattern::matches;
 use holdfast_engine::{Args, CommandError};
+use holdfast_resp::Reply;
 
 use crate::client::acl::categories;
 use crate::client::keys;
@@ -111,12 +110,19 @@ const HELP: Command<ServerHandler> =
         .doc("5.0.0", "O(1)", "Lists the subcommands.", &[]);
 
 fn all(core: &mut Core, session: &mut Session, _args: &mut Args<'_>) -> Result<(), CommandError> {
-    let registry = Rc::clone(core.execution.registry());
-    let reply = &mut session.out.reply;
-    reply.array(registry.iter().count());
-    for command in registry.iter() {
-        describe::write(reply, command, core.compatibility());
-    }
+    let registry = core.execution.registry();
+    let (protocol, compatibility) = (session.out.reply.protocol(), core.compatibility());
+    let mut described = registry.described.borrow_mut();
+    described.take_if(|it| (it.0, it.1) != (protocol, compatibility));
+    let (_, _, bytes) = described.get_or_insert_with(|| {
+        let mut reply = Reply::new(protocol);
+        reply.array(registry.iter().count());
+        for command in registry.iter() {
+            describe::write(&mut reply, command, compatibility);
+        }
+        (protocol, compatibility, reply.joined().to_vec())
+    });
+    session.out.reply.raw(bytes);
     Ok(())
 }
 

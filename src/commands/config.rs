@@ -1,7 +1,9 @@
 //! The CONFIG command. The options are defined in `holdfast_config`, and `node::settings` changes
 //! them.
 
-use holdfast_config::options::Definition;
+use std::collections::BTreeMap;
+
+use holdfast_config::options::{self, Definition};
 use holdfast_config::rewrite::Added;
 use holdfast_engine::command::Arity::{AtLeast, Exactly};
 use holdfast_engine::command::{Argument, Command, Databases, Flags, Group, Routing};
@@ -123,14 +125,10 @@ fn get(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<()
     let is_withheld = |definition: &Definition, text: &[u8]| {
         is_unchecked && definition.is_secret() && !text.is_empty()
     };
+    let settings = &core.config.settings;
+    let named = BTreeMap::from_iter(patterns.iter().filter_map(|it| options::find(it)));
     // A pattern leaves such an option out, so that the others can be read.
-    let is_named = |name: &str| {
-        patterns
-            .iter()
-            .any(|it| it.eq_ignore_ascii_case(name.as_bytes()))
-    };
-    let mut options = core.config.settings.iter();
-    if options.any(|(it, value)| is_withheld(it, &value.text) && it.names().any(is_named)) {
+    if (named.iter()).any(|(&place, it)| is_withheld(it, &settings.at(place).text)) {
         let reason = "this node shows no secret until it has joined its cluster, because it cannot check the login; ask another node";
         return Err(CommandError::Raft(reason.into()));
     }
@@ -144,9 +142,14 @@ fn get(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<()
             .copied()
             .or_else(|| patterns.iter().any(|it| matches(&it)).then_some(name))
     };
+    let candidates: Vec<_> = match named.len() == patterns.len() {
+        true => named.into_iter().collect(),
+        false => options::all().enumerate().collect(),
+    };
     session.out.reply.map_of(|reply| {
         let mut count = 0;
-        for (definition, value) in core.config.settings.iter() {
+        for (place, definition) in candidates {
+            let value = settings.at(place);
             if is_withheld(definition, &value.text) {
                 continue;
             }

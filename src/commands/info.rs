@@ -43,11 +43,13 @@ const INFO: Command<ServerHandler> = Command::<ServerHandler>::new("info", Group
 fn info(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<(), CommandError> {
     let names = args.take_rest();
     // A node that is stepping down shows no keys.
-    if sections::shows_keyspace(names) && !core.group.is_stepping_down() {
+    if sections::shows("keyspace", names) && !core.group.is_stepping_down() {
         core.group.keyspace().observe_all();
     }
     super::functions::sync_caches(core);
-    core.execution.scripts_mut().collect_garbage();
+    if sections::shows("memory", names) || sections::shows("scriptingengines", names) {
+        core.execution.scripts_mut().collect_garbage();
+    }
     let text = sections::text(core, session, names);
     session.out.reply.verbatim(*b"txt", text.as_bytes());
     Ok(())

@@ -11,7 +11,8 @@ use crate::client::session::Session;
 use crate::node::core::Core;
 use crate::node::handlers::ServerHandler;
 use crate::node::handlers::{no_subcommand, write_help};
-use crate::platform::allocator::{self, Footprint};
+use crate::platform::allocator::{self, Footprint, Resident};
+use crate::platform::clock;
 
 /// The commands of this module.
 pub(crate) const COMMANDS: &[Command<ServerHandler>] = &[MEMORY];
@@ -133,20 +134,16 @@ struct Usage {
 }
 
 impl Usage {
-    fn of(core: &Core) -> Self {
+    fn of(core: &Core, session: &Session) -> Self {
         let databases = 0..core.group.keyspace().served_databases_count();
         let used = allocator::used_bytes();
+        let census = core.clients.sessions().census(session, clock::now());
         Self {
             used,
             peak: allocator::peak_bytes().max(used),
-            resident: allocator::resident_bytes().unwrap_or(used),
+            resident: Resident::read().bytes,
             at_start: core.stats.used_at_start_bytes,
-            clients: core
-                .clients
-                .sessions()
-                .iter()
-                .map(|session| session.out.len())
-                .sum(),
+            clients: census.buffered_bytes,
             keys: databases
                 .map(|number| core.group.keyspace().len(DatabaseIndex(number)))
                 .sum(),
@@ -169,7 +166,7 @@ fn ratio(part: usize, whole: usize) -> f64 {
 
 fn stats(core: &mut Core, session: &mut Session, _args: &mut Args<'_>) -> Result<(), CommandError> {
     core.group.keyspace().observe_all(); // The reply includes key counts.
-    let usage = Usage::of(core);
+    let usage = Usage::of(core, session);
     let databases: Vec<_> = (0..core.group.keyspace().served_databases_count())
         .map(DatabaseIndex)
         .filter(|&database| core.group.keyspace().len(database) > 0)
@@ -269,7 +266,7 @@ fn doctor(
     session: &mut Session,
     _args: &mut Args<'_>,
 ) -> Result<(), CommandError> {
-    let usage = Usage::of(core);
+    let usage = Usage::of(core, session);
     let mut text = String::new();
     if usage.used.saturating_sub(usage.at_start) < REPORT_BYTES_MIN {
         text.push_str("Too little memory is in use for a meaningful report.\n");
@@ -323,7 +320,7 @@ fn malloc_stats(
         "mimalloc\nallocated: {}\npeak: {}\nresident: {}\n",
         allocator::used_bytes(),
         allocator::peak_bytes(),
-        allocator::resident_bytes().unwrap_or(0)
+        Resident::read().bytes
     );
     session.out.reply.verbatim(*b"txt", text.as_bytes());
     Ok(())

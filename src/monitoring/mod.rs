@@ -150,7 +150,7 @@ fn measure(dir: &Path) -> Resources {
         size_bytes: stat.f_blocks.saturating_mul(stat.f_frsize),
     });
     Resources {
-        resident_bytes: process_info::resident_bytes() as u64,
+        resident_bytes: holdfast_memory::Resident::read().bytes as u64,
         cpu_seconds: process.user + process.system,
         disk,
     }

@@ -4,8 +4,8 @@ use std::time::Duration;
 
 pub use holdfast_memory::Counting;
 pub(crate) use holdfast_memory::{
-    Exemption, Footprint, collect, counted_bytes, exempt, page_of, purge, set_purge_at_once,
-    thread_bytes, with_exemption,
+    Exemption, Footprint, Resident, collect, counted_bytes, exempt, page_of, purge,
+    set_purge_at_once, thread_bytes, with_exemption,
 };
 pub(crate) use holdfast_memory::{peak_bytes, used_bytes};
 use holdfast_resp::Reply;
@@ -50,13 +50,6 @@ impl Trimmer {
             collect();
         }
     }
-}
-
-/// The resident set size, if the operating system reports it.
-pub(crate) fn resident_bytes() -> Option<usize> {
-    let text = std::fs::read_to_string("/proc/self/statm").ok()?;
-    let pages: usize = text.split(' ').nth(1)?.parse().ok()?;
-    pages.checked_mul(rustix::param::page_size())
 }
 
 /// [`thread_bytes`] without a reply buffer, which has its own limit.

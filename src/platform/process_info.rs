@@ -1,19 +1,13 @@
 //! Memory and CPU usage of the process, read from `/proc`. A value that cannot be read is zero.
 
-use std::fs;
+use std::fs::File;
+use std::io::{self, Read as _};
 
 /// The CPU time of a process or thread, in seconds.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct CpuTime {
     pub(crate) user: f64,
     pub(crate) system: f64,
-}
-
-/// The resident set size.
-pub(crate) fn resident_bytes() -> usize {
-    let statm = fs::read_to_string("/proc/self/statm").unwrap_or_default();
-    let pages: usize = field(&statm, 1);
-    pages * rustix::param::page_size()
 }
 
 /// The memory of the process that no file backs.
@@ -25,7 +19,7 @@ pub(crate) struct PrivateMemory {
 
 impl PrivateMemory {
     pub(crate) fn read() -> Option<Self> {
-        let status = fs::read_to_string("/proc/self/status").ok()?;
+        let status = read("/proc/self/status").ok()?;
         Some(Self {
             resident_bytes: bytes_in(&status, "RssAnon:")?,
             swapped_bytes: bytes_in(&status, "VmSwap:").unwrap_or(0),
@@ -40,7 +34,7 @@ pub(crate) fn machine_bytes() -> usize {
 
 /// The memory that programs can still get without swapping.
 pub(crate) fn available_bytes() -> Option<usize> {
-    bytes_in(&fs::read_to_string("/proc/meminfo").ok()?, "MemAvailable:")
+    bytes_in(&read("/proc/meminfo").ok()?, "MemAvailable:")
 }
 
 /// The machine's unused swap space.
@@ -49,7 +43,7 @@ pub(crate) fn free_swap_bytes() -> usize {
 }
 
 fn meminfo(name: &str) -> usize {
-    let text = fs::read_to_string("/proc/meminfo").unwrap_or_default();
+    let text = read("/proc/meminfo").unwrap_or_default();
     bytes_in(&text, name).unwrap_or(0)
 }
 
@@ -61,8 +55,8 @@ fn bytes_in(text: &str, name: &str) -> Option<usize> {
 
 /// The CPU time of the process, of its terminated children, and of the calling thread.
 pub(crate) fn cpu_times() -> [CpuTime; 3] {
-    let process = fs::read_to_string("/proc/self/stat").unwrap_or_default();
-    let thread = fs::read_to_string("/proc/thread-self/stat").unwrap_or_default();
+    let process = read("/proc/self/stat").unwrap_or_default();
+    let thread = read("/proc/thread-self/stat").unwrap_or_default();
     [
         cpu_time(&process, 11),
         cpu_time(&process, 13),
@@ -81,6 +75,13 @@ fn cpu_time(stat: &str, at: usize) -> CpuTime {
     }
 }
 
+/// These files report a size of 0, so `fs::read_to_string` would read them in many small steps.
+fn read(path: &str) -> io::Result<String> {
+    let mut text = String::with_capacity(4096);
+    File::open(path)?.read_to_string(&mut text)?;
+    Ok(text)
+}
+
 fn field<T: std::str::FromStr + Default>(line: &str, at: usize) -> T {
     line.split_whitespace()
         .nth(at)
@@ -94,8 +95,9 @@ mod tests {
 
     #[test]
     fn process_memory_and_cpu_time_are_reported() {
-        assert!(resident_bytes() > 100_000);
-        assert!(machine_bytes() > resident_bytes());
+        let resident_bytes = holdfast_memory::Resident::read().bytes;
+        assert!(resident_bytes > 100_000);
+        assert!(machine_bytes() > resident_bytes);
         let [process, _, _] = cpu_times();
         assert!(process.user >= 0.0);
         let time = cpu_time("1 (a b) c) S 1 2 3 4 5 6 7 8 9 10 250 50 7 8 0", 11);

@@ -20,6 +20,8 @@ pub(crate) struct BlockedKeys {
     queues: HashMap<DatabaseKey, BTreeMap<Place, SessionId>>,
     places: HashMap<SessionId, Place>,
     last_ticket: Ticket,
+    /// The number of queues that [`wakes_on_removal`].
+    waking_count: usize,
 }
 
 /// A session's position in arrival order.
@@ -47,6 +49,12 @@ impl Waiter {
     }
 }
 
+/// Whether deleting a key would unblock a session in its queue. Those lanes sort last.
+fn wakes_on_removal(queue: &BTreeMap<Place, SessionId>) -> bool {
+    let last = queue.last_key_value();
+    last.is_some_and(|((lane, _), _)| lane.wakes_on_removal())
+}
+
 impl BlockedKeys {
     /// The number of blocked sessions.
     pub(crate) fn sessions_count(&self) -> usize {
@@ -59,9 +67,8 @@ impl BlockedKeys {
     }
 
     /// The number of keys whose deletion would unblock a session.
-    pub(crate) fn keys_waking_on_removal_count(&self) -> usize {
-        let wakes = |key: &&DatabaseKey| self.heads(key).any(|head| head.lane.wakes_on_removal());
-        self.queues.keys().filter(wakes).count()
+    pub(crate) const fn keys_waking_on_removal_count(&self) -> usize {
+        self.waking_count
     }
 
     /// Puts a session at the end of its lane at each key.
@@ -76,6 +83,8 @@ impl BlockedKeys {
         let place = (lane, self.last_ticket);
         for key in keys {
             let queue = self.queues.entry((database, key.clone())).or_default();
+            self.waking_count +=
+                usize::from(place.0.wakes_on_removal() && !wakes_on_removal(queue));
             queue.insert(place.clone(), id);
         }
         self.places.insert(id, place);
@@ -97,7 +106,9 @@ impl BlockedKeys {
         for key in keys {
             let database_key = (database, key.clone());
             if let Some(queue) = self.queues.get_mut(&database_key) {
+                let was_waking = wakes_on_removal(queue);
                 queue.remove(&place);
+                self.waking_count -= usize::from(was_waking && !wakes_on_removal(queue));
                 queue.remove(&(Lane::Independent, place.1)); // See `add_key`.
                 if queue.is_empty() {
                     self.queues.remove(&database_key);

@@ -2,4 +2,6 @@
 
 mod client_command;
 mod client_filters;
+mod counts;
 mod disconnects;
+mod large_replies;

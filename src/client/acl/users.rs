@@ -9,6 +9,7 @@ use std::sync::Arc;
 use holdfast_config::{ChannelDefault, Config};
 use holdfast_engine::Keyspace;
 use holdfast_engine::keyspace::DatabaseIndex;
+use holdfast_engine::options::Compatibility;
 use holdfast_engine::users::UserStore;
 use serde::{Deserialize, Serialize};
 use tracing::error;
@@ -36,6 +37,8 @@ pub(crate) struct User {
     is_logged: Cell<bool>,
     may_be_another: Cell<bool>,
     current: RefCell<(Arc<[u8]>, Rc<Permissions>)>,
+    /// The last result of [`Self::line`], while it is current.
+    line: RefCell<Option<(Compatibility, Rc<[u8]>)>>,
 }
 
 impl User {
@@ -48,6 +51,7 @@ impl User {
             is_logged: Cell::new(false),
             may_be_another: Cell::new(false),
             current: RefCell::new((text, Rc::new(permissions))),
+            line: RefCell::new(None),
         }
     }
 
@@ -64,6 +68,20 @@ impl User {
     /// The user's current permissions.
     pub(crate) fn permissions(&self) -> Rc<Permissions> {
         Rc::clone(&self.current.borrow().1)
+    }
+
+    /// The user's line in ACL LIST.
+    pub(crate) fn line(&self, compatibility: Compatibility) -> Rc<[u8]> {
+        let mut kept = self.line.borrow_mut();
+        kept.take_if(|(kept_for, _)| *kept_for != compatibility);
+        let (_, line) = kept.get_or_insert_with(|| {
+            let rules = self.permissions().shown(compatibility).text();
+            (
+                compatibility,
+                [b"user ", &*self.name, b" ", &rules].concat().into(),
+            )
+        });
+        Rc::clone(line)
     }
 
     /// Whether the user may run all commands on all keys, channels and databases.
@@ -124,6 +142,7 @@ impl User {
     fn set(&self, text: Arc<[u8]>, permissions: Permissions) {
         self.is_unrestricted.set(permissions.is_unrestricted());
         self.current.replace((text, Rc::new(permissions)));
+        self.line.take();
     }
 
     fn has_rules(&self, text: &[u8]) -> bool {

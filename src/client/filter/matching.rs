@@ -1,7 +1,7 @@
 //! Matches sessions against a [`ClientFilter`].
 
 use super::{ClientFilter, ClientType, Property};
-use crate::client::describe::{flags, local_address};
+use crate::client::describe::flags;
 use crate::client::session::{Closing, Session};
 use crate::platform::clock;
 
@@ -26,7 +26,7 @@ impl ClientFilter {
             && (self.user.as_deref()).is_none_or(|user| *user == *session.user.name)
             && self.age_seconds_min.is_none_or(|age| age_seconds() >= age)
             && is(&self.address, Session::address)
-            && is(&self.local_address, local_address)
+            && is(&self.local_address, |it| it.local_address().to_owned())
             && self.properties.iter().all(|one| one.holds_for(session))
             && !self.excluded.iter().any(|one| one.matches(node, session))
     }

@@ -132,8 +132,7 @@ fn list(core: &mut Core, session: &mut Session, _args: &mut Args<'_>) -> Result<
     let reply = &mut session.out.reply;
     reply.array(users.len());
     for user in users {
-        let text = user.permissions().shown(core.compatibility()).text();
-        reply.bulk(&[b"user ", &*user.name, b" ", &text].concat());
+        reply.bulk(&user.line(core.compatibility()));
     }
     Ok(())
 }

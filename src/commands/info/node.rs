@@ -1,15 +1,16 @@
 //! The INFO sections `server`, `tls`, `clients`, `memory`, `modules`, `scriptingengines` and `cluster`.
 
+use std::path::PathBuf;
+use std::sync::LazyLock;
 use std::time::Duration;
 
 use holdfast_lua::Kind;
 
 use super::leader_counts::LeaderCounts;
-use crate::client::Clients;
 use crate::client::info_text::{Text, human};
 use crate::client::pause::PauseScope;
 use crate::client::replicas;
-use crate::client::session::{Closing, Session};
+use crate::client::session::Session;
 use crate::node::core::Core;
 use crate::node::exec::memory::eviction;
 use crate::node::exec::memory::process_memory;
@@ -18,8 +19,10 @@ use crate::platform::systemd;
 use crate::platform::{allocator, clock, process_info};
 use crate::shards;
 
-/// A client counts as active for this long after its last input, as in Redis.
-const ACTIVE_FOR: Duration = Duration::from_millis(512);
+/// The path of the program, and the machine's memory. Reading either costs more than its section.
+static EXECUTABLE: LazyLock<PathBuf> =
+    LazyLock::new(|| std::env::current_exe().unwrap_or_default());
+static MACHINE_BYTES: LazyLock<usize> = LazyLock::new(process_info::machine_bytes);
 
 /// `# Server`.
 pub(super) fn server(core: &Core, _: &Session, text: &mut Text) {
@@ -64,8 +67,7 @@ pub(super) fn server(core: &Core, _: &Session, text: &mut Text) {
         "lru_clock",
         (core.group.keyspace().now_ms() / 1000) & 0xff_ffff,
     );
-    let program = std::env::current_exe().unwrap_or_default();
-    text.line("executable", program.display());
+    text.line("executable", EXECUTABLE.display());
     let file = config.file.clone().unwrap_or_default();
     text.line("config_file", file.display());
     let has_io_threads = core.clients.io_threads().are_running();
@@ -110,35 +112,22 @@ const fn version() -> &'static str {
 
 /// `# Clients`.
 pub(super) fn clients(core: &Core, session: &Session, text: &mut Text) {
-    let others = core.clients.sessions().iter();
-    let all = || all_sessions(&core.clients, session);
-    let deadlines = others
-        .filter_map(|other| other.blocked.as_ref())
-        .filter(|blocked| blocked.deadline.is_some())
-        .count();
-    let input = all().map(|one| one.input_bytes).max().unwrap_or(0);
-    let output = all().map(|one| one.out.len()).max().unwrap_or(0);
-    let connected = all().filter(|one| one.closing != Closing::Now).count();
-    text.line("connected_clients", connected);
+    let census = core.clients.sessions().census(session, clock::now());
+    text.line("connected_clients", census.connected_count);
     text.line("cluster_connections", 0);
     text.line("maxclients", core.config.clients_max);
-    text.line("client_recent_max_input_buffer", input);
-    text.line("client_recent_max_output_buffer", output);
-    let at_leader = all().filter(|one| one.requests.is_blocked_elsewhere());
+    text.line("client_recent_max_input_buffer", census.input_bytes_max);
+    text.line("client_recent_max_output_buffer", census.output_bytes_max);
     let blocked = core.group.blocked().sessions_count()
         + core.clients.pause().waiting_count()
-        + at_leader.count();
+        + census.blocked_elsewhere_count;
     text.line("blocked_clients", blocked);
     let counts = LeaderCounts::shown_to(core, session);
     text.line("tracking_clients", counts.tracking_clients);
-    let subscribers = all().filter(|one| !one.subscriptions.is_empty());
-    text.line("pubsub_clients", subscribers.count());
-    let watchers = all().filter(|one| one.watches());
-    text.line("watching_clients", watchers.count());
-    text.line("clients_in_timeout_table", deadlines);
-    let now = clock::now();
-    let active = all().filter(|one| now.saturating_duration_since(one.active) < ACTIVE_FOR);
-    text.line("active_clients", active.count());
+    text.line("pubsub_clients", census.subscribers_count);
+    text.line("watching_clients", census.watchers_count);
+    text.line("clients_in_timeout_table", census.deadlines_count);
+    text.line("active_clients", census.active_count);
     text.line("total_watched_keys", counts.total_watched_keys);
     text.line("total_blocking_keys", counts.total_blocking_keys);
     text.line(
@@ -165,25 +154,15 @@ fn pause(core: &Core, text: &mut Text) {
     text.line("paused_timeout_milliseconds", left.as_millis());
 }
 
-/// Iterates over all sessions. The caller's session is not in the table while its command runs.
-fn all_sessions<'c>(
-    clients: &'c Clients,
-    session: &'c Session,
-) -> impl Iterator<Item = &'c Session> {
-    clients.sessions().iter().chain(std::iter::once(session))
-}
-
 /// `# Memory`.
 pub(super) fn memory(core: &Core, session: &Session, text: &mut Text) {
     // The difference of the two fields is what eviction sees, whatever other threads allocate meanwhile.
     let counted = eviction::counted_bytes(core);
     let (used, peak) = (allocator::used_bytes(), allocator::peak_bytes());
     let uncounted = used.saturating_sub(counted);
-    let resident = process_info::resident_bytes();
-    let buffers: usize = all_sessions(&core.clients, session)
-        .filter(|one| one.replica.is_none())
-        .map(|one| one.out.len() + one.input_bytes)
-        .sum();
+    let resident = allocator::Resident::read().bytes;
+    let census = core.clients.sessions().census(session, clock::now());
+    let buffers = census.buffered_bytes;
     let replica_bytes = replicas::delivery::queued_bytes(&core.clients);
     let overhead = buffers + replica_bytes + core.process.startup_bytes();
     let dataset = used.saturating_sub(overhead);
@@ -209,7 +188,7 @@ pub(super) fn memory(core: &Core, session: &Session, text: &mut Text) {
     text.line("allocator_allocated", footprint.allocated_bytes);
     text.line("allocator_active", active);
     text.line("allocator_resident", active);
-    text.bytes("total_system_memory", process_info::machine_bytes());
+    text.bytes("total_system_memory", *MACHINE_BYTES);
     scripts(core, text);
     text.line("maxmemory", core.config.maxmemory);
     text.line("maxmemory_human", human(core.config.maxmemory));

@@ -103,22 +103,22 @@ const SECTIONS: &[Section] = &[
 
 /// Returns the text of the named sections, or of the default sections if `names` is empty.
 pub(crate) fn text(core: &Core, session: &Session, names: &[&[u8]]) -> String {
-    let mut text = Text::default();
+    let mut text = Text(String::with_capacity(1024));
     for section in SECTIONS.iter().filter(|section| is_wanted(section, names)) {
         if !text.0.is_empty() {
             text.0.push_str("\r\n");
         }
-        text.0.push_str(&format!("# {}\r\n", section.title));
+        text.0.extend(["# ", section.title, "\r\n"]);
         (section.write)(core, session, &mut text);
     }
     text.0
 }
 
-/// Whether the reply includes the keyspace section, and so depends on every write so far.
-pub(crate) fn shows_keyspace(names: &[&[u8]]) -> bool {
+/// Whether the reply to these arguments includes the section `name`.
+pub(crate) fn shows(name: &str, names: &[&[u8]]) -> bool {
     SECTIONS
         .iter()
-        .any(|section| section.name == "keyspace" && is_wanted(section, names))
+        .any(|section| section.name == name && is_wanted(section, names))
 }
 
 fn is_wanted(section: &Section, names: &[&[u8]]) -> bool {

@@ -20,6 +20,9 @@ mod row;
 mod sharding;
 mod tls;
 
+use std::collections::BTreeMap;
+use std::sync::LazyLock;
+
 use super::Config;
 use super::kind::{Kind, Origin, Value};
 pub use http::HttpOptions;
@@ -175,9 +178,13 @@ pub fn of_scope(scope: Scope) -> impl Iterator<Item = (usize, &'static Definitio
 
 /// The option with this name or alias, and its index in the table.
 pub fn find(name: &[u8]) -> Option<(usize, &'static Definition)> {
-    all()
-        .enumerate()
-        .find(|(_, definition)| definition.is_called(name))
+    static BY_NAME: LazyLock<BTreeMap<&[u8], (usize, &Definition)>> = LazyLock::new(|| {
+        let names = |option: (usize, &'static Definition)| {
+            option.1.names().map(move |name| (name.as_bytes(), option))
+        };
+        all().enumerate().flat_map(names).collect()
+    });
+    BY_NAME.get(name.to_ascii_lowercase().as_slice()).copied()
 }
 
 /// The value of every option.

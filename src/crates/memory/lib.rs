@@ -7,6 +7,9 @@
 use std::alloc::{GlobalAlloc, Layout};
 use std::cell::Cell;
 use std::ffi::{c_int, c_long, c_void};
+use std::fs::File;
+use std::os::unix::fs::FileExt as _;
+use std::sync::LazyLock;
 use std::sync::atomic::{AtomicBool, AtomicIsize, AtomicUsize, Ordering};
 
 use holdfast_engine::relocate::{Block, Page};
@@ -159,13 +162,15 @@ pub struct Footprint {
 }
 
 impl Footprint {
-    /// Asks the operating system, which takes some microseconds.
+    /// Asks the operating system.
     pub fn measure() -> Self {
         let padding = PADDING.load(Ordering::Relaxed) + local(|it| it.unflushed_padding.get());
         let allocated_bytes = used_bytes().saturating_add_signed(padding.max(0));
         Self {
             allocated_bytes,
-            waste_bytes: anonymous_bytes().saturating_sub(allocated_bytes),
+            waste_bytes: Resident::read()
+                .anonymous_bytes
+                .saturating_sub(allocated_bytes),
         }
     }
 
@@ -175,12 +180,34 @@ impl Footprint {
     }
 }
 
-/// The resident memory that no file backs, or 0 if that is unknown.
-fn anonymous_bytes() -> usize {
-    let statm = std::fs::read_to_string("/proc/self/statm").unwrap_or_default();
-    let pages = |index| statm.split(' ').nth(index)?.parse::<usize>().ok();
-    let [resident, shared] = [1, 2].map(|index| pages(index).unwrap_or(0));
-    resident.saturating_sub(shared) * rustix::param::page_size()
+/// The resident memory of the process.
+#[derive(Clone, Copy, Debug)]
+pub struct Resident {
+    /// All of it.
+    pub bytes: usize,
+    /// The part that no file backs.
+    pub anonymous_bytes: usize,
+}
+
+impl Resident {
+    /// Asks the operating system. Both figures are 0 if it does not say.
+    pub fn read() -> Self {
+        // Opening the file costs several times as much as reading it.
+        static STATM: LazyLock<Option<File>> =
+            LazyLock::new(|| File::open("/proc/self/statm").ok());
+        let mut buffer = [0; 256];
+        let count = STATM
+            .as_ref()
+            .and_then(|it| it.read_at(&mut buffer, 0).ok());
+        let statm = str::from_utf8(&buffer[..count.unwrap_or(0)]).unwrap_or_default();
+        let pages = |index| statm.split(' ').nth(index)?.parse::<usize>().ok();
+        let [bytes, shared_bytes] =
+            [1, 2].map(|at| pages(at).unwrap_or(0) * rustix::param::page_size());
+        Self {
+            bytes,
+            anonymous_bytes: bytes.saturating_sub(shared_bytes),
+        }
+    }
 }
 
 /// The bytes currently allocated, accurate to 32 KiB per thread.

@@ -198,7 +198,7 @@ pub(crate) fn shown_replicas(core: &Core, kind: Port) -> Vec<Replica> {
 
 /// The Redis replicas to which this follower relays the leader's stream.
 fn relayed_replicas(core: &Core) -> impl Iterator<Item = Replica> {
-    core.clients.sessions().iter().filter_map(|session| {
+    core.clients.sessions().unsettled().filter_map(|session| {
         let state = session.link()?.replica?;
         Some(Replica {
             address: listening_address(session)?,

@@ -24,22 +24,26 @@ pub(crate) fn check_sessions(core: &mut Core, last_check: &mut Instant) {
     }
     *last_check = now;
     let timeout = Duration::from_secs(core.config.timeout_seconds);
-    for session in core.clients.sessions_mut().iter_mut() {
-        let idle = now.duration_since(session.active);
-        let is_waiting = waits_for_server(session);
-        let output_idle = session.io.sample_output(now, is_waiting);
-        // Only a client's own node knows whether a command is on its way.
-        let is_idle =
-            !timeout.is_zero() && idle.min(output_idle) > timeout && !session.is_forwarded();
-        let is_handshake_overdue = idle > HANDSHAKE_MAX && session.stream.is_handshaking();
-        if is_idle || is_handshake_overdue {
-            session.close_now();
-        } else if idle > INPUT_RETENTION && session.input_bytes == 0 && session.input_free_bytes > 0
-        {
-            session.gives_input_back = true;
-            session.wake();
-        }
-    }
+    core.clients
+        .sessions_mut()
+        .visit_and_settle(now, |session| {
+            let idle = now.duration_since(session.active);
+            let is_waiting = waits_for_server(session);
+            let output_idle = session.io.sample_output(now, is_waiting);
+            // Only a client's own node knows whether a command is on its way.
+            let is_idle =
+                !timeout.is_zero() && idle.min(output_idle) > timeout && !session.is_forwarded();
+            let is_handshake_overdue = idle > HANDSHAKE_MAX && session.stream.is_handshaking();
+            if is_idle || is_handshake_overdue {
+                session.close_now();
+            } else if idle > INPUT_RETENTION
+                && session.input_bytes == 0
+                && session.input_free_bytes > 0
+            {
+                session.gives_input_back = true;
+                session.wake();
+            }
+        });
 }
 
 /// Whether the client is waiting for the server. A client that leaves replies unread is not.

@@ -55,9 +55,13 @@ pub(crate) fn return_forwarded(core: &mut Core) {
 /// answered since. Until then they get no messages.
 pub(crate) fn return_unblocked(core: &mut Core) {
     let leading_term = core.group.leading_term();
-    for session in core.clients.sessions_mut().iter_mut() {
-        let is_idle = session.blocked.is_none() && !session.out.is_holding();
-        if session.is_stale_forwarded(leading_term) && is_idle && session.closing == Closing::No {
+    let is_due = |session: &&Session| {
+        let is_idle = || session.blocked.is_none() && !session.out.is_holding();
+        session.is_stale_forwarded(leading_term) && is_idle() && session.closing == Closing::No
+    };
+    let sessions = core.clients.sessions_mut();
+    for id in Vec::from_iter(sessions.iter().filter(is_due).map(|it| it.id)) {
+        if let Some(session) = sessions.get_mut(id) {
             decline(session);
             session.wake();
         }

@@ -1,6 +1,8 @@
 //! Runs CLIENT LIST and CLIENT KILL on this node and on the others. A node that does not answer in
 //! time is left out, so that these commands work while the cluster does not. It gets a kill later.
 
+use std::collections::BTreeSet;
+
 use holdfast_net::mux::Multiplexer;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
@@ -10,7 +12,7 @@ use crate::client::describe::describe;
 use crate::client::forwarding::frame::FrameKind;
 use crate::client::forwarding::survey::{Action, Found, Survey};
 use crate::client::forwarding::trunk::Message;
-use crate::client::session::Session;
+use crate::client::session::{Session, SessionId};
 use crate::node::core::{Core, Shared};
 use crate::node::exec::blocking;
 use crate::platform::clock;
@@ -60,8 +62,16 @@ pub(crate) fn found(action: Action, session: &Session) -> Found {
 /// Lists or closes the matching sessions of this node, apart from the caller's.
 pub(crate) fn run_here(core: &mut Core, survey: &Survey) -> Vec<Found> {
     let node = core.group.raft().id();
-    let sessions = core.clients.sessions().iter();
-    let matching: Vec<_> = sessions
+    let sessions = core.clients.sessions();
+    let candidates: Vec<_> = match &survey.filter.ids {
+        Some(ids) => BTreeSet::from_iter(ids)
+            .into_iter()
+            .filter_map(|&id| sessions.get(SessionId(id)))
+            .collect(),
+        None => sessions.iter().collect(),
+    };
+    let matching: Vec<_> = candidates
+        .into_iter()
         .filter(|one| one.id.0 != survey.caller && survey.filter.matches(node, one))
         .map(|one| (one.id, found(survey.action, one)))
         .collect();

@@ -127,7 +127,7 @@ pub(crate) async fn watch_cgroup(shared: Shared) {
         })
         .await;
         set_cgroup(&mut shared.borrow_mut(), limit);
-        tokio::time::sleep(CGROUP_INTERVAL).await;
+        clock::tick(CGROUP_INTERVAL).await;
     }
 }
 
@@ -149,9 +149,8 @@ fn set_cgroup(core: &mut Core, limit: Option<cgroup::Limit>) {
 pub(crate) fn measure(core: &mut Core) {
     let own = &mut core.process_memory;
     let had_limit = own.bytes_max.is_some();
-    let is_tight = |limit_bytes| {
-        PrivateMemory::read().is_some_and(|it| decision::is_tight(limit_bytes, it.resident_bytes))
-    };
+    let is_tight =
+        |limit_bytes| decision::is_tight(limit_bytes, allocator::Resident::read().anonymous_bytes);
     // Also under `maxmemory`: a replay frees its buffers faster than the writes did.
     allocator::set_purge_at_once(limit(&core.config, own.cgroup).is_some_and(is_tight));
     own.bytes_max = limit_in_force(&core.config, own.cgroup);
