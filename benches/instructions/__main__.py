@@ -2,19 +2,25 @@
 
 python3 benches/instructions OLD_BINARY NEW_BINARY
 python3 benches/instructions --changes BINARY       also a SET that a change stream captures, and a client's own outbox
+python3 benches/instructions --everyday 'EVAL|BullMQ' OLD_BINARY NEW_BINARY       those rows of the survey instead
 """
 
 import argparse
+import re
 import sys
 from contextlib import closing
+from functools import partial
 from pathlib import Path
 from typing import NamedTuple
 
-sys.path.insert(0, str(Path(__file__).resolve().parents[2] / "tests"))
+sys.path[:0] = [str(Path(__file__).resolve().parents[2] / folder) for folder in ("tests", "benches")]
 
 from servers import Server, flavour_of
 from servers.callgrind import Callgrind
 from servers.wire import Wire, encode
+from survey.commands import pack
+from survey.pipe import Pipe
+from survey.rows import everyday
 
 _KEY = "key:000000001236"
 _VALUE = "x" * 32
@@ -22,6 +28,8 @@ _SET = encode("SET", _KEY, _VALUE)
 # The fields that a change stream gives to this SET.
 _ENTRY = f"op put key {_KEY} type string user default tx 1798000000123-0 left 0 new {_VALUE}".split()
 _DEPTHS = (1, 16)
+_EVERYDAY_KEYS_COUNT = 1000
+_EVERYDAY_MULTIPLE = 10
 
 
 class Operation(NamedTuple):
@@ -62,16 +70,40 @@ def measure(binary: str, rows: list[tuple[Operation, int]], pipelines_count: int
         return [per_operation(*row) for row in rows]
 
 
+def measure_everyday(binary: str, loads: list[everyday.Load]) -> list[float]:
+    """Instructions per command or job."""
+    with (
+        closing(Callgrind(binary)) as callgrind,
+        Server(flavour_of(str(callgrind.launcher)), extra=("--save", "")) as server,
+        closing(Pipe(server.port)) as pipe,
+    ):
+
+        def per_operation(load: everyday.Load) -> float:
+            count = _EVERYDAY_MULTIPLE * load.count_min
+            return callgrind.count(server.pid, partial(load.send, server.port, count)) / count
+
+        pipe.pump(pack(everyday.fill(_EVERYDAY_KEYS_COUNT)))
+        return list(map(per_operation, loads))
+
+
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("binaries", nargs="+", help="the others are compared with the first")
     parser.add_argument("--pipelines", type=int, default=2000, help="in each round")
     parser.add_argument("--changes", action="store_true", help="needs binaries that have change streams")
+    parser.add_argument("--everyday", metavar="REGEX", help="the survey's everyday commands and queues that match")
     options = parser.parse_args()
-    rows = [(operation, depth) for operation in _PLAIN + (_CHANGES if options.changes else []) for depth in _DEPTHS]
-    results = [measure(binary, rows, options.pipelines) for binary in options.binaries]
-    for (operation, depth), first, *others in zip(rows, *results, strict=True):
-        name = f"{operation.name}, pipeline of {depth}"
+    if options.everyday is None:
+        rows = [(operation, depth) for operation in _PLAIN + (_CHANGES if options.changes else []) for depth in _DEPTHS]
+        names = [f"{operation.name}, pipeline of {depth}" for operation, depth in rows]
+        results = [measure(binary, rows, options.pipelines) for binary in options.binaries]
+    else:
+        known = everyday.commands(_EVERYDAY_KEYS_COUNT) + everyday.QUEUES
+        if not (loads := [load for load in known if re.search(options.everyday, load.name)]):
+            parser.error(f"no row matches {options.everyday}")
+        names = [load.name for load in loads]
+        results = [measure_everyday(binary, loads) for binary in options.binaries]
+    for name, first, *others in zip(names, *results, strict=True):
         print(f"{name:40} {first:8,.0f}", *(f"{other:8,.0f} ({other / first - 1:+.1%})" for other in others))
 
 

@@ -15,8 +15,7 @@ sys.path.insert(1, str(pathlib.Path(__file__).resolve().parents[2] / "tests"))
 
 import instructions
 import measure
-import shards
-from servers import target_directory
+from servers import peer_shards, target_directory
 
 
 def main() -> None:
@@ -32,10 +31,10 @@ def main() -> None:
     def scaled(count: int) -> int:
         return max(1, round(count * options.scale))
 
-    def compare(name: str, count: int, run: Callable[[shards.Shards], str]) -> None:
-        with shards.holdfast(options.server, count) as started:
+    def compare(name: str, count: int, run: Callable[[peer_shards.Shards], str]) -> None:
+        with peer_shards.holdfast(options.server, count) as started:
             ours = run(started)
-        with shards.valkey(options.valkey, count) as started:
+        with peer_shards.valkey(options.valkey, count) as started:
             print(f"{name}: Holdfast {ours}; Valkey {run(started)}", flush=True)
 
     if options.part in (None, "moves"):

@@ -3,9 +3,9 @@
 from contextlib import closing
 
 from servers.callgrind import Callgrind
+from servers.peer_shards import Holdfast
 from servers.shards import Deployment
 from servers.wire import Wire
-from shards import Holdfast
 
 # Its slot is 8,124, which the first of two shards owns.
 _KEY = "key:000000001236"

@@ -4,10 +4,10 @@ import statistics
 import subprocess
 import time
 
+from servers.peer_shards import Shards, part
 from servers.resp3 import Client, ReplyError
 from servers.shards import WAIT_SECONDS_MAX, slot_of_tag, spread_tags, wait_for
 from servers.wire import encode, load
-from shards import Shards, part
 
 VALUE = "x" * 100
 _SLOT_KEYS_COUNT = 1000

@@ -16,6 +16,7 @@ id, and never outlives the Python process that started it.
 - `references.py`  where Redis 8.8 and Valkey 9.1 are found, and their installation
 - `releases.py`  the sources and the server of each release
 - `shards.py`   Raft groups on loopback that are joined as shards
+- `peer_shards.py`  shards of Holdfast and of Valkey behind one interface
 - `wire.py`     a minimal pipelining client, for loads where redis-py would be the bottleneck
 """
 

@@ -33,16 +33,16 @@ class WireError(RuntimeError):
 class Wire:
     """One connection. `run` sends encoded commands and waits for as many one-line or integer replies."""
 
-    def __init__(self, port, timeout=120, host="127.0.0.1"):
+    def __init__(self, port: int, timeout: float = 120, host: str = "127.0.0.1") -> None:
         self.link = socket.create_connection((host, port), timeout=timeout)
         self.link.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         self.rest = b""
 
-    def close(self):
+    def close(self) -> None:
         """Closes the connection."""
         self.link.close()
 
-    def command(self, *arguments):
+    def command(self, *arguments: object) -> bytes:
         """One command and its one-line, integer or bulk reply, as bytes."""
         self.link.sendall(encode(*arguments))
         return self._reply()
@@ -65,7 +65,7 @@ class Wire:
         except OSError as error:
             raise WireError(str(error), answered) from error
 
-    def line(self):
+    def line(self) -> bytes:
         """The next line of what the server sent, whatever it is."""
         while b"\r\n" not in self.rest:
             data = self.link.recv(1 << 16)

@@ -1,10 +1,10 @@
-"""Shards of one node each, of Holdfast or of Valkey, behind one interface."""
+"""Shards of one node each, of Holdfast or of Valkey, behind one interface. Callers: the benchmarks."""
 
 import contextlib
 from collections.abc import Iterator
 from typing import Protocol
 
-from servers.shards import SLOTS_COUNT, Deployment, Node, wait_for
+from .shards import SLOTS_COUNT, Deployment, Node, wait_for
 
 Words = tuple[str | int, ...]
 
@@ -75,9 +75,11 @@ def holdfast(binary: str, count: int) -> Iterator[Shards]:
 def valkey(binary: str, count: int) -> Iterator[Shards]:
     """With `appendfsync always`."""
     with contextlib.ExitStack() as stack:
-        nodes = [Node(binary, number) for number in range(count)]
-        for node in nodes:
-            node.extra = ("--cluster-enabled", "yes", "--cluster-port", str(node.peer_port))
-            node.extra += ("--cluster-announce-ip", "127.0.0.1")
-            stack.enter_context(node)
-        yield Valkey(nodes)
+        yield Valkey([stack.enter_context(in_cluster_mode(Node(binary, number))) for number in range(count)])
+
+
+def in_cluster_mode(node: Node) -> Node:
+    """Configures a node of Valkey or Redis that has not started yet."""
+    node.extra += ("--cluster-enabled", "yes", "--cluster-port", str(node.peer_port))
+    node.extra += ("--cluster-announce-ip", "127.0.0.1")
+    return node
