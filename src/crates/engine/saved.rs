@@ -33,7 +33,7 @@ use crate::value::{Collection, Value, ValueRef};
 use crate::values::bloom::BloomFilter;
 use crate::values::direction::Direction;
 use crate::values::encodings::Encodings;
-use crate::values::hash::{HashRef, HashValue, SetField};
+use crate::values::hash::{HashRef, HashValue, SetField, Ttl};
 use crate::values::json::Document;
 use crate::values::list::{End, ListValue, NodeBytes};
 use crate::values::set::{SetRef, SetValue};
@@ -301,6 +301,10 @@ impl<'e> ValueBuilder<'e> {
     pub fn finish(self) -> Option<Value> {
         match self.state {
             State::Nothing => None,
+            State::Value(Value::Hash(mut hash)) if !hash.as_ref().has_deadlines() => {
+                hash.forget_deadlines();
+                Some(Value::Hash(hash))
+            }
             State::Value(value) => Some(value),
             State::Scored(elements) => elements.finish(self.encodings).map(Value::SortedSet),
             State::Stream(builder) => builder.finish().map(Value::Stream),
@@ -326,13 +330,15 @@ impl<'e> ValueBuilder<'e> {
                 self.whole(Value::Set(SetValue::from_intset(integers, encodings)))
             }
             Part::SetPacked(block) => self.add_members(&block),
+            Part::HashStart { count_hint } if matches!(self.state, State::Nothing) => {
+                self.whole(Value::Hash(HashValue::for_loading(count_hint)))
+            }
             Part::HashStart { .. } => self.collection::<HashValue>().map(|_| ()),
             Part::HashField {
                 field,
                 value,
-                expires_at_ms: Some(at_ms),
-            } => self.add_expiring_field(field, value, at_ms),
-            Part::HashField { field, value, .. } => self.add_field(field, value),
+                expires_at_ms,
+            } => self.add_field(field, value, expires_at_ms),
             Part::HashPacked(block) => {
                 self.whole(Value::Hash(HashValue::from_listpack(block, encodings)))
             }
@@ -389,26 +395,15 @@ impl<'e> ValueBuilder<'e> {
         is_new.then_some(()).ok_or(TWICE)
     }
 
-    fn add_field(&mut self, field: &[u8], value: &[u8]) -> Result<(), Refused> {
+    fn add_field(&mut self, field: &[u8], value: &[u8], at_ms: Option<u64>) -> Result<(), Refused> {
+        let at_ms = at_ms.map(i64::try_from).transpose();
+        let at_ms = at_ms.map_err(|_| Refused("an expiry time out of range"))?;
         let encodings = self.encodings;
-        match self.collection::<HashValue>()?.set(field, value, encodings) {
+        let hash = self.collection::<HashValue>()?;
+        match hash.set_with(field, value, at_ms.map_or(Ttl::Kept, Ttl::At), encodings) {
             SetField::Added => Ok(()),
             SetField::Replaced => Err(TWICE),
         }
-    }
-
-    fn add_expiring_field(
-        &mut self,
-        field: &[u8],
-        value: &[u8],
-        at_ms: u64,
-    ) -> Result<(), Refused> {
-        let at_ms = i64::try_from(at_ms).map_err(|_| Refused("an expiry time out of range"))?;
-        self.add_field(field, value)?;
-        let seed = self.encodings.seed;
-        let hash = self.collection::<HashValue>()?;
-        hash.set_deadline(field, Some(at_ms), seed);
-        Ok(())
     }
 
     fn add_scored(&mut self, member: &[u8], score: f64) -> Result<(), Refused> {

@@ -50,6 +50,15 @@ pub enum SetField {
     Replaced,
 }
 
+/// What becomes of the TTL of a field that is set.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Ttl {
+    Kept,
+    Cleared,
+    /// It expires at this time, in milliseconds since 1970.
+    At(i64),
+}
+
 impl Default for HashValue {
     fn default() -> Self {
         Self::new()
@@ -60,6 +69,15 @@ impl HashValue {
     /// A hash without fields.
     pub fn new() -> Self {
         Self(Inner::Plain(PlainHash::new()))
+    }
+
+    /// A hash for about `count` fields that arrive one by one. If they are many, it finds them by
+    /// the index of a hash with TTLs. Call [`Self::forget_deadlines`] if none has come with a TTL.
+    pub(crate) fn for_loading(count: usize) -> Self {
+        match count {
+            0..=timed::UNINDEXED_LEN_MAX => Self::new(),
+            _ => Self(Inner::Timed(Box::new(Timed::new(Listpack::new())))),
+        }
     }
 
     /// Creates a hash from a listpack of distinct fields and their values. Converts it to a table
@@ -80,38 +98,46 @@ impl HashValue {
 
     /// Sets a field and clears its TTL.
     pub fn set(&mut self, name: &[u8], value: &[u8], encodings: &Encodings) -> SetField {
-        let done = self.set_value(name, value, encodings);
-        if done == SetField::Replaced {
-            self.clear_deadline(name);
-        }
-        done
-    }
-
-    fn clear_deadline(&mut self, name: &[u8]) {
-        match &mut self.0 {
-            Inner::Plain(_) => {}
-            Inner::Timed(timed) => _ = timed.set_deadline(name, None),
-            Inner::Expiring(expiring) => expiring.deadlines.remove(name),
-        }
+        self.set_with(name, value, Ttl::Cleared, encodings)
     }
 
     /// Sets a field and keeps its TTL.
     pub fn set_value(&mut self, name: &[u8], value: &[u8], encodings: &Encodings) -> SetField {
-        match &mut self.0 {
+        self.set_with(name, value, Ttl::Kept, encodings)
+    }
+
+    /// Sets a field, and does to its TTL what `ttl` says.
+    pub(crate) fn set_with(
+        &mut self,
+        name: &[u8],
+        value: &[u8],
+        ttl: Ttl,
+        encodings: &Encodings,
+    ) -> SetField {
+        let done = match &mut self.0 {
             Inner::Plain(plain) => plain.set(name, value, encodings),
             Inner::Timed(timed) if plain::takes(timed.view().block(), name, value, encodings) => {
-                let done = timed.set(name, value);
+                let done = timed.set(name, value, ttl);
                 if plain::has_too_many(timed.view().block(), encodings) {
                     self.convert(encodings.seed);
                 }
-                done
+                return done;
             }
             Inner::Timed(_) => {
                 self.convert(encodings.seed);
-                self.set_value(name, value, encodings)
+                return self.set_with(name, value, ttl, encodings);
             }
-            Inner::Expiring(expiring) => expiring.plain.set(name, value, encodings),
+            Inner::Expiring(expiring) => {
+                if ttl == Ttl::Cleared {
+                    expiring.deadlines.remove(name);
+                }
+                expiring.plain.set(name, value, encodings)
+            }
+        };
+        if let Ttl::At(at_ms) = ttl {
+            self.set_deadline(name, Some(at_ms), encodings.seed);
         }
+        done
     }
 
     /// Removes a field. Returns whether it existed.
@@ -128,9 +154,14 @@ impl HashValue {
 
     /// Sets or removes the deadline of a field. Returns whether the field is there.
     pub fn set_deadline(&mut self, name: &[u8], at_ms: Option<i64>, seed: HashSeed) -> bool {
+        if let Inner::Timed(timed) = &mut self.0 {
+            return timed.set_deadline(name, at_ms);
+        }
+        if !self.as_ref().contains(name) {
+            return false;
+        }
         match (&mut self.0, at_ms) {
-            (Inner::Timed(timed), _) => return timed.set_deadline(name, at_ms),
-            (Inner::Plain(plain), Some(_)) if plain.view().contains(name) => {
+            (Inner::Plain(plain), Some(_)) => {
                 self.0 = match plain.take_listpack() {
                     Some(block) => Inner::Timed(Box::new(Timed::new(block))),
                     None => Inner::Expiring(Box::new(Expiring {
@@ -139,16 +170,13 @@ impl HashValue {
                         noted_ms: None,
                     })),
                 };
-                return self.set_deadline(name, at_ms, seed);
+                self.set_deadline(name, at_ms, seed);
             }
-            (Inner::Expiring(expiring), Some(at_ms)) if expiring.plain.view().contains(name) => {
-                expiring.deadlines.insert(name, at_ms);
-                return true;
-            }
-            (_, Some(_)) => return false,
-            (_, None) => self.clear_deadline(name),
+            (Inner::Expiring(expiring), Some(at_ms)) => expiring.deadlines.insert(name, at_ms),
+            (Inner::Expiring(expiring), None) => expiring.deadlines.remove(name),
+            (Inner::Plain(_) | Inner::Timed(_), _) => {}
         }
-        self.as_ref().contains(name)
+        true
     }
 
     /// Moves the fields into a table, however few they are.
@@ -425,11 +453,6 @@ impl<'a> HashRef<'a> {
             View::Plain(_) | View::Timed(_) => None,
             View::Expiring(expiring) => Some(&expiring.deadlines),
         }
-    }
-
-    /// Whether any field has, or had, a deadline.
-    pub fn is_expiring(self) -> bool {
-        !matches!(self.0, View::Plain(_))
     }
 
     /// Whether any field has a deadline.

@@ -18,7 +18,7 @@ use crate::execute::Handler;
 use crate::keyspace::Key;
 use crate::notify::NotifyClasses;
 use crate::number::DecimalBuffer;
-use crate::values::hash::HashValue;
+use crate::values::hash::{HashValue, Ttl};
 
 pub(super) const HGETEX: Command<Handler> = Command::write("hgetex", Group::Hash, hgetex)
     .arity(AtLeast(5))
@@ -366,17 +366,16 @@ fn set_pairs(
     expiration: Expiration,
 ) -> Result<(), CommandError> {
     let encodings = context.encodings();
+    let ttl = match expiration {
+        Expiration::Unsaid => Ttl::Cleared,
+        Expiration::Word => Ttl::Kept,
+        Expiration::At(at_ms) => Ttl::At(at_ms),
+    };
     let mut hash =
         context.elements_or_create::<HashValue>(key, pairs.iter().step_by(2).copied())?;
     for pair in pairs.chunks_exact(2) {
         let [field, value] = pair else { continue };
-        match expiration {
-            Expiration::Word | Expiration::At(_) => hash.set_value(field, value, &encodings),
-            Expiration::Unsaid => hash.set(field, value, &encodings),
-        };
-        if let Expiration::At(at_ms) = expiration {
-            hash.set_deadline(field, Some(at_ms), encodings.seed);
-        }
+        hash.set_with(field, value, ttl, &encodings);
     }
     drop(hash);
     context.field_deadlines_changed(key);

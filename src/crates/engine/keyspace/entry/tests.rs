@@ -40,8 +40,8 @@ fn every_change_of_value_keeps_key_deadline_and_access() {
             assert_eq!(old.is_some(), from >= 7, "{from} to {to}");
             let want = contents[to](&long).into_value();
             assert_eq!(
-                format!("{:?}", entry.value()),
-                format!("{:?}", want.as_ref())
+                format!("{:?}", entry.value().to_value()),
+                format!("{want:?}")
             );
             let rest = (entry.key(), entry.expires_at_ms(), entry.access());
             assert_eq!(rest, (&b"key"[..], deadline, 5), "{from} to {to}");

@@ -1,9 +1,11 @@
 use std::collections::BTreeMap;
 
+use holdfast_formats::rdb::{Part, ValueSink};
 use proptest::prelude::*;
 
 use super::*;
 use crate::keyspace::Entry;
+use crate::saved::ValueBuilder;
 use crate::value::{Collection, Value};
 use crate::values::string::StringValue;
 
@@ -50,12 +52,45 @@ fn setting_or_removing_a_field_clears_its_ttl() {
     );
 }
 
+#[test]
+fn a_loaded_hash_pays_for_ttls_only_if_it_has_one() {
+    let encodings = Encodings::default();
+    for (count, last_ms, encoding) in [
+        (100, None, "listpack"),
+        (100, Some(9), "listpackex"),
+        (200, None, "hashtable"),
+        (200, Some(9), "hashtable"),
+    ] {
+        let mut builder = ValueBuilder::new(&encodings);
+        builder.part(Part::HashStart { count_hint: count }).unwrap();
+        let mut add = |number: usize, expires_at_ms| {
+            builder.part(Part::HashField {
+                field: format!("f{number}").as_bytes(),
+                value: b"v",
+                expires_at_ms,
+            })
+        };
+        (1..count).for_each(|number| add(number, None).unwrap());
+        add(count, last_ms).unwrap();
+        assert!(add(count - 1, None).is_err());
+        let Some(Value::Hash(hash)) = builder.finish() else {
+            panic!("no hash of {count}")
+        };
+        assert_eq!(matches!(hash.0, Inner::Plain(_)), last_ms.is_none());
+        let hash = hash.as_ref();
+        assert_eq!((hash.len(), hash.encoding_name()), (count, encoding));
+        let found_ms = hash.deadline(format!("f{count}").as_bytes());
+        assert_eq!(found_ms, last_ms.map(u64::cast_signed));
+    }
+}
+
 type Model = BTreeMap<Vec<u8>, (Vec<u8>, Option<i64>)>;
 
 #[derive(Clone, Debug)]
 enum Step {
     Set(String),
     SetKeepingTtl(String),
+    SetWithTtl(String, i64),
     Remove,
     Deadline(Option<i64>),
     TakeDue(i64, usize),
@@ -67,6 +102,7 @@ fn steps() -> impl Strategy<Value = Vec<(String, Step)>> {
     let step = prop_oneof![
         6 => value().prop_map(Step::Set),
         6 => value().prop_map(Step::SetKeepingTtl),
+        4 => (value(), 0_i64..50).prop_map(|(value, at_ms)| Step::SetWithTtl(value, at_ms)),
         2 => Just(Step::Remove),
         8 => prop::option::weighted(0.9, 0_i64..50).prop_map(Step::Deadline),
         1 => (0_i64..50, 0_usize..4).prop_map(|(now_ms, count)| Step::TakeDue(now_ms, count)),
@@ -84,6 +120,10 @@ fn apply(hash: &mut HashValue, model: &mut Model, name: &[u8], step: &Step, enco
         Step::SetKeepingTtl(value) => {
             model.entry(name.to_vec()).or_default().0 = value.clone().into_bytes();
             hash.set_value(name, value.as_bytes(), encodings);
+        }
+        &Step::SetWithTtl(ref value, at_ms) => {
+            model.insert(name.to_vec(), (value.clone().into_bytes(), Some(at_ms)));
+            hash.set_with(name, value.as_bytes(), Ttl::At(at_ms), encodings);
         }
         Step::Remove => assert_eq!(hash.remove(name), model.remove(name).is_some()),
         &Step::Deadline(at_ms) => {
@@ -151,7 +191,7 @@ proptest! {
         let all = steps.iter().map(|(name, step)| (name, step)).chain(removals);
         for (number, (name, step)) in all.enumerate() {
             let mut hash = entry.collection_mut::<HashValue>().unwrap();
-            let noted_ms = hash.as_ref().is_expiring().then_some(-3);
+            let noted_ms = (!matches!(hash.0, Inner::Plain(_))).then_some(-3);
             hash.set_noted_ms(noted_ms);
             apply(&mut hash, &mut model, name.as_bytes(), step, &encodings);
             drop(hash);

@@ -8,13 +8,13 @@ use std::sync::OnceLock;
 
 use holdfast_formats::{DecimalBuffer, Element, Listpack, ListpackRef, Position};
 
-use super::SetField;
 use super::plain::{PlainHash, pairs};
+use super::{SetField, Ttl};
 use crate::keyspace::{CompactBlock, CompactKind};
 use crate::relocate::{Mover, Reallocate};
 
 /// About as many of the smallest fields as fit into a key's allocation.
-const UNINDEXED_LEN_MAX: usize = 48;
+pub(super) const UNINDEXED_LEN_MAX: usize = 48;
 
 /// An optional deadline. It has no alignment, so that it can be stored behind a listpack.
 type Time = [u8; 8];
@@ -69,15 +69,28 @@ impl Timed {
         })
     }
 
-    /// Sets a field and keeps its deadline.
-    pub(super) fn set(&mut self, name: &[u8], value: &[u8]) -> SetField {
-        if let Some((nth, at)) = self.view().find(name) {
-            let old_bytes = self.block.bytes_len();
-            let at = self.block.next(at).expect("each field has a value");
-            self.block.replace(at, value);
-            self.shift(nth + 1, old_bytes);
-            return SetField::Replaced;
+    pub(super) fn set(&mut self, name: &[u8], value: &[u8], ttl: Ttl) -> SetField {
+        let (nth, done) = match self.view().find(name) {
+            Some((nth, at)) => {
+                let old_bytes = self.block.bytes_len();
+                let at = self.block.next(at).expect("each field has a value");
+                self.block.replace(at, value);
+                self.shift(nth + 1, old_bytes);
+                (nth, SetField::Replaced)
+            }
+            None => (self.append(name, value), SetField::Added),
+        };
+        match ttl {
+            Ttl::Kept => {}
+            Ttl::Cleared => self.set_deadline_of(nth, None),
+            Ttl::At(at_ms) => self.set_deadline_of(nth, Some(at_ms)),
         }
+        done
+    }
+
+    /// Adds a field without a deadline, and returns its number.
+    fn append(&mut self, name: &[u8], value: &[u8]) -> usize {
+        let nth = self.times.len() - 1;
         self.block.append_pair(name, value);
         push(&mut self.times, NEVER);
         match &mut self.index {
@@ -88,7 +101,7 @@ impl Timed {
                 push(&mut index.positions, at);
             }
         }
-        SetField::Added
+        nth
     }
 
     /// Removes a field. Returns whether it existed.
@@ -127,11 +140,15 @@ impl Timed {
         let Some((nth, _)) = self.view().find(name) else {
             return false;
         };
-        self.times[1 + nth] = encode(at_ms);
-        if let Some(index) = &mut self.index {
+        self.set_deadline_of(nth, at_ms);
+        true
+    }
+
+    fn set_deadline_of(&mut self, nth: usize, at_ms: Option<i64>) {
+        let old = std::mem::replace(&mut self.times[1 + nth], encode(at_ms));
+        if let Some(index) = self.index.as_mut().filter(|_| old != encode(at_ms)) {
             index.first_ms.take();
         }
-        true
     }
 
     pub(super) fn set_noted_ms(&mut self, noted_ms: Option<i64>) {
