@@ -276,10 +276,11 @@ impl<'s> Matcher<'s> {
     fn back(&self, at: usize, digit: u8) -> Found {
         let index = usize::from(digit).checked_sub(usize::from(b'1'));
         let capture = index.and_then(|index| self.captures.get(index));
-        let Some(&Capture::Closed(from, to)) = capture else {
-            return text("invalid capture index");
+        let same = match capture {
+            Some(&Capture::Closed(from, to)) => self.part(from, to),
+            Some(Capture::Position(_)) => return Ok(None),
+            _ => return text("invalid capture index"),
         };
-        let same = self.part(from, to);
         let rest = self.subject.get(at..).unwrap_or_default();
         Ok(rest.starts_with(same).then(|| at + same.len()))
     }

@@ -264,3 +264,15 @@ fn an_error_in_a_replacement_function_keeps_its_line_and_its_value() {
         "stack overflow",
     );
 }
+
+#[test]
+fn odd_captures_mean_what_they_do_in_redis() {
+    for (expression, want) in [
+        ("tostring(('a'):find('()%1'))", "nil"),
+        ("('ab'):gsub('()(b', '%1')", "a2"),
+        ("('ab'):gsub('(a)(b', {a = 'x'})", "x"),
+    ] {
+        let found = Server::new("").run(&format!("return ({expression})"));
+        assert_eq!(found.unwrap(), want, "{expression}");
+    }
+}
