@@ -4,7 +4,8 @@
 //! Quiet sessions are *settled*: their census is kept, so that INFO visits only the others. Every
 //! method that lets a session change first unsettles it.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
+use std::hash::BuildHasherDefault;
 use std::time::Instant;
 
 use crate::client::census::Census;
@@ -28,7 +29,7 @@ pub(crate) const TOO_MANY_CLIENTS: &[u8] = b"-ERR max number of clients reached\
 #[derive(Debug, Default)]
 pub(crate) struct Sessions {
     // Boxed, so that taking a session out moves only a pointer.
-    all: HashMap<SessionId, Option<Box<Session>>, std::hash::BuildHasherDefault<IdHasher>>,
+    all: HashMap<SessionId, Option<Box<Session>>, BuildHasherDefault<IdHasher>>,
     settlement: Settlement,
     newest: u64,
     /// The session that ran commands last.
@@ -41,8 +42,8 @@ pub(crate) struct Sessions {
 struct Settlement {
     /// The census of the settled sessions.
     census: Census,
-    /// All others, and those that have been removed since [`Sessions::visit_and_settle`].
-    unsettled: Vec<SessionId>,
+    /// All others.
+    unsettled: HashSet<SessionId, BuildHasherDefault<IdHasher>>,
 }
 
 impl Settlement {
@@ -51,7 +52,7 @@ impl Settlement {
         if session.is_settled {
             session.is_settled = false;
             self.census.remove(session);
-            self.unsettled.push(session.id);
+            self.unsettled.insert(session.id);
         }
         session
     }
@@ -99,8 +100,10 @@ impl Sessions {
 
     /// Adds a session.
     pub(crate) fn add(&mut self, session: Session) {
-        self.settlement.unsettled.push(session.id);
-        self.all.insert(session.id, Some(Box::new(session)));
+        self.settlement.unsettled.insert(session.id);
+        if let Some(Some(mut replaced)) = self.all.insert(session.id, Some(Box::new(session))) {
+            self.settlement.unsettle(&mut replaced);
+        }
     }
 
     /// Takes a session out. Its id stays in the table.
@@ -121,6 +124,7 @@ impl Sessions {
     pub(crate) fn remove(&mut self, id: SessionId) -> Option<Box<Session>> {
         let mut session = self.all.remove(&id)??;
         self.settlement.unsettle(&mut session);
+        self.settlement.unsettled.remove(&id);
         self.counted_bytes -= session.usage.counted_bytes();
         Some(session)
     }
@@ -176,14 +180,15 @@ impl Sessions {
         let mut settlement = Settlement::default();
         for (&id, entry) in &mut self.all {
             let Some(session) = entry else {
-                settlement.unsettled.push(id);
+                settlement.unsettled.insert(id);
                 continue;
             };
             visit(session);
             session.is_settled = Census::is_quiet(session, now) && !session.is_replica();
-            match session.is_settled {
-                true => settlement.census.add(session, now),
-                false => settlement.unsettled.push(id),
+            if session.is_settled {
+                settlement.census.add(session, now);
+            } else {
+                settlement.unsettled.insert(id);
             }
         }
         self.settlement = settlement;
