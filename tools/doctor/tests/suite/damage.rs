@@ -278,6 +278,19 @@ fn keys_after_an_overlong_first_record_are_recovered() {
     assert!(kept + 3 >= 2 * KEYS as usize, "{kept}");
 }
 
+#[test]
+fn keys_inside_an_overlong_member_are_recovered() {
+    let mut bad = file();
+    // A set's second length becomes 13,344, and its other members parse where that ends. With two
+    // more changes, the checksum cannot correct it.
+    assert!(bad[4714..].starts_with(b"\x0btext 0 46 0"));
+    for (at, bit) in [(4714, 3), (0, 5), (3192, 0)] {
+        bad[at] ^= 1u8 << bit;
+    }
+    let kept = kept(&bad);
+    assert!(kept + 3 >= 2 * KEYS as usize, "{kept}");
+}
+
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(24))]
 

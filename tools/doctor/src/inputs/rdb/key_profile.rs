@@ -42,10 +42,11 @@ pub(crate) struct Profile {
 struct Family {
     types: u64,
     has_ttls: bool,
+    record_bytes_max: u64,
 }
 
 impl Profile {
-    pub(super) fn learn(&mut self, key: &KeyRecord) {
+    pub(super) fn learn(&mut self, key: &KeyRecord, record_bytes: u64) {
         self.keys += 1;
         self.database_keys += 1;
         self.name_bytes_max = self.name_bytes_max.max(key.key.len());
@@ -57,6 +58,7 @@ impl Profile {
             let family = self.families.entry(prefix).or_default();
             family.types |= type_bit(key);
             family.has_ttls |= key.expires_at_ms.is_some();
+            family.record_bytes_max = family.record_bytes_max.max(record_bytes);
         }
     }
 
@@ -96,6 +98,13 @@ impl Profile {
     pub(super) fn has_unusual_type(&self, key: &KeyRecord) -> bool {
         self.family(key)
             .is_some_and(|it| it.types & type_bit(key) == 0)
+    }
+
+    /// Whether a record is over twice as long as any of its family. A damaged length can take in
+    /// the next keys, and end at a place where the rest of the value parses.
+    pub(super) fn has_unusual_size(&self, key: &KeyRecord, record_bytes: u64) -> bool {
+        self.family(key)
+            .is_some_and(|it| record_bytes / 2 > it.record_bytes_max)
     }
 
     /// Whether other keys have this key's type code, and module metadata if it has any.

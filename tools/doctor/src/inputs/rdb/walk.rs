@@ -337,7 +337,8 @@ impl<'a> Walk<'a> {
         last.piece.doubt = last.piece.doubt.or(doubt);
         last.piece.start = last.prefix_at.unwrap_or(last.piece.start);
         if last.piece.doubt.is_none() {
-            self.profile.learn(&last.key);
+            let record_bytes = last.piece.end - last.piece.start;
+            self.profile.learn(&last.key, record_bytes);
         }
         self.push_key(&last.key, last.piece);
     }

@@ -72,8 +72,10 @@ impl Walk<'_> {
                 None,
             )));
         }
-        let is_unusual =
-            digest.oddity.is_some() || look < Look::Familiar || self.profile.has_unusual_type(key);
+        let is_unusual = digest.oddity.is_some()
+            || look < Look::Familiar
+            || self.profile.has_unusual_type(key)
+            || self.profile.has_unusual_size(key, bytes.end - bytes.start);
         if !is_unusual
             || digest.proves_itself()
             || key.type_code > PLAIN_TYPE_MAX && look > Look::Stray
