@@ -2,9 +2,11 @@
 
 mod console;
 mod replies;
+mod words;
 
 pub(crate) use console::Console;
 pub(crate) use replies::{Failure, Reply};
+pub(crate) use words::{arguments_in, unquoted, words_of};
 
 /// How long a client waits for a reply: longer than a command waits for a leader and then blocks.
 pub(crate) const PATIENCE_MS: u64 = 5000;

@@ -19,6 +19,7 @@ use holdfast_net::without_byte_order_marks;
 use holdfast_raft::{FORMAT_LEVEL_MAX, FORMAT_LEVEL_MIN};
 use holdfast_wal::mutants;
 
+use crate::clients::{unquoted, words_of};
 use crate::hosts::{MACHINES_COUNT, TWIN, member_of};
 use crate::machine::Hardware;
 use crate::rules::Rule;
@@ -274,12 +275,11 @@ fn for_each_line(
     mut read: impl FnMut(&[&str]) -> Result<(), String>,
 ) -> Result<(), String> {
     for (number, line) in (1..).zip(text.lines()) {
-        let words = Vec::from_iter(
-            line.split_whitespace()
-                .take_while(|it| !it.starts_with('#')),
-        );
+        let words = Vec::from_iter(words_of(line).take_while(|it| !it.starts_with('#')));
         if !words.is_empty() {
-            read(&words).map_err(|error| format!("line {number}, {:?}: {error}", line.trim()))?;
+            let quotes = words.iter().try_for_each(|it| unquoted(it).map(drop));
+            let result = quotes.and_then(|()| read(&words));
+            result.map_err(|error| format!("line {number}, {:?}: {error}", line.trim()))?;
         }
     }
     Ok(())
@@ -336,6 +336,7 @@ mod tests {
             ("+1 await owns n1", "usage: owns A SLOT"),
             ("workload keys", "usage: workload NAME PAUSE"),
             ("+1 kill n4", "n4 never runs"),
+            ("+1 tell n1 GET \"a", "unbalanced quotes"),
             ("seed 2", "an earlier line"),
             ("+1 check up n1,n11", "no group 1"),
             ("+1 check reply n1 PING => # PONG", "is missing"),

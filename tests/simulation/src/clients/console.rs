@@ -4,7 +4,7 @@ use bytes::BytesMut;
 use holdfast_net::VirtualStream as _;
 use holdfast_resp::encode_command;
 
-use super::Reply;
+use super::{Reply, arguments_in};
 use crate::machine::Machine;
 use crate::network::Stream;
 
@@ -22,7 +22,7 @@ impl Console {
         Self::send_all(machine, &[""; 0], u64::MAX)
     }
 
-    /// Sends a command, whose words are separated by spaces.
+    /// Sends a command, whose words are separated by spaces, and may be quoted.
     pub(crate) fn send(machine: &mut Machine, command: &str, gives_up_ms: u64) -> Self {
         Self::send_all(machine, &[command], gives_up_ms)
     }
@@ -44,11 +44,11 @@ impl Console {
 
     /// Sends further commands on the same connection.
     pub(crate) fn send_more(&self, commands: &[impl AsRef<str>]) {
-        let words = commands.iter().map(|it| it.as_ref().split(' ').collect());
+        let words = commands.iter().map(|it| arguments_in(it.as_ref()));
         self.send_words(&Vec::<Vec<_>>::from_iter(words));
     }
 
-    /// The same for commands whose words may contain spaces.
+    /// The same for commands that are split into their arguments.
     pub(crate) fn send_words(&self, commands: &[Vec<impl AsRef<[u8]>>]) {
         let Some(stream) = self.stream.as_ref().filter(|_| !commands.is_empty()) else {
             return;

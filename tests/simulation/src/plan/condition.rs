@@ -120,12 +120,10 @@ pub(super) fn dialogue(words: &[&str]) -> Result<(Vec<String>, String), String> 
     Ok((commands(sent), expected(&wanted[1..])?))
 }
 
-/// The commands of a pipeline, which `;` separates. `""` is an empty argument.
+/// The commands of a pipeline, which `;` separates. Their words keep their quotes.
 pub(super) fn commands(words: &[&str]) -> Vec<String> {
     let commands = words.split(|it| *it == ";").filter(|it| !it.is_empty());
-    commands
-        .map(|it| it.join(" ").replace("\"\"", ""))
-        .collect()
+    commands.map(|it| it.join(" ")).collect()
 }
 
 /// An empty text would match anything.
