@@ -60,6 +60,8 @@ pub(crate) struct Counters {
     pub(crate) sync_last: Duration,
     /// Of the oldest frame in flight.
     pub(crate) sync_began: Option<Instant>,
+    /// What a simulation, whose syncs take no real time, says of the oldest one.
+    pub(crate) simulated_sync_running: Duration,
     pub(crate) sync_max: Duration,
     pub(crate) sync_average: Duration,
     pub(crate) sync_durations: crate::Durations,

@@ -5,6 +5,7 @@
 //! simulator chooses.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use crate::WalError;
 use crate::preallocator::Preallocator;
@@ -53,6 +54,11 @@ impl Stepper {
     /// Lets frames overlap from now on, as on a slow disk.
     pub fn overlap(&self) {
         self.shared.set_overlapping(true);
+    }
+
+    /// Says for how long the oldest unsynced write has been running, for the log's statistics.
+    pub fn set_sync_running(&self, time: Duration) {
+        self.shared.lock().counters.simulated_sync_running = time;
     }
 
     /// How many writes have begun and are not synced.

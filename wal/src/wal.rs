@@ -625,8 +625,7 @@ impl Wal {
             sync_last: counters.sync_last,
             sync_running: counters
                 .sync_began
-                .map(|at| at.elapsed())
-                .unwrap_or_default(),
+                .map_or(counters.simulated_sync_running, |at| at.elapsed()),
             sync_max: counters.sync_max,
             sync_average: counters.sync_average,
             segments_count,

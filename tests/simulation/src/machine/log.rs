@@ -1,6 +1,7 @@
 //! The I/O that the threads of a node's log would do, and what that log has made durable.
 
 use std::collections::VecDeque;
+use std::time::Duration;
 
 use holdfast_raft::simulation::{Promise, promise_of};
 use holdfast_wal::{Seal, Stepper, Wal};
@@ -32,6 +33,7 @@ pub(super) struct Log {
 
 /// A frame in flight.
 struct Written {
+    began_ms: u64,
     /// `None` once it is synced.
     sync_due_ms: Option<u64>,
     /// The state that is durable once it and all earlier frames are synced.
@@ -90,6 +92,10 @@ impl Log {
     /// Ends the syncs that are due, and begins the next frame. `sync_ms` says how long that takes.
     pub(super) fn step(&mut self, now_ms: u64, sync_ms: impl FnOnce() -> u64) {
         self.sync_due(now_ms);
+        let oldest = self.written.iter().find(|it| it.sync_due_ms.is_some());
+        let running_ms = oldest.map_or(0, |it| now_ms - it.began_ms);
+        self.stepper
+            .set_sync_running(Duration::from_millis(running_ms));
         self.stepper.keep();
         let unsynced_count = self.stepper.unsynced_count();
         if unsynced_count > 0 && !(self.overlaps_writes && self.stepper.is_behind()) {
@@ -114,6 +120,7 @@ impl Log {
             false => promise_of(&self.wal).unwrap_or_default(),
         };
         self.written.push_back(Written {
+            began_ms: now_ms,
             sync_due_ms: Some(now_ms + sync_ms()),
             durable: Durable { promise, is_cut },
         });
