@@ -717,7 +717,12 @@ impl Keyspace {
         key: Key<'_>,
     ) -> Option<(Value, Option<i64>)> {
         self.before_change(index, key, Part::All);
-        let entry = self.database_mut(index).remove(key)?;
+        let Some(entry) = self.database_mut(index).remove(key) else {
+            // An uncommitted write may have removed it.
+            self.observed
+                .depend_on(self.dirty.need(index, key.place.hash));
+            return None;
+        };
         let deadline = entry.expires_at_ms();
         Some((entry.into_value(), deadline))
     }
