@@ -275,6 +275,8 @@ fn load(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<(
     let code: Arc<[u8]> = args.next()?.into();
     let header = Header::read_library(&code).map_err(CommandError::Header)?;
     let name = header.name.unwrap_or_default();
+    // The errors below reveal the stored libraries.
+    session.need = core.group.keyspace().dirty.need_of_libraries();
     sync_libraries(core)?;
     let is_there = core.group.keyspace().scripts.library(&name).is_some();
     if is_there && !replaces {
