@@ -2,6 +2,7 @@
 //! that every few of them meet often in some plans (swarm testing).
 
 mod features;
+mod trials;
 
 use holdfast_engine::hashing::hash_slot;
 use holdfast_engine::slots::LAST_SLOT;
@@ -9,7 +10,7 @@ use holdfast_engine::slots::LAST_SLOT;
 use crate::chance::Chance;
 use crate::clients::TAGS;
 use crate::plan::Plan;
-use features::{FEATURES, Feature, GROWTH, MACROS, PAUSED_SHARD, Part};
+use features::{FEATURES, Feature, GENTLE, GROWTH, MACROS, PAUSED_SHARD, Part};
 
 /// How many templates make up the steps of most plans, and of the long ones.
 const SHORT_COUNT: (u64, u64) = (6, 14);
@@ -20,6 +21,8 @@ const DELAYS_MS_MAX: [u64; 5] = [60, 200, 400, 600, 1200];
 /// This share of the steps follow the previous one within a few round trips.
 const BURST_PERCENT: u64 = 25;
 const BURST_MS: u64 = 20;
+/// How many trials a plan has, if it has any.
+const TRIALS_COUNT: usize = 2;
 const WEIGHT_MAX: u64 = 6;
 /// The roles that get the number of a shard.
 const ROLES: [&str; 7] = [
@@ -47,7 +50,7 @@ fn feature_names() -> Vec<&'static str> {
     FEATURES.iter().map(|it| it.name).collect()
 }
 
-/// The plan of a seed. It depends on this module alone, and not on the server.
+/// The plan of a seed. It depends on this module and its trials alone, and not on the server.
 #[must_use]
 pub fn generate(seed: u64, bias: &Bias) -> Plan {
     let mut chance = Chance::named(seed, "generator");
@@ -76,20 +79,33 @@ fn choose(chance: &mut Chance, bias: &Bias) -> Vec<&'static Feature> {
         let has = |name| chosen.iter().any(|it: &&Feature| it.name == name);
         let has_shards = has("shards");
         let percent = match feature.part {
-            Part::Setting(percent) => percent,
+            Part::Setting(percent) | Part::Once(percent) => percent,
+            Part::Trial => 65,
             Part::Bootstrap | Part::Closed | Part::Lasting => 6,
-            Part::Forced => 1,
+            Part::Forced => 2,
             Part::Planned | Part::Skew => 20,
             Part::Step => step_percent,
             Part::Drastic => step_percent / 3,
-            Part::Resharding => 100 * u64::from(has_shards),
+            Part::Resharding => 100,
         };
+        let raised = GENTLE
+            .iter()
+            .find(|it| it.0 == feature.name && has("gentle"));
+        let percent = raised.map_or(percent, |it| it.1);
+        let is_excluded = match feature.name {
+            "single-node" => has("gentle"),
+            // Only an empty group can become a shard.
+            "import" => has_shards,
+            "quiet-move" | "stuck-move" | "slot-moves" => !has_shards,
+            "trials" => has_shards || has("five-nodes") || has("single-node"),
+            "timer" | "second-timer" | "bootstrap" => has("trials"),
+            _ => false,
+        };
+        let is_harsh = !matches!(feature.part, Part::Setting(_) | Part::Planned);
         let drawn = u64::from(chance.percent(percent)) * chance.between(1, WEIGHT_MAX);
         let weight =
             match [&bias.without, &bias.with].map(|it| it.iter().any(|it| it == feature.name)) {
-                // Only an empty group can become a shard.
-                _ if has_shards && feature.name == "import" => 0,
-                _ if !has_shards && feature.part == Part::Resharding => 0,
+                _ if is_excluded || is_harsh && has("gentle") => 0,
                 [true, _] => 0,
                 [_, true] => WEIGHT_MAX,
                 _ if feature.name == "lost-volume" && !has("volumes") => 0,
@@ -135,6 +151,8 @@ impl Writer {
         if self.has("bootstrap") {
             (0..self.chance.between(1, 3)).for_each(|_| self.write_one_of(&[Part::Bootstrap]));
             self.write("+[100..1500] set-up");
+        } else if self.has("trials") {
+            self.write_trials();
         } else if !self.has("single-node") && !self.has("shards") {
             self.write_one_of(&[Part::Closed]);
         }
@@ -143,7 +161,9 @@ impl Writer {
             if self.has("shards") && self.has("subscribers") {
                 self.write(PAUSED_SHARD);
             }
-            (0..self.chance.between(1, 3)).for_each(|_| self.write_one_of(&[Part::Planned]));
+            let count_max = if self.has("gentle") { SHORT_COUNT.1 } else { 3 };
+            let count = self.chance.between(count_max / 3, count_max);
+            (0..count).for_each(|_| self.write_one_of(&[Part::Planned]));
             self.write("+[100..500] heal");
         }
         // With both, the log ends before a snapshot has crossed a slow link.
@@ -154,6 +174,22 @@ impl Writer {
             self.write_one_of(&[Part::Forced]);
         }
         self.write_one_of(&[Part::Skew]);
+        self.write_faults();
+        // The load goes on for a part of the recovery.
+        self.write("+[0..1000] heal\n+0 when serves leader for [0|1500]\n+[0..200] heal");
+    }
+
+    fn write_trials(&mut self) {
+        let mut all = trials::TRIALS.to_vec();
+        self.chance.shuffle(&mut all);
+        for trial in &all[..TRIALS_COUNT] {
+            self.write("+0 await ready group\n+0 await together");
+            self.lines.extend(trials::steps_of(trial));
+        }
+        self.write("+0 await ready group\n+1500 set-up");
+    }
+
+    fn write_faults(&mut self) {
         let (least, most) = if self.chance.percent(LONG_PERCENT) {
             LONG_COUNT
         } else {
@@ -163,7 +199,16 @@ impl Writer {
             self.chance.between(least, most),
             self.chance.below(2 * least),
         );
+        let mut single = Vec::new();
+        for feature in FEATURES {
+            if matches!(feature.part, Part::Once(_)) && self.has(feature.name) {
+                single.push((self.chance.below(count), self.chance.any(feature.templates)));
+            }
+        }
         for number in 0..count {
+            for (_, template) in single.iter().filter(|it| it.0 == number) {
+                self.write(template);
+            }
             if number == growth / 2 && growth > 1 && self.has("single-node") {
                 self.write(GROWTH);
             }
@@ -172,8 +217,6 @@ impl Writer {
             }
             self.write_one_of(&[Part::Step, Part::Drastic]);
         }
-        // The load goes on for a part of the recovery.
-        self.write("+[0..1000] heal\n+0 when serves leader for [0|1500]\n+[0..200] heal");
     }
 
     fn write_one_of(&mut self, parts: &[Part]) {
@@ -243,7 +286,9 @@ impl Writer {
         let lines = text
             .lines()
             .map(|it| Vec::from_iter(it.split_whitespace()).join(" "));
-        lines.filter(|it| !it.is_empty()).collect()
+        lines
+            .filter(|it| !it.is_empty() && !it.starts_with('#'))
+            .collect()
     }
 
     fn slots(&mut self) -> String {

@@ -425,6 +425,10 @@ impl Machine {
         self.core().is_some_and(Node::lacks_quorum)
     }
 
+    pub(crate) fn is_stopping(&self) -> bool {
+        self.core().is_some_and(Node::is_stopping)
+    }
+
     /// Whether `/ready` would succeed.
     pub(crate) fn is_ready(&self) -> bool {
         self.core()

@@ -121,8 +121,8 @@ struct Connection {
     ends: [End; 2],
     /// Indexed by the sending endpoint.
     pipes: [Pipe; 2],
-    /// Whether a client has sent an administrative command on it.
-    is_administrative: bool,
+    /// Used if a client has opened it.
+    tap: tap::Tap,
 }
 
 #[derive(Debug, Default)]
@@ -139,6 +139,8 @@ struct State {
     links: BTreeMap<(u64, u64), Link>,
     connections: BTreeMap<u64, Connection>,
     next_id: u64,
+    /// When the slowest packet so far arrives, unless a cut holds it back.
+    last_arrival_ms: u64,
     listeners: BTreeMap<u64, Listener>,
     /// What each node has sent to other groups.
     sent: BTreeMap<u64, Sent>,
@@ -210,6 +212,7 @@ impl Network {
             listeners: BTreeMap::new(),
             sent: BTreeMap::new(),
             recorded: None,
+            last_arrival_ms: 0,
             dialers: BTreeMap::new(),
             attempts: Vec::new(),
             unknowns: Vec::new(),
@@ -360,6 +363,10 @@ impl Network {
                         (Some(Piece::End), End::Dropped)
                     }
                     Parting::Exit | Parting::Process => (Some(Piece::Reset), End::Vanished),
+                    // Clients wait for as long as it takes, so they need to learn of it.
+                    Parting::Machine if state.connections[&id].nodes[0] == CLIENTS => {
+                        (Some(Piece::Reset), End::Vanished)
+                    }
                     Parting::Machine => (None, End::Vanished),
                 };
                 if let Some(piece) = piece {
@@ -372,6 +379,10 @@ impl Network {
         }
         drop(state);
         drop(waiting);
+    }
+
+    pub(crate) fn last_arrival_ms(&self) -> u64 {
+        self.lock().last_arrival_ms
     }
 
     /// Whether no packet is on its way.
@@ -499,7 +510,7 @@ impl State {
             nodes,
             ends,
             pipes: Default::default(),
-            is_administrative: false,
+            tap: tap::Tap::default(),
         };
         self.connections.insert(id, connection);
         id
@@ -536,14 +547,21 @@ impl State {
         let Some(connection) = self.connections.get_mut(&id) else {
             return;
         };
-        if matches!(&piece, Piece::Bytes(bytes) if connection.tap(end, bytes)) {
-            self.unknowns.push(nodes[1]);
+        if let (Piece::Bytes(bytes), CLIENTS) = (&piece, nodes[0]) {
+            if end == 0 {
+                connection.tap.note_input(bytes, self.now_ms);
+            } else if connection.tap.note_output(bytes, self.now_ms) {
+                self.unknowns.push(nodes[1]);
+            }
         }
         let pipe = &mut connection.pipes[end];
         if pipe.is_muted {
             return;
         }
         let due = due.saturating_add(pipe.extra_ms);
+        if due != HELD_BACK {
+            self.last_arrival_ms = due.max(self.last_arrival_ms);
+        }
         let before = pipe.flying.back().map_or(0, |(due, _)| *due);
         if let Piece::Bytes(bytes) = &piece {
             pipe.flying_bytes += bytes.len();

@@ -21,6 +21,7 @@ mod time;
 use std::collections::{BTreeMap, BTreeSet};
 
 use holdfast_engine::Keyspace;
+use holdfast_engine::state::Kind;
 
 use crate::hosts::Group;
 use crate::machine::Seen;
@@ -32,11 +33,9 @@ pub(crate) use cells::{Batch, CAPTURED_PREFIX, Change, cell_of};
 use data::Data;
 pub(crate) use data::{JOURNAL, LEDGER, Position};
 pub(crate) use excuses::{Excuse, Excuses};
-use log::Effect;
-pub(crate) use log::{Log, Origin};
+pub(crate) use log::{Committed, Effect, Log, Origin, effects_in};
 pub(crate) use ownership::Ownership;
-pub(crate) use replica::INSPECTION_INTERVAL;
-use replica::Replica;
+pub(crate) use replica::{DATABASES_COUNT, INSPECTION_INTERVAL, Replica};
 
 /// The number of a database. A group gets a new one when it is forced, or gives up a part of its log.
 pub(crate) type Database = usize;
@@ -134,6 +133,22 @@ impl Oracle {
     pub(crate) fn time_of_slot(&self, slot: u16) -> i64 {
         let owner = self.ownership.owner_of(slot).and_then(|it| self.newest(it));
         owner.map_or(0, |it| self.replicas[it].time_ms)
+    }
+
+    /// The next expiry in a group: its key, its time, and the time of the last batch. Keys that a slot move
+    /// has only staged do not count.
+    pub(crate) fn next_expiry(&self, group: Group) -> Option<(&[u8], i64, i64)> {
+        let replica = &self.replicas[self.newest(group)?];
+        let is_shard = self.ownership.shard_of(group).is_some();
+        let (at_ms, key) = replica.first_expiry(if is_shard { 1 } else { DATABASES_COUNT })?;
+        Some((key, at_ms, replica.time_ms))
+    }
+
+    /// How much of each kind of state beside keys the first group has now.
+    pub(crate) fn state_counts(&self) -> impl Iterator<Item = (String, u64)> {
+        let replica = self.newest(0).map(|it| &self.replicas[it]);
+        let count = move |kind: Kind| replica.map_or(0, |it| kind.fields(&it.keyspace).count());
+        Kind::all().map(move |it| (counter_of(it), count(it) as u64))
     }
 
     /// Records that a node has restarted.
@@ -250,9 +265,9 @@ impl Oracle {
             return Ok(());
         };
         let replica = &self.replicas[database];
-        self.options.note(effect.database, &words);
+        self.options.note(&words);
         match words[..] {
-            [b"HOLDFAST.CHANGES", ..] => self.cells.begin_capture(),
+            [b"HOLDFAST.CHANGES", rules] => self.cells.note_rules(rules),
             [b"HOLDFAST.MOVE", b"TAKE", text] if let Some(slots) = ownership::slots_in(text) => {
                 self.cells.note_take(&slots, replica);
             }
@@ -286,6 +301,11 @@ impl Oracle {
             _ => self.ownership.check_staging(group, words),
         }
     }
+}
+
+/// The name under which a report counts a kind of state.
+pub(crate) fn counter_of(kind: Kind) -> String {
+    format!("stored-{}", kind.field().trim_start_matches("hf-"))
 }
 
 fn names_keys(words: &[&[u8]]) -> bool {

@@ -4,6 +4,8 @@
 //! reads them. `docs/internals/simulation.md` lists the lines.
 
 mod condition;
+#[cfg(test)]
+mod manual;
 mod nodes;
 mod step;
 mod usage;
@@ -116,6 +118,18 @@ impl Plan {
 
     pub(crate) const fn groups_count(&self) -> usize {
         (self.shards_count + self.spare_shards_count) as usize
+    }
+
+    /// The numbers that follow a word anywhere in the plan, such as the values of an option.
+    pub(crate) fn numbers_after<T: FromStr>(&self, word: &str) -> impl Iterator<Item = T> {
+        let steps = self.options.iter().chain(&self.steps);
+        steps.filter_map(move |it| {
+            words_of(&it.text)
+                .skip_while(|it| *it != word)
+                .nth(1)?
+                .parse()
+                .ok()
+        })
     }
 
     /// Refuses a line that names a group or a node which never runs. Options may also cover the spares.

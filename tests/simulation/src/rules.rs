@@ -40,6 +40,8 @@ pub enum Rule {
     Liveness,
     /// While a quorum is up and within the manual's limits, writes resume in time. Attempts to connect are bounded.
     Progress,
+    /// Each command gets its reply, and each piece of background work is done, in the manual's time.
+    Deadline,
     /// No client gets `UNKNOWN` sooner than the manual says.
     EarlyUnknown,
     /// Members change only by an operator's order, or by the rules of self-repair.
@@ -60,8 +62,8 @@ pub enum Rule {
     Locks,
     /// A login sees every acknowledged change of its user.
     Logins,
-    /// A write runs in the database that its client has selected.
-    Select,
+    /// Each reply and each committed effect is what the engine alone gives on the log, for that connection.
+    Commands,
     /// No write runs after a change of its watched key, or after the resend that replaced it.
     Order,
     /// A tracking client is told of each change. In planned events, a BCAST client is told the key.
@@ -121,6 +123,7 @@ impl Violation {
             | Rule::Expectation
             | Rule::Liveness
             | Rule::Progress => KIND_WORDS_COUNT,
+            Rule::Deadline => 2,
             _ => 0,
         };
         let summary = self.text.split(';').next().unwrap_or_default();

@@ -1,20 +1,24 @@
 //! What the clients of a run do. Each workload judges its own replies, and any set of them can run together.
 
 pub(crate) mod canaries;
+mod commands;
 mod connections;
+#[cfg(test)]
+mod coverage;
 mod keys;
 mod ledger;
 mod locks;
 pub(crate) mod logins;
 mod sessions;
-mod types;
+mod tails;
 
 use holdfast_engine::hashing::hash_slot;
 
 use crate::chance::Chance;
+use crate::clients::Reply;
 use crate::hosts::{Group, group_of};
 use crate::machine::Machines;
-use crate::oracle::Oracle;
+use crate::oracle::{Excuse, Oracle};
 use crate::plan::Plan;
 use crate::rules::Violation;
 use crate::trace::Trace;
@@ -24,13 +28,14 @@ use keys::Keys;
 pub(crate) use keys::RequestKind;
 
 /// The names under which a report counts results.
-pub(crate) const NAMES: [&str; 8] = [
+pub(crate) const NAMES: [&str; 9] = [
     "canaries",
     "keys",
     "sessions",
     "locks",
     "logins",
-    "types",
+    "commands",
+    "tails",
     "connections",
     "ledger",
 ];
@@ -46,7 +51,8 @@ pub(crate) enum Kind {
     Sessions,
     Locks,
     Logins,
-    Types,
+    Commands,
+    Tails,
     Resenders,
     Watchers,
     Caches,
@@ -57,6 +63,14 @@ pub(crate) enum Kind {
 }
 
 impl Kind {
+    const fn loads_script(&self) -> bool {
+        use Kind::*;
+        matches!(
+            self,
+            Resenders | Watchers | Caches | Subscribers | Counters | Sentinel
+        )
+    }
+
     pub(crate) const fn uses_grammar(&self) -> bool {
         matches!(
             self,
@@ -88,6 +102,8 @@ pub(crate) struct Scene<'a> {
     /// The nodes of a database that another has replaced.
     pub(crate) given_up: &'a [u64],
     pub(crate) is_sharded: bool,
+    /// Whether clients only read.
+    pub(crate) is_quiet: bool,
     /// How often time may have passed that no node could measure.
     pub(crate) gaps_count: u64,
 }
@@ -100,6 +116,9 @@ pub(crate) trait Workload {
 
     /// Sends what is due.
     fn send(&mut self, scene: Scene<'_>, machines: &mut Machines);
+
+    /// In place of `send`, while the plan is quiet: sends nothing that writes.
+    fn read(&mut self, _: Scene<'_>, _: &mut Machines) {}
 
     /// In place of `send`, once the deployment has recovered: completes what it has begun. Returns what is still open.
     fn finish(&mut self, _: Scene<'_>, _: &mut Machines) -> Option<String> {
@@ -119,6 +138,11 @@ pub(crate) trait Workload {
 
     /// The database has lost its last writes, as the plan allowed. All that was sent or answered before no longer counts.
     fn forget_past(&mut self);
+
+    /// What the server must do unasked, and in how much of the log's time that is due at the latest.
+    fn awaited(&self) -> Option<(String, u64)> {
+        None
+    }
 
     /// Judges all that has happened so far.
     fn audit(&self, _: &Oracle) -> Result<(), Violation> {
@@ -154,8 +178,12 @@ impl Workloads {
                 pause(Kind::Logins).map(|ms| logins::Logins::new(ms, chance("logins"))),
             ),
             named(
-                "types",
-                pause(Kind::Types).map(|ms| types::Types::new(ms, chance("types"))),
+                "commands",
+                pause(Kind::Commands).map(|ms| commands::Commands::new(plan, ms)),
+            ),
+            named(
+                "tails",
+                pause(Kind::Tails).map(|ms| tails::Tails::new(ms, chance("tails"))),
             ),
             named(
                 "connections",
@@ -219,6 +247,17 @@ impl Scene<'_> {
         self.oracle
             .log_of(self.oracle.ownership.owner_of(hash_slot(key))?)?
             .leader()
+    }
+
+    /// Whether the plan has given a cause for an error of a fault, since a write was sent.
+    fn has_cause_for(&self, error: &Reply, sent_ms: u64) -> bool {
+        let has = |excuse| self.oracle.excuses.has(excuse, sent_ms..=self.now_ms);
+        match error.code() {
+            "MISCONF" => has(Excuse::FullDisk),
+            "OOM" => has(Excuse::MemoryLimit),
+            "MOVED" => self.is_sharded,
+            _ => error.failure().is_some(),
+        }
     }
 
     /// Whether clients know of a host. A group that has not joined would take any write, and then could not join.

@@ -7,11 +7,13 @@
 //! | `promises`, `directories` | what the manual still promises after the steps so far, and of each directory |
 //! | `observer`, `quorums`, `leases`, `repairs` | what is checked while the nodes run |
 //! | `limits`, `progress`, `unknowns` | whether the faults leave a quorum; writes resume in time; no `UNKNOWN` comes early |
+//! | `deadlines`, `premises` | what each node must do in time, and under which faults |
 //! | `old_machines` | the machines that nodes have moved from |
 //! | `volumes` | the files of the ledgers' volumes |
 //! | `ending` | the recovery, and the last checks |
 
 mod conditions;
+mod deadlines;
 mod directories;
 mod ending;
 mod faults;
@@ -20,6 +22,7 @@ mod limits;
 mod observer;
 mod old_machines;
 mod operator;
+mod premises;
 mod progress;
 mod promises;
 mod quorums;
@@ -77,7 +80,7 @@ pub struct Report {
     pub steps_left: usize,
     /// The rules that the plan has waived.
     pub waived: Vec<Rule>,
-    /// How often each rare state was reached, and how many results each workload has judged.
+    /// How often each rare state was reached, how many results each workload has judged, and the longest wait for each deadline.
     pub counts: BTreeMap<String, u64>,
 }
 
@@ -123,6 +126,8 @@ struct World<'p> {
     operator: operator::Operator,
     workloads: Workloads,
     traffic: Traffic,
+    /// Until then, clients only read.
+    quiet_until_ms: u64,
     oracle: Oracle,
     observer: observer::Observer,
     promises: promises::Promises,
@@ -131,6 +136,7 @@ struct World<'p> {
     repairs: repairs::Repairs,
     limits: limits::Limits,
     progress: progress::Progress,
+    deadlines: deadlines::Deadlines,
     unknowns: unknowns::Unknowns,
     old_machines: BTreeMap<u64, old_machines::OldMachine>,
     /// Those that the plan has damaged or deleted at any node.
@@ -155,6 +161,7 @@ impl<'p> World<'p> {
             operator: operator::Operator::default(),
             workloads: Workloads::new(plan),
             traffic: Traffic::None,
+            quiet_until_ms: 0,
             oracle: Oracle::default(),
             observer: observer::Observer::default(),
             promises: promises::Promises::new(plan),
@@ -163,6 +170,7 @@ impl<'p> World<'p> {
             repairs: repairs::Repairs::default(),
             limits: limits::Limits::default(),
             progress: progress::Progress::default(),
+            deadlines: deadlines::Deadlines::default(),
             unknowns: unknowns::Unknowns::default(),
             damaged_volumes: BTreeSet::new(),
             old_machines: BTreeMap::new(),
@@ -219,6 +227,7 @@ impl<'p> World<'p> {
         self.check_nodes();
         self.serve_clients();
         self.check_progress();
+        self.check_deadlines();
         self.check_unknowns();
         self.watch_relocations();
         self.follow_orders();
@@ -227,12 +236,16 @@ impl<'p> World<'p> {
 
     /// Whether only a timer of a node can make anything happen.
     fn is_idle(&self) -> bool {
-        self.traffic != Traffic::Full
+        (self.traffic != Traffic::Full || self.is_quiet())
             && self.network.is_idle()
             && self
                 .machines
                 .values()
                 .all(|it| !it.is_up() || it.has_synced_all())
+    }
+
+    const fn is_quiet(&self) -> bool {
+        self.now_ms < self.quiet_until_ms
     }
 
     fn serve_clients(&mut self) {
@@ -252,6 +265,7 @@ impl<'p> World<'p> {
             members: &[],
             given_up: &given_up,
             is_sharded: self.is_sharded(),
+            is_quiet: self.is_quiet() && self.traffic == Traffic::Full,
             gaps_count: self.promises.gaps_count,
         };
         members.retain(|it| scene.is_deployed(*it) && !given_up.contains(it));
@@ -273,6 +287,7 @@ impl<'p> World<'p> {
                     .err(),
             );
             match self.traffic {
+                Traffic::Full if scene.is_quiet => workload.read(scene, &mut self.machines),
                 Traffic::Full => workload.send(scene, &mut self.machines),
                 Traffic::Finishing(_) if number < finishing_count => {
                     open = open.or(workload.finish(scene, &mut self.machines));
@@ -293,6 +308,7 @@ impl<'p> World<'p> {
         if !action.is_harmless() && !hosts.is_empty() {
             self.limits.note(action, hosts);
             self.progress.note_step(action, self.now_ms);
+            self.deadlines.note_step(action, self.now_ms);
             self.unknowns.note_step(action, self.now_ms);
         }
     }
@@ -355,6 +371,8 @@ impl<'p> World<'p> {
             ("database-replaced", self.oracle.forks_count() as u64),
         ];
         let own = own.map(|(name, count)| (name.to_owned(), count));
+        let own = own.into_iter().chain(self.deadlines.longest_waits());
+        let own = own.chain(self.oracle.state_counts().filter(|it| it.1 > 0));
         Report {
             violation: self.oracle.violation.clone(),
             trace: self.trace.checksum(),

@@ -73,6 +73,47 @@ fn a_plan_that_should_fail_and_passes_is_reported() {
 }
 
 #[test]
+fn a_node_that_is_told_to_be_late_misses_its_deadline() {
+    let debug = "option all enable-debug-command yes\n+0 lead n1\n+0 tell n1 DEBUG";
+    let patient = "+0 lead n1\n+0 tell group CONFIG SET holdfast-leader-wait-ms 60000\n+100";
+    for (name, plan) in [
+        (
+            "key-expiry",
+            format!("{debug} SET-ACTIVE-EXPIRE 0 ; SET far-key 1 PX 300"),
+        ),
+        (
+            "hold-expiry",
+            format!("workload ledger 20\n{debug} PAUSE-CRON 1\n+1500 quiet\n+5000 heal"),
+        ),
+        (
+            "cut-off-reply",
+            format!("{patient} cut n2 all\n+0 send client n2 GET far-key\n+7000 heal"),
+        ),
+        (
+            "any-reply",
+            format!("{patient} stall-disk group\n+0 send client n1 INCR far-key\n+11000 heal"),
+        ),
+        (
+            "priority-zero",
+            "option n1 replica-priority 0\n+0 tell n1 CONFIG SET replica-priority 1\n+0 lead n1"
+                .to_owned(),
+        ),
+    ] {
+        let report = Runner(SIMULATE.into()).run(&plan.parse().unwrap()).unwrap();
+        let found = report.violation.expect(name).to_string();
+        assert!(found.starts_with(&format!("deadline: {name};")), "{found}");
+    }
+}
+
+#[test]
+fn a_hang_is_no_unknown_outcome() {
+    let plan = "+0 send client n1 BLPOP far-key 0\n+0 expect client UNKNOWN for 100";
+    let report = Runner(SIMULATE.into()).run(&plan.parse().unwrap()).unwrap();
+    let found = report.violation.expect("no reply comes").text;
+    assert!(found.ends_with("the reply is SILENT"), "{found}");
+}
+
+#[test]
 fn the_traffic_of_a_node_grows_at_most_linearly_with_the_shards() {
     // Per other shard. Quadratic growth would quadruple it. A quarter more is allowed, because the
     // measured time holds no whole number of polls.

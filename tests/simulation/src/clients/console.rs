@@ -64,7 +64,7 @@ impl Console {
         self.stream.as_ref().is_some_and(Stream::is_open)
     }
 
-    /// The next reply, if it has arrived. A timeout or a closed connection yields an UNKNOWN error.
+    /// The next reply, if it has arrived. A closed connection and a timeout each yield an error of their own.
     ///
     /// # Errors
     /// The reply is malformed.
@@ -74,8 +74,8 @@ impl Console {
             Some(Err(error)) => error.kind() != std::io::ErrorKind::WouldBlock,
             None => true,
         };
-        let is_lost = has_ended || now_ms > self.gives_up_ms;
-        let lost = || is_lost.then(Reply::lost);
-        Ok(Reply::take(&mut self.input)?.or_else(lost))
+        Ok(Reply::take(&mut self.input)?
+            .or_else(|| has_ended.then(Reply::lost))
+            .or_else(|| (now_ms > self.gives_up_ms).then(Reply::silence)))
     }
 }

@@ -23,14 +23,16 @@ const DEFINITE_TEXTS: [&str; 2] = [
     "ERR ONCE is not allowed while its records can be evicted",
     "ERR Script stopped",
 ];
-/// Stands for the reply on a connection that has ended or timed out.
-const LOST: &str = "UNKNOWN no reply";
+/// These stand for the reply on a connection that has ended, and on one that has said nothing in time.
+const CLOSED: &str = "CLOSED";
+const SILENT: &str = "SILENT";
 /// The deepest nesting of a reply.
 const DEPTH_MAX: usize = 16;
 
 /// One reply.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Reply {
+    /// A simple string, or a double or a boolean of RESP3.
     Status(String),
     Error(String),
     Number(i64),
@@ -51,15 +53,20 @@ pub(crate) enum Failure {
 impl Reply {
     /// What a client takes for the reply when none can come.
     pub(crate) fn lost() -> Self {
-        Self::Error(LOST.to_owned())
+        Self::Error(CLOSED.to_owned())
+    }
+
+    /// What it takes for the reply when it stops waiting.
+    pub(crate) fn silence() -> Self {
+        Self::Error(SILENT.to_owned())
     }
 
     pub(crate) fn is_lost(&self) -> bool {
-        matches!(self, Self::Error(text) if text == LOST)
+        matches!(self.code(), CLOSED | SILENT)
     }
 
     /// Removes the first reply from the input, if it is complete.
-    pub(super) fn take(input: &mut BytesMut) -> Result<Option<Self>, String> {
+    pub(crate) fn take(input: &mut BytesMut) -> Result<Option<Self>, String> {
         let mut rest = &input[..];
         match fold_reply(&mut rest, DEPTH_MAX, Self::from_token) {
             Ok(reply) => {
@@ -73,12 +80,17 @@ impl Reply {
 
     fn from_token(token: Token<'_>, elements: Vec<Self>) -> Option<Self> {
         Some(match token {
-            Token::Simple(text) => Self::Status(String::from_utf8_lossy(text).into_owned()),
+            Token::Simple(text) | Token::Double(text) => {
+                Self::Status(String::from_utf8_lossy(text).into_owned())
+            }
             Token::Error(text) => Self::Error(String::from_utf8_lossy(text).into_owned()),
             Token::Integer(number) => Self::Number(number),
             Token::NullBulk | Token::NullArray | Token::Null => Self::Value(None),
-            Token::Bulk(value) => Self::Value(Some(value.to_vec())),
-            Token::Array(_) | Token::Push(_) | Token::Map(_) => Self::Array(elements),
+            Token::Boolean(holds) => Self::Status(holds.to_string()),
+            Token::Bulk(value) | Token::Verbatim(_, value) => Self::Value(Some(value.to_vec())),
+            Token::Array(_) | Token::Push(_) | Token::Map(_) | Token::Set(_) => {
+                Self::Array(elements)
+            }
             _ => return None,
         })
     }
@@ -114,6 +126,15 @@ impl Reply {
         }
     }
 
+    /// The error that a ROLLEDBACK names.
+    pub(crate) fn cause_of_rollback(&self) -> Option<Self> {
+        let Self::Error(text) = self else {
+            return None;
+        };
+        let (_position, cause) = text.strip_prefix("ROLLEDBACK ")?.split_once(' ')?;
+        Some(Self::Error(cause.to_owned()))
+    }
+
     pub(crate) fn failure(&self) -> Option<Failure> {
         let Self::Error(text) = self else {
             return None;
@@ -121,7 +142,7 @@ impl Reply {
         let is_definite = DEFINITE_ERRORS.contains(&self.code())
             || DEFINITE_TEXTS.iter().any(|it| text.starts_with(it));
         match self.code() {
-            "UNKNOWN" => Some(Failure::Unknown),
+            "UNKNOWN" | CLOSED | SILENT => Some(Failure::Unknown),
             _ => is_definite.then_some(Failure::Refused),
         }
     }

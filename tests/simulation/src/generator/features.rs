@@ -7,10 +7,13 @@
 //! | `FOUNDER` | one of the first three nodes, or the single one |
 //! | `SLOTS` | a range of slots that has keys |
 //! | `DISTANCE`, `RESUMED` | round trips of up to 150 ms between the nodes; a wait for the write that the rule `progress` demands |
+//! | `BRIEF` | writes a key and a field that soon expire |
 //! | `WHOLE` | mostly a wait for the repair, because few plans should lose their majority |
 //!
 //! A step without a delay gets a random one. Several steps make up an operator's procedure, or faults that
 //! chance would seldom bring close enough together.
+
+use super::trials::TRIALS;
 
 /// Something that each plan turns on or off, independently of all else.
 pub(super) struct Feature {
@@ -25,6 +28,8 @@ pub(super) struct Feature {
 pub(super) enum Part {
     /// Once among the settings, in this percentage of all plans.
     Setting(u64),
+    /// Written plans of `trials`, before the workloads.
+    Trial,
     /// Before `set-up`.
     Bootstrap,
     /// Before the workloads, whose clients do not log in.
@@ -38,6 +43,8 @@ pub(super) enum Part {
     /// Before the other faults, so that it meets all of them.
     Skew,
     Step,
+    /// A step that this percentage of all plans has exactly once, among the others.
+    Once(u64),
     /// A step that tends to waive rules or to end a run, so fewer plans have it.
     Drastic,
     /// A step of all plans with shards.
@@ -78,11 +85,35 @@ const OPTIONS: &[&str] = &[
     "option [all|n1|n2|n3] holdfast-election-timeout-ms [400|800]",
 ];
 
+/// The options that set times, and those of the background work.
+const TIMERS: &[&str] = &[
+    "option all holdfast-leader-wait-ms [2000|4500]",
+    "option all holdfast-leader-sync-max [500|1000]",
+    "option all holdfast-heartbeat-interval-ms [30|60]",
+    "option all sentinel-probe-period-ms [200|500]",
+    "option all holdfast-shutdown-drain-ms [100..700]",
+    "option [all|n1|n2|n3] hz [5|50]",
+    "option [all|n1|n2|n3] save [1 1|2 50]",
+    "option [all|n1|n2|n3] holdfast-snapshot-log-bytes [64|256]kb",
+    "option [all|n1|n2|n3] holdfast-history-seconds [0|2]",
+    "option all holdfast-move-freeze-max-ms [200|2000]",
+];
+
+/// With `gentle`, these are in more plans than otherwise, and no other step is in any.
+pub(super) const GENTLE: [(&str, u64); 5] = [
+    ("planned", 100),
+    ("shards", 50),
+    ("subscribers", 90),
+    ("counters", 60),
+    ("caches", 60),
+];
+
 /// Without some kinds of request, the others meet more often.
 const REQUESTS: &str = "requests [lists|] [hashes|] [groups|] [ttls|] [failing|] [publish|] blocking pipelines \
     [multi|multi|] watch [atomic|] once [scripts|]";
 
 pub(super) const FEATURES: &[Feature] = &[
+    setting("gentle", 10, &[""]),
     setting("five-nodes", 8, &["nodes [4|5|5]"]),
     setting("single-node", 14, &["nodes 1"]),
     setting("shards", 15, &["shards 2", "shards 2\nspare-shards [0|1]"]),
@@ -111,12 +142,20 @@ pub(super) const FEATURES: &[Feature] = &[
         &["option all holdfast-snapshot-log-seconds [1|2]"],
     ),
     setting(
+        "commands",
+        70,
+        &["workload commands [10..120]\n[|option all databases 4|option all databases 4]"],
+    ),
+    setting(
         "databases",
         15,
         &["option all databases 8\noption [n2|n3|n4] databases [1|4|16]"],
     ),
     setting("option", 40, OPTIONS),
     setting("second-option", 40, OPTIONS),
+    feature("trials", Part::Trial, TRIALS),
+    setting("timer", 60, TIMERS),
+    setting("second-timer", 60, TIMERS),
     setting(
         "small-buffers",
         50,
@@ -137,7 +176,7 @@ pub(super) const FEATURES: &[Feature] = &[
     setting("sessions", 25, &["workload sessions [330|730|1530]"]),
     setting("locks", 20, &["workload locks [500..1700]"]),
     setting("logins", 20, &["workload logins [400..1200]"]),
-    setting("types", 25, &["workload types [60..300]"]),
+    setting("tails", 40, &["workload tails [100..500]"]),
     setting("resenders", 20, &["workload resenders [150..500]"]),
     setting("watchers", 20, &["workload watchers [400..1200]"]),
     setting("caches", 20, &["workload caches [300..900]"]),
@@ -172,6 +211,7 @@ pub(super) const FEATURES: &[Feature] = &[
     feature("lent-password", Part::Closed, &[LENT_PASSWORD]),
     feature("old-machine", Part::Closed, &[OLD_MACHINE]),
     feature("old-majority", Part::Forced, &[OLD_MAJORITY]),
+    feature("rewind", Part::Forced, &[REWIND]),
     feature(
         "loading-successor",
         Part::Lasting,
@@ -215,9 +255,65 @@ pub(super) const FEATURES: &[Feature] = &[
             "+[320..500] lead [follower|other]",
             "+[320..500] lead [follower|other]",
             "+[320..500] stop [leader|follower] for 1\n+0 await ready it",
-            "+[320..500] pause leader for [1300..2000]\n+2100 heal",
         ],
     ),
+    feature(
+        "paused-leader",
+        Part::Lasting,
+        &["+[320..500] pause leader for [1300..2000]\n+2100 heal"],
+    ),
+    feature(
+        "outage",
+        Part::Once(25),
+        &[
+            "heal\n[cut NODE all|cut leader,follower all|cut leader all\n+0 cut follower other|kill followers|pause followers]\n+6500 heal",
+            "heal\n[block followers leader|block leader all|stall-disk [group|followers]|fill-disk [group|followers]]\n+11500 heal",
+        ],
+    ),
+    feature(
+        "quiet-restart",
+        Part::Once(35),
+        &["heal\nBRIEF\n+0 quiet for 6000\n[|+0 save group]\n\
+            +[0..300] [[kill|power-cut|stop] [group|group|leader] for SHORT|kill leader for 5500|transfer follower]\n+6000 heal"],
+    ),
+    feature(
+        "quiet-move",
+        Part::Once(70),
+        &[
+            "heal\nBRIEF\n+0 quiet for 6000\n+0 tell leader/0 SHARD [MOVE SLOTS 2|MOVE 0 16383 2|REBALANCE]\n\
+            [|+[0..200] kill leader for SHORT]\n+6000 heal",
+        ],
+    ),
+    feature(
+        "stuck-move",
+        Part::Once(35),
+        &[
+            "heal\n+0 tell leader/0 SHARD MOVE SLOTS 2\n+0 when stage leader/0 [copy|check|give|finish] for 500\n\
+            +0 [kill group/1|cut group/1 all]\n+11500 heal",
+        ],
+    ),
+    feature(
+        "damaged-snapshot",
+        Part::Once(20),
+        &[
+            "[save group|]\nsave NODE\n+[100..400] damage it snapshot for SHORT\n+0 when ready it\nWHOLE",
+        ],
+    ),
+    feature(
+        "damaged-log",
+        Part::Once(12),
+        &[
+            "[save group|]\ndamage NODE [segment|segment|block] for SHORT\n+0 when ready it for 1500\nREPLACE\nWHOLE",
+        ],
+    ),
+    feature(
+        "priorities",
+        Part::Once(15),
+        &[
+            "option [leader|leader,follower|follower|group] replica-priority 0\n+0 stop it for 1\n[|+1500 transfer it]",
+        ],
+    ),
+    step("quiet", &["quiet for TIME"]),
     step(
         "partition",
         &[
@@ -465,7 +561,11 @@ pub(super) const FEATURES: &[Feature] = &[
 ];
 
 /// Words that stand for a template.
-pub(super) const MACROS: [(&str, &str); 9] = [
+pub(super) const MACROS: [(&str, &str); 10] = [
+    (
+        "BRIEF",
+        "tell leader SET {c}far-brief 1 PX [300..2000] ; HSET {c}far-fields a 1 b 2 ; HPEXPIRE {c}far-fields [300..2000] FIELDS 1 a",
+    ),
     (
         "DISTANCE",
         "+0 delay leader all [50..75] 75\n+0 delay follower all [1..75] 75\n+0 delay other all [1..75] 75",
@@ -531,6 +631,8 @@ const OLD_MAJORITY: &str = "+0 await ready group
     start n2,n3
     +0 await says n2,n3 node 1 was forced
     +0 heal";
+
+const REWIND: &str = include_str!("../../plans/forced-start-rewinds-change-stream.plan");
 
 /// A planned event while another shard takes no messages, for less than the link timeout.
 pub(super) const PAUSED_SHARD: &str = "+[320..500] when reply leader/1 CLIENT PAUSE [300..1000] WRITE => OK for 50\n\

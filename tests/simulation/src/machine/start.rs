@@ -19,8 +19,9 @@ const OPTIONS: [(&str, &str); 7] = [
     ("databases", "2"),
     // Short enough for many faults to outlast it.
     ("holdfast-shard-link-timeout-ms", "1500"),
-    // The log and Lua measure real time. A script is slow only by its calls of PING.
+    // A leader waits for its slow disk, unless a plan sets this.
     ("holdfast-leader-sync-max", "0"),
+    // Lua measures real time. A script is slow only by its calls of PING.
     ("busy-reply-threshold", "3600000"),
 ];
 
@@ -45,6 +46,10 @@ impl Machine {
     /// Whether its last start had this flag or option.
     pub(crate) fn was_given(&self, name: &str) -> bool {
         self.given.contains_key(name)
+    }
+
+    pub(crate) fn given_value(&self, name: &str) -> Option<&str> {
+        self.given.get(name).map(String::as_str)
     }
 
     /// Whether its next start has it.

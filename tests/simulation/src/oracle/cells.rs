@@ -109,8 +109,10 @@ impl Cells {
         }
     }
 
-    pub(super) fn begin_capture(&mut self) {
-        self.captured.get_or_insert_default();
+    pub(super) fn note_rules(&mut self, rules: &[u8]) {
+        if String::from_utf8_lossy(rules).contains(CAPTURED_PREFIX) {
+            self.captured.get_or_insert_default();
+        }
     }
 
     fn note_captured(&mut self, fields: &[&[u8]]) -> Result<(), String> {

@@ -2,6 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use holdfast_engine::commands::FAMILIES;
+use holdfast_engine::{Command, Handler};
+
 use super::replica::Replica;
 
 /// The ledger of the workload `ledger`, and its journal.
@@ -57,14 +60,20 @@ fn texts_of<'a>(words: impl Iterator<Item = &'a [u8]>) -> Vec<String> {
 
 /// The keys of an effect.
 pub(super) fn keys_of<'a>(words: &[&'a [u8]]) -> Vec<&'a [u8]> {
-    let Some((name, arguments)) = words.split_first() else {
-        return Vec::new();
+    let is_named = |it: &&Command<Handler>, at: usize| {
+        words
+            .get(at)
+            .is_some_and(|word| word.eq_ignore_ascii_case(it.spec.name.as_bytes()))
     };
-    let arguments = arguments.iter().copied();
-    match name.to_ascii_uppercase().as_slice() {
-        b"MSET" => arguments.step_by(2).collect(),
-        b"DEL" | b"UNLINK" => arguments.collect(),
-        b"PFDEBUG" | b"XGROUP" => arguments.skip(1).take(1).collect(),
-        _ => arguments.take(1).collect(),
-    }
+    let mut all = FAMILIES.iter().copied().flatten();
+    let Some(command) = all.find(|it| is_named(it, 0)) else {
+        return Vec::from_iter(words.get(1).copied());
+    };
+    let command = command
+        .subcommands
+        .iter()
+        .find(|it| is_named(it, 1))
+        .unwrap_or(command);
+    let positions = command.spec.key_accesses(words).into_iter();
+    positions.map(|it| words[it.0]).collect()
 }

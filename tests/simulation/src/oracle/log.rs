@@ -20,19 +20,19 @@ use crate::rules::{Rule, Violation};
 
 /// A committed entry, which must be the same on all nodes.
 #[derive(Debug)]
-pub(super) struct Committed {
-    pub(super) index: u64,
+pub(crate) struct Committed {
+    pub(crate) index: u64,
     term: u64,
     kind: EntryKind,
     /// The effects of the valid batch that it completes, if any, and the leader's time at its end.
-    pub(super) effects: Vec<Effect>,
-    pub(super) time_ms: i64,
+    pub(crate) effects: Vec<Effect>,
+    pub(crate) time_ms: i64,
 }
 
 /// One effect of a batch.
 #[derive(Debug)]
-pub(super) struct Effect {
-    pub(super) database: u32,
+pub(crate) struct Effect {
+    pub(crate) database: u32,
     /// A command in RESP.
     pub(super) bytes: Vec<u8>,
 }
@@ -77,7 +77,7 @@ pub(super) struct News {
 }
 
 impl Effect {
-    pub(super) fn words(&self) -> Vec<&[u8]> {
+    pub(crate) fn words(&self) -> Vec<&[u8]> {
         let mut words = Vec::new();
         read_command(&self.bytes, &mut words).expect("it was parsed before");
         words
@@ -111,6 +111,10 @@ impl Log {
 
     pub(crate) fn term_of(&self, index: u64) -> Option<u64> {
         self.entries.get(index as usize).map(|it| it.term)
+    }
+
+    pub(crate) fn entry(&self, index: u64) -> Option<&Committed> {
+        self.entries.get(index as usize).map(Rc::as_ref)
     }
 
     pub(super) fn committed(
@@ -277,7 +281,7 @@ impl Log {
     }
 }
 
-fn effects_in(body: &[u8]) -> Option<Vec<Effect>> {
+pub(crate) fn effects_in(body: &[u8]) -> Option<Vec<Effect>> {
     let (mut rest, mut database, mut effects) = (body, 0, Vec::new());
     while !rest.is_empty() {
         if let [b'@', a, b, c, d, ref after @ ..] = *rest {

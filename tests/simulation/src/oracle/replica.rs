@@ -10,6 +10,7 @@ use holdfast_engine::digest::{self, Digest};
 use holdfast_engine::hashing::hash_slot;
 use holdfast_engine::keyspace::{DatabaseIndex, Entry, ONCE_RECORD_TAG};
 use holdfast_engine::ledger::journal::{self, Words};
+use holdfast_engine::state::Field;
 use holdfast_engine::value::ValueRef;
 use holdfast_engine::values::direction::Direction;
 use holdfast_engine::values::encodings::Encodings;
@@ -22,7 +23,7 @@ use holdfast_formats::rdb::StreamId;
 use super::log::{Committed, Effect};
 use crate::model::{Deadline, Group, Item, Stream, Value};
 
-const DATABASES_COUNT: u32 = 16;
+pub(crate) const DATABASES_COUNT: u32 = 16;
 /// Data is compared at the indexes that are multiples of this, and at the newest.
 pub(crate) const INSPECTION_INTERVAL: u64 = 16;
 /// How much of a value a message shows.
@@ -31,8 +32,8 @@ const SHOWN_CHARS_MAX: usize = 300;
 /// Some keys. Each has its digest, and the time at which it or one of its fields first expires.
 pub(super) type Contents = BTreeMap<Vec<u8>, (Digest, Option<i64>)>;
 
-pub(super) struct Replica {
-    keyspace: Keyspace,
+pub(crate) struct Replica {
+    pub(crate) keyspace: Keyspace,
     table: CommandTable,
     /// The time of its last batch.
     pub(super) time_ms: i64,
@@ -41,7 +42,7 @@ pub(super) struct Replica {
 }
 
 impl Replica {
-    pub(super) fn new() -> Self {
+    pub(crate) fn new() -> Self {
         Self {
             keyspace: Keyspace::new(DATABASES_COUNT, Encodings::default(), 1),
             table: CommandTable::default(),
@@ -62,7 +63,7 @@ impl Replica {
         replica
     }
 
-    pub(super) fn apply(&mut self, effect: &Effect, time_ms: i64) -> Result<(), String> {
+    pub(crate) fn apply(&mut self, effect: &Effect, time_ms: i64) -> Result<(), String> {
         self.time_ms = time_ms;
         let body = [b"@", &effect.database.to_le_bytes()[..], &effect.bytes].concat();
         let replayed = replay::replay(&mut self.keyspace, &self.table, &body, time_ms);
@@ -81,7 +82,7 @@ impl Replica {
         known.is_some_and(|it| *it != digest_of(keyspace))
     }
 
-    /// The first key in which a node's data differs from its own, and both values.
+    /// The first key or other state in which a node's data differs from its own, and both values.
     pub(super) fn difference(&self, node: &Keyspace) -> String {
         let both = [node, &self.keyspace];
         let keys = (0..DATABASES_COUNT).flat_map(|database| {
@@ -100,19 +101,20 @@ impl Replica {
                 );
             }
         }
-        let [found, logged] = both.map(|it| {
-            let users = it.users.iter();
-            let users = users.map(|it| format!("{} {}", it.0.escape_ascii(), it.1.escape_ascii()));
-            (
-                Vec::from_iter(users),
-                it.slots.as_ref().map(ToString::to_string),
-            )
-        });
-        format!("the users and slots are {found:?}, and the log makes them {logged:?}")
+        let [found, logged] = both.map(state_of);
+        let [found, logged] = [&found - &logged, &logged - &found];
+        format!("the state beside keys has {found:?}, and the log makes it {logged:?}")
     }
 
     pub(super) fn keys(&self, database: u32) -> impl Iterator<Item = &[u8]> {
         entries_of(&self.keyspace, database).map(Entry::key)
+    }
+
+    /// The key that expires first, or has the field that does, in the databases below this one.
+    pub(super) fn first_expiry(&self, databases_count: u32) -> Option<(i64, &[u8])> {
+        let entries = (0..databases_count).flat_map(|it| entries_of(&self.keyspace, it));
+        let expiries = entries.filter_map(|it| Some((it.first_expiry_ms()?, it.key())));
+        expiries.min()
     }
 
     /// The keys of a database in some slots.
@@ -151,8 +153,14 @@ impl fmt::Debug for Replica {
 }
 
 fn digest_of(keyspace: &Keyspace) -> String {
-    let map = keyspace.slots.as_ref().map(ToString::to_string);
-    format!("{} with {map:?}", digest::of_keyspace(keyspace))
+    let state = crc32fast::hash(Vec::from_iter(state_of(keyspace)).concat().as_bytes());
+    format!("{} with {state}", digest::of_keyspace(keyspace))
+}
+
+/// What a snapshot holds beside keys.
+fn state_of(keyspace: &Keyspace) -> BTreeSet<String> {
+    let describe = |it: &Field| format!("{}: {}", it.kind().name(), it.value().escape_ascii());
+    Field::all_of(keyspace).iter().map(describe).collect()
 }
 
 /// The same in any database.

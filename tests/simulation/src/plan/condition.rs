@@ -2,10 +2,12 @@
 
 use clap::ValueEnum;
 use holdfast_engine::slots::LAST_SLOT;
+use holdfast_engine::state::Kind;
 
 use super::step::DAY_MS;
 use super::usage::{CONDITIONS, usage};
 use super::{Nodes, choice, number, one_of};
+use crate::oracle::counter_of;
 
 /// The stages of a slot move at its source, and then at its target.
 const STAGES: [&str; 9] = [
@@ -69,6 +71,8 @@ pub(crate) enum NodeState {
     Follows,
     /// Its process has saved a snapshot of all that it has applied.
     Saved,
+    /// Its process has dropped entries from the start of its log.
+    Purged,
     /// Its ledgers have volumes, and each of them is in memory or has an intact file.
     VolumesIntact,
     /// No client of the `keys` workload has had an error there.
@@ -138,6 +142,7 @@ fn counter(name: &str) -> Result<String, String> {
     match name.strip_prefix("results-of-") {
         Some(workload) => one_of(workload, &crate::workloads::NAMES).map(|_| name.to_owned()),
         None if name == "database-replaced" => Ok(name.to_owned()),
+        None if Kind::all().any(|it| counter_of(it) == name) => Ok(name.to_owned()),
         None => rare_state(name),
     }
 }

@@ -32,6 +32,8 @@ pub(crate) enum Action {
     At(Nodes, NodeAction),
     /// Starts copies of the nodes' directories at other addresses, with a list of their own.
     Clone(Nodes),
+    /// Clients only read.
+    Quiet,
     Heal,
     /// Ends the steps that meet the bootstrap, and starts the workloads.
     SetUp,
@@ -155,6 +157,7 @@ impl Step {
 impl Action {
     fn parse(words: &[&str]) -> Result<Self, String> {
         Ok(match *words {
+            ["quiet"] => Self::Quiet,
             ["heal"] => Self::Heal,
             ["set-up"] => Self::SetUp,
             ["clone", nodes] => Self::Clone(Nodes::parse(nodes)?),
@@ -191,6 +194,7 @@ impl Action {
                 | Self::Check(_)
                 | Self::Expect(..)
                 | Self::SetUp
+                | Self::Quiet
                 | Self::Heal
         )
     }
@@ -214,6 +218,7 @@ impl Action {
             | Self::When(_)
             | Self::Await(_)
             | Self::Check(_)
+            | Self::Quiet
             | Self::Ask(..)
             | Self::Expect(..) => true,
             _ => false,

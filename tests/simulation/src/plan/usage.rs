@@ -11,10 +11,10 @@ pub(super) const STEPS: &str = "cut A B, block A B, lose A B PERCENT, delay A B 
     clone A, twin A, start A [FLAG ...], option A NAME [VALUE], unset A NAME, move A, grow A, relocate A, boot-old A, \
     add A, promote A, remove A, replace A, transfer A, add-shard A, lead A, save A, write A KIB, \
     limit-memory A KEYS POLICY, tell A COMMANDS, send NAME A COMMANDS, expect NAME TEXT, close NAME, \
-    ask NAME A COMMANDS => TEXT, repeat-offer A B, when CONDITION, await CONDITION, check CONDITION, heal, set-up";
+    ask NAME A COMMANDS => TEXT, repeat-offer A B, when CONDITION, await CONDITION, check CONDITION, quiet, heal, set-up";
 
 pub(super) const CONDITIONS: &str = "up A, ready A, member A, voter A, candidate A, elected A, serves A, leased A, \
-    behind A, ahead A, follows A, saved A, volumes-intact A, set-aside A N, time A OFFSET, logged NAME VALUE N, \
+    behind A, ahead A, follows A, saved A, purged A, volumes-intact A, set-aside A N, time A OFFSET, logged NAME VALUE N, \
     unnoticed A, replaced A, resumed, together, whole, moving, stage A NAME, owns A SLOT, state NAME, reached NAME N, \
     says A TEXT, reply A COMMANDS => TEXT, not CONDITION";
 

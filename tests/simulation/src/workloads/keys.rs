@@ -172,8 +172,10 @@ impl Workload for Keys {
             let client = &mut self.clients[number];
             // Other workloads take BUSY for a fault.
             let must_wait = client.habit == Habit::Stalls && scene.period != Period::Faults;
+            let only_reads = matches!(client.habit, Habit::Reads | Habit::ReadsHere);
             if client.is_idle()
                 && scene.now_ms >= client.next_ms
+                && (only_reads || !scene.is_quiet)
                 && !must_wait
                 && let Some((cell, key)) = client.send(scene, machines, &mut self.cells, &self.tags)
             {
@@ -182,10 +184,13 @@ impl Workload for Keys {
         }
     }
 
+    fn read(&mut self, scene: Scene<'_>, machines: &mut Machines) {
+        self.send(scene, machines);
+    }
+
     fn finish(&mut self, scene: Scene<'_>, machines: &mut Machines) -> Option<String> {
         // Waiting for the timeout of a blocking command would take longer than the rest of the end.
         self.hang_up(|it| matches!(it.habit, Habit::Consumes | Habit::Retries));
-        self.clients.iter_mut().for_each(|it| it.is_patient = true);
         if let Some(client) = self.clients.iter().find(|it| !it.is_idle()) {
             return Some(format!("a command has no result; n{} has it", client.node));
         }

@@ -12,11 +12,11 @@ use crate::chance::Chance;
 use crate::clients::{Console, PATIENCE_MS, Reply};
 use crate::machine::{EPOCH_MS, Machines};
 use crate::oracle::{Excuse, LEDGER};
-use crate::plan::{Action, NodeAction, Plan, Step};
+use crate::plan::{Action, NodeAction, Plan};
 use crate::rules::{Rule, Violation};
 use crate::trace::Trace;
 use books::{Books, Sending, Timing};
-use calls::{ACCOUNTS, Call, MISUSES, Payment, REFERENCES_COUNT, any_account};
+use calls::{ACCOUNTS, Call, List, MISUSES, Payment, REFERENCES_COUNT, Setting, any_account};
 
 /// The option for the memory of ids, and its default.
 const ID_SECONDS: (&str, u64) = ("holdfast-ledger-id-seconds", 604_800);
@@ -32,6 +32,8 @@ const IMPATIENCE_MS_MAX: u64 = 20;
 const MOMENT_MS_MAX: u64 = 200;
 /// A multiple of the number of spellings of each kind of id.
 const SPELLINGS_COUNT: u64 = 20;
+/// How often a client asks for the page after one that it has read.
+const NEXT_PAGE_PERCENT: u64 = 65;
 const SCRIPT: &str = "return(redis.pcall(unpack(ARGV)))";
 
 /// How a call is sent.
@@ -99,11 +101,21 @@ impl Ledger {
     fn draw(&mut self, now_ms: u64, is_current: bool) {
         let accounts = (0..ACCOUNTS.len()).map(Call::Open);
         let missing = Vec::from_iter(accounts.filter(|it| !self.books.has_entry(*it)));
+        match !missing.is_empty() && self.chance.percent(70) {
+            true => self.due.extend(missing.into_iter().map(|it| (now_ms, it))),
+            false => self.draw_call(now_ms, is_current),
+        }
+    }
+
+    fn draw_call(&mut self, now_ms: u64, is_current: bool) {
         let calls = match self.chance.below(100) {
-            0..70 if !missing.is_empty() => missing,
-            0..50 => return self.draw_payment(now_ms, is_current),
-            50..58 => vec![self.draw_question(now_ms)],
-            58..75 => Vec::from_iter(self.chance.one_of(&self.answered)),
+            0..44 => return self.draw_payment(now_ms, is_current),
+            44..50 => {
+                let (account, setting) = Setting::draw(&mut self.chance);
+                vec![Call::Set(account, setting)]
+            }
+            50..62 => vec![self.draw_question(now_ms)],
+            62..75 => Vec::from_iter(self.chance.one_of(&self.answered)),
             75..80 => vec![Call::Misuse(
                 self.chance.below(MISUSES.len() as u64) as usize
             )],
@@ -125,13 +137,21 @@ impl Ledger {
             any_account(&mut self.chance),
             self.books.payments.len() as u64,
         );
-        match self.chance.below(4) {
+        let reference = self.chance.below(REFERENCES_COUNT);
+        let [from_ms, to_ms] =
+            [(); 2].map(|()| EPOCH_MS + self.chance.below(now_ms + 1).cast_signed());
+        match self.chance.below(9) {
             0 if count > 0 => Call::Get(self.chance.below(count) as usize),
-            1 if self.books.timing.has_true_clocks => Call::BalanceAt(
-                account,
-                EPOCH_MS + self.chance.below(now_ms + 1).cast_signed(),
-            ),
-            2 => Call::Find(self.chance.below(REFERENCES_COUNT)),
+            1 if self.books.timing.has_true_clocks => Call::BalanceAt(account, to_ms),
+            2 if self.books.timing.has_true_clocks => {
+                Call::Period(account, from_ms.min(to_ms), from_ms.max(to_ms))
+            }
+            3 => Call::Find(reference),
+            4 => Call::Page(List::Find(reference), None),
+            5 => Call::Page(List::Statement(account), None),
+            6 => self
+                .chance
+                .any(&[Call::ScanAccounts, Call::ScanHolds, Call::ScanHolds]),
             _ => Call::Statement(account),
         }
     }
@@ -204,7 +224,7 @@ impl Ledger {
             true => self.chance.below(SPELLINGS_COUNT) as usize,
             false => 0,
         };
-        let command = call.command(&self.books.payments, spelling);
+        let command = call.command(&self.books.payments, &self.books.cursors, spelling);
         let lines = wrapping.lines(&command);
         if wrapping != Doomed {
             self.books.permit(call);
@@ -227,11 +247,7 @@ impl Ledger {
     /// Judges how an attempt has ended, and resends its call unless it has an answer.
     fn judge(&mut self, attempt: &Attempt, reply: &Reply, scene: Scene<'_>) -> Result<(), String> {
         let call = attempt.sending.call;
-        let cause = match reply {
-            Reply::Error(text) if reply.code() == "ROLLEDBACK" => text.splitn(3, ' ').nth(2),
-            _ => None,
-        };
-        let cause = cause.map(|it| Reply::Error(it.to_owned()));
+        let cause = reply.cause_of_rollback();
         match cause.as_ref().unwrap_or(reply) {
             error if error.failure().is_some() || matches!(error.code(), "ARCHIVED" | "IOERR") => {
                 if !self.explains(error, attempt, scene) {
@@ -246,7 +262,14 @@ impl Ledger {
                 return Err("the write beside it has stayed".to_owned());
             }
             answer => {
+                let cursor = self.books.cursors.len();
                 self.books.answer(attempt.sending, answer, scene.now_ms)?;
+                if let Some(next) = call.next_page(cursor)
+                    && cursor < self.books.cursors.len()
+                    && self.chance.percent(NEXT_PAGE_PERCENT)
+                {
+                    self.send_later(next, scene.now_ms);
+                }
                 let is_repeated = !call.only_reads() && !matches!(call, Call::Misuse(_));
                 self.answered.extend(is_repeated.then_some(call));
                 return Ok(());
@@ -258,20 +281,17 @@ impl Ledger {
 
     fn explains(&self, error: &Reply, attempt: &Attempt, scene: Scene<'_>) -> bool {
         let call = attempt.sending.call;
-        let time_ms = attempt.sent_ms..=scene.now_ms;
-        let lacks = |excuse| !call.only_reads() && scene.oracle.excuses.has(excuse, time_ms);
         let is_new = self.books.may_need_memory(attempt.sending);
         match error.code() {
-            "MISCONF" => lacks(Excuse::FullDisk),
-            "OOM" => lacks(Excuse::MemoryLimit) && (is_new || attempt.wrapping != Wrapping::Plain),
+            "MISCONF" | "OOM" if call.only_reads() => false,
+            "OOM" if !is_new && attempt.wrapping == Wrapping::Plain => false,
             "IOERR" => scene
                 .oracle
                 .excuses
                 .has(Excuse::DamagedVolume, attempt.sent_ms..=scene.now_ms),
             "ARCHIVED" => attempt.wrapping == Wrapping::Script,
             "BUSY" => self.may_be_busy,
-            "MOVED" => scene.is_sharded,
-            _ => true,
+            _ => scene.has_cause_for(error, attempt.sent_ms),
         }
     }
 }
@@ -286,12 +306,18 @@ impl Workload for Ledger {
         self.send_due(scene, machines);
     }
 
+    fn awaited(&self) -> Option<(String, u64)> {
+        let hold = self.books.expiring_hold()?;
+        let what = format!("the hold {} stays open", hold.spellings[0]);
+        Some((what, hold.lifetime_ms()?))
+    }
+
     /// Every call gets its answer, the holds expire without any call, and then all is read.
     fn finish(&mut self, scene: Scene<'_>, machines: &mut Machines) -> Option<String> {
         self.send_due(scene, machines);
         let waiting = self.attempts.iter().map(|it| it.sending.call);
         if let Some(call) = waiting.chain(self.due.iter().map(|it| it.1)).next() {
-            let command = call.command(&self.books.payments, 0);
+            let command = call.command(&self.books.payments, &self.books.cursors, 0);
             return Some(format!(
                 "a call to the ledger gets no answer; it is {command}"
             ));
@@ -343,6 +369,7 @@ impl Workload for Ledger {
     fn forget_past(&mut self) {
         let lost = self.attempts.drain(..);
         self.due.extend(lost.map(|it| (0, it.sending.call)));
+        self.due.retain(|it| !matches!(it.1, Call::Page(..)));
         self.books.forget_replies();
         self.has_last_reads = false;
     }
@@ -394,12 +421,8 @@ impl Attempt {
 
 fn timing_of(plan: &Plan) -> Timing {
     let all_steps = || plan.options.iter().chain(&plan.steps);
-    let seconds_in = |step: &Step| {
-        let mut words = step.text.split(' ').skip_while(|it| *it != ID_SECONDS.0);
-        words.nth(1)?.parse().ok()
-    };
-    let seconds = all_steps()
-        .filter_map(seconds_in)
+    let seconds = plan
+        .numbers_after(ID_SECONDS.0)
         .fold(ID_SECONDS.1, u64::min);
     let has_true_clocks = !all_steps().any(|it| {
         use NodeAction::{ClockOffset, ClockRate};
@@ -414,4 +437,23 @@ fn timing_of(plan: &Plan) -> Timing {
         memory_ms: (1000 * seconds).saturating_sub(margin_ms),
         has_true_clocks,
     }
+}
+
+/// The commands of many calls.
+#[cfg(test)]
+pub(super) fn samples() -> Vec<String> {
+    let mut ledger = Ledger::new(&Plan::default(), 1);
+    ledger.books.cursors.push(("1".to_owned(), 0));
+    let mut calls = Vec::from_iter((0..ACCOUNTS.len()).map(Call::Open));
+    for now_ms in 0..3000 {
+        ledger.draw_call(now_ms, true);
+    }
+    for (_, call) in &ledger.due {
+        calls.push(*call);
+        calls.extend(call.next_page(0));
+    }
+    calls
+        .iter()
+        .map(|it| it.command(&ledger.books.payments, &ledger.books.cursors, 0))
+        .collect()
 }

@@ -62,11 +62,13 @@ impl World<'_> {
     }
 
     /// Whether a reply contains a text. A number must be all of it, because many errors contain digits.
+    /// So must the word for a reply that has not come.
     pub(super) fn is_wanted(&mut self, reply: &Reply, text: &str) -> bool {
+        let is_whole = reply.is_lost() || text.parse::<i64>().is_ok();
         let reply = self.cursor.last_reply.insert(reply.to_string());
-        match text.parse::<i64>() {
-            Ok(_) => reply == text,
-            Err(_) => reply.contains(text),
+        match is_whole {
+            true => reply == text,
+            false => reply.contains(text),
         }
     }
 
@@ -145,6 +147,7 @@ impl World<'_> {
                 .core()
                 .and_then(Node::saved_index)
                 .is_some_and(|it| Some(it) == machine.applied_index()),
+            NodeState::Purged => self.hosts[&machine.id].has_purged,
             NodeState::VolumesIntact => super::volumes::has_intact_volumes(machine),
             NodeState::Replaced => self.has_old_machine(machine.id),
             NodeState::Unnoticed => self.workloads.keys.is_unnoticed_at(machine.id),

@@ -23,15 +23,16 @@ const LOOK_MS: u64 = 20;
 impl World<'_> {
     pub(super) fn end(&mut self) {
         self.note(format_args!("the faults end"));
-        self.traffic = Traffic::None;
+        (self.traffic, self.quiet_until_ms) = (Traffic::None, 0);
         self.operator.consoles.clear();
         self.heal();
-        if self.recover(Self::obstacle)
+        let has_recovered = self.recover(Self::obstacle)
             && self.recover(Self::unreplaced_volume)
             && self.recover(Self::memory_limit)
             && self.recover(Self::wrong_time)
-            && self.recover(Self::unsettled_slots)
-        {
+            && self.recover(Self::unsettled_slots);
+        self.await_debts();
+        if has_recovered {
             self.traffic = Traffic::Finishing(Some(String::new()));
             self.recover(|world| match &world.traffic {
                 Traffic::Finishing(Some(open)) => Some(open.clone()),

@@ -75,6 +75,7 @@ impl World<'_> {
 
     fn apply_faults(&mut self) {
         self.progress.note_change(self.now_ms);
+        self.deadlines.note_change();
         let mut links = BTreeMap::new();
         for machine in self.machines.values_mut() {
             let (mut trouble, mut dial) = (Trouble::default(), DialFaults::default());

@@ -32,6 +32,11 @@ pub(super) struct Limits {
 }
 
 impl Limits {
+    /// Whether no node may need an operator, or the help of all others.
+    pub(super) fn are_nodes_sound(&self) -> bool {
+        self.doubtful.is_empty() && !self.is_exceeded
+    }
+
     pub(super) fn note(&mut self, action: &Action, hosts: &[u64]) {
         use NodeAction::*;
         let Action::At(_, action) = action else {
@@ -107,6 +112,12 @@ impl World<'_> {
         values.fold(default, u64::min)
     }
 
+    /// Likewise, the highest.
+    pub(super) fn greatest_value(&self, (name, default): (&str, u64)) -> u64 {
+        let values = self.configured(name).filter_map(|it| it.parse().ok());
+        values.fold(default, u64::max)
+    }
+
     /// The values that the plan gives an option, at any node and time.
     pub(super) fn configured(&self, name: &str) -> impl Iterator<Item = &String> {
         let steps = self.plan.options.iter().chain(&self.plan.steps);
@@ -116,8 +127,10 @@ impl World<'_> {
         })
     }
 
-    pub(super) fn has_short_election_timeout(&self) -> bool {
+    /// Whether a stall of under three seconds can cost a leader its role.
+    pub(super) fn may_depose_in_stall(&self) -> bool {
         self.least_value(ELECTION_TIMEOUT) < ELECTION_TIMEOUT.1
+            || self.greatest_value(("holdfast-leader-sync-max", 0)) > 0
     }
 
     /// Whether some nodes that reach each other are a majority, whichever of the operator's orders

@@ -49,6 +49,7 @@ impl World<'_> {
         }
         self.heal();
         self.await_formation();
+        self.renew_promises();
         let commands = Vec::from_iter(self.workloads.all().flat_map(|it| it.set_up()));
         for group in self.groups() {
             commands.iter().for_each(|it| self.insist(group, it));
@@ -135,7 +136,7 @@ impl World<'_> {
             reply = world.read(console);
             reply.is_some()
         });
-        reply.unwrap_or_else(Reply::lost)
+        reply.unwrap_or_else(Reply::silence)
     }
 
     fn read(&mut self, console: &mut Console) -> Option<Reply> {

@@ -81,7 +81,7 @@ impl World<'_> {
         let since_ms = self.progress.since_ms;
         if self.now_ms > since_ms.max(self.progress.aftermath_until_ms) + limit_ms {
             let what = format!(
-                "a quorum is up, and takes no write; since {since_ms}; {}",
+                "a quorum is up, and serves no probe; since {since_ms}; {}",
                 self.describe_nodes()
             );
             self.oracle.violated(Rule::Progress, what);
@@ -112,13 +112,13 @@ impl World<'_> {
     }
 
     fn read_probes(&mut self) {
-        let (progress, now_ms, mut has_written) = (&mut self.progress, self.now_ms, false);
+        let (progress, now_ms, mut has_succeeded) = (&mut self.progress, self.now_ms, false);
         progress.probes.retain_mut(|(_, console)| {
             let reply = console.receive(now_ms);
-            has_written |= matches!(&reply, Ok(Some(it)) if it.code().is_empty());
+            has_succeeded |= matches!(&reply, Ok(Some(it)) if it.code().is_empty());
             reply == Ok(None)
         });
-        if has_written {
+        if has_succeeded {
             progress.probes.clear();
             progress.has_resumed = true;
             progress.next_probe_ms = now_ms + SUCCESS_PAUSE_MS;
@@ -126,7 +126,7 @@ impl World<'_> {
         }
     }
 
-    /// Sends a write to each node of the key's group that has none open.
+    /// Sends a write to each node of the key's group that has none open. In a quiet time, it is a read.
     fn send_probes(&mut self) {
         if self.now_ms < self.progress.next_probe_ms {
             return;
@@ -137,8 +137,12 @@ impl World<'_> {
         let running = self.machines_of(owner.unwrap_or(0)).filter(|it| it.is_up());
         let mut hosts = Vec::from_iter(running.map(|it| it.id));
         hosts.retain(|host| self.progress.probes.iter().all(|it| it.0 != *host));
+        let command = match self.is_quiet() {
+            true => format!("GET {key}"),
+            false => format!("SET {key} 1"),
+        };
         for host in hosts {
-            let console = Console::send(self.machine(host), &format!("SET {key} 1"), u64::MAX);
+            let console = Console::send(self.machine(host), &command, u64::MAX);
             self.progress.probes.push((host, console));
         }
     }

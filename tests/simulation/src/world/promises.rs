@@ -16,6 +16,10 @@ use crate::workloads::{Period, Workload};
 
 /// The time that sessions need to reach their leader after a planned event.
 const REST_MS: u64 = 300;
+/// Nodes that are ready this long after the last fault are not about to lose their leader.
+const SETTLING_MS: u64 = 1000;
+/// The rules that hold only in planned events.
+const PLANNED_RULES: [Rule; 2] = [Rule::ShardMessages, Rule::SubscriberCount];
 /// A pause that outlasts a lease.
 const LONG_PAUSE_MS: u64 = 1000;
 /// A node that hears its leader has saved its clock's distance after this.
@@ -97,7 +101,7 @@ impl World<'_> {
             &[]
         });
         if !matches!(self.promises.period, Period::Planned { .. }) {
-            self.waive(&[Rule::ShardMessages, Rule::SubscriberCount]);
+            self.waive(&PLANNED_RULES);
         }
         match step.action {
             Action::At(_, Twin) => return,
@@ -125,6 +129,15 @@ impl World<'_> {
             _ => {}
         }
         self.promises.disturbed_ms = now_ms;
+    }
+
+    /// All nodes are ready, and the workloads begin. Faults that have long been over cannot concern them.
+    pub(super) fn renew_promises(&mut self) {
+        if self.now_ms >= self.promises.disturbed_ms + SETTLING_MS {
+            self.promises.period = Promises::new(self.plan).period;
+            self.oracle.waived.retain(|it| !PLANNED_RULES.contains(it));
+            self.unknowns.end_incident();
+        }
     }
 
     /// A shard that has only new addresses waits for an operator's SHARD ADD.

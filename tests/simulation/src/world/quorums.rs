@@ -67,7 +67,10 @@ impl World<'_> {
                 Record::Entry { index, term } if term > self.quorums.terms[&host] => Some(format!(
                     "n{host} syncs entry {index} before a vote in its term {term}"
                 )),
-                Record::Purge(end) => self.fault_of_purge(host, end),
+                Record::Purge(end) => {
+                    self.host(host).has_purged = true;
+                    self.fault_of_purge(host, end)
+                }
                 _ => None,
             };
             self.oracle.judge(Rule::Durability.forbid(what));

@@ -130,6 +130,9 @@ impl World<'_> {
                 .iter()
                 .for_each(|it| self.act_at(*it, action, lasts_ms)),
             Action::Clone(_) => self.start_copies(hosts),
+            Action::Quiet => {
+                self.quiet_until_ms = lasts_ms.map_or(u64::MAX, |ms| self.now_ms + ms);
+            }
             Action::Heal => self.heal(),
             Action::SetUp => self.set_up(),
             Action::When(condition) => {

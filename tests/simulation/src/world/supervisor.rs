@@ -38,6 +38,8 @@ pub(super) struct Host {
     pub(super) inspected_index: Option<u64>,
     /// The first entry that its process has seen committed since its start, or the leader's last snapshot.
     pub(super) learned_from: Option<u64>,
+    /// Whether its process has synced a purge of its log.
+    pub(super) has_purged: bool,
     pub(super) directory: Directory,
     pub(super) flags: Flags,
     /// The copies of its directory, by name.
@@ -258,6 +260,6 @@ impl World<'_> {
         let ended_ms = Some(self.now_ms);
         let state = self.host(host);
         (state.ended_ms, state.database, state.inspected_index) = (ended_ms, None, None);
-        state.learned_from = None;
+        (state.learned_from, state.has_purged) = (None, false);
     }
 }

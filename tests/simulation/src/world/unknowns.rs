@@ -8,17 +8,19 @@
 use std::collections::BTreeSet;
 
 use super::World;
+use super::deadlines::LEADER_WAIT;
 use super::faults::Effect;
 use super::progress::RESUME_MS;
 use crate::network::is_administrative;
 use crate::plan::{Action, Change, LinkAction, NodeAction};
 use crate::rules::Rule;
 
-const LEADER_WAIT: (&str, u64) = ("holdfast-leader-wait-ms", 3000);
 /// The last contact with a leader can be this much older than the fault.
 const CONTACT_AGE_MS: u64 = 200;
 /// With these options, a follower may lack a receipt, or get a snapshot in its place.
-const RECEIPT_OPTIONS: [&str; 2] = [
+const RECEIPT_OPTIONS: [&str; 4] = [
+    "save",
+    "holdfast-snapshot-log-bytes",
     "holdfast-receipt-bytes-max",
     "holdfast-snapshot-log-seconds",
 ];
@@ -63,6 +65,10 @@ impl Unknowns {
             ..Incident::default()
         });
         (incident.active_ms, incident.harm) = (now_ms, incident.harm.max(harm));
+    }
+
+    pub(super) fn end_incident(&mut self) {
+        self.incident = None;
     }
 }
 
@@ -121,8 +127,7 @@ impl World<'_> {
             // A leader that stops serving sends its followers' clients back, even in a stall.
             _ if !incident.leaders.contains(&host) => may_lack_receipt,
             Harm::DeposesLeader => true,
-            // With a short timeout, a stall is long enough for an election.
-            Harm::Delays => self.has_short_election_timeout(),
+            Harm::Delays => self.may_depose_in_stall(),
         }
     }
 }

@@ -2,7 +2,7 @@
 
 use holdfast_engine::scripts::ScriptSha;
 
-use super::connection::{Connection, PATTERN, Request};
+use super::connection::{Connection, PATTERN, Request, matches_pattern};
 use super::writes::{Write, Writes};
 use super::{Outcome, Period, Records, Scene};
 use crate::chance::Chance;
@@ -42,7 +42,8 @@ const ASIDE_PERCENT: u64 = 15;
 const SHARED_KEYS: [&str; 3] = ["{d}shared0", "{d}shared1", "{d}shared2"];
 /// The key of all other writes but those of watchers.
 const SCRATCH_KEY: &str = "{d}scratch";
-const CHANNELS: [&str; 2] = ["news0", "news1"];
+/// Those that the pattern does not match are shard channels.
+const CHANNELS: [&str; 3] = ["news0", "news1", "shard-news"];
 /// How long a client keeps a connection that stays open.
 const STAY_MS: (u64, u64) = (3000, 30_000);
 /// The same, at another node than the one that it prefers.
@@ -199,13 +200,13 @@ impl Client {
             Role::Listener => connection.send(scene, Request::Setup, &["SUBSCRIBE +switch-master"]),
             Role::Subscriber => {
                 let (command, name) = match self.chance.percent(50) {
-                    true => ("SUBSCRIBE", self.chance.any(&CHANNELS)),
+                    true => ("SUBSCRIBE", self.any_channel(scene)),
                     false => ("PSUBSCRIBE", PATTERN),
                 };
                 let number = records
                     .messages
                     .subscribe(connection.node, name, scene.now_ms);
-                let commands = [format!("{command} {name}")];
+                let commands = [for_channel(name, &format!("{command} {name}"))];
                 connection.send(scene, Request::Subscribe(*number), &commands);
                 connection.subscription = Some(number);
             }
@@ -267,20 +268,22 @@ impl Client {
             }
             Role::Publisher => {
                 for _ in 0..self.chance.between(1, 3) {
-                    let channel = self.chance.any(&CHANNELS);
+                    let channel = self.any_channel(scene);
                     let publisher = (self.number, group_of(connection.node));
                     let number = records.messages.publish(publisher, channel, scene.now_ms);
                     let commands =
                         filled(self.chance.any(&PUBLICATIONS), channel, &number.to_string());
+                    let commands =
+                        Vec::from_iter(commands.iter().map(|it| for_channel(channel, it)));
                     connection.send(scene, Request::Publish(number), &commands);
                 }
             }
             Role::Counter => {
-                let channel = self.chance.any(&CHANNELS);
+                let channel = self.any_channel(scene);
                 connection.send(
                     scene,
                     Request::Count(channel),
-                    &[format!("PUBSUB NUMSUB {channel}")],
+                    &[for_channel(channel, &format!("PUBSUB NUMSUB {channel}"))],
                 );
             }
             Role::Subscriber if scene.is_sharded => {}
@@ -412,6 +415,25 @@ impl Client {
         }
         Ok(())
     }
+
+    /// With shards, a shard channel would follow its slot, which these clients do not.
+    fn any_channel(&mut self, scene: Scene<'_>) -> &'static str {
+        self.chance
+            .any(&CHANNELS[..CHANNELS.len() - usize::from(scene.is_sharded)])
+    }
+}
+
+/// A command in the form that its channel needs.
+fn for_channel(channel: &str, command: &str) -> String {
+    let forms = [
+        ("SUBSCRIBE", "SSUBSCRIBE"),
+        ("PUBLISH", "SPUBLISH"),
+        ("PUBSUB NUMSUB", "PUBSUB SHARDNUMSUB"),
+    ];
+    let forms = forms.into_iter().filter(|_| !matches_pattern(channel));
+    forms.fold(command.to_owned(), |command, (plain, sharded)| {
+        command.replace(plain, sharded)
+    })
 }
 
 /// The commands of one of [`WRITES`] or [`PUBLICATIONS`].

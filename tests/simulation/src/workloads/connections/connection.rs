@@ -13,7 +13,7 @@ use crate::oracle::Position;
 use crate::rules::{Rule, Violation};
 
 const LISTEN: &str = "SUBSCRIBE __redis__:invalidate";
-/// It matches all channels of the workload.
+/// It matches all channels of the workload but the shard channels.
 pub(super) const PATTERN: &str = "news*";
 
 /// One or more commands, of which the last has the result.
@@ -166,7 +166,7 @@ impl Connection {
             && let [kind, .., last] = &parts[..]
         {
             match (kind.to_string().as_str(), self.subscription.as_deref()) {
-                ("message" | "pmessage", Some(by)) => {
+                ("message" | "pmessage" | "smessage", Some(by)) => {
                     return Ok(records
                         .messages
                         .hear(*by, &last.to_string(), scene.now_ms)?);
@@ -270,7 +270,12 @@ impl Connection {
                     Reply::Array(of_transaction) => of_transaction.first(),
                     count => Some(count),
                 };
-                let names = [records.messages.channel_of(number), PATTERN];
+                let channel = records.messages.channel_of(number);
+                let names = Vec::from_iter(
+                    [channel]
+                        .into_iter()
+                        .chain(matches_pattern(channel).then_some(PATTERN)),
+                );
                 self.check_count(count, &names, pending.sent_ms, scene, records)?;
             }
             Request::WatchedRead(key) => {
@@ -364,4 +369,8 @@ fn version_of(reply: &Reply, scene: Scene<'_>) -> Result<Position, String> {
         _ => None,
     };
     version.ok_or_else(|| format!("reads {reply}, which is not committed"))
+}
+
+pub(super) fn matches_pattern(channel: &str) -> bool {
+    channel.starts_with(PATTERN.trim_end_matches('*'))
 }

@@ -109,18 +109,10 @@ impl Cells {
         sent_ms: u64,
         scene: Scene<'_>,
     ) -> bool {
-        let lacks = |excuse| {
-            !request.only_reads() && scene.oracle.excuses.has(excuse, sent_ms..=scene.now_ms)
-        };
         match error.code() {
-            "MISCONF" => lacks(Excuse::FullDisk),
-            "OOM" => scene
-                .oracle
-                .excuses
-                .has(Excuse::MemoryLimit, sent_ms..=scene.now_ms),
+            "MISCONF" if request.only_reads() => false,
             "BUSY" => self.may_be_busy,
-            "MOVED" => scene.is_sharded,
-            _ => error.failure().is_some(),
+            _ => scene.has_cause_for(error, sent_ms),
         }
     }
 }

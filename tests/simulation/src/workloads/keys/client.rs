@@ -9,7 +9,7 @@ use super::Scene;
 use super::cells::{Cells, leeway};
 use super::grammar::{Grammar, RequestKind};
 use crate::chance::Chance;
-use crate::clients::{Console, Failure, PATIENCE_MS, Reply};
+use crate::clients::{Console, Failure, Reply};
 use crate::history::{Call, CallId, Position};
 use crate::hosts::group_of;
 use crate::machine::Machines;
@@ -51,8 +51,6 @@ pub(super) struct Client {
     pub(super) next_ms: u64,
     /// A key that its next request asks about, and that key's cell.
     pub(super) curiosity: Option<(usize, String)>,
-    /// Whether it waits for a reply as long as it takes. Once the deployment has recovered, each must come.
-    pub(super) is_patient: bool,
     pause_ms: u64,
     console: Option<Console>,
     /// Oldest first.
@@ -102,7 +100,6 @@ impl Client {
             tag,
             next_ms: 0,
             curiosity: None,
-            is_patient: false,
             pause_ms,
             console: None,
             pending: VecDeque::new(),
@@ -295,8 +292,7 @@ impl Client {
     ) -> Result<Vec<End>, Violation> {
         let mut ends = Vec::new();
         while let Some((console, pending)) = self.console.as_mut().zip(self.pending.front_mut()) {
-            let is_late = !self.is_patient && scene.now_ms > self.waits_since_ms + PATIENCE_MS;
-            let Some(reply) = console.receive(scene.now_ms)?.or(is_late.then(Reply::lost)) else {
+            let Some(reply) = console.receive(scene.now_ms)? else {
                 break;
             };
             self.waits_since_ms = scene.now_ms;

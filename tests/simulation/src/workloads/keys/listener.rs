@@ -7,7 +7,7 @@ use super::Scene;
 use super::cells::{Cells, leeway};
 use super::grammar::CHANNEL;
 use crate::chance::Chance;
-use crate::clients::{Console, PATIENCE_MS, Reply};
+use crate::clients::{Console, Reply};
 use crate::history::Position;
 use crate::machine::Machines;
 use crate::oracle::cell_of;
@@ -23,6 +23,8 @@ const EVENTS: [(&str, &[&str]); 4] = [
     ("xadd", &["XADD"]),
 ];
 const STAY_MS: (u64, u64) = (1000, 10_000);
+/// How long before its arrival a message may have been published.
+const MESSAGE_AGE_MS_MAX: u64 = 5000;
 const CONNECT_PAUSE_MS_MAX: u64 = 300;
 
 #[derive(Debug)]
@@ -128,7 +130,7 @@ impl Subscription {
         }
         let leeway = leeway(
             scene.oracle,
-            scene.now_ms.saturating_sub(PATIENCE_MS)..=scene.now_ms,
+            scene.now_ms.saturating_sub(MESSAGE_AGE_MS_MAX)..=scene.now_ms,
         );
         let cell = cell_of(message.as_bytes());
         cell.map_or(Ok(()), |cell| {

@@ -6,12 +6,13 @@
 
 mod postings;
 mod reads;
+mod terms;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::calls::{ACCOUNTS, Basis, Call, Leg, MISUSES, Payment};
+use super::calls::{ACCOUNTS, Basis, Call, Leg, List, MISUSES, Payment};
 use crate::clients::Reply;
-use postings::{Funds, Posting, Sums};
+use postings::{Account, Funds, Posting, Sums};
 
 /// What the plan says about time.
 #[derive(Clone, Copy, Debug)]
@@ -41,10 +42,16 @@ pub(super) struct Books {
     entries: Vec<Vec<String>>,
     /// Before the first entry, and after each.
     sums: Vec<Sums>,
+    /// The open holds, likewise.
+    holds: Vec<BTreeSet<usize>>,
     /// The position at which each call was first sent. Even a rollback may have recorded its refusal.
     tried: BTreeMap<Call, usize>,
-    /// Those that were sent in a way that may take effect.
-    sent: BTreeSet<Call>,
+    /// How often each was sent in a way that may take effect.
+    sent: BTreeMap<Call, usize>,
+    /// How many entries each LEDGER.SET has made.
+    settings_counts: BTreeMap<Call, usize>,
+    /// Each cursor that a page has given, and how many items are older than that page.
+    pub(super) cursors: Vec<(String, usize)>,
     /// The latest moment for which each account's balance has been told.
     told_until_ms: [i64; ACCOUNTS.len()],
     /// The position of each call's entry. That of an expiry counts as VOID's.
@@ -70,7 +77,10 @@ impl Books {
             entries: Vec::new(),
             sums: vec![Sums::default()],
             tried: BTreeMap::new(),
-            sent: BTreeSet::new(),
+            holds: vec![BTreeSet::new()],
+            sent: BTreeMap::new(),
+            settings_counts: BTreeMap::new(),
+            cursors: Vec::new(),
             told_until_ms: [0; _],
             entered: BTreeMap::new(),
             finals: BTreeMap::new(),
@@ -104,7 +114,7 @@ impl Books {
 
     /// Notes a call that is sent in a way that may take effect.
     pub(super) fn permit(&mut self, call: Call) {
-        self.sent.insert(call);
+        *self.sent.entry(call).or_default() += 1;
     }
 
     pub(super) fn sending(&mut self, call: Call, is_current: bool) -> Sending {
@@ -120,7 +130,7 @@ impl Books {
     /// Whether it may have had to store something new, and so may get `OOM`.
     pub(super) fn may_need_memory(&self, sending: Sending) -> bool {
         let is_new = match sending.call {
-            Call::Open(_) | Call::Pay(_) | Call::Misuse(_) => true,
+            Call::Open(_) | Call::Set(..) | Call::Pay(_) | Call::Misuse(_) => true,
             Call::Void(number) => self.lacked(Call::Pay(number), sending),
             _ => false,
         };
@@ -136,17 +146,37 @@ impl Books {
     /// Judges the committed entries that it has not seen yet.
     pub(super) fn follow(&mut self, journal: &[Vec<String>]) -> Result<(), String> {
         while let Some(entry) = journal.get(self.entries.len()) {
-            self.enter(entry)
-                .map_err(|what| format!("an entry {what}; it is {}", entry.join(" ")))?;
+            let sums = match field(entry, "kind") {
+                Some("set") => self.after_setting(entry),
+                _ => self.enter(entry),
+            };
+            self.sums
+                .push(sums.map_err(|what| format!("an entry {what}; it is {}", entry.join(" ")))?);
+            self.holds.push(
+                self.rests
+                    .keys()
+                    .copied()
+                    .filter(|it| self.is_held(*it))
+                    .collect(),
+            );
+            self.old_count += usize::from(field(entry, "user").is_none());
+            self.entries.push(entry.clone());
         }
         Ok(())
     }
 
-    fn enter(&mut self, entry: &[String]) -> Result<(), String> {
+    /// Returns the accounts after it.
+    fn enter(&mut self, entry: &[String]) -> Result<Sums, String> {
         let call = self.call_of(entry).ok_or("is of no call that was sent")?;
         require(!self.has_entry(call), "repeats an earlier one")?;
         if let Call::Pay(number) | Call::Capture(number) = call {
             require(!self.is_declined(number), "follows REFUSED or VOID's OK")?;
+        }
+        if let Call::Pay(number) = call {
+            for (name, wanted) in self.payments[number].notes() {
+                let is_right = field(entry, name).unwrap_or_default() == wanted;
+                require(is_right, &format!("should have {name} {wanted:?}"))?;
+            }
         }
         if let Some(number) = self.hold_of(call) {
             require(self.is_held(number), "needs a hold that is not open")?;
@@ -162,7 +192,10 @@ impl Books {
             field(entry, "user").is_none(),
         );
         if let Call::Open(account) = call {
-            sums[account] = Some((0, 0));
+            sums[account] = Some(Account {
+                overdraft: ACCOUNTS[account].2,
+                ..Account::default()
+            });
         }
         let postings = self.postings(call).ok_or("pays more than is left")?;
         let all_sums = postings::run(&postings, sums, self.funds_of(call, is_old));
@@ -183,11 +216,8 @@ impl Books {
             }
         }
         self.note_rests(call, &postings);
-        self.old_count += usize::from(is_old);
         self.entered.insert(call, self.entries.len());
-        self.entries.push(entry.to_vec());
-        self.sums.push(sums);
-        Ok(())
+        Ok(sums)
     }
 
     fn call_of(&self, entry: &[String]) -> Option<Call> {
@@ -205,7 +235,7 @@ impl Books {
             }
             _ => return None,
         };
-        self.sent.contains(&call).then_some(call)
+        self.sent.contains_key(&call).then_some(call)
     }
 
     fn check_deadline(&self, number: usize, entry: &[String]) -> Result<(), String> {
@@ -264,10 +294,13 @@ impl Books {
                 Call::Balance(it)
                 | Call::BalanceAt(it, _)
                 | Call::Account(it)
-                | Call::Statement(it),
+                | Call::Statement(it)
+                | Call::Period(it, ..)
+                | Call::Page(List::Statement(it), _),
                 "NOACCOUNT",
             ) => lacked(Call::Open(it)),
             (_, "NOLEDGER") => position == 0,
+            (Call::Set(it, setting), code) => self.may_answer_setting(it, setting, code, position),
             (Call::Capture(it), "NOHOLD") => lacked(Call::Pay(it)) && !sending.is_repeat,
             (Call::Pay(it), "NOHOLD" | "NOPAYMENT") => {
                 match (self.payments[it].basis, reply.code()) {
@@ -320,7 +353,8 @@ impl Books {
     fn may_refuse(&self, call: Call, number: usize) -> bool {
         // A rollback may have taken back the entry of an expiry, but not the refusal that followed it.
         let may_expire = |it: usize| self.payments[it].lifetime_ms().is_some();
-        if self.sent.contains(&Call::Void(number)) || self.hold_of(call).is_some_and(may_expire) {
+        if self.sent.contains_key(&Call::Void(number)) || self.hold_of(call).is_some_and(may_expire)
+        {
             return true;
         }
         if call == Call::Capture(number) {

@@ -1,18 +1,23 @@
 //! The accounts and payments of the ledger workload, and the commands that stand for them.
 
+use std::fmt;
+
 use crate::chance::Chance;
 use crate::machine::EPOCH_MS;
 use crate::oracle::{JOURNAL, LEDGER};
 
 /// The name, the asset and the overdraft in cents of each account. `None` is an unlimited one.
-pub(super) const ACCOUNTS: [(&str, &str, Option<i64>); 6] = [
+pub(super) const ACCOUNTS: [(&str, &str, Option<i64>); 7] = [
     ("bank", "EUR", None),
     ("ann", "EUR", Some(0)),
     ("bob", "EUR", Some(0)),
     ("eve", "EUR", Some(2500)),
     ("mint", "USD", None),
     ("joe", "USD", Some(0)),
+    ("tom", "EUR", Some(0)),
 ];
+/// This one is closed most of the time, and so seldom has the money that would prevent that.
+const DORMANT: usize = 6;
 /// Plain commands that would damage the ledger. `@` is its name, and `#` begins its other keys.
 pub(super) const MISUSES: [&str; 8] = [
     "DEL @",
@@ -29,12 +34,14 @@ const CENTS_MAX: u64 = 3000;
 pub(super) const REFERENCES_COUNT: u64 = 8;
 /// Most parcels and reversals refer to one of so many latest payments.
 const RECENT_COUNT: usize = 12;
-const LIFETIME_MS_MAX: u64 = 1200;
+/// A hold with this lifetime gives it in seconds.
+const LIFETIME_MS_MAX: u64 = 1000;
 
 /// A command, by the number of its account or payment. Each repeat has the same terms.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Call {
     Open(usize),
+    Set(usize, Setting),
     /// TRANSFER, HOLD or REVERSE.
     Pay(usize),
     Capture(usize),
@@ -44,12 +51,32 @@ pub(super) enum Call {
     BalanceAt(usize, i64),
     Account(usize),
     Statement(usize),
+    /// A statement from one moment to another.
+    Period(usize, i64, i64),
+    /// A short page, with the number of its cursor unless it is the first.
+    Page(List, Option<usize>),
+    ScanAccounts,
+    ScanHolds,
     Get(usize),
     /// With the number of a reference.
     Find(u64),
     Journal,
     /// One of [`MISUSES`].
     Misuse(usize),
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Setting {
+    Overdraft(Option<i64>),
+    Frozen(bool),
+    Closed(bool),
+}
+
+/// What is read in pages, by its account or its reference.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum List {
+    Statement(usize),
+    Find(u64),
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -71,6 +98,8 @@ pub(super) struct Payment {
     pub(super) hold: Option<Hold>,
     pub(super) basis: Option<Basis>,
     pub(super) reference: Option<u64>,
+    pub(super) memo: Option<String>,
+    pub(super) date: Option<String>,
     pub(super) is_forced: bool,
     /// Whether it is safe below format level 9.
     pub(super) is_plain: bool,
@@ -99,23 +128,42 @@ impl Call {
                 | Self::BalanceAt(..)
                 | Self::Account(_)
                 | Self::Statement(_)
+                | Self::Period(..)
+                | Self::Page(..)
+                | Self::ScanAccounts
+                | Self::ScanHolds
                 | Self::Get(_)
                 | Self::Find(_)
                 | Self::Journal
         )
     }
 
+    pub(super) const fn next_page(self, cursor: usize) -> Option<Self> {
+        match self {
+            Self::Page(list, _) => Some(Self::Page(list, Some(cursor))),
+            _ => None,
+        }
+    }
+
     /// Whether it is safe below format level 9.
     pub(super) fn is_plain(self, payments: &[Payment]) -> bool {
         match self {
             Self::Pay(number) | Self::Capture(number) => payments[number].is_plain,
-            Self::Find(_) | Self::Misuse(_) => false,
+            Self::Find(_)
+            | Self::Page(List::Find(_), _)
+            | Self::Set(_, Setting::Closed(_))
+            | Self::Misuse(_) => false,
             _ => true,
         }
     }
 
     /// Any number chooses a spelling of its id, and 0 the first.
-    pub(super) fn command(self, payments: &[Payment], spelling: usize) -> String {
+    pub(super) fn command(
+        self,
+        payments: &[Payment],
+        cursors: &[(String, usize)],
+        spelling: usize,
+    ) -> String {
         let id_of = |number: usize| {
             let all = &payments[number].spellings;
             all[spelling % all.len()].clone()
@@ -123,9 +171,15 @@ impl Call {
         let (name, arguments) = match self {
             Self::Open(account) => {
                 let (name, asset, overdraft) = ACCOUNTS[account];
-                let overdraft = overdraft.map_or("UNLIMITED".to_owned(), amount);
-                ("OPEN", format!("{name} {asset} OVERDRAFT {overdraft}"))
+                (
+                    "OPEN",
+                    format!(
+                        "{name} {asset} DECIMALS 2 {}",
+                        Setting::Overdraft(overdraft)
+                    ),
+                )
             }
+            Self::Set(account, setting) => ("SET", format!("{} {setting}", ACCOUNTS[account].0)),
             Self::Pay(number) => payments[number].command(&id_of(number), id_of),
             Self::Capture(number) => {
                 let (id, hold) = (id_of(number), payments[number].hold);
@@ -140,6 +194,25 @@ impl Call {
             Self::Statement(account) => {
                 ("STATEMENT", format!("{} COUNT 9999", ACCOUNTS[account].0))
             }
+            Self::Period(account, from_ms, to_ms) => (
+                "STATEMENT",
+                format!(
+                    "{} FROM {from_ms} TO {to_ms} COUNT 9999",
+                    ACCOUNTS[account].0
+                ),
+            ),
+            Self::Page(list, cursor) => {
+                let cursor =
+                    cursor.map_or(String::new(), |it| format!(" CURSOR {}", cursors[it].0));
+                match list {
+                    List::Statement(it) => {
+                        ("STATEMENT", format!("{} COUNT 3{cursor}", ACCOUNTS[it].0))
+                    }
+                    List::Find(it) => ("FIND", format!("r{it} COUNT 2{cursor}")),
+                }
+            }
+            Self::ScanAccounts => ("SCAN", "0 ACCOUNTS COUNT 9999".to_owned()),
+            Self::ScanHolds => ("SCAN", "0 HOLDS COUNT 9999".to_owned()),
             Self::Get(number) => ("GET", id_of(number)),
             Self::Find(reference) => ("FIND", format!("r{reference} COUNT 1000")),
             Self::Journal => return format!("XRANGE {JOURNAL} - +"),
@@ -149,6 +222,38 @@ impl Call {
             }
         };
         format!("LEDGER.{name} {LEDGER} {arguments}")
+    }
+}
+
+impl Setting {
+    /// With its account.
+    pub(super) fn draw(chance: &mut Chance) -> (usize, Self) {
+        let account = any_account(chance);
+        let overdrafts = [
+            ACCOUNTS[account].2,
+            ACCOUNTS[account].2,
+            Some(0),
+            Some(1000),
+            None,
+        ];
+        match chance.below(10) {
+            0..3 => (DORMANT, Self::Closed(chance.percent(75))),
+            3 => (account, Self::Closed(chance.percent(50))),
+            4..8 => (account, Self::Frozen(chance.percent(25))),
+            _ => (account, Self::Overdraft(chance.any(&overdrafts))),
+        }
+    }
+}
+
+impl fmt::Display for Setting {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let word = |is_on| if is_on { "YES" } else { "NO" };
+        match *self {
+            Self::Overdraft(None) => write!(formatter, "OVERDRAFT UNLIMITED"),
+            Self::Overdraft(Some(cents)) => write!(formatter, "OVERDRAFT {}", amount(cents)),
+            Self::Frozen(is_frozen) => write!(formatter, "FROZEN {}", word(is_frozen)),
+            Self::Closed(is_closed) => write!(formatter, "CLOSED {}", word(is_closed)),
+        }
     }
 }
 
@@ -174,7 +279,9 @@ impl Payment {
         spellings.swap(0, first);
         let mut legs = vec![Leg::draw(chance)];
         let hold = chance.percent(45).then(|| {
-            let lifetime_ms = chance.between(1, LIFETIME_MS_MAX);
+            let lifetime_ms = chance
+                .between(1, LIFETIME_MS_MAX + 100)
+                .min(LIFETIME_MS_MAX);
             let part = chance.between(1, legs[0].cents.unsigned_abs());
             Hold {
                 lifetime_ms: chance.percent(65).then_some(lifetime_ms),
@@ -189,6 +296,7 @@ impl Payment {
             made_ms,
             legs,
             hold,
+            memo: chance.percent(40).then(|| format!("memo{number}")),
             is_plain: true,
             ..Self::default()
         }
@@ -203,6 +311,9 @@ impl Payment {
             return;
         }
         self.is_forced = chance.percent(15);
+        self.date = chance
+            .percent(40)
+            .then(|| format!("2026-12-{}", chance.between(10, 31)));
         let span = if chance.percent(70) {
             RECENT_COUNT
         } else {
@@ -232,17 +343,23 @@ impl Payment {
         self.hold?.lifetime_ms
     }
 
+    /// The fields of its entry that only record what its call has said.
+    pub(super) fn notes(&self) -> [(&'static str, String); 2] {
+        [("memo", &self.memo), ("date", &self.date)]
+            .map(|it| (it.0, it.1.clone().unwrap_or_default()))
+    }
+
     fn command(&self, id: &str, id_of: impl Fn(usize) -> String) -> (&'static str, String) {
-        let force = if self.is_forced { " FORCE" } else { "" };
+        let memo = self.memo.as_ref().map(|it| format!(" MEMO {it}"));
+        let date = self.date.as_ref().map(|it| format!(" DATE {it}"));
+        let force = self.is_forced.then(|| " FORCE".to_owned());
+        let end = String::from_iter([memo, date, force].into_iter().flatten());
         let against = match self.basis {
             Some(Basis::Reverse(original, cents)) => {
                 let (count, others) = (self.legs.len(), " 0".repeat(self.legs.len() - 1));
                 let amounts = cents.map(|it| format!(" AMOUNTS {count} {}{others}", amount(it)));
                 let amounts = amounts.unwrap_or_default();
-                return (
-                    "REVERSE",
-                    format!("{id} {}{amounts}{force}", id_of(original)),
-                );
+                return ("REVERSE", format!("{id} {}{amounts}{end}", id_of(original)));
             }
             Some(Basis::Against(hold)) => Some(format!(" AGAINST {}", id_of(hold))),
             None => None,
@@ -252,10 +369,13 @@ impl Payment {
             format!("{from} {to} {}", amount(it.cents))
         });
         let legs = Vec::from_iter(legs).join(" AND ");
-        let expiry = self.lifetime_ms().map(|ms| format!(" PX {ms}"));
+        let expiry = self.lifetime_ms().map(|ms| match ms {
+            LIFETIME_MS_MAX => format!(" EX {}", ms / 1000),
+            _ => format!(" PX {ms}"),
+        });
         let reference = self.reference.map(|it| format!(" REF r{it}"));
         let options = String::from_iter([expiry, reference, against].into_iter().flatten());
-        let arguments = format!("{id} {legs}{options}{force}");
+        let arguments = format!("{id} {legs}{options}{end}");
         (self.hold.map_or("TRANSFER", |_| "HOLD"), arguments)
     }
 }
@@ -291,4 +411,9 @@ pub(super) fn any_account(chance: &mut Chance) -> usize {
 pub(super) fn amount(cents: i64) -> String {
     let sign = if cents < 0 { "-" } else { "" };
     format!("{sign}{}.{:02}", cents.abs() / 100, cents.abs() % 100)
+}
+
+/// The inverse of [`amount`]. `None` for `unlimited`.
+pub(super) fn cents_of(amount: &str) -> Option<i64> {
+    amount.replace('.', "").parse().ok()
 }

@@ -3,8 +3,21 @@
 use super::super::calls::{ACCOUNTS, Basis, Call, Leg, amount};
 use super::Books;
 
-/// The balance and the held sum of each account that is open, in cents.
-pub(super) type Sums = [Option<(i64, i64)>; ACCOUNTS.len()];
+/// Each account that is open.
+pub(super) type Sums = [Option<Account>; ACCOUNTS.len()];
+
+/// Its amounts are in cents.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Account {
+    pub(super) balance: i64,
+    /// The open holds in which it pays, and those in which it is paid.
+    pub(super) held: i64,
+    pub(super) incoming: i64,
+    /// `None` is an unlimited one.
+    pub(super) overdraft: Option<i64>,
+    pub(super) is_frozen: bool,
+    pub(super) is_closed: bool,
+}
 
 /// What a leg does: the cents that it moves, and those that it adds to its payer's holds.
 #[derive(Clone, Copy)]
@@ -89,15 +102,22 @@ fn legs_back(left: &[Leg], first_cents: Option<i64>) -> Option<Vec<Leg>> {
     left.iter().enumerate().map(back).collect()
 }
 
-/// The sums after each leg. `None` if an account is missing, the assets differ, or an overdraft is exceeded.
+/// The sums after each leg. `None` if an account is missing, frozen or closed, the assets differ, or an overdraft is exceeded.
 pub(super) fn run(postings: &[Posting], before: Sums, funds: Funds) -> Option<Vec<Sums>> {
     let (mut sums, mut all) = (before, Vec::new());
     for &Posting(Leg { from, to, .. }, moved, held) in postings {
         let earlier = sums;
-        sums[to].as_mut()?.0 += moved;
-        let payer = sums[from].as_mut()?;
-        *payer = (payer.0 - moved, payer.1 + held);
-        if ACCOUNTS[from].1 != ACCOUNTS[to].1
+        let [Some(payer), Some(payee)] = sums.get_disjoint_mut([from, to]).ok()? else {
+            return None;
+        };
+        (payer.balance, payer.held) = (payer.balance - moved, payer.held + held);
+        (payee.balance, payee.incoming) = (payee.balance + moved, payee.incoming + held);
+        // An open hold pays whether its accounts are frozen or not.
+        let passes_frozen = funds == Funds::Unchecked || held < 0;
+        let stands_in_way = |it: &Account| it.is_closed || it.is_frozen && !passes_frozen;
+        if stands_in_way(payer)
+            || stands_in_way(payee)
+            || ACCOUNTS[from].1 != ACCOUNTS[to].1
             || funds == Funds::AfterEachLeg && is_overdrawn(&earlier, &sums)
         {
             return None;
@@ -110,8 +130,10 @@ pub(super) fn run(postings: &[Posting], before: Sums, funds: Funds) -> Option<Ve
 /// Whether an account's available money has fallen, and is below its overdraft.
 fn is_overdrawn(before: &Sums, after: &Sums) -> bool {
     (0..ACCOUNTS.len()).any(|at| {
-        let [before, after] = [before, after].map(|sums| sums[at].map_or(0, |it| it.0 - it.1));
-        after < before && ACCOUNTS[at].2.is_some_and(|overdraft| after < -overdraft)
+        let overdraft = after[at].and_then(|it| it.overdraft);
+        let [before, after] =
+            [before, after].map(|sums| sums[at].map_or(0, |it| it.balance - it.held));
+        after < before && overdraft.is_some_and(|overdraft| after < -overdraft)
     })
 }
 
@@ -127,10 +149,10 @@ impl Posting {
             ("amount", amount(cents)),
         ];
         if moved != 0 {
-            fields.push(("from-balance", amount(payer.0)));
-            fields.push(("to-balance", amount(payee.0)));
+            fields.push(("from-balance", amount(payer.balance)));
+            fields.push(("to-balance", amount(payee.balance)));
         }
-        fields.extend((held != 0).then(|| ("held", amount(payer.1))));
+        fields.extend((held != 0).then(|| ("held", amount(payer.held))));
         fields
     }
 }

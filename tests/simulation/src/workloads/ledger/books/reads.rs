@@ -1,6 +1,10 @@
 //! Judges the replies to reads. Each must be right for some moment between its sending and now.
 
-use super::super::calls::{ACCOUNTS, Call, amount};
+use std::collections::BTreeSet;
+use std::ops::RangeBounds;
+
+use super::super::calls::{ACCOUNTS, Call, List, amount};
+use super::postings::{Account, Sums};
 use super::{Books, Sending, field, require, time_of};
 use crate::clients::Reply;
 
@@ -14,21 +18,35 @@ impl Books {
             }
             Call::BalanceAt(account, ms) => self.check_past(account, ms, reply),
             Call::Statement(account) => {
-                let line = |it: &Reply| {
-                    ["entry", "id", "balance"]
-                        .map(|name| text_of(it.field(name)))
-                        .join(" ")
-                };
-                self.check_list(page_of(reply)?.map(line), position, |it| {
-                    lines_of(it, ACCOUNTS[account].0)
-                })
+                self.check_list(List::Statement(account), .., reply, position)
             }
-            Call::Find(reference) => {
-                self.check_list(page_of(reply)?.map(Reply::to_string), position, |it| {
-                    let is_found = field(it, "ref") == Some(&format!("r{reference}"))
-                        && field(it, "kind") != Some("capture");
-                    Vec::from_iter(field(it, "id").filter(|_| is_found).map(str::to_owned))
-                })
+            Call::Period(account, from_ms, to_ms) => {
+                self.check_list(List::Statement(account), from_ms..=to_ms, reply, position)
+            }
+            Call::Find(reference) => self.check_list(List::Find(reference), .., reply, position),
+            Call::Page(list, cursor) => self.check_page(list, cursor, reply, position),
+            Call::ScanAccounts => {
+                let names = |sums: &Sums| {
+                    let open = (0..ACCOUNTS.len()).filter(|it| sums[*it].is_some());
+                    BTreeSet::from_iter(open.map(|it| ACCOUNTS[it].0.to_owned()))
+                };
+                let found = BTreeSet::from_iter(whole_of(reply)?.iter().map(Reply::to_string));
+                require(
+                    self.sums[position..].iter().any(|it| names(it) == found),
+                    "others were open",
+                )
+            }
+            Call::ScanHolds => {
+                let number_of = |id: &Reply| {
+                    self.payments
+                        .iter()
+                        .rposition(|it| it.spellings.contains(&id.to_string()))
+                };
+                let found: Option<_> = whole_of(reply)?.iter().map(number_of).collect();
+                require(
+                    found.is_some_and(|it| self.holds[position..].contains(&it)),
+                    "others were open",
+                )
             }
             Call::Get(number) => self.check_state(number, reply, position),
             _ => self.check_journal(reply, position),
@@ -39,23 +57,49 @@ impl Books {
     fn check_past(&mut self, account: usize, ms: i64, reply: &Reply) -> Result<(), String> {
         self.told_until_ms[account] = self.told_until_ms[account].max(ms);
         let position = self.entries.partition_point(|it| time_of(it) <= ms);
-        let balance = amount(self.sums[position][account].unwrap_or_default().0);
+        let balance = amount(self.sums[position][account].unwrap_or_default().balance);
         require(reply.to_string() == balance, &format!("it was {balance}"))
     }
 
     /// The list must have the items of all entries up to a position, or up to a later one.
     fn check_list(
         &self,
-        found: impl Iterator<Item = String>,
+        list: List,
+        times: impl RangeBounds<i64>,
+        reply: &Reply,
         position: usize,
-        items_of: impl Fn(&[String]) -> Vec<String>,
     ) -> Result<(), String> {
-        let items =
-            |entries: &[Vec<String>]| Vec::from_iter(entries.iter().flat_map(|it| items_of(it)));
-        let (found, all) = (Vec::from_iter(found), items(&self.entries));
-        let is_right =
-            all.starts_with(&found) && found.len() >= items(&self.entries[..position]).len();
+        let (found, all) = (
+            list.shown(whole_of(reply)?),
+            list.items(&self.entries, &times),
+        );
+        let least_count = list.items(&self.entries[..position], &times).len();
+        let is_right = all.starts_with(&found) && found.len() >= least_count;
         require(is_right, &format!("the books have {all:?}"))
+    }
+
+    /// A page has the items right before those of the page that gave its cursor, or the newest.
+    fn check_page(
+        &mut self,
+        list: List,
+        cursor: Option<usize>,
+        reply: &Reply,
+        position: usize,
+    ) -> Result<(), String> {
+        let ((next, items), all) = (page_of(reply)?, list.items(&self.entries, &..));
+        let mut ends = match cursor {
+            Some(number) => self.cursors[number].1..=self.cursors[number].1,
+            None => list.items(&self.entries[..position], &..).len()..=all.len(),
+        };
+        let found = list.shown(items);
+        let fits =
+            |end: &usize| all[..*end].ends_with(&found) && (next != "0" || found.len() == *end);
+        let end = ends
+            .find(fits)
+            .ok_or_else(|| format!("the books have {all:?}"))?;
+        self.cursors
+            .extend((next != "0").then_some((next, end - found.len())));
+        Ok(())
     }
 
     fn check_state(&self, number: usize, reply: &Reply, position: usize) -> Result<(), String> {
@@ -73,7 +117,17 @@ impl Books {
             .filter(|it| **it != Reply::Value(None))
             .map(Reply::to_string);
         let is_right = fitting.any(|at| at.map(|it| &self.entries[it][0]) == shown.as_ref());
-        require(is_right, "that is not its latest entry")
+        require(is_right, "that is not its latest entry")?;
+        let payment = &self.payments[number];
+        let differs = |(name, wanted): &(&str, String)| {
+            reply
+                .field(name)
+                .is_some_and(|it| it.to_string() != *wanted)
+        };
+        require(
+            payment.hold.is_some() || !payment.notes().iter().any(differs),
+            "its call had other notes",
+        )
     }
 
     /// Only a ledger with volumes may lack its first entries.
@@ -97,17 +151,53 @@ impl Books {
     }
 }
 
-/// The items of a last page, oldest first.
-fn page_of(reply: &Reply) -> Result<impl Iterator<Item = &Reply>, String> {
-    match reply {
-        Reply::Array(both)
-            if let [cursor, Reply::Array(items)] = &both[..]
-                && cursor.to_string() == "0" =>
-        {
-            Ok(items.iter().rev())
+impl List {
+    /// Its items in the entries of these times, oldest first.
+    fn items(self, entries: &[Vec<String>], times: &impl RangeBounds<i64>) -> Vec<String> {
+        let entries = entries.iter().filter(|it| times.contains(&time_of(it)));
+        match self {
+            Self::Statement(account) => entries
+                .flat_map(|it| lines_of(it, ACCOUNTS[account].0))
+                .collect(),
+            Self::Find(reference) => {
+                let has_it = |it: &&Vec<String>| field(it, "ref") == Some(&format!("r{reference}"));
+                let found = entries
+                    .filter(has_it)
+                    .filter(|it| field(it, "kind") != Some("capture"));
+                found
+                    .filter_map(|it| field(it, "id"))
+                    .map(str::to_owned)
+                    .collect()
+            }
         }
-        _ => Err("that is no whole list".to_owned()),
     }
+
+    /// The items of a page, in the same form and order.
+    fn shown(self, page: &[Reply]) -> Vec<String> {
+        let item = |it: &Reply| match self {
+            Self::Statement(_) => ["entry", "id", "balance"]
+                .map(|name| text_of(it.field(name)))
+                .join(" "),
+            Self::Find(_) => it.to_string(),
+        };
+        page.iter().rev().map(item).collect()
+    }
+}
+
+/// The next cursor, and the items.
+fn page_of(reply: &Reply) -> Result<(String, &[Reply]), String> {
+    match reply {
+        Reply::Array(both) if let [cursor, Reply::Array(items)] = &both[..] => {
+            Ok((cursor.to_string(), items))
+        }
+        _ => Err("that is no page".to_owned()),
+    }
+}
+
+/// The items of a last page.
+fn whole_of(reply: &Reply) -> Result<&[Reply], String> {
+    let (cursor, items) = page_of(reply)?;
+    require(cursor == "0", "that is no whole list").map(|()| items)
 }
 
 /// The entry, the id and the balance of each of an account's lines in an entry.
@@ -124,13 +214,28 @@ fn text_of(reply: Option<&Reply>) -> String {
     reply.map(Reply::to_string).unwrap_or_default()
 }
 
-/// Whether the reply of BALANCE or ACCOUNT shows one of these balances, with its held sum.
-fn shows_one_of(reply: &Reply, mut sums: impl Iterator<Item = (i64, i64)>) -> bool {
-    let has = |name, cents| reply.field(name).map(Reply::to_string) == Some(amount(cents));
-    sums.any(|(balance, held)| match reply {
-        Reply::Array(_) => {
-            has("balance", balance) && has("held", held) && has("available", balance - held)
-        }
-        _ => reply.to_string() == amount(balance),
-    })
+/// Whether the reply of BALANCE or ACCOUNT shows one of these states of an account.
+fn shows_one_of(reply: &Reply, mut states: impl Iterator<Item = Account>) -> bool {
+    let is_shown = |it: Account| {
+        let fields = [
+            ("balance", amount(it.balance)),
+            ("held", amount(it.held)),
+            ("available", amount(it.balance - it.held)),
+            (
+                "overdraft",
+                it.overdraft.map_or("unlimited".to_owned(), amount),
+            ),
+            ("frozen", u8::from(it.is_frozen).to_string()),
+        ];
+        // Format level 8 has no such field.
+        let is_closed = reply.field("closed") == Some(&Reply::Number(1));
+        is_closed == it.is_closed
+            && fields
+                .iter()
+                .all(|(name, wanted)| text_of(reply.field(name)) == *wanted)
+    };
+    match reply {
+        Reply::Array(_) => states.any(is_shown),
+        _ => states.any(|it| reply.to_string() == amount(it.balance)),
+    }
 }
