@@ -1,6 +1,6 @@
 //! A session's open transaction, and the keys that it watches.
 
-use holdfast_engine::command::{ChannelUse, Flags};
+use holdfast_engine::command::{ChannelUse, Flags, Reach};
 use holdfast_engine::keyspace::DatabaseIndex;
 
 use crate::client::registry::Registered;
@@ -20,10 +20,8 @@ pub(crate) struct Transaction {
     pub(crate) writes: Writes,
     /// Whether a script is among them that may write.
     pub(crate) has_script: bool,
-    /// Whether one of them calls a ledger.
+    /// Whether one of them may call a ledger, as ASSERT can.
     pub(crate) has_ledger: bool,
-    /// The latest moment that one of them asks a ledger about.
-    pub(crate) last_moment_ms: Option<i64>,
 }
 
 impl Transaction {
@@ -38,6 +36,8 @@ impl Transaction {
         self.writes.to_ledger |= writes.to_ledger;
         self.writes.to_others |= writes.to_others;
         self.has_script |= command.has(Flags::RUNS_SCRIPT) && !command.has(Flags::READONLY);
+        self.has_ledger |=
+            matches!(command.rules.reach, Reach::Ledger) || command.has(Flags::MAKES_ATOMIC);
     }
 }
 

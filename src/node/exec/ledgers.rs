@@ -11,7 +11,7 @@ use holdfast_engine::ledger::{LEVEL, guard};
 use holdfast_engine::{CommandError, Keyspace};
 
 use super::assertion::Assertion;
-use super::once;
+use super::{inspect, once};
 use crate::client::registry::{Registered, Registry};
 use crate::client::requests::Wait;
 use crate::client::session::{Origin, Session};
@@ -104,6 +104,22 @@ fn moment_of(registry: &Registry, command: &Registered, line: &[&[u8]]) -> Optio
     with_call(registry, command, line, awaited_ms)?
 }
 
+/// The latest moment that the commands of an EXEC ask about.
+fn last_moment_of(
+    registry: &Registry,
+    session: &Session,
+    exec: &Registered,
+    line: &[&[u8]],
+) -> Option<i64> {
+    session.transaction.as_ref().filter(|it| it.has_ledger)?;
+    let mut last_ms = None;
+    inspect::any_about_to_run(registry, session, exec, line, |command, line| {
+        last_ms = last_ms.max(moment_of(registry, command, line));
+        false
+    });
+    last_ms
+}
+
 /// The wait of a command, or of EXEC for its commands, until a moment has passed. One that is further ahead gets
 /// its error at once.
 #[inline]
@@ -114,7 +130,7 @@ pub(crate) fn wait_for_moment(
     line: &[&[u8]],
 ) -> Option<Wait> {
     let moment_ms = match command.has(Flags::RUNS_TRANSACTION) {
-        true => session.transaction.as_ref()?.last_moment_ms?,
+        true => last_moment_of(core.execution.registry(), session, command, line)?,
         false => moment_of(core.execution.registry(), command, line)?,
     };
     let keyspace = core.group.keyspace();

@@ -8,7 +8,6 @@ mod disk;
 use std::rc::Rc;
 
 use holdfast_engine::command::Flags;
-use holdfast_engine::commands::ledger::awaited_ms;
 use holdfast_engine::error::AtomicError;
 use holdfast_engine::keyspace::DatabaseIndex;
 use holdfast_engine::{Caller, CommandError};
@@ -17,7 +16,7 @@ use smallvec::SmallVec;
 use super::assertion::{self, Assertion};
 use super::atomic::{self, Scope};
 use super::once::{self, actions_count};
-use super::{blocking, call, inspect, ledgers, limits, payments};
+use super::{blocking, call, inspect, limits, payments};
 use crate::client::acl::log::DenialContext;
 use crate::client::refusal::Refusal;
 use crate::client::registry::{Found, Registered, Registry};
@@ -111,10 +110,6 @@ pub(crate) fn queue(
         return;
     };
     transaction.note(command);
-    ledgers::with_call(core.execution.registry(), command, arguments, |call| {
-        transaction.has_ledger = true;
-        transaction.last_moment_ms = transaction.last_moment_ms.max(awaited_ms(call));
-    });
     transaction.bytes += arguments
         .iter()
         .map(|argument| argument.len() + ARGUMENT_OVERHEAD_BYTES)
