@@ -182,7 +182,11 @@ impl Writer {
     fn write_trials(&mut self) {
         let mut all = trials::TRIALS.to_vec();
         self.chance.shuffle(&mut all);
-        for trial in &all[..TRIALS_COUNT] {
+        for (number, trial) in all[..TRIALS_COUNT].iter().enumerate() {
+            // A process remembers its last attempts, such as a transfer, and pauses before the next.
+            if number > 0 {
+                self.write("+0 await ready group\n+0 kill group for 1");
+            }
             self.write("+0 await ready group\n+0 await together");
             self.lines.extend(trials::steps_of(trial));
         }
