@@ -270,7 +270,7 @@ fn a_byte_that_changed_between_writing_and_reading_back_is_found() {
     };
     let path = published.generation.path;
     let encodings = node.keyspace.encodings;
-    // Without streams and field TTLs, the streamed digest is the logical one.
+    // For strings and lists, the streamed digest is the logical one.
     let verify = |streamed| reader::verify(&path, &encodings, &position, &summary, streamed, &aux);
     verify(digest).expect("it was just written");
     verify(Digest::default()).expect_err("other keys were captured");
