@@ -120,12 +120,6 @@ impl Intset {
         Ok(set)
     }
 
-    /// The requested allocation size, for memory accounting.
-    #[must_use]
-    pub fn allocated_bytes(&self) -> usize {
-        self.block.len()
-    }
-
     /// Adds an integer. Returns false if it was already present.
     ///
     /// # Panics

@@ -29,7 +29,7 @@ impl<V: Ord> Ordered<V> {
         block.insert(at, (value, id));
         if block.len() == BLOCK_LEN_MAX {
             let upper = block.split_off(BLOCK_LEN_MAX / 2);
-            *block = block.drain(..).collect();
+            block.shrink_to_fit();
             self.blocks.insert(number + 1, upper);
         }
     }

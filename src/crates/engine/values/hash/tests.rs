@@ -1,3 +1,5 @@
+//! Compares hashes with a model, in each of their forms and across the changes between them.
+
 use std::collections::BTreeMap;
 
 use holdfast_formats::rdb::{Part, ValueSink};

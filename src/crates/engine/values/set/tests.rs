@@ -1,3 +1,5 @@
+//! Compares sets with a model, in each of their forms and across the changes between them.
+
 use std::collections::BTreeSet;
 
 use proptest::prelude::*;

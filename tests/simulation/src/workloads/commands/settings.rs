@@ -17,13 +17,13 @@ const OPTIONS: [(&str, u32, Apply); 5] = [
         };
     }),
     ("holdfast-json-depth-max", 127, |to, it| {
-        to.options.json.depth_max = it as usize
+        to.options.json.depth_max = it as usize;
     }),
     ("hll-sparse-max-bytes", 3000, |to, it| {
-        to.encodings.hll_sparse_max_bytes = it as usize
+        to.encodings.hll_sparse_max_bytes = it as usize;
     }),
     ("stream-idmp-maxsize", 100, |to, it| {
-        to.options.idempotence.ids_max = it.into()
+        to.options.idempotence.ids_max = it.into();
     }),
 ];
 
