@@ -38,7 +38,11 @@ impl Summary {
     pub(super) fn add(&mut self, report: &Report, took: Duration) -> usize {
         self.simulated_ms += report.simulated_ms;
         self.took += took;
-        for (name, count) in &report.counts {
+        for (name, count) in report
+            .counts
+            .iter()
+            .filter(|it| !it.0.starts_with("longest-"))
+        {
             *self.reached.entry(name.clone()).or_default() += usize::from(*count > 0);
         }
         for rule in &report.waived {

@@ -20,7 +20,7 @@ const SLOWEST_PERCENT: u64 = 120;
 /// The log's time may be slewed too.
 const SLOWEST_LOG_PERCENT: u64 = 135;
 /// The nodes need this long to give up a connection that has fallen silent.
-const SILENCE_MS: u64 = 6000;
+pub(super) const SILENCE_MS: u64 = 6000;
 /// Nobody waits for what is due later than this.
 const HORIZON_MS: u64 = 5000;
 

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::World;
+use super::deadlines::SILENCE_MS;
 use super::faults::{Effect, Fault};
 use crate::hosts::group_of;
 use crate::machine::Machine;
@@ -82,8 +83,17 @@ impl World<'_> {
         machine.leads()
             && self.is_calm(machine)
             && !self.may_lack_space()
+            && !self.may_call_in_vain(machine)
             && !self.oracle.ownership.is_moving()
             && self.damaged_volumes.is_empty()
+    }
+
+    /// Whether a node may still wait on its old connection to a peer that is back from a power cut.
+    fn may_call_in_vain(&self, machine: &Machine) -> bool {
+        let is_recent = |cut_ms| self.now_ms < cut_ms + SILENCE_MS;
+        self.machines_of(group_of(machine.id))
+            .filter(|it| it.id != machine.id && !it.is_off())
+            .any(|it| self.hosts[&it.id].lost_power_ms.is_some_and(is_recent))
     }
 
     pub(super) fn may_lack_space(&self) -> bool {

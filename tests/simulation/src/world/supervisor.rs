@@ -28,6 +28,8 @@ pub(super) struct Host {
     pub(super) started_ms: u64,
     /// When its process has last ended.
     pub(super) ended_ms: Option<u64>,
+    /// When it has last lost its power.
+    pub(super) lost_power_ms: Option<u64>,
     /// Until when a full disk explains its failure.
     pub(super) lacks_space_until_ms: u64,
     /// Why it has last failed, or waits to be replaced.
@@ -125,6 +127,9 @@ impl World<'_> {
         if !is_single && !is_copy(host) {
             self.update_list(host);
         }
+        if self.is_lone_twin(host) {
+            return self.host(host).retire();
+        }
         let now_ms = self.now_ms;
         self.host(host).start_ms = Some(now_ms);
         self.host(host).started_ms = now_ms;
@@ -133,6 +138,13 @@ impl World<'_> {
         let news = self.machine(host).start(now_ms);
         self.note_start(host);
         self.take_news(host, news);
+    }
+
+    /// The twin of a sole member lists only itself. It would found a deployment of its own, as any first node does.
+    fn is_lone_twin(&self, host: u64) -> bool {
+        member_of(host) == TWIN
+            && self.machines[&host].list.len() == 1
+            && self.hosts[&host].directory.database.is_none()
     }
 
     /// Lists the node itself and the members, or the founders if there is no member yet.
@@ -261,5 +273,8 @@ impl World<'_> {
         let state = self.host(host);
         (state.ended_ms, state.database, state.inspected_index) = (ended_ms, None, None);
         (state.learned_from, state.has_purged) = (None, false);
+        if parting == Parting::Machine {
+            state.lost_power_ms = ended_ms;
+        }
     }
 }

@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 
-use super::reference::{Outcome, Reference, Session, own_effect};
+use super::reference::{Circumstances, Outcome, Reference, Session, own_effect};
 use super::request::{PREFIX, Request};
 use super::settings::Settings;
 use super::shown;
@@ -45,6 +45,7 @@ struct Call {
     session: Session,
     group: Group,
     stage: Stage,
+    circumstances: Circumstances,
     /// How it may have ended so far, with the change that it has made then.
     outcomes: Vec<(Outcome, Option<ChangeId>)>,
 }
@@ -81,6 +82,7 @@ impl Judge {
             session,
             group,
             stage: Stage::Open,
+            circumstances: Circumstances::default(),
             outcomes: Vec::new(),
         };
         self.followers
@@ -152,9 +154,11 @@ impl Judge {
                 has_led: false,
                 is_judged: false,
             });
-        let may_evict = oracle
-            .excuses
-            .has(Excuse::Eviction, oracle.now_ms..=oracle.now_ms);
+        let has = |excuse| oracle.excuses.has(excuse, oracle.now_ms..=oracle.now_ms);
+        let (may_evict, may_lack_space) = (has(Excuse::Eviction), has(Excuse::FullDisk));
+        for call in self.calls.values_mut() {
+            call.circumstances.may_lack_space |= may_lack_space;
+        }
         while let Some(entry) = log.entry(follower.next_index) {
             self.take(entry, group, &mut follower, may_evict);
             follower.next_index += 1;
@@ -295,7 +299,11 @@ impl Call {
         if self.stage == Stage::Committed {
             return Vec::new();
         }
-        let mut outcomes = reference.outcomes(&self.request, &self.session, settings);
+        // A lost call is not run in every state. Any other that has blocked could have timed out.
+        self.circumstances.may_have_blocked =
+            self.stage == Stage::Lost || self.outcomes.iter().any(|it| it.0.reply == "nil");
+        let mut outcomes =
+            reference.outcomes(&self.request, &self.session, settings, self.circumstances);
         let harmless = outcomes.extract_if(.., |it| it.effects.is_empty());
         self.outcomes.extend(harmless.map(|it| (it, None)));
         outcomes

@@ -55,6 +55,23 @@ pub(super) struct Outcome {
     pub(super) session: Session,
 }
 
+/// What may have happened to a request beside the log.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Circumstances {
+    pub(super) may_have_blocked: bool,
+    pub(super) may_lack_space: bool,
+}
+
+/// One of these circumstances.
+#[derive(Clone, Copy, Debug)]
+enum Case {
+    Ordinary,
+    /// It has blocked, and tries only the key at this position, which was the first to get data.
+    Woken(usize),
+    /// PFCOUNT does not store its result.
+    FullLog,
+}
+
 pub(super) struct Reference {
     replica: Replica,
     table: CommandTable,
@@ -105,13 +122,16 @@ impl Reference {
         request: &Request,
         session: &Session,
         all: &[Settings],
+        circumstances: Circumstances,
     ) -> Vec<Outcome> {
         if !self.may_serve(request) {
             return Vec::new();
         }
         let mut outcomes = Vec::from_iter(refusals(request, session));
-        for settings in all {
-            let mut run = |request: &Request| self.run(request, session, settings);
+        let cases = self.cases_of(request, circumstances);
+        let with_cases = |settings| cases.iter().map(move |case| (settings, *case));
+        for (settings, case) in all.iter().flat_map(with_cases) {
+            let mut run = |request: &Request| self.run(request, session, settings, case);
             for (reply, effects, session) in with_all_choices(request, &mut run) {
                 let reply = shown::of_reply(request, &reply);
                 outcomes.push(Outcome {
@@ -124,7 +144,21 @@ impl Reference {
         outcomes
     }
 
-    /// A shard runs no command on the keys of another.
+    fn cases_of(&self, request: &Request, circumstances: Circumstances) -> Vec<Case> {
+        let mut cases = vec![Case::Ordinary];
+        if circumstances.may_lack_space && request.has("PFCOUNT") {
+            cases.push(Case::FullLog);
+        }
+        if let Wrapper::Plain | Wrapper::Once(_) | Wrapper::Silent = request.wrapper
+            && circumstances.may_have_blocked
+            && has_flag(&self.table, &request.commands[0], Flags::BLOCKING)
+        {
+            cases.extend((0..request.commands[0].keys_count()).map(Case::Woken));
+        }
+        cases
+    }
+
+    /// A shard runs no command on the keys of another, but it may find fault with one.
     fn may_serve(&self, request: &Request) -> bool {
         let slot = hash_slot(PREFIX.as_bytes());
         let slots = self.replica.keyspace.slots.as_ref();
@@ -132,13 +166,20 @@ impl Reference {
             it.own_ranges()
                 .any(|it| (it.first..=it.last).contains(&slot))
         });
-        let is_key = |it: &Vec<u8>| it.starts_with(PREFIX.as_bytes());
-        let uses_keys = |it: &Command| !it.is("KEYS; SCAN; WATCH") && it.0.iter().any(is_key);
+        let uses_keys = |it: &Command| !it.is("KEYS; SCAN; WATCH") && it.keys_count() > 0;
         let is_abandoned = request.wrapper == Wrapper::Transaction && !request.has("EXEC");
-        owns || is_abandoned || !request.commands.iter().any(uses_keys)
+        owns || is_abandoned
+            || is_refused_by_once(request)
+            || !request.commands.iter().any(uses_keys)
     }
 
-    fn run(&mut self, request: &Request, session: &Session, settings: &Settings) -> Run {
+    fn run(
+        &mut self,
+        request: &Request,
+        session: &Session,
+        settings: &Settings,
+        case: Case,
+    ) -> Run {
         let is_final = |it: &Command| {
             it.is("SCRIPT; FUNCTION") || has_flag(&self.table, it, Flags::IRREVERSIBLE)
         };
@@ -150,6 +191,7 @@ impl Reference {
         let is_copy = copy.is_some();
         let keyspace = copy.as_mut().unwrap_or(&mut self.replica.keyspace);
         settings.apply_to(keyspace);
+        keyspace.options.is_log_full = matches!(case, Case::FullLog);
         keyspace.wall_clock = keyspace.clock_records.last();
         keyspace.pause_expiry();
         if !is_copy {
@@ -162,12 +204,16 @@ impl Reference {
             session: session.clone(),
             caller: Caller::default(),
         };
+        if let Case::Woken(at) = case {
+            (trial.caller.has_waited, trial.caller.woken_by) = (true, at);
+        }
         let reply = trial.request(request);
         let Trial {
             effects, session, ..
         } = trial;
         drop(keyspace.undo());
         keyspace.resume_expiry();
+        keyspace.options.is_log_full = false;
         let effects = effects_in(effects.body()).expect("the engine logs commands");
         (
             reply,
@@ -190,6 +236,11 @@ pub(super) fn own_effect(effect: &Effect) -> Option<String> {
         _ => words.iter().any(|it| it.starts_with(PREFIX.as_bytes())),
     };
     is_own.then(|| shown::of_effect(effect.database, &words))
+}
+
+fn is_refused_by_once(request: &Request) -> bool {
+    matches!(request.wrapper, Wrapper::Once(_))
+        && (request.has(UNWRAPPABLE) || request.has("PING; ECHO; UNWATCH"))
 }
 
 /// The ends of a transaction that depend on more than the data.
@@ -262,9 +313,7 @@ fn without_keys(original: &Keyspace) -> Keyspace {
 impl Trial<'_> {
     fn request(&mut self, request: &Request) -> Reply {
         match request.wrapper {
-            Wrapper::Once(_) if request.has(UNWRAPPABLE) || request.has("PING; ECHO; UNWATCH") => {
-                error("ERR")
-            }
+            _ if is_refused_by_once(request) => error("ERR"),
             Wrapper::Plain | Wrapper::Once(_) | Wrapper::Silent => {
                 self.caller.may_block = true;
                 self.command(&request.commands[0])

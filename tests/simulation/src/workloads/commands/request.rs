@@ -133,6 +133,11 @@ impl Command {
         self.0.iter().map(Vec::as_slice).collect()
     }
 
+    pub(super) fn keys_count(&self) -> usize {
+        let is_key = |it: &&Vec<u8>| it.starts_with(PREFIX.as_bytes());
+        self.0.iter().filter(is_key).count()
+    }
+
     /// Whether it begins with the words of an item of this table. `FT.` stands for all such names.
     pub(super) fn is(&self, starts: &str) -> bool {
         let fits = |(wanted, word): (&str, &Vec<u8>)| {
