@@ -252,12 +252,14 @@ fn the_limits_of_a_transaction_roll_it_back() {
             ("CONFIG SET holdfast-script-growth-max 1mb", "OK"),
         ],
     );
-    // The copy of the string counts.
-    let lines = ["ATOMIC", "SETRANGE large 0 x", "INCR n"];
+    // Only the changed bytes are saved. A rename saves the whole string, and that copy counts.
+    let reply = transact(&mut client, &["ATOMIC", "SETRANGE large 1 x"]);
+    assert!(reply.contains("2000001"), "{reply}");
+    let lines = ["ATOMIC", "RENAME large other", "INCR n"];
     let reply = transact(&mut client, &lines);
     assert!(reply.starts_with("ROLLEDBACK 3 ERR"), "{reply}");
     assert!(reply.contains("holdfast-script-growth-max"), "{reply}");
-    expect(&mut client, &[("GETBIT large 1", "0")]);
+    expect(&mut client, &[("STRLEN large", "2000001")]);
 
     let limits = "CONFIG SET holdfast-script-growth-max 1gb holdfast-transaction-effects-max 1mb";
     let fill = "EVAL \"redis.call('SET', 'other', string.rep('x', 2e6))\" 0";
