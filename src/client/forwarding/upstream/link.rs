@@ -21,6 +21,8 @@ pub(crate) struct Link {
     pub(super) input: BytesMut,
     /// Those of the leader's session, after all queued requests.
     pub(super) settings: Settings,
+    /// The same for the client's name.
+    pub(super) name: Box<[u8]>,
     /// Whether the leader has shown that it serves the client.
     pub(crate) is_served: bool,
     /// The session receives a feed that no other leader could continue: MONITOR or a replication stream.
@@ -38,13 +40,14 @@ pub(super) struct Settings {
 }
 
 impl Link {
-    pub(super) fn new(channel: TrunkChannel) -> Self {
+    pub(super) fn new(channel: TrunkChannel, name: &[u8]) -> Self {
         Self {
             channel,
             output: BytesMut::new(),
             written: 0,
             input: BytesMut::new(),
             settings: Settings::default(),
+            name: name.into(),
             is_served: false,
             has_feed: false,
             replica: None,

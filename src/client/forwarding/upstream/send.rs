@@ -19,7 +19,7 @@ impl Session {
     /// Starts to use a channel to the leader, and moves the session's state there.
     pub(crate) fn open_link(&mut self, channel: TrunkChannel) {
         let upstream = self.upstream.get_or_insert_default();
-        let earlier = upstream.link.replace(Link::new(channel).into());
+        let earlier = upstream.link.replace(Link::new(channel, &self.name).into());
         // The replies on the new link would be taken for those of the old one.
         assert!(earlier.is_none(), "a session opens a second link");
         if upstream.detached_since.take().is_some() || upstream.watches() {
@@ -36,6 +36,7 @@ impl Session {
 
     /// Queues a request on the link, which must be open.
     pub(crate) fn send_to_leader(&mut self, purpose: Purpose, commands: &[&[&[u8]]]) {
+        self.sync_name();
         let settings = self.settings();
         let upstream = self.upstream.get_or_insert_default();
         let link = upstream.link.as_mut().expect("the caller has connected");
@@ -45,6 +46,16 @@ impl Session {
         upstream.round = None;
         let span = link.encode(settings, commands);
         self.requests.sent.push(purpose, span);
+    }
+
+    /// Tells the leader of a new name. Unlike a setting, it changes no command, so a refusal does no harm.
+    fn sync_name(&mut self) {
+        let link = self.upstream.as_mut().and_then(|it| it.link.as_mut());
+        if let Some(link) = link.filter(|it| it.name != self.name) {
+            let name = self.name.clone();
+            link.name.clone_from(&name);
+            self.send_to_leader(Purpose::Internal, &[&[b"CLIENT", b"SETNAME", &name]]);
+        }
     }
 
     /// Sends a command without arguments if there is a link, and discards its reply.
