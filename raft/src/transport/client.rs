@@ -261,8 +261,10 @@ impl RaftNetworkV2<TypeConfig> for Peer {
     ) -> Result<SnapshotResponse<TypeConfig>, StreamingError<TypeConfig>> {
         // openraft may drop this future with a part half sent, so each attempt has its own link.
         let sending = async {
+            // A newer snapshot may replace the file while this node connects.
+            let outgoing = snapshot::Outgoing::open(self.local()?, vote, &snapshot).await?;
             let mut link = self.connect().await?;
-            snapshot::send(&mut link, self.local()?, vote, &snapshot).await
+            snapshot::send(&mut link, self.local()?, outgoing).await
         };
         let sent = tokio::select! {
             biased;

@@ -8,6 +8,7 @@
 //!
 //! The partial file is named after the offer, so synced data survives a reconnect or a restart.
 
+use std::fs::File;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -82,31 +83,49 @@ impl Offer {
     }
 }
 
-/// Sends `snapshot`, and returns the receiver's vote.
+/// A snapshot that is about to be sent. Its file is open, so it stays readable if it is deleted.
+pub(crate) struct Outgoing {
+    file: File,
+    offer: Offer,
+}
+
+impl Outgoing {
+    /// # Errors
+    /// The file cannot be read, or is not this snapshot of this cluster.
+    pub(crate) async fn open(
+        local: &LocalNode,
+        vote: Vote,
+        snapshot: &SnapshotOf<TypeConfig, SnapshotFile>,
+    ) -> io::Result<Self> {
+        let position = state_machine::position_of(&snapshot.meta)
+            .ok_or_else(|| malformed("a snapshot without a position"))?;
+        let path = (local.options.snapshots.path)(&local.options.dir, position.index);
+        let suspect = |_: &io::Error| local.snapshot_suspected.notify_one();
+        let checked = local.check_snapshot_position(path.clone(), position.clone());
+        checked.await.inspect_err(suspect)?;
+        let (file, size, written_ns) = run_blocking(move || parts::open(&path)).await?;
+        let offer = Offer {
+            term: vote.leader_id.term,
+            leader: vote.leader_id.voted_for,
+            position,
+            size,
+            written_ns,
+            terms: local.terms.runs(),
+        };
+        Ok(Self { file, offer })
+    }
+}
+
+/// Sends a snapshot, and returns the receiver's vote.
 ///
 /// # Errors
 /// The file cannot be read, the receiver refuses it, or the connection breaks.
 pub(crate) async fn send(
     link: &mut Link,
     local: &LocalNode,
-    vote: Vote,
-    snapshot: &SnapshotOf<TypeConfig, SnapshotFile>,
+    Outgoing { file, offer }: Outgoing,
 ) -> io::Result<Vote> {
-    let position = state_machine::position_of(&snapshot.meta)
-        .ok_or_else(|| malformed("a snapshot without a position"))?;
-    let path = (local.options.snapshots.path)(&local.options.dir, position.index);
-    let suspect = |_: &io::Error| local.snapshot_suspected.notify_one();
-    let checked = local.check_snapshot_position(path.clone(), position.clone());
-    checked.await.inspect_err(suspect)?;
-    let (file, size, written_ns) = run_blocking(move || parts::open(&path)).await?;
-    let offer = Offer {
-        term: vote.leader_id.term,
-        leader: vote.leader_id.voted_for,
-        position,
-        size,
-        written_ns,
-        terms: local.terms.runs(),
-    };
+    let size = offer.size;
     let text = serde_json::to_vec(&offer).map_err(io::Error::other)?;
     link.push(kind::SNAPSHOT_OFFER, 0, |out| out.put_slice(&text))?;
     let at = parts::number(&parts::expect(link, local, kind::SNAPSHOT_ACCEPT).await?)?;
@@ -123,7 +142,8 @@ pub(crate) async fn send(
     );
     parts::send(link, local, file, at..size).await?;
     let installed = serve_until_installed(link, local).await;
-    message::take_vote_alone(installed.inspect_err(suspect)?, &vote)
+    let suspect = |_: &io::Error| local.snapshot_suspected.notify_one();
+    message::take_vote_alone(installed.inspect_err(suspect)?, &offer.vote())
 }
 
 /// Sends the volumes that the receiver asks for, and returns its last answer.
