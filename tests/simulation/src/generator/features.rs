@@ -224,7 +224,9 @@ pub(super) const FEATURES: &[Feature] = &[
         "slow-link",
         Part::Lasting,
         &[
-            "+0 delay follower all [60..140] 150\n+0 kill it for SHORT\n+0 await ready group\n+0 heal",
+            // Under load, a log that keeps little for the follower can outrun each snapshot.
+            "+0 delay follower all [60..140] 150\n+0 kill it for SHORT\n+0 when ready group for 5000\n\
+            +0 quiet for 2500\n+2500 await ready group\n+0 heal",
         ],
     ),
     feature(

@@ -62,6 +62,8 @@ struct Pending {
     id: CallId,
     request: Request,
     may_write: bool,
+    /// It is a read that may store a count. As with a read that expires a key, an error does not rule that out.
+    only_caches: bool,
     sent_ms: u64,
     replies_count: usize,
 }
@@ -137,11 +139,13 @@ impl Commands {
             _ => grammar.request(client.session.database),
         };
         console.send_words(&Vec::from_iter(request.lines().into_iter().map(|it| it.0)));
+        let writes = Vec::from_iter(request.commands.iter().filter(|it| grammar.is_write(it)));
         client.pending = Some(Pending {
             id: self
                 .judge
                 .begin(request.clone(), client.session.clone(), group_of(*node)),
-            may_write: request.commands.iter().any(|it| grammar.is_write(it)),
+            may_write: !writes.is_empty(),
+            only_caches: request.has("PFCOUNT") && writes.iter().all(|it| it.is("PFCOUNT")),
             sent_ms: scene.now_ms,
             replies_count: request.replies_count(),
             request,
@@ -218,9 +222,13 @@ impl Commands {
                     .ok_or_else(|| "that reply should be skipped".to_owned());
             }
             _ if reply.failure().is_some() => {
+                let only_caches = pending.only_caches;
                 client.pending = None;
                 client.connection.take_if(|_| reply.code() == "MOVED");
-                self.judge.refuse(id)?;
+                match only_caches {
+                    true => self.judge.lose(id),
+                    false => self.judge.refuse(id)?,
+                }
             }
             _ => {
                 client.pending = None;

@@ -206,12 +206,25 @@ impl World<'_> {
                 let mut databases = self.hosts.values().filter_map(|it| it.directory.database);
                 databases.any(|it| self.may_lose_entries(it))
             }
+            // It may serve reads before it logs anything that differs.
+            Some(rule) if rule >= Rule::Exit => {
+                self.machines.values().any(|it| self.leads_rolled_back(it))
+            }
             _ => false,
         };
         if let Some(violation) = self.oracle.violation.take_if(|_| is_admitted) {
             self.note(format_args!("the plan admits {violation}"));
             self.oracle.waived.extend(Rule::Exit.and_later());
         }
+    }
+
+    /// Whether a node leads without committed entries that old copies have left without a quorum.
+    fn leads_rolled_back(&self, machine: &Machine) -> bool {
+        let lacks_entries = |database| {
+            self.may_lose_entries(database)
+                && machine.applied_index() < self.oracle.log(database).last_index()
+        };
+        machine.leads() && self.hosts[&machine.id].database.is_some_and(lacks_entries)
     }
 
     /// Notes that a machine has a directory without a record of its clock.
