@@ -3,33 +3,27 @@
 
 use std::collections::BTreeSet;
 
-macro_rules! plans {
-    ($($name:literal,)*) => {
-        &[$(include_str!(concat!("../../plans/trial-", $name, ".plan")),)*]
-    };
-}
-
-pub(super) const TRIALS: &[&str] = plans![
-    "blocked-command-outlasts-leader",
-    "blocked-commands-keep-timeout",
-    "change-stream-is-trimmed",
-    "clients-idle-and-pause",
-    "follower-is-away",
-    "keys-expire-unasked",
-    "leader-drains",
-    "leader-wait-is-shortened",
-    "leaders-disk-is-full",
-    "leaders-sync-hangs",
-    "lease-holder-stalls",
-    "nothing-commits",
-    "priority-is-zero",
-    "quorum-is-lost",
-    "quorum-needs-full-disk",
-    "quorum-needs-hanging-disk",
-    "refusals-change-nothing",
-    "sentinels-name-next-leader",
-    "snapshots-are-scheduled",
-    "too-few-replicas",
+pub(super) const TRIALS: &[&str] = &[
+    include_str!("../../plans/trial-blocked-command-outlasts-leader.plan"),
+    include_str!("../../plans/trial-blocked-commands-keep-timeout.plan"),
+    include_str!("../../plans/trial-change-stream-is-trimmed.plan"),
+    include_str!("../../plans/trial-clients-idle-and-pause.plan"),
+    include_str!("../../plans/trial-follower-is-away.plan"),
+    include_str!("../../plans/trial-keys-expire-unasked.plan"),
+    include_str!("../../plans/trial-leader-drains.plan"),
+    include_str!("../../plans/trial-leader-wait-is-shortened.plan"),
+    include_str!("../../plans/trial-leaders-disk-is-full.plan"),
+    include_str!("../../plans/trial-leaders-sync-hangs.plan"),
+    include_str!("../../plans/trial-lease-holder-stalls.plan"),
+    include_str!("../../plans/trial-nothing-commits.plan"),
+    include_str!("../../plans/trial-priority-is-zero.plan"),
+    include_str!("../../plans/trial-quorum-is-lost.plan"),
+    include_str!("../../plans/trial-quorum-needs-full-disk.plan"),
+    include_str!("../../plans/trial-quorum-needs-hanging-disk.plan"),
+    include_str!("../../plans/trial-refusals-change-nothing.plan"),
+    include_str!("../../plans/trial-sentinels-name-next-leader.plan"),
+    include_str!("../../plans/trial-snapshots-are-scheduled.plan"),
+    include_str!("../../plans/trial-too-few-replicas.plan"),
 ];
 
 /// The steps of a written plan, and those that close its connections.
