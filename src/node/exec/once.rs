@@ -188,6 +188,10 @@ fn look_up(
     };
     guard::check_key(core.group.keyspace(), session.database, key)?;
     let Some(value) = value_at(&core.group, session.database, key) else {
+        // A client may have selected it before a member lowered the limit. Even a read needs a record there.
+        if session.database.0 >= core.group.keyspace().usable_databases_count() {
+            return Err(CommandError::DatabaseOutOfRange);
+        }
         return Ok(Lookup::Missing(Attempt {
             database: session.database,
             key: key.into(),
