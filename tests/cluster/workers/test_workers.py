@@ -19,6 +19,10 @@ from servers.polling import wait_for
 
 from .applications import Launcher, Tally
 
+# A stopping node closes a connection in the middle of its client's pause. If either waits that long for a core, the
+# close crosses the next command, which then fails without having run.
+pytestmark = pytest.mark.alone
+
 # How long all clients run on a complete cluster before the next node is stopped.
 CALM_SECONDS = 0.5
 RECOVERY_SECONDS_MAX = 60
