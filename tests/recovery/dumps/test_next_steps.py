@@ -10,7 +10,7 @@ from servers import free_port
 from servers.polling import wait_for
 from servers.wire import encode
 
-from .peers import PEERS, connect
+from .peers import PEERS, connect, each_peer, elements
 
 BUS_OFFSET = 50
 NOBODY = 65534
@@ -98,6 +98,124 @@ def test_a_repair_does_not_replace_an_input_that_a_server_has_written_to_since(f
     done = shell(command, files)
     assert (done.returncode, "has changed since" in done.stderr, "FAILED" in done.stderr) == (1, True, True)
     assert {path: path.read_bytes() for path in log.parent.iterdir()} == newer
+
+
+def fill(server):
+    """Leaves a base with a library and most keys, and an incremental file that builds on it."""
+    client = connect(server)
+    client.function_load("#!lua name=l\nredis.register_function('f', function() return 7 end)")
+    client.mset({f"order:{number}": os.urandom(20).hex() for number in range(400)} | {"count": 10})
+    client.bgrewriteaof()
+    wait_for(lambda: not any(client.info()[f"aof_rewrite_{state}"] for state in ("in_progress", "scheduled")), "the rewrite")
+    client.incr("count")
+    client.set("later", 1)
+    return client
+
+
+def durable(peer, directory):
+    directory.mkdir(exist_ok=True)
+    return peer.server(directory=directory, mode="durable")
+
+
+def new_directory(command, folder):
+    """Runs a command and all that it prints. Returns the directory of the server that the last one starts."""
+    waiting = [command]
+    while "holdfast-doctor" in waiting[0]:
+        waiting += printed(shell(waiting.pop(0), folder))
+    (start,) = waiting
+    program, option, directory, *_ = start.split()
+    assert (program.endswith("-server"), option) == (True, "--dir"), start
+    return folder / directory
+
+
+@each_peer
+@pytest.mark.parametrize("kept_share", [0.6, 0, None], ids=["truncated", "emptied", "deleted"])
+def test_a_current_dump_is_used_in_place_of_a_damaged_base(files, peer, kept_share):
+    with durable(peer, files / "data") as server:
+        fill(server).save()
+        wanted = elements(server)
+    (base,) = files.glob("data/appendonlydir/*.base.rdb")
+    if kept_share is None:
+        base.unlink()
+    else:
+        os.truncate(base, int(base.stat().st_size * kept_share))
+    with durable(peer, new_directory("holdfast-doctor check data", files)) as server:
+        assert elements(server) == wanted
+
+
+@pytest.mark.parametrize("options", ["", "--for redis-7.0"])
+def test_an_older_dump_fills_in_what_the_base_has_lost(files, options):
+    with durable(PEERS[0], files / "data") as server:
+        client = fill(server)
+        client.save()
+        client.set("count", 50)
+        wanted = elements(server)
+    (log,) = files.glob("data/appendonlydir/*.incr.aof")
+    os.utime(log, (log.stat().st_mtime + 5,) * 2)
+    next(log.parent.glob("*.base.rdb")).unlink()
+    with durable(PEERS[0], new_directory(f"holdfast-doctor repair data --output out {options}", files)) as server:
+        assert elements(server) == wanted
+
+
+def test_a_dump_from_before_the_base_does_not_stand_in_for_a_lost_incremental_file(files):
+    with durable(PEERS[0], files / "data") as server:
+        fill(server).save()
+    (base,) = files.glob("data/appendonlydir/*.base.rdb")
+    os.utime(base, (base.stat().st_mtime + 60,) * 2)
+    next(base.parent.glob("*.incr.aof")).unlink()
+    said = shell("holdfast-doctor repair data --output out", files).stdout
+    assert ("It is older" in said, "mv -n" in said) == (True, True), said
+
+
+@pytest.mark.parametrize("name", ["dump.rdb", "6379.rdb"])
+def test_a_dump_survives_the_first_save_after_a_repair(files, name):
+    (files / "more.aof").write_bytes(WRITES + encode("SET", "more", 1))
+    log, dump = torn(files / "data" / "appendonlydir"), files / "data" / name
+    doctor.run("convert", files / "more.aof", "--output", dump)
+    os.utime(log, (log.stat().st_mtime + 5,) * 2)
+    saved = dump.read_bytes()
+    done = shell("holdfast-doctor repair data/appendonlydir --output out", files)
+    assert "has 401 keys, and the output 400" in done.stdout
+    follow(*printed(done), files)
+    with PEERS[0].server("--dbfilename", name, directory=files / "data", mode="durable") as server:
+        connect(server).save()
+    assert dump.with_name(f"{name}.saved").read_bytes() == saved != dump.read_bytes()
+
+
+@each_peer
+def test_a_server_that_started_without_its_manifest_gets_both_histories(files, peer):
+    with durable(peer, files / "data") as server:
+        fill(server).mset({"count": 50, "new": 1})
+        wanted = elements(server)
+        connect(server).delete("new")
+        connect(server).set("count", 20)
+    (files / "data/appendonlydir/appendonly.aof.manifest").unlink()
+    with durable(peer, files / "data") as server:
+        connect(server).mset({"count": 50, "new": 1})
+    with durable(peer, new_directory("holdfast-doctor check data", files)) as server:
+        assert (elements(server), connect(server).fcall("f", 0)) == (wanted, 7)
+
+
+@pytest.mark.parametrize("ending", ["manifest", "2.incr.aof"])
+def test_a_repair_is_not_put_in_place_under_a_running_server(files, ending):
+    data = files / "da[t]a"
+    with durable(PEERS[0], data) as server:
+        fill(server)
+        (data / "appendonlydir" / f"appendonly.aof.{ending}").unlink()
+        (command,) = printed(shell("holdfast-doctor repair appendonlydir --output out", data))
+        done = shell(command, data)
+        assert (done.returncode, "has the input open" in done.stderr, list(data.glob("*.damaged"))) == (1, True, [])
+    follow(command, data)
+
+
+def test_the_repair_of_a_dump_names_the_way_for_a_server_with_appendonly(files):
+    (files / "orders").write_bytes(WRITES)
+    doctor.run("convert", files / "orders", "--output", files / "dump.rdb")
+    os.truncate(files / "dump.rdb", (files / "dump.rdb").stat().st_size - 9)
+    said = shell("holdfast-doctor repair dump.rdb --output out --keep-suspects", files).stdout
+    (command,) = (line for line in said.partition("with `appendonly yes`")[2].splitlines() if line.startswith("  holdfast-doctor"))
+    with durable(PEERS[0], new_directory(command, files)) as server:
+        assert connect(server).dbsize() == 400
 
 
 def test_only_the_repaired_files_move_out_of_a_shared_directory(files):

@@ -17,6 +17,7 @@ mod inspect;
 mod journal;
 mod keys;
 mod ledger;
+mod leftovers;
 mod man;
 mod memory;
 mod merge;

@@ -6,12 +6,12 @@
 use std::path::{Path, PathBuf};
 
 use clap::ValueEnum as _;
-use holdfast_files::{FilesError, Names, OnlyPart, RDB_NAME, Rival, locate};
+use holdfast_files::{APPEND_DIR_NAME, FilesError, Names, OnlyPart, RDB_NAME, Rival, locate};
 use holdfast_formats::parse_i64;
 
 use super::cluster_file;
 use super::free_path::{Destination, room_for, unused};
-use super::replacement::{Place, words};
+use super::replacement::{Place, entries_of};
 use super::server_folder::{AOF, Server};
 use crate::base::clock::now_ms;
 use crate::base::error::DoctorError;
@@ -80,44 +80,40 @@ pub(super) fn about_rival_dump(place: &Path) -> String {
 
 /// The command that gets a server running on the repair of `dump`, which `append_only` would override.
 pub(super) fn instead_of_dump(append_only: &Path, dump: &Path, output: &Path) -> String {
-    let server = Server::of_file(output).or_else(|| Server::of_file(dump));
-    let server = server.unwrap_or(Server::Redis7_0).to_possible_value();
-    let to = Destination::near(output, 2 * room_for(output));
     format!(
         "do not put it in the input's place: with `appendonly yes`, a server loads {} and ignores the dump. \
-         Check which of the two has your data.\n\
-         {}to write a directory that the server can start from, with or without appendonly (--for also takes other versions):\n\
-         {RUN}{}holdfast-doctor convert {} --for {} --output {}\n",
+         Check which of the two has your data.\n{}",
         shown_path(append_only),
-        to.note,
-        to.setup,
-        quoted(output, ""),
-        server.expect("every server has a name").get_name(),
-        to.path(".server")
+        folder_from(dump, output, RUN)
     )
 }
 
-/// What to do if it is a guess which append-only files of `place` belong together.
-pub(super) fn after_guess(place: &Place, omitted: &[PathBuf]) -> String {
-    let mut text =
-        "it is not certain which of these files belong together, so writes may be missing or \
-                    applied twice; check the keys before you use the output, and keep the input\n"
-            .to_owned();
-    if !omitted.is_empty() {
-        let bytes: u64 = omitted.iter().map(|file| room_for(file)).sum();
-        let to = Destination::near(place.stem(), 2 * bytes);
-        let [other, repaired] = [".other", ".other.repaired"].map(|it| to.path(it));
-        text += &to.note;
-        text += &format!(
-            "a server that starts without its manifest begins a second history. To recover the files \
-             that are left out, for `diff` or `merge` with the output:\n  \
-             {}mkdir {other} && cp -p {} {other} && \
-             holdfast-doctor repair {other} --output {repaired} --past-damage\n",
-            to.setup,
-            words(omitted)
-        );
-    }
-    text
+/// The optional command for a server that would ignore the repair of `dump`.
+pub(super) fn if_append_only(dump: &Path, output: &Path) -> String {
+    format!(
+        "warning: with `appendonly yes`, a server ignores a dump, starts empty and overwrites it. In that case,\n{}",
+        folder_from(dump, output, "  ")
+    )
+}
+
+/// The command, after `prefix`, that writes a server's directory from the repair of `dump`.
+fn folder_from(dump: &Path, output: &Path, prefix: &str) -> String {
+    let server = Server::of_file(output).or_else(|| Server::of_file(dump));
+    let to = Destination::near(output, 2 * room_for(output));
+    format!(
+        "{}to write a directory that the server can start from, with or without appendonly (--for also takes other versions):\n\
+         {prefix}{}{}",
+        to.note,
+        to.setup,
+        convert_for(server.unwrap_or(Server::Redis7_0), &quoted(output, ""), &to)
+    )
+}
+
+/// The command that writes a directory for `server` from the quoted `input`.
+pub(super) fn convert_for(server: Server, input: &str, to: &Destination) -> String {
+    let server = server.to_possible_value().expect("every server has a name");
+    let (name, output) = (server.get_name(), to.path(".server"));
+    format!("holdfast-doctor convert {input} --for {name} --output {output}\n")
 }
 
 /// The optional command that gets a server running on an intact RDB file or append-only file.
@@ -142,7 +138,7 @@ pub(super) fn after_intact(input: &Input, report: &Report) -> Result<String, Doc
     let [own, saved] = holdfast_files::leading_fields(&image, [b"hf-format", b"ctime"]);
     let path = quoted(&input.shown, "");
     let server = Server::of_file(&image).filter(|_| own.is_none());
-    let Some(server) = server.and_then(|server| server.to_possible_value()) else {
+    let Some(server) = server else {
         let refuses = |it: &Verdict| {
             it.target == Target::Holdfast && matches!(it.action, Action::Refuses { .. })
         };
@@ -168,12 +164,12 @@ pub(super) fn after_intact(input: &Input, report: &Report) -> Result<String, Doc
     }
     // The directory has the data twice: as a dump, and as the base of an append-only file.
     let to = Destination::near(&input.shown, 2 * Place::of(input)?.room());
-    let (server, output, setup) = (server.get_name(), to.path(".server"), &to.setup);
+    let (setup, convert) = (&to.setup, convert_for(server, &path, &to));
     text += &to.note;
     Ok(format!(
         "{text}to write a directory that the server can start from, with or without appendonly \
          (--for also takes other versions):\n  \
-         {setup}holdfast-doctor convert {path} --for {server} --output {output}\n"
+         {setup}{convert}"
     ))
 }
 
@@ -206,7 +202,24 @@ pub(super) fn with_rivals(input: &Path) -> String {
         )
     };
     let rivals = Rival::all_in(input, &Names::default());
-    rivals.iter().map(warning).collect()
+    let folders = [input.to_owned(), input.join(APPEND_DIR_NAME)];
+    let files = folders.iter().flat_map(|folder| entries_of(folder));
+    let unfinished = files.filter_map(with_unfinished_log);
+    rivals.iter().map(warning).chain(unfinished).collect()
+}
+
+/// A warning if `file` has the writes of a server that has not finished turning `appendonly` on.
+fn with_unfinished_log(file: PathBuf) -> Option<String> {
+    let name = file.file_name()?.to_string_lossy();
+    let is_log = name.starts_with("temp-") && file.extension()? == "incr";
+    (is_log && file.metadata().ok()?.len() > 0).then(|| {
+        format!(
+            "warning: {} is not used, but has writes from while the server was turning appendonly on, \
+             which the other files may lack. To list them:\n  holdfast-doctor inspect {} --commands\n",
+            shown_path(&file),
+            quoted(&file, "")
+        )
+    })
 }
 
 /// The commands that separate two concatenated RDB files, if the report names such.
@@ -224,7 +237,7 @@ pub(super) fn with_second_image(input: &Input, report: &Report) -> Option<String
     ))
 }
 
-fn form_option(form: Option<Form>) -> String {
+pub(super) fn form_option(form: Option<Form>) -> String {
     let form = form.and_then(|form| form.to_possible_value());
     form.map_or_else(String::new, |form| format!(" --to {}", form.get_name()))
 }

@@ -7,6 +7,7 @@ use clap::Args;
 use holdfast_files::OnlyPart;
 
 use super::flags::{Shared as _, Takes};
+use super::leftovers::{DumpAdvice, Repaired};
 use super::next_step;
 use super::output::{fits, form_for, promised};
 use super::replacement::Place;
@@ -45,6 +46,9 @@ Examples:
   holdfast-doctor repair appendonlydir --output before --before-flush
   holdfast-doctor repair /var/lib/holdfast --output saved.rdb";
 
+const GUESS: &str = "it is not certain which of these files belong together, so writes may be missing or \
+    applied twice; check the keys before you use the output, and keep the input\n";
+
 /// Arguments of `repair`.
 #[derive(Args, Clone, Debug)]
 #[command(after_help = EXAMPLES)]
@@ -69,6 +73,9 @@ pub(super) struct RepairArguments {
     /// Write --output as a data directory that this server can start from, with or without appendonly
     #[arg(long = "for", value_parser = ServerParser, conflicts_with = "to", requires = "output")]
     server: Option<Server>,
+    /// With `--for`, the directory that `output` is written for.
+    #[arg(skip)]
+    folder: Option<PathBuf>,
     /// For a Holdfast data directory: its log archive (log-archive-dir)
     #[arg(long, value_name = "DIRECTORY")]
     pub(super) archive: Option<PathBuf>,
@@ -108,22 +115,22 @@ fn repair_for(
     arguments: &RepairArguments,
     interrupt: &Interrupt,
 ) -> Result<(Shortfall, String), DoctorError> {
-    let part = OnlyPart::of(&arguments.input);
+    let (part, mut instead) = (OnlyPart::of(&arguments.input), String::new());
     let (shortfall, last_database) =
         server.write_folder(&arguments.input, output, interrupt, |dump| {
-            let (output, to) = (Some(dump.to_path_buf()), Some(server.form()));
-            repair(
-                &RepairArguments {
-                    output,
-                    to,
-                    ..arguments.clone()
-                },
-                interrupt,
-            )
-            .map(|(shortfall, _)| shortfall)
+            let arguments = RepairArguments {
+                output: Some(dump.to_path_buf()),
+                to: Some(server.form()),
+                folder: Some(output.to_path_buf()),
+                ..arguments.clone()
+            };
+            let (shortfall, next) = repair(&arguments, interrupt)?;
+            instead = next;
+            Ok(shortfall)
         })?;
     let next = match output.exists() {
         true if part.is_some() => String::new(),
+        true if !instead.is_empty() => instead,
         true => next_step::start(server, &arguments.input, output, last_database),
         false => "no key is good, so no directory was written; --keep-suspects includes the suspect ones\n".to_owned(),
     };
@@ -404,10 +411,20 @@ fn repair_aof(
     let missed = repair.missed_end.as_ref();
     let missed = missed.map(|_| "the output does not end where it was asked to".to_owned());
     let shortfall = Shortfall::from(repair.outcome()).with(missed);
+    let output = arguments.folder.as_ref().or(arguments.output.as_ref());
+    let repaired = output.map(|it| Repaired::new(&place, it, arguments.server));
     if repair.is_guess {
-        // Printed here, because `--for` replaces the next step.
-        print(&next_step::after_guess(&place, &repair.omitted_files))?;
-        return Ok((shortfall, String::new()));
+        print(GUESS)?;
+        let repaired = repaired.filter(|_| !repair.omitted_files.is_empty());
+        let next = repaired.map(|it| it.with_history(&repair.omitted_files));
+        return Ok((shortfall, next.unwrap_or_default()));
+    }
+    if let Some(repaired) = repaired.filter(|_| repair.has_loss()) {
+        match repaired.with_dump(&repair.report, interrupt)? {
+            DumpAdvice::Use(next) => return Ok((shortfall, next)),
+            DumpAdvice::Compare(warning) => print(&warning)?,
+            DumpAdvice::Ignore => {}
+        }
     }
     let is_usable = is_replaced(input, arguments) && repair.outcome() != Outcome::Unsupported;
     let KeyCounts { good, suspect, .. } = repair.report.keys;
@@ -466,6 +483,7 @@ fn repair_log(
         give_to_owner_of(path, folder.path())?;
     }
     let is_imported = |_: &&Path| options.form.version().is_some() || options.form == Form::Aof;
+    let output = output.filter(|_| arguments.server.is_none());
     let next = output.filter(is_imported).map(next_step::after_rebuild);
     Ok((restored.shortfall(), next.unwrap_or_default()))
 }

@@ -1,26 +1,29 @@
 //! The command that puts a repair in the place of its input.
 //!
 //! It is one line, whose steps stop at the first failure. It checks the names again when it runs,
-//! because `mv -n` succeeds without moving anything. It also checks that the input has not changed.
-//! The input is kept, and a copy gets the input's name only once it is complete and synced.
+//! because `mv -n` succeeds without moving anything. It also checks that the input has not changed,
+//! and that no process has it open. The input is kept, as is a dump beside append-only files, and a
+//! copy gets the input's name only once it is complete and synced.
 
 use std::os::unix::ffi::OsStrExt as _;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
+use holdfast_files::RDB_NAME;
 use rustix::fs::{AtFlags, CWD, StatxFlags, statx};
 
 use super::free_path::{lack_of_room, named, room_for, unused};
-use super::next_step::{RUN, instead_of_dump};
+use super::next_step::{RUN, if_append_only, instead_of_dump};
 use crate::base::error::DoctorError;
 use crate::base::output_file::folder_of;
 use crate::base::report::shown_path;
-use crate::base::shell::quoted;
+use crate::base::shell::{quoted, quoted_word};
 use crate::inputs::aof::layout::{Layout, is_named_as_aof};
 use crate::inputs::open::Input;
 
 const FAILURE: &str = "FAILED: check the data before you start the server";
 const CHANGED: &str = "the input has changed since the repair, so repair it again, to a new output";
+const OPEN: &str = "a process has the input open, so stop the server first";
 /// The mode bit that lets every user read a file.
 const READABLE_BY_ALL: u32 = 0o004;
 
@@ -31,6 +34,8 @@ pub(super) struct Place {
     /// The path as the server knows it, which may be a link.
     named: PathBuf,
     pub(super) layout: Layout,
+    /// For append-only files, the dump that their server overwrites when it saves. It may not exist.
+    pub(super) dump: Option<PathBuf>,
     /// The existing files of the data set.
     files: Vec<PathBuf>,
     /// The step that fails unless the data set is as it was when this was made.
@@ -51,8 +56,11 @@ impl Place {
             let files: Vec<_> = layout.parts.iter().map(|it| layout.path(it)).collect();
             let file = files.first().filter(|_| input.path.is_dir());
             let path = resolved(file.unwrap_or(&input.shown));
+            let dump = files.first().filter(|_| is_append_only);
+            let dump = dump.and_then(|it| dump_beside(it));
             let files: Vec<_> = files.iter().map(|it| resolved(it)).collect();
             return Ok(Self {
+                dump,
                 path,
                 named: input.shown.clone(),
                 test_unchanged: test_unchanged(&files),
@@ -74,6 +82,7 @@ impl Place {
             !file.is_dir() && !files.contains(file) && !name.starts_with(b"temp-")
         };
         Ok(Self {
+            dump: dump_beside(&layout.folder),
             is_fixed: mount_of(&path) != mount_of(folder_of(&path))
                 || entries_of(&path).iter().any(is_foreign),
             prefix: Some(inside(layout.manifest_path()).with_extension("")),
@@ -146,7 +155,11 @@ impl Place {
                 }
             }
         };
-        let (unchanged, change_owner) = (&self.test_unchanged, self.change_owner(output));
+        if self.is_dump() {
+            note += &if_append_only(&self.path, output);
+        }
+        let (change_owner, keep_dump) = (self.change_owner(output), self.keep_dump());
+        let tests = self.test_closed() + &self.test_unchanged;
         let user = if change_owner.is_empty() {
             ""
         } else {
@@ -154,17 +167,53 @@ impl Place {
         };
         format!(
             "{note}to put it in place{user}, stop the server first:\n\
-             {RUN}test -e {} && test ! -e {} && {unchanged}{change_owner}{steps} && sync {} || {{ echo '{FAILURE}' >&2; false; }}\n",
+             {RUN}test -e {} && test ! -e {} && {tests}{keep_dump}{change_owner}{steps} && sync {} || {{ echo '{FAILURE}' >&2; false; }}\n",
             word(output),
             word(&kept),
             word(home),
         )
     }
 
+    /// The step that fails if a process has a file of the data set open. A server would go on
+    /// writing to it. In a container it has another path, and a deleted file has only its path.
+    fn test_closed(&self) -> String {
+        let path = self.path.canonicalize();
+        let path = path.unwrap_or_else(|_| self.path.clone());
+        let name = self.prefix.as_ref().and_then(|it| it.file_name());
+        let stem = name.map_or_else(|| path.clone(), |name| path.join(name));
+        let literal = |byte: &u8| match b"*?[\\".contains(byte) {
+            true => vec![b'\\', *byte],
+            false => vec![*byte],
+        };
+        let pattern = stem.as_os_str().as_bytes().iter().flat_map(literal);
+        let deleted = quoted_word(pattern.chain(*b"* (deleted)").collect());
+        let same = |file: &PathBuf| format!("-samefile {}", word(file));
+        let same = Vec::from_iter(self.files.iter().map(same)).join(" -o ");
+        format!(
+            "{{ test -z \"$(exec 2>/dev/null; find -L /proc/[0-9]*/fd -maxdepth 1 {same}; \
+             find /proc/[0-9]*/fd -lname {deleted})\" || {{ echo '{OPEN}' >&2; false; }}; }} && "
+        )
+    }
+
+    /// The step that gives the dump a second name. A server replaces a dump by a rename.
+    fn keep_dump(&self) -> String {
+        self.dump.as_ref().map_or_else(String::new, |dump| {
+            let (dump, kept) = (word(dump), word(&unused(dump, ".saved")));
+            format!(
+                "{{ test ! -e {dump} || test {dump} -ef {kept} || ln {dump} {kept} || \
+                 cp -p --backup=numbered {dump} {kept}; }} && "
+            )
+        })
+    }
+
+    fn is_dump(&self) -> bool {
+        let is_base = self.named.to_string_lossy().ends_with(".base.rdb");
+        !(self.is_append_only || is_base || is_named_as_aof(&self.named))
+    }
+
     /// The append-only files that a server may load in place of this dump, even if they are empty.
     fn append_only_beside(&self) -> Option<PathBuf> {
-        let is_base = self.named.to_string_lossy().ends_with(".base.rdb");
-        if self.is_append_only || is_base || is_named_as_aof(&self.named) {
+        if !self.is_dump() {
             return None;
         }
         let is_manifest = |file: &PathBuf| file.extension().is_some_and(|it| it == "manifest");
@@ -204,6 +253,20 @@ impl Place {
             _ => String::new(),
         }
     }
+}
+
+/// The dump in the directory of the append-only files at `data`: the only RDB file, or else the one
+/// with the default name.
+fn dump_beside(data: &Path) -> Option<PathBuf> {
+    let data = named(data);
+    let mut dumps = entries_of(folder_of(&data));
+    dumps.retain(|it| it.extension().is_some_and(|it| it == "rdb"));
+    dumps.retain(|it| !it.to_string_lossy().ends_with(".base.rdb"));
+    let name = match &dumps[..] {
+        [only] => only.file_name()?,
+        _ => RDB_NAME.as_ref(),
+    };
+    Some(data.with_file_name(name)).filter(|dump| *dump != data)
 }
 
 /// The step that compares the sizes and times of these files with the present ones. A file that is

@@ -137,3 +137,30 @@ fn a_directory_of_expired_keys_gets_a_hint() {
     assert_eq!(status, 0, "{said}");
     assert!(said.contains("so the server keeps only 0"), "{said}");
 }
+
+#[test]
+fn damage_inside_a_transaction_is_not_taken_for_a_crash() {
+    let before = commands(&["SELECT 0", "SET a 1", "MULTI", "INCR a"]);
+    let after = commands(&["INCR b", "EXEC", "SET c 1"]);
+    let folder = folder_of(&[("a.aof", &[&before[..], &[0; 64], &after].concat())]);
+    let (_, said) = run(folder.path(), "repair a.aof");
+    assert!(said.contains("the end of the output, at byte"), "{said}");
+    assert!(!said.contains("crashed"), "{said}");
+}
+
+#[test]
+fn the_writes_of_a_server_that_was_turning_appendonly_on_are_named() {
+    let folder = folder_of(&[("dump.rdb", &image("REDIS0010", b"\x00\x01k\x01v"))]);
+    let log = "./appendonlydir/temp-appendonly.aof.incr";
+    fs::create_dir(folder.path().join("appendonlydir")).expect("a folder");
+    fs::write(folder.path().join(log), b"").expect("a file");
+    assert!(!run(folder.path(), "check .").1.contains(log));
+    fs::write(folder.path().join(log), commands(&["SET later 1"])).expect("a file");
+    let (_, said) = run(folder.path(), "check .");
+    let (_, command) = said.rsplit_once("  holdfast-doctor ").expect(&said);
+    let (_, listed) = run(folder.path(), command.trim_end());
+    assert!(
+        command.contains(log) && listed.contains("later"),
+        "{listed}"
+    );
+}

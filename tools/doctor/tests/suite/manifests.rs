@@ -128,20 +128,22 @@ fn a_guess_is_never_reported_as_certain() {
 }
 
 #[test]
-fn the_printed_commands_recover_the_other_history() {
-    let (folder, said) = repaired("4b@10 4i@20 +2b@30 +2i@40", "2b 2i");
-    let lines: Vec<&str> = said
-        .lines()
-        .filter(|it| !it.starts_with("    key "))
-        .filter_map(|it| it.strip_prefix("  "))
-        .collect();
-    let mut shell = std::process::Command::new("sh");
-    let (copy, repair) = lines[0].split_once(" && holdfast-doctor ").expect(&said);
-    let copied = shell.args(["-c", copy]).current_dir(&folder).status();
-    assert!(copied.expect("a shell").success(), "{said}");
-    run(folder.path(), repair);
-    let keys = keys_of(folder.path(), "dir.other.repaired");
-    assert_eq!(keys["q"]["value"], json!(["4b", "4i"]));
+fn the_printed_commands_merge_two_histories_and_the_newer_wins() {
+    for (files, used) in [
+        ("4b@10 4i@20 +2b@30 +2i@40", "2b 2i"),
+        ("+4b@10 +4i@20 2b@30 2i@40", "4b 4i"),
+    ] {
+        let (folder, said) = repaired(files, used);
+        let doctor = format!("'{}' ", env!("CARGO_BIN_EXE_holdfast-doctor"));
+        let lines = Vec::from_iter(said.lines().filter_map(|it| it.strip_prefix("run: ")));
+        let script = lines.join("\n").replace("holdfast-doctor ", &doctor);
+        let mut shell = std::process::Command::new("sh");
+        let done = shell.args(["-c", &script]).current_dir(&folder).output();
+        let printed = String::from_utf8(done.expect("a shell").stdout).expect("text");
+        assert!(!printed.contains("mv -n"), "{printed}");
+        let keys = keys_of(folder.path(), "dir.server");
+        assert_eq!(keys["q"]["value"], json!(["2b", "2i"]), "{files}: {said}");
+    }
 }
 
 #[test]

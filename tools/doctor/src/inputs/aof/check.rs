@@ -265,7 +265,7 @@ fn plan_findings(path: &Path, bytes: &[u8], plan: &Plan) -> Vec<Finding> {
             end: Some(of_size(one.range.end)),
             severity: Severity::Damage,
             expected: one.reason.expected().to_owned(),
-            found: found_text(bytes, one),
+            found: found_text(bytes, plan, one),
             keys: one.keys.clone(),
         })
         .collect();
@@ -277,8 +277,10 @@ fn plan_findings(path: &Path, bytes: &[u8], plan: &Plan) -> Vec<Finding> {
     findings
 }
 
-fn found_text(bytes: &[u8], dropped: &Dropped) -> String {
+fn found_text(bytes: &[u8], plan: &Plan, dropped: &Dropped) -> String {
     let start = dropped.range.start;
+    let is_cut_behind =
+        |it: &Dropped| it.range.start == dropped.range.end && matches!(it.reason, Reason::Cut(_));
     match &dropped.reason {
         Reason::Damaged(fault) | Reason::Cut(fault) => {
             let rest = bytes.get(fault.at..).unwrap_or_default();
@@ -292,6 +294,9 @@ fn found_text(bytes: &[u8], dropped: &Dropped) -> String {
             }
         }
         Reason::Unknown(name) => format!("`{}`", crate::base::report::printable(name)),
+        Reason::HalfTransaction if plan.dropped.last().is_some_and(is_cut_behind) => {
+            format!("the end of the output, at byte {}", dropped.range.end)
+        }
         Reason::HalfTransaction if dropped.range.end < bytes.len() => {
             "later writes, which the server appended after it crashed inside the transaction"
                 .to_owned()
