@@ -257,7 +257,7 @@ pub(crate) fn complete(
     };
     let value = record.encode();
     let set: [&[u8]; 5] = [b"SET", &attempt.key, &value, b"PX", &attempt.ttl_ms];
-    internal::execute(core, attempt.database, &set).expect("admission has checked the TTL");
+    internal::execute(core, attempt.database, &set).expect("the TTL and the database are checked");
     core.group.keyspace().dirty.filling()
 }
 

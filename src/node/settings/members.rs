@@ -56,6 +56,10 @@ pub(crate) fn differences(core: &Core) -> Vec<&'static str> {
 
 /// Closes the databases that another member lacks, on followers too, so that all nodes answer alike.
 pub(crate) fn limit_databases(core: &mut Core) {
+    // A request keeps its databases to its end.
+    if core.execution.scripts().is_busy() {
+        return;
+    }
     let members = core.cluster.probes.options();
     let mut fewest_count = members.filter_map(|(_, it)| it.databases_count).min();
     if has(Mutant::MemberLacksDatabase) {
