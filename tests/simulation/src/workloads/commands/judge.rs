@@ -234,9 +234,12 @@ impl Judge {
         let count = counts.max().unwrap_or(next.len().min(1));
         self.ids_count += 1;
         for (call, outcomes) in makers {
-            let longest = outcomes.into_iter().filter(|it| it.effects.len() == count);
-            call.outcomes
-                .extend(longest.map(|it| (it, Some(self.ids_count))));
+            // A call may also have made the first effects alone: a DEL before a STORE looks like a STORE over a key.
+            let change_of = |it: &Outcome| (it.effects.len() == count).then_some(self.ids_count);
+            for outcome in outcomes {
+                let change = change_of(&outcome);
+                call.outcomes.push((outcome, change));
+            }
         }
         count
     }
