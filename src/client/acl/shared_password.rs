@@ -70,6 +70,8 @@ pub(crate) struct SharedPassword {
     pub(crate) is_upgraded: bool,
     /// Whether this node's configuration defines the default user by rules.
     pub(crate) has_line: bool,
+    /// Whether no earlier start in this directory has caught up with a leader.
+    pub(crate) is_first_start: bool,
     /// This node was open and has got a password, which it may not have been able to share yet.
     pub(crate) is_owed: bool,
     /// CONFIG SET has given this node its `requirepass`, so even an empty one is meant.
@@ -202,7 +204,11 @@ impl SharedPassword {
                 let digests = [None, Some(password)].map(|it| self.start_digest(count, it));
                 changes.note(digests, store);
             }
-            changes.note([known_digest(password)], store);
+            // A new member's password that the cluster has not taken may still come as an edit.
+            let is_ignored = self.is_new_member()
+                && logged(store).closes_all()
+                && logged_passwords(store).all(|it| it != password);
+            changes.note((!is_ignored).then(|| known_digest(password)), store);
         }
         changes
     }
@@ -255,12 +261,17 @@ impl SharedPassword {
             has_others: logged_passwords(store).any(|it| it != password),
             is_known: store.has_seeded(known_digest(password).as_bytes()),
             previous: match count {
+                0 if self.is_new_member() => Previous::NewDirectory,
                 0 => Previous::None,
                 _ if was_last(password) => Previous::Same,
                 _ if logged_passwords(store).any(was_last) => Previous::InForce,
                 _ => Previous::Replaced,
             },
         }
+    }
+
+    fn is_new_member(&self) -> bool {
+        self.is_first_start && self.group == Group::Cluster
     }
 
     /// The log holds only a set of digests, so the starts that had another password than the last are numbered.

@@ -132,9 +132,12 @@ pub(crate) fn refresh_users(core: &mut Core, running: Option<&mut Session>) {
     {
         error!("ALARM: {}", peer_options::OPEN_TO_PEERS);
     }
+    let is_importing = features::is_loading_import(core);
     for session in core.clients.sessions_mut().iter_mut() {
+        // A restore may bring the revocation of a password that the configuration still has.
+        let is_doubtful = is_importing && session.login.has_credentials() || is_doubtful(session);
         if must_close(&session.user, &session.subscriptions, &changed)
-            || has_lapsed(session, &changed)
+            || is_doubtful && has_lapsed(session, &changed)
         {
             features::close_session(&mut core.features, session);
         }
@@ -321,13 +324,16 @@ pub(crate) fn record_removal(core: &mut Core, name: &[u8]) -> Result<(), Command
     internal::record(&mut core.group, &[b"ACL", b"DELUSER", name]).map(|_| ())
 }
 
-/// Whether a session must close because its login is no longer valid, and never may have been:
-/// its user may have been deleted and created again, or it monitors this node without a confirmation.
-pub(crate) fn has_lapsed(session: &Session, changed: &[Rc<User>]) -> bool {
-    let is_doubtful = session.user.may_be_another() && session.login.has_credentials()
-        || session.is_monitor && !session.login.is_confirmed();
-    is_doubtful
-        && changed.iter().any(|user| Rc::ptr_eq(user, &session.user))
+/// Whether a login may never have been valid: its user may have been deleted and created again, or
+/// the session monitors this node without a confirmation.
+fn is_doubtful(session: &Session) -> bool {
+    session.user.may_be_another() && session.login.has_credentials()
+        || session.is_monitor && !session.login.is_confirmed()
+}
+
+/// Whether a session's user has changed, and would no longer accept its login.
+fn has_lapsed(session: &Session, changed: &[Rc<User>]) -> bool {
+    changed.iter().any(|user| Rc::ptr_eq(user, &session.user))
         && !session.login.is_valid_for(&session.user)
 }
 

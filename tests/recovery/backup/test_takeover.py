@@ -221,6 +221,44 @@ def test_a_restore_revives_no_password_that_its_cluster_had_replaced(scene, in_f
     expect_only_one_password(new[0].launch())
 
 
+def test_a_restore_ends_the_logins_with_a_password_that_its_cluster_had_replaced(scene, stack):
+    old = Node(scene, "old", ["--requirepass", "one"]).launch()
+    with old.redis_py(password="one") as client:
+        wait_for(lambda: client.set("balance", 1), "a write", tolerated=redis.RedisError)
+        client.config_set("requirepass", "two")
+        client.set("balance", 100)
+    wait_for(lambda: "balance 100" in scene.run("history", "old", "balance"), "the commit on the disk")
+    scene.run("backup", "old", "--to", scene.url)
+    nodes = [Node(scene, f"new{number}", ["--holdfast-backup-location", scene.url, "--requirepass", "one"]) for number in (1, 2, 3)]
+    for node in nodes:
+        node.join(nodes)
+        node.launch()
+
+    def ask_on(connection, *words):
+        connection.send_command(*words)
+        try:
+            return connection.read_response()
+        except (redis.ResponseError, redis.BusyLoadingError) as error:
+            return str(error)
+
+    def log_in(node):
+        connection = redis.Connection(port=node.port, password="one", decode_responses=True, lib_name=None, lib_version=None)
+        stack.callback(connection.disconnect)
+        wait_for(lambda: "HOLDFAST RESTORE" in ask_on(connection, "GET", "balance"), "the advice", tolerated=redis.RedisError)
+        # redis-py closes its connection at each LOADING.
+        connection.connect()
+        return connection
+
+    held, restorer = [log_in(node) for node in nodes], log_in(nodes[0])
+    reply = wait_for(lambda: "has no quorum" not in (it := ask_on(restorer, "HOLDFAST", "RESTORE")) and it, "an answer", tolerated=())
+    assert may_have_restored(reply), reply
+    for node, connection in zip(nodes, held, strict=True):
+        with node.redis_py(password="two") as current:
+            wait_for(lambda current=current: current.get("balance") == "100", "the data", tolerated=redis.RedisError)
+        with pytest.raises(redis.ConnectionError, match="closed|reset"):
+            ask_on(connection, "GET", "balance")
+
+
 def test_a_time_before_the_first_write_is_refused_and_a_restore_reports_its_state(scene):
     old = Node(scene, "old", []).launch().wait_until_serving()
     old.client.execute_command("ACL", "SETUSER", "clerk")

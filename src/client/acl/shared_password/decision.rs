@@ -54,6 +54,8 @@ pub(super) struct Configured {
 /// The last `requirepass` with which this directory has started.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Previous {
+    /// This is a member's first start in its directory.
+    NewDirectory,
     None,
     Same,
     /// Another one, which still works.
@@ -132,7 +134,8 @@ fn applies(facts: &Facts, configured: Configured) -> bool {
     }
     match configured.previous {
         _ if configured.is_accepted && !configured.has_others => false,
-        Previous::Same => false,
+        // Nobody has edited anything, so another password in a new node's file is a mistake.
+        Previous::Same | Previous::NewDirectory => false,
         Previous::InForce => true,
         // The same edit reaches the nodes one after another, and a command may come in between.
         Previous::Replaced => !configured.is_known,

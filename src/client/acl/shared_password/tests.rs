@@ -132,6 +132,7 @@ impl World {
         self.nodes[at].shared.log_id[1] += 2;
         self.nodes[at].last = None;
         self.start(at, word);
+        self.nodes[at].shared.is_first_start = true;
         if self.group == Group::Single {
             let backup = std::mem::take(&mut self.store);
             self.settle();
@@ -261,7 +262,7 @@ fn rules(before: &World, step: Step, after: &World) -> Vec<(&'static str, bool)>
             rules.push(("a crash leaves nothing", new == restarted.logins()));
         }
         Step::Replace(at, word)
-            if word.is_none() || word == before.nodes[at].file && follows_log =>
+            if word.is_none() || follows_log && (is_cluster || word == before.nodes[at].file) =>
         {
             let is_restored = before.is_closed() || !is_cluster;
             rules.push(("an empty disk changes nothing", !is_restored || new == old));
@@ -339,6 +340,14 @@ fn a_node_borrows_a_password_only_while_the_log_has_none_of_this_release() {
             );
         }
     }
+}
+
+#[test]
+fn a_password_that_a_new_member_could_not_set_still_applies_as_an_edit() {
+    let replaced = World::new(Group::Cluster, None, Some("a")).after(Step::ConfigSet(0, Some("c")));
+    let joined = replaced.after(Step::Replace(0, Some("b")));
+    assert!(joined.all_accept_only("c"), "{joined:?}");
+    assert!(joined.after(Step::Start(1, Some("b"))).all_accept_only("b"));
 }
 
 #[test]
