@@ -139,6 +139,8 @@ def test_exports_that_go_on_have_no_gap_and_no_double(wallet):
     ("flags", "status", "message"),
     [
         (("balances", "--at", "2099-01-01T00:00:00Z"), 4, "may lack entries up to 2099"),
+        (("balances", "--at", "2020-01-01T00:00:00Z"), 4, "no account at that moment"),
+        (("balances", "--group", "bob", "--group", "sellers:"), 4, "begins with sellers:"),
         (("export", "--until", "2099-01-01T00:00:00Z"), 4, "may lack entries up to 2099"),
         (("export", "--after", "1700000000000-5"), 4, "has no entry 1700000000000-5"),
         (("export", "--after", "4000000000000-0"), 4, "has no entry 4000000000000-0"),

@@ -14,11 +14,11 @@ COMMANDS = [("audit",), ("statement", "bob"), ("balances",), ("export",)]
 PAYMENTS_COUNT = 300
 
 
-def pay(wallet, node):
+def pay(wallet, node, prefix="pay"):
     """Fills several volumes."""
     with Client(node.port) as client:
         for number in range(PAYMENTS_COUNT):
-            client("LEDGER.TRANSFER", wallet.name, f"pay-{number}", "cash", "bob", "1")
+            client("LEDGER.TRANSFER", wallet.name, f"{prefix}-{number}", "cash", "bob", "1")
     wait_for(lambda: len(volumes_of(node)) > 2 and wallet.call("XLEN", wallet.journal) < 100, "volumes")
 
 
@@ -67,6 +67,18 @@ def test_all_sources_agree(node, aged):
     node.kill()
     assert results(aged, source=node.directory) == wanted
     assert results(aged, "--key-file", "key", source="backup") == wanted
+
+
+def test_an_open_hold_is_audited_when_its_parcel_is_in_another_volume(node, wallet_at):
+    wallet = wallet_at(node)
+    wallet("HOLD", "order", "cash", "bob", "30")
+    for parcel in ("first", "second"):
+        pay(wallet, node, parcel)
+        wallet("TRANSFER", parcel, "cash", "bob", "10", "AGAINST", "order")
+    pay(wallet, node)
+    wallet.run("backup", node.directory, "--to", "backup")
+    wanted = results(wallet)
+    assert results(wallet, source=node.directory) == results(wallet, source="backup") == wanted
 
 
 @pytest.mark.parametrize("damage", ["missing", "changed"])

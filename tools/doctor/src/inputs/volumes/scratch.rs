@@ -51,11 +51,11 @@ impl Scratch {
     }
 }
 
-/// The folder for a reader of a ledger. It holds only the volume that is being read, so a backup downloads no others.
+/// The folder for a reader of a ledger. It holds only the volumes that one command reads, so a backup downloads no others.
 pub(crate) struct Shelf {
     source: Volumes,
     scratch: Scratch,
-    held: Option<VolumeName>,
+    held: Vec<VolumeName>,
 }
 
 impl Shelf {
@@ -63,7 +63,7 @@ impl Shelf {
         Self {
             source,
             scratch: Scratch::default(),
-            held: None,
+            held: Vec::new(),
         }
     }
 
@@ -71,14 +71,19 @@ impl Shelf {
         self.scratch.create()
     }
 
-    /// Puts a verified volume into the folder, in place of the last one.
-    pub(crate) fn fetch(&mut self, name: VolumeName) -> Result<(), BackupError> {
-        if let Some(held) = self.held.take() {
-            let path = self.folder()?.path_of(held);
+    /// Makes the folder hold these volumes, verified, and no others.
+    pub(crate) fn hold(&mut self, names: &[VolumeName]) -> Result<(), BackupError> {
+        let folder = self.folder()?;
+        for unneeded in self.held.extract_if(.., |it| !names.contains(it)) {
+            let path = folder.path_of(unneeded);
             fs::remove_file(&path).map_err(DoctorError::io("remove", &path))?;
         }
-        self.scratch.put(name, &self.source.read(name)?)?;
-        self.held = Some(name);
+        for &name in names {
+            if !self.held.contains(&name) {
+                self.scratch.put(name, &self.source.read(name)?)?;
+                self.held.push(name);
+            }
+        }
         Ok(())
     }
 }

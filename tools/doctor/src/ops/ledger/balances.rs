@@ -35,6 +35,7 @@ pub(crate) fn write(
     output: Output<'_>,
 ) -> Result<(), JournalError> {
     let accounts = accounts_at(&mut ledger, at_ms)?;
+    check_selection(&accounts, groups)?;
     let mut rows = BTreeMap::new();
     for (name, (asset, balance)) in &accounts {
         let groups = groups.iter().filter(|it| name.starts_with(it));
@@ -77,6 +78,17 @@ pub(crate) fn write(
         ])?;
     }
     Ok(table.finish()?)
+}
+
+/// A mistyped year or group must not look like a report.
+fn check_selection(accounts: &Accounts, groups: &[&[u8]]) -> Result<(), JournalError> {
+    let is_empty = |group: &&&[u8]| !accounts.keys().any(|it| it.starts_with(group));
+    let problem = match groups.iter().find(is_empty) {
+        _ if accounts.is_empty() => "the ledger had no account at that moment".to_owned(),
+        Some(group) => format!("no account of that moment begins with {}", Printable(group)),
+        None => return Ok(()),
+    };
+    Err(JournalError::Refused(problem))
 }
 
 fn accounts_at(ledger: &mut Ledger<'_>, at_ms: Option<i64>) -> Result<Accounts, JournalError> {

@@ -79,8 +79,8 @@ impl Offline<'_> {
                 .read(&self.shelf.folder()?);
             if let Some(&name) = unreadable.first().filter(|it| !fetched.contains(*it)) {
                 keyspace.ledger_recall.take();
-                self.shelf.fetch(name)?;
                 fetched.push(name);
+                self.shelf.hold(&fetched)?;
             }
         }
         let mut reply = holdfast_resp::Reply::new(Protocol::Resp2);
