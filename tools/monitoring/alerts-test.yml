@@ -26,7 +26,7 @@ tests:
           - exp_labels: {job: "holdfast", instance: "bad", severity: "critical"}
             exp_annotations:
               summary: "bad reports a node that has needed too many repairs"
-              description: "self_repair_halted in INFO names it. Replace its disk: docs/runbooks/lost-disk.md#damaged-disk."
+              description: "self_repair_halted in INFO names it. Replace its disk: docs/runbooks/lost-disk.md#dead-node."
       - eval_time: 40m
         alertname: HoldfastSelfRepairSlow
         exp_alerts:

@@ -256,7 +256,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} reports a node that has needed too many repairs"
-          description: "self_repair_halted in INFO names it. Replace its disk: docs/runbooks/lost-disk.md#damaged-disk."
+          description: "self_repair_halted in INFO names it. Replace its disk: docs/runbooks/lost-disk.md#dead-node."
       - alert: HoldfastSelfRepairSlow
         expr: holdfast_self_repair_running_nodes > 0
         for: 30m
