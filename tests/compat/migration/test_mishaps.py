@@ -1,13 +1,14 @@
 """What can go wrong around a move: lost data, stopped nodes, leftovers, and what the clients would miss."""
 
 import json
+import re
 
 import pytest
 from servers.polling import wait_for
 from servers.references import REDIS_8, VALKEY_9
 from servers.resp3 import Client, ReplyError
 
-from .deployments import BANKS, HOST, await_info, await_link, await_listed, kill_leader, leader_of
+from .deployments import BANKS, HOST, await_info, await_link, await_listed, fail_over, kill_leader, leader_of
 from .migrating import NOT_DONE
 
 each_size = pytest.mark.parametrize("size", [1, 3])
@@ -133,6 +134,102 @@ def test_a_former_primary_that_only_the_sentinels_know_is_named(start_move, sour
     assert watched(move.entry) == [second.port]
 
 
+@pytest.mark.parametrize("has_gone_back", [False, pytest.param(True, marks=pytest.mark.long)])
+def test_stopped_sentinels_are_named_until_they_are_told_or_vouched_for(start_move, has_gone_back):
+    move = start_move("sentinel")
+    [redis], [told, gone] = move.masters, move.sentinels
+    for flags in [("--cut-over",), ("--go-back",)] if has_gone_back else [()]:
+        move.run(*flags)
+    told.kill()
+    gone.kill()
+    move.entry = redis
+    for flag in ("--check", "--cut-over"):
+        output = move.run(flag, status=NOT_DONE)
+        assert all(f"--ignore '{it.address}'" in output for it in move.sentinels)
+    assert move.state() == "complete"
+    move.entry = told.start()
+    move.run("--cut-over", "--ignore", gone.address)
+    assert watched(told) == []
+    told.kill()
+    move.entry = redis
+    for flag in ("--check", "--cut-over"):
+        output = move.run(flag, status=NOT_DONE)
+        assert gone.address in output and told.address not in output
+
+
+def test_sentinels_that_only_the_primary_has_shown_are_not_forgotten(start_move):
+    move = start_move("sentinel")
+    [move.entry] = move.masters
+    move.run()
+    for sentinel in move.sentinels:
+        sentinel.kill()
+    assert "2 Sentinel(s) have watched" in move.run("--cut-over", status=NOT_DONE)
+    move.run("--cut-over", "--ignore", "sentinels")
+
+
+@pytest.mark.long
+def test_an_interrupted_copy_remembers_the_sentinels(start_move):
+    move = start_move("sentinel")
+    [redis] = move.masters
+    redis.call("CONFIG", "SET", "repl-diskless-sync-delay", 3600)
+    with move.start() as process:
+        wait_for(lambda: move.nodes[0].info().get("holdfast_copy_note"), "the note")
+        process.kill()
+    for sentinel in move.sentinels:
+        sentinel.kill()
+    redis.call("CONFIG", "SET", "repl-diskless-sync-delay", 0)
+    await_link(move.nodes[0])
+    move.entry = redis
+    assert move.sentinels[0].address in move.run("--cut-over", status=NOT_DONE)
+
+
+def test_sentinels_are_not_restored_while_they_could_promote_holdfast(start_move):
+    move = start_move("sentinel")
+    [redis], [node] = move.masters, move.nodes
+    move.run("--cut-over")
+    node.call("CONFIG", "SET", "replica-priority", 100)
+    assert "replica-priority 0" in move.run("--go-back", status=NOT_DONE)
+    assert move.state() == "promoted"
+    # This is where an interrupted way back stands.
+    fail_over(node, redis)
+    assert "replica-priority 0" in move.run("--go-back", "--timeout", "2", status=NOT_DONE)
+    assert [watched(it) for it in move.sentinels] == [[], []]
+    node.call("CONFIG", "SET", "replica-priority", 0)
+    move.run("--go-back")
+
+
+@pytest.mark.long
+def test_the_way_back_needs_the_priority_of_a_stopped_node_vouched_for(start_move):
+    move = start_move("sentinel", 3)
+    move.run("--cut-over")
+    stopped = next(it for it in move.nodes if it is not leader_of(move.nodes))
+    stopped.kill()
+    assert f"--ignore '{stopped.address}'" in move.run("--go-back", status=NOT_DONE)
+    move.run("--go-back", "--ignore", stopped.address)
+    assert [watched(it) for it in move.sentinels] == [[move.masters[0].port]] * 2
+
+
+def test_a_wrong_name_is_answered_with_the_right_one(start_move):
+    move = start_move("sentinel")
+    for _ in ("before the copy", "during it"):
+        assert "no primary with the name odl; it watches old" in move.run("--cut-over", "--name", "odl", status=NOT_DONE)
+        move.run("--name", "old")
+
+
+def test_holdfast_under_an_ambiguous_address_is_named_before_the_writes_stop(start_move, sources):
+    move = start_move("primary")
+    [redis], [node] = move.masters, move.nodes
+    node.call("CONFIG", "SET", "replica-announce-ip", "127.0.0.3")
+    move.run()
+    sources.replica(redis, "--replica-announce-ip", "127.0.0.2", "--replica-announce-port", node.port)
+    wait_for(lambda: redis.call("INFO", "replication").count("state=online") == 2, "both replicas")
+    # The source keeps the address that it was given, which now is none of Holdfast's.
+    node.call("CONFIG", "SET", "replica-announce-ip", "")
+    for flag in ("--check", "--cut-over"):
+        output = move.run(flag, status=NOT_DONE)
+        assert "`replica-announce-ip`" in output and "old node" not in output and "Stopping writes" not in output
+
+
 def test_a_source_without_a_file_is_named_after_the_cut_over(start_move, sources):
     move = start_move("primary")
     redis = move.entry = sources.server(has_file=False)
@@ -238,6 +335,8 @@ def test_users_are_copied_without_unknown_rules_and_also_after_the_cut_over(star
     move.run("--cut-over", "--copy-users")
     allowed = [node.call("ACL", "DRYRUN", "app", *line.split()) == "OK" for line in ("GET a", "DEL a", "DEL own")]
     assert allowed == [True, False, True]
+    move.run("--go-back")
+    move.run("--check")
 
 
 def test_a_user_with_another_password_is_a_finding(start_move):
@@ -245,6 +344,29 @@ def test_a_user_with_another_password_is_a_finding(start_move):
     for server, password in ((*move.masters, ">one"), (*move.nodes, ">other")):
         server.call("ACL", "SETUSER", "app", "on", password)
     assert "--ignore 'user:app'" in move.run("--cut-over", "--copy-users", status=NOT_DONE)
+
+
+@pytest.mark.parametrize("reference", [REDIS_8, VALKEY_9], ids=lambda it: it.program)
+def test_what_the_source_revokes_after_its_users_were_copied_is_a_finding(start_move):
+    move = start_move("primary")
+    [redis], [node] = move.masters, move.nodes
+    changes = {"off": "off", "narrowed": "-del", "reordered": "-@write", "rotated": "<old", "keyless": "resetkeys"}
+    for name in (*changes, "deleted", "kept"):
+        redis.call("ACL", "SETUSER", name, "on", ">old", ">new", "~*", "+@all", "-@write", "+del", "(~own* +set)")
+    move.run("--copy-users")
+    node.call("ACL", "SETUSER", "kept", "+sentinel", "-sentinel|failover")
+    move.run("--check")
+    # The users outlast the copy.
+    move.run("--abort")
+    for name, rule in changes.items():
+        redis.call("ACL", "SETUSER", name, rule)
+    redis.call("ACL", "DELUSER", "deleted")
+    for flag in ("--check", "--cut-over"):
+        output = move.run(flag, "--copy-users", status=NOT_DONE)
+        assert set(re.findall(r"--ignore 'user:(\w+)'", output)) == {*changes, "deleted"}
+    node.call("ACL", "DELUSER", *changes, "deleted")
+    move.run("--cut-over", "--copy-users")
+    assert node.call("ACL", "DRYRUN", "narrowed", "DEL", "a") != "OK"
 
 
 def test_the_way_back_follows_a_change_of_leader(start_move):

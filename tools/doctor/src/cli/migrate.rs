@@ -51,7 +51,7 @@ pub(super) struct MigrateArguments {
     /// Create the source's ACL users that Holdfast lacks
     #[arg(long, conflicts_with_all = ["abort", "go_back"])]
     copy_users: bool,
-    /// Go on despite a finding: about an old node that you keep from taking writes, an option or a user
+    /// Go on despite a finding: about an old node or Sentinel that you keep from coming back, an option or a user
     #[arg(long, value_name = "HOST:PORT|OPTION|user:NAME")]
     ignore: Vec<String>,
     /// How long a FAILOVER may take

@@ -9,6 +9,7 @@
 //! | `steps`, `check` | perform a step |
 //! | `users`, `settings` | what the clients would miss at Holdfast |
 //! | `old_nodes` | which servers of the source could still take writes |
+//! | `old_sentinels` | which Sentinels could make a second primary |
 //! | `messages` | the advice |
 //! | `peer` | one server |
 
@@ -19,6 +20,7 @@ mod group;
 mod messages;
 mod note;
 mod old_nodes;
+mod old_sentinels;
 mod peer;
 mod plan;
 mod sentinels;
@@ -56,7 +58,7 @@ pub(crate) struct Options {
     pub(crate) name: Option<String>,
     pub(crate) sentinel_file: Option<PathBuf>,
     pub(crate) copies_users: bool,
-    /// The old nodes, options and users that the user sees to.
+    /// The old nodes, Sentinels, options and users that the user sees to.
     pub(crate) ignored: Vec<String>,
     pub(crate) pause_max: Duration,
     pub(crate) limits: Limits,
@@ -213,6 +215,10 @@ impl Migration<'_> {
                 || self.source.watchers().is_some_and(|it| it.is_among(saved))
         };
         self.group.note.sentinels.as_ref().filter(is_of_source)
+    }
+
+    fn sentinel_login(&self) -> &Endpoint {
+        (self.source.watchers()).map_or(&self.options.sentinel, |it| &it.entry.endpoint)
     }
 
     /// Whether the source takes the writes, and the Sentinel that the URL names does not watch it.

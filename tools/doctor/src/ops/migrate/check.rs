@@ -29,15 +29,19 @@ const MEMORY_LIMITS: [(&str, &str); 3] = [
 impl Migration<'_> {
     pub(super) fn check(&mut self) -> Result<(), String> {
         let findings = match self.group.leader().info.text("holdfast_copy_state") {
+            _ if self.options.goal == Goal::GoBack => self.of_priorities(),
             "promoted" => self.of_old_nodes_afterwards()?,
             _ => self.of_move()?,
         };
         report(&findings)
     }
 
-    /// Repeats the check of the memory, now that the copy's real size is known.
-    pub(super) fn check_room(&mut self) -> Result<(), String> {
-        report(&self.of_memory())
+    /// Repeats the checks that depend on the copy's real size and on its link.
+    pub(super) fn check_copy(&mut self) -> Result<(), String> {
+        let mut findings = self.of_memory();
+        let is_cut_over = self.options.goal == Goal::CutOver;
+        findings.extend(self.of_address().filter(|_| is_cut_over));
+        report(&findings)
     }
 
     fn of_move(&mut self) -> Result<Vec<String>, String> {
@@ -45,7 +49,7 @@ impl Migration<'_> {
         findings.extend(self.of_password());
         findings.extend(self.of_memory());
         findings.extend(self.of_rights_to_copy()?);
-        findings.extend(self.of_sentinels());
+        findings.extend(self.of_priorities());
         if self.group.leader().info.text("holdfast_copy_state") != "complete" {
             findings.extend(self.of_data()?);
         }
@@ -145,20 +149,15 @@ impl Migration<'_> {
         Ok(findings)
     }
 
-    fn of_sentinels(&mut self) -> Vec<String> {
-        let is_watched = self.source.sentinels() != Sentinels::None;
-        let members = self.group.members.iter_mut().filter(|_| is_watched);
-        let finding = |node: &mut Peer| match node.read_options() {
-            Ok(()) if node.options.text("replica-priority") == "0" => None,
-            Ok(()) => Some(format!(
-                "a Sentinel could promote {}; give it `replica-priority 0`, also in its configuration",
-                node.name()
-            )),
-            Err(error) => Some(format!(
-                "{error}; start it, so that its replica-priority can be checked"
-            )),
-        };
-        members.filter_map(finding).collect()
+    /// FAILOVER names Holdfast by the address under which the source lists it.
+    fn of_address(&self) -> Option<String> {
+        let (source, leader) = (&self.source.nodes[0], self.group.leader());
+        let is_linked =
+            leader.info.text("master_link_status") == "up" && !source.is_syncing(leader);
+        (is_linked && !self.source.is_cluster() && source.may_list(leader, Listed::Online)).then(|| {
+            "the source lists Holdfast under another address, and cannot tell it from other replicas; \
+             give every Holdfast node its own host as `replica-announce-ip`, and restart it".to_owned()
+        })
     }
 
     fn of_data(&mut self) -> Result<Vec<String>, String> {
@@ -277,7 +276,11 @@ impl Migration<'_> {
         findings.extend(users.findings);
         findings.extend(self.of_sentinels_login());
         findings.extend(self.of_settings()?);
-        findings.extend(self.of_old_nodes()?);
+        match self.of_address() {
+            // Holdfast would be taken for an old node.
+            Some(finding) => findings.push(finding),
+            None => findings.extend(self.of_old_nodes()?),
+        }
         Ok(findings)
     }
 

@@ -29,7 +29,7 @@ pub(super) struct Deployment {
     /// Whether a master with slots is among them.
     pub(super) lacks_slots: bool,
     /// How many Sentinels are connected to the primary.
-    sentinels_count: usize,
+    pub(super) sentinels_count: usize,
     /// Why a node could not be read.
     pub(super) error: Option<String>,
 }

@@ -88,7 +88,7 @@ impl Migration<'_> {
             Finding::LastCopy => "the source lacks a master or writes that Holdfast has, as after a restart, so Holdfast may have the last copy. \
                  It is kept until you decide: docs/migration.md#if-redis-loses-data".to_owned(),
             Finding::SourceIsReplica => format!("the source is a replica of {}. Give the URL of its primary, and of the Holdfast that belongs to it", primary_of(nodes)),
-            Finding::Watched => "Sentinels watch the source, and could make it a primary. Send SENTINEL REMOVE to each, or stop them, and run this again".to_owned(),
+            Finding::Watched => "Sentinels watch the source, and could make it a primary. Send SENTINEL REMOVE to each, and run this again".to_owned(),
             Finding::HandingOver => "the source's FAILOVER has not ended. Check that the source can connect to Holdfast, and run this again".to_owned(),
             Finding::HandingBack => "Holdfast's FAILOVER has not ended. Check that Holdfast can connect to the source, and run this again".to_owned(),
             Finding::Unfinished => "a cut-over or the way back was interrupted. Run this again without --check".to_owned(),
@@ -104,7 +104,7 @@ impl Migration<'_> {
                  and keep its data. `holdfast-doctor diff` shows what each side lacks"
             ),
             Finding::MayRestart => format!(
-                "the cut-over has happened, so point the clients at {}. But the old nodes that are named above could take writes. Correct that, and run this again",
+                "the cut-over has happened, so point the clients at {}. But old nodes could take writes, for the reasons above. Correct that, and run this again",
                 names(self.group.members.iter())
             ),
             Finding::MayFollow => format!(

@@ -1,23 +1,28 @@
 //! `Note`: what later runs must know, and the source cannot tell them. Holdfast keeps it with the state of
 //! its copy, so it belongs to one move, and every run finds it.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, ErrorKind};
 use std::path::Path;
 
 use serde::{Deserialize, Serialize};
 
-use super::peer::{Peer, host_and_port};
+use super::peer::Peer;
 use super::sentinels::Saved;
 use crate::base::report::shown_path;
 
 /// The field of INFO that shows it.
 pub(super) const FIELD: &str = "holdfast_copy_note";
 
-#[derive(Default, Deserialize, Serialize)]
+#[derive(Default, PartialEq, Eq, Deserialize, Serialize)]
+#[serde(default)]
 pub(super) struct Note {
     /// The Sentinels that have yet to get their settings back.
     pub(super) sentinels: Option<Saved>,
+    /// The address of each Sentinel that a run has seen, with its name for the primary.
+    pub(super) watchers: BTreeMap<String, String>,
+    /// The most Sentinels that a run has seen connected to the primary, which shows no addresses.
+    pub(super) watchers_count: usize,
     /// The address of each node of the source that a run has seen.
     pub(super) nodes: BTreeSet<String>,
     /// Those whose saved configuration lets them take no writes.
@@ -37,15 +42,14 @@ impl Note {
 
     /// JSON in hexadecimal, so that no parser of INFO trips over it.
     pub(super) fn encode(&self) -> String {
-        if self.sentinels.is_none() && self.nodes.is_empty() {
+        if *self == Self::default() {
             return String::new();
         }
         hex::encode(serde_json::to_vec(self).expect("numbers and strings always serialize"))
     }
 
     pub(super) fn has_secured(&self, node: &Peer) -> bool {
-        let mut addresses = self.secured.iter().filter_map(|it| host_and_port(it));
-        addresses.any(|(host, port)| node.is_at(host, port))
+        node.is_among(&self.secured)
     }
 }
 

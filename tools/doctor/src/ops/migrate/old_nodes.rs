@@ -18,7 +18,7 @@ struct OldNode {
 impl Migration<'_> {
     /// The findings before the cut-over.
     pub(super) fn of_old_nodes(&mut self) -> Result<Vec<String>, String> {
-        let mut findings = Vec::new();
+        let mut findings = self.of_old_sentinels()?;
         for node in self.find_old_nodes()? {
             let name = node.peer.name();
             match node.hazard() {
@@ -34,7 +34,7 @@ impl Migration<'_> {
 
     /// The findings after it, as far as they show without a change.
     pub(super) fn of_old_nodes_afterwards(&mut self) -> Result<Vec<String>, String> {
-        let nodes = self.find_old_nodes()?;
+        let (mut findings, nodes) = (self.of_old_sentinels()?, self.find_old_nodes()?);
         let finding = |node: &OldNode| {
             let (name, is_secured) = (node.peer.name(), self.group.note.has_secured(&node.peer));
             let text = match node.hazard() {
@@ -49,10 +49,11 @@ impl Migration<'_> {
             };
             self.options.finding(&name, &text)
         };
-        Ok(nodes.iter().filter_map(finding).collect())
+        findings.extend(nodes.iter().filter_map(finding));
+        Ok(findings)
     }
 
-    /// Lets later runs know the nodes that will be down by then.
+    /// Lets later runs know the nodes and Sentinels that will be down by then.
     pub(super) fn note_old_nodes(&mut self) -> Result<(), String> {
         let nodes = self.find_old_nodes()?;
         let note = &mut self.group.note;
@@ -60,12 +61,12 @@ impl Migration<'_> {
         note.secured.clear();
         let writable = nodes.iter().filter(|it| is_writable(&it.peer));
         note.writable.extend(writable.map(|it| it.peer.name()));
-        self.group.write_note()
+        self.note_sentinels()
     }
 
     /// Has each node save the role or the fence that stops its writes.
     pub(super) fn secure_old_nodes(&mut self) -> Result<(), String> {
-        let mut findings = Vec::new();
+        let mut findings = self.of_old_sentinels()?;
         for mut node in self.find_old_nodes()? {
             let (name, note) = (node.peer.name(), &mut self.group.note);
             if node.error.is_some() && note.has_secured(&node.peer) {

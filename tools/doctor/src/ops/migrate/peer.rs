@@ -198,6 +198,11 @@ impl Peer {
                 || ips_of(host).iter().any(|it| ips_of(&own.host).contains(it)))
     }
 
+    pub(super) fn is_among<'a>(&self, addresses: impl IntoIterator<Item = &'a String>) -> bool {
+        let mut addresses = addresses.into_iter().filter_map(|it| host_and_port(it));
+        addresses.any(|(host, port)| self.is_at(host, port))
+    }
+
     fn announced_port(&self) -> u64 {
         match self.options.number("replica-announce-port") {
             0 if self.options.text("tls-replication") == "yes" => self.options.number("tls-port"),
@@ -214,8 +219,13 @@ impl Peer {
 
     /// Whether this primary has yet to notice that the replica's full sync has ended.
     pub(super) fn is_syncing(&self, replica: &Self) -> bool {
+        self.may_list(replica, Listed::Syncing)
+    }
+
+    /// Whether this primary lists the replica under no address of its own, but has others with its port.
+    pub(super) fn may_list(&self, replica: &Self, listed: Listed) -> bool {
         let is_its = |(_, port): (&str, u16)| u64::from(port) == replica.announced_port();
-        self.address_of(replica, &[]).is_none() && self.replicas(Listed::Syncing).any(is_its)
+        self.address_of(replica, &[]).is_none() && self.replicas(listed).any(is_its)
     }
 
     /// Whether a client needs neither a password nor a certificate.

@@ -257,7 +257,8 @@ fn after_promotion(facts: &Facts, goal: Goal, run: Run) -> Next {
         _ if facts.sentinels != Sentinels::None => Next::Stop(Finding::Watched),
         (Source::Primary, Goal::GoBack) => Next::Stop(Finding::NotFollowing),
         (Source::Follower, _) if facts.fence != Fence::Off => Next::Do(Step::Release),
-        (Source::Follower, Goal::GoBack) => (run.once(Step::HandBack))
+        (Source::Follower, Goal::GoBack) => (run.once(Step::Check))
+            .or(run.once(Step::HandBack))
             .filter(|_| !run.has_given_up)
             .unwrap_or(Next::Stop(Finding::GaveUp)),
         (Source::Primary | Source::Follower, _) => end_cut_over(run),

@@ -26,7 +26,7 @@ const SETTINGS: [&str; 6] = [
 /// Sentinels greet each other every two seconds.
 const MEETING_MAX: Duration = Duration::from_secs(5);
 
-#[derive(Clone, Default, Deserialize, Serialize)]
+#[derive(Clone, Default, PartialEq, Eq, Deserialize, Serialize)]
 pub(super) struct Saved {
     name: String,
     pub(super) primary: (String, u16),
@@ -36,7 +36,7 @@ pub(super) struct Saved {
 
 pub(super) struct Watchers {
     pub(super) entry: Peer,
-    name: String,
+    pub(super) name: String,
     /// How many Sentinels watch the name, according to the entry.
     pub(super) known_count: usize,
 }
@@ -65,7 +65,7 @@ impl Watchers {
             group.read(options);
         }
         let saved = (group.note.sentinels.as_ref()).filter(|it| it.has(&self.entry));
-        let masters = records(&self.entry.ask(&["SENTINEL", "MASTERS"])?);
+        let masters = masters_at(&mut self.entry)?;
         self.name = match (&options.name, saved, &masters[..]) {
             (Some(name), ..) | (_, Some(Saved { name, .. }), _) => name.clone(),
             (.., [only]) => only.text("name").to_owned(),
@@ -75,9 +75,19 @@ impl Watchers {
         let master = masters.iter().find(|it| it.text("name") == self.name);
         let others_count = |it: &Fields| it.text("num-other-sentinels").parse().unwrap_or(0);
         self.known_count = master.map_or(0, |it| others_count(it) + 1);
+        let was_watched = group.note.watchers.values().any(|it| *it == self.name);
         let address = match (master, saved.filter(|it| it.name == self.name)) {
             (Some(master), _) => address_in(master),
             (None, Some(saved)) => return Ok(saved.primary.clone()),
+            (None, None) if !masters.is_empty() && !was_watched => {
+                let names = Vec::from_iter(masters.iter().map(|it| it.text("name")));
+                let text = format!(
+                    "the Sentinel has no primary with the name {}; it watches {}",
+                    self.name,
+                    names.join(", ")
+                );
+                return Err(printable(text.as_bytes()));
+            }
             (None, None) => group.leader().info.text("holdfast_copy_source").to_owned(),
         };
         let address = host_and_port(&address).map(|(host, port)| (host.to_owned(), port));
@@ -93,25 +103,34 @@ impl Watchers {
         Ok(records(&listing).iter().map(address_in).collect())
     }
 
+    /// The addresses of the Sentinels that watch the name. The entry is the last.
+    pub(super) fn sentinels(&mut self) -> Result<Vec<String>, String> {
+        if self.known_count == 0 {
+            return Ok(Vec::new());
+        }
+        let others = records(&self.entry.ask(&["SENTINEL", "SENTINELS", &self.name])?);
+        let others = others.iter().map(address_in);
+        Ok(others.chain([self.entry.name()]).collect())
+    }
+
     /// Adds the settings of all Sentinels to those that are `saved`, and then removes the name from them.
     pub(super) fn remove(
         &mut self,
         mut saved: Saved,
         primary: &Endpoint,
+        options: &Options,
         group: &mut Group,
     ) -> Result<(), String> {
-        let listing = self.entry.ask(&["SENTINEL", "SENTINELS", &self.name])?;
-        let mut addresses = Vec::from_iter(records(&listing).iter().map(address_in));
-        // The entry comes last, so that another run still finds the others through it.
-        addresses.push(self.entry.name());
         let address = primary.address();
         (saved.name, saved.primary) = (self.name.clone(), (address.host.clone(), address.port));
         let mut watching = Vec::new();
-        for address in addresses {
+        // The entry comes last, so that another run still finds the others through it.
+        for address in self.sentinels()? {
             let mut sentinel = sentinel_at(&self.entry.endpoint, &address)?;
-            let advice = "start it, or send SENTINEL RESET to the others if it is gone for good";
-            let listing = sentinel.ask(&["SENTINEL", "MASTERS"]);
-            let masters = records(&listing.map_err(|error| format!("{error}; {advice}"))?);
+            let masters = match masters_at(&mut sentinel) {
+                Err(_) if options.ignores(&address) => continue,
+                masters => masters?,
+            };
             if let Some(Fields(mut settings)) =
                 masters.into_iter().find(|it| it.text("name") == self.name)
             {
@@ -134,9 +153,8 @@ impl Watchers {
 }
 
 impl Saved {
-    fn has(&self, sentinel: &Peer) -> bool {
-        let mut addresses = self.sentinels.keys().filter_map(|it| host_and_port(it));
-        addresses.any(|(host, port)| sentinel.is_at(host, port))
+    pub(super) fn has(&self, sentinel: &Peer) -> bool {
+        sentinel.is_among(self.sentinels.keys())
     }
 
     /// Makes them watch the primary again. They do not show their login there, so they get the source's.
@@ -201,9 +219,13 @@ impl Saved {
     }
 }
 
-fn sentinel_at(login: &Endpoint, address: &str) -> Result<Peer, String> {
+pub(super) fn sentinel_at(login: &Endpoint, address: &str) -> Result<Peer, String> {
     let (host, port) = host_and_port(address).ok_or("a Sentinel has an invalid address")?;
     Ok(Peer::new(login.recalled(host, port)))
+}
+
+pub(super) fn masters_at(sentinel: &mut Peer) -> Result<Vec<Fields>, String> {
+    Ok(records(&sentinel.ask(&["SENTINEL", "MASTERS"])?))
 }
 
 /// How many Sentinels watch a server. Each subscribes to the channel on which they find each other.

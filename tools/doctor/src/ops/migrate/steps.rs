@@ -2,6 +2,7 @@
 //! the next reading does.
 
 use super::deployment::{FENCE_OPTION, FENCE_REPLICAS, READ_ONLY_OPTION, is_fenced, is_writable};
+use super::old_sentinels::of_priority;
 use super::peer::Peer;
 use super::plan::{Goal, Step};
 use super::{Migration, note, say, users};
@@ -25,7 +26,7 @@ impl Migration<'_> {
                 users::copy(source, leader, self.options)
             }
             Step::Prepare => self.copy_settings().and_then(|()| self.note_old_nodes()),
-            Step::Compare => self.compare().and_then(|()| self.check_room()),
+            Step::Compare => self.compare().and_then(|()| self.check_copy()),
             Step::Unwatch => self.unwatch(),
             Step::Rewatch => self.rewatch(),
             Step::Arm => leader.ask(&accept("yes")).map(drop),
@@ -55,7 +56,10 @@ impl Migration<'_> {
         let port = address.port.to_string();
         let mut command = vec!["REPLICAOF", &address.host, &port];
         command.extend(self.source.is_cluster().then_some("CLUSTER"));
-        leader.ask(&command).map(drop)
+        leader.ask(&command)?;
+        // The run may end before `Prepare`, which reports it if the note cannot be written.
+        drop(self.note_sentinels());
+        Ok(())
     }
 
     fn compare(&mut self) -> Result<(), String> {
@@ -84,17 +88,22 @@ impl Migration<'_> {
         let saved = self.saved_sentinels().cloned().unwrap_or_default();
         let primary = self.source.nodes[0].endpoint.clone();
         let watchers = self.source.watchers_mut();
-        (watchers.ok_or("the source is no Sentinel")?).remove(saved, &primary, &mut self.group)
+        (watchers.ok_or("the source is no Sentinel")?).remove(
+            saved,
+            &primary,
+            self.options,
+            &mut self.group,
+        )
     }
 
     fn rewatch(&mut self) -> Result<(), String> {
-        let entry = self.source.watchers().map(|it| &it.entry.endpoint);
-        let (login, primary) = (
-            entry.unwrap_or(&self.options.sentinel),
-            &self.source.nodes[0],
-        );
+        // No check precedes this after an interruption. A node that is down must not keep the clients waiting.
+        let mut members = self.group.members.iter_mut();
+        if let Some(finding) = members.find_map(|it| of_priority(it).ok()?) {
+            return Err(finding);
+        }
         let saved = self.saved_sentinels().ok_or("no settings are saved")?;
-        saved.restore(login, primary)?;
+        saved.restore(self.sentinel_login(), &self.source.nodes[0])?;
         // The settings come from a file only if Holdfast has none.
         let is_from_file = !note::has_sentinels(self.group.leader());
         self.group.note.sentinels = None;

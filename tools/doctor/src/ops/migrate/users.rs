@@ -1,11 +1,14 @@
-//! Finds the source's ACL users who could not log in at Holdfast, and creates those that it lacks. It
-//! changes no existing user.
+//! Finds the ACL users that differ between both sides, and creates those that Holdfast lacks. It changes no
+//! existing user, since either side may be the one that has revoked something.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::peer::Peer;
 use super::{Options, say};
 use crate::base::report::printable;
+
+/// The words of ACL LIST that some servers leave out.
+const OPTIONAL_WORDS: [&[u8]; 3] = [b"sanitize-payload", b"skip-sanitize-payload", b"alldbs"];
 
 /// The rules of each user, by name.
 type Users = BTreeMap<Vec<u8>, Vec<Vec<u8>>>;
@@ -31,26 +34,35 @@ pub(super) fn compare(
             return Ok(found);
         }
     };
-    for (name, rules) in theirs.into_iter().filter(|it| !is_ignored(&it.0, options)) {
-        let shown = printable(&name);
-        let text = match present.get(&name) {
-            None if options.copies_users => {
-                found.copied.insert(name);
+    let login = leader.endpoint.address().user.clone();
+    let names = BTreeSet::from_iter(theirs.keys().chain(present.keys()));
+    for name in names.into_iter().filter(|it| !is_ignored(it, options)) {
+        let (shown, both) = (printable(name), [theirs.get(name), present.get(name)]);
+        let text = match both {
+            [_, None] if options.copies_users => {
+                found.copied.insert(name.clone());
                 continue;
             }
-            _ if !has(&rules, b"on") => continue,
-            None => format!("Holdfast lacks the user {shown}; give --copy-users"),
-            Some(own) if accepts_logins(own, &rules) => continue,
-            // The clients get that password with Holdfast's address.
-            Some(_) if name == b"default" => {
-                say("note: the user default has other passwords at Holdfast");
+            // Holdfast has that user from its configuration, and the clients get the password with its address.
+            [Some(rules), Some(own)] if name == b"default" => {
+                if has(rules, b"on") && !accepts_logins(own, rules) {
+                    say("note: the user default has other passwords at Holdfast");
+                }
                 continue;
             }
-            Some(_) => format!(
-                "the user {shown} is off or has other passwords at Holdfast; correct that with ACL SETUSER"
+            _ if !both.iter().flatten().any(|it| has(it, b"on")) => continue,
+            [_, None] => format!("Holdfast lacks the user {shown}; give --copy-users"),
+            [None, _] if login.as_ref() == Some(name) => continue,
+            [None, _] => format!(
+                "the source lacks the user {shown}, who can log in at Holdfast; delete it there"
+            ),
+            [Some(rules), Some(own)] if is_same((source, rules), (leader, own))? => continue,
+            _ => format!(
+                "the user {shown} has other rules or passwords at Holdfast than at the source; make them the same, \
+                 or delete it at Holdfast and give --copy-users"
             ),
         };
-        found.findings.extend(options.finding(&item(&name), &text));
+        found.findings.extend(options.finding(&item(name), &text));
     }
     Ok(found)
 }
@@ -80,13 +92,35 @@ pub(super) fn copy(source: &mut Peer, leader: &mut Peer, options: &Options) -> R
     Ok(())
 }
 
-/// The commands and the `@categories` that Holdfast's rules may name.
+/// Whether a user's rules at both sides are the same, apart from commands that only one side has.
+fn is_same(
+    (source, theirs): (&mut Peer, &[Vec<u8>]),
+    (leader, own): (&mut Peer, &[Vec<u8>]),
+) -> Result<bool, String> {
+    if normalized(theirs) == normalized(own) {
+        return Ok(true);
+    }
+    let theirs = Vocabulary::of(leader)?.translate(theirs, source)?;
+    let own = Vocabulary::of(source)?.translate(own, leader)?;
+    Ok(normalized(&theirs) == normalized(&own))
+}
+
+/// The passwords, whose order means nothing, and the other rules.
+fn normalized(rules: &[Vec<u8>]) -> (BTreeSet<&[u8]>, Vec<&[u8]>) {
+    let words = rules.iter().map(Vec::as_slice);
+    let words = words.filter(|it| !OPTIONAL_WORDS.contains(it));
+    let (passwords, others): (Vec<_>, _) = words.partition(|it| it.starts_with(b"#"));
+    (BTreeSet::from_iter(passwords), others)
+}
+
+/// The commands and the `@categories` that a server's rules may name.
 struct Vocabulary(BTreeSet<String>);
 
 impl Vocabulary {
-    fn of(leader: &mut Peer) -> Result<Self, String> {
-        let mut names = BTreeSet::from_iter(leader.ask(&["COMMAND", "LIST"])?);
-        let categories = leader.ask(&["ACL", "CAT"])?;
+    fn of(server: &mut Peer) -> Result<Self, String> {
+        let commands = server.ask(&["COMMAND", "LIST"])?;
+        let mut names = BTreeSet::from_iter(commands.iter().map(|it| it.to_lowercase()));
+        let categories = server.ask(&["ACL", "CAT"])?;
         names.extend(categories.iter().map(|it| format!("@{it}")));
         names.insert("@all".to_owned());
         Ok(Self(names))
@@ -101,7 +135,7 @@ impl Vocabulary {
         self.0.contains(name) || name.split_once('|').is_some_and(is_plain)
     }
 
-    /// Rules that allow the same of Holdfast's commands. An unknown category may have some of those.
+    /// Rules that allow the same of this server's commands. An unknown category may have some of those.
     fn translate(&self, words: &[Vec<u8>], source: &mut Peer) -> Result<Vec<Vec<u8>>, String> {
         let mut translated = Vec::new();
         for word in words {
