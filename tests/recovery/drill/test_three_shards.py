@@ -24,7 +24,7 @@ class ShardsDrill:
         self.deployment, self.victim = deployment, chance.randint(1, 3)
         deployment.add(deployment.groups[1:])
         for user in (LOGIN["username"], "former"):
-            deployment.shard("EACH", "ACL", "SETUSER", user, "on", ">first", "~*", "+@all", "-@admin")
+            deployment.shard("EACH", "ACL", "SETUSER", user, "on", ">first", "~*", "+@all", "-@admin", "+ledger.set")
         deployment.shard("EACH", "ACL", "SETUSER", LOGIN["username"], "resetpass", f">{LOGIN['password']}")
         deployment.shard("EACH", "ACL", "DELUSER", "former")
         deployment.shard("EACH", "CONFIG", "SET", *SETTING)
