@@ -131,9 +131,9 @@ impl PeerClocks {
         Some(time.after(self.age(at)))
     }
 
-    /// Records that the wall clock of node `id` shows `wall_ms` now. A node that has yet to estimate
-    /// the log's time would lead by that clock.
-    pub(crate) fn heard(&self, id: u64, wall_ms: i64, log_time: Option<LogTime>) {
+    /// Records the clocks in a message from node `id` that arrived `at` that time. A node that has yet
+    /// to estimate the log's time would lead by its wall clock.
+    pub(crate) fn heard(&self, id: u64, wall_ms: i64, log_time: Option<LogTime>, at: Duration) {
         let by_wall_clock = LogTime {
             ms: wall_ms,
             error_ms: None,
@@ -141,12 +141,12 @@ impl PeerClocks {
         let reading = Reading {
             wall_ms,
             log_time: log_time.unwrap_or(by_wall_clock),
-            at: self.clock.now(),
+            at,
         };
         self.lock().peers.insert(id, reading);
     }
 
-    /// The monotonic clock, for [`Self::measure`].
+    /// The monotonic clock, for [`Self::heard`] and [`Self::measure`].
     pub(crate) fn now(&self) -> Duration {
         self.clock.now()
     }

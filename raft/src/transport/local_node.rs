@@ -224,9 +224,11 @@ impl LocalNode {
         crate::types::runtime::run_blocking(move || check_place(&path, cluster, &position)).await
     }
 
-    /// Records the clock and the addresses from a peer's handshake.
-    pub(crate) fn note_peer(&self, id: u64, info: &NodeInfo) {
-        self.options.clocks.heard(id, info.wall_ms, info.log_time);
+    /// Records the clock and the addresses from a peer's handshake. Its admission may have taken
+    /// seconds since it `arrived`, which the log's time must not lose.
+    pub(crate) fn note_peer(&self, id: u64, info: &NodeInfo, arrived: Duration) {
+        let clocks = &self.options.clocks;
+        clocks.heard(id, info.wall_ms, info.log_time, arrived);
         self.address_book.prove(&info.dir_id, &info.peer_address);
         self.address_book.reported(&info.dir_id, &info.peer_address);
         for (dir_id, address) in &info.members_at {
@@ -290,6 +292,7 @@ impl LocalNode {
                 return Err(greeting.refuse(&mut link, reason).await);
             }
             let answerer = greeting.prove(&mut link, info).await?;
+            let arrived = self.options.clocks.now();
             let admitted = self.admit(&answerer, Test::Listed).await;
             admitted.map_err(handshake::refusal)?;
             if expected_dir_id.is_some_and(|expected| expected != answerer.dir_id) {
@@ -297,7 +300,7 @@ impl LocalNode {
                     "it runs on another data directory than the membership says".to_owned();
                 return Err(io::Error::new(io::ErrorKind::ConnectionRefused, reason));
             }
-            self.note_peer(to, &answerer);
+            self.note_peer(to, &answerer, arrived);
             self.options.clocks.measure(to, answerer.wall_ms, asked);
             self.note_announced(to, &link.announced());
             Ok((link, answerer))

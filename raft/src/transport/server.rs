@@ -138,6 +138,7 @@ impl Service {
     async fn handshake(&self, link: &mut Link) -> io::Result<Option<Caller>> {
         let secrets = self.local.options.secrets();
         let (caller, answer) = handshake::answer(link, secrets, self.local.announced()).await?;
+        let arrived = self.local.options.clocks.now();
         if link.announced().is_question {
             return answer
                 .welcome(link, self.local.info(None))
@@ -183,7 +184,7 @@ impl Service {
             return answer.refuse(link, &reason).await.map(|()| None);
         }
         answer.welcome(link, self.local.info(None)).await?;
-        self.local.note_peer(caller.id, &caller.info);
+        self.local.note_peer(caller.id, &caller.info, arrived);
         (self.on_admitted)(&caller);
         Ok(Some(caller))
     }
