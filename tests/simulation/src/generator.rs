@@ -99,6 +99,7 @@ fn choose(chance: &mut Chance, bias: &Bias) -> Vec<&'static Feature> {
             "quiet-move" | "stuck-move" | "slot-moves" => !has_shards,
             "trials" => has_shards || has("five-nodes") || has("single-node"),
             "timer" | "second-timer" | "bootstrap" => has("trials"),
+            "rewind" => has("slow-scripts"),
             _ => false,
         };
         let is_harsh = !matches!(feature.part, Part::Setting(_) | Part::Planned);

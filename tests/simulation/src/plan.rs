@@ -30,6 +30,8 @@ pub(crate) use condition::{Condition, NodeState};
 pub(crate) use nodes::{Nodes, Role};
 pub(crate) use step::{Action, Change, LinkAction, NodeAction, Step};
 
+/// The option and its default.
+pub(crate) const LEADER_WAIT: (&str, u64) = ("holdfast-leader-wait-ms", 3000);
 const SHARDS_COUNT_MAX: u64 = 500;
 /// A larger batch takes several entries.
 const ENTRY_KIB_MAX: u64 = 1024;

@@ -175,7 +175,7 @@ impl Workloads {
             ),
             named(
                 "logins",
-                pause(Kind::Logins).map(|ms| logins::Logins::new(ms, chance("logins"))),
+                pause(Kind::Logins).map(|ms| logins::Logins::new(plan, ms, chance("logins"))),
             ),
             named(
                 "commands",

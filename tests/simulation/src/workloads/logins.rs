@@ -12,6 +12,7 @@ use crate::chance::Chance;
 use crate::clients::{Console, PATIENCE_MS, Reply};
 use crate::hosts::group_of;
 use crate::machine::{Machine, Machines};
+use crate::plan::{LEADER_WAIT, Plan};
 use crate::rules::{Rule, Violation};
 use crate::trace::Trace;
 
@@ -23,8 +24,6 @@ const NUMBER_MARK: &str = "~change";
 const VISITS_PER_CHANGE: u64 = 5;
 /// How long a client that does not pipeline stays idle between its login and its write.
 const IDLE_MS_MAX: u64 = 1200;
-/// `holdfast-leader-wait-ms` on the fastest clock. After it, a node stops waiting for a leader.
-const LEADER_WAIT_MS_MIN: u64 = 2500;
 /// A leader that is heard has at least this long to answer, even if the node finds no quorum.
 const ANSWER_WAIT_MS_MIN: u64 = 100;
 /// A node that is behind counts as stalled after this long without progress, on the fastest clock.
@@ -83,6 +82,8 @@ pub(crate) struct Logins {
     next_visit_ms: u64,
     /// The longest pause between two changes.
     pause_ms: u64,
+    /// `holdfast-leader-wait-ms` on the fastest clock. After it, a node stops waiting for a leader.
+    leader_wait_ms_min: u64,
     writes_count: usize,
     chance: Chance,
 }
@@ -178,8 +179,11 @@ impl Workload for Logins {
 }
 
 impl Logins {
-    pub(crate) const fn new(pause_ms: u64, chance: Chance) -> Self {
+    pub(crate) fn new(plan: &Plan, pause_ms: u64, chance: Chance) -> Self {
+        let (option, default_ms) = LEADER_WAIT;
+        let wait_ms = plan.numbers_after(option).fold(default_ms, u64::min);
         Self {
+            leader_wait_ms_min: wait_ms * 5 / 6,
             states: Vec::new(),
             change: None,
             floor: 0,
@@ -312,7 +316,7 @@ impl Logins {
         };
         let write_floor = visit.write_floor.unwrap_or(visit.login_floor);
         let is_excused =
-            visit.has_lacked_quorum || now_ms - visit.waits_since_ms >= LEADER_WAIT_MS_MIN;
+            visit.has_lacked_quorum || now_ms - visit.waits_since_ms >= self.leader_wait_ms_min;
         let code = match reply {
             Reply::Error(text) => text.split(' ').next(),
             _ => None,

@@ -8,10 +8,9 @@ use std::collections::BTreeMap;
 use super::World;
 use crate::hosts::{group_of, is_copy};
 use crate::machine::Machine;
-use crate::plan::{Action, LinkAction};
+use crate::plan::{Action, LEADER_WAIT, LinkAction};
 use crate::rules::Rule;
 
-pub(super) const LEADER_WAIT: (&str, u64) = ("holdfast-leader-wait-ms", 3000);
 const PRIORITY: &str = "replica-priority";
 /// The time between two looks at all nodes.
 const LOOK_MS: u64 = 50;
@@ -42,7 +41,8 @@ const DEADLINES: [Deadline; 11] = [
     },
     Deadline {
         name: "cut-off-reply",
-        premise: |world, it| world.can_answer(it) && world.is_cut_off(it),
+        // A leader that stops first tries to hand over.
+        premise: |world, it| world.can_answer(it) && world.is_cut_off(it) && !it.is_stopping(),
         debt: reply,
         limit: (1, 1500),
     },

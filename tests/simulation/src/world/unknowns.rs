@@ -8,11 +8,10 @@
 use std::collections::BTreeSet;
 
 use super::World;
-use super::deadlines::LEADER_WAIT;
 use super::faults::Effect;
 use super::progress::RESUME_MS;
 use crate::network::is_administrative;
-use crate::plan::{Action, Change, LinkAction, NodeAction};
+use crate::plan::{Action, Change, LEADER_WAIT, LinkAction, NodeAction};
 use crate::rules::Rule;
 
 /// The last contact with a leader can be this much older than the fault.

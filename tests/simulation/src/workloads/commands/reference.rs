@@ -314,6 +314,7 @@ impl Trial<'_> {
     fn request(&mut self, request: &Request) -> Reply {
         match request.wrapper {
             _ if is_refused_by_once(request) => error("ERR"),
+            Wrapper::Once(_) if !self.has_database() => error("ERR"),
             Wrapper::Plain | Wrapper::Once(_) | Wrapper::Silent => {
                 self.caller.may_block = true;
                 self.command(&request.commands[0])
@@ -349,6 +350,9 @@ impl Trial<'_> {
         if is_unwrappable && request.has("ONCE") {
             return error("EXECABORT");
         }
+        if request.has("ONCE") && !self.has_database() {
+            return error("ERR");
+        }
         if let Some(Command(end)) = request.commands.last()
             && let [_, condition, key] = &end[..]
             && self.engine(&[b"EXISTS", key]) != Reply::Number((condition == b"XX").into())
@@ -364,6 +368,11 @@ impl Trial<'_> {
             return error("ROLLEDBACK");
         }
         Reply::Array(replies)
+    }
+
+    /// Whether every member has the selected database, so that ONCE can store a record there.
+    fn has_database(&self) -> bool {
+        self.session.database < self.keyspace.usable_databases_count()
     }
 
     /// A script speaks RESP2, and its SELECT ends with it.
