@@ -128,32 +128,88 @@ def new_directory(command, folder):
     return folder / directory
 
 
+def cut(path, kept_share):
+    if kept_share is None:
+        path.unlink()
+    else:
+        os.truncate(path, int(path.stat().st_size * kept_share))
+
+
+each_loss = pytest.mark.parametrize("kept_share", [0.6, 0, None], ids=["truncated", "emptied", "deleted"])
+
+
 @each_peer
-@pytest.mark.parametrize("kept_share", [0.6, 0, None], ids=["truncated", "emptied", "deleted"])
-def test_a_current_dump_is_used_in_place_of_a_damaged_base(files, peer, kept_share):
+@each_loss
+def test_a_current_dump_makes_up_for_a_damaged_base(files, peer, kept_share):
     with durable(peer, files / "data") as server:
         fill(server).save()
         wanted = elements(server)
-    (base,) = files.glob("data/appendonlydir/*.base.rdb")
-    if kept_share is None:
-        base.unlink()
-    else:
-        os.truncate(base, int(base.stat().st_size * kept_share))
+    cut(*files.glob("data/appendonlydir/*.base.rdb"), kept_share)
     with durable(peer, new_directory("holdfast-doctor check data", files)) as server:
         assert elements(server) == wanted
 
 
-@pytest.mark.parametrize("options", ["", "--for redis-7.0"])
-def test_an_older_dump_fills_in_what_the_base_has_lost(files, options):
+@each_loss
+@pytest.mark.parametrize("options", ["", "--for redis-7.0", "--suspects aside"])
+def test_an_older_and_smaller_dump_fills_in_what_the_base_has_lost(files, kept_share, options):
     with durable(PEERS[0], files / "data") as server:
         client = fill(server)
         client.save()
-        client.set("count", 50)
+        client.mset({f"new:{number}": 1 for number in range(500)} | {"count": 50})
+        client.rpush("only-in-the-log", "a")
         wanted = elements(server)
-    (log,) = files.glob("data/appendonlydir/*.incr.aof")
-    os.utime(log, (log.stat().st_mtime + 5,) * 2)
-    next(log.parent.glob("*.base.rdb")).unlink()
+    cut(*files.glob("data/appendonlydir/*.base.rdb"), kept_share)
     with durable(PEERS[0], new_directory(f"holdfast-doctor repair data --output out {options}", files)) as server:
+        assert elements(server) == wanted
+
+
+def write_wholes(client):
+    client.rpush("q", "a", "b")
+    client.set("balance", -64)
+    client.hset("user", "name", "Ann")
+
+
+def write_fragments(client):
+    client.rpush("q", "late")
+    client.incr("balance")
+    client.hset("user", "x", 1)
+
+
+@each_peer
+def test_a_fragment_does_not_replace_the_whole_value_of_a_dump(files, peer):
+    with durable(peer, files / "data") as server:
+        write_wholes(connect(server))
+        fill(server).save()
+        wanted = elements(server)
+        write_fragments(connect(server))
+    cut(*files.glob("data/appendonlydir/*.base.rdb"), 0)
+    with durable(peer, new_directory("holdfast-doctor check data", files)) as server:
+        assert elements(server) == wanted
+
+
+@pytest.mark.parametrize(("ending", "count"), [("base.rdb", 50), ("incr.aof", 60)])
+def test_a_later_dump_wins_only_over_a_log_that_has_lost_something(files, ending, count):
+    with durable(PEERS[0], files / "data") as server:
+        client = fill(server)
+        client.set("count", 50)
+        client.config_set("appendonly", "no")
+        client.set("count", 60)
+        client.save()
+    cut(*files.glob(f"data/appendonlydir/*.{ending}"), None)
+    with durable(PEERS[0], new_directory("holdfast-doctor repair data/appendonlydir --output out", files)) as server:
+        assert (int(connect(server).get("count")), connect(server).dbsize()) == (count, 402)
+
+
+def test_a_base_that_its_checksum_corrects_brings_no_deleted_key_back(files):
+    with durable(PEERS[0], files / "data") as server:
+        fill(server).save()
+        connect(server).delete("order:1")
+        wanted = elements(server)
+    (base,), (log,) = (files.glob(f"data/appendonlydir/*.{ending}") for ending in ("base.rdb", "incr.aof"))
+    base.write_bytes(base.read_bytes().replace(b"order:", b"orden:", 1))
+    log.write_bytes(log.read_bytes() + b"*3\r\n$3")
+    follow("holdfast-doctor check data", files)
+    with durable(PEERS[0], files / "data") as server:
         assert elements(server) == wanted
 
 
@@ -175,7 +231,7 @@ def test_a_dump_survives_the_first_save_after_a_repair(files, name):
     os.utime(log, (log.stat().st_mtime + 5,) * 2)
     saved = dump.read_bytes()
     done = shell("holdfast-doctor repair data/appendonlydir --output out", files)
-    assert "has 401 keys, and the output 400" in done.stdout
+    assert f"{name} is intact. It is older" in done.stdout
     follow(*printed(done), files)
     with PEERS[0].server("--dbfilename", name, directory=files / "data", mode="durable") as server:
         connect(server).save()
@@ -185,13 +241,17 @@ def test_a_dump_survives_the_first_save_after_a_repair(files, name):
 @each_peer
 def test_a_server_that_started_without_its_manifest_gets_both_histories(files, peer):
     with durable(peer, files / "data") as server:
+        write_wholes(connect(server))
         fill(server).mset({"count": 50, "new": 1})
+        connect(server).rpush("only-in-the-second", "a")
         wanted = elements(server)
-        connect(server).delete("new")
+        connect(server).delete("new", "only-in-the-second")
         connect(server).set("count", 20)
     (files / "data/appendonlydir/appendonly.aof.manifest").unlink()
     with durable(peer, files / "data") as server:
         connect(server).mset({"count": 50, "new": 1})
+        connect(server).rpush("only-in-the-second", "a")
+        write_fragments(connect(server))
     with durable(peer, new_directory("holdfast-doctor check data", files)) as server:
         assert (elements(server), connect(server).fcall("f", 0)) == (wanted, 7)
 
@@ -208,10 +268,41 @@ def test_a_repair_is_not_put_in_place_under_a_running_server(files, ending):
     follow(command, data)
 
 
+def write_dump(folder):
+    (folder / "orders").write_bytes(WRITES)
+    doctor.run("convert", folder / "orders", "--output", folder / "dump.rdb")
+    (folder / "orders").unlink()
+    return folder / "dump.rdb"
+
+
+@pytest.mark.parametrize("name", ["appendonlydir", "appendonly.aof", "log/a.aof.manifest"])
+def test_a_dump_is_not_put_in_place_once_append_only_files_have_appeared(files, name):
+    dump = write_dump(files)
+    os.truncate(dump, dump.stat().st_size - 9)
+    (command,) = printed(shell("holdfast-doctor repair dump.rdb --output out --keep-suspects", files))
+    (files / name).mkdir(parents=True)
+    done = shell(command, files)
+    assert (done.returncode, "have appeared" in done.stderr, list(files.glob("*.damaged"))) == (1, True, [])
+    (files / name).rmdir()
+    follow(command, files)
+
+
+@each_peer
+def test_an_empty_appendonlydir_beside_a_dump_gets_a_warning_and_a_command(files, peer):
+    with durable(peer, files / "data") as server:
+        fill(server).save()
+        wanted = elements(server)
+    for path in files.glob("data/appendonlydir/*"):
+        path.unlink()
+    said = shell("holdfast-doctor check data", files).stdout
+    command = said.partition("warning: data/appendonlydir is a sign of `appendonly yes`")[2].splitlines()[-1]
+    with durable(peer, new_directory(command, files)) as server:
+        assert elements(server) == wanted
+
+
 def test_the_repair_of_a_dump_names_the_way_for_a_server_with_appendonly(files):
-    (files / "orders").write_bytes(WRITES)
-    doctor.run("convert", files / "orders", "--output", files / "dump.rdb")
-    os.truncate(files / "dump.rdb", (files / "dump.rdb").stat().st_size - 9)
+    dump = write_dump(files)
+    os.truncate(dump, dump.stat().st_size - 9)
     said = shell("holdfast-doctor repair dump.rdb --output out --keep-suspects", files).stdout
     (command,) = (line for line in said.partition("with `appendonly yes`")[2].splitlines() if line.startswith("  holdfast-doctor"))
     with durable(PEERS[0], new_directory(command, files)) as server:

@@ -111,9 +111,13 @@ fn folder_from(dump: &Path, output: &Path, prefix: &str) -> String {
 
 /// The command that writes a directory for `server` from the quoted `input`.
 pub(super) fn convert_for(server: Server, input: &str, to: &Destination) -> String {
+    let (server, output) = (server_option(server), to.path(".server"));
+    format!("holdfast-doctor convert {input}{server} --output {output}\n")
+}
+
+pub(super) fn server_option(server: Server) -> String {
     let server = server.to_possible_value().expect("every server has a name");
-    let (name, output) = (server.get_name(), to.path(".server"));
-    format!("holdfast-doctor convert {input} --for {name} --output {output}\n")
+    format!(" --for {}", server.get_name())
 }
 
 /// The optional command that gets a server running on an intact RDB file or append-only file.
@@ -162,8 +166,15 @@ pub(super) fn after_intact(input: &Input, report: &Report) -> Result<String, Doc
             "with --shift-ttls {age}s, `convert` gives each key the TTL that it had when it was saved\n"
         );
     }
+    let place = Place::of(input)?;
+    if let Some(other) = place.append_only_beside() {
+        text += &format!(
+            "warning: {} is a sign of `appendonly yes`. With that setting, a server ignores this dump and later overwrites it\n",
+            shown_path(&other)
+        );
+    }
     // The directory has the data twice: as a dump, and as the base of an append-only file.
-    let to = Destination::near(&input.shown, 2 * Place::of(input)?.room());
+    let to = Destination::near(&input.shown, 2 * place.room());
     let (setup, convert) = (&to.setup, convert_for(server, &path, &to));
     text += &to.note;
     Ok(format!(

@@ -7,7 +7,7 @@ use clap::Args;
 use holdfast_files::OnlyPart;
 
 use super::flags::{Shared as _, Takes};
-use super::leftovers::{DumpAdvice, Repaired};
+use super::leftovers::Repaired;
 use super::next_step;
 use super::output::{fits, form_for, promised};
 use super::replacement::Place;
@@ -412,19 +412,27 @@ fn repair_aof(
     let missed = missed.map(|_| "the output does not end where it was asked to".to_owned());
     let shortfall = Shortfall::from(repair.outcome()).with(missed);
     let output = arguments.folder.as_ref().or(arguments.output.as_ref());
-    let repaired = output.map(|it| Repaired::new(&place, it, arguments.server));
+    // A merge could bring back what the user has asked to leave out.
+    let wants_all = !arguments.before_flush && arguments.until.is_none();
+    let repaired = output
+        .filter(|_| wants_all && repair.has_loss())
+        .map(|output| Repaired {
+            repair: &repair,
+            place: &place,
+            input: &data,
+            output,
+            suspects: arguments.suspects.as_deref(),
+            server: arguments.server,
+        });
     if repair.is_guess {
         print(GUESS)?;
-        let repaired = repaired.filter(|_| !repair.omitted_files.is_empty());
-        let next = repaired.map(|it| it.with_history(&repair.omitted_files));
+        let next = repaired.and_then(|it| it.with_history());
         return Ok((shortfall, next.unwrap_or_default()));
     }
-    if let Some(repaired) = repaired.filter(|_| repair.has_loss()) {
-        match repaired.with_dump(&repair.report, interrupt)? {
-            DumpAdvice::Use(next) => return Ok((shortfall, next)),
-            DumpAdvice::Compare(warning) => print(&warning)?,
-            DumpAdvice::Ignore => {}
-        }
+    if let Some(repaired) = repaired
+        && let Some(next) = repaired.with_dump(interrupt)?
+    {
+        return Ok((shortfall, next));
     }
     let is_usable = is_replaced(input, arguments) && repair.outcome() != Outcome::Unsupported;
     let KeyCounts { good, suspect, .. } = repair.report.keys;

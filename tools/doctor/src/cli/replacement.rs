@@ -9,7 +9,7 @@ use std::os::unix::ffi::OsStrExt as _;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
-use holdfast_files::RDB_NAME;
+use holdfast_files::{APPEND_DIR_NAME, RDB_NAME};
 use rustix::fs::{AtFlags, CWD, StatxFlags, statx};
 
 use super::free_path::{lack_of_room, named, room_for, unused};
@@ -24,6 +24,7 @@ use crate::inputs::open::Input;
 const FAILURE: &str = "FAILED: check the data before you start the server";
 const CHANGED: &str = "the input has changed since the repair, so repair it again, to a new output";
 const OPEN: &str = "a process has the input open, so stop the server first";
+const IGNORED: &str = "append-only files have appeared, and their server ignores the dump, so repair it again, to a new output";
 /// The mode bit that lets every user read a file.
 const READABLE_BY_ALL: u32 = 0o004;
 
@@ -155,11 +156,12 @@ impl Place {
                 }
             }
         };
+        let mut tests = self.test_closed() + &self.test_unchanged;
         if self.is_dump() {
             note += &if_append_only(&self.path, output);
+            tests += &self.test_alone();
         }
         let (change_owner, keep_dump) = (self.change_owner(output), self.keep_dump());
-        let tests = self.test_closed() + &self.test_unchanged;
         let user = if change_owner.is_empty() {
             ""
         } else {
@@ -195,6 +197,16 @@ impl Place {
         )
     }
 
+    /// The step that fails if `append_only_beside` would find something by then.
+    fn test_alone(&self) -> String {
+        let folder = word(folder_of(&self.named));
+        format!(
+            "{{ test -z \"$(exec 2>/dev/null; find -L {folder} -mindepth 1 -maxdepth 1 -name {APPEND_DIR_NAME} -o -name '*.aof'; \
+             find -L {folder} -mindepth 2 -maxdepth 2 -name '*.manifest')\" || \
+             {{ echo '{IGNORED}' >&2; false; }}; }} && "
+        )
+    }
+
     /// The step that gives the dump a second name. A server replaces a dump by a rename.
     fn keep_dump(&self) -> String {
         self.dump.as_ref().map_or_else(String::new, |dump| {
@@ -212,13 +224,16 @@ impl Place {
     }
 
     /// The append-only files that a server may load in place of this dump, even if they are empty.
-    fn append_only_beside(&self) -> Option<PathBuf> {
+    pub(super) fn append_only_beside(&self) -> Option<PathBuf> {
         if !self.is_dump() {
             return None;
         }
         let is_manifest = |file: &PathBuf| file.extension().is_some_and(|it| it == "manifest");
-        let is_other =
-            |path: &PathBuf| is_named_as_aof(path) || entries_of(path).iter().any(is_manifest);
+        let is_other = |path: &PathBuf| {
+            path.ends_with(APPEND_DIR_NAME)
+                || is_named_as_aof(path)
+                || entries_of(path).iter().any(is_manifest)
+        };
         entries_of(folder_of(&self.named))
             .into_iter()
             .find(is_other)

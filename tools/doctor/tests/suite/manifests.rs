@@ -128,21 +128,27 @@ fn a_guess_is_never_reported_as_certain() {
 }
 
 #[test]
-fn the_printed_commands_merge_two_histories_and_the_newer_wins() {
-    for (files, used) in [
-        ("4b@10 4i@20 +2b@30 +2i@40", "2b 2i"),
-        ("+4b@10 +4i@20 2b@30 2i@40", "4b 4i"),
+fn the_printed_commands_merge_two_histories_and_no_suspect_fragment_wins() {
+    for (files, used, want) in [
+        ("4b@10 4i@20 +2b@30 +2i@40", "2b 2i", ["4b", "4i"]),
+        ("4b@10 4i@20 +1b@30e +1i@40", "1i", ["4b", "4i"]),
+        ("4b@10 4i@20 1b@30e 1i@40", "4b 4i", ["4b", "4i"]),
+        // The newer files have a base of their own, so their list is good.
+        ("+4b@10 +4i@20 2b@30 2i@40", "4b 4i", ["2b", "2i"]),
     ] {
-        let (folder, said) = repaired(files, used);
+        let (folder, mut said) = repaired(files, used);
         let doctor = format!("'{}' ", env!("CARGO_BIN_EXE_holdfast-doctor"));
-        let lines = Vec::from_iter(said.lines().filter_map(|it| it.strip_prefix("run: ")));
-        let script = lines.join("\n").replace("holdfast-doctor ", &doctor);
-        let mut shell = std::process::Command::new("sh");
-        let done = shell.args(["-c", &script]).current_dir(&folder).output();
-        let printed = String::from_utf8(done.expect("a shell").stdout).expect("text");
-        assert!(!printed.contains("mv -n"), "{printed}");
+        // The first round separates the suspect keys, and the second merges.
+        for _ in 0..2 {
+            let lines = Vec::from_iter(said.lines().filter_map(|it| it.strip_prefix("run: ")));
+            let script = lines.join("\n").replace("holdfast-doctor ", &doctor);
+            let mut shell = std::process::Command::new("sh");
+            let done = shell.args(["-c", &script]).current_dir(&folder).output();
+            said = String::from_utf8(done.expect("a shell").stdout).expect("text");
+            assert!(!said.contains("mv -n"), "{said}");
+        }
         let keys = keys_of(folder.path(), "dir.server");
-        assert_eq!(keys["q"]["value"], json!(["2b", "2i"]), "{files}: {said}");
+        assert_eq!(keys["q"]["value"], json!(want), "{files}: {said}");
     }
 }
 

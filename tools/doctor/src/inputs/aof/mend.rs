@@ -30,6 +30,7 @@ pub struct Mended {
     /// How many of its keys are lost, as far as they can be counted.
     pub lost: u64,
     pub(super) may_lack_more: bool,
+    pub(super) has_suspects: bool,
     /// Keeps the temporary file that backs `bytes` alive.
     _folder: TempDir,
 }
@@ -94,6 +95,7 @@ pub(super) fn mend(
             bytes,
             lost,
             may_lack_more: repair.may_lack_more,
+            has_suspects: suspects.exists(),
             _folder: folder,
         }),
     })

@@ -21,7 +21,9 @@ use super::file::Reader;
 use super::gaps::has_gap;
 use super::layout::{Layout, Role};
 use super::plan::UnknownCommands;
-use super::salvage::{Salvage, SalvageOptions, Salvaged, Summary, salvage, salvage_with_ends};
+use super::salvage::{
+    Losses, Salvage, SalvageOptions, Salvaged, Summary, salvage, salvage_with_ends,
+};
 use crate::base::clock::utc_text;
 use crate::base::error::DoctorError;
 use crate::base::memory_bound::MemoryBound;
@@ -52,6 +54,8 @@ pub struct AofRepair {
     pub suspects_apart: bool,
     /// Whether more keys may be lost than are counted.
     may_lack_more: LostKeys,
+    #[serde(skip)]
+    pub(crate) losses: Losses,
     /// Whether the user requested an end point, which explains the omitted commands.
     #[serde(skip)]
     is_cut_as_wished: bool,
@@ -335,6 +339,7 @@ fn report(
         not_executed: summary.not_executed.iter().cloned().collect(),
         suspects_apart: false,
         may_lack_more: salvage.lost_keys(layout),
+        losses: salvage.losses(layout),
         is_cut_as_wished: is_wished,
         has_gap: has_gap(&salvage.files),
         has_unplaced: unplaced().any(|it| it.has_run),

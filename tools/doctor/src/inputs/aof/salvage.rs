@@ -15,7 +15,7 @@ use super::ends::Ends;
 pub use super::file::Salvaged;
 use super::file::{Kept, Reader};
 use super::gaps::{Habits, doubt_base};
-use super::layout::{Layout, Role};
+use super::layout::{Layout, Part, Role};
 pub use super::mend::{ImageDamage, Mended};
 use super::plan::UnknownCommands;
 use super::replay::Replay;
@@ -91,26 +91,43 @@ pub(super) struct Gaps {
     pub(super) expired: u64,
 }
 
+/// Where data may be lost.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Losses {
+    /// In a base file or an RDB preamble.
+    pub(crate) of_base: bool,
+    /// In the commands after it.
+    pub(crate) of_log: bool,
+}
+
 impl Salvage {
     /// Whether damage may have destroyed an unknown number of keys.
     pub(super) fn lost_keys(&self, layout: &Layout) -> LostKeys {
-        let lacks_file = layout
-            .believed()
-            .into_iter()
-            .any(|part| part.bytes.is_none() || layout.is_emptied(part));
-        let is_uncounted = |file: &Salvaged| {
-            let mut images = file.image_damage.iter();
-            images.any(|damage| {
-                damage
-                    .mended
-                    .as_ref()
-                    .is_none_or(|image| image.may_lack_more)
-            }) || !file.plan.dropped.is_empty()
-        };
-        let choice = Choice::of(layout);
-        let may_lack_file =
-            layout.may_lack_base() || choice.may_lack_increment() || choice.is_guess();
-        (lacks_file || may_lack_file || self.files.iter().any(is_uncounted)).into()
+        let Losses { of_base, of_log } = self.losses_with(layout, |image| image.may_lack_more);
+        (of_base || of_log || Choice::of(layout).is_guess()).into()
+    }
+
+    pub(super) fn losses(&self, layout: &Layout) -> Losses {
+        self.losses_with(layout, |image| {
+            image.may_lack_more || image.lost > 0 || image.has_suspects
+        })
+    }
+
+    /// A repaired image counts only if it `is_lossy`.
+    fn losses_with(&self, layout: &Layout, is_lossy: fn(&Mended) -> bool) -> Losses {
+        let is_missing = |part: &&Part| part.bytes.is_none() || layout.is_emptied(part);
+        let missing = layout.believed().into_iter().filter(is_missing);
+        let damaged = self.files.iter().filter(|it| !it.plan.dropped.is_empty());
+        let (bases, logs): (Vec<_>, Vec<_>) = missing
+            .chain(damaged.map(|file| &file.part))
+            .partition(|part| part.role == Role::Base && layout.is_multi_part());
+        let mut images = self.files.iter().flat_map(|file| &file.image_damage);
+        Losses {
+            of_base: !bases.is_empty()
+                || layout.may_lack_base()
+                || images.any(|image| image.mended.as_ref().is_none_or(is_lossy)),
+            of_log: !logs.is_empty() || Choice::of(layout).may_lack_increment(),
+        }
     }
 
     /// Computes the summary in one pass over all keys.
