@@ -70,7 +70,7 @@ pub(crate) struct SharedPassword {
     pub(crate) is_upgraded: bool,
     /// Whether this node's configuration defines the default user by rules.
     pub(crate) has_line: bool,
-    /// Whether no earlier start in this directory has caught up with a leader.
+    /// Whether this node has started without a log.
     pub(crate) is_first_start: bool,
     /// This node was open and has got a password, which it may not have been able to share yet.
     pub(crate) is_owed: bool,

@@ -49,7 +49,7 @@ pub(crate) fn start(core: &mut Core, users: ConfiguredUsers) {
     let mut shared =
         SharedPassword::new(group, core.group.replication().owner().log_id, configured);
     (shared.has_line, shared.loan) = (users.defines_default(), loan::remembered(config));
-    shared.is_first_start = previous.is_none();
+    shared.is_first_start = !core.group.replication().started_with_log();
     let mut edits = Edits::new(users, previous);
     (edits.standing, edits.requirepass) = (standing_at_start(core), configured);
     let table = core.clients.users_mut();
