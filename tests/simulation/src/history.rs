@@ -254,7 +254,11 @@ impl Cell {
         let Some(position) = runs.iter().map(|it| it.to).min() else {
             return Err(self.describe_wrong(id, &format!("gets {}", unpadded(&reply.to_string()))));
         };
-        let messages = runs.iter().flat_map(|it| &it.outcome.messages);
+        // A script may get the same error before its PUBLISH in one state, and after it in another.
+        let publishes = |it: &Outcome| fits(it) && !it.messages.is_empty();
+        let other = self.first_run_without_effects(id, &publishes, leeway);
+        let messages = runs.iter().chain(&other);
+        let messages = messages.flat_map(|it| &it.outcome.messages);
         self.published.extend(messages.cloned());
         self.close(id, explanations, position);
         Ok(())

@@ -400,6 +400,11 @@ impl Machine {
         self.core()?.applied_index()
     }
 
+    /// When the last of its syncs in flight ends.
+    pub(crate) fn last_sync_ms(&self) -> Option<u64> {
+        self.process()?.log.last_sync_ms()
+    }
+
     /// Whether it believes that it leads.
     pub(crate) fn leads(&self) -> bool {
         self.core().is_some_and(|it| it.phase() == Phase::Leading)

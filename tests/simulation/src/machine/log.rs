@@ -149,6 +149,11 @@ impl Log {
         }
     }
 
+    /// When the last of the syncs in flight ends.
+    pub(super) fn last_sync_ms(&self) -> Option<u64> {
+        self.written.iter().filter_map(|it| it.sync_due_ms).max()
+    }
+
     /// Counts the synced frames as durable. No sync may have failed.
     pub(super) fn note_synced(&mut self) {
         while let Some(synced) = self.written.pop_front_if(|it| it.sync_due_ms.is_none()) {

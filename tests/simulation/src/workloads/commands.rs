@@ -140,12 +140,17 @@ impl Commands {
         };
         console.send_words(&Vec::from_iter(request.lines().into_iter().map(|it| it.0)));
         let writes = Vec::from_iter(request.commands.iter().filter(|it| grammar.is_write(it)));
+        let only_caches = request.has("PFCOUNT") && writes.iter().all(|it| it.is("PFCOUNT"));
+        let id = self
+            .judge
+            .begin(request.clone(), client.session.clone(), group_of(*node));
+        if only_caches {
+            self.judge.allow_repeats(id);
+        }
         client.pending = Some(Pending {
-            id: self
-                .judge
-                .begin(request.clone(), client.session.clone(), group_of(*node)),
+            id,
             may_write: !writes.is_empty(),
-            only_caches: request.has("PFCOUNT") && writes.iter().all(|it| it.is("PFCOUNT")),
+            only_caches,
             sent_ms: scene.now_ms,
             replies_count: request.replies_count(),
             request,

@@ -7,6 +7,7 @@ use super::{Scene, Workload};
 use crate::chance::Chance;
 use crate::clients::{Console, Reply};
 use crate::machine::Machines;
+use crate::oracle::Excuse;
 use crate::rules::{Rule, Violation};
 use crate::trace::Trace;
 
@@ -140,7 +141,13 @@ impl Workload for Tails {
         {
             let call = *call;
             self.call = None;
-            self.end_call(call, &reply, scene.now_ms)?;
+            // A paused client has the flag of a blocked one, although its command has not run.
+            let (excuses, now) = (&scene.oracle.excuses, scene.now_ms..=scene.now_ms);
+            if matches!(call, Call::Add) || !excuses.has(Excuse::ClientPause, now) {
+                self.end_call(call, &reply, scene.now_ms)?;
+            } else {
+                self.next_ms = scene.now_ms + RETRY_MS_MAX;
+            }
         }
         let Some(reader) = &mut self.reader else {
             return Ok(());

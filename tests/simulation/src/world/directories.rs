@@ -306,7 +306,15 @@ impl World<'_> {
         // A rejoin that has not finished needs its flag again, and excludes a forced start.
         let mistakes_rejoin = state.flags.new.contains(&REJOIN)
             && (!machine.was_given(REJOIN) || machine.was_given(FORCE));
+        // A node that has lost its disk and imported anew stops when it meets its former cluster.
+        let has_other_database = |it: &Machine| {
+            self.database_in(it.id)
+                .is_some_and(|it| Some(it) != directory.database)
+        };
+        let has_imported_anew =
+            machine.was_given("import") && self.machines_of(group).any(has_other_database);
         directory.damage.is_some() && !can_salvage
+            || has_imported_anew
             || directory.forgotten.is_some() && !is_single
             || !is_single
                 && self

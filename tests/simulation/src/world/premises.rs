@@ -10,7 +10,7 @@ use crate::machine::Machine;
 use crate::oracle::Excuse;
 use crate::rules::Rule;
 
-/// A packet that is on its way for longer than this was lost or held up by a fault.
+/// A packet or a sync that is on its way for longer than this was lost or held up by a fault.
 const ARRIVAL_MS_MAX: u64 = 200;
 
 impl World<'_> {
@@ -84,6 +84,7 @@ impl World<'_> {
             && self.is_calm(machine)
             && !self.may_lack_space()
             && !self.may_call_in_vain(machine)
+            && !self.has_late_syncs()
             && !self.oracle.ownership.is_moving()
             && self.damaged_volumes.is_empty()
     }
@@ -102,6 +103,12 @@ impl World<'_> {
 
     fn has_excuse(&self, excuse: Excuse) -> bool {
         self.oracle.excuses.has(excuse, self.now_ms..=self.now_ms)
+    }
+
+    /// A sync that has begun on a slow disk outlasts that fault.
+    fn has_late_syncs(&self) -> bool {
+        let mut ends = self.machines.values().filter_map(Machine::last_sync_ms);
+        ends.any(|it| it > self.now_ms + ARRIVAL_MS_MAX)
     }
 
     fn has_late_packets(&self) -> bool {

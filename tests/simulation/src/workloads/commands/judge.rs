@@ -46,6 +46,8 @@ struct Call {
     group: Group,
     stage: Stage,
     circumstances: Circumstances,
+    /// It is a read that stores a count. A follower repeats a read if its leader dies.
+    may_run_twice: bool,
     /// How it may have ended so far, with the change that it has made then.
     outcomes: Vec<(Outcome, Option<ChangeId>)>,
 }
@@ -83,6 +85,7 @@ impl Judge {
             group,
             stage: Stage::Open,
             circumstances: Circumstances::default(),
+            may_run_twice: false,
             outcomes: Vec::new(),
         };
         self.followers
@@ -91,6 +94,13 @@ impl Judge {
         self.ids_count += 1;
         self.calls.insert(self.ids_count, call);
         self.ids_count
+    }
+
+    /// Notes that a call writes nothing but a stored count.
+    pub(super) fn allow_repeats(&mut self, id: CallId) {
+        self.calls
+            .entry(id)
+            .and_modify(|it| it.may_run_twice = true);
     }
 
     /// Judges a call's last reply. Returns the state of its connection.
@@ -179,7 +189,7 @@ impl Judge {
         let mut left_count = 0;
         for (at, effect) in entry.effects.iter().enumerate() {
             let reference = &mut follower.reference;
-            if left_count == 0 && follower.is_judged {
+            if left_count == 0 && follower.is_judged && !reference.is_importing() {
                 let next =
                     Vec::from_iter(own[at..].iter().flatten().take_while(|_| own[at].is_some()));
                 left_count = self.visit(group, reference, effect, &next);
@@ -278,7 +288,13 @@ impl Judge {
 
     fn assign(&mut self, change: ChangeId, maker: CallId) -> Result<(), String> {
         self.changes.remove(&change);
+        let stays_open = |call: &Call| call.may_run_twice && call.stage == Stage::Open;
         for (&id, call) in &mut self.calls {
+            if id == maker && stays_open(call) {
+                let made = call.outcomes.iter_mut().filter(|it| it.1 == Some(change));
+                made.for_each(|it| it.1 = None);
+                continue;
+            }
             call.outcomes
                 .retain(|it| (it.1 == Some(change)) == (id == maker));
             if call.stage == Stage::Answered && call.outcomes.is_empty() {
@@ -289,6 +305,7 @@ impl Judge {
             }
         }
         match self.calls.get_mut(&maker) {
+            Some(call) if stays_open(call) => {}
             Some(call) if call.stage == Stage::Open => call.stage = Stage::Committed,
             _ => drop(self.calls.remove(&maker)),
         }

@@ -9,6 +9,7 @@ use holdfast_engine::effects::Effects;
 use holdfast_engine::hashing::hash_slot;
 use holdfast_engine::keyspace::DatabaseIndex;
 use holdfast_engine::scripts::ScriptSha;
+use holdfast_engine::source::Contents;
 use holdfast_engine::state::Field;
 use holdfast_engine::values::encodings::Encodings;
 use holdfast_engine::{Caller, Engine, Keyspace, control};
@@ -106,6 +107,12 @@ impl Reference {
         self.replica.keyspace.slots.is_some()
     }
 
+    /// Whether an import has begun and not ended.
+    pub(super) fn is_importing(&self) -> bool {
+        let source = self.replica.keyspace.source.as_ref();
+        source.is_some_and(|it| it.contents == Contents::Partial)
+    }
+
     /// Whether an effect deletes a key that has a TTL, as an eviction does.
     pub(super) fn may_evict(&self, effect: &Effect) -> bool {
         let (keyspace, database) = (&self.replica.keyspace, DatabaseIndex(effect.database));
@@ -128,6 +135,7 @@ impl Reference {
             return Vec::new();
         }
         let mut outcomes = Vec::from_iter(refusals(request, session));
+        outcomes.extend(lagging_outcome(request, session, all, circumstances));
         let cases = self.cases_of(request, circumstances);
         let with_cases = |settings| cases.iter().map(move |case| (settings, *case));
         for (settings, case) in all.iter().flat_map(with_cases) {
@@ -252,6 +260,33 @@ fn refusals(request: &Request, session: &Session) -> impl Iterator<Item = Outcom
     ];
     let possible = replies.into_iter().filter(move |it| is_transaction && it.0);
     possible.map(|(_, reply)| Outcome {
+        reply: shown::of_reply(request, &reply),
+        effects: Vec::new(),
+        session: session.clone(),
+    })
+}
+
+/// The reply of a node that is ahead of the log or behind it, where the manual allows that.
+fn lagging_outcome(
+    request: &Request,
+    session: &Session,
+    all: &[Settings],
+    circumstances: Circumstances,
+) -> Option<Outcome> {
+    let is_plain = request.wrapper == Wrapper::Plain;
+    let command = request.commands.first().filter(|_| is_plain)?;
+    let reply = match command.words()[..] {
+        // The only keys may be records of ONCE, whose expiry a full disk keeps out of the log.
+        [b"RANDOMKEY"] if circumstances.may_lack_space => Reply::Value(None),
+        // A follower adds a database only when it applies a key of that.
+        [b"SELECT", number] => {
+            let database = DatabaseIndex::parse(number).ok()?;
+            let is_lacked = all.iter().any(|it| it.databases_count() <= database.0);
+            is_lacked.then(|| error("ERR"))?
+        }
+        _ => return None,
+    };
+    Some(Outcome {
         reply: shown::of_reply(request, &reply),
         effects: Vec::new(),
         session: session.clone(),

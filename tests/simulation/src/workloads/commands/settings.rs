@@ -47,6 +47,10 @@ impl Settings {
         all
     }
 
+    pub(super) fn databases_count(&self) -> u32 {
+        self.0[0]
+    }
+
     pub(super) fn apply_to(&self, keyspace: &mut Keyspace) {
         for ((.., apply), value) in OPTIONS.iter().zip(&self.0) {
             apply(keyspace, *value);
