@@ -168,7 +168,8 @@ impl Writer {
             self.write("+[100..500] heal");
         }
         // With both, the log ends before a snapshot has crossed a slow link.
-        if !(self.has("short-log") && self.has("frequent-snapshots")) {
+        let sets_snapshots = |line: &String| line.contains("holdfast-snapshot-log-");
+        if !(self.has("short-log") && self.lines.iter().any(sets_snapshots)) {
             self.write_one_of(&[Part::Lasting]);
         }
         if !self.has("single-node") && !self.has("shards") {

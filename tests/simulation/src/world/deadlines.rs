@@ -81,7 +81,11 @@ const DEADLINES: [Deadline; 11] = [
     },
     Deadline {
         name: "hold-expiry",
-        premise: |world, it| world.may_work_unasked(it),
+        // The ledger may be on any shard.
+        premise: |world, it| {
+            let mut leaders = world.machines.values().filter(|it| it.leads());
+            it.leads() && leaders.all(|it| world.may_work_unasked(it))
+        },
         debt: |world, _| {
             let (what, in_ms) = world.deadlines.awaited.clone()?;
             Debt::in_log_time(what, world.now_ms, in_ms)

@@ -239,6 +239,8 @@ pub(super) fn own_effect(effect: &Effect) -> Option<String> {
     let words = effect.words();
     let is_own = match words[0] {
         b"SCRIPT" | b"FUNCTION" | b"FLUSHDB" | b"SWAPDB" | control::INDEX => true,
+        // The leader forgets idempotent ids by itself.
+        b"XCFGSET" if words.get(2) == Some(&&b"IDMP-EXPIRE"[..]) => false,
         // Database 1 has the keys of a slot that arrives.
         _ if control::is_control(&words) || effect.database == 1 => false,
         _ => words.iter().any(|it| it.starts_with(PREFIX.as_bytes())),
