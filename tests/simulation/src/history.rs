@@ -256,7 +256,7 @@ impl Cell {
         };
         // A script may get the same error before its PUBLISH in one state, and after it in another.
         let publishes = |it: &Outcome| fits(it) && !it.messages.is_empty();
-        let other = self.first_run_without_effects(id, &publishes, leeway);
+        let other = self.first_run_without_effects(id, publishes, leeway);
         let messages = runs.iter().chain(&other);
         let messages = messages.flat_map(|it| &it.outcome.messages);
         self.published.extend(messages.cloned());
