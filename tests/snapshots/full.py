@@ -392,7 +392,8 @@ def _idle(flavour: Flavour, dice: random.Random) -> None:
             for _ in range(10):
                 link.set("key", dice.randbytes(100_000))
             link.save()
-        _until("a history", lambda: info("bytes") > 4 << 20)
+        # The node is idle only once it has moved the last of its six purged segments there.
+        _until("the whole history", lambda: info("segments") >= 6)
         kept = {*place.glob("data/history/*/base-*"), *place.glob("data/history/*/*.zst")}
         with open(place / "other", "ab", buffering=0) as other, contextlib.suppress(OSError):
             while True:
