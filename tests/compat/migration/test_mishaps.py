@@ -59,6 +59,25 @@ def test_a_source_that_restarts_with_an_old_dump_does_not_replace_the_copy(start
     assert leader.call("DBSIZE") == 4
 
 
+@pytest.mark.parametrize(("kind", "size"), [("primary", 1), ("primary", 3), ("cluster", 1)])
+def test_a_copy_is_kept_if_both_sides_crash_as_it_completes(start_move, kind, size):
+    move = start_move(kind, size)
+    lost, leader = move.masters[-1], leader_of(move.nodes)
+    lost.call("SET", BANKS[-1], 1)
+    # The crash then comes before the next cron tick.
+    leader.call("CONFIG", "SET", "hz", 1)
+    leader.call("REPLICAOF", HOST, lost.port, *(["CLUSTER"] if kind == "cluster" else []))
+    await_info(leader, holdfast_copy_state="complete")
+    assert leader.call("GET", BANKS[-1]) == "1"
+    lost.kill()
+    leader.kill()
+    lost.start()
+    leader.start()
+    leader = leader_of(move.nodes)
+    await_info(leader, holdfast_copy_is_last=1)
+    assert leader.call("KEYS", "*") == [BANKS[-1]]
+
+
 def test_a_master_that_restarts_empty_costs_the_copy_of_its_cluster_no_key(start_move):
     move = start_move("cluster")
     [node], lost = move.nodes, move.masters[1]

@@ -40,8 +40,9 @@ use crate::migration::import::{
     self, BATCHES_WAITING_MAX, ImportError, POLL_INTERVAL, in_directory, scripts, wait_until,
 };
 use crate::migration::state::primary_link::{Feed, LinkState, SharedFeed, Slots};
-use crate::migration::state::source::{is_logged, log_contents};
+use crate::migration::state::source::{copy, is_logged, log_contents};
 use crate::node::core::Shared;
+use crate::node::effects::completion;
 use crate::node::files;
 use crate::node::files::import_options::Present;
 use crate::platform::file_thread::Owned;
@@ -203,7 +204,7 @@ impl<'a> Replicator<'a> {
                 self.backoff.note_full_sync();
                 self.set_link_state(LinkState::Syncing, None);
             }
-            Event::Rdb(image) => self.full_sync(image).await?,
+            Event::Rdb(image, position) => self.full_sync(image, position).await?,
             Event::Streaming(position) => {
                 info!(offset = position.offset, "replicating from the primary");
                 self.backoff = Backoff::default();
@@ -285,14 +286,24 @@ impl<'a> Replicator<'a> {
     }
 
     /// Checks a received RDB file, and replaces the data with it.
-    async fn full_sync(&mut self, image: Owned<TempPath>) -> Result<(), ImportError> {
+    async fn full_sync(
+        &mut self,
+        image: Owned<TempPath>,
+        position: Position,
+    ) -> Result<(), ImportError> {
         self.position = None;
         self.update(|feed| feed.durable = None);
         let validated = validate(self.shared, self.settings_for(&image)).await;
         validated.map_err(without_path)?;
+        // The position protects the copy, so no crash may leave a complete one without it.
+        self.update(|feed| feed.written = Some(position.clone()));
         if is_logged(&self.shared.borrow()) {
             return self.load_between_entries(image).await;
         }
+        wait_until(self.shared, can_execute).await;
+        copy::note_position(&mut self.shared.borrow_mut(), position);
+        completion::propagate(&mut self.shared.borrow_mut());
+        self.await_commit().await;
         // REPLICAOF is refused from here on, so this future cannot be cancelled.
         self.shared
             .borrow_mut()
@@ -402,8 +413,7 @@ impl<'a> Replicator<'a> {
             let reason = "the offsets of Holdfast's shards cannot show that a copy is complete; use SHARD BACKUP";
             return Err(ImportError::PrimaryData(reason.to_owned()));
         }
-        let required_seq = required_seq(&self.shared.borrow().group);
-        wait_until(self.shared, |core| core.group.committed() >= required_seq).await;
+        self.await_commit().await;
         self.update(|feed| (feed.is_loaded, feed.has_skipped) = (true, counts.skipped > 0));
         info!(
             keys = counts.keys,
@@ -412,6 +422,12 @@ impl<'a> Replicator<'a> {
         );
         self.execute_internal(&["SELECT", &counts.stream_database.to_string()])
             .await
+    }
+
+    /// Waits until everything so far is durable.
+    async fn await_commit(&self) {
+        let required_seq = required_seq(&self.shared.borrow().group);
+        wait_until(self.shared, |core| core.group.committed() >= required_seq).await;
     }
 
     /// Removes all data but the slots of other masters that have been loaded.

@@ -58,8 +58,8 @@ pub(super) enum Event {
     MissingSlots(Option<String>),
     /// A full synchronization has started.
     Syncing,
-    /// The received RDB file, which is deleted when this is dropped.
-    Rdb(Owned<TempPath>),
+    /// The received RDB file, which is deleted when this is dropped, and the position of its data.
+    Rdb(Owned<TempPath>, Position),
     /// The stream starts at this position.
     Streaming(Position),
     /// Complete blocks, and the offset after them.
@@ -217,17 +217,15 @@ impl<'a> Link<'a> {
                 history::check(protected, id, &info)?;
                 self.emit(Event::Syncing)?;
                 let header = self.read_line()?;
-                self.receive_rdb(&header)?;
                 let id = id.to_owned();
-                Ok(Position { id, offset })
+                self.receive_rdb(&header, Position { id, offset })
             }
             // After `rename-command`, Redis takes PSYNC for SYNC, and names no position.
             _ if answer.starts_with('$') => {
                 let id = field(&info, "run_id").unwrap_or("?").to_owned();
                 history::check(protected, &id, &info)?;
                 self.emit(Event::Syncing)?;
-                self.receive_rdb(&answer)?;
-                Ok(Position { id, offset: 0 })
+                self.receive_rdb(&answer, Position { id, offset: 0 })
             }
             _ => Err(unexpected(&answer)),
         }
@@ -242,7 +240,8 @@ impl<'a> Link<'a> {
         })
     }
 
-    fn receive_rdb(&mut self, header: &str) -> io::Result<()> {
+    /// Receives the data at `position`, and returns that.
+    fn receive_rdb(&mut self, header: &str, position: Position) -> io::Result<Position> {
         let (bytes_max, mark) = match (header.strip_prefix("$EOF:"), header.strip_prefix('$')) {
             (Some(mark), _) if mark.len() == END_MARK_BYTES => (u64::MAX, Some(mark.as_bytes())),
             (None, Some(size)) => (size.parse().map_err(|_| unexpected(header))?, None),
@@ -252,7 +251,9 @@ impl<'a> Link<'a> {
             NamedTempFile::with_prefix_in(PRIMARY_IMAGE_PREFIX, &self.settings.dir)?.into_parts();
         self.copy_to(&mut file, bytes_max, mark)?;
         file.sync_all()?;
-        self.emit(Event::Rdb(self.settings.file_thread.own(path)))
+        let image = self.settings.file_thread.own(path);
+        self.emit(Event::Rdb(image, position.clone()))?;
+        Ok(position)
     }
 
     /// Copies `bytes_max` bytes, or everything before `mark`. The primary sends nothing after the
