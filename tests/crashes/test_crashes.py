@@ -11,8 +11,6 @@ def test_snapshots_under_crashes(suite):
     suite("crashes --mode snapshots --minutes 0.7")
 
 
-# It compares the elapsed time of each start with its CPU time.
-@pytest.mark.alone
 # It bounds the time of a start.
 @pytest.mark.alone
 @pytest.mark.long
