@@ -26,8 +26,8 @@ pub(crate) struct ForwardedClient {
     pub(crate) end: Cell<Position>,
     /// Whether the session then received the invalidations of another.
     pub(crate) is_redirect_target: Cell<bool>,
-    /// Whether the running command has set the tracking options.
-    pub(crate) has_set_tracking: Cell<bool>,
+    /// Whether the follower has sent CLIENT TRACKING, and waits for the options that then hold.
+    pub(crate) awaits_tracking: Cell<bool>,
     /// The calls since the last reply.
     report: RefCell<Vec<u8>>,
     /// Their keyspace hits and misses.
@@ -44,7 +44,7 @@ impl ForwardedClient {
             journal,
             end: Cell::default(),
             is_redirect_target: Cell::default(),
-            has_set_tracking: Cell::default(),
+            awaits_tracking: Cell::default(),
             report: RefCell::default(),
             lookups: Cell::default(),
             is_report_postponed: Cell::default(),

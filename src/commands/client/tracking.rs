@@ -208,9 +208,6 @@ fn tracking(
     } else {
         return Err(CommandError::Syntax);
     }
-    if let Some(forwarded) = session.forwarded() {
-        forwarded.has_set_tracking.set(true);
-    }
     session.out.reply.ok();
     Ok(())
 }

@@ -32,7 +32,8 @@ pub(crate) fn hold(group: &mut RaftGroup, session: &mut Session, required_seq: u
         out.reply.raw(&encoded);
         out.finish_as(FrameKind::Changed, 0, committed);
     }
-    if session.blocked.is_none() && forwarded.has_set_tracking.take() {
+    let has_ended = session.blocked.is_none() && session.transaction.is_none();
+    if has_ended && forwarded.awaits_tracking.take() {
         let json = serde_json::to_vec(&session.tracking.as_deref());
         out.reply
             .raw(&json.expect("numbers and strings always serialize"));

@@ -43,6 +43,10 @@ pub(crate) fn route(
         step_down::decline(session);
         return Some(Flow::Stop);
     }
+    if let (Routing::Tracks, Some(forwarded)) = (command.rules.routing, session.forwarded()) {
+        // Until the follower has the options, it cannot tell that a refusal has changed nothing.
+        forwarded.awaits_tracking.set(true);
+    }
     if core.group.is_leading() {
         return route_on_leader(core, session);
     }
