@@ -19,7 +19,8 @@ WAIT_SECONDS_MAX = 900
 # The manual's values for a round trip of 1 s.
 SLOW_TIMERS = {"heartbeat-interval-ms": 600, "election-timeout-ms": 4000, "leader-wait-ms": 20000}
 _TAP = "guest0"
-_KERNEL_OPTIONS = "console=ttyS0 quiet panic=-1 mitigations=off no_timer_check tsc=reliable clocksource=tsc net.ifnames=0"
+# qemu can abort if one core maps a device while another runs, so the second core starts after the drivers.
+_KERNEL_OPTIONS = "console=ttyS0 quiet panic=-1 maxcpus=1 mitigations=off no_timer_check tsc=reliable clocksource=tsc net.ifnames=0"
 _QEMU_OPTIONS = (
     "-accel tcg -cpu Westmere -smp 2 -m 4G -nodefaults -display none -no-reboot -serial stdio"
     f" -netdev tap,id=link,ifname={_TAP},script=no,downscript=no -device virtio-net-pci,netdev=link,romfile="

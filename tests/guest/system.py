@@ -34,6 +34,7 @@ _SETUP = """
 _INIT = """#!/busybox sh
 /busybox mount -t devtmpfs dev /dev
 for module in /*.ko; do /busybox insmod $module; done
+/busybox mount -t sysfs sys /system; echo 1 > /system/devices/system/cpu/cpu1/online; /busybox umount /system
 /busybox ip link set lo up; /busybox ip link set eth0 up; /busybox ip address add $address dev eth0
 /busybox mount -t ext4 /dev/vda /system; /busybox mount -t ext4 -o ro /dev/vdb /system/mnt; /busybox mount --move /dev /system/dev
 exec /busybox switch_root /system $first

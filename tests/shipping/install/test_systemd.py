@@ -15,7 +15,6 @@ pytestmark = [pytest.mark.long, pytest.mark.root, pytest.mark.online]
 CONFIGURATION = "/etc/holdfast/holdfast.conf"
 DATA, MOVED_DATA = "/var/lib/holdfast", "/srv/moved"
 BACKUP, NAS = "/var/backups/holdfast", "/srv/nas"
-MANUAL_BACKUP, MANUAL_ARCHIVE = "s3://backups/ledger", "s3://journals/ledger"
 KEY = "--key-file /etc/holdfast/backup.key"
 FSTAB = f"{NAS} {BACKUP} none bind,_netdev,nofail,x-systemd.requires=nas.service 0 0\n"
 # Stands for a file server. It is slower than the rest of the boot.
@@ -130,7 +129,7 @@ def _start_backups(machine: Machine) -> None:
     machine.write("/etc/systemd/system/nas.service", NAS_SERVICE)
     machine.write("/etc/fstab", FSTAB)
     machine.run(f"install -d -o holdfast {NAS} {BACKUP}; systemctl daemon-reload; systemctl start {BACKUP}")
-    machine.write("/etc/default/holdfast-backup", _manual("BACKUP_TO=").replace(MANUAL_BACKUP, BACKUP))
+    machine.write("/etc/default/holdfast-backup", _manual("BACKUP_TO=", BACKUP))
     *set_up, trial = _manual("holdfast-doctor keygen").splitlines()
     machine.run("\n".join(set_up))
     _await_line(machine, "holdfast-backup", "is up to date")
@@ -140,7 +139,7 @@ def _start_backups(machine: Machine) -> None:
 
 def _archive_a_journal(machine: Machine) -> None:
     archive = "/var/backups/holdfast-journal"
-    machine.write("/etc/default/holdfast-journal", _manual("JOURNAL_TO=").replace(MANUAL_ARCHIVE, archive))
+    machine.write("/etc/default/holdfast-journal", _manual("JOURNAL_TO=", archive))
     machine.run(f"install -d -o holdfast {archive}; redis-cli xadd journal 7-0 amount 30")
     machine.run("systemctl enable --now holdfast-journal.timer; systemctl start holdfast-journal")
     assert '"id":"7-0"' in machine.run(f"holdfast-doctor journal read {archive} journal")
@@ -230,7 +229,7 @@ def _a_lost_disk_waits_for_the_mount_and_is_restored(machine: Machine) -> None:
     machine.boot()
     _await_line(machine, "holdfast", "has a backup")
     assert "nothing is mounted" not in machine.run("journalctl --boot --unit 'holdfast*'"), "a service did not wait for the mount"
-    machine.run(_manual("echo 'START_FLAGS").replace(MANUAL_BACKUP, BACKUP))
+    machine.run(_manual("echo 'START_FLAGS", BACKUP))
     for key in ("moved", "missed", "before-shutdown"):
         _await_value(machine, key, "yes")
 
@@ -241,10 +240,10 @@ def _purge_keeps_the_data(machine: Machine) -> None:
     assert machine.path(f"{MOVED_DATA}/identity").exists()
 
 
-def _manual(start: str) -> str:
-    """The block of docs/install.md that starts with this text."""
+def _manual(start: str, location: str = "") -> str:
+    """The block of docs/install.md that starts with this text, with `location` in place of its S3 URL."""
     blocks = re.findall(r"^```sh\n(.*?)^```", (ROOT / "docs/install.md").read_text(), re.MULTILINE | re.DOTALL)
-    return next(block for block in blocks if block.startswith(start))
+    return re.sub(r"s3://[\w/]+", location, next(block for block in blocks if block.startswith(start)))
 
 
 def _show(machine: Machine, name: str) -> str:
