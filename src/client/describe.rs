@@ -88,7 +88,7 @@ fn add_newer_fields(line: &mut String, session: &Session, list_bytes: usize) {
          avg-pipeline-len-sum={} avg-pipeline-len-cnt={}",
         session.watched.len() + upstream.map_or(0, |it| it.watched.len()),
         session.capabilities.letters(),
-        usage.consumed_bytes() + session.input_bytes as u64,
+        session.received_bytes(),
         session.out.sent_bytes(),
         usage.calls_count(),
         usage.pipelined_count(),

@@ -394,6 +394,11 @@ impl Session {
         }
     }
 
+    /// All input that has been read from the connection.
+    pub(crate) const fn received_bytes(&self) -> u64 {
+        self.usage.consumed_bytes() + self.input_bytes as u64
+    }
+
     /// The input that has reached this host and has not been executed. This is a system call.
     pub(crate) fn unexecuted_bytes(&self) -> u64 {
         // In the order in which input moves, so that none slips between two counts.

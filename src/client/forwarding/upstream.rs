@@ -34,6 +34,9 @@ pub(crate) struct Upstream {
     pub(crate) link: Option<Box<Link>>,
     /// The last node that was unreachable or not the leader.
     backoff: Option<Backoff>,
+    /// How much input had arrived when a command last found no leader in time. Until a link opens, the
+    /// commands in it share that wait: this node may still hear a leader that serves nobody.
+    pub(crate) refused_end: Option<u64>,
     /// The keys that the session watches at the leader.
     pub(crate) watched: WatchedKeys,
     /// The session has subscriptions at the leader, or will have at the next one.

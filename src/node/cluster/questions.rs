@@ -36,9 +36,9 @@ pub(crate) enum Progress {
 /// Asks for the read index and the time. The session keeps its round for the reads that had arrived
 /// before it.
 pub(crate) fn join_round(trunk: &Trunk, session: &mut Session) -> Ticket {
+    let received_bytes = session.received_bytes();
     let round = &mut session.upstream.get_or_insert_default().round;
     round.take_if(|(_, received_bytes)| *received_bytes < session.usage.command_end());
-    let received_bytes = session.usage.consumed_bytes() + session.input_bytes as u64;
     let join = || (trunk.questions.join_round(session.id), received_bytes);
     round.get_or_insert_with(join).0.clone()
 }

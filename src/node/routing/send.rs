@@ -173,7 +173,11 @@ pub(super) fn connect(core: &mut Core, session: &mut Session) -> Option<Flow> {
             session.requests.current_mut().leaderless_since = since;
             Some(waiting::park(core, session, Wait::Leader(backoff)))
         }
-        Connectivity::NoLeader => Some(flow::refuse(core, session, &Refusal::NoLeader)),
+        Connectivity::NoLeader => {
+            let received_bytes = session.received_bytes();
+            session.upstream.get_or_insert_default().refused_end = Some(received_bytes);
+            Some(flow::refuse(core, session, &Refusal::NoLeader))
+        }
     }
 }
 
@@ -208,7 +212,11 @@ pub(super) fn try_connect(
         };
     };
     let waited = clock::elapsed(*since.get_or_insert_with(clock::now));
-    if waited >= core.config.forwarding.leader_wait || core.has_given_up_on_leader() {
+    let refused_end = session.upstream.as_ref().and_then(|it| it.refused_end);
+    if waited >= core.config.forwarding.leader_wait
+        || refused_end >= Some(session.usage.command_end())
+        || core.has_given_up_on_leader()
+    {
         return Connectivity::NoLeader;
     }
     Connectivity::Wait(backoff)
@@ -227,6 +235,7 @@ pub(super) fn open_link(core: &Core, session: &mut Session) -> Result<(), Option
     if let Some(backoff) = upstream.backoff_for(trunk.leader) {
         return Err(Some(backoff));
     }
+    upstream.refused_end = None;
     let identity = ClientIdentity::of(core, session);
     session.open_link(TrunkChannel::open(&trunk, &identity));
     Ok(())
