@@ -254,10 +254,6 @@ impl Ledger {
                     return Err("the plan gives no cause for that".to_owned());
                 }
             }
-            // Time that the log has lost looks like a step of the clock.
-            error if scene.gaps_count > 0 && error.to_string().contains("clock was wrong") => {
-                return Ok(());
-            }
             error if cause.is_some() && error.code() == "ASSERT" => {}
             // At format level 8, a rollback takes a refusal back too.
             error

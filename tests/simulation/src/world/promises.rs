@@ -7,7 +7,7 @@ use holdfast_engine::ledger::volume::VolumeName;
 
 use super::World;
 use super::faults::{Effect, Fault};
-use crate::hosts::{Group, group_of};
+use crate::hosts::{Group, group_of, host_of};
 use crate::machine::Machine;
 use crate::oracle::Excuse;
 use crate::plan::{Action, Change, NodeAction, Plan, Step};
@@ -140,12 +140,13 @@ impl World<'_> {
         }
     }
 
-    /// A shard that has only new addresses waits for an operator's SHARD ADD.
+    /// A shard that has only new addresses waits for an operator's SHARD ADD. The other shards may not
+    /// have heard of the members that joined it later.
     fn note_moves(&mut self, hosts: &[u64]) {
         self.promises.moved.extend(hosts);
         let has_moved = |group: &Group| {
             self.machines_of(*group)
-                .filter(|it| self.is_member(it))
+                .filter(|it| self.is_member(it) && it.id <= host_of(*group, self.plan.nodes_count))
                 .all(|it| self.promises.moved.contains(&it.id))
         };
         if self.is_sharded() && self.groups().any(|it| has_moved(&it)) {

@@ -68,5 +68,9 @@ fn values_of(plan: &Plan, name: &str, default: u32) -> Vec<u32> {
     );
     values.sort_unstable();
     values.dedup();
-    values
+    match (name, &values[..]) {
+        // A node adds the databases whose keys it applies.
+        ("databases", &[fewest, .., most]) => (fewest..=most).collect(),
+        _ => values,
+    }
 }
