@@ -116,6 +116,10 @@ pub(super) fn advance(core: &mut Core, session: &mut Session, need: Need<'_>) ->
     if outcome == Outcome::Current {
         session.requests.current_mut().login_check = LoginCheck::Passed;
         provisional::settle(core, Known::User(&check.user), check.began, Some(session));
+    } else if outcome == Outcome::Unknown && need == Need::Denial {
+        // The command has had its wait for a leader, and gets no second one in routing.
+        let current = session.requests.current_mut();
+        current.leaderless_since.get_or_insert(check.began);
     }
     session.login.check = Some(check);
     outcome
