@@ -1,7 +1,7 @@
 //! The one state of a copy, as every node reports it.
 //!
 //! The node that copies keeps it in `Primary::copy`, and logs each change. A
-//! later leader goes on from the logged state. A single node logs only a copy that has been complete.
+//! later leader goes on from the logged state. Until its copy has been complete, a single node logs only the position.
 
 use holdfast_engine::copies::{self, CopyState, Position, Skipping, Stage};
 use holdfast_engine::level::FormatLevel;
