@@ -56,7 +56,7 @@ def redis_py_follows_kills(cluster, rounds):
 
 def ioredis_follows_kills(cluster, rounds):
     """ioredis, and leaders that die."""
-    assert shutil.which("node") and shutil.which("npm"), "node or npm is missing (Debian packages: nodejs npm)"
+    assert shutil.which("node") and shutil.which("npm"), "node or npm is missing (install Node.js 26)"
     with _ioredis(cluster) as process:
         lines, here = [], threading.Condition()
 

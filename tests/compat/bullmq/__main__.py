@@ -49,7 +49,7 @@ def missing():
     """What of node is not there, as a sentence; "" if all is."""
     for command in ("node", "npm"):
         if not shutil.which(command):
-            return f"{command} is missing (Debian packages: nodejs npm)"
+            return f"{command} is missing (install Node.js 26)"
     version = subprocess.run(["node", "--version"], capture_output=True, text=True, check=True).stdout.strip()
     if int(version.removeprefix("v").split(".")[0]) < NODE_MAJOR_MIN:
         return f"node {version} is too old: {NODE_MAJOR_MIN} is needed"

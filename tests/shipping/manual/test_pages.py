@@ -35,9 +35,10 @@ def runs():
 
 @pytest.mark.parametrize(("page", "deployment"), list(runs()))
 def test_commands_print_what_the_page_shows(page, deployment, server, doctor, monkeypatch):
-    places = (packages.install(), install_pinned("docs", Path(__file__).parent))
+    clients = packages.install()
+    places = (clients, install_pinned("docs", Path(__file__).parent))
     monkeypatch.setenv("PINNED_PYTHON_PACKAGES", os.pathsep.join(str(place / "python") for place in places))
-    monkeypatch.setenv("NODE_PATH", os.pathsep.join(str(place / "node_modules") for place in places))
+    monkeypatch.setenv("NODE_PATH", str(clients / "node_modules"))
     for name, value in GO_ENVIRONMENT.items():
         monkeypatch.setenv(name, value)
     steps = [step for step in steps_of(page) if step.deployment in (None, deployment)]
