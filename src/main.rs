@@ -10,6 +10,7 @@ use holdfast::server::{banner, check_config, command_line, mistakes, production,
 use holdfast_config::kind::Origin;
 use holdfast_config::start::Start;
 use holdfast_config::{Config, descriptors, process_list};
+use holdfast_features as _;
 use tempfile::TempDir;
 use tracing::{error, warn};
 
@@ -186,7 +187,7 @@ fn serve(mut config: Config) -> ExitCode {
             let error = unwritable::explain(&error, &config);
             error!(%error, "cannot start");
             if config.logging.file.is_some() {
-                fail_early(&format!("cannot start: {error}"));
+                let _ = fail_early(&format!("cannot start: {error}"));
             }
             status.unwrap_or(ExitCode::FAILURE)
         }

@@ -13,7 +13,7 @@ jobs:
     runs-on: ubuntu-24.04
     # The build comes before the campaign, and failed plans are shrunk after its time is up.
     timeout-minutes: 240
-    container: rust:1.95-bookworm
+    container: rust:1.100-bookworm
     steps:
       - uses: actions/checkout@v5
         with:

@@ -15,8 +15,8 @@ const ARGUMENTS_INLINE: usize = 4 * KEYS_WARMED_AT_ONCE;
 /// The complete commands at the front of a connection's input. It is filled in place, because moving
 /// its inline storage would cost a lone GET 7 % of its instructions.
 pub(crate) struct Pipeline<'a> {
-    arguments: SmallVec<[&'a [u8]; ARGUMENTS_INLINE]>,
-    commands: SmallVec<[Bounds; KEYS_WARMED_AT_ONCE]>,
+    arguments: SmallVec<&'a [u8], ARGUMENTS_INLINE>,
+    commands: SmallVec<Bounds, KEYS_WARMED_AT_ONCE>,
     /// At least this many bytes of the unfinished command at the end have yet to arrive.
     pub(crate) missing_bytes: usize,
 }

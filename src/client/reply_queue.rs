@@ -112,12 +112,12 @@ impl ReplyQueue {
         if let Some(framed) = self.framed {
             let start = usize::try_from(framed - self.sent).unwrap_or(usize::MAX);
             let length = self.reply.len().saturating_sub(start);
-            let mut before: SmallVec<[u8; 64]> = SmallVec::new();
+            let mut before: SmallVec<u8, 64> = SmallVec::new();
             if !report.is_empty() {
-                before.extend_from_slice(&frame::head(FrameKind::Report, report.len()));
-                before.extend_from_slice(report);
+                before.extend_from_slice_copy(&frame::head(FrameKind::Report, report.len()));
+                before.extend_from_slice_copy(report);
             }
-            before.extend_from_slice(&frame::head(kind, length));
+            before.extend_from_slice_copy(&frame::head(kind, length));
             self.reply.insert(start, &before);
             self.framed = Some(self.end());
             self.journal_from(start);

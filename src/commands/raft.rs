@@ -545,7 +545,7 @@ fn leader(core: &mut Core, session: &mut Session, _: &mut Args<'_>) -> Result<()
     let group_id = shards::group_id(&core.group);
     reply.array(2);
     for id in [&format!("{group_id:032x}"), run_id] {
-        reply.bulk(format!("{:x}", Sha256::digest(id)).as_bytes());
+        reply.bulk(hex::encode(Sha256::digest(id)).as_bytes());
     }
     Ok(())
 }

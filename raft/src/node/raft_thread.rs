@@ -297,7 +297,7 @@ async fn register_snapshot(
     raft: &OpenRaft,
     log_id: LogId,
     purge_through: Option<u64>,
-) -> Result<(), Fatal<TypeConfig>> {
+) -> Result<(), Box<Fatal<TypeConfig>>> {
     assert!(
         purge_through.is_none_or(|through| through <= log_id.index),
         "purging through {purge_through:?}, but the snapshot ends at {log_id}"
@@ -310,7 +310,7 @@ async fn register_snapshot(
         metrics.changed().await.map_err(|_| Fatal::Stopped)?;
     }
     match purge_through {
-        Some(index) => raft.trigger().purge_log(index).await,
+        Some(index) => Ok(raft.trigger().purge_log(index).await?),
         None => Ok(()),
     }
 }

@@ -84,7 +84,7 @@ async fn check(raft: &OpenRaft, local: &LocalNode) -> Result<(), RaftError> {
         if ask.is_empty() {
             return Ok(());
         }
-        let deadline = Some(wait_ends).filter(|_| !start.has_waited);
+        let deadline = (!start.has_waited).then_some(wait_ends);
         let due = check.ask(&ask, 0).into_iter().chain(deadline).min();
         next_event(ended, due).await;
     }

@@ -17,7 +17,7 @@
 use std::io;
 
 use bytes::BufMut as _;
-use hmac::{Hmac, Mac as _};
+use hmac::{Hmac, KeyInit as _, Mac as _};
 use serde::{Deserialize, Serialize};
 use sha2::Sha256;
 use tokio::time::Instant;

@@ -115,7 +115,7 @@ pub(super) fn parse_output_limits(text: &[u8]) -> OutputLimits {
     let text = String::from_utf8_lossy(text);
     let words: Vec<&str> = text.split(' ').collect();
     let mut limits = OutputLimits::default();
-    for group in words.chunks_exact(4) {
+    for group in words.as_chunks::<4>().0 {
         let number = |at: usize| {
             group
                 .get(at)

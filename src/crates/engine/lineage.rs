@@ -6,7 +6,7 @@
 //! ignores it.
 
 use bytes::Bytes;
-use smallvec::{SmallVec, smallvec};
+use smallvec::SmallVec;
 
 use crate::batch::{BatchError, BatchHeader, BatchId, PART_BYTES_MAX};
 
@@ -23,7 +23,7 @@ struct Partial {
     /// The first parts, if [`Lineage::join_received`] was called.
     joined: Vec<u8>,
     /// The parts after those.
-    parts: SmallVec<[Bytes; 1]>,
+    parts: SmallVec<Bytes, 1>,
 }
 
 impl Partial {
@@ -38,14 +38,14 @@ impl Partial {
             return Body(self.parts);
         }
         self.join();
-        Body(smallvec![self.joined.into()])
+        Body(SmallVec::from([self.joined.into()]))
     }
 }
 
 /// The effects of a batch, still split into parts. The leader has already executed them and never
 /// needs to join them.
 #[derive(Debug, PartialEq, Eq)]
-pub struct Body(SmallVec<[Bytes; 1]>);
+pub struct Body(SmallVec<Bytes, 1>);
 
 impl Body {
     /// The whole body. Copies it if there are several parts.
@@ -108,7 +108,7 @@ impl Lineage {
         }
         if header.parts == 1 {
             self.partial = None;
-            return Ok(self.accept(header, Body(smallvec![body])));
+            return Ok(self.accept(header, Body(SmallVec::from([body]))));
         }
         Ok(self.add_part(header, body))
     }
@@ -132,7 +132,7 @@ impl Lineage {
             self.partial = Some(Partial {
                 header,
                 joined: Vec::new(),
-                parts: smallvec![body],
+                parts: SmallVec::from([body]),
             });
             return Verdict::Incomplete;
         }

@@ -21,21 +21,6 @@ const PATCHES: &[(&str, &str, &str)] = &[
         "lua_pushnumber(L, log(luaL_checknumber(L, 1)));",
         "lua_Number x = luaL_checknumber(L, 1); lua_pushnumber(L, x < 0 ? (x - x) / (x - x) : log(x));",
     ),
-    // Make `lua_checkstack` return 0 when memory runs out. Stock Lua raises an error instead, which
-    // exits the process if the stack belongs to a suspended coroutine.
-    (
-        "lapi.c",
-        "LUA_API int lua_checkstack (",
-        "static void grow_stack (lua_State *L, void *size) { luaD_growstack(L, *(int *)size); }
-        LUA_API int lua_checkstack (",
-    ),
-    (
-        "lapi.c",
-        "luaD_checkstack(L, size);",
-        "if (L->stack_last - L->top <= size && luaD_rawrunprotected(L, grow_stack, &size) != 0)
-            res = 0;
-        else",
-    ),
     // Let Rust catch an error, return from its own frames, and then pass the error on. Unlike
     // `lua_pcall`, this makes no call frame, and the script's message handler sees the error where it arose.
     (

@@ -72,7 +72,6 @@ impl FunctionRegistry {
     }
 
     /// The libraries, ordered by name.
-    #[must_use]
     pub fn iter(&self) -> impl ExactSizeIterator<Item = &LoadedLibrary> {
         self.libraries.values()
     }

@@ -10,7 +10,9 @@ use corosensei::Yielder;
 use holdfast_engine::options::Compatibility;
 use holdfast_engine::scripts::{Header, ScriptSha};
 use holdfast_resp::Protocol;
-use mlua::{ChunkMode, Function, Lua, LuaOptions, StdLib, String as LuaString, Table, Value};
+use mlua::chunk::ChunkMode;
+use mlua::state::{GcIncParams, GcMode};
+use mlua::{Function, Lua, LuaOptions, LuaString, StdLib, Table, Value};
 
 use crate::ffi::{Entry, Frame};
 use crate::native::{self, PRELUDE, Returned};
@@ -187,8 +189,10 @@ impl<'l> Interpreter<'l> {
         };
         let entry = Entry::new(lua, &describe, globals.as_ref())?;
         let libraries = Libraries::new(lua, mailbox, natives, &prelude)?;
-        lua.gc_set_pause(COLLECTOR_PAUSE);
-        lua.gc_set_step_multiplier(COLLECTOR_SPEED);
+        let pace = GcIncParams::default()
+            .pause(COLLECTOR_PAUSE)
+            .step_multiplier(COLLECTOR_SPEED);
+        lua.gc_set_mode(GcMode::Incremental(pace));
         lua.gc_collect()?;
         let bytes_before = lua.used_memory();
         slots::reserve_handles(lua)?;

@@ -6,20 +6,19 @@
 
 use std::alloc::{GlobalAlloc, Layout};
 use std::cell::Cell;
-use std::ffi::{c_int, c_long, c_void};
+use std::ffi::{c_long, c_void};
 use std::fs::File;
+use std::mem::MaybeUninit;
 use std::os::unix::fs::FileExt as _;
 use std::sync::LazyLock;
 use std::sync::atomic::{AtomicBool, AtomicIsize, AtomicUsize, Ordering};
 
 use holdfast_engine::relocate::{Block, Page};
+use libmimalloc_sys::{mi_heap_area_t, mi_option_purge_delay, mi_thread_init};
 use mimalloc::MiMalloc;
 
 /// A thread flushes its local count once it reaches this many bytes, in either direction.
 const FLUSH_THRESHOLD_BYTES: isize = 32 * 1024;
-/// Every block of mimalloc has this alignment, except those of the smallest size class. Lua and hash
-/// tables ask for it.
-const NATURAL_ALIGNMENT: usize = 16;
 /// A larger block has a page of its own.
 const CLASS_BYTES_MAX: usize = 512 << 10;
 
@@ -32,8 +31,7 @@ static EXEMPT: AtomicIsize = AtomicIsize::new(0);
 static PADDING: AtomicIsize = AtomicIsize::new(0);
 static PEAK: AtomicUsize = AtomicUsize::new(0);
 
-/// `mi_option_purge_delay`, and its default.
-const PURGE_DELAY: c_int = 15;
+/// The default of `mi_option_purge_delay`.
 const PURGE_DELAY_MS: c_long = 1000;
 
 /// One thread's counts.
@@ -71,43 +69,20 @@ fn local<T: Default>(work: impl FnOnce(&Local) -> T) -> T {
 #[derive(Debug)]
 pub struct Counting;
 
-// SAFETY: the signatures match those of the linked mimalloc, and any thread may call the safe
-// functions at any time.
-unsafe extern "C" {
-    safe fn mi_thread_init();
-    safe fn mi_collect(force: bool);
-    safe fn mi_option_set(option: c_int, value: c_long);
-    safe fn mi_malloc(size: usize) -> *mut c_void;
-    safe fn mi_zalloc(size: usize) -> *mut c_void;
-    fn mi_realloc(block: *mut c_void, size: usize) -> *mut c_void;
-}
-
-/// `mi_heap_area_t`.
-#[derive(Default)]
-#[repr(C)]
-struct Area {
-    blocks: usize,
-    reserved: usize,
-    committed: usize,
-    used: usize,
-    block_size: usize,
-    full_block_size: usize,
-    page: usize,
-}
-
 // These are internal, so `Cargo.toml` pins mimalloc's version. The public
 // `mi_unsafe_heap_page_is_under_utilized` ignores pages that no thread owns, which hold all data
 // from a snapshot. The public heap walk allows no other running thread.
 // SAFETY: the signatures match those of the pinned mimalloc.
 unsafe extern "C" {
     fn _mi_safe_ptr_page(address: *const c_void) -> *mut c_void;
-    fn _mi_heap_area_init(area: *mut Area, page: *mut c_void);
+    fn _mi_heap_area_init(area: *mut mi_heap_area_t, page: *mut c_void);
 }
 
 /// Returns all free pages to the operating system now. Too slow for the command thread.
 pub fn purge() {
-    mi_thread_init();
-    mi_collect(true);
+    // SAFETY: any thread may call it at any time.
+    unsafe { mi_thread_init() };
+    mimalloc::collect(true);
 }
 
 /// Whether free pages go back to the operating system at once, or after a second. Without the delay,
@@ -121,31 +96,33 @@ pub fn set_purge_at_once(is_at_once: bool) {
         // Afterwards, mimalloc no longer looks for pages whose delay is still running.
         purge();
     }
-    mi_option_set(PURGE_DELAY, if is_at_once { 0 } else { PURGE_DELAY_MS });
+    let delay_ms = if is_at_once { 0 } else { PURGE_DELAY_MS };
+    mimalloc::option_set(mi_option_purge_delay, delay_ms);
 }
 
 /// Takes back the blocks that other threads have freed in this thread's pages, and gives up the
 /// pages that are empty.
 pub fn collect() {
-    mi_collect(false);
+    mimalloc::collect(false);
 }
 
 /// The page of a block, if mimalloc has allocated it. Blocks that another thread has freed may
 /// count as used until [`collect`].
 pub fn page_of(block: Block<'_>) -> Option<Page> {
-    let mut area = Area::default();
+    let mut area = MaybeUninit::uninit();
     // SAFETY: the lookup accepts any address. The block keeps its page allocated, and the page's
-    // header is only read. Another thread may be changing its two 16-bit counts, but an outdated
-    // count only makes a block move, or stay, needlessly.
-    unsafe {
+    // header is only read. Another thread may be changing its two counts, but an outdated
+    // count only makes a block move, or stay, needlessly. All fields of the area are written.
+    let area = unsafe {
         let page = _mi_safe_ptr_page(block.as_ptr().cast());
         if page.is_null() {
             return None;
         }
-        _mi_heap_area_init(&raw mut area, page);
-    }
+        _mi_heap_area_init(area.as_mut_ptr(), page);
+        area.assume_init()
+    };
     Some(Page {
-        address: area.blocks,
+        address: area.blocks.addr(),
         block_bytes: area.full_block_size,
         used_bytes: area.used * area.full_block_size,
         bytes: area.committed,
@@ -374,29 +351,17 @@ const fn class_bytes(size: usize) -> usize {
     }
 }
 
-/// Whether a plain block of this size has the alignment. [`MiMalloc`] would request it anyway. That
-/// is slower, and its padding moves a block that fills its size class into the next one, which is
-/// up to 25 % larger.
-#[inline]
-const fn is_naturally_aligned(size: usize, alignment: usize) -> bool {
-    alignment <= align_of::<usize>() || alignment <= NATURAL_ALIGNMENT && class_bytes(size) > 8
-}
-
 #[inline]
 fn signed(bytes: usize) -> isize {
     // No allocation is larger than isize::MAX, by the contract of `Layout`.
     bytes as isize
 }
 
-// SAFETY: every call is forwarded to mimalloc, which frees and resizes plain and aligned blocks
-// alike. Counting neither allocates nor unwinds.
+// SAFETY: every call is forwarded to mimalloc. Counting neither allocates nor unwinds.
 unsafe impl GlobalAlloc for Counting {
     #[inline]
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
         count(signed(layout.size()), padding(layout.size()));
-        if is_naturally_aligned(layout.size(), layout.align()) {
-            return mi_malloc(layout.size()).cast();
-        }
         // SAFETY: mimalloc has the same requirements as this method.
         unsafe { MiMalloc.alloc(layout) }
     }
@@ -411,9 +376,6 @@ unsafe impl GlobalAlloc for Counting {
     #[inline]
     unsafe fn alloc_zeroed(&self, layout: Layout) -> *mut u8 {
         count(signed(layout.size()), padding(layout.size()));
-        if is_naturally_aligned(layout.size(), layout.align()) {
-            return mi_zalloc(layout.size()).cast();
-        }
         // SAFETY: mimalloc has the same requirements as this method.
         unsafe { MiMalloc.alloc_zeroed(layout) }
     }
@@ -425,37 +387,33 @@ unsafe impl GlobalAlloc for Counting {
             signed(new_size) - signed(size),
             padding(new_size) - padding(size),
         );
-        if !is_naturally_aligned(new_size, layout.align()) {
+        if size <= class_bytes(new_size) || size > CLASS_BYTES_MAX {
             // SAFETY: mimalloc has the same requirements as this method.
             return unsafe { MiMalloc.realloc(pointer, layout, new_size) };
         }
         // mimalloc would keep a block of up to twice the new size, and its page would look full.
-        if class_bytes(new_size) < size && size <= CLASS_BYTES_MAX {
-            let smaller: *mut u8 = mi_malloc(new_size).cast();
+        // SAFETY: the caller promises a valid new size, and gives up the old block. Both blocks
+        // have at least `new_size` bytes.
+        unsafe {
+            let smaller =
+                MiMalloc.alloc(Layout::from_size_align_unchecked(new_size, layout.align()));
             if !smaller.is_null() {
-                // SAFETY: both blocks have at least `new_size` bytes, and the caller gives up the old one.
-                unsafe {
-                    smaller.copy_from_nonoverlapping(pointer, new_size);
-                    MiMalloc.dealloc(pointer, layout);
-                }
+                smaller.copy_from_nonoverlapping(pointer, new_size);
+                MiMalloc.dealloc(pointer, layout);
             }
-            return smaller;
+            smaller
         }
-        // SAFETY: the block is mimalloc's. It keeps its address, or moves to a plain block that is aligned.
-        unsafe { mi_realloc(pointer.cast(), new_size).cast() }
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use mimalloc::{good_size, option_get, usable_size};
+
     use super::*;
 
-    // SAFETY: the signatures match those of the linked mimalloc.
-    unsafe extern "C" {
-        safe fn mi_option_get(option: c_int) -> c_long;
-        safe fn mi_good_size(size: usize) -> usize;
-        fn mi_usable_size(block: *const c_void) -> usize;
-    }
+    /// Lua and hash tables ask for it.
+    const NATURAL_ALIGNMENT: usize = 16;
 
     #[test]
     fn a_block_that_shrinks_moves_to_its_new_size_class() {
@@ -465,7 +423,7 @@ mod tests {
             let block = Counting.alloc(large);
             block.write_bytes(7, large.size());
             let block = Counting.realloc(block, large, small.size());
-            assert_eq!(mi_usable_size(block.cast()), 640);
+            assert_eq!(usable_size(block), 640);
             assert_eq!(std::slice::from_raw_parts(block, small.size()), [7; 600]);
             Counting.dealloc(block, small);
         }
@@ -479,7 +437,7 @@ mod tests {
             unsafe {
                 for block in [Counting.alloc(layout), Counting.alloc_zeroed(layout)] {
                     assert_eq!(block.addr() % NATURAL_ALIGNMENT, 0);
-                    assert_eq!(mi_usable_size(block.cast()), size);
+                    assert_eq!(usable_size(block), size);
                     Counting.dealloc(block, layout);
                 }
             }
@@ -509,17 +467,17 @@ mod tests {
 
     #[test]
     fn the_delay_of_purging_is_that_of_mimalloc() {
-        assert_eq!(mi_option_get(PURGE_DELAY), PURGE_DELAY_MS);
+        assert_eq!(option_get(mi_option_purge_delay), PURGE_DELAY_MS);
         for (is_at_once, expected) in [(true, 0), (false, PURGE_DELAY_MS)] {
             set_purge_at_once(is_at_once);
-            assert_eq!(mi_option_get(PURGE_DELAY), expected);
+            assert_eq!(option_get(mi_option_purge_delay), expected);
         }
     }
 
     #[test]
     fn size_classes_are_those_of_mimalloc() {
         for size in 1..=CLASS_BYTES_MAX {
-            assert_eq!(class_bytes(size), mi_good_size(size), "{size}");
+            assert_eq!(class_bytes(size), good_size(size), "{size}");
         }
     }
 
@@ -527,7 +485,7 @@ mod tests {
     fn a_page_reports_its_use_after_its_thread_has_ended() {
         const BYTES: usize = 7168;
         // SAFETY: the block is zeroed and never freed.
-        let allocate = || unsafe { &*mi_zalloc(BYTES).cast::<[u8; BYTES]>() };
+        let allocate = || unsafe { &*libmimalloc_sys::mi_zalloc(BYTES).cast::<[u8; BYTES]>() };
         let thread = std::thread::spawn(move || [allocate(), allocate()]);
         for block in thread.join().unwrap() {
             let page = page_of(Block::of(&block[100]).unwrap()).unwrap();

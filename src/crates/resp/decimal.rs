@@ -132,7 +132,7 @@ fn write_backwards(room: &mut [u8], value: i64) -> usize {
         rest = put_last(rest, [tens]);
     }
     if value < 0 {
-        rest = put_last(rest, [b'-']);
+        rest = put_last(rest, *b"-");
     }
     rest.len()
 }

@@ -123,7 +123,7 @@ impl Aggregation<'_> {
             for source in &self.sources {
                 cells.push(source.first_cell(hit.key, budget)?);
             }
-            let mut numbers = SmallVec::<[usize; 8]>::new();
+            let mut numbers = SmallVec::<usize, 8>::new();
             load(&hit, budget, &mut |column, value| {
                 cells[column] = self.sources[column].cell(value);
                 numbers.extend(self.sources[column].is_number(value).then_some(column));

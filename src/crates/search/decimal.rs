@@ -8,7 +8,7 @@ use std::ops::Add;
 
 use smallvec::SmallVec;
 
-type Digits = SmallVec<[u8; 16]>;
+type Digits = SmallVec<u8, 16>;
 
 /// An exact number. Each has one representation: there is no zero at either end of the digits, and
 /// 0 is the default value.
@@ -76,7 +76,7 @@ impl Decimal {
             };
             number.normalized()
         };
-        &with(digits) + &with(Digits::from_slice(&[rounds_up.into()]))
+        &with(digits) + &with(Digits::from(&[rounds_up.into()]))
     }
 
     /// The power of ten above its first digit.

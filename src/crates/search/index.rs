@@ -41,7 +41,7 @@ pub(crate) type Id = u32;
 const TAG_STEPS: usize = 8;
 
 /// Bytes that need no allocation if they are short.
-type Bytes = SmallVec<[u8; 16]>;
+type Bytes = SmallVec<u8, 16>;
 
 /// The searchable form of some documents.
 #[derive(Debug)]

@@ -31,7 +31,7 @@ pub enum Scalar<'a> {
 #[derive(Debug)]
 pub struct FieldValue<'a> {
     kind: &'a FieldKind,
-    encoded: SmallVec<[u8; 128]>,
+    encoded: SmallVec<u8, 128>,
     exists: bool,
     has_null: bool,
     has_misfit: bool,
@@ -55,7 +55,7 @@ impl<'a> FieldValue<'a> {
         match (self.kind, scalar) {
             (_, Scalar::Null) => self.has_null = true,
             (Tag { .. } | Text { .. }, Scalar::Untyped(text) | Scalar::String(text)) => {
-                self.encoded.extend_from_slice(text);
+                self.encoded.extend_from_slice_copy(text);
                 self.encoded.push(STRING_END);
             }
             (Tag { .. }, Scalar::Boolean(true)) => self.push(Scalar::String(b"true")),
@@ -69,7 +69,9 @@ impl<'a> FieldValue<'a> {
                 self.push(number.map_or(Scalar::Other, Scalar::Number));
             }
             (Numeric, Scalar::Number(number)) => self.encoded.extend(number.to_le_bytes()),
-            (Vector(_), Scalar::Untyped(blob @ [_, ..])) => self.encoded.extend_from_slice(blob),
+            (Vector(_), Scalar::Untyped(blob @ [_, ..])) => {
+                self.encoded.extend_from_slice_copy(blob);
+            }
             (Vector(_), Scalar::Number(it)) => self.encoded.extend((it as f32).to_le_bytes()),
             _ => self.has_misfit = true,
         }

@@ -369,14 +369,14 @@ fn restore_key(
     tally.keys += 1;
     let mut ttl = DecimalBuffer::new();
     with_restore_options(present, (*idle_seconds, *frequency), |options| {
-        let mut command = SmallVec::<[&[u8]; 8]>::from_slice(&[
-            b"RESTORE",
+        let mut command = SmallVec::<&[u8], 8>::from([
+            &b"RESTORE"[..],
             key,
             ttl.format(expires_at_ms.unwrap_or(0)),
             payload,
             b"ABSTTL",
         ]);
-        command.extend_from_slice(options);
+        command.extend_from_slice_copy(options);
         core.in_log_time(|core| {
             let (mut engine, table) = core.group.engine_with_replay_table();
             commands::execute(&mut engine, table, DatabaseIndex(*database), &command)
@@ -401,7 +401,7 @@ pub(super) fn with_restore_options<R>(
         (None, Some(frequency)) => Some((&b"FREQ"[..], frequency.to_string())),
         (None, None) => None,
     };
-    let mut options = SmallVec::<[&[u8]; 3]>::new();
+    let mut options = SmallVec::<&[u8], 3>::new();
     if present == Present::Replaced {
         options.push(b"REPLACE");
     }

@@ -163,7 +163,7 @@ impl Connection {
                 None
             }
             Ok(Progress::Command { consumed_bytes }) => {
-                let arguments: SmallVec<[&[u8]; ARGUMENTS_INLINE]> =
+                let arguments: SmallVec<&[u8], ARGUMENTS_INLINE> =
                     self.parser.arguments(input).collect();
                 let end = slice.consumed_bytes + consumed_bytes;
                 session.usage.note_command(end);

@@ -44,7 +44,7 @@ enum Operator {
 pub(crate) struct Assertion<'r, 'a> {
     pub(crate) command: &'r Registered,
     /// `command key arg ...`
-    pub(crate) arguments: SmallVec<[&'a [u8]; 4]>,
+    pub(crate) arguments: SmallVec<&'a [u8], 4>,
     handler: Handler,
     operator: Operator,
     operand: &'a [u8],
@@ -129,8 +129,8 @@ impl<'r, 'a> Assertion<'r, 'a> {
         let &(_, operator) = operators
             .find(|(known, _)| operator.eq_ignore_ascii_case(known.as_bytes()))
             .ok_or_else(|| refusal(AtomicError::AssertOperator))?;
-        let mut arguments = SmallVec::from_slice(&[name, key]);
-        arguments.extend_from_slice(rest);
+        let mut arguments = SmallVec::from([name, key]);
+        arguments.extend_from_slice_copy(rest);
         let command = match registry.find(&arguments[..1]) {
             Found::Command(command) => command,
             _ => return Err(Refusal::unknown_command(&arguments)),

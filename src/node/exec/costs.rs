@@ -41,7 +41,7 @@ pub(super) fn charge(
 fn charge_keys(core: &mut Core, command: &Registered, arguments: &[&[u8]], cost: Cost) {
     let wrapped = once::wrapped(core.execution.registry(), command, arguments);
     let (command, arguments) = wrapped.unwrap_or((command, arguments));
-    let keys: SmallVec<[&[u8]; 4]> = if command.has_one_key {
+    let keys: SmallVec<&[u8], 4> = if command.has_one_key {
         arguments.get(1).copied().into_iter().collect()
     } else {
         let accesses = keys::accesses(command, arguments).into_iter();

@@ -211,7 +211,7 @@ fn first_irreversible<'r>(
     commands: &[OwnedCommand],
 ) -> Option<(usize, &'r Registered)> {
     commands.iter().zip(1..).find_map(|(line, position)| {
-        let names: SmallVec<[&[u8]; 2]> = line.iter().take(2).map(AsRef::as_ref).collect();
+        let names: SmallVec<&[u8], 2> = line.iter().take(2).map(AsRef::as_ref).collect();
         let Found::Command(command) = registry.find(&names) else {
             return None;
         };

@@ -40,7 +40,7 @@ pub(crate) fn dispatch_renamed(
     {
         return dispatch(core, session, arguments);
     }
-    let mut original = SmallVec::<[&[u8]; 8]>::from_slice(arguments);
+    let mut original = SmallVec::<&[u8], 8>::from(arguments);
     let renames = &core.config.acl.renames;
     let unknown = match renames.translate(&mut original) {
         None => Some(arguments),

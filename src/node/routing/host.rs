@@ -119,7 +119,7 @@ fn count_report(core: &mut Core, session: &Session, mut report: &[u8], commands:
 }
 
 fn find_by_full_name<'r>(registry: &'r Registry, name: &str) -> Option<&'r Registered> {
-    let parts: SmallVec<[&[u8]; 2]> = name.split('|').map(str::as_bytes).collect();
+    let parts: SmallVec<&[u8], 2> = name.split('|').map(str::as_bytes).collect();
     match registry.find(&parts) {
         Found::Command(command) => Some(command),
         Found::UnknownCommand | Found::UnknownSubcommand(_) => None,

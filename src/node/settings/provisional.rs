@@ -161,7 +161,7 @@ fn author_of(session: &Session, subject: &str) -> Author {
         users::NAME => DEFAULT_USER,
         _ => &session.user.name,
     };
-    let login = Some(&session.login).filter(|_| *user == *session.user.name);
+    let login = (*user == *session.user.name).then_some(&session.login);
     Author {
         user: user.to_vec(),
         password: login.and_then(|it| it.password),

@@ -108,15 +108,7 @@ impl Replication {
         keyspace: &mut Keyspace,
         table: &CommandTable,
     ) -> Result<Option<Change>, ReplicationError> {
-        if self
-            .in_flight
-            .front()
-            .is_some_and(|front| front.id == batch.id)
-        {
-            let mut popped = self
-                .in_flight
-                .pop_front()
-                .expect("the front was just checked");
+        if let Some(mut popped) = self.in_flight.pop_front_if(|front| front.id == batch.id) {
             assert_eq!(
                 batch.id.seq,
                 self.committed_seq + 1,

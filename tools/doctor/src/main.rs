@@ -7,6 +7,7 @@ use holdfast_config::process_list;
 use holdfast_doctor::base::os_memory::Counting;
 use holdfast_doctor::base::stdio::note;
 use holdfast_doctor::cli;
+use holdfast_features as _;
 
 #[global_allocator]
 static ALLOCATOR: Counting = Counting;

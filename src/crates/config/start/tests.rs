@@ -95,10 +95,10 @@ fn unknown_and_malformed_options_are_refused() {
     );
     assert_eq!(config.port, 0);
     let config = serve(&["--requirepass", "a b\"", "--accept-data-loss"]).expect("valid");
-    assert_eq!(config.passwords, [b"a b\""[..].into()]);
+    assert_eq!(config.passwords, [Box::from(&b"a b\""[..])]);
     assert!(config.once.accept_data_loss);
     let config = serve(&["--requirepass", "--abc", "--save", "--port", "7"]).expect("valid");
-    assert_eq!(config.passwords, [b"--abc"[..].into()]);
+    assert_eq!(config.passwords, [Box::from(&b"--abc"[..])]);
     assert_eq!(
         (config.port, config.settings.text("save")),
         (7, Some(&b""[..]))

@@ -27,7 +27,7 @@ struct Change<'a> {
     new: Option<State>,
 }
 
-type Command<'a> = SmallVec<[&'a [u8]; 32]>;
+type Command<'a> = SmallVec<&'a [u8], 32>;
 
 /// On the leader, appends the entries of the command, transaction or script that has just ended.
 pub fn append_entries(engine: &mut Engine<'_>) {
@@ -53,7 +53,7 @@ pub fn append_entries(engine: &mut Engine<'_>) {
 fn append_for(engine: &mut Engine<'_>, rule: &Rule, pending: &Pending) {
     let (database, words) = (rule.database, &pending.words);
     let flush = pending.flushes.iter().find(|it| it.database == database);
-    let mut changes = SmallVec::<[Change<'_>; 2]>::new();
+    let mut changes = SmallVec::<Change<'_>, 2>::new();
     if let Some(flush) = flush {
         let user = flush.user.as_deref();
         changes.push(Change {
@@ -92,7 +92,7 @@ fn append_for(engine: &mut Engine<'_>, rule: &Rule, pending: &Pending) {
     for (left, change) in (0..changes.len()).rev().zip(&changes) {
         let (own_id, mut texts) = (id_text(id), [(); 3].map(|()| DecimalBuffer::new()));
         let mut command = Command::new();
-        command.extend_from_slice(&[b"XADD", name, &own_id]);
+        command.extend_from_slice_copy(&[b"XADD", name, &own_id]);
         change.write_head(&mut command, (&first_id, left), &mut texts);
         change.write_values(&mut command, rule.values, words);
         stream.append(id, &command[HEAD_LEN..], &encodings);
@@ -166,10 +166,10 @@ fn epoch_of(keyspace: &Keyspace, slot: u16) -> Option<u64> {
     (map.ranges().len() > 1 || epoch > 1).then_some(epoch)
 }
 
-fn id_text(id: StreamId) -> SmallVec<[u8; 32]> {
-    let mut text = SmallVec::from_slice(DecimalBuffer::new().format(id.ms.cast_signed()));
+fn id_text(id: StreamId) -> SmallVec<u8, 32> {
+    let mut text = SmallVec::from(DecimalBuffer::new().format(id.ms.cast_signed()));
     text.push(b'-');
-    text.extend_from_slice(DecimalBuffer::new().format(id.sequence.cast_signed()));
+    text.extend_from_slice_copy(DecimalBuffer::new().format(id.sequence.cast_signed()));
     text
 }
 
@@ -226,7 +226,7 @@ impl<'a> Change<'a> {
             new: is_omitted(new),
         };
         if omitted != Values::NONE {
-            command.extend_from_slice(&[b"omitted", omitted.name().as_bytes()]);
+            command.extend_from_slice_copy(&[b"omitted", omitted.name().as_bytes()]);
         }
     }
 }

@@ -90,9 +90,9 @@ impl Scanned {
         let tag = self.shard_tag(keyspace);
         let from = self.lengthen(cursor, tag);
         // A copy of each name costs less than its position.
-        let last_name = RefCell::new(None::<SmallVec<[u8; 64]>>);
+        let last_name = RefCell::new(None::<SmallVec<u8, 64>>);
         let mut next = scan(from, count, &|name| {
-            last_name.replace(Some(SmallVec::from_slice(name)));
+            last_name.replace(Some(SmallVec::from(name)));
             true
         })?;
         let last = last_name.take().map_or(from, |name| position(&name));

@@ -35,7 +35,7 @@ const ENTRIES: u64 = 0;
 const GROUPS: u64 = 1;
 const PRODUCERS: u64 = 2;
 
-pub(crate) type Path = SmallVec<[u64; 5]>;
+pub(crate) type Path = SmallVec<u64, 5>;
 
 /// A place in a database.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]

@@ -26,7 +26,7 @@ pub(super) struct Indexes {
 /// A key that may have changed since it was indexed.
 #[derive(Debug)]
 struct Noted {
-    name: SmallVec<[u8; 64]>,
+    name: SmallVec<u8, 64>,
     place: KeyHash,
     is_ttl_only: bool,
 }
@@ -170,7 +170,7 @@ impl Keyspace {
         match noted.last_mut() {
             Some(last) if last.name[..] == *key.bytes => last.is_ttl_only &= is_ttl_only,
             _ => noted.push(Noted {
-                name: SmallVec::from_slice(key.bytes),
+                name: SmallVec::from(key.bytes),
                 place: key.place,
                 is_ttl_only,
             }),

@@ -28,8 +28,8 @@ impl Keyspace {
         &self,
         index: DatabaseIndex,
         names: impl Iterator<Item = &'k [u8]>,
-    ) -> SmallVec<[Key<'k>; KEYS_WARMED_AT_ONCE]> {
-        let keys: SmallVec<_> = names.map(|name| self.key(name)).collect();
+    ) -> SmallVec<Key<'k>, KEYS_WARMED_AT_ONCE> {
+        let keys: SmallVec<_, _> = names.map(|name| self.key(name)).collect();
         self.warm_places(index, keys.iter().map(|key: &Key<'_>| key.place));
         keys
     }
@@ -39,7 +39,7 @@ impl Keyspace {
         if database.len() < KEYS_WARMED_MIN {
             return;
         }
-        let mut places: SmallVec<[_; KEYS_WARMED_AT_ONCE]> = SmallVec::new();
+        let mut places: SmallVec<_, KEYS_WARMED_AT_ONCE> = SmallVec::new();
         for KeyHash { slot, hash } in keys.take(KEYS_WARMED_AT_ONCE) {
             if let Some(table) = database.table(slot) {
                 places.push((table, hash));
@@ -54,7 +54,7 @@ impl Keyspace {
         for &(table, hash) in &places {
             table.warm(hash);
         }
-        let mut entries: SmallVec<[&Entry; KEYS_WARMED_AT_ONCE]> = SmallVec::new();
+        let mut entries: SmallVec<&Entry, KEYS_WARMED_AT_ONCE> = SmallVec::new();
         for &(table, hash) in &places {
             // Skip the key comparison: the first hash match is most likely the right entry.
             if let Some(entry) = table.get(hash, |_| true) {

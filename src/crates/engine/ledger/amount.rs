@@ -112,7 +112,7 @@ impl Money {
         })
     }
 
-    pub(crate) fn text(self) -> SmallVec<[u8; 48]> {
+    pub(crate) fn text(self) -> SmallVec<u8, 48> {
         let (mut text, mut rest) = (SmallVec::new(), self.units.unsigned_abs());
         let decimals = usize::from(self.decimals);
         while rest > 0 || text.len() <= decimals {

@@ -19,10 +19,10 @@ pub(super) type Times = (i64, i64);
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Generations {
     /// Oldest first.
-    pub(super) kept: SmallVec<[Generation; 8]>,
+    pub(super) kept: SmallVec<Generation, 8>,
     /// Sorted by their start. One time for all would not do: after a week of a clock that was far ahead,
     /// it would cover the ids of the corrected clock.
-    pub(super) forgotten: SmallVec<[Times; FORGOTTEN_MAX]>,
+    pub(super) forgotten: SmallVec<Times, FORGOTTEN_MAX>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

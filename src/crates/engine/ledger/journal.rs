@@ -107,7 +107,7 @@ pub struct Payment<'a> {
     /// A capture has none.
     pub basis: Basis<'a>,
     /// In the order in which they ran.
-    pub legs: SmallVec<[Leg<'a>; 1]>,
+    pub legs: SmallVec<Leg<'a>, 1>,
 }
 
 /// An amount that has moved from one account to another.

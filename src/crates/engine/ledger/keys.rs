@@ -77,7 +77,7 @@ impl Part {
     }
 
     fn write_suffix(self, key: &mut KeyName) {
-        key.extend_from_slice(match self {
+        key.extend_from_slice_copy(match self {
             Self::Journal => b"journal",
             Self::Accounts => b"accounts",
             Self::Assets => b"assets",
@@ -88,7 +88,7 @@ impl Part {
             Self::Volumes => b"volumes",
         });
         if let Self::Generation(number) = self {
-            key.extend_from_slice(DecimalBuffer::new().format(number.into()));
+            key.extend_from_slice_copy(DecimalBuffer::new().format(number.into()));
         }
     }
 }
@@ -101,7 +101,7 @@ impl fmt::Display for Part {
     }
 }
 
-pub(super) type KeyName = SmallVec<[u8; 64]>;
+pub(super) type KeyName = SmallVec<u8, 64>;
 
 /// The valid name of a ledger.
 #[derive(Clone, Copy, Debug)]
@@ -135,10 +135,10 @@ impl<'a> Name<'a> {
 
     pub(super) fn head_key(self) -> KeyName {
         if self.staging.is_empty() {
-            return KeyName::from_slice(self.bytes);
+            return KeyName::from(self.bytes);
         }
         let mut key = self.key_start();
-        key.extend_from_slice(b"head");
+        key.extend_from_slice_copy(b"head");
         key
     }
 
@@ -151,7 +151,7 @@ impl<'a> Name<'a> {
     /// See [`later_ids_key`].
     pub(super) fn later_ids_key(self) -> KeyName {
         let mut key = self.key_start();
-        key.extend_from_slice(b"later");
+        key.extend_from_slice_copy(b"later");
         key
     }
 
@@ -169,7 +169,7 @@ impl<'a> Name<'a> {
         };
         let mut key = KeyName::new();
         for piece in [self.staging, KEY_PREFIX, before, self.bytes, after] {
-            key.extend_from_slice(piece);
+            key.extend_from_slice_copy(piece);
         }
         key
     }

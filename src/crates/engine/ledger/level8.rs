@@ -45,7 +45,7 @@ pub(super) fn mark_tables(update: &mut Update, random: u64) {
             || update.head.len(table) == 0
             || table == Part::Ids && update.drops_generation()
     };
-    let tables: SmallVec<[Part; 8]> = update.head.tables().filter(needs_mark).collect();
+    let tables: SmallVec<Part, 8> = update.head.tables().filter(needs_mark).collect();
     for table in tables {
         match table {
             Part::Deadlines => update.schedule(MARK_FIELD, -mark),

@@ -29,7 +29,7 @@ pub(crate) struct Booking<'a> {
 }
 
 /// The legs of a call.
-pub(crate) type Orders<'a> = SmallVec<[Order<'a>; 2]>;
+pub(crate) type Orders<'a> = SmallVec<Order<'a>, 2>;
 
 /// A leg as a call gives it.
 #[derive(Clone, Copy, Debug)]
@@ -72,7 +72,7 @@ impl<'a> Booking<'a> {
             }),
             Change::Hold(hold, notes, lifetime) => Some(Self {
                 id: hold.id,
-                orders: Orders::from_slice(&[order(hold.from, hold.to, hold.amount)?]),
+                orders: Orders::from(&[order(hold.from, hold.to, hold.amount)?]),
                 notes: *notes,
                 kind: Kind::Hold(lifetime.map(|it| {
                     it.lifetime_ms

@@ -19,10 +19,10 @@ use crate::error::{LedgerError, Reason};
 
 #[derive(Default)]
 pub(super) struct Parties<'a> {
-    all: SmallVec<[Party<'a>; 2]>,
+    all: SmallVec<Party<'a>, 2>,
     /// What [`totals_of`] gives for them as they were read.
     totals: [i128; 2],
-    legs: SmallVec<[Leg<'a>; 1]>,
+    legs: SmallVec<Leg<'a>, 1>,
 }
 
 struct Party<'a> {

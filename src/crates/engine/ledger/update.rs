@@ -49,12 +49,12 @@ pub(crate) struct Update {
     /// Empty until a fact is booked.
     fact: Span,
     /// The names and values of its entry, if it has one.
-    entry_words: SmallVec<[Span; 2]>,
+    entry_words: SmallVec<Span, 2>,
     /// Generations that are deleted before the edits.
-    dropped: SmallVec<[Part; 2]>,
+    dropped: SmallVec<Part, 2>,
     /// Its entries leave the journal after the edits.
     closed: Option<Volume>,
-    edits: SmallVec<[Edit; 4]>,
+    edits: SmallVec<Edit, 4>,
 }
 
 struct Edit {
@@ -283,7 +283,7 @@ impl Update {
     }
 
     fn append(&self, context: &mut WriteContext<'_>, key: Key<'_>) {
-        let words: SmallVec<[_; 2]> = self.entry_words.iter().map(|it| self.at(it)).collect();
+        let words: SmallVec<_, 2> = self.entry_words.iter().map(|it| self.at(it)).collect();
         let encodings = context.encodings();
         let journal = context.part_or_create::<StreamValue>(key, keyspace::Part::StreamEnd);
         journal

@@ -134,7 +134,7 @@ fn encode_key(key: CapturedKey<'_>, body: &mut BytesMut) {
     }
 }
 
-fn usage_option(usage: Usage, text: &mut DecimalBuffer) -> SmallVec<[&[u8]; 2]> {
+fn usage_option(usage: Usage, text: &mut DecimalBuffer) -> SmallVec<&[u8], 2> {
     let (name, number) = match (usage.frequency, usage.idle_seconds) {
         (Some(frequency), _) => ("FREQ", frequency.into()),
         (None, Some(seconds)) => ("IDLETIME", seconds.into()),

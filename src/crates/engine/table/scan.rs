@@ -31,7 +31,7 @@ impl<T, H: Hold<Item = T>> Table<T, H> {
     ) -> impl Iterator<Item = &'t T> {
         self.segments_from(0).flat_map(move |items| {
             items.iter().for_each(&warm);
-            let mut found: SmallVec<[(u64, &T); 32]> = SmallVec::with_capacity(items.len());
+            let mut found: SmallVec<(u64, &T), 32> = SmallVec::with_capacity(items.len());
             found.extend(items.iter().filter_map(|item| Some((hash_of(item)?, item))));
             found.sort_unstable_by_key(|&(hash, _)| hash);
             found.into_iter().map(|(_, item)| item)
@@ -94,7 +94,7 @@ fn scan_segment<T>(
     rehash: &impl Fn(&T) -> u64,
     visit: &mut dyn FnMut(&T),
 ) -> Result<usize, u64> {
-    let mut found: SmallVec<[(u64, &T); 32]> = SmallVec::with_capacity(items.len());
+    let mut found: SmallVec<(u64, &T), 32> = SmallVec::with_capacity(items.len());
     let hashed = items.iter().map(|item| (rehash(item), item));
     found.extend(hashed.filter(|&(hash, _)| position_of(hash) >= from));
     let mut next = None;
@@ -106,7 +106,7 @@ fn scan_segment<T>(
         });
         let positions = found.iter().map(|&(hash, _)| position_of(hash));
         next = positions.filter(|&position| position >= end).min();
-        found.retain(|&mut (hash, _)| position_of(hash) < end);
+        found.retain(|&(hash, _)| position_of(hash) < end);
     }
     found.sort_unstable_by_key(|&(hash, _)| hash);
     found.iter().for_each(|(_, item)| visit(item));

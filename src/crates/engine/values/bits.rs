@@ -116,8 +116,10 @@ fn skip_words(bytes: &[u8], from: u64, bit: bool) -> u64 {
     let start = usize::try_from(from >> 3).unwrap_or(usize::MAX);
     let rest = bytes.get(start..).unwrap_or_default();
     let words = rest
-        .chunks_exact(8)
-        .take_while(|word| word_of(word) == barren)
+        .as_chunks::<8>()
+        .0
+        .iter()
+        .take_while(|&word| word_of(word) == barren)
         .count();
     from + words as u64 * 64
 }

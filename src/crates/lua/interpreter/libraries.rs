@@ -7,7 +7,7 @@ use std::collections::HashMap;
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
-use mlua::{Function, Lua, String as LuaString, Table, Value};
+use mlua::{Function, Lua, LuaString, Table, Value};
 
 use super::compile;
 use crate::native::PRELUDE;

@@ -29,7 +29,7 @@ struct Ranked<'a> {
     position: usize,
     row: Row<'a>,
     /// For each sort key, the number that stands in for an untyped amount.
-    amounts: SmallVec<[Option<Cell>; 1]>,
+    amounts: SmallVec<Option<Cell>, 1>,
 }
 
 impl Arrangement {

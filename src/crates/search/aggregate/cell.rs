@@ -44,16 +44,16 @@ pub(super) enum Cell {
     Number(Decimal),
     Infinity,
     /// A key, a quoted string, or a value of a TAG or TEXT field.
-    Text(SmallVec<[u8; 24]>),
+    Text(SmallVec<u8, 24>),
     /// Text whose type the schema does not give, so it may be an amount.
-    Untyped(SmallVec<[u8; 24]>),
+    Untyped(SmallVec<u8, 24>),
     Null,
     Missing,
 }
 
 impl Cell {
     pub(super) fn of_text(text: &[u8]) -> Self {
-        Self::Text(SmallVec::from_slice(text))
+        Self::Text(SmallVec::from(text))
     }
 
     pub(super) fn number(text: &[u8]) -> Option<Self> {

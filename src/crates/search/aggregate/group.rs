@@ -55,7 +55,7 @@ impl Grouping {
         budget: &mut Budget,
     ) -> Result<Vec<Row<'a>>, SearchError> {
         let null = Cell::Null;
-        let mut groups = BTreeMap::<SmallVec<[&Cell; 2]>, Vec<&Row<'_>>>::new();
+        let mut groups = BTreeMap::<SmallVec<&Cell, 2>, Vec<&Row<'_>>>::new();
         for row in rows {
             let cells = self.columns.iter().map(|&it| &row.cells[it]);
             let cells = cells.map(|it| if it.has_value() { it } else { &null });

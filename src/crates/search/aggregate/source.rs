@@ -118,7 +118,7 @@ impl Source {
         match value.text() {
             None => Cell::Null,
             Some(text) if self.kind == Kind::Text => Cell::of_text(text),
-            Some(text) => Cell::Untyped(SmallVec::from_slice(text)),
+            Some(text) => Cell::Untyped(SmallVec::from(text)),
         }
     }
 

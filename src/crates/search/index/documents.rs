@@ -72,7 +72,7 @@ impl Documents {
         }
         let id = self.pool.take();
         self.ids[key.table()].insert_unique(widen(key.hash), (key.hash, id), |it| widen(it.0));
-        self.keys.replace(id, Bytes::from_slice(key.name));
+        self.keys.replace(id, Bytes::from(key.name));
         if key.name.len() >= COMPARED_BYTES {
             self.with_long_key.insert(id);
         }

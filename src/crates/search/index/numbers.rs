@@ -21,7 +21,7 @@ impl Numbers {
         if self.values.get(id)[..] == *encoded {
             return;
         }
-        let before = self.values.replace(id, Bytes::from_slice(encoded));
+        let before = self.values.replace(id, Bytes::from(encoded));
         for number in numbers(&before) {
             self.ordered.remove(&ordinal(number), id, documents);
         }

@@ -9,7 +9,7 @@ pub(super) struct Spelling(Bytes);
 
 impl Spelling {
     pub(super) fn new(bytes: &[u8]) -> Self {
-        Self(Bytes::from_slice(bytes))
+        Self(Bytes::from(bytes))
     }
 
     pub(super) fn bytes(&self) -> &[u8] {

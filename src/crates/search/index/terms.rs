@@ -64,10 +64,10 @@ impl Terms {
         if self.value(id) == encoded {
             return;
         }
-        let before = self.values.replace(id, Bytes::from_slice(encoded));
+        let before = self.values.replace(id, Bytes::from(encoded));
         self.values_bytes = self.values_bytes + encoded.len() - before.len();
         if field.has(Flag::Sortable) {
-            let value_of = |it| sort_value(it, schema, field).map(|it| Bytes::from_slice(&it));
+            let value_of = |it| sort_value(it, schema, field).map(|it| Bytes::from(&*it));
             if let Some(value) = value_of(&before) {
                 self.sorted.remove(&value, id, documents);
             }
@@ -164,9 +164,7 @@ impl Terms {
 
     /// The words that have this stem and differ from it.
     pub(crate) fn inflections_of<'a>(&'a self, stem: &[u8]) -> impl Iterator<Item = &'a Term> {
-        let from_stem = self
-            .inflections
-            .range((Bytes::from_slice(stem), Bytes::new())..);
+        let from_stem = self.inflections.range((Bytes::from(stem), Bytes::new())..);
         from_stem
             .take_while(move |it| it.0[..] == *stem)
             .filter_map(|(_, word)| self.get(word))
@@ -218,8 +216,5 @@ fn inflection(word: &[u8], field: &Field) -> Option<(Bytes, Bytes)> {
     if !field.is_stemmed() {
         return None;
     }
-    Some((
-        Bytes::from_slice(&text::stem(word)?),
-        Bytes::from_slice(word),
-    ))
+    Some((Bytes::from(text::stem(word)?.as_slice()), Bytes::from(word)))
 }

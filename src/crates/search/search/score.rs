@@ -118,7 +118,7 @@ impl Search<'_, '_> {
         let (all_count, holders_count) = (index.live.len() as f64, holders.len() as f64);
         let rarity = ((all_count - holders_count + 0.5) / (holders_count + 0.5)).ln_1p();
         let fields = index.schema.fields.iter().enumerate();
-        let texts: SmallVec<[(&Terms, f64); 4]> = fields
+        let texts: SmallVec<(&Terms, f64), 4> = fields
             .filter(|it| it.1.is_text())
             .map(|(at, field)| (self.terms(at), field.weight()))
             .collect();

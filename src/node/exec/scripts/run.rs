@@ -427,7 +427,7 @@ impl Running {
     /// Executes the command that the script has called.
     fn execute(&mut self, core: &mut Core, vm: &Vm) {
         let called = vm.command();
-        let mut named: SmallVec<[&[u8]; ARGUMENTS_INLINE]> = called.iter().collect();
+        let mut named: SmallVec<&[u8], ARGUMENTS_INLINE> = called.iter().collect();
         let arguments = translate_renamed(core, &mut named);
         let mut reply = vm.command_reply();
         let registry = Rc::clone(core.execution.registry());
@@ -701,7 +701,7 @@ impl Running {
     /// Answers `redis.acl_check_cmd`.
     fn check(&self, core: &Core, vm: &Vm) {
         let called = vm.command();
-        let mut named: SmallVec<[&[u8]; ARGUMENTS_INLINE]> = called.iter().collect();
+        let mut named: SmallVec<&[u8], ARGUMENTS_INLINE> = called.iter().collect();
         let arguments = translate_renamed(core, &mut named);
         let permission = match core.execution.registry().find(arguments) {
             Found::Command(command)

@@ -373,8 +373,7 @@ fn set_pairs(
     };
     let mut hash =
         context.elements_or_create::<HashValue>(key, pairs.iter().step_by(2).copied())?;
-    for pair in pairs.chunks_exact(2) {
-        let [field, value] = pair else { continue };
+    for [field, value] in pairs.as_chunks().0 {
         hash.set_with(field, value, ttl, &encodings);
     }
     drop(hash);

@@ -140,10 +140,8 @@ fn set_pairs(
         let fields = pairs.iter().step_by(2).copied();
         let mut hash = context.elements_or_create::<HashValue>(key, fields)?;
         let mut added = 0;
-        for pair in pairs.chunks_exact(2) {
-            if let [field, value] = pair
-                && hash.set(field, value, &encodings) == SetField::Added
-            {
+        for [field, value] in pairs.as_chunks().0 {
+            if hash.set(field, value, &encodings) == SetField::Added {
                 added += 1;
             }
         }
@@ -242,7 +240,7 @@ fn hdel(
     reply: &mut Reply,
 ) -> Result<(), CommandError> {
     let (key, fields) = (context.key(args.next()?), args.take_rest());
-    let (mut removed, mut lost_ttls) = (SmallVec::<[&[u8]; 8]>::new(), false);
+    let (mut removed, mut lost_ttls) = (SmallVec::<&[u8], 8>::new(), false);
     if let Some(mut hash) = context.elements_mut::<HashValue>(key, fields.iter().copied())? {
         removed.extend(fields.iter().copied().filter(|field| hash.remove(field)));
         lost_ttls = hash.as_ref().has_lost_deadlines();
@@ -348,7 +346,7 @@ fn assignment<'a>(
     key: Key<'a>,
     field: &'a [u8],
     value: &'a [u8],
-) -> Result<SmallVec<[&'a [u8]; 8]>, CommandError> {
+) -> Result<SmallVec<&'a [u8], 8>, CommandError> {
     let hash = context.get::<HashValue>(key)?;
     let words: &[&[u8]] = match hash.and_then(|hash| hash.deadline(field)) {
         Some(_) => &[
@@ -356,5 +354,5 @@ fn assignment<'a>(
         ],
         None => &[b"HSET", key.bytes, field, value],
     };
-    Ok(SmallVec::from_slice(words))
+    Ok(SmallVec::from(words))
 }

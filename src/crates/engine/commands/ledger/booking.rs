@@ -1,6 +1,6 @@
 //! Parses what follows the ledger's name in LEDGER.TRANSFER, LEDGER.HOLD and LEDGER.REVERSE.
 
-use smallvec::smallvec;
+use smallvec::SmallVec;
 
 use super::terms::parse_amount;
 use crate::args::Args;
@@ -28,7 +28,7 @@ pub(super) fn parse_transfer<'a>(
     level: FormatLevel,
 ) -> Result<Booking<'a>, CommandError> {
     let id = args.next()?;
-    let mut orders: Orders<'_> = smallvec![order(args, level)?];
+    let mut orders: Orders<'_> = SmallVec::from([order(args, level)?]);
     while args.accept("AND") {
         orders.push(order(args, level)?);
     }
@@ -49,7 +49,7 @@ pub(super) fn parse_hold<'a>(
     args: &mut Args<'a>,
     level: FormatLevel,
 ) -> Result<Booking<'a>, CommandError> {
-    let (id, orders) = (args.next()?, smallvec![order(args, level)?]);
+    let (id, orders) = (args.next()?, SmallVec::from([order(args, level)?]));
     let (notes, kind) = options(args, Kind::Hold(None), &["MEMO", "REF", "EX", "PX"])?;
     Ok(Booking {
         id,

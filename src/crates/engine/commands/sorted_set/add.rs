@@ -154,11 +154,10 @@ fn zadd(
     }
     options.check(pairs.len() / 2)?;
     let members = pairs
-        .chunks_exact(2)
-        .map(|pair| match pair {
-            [score, member] => parse_f64(score).map(|score| (score, *member)),
-            _ => None,
-        })
+        .as_chunks()
+        .0
+        .iter()
+        .map(|[score, member]| parse_f64(score).map(|score| (score, *member)))
         .collect::<Option<Vec<_>>>()
         .ok_or(CommandError::NotAFloat)?;
     if options.increments {

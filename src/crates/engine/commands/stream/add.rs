@@ -206,12 +206,12 @@ fn log(
     fields: &[&[u8]],
 ) {
     let (id, mut text) = (ids::text(id), DecimalBuffer::new());
-    let mut command: SmallVec<[&[u8]; 16]> = SmallVec::from_slice(&[b"XADD", key.bytes]);
+    let mut command: SmallVec<&[u8], 16> = SmallVec::from([b"XADD", key.bytes]);
     if let Some(length) = length {
-        command.extend_from_slice(&[b"MAXLEN", b"=", text.format(counter(length))]);
+        command.extend_from_slice_copy(&[b"MAXLEN", b"=", text.format(counter(length))]);
     }
     command.push(&id);
-    command.extend_from_slice(fields);
+    command.extend_from_slice_copy(fields);
     context.log(&command);
 }
 

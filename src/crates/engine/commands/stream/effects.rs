@@ -183,7 +183,7 @@ fn log_claims(
     for (id, pending) in entries {
         let (mut time, mut deliveries) = (DecimalBuffer::new(), DecimalBuffer::new());
         let id = ids::text(*id);
-        let mut command: SmallVec<[&[u8]; 14]> = SmallVec::from_slice(&[
+        let mut command: SmallVec<&[u8], 14> = SmallVec::from([
             b"XCLAIM",
             place.key.bytes,
             place.group,
@@ -195,7 +195,7 @@ fn log_claims(
             b"RETRYCOUNT",
             deliveries.format(counter(pending.deliveries)),
         ]);
-        command.extend_from_slice(tail);
+        command.extend_from_slice_copy(tail);
         context.log(&command);
     }
 }

@@ -162,13 +162,13 @@ pub(crate) fn write(reply: &mut Reply, id: StreamId) {
 }
 
 /// An id as clients and effects have it. `Display` would cost a sixth of an XADD.
-pub(crate) fn text(id: StreamId) -> SmallVec<[u8; 40]> {
+pub(crate) fn text(id: StreamId) -> SmallVec<u8, 40> {
     let (Ok(ms), Ok(sequence)) = (i64::try_from(id.ms), i64::try_from(id.sequence)) else {
         return id.to_string().into_bytes().into();
     };
-    let mut text = SmallVec::from_slice(DecimalText::new().format(ms));
+    let mut text = SmallVec::from(DecimalText::new().format(ms));
     text.push(b'-');
-    text.extend_from_slice(DecimalText::new().format(sequence));
+    text.extend_from_slice_copy(DecimalText::new().format(sequence));
     text
 }
 

@@ -58,14 +58,14 @@ impl<'a> Change<'a> {
 
 impl Links {
     /// Each link is an id whose time counts backwards from `entry`.
-    fn text(self, entry: StreamId) -> SmallVec<[u8; 40]> {
+    fn text(self, entry: StreamId) -> SmallVec<u8, 40> {
         let mut text = SmallVec::new();
         for link in [self.previous, self.skip].into_iter().flatten() {
             if !text.is_empty() {
                 text.push(b' ');
             }
             let ms = entry.ms.wrapping_sub(link.ms);
-            text.extend_from_slice(&ids::text(StreamId { ms, ..link }));
+            text.extend_from_slice_copy(&ids::text(StreamId { ms, ..link }));
         }
         text
     }
@@ -264,7 +264,7 @@ fn leg_field(name: &str, index: usize) -> Cow<'_, str> {
 /// An entry that is being parsed.
 struct Source<'a> {
     entry: StreamId,
-    words: SmallVec<[&'a [u8]; 32]>,
+    words: SmallVec<&'a [u8], 32>,
     at: usize,
 }
 
@@ -341,7 +341,7 @@ impl<'a> Source<'a> {
 
     fn payment(&mut self) -> Option<Payment<'a>> {
         let (id, notes, basis) = (self.take("id")?, self.notes()?, self.basis()?);
-        let mut legs = SmallVec::from_buf([self.leg(0)?]);
+        let mut legs = SmallVec::from([self.leg(0)?]);
         while self.words.get(self.at)?.starts_with(b"asset.") {
             legs.push(self.leg(legs.len())?);
         }

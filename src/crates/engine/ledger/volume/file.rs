@@ -228,7 +228,8 @@ impl<'a> VolumeFile<'a> {
                     .word()
                     .filter(|it| (1..=u32::MAX.into()).contains(it))
             };
-            Some((volume, count()?, count()?)).filter(|_| name.is_none_or(|it| it == volume.name()))
+            name.is_none_or(|it| it == volume.name())
+                .then_some((volume, count()?, count()?))
         };
         let (volume, entry_pages_count, index_pages_count) =
             parse().ok_or_else(|| damaged("its header is not that of this volume"))?;

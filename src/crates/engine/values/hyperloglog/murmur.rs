@@ -8,11 +8,10 @@ const SHIFT: u32 = 47;
 
 /// The hash of an element.
 pub(super) fn hash(bytes: &[u8]) -> u64 {
-    let words = bytes.chunks_exact(8);
-    let tail = words.remainder();
+    let (words, tail) = bytes.as_chunks();
     let mut hash = SEED ^ (bytes.len() as u64).wrapping_mul(FACTOR);
     for word in words {
-        let word = u64::from_le_bytes(word.try_into().expect("a word has eight bytes"));
+        let word = u64::from_le_bytes(*word);
         let word = mixed(word.wrapping_mul(FACTOR)).wrapping_mul(FACTOR);
         hash = (hash ^ word).wrapping_mul(FACTOR);
     }

@@ -191,7 +191,7 @@ fn find(bytes: &[u8], index: usize) -> Option<Found> {
 }
 
 /// The worst case is a value between two 2-byte runs of zeros.
-type Parts = SmallVec<[u8; 5]>;
+type Parts = SmallVec<u8, 5>;
 
 /// The bytes that take the place of a run in which the register at `offset` is raised.
 fn split(run: Run, offset: usize, rank: u8) -> Parts {

@@ -39,7 +39,7 @@ pub(super) struct Packed {
 }
 
 /// The offsets of the containers around a value.
-type Ancestors = SmallVec<[usize; 4]>;
+type Ancestors = SmallVec<usize, 4>;
 
 impl Packed {
     /// `None` if the tree is too large.

@@ -419,7 +419,7 @@ fn counted_pairs<'a>(tokens: &mut Tokens<'a>, pairs: &[Pair<'a>]) {
     }
 }
 
-fn pairs_of<'a>(fields: &[&'a [u8]]) -> SmallVec<[Pair<'a>; 8]> {
+fn pairs_of<'a>(fields: &[&'a [u8]]) -> SmallVec<Pair<'a>, 8> {
     let element = |text| parse_i64(text).map_or(Element::Text(text), Element::Integer);
     let pairs = fields.as_chunks().0.iter();
     pairs

@@ -22,7 +22,7 @@ const MORE: u8 = 0x80;
 /// Tokens to write. Their size is known before any text is copied.
 #[derive(Default)]
 pub(super) struct Tokens<'a> {
-    tokens: SmallVec<[(u64, &'a [u8]); 16]>,
+    tokens: SmallVec<(u64, &'a [u8]), 16>,
     bytes: usize,
 }
 

@@ -164,7 +164,7 @@ pub(crate) fn parse_fingerprint(option: &str, text: &str) -> Result<String, Doct
 }
 
 fn fingerprint(recipient: &Recipient) -> String {
-    format!("{:x}", Sha256::digest(recipient.to_string()))
+    hex::encode(Sha256::digest(recipient.to_string()))
 }
 
 fn parse_recipient(option: &str, text: &str) -> Result<Recipient, DoctorError> {

@@ -148,7 +148,7 @@ pub(super) fn text_buffer(mut spare: Vec<u8>, expected_bytes: u64) -> Vec<u8> {
 }
 
 pub(super) fn hash_of(bytes: &[u8]) -> String {
-    format!("{:x}", Sha256::digest(bytes))
+    hex::encode(Sha256::digest(bytes))
 }
 
 #[cfg(test)]

@@ -92,15 +92,15 @@ fn write(key: &KeyRecord, kind: SalvagedKind, elements: &[Vec<u8>]) -> io::Resul
         }
         SalvagedKind::Hash => {
             value.hash_pairs(elements.len() / 2)?;
-            for pair in elements.chunks_exact(2) {
-                value.pair(&pair[0], &pair[1])?;
+            for [field, text] in elements.as_chunks().0 {
+                value.pair(field, text)?;
             }
         }
         SalvagedKind::Zset => {
             value.zset_pairs(elements.len() / 2)?;
-            for pair in elements.chunks_exact(2) {
-                let score = score(&pair[1]).expect("only numbers were kept");
-                value.scored(&pair[0], score)?;
+            for [member, text] in elements.as_chunks().0 {
+                let score = score(text).expect("only numbers were kept");
+                value.scored(member, score)?;
             }
         }
     }

@@ -94,7 +94,7 @@ impl Digests {
 }
 
 fn digest(id: &str) -> Vec<u8> {
-    format!("{:x}", Sha256::digest(id)).into_bytes()
+    hex::encode(Sha256::digest(id)).into_bytes()
 }
 
 /// The leaders of all shards, or only of its own if the old address wants a login.

@@ -14,8 +14,8 @@ pub(super) struct Fields(pub(super) BTreeMap<String, String>);
 
 impl Fields {
     pub(super) fn of_pairs(words: &[String]) -> Self {
-        let pairs = words.chunks_exact(2);
-        Self(pairs.map(|it| (it[0].clone(), it[1].clone())).collect())
+        let pairs = words.as_chunks().0.iter().cloned();
+        Self(pairs.map(|[name, value]| (name, value)).collect())
     }
 
     /// Empty if it is absent.

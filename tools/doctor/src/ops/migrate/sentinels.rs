@@ -237,9 +237,11 @@ pub(super) fn connected_count(node: &mut Peer) -> Result<usize, String> {
 
 /// Splits a flattened list of servers, each of which begins with its name.
 fn records(words: &[String]) -> Vec<Fields> {
-    let pairs = Vec::from_iter(words.chunks_exact(2));
-    let records = pairs.chunk_by(|_, next| next[0] != "name");
-    records.map(|it| Fields::of_pairs(&it.concat())).collect()
+    let (pairs, _) = words.as_chunks::<2>();
+    let records = pairs.chunk_by(|_, [field, _]| field != "name");
+    records
+        .map(|it| Fields::of_pairs(it.as_flattened()))
+        .collect()
 }
 
 fn address_in(record: &Fields) -> String {

@@ -3,7 +3,7 @@
 
 use std::cmp::Ordering;
 
-use smallvec::{SmallVec, smallvec};
+use smallvec::SmallVec;
 
 use super::select::{Search, Trail};
 use super::{Filter, Operator, Term};
@@ -36,13 +36,13 @@ impl<'d> Search<'d, '_> {
         &mut self,
         term: &'t Term,
         current: &'d Node,
-    ) -> Result<SmallVec<[&'t Node; 2]>, JsonError>
+    ) -> Result<SmallVec<&'t Node, 2>, JsonError>
     where
         'd: 't,
     {
         self.budget.spend(1)?;
         let (segments, start) = match term {
-            Term::Literal(node) => return Ok(smallvec![node]),
+            Term::Literal(node) => return Ok(SmallVec::from([node])),
             Term::Current(segments) => (segments, current),
             Term::Root(segments) => (segments, self.root),
         };

@@ -1,7 +1,7 @@
 //! Evaluates a path one segment at a time, so that only nested filters use the stack. Every value
 //! that it visits or keeps costs a step of the budget, which bounds both time and memory.
 
-use smallvec::{SmallVec, smallvec};
+use smallvec::SmallVec;
 
 use super::Segment;
 use crate::error::JsonError;
@@ -16,7 +16,7 @@ pub(super) struct Match<'d> {
     place: usize,
 }
 
-pub(super) type Matches<'d> = SmallVec<[Match<'d>; 2]>;
+pub(super) type Matches<'d> = SmallVec<Match<'d>, 2>;
 
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Edge<'d> {
@@ -49,7 +49,7 @@ impl<'d, 'b> Search<'d, 'b> {
         node: &'d Node,
         trail: &mut Trail<'d>,
     ) -> Result<Matches<'d>, JsonError> {
-        let mut matches: Matches<'d> = smallvec![Match { node, place: 0 }];
+        let mut matches: Matches<'d> = SmallVec::from([Match { node, place: 0 }]);
         for segment in segments {
             if matches.is_empty() {
                 break;
