@@ -29,7 +29,9 @@ pub fn start_purging() -> std::io::Result<()> {
         }
     };
     let thread = std::thread::Builder::new().name("purger".to_owned());
-    thread.spawn(run).map(drop)
+    thread.spawn(run)?;
+    holdfast_memory::leave_pages_to_purge();
+    Ok(())
 }
 
 /// Makes a thread give up its free pages once memory use has settled. mimalloc otherwise keeps them

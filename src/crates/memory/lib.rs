@@ -14,7 +14,10 @@ use std::sync::LazyLock;
 use std::sync::atomic::{AtomicBool, AtomicIsize, AtomicUsize, Ordering};
 
 use holdfast_engine::relocate::{Block, Page};
-use libmimalloc_sys::{mi_heap_area_t, mi_option_purge_delay, mi_thread_init};
+use libmimalloc_sys::{
+    mi_heap_area_t, mi_option_arena_purge_immediate_size, mi_option_arena_purge_min_size,
+    mi_option_purge_delay, mi_option_remap_threshold, mi_thread_init,
+};
 use mimalloc::MiMalloc;
 
 /// A thread flushes its local count once it reaches this many bytes, in either direction.
@@ -33,6 +36,9 @@ static PEAK: AtomicUsize = AtomicUsize::new(0);
 
 /// The default of `mi_option_purge_delay`.
 const PURGE_DELAY_MS: c_long = 1000;
+
+/// The size of mimalloc's smallest page.
+const PAGE_KIB_MIN: c_long = 64;
 
 /// One thread's counts.
 struct Local {
@@ -76,6 +82,15 @@ pub struct Counting;
 unsafe extern "C" {
     fn _mi_safe_ptr_page(address: *const c_void) -> *mut c_void;
     fn _mi_heap_area_init(area: *mut mi_heap_area_t, page: *mut c_void);
+}
+
+/// Lets [`purge`] return every free page, and keeps that work from the threads that free them.
+pub fn leave_pages_to_purge() {
+    // By default only whole huge pages are returned, and defragmentation seldom empties one.
+    mimalloc::option_set(mi_option_arena_purge_min_size, PAGE_KIB_MIN);
+    // By default, freeing a block of 32 MiB purges it, or unmaps it if it has grown to that size.
+    mimalloc::option_set(mi_option_arena_purge_immediate_size, c_long::MAX);
+    mimalloc::option_set(mi_option_remap_threshold, 0);
 }
 
 /// Returns all free pages to the operating system now. Too slow for the command thread.
