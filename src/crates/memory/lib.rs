@@ -23,7 +23,7 @@ use mimalloc::MiMalloc;
 /// A thread flushes its local count once it reaches this many bytes, in either direction.
 const FLUSH_THRESHOLD_BYTES: isize = 32 * 1024;
 /// A larger block has a page of its own.
-const CLASS_BYTES_MAX: usize = 512 << 10;
+const CLASS_BYTES_MAX: usize = 80 << 10;
 
 /// The allocated bytes that count against `maxmemory`. They have their own counter, because a
 /// difference of two would be wrong while another thread changes both.
