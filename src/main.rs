@@ -26,6 +26,7 @@ const CORE_STACK_BYTES: usize = 8 << 20;
 const MISTAKE_VARIABLE: &str = "HOLDFAST_CONFIG_ERROR_STATUS";
 
 fn main() -> ExitCode {
+    holdfast_memory::respect_data_limit();
     // Before the first allocations, which would each take 2 MiB. The start repeats it, and logs a failure.
     let _ = rustix::thread::disable_transparent_huge_pages(true);
     abort_on_panic();

@@ -15,10 +15,12 @@ use std::sync::atomic::{AtomicBool, AtomicIsize, AtomicUsize, Ordering};
 
 use holdfast_engine::relocate::{Block, Page};
 use libmimalloc_sys::{
-    mi_heap_area_t, mi_option_arena_purge_immediate_size, mi_option_arena_purge_min_size,
-    mi_option_purge_delay, mi_option_remap_threshold, mi_thread_init,
+    mi_heap_area_t, mi_option_arena_eager_commit, mi_option_arena_purge_immediate_size,
+    mi_option_arena_purge_min_size, mi_option_purge_delay, mi_option_remap_threshold,
+    mi_thread_init,
 };
 use mimalloc::MiMalloc;
+use rustix::process::{Resource, getrlimit};
 
 /// A thread flushes its local count once it reaches this many bytes, in either direction.
 const FLUSH_THRESHOLD_BYTES: isize = 32 * 1024;
@@ -82,6 +84,14 @@ pub struct Counting;
 unsafe extern "C" {
     fn _mi_safe_ptr_page(address: *const c_void) -> *mut c_void;
     fn _mi_heap_area_init(area: *mut mi_heap_area_t, page: *mut c_void);
+}
+
+/// Under `ulimit -d`, makes only the pages in use count toward that limit. Otherwise mimalloc asks
+/// for 128 MiB or more at once. If that fails it maps each page alone, and loses 64 KiB on each.
+pub fn respect_data_limit() {
+    if getrlimit(Resource::Data).current.is_some() {
+        mimalloc::option_set(mi_option_arena_eager_commit, 0);
+    }
 }
 
 /// Lets [`purge`] return every free page, and keeps that work from the threads that free them.

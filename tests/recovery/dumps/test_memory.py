@@ -99,7 +99,7 @@ def test_a_key_that_a_filter_leaves_out_is_not_decoded(files):
         wait_for(lambda: not client.info("persistence")["aof_rewrite_in_progress"], "the rewrite")
         client.lmove("queue", "taken")
         client.save()
-        limit = 48 << 20
+        limit = 32 << 20
         with pytest.raises(subprocess.CalledProcessError):
             run_within(limit, "memory", server.directory / "dump.rdb")
         for number, path in enumerate([server.directory / "dump.rdb", server.directory / "appendonlydir"]):

@@ -18,6 +18,7 @@ const COMMIT: Option<&str> = holdfast_commit::commit!("tools/doctor/");
 const PANIC_STATUS: i32 = 101;
 
 fn main() -> ExitCode {
+    holdfast_memory::respect_data_limit();
     exit_on_panic();
     let matches = parse_command_line();
     if let Err(error) = process_list::hide_secrets(&Vec::from_iter(std::env::args_os())) {
