@@ -37,7 +37,8 @@ const libraries = {
   // Each booking is an HTTP request on the same session. The status is sent before the session is saved.
   async "express-session"() {
     const session = require("express-session");
-    const { RedisStore } = require("connect-redis");
+    // By its name it can only be imported, and `import` ignores NODE_PATH.
+    const { RedisStore } = require(`${process.env.NODE_PATH}/connect-redis`);
     const secret = "made up for this test";
     const { ErrorReply } = require("redis");
     // A save that fails sooner after its read, or with a reply, stays silent and counts as lost.
