@@ -34,5 +34,7 @@ def build_release(version):
     if not server.exists():
         unpack_release(version, source)
         environment = {**os.environ, "CARGO_TARGET_DIR": str(source / "target"), "CARGO_PROFILE_DEV_DEBUG": "0"}
+        # A newer compiler finds more under the lints that a release denies.
+        environment["RUSTFLAGS"] = "--cap-lints=allow"
         subprocess.run(["cargo", "build", "--locked", "-p", "holdfast"], cwd=source, env=environment, check=True)
     return server
