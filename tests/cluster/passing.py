@@ -94,10 +94,10 @@ def publish_and_subscribe(cluster):
     follower, leader = cluster.follower(), cluster.leader()
     for protocol in (2, 3):
         with cluster.client(follower, protocol=protocol) as one, cluster.client(leader) as other:
-            heard = one.pubsub(ignore_subscribe_messages=True)
+            heard = one.pubsub()
             heard.subscribe("news")
             heard.psubscribe("n*")
-            eventually(lambda: heard.get_message(timeout=0.05) is None and other.pubsub_numsub("news")[0][1] == 1)
+            assert [heard.get_message(timeout=10)["type"] for _ in range(2)] == ["subscribe", "psubscribe"]
             assert other.publish("news", "1") == 2
             assert cluster.client(follower).publish("news", "2") == 2
             got = []
@@ -105,6 +105,7 @@ def publish_and_subscribe(cluster):
             assert [m["data"] for m in got if m] == ["1", "1", "2", "2"]
             heard.ping()
             heard.close()
+            eventually(lambda: other.pubsub_numsub("news") == [("news", 0)] and other.pubsub_numpat() == 0)
     link = _raw(cluster, follower)
     link.sendall(b"SUBSCRIBE a b\r\nPING\r\nGET x\r\nUNSUBSCRIBE\r\nGET nothing\r\n")
     got = _read(link, b"$-1\r\n")
