@@ -42,6 +42,9 @@ class Window:
     def info(self, name):
         return self.client.info("persistence")[f"history_{name}"]
 
+    def free_bytes(self):
+        return shutil.disk_usage(self.disk).free
+
     def write(self, rounds_count):
         """Each round replaces all data, 2 MiB that do not compress, and takes a snapshot."""
         for _ in range(rounds_count):
@@ -89,7 +92,9 @@ def test_the_history_fills_the_free_space_mostly_with_log_and_says_that_it_is_sh
     assert window.info("forecast_seconds") < 86400
     window.write(35)
     wait_for(lambda: window.info("outlook") == "short", "a short history")
-    wait_for(lambda: shutil.disk_usage(window.disk).free > 0.14 * DISK_BYTES, "free space")
+    wait_for(lambda: window.free_bytes() + window.info("bytes") - window.info("bytes_max") > 0.14 * DISK_BYTES, "the limit")
+    # The last round may have taken the history past that limit, and only later writes make it give way.
+    wait_for(lambda: window.free_bytes() > 0.14 * DISK_BYTES or window.write(1), "free space")
     assert window.info("bytes") > DISK_BYTES / 3
     assert window.info("base_bytes") < 0.4 * window.info("bytes")
     window.restore((window.info("gapless_from_index") + window.info("latest_index")) // 2, "--dry-run")
@@ -128,7 +133,7 @@ def test_a_hold_gives_way_to_writes_and_to_a_purge(window):
     window.write(50)
     wait_for(lambda: window.info("holds") == 0 and window.info("earliest_index") > index, "the hold to yield")
     window.client.config_set("holdfast-history-bytes-max", "30mb")
-    wait_for(lambda: shutil.disk_usage(window.disk).free > 20 * MIB, "free space")
+    wait_for(lambda: window.free_bytes() > 20 * MIB, "free space")
     index = window.hold()
     window.client.execute_command("HOLDFAST HISTORY PURGE")
     assert window.info("holds") == 0
