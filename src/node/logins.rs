@@ -33,6 +33,9 @@ use crate::node::exec::inspect;
 use crate::node::settings::password;
 use check::{Need, Outcome};
 
+/// Stands for a command that the parser has refused as too large for a client without a login.
+const UNREAD: &[&[u8]] = &[];
+
 /// Why a command does not go on to admission.
 #[derive(Debug)]
 pub(crate) enum Stop {
@@ -136,6 +139,17 @@ pub(crate) fn prepare(core: &mut Core, session: &mut Session, line: &[&[u8]]) ->
     }
 }
 
+/// Like [`prepare`], for a command that is too large for a client without a login. Its client may need none.
+///
+/// # Errors
+/// The refusal must wait for current rules, or has another reason.
+pub(crate) fn prepare_unread(core: &mut Core, session: &mut Session) -> Result<(), Stop> {
+    match core.clients.users().is_loading {
+        true => Err(Stop::Refuse(Refusal::Loading)),
+        false => update_rules(core, session, UNREAD),
+    }
+}
+
 #[inline(never)]
 fn update_rules(core: &mut Core, session: &mut Session, line: &[&[u8]]) -> Result<(), Stop> {
     if session.is_forwarded()
@@ -210,7 +224,7 @@ fn logged_rules(core: &Core, name: &[u8]) -> LoggedRules {
 /// Why a command needs current rules, if it does.
 fn need_of<'a>(core: &Core, session: &Session, line: &[&'a [u8]]) -> Option<Need<'a>> {
     let Found::Command(command) = core.execution.registry().find(line) else {
-        return None;
+        return (line == UNREAD).then_some(Need::Denial);
     };
     if command.has(Flags::NO_AUTH) {
         // QUIT and RESET end the login.

@@ -10,12 +10,14 @@ use tracing::{debug, warn};
 use super::{Connection, Next};
 use crate::client::pipeline::{Pipeline, Rest};
 use crate::client::refusal::Refusal;
+use crate::client::requests::Wait;
 use crate::client::session::{BufferLimit, Closing, Session};
+use crate::node::admission::waiting;
 use crate::node::core::Core;
 use crate::node::effects::completion;
 use crate::node::exec::flow;
 use crate::node::exec::flow::Flow;
-use crate::node::logins::certificate;
+use crate::node::logins::{self, Stop, certificate};
 use crate::node::routing::dispatch;
 use crate::node::routing::retry;
 use crate::node::tasks::commit;
@@ -119,10 +121,7 @@ impl Connection {
                     check_query_buffer(core, session, self.input.len() - slice.consumed_bytes);
                     Some(Next::Wait)
                 }
-                Rest::Malformed(error) => {
-                    self.refuse_input(core, session, &error);
-                    Some(Next::Wait)
-                }
+                Rest::Malformed(error) => Some(self.refuse_input(core, session, &error)),
             };
         }
         pipeline.prefetch(core.group.keyspace(), session.database);
@@ -176,33 +175,49 @@ impl Connection {
                 check_query_buffer(core, session, input.len());
                 Some(Next::Wait)
             }
-            Err(error) => {
-                self.refuse_input(core, session, &error);
-                Some(Next::Wait)
-            }
+            Err(error) => Some(self.refuse_input(core, session, &error)),
         }
     }
 
     /// Answers malformed input and closes the connection, once the leader has answered the
     /// commands before it.
-    fn refuse_input(&mut self, core: &mut Core, session: &mut Session, error: &ProtocolError) {
+    fn refuse_input(
+        &mut self,
+        core: &mut Core,
+        session: &mut Session,
+        error: &ProtocolError,
+    ) -> Next {
         if session.requests.has_forwarded() {
-            self.has_backlog = true;
-            self.parser.reset();
-            return;
+            self.keep_input();
+            return Next::Wait;
         }
-        debug!(id = session.id.0, %error, "connection closed: protocol error");
         let needs_login = matches!(
             error,
             ProtocolError::CountUnauthenticated | ProtocolError::LengthUnauthenticated
         );
-        // The client may need no password, which is unknown until the users are loaded.
-        match needs_login && core.clients.users().is_loading {
-            true => session.out.reply.error(Refusal::Loading.to_string()),
-            false => error.write_to(&mut session.out.reply),
+        match needs_login.then(|| logins::prepare_unread(core, session)) {
+            Some(Err(Stop::Wait)) => {
+                waiting::park(core, session, Wait::Login);
+                self.keep_input();
+                return Next::Wait;
+            }
+            Some(Ok(())) if session.may_run_commands() => {
+                self.keep_input();
+                return Next::Again;
+            }
+            Some(Err(Stop::Refuse(refusal))) => session.out.reply.error(refusal.to_string()),
+            Some(Ok(())) | None => error.write_to(&mut session.out.reply),
         }
+        debug!(id = session.id.0, %error, "connection closed: protocol error");
         completion::end_command(core, session, 0);
         session.closing = Closing::AfterReplies;
+        Next::Wait
+    }
+
+    /// Leaves the next command to a later time slice, which parses it from its start.
+    fn keep_input(&mut self) {
+        self.has_backlog = true;
+        self.parser.reset();
     }
 }
 
