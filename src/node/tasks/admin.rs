@@ -88,11 +88,16 @@ pub(crate) async fn transfer_before_exit(shared: &Shared) {
 
 async fn transfer(shared: &Shared, request: TransferRequest) -> Result<(), ChangeError> {
     let began = clock::now();
+    // Commands wait for the transfer, so it must not outlast the leadership.
+    let is_over = |group: &RaftGroup| group.leadership().is_aborted() || !group.is_leading();
     let to = tokio::select! {
         biased;
         prepared = prepare(shared, request, began) => prepared?,
-        () = poll_until(shared, |group| group.leadership().is_aborted()) => {
-            return Err(refused(ABORTED));
+        () = poll_until(shared, is_over) => {
+            return Err(match shared.borrow().group.is_leading() {
+                true => refused(ABORTED),
+                false => ChangeError::NotLeader,
+            });
         }
     };
     advance(shared, TransferStage::Told)?;
@@ -191,8 +196,7 @@ async fn find_successor(
             ),
             None => (failure, Duration::ZERO),
         };
-        let is_over = !has_reserve && clock::elapsed(began) >= request.timeout.unwrap_or(wait);
-        if is_over || !shared.borrow().group.is_leading() {
+        if !has_reserve && clock::elapsed(began) >= request.timeout.unwrap_or(wait) {
             return Err(failure);
         }
         tokio::time::sleep(RETRY_INTERVAL).await;
