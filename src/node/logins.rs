@@ -179,7 +179,7 @@ fn update_rules(core: &mut Core, session: &mut Session, line: &[&[u8]]) -> Resul
         Outcome::Unknown if !matches!(need, Need::Login(_)) => judge(core, session),
         Outcome::Current | Outcome::Unknown => Ok(()),
         Outcome::Pending => Err(Stop::Wait),
-        // After a refused MULTI, a pipeline's commands would run one by one. They are checked too.
+        // A refused MULTI would end the connection. The commands behind it are checked too.
         Outcome::Outdated if opens_transaction(core, line) => Ok(()),
         Outcome::Outdated => Err(Stop::Refuse(Refusal::Loading)),
     }

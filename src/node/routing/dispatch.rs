@@ -3,7 +3,7 @@
 
 use std::rc::Rc;
 
-use holdfast_engine::command::Flags;
+use holdfast_engine::command::{Flags, Routing};
 use smallvec::SmallVec;
 use tracing::warn;
 
@@ -335,14 +335,27 @@ fn reject(core: &mut Core, session: &mut Session, arguments: &[&[u8]], refusal: 
         session.closing = Closing::Now;
         return Flow::Stop;
     }
-    let found = core.execution.registry().find(arguments);
-    if matches!(found, Found::Command(command) if command.has(Flags::RUNS_TRANSACTION)) {
+    match core.execution.registry().find(arguments) {
         // As in Redis, a refused EXEC answers EXECABORT even outside a transaction.
-        session.transaction = None;
-        watch::clear(&mut core.group, session);
-        return refuse(core, session, &Refusal::ExecRefused(Box::new(refusal)));
+        Found::Command(command) if command.has(Flags::RUNS_TRANSACTION) => {
+            session.transaction = None;
+            watch::clear(&mut core.group, session);
+            return refuse(core, session, &Refusal::ExecRefused(Box::new(refusal)));
+        }
+        // Redis accepts these while it loads. The commands behind them must not run once this node is ready.
+        Found::Command(command)
+            if matches!(refusal, Refusal::Loading) && gives_context(command) =>
+        {
+            session.close_after_replies();
+        }
+        _ => {}
     }
     refuse(core, session, &refusal)
+}
+
+/// Whether later commands mean something else without this one: they would run singly, or in another database.
+fn gives_context(command: &Registered) -> bool {
+    command.rules.routing == Routing::OpensQueue || command.selects_database()
 }
 
 /// Whether this is a line of an HTTP request, whose body would otherwise be run as commands.
