@@ -172,8 +172,9 @@ impl World<'_> {
         promises.gaps_count +=
             u64::from(self.faults.iter().any(is_slow) && machines.values().any(is_joining));
         promises.unsure.retain(|host, ready_ms| {
+            let is_full = |it: &Fault| it.host == *host && it.effect == Effect::FullDisk;
             let is_ready = !machines[host].is_paused() && machines[host].is_ready();
-            *ready_ms = if is_ready {
+            *ready_ms = if is_ready && !self.faults.iter().any(is_full) {
                 *ready_ms + self.plan.tick_ms
             } else {
                 0

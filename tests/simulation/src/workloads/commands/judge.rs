@@ -4,7 +4,7 @@
 //! If its effects are the next ones in the log, the call may have made this *change*, and may have that reply too. Each change
 //! must be the work of exactly one call, and a call makes at most one. Where two calls could have made it, their replies decide.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::reference::{Circumstances, Outcome, Reference, Session, own_effect};
 use super::request::{PREFIX, Request};
@@ -187,12 +187,22 @@ impl Judge {
         );
         // How many effects of the current change are still to come.
         let mut left_count = 0;
+        // The values of that count at which a shorter change may have ended, and others have seen the state.
+        let mut gaps = Vec::new();
         for (at, effect) in entry.effects.iter().enumerate() {
             let reference = &mut follower.reference;
+            if left_count > 0 && gaps.contains(&left_count) {
+                let is_open = |it: &&mut Call| it.group == group && it.stage == Stage::Open;
+                for call in self.calls.values_mut().filter(is_open) {
+                    call.visit(reference, &self.settings);
+                }
+            }
             if left_count == 0 && follower.is_judged && !reference.is_importing() {
                 let next =
                     Vec::from_iter(own[at..].iter().flatten().take_while(|_| own[at].is_some()));
-                left_count = self.visit(group, reference, effect, &next);
+                let counts = self.visit(group, reference, effect, &next);
+                left_count = counts.last().copied().unwrap_or_default();
+                gaps = Vec::from_iter(counts.iter().map(|it| left_count - it));
                 if left_count > 0 && !(left_count == 1 && may_evict && reference.may_evict(effect))
                 {
                     let effects = &next[..left_count];
@@ -208,14 +218,14 @@ impl Judge {
     }
 
     /// Runs the calls that an effect concerns, in the state before it. `next` has the workload's effects from this one on.
-    /// Returns how many of them make up the next change, which gets the newest id.
+    /// Returns how many of them a call may have made. The most make up the next change, which gets the newest id.
     fn visit(
         &mut self,
         group: Group,
         reference: &mut Reference,
         effect: &Effect,
         next: &[&String],
-    ) -> usize {
+    ) -> BTreeSet<usize> {
         let (words, mut makers) = (effect.words(), Vec::new());
         for call in self.calls.values_mut().filter(|it| it.group == group) {
             let is_concerned = match call.stage {
@@ -237,11 +247,10 @@ impl Judge {
                 makers.push((call, outcomes));
             }
         }
-        let counts = makers
-            .iter()
-            .flat_map(|it| &it.1)
-            .map(|it| it.effects.len());
-        let count = counts.max().unwrap_or(next.len().min(1));
+        let outcomes = makers.iter().flat_map(|it| &it.1);
+        let mut counts = BTreeSet::from_iter(outcomes.map(|it| it.effects.len()));
+        let count = counts.last().copied().unwrap_or(next.len().min(1));
+        counts.insert(count);
         self.ids_count += 1;
         for (call, outcomes) in makers {
             // A call may also have made the first effects alone: a DEL before a STORE looks like a STORE over a key.
@@ -251,7 +260,7 @@ impl Judge {
                 call.outcomes.push((outcome, change));
             }
         }
-        count
+        counts
     }
 
     /// Gives each change to its call, once no other can have made it, or the call can have made no other.
