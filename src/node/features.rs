@@ -226,6 +226,12 @@ pub(crate) fn move_holds(
             && shards::moves::clients::parks_flush(core, session, line, checked)
 }
 
+/// Why a command that is blocked on this key must not time out during a slot move.
+#[inline]
+pub(crate) fn move_objection(core: &Core, key: &[u8]) -> Option<Objection> {
+    shards::moves::clients::timeout_objection(core, key)
+}
+
 /// Wakes the requests to other shards that wait for a commit.
 #[inline]
 pub(crate) fn on_commit(core: &Core) {

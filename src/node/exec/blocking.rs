@@ -30,15 +30,15 @@ use crate::node::core::Core;
 use crate::node::effects::changes;
 use crate::node::effects::completion;
 use crate::node::exec::flow;
-use crate::node::features;
+use crate::node::features::{self, Objection};
 use crate::platform::clock;
 use crate::raft_group::blocked::{DatabaseKey, Lane};
 use crate::raft_group::replication::Phase;
 use crate::raft_group::{RaftGroup, watch};
 pub(crate) use failover::{take_for_retry, waiting_for_data, waits_for_data};
 
-/// How often a timed-out command rechecks the leader lease.
-const LEASE_CHECK_INTERVAL: Duration = Duration::from_millis(5);
+/// How often a command whose time is up checks whether it may time out.
+const RECHECK_INTERVAL: Duration = Duration::from_millis(5);
 
 /// Blocks a session on background work, such as a save. The code that finishes the work unblocks
 /// the session.
@@ -311,23 +311,36 @@ pub(crate) fn time_out(core: &mut Core, session: &mut Session) {
     let Some(mut blocked) = session.blocked.take() else {
         return;
     };
-    if core.group.replication().awaits_lease() {
-        // Another node may be the leader and have an element. Wait until the lease is renewed or
-        // lost.
-        blocked.deadline = Some(clock::now() + LEASE_CHECK_INTERVAL);
-        session.blocked = Some(blocked);
-        return;
-    }
+    let error = match timeout_objection(core, &blocked) {
+        None => None,
+        Some(Objection::Refuse(error)) => Some(error.to_string()),
+        Some(Objection::Wait) => {
+            blocked.deadline = Some(clock::now() + RECHECK_INTERVAL);
+            session.blocked = Some(blocked);
+            return;
+        }
+    };
     stop_waiting(&mut core.group, session.id, &blocked);
     let reply_start = session.out.reply.len();
-    blocked.on_timeout.write(&mut session.out.reply);
+    match &error {
+        Some(text) => session.out.reply.error(text),
+        None => blocked.on_timeout.write(&mut session.out.reply),
+    }
     let reply_bytes = session.out.reply.len() - reply_start;
-    record_blocked_call(core, session, &blocked, None, reply_bytes);
+    record_blocked_call(core, session, &blocked, error.as_deref(), reply_bytes);
     // A timeout asserts that the keys stayed empty, so it depends on every executed write.
     let required_seq = core.group.keyspace().dirty.need_of_all();
     let required_seq = flow::hold_if_stale(core, session, reply_start, required_seq);
     session.apply_reply_mode(reply_start);
     completion::end_command(core, session, required_seq);
+}
+
+/// Why this node cannot say that the keys have stayed empty: another leader or another shard may have an element.
+fn timeout_objection(core: &Core, blocked: &Blocked) -> Option<Objection> {
+    match core.group.replication().awaits_lease() {
+        true => Some(Objection::Wait),
+        false => features::move_objection(core, blocked.keys.first()?),
+    }
 }
 
 /// Ends a session's wait with an error (`CLIENT UNBLOCK … ERROR`, loss of leadership).

@@ -22,6 +22,7 @@ use crate::node::exec::{blocking, inspect};
 use crate::node::push;
 use crate::platform::clock;
 use crate::shards;
+use crate::shards::strangers::Objection;
 
 /// The slots whose commands wait.
 #[derive(Debug)]
@@ -105,6 +106,18 @@ pub(crate) fn parks(
         }
     }
     true
+}
+
+/// Keeps a command that is blocked on a given slot from timing out, because the target may serve it already.
+/// [`on_done`] redirects it, unless that takes too long.
+pub(crate) fn timeout_objection(core: &Core, key: &[u8]) -> Option<Objection> {
+    let pause = core.features.shards.moves.pause.as_ref()?;
+    let slot = foreign_slot(core, key)?;
+    let is_stalled = clock::elapsed(pause.since) >= core.config.sharding.moves.freeze_max;
+    Some(match is_stalled {
+        true => Objection::Refuse(ClusterError::MoveStalled(slot)),
+        false => Objection::Wait,
+    })
 }
 
 /// Whether a flush must wait on a target until the move has ended. The source may have given the
