@@ -353,9 +353,13 @@ fn reject(core: &mut Core, session: &mut Session, arguments: &[&[u8]], refusal: 
     refuse(core, session, &refusal)
 }
 
-/// Whether later commands mean something else without this one: they would run singly, or in another database.
+/// Whether later commands mean something else without this one: they would run singly, unguarded, or in another
+/// database.
 fn gives_context(command: &Registered) -> bool {
-    command.rules.routing == Routing::OpensQueue || command.selects_database()
+    matches!(
+        command.rules.routing,
+        Routing::OpensQueue | Routing::Watches
+    ) || command.selects_database()
 }
 
 /// Whether this is a line of an HTTP request, whose body would otherwise be run as commands.
