@@ -179,8 +179,9 @@ fn update_rules(core: &mut Core, session: &mut Session, line: &[&[u8]]) -> Resul
         Outcome::Unknown if !matches!(need, Need::Login(_)) => judge(core, session),
         Outcome::Current | Outcome::Unknown => Ok(()),
         Outcome::Pending => Err(Stop::Wait),
-        // A refused MULTI would end the connection. The commands behind it are checked too.
-        Outcome::Outdated if opens_transaction(core, line) => Ok(()),
+        // A refused MULTI would end the connection. If these rules allow it, it can pass: the commands behind it
+        // are checked too.
+        Outcome::Outdated if need == Need::Confirmation && opens_transaction(core, line) => Ok(()),
         Outcome::Outdated => Err(Stop::Refuse(Refusal::Loading)),
     }
 }
@@ -189,7 +190,6 @@ fn update_rules(core: &mut Core, session: &mut Session, line: &[&[u8]]) -> Resul
 /// entry may remove it.
 fn replays_password(core: &Core, session: &Session) -> bool {
     is_unchecked(core, session)
-        && core.group.hears_leader()
         && logged_rules(core, DEFAULT_USER).is_some()
         && !session.login.has_credentials()
         && !users::is_open(core)
