@@ -94,7 +94,7 @@ impl World<'_> {
     }
 
     /// The longest time that a request and its answer can spend on links and at starved nodes.
-    fn round_trip_ms(&self) -> u64 {
+    pub(super) fn round_trip_ms(&self) -> u64 {
         let (mut link_ms, mut starved_ms) = (0, 0);
         for fault in &self.faults {
             match fault.effect {

@@ -6,6 +6,7 @@ use holdfast_engine::hashing::hash_slot;
 use super::faults::Effect;
 use super::{Traffic, World};
 use crate::clients::Console;
+use crate::hosts::group_of;
 use crate::network::Attempts;
 use crate::oracle::options::FAR;
 use crate::plan::{Action, LinkAction, NodeAction};
@@ -16,6 +17,10 @@ use crate::rules::Rule;
 pub(super) const RESUME_MS: u64 = 6000;
 /// They may take as long again as this many slow handshakes.
 const HANDSHAKES_COUNT: u64 = 50;
+/// That covers a leader's search for the end of a log that lacks up to twice this many entries.
+const MISSED_ENTRIES_COUNT: u64 = 32;
+/// The search takes one more step when that number doubles. A step opens a new link, and asks once.
+const SEARCH_STEP_ROUND_TRIPS_COUNT: u64 = 4;
 /// For how long a step goes on that has no end in the plan: an order, a shutdown, a silent connection.
 const AFTERMATH_MS: u64 = 6000;
 /// The probe's pause after a change of the faults, after a success, and after a failure.
@@ -103,12 +108,27 @@ impl World<'_> {
     }
 
     fn resume_limit_ms(&self) -> Option<u64> {
-        let work_ms = self.faults.iter().map(|it| match it.effect {
-            Effect::Handshake(handshake) => handshake.work_ms,
-            _ => 0,
-        });
-        let limit_ms = RESUME_MS + HANDSHAKES_COUNT * work_ms.max().unwrap_or(0);
+        let (mut work_ms, mut round_trips_count) = (0, 0);
+        for fault in &self.faults {
+            if let Effect::Handshake(handshake) = fault.effect {
+                work_ms = handshake.work_ms.max(work_ms);
+                round_trips_count = handshake.round_trips_count.max(round_trips_count);
+            }
+        }
+        let step_ms = (SEARCH_STEP_ROUND_TRIPS_COUNT + round_trips_count) * self.round_trip_ms();
+        let limit_ms = RESUME_MS + HANDSHAKES_COUNT * work_ms + self.search_steps_count() * step_ms;
         self.has_quorums_within_limits().then_some(limit_ms)
+    }
+
+    /// The further steps in which a new leader finds the end of the shortest log of a running voter.
+    fn search_steps_count(&self) -> u64 {
+        let voters = self.machines.values();
+        let voters = voters.filter(|it| it.is_up() && self.has_voters_id(it));
+        let missed = voters.filter_map(|it| {
+            let last = self.oracle.log_of(group_of(it.id))?.last_index()?;
+            (last.checked_sub(it.synced().end)? / MISSED_ENTRIES_COUNT).checked_ilog2()
+        });
+        missed.max().map_or(0, u64::from)
     }
 
     fn read_probes(&mut self) {
