@@ -348,6 +348,7 @@ fn reject(core: &mut Core, session: &mut Session, arguments: &[&[u8]], refusal: 
         {
             session.close_after_replies();
         }
+        Found::Command(command) => route::owe_tracking_options(session, command),
         _ => {}
     }
     refuse(core, session, &refusal)

@@ -43,10 +43,7 @@ pub(crate) fn route(
         step_down::decline(session);
         return Some(Flow::Stop);
     }
-    if let (Routing::Tracks, Some(forwarded)) = (command.rules.routing, session.forwarded()) {
-        // Until the follower has the options, it cannot tell that a refusal has changed nothing.
-        forwarded.awaits_tracking.set(true);
-    }
+    owe_tracking_options(session, command);
     if core.group.is_leading() {
         return route_on_leader(core, session);
     }
@@ -179,6 +176,14 @@ fn has_subcommand(arguments: &[&[u8]], names: &[&str]) -> bool {
     let given = arguments.get(1).copied().unwrap_or_default();
     let mut names = names.iter();
     names.any(|name| name.as_bytes().eq_ignore_ascii_case(given))
+}
+
+/// Lets the options follow the reply to a forwarded CLIENT TRACKING, whether it runs or not. Until the follower
+/// has them, it cannot tell that a refusal has changed nothing.
+pub(super) fn owe_tracking_options(session: &Session, command: &Registered) {
+    if let (Routing::Tracks, Some(forwarded)) = (command.rules.routing, session.forwarded()) {
+        forwarded.awaits_tracking.set(true);
+    }
 }
 
 /// Routes a command on the leader: it runs locally, after the replies that a previous leader still

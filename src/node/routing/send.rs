@@ -140,7 +140,8 @@ fn push_transaction(core: &Core, session: &mut Session, mut forwarded: Forwarded
     for queued in queued_in(registry, &transaction) {
         forwarded.effect = forwarded.effect.max(effect_of(queued));
         forwarded.may_publish |= may_publish(queued);
-        forwarded.sets_tracking |= queued.rules.routing == Routing::Tracks;
+        forwarded.sets_tracking |=
+            queued.rules.routing == Routing::Tracks && !transaction.is_broken;
     }
     let mut queued: Vec<Vec<&[u8]>> = transaction
         .commands
