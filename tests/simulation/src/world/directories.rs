@@ -91,6 +91,12 @@ impl World<'_> {
     pub(super) fn restore(&mut self, host: u64, Kept(image, directory, owed): Kept) {
         self.replace_directory(host, &image, directory);
         self.roll_back(host, &image, owed);
+        let group = group_of(host);
+        let has_newest =
+            |it: &Machine| self.hosts[&it.id].directory.database == self.oracle.newest(group);
+        if self.is_given_up(&self.machines[&host]) && !self.machines_of(group).any(has_newest) {
+            self.note_undone_fork();
+        }
     }
 
     pub(super) fn damage(&mut self, host: u64, damage: Damage) {

@@ -192,8 +192,14 @@ impl World<'_> {
             let voter = self
                 .machines_of(group_of(original.id))
                 .find(|it| vote_of(it) == candidacy)?;
+            // The node that has replaced the original has the same id.
+            let may_be_candidate = |it: &Machine| {
+                it.node_id == copy.node_id && self.observer.highest_terms[&it.id] >= candidacy.0
+            };
             let is_unused = original.dir_id() == copy.dir_id()
-                && self.observer.highest_terms[&original.id] < candidacy.0;
+                && !self
+                    .machines_of(group_of(original.id))
+                    .any(may_be_candidate);
             is_unused.then(|| format!("n{} votes for the copy n{host}", voter.id))
         })
     }

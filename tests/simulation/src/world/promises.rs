@@ -250,7 +250,9 @@ impl World<'_> {
             .iter()
             .filter(|it| self.has_unsaved_clock(**it))
             .count();
-        self.promises.may_jump |= unsure_count > 0 && 2 * unsure_count >= voters.len();
+        let is_sole_voter = self.machines[&host].was_given("force-new-cluster");
+        self.promises.may_jump |= unsure_count > 0 && 2 * unsure_count >= voters.len()
+            || is_sole_voter && self.has_unsaved_clock(host);
     }
 
     /// A group gets a new database, which may lack the last writes. What came before is judged first.
@@ -265,6 +267,12 @@ impl World<'_> {
 
     /// A cluster in place of one that had data may wait for a restore.
     pub(super) fn note_empty_cluster(&mut self) {
+        self.waive(&[Rule::Liveness]);
+    }
+
+    /// An old copy has taken the place of a forced database. The earlier one may go on, but the oracle follows only
+    /// the newest.
+    pub(super) fn note_undone_fork(&mut self) {
         self.waive(&[Rule::Liveness]);
     }
 

@@ -184,6 +184,10 @@ impl Grammar<'_> {
     /// A script that outlasts `busy-reply-threshold`: in a simulation, each PING takes a time slice.
     pub(super) fn slow(&mut self) -> Request {
         let mut script = self.script();
+        if self.vocabulary.may_lack_room {
+            // As in Redis, its first write is refused if a disk has filled meanwhile. That must end the script.
+            script.calls.iter_mut().for_each(|it| it.0 = "call");
+        }
         for _ in 0..self.chance.between(1, 4) {
             let place = self.chance.between(1, script.calls.len() as u64) as usize;
             script.calls.insert(place, ("call", Command::parse("PING")));
