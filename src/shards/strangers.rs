@@ -11,7 +11,7 @@
 use std::collections::BTreeSet;
 use std::time::Instant;
 
-use holdfast_engine::command::Flags;
+use holdfast_engine::command::{Flags, Routing};
 use holdfast_engine::error::ClusterError;
 use holdfast_engine::slots::SlotMap;
 use tracing::error;
@@ -244,6 +244,7 @@ fn misleads(command: &Registered, line: &[&[u8]]) -> bool {
     ];
     USE_SLOTS.into_iter().any(|flag| command.has(flag)) && !command.has(Flags::ALLOW_STRANGER)
         || command.has(Flags::RUNS_TRANSACTION) && line.len() > 1
+        || command.rules.routing == Routing::Watches
         || !keys::shard_channels(command, line).is_empty()
 }
 
