@@ -74,11 +74,13 @@ impl Stream {
 
 impl Stream {
     /// Records that a node of the deployment begins a handshake with a copy. It may only ask who that is.
-    /// An old machine is at an address that the node knows, so it has a reason to call there.
+    /// An old machine is at an address that the node knows, so it has a reason to call there, even as that
+    /// machine is switched off.
     fn note_call(&self, bytes: &[u8]) {
         let mut state = self.network.lock();
         let has = |text: &str| bytes.windows(text.len()).any(|it| it == text.as_bytes());
-        if let Some(&[from, to]) = state.connections.get(&self.id).map(|it| &it.nodes)
+        if let Some(connection) = state.connections.get(&self.id)
+            && let ([from, to], [_, End::Open]) = (connection.nodes, connection.ends)
             && is_copy(to)
             && !is_copy(from)
             && !state.old_machines.values().any(|it| *it == to)
