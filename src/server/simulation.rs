@@ -24,6 +24,7 @@ use super::{listeners, shutdown};
 use crate::node::core::{Core, Shared};
 use crate::node::logins::check;
 use crate::node::routing::leased_reads;
+use crate::node::settings::access;
 use crate::platform::simulation::WallClock;
 use crate::raft_group::replication::Phase;
 use crate::raft_group::snapshots::{self, Purpose};
@@ -184,6 +185,12 @@ impl Node {
     /// Why `/ready` would fail, if it would.
     pub fn why_not_ready(&self) -> Option<String> {
         self.with_core(|core| monitoring::why_not_ready(core))
+    }
+
+    /// Whether it has logged an alarm about a way in without the password, which has not ended.
+    #[must_use]
+    pub fn reports_bypass(&self) -> bool {
+        access::bypasses_count(&self.shared.borrow()) > 0
     }
 
     /// Sets the wall clock forward, or back if `ms` is negative.

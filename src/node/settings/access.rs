@@ -71,7 +71,9 @@ pub(crate) fn bypasses_count(core: &Core) -> usize {
 
 /// Logs the findings that have lasted a moment. Called on each cron tick.
 pub(super) fn report(core: &mut Core) {
-    if core.clients.users().is_loading || !users::has_replayed(core) {
+    // A node on an empty disk passes through the cluster's past passwords.
+    let is_catching_up = !core.group.is_leading() && !core.group.replication().has_regained_data();
+    if core.clients.users().is_loading || !users::has_replayed(core) || is_catching_up {
         return;
     }
     let found = find(core);

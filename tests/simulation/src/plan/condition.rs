@@ -77,6 +77,8 @@ pub(crate) enum NodeState {
     VolumesIntact,
     /// No client of the `keys` workload has had an error there.
     Unnoticed,
+    /// It reports a way in without the password.
+    Alarmed,
     /// It has left a machine behind, and all members have had its new address.
     Replaced,
 }

@@ -15,7 +15,7 @@ pub(super) const STEPS: &str = "cut A B, block A B, lose A B PERCENT, delay A B 
 
 pub(super) const CONDITIONS: &str = "up A, ready A, member A, voter A, candidate A, elected A, serves A, leased A, \
     behind A, ahead A, follows A, saved A, purged A, volumes-intact A, set-aside A N, time A OFFSET, logged NAME VALUE N, \
-    unnoticed A, replaced A, resumed, together, whole, moving, stage A NAME, owns A SLOT, state NAME, reached NAME N, \
+    unnoticed A, alarmed A, replaced A, resumed, together, whole, moving, stage A NAME, owns A SLOT, state NAME, reached NAME N, \
     says A TEXT, reply A COMMANDS => TEXT, not CONDITION";
 
 /// The form that has this name, or else all names.

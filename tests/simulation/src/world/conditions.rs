@@ -149,6 +149,7 @@ impl World<'_> {
                 .is_some_and(|it| Some(it) == machine.applied_index()),
             NodeState::Purged => self.hosts[&machine.id].has_purged,
             NodeState::VolumesIntact => super::volumes::has_intact_volumes(machine),
+            NodeState::Alarmed => machine.core().is_some_and(Node::reports_bypass),
             NodeState::Replaced => self.has_old_machine(machine.id),
             NodeState::Unnoticed => self.workloads.keys.is_unnoticed_at(machine.id),
         }
