@@ -55,6 +55,7 @@ pub(crate) fn differences(core: &Core) -> Vec<&'static str> {
 }
 
 /// Closes the databases that another member lacks, on followers too, so that all nodes answer alike.
+/// Called after probes, and after entries have been applied, whose keys may open a database again.
 pub(crate) fn limit_databases(core: &mut Core) {
     // A request keeps its databases to its end.
     if core.execution.scripts().is_busy() {

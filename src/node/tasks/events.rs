@@ -152,6 +152,7 @@ fn apply(core: &mut Core, events: impl IntoIterator<Item = Event>) -> Result<(),
     resolve::take_logged(&mut core.group, core.clients.trunks());
     features::sync_source(core);
     settings::sync(core);
+    settings::members::limit_databases(core);
     users::edits::settle(core);
     read_index::wake_caught_up(&mut core.group, |id| core.clients.wake(id));
     completion::release_committed(core);
