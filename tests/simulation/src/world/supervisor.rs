@@ -99,6 +99,7 @@ impl World<'_> {
                     .start_ms
                     .is_some_and(|ms| ms <= self.now_ms)
                 || self.needs_new_list(it)
+                || self.has_nobody_to_ask(it)
         };
         for host in Vec::from_iter(self.machines.values().filter(is_due).map(|it| it.id)) {
             self.start(host);
@@ -117,6 +118,19 @@ impl World<'_> {
             !other.list.is_empty() && !other.list.iter().any(|it| machine.list.contains(it))
         };
         self.sound_members(group_of(machine.id)).any(is_stranger)
+    }
+
+    /// Whether all other members have left the addresses that a node lists, while it waits for its repair.
+    /// It accepts no peer, so it cannot learn the new ones.
+    fn has_nobody_to_ask(&self, machine: &Machine) -> bool {
+        let is_waiting = !machine.is_off() && !machine.is_up() && !machine.is_paused();
+        if !is_waiting || machine.list.is_empty() || is_copy(machine.id) {
+            return false;
+        }
+        let is_other = |it: &&Machine| it.node_id != machine.node_id && self.is_member(it);
+        let others = self.machines_of(group_of(machine.id)).filter(is_other);
+        let entries = self.list_of(&Vec::from_iter(others.map(|it| it.id)));
+        !entries.is_empty() && !entries.iter().any(|it| machine.list.contains(it))
     }
 
     /// Starts a node now. One that runs is killed first.
