@@ -56,6 +56,19 @@ impl Answers {
             Verdict::Added => "the cluster has added this node, and sends it the data".to_owned(),
             _ => return,
         };
+        self.log_once(text);
+    }
+
+    /// For a node that cannot run. It accepts no peer, so it never learns that the others have moved.
+    pub(crate) fn log_unanswered(&mut self) {
+        self.log_once(
+            "no other member answers at the addresses in `cluster`; if they have moved, correct that list and \
+             restart this node"
+                .to_owned(),
+        );
+    }
+
+    fn log_once(&mut self, text: String) {
         if !self.0.contains(&text) {
             warn!("{text}");
             self.0.truncate(LOGGED_COUNT_MAX - 1);

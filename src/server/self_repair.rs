@@ -94,7 +94,10 @@ pub(super) async fn await_removal(
         let mut answers = Answers::default();
         loop {
             let verdict = applicant.ask(Condition::Unusable).await;
-            answers.log(&verdict);
+            match &verdict {
+                Verdict::Unanswered => answers.log_unanswered(),
+                answer => answers.log(answer),
+            }
             match verdict {
                 Verdict::SetAside => break,
                 // After an exit, a service manager would start it again.

@@ -127,6 +127,7 @@ fn a_damaged_survivor_is_left_alone_until_the_loss_is_accepted_too() {
     expect_refusal(&mut survivor, &FORCE_WITH_LOSS, "start once without it");
     survivor.spawn(&[]);
     survivor.await_log("asks its cluster to replace it");
+    survivor.await_log("no other member answers at the addresses in `cluster`");
     survivor.spawn(&["--force-new-cluster", "--accept-data-loss"]);
     await_alone(&survivor, "one-hundred");
     survivor.spawn(&[]);
