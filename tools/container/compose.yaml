@@ -2,7 +2,7 @@
 name: holdfast
 
 x-container: &container
-  image: holdfast:0.8.0
+  image: holdfast:0.9.0
   restart: unless-stopped
   read_only: true
   tmpfs: [/tmp]

@@ -101,7 +101,7 @@ spec:
       serviceAccountName: holdfast-controller
       containers:
         - name: reconcile
-          image: "holdfast:0.8.0"
+          image: "holdfast:0.9.0"
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
@@ -629,7 +629,7 @@ spec:
       initContainers:
         # A sidecar, which stops after the node.
         - name: backup
-          image: "holdfast:0.8.0"
+          image: "holdfast:0.9.0"
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
@@ -671,7 +671,7 @@ spec:
             - {name: backup, mountPath: /run/secrets/backup, readOnly: true}
       containers:
         - name: holdfast
-          image: "holdfast:0.8.0"
+          image: "holdfast:0.9.0"
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
@@ -789,7 +789,7 @@ spec:
           terminationGracePeriodSeconds: 30
           containers:
             - name: journal
-              image: "holdfast:0.8.0"
+              image: "holdfast:0.9.0"
               securityContext:
                 allowPrivilegeEscalation: false
                 readOnlyRootFilesystem: true
@@ -855,7 +855,7 @@ spec:
           terminationGracePeriodSeconds: 30
           containers:
             - name: trial
-              image: "holdfast:0.8.0"
+              image: "holdfast:0.9.0"
               securityContext:
                 allowPrivilegeEscalation: false
                 readOnlyRootFilesystem: true
