@@ -3,7 +3,7 @@
 /// Where a tar header has its signature.
 const TAR_MAGIC_AT: usize = 257;
 /// The length of an RDB header.
-const RDB_HEADER_BYTES: usize = 9;
+pub(crate) const RDB_HEADER_BYTES: usize = 9;
 
 /// Why a file cannot be read as RDB data or as commands.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -23,6 +23,16 @@ pub enum Cause {
     /// It is compressed with this program.
     #[error("the file is compressed with {0}; decompress it first")]
     Compressed(&'static str),
+    /// Valkey's envelope around a compressed RDB file, as with `rdbcompression lz4`.
+    #[error(
+        "a newer server has written the file in Valkey's compressed format, which this version cannot read; keep it as it is. With `rdbcompression yes`, that server writes a plain file"
+    )]
+    NewerCompression,
+    /// A newer server's manifest lists a file that is neither a base nor incremental.
+    #[error(
+        "a newer server has written the manifest, and lists a kind of file that this version does not know; keep the directory as it is"
+    )]
+    NewerManifest,
     /// A web page or an XML document.
     #[error(
         "the file is an HTML or XML page, such as the error page of a failed download; download it again"
@@ -68,6 +78,8 @@ impl Cause {
             [b'B', b'Z', b'h', b'1'..=b'9', ..] => Some(Self::Compressed("bzip2")),
             [0x04, 0x22, 0x4d, 0x18, ..] => Some(Self::Compressed("lz4")),
             [b'7', b'z', 0xbc, 0xaf, 0x27, 0x1c, ..] => Some(Self::Compressed("7-Zip")),
+            // The fourth byte is the version of the envelope.
+            [b'V', b'C', b'S', 1..=8, ..] => Some(Self::NewerCompression),
             [0xef, 0xbb, 0xbf, ..] => Some(Self::ByteOrderMark),
             _ if is_utf16(bytes) => Some(Self::Reencoded("UTF-16")),
             _ if is_page(bytes) => Some(Self::Page),

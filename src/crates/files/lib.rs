@@ -11,6 +11,7 @@
 //! | `only_part` | tells that a file is only one of them |
 //! | `open` | reads a file through gzip, zstd or an undone CRLF conversion |
 //! | `cause` | names what happened to a file that no server can load |
+//! | `newer` | finds the mark of a newer server |
 //! | `tail` | what follows the end of RDB data |
 //! | `mounts` | tells a bare mount point from an empty directory |
 //! | `backup_status`, `takeover` | what the doctor's backup reports to a Holdfast node |
@@ -21,6 +22,7 @@ mod dumps;
 mod error;
 mod locate;
 mod mounts;
+mod newer;
 mod only_part;
 mod open;
 mod parts;
@@ -35,6 +37,7 @@ pub use dumps::{dumps_in, for_each_leading_field, is_shard_file, leading_fields,
 pub use error::FilesError;
 pub use locate::{Located, has_data, locate};
 pub use mounts::refuse_unmounted;
+pub use newer::NewerServer;
 pub use only_part::OnlyPart;
 pub use open::{Decoding, Opened, has_valid_checksum, open};
 pub use parts::{ManifestState, MultiPart, Part, Role};

@@ -6,6 +6,7 @@ use std::fmt;
 use std::path::{Path, PathBuf};
 
 use crate::locate::{has_data, name_of};
+use crate::newer::NewerServer;
 use crate::parts::{ManifestState, MultiPart, Part, Role, split_name};
 use crate::scan::{entries_of, multi_parts, without_compression};
 
@@ -72,6 +73,14 @@ impl fmt::Display for OnlyPart {
             true => "; alone it lacks keys and gives wrong values, so give the directory",
             false => "; it lacks the later writes, so give the directory for the newest data",
         })
+    }
+}
+
+impl NewerServer {
+    /// The mark of a file, or of the base of the append-only directory that it is a part of.
+    #[must_use]
+    pub fn of_file(path: &Path) -> Option<Self> {
+        Self::of_own(path).or_else(|| set_with(path)?.newer_server())
     }
 }
 

@@ -9,7 +9,9 @@ use std::path::{Path, PathBuf};
 
 use holdfast_formats::aof::{Manifest, ManifestError, ManifestFile};
 
+use crate::cause::{Cause, contains};
 use crate::error::FilesError;
+use crate::newer::NewerServer;
 
 pub(crate) const MANIFEST_ENDING: &[u8] = b".manifest";
 
@@ -125,7 +127,18 @@ impl MultiPart {
         files
             .parts
             .sort_by_key(|part| (part.role, part.sequence, !part.is_named));
+        // A new manifest would leave that file out.
+        if text.is_some_and(|text| lists_unknown_kind(&text)) && files.newer_server().is_some() {
+            let cause = Cause::NewerManifest;
+            return Err(FilesError::Unreadable { path, cause });
+        }
         Ok(files)
+    }
+
+    /// The mark of its base.
+    pub(crate) fn newer_server(&self) -> Option<NewerServer> {
+        let mut bases = self.parts.iter().filter(|part| part.role == Role::Base);
+        bases.find_map(|part| NewerServer::of_own(&self.path(part)))
     }
 
     fn add_listed(&mut self, manifest: &Manifest) {
@@ -242,4 +255,13 @@ pub(crate) fn split_name(name: &[u8]) -> Option<(&[u8], Role, u64)> {
     let mut words = rest.rsplitn(2, |byte| *byte == b'.');
     let sequence = std::str::from_utf8(words.next()?).ok()?.parse().ok()?;
     Some((words.next()?, role, sequence))
+}
+
+/// Whether a line has an unknown type, and its file is not named like those of the known types.
+fn lists_unknown_kind(manifest: &[u8]) -> bool {
+    manifest.split_inclusive(|byte| *byte == b'\n').any(|line| {
+        Manifest::parse(line).is_err_and(|error| error.what == ManifestError::UNKNOWN_TYPE)
+            && !contains(line, b".base.")
+            && !contains(line, b".incr.")
+    })
 }

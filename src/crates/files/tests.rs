@@ -1,6 +1,7 @@
 //! Inputs for the tests of this crate.
 
 mod locate;
+mod newer;
 mod open;
 
 use std::fs;

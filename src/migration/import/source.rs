@@ -23,7 +23,8 @@ use holdfast_engine::slots::{SlotMap, SlotMode};
 use holdfast_engine::state::{Entries, Route};
 use holdfast_engine::values::encodings::Encodings;
 use holdfast_files::{
-    Decoding, FilesError, Names, Opened, Tail, has_commands_after_rdb, has_valid_checksum, locate,
+    Decoding, FilesError, Names, NewerServer, Opened, Tail, has_commands_after_rdb,
+    has_valid_checksum, locate,
 };
 use holdfast_formats::FormatError;
 use holdfast_formats::aof::{self, AofReader, AofStart, AofStep, AofTail, ManifestError};
@@ -174,7 +175,7 @@ pub(crate) enum SourceError {
     /// The files have neither RDB data nor a complete command.
     #[error("{} has no RDB data and no complete command, so there is nothing to import", .0.display())]
     NoData(PathBuf),
-    /// A file is intact as far as can be told, but a newer server has written it.
+    /// A newer server has written a file with an unknown version or record.
     #[error("{}: {source}; a newer server has written it", path.display())]
     NewerServer {
         /// The file.
@@ -418,6 +419,7 @@ fn format_error(path: &Path) -> impl Fn(FormatError) -> SourceError {
     move |source| {
         let is_newer = source.is_unsupported()
             && (matches!(source, FormatError::Version { .. })
+                || NewerServer::of_file(path).is_some()
                 || has_valid_checksum(path).unwrap_or(false));
         let path = path.to_owned();
         match source {

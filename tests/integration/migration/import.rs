@@ -163,6 +163,8 @@ fn flush_erases_nothing_for_a_source_that_cannot_be_loaded() {
             "over later commands",
         ),
         (rdb(&[b"\x30\x01k\x00"]), "newer server"),
+        (b"REDIS0030\x63\x01k\x00".to_vec(), "newer server"),
+        (b"VCS\x07\x07 a later codec".to_vec(), "newer server"),
         (rdb(&[KEY, KEY]), "BUSYKEY"),
         (rdb(&[KEY, ARRAY]), "an array"),
         (

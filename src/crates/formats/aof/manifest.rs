@@ -46,6 +46,11 @@ pub struct ManifestError {
     pub what: &'static str,
 }
 
+impl ManifestError {
+    /// The `what` of a line whose type a newer server may have.
+    pub const UNKNOWN_TYPE: &str = "an unknown type";
+}
+
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Role {
     Base,
@@ -163,7 +168,7 @@ fn parse_line(line: &[u8]) -> Result<(Role, ManifestFile), &'static str> {
                 b"b" => Role::Base,
                 b"h" => Role::History,
                 b"i" => Role::Incremental,
-                _ => return Err("an unknown type"),
+                _ => return Err(ManifestError::UNKNOWN_TYPE),
             });
         } else if name.eq_ignore_ascii_case(b"startoffset") {
             file.start_offset = Some(parse_number(value).ok_or("a bad offset")?);
