@@ -55,9 +55,9 @@ libfuzzer_sys::fuzz_target!(|bytes: &[u8]| {
     match repaired {
         Ok(()) if output.exists() => {
             let report = check(&output).expect("the file can be read");
-            // Commands of an unknown name stay, unless the repair went past damage.
-            let may_be_unknown = is_aof && !bytes.len().is_multiple_of(2);
-            let is_kept = may_be_unknown && report.outcome() == Outcome::Unsupported;
+            // A newer server's data stays. So do unknown commands, unless the repair went past damage.
+            let is_unknown = report.is_unknown() && !bytes.len().is_multiple_of(2);
+            let is_kept = is_aof && (is_unknown || report.outcome() == Outcome::Unsupported);
             assert!(
                 is_kept || report.outcome() == Outcome::Good,
                 "{}",

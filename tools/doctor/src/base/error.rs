@@ -8,7 +8,7 @@ use holdfast_files::FilesError;
 
 use super::memory_bound::Bytes;
 use super::outcome::Outcome;
-use super::report::shown_path;
+use super::report::{UNKNOWN, shown_path};
 
 /// Why a command could not do its work.
 #[derive(Debug, thiserror::Error)]
@@ -39,6 +39,14 @@ pub enum DoctorError {
         /// The input.
         path: PathBuf,
         /// What it is, or seems to be.
+        what: String,
+    },
+    /// Reading has stopped at a record that may be a newer server's, or damaged.
+    #[error("{}: {UNKNOWN}: {what}; `check` says more", shown_path(path))]
+    Unknown {
+        /// The input.
+        path: PathBuf,
+        /// The record and its position.
         what: String,
     },
     /// An option does not apply to this kind of input.
@@ -125,6 +133,7 @@ impl DoctorError {
     pub fn outcome(&self) -> Outcome {
         match self {
             Self::Unsupported { .. } => Outcome::Unsupported,
+            Self::Unknown { .. } => Outcome::Damaged,
             Self::WrongOption { .. } | Self::Usage(_) | Self::SameOutput { .. } => {
                 Outcome::WrongUsage
             }

@@ -18,6 +18,8 @@ pub const NAMED_KEYS_MAX: usize = 20;
 pub(crate) const EXAMPLES_MAX: usize = 3;
 /// The maximum number of findings kept. The rest are only counted.
 pub const FINDINGS_MAX: usize = 10_000;
+/// What reports and errors call the data of [`Severity::Unknown`].
+pub(crate) const UNKNOWN: &str = "unknown: newer or damaged";
 
 /// How bad a finding is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
@@ -27,9 +29,11 @@ pub enum Severity {
     Note,
     /// Harmless by itself, but no known server writes it.
     Warning,
+    /// It is well-formed but unknown, and nothing tells a newer server's data from a flipped bit.
+    Unknown,
     /// Something is damaged.
     Damage,
-    /// The doctor does not understand it. A newer server may have written it.
+    /// It is no damage, but the doctor does not understand it, as if a newer server has written it.
     Unsupported,
 }
 
@@ -262,6 +266,15 @@ impl Finding {
         Self { end, ..self }
     }
 
+    /// The same finding, for data that may also be a newer server's.
+    pub(crate) fn unknown(self) -> Self {
+        Self {
+            severity: Severity::Unknown,
+            found: format!("{}; {UNKNOWN}", self.found),
+            ..self
+        }
+    }
+
     /// The same finding with another severity.
     pub(crate) fn rated(self, severity: Severity) -> Self {
         Self { severity, ..self }
@@ -359,13 +372,24 @@ impl Report {
     /// The outcome that determines the exit status.
     #[must_use]
     pub fn outcome(&self) -> Outcome {
-        if self.has(Severity::Damage) || self.keys.lost > 0 || self.keys.suspect > 0 {
+        if self.may_have_damage() || self.keys.lost > 0 || self.keys.suspect > 0 {
             Outcome::Damaged
         } else if self.has(Severity::Unsupported) {
             Outcome::Unsupported
         } else {
             Outcome::Good
         }
+    }
+
+    /// Whether something is damaged, or unknown.
+    pub(crate) fn may_have_damage(&self) -> bool {
+        self.has(Severity::Damage) || self.has(Severity::Unknown)
+    }
+
+    /// Whether all that may be damage may also be a newer server's.
+    #[must_use]
+    pub fn is_unknown(&self) -> bool {
+        self.has(Severity::Unknown) && !self.has(Severity::Damage)
     }
 
     /// Whether any finding has this severity.
@@ -402,6 +426,12 @@ impl Report {
         if self.findings_left_out > 0 {
             let _ = writeln!(text, "… and {} more findings", self.findings_left_out);
         }
+        if self.has(Severity::Unknown) {
+            text.push_str(
+                "warning: if the server is newer than those that the doctor knows, what is unknown may be intact. \
+                 Then keep the input, and use no output that lacks it\n",
+            );
+        }
         if !self.verdicts.is_empty() {
             text.push_str("what servers would do with it:\n");
         }
@@ -429,6 +459,7 @@ fn put_finding(text: &mut String, finding: &Finding) {
     let severity = match finding.severity {
         Severity::Note => "note",
         Severity::Warning => "warning",
+        Severity::Unknown => "unknown",
         Severity::Damage => "damage",
         Severity::Unsupported => "unsupported",
     };

@@ -83,7 +83,20 @@ pub(crate) fn run(
         print(&render(arguments, &report, LostKeys::Counted, None, &[]))?;
         return Ok(report.outcome());
     }
-    check_input(arguments, interrupt)
+    check_input(arguments, interrupt).or_else(|error| refuse(arguments, error))
+}
+
+/// With `--json`, an unsupported input gets a report besides its error.
+fn refuse<T>(arguments: &CheckArguments, error: DoctorError) -> Result<T, DoctorError> {
+    if let DoctorError::Unsupported { path, what } = &error
+        && arguments.json
+    {
+        let mut report = Report::new(&arguments.input, "an input that is not read");
+        let finding = Finding::damage(path, 0, "data that the doctor can read", what);
+        report.add(finding.rated(Severity::Unsupported));
+        print(&render(arguments, &report, LostKeys::Counted, None, &[]))?;
+    }
+    Err(error)
 }
 
 /// For the files and directories of servers.
@@ -230,6 +243,7 @@ fn render(
             "unsupported",
             ": this version of the doctor does not understand all of it; keep it as it is",
         ),
+        _ if report.is_unknown() => ("unknown", ": newer or damaged"),
         _ => ("damaged", ""),
     };
     if arguments.json {
@@ -287,7 +301,7 @@ fn examine(
             return rdb::assess(path, interrupt);
         }
         InputKind::Aof | InputKind::AofDirectory => {
-            return aof::assess(path, Severity::Unsupported, bound, interrupt);
+            return aof::assess(path, Severity::Unknown, bound, interrupt);
         }
         InputKind::DumpPayload => payload::check(path, interrupt),
         _ => Err(DoctorError::Unsupported {

@@ -17,7 +17,9 @@ use crate::base::clock::now_ms;
 use crate::base::error::DoctorError;
 use crate::base::os_memory::FileBytes;
 use crate::base::output_file::folder_of;
-use crate::base::report::{KeyCounts, Report, Severity, printable, shown_path, without_controls};
+use crate::base::report::{
+    Finding, KeyCounts, Report, Severity, printable, shown_path, without_controls,
+};
 use crate::base::shell::quoted;
 use crate::base::target::{Action, Target, Verdict};
 use crate::encode::format::Form;
@@ -256,8 +258,10 @@ pub(super) fn form_option(form: Option<Form>) -> String {
 /// The command that repairs a damaged input.
 pub(super) fn after_check(input: &Input, report: &Report) -> Result<String, DoctorError> {
     let (path, kind) = (input.shown.as_path(), input.kind);
-    if report.has(Severity::Unsupported) {
-        return Ok("the input also has parts that this version of the doctor does not understand; keep it as it is\n".to_owned());
+    // A finding without a range is about commands that no known one resembles, or about arguments.
+    let is_likely_new = |it: &Finding| it.severity == Severity::Unknown && it.end.is_none();
+    if kind.is_append_only() && report.findings.iter().any(is_likely_new) {
+        return Ok("`repair` keeps the unknown commands; only if they are damage, add --past-damage, which drops those of unknown names\n".to_owned());
     }
     if input.part.as_ref().is_some_and(|it| it.folder.is_some()) {
         return Ok(String::new());
@@ -285,7 +289,11 @@ pub(super) fn after_check(input: &Input, report: &Report) -> Result<String, Doct
         false => path.to_path_buf(),
     };
     let (input, output, setup) = (quoted(&data, ""), to.path(ending), &to.setup);
-    let mut text = format!("{}to write the recoverable data to a new path:\n", to.note);
+    let mut text = to.note.clone();
+    if report.has(Severity::Unsupported) {
+        text += "a repair keeps what is unsupported as it is\n";
+    }
+    text += "to write the recoverable data to a new path:\n";
     if is_aof {
         text += "(without --past-damage, everything after the first damage is omitted; with --suspects PATH,\nkeys whose values may be wrong are written there instead)\n";
     }

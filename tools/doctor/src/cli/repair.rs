@@ -49,6 +49,9 @@ Examples:
 const GUESS: &str = "it is not certain which of these files belong together, so writes may be missing or \
     applied twice; check the keys before you use the output, and keep the input\n";
 
+const LACKS_UNKNOWN: &str = "the converted output lacks what the doctor does not understand, so do not \
+    use it in the input's place; a repair without --to and --for keeps that\n";
+
 /// Arguments of `repair`.
 #[derive(Args, Clone, Debug)]
 #[command(after_help = EXAMPLES)]
@@ -79,7 +82,7 @@ pub(super) struct RepairArguments {
     /// For a Holdfast data directory: its log archive (log-archive-dir)
     #[arg(long, value_name = "DIRECTORY")]
     pub(super) archive: Option<PathBuf>,
-    /// Keep the commands after the damage; for append-only files. Only the damaged and unknown commands are dropped
+    /// Keep the commands after the damage; for append-only files. Only damaged commands are dropped, and unknown ones unless the files name a newer server
     #[arg(long)]
     pub(super) past_damage: bool,
     /// Stop before the last FLUSHALL or FLUSHDB; for append-only files
@@ -412,8 +415,11 @@ fn repair_aof(
     let missed = missed.map(|_| "the output does not end where it was asked to".to_owned());
     let shortfall = Shortfall::from(repair.outcome()).with(missed);
     let output = arguments.folder.as_ref().or(arguments.output.as_ref());
-    // A merge could bring back what the user has asked to leave out.
-    let wants_all = !arguments.before_flush && arguments.until.is_none();
+    if repair.keeps_unknown && arguments.to.is_some() && output.is_some() {
+        return Ok((shortfall, LACKS_UNKNOWN.to_owned()));
+    }
+    // A merge could bring back what the user has asked to leave out, and drops what is not understood.
+    let wants_all = !arguments.before_flush && arguments.until.is_none() && !repair.keeps_unknown;
     let repaired = output
         .filter(|_| wants_all && repair.has_loss())
         .map(|output| Repaired {
@@ -434,7 +440,7 @@ fn repair_aof(
     {
         return Ok((shortfall, next));
     }
-    let is_usable = is_replaced(input, arguments) && repair.outcome() != Outcome::Unsupported;
+    let is_usable = is_replaced(input, arguments) && !repair.changes_nothing();
     let KeyCounts { good, suspect, .. } = repair.report.keys;
     let next = match paths.output.as_ref().filter(|_| is_usable) {
         None => String::new(),

@@ -31,14 +31,6 @@ const TEXT_BYTES_MIN: usize = 12;
 /// The default name of a server's RDB file.
 pub(crate) const RDB_NAME: &str = holdfast_files::RDB_NAME;
 const MANIFEST_ENDING: &str = ".manifest";
-/// The magic bytes of zstd, gzip, xz, bzip2 and lz4.
-const PACKED_MAGICS: [&[u8]; 5] = [
-    b"\x28\xb5\x2f\xfd",
-    b"\x1f\x8b\x08",
-    b"\xfd7zXZ\0",
-    b"BZh",
-    b"\x04\x22\x4d\x18",
-];
 /// The magic bytes of a Holdfast log segment.
 const SEGMENT_MAGIC: &[u8] = b"HFWAL\0\0";
 /// The beginning of a file in the age format.
@@ -216,7 +208,7 @@ fn of_file(bytes: &FileBytes, expected: Expected) -> InputKind {
         InputKind::Empty
     } else if rdb::has_magic(bytes) {
         InputKind::Rdb
-    } else if PACKED_MAGICS.iter().any(|magic| bytes.starts_with(magic)) {
+    } else if rdb::is_packed(bytes) {
         InputKind::Packed
     } else if bytes.starts_with(SEGMENT_MAGIC) {
         InputKind::Segment

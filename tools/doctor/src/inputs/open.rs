@@ -174,8 +174,9 @@ impl Input {
 
     /// Replaces the decoded copy's path in an error with the original path.
     pub(crate) fn rename(&self, mut error: DoctorError) -> DoctorError {
-        if let DoctorError::Unsupported { path, .. } | DoctorError::NothingDone { path, .. } =
-            &mut error
+        if let DoctorError::Unsupported { path, .. }
+        | DoctorError::Unknown { path, .. }
+        | DoctorError::NothingDone { path, .. } = &mut error
             && *path == self.path
         {
             path.clone_from(&self.shown);
@@ -245,6 +246,6 @@ fn temporary_folder() -> Result<TempDir, DoctorError> {
 const fn is_damage(cause: Cause) -> bool {
     !matches!(
         cause,
-        Cause::Zip | Cause::Tar | Cause::Compressed(_) | Cause::Page
+        Cause::Zip | Cause::Tar | Cause::Compressed(_) | Cause::NewerCompression | Cause::Page
     )
 }

@@ -192,7 +192,10 @@ impl Undone {
 /// If it cannot be read.
 pub fn check(path: &Path, interrupt: &Interrupt) -> Result<Report, DoctorError> {
     let image = AsImage::of(path)?;
-    let found = rdb::check(image.path(), interrupt)?;
+    let found = rdb::check(image.path(), interrupt).map_err(|error| match error {
+        DoctorError::Unsupported { .. } => unsupported(path),
+        error => error,
+    })?;
     let mut report = Report {
         input: path.to_path_buf(),
         kind: format!("a DUMP payload, as {}", found.kind),
@@ -204,6 +207,15 @@ pub fn check(path: &Path, interrupt: &Interrupt) -> Result<Report, DoctorError> 
         finding.end = finding.end.map(|end| end.saturating_sub(image.shift));
     }
     Ok(report)
+}
+
+/// The error for a payload that cannot be read although its checksum is valid.
+pub(crate) fn unsupported(path: &Path) -> DoctorError {
+    DoctorError::Unsupported {
+        path: path.to_path_buf(),
+        what: "a DUMP payload of an unknown version or type; a newer server has written it"
+            .to_owned(),
+    }
 }
 
 #[cfg(test)]

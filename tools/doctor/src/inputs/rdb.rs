@@ -52,7 +52,7 @@ mod verdict;
 mod walk;
 
 pub use check::check;
-pub(crate) use check::{assess, verdicts_and_last_database};
+pub(crate) use check::{assess, diagnose, verdicts_and_last_database};
 pub use contents::contents;
 pub(crate) use digest::{FirstBytes, Hashes, hash_of};
 pub(crate) use inspect::list_keys;
@@ -65,10 +65,12 @@ pub(crate) use repair::repair_in;
 pub use repair::{Method, RepairPaths, RepairReport, repair};
 pub(crate) use show::print_fields;
 pub use show::show_offset;
-pub(crate) use signs::{RESTARTED_COPY, has_end_mark, has_magic, holds_records, longest_copy};
+pub(crate) use signs::{
+    RESTARTED_COPY, has_end_mark, has_magic, holds_records, is_packed, longest_copy,
+};
 pub(crate) use survey::has_distinct_keys;
 pub(crate) use syndrome::{Patch, explain};
 pub(crate) use tail::second_image_at;
 pub(crate) use undo::undone;
-pub(crate) use unsupported::{newer_version, refuse_unsupported, version_note};
+pub(crate) use unsupported::{Unread, refuse_unsupported, version_note};
 pub(crate) use verdict::{DATABASES, database_refusal, newest_known};

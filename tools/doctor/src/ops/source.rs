@@ -21,7 +21,7 @@ use crate::base::error::DoctorError;
 use crate::base::memory_bound::MemoryBound;
 use crate::base::os_memory::FileBytes;
 use crate::base::progress::{Interrupt, Progress};
-use crate::base::report::{Finding, printable, shown_path};
+use crate::base::report::{Finding, Severity, printable, shown_path};
 use crate::base::stdio::note;
 use crate::base::text_options::TextOptions;
 use crate::inputs::aof::build::Build;
@@ -33,7 +33,8 @@ use crate::inputs::aof::{Skipped, first_layout_damage};
 use crate::inputs::backup::is_backup;
 use crate::inputs::detect::InputKind;
 use crate::inputs::open::Input;
-use crate::inputs::rdb::{has_magic, refuse_unsupported};
+use crate::inputs::payload;
+use crate::inputs::rdb::{Unread, diagnose, has_magic};
 use crate::inputs::volumes::Volumes;
 use crate::model::json_text::Charset;
 use crate::model::key_stats::Wants;
@@ -298,10 +299,7 @@ impl Source {
         restore(&payload, &mut builder).map_err(|error| match error {
             RestoreError::VersionOrChecksum
             | RestoreError::BadData(Some(FormatError::Unsupported { .. })) => {
-                DoctorError::Unsupported {
-                    path: path.clone(),
-                    what: "a DUMP payload of an unknown version or type".to_owned(),
-                }
+                payload::unsupported(path)
             }
             _ => nothing(error.to_string()),
         })?;
@@ -369,7 +367,7 @@ impl Source {
             }));
             hand_over(replay, std::mem::take(&mut is_first), wants, sink)
         })?;
-        Ok(skipped.lines().chain(keys).collect())
+        Ok(skipped.lines(layout.newer_server()).chain(keys).collect())
     }
 }
 
@@ -384,11 +382,17 @@ fn note_newer(path: &Path, reader: &RdbReader<impl std::io::Read>) {
 
 /// Converts an RDB read error, distinguishing unsupported data from damage.
 fn unread(path: &Path, error: ImageError, interrupt: &Interrupt) -> DoctorError {
-    match &error {
-        ImageError::Format(format) => refuse_unsupported(path, format, interrupt).err(),
-        ImageError::Doctor(_) => None,
+    let ImageError::Format(format) = &error else {
+        return error.at(path);
+    };
+    match diagnose(path, format, interrupt) {
+        Ok(Severity::Unknown) => DoctorError::Unknown {
+            path: path.to_path_buf(),
+            what: format.to_string(),
+        },
+        Ok(_) => error.at(path),
+        Err(error) => error,
     }
-    .unwrap_or_else(|| error.at(path))
 }
 
 /// Passes one partition of a replayed state to `sink`. All partitions have the same functions,
@@ -459,6 +463,7 @@ fn execute_file(
     interrupt: &Interrupt,
 ) -> Result<(), DoctorError> {
     let bytes = FileBytes::open(path)?;
+    Unread::compressed(&bytes).map_or(Ok(()), |it| Err(it.at(path)))?;
     let size = u64::try_from(bytes.len()).unwrap_or(u64::MAX);
     let progress = Progress::new("Executing", size, interrupt);
     build.begin_file()?;

@@ -79,7 +79,7 @@ proptest! {
             Ok(_) => {
                 let again = aof::check(&output, MemoryBound::NONE, &interrupt).expect("readable");
                 let outcome = again.outcome();
-                let is_foreign = may_be_foreign && outcome == Outcome::Unsupported;
+                let is_foreign = may_be_foreign && again.is_unknown();
                 prop_assert!(outcome == Outcome::Good || is_foreign, "{:?}", outcome);
             }
             Err(DoctorError::NothingDone { .. }) => prop_assert!(!output.exists()),

@@ -35,6 +35,7 @@ mod listings;
 mod loadable;
 mod log;
 mod manifests;
+mod newer_servers;
 mod newest;
 mod output;
 mod pages;

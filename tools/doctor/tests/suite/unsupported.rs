@@ -64,7 +64,7 @@ fn an_unknown_type_under_a_wrong_checksum_is_damage() {
 }
 
 #[test]
-fn an_unknown_command_or_option_is_unsupported_and_a_reported_loss() {
+fn an_unknown_command_or_option_is_named_and_a_reported_loss() {
     for (new, named) in [
         (&["NEWCOMMAND k v"][..], "`NEWCOMMAND`"),
         (&["TADD k 1", "TADD k 2"], "2 `TADD`"),
@@ -76,9 +76,12 @@ fn an_unknown_command_or_option_is_unsupported_and_a_reported_loss() {
     ] {
         let folder = folder_of(&[("in", &commands(&[&["SET k v"], new].concat()))]);
         let (status, said) = run(folder.path(), "check in");
-        assert_eq!(status, 3, "{said}");
-        assert!(said.starts_with("in is unsupported"), "{said}");
-        assert_no_alarm("check", &said);
+        assert_eq!(status, 1, "{said}");
+        assert!(
+            said.starts_with("in is unknown: newer or damaged"),
+            "{said}"
+        );
+        assert!(!said.contains("run:"), "{said}");
         for line in [
             "convert in --to json --output -",
             "split in --by-type --output-prefix part",
@@ -118,7 +121,7 @@ fn only_past_damage_drops_an_unknown_command() {
 }
 
 #[test]
-fn a_name_with_a_changed_byte_is_still_damage() {
+fn a_name_with_a_changed_byte_gets_a_repair() {
     let folder = folder_of(&[("in", &commands(&["SET a 1", "SEU b 1"]))]);
     let (status, said) = run(folder.path(), "check in");
     assert_eq!(status, 1, "{said}");

@@ -12,9 +12,9 @@ use super::salvage::{Gaps, Salvage, SalvageOptions, Salvaged, salvage};
 use crate::base::error::DoctorError;
 use crate::base::memory_bound::MemoryBound;
 use crate::base::progress::Interrupt;
-use crate::base::report::{Finding, LostKeys, Report, Severity};
+use crate::base::report::{Finding, LostKeys, Report, Severity, printable};
 use crate::base::target::{Action, Target, Verdict};
-use crate::inputs::rdb;
+use crate::inputs::rdb::{self, Unread};
 
 /// Maximum number of damaged bytes quoted in a finding.
 const SHOWN_BYTES_MAX: usize = 32;
@@ -63,11 +63,16 @@ pub(crate) fn assess(
     }
     let (counts, gaps) = salvage.counts_and_gaps(&mut |_| ())?;
     report.keys = counts;
-    add_skipped(&mut report, &gaps, of_rejection);
+    report.counts_keys = salvage.has_read_all();
+    for finding in skipped_findings(&report, &layout, &gaps, of_rejection) {
+        report.add(finding);
+    }
     let lost_keys = salvage.lost_keys(&layout);
     let expired = gaps.expired;
     let keys = report.keys.good + report.keys.suspect - expired;
-    let imported = import(&layout, &salvage, &gaps, keys);
+    let imported = salvage
+        .has_read_all()
+        .then(|| import(&layout, &salvage, &gaps, keys));
     let whole = salvage
         .is_verbatim(&layout)
         .then_some(Loaded { keys, expired });
@@ -88,10 +93,10 @@ pub(crate) fn assess(
         };
         report.verdicts.push(Verdict { target, action });
     }
-    report.verdicts.push(Verdict {
+    report.verdicts.extend(imported.map(|action| Verdict {
         target: Target::Holdfast,
-        action: imported,
-    });
+        action,
+    }));
     Ok((report, lost_keys))
 }
 
@@ -113,17 +118,22 @@ fn predict(
     Ok(started)
 }
 
-/// Reports the commands that were not replayed. In a damaged file a rejection is only a warning,
-/// because the damage explains it. In an intact file it points to an unsupported option.
-pub(super) fn add_skipped(report: &mut Report, gaps: &Gaps, of_rejection: Severity) {
-    let of_rejection = match report.has(Severity::Damage) {
+/// Findings for the commands that were not replayed. If `report` has damage, that explains a
+/// rejection, which is then only a warning. In an intact file it points to an unknown option.
+pub(super) fn skipped_findings(
+    report: &Report,
+    layout: &Layout,
+    gaps: &Gaps,
+    of_rejection: Severity,
+) -> Vec<Finding> {
+    let of_rejection = match report.may_have_damage() {
         true => Severity::Warning,
         false => of_rejection,
     };
-    let input = report.input.clone();
-    for finding in gaps.skipped.findings(&input, of_rejection) {
-        report.add(finding);
-    }
+    let (skipped, newer) = (&gaps.skipped, layout.newer_server());
+    skipped
+        .findings(&report.input, newer, of_rejection)
+        .collect()
 }
 
 /// Predicts the result of Holdfast's import, which tolerates only a torn tail in the last file.
@@ -135,8 +145,13 @@ fn import(layout: &Layout, salvage: &Salvage, gaps: &Gaps, keys: u64) -> Action 
     });
     let faults: usize = salvage.files.iter().map(Salvaged::faults).sum();
     let is_damaged = faults > usize::from(is_torn) || first_layout_damage(layout).is_some();
-    let refusal = is_damaged
-        .then(|| "it refuses to import damaged files; run `repair` first".to_owned())
+    let mut dropped = salvage.files.iter().flat_map(|file| &file.plan.dropped);
+    let refusal = dropped
+        .find_map(|one| one.reason.unknown_name())
+        .map(|name| format!("it cannot execute `{}`", printable(name)))
+        .or_else(|| {
+            is_damaged.then(|| "it refuses to import damaged files; run `repair` first".to_owned())
+        })
         .or_else(|| gaps.foreign.clone())
         .or_else(|| gaps.skipped.first_refused());
     match refusal {
@@ -211,7 +226,14 @@ pub(super) fn file_findings(layout: &Layout, file: &Salvaged) -> Vec<Finding> {
         Finding::damage(&path, 0, "the file as the server wrote it", found)
     });
     let mut findings: Vec<Finding> = undone.chain(of_image.cloned()).collect();
-    findings.extend(rdb::version_note(&path, file.image()));
+    findings.extend(match &file.unread {
+        None => rdb::version_note(&path, file.image()),
+        Some(Unread { end, what }) => {
+            let found = format!("not read, so its keys are not counted: {what}");
+            let finding = Finding::damage(&path, 0, "", found).until(*end as u64);
+            Some(finding.rated(Severity::Unsupported))
+        }
+    });
     if file.database.number > 0 {
         let found = format!(
             "none; the keys resemble those of database {}",
@@ -259,16 +281,27 @@ fn plan_findings(path: &Path, bytes: &[u8], plan: &Plan) -> Vec<Finding> {
     let mut findings: Vec<Finding> = plan
         .dropped
         .iter()
-        .map(|one| Finding {
-            file: path.to_path_buf(),
-            offset: of_size(one.range.start),
-            end: Some(of_size(one.range.end)),
-            severity: Severity::Damage,
-            expected: one.reason.expected().to_owned(),
-            found: found_text(bytes, plan, one),
-            keys: one.keys.clone(),
+        .map(|one| {
+            let finding = Finding {
+                file: path.to_path_buf(),
+                offset: of_size(one.range.start),
+                end: Some(of_size(one.range.end)),
+                severity: Severity::Damage,
+                expected: one.reason.expected().to_owned(),
+                found: found_text(bytes, plan, one),
+                keys: one.keys.clone(),
+            };
+            match one.reason.unknown_name() {
+                Some(_) => finding.unknown(),
+                None => finding,
+            }
         })
         .collect();
+    if let (Some(name), Some(cut)) = (&plan.cut_at_unknown, findings.last_mut()) {
+        cut.expected = "a known command".to_owned();
+        cut.found = format!("`{}`, at which the output ends", printable(name));
+        *cut = cut.clone().unknown();
+    }
     for at in &plan.flushes {
         let expected = "no command that deletes all keys";
         let found = "a FLUSHALL or FLUSHDB; `repair --before-flush` recovers the earlier state";
@@ -288,12 +321,12 @@ fn found_text(bytes: &[u8], plan: &Plan, dropped: &Dropped) -> String {
             match shown.is_empty() {
                 true => "the end of the file".to_owned(),
                 false => {
-                    let text = crate::base::report::printable(shown);
+                    let text = printable(shown);
                     format!("{text} at byte {}", fault.at)
                 }
             }
         }
-        Reason::Unknown(name) => format!("`{}`", crate::base::report::printable(name)),
+        Reason::Unknown(name) => format!("`{}`", printable(name)),
         Reason::HalfTransaction if plan.dropped.last().is_some_and(is_cut_behind) => {
             format!("the end of the output, at byte {}", dropped.range.end)
         }

@@ -128,7 +128,22 @@ const fn version(target: Target) -> (u8, u8) {
 #[must_use]
 pub(super) fn changes_nothing(words: &[&[u8]]) -> bool {
     let name = words.first().copied().unwrap_or_default();
-    is_about_server(name) && !empties_slots(words)
+    is_about_server(name) && !empties_slots(words) && unknown_subcommand(words).is_none()
+}
+
+/// The subcommand of a known command, if no known server logs it.
+pub(super) fn unknown_subcommand<'w>(words: &[&'w [u8]]) -> Option<&'w [u8]> {
+    let [name, wanted, ..] = *words else {
+        return None;
+    };
+    let is = |known: &str| wanted.eq_ignore_ascii_case(known.as_bytes());
+    let is_known = if name.eq_ignore_ascii_case(b"cluster") {
+        is("flushslot") || is("syncslots")
+    } else {
+        let known = &TABLE.command(name)?.subcommands;
+        known.is_empty() || known.iter().any(|it| is(it.spec.name))
+    };
+    (!is_known).then_some(wanted)
 }
 
 /// Whether a command deletes all keys of some hash slots.
@@ -250,6 +265,18 @@ pub(super) fn one_byte_from(name: &[u8]) -> impl Iterator<Item = &'static str> {
     let old = ["multi", "exec", "select", "eval", "evalsha"];
     let names = TABLE.names().filter(move |name| !old.contains(name));
     names.chain(old).filter(differs_once)
+}
+
+/// Whether a command is MULTI, EXEC or SELECT but for one byte of its name. To take that for a new
+/// command would misplace the commands around it.
+pub(super) fn resembles_framing(words: &[&[u8]]) -> bool {
+    match words {
+        [name] => one_byte_from(name).any(|it| it == "multi" || it == "exec"),
+        [name, number] => {
+            parse_i64(number).is_some() && one_byte_from(name).any(|it| it == "select")
+        }
+        _ => false,
+    }
 }
 
 /// The database that a SELECT names.

@@ -21,7 +21,7 @@ use crate::base::error::DoctorError;
 use crate::base::os_memory::FileBytes;
 use crate::base::progress::{Interrupt, Progress};
 use crate::base::report::{Finding, KeyName};
-use crate::inputs::rdb;
+use crate::inputs::rdb::{self, Unread};
 
 /// One scanned file and its repair plan.
 #[derive(Debug)]
@@ -36,6 +36,8 @@ pub struct Salvaged {
     pub at: usize,
     /// The damage to the RDB preamble, and its repair.
     pub image_damage: Option<ImageDamage>,
+    /// Set if the RDB preamble cannot be read, and is to be kept as it is.
+    pub(super) unread: Option<Unread>,
     pub(super) database: FirstDatabase,
     /// The suspect keys before the file's first command.
     doubt_before: SuspectKeys,
@@ -175,7 +177,21 @@ pub(super) struct Reader<'r> {
     pub(super) interrupt: &'r Interrupt,
 }
 
-impl Reader<'_> {
+impl<'r> Reader<'r> {
+    /// `unknown` applies unless a newer server has written the files.
+    pub(super) fn new(
+        unknown: UnknownCommands,
+        layout: &'r Layout,
+        interrupt: &'r Interrupt,
+    ) -> Self {
+        let newer = layout.newer_server();
+        Self {
+            unknown: newer.map_or(unknown, UnknownCommands::Newer),
+            layout,
+            interrupt,
+        }
+    }
+
     /// Reads a file that follows the `earlier` ones, which leave `doubt`.
     pub(super) fn read(
         &self,
@@ -266,7 +282,7 @@ impl Reader<'_> {
         &self,
         part: &Part,
         bytes: FileBytes,
-        Sections { at, error }: Sections,
+        Sections { at, error, unread }: Sections,
         earlier: &[Salvaged],
         mut doubt: SuspectKeys,
     ) -> Result<Salvaged, DoctorError> {
@@ -291,6 +307,7 @@ impl Reader<'_> {
             notes: Vec::new(),
             at,
             image_damage,
+            unread,
             database: FirstDatabase::default(),
             doubt_before: doubt,
             plan: Plan::default(),
@@ -363,8 +380,11 @@ impl Reader<'_> {
         let before = commands(files);
         files.truncate(number + 1);
         let file = &mut files[number];
+        let there = file.plan.dropped.iter().find(|it| it.range.start == at);
+        let name = there.and_then(|it| it.reason.unknown_name().map(<[u8]>::to_vec));
         // A transaction that is open there is dropped entirely.
         file.plan_until(at, self.unknown, self.interrupt)?;
+        file.plan.cut_at_unknown = name;
         file.plan
             .cut_at(at, &file.bytes, Reason::Cut(cut_fault(at)));
         Ok(before.saturating_sub(commands(files)))

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::path::Path;
 
+use holdfast_files::NewerServer;
 use serde::Serialize;
 
 use super::check::layout_findings;
@@ -18,7 +19,7 @@ use crate::base::error::DoctorError;
 use crate::base::memory_bound::MemoryBound;
 use crate::base::outcome::Outcome;
 use crate::base::progress::Interrupt;
-use crate::base::report::{Severity, characters};
+use crate::base::report::{Severity, UNKNOWN, characters, printable};
 use crate::model::key_stats::Overview;
 
 /// A summary of append-only files.
@@ -35,10 +36,12 @@ pub struct AofSummary {
     pub(crate) overview: Overview,
     /// The number of damaged ranges and missing files.
     pub damaged: u64,
-    /// Descriptions of the commands that were not replayed.
+    /// Descriptions of the commands and images that were not replayed.
     skipped: Vec<String>,
     #[serde(skip)]
     is_unsupported: bool,
+    #[serde(skip)]
+    is_unknown: bool,
 }
 
 /// A summary of one append-only file.
@@ -81,10 +84,12 @@ pub fn summary(
         overview: Overview::new(now_ms()),
         damaged: missing.map(|_| 1).sum(),
         skipped: Vec::new(),
-        is_unsupported: false,
+        is_unsupported: !salvage.has_read_all(),
+        is_unknown: false,
     };
+    let newer = layout.newer_server();
     for file in &salvage.files {
-        summary.add(file);
+        summary.add(file, newer);
     }
     let mut skipped = Skipped::default();
     salvage.state.for_each_part(&mut |part| {
@@ -94,19 +99,34 @@ pub fn summary(
             Ok(())
         })
     })?;
-    summary.skipped = skipped.lines().collect();
-    let mut findings = skipped.findings(path, Severity::Unsupported);
-    summary.is_unsupported = findings.any(|finding| finding.severity == Severity::Unsupported);
+    for finding in skipped.findings(path, newer, Severity::Unknown) {
+        summary.is_unsupported |= finding.severity == Severity::Unsupported;
+        summary.is_unknown |= finding.severity == Severity::Unknown;
+        summary.skipped.push(finding.found);
+    }
     summary.overview.finish();
     Ok(summary)
 }
 
 impl AofSummary {
-    fn add(&mut self, file: &Salvaged) {
+    fn add(&mut self, file: &Salvaged, newer: Option<NewerServer>) {
         let of_size = |size: usize| u64::try_from(size).unwrap_or(u64::MAX);
         self.damaged += of_size(file.faults());
+        let name = printable(&file.part.name);
+        let unread = file.unread.iter();
+        self.skipped
+            .extend(unread.map(|it| format!("the keys of {name}: {}", it.what)));
+        for one in &file.plan.dropped {
+            if let Some(command) = one.reason.unknown_name().map(printable) {
+                let at = one.range.start;
+                self.skipped
+                    .push(format!("`{command}` at byte {at} of {name}; {UNKNOWN}"));
+                self.damaged -= 1;
+                self.is_unknown = true;
+            }
+        }
         let mut commands = 0;
-        let mut scan = Scan::new(&file.bytes, file.at);
+        let mut scan = Scan::new(&file.bytes, file.at).written_by(newer);
         while let Some(piece) = scan.next_piece() {
             if let Piece::Item(Item::Command, range) = piece {
                 file.bytes.passed(range.end);
@@ -132,6 +152,7 @@ impl AofSummary {
     #[must_use]
     pub const fn outcome(&self) -> Outcome {
         match self.damaged {
+            _ if self.is_unknown => Outcome::Damaged,
             0 if self.is_unsupported => Outcome::Unsupported,
             0 => Outcome::Good,
             _ => Outcome::Damaged,

@@ -5,7 +5,7 @@ use std::fs;
 use std::os::unix::ffi::{OsStrExt, OsStringExt};
 use std::path::{Path, PathBuf};
 
-use holdfast_files::{DataSet, FilesError, Names, locate};
+use holdfast_files::{DataSet, FilesError, Names, NewerServer, locate};
 pub use holdfast_files::{ManifestState, Part, Role};
 
 use super::choice::{Choice, Fate};
@@ -111,6 +111,12 @@ impl Layout {
     /// Whether there is no base, and no manifest to say that there never was one.
     pub(super) fn may_lack_base(&self) -> bool {
         self.manifest != ManifestState::Whole && self.parts.iter().all(|it| it.role != Role::Base)
+    }
+
+    /// What shows that a newer server has written the files, if anything does.
+    pub(crate) fn newer_server(&self) -> Option<NewerServer> {
+        let mut bases = self.parts.iter().filter(|part| part.role == Role::Base);
+        bases.find_map(|part| NewerServer::of_file(&self.path(part)))
     }
 
     /// The parts to load: those that the manifest lists, and those that it should list.

@@ -2,6 +2,7 @@
 
 use std::path::Path;
 
+use holdfast_files::NewerServer;
 use holdfast_formats::FormatError;
 use tempfile::TempDir;
 
@@ -57,7 +58,7 @@ pub(super) fn mend(
     };
     let repair = match rdb::repair_in(database, &copy, &paths, interrupt) {
         Ok(repair) if mended.exists() => repair,
-        Err(DoctorError::Unsupported { what, .. }) if rdb::newer_version(path, image).is_some() => {
+        Err(DoctorError::Unsupported { what, .. }) if NewerServer::of_image(image).is_some() => {
             let path = path.to_path_buf();
             return Err(DoctorError::Unsupported { path, what });
         }

@@ -2,12 +2,14 @@
 //! `check` reports the plan and `repair` carries it out.
 //!
 //! Only two things are dropped: what no server can execute, and unfinished transactions as a whole.
-//! Commands of an unknown name may be a newer server's, so the caller decides about them.
+//! Commands of an unknown name stay in a newer server's file. In others, the caller decides about them.
 //! Everything else is kept byte for byte and in order. An EXEC lost in damage is restored when the
 //! commands after it show that it was written.
 
 use std::collections::BTreeSet;
 use std::ops::Range;
+
+use holdfast_files::NewerServer;
 
 use super::command_names;
 use super::item::{Fault, FaultKind, Item, word_header_at};
@@ -29,10 +31,21 @@ const NEARBY_BYTES: usize = 1 << 20;
 /// How to treat intact commands that no known server has.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum UnknownCommands {
-    /// They stay in the file.
+    /// They stay in the file, unless they look like a known one with a changed byte.
     Kept,
     /// They are left out.
     Dropped,
+    /// They stay, because this server has written the file.
+    Newer(NewerServer),
+}
+
+impl UnknownCommands {
+    pub(super) const fn newer_server(self) -> Option<NewerServer> {
+        match self {
+            Self::Newer(server) => Some(server),
+            Self::Kept | Self::Dropped => None,
+        }
+    }
 }
 
 /// The database of a file's first commands. It is inferred if their SELECT is lost, and otherwise zero.
@@ -67,6 +80,14 @@ impl Reason {
             Self::Unknown(_) => "a known command",
             Self::HalfTransaction => "the EXEC of this transaction",
             Self::LoneExec => "the MULTI of this EXEC",
+        }
+    }
+
+    /// The name of a dropped command that a newer server may have.
+    pub(super) fn unknown_name(&self) -> Option<&[u8]> {
+        match self {
+            Self::Unknown(name) if command_names::is_like_a_name(name) => Some(name),
+            _ => None,
         }
     }
 
@@ -112,6 +133,8 @@ pub struct Plan {
     pub timestamps: Vec<(i64, usize)>,
     /// Whether commands may run in the wrong database because damage removed a SELECT.
     pub is_database_in_doubt: bool,
+    /// The name of the unknown command at which the last dropped range cuts the file, if it does.
+    pub(super) cut_at_unknown: Option<Vec<u8>>,
 }
 
 impl Plan {
@@ -161,7 +184,7 @@ impl Plan {
             in_doubt: false,
             open: None,
         };
-        let mut scan = Scan::new(bytes, range.start);
+        let mut scan = Scan::new(bytes, range.start).written_by(unknown.newer_server());
         while let Some(piece) = scan.next_piece() {
             match piece {
                 Piece::Damage(damage) => {
@@ -298,7 +321,7 @@ impl Planner<'_> {
                 Some(open) if open.damage.is_some() => self.plan.doubt.suspects.extend(open.keys),
                 Some(_) => {}
             }
-        } else if !self.keeps(name, &range) {
+        } else if !self.keeps(words, &range) {
             let mut likely = words.to_vec();
             if let (Some(first), Some(name)) = (likely.first_mut(), command_names::undamaged(name))
             {
@@ -316,14 +339,18 @@ impl Planner<'_> {
         }
     }
 
-    /// Whether to keep a command of this name. An unknown name counts as corruption if it differs
-    /// from a known one in one byte and does not recur nearby.
-    fn keeps(&self, name: &[u8], range: &Range<usize>) -> bool {
+    /// Whether to keep a command. Unless a newer server has written it, an unknown name is taken for
+    /// corruption if it differs from a known one in one byte and does not recur nearby.
+    fn keeps(&self, words: &[&[u8]], range: &Range<usize>) -> bool {
+        let name = words.first().copied().unwrap_or_default();
         if command_names::is_known(name) || command_names::is_of_module(name) {
             return true;
         }
         if self.unknown == UnknownCommands::Dropped || !command_names::is_like_a_name(name) {
             return false;
+        }
+        if self.unknown.newer_server().is_some() {
+            return !command_names::resembles_framing(words);
         }
         let is_repeated = || {
             let line = [b"\r\n", name, b"\r\n"].concat();

@@ -14,7 +14,7 @@ use holdfast_formats::aof::{AofWriter, Manifest, ManifestFile};
 use holdfast_formats::parse_i64;
 use serde::Serialize;
 
-use super::check::{add_skipped, file_findings, layout_findings};
+use super::check::{file_findings, layout_findings, skipped_findings};
 use super::choice::{Choice, Fate};
 use super::ends::Ends;
 use super::file::Reader;
@@ -22,7 +22,7 @@ use super::gaps::has_gap;
 use super::layout::{Layout, Role};
 use super::plan::UnknownCommands;
 use super::salvage::{
-    Losses, Salvage, SalvageOptions, Salvaged, Summary, salvage, salvage_with_ends,
+    Gaps, Losses, Salvage, SalvageOptions, Salvaged, Summary, salvage, salvage_with_ends,
 };
 use crate::base::clock::utc_text;
 use crate::base::error::DoctorError;
@@ -52,6 +52,8 @@ pub struct AofRepair {
     pub not_executed: Vec<KeyName>,
     /// Whether the suspects were written to a file of their own, and are not in the output.
     pub suspects_apart: bool,
+    /// Whether the output keeps commands or an image that the doctor does not understand.
+    pub(crate) keeps_unknown: bool,
     /// Whether more keys may be lost than are counted.
     may_lack_more: LostKeys,
     #[serde(skip)]
@@ -95,6 +97,20 @@ impl AofRepair {
         }
     }
 
+    /// Whether there is nothing to repair but what the doctor does not understand, and keeps.
+    pub(crate) fn changes_nothing(&self) -> bool {
+        let is_changed = self.losses.of_base || self.losses.of_log || self.commands_left_out > 0;
+        self.keeps_unknown && !is_changed && !self.report.has(Severity::Damage)
+    }
+
+    /// Adds the commands that the replay has skipped.
+    fn add_skipped(&mut self, layout: &Layout, gaps: &Gaps) {
+        for finding in skipped_findings(&self.report, layout, gaps, Severity::Unknown) {
+            self.keeps_unknown |= finding.severity > Severity::Warning;
+            self.report.add(finding);
+        }
+    }
+
     /// Whether anything may be lost or wrong, unless the user has chosen where the output ends.
     pub(crate) fn has_loss(&self) -> bool {
         let KeyCounts { suspect, lost, .. } = self.report.keys;
@@ -106,6 +122,9 @@ impl AofRepair {
     /// whose keys may all build on a lost base. What a single file has lost shows in its size.
     pub(crate) fn usable_keys(&self, place: &Path) -> u64 {
         let KeyCounts { good, suspect, .. } = self.report.keys;
+        if !self.report.counts_keys {
+            return good + suspect + self.report.keys.lost;
+        }
         match (good == 0 && place.is_dir()) || self.suspects_apart {
             true => good,
             false => good + suspect,
@@ -120,6 +139,9 @@ impl AofRepair {
         text += match (self.suspects.is_empty(), self.suspects_apart) {
             (true, _) => "",
             (_, true) => "the suspect keys are in a separate file\n",
+            (_, false) if self.keeps_unknown => {
+                "the suspect keys stay in the output, because what the doctor does not understand may use them\n"
+            }
             (_, false) => {
                 "what is left of the suspect keys stays in the output; --suspects PATH separates them\n"
             }
@@ -141,6 +163,9 @@ impl AofRepair {
                 "warning: {count} flushes or deletions are omitted, because their database or place in time is unknown. \
                  The keys that they may have deleted are suspect; delete those that should be gone\n"
             );
+        }
+        if self.keeps_unknown {
+            text += "what the doctor does not understand is kept as it is\n";
         }
         text += &format!("commands: {} kept", self.commands_kept);
         if self.commands_left_out > 0 && self.is_cut_as_wished {
@@ -177,11 +202,7 @@ pub fn repair(
         true => UnknownCommands::Dropped,
         false => UnknownCommands::Kept,
     };
-    let reader = Reader {
-        unknown,
-        layout: &layout,
-        interrupt,
-    };
+    let reader = Reader::new(unknown, &layout, interrupt);
     let (salvage, ends) = salvage_with_ends(&reader, options, bound)?;
     let Some(first) = salvage.files.first() else {
         return Err(DoctorError::NothingDone {
@@ -196,13 +217,17 @@ pub fn repair(
     let [made] = holdfast_files::leading_fields(model, [b"ctime"]);
     repair.missed_end = ends.miss(options, made.and_then(|it| parse_i64(&it)));
     repair.reached = options.until_seconds.map(|_| reached(&salvage.files));
-    add_skipped(&mut repair.report, &gaps, Severity::Unsupported);
+    repair.add_skipped(&layout, &gaps);
+    let mut files = salvage.files.iter().filter(|_| repair.changes_nothing());
+    if let Some((file, unread)) = files.find_map(|it| Some((it, it.unread.as_ref()?))) {
+        return Err(unread.at(&layout.path(&file.part)));
+    }
     let staying = gaps.opaque_suspects.len() as u64;
     let mut deletions = Vec::new();
     if let Some(path) = paths
         .suspects
         .as_deref()
-        .filter(|_| want.counts.suspect > staying)
+        .filter(|_| want.counts.suspect > staying && !repair.keeps_unknown)
     {
         write_suspects(path, model, &salvage)?;
         deletions = deletions_of(&(&salvage.suspects - &gaps.opaque_suspects));
@@ -214,7 +239,7 @@ pub fn repair(
         // Free these keys before verification loads the output.
         let Salvage { files, state, .. } = salvage;
         drop(state);
-        let verify = |written: &Path| verify(written, output, &want, bound, interrupt);
+        let verify = |written: &Path| verify(written, output, &want, &reader, bound);
         let selects = files.iter().map(Salvaged::select).collect();
         let kept = Kept {
             files,
@@ -328,6 +353,7 @@ fn report(
         }
     }
     report.keys = summary.counts;
+    report.counts_keys = salvage.has_read_all();
     let choice = Choice::of(layout);
     let omitted = choice.with(&[Fate::Omitted]);
     let unplaced = || salvage.files.iter().map(|file| &file.unplaced);
@@ -338,6 +364,7 @@ fn report(
         suspects: salvage.suspects.iter().cloned().collect(),
         not_executed: summary.not_executed.iter().cloned().collect(),
         suspects_apart: false,
+        keeps_unknown: !salvage.has_read_all(),
         may_lack_more: salvage.lost_keys(layout),
         losses: salvage.losses(layout),
         is_cut_as_wished: is_wished,
@@ -430,16 +457,19 @@ fn verify(
     written: &Path,
     output: &Path,
     want: &Summary,
+    reader: &Reader<'_>,
     bound: MemoryBound,
-    interrupt: &Interrupt,
 ) -> Result<(), DoctorError> {
     let layout = Layout::of(written)?;
+    // The output of one part lacks the base that has the mark.
+    let newer = reader.unknown.newer_server();
+    let unknown = newer.map_or(UnknownCommands::Kept, UnknownCommands::Newer);
     let found = salvage(
-        UnknownCommands::Kept,
+        unknown,
         &layout,
         SalvageOptions::ALL,
         bound,
-        interrupt,
+        reader.interrupt,
     )?;
     let is_whole = found.files.iter().all(|file| file.faults() == 0);
     let has = found.summary()?;

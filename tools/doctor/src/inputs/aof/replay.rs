@@ -32,6 +32,7 @@ use holdfast_resp::{Protocol, Reply};
 use super::command_names;
 use super::skipped::{Fate, Skipped, is_rejection};
 use crate::base::clock::replay_ms;
+use crate::base::report::words_text;
 use crate::model::memory_estimate::PACKED_FIELDS_MAX;
 use crate::model::stored::Stored;
 use crate::model::{AuxField, Item, Key, ValueBuilder};
@@ -260,8 +261,14 @@ impl Replay {
         let ran = self.dispatch(words);
         let fate = match &ran {
             Ran::Done => return ran,
-            Ran::Failed(error) if self.is_rejected => Fate::Rejected(error.clone()),
+            Ran::Failed(error) if self.is_rejected => Fate::of_rejection(words, error),
             Ran::Failed(error) => Fate::Failed(error.clone()),
+            Ran::NotExecuted if let Some(name) = command_names::unknown_subcommand(words) => {
+                Fate::Rejected(format!(
+                    "unknown subcommand `{}`",
+                    words_text(std::iter::once(name))
+                ))
+            }
             Ran::NotExecuted => Fate::NotExecuted,
         };
         let name = words.first().copied().unwrap_or_default();
@@ -303,6 +310,7 @@ impl Replay {
         let ran = self.run_translated(words);
         if let (Ran::Failed(_), [_, key, ttl, payload, options @ ..]) = (&ran, words)
             && name.eq_ignore_ascii_case(b"restore")
+            && options.iter().copied().all(is_option_of_restore)
             && self.restore_beside(
                 self.database.into(),
                 key,
@@ -540,6 +548,11 @@ impl Replay {
             .map(Stored::Decoded)
             .try_for_each(each)
     }
+}
+
+fn is_option_of_restore(word: &[u8]) -> bool {
+    let known = [&b"replace"[..], b"absttl", b"idletime", b"freq"];
+    parse_i64(word).is_some() || known.iter().any(|it| word.eq_ignore_ascii_case(it))
 }
 
 fn keyspace(seed: HashSeed, databases_count: u32) -> Keyspace {

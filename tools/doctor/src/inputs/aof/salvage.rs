@@ -195,6 +195,11 @@ impl Salvage {
         Ok((counts, gaps))
     }
 
+    /// Whether it has the keys of every image.
+    pub(super) fn has_read_all(&self) -> bool {
+        self.files.iter().all(|file| file.unread.is_none())
+    }
+
     /// Whether it has replayed exactly the files that a server loads, with every command as it is.
     pub(super) fn is_verbatim(&self, layout: &Layout) -> bool {
         let named = layout.parts.iter().filter(|part| part.is_named);
@@ -236,11 +241,7 @@ pub fn salvage(
     bound: MemoryBound,
     interrupt: &Interrupt,
 ) -> Result<Salvage, DoctorError> {
-    let reader = Reader {
-        unknown,
-        layout,
-        interrupt,
-    };
+    let reader = Reader::new(unknown, layout, interrupt);
     salvage_with_ends(&reader, options, bound).map(|(salvage, _)| salvage)
 }
 

@@ -2,10 +2,11 @@
 //!
 //! After damage, the scan resumes at the first offset where a run of known commands begins.
 //! Commands embedded in a value are not mistaken for that offset as long as the damaged command's
-//! lengths still show where it ends.
+//! lengths still show where it ends. In a newer server's file, any command counts as known.
 
 use std::ops::Range;
 
+use holdfast_files::NewerServer;
 use holdfast_formats::aof::commands_after_cut;
 use memchr::memchr_iter;
 
@@ -50,6 +51,7 @@ pub struct Scan<'a> {
     bytes: &'a [u8],
     at: usize,
     words: Vec<Range<usize>>,
+    newer: Option<NewerServer>,
 }
 
 impl<'a> Scan<'a> {
@@ -60,7 +62,13 @@ impl<'a> Scan<'a> {
             bytes,
             at,
             words: Vec::new(),
+            newer: None,
         }
+    }
+
+    /// The same scan, for a file that a `newer` server may have written.
+    pub(super) fn written_by(self, newer: Option<NewerServer>) -> Self {
+        Self { newer, ..self }
     }
 
     /// The words of the last piece, if that was a command.
@@ -157,7 +165,11 @@ impl<'a> Scan<'a> {
         let name = words
             .first()
             .and_then(|range| self.bytes.get(range.clone()));
-        name.is_some_and(|name| command_names::is_known(name) || command_names::is_of_module(name))
+        name.is_some_and(|name| {
+            command_names::is_known(name)
+                || command_names::is_of_module(name)
+                || self.newer.is_some() && command_names::is_like_a_name(name)
+        })
     }
 
     /// Finds the end of a command with a single fault: in its first byte, or in one argument's

@@ -6,14 +6,14 @@
 
 use std::path::Path;
 
-use holdfast_files::Tail;
+use holdfast_files::{NewerServer, Tail};
 use holdfast_formats::FormatError;
 use holdfast_formats::rdb::{RdbReader, Record};
 
 use super::line_ends::LineEnds;
 use super::scan::{Piece, Scan};
 use crate::base::os_memory::FileBytes;
-use crate::inputs::rdb;
+use crate::inputs::rdb::{self, Unread};
 
 /// How much of a file's end shows whether commands may follow its image.
 const END_BYTES: usize = 64 * 1024;
@@ -58,25 +58,37 @@ pub(crate) struct Sections {
     pub(crate) at: usize,
     /// The first damage to the image.
     pub(crate) error: Option<FormatError>,
+    /// Set if the image shows no damage, but cannot be read.
+    pub(crate) unread: Option<Unread>,
 }
 
 impl Sections {
     pub(crate) fn of(bytes: &FileBytes, expected: Expected) -> Self {
         if begins_with_commands(bytes) && expected != Expected::Image {
-            return Self { at: 0, error: None };
+            return Self::new(0, None);
         }
-        match read_image(bytes) {
-            Ok(at) => Self { at, error: None },
-            Err(error) => {
-                let at = match expected {
-                    Expected::Commands => 0,
-                    _ if is_preamble(bytes) => end_of_damaged_image(bytes, Expected::AppendOnly),
-                    _ => end_of_damaged_image(bytes, expected),
-                };
-                let error = (at > 0).then_some(error);
-                Self { at, error }
-            }
+        let error = match read_image(bytes) {
+            Ok(at) => return Self::new(at, None),
+            Err(error) => error,
+        };
+        if let Some(unread) = Unread::compressed(bytes).or_else(|| Unread::newer(bytes, &error)) {
+            return Self {
+                at: unread.end,
+                error: None,
+                unread: Some(unread),
+            };
         }
+        let at = match expected {
+            Expected::Commands => 0,
+            _ if is_preamble(bytes) => end_of_damaged_image(bytes, Expected::AppendOnly),
+            _ => end_of_damaged_image(bytes, expected),
+        };
+        Self::new(at, (at > 0).then_some(error))
+    }
+
+    const fn new(at: usize, error: Option<FormatError>) -> Self {
+        let unread = None;
+        Self { at, error, unread }
     }
 
     /// How line ends were converted, and from which offset that is to be undone.
@@ -161,7 +173,7 @@ fn best_split(bytes: &FileBytes, expected: Expected) -> usize {
     let begins_with_image =
         rdb::has_magic(bytes) || expected == Expected::Image && !begins_with_commands(bytes);
     let (mut best, mut commands_lead) = (0, 0usize);
-    let mut scan = Scan::new(bytes, 0);
+    let mut scan = Scan::new(bytes, 0).written_by(NewerServer::of_image(bytes));
     while let Some(piece) = scan.next_piece() {
         let damage = match piece {
             Piece::Item(_, range) => {

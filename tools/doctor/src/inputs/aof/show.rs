@@ -14,7 +14,7 @@ use crate::base::os_memory::FileBytes;
 use crate::base::outcome::Outcome;
 use crate::base::progress::{Interrupt, Progress};
 use crate::base::report::{printable, words_text};
-use crate::base::stdio::OUTPUT;
+use crate::base::stdio::{OUTPUT, note};
 use crate::inputs::rdb;
 use crate::model::selection::Selection;
 
@@ -27,11 +27,17 @@ pub(crate) fn list_commands(
     out: &mut dyn Write,
 ) -> Result<Outcome, DoctorError> {
     let layout = Layout::of(path)?;
-    let mut outcome = Outcome::Good;
+    let (mut outcome, newer) = (Outcome::Good, layout.newer_server());
     for part in layout.believed() {
         let path = layout.path(part);
         let bytes = FileBytes::open(&path)?;
-        let Sections { at, error } = Sections::of(&bytes, layout.expected(part));
+        let Sections { at, error, unread } = Sections::of(&bytes, layout.expected(part));
+        if let Some(unread) = unread {
+            note(&unread.at(&path).to_string());
+            if outcome == Outcome::Good {
+                outcome = Outcome::Unsupported;
+            }
+        }
         if let Some(error) = error {
             rdb::refuse_unsupported(&path, &error, interrupt)?;
             outcome = Outcome::Damaged;
@@ -39,7 +45,7 @@ pub(crate) fn list_commands(
         let name = printable(&part.name);
         let size = u64::try_from(bytes.len()).unwrap_or(u64::MAX);
         let progress = Progress::new("Reading", size, interrupt);
-        let (mut scan, mut database) = (Scan::new(&bytes, at), 0);
+        let (mut scan, mut database) = (Scan::new(&bytes, at).written_by(newer), 0);
         while let Some(piece) = scan.next_piece() {
             let (start, text) = match piece {
                 Piece::Item(Item::Command, range) if filter.is_all() => {

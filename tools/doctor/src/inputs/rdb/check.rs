@@ -3,13 +3,17 @@
 
 use std::path::Path;
 
+use holdfast_files::NewerServer;
 use holdfast_formats::FormatError;
 
 use super::header::{HEADER_BYTES, Header};
 use super::survey::{Depth, Survey, SurveyError, VisitedKey, survey};
+use super::undo::can_be_undone;
+use super::unsupported::may_be_newer;
 use super::{refuse_unsupported, repair, stream, tail, verdict, version_note};
 use crate::base::clock::now_ms;
 use crate::base::error::DoctorError;
+use crate::base::os_memory::FileBytes;
 use crate::base::progress::{Interrupt, Progress};
 use crate::base::report::{Finding, LostKeys, Report, Severity};
 use crate::base::target::Verdict;
@@ -69,6 +73,28 @@ pub(crate) fn verdicts_and_last_database(
         }
         Err(broken) => (verdict::of_broken(&broken.error.to_string()), 0),
     })
+}
+
+/// Whether the first `error` of the image at the start of `path` is damage or unknown, for those that
+/// stop reading there.
+///
+/// # Errors
+/// `Unsupported` if it is about a newer server's data, or an I/O error if the file cannot be read.
+pub(crate) fn diagnose(
+    path: &Path,
+    error: &FormatError,
+    interrupt: &Interrupt,
+) -> Result<Severity, DoctorError> {
+    refuse_unsupported(path, error, interrupt)?;
+    let bytes = FileBytes::open(path)?;
+    if error.is_unsupported() && NewerServer::of_image(&bytes).is_some() {
+        // Only a walk through the file tells a newer record from the remains of a damaged one.
+        repair::repair(path, &repair::RepairPaths::default(), interrupt)?;
+    }
+    match may_be_newer(&bytes, error) && !can_be_undone(path, interrupt)? {
+        true => Ok(Severity::Unknown),
+        false => Ok(Severity::Damage),
+    }
 }
 
 fn good(path: &Path, size: u64, survey: &Survey, tail: Option<Finding>) -> Report {
@@ -167,7 +193,7 @@ fn damaged(
     if !report
         .findings
         .iter()
-        .any(|other| *other == first || is_told(other))
+        .any(|other| *other == first || other.severity == Severity::Unknown || is_told(other))
     {
         report.findings.insert(0, first);
     }

@@ -54,11 +54,6 @@ impl Header {
         self.dialect.is_newer(self.version)
     }
 
-    /// Whether no later version of its dialect is known.
-    pub(crate) const fn is_newest(self) -> bool {
-        matches!(self.version, VERSION_REDIS_MAX | VERSION_VALKEY) || self.is_newer()
-    }
-
     /// All headers that the reader accepts.
     pub(crate) fn all() -> impl Iterator<Item = Self> {
         let of = |dialect: Dialect, first, last| {

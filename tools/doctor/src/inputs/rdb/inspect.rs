@@ -5,10 +5,11 @@
 use std::io::Write;
 use std::path::Path;
 
+use holdfast_formats::FormatError;
 use serde::Serialize;
 
+use super::diagnose;
 use super::header::{HEADER_BYTES, Header};
-use super::refuse_unsupported;
 use super::secrets::shown_value;
 use super::stream::beginning;
 use super::survey::{Depth, Survey, VisitedKey, survey};
@@ -16,7 +17,7 @@ use crate::base::clock::now_ms;
 use crate::base::error::DoctorError;
 use crate::base::outcome::Outcome;
 use crate::base::progress::{Interrupt, Progress};
-use crate::base::report::printable;
+use crate::base::report::{Severity, UNKNOWN, printable};
 use crate::base::stdio::note;
 use crate::model::key_stats::{Form, KeyInfo, Overview, TypeTotals, put_key};
 use crate::model::kind::of_code;
@@ -40,24 +41,44 @@ pub(crate) fn list_keys(
     if let Some(error) = failure {
         return Err(DoctorError::io("write to", "the output".as_ref())(error));
     }
-    if let Err(broken) = &surveyed {
-        refuse_unsupported(path, &broken.error, interrupt)?;
-    }
-    Ok(outcome(
-        surveyed
-            .map(drop)
-            .map_err(|broken| broken.error.to_string()),
-    ))
+    let error = surveyed.err().map(|broken| broken.error);
+    Ok(Stop::of(path, error.as_ref(), interrupt)?.outcome())
 }
 
-/// Converts an inspection result to an outcome, and prints any damage.
-pub(super) fn outcome(result: Result<(), String>) -> Outcome {
-    match result {
-        Ok(()) => Outcome::Good,
-        Err(damage) => {
-            note(&format!("the file is damaged: {damage}"));
-            Outcome::Damaged
+/// What has ended an inspection early, if anything.
+#[derive(Debug, Default, Serialize)]
+pub(super) struct Stop {
+    #[serde(skip_serializing_if = "Option::is_none")]
+    damage: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    unknown: Option<String>,
+}
+
+impl Stop {
+    /// Fails as `diagnose` does.
+    pub(super) fn of(
+        path: &Path,
+        error: Option<&FormatError>,
+        interrupt: &Interrupt,
+    ) -> Result<Self, DoctorError> {
+        let mut stop = Self::default();
+        if let Some(error) = error {
+            match diagnose(path, error, interrupt)? {
+                Severity::Unknown => stop.unknown = Some(error.to_string()),
+                _ => stop.damage = Some(error.to_string()),
+            }
         }
+        Ok(stop)
+    }
+
+    /// Also says it on standard error.
+    pub(super) fn outcome(&self) -> Outcome {
+        match (&self.damage, &self.unknown) {
+            (Some(what), _) => note(&format!("the file is damaged: {what}")),
+            (_, Some(what)) => note(&format!("the file is {UNKNOWN}: {what}")),
+            _ => return Outcome::Good,
+        }
+        Outcome::Damaged
     }
 }
 
@@ -70,8 +91,8 @@ pub struct Summary {
     modules: Vec<String>,
     #[serde(flatten)]
     overview: Overview,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    damage: Option<String>,
+    #[serde(flatten)]
+    stop: Stop,
     /// A phrase for the output that says how sizes were measured.
     #[serde(skip)]
     place: &'static str,
@@ -90,7 +111,7 @@ pub fn summarise(path: &Path, interrupt: &Interrupt) -> Result<Summary, DoctorEr
         functions: 0,
         modules: Vec::new(),
         overview: Overview::new(now_ms),
-        damage: None,
+        stop: Stop::default(),
         place: "in the file",
     };
     let mut by_code: Vec<TypeTotals> = (0..=u8::MAX).map(|_| TypeTotals::default()).collect();
@@ -112,10 +133,9 @@ pub fn summarise(path: &Path, interrupt: &Interrupt) -> Result<Summary, DoctorEr
     match surveyed {
         Ok(survey) => summary.take(survey),
         Err(broken) => {
-            refuse_unsupported(path, &broken.error, interrupt)?;
+            summary.stop = Stop::of(path, Some(&broken.error), interrupt)?;
             let header = Header::parse(&beginning(path, HEADER_BYTES)?);
             summary.header = header.map_or_else(String::new, Header::text);
-            summary.damage = Some(broken.error.to_string());
         }
     }
     Ok(summary)
@@ -156,7 +176,7 @@ impl Summary {
     /// The outcome that determines the exit status.
     #[must_use]
     pub fn outcome(&self) -> Outcome {
-        outcome(self.damage.clone().map_or(Ok(()), Err))
+        self.stop.outcome()
     }
 
     /// Writes the summary as human-readable text.

@@ -26,16 +26,19 @@ use super::output::{write_outputs, write_whole};
 use super::stream::{self, Source, VerifiedFile};
 use super::syndrome::Patch;
 use super::undo::{Checksums, TRAILER_BYTES, keys_with, undo, undone};
-use super::unsupported::{newer_version, refuse_if_intact, unsupported};
+use super::unsupported::{beyond_repair, may_be_newer, newer_version, refuse_if_intact};
 use super::{key_names, signs, suspect_keys, tail};
 use crate::base::error::DoctorError;
 use crate::base::os_memory::FileBytes;
 use crate::base::outcome::Outcome;
 use crate::base::progress::{Interrupt, Progress};
-use crate::base::report::{Finding, KeyName, Report, Trust};
+use crate::base::report::{Finding, KeyName, Report, Severity, Trust};
 
 /// Rebuilt records need this version. A later one stays, or its own server would refuse the file.
 const REBUILT_VERSION_MIN: u32 = 8;
+
+/// What a file lacks if the keys in a damaged range cannot be counted.
+const KEY_COUNT: &str = "a key count";
 
 /// Where the results go.
 #[derive(Clone, Debug, Default)]
@@ -114,6 +117,7 @@ impl RepairReport {
             Method::Collected if keys.suspect + keys.lost > 0 || self.may_lack_more => {
                 Outcome::Damaged
             }
+            Method::Collected if self.report.has(Severity::Unknown) => Outcome::Damaged,
             Method::Collected => Outcome::Good,
         }
     }
@@ -327,7 +331,7 @@ impl Repair<'_> {
         let stretches = blocks.stretches(start.min(size)..size);
         let Collected { findings, doubt } = collector.collect(&stretches)?;
         if let Some(error) = &findings.unknown {
-            return Err(unsupported(path, error));
+            return Err(beyond_repair(path, self.bytes, error));
         }
         let mut report = RepairReport::new(path, Method::Collected);
         let lost_header = || Finding::damage(path, 0, "a header", "none of a known version");
@@ -341,6 +345,9 @@ impl Repair<'_> {
         report.is_unvouched = !is_as_written && blocks.is_empty();
         blocks.describe(path, &stretches, &mut report.report);
         describe(path, &findings, &mut report);
+        if let Some(error) = error.filter(|error| may_be_newer(self.bytes, error)) {
+            mark_unknown(&finding_of(path, error), sums, &mut report.report);
+        }
         report.suspects = key_names::names(source, header, &findings)?;
         let notes = suspect_keys::notes(path, &findings, &report.suspects);
         report.report.findings.extend(notes);
@@ -353,6 +360,27 @@ impl Repair<'_> {
         let written = written.unwrap_or_else(needed);
         write_outputs(source, written, &findings, self.paths, self.progress)?;
         Ok(report)
+    }
+}
+
+/// Calls the range of the `first` fault unknown. A wrong checksum shows that something is damaged anyway.
+fn mark_unknown(first: &Finding, sums: Option<Checksums>, report: &mut Report) {
+    let has_it = |it: &Finding| (it.offset..it.end.unwrap_or(0)).contains(&first.offset);
+    match report.findings.iter_mut().find(|it| has_it(it)) {
+        Some(finding) => *finding = finding.clone().unknown(),
+        None => report.findings.insert(0, first.clone().unknown()),
+    }
+    // That is no fault of its own.
+    for finding in report
+        .findings
+        .iter_mut()
+        .filter(|it| it.expected == KEY_COUNT)
+    {
+        finding.severity = Severity::Warning;
+    }
+    if sums.is_some_and(|it| !it.are_equal()) && !report.has(Severity::Damage) {
+        let expected = "bytes that match the checksum";
+        report.add(Finding::damage(&first.file, 0, expected, "others"));
     }
 }
 
@@ -398,10 +426,7 @@ fn describe(path: &Path, findings: &Findings, report: &mut RepairReport) {
         let found = "the end of the file; the number of lost keys is unknown";
         add("the end-of-file marker", found);
     } else if findings.is_loss_unknown {
-        add(
-            "a key count",
-            "none: more keys may be lost than are reported",
-        );
+        add(KEY_COUNT, "none: more keys may be lost than are reported");
     } else if findings.damages.is_empty() && missing > 0 {
         let expected = format!("{} keys, as the file announces", findings.announced);
         add(&expected, &findings.found.to_string());

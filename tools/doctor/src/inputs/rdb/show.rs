@@ -8,11 +8,12 @@ use holdfast_formats::FormatError;
 use holdfast_formats::rdb::{KeyRecord, RdbReader, Record};
 
 use super::fields::{self, Field};
-use super::inspect::outcome;
+use super::inspect::Stop;
 use super::secrets::{self, shown_value};
 use super::stream::open_at;
 use crate::base::error::DoctorError;
 use crate::base::outcome::Outcome;
+use crate::base::progress::Interrupt;
 use crate::base::report::printable;
 use crate::base::stdio::OUTPUT;
 use crate::model::kind::of_code;
@@ -61,9 +62,7 @@ pub fn show_offset(path: &Path, offset: u64, out: &mut dyn Write) -> Result<Outc
         fields.splice(at..at, fields::around(&bytes, start, code, offset));
     }
     print_fields(path, offset, &fields, out)?;
-    Ok(outcome(
-        damage.map_or(Ok(()), |error| Err(error.to_string())),
-    ))
+    Ok(Stop::of(path, damage.as_ref(), &Interrupt::default())?.outcome())
 }
 
 /// Prints the fields, marking those that contain `offset`, and a hex dump around it.

@@ -11,6 +11,14 @@ use super::key_profile::{Look, Profile};
 use super::resync::Scanner;
 
 const MAGICS: [&[u8]; 2] = [b"REDIS", b"VALKEY"];
+/// The magic bytes of zstd, gzip, xz, bzip2 and lz4.
+const PACKED_MAGICS: [&[u8]; 5] = [
+    b"\x28\xb5\x2f\xfd",
+    b"\x1f\x8b\x08",
+    b"\xfd7zXZ\0",
+    b"BZh",
+    b"\x04\x22\x4d\x18",
+];
 /// How many offsets are tried for a record. Zeros do not count.
 const OFFSETS_MAX: usize = 1 << 20;
 /// How many of a file's first bytes must recur where a copy of it begins.
@@ -24,6 +32,11 @@ pub(crate) const RESTARTED_COPY: &str = "a copy that broke off and began again";
 /// Whether servers take the bytes for an image.
 pub(crate) fn has_magic(bytes: &[u8]) -> bool {
     MAGICS.iter().any(|magic| bytes.starts_with(magic))
+}
+
+/// Whether the bytes are the output of a compression program.
+pub(crate) fn is_packed(bytes: &[u8]) -> bool {
+    PACKED_MAGICS.iter().any(|magic| bytes.starts_with(magic))
 }
 
 /// Whether the bytes end with the EOF opcode and a checksum. Erased flash memory is all 0xff.

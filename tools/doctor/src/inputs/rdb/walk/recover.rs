@@ -3,6 +3,7 @@
 
 use std::ops::Range;
 
+use holdfast_files::NewerServer;
 use holdfast_formats::FormatError;
 use holdfast_formats::rdb::{Completeness, KeyRecord, Record};
 
@@ -13,13 +14,15 @@ use crate::inputs::rdb::findings::{Damage, Piece, Segment};
 use crate::inputs::rdb::key_profile::Look;
 use crate::inputs::rdb::partial_record;
 use crate::inputs::rdb::suspect_keys::Doubt;
-use crate::inputs::rdb::unsupported::may_be_new;
+use crate::inputs::rdb::unsupported::{SHORT_NAME_BYTES_MAX, may_be_new};
 use crate::inputs::seam;
 
 /// Elements of one damaged value are kept up to this size.
 const SALVAGED_BYTES_MAX: usize = 32 * 1024 * 1024;
 /// An unknown opcode counts as a record only if others follow within this many bytes.
 const UNKNOWN_BYTES_MAX: u64 = 256;
+/// The same for an opcode that servers would not take next.
+const UNLIKELY_BYTES_MAX: u64 = 16;
 /// A file that ends at most this many bytes into a record counts as truncated, whatever those bytes
 /// are.
 const SHORT_BYTES_MAX: u64 = 256;
@@ -37,7 +40,7 @@ impl Walk<'_> {
             .key
             .as_ref()
             .map_or(Look::Stray, |it| self.profile.look(it));
-        if self.is_unknown_record(at, &failure.error, look)? {
+        if self.is_unknown_record(at, &failure, look)? {
             self.findings.unknown = Some(failure.error);
             return Ok(self.size);
         }
@@ -84,19 +87,53 @@ impl Walk<'_> {
         Ok(end)
     }
 
-    /// Whether the error is about an opcode, or a key's type, that a newer server may have.
+    /// Whether the failure is about an opcode, or a key's type, that the file's newer server may have.
     fn is_unknown_record(
         &mut self,
         at: u64,
-        error: &FormatError,
+        failure: &Failure,
         look: Look,
     ) -> Result<bool, DoctorError> {
-        if !self.file.header.is_newer() || self.follows_damage || !may_be_new(error) {
+        let FormatError::Unsupported {
+            code, at: code_at, ..
+        } = failure.error
+        else {
+            return Ok(false);
+        };
+        let is_marked =
+            || self.file.header.is_newer() || NewerServer::of_image(self.file.bytes).is_some();
+        if self.follows_damage || !is_marked() {
             return Ok(false);
         }
-        let is_opcode = matches!(error, FormatError::Unsupported { code: 128.., .. });
-        let is_near = |next| next < at + UNKNOWN_BYTES_MAX;
-        Ok(look > Look::Stray || is_opcode && self.next_record(at)?.is_some_and(is_near))
+        let is_short = |key: &KeyRecord| key.key.len() <= SHORT_NAME_BYTES_MAX;
+        let (look_min, bytes_max) = match may_be_new(&failure.error) {
+            true => (Look::Possible, UNKNOWN_BYTES_MAX),
+            false if failure.key.as_ref().is_some_and(is_short) => {
+                (Look::Possible, UNLIKELY_BYTES_MAX)
+            }
+            false => (Look::Familiar, UNLIKELY_BYTES_MAX),
+        };
+        let is_near = |next| next < at + bytes_max;
+        let is_opcode = code >= 128;
+        Ok(look >= look_min
+            || is_opcode && self.has_key_behind(code_at)?
+            || is_opcode && self.next_record(at)?.is_some_and(is_near))
+    }
+
+    /// Whether a key follows the opcode `at` closely. If every key has one, no run of known records does.
+    fn has_key_behind(&mut self, at: u64) -> Result<bool, DoctorError> {
+        for next in at + 1..self.size.min(at + UNLIKELY_BYTES_MAX) {
+            let Some(key) = self.key_at(next)? else {
+                continue;
+            };
+            let is_directly_behind = next == at + 1 && key.key.len() <= SHORT_NAME_BYTES_MAX;
+            match self.profile.look(&key) {
+                Look::Familiar => return Ok(true),
+                Look::Possible if is_directly_behind => return Ok(true),
+                Look::Possible | Look::Stray => {}
+            }
+        }
+        Ok(false)
     }
 
     /// If the pending key only seemed to end at `at`, treats it as the damaged one.
