@@ -24,12 +24,12 @@ jobs:
     env:
       RUSTUP_TOOLCHAIN: "1.100"
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@v7
         with:
           persist-credentials: false
       - name: Check that the tag names this version
         run: grep -Fx "version = \"${GITHUB_REF_NAME#v}\"" Cargo.toml
-      - uses: mamba-org/setup-micromamba@v2
+      - uses: mamba-org/setup-micromamba@v3
         with:
           init-shell: none
       - run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal
@@ -50,7 +50,7 @@ jobs:
           docker build --build-context "build=$stage" -f tools/container/Containerfile -t "holdfast:$version" .
           docker run --rm -i --entrypoint bash "holdfast:$version" -s /usr/local/bin < tools/package/try-programs
           docker save "holdfast:$version" | gzip > "target/packages/holdfast-$version-image-$(uname -m).tar.gz"
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         with:
           name: ${{ matrix.runner }}
           path: target/packages/holdfast*
@@ -63,7 +63,7 @@ jobs:
     permissions:
       contents: write
     steps:
-      - uses: actions/download-artifact@v5
+      - uses: actions/download-artifact@v8
         with:
           path: built
       - name: Attach the files and their checksums

@@ -15,12 +15,12 @@ jobs:
     timeout-minutes: 240
     container: rust:1.100-bookworm
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@v7
         with:
           persist-credentials: false
       - run: cargo simulate campaign --minutes 120 --out target/findings
       - if: failure() || cancelled()
-        uses: actions/upload-artifact@v4
+        uses: actions/upload-artifact@v7
         with:
           name: failed-plans
           path: target/findings
