@@ -70,15 +70,32 @@ mod tests {
     #[test]
     fn requesting_short_time_slices_changes_no_other_scheduling_attribute() {
         let asking = std::thread::spawn(|| {
+            // Not the default, to which a careless request would reset it.
+            rustix::process::nice(1)?;
             let before = attributes()?;
             ask_for_short_slices()?;
             attributes().map(|after| (before, after))
         });
-        let Ok((before, after)) = asking.join().expect("no panic") else {
-            return eprintln!("not tested: the scheduler's attributes cannot be set here");
-        };
+        let asked = asking.join().expect("no panic");
+        let (before, after) = asked.expect("this test needs sched_getattr and sched_setattr");
+        // Kernels before 6.12 report no slice.
         let has_slices = before.sched_runtime > 0 && before.sched_policy == 0;
-        assert_eq!(after.sched_runtime == SLICE_NANOS, has_slices);
-        assert_eq!(after.sched_nice, before.sched_nice);
+        let slice = if has_slices {
+            SLICE_NANOS
+        } else {
+            before.sched_runtime
+        };
+        let others = |it: libc::sched_attr| {
+            (
+                it.sched_policy,
+                it.sched_flags,
+                it.sched_nice,
+                it.sched_priority,
+            )
+        };
+        assert_eq!(
+            (after.sched_runtime, others(after)),
+            (slice, others(before))
+        );
     }
 }
