@@ -6,7 +6,7 @@ use super::{ENDS, pop_event, push_event, read_end};
 use crate::args::Args;
 use crate::command::Arity::Exactly;
 use crate::command::{Argument, ArgumentKind, Command, Flags, Group, KeySpec};
-use crate::commands::waiting::{parse_timeout, pass_over, wait_or_answer};
+use crate::commands::waiting::{keeps_waiting, parse_timeout, wait_or_answer};
 use crate::context::{OnTimeout, WriteContext};
 use crate::error::CommandError;
 use crate::execute::Handler;
@@ -104,10 +104,7 @@ impl<'a> Move<'a> {
     /// Moves an element and replies with it. Returns whether there was one.
     fn run(&self, context: &mut WriteContext<'_>, reply: &mut Reply) -> Result<bool, CommandError> {
         let (source, destination) = (context.key(self.source), context.key(self.destination));
-        let found = context
-            .get::<ListValue>(source)
-            .map(|list| list.map(ListValue::len));
-        let Some(source_len) = pass_over(context, found)? else {
+        let Some(source_len) = context.get::<ListValue>(source)?.map(ListValue::len) else {
             return Ok(false);
         };
         context.get::<ListValue>(destination)?;
@@ -136,7 +133,7 @@ impl<'a> Move<'a> {
         reply: &mut Reply,
         timeout_ms: Option<u64>,
     ) -> Result<(), CommandError> {
-        if !self.run(context, reply)? {
+        if keeps_waiting::<ListValue>(context, &[self.source]) || !self.run(context, reply)? {
             wait_or_answer(context, reply, &[self.source], timeout_ms, OnTimeout::Null);
         }
         Ok(())

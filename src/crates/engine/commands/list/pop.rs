@@ -11,7 +11,7 @@ use crate::command::Arity::AtLeast;
 use crate::command::{Argument, Command, Flags, Group, KeySpec};
 use crate::commands::element::write_element;
 use crate::commands::numbered_keys;
-use crate::commands::waiting::{keys_to_try, parse_timeout, pass_over, wait_or_answer};
+use crate::commands::waiting::{keys_to_try, parse_timeout, wait_or_answer};
 use crate::context::{OnTimeout, WriteContext};
 use crate::error::CommandError;
 use crate::execute::Handler;
@@ -213,10 +213,9 @@ fn first_list<'k>(
     context: &mut WriteContext<'_>,
     keys: &[&'k [u8]],
 ) -> Result<Option<Key<'k>>, CommandError> {
-    for name in keys_to_try(context, keys) {
+    for name in keys_to_try::<ListValue>(context, keys) {
         let key = context.key(name);
-        let found = context.get::<ListValue>(key).map(|list| list.map(|_| ()));
-        if pass_over(context, found)?.is_some() {
+        if context.get::<ListValue>(key)?.is_some() {
             return Ok(Some(key));
         }
     }

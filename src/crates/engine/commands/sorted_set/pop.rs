@@ -10,7 +10,7 @@ use crate::args::Args;
 use crate::command::Arity::AtLeast;
 use crate::command::{Argument, Command, Flags, Group, KeySpec};
 use crate::commands::numbered_keys;
-use crate::commands::waiting::{keys_to_try, parse_timeout, pass_over, wait_or_answer};
+use crate::commands::waiting::{keys_to_try, parse_timeout, wait_or_answer};
 use crate::context::{OnTimeout, WriteContext};
 use crate::error::CommandError;
 use crate::execute::Handler;
@@ -199,10 +199,9 @@ fn first_set<'k>(
     context: &mut WriteContext<'_>,
     keys: &[&'k [u8]],
 ) -> Result<Option<Key<'k>>, CommandError> {
-    for name in keys_to_try(context, keys) {
+    for name in keys_to_try::<SortedSet>(context, keys) {
         let key = context.key(name);
-        let found = context.get::<SortedSet>(key).map(|set| set.map(|_| ()));
-        if pass_over(context, found)?.is_some() {
+        if context.get::<SortedSet>(key)?.is_some() {
             return Ok(Some(key));
         }
     }

@@ -12,7 +12,7 @@ use super::{idempotence, ids, no_key_or_group, write_entry};
 use crate::args::Args;
 use crate::command::Arity::AtLeast;
 use crate::command::{Argument, Command, Flags, Group, KeyAccess, KeySpec};
-use crate::commands::waiting::pass_over;
+use crate::commands::waiting::keeps_waiting;
 use crate::context::{Block, OnTimeout, WriteContext};
 use crate::error::{CommandError, StreamError};
 use crate::execute::Handler;
@@ -241,13 +241,14 @@ fn xread(
     reply: &mut Reply,
 ) -> Result<(), CommandError> {
     let (wanted, _) = read(args, context, false)?;
+    if keeps_waiting::<StreamValue>(context, wanted.keys) {
+        wanted.wait(context, reply, &[]);
+        return Ok(());
+    }
     let mut streams = Vec::new();
     for (key, after) in wanted.streams(context) {
-        let found = context
-            .looking()
-            .get::<StreamValue>(key)
-            .map(|found| found.map(|stream| (stream.last_id(), before_last(stream))));
-        let found = pass_over(context, found)?;
+        let found = context.looking().get::<StreamValue>(key)?;
+        let found = found.map(|stream| (stream.last_id(), before_last(stream)));
         let (last_id, before_last) = found.unwrap_or((StreamId::MIN, StreamId::MIN));
         let after = match after {
             b"$" => last_id,
@@ -284,7 +285,7 @@ fn write_after(
     count_max: usize,
     reply: &mut Reply,
 ) -> bool {
-    // The caller has already refused or skipped keys of other types.
+    // The caller has already refused keys of other types.
     let Ok(Some(stream)) = context.looking().get::<StreamValue>(key) else {
         return false;
     };
