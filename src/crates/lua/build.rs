@@ -21,6 +21,29 @@ const PATCHES: &[(&str, &str, &str)] = &[
         "lua_pushnumber(L, log(luaL_checknumber(L, 1)));",
         "lua_Number x = luaL_checknumber(L, 1); lua_pushnumber(L, x < 0 ? (x - x) / (x - x) : log(x));",
     ),
+    // CVE-2025-46819. The level of a long bracket, and the offsets that follow from it, overflow an `int`.
+    (
+        "llex.c",
+        "int skip_sep (LexState *ls) {\n  int count",
+        "ptrdiff_t skip_sep (LexState *ls) {\n  ptrdiff_t count",
+    ),
+    ("llex.c", "seminfo, int sep)", "seminfo, ptrdiff_t sep)"),
+    (
+        "llex.c",
+        "== '[') {\n          int sep",
+        "== '[') {\n          ptrdiff_t sep",
+    ),
+    (
+        "llex.c",
+        "case '[': {\n        int sep",
+        "case '[': {\n        ptrdiff_t sep",
+    ),
+    // The same CVE. An error before the first token looks up the name of the current one.
+    (
+        "llex.c",
+        "ls->linenumber = 1;",
+        "ls->linenumber = 1; ls->t.token = 0;",
+    ),
     // Let Rust catch an error, return from its own frames, and then pass the error on. Unlike
     // `lua_pcall`, this makes no call frame, and the script's message handler sees the error where it arose.
     (

@@ -1,7 +1,7 @@
 //! `redis.call`, `redis.pcall` and `redis.acl_check_cmd`. They hand their arguments to the server, and
 //! convert its reply to Lua values as <https://redis.io/docs/latest/develop/programmability/lua-api/> specifies.
 
-use holdfast_resp::{Reply, Token};
+use holdfast_resp::{Protocol, Reply, Token};
 
 use crate::argv::number_argument;
 use crate::ffi::{Frame, Room, Table};
@@ -169,7 +169,11 @@ impl Reader<'_> {
     }
 
     fn array(&mut self, count: usize, depth: usize) -> Returned {
-        let room = Room::Elements(count.min(self.rest.len()));
+        let room = match self.frame.mailbox.protocol.get() {
+            Protocol::Resp2 => Room::Elements(count.min(self.rest.len())),
+            // Its null becomes nil.
+            Protocol::Resp3 => Room::Elements(0),
+        };
         self.frame.push_table(room, |table| {
             (1..=count).try_for_each(|index| {
                 self.value(depth + 1)?;

@@ -82,7 +82,7 @@ unsafe fn push_list<'w>(
 ) {
     // SAFETY: the list is on the top whenever an element is put into it.
     unsafe {
-        ffi::lua_createtable(state, c_int::try_from(count).unwrap_or(0), 0);
+        ffi::lua_createtable(state, grown_len(count), 0);
         for (word, place) in words.take(count).zip(1..) {
             push_text(state, word);
             ffi::lua_rawseti_(state, -2, place);
@@ -160,8 +160,16 @@ impl Suspender {
 /// What a new table has room for.
 #[derive(Clone, Copy)]
 pub(crate) enum Room {
+    /// This many elements, of which none is nil. An array that may have a nil must start with 0.
     Elements(usize),
     Fields(u8),
+}
+
+/// The size to which an empty array grows while `len` elements are appended. Redis fills its arrays
+/// that way, and `#` and `unpack` depend on the size once an array has a nil.
+fn grown_len(len: usize) -> c_int {
+    let grown = len.checked_next_power_of_two().filter(|_| len > 0);
+    grown.and_then(|it| it.try_into().ok()).unwrap_or(0)
 }
 
 /// The status of an error that Lua has raised. Its value is on top of the stack.
@@ -363,7 +371,7 @@ impl Frame<'_> {
         fill: impl FnOnce(Table<'_>) -> Returned,
     ) -> Returned {
         let (len, fields_count) = match room {
-            Room::Elements(len) => (c_int::try_from(len).unwrap_or(0), 0),
+            Room::Elements(len) => (grown_len(len), 0),
             Room::Fields(count) => (0, count.into()),
         };
         // SAFETY: there is room.
@@ -385,6 +393,15 @@ impl Frame<'_> {
     pub(crate) fn make_first(&self) -> Returned {
         // SAFETY: only values that are not pinned move.
         unsafe { ffi::lua_insert(self.prepare(1)?, self.pinned.get() + 1) };
+        Ok(())
+    }
+
+    /// A deliberate fault for the memory checker: Lua may free the first argument while it is borrowed.
+    #[cfg(test)]
+    pub(crate) fn lose_first_argument(&self) -> Returned {
+        self.push(Value::Nil)?;
+        // SAFETY: takes the nil that was pushed. It breaks the rule for places on purpose.
+        unsafe { ffi::lua_replace(self.state, 1) };
         Ok(())
     }
 

@@ -415,4 +415,6 @@ impl Mailbox {
 }
 
 #[cfg(test)]
+mod memory_tests;
+#[cfg(test)]
 mod tests;

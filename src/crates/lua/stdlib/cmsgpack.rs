@@ -252,9 +252,7 @@ impl<'a> Reader<'a> {
     }
 
     fn array(&mut self, count: usize, depth: usize) -> Returned {
-        // Each element takes at least one byte, which bounds the preallocation.
-        let room = Room::Elements(count.min(self.rest.len()));
-        self.frame.push_table(room, |table| {
+        self.frame.push_table(Room::Elements(0), |table| {
             (1..=count).try_for_each(|index| {
                 self.value(depth + 1)?;
                 table.set_element(index)

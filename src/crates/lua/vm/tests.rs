@@ -1,5 +1,8 @@
 //! Scripts in a VM whose server gives the same reply to every command.
 
+use std::assert_matches;
+use std::iter::repeat_n;
+
 use super::*;
 
 const MEMORY_BYTES_MAX: usize = 2 << 20;
@@ -11,6 +14,8 @@ struct Server {
     words: Vec<Vec<u8>>,
     /// Aborts the script at this kind of request.
     aborts_at: Option<Request>,
+    /// How many of the three arguments are keys.
+    keys_count: usize,
 }
 
 impl Server {
@@ -25,21 +30,27 @@ impl Server {
             reply: reply.into(),
             words: Vec::new(),
             aborts_at: None,
+            keys_count: 2,
         }
     }
 
     /// The string that the script returns, or its error. Its time slice is always used up.
     fn run(&mut self, code: &str) -> Result<String, String> {
-        let (vm, sha) = (&mut self.vm, ScriptSha::of(code.as_bytes()));
-        let compiled = vm.perform(Job::Compile(sha, code.as_bytes().into()));
-        assert!(matches!(compiled, Outcome::Done), "{compiled:?}");
+        let sha = ScriptSha::of(code.as_bytes());
+        let compiled = self.vm.perform(Job::Compile(sha, code.as_bytes().into()));
+        assert_matches!(compiled, Outcome::Done);
+        self.run_compiled(sha)
+    }
+
+    fn run_compiled(&mut self, sha: ScriptSha) -> Result<String, String> {
+        let vm = &mut self.vm;
         let invocation = Invocation {
             name: "test",
             arguments: &[b"k1", b"k2", b"a1"],
             protocol: Protocol::Resp2,
             slice_ends: Instant::now(),
         };
-        vm.start(Job::Run(sha, 2), invocation);
+        vm.start(Job::Run(sha, self.keys_count), invocation);
         loop {
             match vm.resume() {
                 Request::Done => break,
@@ -275,4 +286,72 @@ fn odd_captures_mean_what_they_do_in_redis() {
         let found = Server::new("").run(&format!("return ({expression})"));
         assert_eq!(found.unwrap(), want, "{expression}");
     }
+}
+
+#[test]
+fn an_array_with_nils_has_the_length_that_it_has_in_redis() {
+    // Each `x` is an element, and each `-` a nil. The lengths are those of Redis 7.0.15.
+    for (shape, length) in [("xx-x-", "4"), ("x-x", "1"), ("--x", "0"), ("x--x", "1")] {
+        let count = shape.len();
+        let packed = shape.replace('x', "\\1").replace('-', "\\192");
+        let elements = shape.replace('-', "_\r\n").replace('x', ":1\r\n");
+        let mut server = Server::new(format!("*{count}\r\n{elements}"));
+        for array in [
+            format!("cmsgpack.unpack('\\{}{packed}')", 0x90 + count),
+            "redis.call('a')".to_owned(),
+        ] {
+            let code = format!("redis.setresp(3) return tostring(select('#', unpack({array})))");
+            assert_eq!(server.run(&code).unwrap(), length, "{array}: {shape}");
+        }
+    }
+}
+
+#[test]
+fn a_nil_that_a_script_stores_shortens_an_array_as_in_redis() {
+    let mut server = Server::new("*3\r\n:1\r\n:2\r\n:3\r\n");
+    server.keys_count = 0;
+    for array in ["redis.call('a')", "ARGV", "cjson.decode('[1,2,3]')"] {
+        let code = format!("local array = {array} array[2] = nil return tostring(#array)");
+        assert_eq!(server.run(&code).unwrap(), "1", "{array}");
+    }
+}
+
+#[test]
+fn a_long_bracket_ends_only_at_its_own_level() {
+    let mut server = Server::new("");
+    let code = "--[=[ ]] ]=] return [==[a]]]=]]===]b]==] .. [[c]] .. ({'d'})[1] --[= comment";
+    assert_eq!(server.run(code).unwrap(), "a]]]=]]===]bcd");
+    for (code, error) in [
+        ("return [==a", "invalid long string delimiter"),
+        ("return [==[a]=]", "unfinished long string"),
+        ("--[==[a]===]", "unfinished long comment"),
+    ] {
+        server.assert_fails(&format!("assert(loadstring('{code}'))"), error);
+    }
+}
+
+/// Compiles the bytes as a script, with no limit on memory.
+fn compile_huge(code: impl Iterator<Item = u8>) -> (Server, ScriptSha, Outcome) {
+    let (mut server, sha) = (Server::new(""), ScriptSha::of(b""));
+    server.vm.set_limits(Limits {
+        memory_bytes_max: usize::MAX,
+        ..server.vm.limits()
+    });
+    let outcome = server.vm.perform(Job::Compile(sha, code.collect()));
+    (server, sha, outcome)
+}
+
+/// CVE-2025-46819.
+#[test]
+#[ignore = "needs 5 GB of memory; a long check"]
+fn huge_scripts_keep_the_lexer_within_its_buffers() {
+    let level = || repeat_n(b'=', 1 << 30);
+    let code = "return [".bytes().chain(level()).chain(*b"[text]");
+    let (mut server, sha, compiled) = compile_huge(code.chain(level()).chain(*b"]"));
+    assert_matches!(compiled, Outcome::Done);
+    assert_eq!(server.run_compiled(sha).unwrap(), "text");
+    server.vm.quit();
+
+    let (_, _, compiled) = compile_huge(repeat_n(b'\n', 1 << 31));
+    assert_matches!(compiled, Outcome::Failed { text, .. } if text.ends_with("too many lines"));
 }
