@@ -1,7 +1,6 @@
 //! Rewrites a snapshot as an RDB file or an append-only directory for another server. An export
 //! never replaces a file, and gets its name only after it has been synced and read back.
 
-pub(crate) mod back_lengths;
 pub(crate) mod convert;
 pub(crate) mod secrets;
 pub(crate) mod volumes;

@@ -2,9 +2,8 @@
 
 use holdfast_config::{ExportTarget, ReplicaFormat};
 use holdfast_engine::{CommandError, number};
-use holdfast_formats::BackLength;
 
-use crate::storage::losses::{MissingModules, file_version};
+use crate::storage::losses::MissingModules;
 
 /// The capability with which Holdfast identifies itself to its primary.
 pub(crate) const NATIVE_CAPABILITY: &str = "holdfast";
@@ -12,14 +11,11 @@ pub(crate) const NATIVE_CAPABILITY: &str = "holdfast";
 pub(crate) const STATE_CAPABILITY: &str = "holdfast-state";
 /// The longest host name.
 const HOST_BYTES_MAX: usize = 255;
-/// The first version of Valkey that reads [`BackLength::Minimal`]. The RDB version did not change.
-const VALKEY_WITH_MINIMAL_LENGTHS: (i64, i64) = (9, 1);
 
 /// What the stream of a replica holds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct StreamFormat {
     pub(crate) data: ReplicaFormat,
-    pub(crate) back_length: BackLength,
     pub(crate) missing: MissingModules,
     pub(crate) state: SentState,
 }
@@ -114,16 +110,8 @@ impl ReplicaOptions {
             Some(_) => ReplicaFormat::For(ExportTarget::Redis7_0),
             None => configured,
         };
-        let is_older = self
-            .valkey_version
-            .is_some_and(|version| version < VALKEY_WITH_MINIMAL_LENGTHS);
-        let back_length = match data {
-            ReplicaFormat::For(target) if !is_older => file_version(target).back_length(),
-            _ => BackLength::Padded,
-        };
         StreamFormat {
             data,
-            back_length,
             missing,
             state: self.state,
         }

@@ -8,7 +8,6 @@ use holdfast_engine::keyspace::DatabaseIndex;
 use holdfast_engine::newer::claim_by_nobody;
 use holdfast_engine::saved::{self, Beyond, ValueBuilder};
 use holdfast_engine::value::{Value, ValueRef};
-use holdfast_formats::BackLength;
 use holdfast_formats::rdb::{self, Compression, DumpWriter};
 
 use super::options::StreamFormat;
@@ -33,7 +32,6 @@ pub(super) fn translate(
 ) -> Translated {
     let mut translator = Translator {
         target,
-        back_length: format.back_length,
         missing: format.missing,
         keyspace,
         database: database.unwrap_or_default(),
@@ -68,7 +66,6 @@ struct Correction<'a> {
 
 struct Translator<'a> {
     target: ExportTarget,
-    back_length: BackLength,
     missing: MissingModules,
     keyspace: &'a Keyspace,
     database: DatabaseIndex,
@@ -198,8 +195,7 @@ impl<'a> Translator<'a> {
             }
         }
         let mut writer = DumpWriter::new(Compression::Lzf);
-        let output = writer.value().with_back_length(self.back_length);
-        saved::write_dumped_value(key, value.as_ref(), output)
+        saved::write_dumped_value(key, value.as_ref(), writer.value())
             .expect("writing to memory cannot fail");
         let payload = writer.finish();
         self.push(&[&[*name, *key, *ttl, payload.as_slice()], options].concat());

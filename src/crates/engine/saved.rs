@@ -16,7 +16,7 @@ use holdfast_formats::rdb::{
     ARRAY_ID, JSON_ID, JSON_TYPE, JSON_VERSIONS, Part, Refused, ReleasedEntry, StreamLayout,
     ValueSink, ValueWriter, json_payload, json_text, module_version,
 };
-use holdfast_formats::{BackLength, DecimalBuffer, Element, Listpack};
+use holdfast_formats::{DecimalBuffer, Element, Listpack};
 
 pub use copier::ValueCopier;
 pub(crate) use field_deadlines::DeadlineChunk;
@@ -151,11 +151,8 @@ pub(crate) fn write_dumped_value_as<W: Write>(
     format: DumpFormat,
     key: &[u8],
     value: ValueRef<'_>,
-    mut writer: ValueWriter<'_, W>,
+    writer: ValueWriter<'_, W>,
 ) -> io::Result<()> {
-    if compatibility.is_eight() || format == DumpFormat::Valkey {
-        writer = writer.with_back_length(BackLength::Minimal);
-    }
     match value {
         ValueRef::TimeSeries(series) => {
             let mut alone = series.clone();

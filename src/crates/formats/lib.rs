@@ -41,7 +41,7 @@ pub use error::FormatError;
 pub use integer::{DecimalBuffer, decimal_len, parse_i64};
 pub use intset::{Intset, IntsetError, IntsetRef};
 pub use listpack::{
-    BackLength, Element, Iter as ListpackIter, LISTPACK_BYTES_MAX, Listpack, ListpackBuilder,
-    ListpackError, ListpackRef, Position, Positions as ListpackPositions,
+    Element, Iter as ListpackIter, LISTPACK_BYTES_MAX, Listpack, ListpackBuilder, ListpackError,
+    ListpackRef, Position, Positions as ListpackPositions,
 };
 pub use lzf::{Compressor as LzfCompressor, LzfError, decompress as lzf_decompress};

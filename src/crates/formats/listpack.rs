@@ -15,7 +15,6 @@ mod error;
 mod iter;
 mod view;
 
-pub use back_length::BackLength;
 pub use builder::ListpackBuilder;
 pub use element::Element;
 use entry::{END, Encoded};
@@ -88,7 +87,7 @@ impl Listpack {
         builder.finish()
     }
 
-    /// Validates untrusted bytes in full and copies them. They may have either [`BackLength`].
+    /// Validates untrusted bytes in full and copies them. Short back lengths are padded.
     ///
     /// # Errors
     /// If the size, an entry, the end byte or the count is invalid.
@@ -112,14 +111,13 @@ impl Listpack {
         Ok(Self { block })
     }
 
-    /// Converts bytes that have failed `check` with `error` only for their minimal back lengths.
+    /// Converts bytes that have failed `check` with `error` only for their short back lengths.
     #[cold]
     fn pad(bytes: &[u8], error: ListpackError) -> Result<Box<[u8]>, ListpackError> {
         if !matches!(error, ListpackError::Entry { .. }) {
             return Err(error);
         }
-        let padded = back_length::convert(bytes, BackLength::Minimal, BackLength::Padded);
-        let padded = padded.ok_or(error)?;
+        let padded = back_length::pad(bytes).ok_or(error)?;
         Self::check(&padded)?;
         Ok(block::from_vec(padded))
     }
@@ -140,7 +138,7 @@ impl Listpack {
     }
 
     /// Validates untrusted bytes without copying them, and returns the element count. Back lengths
-    /// must be [padded](BackLength::Padded).
+    /// must be padded.
     ///
     /// # Errors
     /// Same as `from_bytes_checked`.

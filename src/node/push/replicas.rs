@@ -25,7 +25,7 @@ use crate::node::core::{Core, Shared};
 use crate::node::{features, files};
 use crate::platform::file_thread::Owned;
 use crate::raft_group::clock;
-use crate::storage::export::{back_lengths, convert, secrets, volumes};
+use crate::storage::export::{convert, secrets, volumes};
 use crate::storage::losses::Losses;
 
 /// A snapshot file is read and sent in chunks of this size.
@@ -249,13 +249,7 @@ fn open_as(
     // A Holdfast reads the clock records itself.
     let is_misread = times == Times::Log && format.state != SentState::All;
     let target = match format.data {
-        ReplicaFormat::For(target)
-            if is_misread
-                || beyond_stock.count() > 0
-                || back_lengths::differ(&path, format.back_length)? =>
-        {
-            target
-        }
+        ReplicaFormat::For(target) if is_misread || beyond_stock.count() > 0 => target,
         // As for `redis-cli --rdb`. The file may go to Redis, and must still hold everything.
         ReplicaFormat::Native if is_misread => {
             let target = match beyond_stock.count() {
@@ -273,8 +267,7 @@ fn open_as(
         // Redis 7.0 skips the auxiliary fields that hold the TTLs of hash fields.
         (File::open(path)?, beyond_stock)
     } else {
-        convert::for_replica(&path, encodings, target, format.back_length, format.missing)
-            .map_err(io::Error::other)?
+        convert::for_replica(&path, encodings, target, format.missing).map_err(io::Error::other)?
     };
     if losses.count() > 0 {
         warn!(

@@ -16,7 +16,6 @@ use holdfast_engine::settings::SettingStore;
 use holdfast_engine::state::{Entries, Kind, Route};
 use holdfast_engine::value::Value;
 use holdfast_engine::values::encodings::Encodings;
-use holdfast_formats::BackLength;
 use holdfast_formats::aof::{Manifest, ManifestFile};
 use holdfast_formats::rdb::{
     Checksum, Compression, Content, Dialect, KeyAttributes, KeyRecord, Part, RdbReader, RdbWriter,
@@ -133,9 +132,7 @@ fn write_all(job: Job) -> Result<Exported, ExportError> {
         fs::create_dir(&temporary).map_err(failed("create", &temporary))?;
     }
     let file = File::create_new(&image).map_err(failed("create", &image))?;
-    let back_length = file_version(target).back_length();
-    let mut converter =
-        Converter::new(&file, target, back_length).map_err(failed("write", &image))?;
+    let mut converter = Converter::new(&file, target).map_err(failed("write", &image))?;
     let is_base = matches!(output, Output::AppendOnly(_));
     write_head(&mut converter.writer, is_base).map_err(failed("write", &image))?;
     let mut written = converter.convert(snapshot, size, &encodings, &image)?;
@@ -180,11 +177,9 @@ pub(crate) fn for_replica(
     path: &Path,
     encodings: &Encodings,
     target: ExportTarget,
-    back_length: BackLength,
     missing: MissingModules,
 ) -> Result<(File, Losses), ExportError> {
-    let form = (target, back_length, missing);
-    to_unnamed_file(path, encodings, form, Route::Export)
+    to_unnamed_file(path, encodings, target, missing, Route::Export)
 }
 
 /// Like [`for_replica`], and keeps the users and all other state that a recovery needs.
@@ -196,22 +191,22 @@ pub(crate) fn for_backup(
     encodings: &Encodings,
     target: ExportTarget,
 ) -> Result<File, ExportError> {
-    let back_length = file_version(target).back_length();
-    let form = (target, back_length, MissingModules::default());
-    Ok(to_unnamed_file(path, encodings, form, Route::Recovery)?.0)
+    let missing = MissingModules::default();
+    Ok(to_unnamed_file(path, encodings, target, missing, Route::Recovery)?.0)
 }
 
 fn to_unnamed_file(
     path: &Path,
     encodings: &Encodings,
-    (target, back_length, missing): (ExportTarget, BackLength, MissingModules),
+    target: ExportTarget,
+    missing: MissingModules,
     route: Route,
 ) -> Result<(File, Losses), ExportError> {
     let snapshot = File::open(path).map_err(failed("open", path))?;
     let size = snapshot.metadata().map_err(failed("stat", path))?.len();
     let dir = path.parent().unwrap_or(Path::new("."));
     let file = tempfile::tempfile_in(dir).map_err(failed("create a file in", dir))?;
-    let mut converter = Converter::new(&file, target, back_length).map_err(failed("write", dir))?;
+    let mut converter = Converter::new(&file, target).map_err(failed("write", dir))?;
     (converter.route, converter.missing) = (route, missing);
     write_head(&mut converter.writer, false).map_err(failed("write", dir))?;
     let written = allocator::exempt(|| converter.convert(snapshot, size, encodings, dir))?;
@@ -250,7 +245,6 @@ struct Written {
 struct Converter<'a> {
     writer: RdbWriter<&'a File>,
     target: ExportTarget,
-    back_length: BackLength,
     missing: MissingModules,
     /// Selects the state other than keys.
     route: Route,
@@ -259,11 +253,10 @@ struct Converter<'a> {
 }
 
 impl<'a> Converter<'a> {
-    fn new(file: &'a File, target: ExportTarget, back_length: BackLength) -> io::Result<Self> {
+    fn new(file: &'a File, target: ExportTarget) -> io::Result<Self> {
         Ok(Self {
             writer: RdbWriter::for_version(file, Compression::Lzf, file_version(target))?,
             target,
-            back_length,
             missing: MissingModules::default(),
             route: Route::Export,
             database: None,
@@ -379,8 +372,7 @@ impl<'a> Converter<'a> {
             idle_seconds: record.idle_seconds,
             frequency: record.frequency,
         };
-        let writer = self.writer.key(&record.key, attributes)?;
-        Ok(writer.with_back_length(self.back_length))
+        self.writer.key(&record.key, attributes)
     }
 }
 

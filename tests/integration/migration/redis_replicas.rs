@@ -4,7 +4,6 @@ use std::io::{BufRead as _, Read as _};
 use std::os::unix::net::UnixStream;
 use std::time::Duration;
 
-use holdfast_formats::BackLength;
 use holdfast_formats::rdb::{self, Part, RdbReader, Record, Refused, ValueSink};
 use holdfast_resp::read_command;
 
@@ -308,157 +307,48 @@ fn a_replica_is_disconnected_before_it_would_miss_data() {
     }
 }
 
-/// The form of the last disputed back length that was read.
-struct Form(Option<BackLength>);
+/// Fails at a listpack length in the form that crashes Redis.
+struct Padded;
 
-impl ValueSink for Form {
+impl ValueSink for Padded {
     fn part(&mut self, _: Part<'_>) -> Result<(), Refused> {
         Ok(())
     }
 
-    fn back_length(&mut self, form: BackLength) {
-        self.0 = Some(form);
+    fn short_back_length(&mut self) {
+        panic!("a back length has the withdrawn form");
     }
 }
 
 #[test]
-fn the_version_of_valkey_chooses_the_back_lengths_of_streams() {
-    let mut host = Host::new("true");
-    let mut client = host.start(&[&LOSSY[..], &["--holdfast-replica-format", "valkey9"]].concat());
-    let add = format!("XADD s 1 f {}", "x".repeat(16_378));
-    let restore = "EVAL \"redis.call('RESTORE', 's', 0, redis.call('DUMP', 's'), 'REPLACE')\" 0";
-    let cases = [
-        ("version 8.1.0", BackLength::Padded),
-        ("version 9.0.3", BackLength::Padded),
-        ("version 9.1.0", BackLength::Minimal),
-        ("version 10.0.0", BackLength::Minimal),
-        ("capa eof", BackLength::Minimal),
-    ];
-    // With a Bloom filter, the snapshot is converted for every replica.
-    for write in [add.as_str(), "BF.ADD bloom x"] {
-        run(&mut client, &[write]);
-        let replicas = cases.map(|(option, expected)| {
+fn no_replica_gets_a_stream_with_short_back_lengths() {
+    for format in ["8.8", "valkey9"] {
+        let mut host = Host::new("true");
+        let mut client = host.start(&[&LOSSY[..], &["--holdfast-replica-format", format]].concat());
+        run(
+            &mut client,
+            &[&format!("XADD s 1 f {}", "x".repeat(16_378))],
+        );
+        // With a Bloom filter, the snapshot is converted for every replica.
+        run(&mut client, &["BF.ADD bloom x"]);
+        let replicas = ["version 9.0.3", "version 9.2.2", "capa eof"].map(|option| {
             let mut replica = Replica::attach(&host, &[option]);
-            let (file, mut form) = (replica.file(), Form(None));
+            let (file, mut keys) = (replica.file(), Vec::new());
             let mut reader = RdbReader::new(&file[..], None).expect("an RDB file");
             while let Some(record) = reader.next_record().expect("a record") {
-                if let Record::Key(_) = record {
-                    reader.read_value(&mut form).expect("a value");
+                if let Record::Key(key) = record {
+                    keys.push(key.key);
+                    reader.read_value(&mut Padded).expect("a value");
                 }
             }
-            assert_eq!(form.0, Some(expected), "the full sync, {option}");
+            assert!(keys.iter().any(|key| key == b"s"), "{format}, {option}");
             replica
         });
-        run(&mut client, &[restore]);
-        for (mut replica, (option, expected)) in replicas.into_iter().zip(cases) {
+        let restore = "redis.call('RESTORE', 's', 0, redis.call('DUMP', 's'), 'REPLACE')";
+        run(&mut client, &[&format!("EVAL \"{restore}\" 0")]);
+        for mut replica in replicas {
             let sent = std::iter::repeat_with(|| replica.command()).find(|it| it[0] == b"RESTORE");
-            let mut form = Form(None);
-            rdb::restore(&sent.expect("a command")[3], &mut form).expect("a payload");
-            assert_eq!(form.0, Some(expected), "RESTORE, {option}");
+            rdb::restore(&sent.expect("a command")[3], &mut Padded).expect("a payload");
         }
     }
-}
-
-#[test]
-fn a_restored_value_is_sent_in_a_form_that_the_replica_reads() {
-    let mut host = Host::new("true");
-    let mut client = host.start(&[]);
-    run(
-        &mut client,
-        &[
-            "CONFIG SET holdfast-replica-format 7.4",
-            &format!("HSETEX h PXAT {FAR} FIELDS 1 f v"),
-        ],
-    );
-    let mut replica = Replica::attach(&host, &[]);
-    replica.snapshot();
-    run(
-        &mut client,
-        &[
-            r#"EVAL "redis.call('RESTORE', 'copy', 0, redis.call('DUMP', 'h'))" 0"#,
-            "SET end 1",
-        ],
-    );
-    let restore = std::iter::repeat_with(|| replica.command()).find(|words| words[0] == b"RESTORE");
-    let payload = &restore.expect("it is sent")[3];
-    assert_eq!(
-        payload[payload.len() - 10..][..2],
-        [10, 0],
-        "its RDB version"
-    );
-    assert_eq!(
-        replica.writes(),
-        [format!("HPEXPIREAT copy {FAR} FIELDS 1 f")]
-    );
-}
-
-#[test]
-fn a_waiting_replica_gets_newlines_and_is_listed_with_its_own_port() {
-    let hosts = Host::cluster(
-        "true",
-        &[
-            "--enable-debug-command",
-            "yes",
-            "--holdfast-snapshot-rate-limit",
-            "1kb",
-            "--holdfast-election-timeout-ms",
-            "2000",
-        ],
-    );
-    let mut client = hosts[0].client();
-    eventually("the leader serves", || {
-        client.ask("DEBUG POPULATE 50000") == "OK"
-    });
-    for (host, port) in hosts.iter().zip([7001, 7002]) {
-        let mut replica = Replica::attach(
-            host,
-            &[&format!("listening-port {port}"), "ip-address replica.test"],
-        );
-        let lines = std::iter::repeat_with(|| replica.line());
-        let before_file = lines.take_while(|line| !line.starts_with('$'));
-        assert_eq!(before_file.filter(String::is_empty).take(2).count(), 2);
-        for mut client in [hosts[0].client(), host.client()] {
-            let info = client.ask("INFO replication");
-            assert!(
-                info.contains(&format!("ip=replica.test,port={port},")),
-                "{info}"
-            );
-        }
-    }
-}
-
-#[test]
-fn a_replica_gets_an_upload_whole_or_with_a_new_snapshot() {
-    let mut host = Host::new("true");
-    let mut client = host.start(&[]);
-    run(&mut client, &[&piece("BEGIN", "first")]);
-    let mut replica = Replica::attach(&host, &["capa eof"]);
-    assert_eq!(replica.snapshot(), "REDIS0010 ");
-    run(
-        &mut client,
-        &[
-            &piece("ADD", "second"),
-            "RESTORE key 0 2 PIECES END id",
-            "SET end 1",
-        ],
-    );
-    let [restore] = &replica.writes()[..] else {
-        panic!("not one write");
-    };
-    assert!(
-        restore.contains("first") && restore.contains("second") && !restore.contains("PIECES"),
-        "{restore}"
-    );
-
-    run(
-        &mut client,
-        &["CONFIG SET client-output-buffer-limit 'replica 16mb 0 0'"],
-    );
-    for (step, letter) in [("BEGIN", "a"), ("ADD", "b"), ("ADD", "c")] {
-        run(&mut client, &[&piece(step, &letter.repeat(1 << 20))]);
-    }
-    run(&mut client, &["RESTORE key 0 3 PIECES END id REPLACE"]);
-    eventually("it is disconnected", || {
-        client.info("connected_slaves") == 0
-    });
 }

@@ -1,5 +1,6 @@
 """Elements on both sides of each length at which an encoding changes, from each server to Holdfast and back."""
 
+import pytest
 from recovery import doctor
 from servers.polling import wait_for
 
@@ -9,6 +10,9 @@ from .peers import PEERS, connect, each_peer, holdfast
 LENGTHS = [edge + step for edge in (1, 20, 63, 125, 4095, 8184, 16_378, 16_383, 2_097_146) for step in (-1, 0, 1)]
 INTEGERS = [sign * 2**bits + step for bits in (7, 12, 15, 23, 31, 63) for sign in (1, -1) for step in (-1, 0)]
 ELEMENTS = [b"x" * length for length in LENGTHS] + [b"%d" % number for number in INTEGERS]
+# The releases of Redis 8.8 and Valkey 9.1 in these tests crash on such a stream from any other server. Their later
+# patch releases read it as Redis 7.0 does.
+DISPUTED_STREAMS = [b"stream:%d" % LENGTHS.index(length) for length in (16_378, 2_097_146)]
 # Long elements then share their listpacks.
 PACKED = ("--hash-max-listpack-value", "3000000", "--zset-max-listpack-value", "3000000", "--list-max-listpack-size", "-5")
 READS = {
@@ -49,6 +53,8 @@ def test_every_boundary_survives_both_directions(server, files, peer):
     with peer.server(*PACKED, *sets) as source:
         theirs, dump = connect(source), source.directory / "dump.rdb"
         fill(theirs)
+        if peer.reference:
+            theirs.delete(*DISPUTED_STREAMS)
         theirs.save()
         expected = contents(theirs)
         doctor.run("check", dump)
@@ -58,6 +64,23 @@ def test_every_boundary_survives_both_directions(server, files, peer):
         options = ("--import", dump, "--holdfast-replica-format", peer.target, *peer.dump_options)
         with holdfast(server, *PACKED, *options) as node:
             exchange(node, theirs, peer, expected)
+
+
+@pytest.mark.parametrize("peer", PEERS[1:], ids=lambda peer: peer.name)
+def test_withdrawn_lengths_are_read_and_passed_on_in_the_usual_form(server, files, peer):
+    with peer.server(*PACKED) as source, PEERS[0].server() as old:
+        theirs, dump = connect(source), source.directory / "dump.rdb"
+        fill(theirs)
+        theirs.save()
+        expected = contents(theirs)
+        with holdfast(server, "--import", dump, "--holdfast-compatibility", 7, "--holdfast-dump-format", "valkey") as node:
+            assert differing(connect(node), expected) == []
+            copy(theirs, connect(node))
+            copy(connect(node), connect(old))
+            assert differing(connect(old), expected) == []
+        doctor.run("convert", dump, "--for", PEERS[0].name, "--output", files / "data")
+    with PEERS[0].server(directory=files / "data") as converted:
+        assert differing(connect(converted), expected) == []
 
 
 def test_the_log_has_the_form_that_earlier_releases_read(server):

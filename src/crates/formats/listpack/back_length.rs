@@ -1,9 +1,8 @@
 //! The three entry sizes whose back length servers encode in two ways.
 //!
-//! A server steps over an entry by its own rule, so the other form crashes it. A `Listpack` always
-//! has the padded form, which every release of Holdfast reads.
-
-use std::borrow::Cow;
+//! A `Listpack` has the padded form, with a leading zero group, and nothing else is written. Some
+//! releases of Redis 8.8 to 8.10 and of Valkey 9.1 left that group out. Both projects have withdrawn
+//! this short form, which is still read. A server may crash on the form that it does not write.
 
 use super::{Element, HEADER_BYTES, Listpack, ListpackRef, entry};
 
@@ -11,45 +10,21 @@ use super::{Element, HEADER_BYTES, Listpack, ListpackRef, entry};
 const DISPUTED_BYTES: [usize; 3] = [(1 << 14) - 1, (1 << 21) - 1, (1 << 28) - 1];
 /// The encoding byte and the length of a long string.
 const STRING_HEAD_BYTES: usize = 5;
+/// The bytes in which the forms of a back length differ.
+const PADDED_START: &[u8] = &[0x00, 0xff];
+const SHORT_START: &[u8] = &[0x7f];
 
-/// How a listpack ends a string of 16,378, 2,097,146 or 268,435,450 bytes.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum BackLength {
-    /// With a leading zero group, as before Redis 8.8 and Valkey 9.1.
-    Padded,
-    /// Without it, as since those versions.
-    Minimal,
-}
-
-impl BackLength {
-    /// The bytes in which the forms differ.
-    const fn start(self) -> &'static [u8] {
-        match self {
-            Self::Padded => &[0x00, 0xff],
-            Self::Minimal => &[0x7f],
-        }
-    }
-}
-
-impl<'a> ListpackRef<'a> {
-    /// Whether it has an element on whose [`BackLength`] servers disagree.
+impl ListpackRef<'_> {
+    /// Whether it has a string of 16,378, 2,097,146 or 268,435,450 bytes, on whose back length
+    /// servers disagree.
     #[must_use]
     pub fn is_disputed(self) -> bool {
         self.bytes_len() > DISPUTED_BYTES[0] && self.iter().any(is_disputed)
     }
-
-    /// The encoded bytes, for a server that expects `form`.
-    pub(crate) fn bytes_in(self, form: BackLength) -> Cow<'a, [u8]> {
-        let differs = form == BackLength::Minimal && self.is_disputed();
-        let converted = differs.then(|| convert(self.bytes(), BackLength::Padded, form));
-        converted
-            .flatten()
-            .map_or(Cow::Borrowed(self.bytes()), Cow::Owned)
-    }
 }
 
 impl Listpack {
-    /// Splits a list node so that each element with a disputed [`BackLength`] is alone, and can be
+    /// Splits a list node so that each element with a disputed back length is alone, and can be
     /// written as a plain node. `None` if there is nothing to split.
     #[must_use]
     pub fn isolate_disputed(&self) -> Option<Vec<Self>> {
@@ -66,18 +41,18 @@ fn is_disputed(element: Element<'_>) -> bool {
         if DISPUTED_BYTES.contains(&text.len().saturating_add(STRING_HEAD_BYTES)))
 }
 
-/// Rewrites the disputed back lengths of unvalidated bytes. `None` if none has the form `from`.
-pub(super) fn convert(bytes: &[u8], from: BackLength, to: BackLength) -> Option<Vec<u8>> {
+/// Pads the short back lengths of unvalidated bytes. `None` if there are none.
+pub(super) fn pad(bytes: &[u8]) -> Option<Vec<u8>> {
     let (mut converted, mut copied, mut at) = (Vec::new(), 0, HEADER_BYTES);
     while let Some(data) = entry::data_bytes(bytes.get(at..)?) {
         at = at.checked_add(data)?;
         let mut back = entry::back_bytes(data);
-        if DISPUTED_BYTES.contains(&data) && bytes.get(at..)?.starts_with(from.start()) {
+        if DISPUTED_BYTES.contains(&data) && bytes.get(at..)?.starts_with(SHORT_START) {
             converted.extend_from_slice(bytes.get(copied..at)?);
-            converted.extend_from_slice(to.start());
-            at = at.checked_add(from.start().len())?;
+            converted.extend_from_slice(PADDED_START);
+            at = at.checked_add(SHORT_START.len())?;
             copied = at;
-            back = back.checked_sub(BackLength::Padded.start().len())?;
+            back = back.checked_sub(PADDED_START.len())?;
         }
         at = at.checked_add(back)?;
     }

@@ -8,7 +8,6 @@ use std::io::{self, Write};
 use super::codes::length;
 use crate::crc64::crc64;
 use crate::integer::parse_i64;
-use crate::listpack::BackLength;
 use crate::lzf::Compressor;
 
 /// The buffer is written to the stream when it reaches this size.
@@ -44,8 +43,6 @@ pub(crate) struct Output<W> {
     /// The number of bytes written to the sink.
     handed_on: u64,
     compressor: Option<Compressor>,
-    /// The form for stream nodes, which have no plain encoding.
-    pub(super) back_length: BackLength,
 }
 
 impl<W: Write> Output<W> {
@@ -61,7 +58,6 @@ impl<W: Write> Output<W> {
             crc: 0,
             block_crc: None,
             handed_on: 0,
-            back_length: BackLength::Padded,
             compressor: match compression {
                 Compression::Lzf => Some(Compressor::new()),
                 Compression::None => None,

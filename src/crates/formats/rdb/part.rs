@@ -9,7 +9,7 @@
 //! among members that arrive one by one, because the reader does not track them.
 
 use crate::intset::Intset;
-use crate::listpack::{BackLength, Listpack};
+use crate::listpack::Listpack;
 
 /// The id of a stream entry.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -172,8 +172,9 @@ pub trait ValueSink {
     /// node of a list, which no server writes, yields no part.
     fn nodes(&mut self, _count: u64) {}
 
-    /// Announces that a listpack of the value has a disputed length, stored in this form.
-    fn back_length(&mut self, _form: BackLength) {}
+    /// Announces that a listpack of the value was stored with a back length in the withdrawn,
+    /// short form.
+    fn short_back_length(&mut self) {}
 
     /// Offers the released entries of the last group, in the order of their release, after its
     /// consumers. Returns whether it takes them. If not, see [`super::RELEASED_ENTRIES`].

@@ -54,8 +54,7 @@ impl<'w, W: Write> StreamWriter<'w, W> {
     pub fn node(&mut self, master_id: StreamId, entries: &Listpack) -> io::Result<()> {
         count_down(&mut self.nodes_left, "stream nodes");
         self.output.string(&raw_id(master_id))?;
-        self.output
-            .string(&entries.view().bytes_in(self.output.back_length))
+        self.output.string(entries.view().bytes())
     }
 
     /// Writes the stream's metadata and the number of groups.

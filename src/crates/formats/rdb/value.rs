@@ -18,7 +18,7 @@ use super::{array, module, stream};
 use crate::error::FormatError;
 use crate::integer::DecimalBuffer;
 use crate::intset::{Intset, IntsetError};
-use crate::listpack::{BackLength, Element, Listpack, ListpackError};
+use crate::listpack::{Element, Listpack, ListpackError};
 
 /// Whether a value has anything in it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -446,9 +446,7 @@ pub(super) fn read_listpack<R: Read>(
         })
     })?;
     if list.bytes_len() != stored_bytes {
-        receiver.0.back_length(BackLength::Minimal);
-    } else if list.view().is_disputed() {
-        receiver.0.back_length(BackLength::Padded);
+        receiver.0.short_back_length();
     }
     Ok(list)
 }

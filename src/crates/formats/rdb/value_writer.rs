@@ -14,7 +14,7 @@ use super::stream::StreamLayout;
 use super::stream_writer::StreamWriter;
 use crate::integer::DecimalBuffer;
 use crate::intset::Intset;
-use crate::listpack::{BackLength, Listpack, ListpackRef};
+use crate::listpack::{Listpack, ListpackRef};
 
 /// What Valkey writes for a field that does not expire.
 const NO_DEADLINE: i64 = -1;
@@ -56,12 +56,6 @@ impl<'w, W: Write> ValueWriter<'w, W> {
         }
     }
 
-    /// Writes stream nodes in this form from now on. Other types avoid the disputed lengths.
-    pub fn with_back_length(self, form: BackLength) -> Self {
-        self.output.back_length = form;
-        self
-    }
-
     /// Writes a string value.
     ///
     /// # Errors
@@ -91,8 +85,7 @@ impl<'w, W: Write> ValueWriter<'w, W> {
         }
         self.piece(Kind::List);
         self.output.length(NODE_PACKED)?;
-        self.output
-            .string(&elements.view().bytes_in(self.output.back_length))
+        self.output.string(elements.view().bytes())
     }
 
     /// Writes a list node that holds one large element.

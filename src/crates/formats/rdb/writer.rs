@@ -11,7 +11,6 @@ use super::block_mark::{BLOCK_BYTES, BlockMark};
 use super::codes::{VERSION_VALKEY, VERSION_WRITTEN, opcode};
 use super::output::{Compression, Output};
 use super::value_writer::ValueWriter;
-use crate::listpack::BackLength;
 
 /// A key's expiry time and eviction metadata.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -31,17 +30,6 @@ pub enum FileVersion {
     Redis(u16),
     /// `VALKEY080`.
     Valkey80,
-}
-
-impl FileVersion {
-    /// The form that the newest server with this version expects.
-    #[must_use]
-    pub const fn back_length(self) -> BackLength {
-        match self {
-            Self::Redis(..14) => BackLength::Padded,
-            Self::Redis(_) | Self::Valkey80 => BackLength::Minimal,
-        }
-    }
 }
 
 /// Writes an RDB file to any stream.
@@ -80,7 +68,6 @@ impl<W: Write> RdbWriter<W> {
         version: FileVersion,
     ) -> io::Result<Self> {
         let mut output = Output::new(stream, compression);
-        output.back_length = version.back_length();
         let header = match version {
             FileVersion::Redis(version) => format!("REDIS{version:04}"),
             FileVersion::Valkey80 => format!("VALKEY{VERSION_VALKEY:03}"),

@@ -3,7 +3,6 @@
 use std::collections::BTreeSet;
 use std::io;
 
-use holdfast_formats::BackLength;
 use holdfast_formats::rdb::{Compression, DumpWriter, StreamId};
 
 use super::rdb_value;
@@ -40,11 +39,7 @@ pub(crate) fn commands_of(key: &Key, sink: Sink<'_>) -> io::Result<()> {
         }
         Value::Stream(_) | Value::Module { .. } => {
             let mut payload = DumpWriter::new(Compression::Lzf);
-            // Only Redis 8.8 and later take such a stream.
-            rdb_value::native(
-                &key.value,
-                payload.value().with_back_length(BackLength::Minimal),
-            );
+            rdb_value::native(&key.value, payload.value());
             sink(&[b"RESTORE", name, b"0", &payload.finish()])?;
         }
     }

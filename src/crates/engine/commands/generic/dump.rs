@@ -1,6 +1,5 @@
 //! DUMP and RESTORE: one value in Redis's serialization format, whole or in [`crate::pieces`].
 
-use holdfast_formats::BackLength;
 use holdfast_formats::rdb::{
     self, Compression, DumpWriter, Part, Refused, ReleasedEntry, RestoreError, ValueSink,
 };
@@ -314,8 +313,8 @@ impl ValueSink for PayloadSink<'_> {
         }
     }
 
-    fn back_length(&mut self, form: BackLength) {
-        self.is_newer |= form == BackLength::Minimal;
+    fn short_back_length(&mut self) {
+        self.is_newer = true;
     }
 
     fn released(&mut self, entries: &[ReleasedEntry]) -> bool {

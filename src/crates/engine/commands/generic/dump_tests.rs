@@ -3,6 +3,7 @@
 use crate::commands::testing::Harness;
 use crate::digest;
 use crate::keyspace::EvictionPolicy;
+use crate::options::{Compatibility, DumpFormat};
 
 const HELLO: &[u8] = b"\x00\x05hello\x0a\x00\x63\x72\xdf\x76\x65\x34\x20\x0a";
 const PAYLOADS: &[&[u8]] = &[
@@ -33,6 +34,22 @@ fn restore_and_dump_round_trip_redis_payloads() {
         assert_eq!(reply, want.replace("\r\n", "|"), "{payload:x?}");
     }
     assert_eq!(harness.run("DUMP none"), "$-1");
+}
+
+#[test]
+fn a_dumped_stream_has_the_padded_back_length_in_every_mode() {
+    let mut harness = Harness::new();
+    harness.run(&format!("XADD s 1 f {}", "x".repeat(16_378)));
+    for mode in [Compatibility::Seven, Compatibility::Eight] {
+        for format in [DumpFormat::Redis, DumpFormat::Valkey] {
+            let options = &mut harness.keyspace.options;
+            (options.compatibility, options.dump_format) = (mode, format);
+            // Compression leaves these bytes as they are.
+            let payload = harness.dumped("s");
+            let is_padded = payload.windows(3).any(|it| it == b"\0\xff\xff");
+            assert!(is_padded, "{mode:?}, {format:?}: {payload:x?}");
+        }
+    }
 }
 
 #[test]

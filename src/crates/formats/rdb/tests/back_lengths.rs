@@ -1,7 +1,7 @@
 //! The listpack lengths that servers encode in two ways.
 
 use crate::rdb::{Compression, DumpWriter, Part, restore};
-use crate::{BackLength, Element, Listpack};
+use crate::{Element, Listpack};
 
 fn around(text: &[u8]) -> Listpack {
     let long = Element::Text(text);
@@ -14,21 +14,21 @@ fn around(text: &[u8]) -> Listpack {
 }
 
 #[test]
-fn both_forms_are_read_and_differ_only_at_the_disputed_lengths() {
-    for (disputed, back) in [
-        (16_378, &b"x\x7f\xff\x01"[..]),
-        (2_097_146, b"x\x7f\xff\xff\x01"),
+fn the_short_form_is_read_and_padded() {
+    for (length, padded, short) in [
+        (16_378, &b"\0\xff\xff"[..], &b"\x7f\xff"[..]),
+        (2_097_146, b"\0\xff\xff\xff", b"\x7f\xff\xff"),
     ] {
-        for length in disputed - 1..=disputed + 1 {
-            let mut list = around(&vec![b'x'; length]);
-            list.merge(&list.clone());
-            let minimal = list.view().bytes_in(BackLength::Minimal);
-            assert_eq!(minimal[length + 10..].starts_with(back), length == disputed);
-            assert_eq!(
-                list.bytes_len() - minimal.len(),
-                2 * usize::from(length == disputed)
-            );
-            assert!(Listpack::from_bytes_checked(&minimal).expect("valid") == list);
+        let text = vec![b'x'; length];
+        let head = [&[0xf0][..], &u32::try_from(length).unwrap().to_le_bytes()].concat();
+        let stored = |one: &[u8], other: &[u8]| {
+            let body = [&head[..], &text, one, b"\x01\x01", &head, &text, other].concat();
+            let size = u32::try_from(body.len() + 7).unwrap().to_le_bytes();
+            [&size[..], b"\x03\0", &body, b"\xff"].concat()
+        };
+        for (one, other) in [(short, short), (short, padded), (padded, padded)] {
+            let list = Listpack::from_bytes_checked(&stored(one, other)).expect("valid");
+            assert!(list.view().bytes() == stored(padded, padded), "{length}");
         }
     }
 }

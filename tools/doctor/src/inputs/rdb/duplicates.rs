@@ -3,7 +3,6 @@
 //! The reader has already checked packed encodings, so only plain ones are checked here. It keeps
 //! one hash per member, up to a limit.
 
-use holdfast_formats::BackLength;
 use holdfast_formats::rdb::{ARRAY_ID, Dialect, Part, Refused, ValueSink, ZIPMAP_COUNT_255};
 
 use super::digest::{Hashes, TOLD_APART_MAX, TWICE, hash_of};
@@ -18,7 +17,7 @@ pub(crate) struct DuplicateCheck {
     pub(crate) module: Option<u64>,
     /// A feature that this reader accepts but servers reject, if one was seen.
     pub(crate) stops_servers: Option<&'static str>,
-    pub(crate) back_length: Option<BackLength>,
+    pub(crate) has_short_lengths: bool,
 }
 
 impl DuplicateCheck {
@@ -44,8 +43,8 @@ impl DuplicateCheck {
 }
 
 impl ValueSink for DuplicateCheck {
-    fn back_length(&mut self, form: BackLength) {
-        self.back_length = Some(form);
+    fn short_back_length(&mut self) {
+        self.has_short_lengths = true;
     }
 
     fn part(&mut self, part: Part<'_>) -> Result<(), Refused> {

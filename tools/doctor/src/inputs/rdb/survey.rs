@@ -14,11 +14,11 @@ use std::thread;
 use holdfast_engine::ledger::is_volume_list;
 use holdfast_engine::saved::absent_module;
 use holdfast_engine::values::time_series::TimeSeries;
+use holdfast_formats::FormatError;
 use holdfast_formats::rdb::{
     ARRAY_ID, BAD_COMPRESSION, Content, Dialect, HASH_TEMPLATE, KeyRecord, ModuleAux, Next,
     RdbReader, Record,
 };
-use holdfast_formats::{BackLength, FormatError};
 
 use super::duplicates::DuplicateCheck;
 use super::header::{HEADER_BYTES, Header};
@@ -81,8 +81,8 @@ pub(crate) struct Survey {
     pub(crate) inside: Vec<SurveyError>,
     /// A feature that this reader accepts but Redis and Valkey reject.
     pub(crate) stops_servers: Option<&'static str>,
-    /// The form of the listpack lengths on which servers disagree, if it has any.
-    pub(crate) back_length: Option<BackLength>,
+    /// Whether a listpack has a back length in the withdrawn, short form.
+    pub(crate) has_short_lengths: bool,
     /// Opcodes and type codes that it uses.
     pub(crate) codes: BTreeSet<u8>,
     pub(crate) by_database: BTreeMap<u64, u64>,
@@ -114,7 +114,7 @@ impl Survey {
             foreign: None,
             inside: Vec::new(),
             stops_servers: None,
-            back_length: None,
+            has_short_lengths: false,
             codes: BTreeSet::new(),
             by_database: BTreeMap::new(),
             announced: BTreeMap::new(),
@@ -301,7 +301,8 @@ fn read(
         });
     }
     survey.end = reader.position();
-    (survey.stops_servers, survey.back_length) = (distinct.stops_servers, distinct.back_length);
+    survey.stops_servers = distinct.stops_servers;
+    survey.has_short_lengths = distinct.has_short_lengths;
     survey.end_database(database);
     if names.any_twice() {
         return broken(key_twice(survey.end), None);

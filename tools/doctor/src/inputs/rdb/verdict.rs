@@ -1,7 +1,7 @@
 //! Predicts what each server does with an RDB file. The rules were found by testing those servers.
 
+use holdfast_formats::FormatError;
 use holdfast_formats::rdb::{BAD_SIZE, BAD_ZIPLIST, BAD_ZIPMAP, Dialect};
-use holdfast_formats::{BackLength, FormatError};
 
 use super::library::VALKEY_LIBRARY;
 use super::survey::{OWN_SERIES, Survey, SurveyError, TYPE_MODULE};
@@ -88,15 +88,10 @@ fn action(target: Target, survey: &Survey) -> Action {
             ),
         };
     }
-    let other_form = match target {
-        Target::Holdfast => None,
-        Target::Redis8 | Target::Valkey9 => Some(BackLength::Padded),
-        _ => Some(BackLength::Minimal),
-    };
-    if other_form.is_some() && survey.back_length == other_form {
+    if survey.has_short_lengths && !reads_short_lengths(target, survey) {
         return Action::Loses {
             keys: survey.keys - survey.expired,
-            what: "the values that use another version's listpack encoding (it changed in Redis 8.8 and Valkey 9.1): \
+            what: "the values that use the withdrawn listpack encoding of Redis 8.8.0 and Valkey 9.1.0: \
              they may crash it; `convert` rewrites them".into(),
         };
     }
@@ -104,6 +99,14 @@ fn action(target: Target, survey: &Survey) -> Action {
         keys: survey.keys - survey.expired + kept_empty,
         expired: survey.expired,
         empty: survey.empty - kept_empty,
+    }
+}
+
+/// Whether the server's latest patch release reads the withdrawn form of listpack lengths.
+fn reads_short_lengths(target: Target, survey: &Survey) -> bool {
+    match target {
+        Target::Redis8 => matches!(survey.header.version, 14 | 15),
+        _ => matches!(target, Target::Valkey9 | Target::Holdfast),
     }
 }
 
