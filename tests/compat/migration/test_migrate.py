@@ -207,7 +207,7 @@ def test_a_single_node_needs_a_lasting_password_and_gets_its_login_again_after_a
         command = [doctor, "migrate", f"redis://:old-secret@{redis.address}", f"redis://:new-secret@{node.address}", *flags]
         done = subprocess.run(command, capture_output=True, text=True, check=False)
         assert done.returncode == status, done.stdout + done.stderr
-        return done.stdout
+        return done.stdout + done.stderr
 
     def restart():
         node.kill()

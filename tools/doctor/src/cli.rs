@@ -161,24 +161,24 @@ pub fn run(matches: &ArgMatches) -> Result<Shortfall, DoctorError> {
 fn run_subcommand(command: &Command, times: Vec<String>) -> Result<Shortfall, DoctorError> {
     let interrupt = Interrupt::install;
     match command {
-        Command::Check(arguments) => check::run(arguments, &interrupt()?).map(Into::into),
-        Command::Inspect(arguments) => inspect::run(arguments, &interrupt()?).map(Into::into),
+        Command::Check(arguments) => check::run(arguments, &interrupt()?),
+        Command::Inspect(arguments) => inspect::run(arguments, &interrupt()?),
         Command::Convert(arguments) => convert::run(arguments, &interrupt()?),
         Command::Split(arguments) => merge::split(arguments, &interrupt()?),
         Command::Merge(arguments) => merge::merge(arguments, &interrupt()?),
         Command::Diff(arguments) => diff::run(arguments, &interrupt()?),
-        Command::Memory(arguments) => memory::run(arguments, &interrupt()?).map(Into::into),
+        Command::Memory(arguments) => memory::run(arguments, &interrupt()?),
         Command::History(arguments) => history::run(arguments, times, &interrupt()?),
-        Command::Man(arguments) => man::man(arguments).map(Into::into),
-        Command::Completions(arguments) => man::completions(arguments).map(Into::into),
+        Command::Man(arguments) => man::man(arguments),
+        Command::Completions(arguments) => man::completions(arguments),
         Command::Repair(arguments) => repair::run(arguments, &interrupt()?),
         Command::Restore(arguments) => restore::run(arguments, &interrupt()?),
         Command::Backup(arguments) => backup::run(arguments, &interrupt()?),
-        Command::Keygen(arguments) => keys::keygen(arguments).map(Into::into),
+        Command::Keygen(arguments) => keys::keygen(arguments),
         Command::Journal(command) => journal::run(command),
-        Command::Ledger(command) => ledger::run(command, &interrupt()?).map(Into::into),
-        Command::Migrate(arguments) => migrate::run(arguments, &interrupt()?).map(Into::into),
-        Command::Recover(arguments) => recover::run(arguments, &interrupt()?).map(Into::into),
+        Command::Ledger(command) => ledger::run(command, &interrupt()?),
+        Command::Migrate(arguments) => migrate::run(arguments, &interrupt()?),
+        Command::Recover(arguments) => recover::run(arguments, &interrupt()?),
         Command::Trial(arguments) => trial::run(arguments, &interrupt()?),
     }
 }

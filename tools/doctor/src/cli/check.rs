@@ -9,7 +9,7 @@ use super::keys::KeyFile;
 use super::next_step;
 use crate::base::error::DoctorError;
 use crate::base::memory_bound::MemoryBound;
-use crate::base::outcome::Outcome;
+use crate::base::outcome::{Outcome, Shortfall};
 use crate::base::progress::Interrupt;
 use crate::base::report::{Finding, LostKeys, Report, Severity, shown_path};
 use crate::base::stdio::{note, print};
@@ -66,7 +66,7 @@ struct Checked<'r> {
 pub(crate) fn run(
     arguments: &CheckArguments,
     interrupt: &Interrupt,
-) -> Result<Outcome, DoctorError> {
+) -> Result<Shortfall, DoctorError> {
     if journal::root::is_archive(&arguments.input, &arguments.key_file.access(interrupt))? {
         return check_journal(arguments, interrupt);
     }
@@ -76,12 +76,12 @@ pub(crate) fn run(
     if let Some(files) = shards::files_of(&arguments.input) {
         let (report, lost_keys) = shards::assess(&arguments.input, &files, interrupt)?;
         print(&render(arguments, &report, lost_keys, None, &[]))?;
-        return Ok(report.outcome());
+        return Ok(report.outcome().into());
     }
     if volumes::check::is_volume(&arguments.input) {
         let report = volumes::check::of_volume(&arguments.input)?;
         print(&render(arguments, &report, LostKeys::Counted, None, &[]))?;
-        return Ok(report.outcome());
+        return Ok(report.outcome().into());
     }
     check_input(arguments, interrupt).or_else(|error| refuse(arguments, error))
 }
@@ -100,7 +100,10 @@ fn refuse<T>(arguments: &CheckArguments, error: DoctorError) -> Result<T, Doctor
 }
 
 /// For the files and directories of servers.
-fn check_input(arguments: &CheckArguments, interrupt: &Interrupt) -> Result<Outcome, DoctorError> {
+fn check_input(
+    arguments: &CheckArguments,
+    interrupt: &Interrupt,
+) -> Result<Shortfall, DoctorError> {
     let input = Input::open(&arguments.input)?;
     let (path, kind) = (&input.path, input.kind);
     if !kind.is_of_log() && (arguments.archive.is_some() || !arguments.snapshot.is_empty()) {
@@ -157,11 +160,14 @@ fn check_input(arguments: &CheckArguments, interrupt: &Interrupt) -> Result<Outc
     if is_loadable && report.outcome() == Outcome::Good && !arguments.json {
         print(&next_step::after_intact(&input, &report)?)?;
     }
-    Ok(report.outcome())
+    Ok(report.outcome().into())
 }
 
 /// A backup has no local file to recognize, and nothing to repair.
-fn check_backup(arguments: &CheckArguments, interrupt: &Interrupt) -> Result<Outcome, DoctorError> {
+fn check_backup(
+    arguments: &CheckArguments,
+    interrupt: &Interrupt,
+) -> Result<Shortfall, DoctorError> {
     const ADVICE: &str = "Delete the damaged bases, chunks and volumes, and run `holdfast-doctor backup` again: it uploads them again \
      if the node still has their data.\n";
     const EARLIER_ADVICE: &str = "The damage is in another generation. An earlier one is never uploaded again, \
@@ -207,13 +213,13 @@ fn check_backup(arguments: &CheckArguments, interrupt: &Interrupt) -> Result<Out
     if let Some(advice) = advice.filter(|_| !arguments.json) {
         print(advice)?;
     }
-    Ok(report.outcome())
+    Ok(report.outcome().into())
 }
 
 fn check_journal(
     arguments: &CheckArguments,
     interrupt: &Interrupt,
-) -> Result<Outcome, DoctorError> {
+) -> Result<Shortfall, DoctorError> {
     if arguments.archive.is_some() || !arguments.snapshot.is_empty() {
         return Err(DoctorError::WrongOption {
             option: "--archive or --snapshot",
@@ -226,7 +232,7 @@ fn check_journal(
     let usage = store.keys().map(Keys::take_usage).unwrap_or_default();
     let lost_keys = report.has(Severity::Damage).into();
     print(&render(arguments, &report, lost_keys, None, &usage))?;
-    Ok(report.outcome())
+    Ok(report.outcome().into())
 }
 
 /// The report as text or JSON.

@@ -131,15 +131,9 @@ pub(super) fn unmatched<'c>(
     Shortfall::default().with(is_unmatched.then(|| "no key matches the filters".to_owned()))
 }
 
-/// Says on standard error which commands and keys a result lacks.
-pub(super) fn say_skipped(skipped: &[String]) -> Outcome {
-    for what in skipped {
-        note(&format!("omitted: {what}"));
-    }
-    match skipped.is_empty() {
-        true => Outcome::Good,
-        false => Outcome::Damaged,
-    }
+/// The commands and keys that a result lacks.
+pub(super) fn omissions(skipped: Vec<String>) -> Shortfall {
+    Shortfall::default().with(skipped.into_iter().map(|what| format!("omitted: {what}")))
 }
 
 /// Says on standard error what was written and what was lost.

@@ -5,13 +5,13 @@ use std::path::{Path, PathBuf};
 
 use clap::{ArgGroup, Args};
 
-use super::convert::say_skipped;
+use super::convert::omissions;
 use super::flags::Shared as _;
 use super::output;
 use crate::base::clock::now_ms;
 use crate::base::error::DoctorError;
 use crate::base::memory_bound::MemoryBound;
-use crate::base::outcome::Outcome;
+use crate::base::outcome::{Outcome, Shortfall};
 use crate::base::progress::Interrupt;
 use crate::base::report::{Finding, printable, unprintable};
 use crate::base::stdio::{OUTPUT, note};
@@ -94,7 +94,7 @@ pub(super) struct InspectArguments {
 pub(crate) fn run(
     arguments: &InspectArguments,
     interrupt: &Interrupt,
-) -> Result<Outcome, DoctorError> {
+) -> Result<Shortfall, DoctorError> {
     if !arguments.keys && !arguments.exclusions.is_empty() {
         let what = "--regex and the --exclude options need --keys";
         return Err(DoctorError::Usage(what.to_owned()));
@@ -117,7 +117,7 @@ pub(crate) fn run(
     });
     Ok(shown
         .map_err(|error| input.rename(error))?
-        .unwrap_or(Outcome::Good))
+        .unwrap_or_default())
 }
 
 fn show(
@@ -126,7 +126,7 @@ fn show(
     kind: InputKind,
     interrupt: &Interrupt,
     out: &mut dyn Write,
-) -> Result<Outcome, DoctorError> {
+) -> Result<Shortfall, DoctorError> {
     let is_rdb = matches!(
         kind,
         InputKind::Rdb | InputKind::RdbWithoutHeader | InputKind::Empty
@@ -141,7 +141,8 @@ fn show(
             (true, _) => aof::list_commands(path, &selection, interrupt, out),
             (_, true) => log::list_commands(path, &selection, interrupt, out),
             _ => Err(unsupported("contains no commands")),
-        };
+        }
+        .map(Shortfall::from);
     }
     if let Some(offset) = arguments.offset {
         return match kind {
@@ -150,7 +151,8 @@ fn show(
             _ => Err(unsupported(
                 "--offset needs an RDB file or a single append-only file",
             )),
-        };
+        }
+        .map(Shortfall::from);
     }
     if let Some(name) = &arguments.key {
         return show_key(arguments, path, &unprintable(name), interrupt, out);
@@ -167,7 +169,8 @@ fn show(
         };
         // Only a decoded value has a length.
         return match is_rdb && selection.min_length.is_none() {
-            true => rdb::list_keys(path, &takes, form_of(arguments), interrupt, out),
+            true => rdb::list_keys(path, &takes, form_of(arguments), interrupt, out)
+                .map(Shortfall::from),
             false => list_in_memory(arguments, path, &takes, interrupt, out),
         };
     }
@@ -180,15 +183,15 @@ fn show_summary(
     kind: InputKind,
     interrupt: &Interrupt,
     out: &mut dyn Write,
-) -> Result<Outcome, DoctorError> {
+) -> Result<Shortfall, DoctorError> {
     if let Some(undone) = Undone::of_kind(path, kind)? {
         let Finding { offset, found, .. } = undone.finding(path);
         note(&format!(
             "a DUMP payload, damaged at byte {offset}: {found}; shown after correction"
         ));
         let image = AsImage::of_undone(path, &undone)?;
-        summarise_value(arguments, &image, interrupt, out)?;
-        return Ok(Outcome::Damaged);
+        let shown = summarise_value(arguments, &image, interrupt, out)?;
+        return Ok(shown.and(Outcome::Damaged.into()));
     }
     if kind == InputKind::RdbWithoutHeader {
         return Err(DoctorError::NothingDone {
@@ -196,7 +199,7 @@ fn show_summary(
             what: "its header is missing; repair it first".to_owned(),
         });
     }
-    let (text, json, outcome) = match kind {
+    let (text, json, shortfall) = match kind {
         InputKind::DumpPayload => {
             let image = AsImage::of(path)?;
             return summarise_value(arguments, &image, interrupt, out);
@@ -207,7 +210,7 @@ fn show_summary(
         _ if kind.is_append_only() => {
             let summary = aof::summary(path, arguments.bound, interrupt)?;
             let json = serde_json::to_string_pretty(&summary);
-            (summary.to_text(), json, summary.outcome())
+            (summary.to_text(), json, summary.outcome().into())
         }
         _ if kind.is_of_log() => {
             let summary = match kind {
@@ -215,17 +218,17 @@ fn show_summary(
                 _ => log::summary(path, interrupt)?,
             };
             let json = serde_json::to_string_pretty(&summary);
-            (summary.to_text(), json, summary.outcome())
+            (summary.to_text(), json, summary.outcome().into())
         }
         _ => {
             let mut overview = Overview::new(now_ms());
-            for_each_key(arguments, path, interrupt, &|_| true, &mut |key| {
+            let shortfall = for_each_key(arguments, path, interrupt, &|_| true, &mut |key| {
                 overview.add_in_memory(key);
                 Ok(())
             })?;
             overview.finish();
             let json = serde_json::to_string_pretty(&overview);
-            (overview.to_text_in_memory(), json, Outcome::Good)
+            (overview.to_text_in_memory(), json, shortfall)
         }
     };
     let text = match arguments.json {
@@ -233,7 +236,7 @@ fn show_summary(
         false => text,
     };
     out.write_all(text.as_bytes()).map_err(not_taken())?;
-    Ok(outcome)
+    Ok(shortfall)
 }
 
 /// Wraps an error from writing to standard output.
@@ -248,7 +251,7 @@ fn for_each_key(
     interrupt: &Interrupt,
     wants: Wants<'_>,
     each: &mut dyn FnMut(&Key) -> Result<(), DoctorError>,
-) -> Result<Outcome, DoctorError> {
+) -> Result<Shortfall, DoctorError> {
     let source = Source::of(Input::open(path)?)?
         .within(arguments.bound)
         .reading(arguments.lines);
@@ -260,7 +263,7 @@ fn for_each_key(
         }
         Item::Function(_) | Item::Beside(_) => Ok(()),
     })?;
-    Ok(say_skipped(&skipped))
+    Ok(omissions(skipped))
 }
 
 /// Lists the keys of a non-RDB input. They have no size in the file, so memory is estimated.
@@ -270,7 +273,7 @@ fn list_in_memory(
     takes: &dyn Fn(&KeyInfo<'_>) -> bool,
     interrupt: &Interrupt,
     out: &mut dyn Write,
-) -> Result<Outcome, DoctorError> {
+) -> Result<Shortfall, DoctorError> {
     let form = form_of(arguments);
     for_each_key(arguments, path, interrupt, takes, &mut |key| {
         let seen = KeyInfo::in_memory(key);
@@ -291,7 +294,7 @@ fn show_key(
     name: &[u8],
     interrupt: &Interrupt,
     out: &mut dyn Write,
-) -> Result<Outcome, DoctorError> {
+) -> Result<Shortfall, DoctorError> {
     let database = arguments.databases.first().copied().unwrap_or(0);
     let mut found = None;
     let source = Source::of(Input::open(path)?)?
@@ -308,7 +311,7 @@ fn show_key(
         _ => Ok(()),
     });
     let Some(key) = found else {
-        say_skipped(&read?);
+        omissions(read?).say();
         return Err(DoctorError::NothingDone {
             path: path.to_path_buf(),
             what: format!("no key {} in database {database}", printable(name)),
@@ -320,8 +323,8 @@ fn show_key(
     };
     written.map_err(not_taken())?;
     match read {
-        Ok(skipped) => Ok(say_skipped(&skipped)),
-        Err(DoctorError::Interrupted) if !is_replayed => Ok(Outcome::Good),
+        Ok(skipped) => Ok(omissions(skipped)),
+        Err(DoctorError::Interrupted) if !is_replayed => Ok(Shortfall::default()),
         Err(error) => Err(error),
     }
 }
@@ -344,7 +347,7 @@ fn summarise_value(
     image: &AsImage,
     interrupt: &Interrupt,
     out: &mut dyn Write,
-) -> Result<Outcome, DoctorError> {
+) -> Result<Shortfall, DoctorError> {
     let summary = rdb::summarise(image.path(), interrupt)?;
     put_summary(arguments, &summary.of_value(), out)
 }
@@ -353,7 +356,7 @@ fn put_summary(
     arguments: &InspectArguments,
     summary: &Summary,
     out: &mut dyn Write,
-) -> Result<Outcome, DoctorError> {
+) -> Result<Shortfall, DoctorError> {
     let written = match form_of(arguments) {
         Form::Json => serde_json::to_writer_pretty(&mut *out, summary)
             .map_err(Into::into)
@@ -361,7 +364,7 @@ fn put_summary(
         Form::Text => summary.write(out),
     };
     written.map_err(not_taken())?;
-    Ok(summary.outcome())
+    Ok(summary.outcome().into())
 }
 
 const fn form_of(arguments: &InspectArguments) -> Form {

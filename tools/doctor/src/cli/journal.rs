@@ -12,7 +12,7 @@ use super::flags::{Shared as _, Takes};
 use super::keys::{Encryption, KeyFile};
 use super::times::Period;
 use crate::base::error::DoctorError;
-use crate::base::outcome::{Outcome, Shortfall};
+use crate::base::outcome::Shortfall;
 use crate::base::progress::Interrupt;
 use crate::base::report::printable;
 use crate::base::stdio::note;
@@ -132,7 +132,7 @@ pub(super) struct ImportArguments {
 pub(super) fn run(command: &JournalCommand) -> Result<Shortfall, DoctorError> {
     let interrupt = Interrupt::install()?;
     match command {
-        JournalCommand::Archive(arguments) => run_archive(arguments, &interrupt).map(Into::into),
+        JournalCommand::Archive(arguments) => run_archive(arguments, &interrupt),
         JournalCommand::Read(arguments) => run_read(arguments, &interrupt),
         JournalCommand::Import(arguments) => run_import(arguments, &interrupt),
     }
@@ -141,7 +141,7 @@ pub(super) fn run(command: &JournalCommand) -> Result<Shortfall, DoctorError> {
 fn run_archive(
     arguments: &ArchiveArguments,
     interrupt: &Interrupt,
-) -> Result<Outcome, DoctorError> {
+) -> Result<Shortfall, DoctorError> {
     let endpoint = Endpoint::new("the server's URL", &arguments.url, &arguments.login)?;
     // Entries must not end up in a local directory that is named like a mistyped URL.
     if !store::is_s3(&arguments.to) && arguments.to.to_string_lossy().starts_with("s3:") {
@@ -171,12 +171,12 @@ fn run_archive(
             false => OnOtherOwner::Refuse,
         },
     };
-    Ok(
-        archive::archive(&endpoint, &options).unwrap_or_else(|error| {
+    Ok(archive::archive(&endpoint, &options)
+        .unwrap_or_else(|error| {
             note(&format!("holdfast-doctor: {error}"));
             error.outcome()
-        }),
-    )
+        })
+        .into())
 }
 
 fn run_read(arguments: &ReadArguments, interrupt: &Interrupt) -> Result<Shortfall, DoctorError> {

@@ -7,7 +7,7 @@ use clap::Args;
 
 use super::flags::{Shared as _, Takes};
 use crate::base::error::DoctorError;
-use crate::base::outcome::Outcome;
+use crate::base::outcome::Shortfall;
 use crate::base::output_file::OutputFile;
 use crate::base::progress::Interrupt;
 use crate::base::report::shown_path;
@@ -33,7 +33,7 @@ pub(super) struct KeygenArguments {
     output: PathBuf,
 }
 
-pub(super) fn keygen(arguments: &KeygenArguments) -> Result<Outcome, DoctorError> {
+pub(super) fn keygen(arguments: &KeygenArguments) -> Result<Shortfall, DoctorError> {
     let path = &arguments.output;
     if is_standard_output(path) {
         let generated = keys::generate(&mut std::io::stdout());
@@ -42,7 +42,7 @@ pub(super) fn keygen(arguments: &KeygenArguments) -> Result<Outcome, DoctorError
                 .map_err(DoctorError::io("write to", OUTPUT.as_ref()))?
                 .to_string(),
         );
-        return Ok(Outcome::Good);
+        return Ok(Shortfall::default());
     }
     let mut file = OutputFile::create_private(path)?;
     let public_key = keys::generate(&mut file).map_err(DoctorError::io("write", path))?;
@@ -52,7 +52,7 @@ pub(super) fn keygen(arguments: &KeygenArguments) -> Result<Outcome, DoctorError
         "keep a copy of {} off this machine: without a key, an encrypted backup is lost",
         shown_path(path)
     ));
-    Ok(Outcome::Good)
+    Ok(Shortfall::default())
 }
 
 #[derive(Args, Debug)]

@@ -12,7 +12,7 @@ use super::keys::KeyFile;
 use super::output::{choose, stream};
 use super::times::Period;
 use crate::base::error::DoctorError;
-use crate::base::outcome::Outcome;
+use crate::base::outcome::Shortfall;
 use crate::base::output_file::OutputFile;
 use crate::base::progress::Interrupt;
 use crate::base::report::printable;
@@ -134,7 +134,10 @@ struct Target {
     to: Option<Format>,
 }
 
-pub(super) fn run(command: &LedgerCommand, interrupt: &Interrupt) -> Result<Outcome, DoctorError> {
+pub(super) fn run(
+    command: &LedgerCommand,
+    interrupt: &Interrupt,
+) -> Result<Shortfall, DoctorError> {
     match command {
         LedgerCommand::Audit(input) => input.run(interrupt, audit::audit),
         LedgerCommand::Statement(arguments) => arguments.run(interrupt),
@@ -145,7 +148,7 @@ pub(super) fn run(command: &LedgerCommand, interrupt: &Interrupt) -> Result<Outc
 
 impl StatementArguments {
     /// Prints the whole period or nothing.
-    fn run(&self, interrupt: &Interrupt) -> Result<Outcome, DoctorError> {
+    fn run(&self, interrupt: &Interrupt) -> Result<Shortfall, DoctorError> {
         let (ids, folder) = (self.period.ids()?.into(), std::env::temp_dir());
         self.input.run(interrupt, |ledger| {
             let mut text = BufWriter::new(tempfile::spooled_tempfile(STATEMENT_BYTES_MAX));
@@ -160,24 +163,24 @@ impl StatementArguments {
             stream(None, |out| {
                 io::copy(text.get_mut(), out).map_err(DoctorError::io("write to", OUTPUT.as_ref()))
             })?;
-            Ok(Outcome::Good)
+            Ok(Shortfall::default())
         })
     }
 }
 
 impl BalancesArguments {
-    fn run(&self, interrupt: &Interrupt) -> Result<Outcome, DoctorError> {
+    fn run(&self, interrupt: &Interrupt) -> Result<Shortfall, DoctorError> {
         let groups = Vec::from_iter(self.group.iter().map(|it| it.as_encoded_bytes()));
         let sink = self.target.open()?;
         self.input.run(interrupt, |ledger| {
             sink.fill(|output| balances::write(ledger, self.at, &groups, output))?;
-            Ok(Outcome::Good)
+            Ok(Shortfall::default())
         })
     }
 }
 
 impl ExportArguments {
-    fn run(&self, interrupt: &Interrupt) -> Result<Outcome, DoctorError> {
+    fn run(&self, interrupt: &Interrupt) -> Result<Shortfall, DoctorError> {
         let (ids, sink) = (self.period.ids()?.into(), self.target.open()?);
         self.input.run(interrupt, |ledger| {
             if let Some((count, last)) =
@@ -188,7 +191,7 @@ impl ExportArguments {
                     print(&format!("{last}\n"))?;
                 }
             }
-            Ok(Outcome::Good)
+            Ok(Shortfall::default())
         })
     }
 }
@@ -197,8 +200,8 @@ impl LedgerArguments {
     fn run(
         &self,
         interrupt: &Interrupt,
-        work: impl FnOnce(Ledger<'_>) -> Result<Outcome, JournalError>,
-    ) -> Result<Outcome, DoctorError> {
+        work: impl FnOnce(Ledger<'_>) -> Result<Shortfall, JournalError>,
+    ) -> Result<Shortfall, DoctorError> {
         let name = self.ledger.as_encoded_bytes();
         let shown = printable(name);
         let invalid = || DoctorError::Usage(format!("`{shown}` is no valid name of a ledger"));
@@ -237,7 +240,7 @@ impl LedgerArguments {
         };
         Ok(result.unwrap_or_else(|error| {
             note(&format!("holdfast-doctor: {shown}: {error}"));
-            error.outcome()
+            error.outcome().into()
         }))
     }
 

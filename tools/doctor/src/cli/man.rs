@@ -10,7 +10,7 @@ use clap_complete::Shell;
 use super::command;
 use super::flags::{Shared as _, Takes};
 use crate::base::error::DoctorError;
-use crate::base::outcome::Outcome;
+use crate::base::outcome::Shortfall;
 use crate::base::output_file::{OutputFile, refuse_existing};
 use crate::base::stdio::print;
 
@@ -45,7 +45,7 @@ pub(super) struct CompletionsArguments {
     pub(super) shell: Shell,
 }
 
-pub(crate) fn man(arguments: &ManArguments) -> Result<Outcome, DoctorError> {
+pub(crate) fn man(arguments: &ManArguments) -> Result<Shortfall, DoctorError> {
     let folder = &arguments.output;
     let made = tempfile::tempdir().map_err(DoctorError::io("write pages for", folder))?;
     clap_mangen::generate_to(command(), made.path())
@@ -71,12 +71,12 @@ pub(crate) fn man(arguments: &ManArguments) -> Result<Outcome, DoctorError> {
             .map_err(DoctorError::io("write", &output))?;
         file.finish()?;
     }
-    Ok(Outcome::Good)
+    Ok(Shortfall::default())
 }
 
-pub(crate) fn completions(arguments: &CompletionsArguments) -> Result<Outcome, DoctorError> {
+pub(crate) fn completions(arguments: &CompletionsArguments) -> Result<Shortfall, DoctorError> {
     let mut text = Vec::new();
     clap_complete::generate(arguments.shell, &mut command(), NAME, &mut text);
     print(&String::from_utf8_lossy(&text))?;
-    Ok(Outcome::Good)
+    Ok(Shortfall::default())
 }

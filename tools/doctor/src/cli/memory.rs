@@ -6,13 +6,13 @@ use std::path::PathBuf;
 use clap::{Args, ValueEnum};
 use serde::Serialize;
 
-use super::convert::say_skipped;
+use super::convert::omissions;
 use super::flags::{Shared as _, Takes};
 use super::output;
 use crate::base::clock::now_ms;
 use crate::base::error::DoctorError;
 use crate::base::memory_bound::MemoryBound;
-use crate::base::outcome::Outcome;
+use crate::base::outcome::Shortfall;
 use crate::base::output_file::OutputFile;
 use crate::base::progress::Interrupt;
 use crate::base::stdio::{OUTPUT, note};
@@ -107,7 +107,7 @@ struct Named {
 pub(crate) fn run(
     arguments: &MemoryArguments,
     interrupt: &Interrupt,
-) -> Result<Outcome, DoctorError> {
+) -> Result<Shortfall, DoctorError> {
     let name = arguments.output.clone().unwrap_or_default();
     let format = output::choose(
         &name,
@@ -130,11 +130,11 @@ pub(crate) fn run(
         let written = output::stream(None, |out| {
             write(arguments, format, &source, interrupt, out)
         });
-        return Ok(written?.unwrap_or(Outcome::Good));
+        return Ok(written?.unwrap_or_default());
     };
     let mut file = OutputFile::create(path)?;
-    let outcome = write(arguments, format, &source, interrupt, &mut file)?;
-    file.finish().map(|()| outcome)
+    let shortfall = write(arguments, format, &source, interrupt, &mut file)?;
+    file.finish().map(|()| shortfall)
 }
 
 fn write(
@@ -143,7 +143,7 @@ fn write(
     source: &Source,
     interrupt: &Interrupt,
     out: &mut dyn Write,
-) -> Result<Outcome, DoctorError> {
+) -> Result<Shortfall, DoctorError> {
     let name = arguments
         .output
         .as_deref()
@@ -187,5 +187,5 @@ fn write(
         skipped
     };
     out.flush().map_err(failed)?;
-    Ok(say_skipped(&skipped))
+    Ok(omissions(skipped))
 }

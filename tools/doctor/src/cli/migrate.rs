@@ -8,7 +8,7 @@ use clap::Args;
 use super::diff::servers::LimitArguments;
 use super::flags::{Shared as _, Takes};
 use crate::base::error::DoctorError;
-use crate::base::outcome::Outcome;
+use crate::base::outcome::Shortfall;
 use crate::base::progress::Interrupt;
 use crate::ops::live::server::{Endpoint, Login};
 use crate::ops::migrate::{self, Goal, Options};
@@ -81,7 +81,7 @@ pub(super) struct MigrateArguments {
 pub(super) fn run(
     arguments: &MigrateArguments,
     interrupt: &Interrupt,
-) -> Result<Outcome, DoctorError> {
+) -> Result<Shortfall, DoctorError> {
     let goals = [
         (arguments.check, Goal::Check),
         (arguments.cut_over, Goal::CutOver),

@@ -8,7 +8,7 @@ use super::flags::{Shared as _, Takes};
 use super::keys::KeyFile;
 use crate::base::error::DoctorError;
 use crate::base::memory_bound::MemoryBound;
-use crate::base::outcome::Outcome;
+use crate::base::outcome::Shortfall;
 use crate::base::progress::Interrupt;
 use crate::base::stdio::print;
 use crate::inputs::timeline;
@@ -56,7 +56,7 @@ pub(super) struct RecoverArguments {
 pub(super) fn run(
     arguments: &RecoverArguments,
     interrupt: &Interrupt,
-) -> Result<Outcome, DoctorError> {
+) -> Result<Shortfall, DoctorError> {
     let access = arguments.key_file.access(interrupt);
     let timelines = arguments
         .inputs
@@ -77,5 +77,5 @@ pub(super) fn run(
         true => serde_json::to_string_pretty(&report).expect("a report has no odd keys") + "\n",
         false => report.to_string(),
     })?;
-    Ok(report.outcome())
+    Ok(report.shortfall())
 }

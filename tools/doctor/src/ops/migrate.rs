@@ -38,7 +38,7 @@ use self::peer::Peer;
 pub(crate) use self::plan::Goal;
 use self::plan::{Finding, Next, Run, Step};
 use self::sentinels::Saved;
-use crate::base::outcome::Outcome;
+use crate::base::outcome::{Outcome, Shortfall};
 use crate::base::progress::{Interrupt, Progress};
 use crate::base::shell::quoted_word;
 use crate::base::stdio::print;
@@ -87,7 +87,7 @@ struct Migration<'m> {
     first_drops_count: Option<u64>,
 }
 
-pub(crate) fn run(options: &Options, interrupt: &Interrupt) -> Outcome {
+pub(crate) fn run(options: &Options, interrupt: &Interrupt) -> Shortfall {
     let mut migration = Migration {
         options,
         interrupt,
@@ -97,26 +97,19 @@ pub(crate) fn run(options: &Options, interrupt: &Interrupt) -> Outcome {
         first_drops_count: None,
     };
     let (facts, last) = migration.pursue_goal();
-    let (text, outcome) = match last {
-        Next::Done if migration.has_unrestored_sentinels(&facts) => (
-            messages::UNRESTORED_SENTINELS.to_owned(),
-            Outcome::NothingDone,
-        ),
-        Next::Done => (migration.result(&facts), Outcome::Good),
-        Next::Wait(finding) | Next::Stop(finding) => {
-            (migration.advice(finding, &facts), Outcome::NothingDone)
-        }
-        Next::Do(_) => {
-            let text = "the last step keeps failing. Correct that, and run this again";
-            (text.to_owned(), Outcome::NothingDone)
-        }
-    };
     say(&messages::of_writers(&facts));
-    match outcome {
-        Outcome::Good => say(&format!("Done: {text}")),
-        _ => say(&format!("NOT DONE: {}", text.trim_end())),
-    }
-    outcome
+    let left = match last {
+        Next::Done if migration.has_unrestored_sentinels(&facts) => {
+            messages::UNRESTORED_SENTINELS.to_owned()
+        }
+        Next::Done => {
+            say(&format!("Done: {}", migration.result(&facts)));
+            return Shortfall::default();
+        }
+        Next::Wait(finding) | Next::Stop(finding) => migration.advice(finding, &facts),
+        Next::Do(_) => "the last step keeps failing. Correct that, and run this again".to_owned(),
+    };
+    Shortfall::from(Outcome::NothingDone).with([left.trim_end().to_owned()])
 }
 
 impl Migration<'_> {

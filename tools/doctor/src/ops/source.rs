@@ -188,7 +188,7 @@ impl Source {
         sink: Sink<'_>,
     ) -> Result<Vec<String>, DoctorError> {
         match self.input.kind {
-            InputKind::Rdb => self.read_image(interrupt, wants, sink),
+            InputKind::Rdb => return self.read_image(interrupt, wants, sink),
             InputKind::DumpPayload => self.read_payload(sink),
             InputKind::JsonLines => self.read_lines(interrupt, sink),
             InputKind::Log | InputKind::Archive | InputKind::DataDirectory => {
@@ -206,7 +206,7 @@ impl Source {
         interrupt: &Interrupt,
         wants: Wants<'_>,
         sink: Sink<'_>,
-    ) -> Result<(), DoctorError> {
+    ) -> Result<Vec<String>, DoctorError> {
         let path = &self.input.path;
         let file = File::open(path).map_err(DoctorError::io("open", path))?;
         let metadata = file.metadata().map_err(DoctorError::io("read", path))?;
@@ -234,14 +234,14 @@ impl Source {
         let behind = size.saturating_sub(reader.position());
         let mut file = File::open(path).map_err(DoctorError::io("open", path))?;
         let tail = file.seek(SeekFrom::Start(reader.position()));
+        let what = format!("{behind} bytes after the end of the RDB data");
         match tail
             .and_then(|_| Tail::of(file))
             .map_err(DoctorError::io("read", path))?
         {
-            Tail::None | Tail::Padding => Ok(()),
-            Tail::Junk | Tail::Data => sink(Item::Note(format!(
-                "{behind} bytes after the end of the RDB data"
-            ))),
+            Tail::None | Tail::Padding => Ok(Vec::new()),
+            Tail::Junk => sink(Item::Note(what)).map(|()| Vec::new()),
+            Tail::Data => Ok(vec![what]),
         }
     }
 

@@ -13,9 +13,9 @@ use super::checksums::lost_end;
 use super::observation::{Kind, Observation};
 use super::source::failure;
 use super::{BROKEN, Ledger};
-use crate::base::outcome::Outcome;
+use crate::base::outcome::{Outcome, Shortfall};
 use crate::base::report::Printable;
-use crate::base::stdio::{note, print};
+use crate::base::stdio::print;
 use crate::ops::journal::error::JournalError;
 use crate::ops::journal::feed::End;
 use crate::ops::journal::reply::Nested;
@@ -25,22 +25,20 @@ use crate::ops::live::nodes::code_of;
 const PAGE_NAMES: usize = 250;
 
 /// Prints the verdict. An error leaves none, unless damage was found before it.
-pub(crate) fn audit(ledger: Ledger<'_>) -> Result<Outcome, JournalError> {
+pub(crate) fn audit(ledger: Ledger<'_>) -> Result<Shortfall, JournalError> {
     let name = Printable(ledger.source.name);
     let books = Books::default();
     let mut audit = Audit { ledger, books };
-    match audit.run() {
+    let incomplete = match audit.run() {
         Err(error) if audit.books.findings.count == 0 => return Err(error),
-        Err(error) => note(&format!(
-            "holdfast-doctor: the audit is incomplete: {error}"
-        )),
-        Ok(()) => {}
-    }
+        Err(error) => Some(format!("the audit is incomplete: {error}")),
+        Ok(()) => None,
+    };
     let Books { findings, .. } = &audit.books;
     if findings.count > 0 {
         let (count, list) = (findings.count, findings.to_text());
         print(&format!("{name} is damaged (findings: {count})\n{list}"))?;
-        return Ok(Outcome::Damaged);
+        return Ok(Shortfall::from(Outcome::Damaged).with(incomplete));
     }
     print(&format!(
         "{name} is intact (entries: {}, accounts: {}, open holds: {}, assets: {})\n",
@@ -49,7 +47,7 @@ pub(crate) fn audit(ledger: Ledger<'_>) -> Result<Outcome, JournalError> {
         audit.books.holds.len(),
         audit.books.sums().len()
     ))?;
-    Ok(Outcome::Good)
+    Ok(Shortfall::default())
 }
 
 struct Audit<'a> {

@@ -5,7 +5,7 @@ use std::fmt;
 use serde::Serialize;
 
 use crate::base::clock::utc_text;
-use crate::base::outcome::Outcome;
+use crate::base::outcome::Shortfall;
 
 #[derive(Debug, Default, Serialize)]
 pub(crate) struct RecoveryReport {
@@ -36,11 +36,9 @@ pub(super) struct SourceReport {
 }
 
 impl RecoveryReport {
-    pub(crate) const fn outcome(&self) -> Outcome {
-        match self.warnings.is_empty() {
-            true => Outcome::Good,
-            false => Outcome::Damaged,
-        }
+    pub(crate) fn shortfall(&self) -> Shortfall {
+        let what = "the files are written, but the report's warnings say what they lack";
+        Shortfall::default().with((!self.warnings.is_empty()).then(|| what.to_owned()))
     }
 }
 
