@@ -7,6 +7,7 @@
 //! | `layout` | finds the nodes and databases that have keys |
 //! | `nodes`, `server` | route commands to shards; one connection |
 //! | `address`, `tls` | a server's URL; the certificates |
+//! | `version` | refuses an old release of Holdfast |
 
 mod address;
 pub(crate) mod keys;
@@ -15,3 +16,4 @@ pub(crate) mod nodes;
 pub(crate) mod ranges;
 pub(crate) mod server;
 pub(crate) mod tls;
+mod version;

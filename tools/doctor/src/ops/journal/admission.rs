@@ -23,7 +23,7 @@ pub(crate) enum OnOtherOwner {
     TakeOver,
 }
 
-/// The server's groups, if they may write. A release up to 0.4.0 names none, and always may.
+/// The server's groups, if they may write. Redis names none, and always may.
 pub(super) fn admitted_groups(
     client: &mut Client<'_>,
     owner: Option<&Owner>,
@@ -34,7 +34,7 @@ pub(super) fn admitted_groups(
         let groups = client.groups()?;
         if groups.is_empty() && owner.is_some() {
             note(
-                "warning: this server's release does not name its deployment, so it may not be the archive's",
+                "warning: this server does not name its deployment, so it may not be the archive's",
             );
         }
         match check(owner, &groups, options) {

@@ -294,7 +294,7 @@ impl<'r> Run<'r> {
     }
 }
 
-pub(super) fn note_skipped(journal: &[u8]) {
+fn note_skipped(journal: &[u8]) {
     note(&format!(
         "{}: skipped, because the ledger keeps its own history; `journal import` gives it the entries that earlier runs have archived",
         printable(journal)

@@ -14,7 +14,7 @@ use std::collections::BTreeSet;
 use holdfast_formats::rdb::StreamId;
 
 pub(super) use self::identity::Evidence;
-use super::archive::{OnMismatch, Options, Tally, note_skipped};
+use super::archive::{OnMismatch, Options, Tally};
 use super::client::Client;
 use super::cursor::{Cursor, Entry};
 use super::destination::Destination;
@@ -87,11 +87,6 @@ impl<'a, 'e> Archiver<'a, 'e> {
         let mut state = State::read(self.client, self.key)?;
         let (until, mut attempts) = (due.min(state.last_id), 0);
         while attempts < ATTEMPTS_MAX {
-            // After an upgrade during the run, `state` may lack the entries that volumes have taken.
-            if self.client.keeps_own_history(self.key)? {
-                note_skipped(self.key);
-                return Ok(());
-            }
             self.tally.show_progress(self.key, state.mark.id, until);
             let refusal = match self.step(&state, until) {
                 Ok(Step::Done) => return Ok(()),

@@ -109,19 +109,14 @@ impl<'e> Client<'e> {
         })
     }
 
-    /// Whether a key is the journal of a ledger, on a shard whose format level gives it volumes.
+    /// Whether a key is the journal of a ledger, on a server that has ledgers.
     pub(super) fn keeps_own_history(&mut self, key: &[u8]) -> Result<bool, JournalError> {
-        if ledger::owner_of(key)
-            .and_then(ledger::journal_key)
-            .is_none_or(|it| it != key)
-        {
+        let journal = ledger::owner_of(key).and_then(ledger::journal_key);
+        if journal.is_none_or(|it| it != key) {
             return Ok(false);
         }
-        // This finds the key's shard, even if the key is gone.
-        self.ask_each(key, &[vec![b"XINFO", b"GROUPS", key]])?;
-        let info = self.retry(|nodes| nodes.info(nodes.owner(key)))?;
-        let level = info.get("raft_format_level").and_then(|it| it.parse().ok());
-        Ok(level >= Some(ledger::LEVEL.0))
+        let info = self.retry(|nodes| nodes.info(ENTRY_NODE))?;
+        Ok(info.contains_key("holdfast_version"))
     }
 
     /// The server's clock, as the time since the Unix epoch.
@@ -162,7 +157,7 @@ impl<'e> Client<'e> {
         })
     }
 
-    /// The leaders of the groups that serve. Fails if none does. Releases up to 0.5.0 name none.
+    /// The leaders of the groups that serve. Fails if none does. Redis names none.
     pub(super) fn leaders(&mut self) -> Result<Vec<Leader>, JournalError> {
         let database = self.database;
         self.retry(|nodes| {
@@ -174,7 +169,7 @@ impl<'e> Client<'e> {
         })
     }
 
-    /// The two digests of RAFT LEADER, which needs no login from release 0.7.0 on.
+    /// The two digests of RAFT LEADER, which needs no login.
     pub(super) fn leader_digests(&mut self) -> Result<[Vec<u8>; 2], JournalError> {
         let began = Instant::now();
         loop {

@@ -111,7 +111,7 @@ fn leaders_at(old: &Endpoint, interrupt: &Interrupt) -> Result<Vec<Digests>, Jou
             JournalError::Interrupted => return Err(error),
             JournalError::Refused(_) => format!(
                 "warning: the server's last address, {}, does not say who it is, so the server is taken to have moved. \
-                 If Holdfast 0.6.0 or older serves there, check that this server is not a copy of it",
+                 If a database serves there, check that this server is not a copy of it",
                 old.address().to_string().escape_debug()
             ),
             _ => format!(

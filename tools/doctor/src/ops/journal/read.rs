@@ -216,7 +216,7 @@ impl Reader<'_> {
             // A ledger moves only its oldest entries to volumes.
             Some(_) if is_ledger && page.state.first_id.is_some_and(|it| it <= after) => {}
             Some(count) if is_ledger => self.lacks.push(format!(
-                "{count} entries have left the journal without being archived; from format level 9 on, \
+                "{count} entries have left the journal without being archived; \
                  the ledger keeps them in its volumes, and `ledger export` prints them"
             )),
             Some(lost) => self.lacks.push(loss_text(lost)),

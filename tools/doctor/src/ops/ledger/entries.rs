@@ -1,7 +1,7 @@
 //! `Entries`: gives a ledger's entries to a visitor in order, and names each gap between them.
 //!
 //! They come packed, in the blocks of LEDGER.ENTRIES. The feed supplies, as text, those that the ledger
-//! has given to a journal archive, and all of them where that command gives none.
+//! has given to a journal archive, and all of a broken ledger.
 
 use std::ops::ControlFlow;
 
@@ -50,9 +50,6 @@ struct Run<'r, 'e> {
     /// The ledger's last entry at the start, once that is known.
     goal: Option<StreamId>,
     visited_count: u64,
-    /// The user may not read volumes, so a gap in the journal is no sign of damage.
-    is_denied: bool,
-    has_fault: bool,
     /// The bar, and the time at its left end.
     progress: Option<(Progress, u64)>,
 }
@@ -99,15 +96,13 @@ impl<'e> Entries<'e> {
             visit,
             goal: None,
             visited_count: 0,
-            is_denied: false,
-            has_fault: false,
             progress: None,
         };
         loop {
             run.entries.interrupt.check()?;
             let end = match ask_after(source, run.entries.position)? {
-                Ok(reply) => run.take_block(source, &Block::parse(&reply)?)?,
-                Err(refusal) => Some(run.take_all_text(source, &refusal)?),
+                Some(reply) => run.take_block(source, &Block::parse(&reply)?)?,
+                None => Some(run.take_text(source, StreamId::MAX)?),
             };
             if let Some(end) = end {
                 return Ok(end);
@@ -148,22 +143,6 @@ impl Run<'_, '_> {
         )
     }
 
-    /// For a server of release 0.7.0, a user with the rules of that release, or a broken ledger.
-    fn take_all_text(
-        &mut self,
-        source: &mut Source<'_>,
-        refusal: &str,
-    ) -> Result<End, JournalError> {
-        self.is_denied = code_of(refusal) == "NOPERM";
-        let end = self.take_text(source, StreamId::MAX)?;
-        match self.is_denied && (self.has_fault || end == End::Lost) {
-            true => Err(JournalError::Refused(format!(
-                "the journal lacks entries, and only LEDGER.ENTRIES reads those in volumes: {refusal}"
-            ))),
-            false => Ok(end),
-        }
-    }
-
     /// Takes the entries before `next` from the feed.
     fn take_text(&mut self, source: &mut Source<'_>, next: StreamId) -> Result<End, JournalError> {
         let ((client, feed), mut is_at_next) = (source.feed()?, false);
@@ -189,11 +168,7 @@ impl Run<'_, '_> {
         }
         let flow = entry.read(|unpacked| {
             let fault = self.entries.checksums.take(entry, unpacked);
-            self.has_fault |= fault.is_some();
-            match self.is_denied && self.has_fault {
-                true => ControlFlow::Break(()),
-                false => (self.visit)(entry.id, Some(unpacked), fault),
-            }
+            (self.visit)(entry.id, Some(unpacked), fault)
         });
         flow.unwrap_or_else(|| (self.visit)(entry.id, None, Some("it is no entry of a ledger")))
     }
@@ -227,17 +202,11 @@ impl<'b> Block<'b> {
     }
 }
 
-/// The inner error says why only the feed can give entries.
-fn ask_after(
-    source: &mut Source<'_>,
-    after: StreamId,
-) -> Result<Result<Vec<u8>, String>, JournalError> {
-    let leaves_text = |error: &str| {
-        matches!(code_of(error), BROKEN | "NOPERM") || error.starts_with("ERR unknown command")
-    };
+/// `None` if the ledger is broken, so that only the feed can give entries.
+fn ask_after(source: &mut Source<'_>, after: StreamId) -> Result<Option<Vec<u8>>, JournalError> {
     match source.ask("LEDGER.ENTRIES", &[after.to_string().as_bytes()])? {
-        Err(error) if !leaves_text(&error) || source.feed().is_err() => Err(failure(error)),
-        reply => Ok(reply),
+        Err(error) if code_of(&error) == BROKEN && source.feed().is_ok() => Ok(None),
+        reply => reply.map(Some).map_err(failure),
     }
 }
 
@@ -252,7 +221,7 @@ fn last_until(
     };
     let (mut found, mut back_ms) = (None, 1);
     loop {
-        let Ok(reply) = ask_after(source, after)? else {
+        let Some(reply) = ask_after(source, after)? else {
             return Ok(None);
         };
         let block = Block::parse(&reply)?;

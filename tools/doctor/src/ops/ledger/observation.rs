@@ -176,8 +176,6 @@ fn text_of(map: Nested<'_>, field: &str) -> Vec<u8> {
     match (field, value.and_then(Nested::count)) {
         ("deadline", Some(_)) => SET.into(),
         ("deadline", None) => UNSET.into(),
-        // Release 0.7.0 cannot close an account.
-        ("closed", None) => "0".into(),
         (_, Some(number)) => number.to_string().into(),
         (_, None) => value.and_then(Nested::bytes).unwrap_or_default().into(),
     }

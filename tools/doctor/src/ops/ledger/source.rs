@@ -2,11 +2,10 @@
 
 use std::time::Duration;
 
-use holdfast_engine::commands::ledger::WAIT_MS_MAX;
 use holdfast_formats::rdb::StreamId;
 
 use super::offline::Offline;
-use crate::base::clock::{now_ms, utc_text};
+use crate::base::clock::utc_text;
 use crate::base::progress::Interrupt;
 use crate::inputs::backup::store::Store;
 use crate::ops::journal::client::Client;
@@ -94,8 +93,6 @@ impl<'s> Source<'s> {
                 let time = time_ms.to_string();
                 match self.ask("LEDGER.BALANCE", &[b"", b"AT", time.as_bytes()])? {
                     Err(error) if code_of(&error) != "NOACCOUNT" => error,
-                    // Release 0.7.0 answers for any moment.
-                    _ if time_ms > now_ms() + WAIT_MS_MAX => "that is in the future".to_owned(),
                     _ => return Ok(()),
                 }
             }

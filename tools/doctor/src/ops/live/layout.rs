@@ -38,7 +38,7 @@ impl Layout {
     }
 }
 
-/// The Raft group that a node names in its INFO. Redis and releases up to 0.4.0 name none.
+/// The Raft group that a node names in its INFO. Redis names none.
 pub(crate) fn group_of(info: &HashMap<String, String>) -> Option<Group> {
     let id = info.get("raft_group_id")?;
     let earlier_ids = info.get("raft_earlier_ids")?.split_terminator(',');

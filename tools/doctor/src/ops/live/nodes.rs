@@ -8,7 +8,7 @@ use bytes::BytesMut;
 use holdfast_engine::hashing::hash_slot;
 use holdfast_resp::encode_command;
 
-use super::server::{Endpoint, Reply, Server};
+use super::server::{Endpoint, Reply, Server, fields_of};
 use crate::base::progress::Interrupt;
 
 /// After these errors nothing was executed, and the request is repeated until the timeout.
@@ -125,12 +125,7 @@ impl<'i> Nodes<'i> {
 
     /// The fields of a node's INFO.
     pub(crate) fn info(&mut self, node: NodeId) -> Result<HashMap<String, String>, String> {
-        let text = self.call(node, &[b"INFO"])??;
-        let text = String::from_utf8_lossy(&text);
-        let fields = text.lines().filter_map(|line| line.split_once(':'));
-        Ok(fields
-            .map(|(name, value)| (name.to_owned(), value.to_owned()))
-            .collect())
+        Ok(fields_of(&self.call(node, &[b"INFO"])??))
     }
 
     /// Sends a command about a whole database, and flattens its reply.

@@ -1,5 +1,6 @@
 //! The connection to one node of a server.
 
+use std::collections::HashMap;
 use std::io::{self, BufRead as _, ErrorKind};
 use std::net::{IpAddr, ToSocketAddrs as _};
 use std::path::PathBuf;
@@ -16,6 +17,7 @@ use rustls::pki_types::ServerName;
 
 use super::address::Address;
 use super::tls::TlsFiles;
+use super::version;
 use crate::base::error::DoctorError;
 use crate::base::report::printable;
 
@@ -205,7 +207,7 @@ impl Endpoint {
         match server.call(&[b"PING"])? {
             Err(error) if self.may_be_loading && error.starts_with("LOADING") => Ok(server),
             Err(error) if !error.starts_with("NOPERM") => Err(error),
-            _ => Ok(server),
+            _ => server.check_version().map(|()| server),
         }
     }
 
@@ -254,6 +256,12 @@ impl Server {
             Err(error) if error.starts_with("NOAUTH") || error.starts_with("NOPERM") => Ok(()),
             Err(error) => Err(error),
         }
+    }
+
+    /// A user who may not read INFO gets the errors of the commands that an old server lacks.
+    fn check_version(&mut self) -> Result<(), String> {
+        let info = self.call(&[b"INFO", b"server", b"raft"])?;
+        version::check(&fields_of(&info.unwrap_or_default()))
     }
 
     /// Adds encoded commands to the pipeline.
@@ -345,6 +353,15 @@ impl Server {
         self.send()?;
         self.words()
     }
+}
+
+/// The fields of a reply to INFO.
+pub(super) fn fields_of(info: &[u8]) -> HashMap<String, String> {
+    let text = String::from_utf8_lossy(info);
+    let fields = text.lines().filter_map(|line| line.split_once(':'));
+    fields
+        .map(|(name, value)| (name.to_owned(), value.to_owned()))
+        .collect()
 }
 
 fn broken(error: &io::Error) -> String {

@@ -10,8 +10,6 @@ use crate::base::report::printable;
 use crate::ops::live::nodes::{ENTRY_NODE, Nodes, Request};
 
 const BY_HAND: &str = "cut over by hand, as in docs/migration-by-hand.md#cut-over-without-failover";
-/// The level from which Holdfast logs how far its copy has come, and the note.
-const FORMAT_LEVEL_MIN: u64 = 9;
 /// What TYPE may answer. A key that has just gone has `none`.
 const TYPES: &str = "none string list set zset hash stream ReJSON-RL MBbloom-- TSDB-TYPE";
 /// The modules that have no data, or whose data is checked by its type or its indexes.
@@ -77,10 +75,6 @@ impl Migration<'_> {
             (
                 major.is_some_and(|it: u64| it < 7),
                 format!("Redis {version} is older than 7.0; follow docs/migration-by-hand.md"),
-            ),
-            (
-                leader.info.number("raft_format_level") < FORMAT_LEVEL_MIN,
-                format!("Holdfast needs format level {FORMAT_LEVEL_MIN}; run RAFT UPGRADE"),
             ),
             (
                 is_local(source) && !is_local(leader),

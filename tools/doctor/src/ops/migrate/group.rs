@@ -67,7 +67,7 @@ impl Group {
         let entry = &mut self.members[0];
         entry.read_info()?;
         if entry.info.text(COPY_STATE).is_empty() {
-            return Err(format!("{} is not Holdfast 0.7 or later", entry.name()));
+            return Err(format!("{} is no node of Holdfast", entry.name()));
         }
         let status = entry.ask(&["RAFT", "STATUS"])?;
         let addresses = status.windows(2).filter(|it| it[0] == "address");

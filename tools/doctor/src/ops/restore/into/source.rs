@@ -148,7 +148,7 @@ fn keys_count(info: &HashMap<String, String>) -> u64 {
     counts.filter_map(|it| it.parse::<u64>().ok()).sum()
 }
 
-/// The server's shards that have slots. `None` if any does not tell, like Redis or release 0.4.0.
+/// The server's shards that have slots. `None` if any does not tell, like Redis.
 pub(super) fn groups(nodes: &mut Nodes<'_>) -> Option<Vec<Group>> {
     let primaries = primaries(nodes).ok()?.into_keys();
     primaries
