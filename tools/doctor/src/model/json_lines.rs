@@ -21,6 +21,7 @@ use serde_json::value::RawValue;
 use super::stream::{Entry, NodePacker};
 use super::value::{Key, ValueBuilder};
 use super::{document, json_text};
+use crate::base::report::characters;
 
 /// A byte string, encoded in JSON as one character per byte.
 #[derive(Debug, Deserialize, PartialEq, Eq, PartialOrd, Ord)]
@@ -211,7 +212,7 @@ pub(crate) fn begins(beginning: &[u8]) -> bool {
 /// The key of one line.
 ///
 /// # Errors
-/// A message that explains why the line is invalid.
+/// A message that explains why the line is invalid. Like the line, it has one character per byte.
 pub(crate) fn key(line: &[u8]) -> Result<Key, String> {
     let line: Line<'_> = serde_json::from_slice(line).map_err(|error| error.to_string())?;
     line.check_members()?;
@@ -321,7 +322,7 @@ fn put_hash(line: &Line<'_>, value: &RawValue, builder: &mut ValueBuilder) -> Re
         })?;
     }
     expiries.keys().next().map_or(Ok(()), |field| {
-        let field = String::from_utf8_lossy(&field.0);
+        let field = characters(&field.0);
         Err(format!(
             "`field_expires_at_ms` has `{field}`, which the hash lacks"
         ))

@@ -1,8 +1,8 @@
 //! Translates JSON lines between one character per byte, which holds any value, and UTF-8 text.
 //!
 //! A written line that is not ASCII says in its member `charset` which of the two it uses, so binary
-//! values stay exact. A line without that member was either typed, or written as bytes by `--raw` or by a
-//! release before 0.8.0. The lines of its file then have to show which.
+//! values stay exact. A line without that member is text, unless the reader knows better: from `--raw`, or
+//! because it reads a journal archive.
 
 use std::borrow::Cow;
 use std::io::{self, Write};
@@ -20,54 +20,6 @@ const BYTES: &str = "bytes";
 pub(crate) enum Charset {
     Utf8,
     Bytes,
-}
-
-impl Charset {
-    /// That of a line which leaves no doubt. An ASCII line means the same in both.
-    pub(crate) fn of_line(line: &[u8]) -> Option<Self> {
-        if is_plain(line) {
-            return Some(Self::Bytes);
-        }
-        if let Some(marked) = charset(line) {
-            return Some(marked);
-        }
-        match strings(line)
-            .filter_map(|(_, text)| text.chars().max())
-            .max()
-        {
-            Some('\u{100}'..) => Some(Self::Utf8),
-            Some('\u{80}'..) => None,
-            _ => Some(Self::Bytes),
-        }
-    }
-
-    /// That of the other lines of a file, if some lines speak for it and none against it.
-    pub(crate) fn of_file(bytes: &[u8]) -> Option<Self> {
-        let mut signs = bytes.split(|byte| *byte == b'\n').filter_map(Self::sign_in);
-        let first = signs.next()?;
-        signs.all(|sign| sign == first).then_some(first)
-    }
-
-    fn sign_in(line: &[u8]) -> Option<Self> {
-        if let Some(certain) = Self::of_line(line) {
-            return (certain == Self::Utf8).then_some(certain);
-        }
-        let has = |sign: fn(&str) -> bool| strings(line).any(|(_, text)| sign(&text));
-        // Nobody types `Ã«`, but those are the bytes of `ë`.
-        if has(|text| !text.is_ascii() && std::str::from_utf8(&bytes_of(text)).is_ok()) {
-            return Some(Self::Bytes);
-        }
-        let is_binary =
-            has(|text| text.contains(|it: char| it.is_control() && !it.is_ascii_whitespace()));
-        // The doctor writes no blanks between members, and escapes no character above U+007F.
-        let may_be_ours =
-            !line.is_ascii() && matches!(line.strip_prefix(b"{\"db\":"), Some([b'0'..=b'9', ..]));
-        match (may_be_ours, is_binary) {
-            (true, true) => Some(Self::Bytes),
-            (false, false) => Some(Self::Utf8),
-            _ => None,
-        }
-    }
 }
 
 /// Converts a line from one character per byte to UTF-8 text, if all its strings are valid UTF-8.

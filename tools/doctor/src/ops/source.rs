@@ -21,7 +21,7 @@ use crate::base::error::DoctorError;
 use crate::base::memory_bound::MemoryBound;
 use crate::base::os_memory::FileBytes;
 use crate::base::progress::{Interrupt, Progress};
-use crate::base::report::{Finding, Severity, printable, shown_path};
+use crate::base::report::{Finding, Severity, bytes_of, printable, shown_path};
 use crate::base::stdio::note;
 use crate::base::text_options::TextOptions;
 use crate::inputs::aof::build::Build;
@@ -47,8 +47,6 @@ use crate::model::{
 /// The number of records between progress updates.
 const RECORDS_PER_STEP: u64 = 1024;
 const BUFFER_BYTES: usize = 1 << 20;
-const UNKNOWN_CHARSET: &str = "its characters may be text, or one byte each, as releases before 0.8.0 wrote them. \
-    For text, add \"charset\":\"utf-8\" to this line; for bytes, give --raw";
 
 /// An input whose keys can be read.
 #[derive(Debug)]
@@ -252,9 +250,10 @@ impl Source {
         let progress = Progress::new("Reading", metadata.len(), interrupt);
         let mut stream = BufReader::with_capacity(BUFFER_BYTES, file);
         let (mut line, mut at) = (Vec::new(), 0u64);
-        let given =
-            (self.json.raw.then_some(Charset::Bytes)).or(self.json.utf8.then_some(Charset::Utf8));
-        let mut of_file = None;
+        let unmarked = match self.json.raw {
+            true => Charset::Bytes,
+            false => Charset::Utf8,
+        };
         for number in 1u64.. {
             line.clear();
             let read = stream.read_until(b'\n', &mut line);
@@ -270,16 +269,15 @@ impl Source {
             }
             let invalid = |what: &str| DoctorError::NothingDone {
                 path: path.clone(),
-                what: format!("line {number}: {}", printable(what.as_bytes())),
+                what: format!("line {number}: {}", printable(&bytes_of(what))),
             };
-            let charset = match given.or_else(|| Charset::of_line(line)).or(of_file) {
-                Some(charset) => charset,
-                None => {
-                    let found = Charset::of_file(&FileBytes::open(path)?);
-                    *of_file.insert(found.ok_or_else(|| invalid(UNKNOWN_CHARSET))?)
-                }
-            };
-            let key = json_lines::key(&json_text::as_bytes(line, charset))
+            if let Err(error) = str::from_utf8(line) {
+                let column = error.valid_up_to() + 1;
+                return Err(invalid(&format!(
+                    "byte {column} is not UTF-8; save the file as UTF-8"
+                )));
+            }
+            let key = json_lines::key(&json_text::as_bytes(line, unmarked))
                 .map_err(|what| invalid(&what))?;
             sink(Item::Key(key))?;
         }

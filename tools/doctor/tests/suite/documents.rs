@@ -51,9 +51,10 @@ fn a_document_survives_every_format_that_is_an_input_too() {
     let folder = folder_of(&[("cbor", &cbor), ("text", &text)]);
     let forms = ["rdb9", "rdb14", "valkey80", "aof", "json", "json --raw"];
     for (number, form) in forms.into_iter().enumerate() {
+        let flag = form.find(' ').map_or("", |at| &form[at..]);
         for line in [
             format!("convert cbor --to {form} --output out{number}"),
-            format!("diff text out{number}"),
+            format!("diff text out{number}{flag}"),
         ] {
             let (status, said) = run(folder.path(), &line);
             assert_eq!(status, 0, "{line}: {said}");

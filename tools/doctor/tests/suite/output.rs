@@ -98,28 +98,28 @@ fn utf8_keys_are_shown_as_text() {
 }
 
 #[test]
-fn json_lines_are_text_or_earlier_bytes_and_never_a_guess() {
+fn json_lines_are_text_unless_the_line_or_the_user_says_bytes() {
     let line = |key, value| {
         format!(r#"{{"db":0,"key":"{key}","type":"string","value":"{value}"}}"#) + "\n"
     };
     let zoe = line("k", "Zoë");
+    let marked = |charset| zoe.replace('}', &format!(r#","charset":"{charset}"}}"#));
     let (text, bytes) = (Some("Zoë".as_bytes()), Some(&b"Zo\xeb"[..]));
     for (file, flags, want) in [
-        (zoe.clone(), "", None),
+        (zoe.clone(), "", text),
         (zoe.clone(), " --raw", bytes),
-        (zoe.clone(), " --utf8", text),
-        (zoe.replace('}', r#","charset":"utf-8"}"#), "", text),
-        (zoe.replace(':', ": "), "", text),
+        (marked("utf-8"), "", text),
+        (marked("UTF-8"), " --raw", text),
+        (marked("bytes"), "", bytes),
+        (marked("latin-1"), "", None),
         (line("k", r"Zo\u00eb"), "", text),
-        (line("k", "ZoÃ«"), "", text),
-        (zoe.clone() + &line("typed", "商品"), "", text),
-        (zoe.clone() + &line("earlier", "ZoÃ«"), "", bytes),
-        (zoe.clone() + &line("earlier", r"\u0000ÿ"), "", bytes),
-        (
-            zoe.clone() + &line("earlier", "ZoÃ«") + &line("typed", "商品"),
-            "",
-            None,
-        ),
+        (line("k", r"\ud83d\ude00"), "", Some("😀".as_bytes())),
+        (line("k", r"\ud83d"), "", None),
+        (line("k", "ZoÃ«"), "", Some("ZoÃ«".as_bytes())),
+        (line("k", "ZoÃ«"), " --raw", text),
+        (line("k", "商品"), " --raw", None),
+        (line("other", "ZoÃ«") + &zoe, "", text),
+        (line("other", r"\u0000ÿ") + &zoe, "", text),
     ] {
         let folder = folder_of(&[("in", file.as_bytes())]);
         let (status, said) = run(
@@ -135,6 +135,40 @@ fn json_lines_are_text_or_earlier_bytes_and_never_a_guess() {
             (if want.is_some() { 0 } else { 4 }, want),
             "{file}{flags}: {said}"
         );
+    }
+}
+
+#[test]
+fn json_lines_in_another_encoding_are_refused() {
+    let line = b"{\"db\":0,\"key\":\"Zo\xeb\",\"type\":\"string\",\"value\":\"v\"}\n";
+    let folder = folder_of(&[("in", line)]);
+    let (status, said) = run(folder.path(), "convert in --output out.rdb");
+    assert_eq!(status, 4, "{said}");
+    assert!(said.contains("line 1: byte 18 is not UTF-8"), "{said}");
+}
+
+#[test]
+fn the_error_of_a_json_line_keeps_its_accents() {
+    let line = r#"{"db":0,"key":"k","type":"string","value":"v","größe":1}"#;
+    let folder = folder_of(&[("in", line.as_bytes())]);
+    let (_, said) = run(folder.path(), "convert in --output out.rdb");
+    assert!(said.contains("unknown field `größe`"), "{said}");
+}
+
+#[test]
+fn data_after_the_end_of_an_rdb_file_is_not_passed_over() {
+    let one = image("REDIS0009", b"\x00\x01a\x01b");
+    let two = [one.clone(), image("REDIS0009", b"\x00\x01c\x01d")].concat();
+    let folder = folder_of(&[("one", &one), ("two", &two)]);
+    for line in [
+        "diff one two",
+        "memory two",
+        "inspect two --keys --min-length 1",
+        "convert two --output out.rdb",
+    ] {
+        let (status, said) = run(folder.path(), line);
+        assert_eq!(status, 1, "{line}: {said}");
+        assert!(said.contains("bytes after the end"), "{line}: {said}");
     }
 }
 
