@@ -7,10 +7,11 @@
 //! | `output_file`, `output_folder` | atomic creation of outputs |
 //! | `stdio`, `progress` | printing, the progress bar, and interruption by signals |
 //! | `memory_bound`, `os_memory` | the `--memory` limit, memory-mapped files and the counting allocator |
-//! | `clock` | the wall clock |
+//! | `clock`, `duration` | the wall clock; the syntax of durations |
 //! | `shell` | quoting for printed commands |
 
 pub(crate) mod clock;
+pub(crate) mod duration;
 pub mod error;
 pub mod memory_bound;
 pub(crate) mod name_list;

@@ -7,6 +7,7 @@ use clap::Args;
 
 use super::flags::{Shared as _, Takes};
 use super::keys::Encryption;
+use crate::base::duration;
 use crate::base::error::DoctorError;
 use crate::base::outcome::Shortfall;
 use crate::base::progress::Interrupt;
@@ -50,14 +51,14 @@ pub(super) struct BackupArguments {
     #[arg(long, conflicts_with_all = ["follow", "keep", "json"])]
     take_over: bool,
     /// The time between uploads with --follow
-    #[arg(long, value_name = "DURATION", default_value = "1s", value_parser = duration, requires = "follow")]
+    #[arg(long, value_name = "DURATION", default_value = "1s", value_parser = positive_duration, requires = "follow")]
     interval: Duration,
     /// How far back the backup can restore; older objects are deleted. The backup remembers it
     /// [default for a new backup: 7d]
-    #[arg(long, value_name = "DURATION", value_parser = duration)]
+    #[arg(long, value_name = "DURATION", value_parser = positive_duration)]
     keep: Option<Duration>,
     /// The minimum time between uploads of base snapshots; at most a quarter of --keep is used
-    #[arg(long, value_name = "DURATION", default_value = "6h", value_parser = duration)]
+    #[arg(long, value_name = "DURATION", default_value = "6h", value_parser = positive_duration)]
     base_interval: Duration,
     /// The target size of a log chunk; smaller chunks are merged
     #[arg(long, value_name = "BYTES", default_value_t = 4 << 20, value_parser = clap::value_parser!(u64).range(1..=1 << 30))]
@@ -73,12 +74,13 @@ pub(super) struct BackupArguments {
 }
 
 /// A positive duration such as `500ms` or `7d`.
-fn duration(text: &str) -> Result<Duration, String> {
-    let parsed = humantime::parse_duration(text).ok();
-    let positive = parsed.filter(|duration| !duration.is_zero());
-    positive.ok_or_else(|| {
-        "expected a positive duration with a unit, such as 500ms, 90s, 12h or 7d".to_owned()
-    })
+fn positive_duration(text: &str) -> Result<Duration, String> {
+    const EXPECTED: &str =
+        "expected a positive duration with a unit, such as 500ms, 90s, 12h or 7d";
+    match duration::parse(text) {
+        Ok(Duration::ZERO) => Err(EXPECTED.to_owned()),
+        parsed => parsed.map_err(|why| format!("{why}; {EXPECTED}")),
+    }
 }
 
 pub(crate) fn run(

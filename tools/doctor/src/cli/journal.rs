@@ -11,6 +11,7 @@ use holdfast_engine::ledger::journal_key;
 use super::flags::{Shared as _, Takes};
 use super::keys::{Encryption, KeyFile};
 use super::times::Period;
+use crate::base::duration;
 use crate::base::error::DoctorError;
 use crate::base::outcome::Shortfall;
 use crate::base::progress::Interrupt;
@@ -69,7 +70,7 @@ pub(super) struct ArchiveArguments {
     #[arg(filter = "pattern", required = true)]
     pattern: Vec<OsString>,
     /// Archive entries older than this. That goes by their ids and the server's clock; 0s archives all
-    #[arg(long, value_name = "DURATION", default_value = "1d", value_parser = humantime::parse_duration)]
+    #[arg(long, value_name = "DURATION", default_value = "1d", value_parser = duration::parse)]
     older_than: Duration,
     /// The target size of a file, before compression
     #[arg(long, value_name = "BYTES", default_value_t = 16 << 20, value_parser = clap::value_parser!(u32).range(1..=1 << 30))]

@@ -7,6 +7,7 @@ use clap::Args;
 
 use super::diff::servers::LimitArguments;
 use super::flags::{Shared as _, Takes};
+use crate::base::duration;
 use crate::base::error::DoctorError;
 use crate::base::outcome::Shortfall;
 use crate::base::progress::Interrupt;
@@ -55,7 +56,7 @@ pub(super) struct MigrateArguments {
     #[arg(long, value_name = "HOST:PORT|OPTION|user:NAME")]
     ignore: Vec<String>,
     /// How long a FAILOVER may take
-    #[arg(long, value_name = "DURATION", default_value = "5s", value_parser = humantime::parse_duration)]
+    #[arg(long, value_name = "DURATION", default_value = "5s", value_parser = duration::parse)]
     pause_max: Duration,
     /// The primary's name, if the Sentinel watches several
     #[arg(long)]

@@ -11,6 +11,7 @@ use super::flags::{Shared as _, Takes};
 use super::keys::KeyFile;
 use super::output::form_for;
 use crate::base::clock::{now_ms, utc_text};
+use crate::base::duration;
 use crate::base::error::DoctorError;
 use crate::base::memory_bound::MemoryBound;
 use crate::base::outcome::Shortfall;
@@ -92,7 +93,7 @@ pub(super) struct RestoreArguments {
     #[arg(long, requires = "skip_flush")]
     accept_doubt: bool,
     /// How far back from the last flush to look for earlier flushes. The newest one that removed a selected key is undone
-    #[arg(long, value_name = "DURATION", default_value = "10m", value_parser = humantime::parse_duration)]
+    #[arg(long, value_name = "DURATION", default_value = "10m", value_parser = duration::parse)]
     flush_lookback: Duration,
     /// How many times --skip-flush tries a key that keeps changing
     #[arg(long, value_name = "NUMBER", default_value_t = 10, value_parser = clap::value_parser!(u32).range(1..))]

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use clap::Args;
 
+use crate::base::duration;
 use crate::base::error::DoctorError;
 use crate::ops::diff::servers::Limits;
 use crate::ops::live::server::{Endpoint, Login};
@@ -15,10 +16,10 @@ pub(crate) struct LimitArguments {
     #[arg(long, value_name = "NUMBER", default_value_t = 5)]
     rechecks: u32,
     /// The pause before each of those reads
-    #[arg(long, value_name = "DURATION", default_value = "1s", value_parser = humantime::parse_duration)]
+    #[arg(long, value_name = "DURATION", default_value = "1s", value_parser = duration::parse)]
     recheck_interval: Duration,
     /// By how much the expiry times of equal keys may differ
-    #[arg(long, value_name = "DURATION", default_value = "1s", value_parser = humantime::parse_duration)]
+    #[arg(long, value_name = "DURATION", default_value = "1s", value_parser = duration::parse)]
     ttl_tolerance: Duration,
     /// Stop when more keys than this differ
     #[arg(long, value_name = "NUMBER", default_value_t = 10_000)]

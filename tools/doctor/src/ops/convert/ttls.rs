@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use clap::Args;
 
+use crate::base::duration;
 use crate::model::{Item, Value};
 
 /// Redis refuses a file with a hash field that expires later.
@@ -16,7 +17,7 @@ pub(crate) struct TtlChange {
     #[arg(long, conflicts_with = "shift_ttls")]
     drop_ttls: bool,
     /// Let keys and hash fields expire this much later, such as 36h or 30d
-    #[arg(long, value_name = "DURATION", value_parser = humantime::parse_duration)]
+    #[arg(long, value_name = "DURATION", value_parser = duration::parse)]
     shift_ttls: Option<Duration>,
 }
 

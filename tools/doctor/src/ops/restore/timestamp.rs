@@ -6,6 +6,7 @@
 use chrono::{FixedOffset, Local, NaiveDate, NaiveDateTime, NaiveTime, SecondsFormat};
 
 use crate::base::clock::now_ms;
+use crate::base::duration;
 
 const MS_PER_SECOND: i64 = 1000;
 /// Integers from this value up are milliseconds. It is in the year 5138 as seconds, and in 1973 as
@@ -25,8 +26,13 @@ pub fn parse(text: &str) -> Result<i64, String> {
     parse_at(text, now_ms()).ok_or_else(|| advice(text).unwrap_or_else(|| EXPECTED.to_owned()))
 }
 
-/// The spellings to choose from, for a day or for a time without an offset.
+/// What is wrong with an age, or the spellings to choose from for a day or a time without an offset.
 fn advice(text: &str) -> Option<String> {
+    if let Some(age) = age_in(text) {
+        return duration::parse(age)
+            .err()
+            .map(|why| format!("{why}; {EXPECTED}"));
+    }
     if let Some(day) = day(text) {
         let (first, last) = (
             day.and_time(NaiveTime::MIN),
@@ -75,7 +81,7 @@ fn parse_at(text: &str, now_ms: i64) -> Option<i64> {
     let ms = number(text).filter(|number| *number >= MS_MIN);
     ms.or_else(|| seconds(text))
         .or_else(|| date(&text.to_ascii_uppercase()))
-        .or_else(|| now_ms.checked_sub(age_ms(&text.to_ascii_lowercase())?))
+        .or_else(|| now_ms.checked_sub(age_ms(text)?))
         .filter(|ms| *ms >= 0 && day(text).is_none())
 }
 
@@ -95,11 +101,20 @@ fn number(digits: &str) -> Option<i64> {
 }
 
 fn age_ms(text: &str) -> Option<i64> {
-    if text == "now" {
+    if text.eq_ignore_ascii_case("now") {
         return Some(0);
     }
-    let age = humantime::parse_duration(text.strip_suffix("ago")?.trim_end()).ok()?;
-    age.as_millis().try_into().ok()
+    duration::parse(age_in(text)?)
+        .ok()?
+        .as_millis()
+        .try_into()
+        .ok()
+}
+
+/// The text before `ago`.
+fn age_in(text: &str) -> Option<&str> {
+    let (age, word) = text.split_at_checked(text.len().checked_sub("ago".len())?)?;
+    word.eq_ignore_ascii_case("ago").then(|| age.trim_end())
 }
 
 fn date(text: &str) -> Option<i64> {
@@ -152,6 +167,7 @@ mod tests {
             ("now", NOW_MS),
             ("10m ago", NOW_MS - 600_000),
             ("10 Minutes ago", NOW_MS - 600_000),
+            ("1 Month AGO", NOW_MS - 2_630_016_000),
             ("1h 30m ago", NOW_MS - 5_400_000),
             ("2d ago", NOW_MS - 172_800_000),
             ("250ms ago", NOW_MS - 250),
@@ -173,6 +189,9 @@ mod tests {
             "2026-11-25T03:30:00.250",
             "10m",
             "10 ago",
+            "1M ago",
+            "1H 30M AGO",
+            "1 30m ago",
             "ago",
             "100years ago",
             "2026-02-29T00:00:00Z",

@@ -14,6 +14,7 @@ use object_store::{Certificate, ClientOptions, RetryConfig};
 
 use super::s3_credentials::{FILE_VARIABLE, FileCredentials, Part, Variables};
 use super::s3_retry::{RETRY_TIME_DEFAULT, RETRY_TIME_VARIABLE};
+use crate::base::duration;
 use crate::base::report::shown_path;
 use crate::base::stdio::note;
 
@@ -123,8 +124,10 @@ impl S3Settings {
     /// How long one request may be retried.
     pub(super) fn retry_time(&self) -> Result<Duration, String> {
         let given = self.variables.get(RETRY_TIME_VARIABLE);
-        let parsed = given.map_or(Ok(RETRY_TIME_DEFAULT), |it| humantime::parse_duration(it));
-        parsed.map_err(|_| format!("{RETRY_TIME_VARIABLE} must be a duration such as 90s or 1h"))
+        let parsed = given.map_or(Ok(RETRY_TIME_DEFAULT), |it| duration::parse(it));
+        parsed.map_err(|why| {
+            format!("{RETRY_TIME_VARIABLE} must be a duration such as 90s or 1h: {why}")
+        })
     }
 
     /// Whether the token in the environment has expired. Unlike a role's or a file's, it is never renewed.
