@@ -48,7 +48,7 @@ pub mod process_list;
 mod renames;
 pub mod rewrite;
 pub mod sealed;
-mod secret_file;
+pub mod secret_file;
 mod spelling;
 pub mod start;
 mod tuning;

@@ -21,8 +21,11 @@ pub(super) fn option_of(directive: &str) -> Option<&'static Definition> {
     definition.is_secret().then_some(definition)
 }
 
-/// The secret in a file. The error omits the path, which may be the secret itself, given by mistake.
-pub(super) fn read(path: &Path) -> Result<Vec<u8>, String> {
+/// The secret in a file. The doctor's password files follow the same rules.
+///
+/// # Errors
+/// What is wrong with the file. It omits the path, which may be the secret itself, given by mistake.
+pub fn read(path: &Path) -> Result<Vec<u8>, String> {
     let mut bytes = Vec::new();
     File::open(path)
         .and_then(|file| file.take(BYTES_MAX as u64 + 1).read_to_end(&mut bytes))

@@ -42,6 +42,7 @@ mod pages;
 mod rdb_samples;
 mod recovery_rates;
 mod restore;
+mod secret_files;
 mod shards;
 mod timeline;
 mod unsupported;

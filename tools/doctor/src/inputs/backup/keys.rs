@@ -119,7 +119,8 @@ impl Keys {
             return known;
         }
         let read = read_identities(&self.path).unwrap_or_else(|error| {
-            note(&format!("warning: keeping the old keys: {error}"));
+            let why = error.with_causes();
+            note(&format!("warning: keeping the old keys: {why}"));
             Vec::new()
         });
         let own = self.recipients.first().map(fingerprint);
@@ -197,7 +198,12 @@ fn read_identities(path: &Path) -> Result<Vec<Identity>, DoctorError> {
         let line = String::from_utf8_lossy(without_byte_order_marks(line));
         let line = line.trim();
         if !line.is_empty() && !line.starts_with('#') {
-            let failed = |_| invalid(&format!("line {number} is not a private key"));
+            let failed = |_| match line.parse::<Recipient>() {
+                Ok(_) => invalid(&format!(
+                    "line {number} is not a private key, but a public one"
+                )),
+                Err(_) => invalid(&format!("line {number} is not a private key")),
+            };
             identities.push(line.parse::<Identity>().map_err(failed)?);
         }
     }

@@ -9,8 +9,8 @@ use std::time::Duration;
 
 use bytes::BytesMut;
 use clap::{ArgGroup, Args};
+use holdfast_config::secret_file;
 use holdfast_net::blocking::{self, Connection};
-use holdfast_net::without_byte_order_marks;
 use holdfast_resp::{ReplyError, ReplyScanner, Token, encode_command, read_reply, tokens};
 use rustls::ClientConfig;
 use rustls::pki_types::ServerName;
@@ -76,10 +76,11 @@ impl Login {
             let variable = variable.map(std::ffi::OsString::into_encoded_bytes);
             return Ok(address.password.clone().or(variable));
         };
-        let text = std::fs::read(path).map_err(DoctorError::io("read", path))?;
-        let text = without_byte_order_marks(&text);
-        let line = text.split(|byte| b"\r\n".contains(byte)).next();
-        Ok(line.map(<[u8]>::to_vec))
+        let unusable = |what| DoctorError::NothingDone {
+            path: path.clone(),
+            what: format!("no password: {what}"),
+        };
+        secret_file::read(path).map(Some).map_err(unusable)
     }
 }
 

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 use std::fs::File;
-use std::io::Read as _;
+use std::io::{self, Read as _};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
 
@@ -32,13 +32,7 @@ pub(super) enum Part {
 impl Part {
     /// An absent or unreadable file sets nothing.
     pub(super) fn read(&self, path: &Path) -> Variables {
-        let mut text = String::new();
-        let read = |file: File| file.take(FILE_BYTES_MAX).read_to_string(&mut text);
-        // A pipe can be read only once.
-        match path.is_file() && File::open(path).and_then(read).is_ok() {
-            true => self.parse(&text),
-            false => Variables::new(),
-        }
+        text_of(path).map_or_else(|_| Variables::new(), |text| self.parse(&text))
     }
 
     fn parse(&self, text: &str) -> Variables {
@@ -60,6 +54,14 @@ impl Part {
             }
         }
     }
+}
+
+pub(super) fn text_of(path: &Path) -> io::Result<String> {
+    // A pipe can be read only once.
+    if !path.metadata()?.is_file() {
+        return Err(io::Error::other("it is not a regular file"));
+    }
+    io::read_to_string(File::open(path)?.take(FILE_BYTES_MAX))
 }
 
 /// `None` if it takes a shell to know the values. That shell has then put them into the environment.

@@ -12,7 +12,7 @@ use std::{env, fs};
 use object_store::aws::{AmazonS3, AmazonS3Builder, AmazonS3ConfigKey, Checksum};
 use object_store::{Certificate, ClientOptions, RetryConfig};
 
-use super::s3_credentials::{FILE_VARIABLE, FileCredentials, Part, Variables};
+use super::s3_credentials::{FILE_VARIABLE, FileCredentials, Part, Variables, text_of};
 use super::s3_retry::{RETRY_TIME_DEFAULT, RETRY_TIME_VARIABLE};
 use crate::base::duration;
 use crate::base::report::shown_path;
@@ -147,8 +147,12 @@ impl S3Settings {
         {
             return Ok(());
         }
+        let file = self.variables.get(FILE_VARIABLE);
+        let why = file.map_or_else(String::new, |it| {
+            format!(" ({})", why_unusable(it.as_ref()))
+        });
         Err(format!(
-            "no S3 credentials; set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or {FILE_VARIABLE} to a readable file that has them, or {INSTANCE_CREDENTIALS}=yes to use the role of this EC2 instance"
+            "no S3 credentials{why}; set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or {FILE_VARIABLE} to a readable file that has them, or {INSTANCE_CREDENTIALS}=yes to use the role of this EC2 instance"
         ))
     }
 
@@ -210,10 +214,19 @@ fn warn_of_unusable(path: &Path) {
     if !matches!(path.try_exists(), Ok(false)) {
         WARNING.call_once(|| {
             note(&format!(
-                "warning: {FILE_VARIABLE}: {} is unreadable, or has neither plain assignments nor the profile's credentials; using the environment",
-                shown_path(path)
+                "warning: {FILE_VARIABLE}: {}; using the environment",
+                why_unusable(path)
             ));
         });
+    }
+}
+
+/// For a credentials file that has given no credentials.
+fn why_unusable(path: &Path) -> String {
+    let shown = shown_path(path);
+    match text_of(path) {
+        Ok(_) => format!("{shown} has neither plain assignments nor the profile's credentials"),
+        Err(error) => format!("cannot read {shown}: {error}"),
     }
 }
 
@@ -247,6 +260,25 @@ mod tests {
         ] {
             let checked = settings(variables).check_credentials();
             assert_eq!(checked.is_ok(), is_enough, "{variables}");
+        }
+    }
+
+    #[test]
+    fn a_credentials_file_that_gives_none_is_named_with_the_cause() {
+        let folder = tempfile::tempdir().expect("a folder");
+        fs::write(folder.path().join("other"), "[other]\n").expect("written");
+        fs::write(folder.path().join("wide"), b"\xff\xfe[\0").expect("written");
+        for (name, want) in [
+            ("absent", "No such file"),
+            ("", "not a regular file"),
+            ("wide", "UTF-8"),
+            ("other", "nor the profile's credentials"),
+        ] {
+            let path = folder.path().join(name);
+            let checked =
+                settings(&format!("{FILE_VARIABLE}={}", path.display())).check_credentials();
+            let error = checked.expect_err(name);
+            assert!(error.contains(want), "{error}");
         }
     }
 
