@@ -128,7 +128,6 @@ fn pending_ids(stream: &Stream) -> impl Iterator<Item = StreamId> {
 /// XCLAIM ignores an id without an entry. A pending entry whose message was deleted or trimmed thus gets
 /// a placeholder, which is removed in the same way afterwards.
 fn stream_commands(name: &[u8], stream: &Stream, sink: Sink<'_>) -> io::Result<()> {
-    let last = id_text(stream.meta.last_id);
     let ids = pending_ids(stream).filter(|id| *id <= stream.meta.last_id);
     let mut ids = ids.collect::<BTreeSet<_>>().into_iter().peekable();
     let (mut trimmed, mut deleted) = (Vec::new(), Vec::new());
@@ -154,35 +153,45 @@ fn stream_commands(name: &[u8], stream: &Stream, sink: Sink<'_>) -> io::Result<(
         // Create an empty stream by adding an entry with MAXLEN 0. XADD rejects the id 0-0.
         let id = match stream.meta.last_id {
             StreamId { ms: 0, sequence: 0 } => "0-1".to_owned(),
-            _ => last.clone(),
+            last => id_text(last),
         };
         sink(&[b"XADD", name, b"MAXLEN", b"0", id.as_bytes(), b"x", b"y"])?;
     }
-    match stream.meta.counters {
-        Some(counters) => {
-            let added = counters.entries_added.to_string();
-            let deleted = id_text(counters.max_deleted_id);
-            sink(&[
-                b"XSETID",
-                name,
-                last.as_bytes(),
-                b"ENTRIESADDED",
-                added.as_bytes(),
-                b"MAXDELETEDID",
-                deleted.as_bytes(),
-            ])?;
-        }
-        None => sink(&[b"XSETID", name, last.as_bytes()])?,
-    }
+    let placeholders_count = (trimmed.len() + deleted.len()) as u64;
+    set_id(name, stream, placeholders_count, sink)?;
     for group in &stream.groups {
         group_commands(name, group, sink)?;
     }
     in_groups(b"XDEL", name, &deleted, &|id| vec![id], sink)?;
-    if trimmed.is_empty() {
-        return Ok(());
+    if !trimmed.is_empty() {
+        let length = stream.meta.length.to_string();
+        sink(&[b"XTRIM", name, b"MAXLEN", length.as_bytes()])?;
     }
-    let length = stream.meta.length.to_string();
-    sink(&[b"XTRIM", name, b"MAXLEN", length.as_bytes()])
+    // The placeholders have changed the counters.
+    match placeholders_count > 0 && stream.meta.counters.is_some() {
+        true => set_id(name, stream, 0, sink),
+        false => Ok(()),
+    }
+}
+
+/// XSETID refuses a count of added entries below the present length.
+fn set_id(name: &[u8], stream: &Stream, placeholders_count: u64, sink: Sink<'_>) -> io::Result<()> {
+    let last = id_text(stream.meta.last_id);
+    let Some(counters) = stream.meta.counters else {
+        return sink(&[b"XSETID", name, last.as_bytes()]);
+    };
+    let length = stream.meta.length + placeholders_count;
+    let added = counters.entries_added.max(length).to_string();
+    let deleted = id_text(counters.max_deleted_id);
+    sink(&[
+        b"XSETID",
+        name,
+        last.as_bytes(),
+        b"ENTRIESADDED",
+        added.as_bytes(),
+        b"MAXDELETEDID",
+        deleted.as_bytes(),
+    ])
 }
 
 fn add_placeholder(name: &[u8], id: StreamId, sink: Sink<'_>) -> io::Result<Vec<u8>> {

@@ -17,7 +17,7 @@ use serde::Serialize;
 
 use super::commands::{commands_of, has_pending_beyond_end};
 use super::rdb_value::Loss;
-use super::{csv, json, rdb_value};
+use super::{clamp, csv, json, rdb_value};
 use crate::base::clock::now_ms;
 use crate::base::report::printable;
 use crate::base::stdio::note;
@@ -309,6 +309,22 @@ impl<W: Write> FormWriter<W> {
             self.lose(what, Some(&key.name));
             return Ok(());
         }
+        let clamped = match self.form {
+            Form::Aof | Form::Resp => clamp::for_commands(&key.value),
+            Form::Rdb12 | Form::Rdb14 => clamp::for_redis_file(&key.value),
+            _ => None,
+        };
+        let Some((value, what)) = clamped else {
+            return self.write_key(key);
+        };
+        self.lose(what, Some(&key.name));
+        self.write_key(&Key {
+            value,
+            ..key.clone()
+        })
+    }
+
+    fn write_key(&mut self, key: &Key) -> io::Result<()> {
         self.keys += 1;
         self.volumes.extend(key.volumes());
         let is_new = self.database.replace(key.database) != Some(key.database);
@@ -320,7 +336,7 @@ impl<W: Write> FormWriter<W> {
                 }
                 let attributes = KeyAttributes {
                     expires_at_ms: key.expires_at_ms,
-                    idle_seconds: key.idle_seconds,
+                    idle_seconds: key.idle_seconds.map(|it| it.min(clamp::COUNT_MAX)),
                     frequency: key.frequency,
                 };
                 let value = writer.key(&key.name, attributes)?;

@@ -4,14 +4,14 @@
 //! A member that is unknown, missing or of no use to the key's type is an error, and so is a value
 //! that no server could hold. `docs/doctor-reference.md` describes the format.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::marker::PhantomData;
 
 use holdfast_formats::LISTPACK_BYTES_MAX;
 use holdfast_formats::rdb::{
-    JSON_ID, JSON_TYPE, Part, ProducerState, Refused, StreamCounters, StreamId, StreamMeta,
-    ValueSink as _,
+    Compression, DumpWriter, JSON_ID, JSON_TYPE, Part, ProducerState, Refused, StreamCounters,
+    StreamId, StreamMeta, ValueSink as _, restore,
 };
 use holdfast_net::without_byte_order_marks;
 use serde::de::{DeserializeOwned, MapAccess, Visitor};
@@ -139,6 +139,9 @@ impl Line<'_> {
             if is_given && !applies {
                 return Err(format!("`{member}` does not apply to the type `{name}`"));
             }
+        }
+        if i32::try_from(self.db).is_err() {
+            return Err("`db` is beyond the databases of any server".to_owned());
         }
         if self.max_deleted_id.is_some() && self.entries_added.is_none() {
             return Err("`max_deleted_id` needs a stream with `entries_added`".to_owned());
@@ -268,9 +271,23 @@ fn put(line: &Line<'_>, builder: &mut ValueBuilder) -> Result<(), String> {
             let id = line.module_id;
             let id = id.ok_or_else(|| format!("unknown type `{other}` without a module_id"))?;
             let payload = &read::<Bytes>(value)?.0;
+            check_module(id, payload)?;
             part(Part::Module { id, payload })
         }
     }
+}
+
+/// Commands pass a payload on unread, so only the server would notice a malformed one.
+fn check_module(id: u64, payload: &[u8]) -> Result<(), String> {
+    let mut dump = DumpWriter::new(Compression::None);
+    let mut writer = dump.value();
+    writer
+        .module(id, payload)
+        .expect("memory takes every write");
+    writer.finish();
+    let read = restore(&dump.finish(), &mut ValueBuilder::default());
+    read.map(drop)
+        .map_err(|_| "its value is no payload of a module".to_owned())
 }
 
 /// The text of a document whose strings have one character per byte, like all others of a line.
@@ -340,8 +357,8 @@ fn put_stream(line: &Line<'_>, value: &RawValue, builder: &mut ValueBuilder) -> 
                 "a stream entry that is too long, or has a field without a value".to_owned(),
             );
         }
-        if ids.last().is_some_and(|last| *last >= id.0) {
-            return Err("stream entries whose ids do not increase".to_owned());
+        if id.0 <= ids.last().copied().unwrap_or(StreamId::MIN) {
+            return Err("stream entries whose ids do not increase from 0-1 on".to_owned());
         }
         ids.push(id.0);
         let mut words = words.into_iter().map(|word| word.0);
@@ -367,6 +384,9 @@ fn put_stream(line: &Line<'_>, value: &RawValue, builder: &mut ValueBuilder) -> 
     if let Some(producers) = &line.idmp {
         part(Part::StreamProducers(&producer_state(producers)?))?;
     }
+    if has_twice(line.groups.iter().map(|it| &it.name)) {
+        return Err("two groups with the same name".to_owned());
+    }
     for group in &line.groups {
         put_group(group, &mut |part| builder.part(part).map_err(refused))?;
         let ids: Vec<StreamId> = group.released.iter().map(|id| id.0).collect();
@@ -378,6 +398,11 @@ fn put_stream(line: &Line<'_>, value: &RawValue, builder: &mut ValueBuilder) -> 
         released.ok_or("`released` ids that do not match the pending entries")?;
     }
     Ok(())
+}
+
+fn has_twice<'n>(mut names: impl Iterator<Item = &'n Bytes>) -> bool {
+    let mut seen = BTreeSet::new();
+    names.any(|name| !seen.insert(name))
 }
 
 /// Whether the consumer with the empty name is there only to own the released entries.
@@ -420,6 +445,9 @@ fn put_group(
         last_id: group.last_id.0,
         entries_read: group.entries_read,
     })?;
+    if has_twice(group.consumers.iter().map(|it| &it.name)) {
+        return Err("two consumers with the same name".to_owned());
+    }
     for consumer in &group.consumers {
         part(Part::StreamConsumer {
             name: &consumer.name.0,
@@ -427,12 +455,12 @@ fn put_group(
             active_ms: consumer.active_ms,
         })?;
     }
-    let mut last = None;
+    let mut last = StreamId::MIN;
     for pending in &group.pending {
-        if pending.consumer >= group.consumers.len() || last >= Some(pending.id.0) {
+        if pending.consumer >= group.consumers.len() || last >= pending.id.0 {
             return Err("a pending entry without a consumer, or out of order".to_owned());
         }
-        last = Some(pending.id.0);
+        last = pending.id.0;
         part(Part::StreamPending {
             id: pending.id.0,
             delivered_ms: pending.delivered_ms,
@@ -480,11 +508,37 @@ mod tests {
                 r#""type":"stream","value":[["2-1",["a"]]]}"#,
                 "field without a value",
             ),
+            (
+                r#""type":"stream","value":[["0-0",["a","b"]]]}"#,
+                "from 0-1 on",
+            ),
+            (r#""type":"other","module_id":1,"value":"x"}"#, "no payload"),
             (r#""type":"string"}"#, "value"),
             ("", "EOF"),
         ] {
             let error = key(format!("{begin}{rest}").as_bytes()).expect_err(rest);
             assert!(error.contains(want), "{rest}: {error}");
+        }
+    }
+
+    #[test]
+    fn groups_that_no_server_can_hold_are_rejected() {
+        let group = |consumers: &str, pending: &str| {
+            format!(
+                r#"{{"name":"g","last_id":"0-0","consumers":[{consumers}],"pending":[{pending}]}}"#
+            )
+        };
+        let consumer = r#"{"name":"c","seen_ms":1}"#;
+        let pending = r#"{"id":"0-0","consumer":0,"delivered_ms":1,"deliveries":1}"#;
+        for (groups, want) in [
+            ([group("", ""), group("", "")].join(","), "two groups"),
+            (group(&[consumer; 2].join(","), ""), "two consumers"),
+            (group(consumer, pending), "out of order"),
+        ] {
+            let line =
+                format!(r#"{{"db":0,"key":"s","type":"stream","value":[],"groups":[{groups}]}}"#);
+            let error = key(line.as_bytes()).expect_err(&line);
+            assert!(error.contains(want), "{error}");
         }
     }
 

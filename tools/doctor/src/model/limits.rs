@@ -6,7 +6,9 @@
 use holdfast_formats::rdb::{Dialect, Part, ProducerState, Refused};
 
 /// Redis keeps the expiry time of a hash field in 48 bits. Valkey has no such limit.
-const REDIS_FIELD_EXPIRES_AT_MS_MAX: u64 = (1 << 48) - 1;
+pub(crate) const REDIS_FIELD_EXPIRES_AT_MS_MAX: u64 = (1 << 48) - 1;
+/// Its commands take no later one than this.
+pub(crate) const FIELD_EXPIRES_AT_MS_MAX: u64 = (1 << 46) - 1;
 
 /// Refuses a part that is out of range. Without a dialect, only the limits of all servers apply.
 pub(crate) fn admit(part: &Part<'_>, dialect: Option<Dialect>) -> Result<(), Refused> {

@@ -373,3 +373,52 @@ fn ttls_of_keys_and_fields_are_dropped_or_shifted() {
         );
     }
 }
+
+#[test]
+fn a_number_that_the_target_would_refuse_gets_the_nearest_value_and_is_reported() {
+    let hash = r#""type":"hash","value":{"f":"v"},"field_expires_at_ms":{"f":900000000000000}"#;
+    let stream = |rest| format!(r#""type":"stream","value":[["1-0",["f","v"]]],{rest}"#);
+    let expiry = "/field_expires_at_ms/f";
+    for (members, form, path, want) in [
+        (hash.to_owned(), "aof", expiry, json!((1_u64 << 46) - 1)),
+        (hash.to_owned(), "rdb12", expiry, json!((1_u64 << 48) - 1)),
+        (
+            stream(r#""entries_added":0"#),
+            "aof",
+            "/entries_added",
+            json!(1),
+        ),
+        (
+            stream(r#""entries_added":9223372036854775808"#),
+            "aof",
+            "/entries_added",
+            json!(i64::MAX),
+        ),
+        (
+            stream(r#""entries_added":2,"max_deleted_id":"2-0""#),
+            "aof",
+            "/max_deleted_id",
+            json!("1-0"),
+        ),
+    ] {
+        let line = format!(r#"{{"db":0,"key":"k",{members}}}"#);
+        let folder = folder_of(&[("in", line.as_bytes())]);
+        let (status, said) = run(
+            folder.path(),
+            &format!("convert in --to {form} --output out"),
+        );
+        assert!(status == 1 && said.contains("of key k"), "{line}: {said}");
+        let keys = keys_of(folder.path(), "out");
+        assert_eq!(keys["k"].pointer(path), Some(&want), "{line}");
+    }
+}
+
+#[test]
+fn an_idle_time_never_becomes_the_length_that_redis_takes_for_an_error() {
+    let line =
+        r#"{"db":0,"key":"k","type":"string","value":"v","idle_seconds":18446744073709551615}"#;
+    let folder = folder_of(&[("in", line.as_bytes())]);
+    let (status, said) = run(folder.path(), "convert in --output out");
+    assert_eq!(status, 0, "{said}");
+    assert_eq!(keys_of(folder.path(), "out")["k"]["idle_seconds"], i64::MAX);
+}

@@ -189,6 +189,12 @@ fn pending_entries_without_a_message_survive_a_conversion_to_commands() {
     for removal in [
         &["XTRIM s MAXLEN 4", "XDEL s 3-1 5-1"][..],
         &["XTRIM s MAXLEN 0"],
+        // A stream from before Redis 7.0 counts its entries anew.
+        &[
+            "XTRIM s MAXLEN 3",
+            "XDEL s 5-1",
+            "XSETID s 6-1 ENTRIESADDED 2",
+        ],
     ] {
         let folder = folder_of(&[("in", &commands(&[&lines, removal].concat()))]);
         let (status, said) = run(folder.path(), "convert in --to aof --output out");

@@ -5,10 +5,8 @@ use std::time::Duration;
 use clap::Args;
 
 use crate::base::duration;
+use crate::model::limits::FIELD_EXPIRES_AT_MS_MAX;
 use crate::model::{Item, Value};
-
-/// Redis refuses a file with a hash field that expires later.
-const FIELD_EXPIRY_MS_MAX: u64 = (1 << 46) - 1;
 
 /// What happens to the TTLs of keys and hash fields. By default they stay.
 #[derive(Args, Clone, Copy, Debug, Default)]
@@ -34,8 +32,10 @@ impl TtlChange {
             .zip(shift_ms)
             .map(|(at, shift)| at.saturating_add_unsigned(shift));
         if let Value::Hash(fields) = &mut key.value {
-            let later =
-                |(at, shift): (u64, u64)| at.saturating_add(shift).min(FIELD_EXPIRY_MS_MAX.max(at));
+            let later = |(at, shift): (u64, u64)| {
+                at.saturating_add(shift)
+                    .min(FIELD_EXPIRES_AT_MS_MAX.max(at))
+            };
             for field in fields {
                 field.expires_at_ms = field.expires_at_ms.zip(shift_ms).map(later);
             }
