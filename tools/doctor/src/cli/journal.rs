@@ -181,7 +181,8 @@ fn run_archive(
 }
 
 fn run_read(arguments: &ReadArguments, interrupt: &Interrupt) -> Result<Shortfall, DoctorError> {
-    let endpoint = |url: &str| Endpoint::new("--live", url, &arguments.login);
+    let endpoint =
+        |url: &str| Endpoint::new("--live", url, &arguments.login).map(Endpoint::without_info);
     let live = arguments.live.as_deref().map(endpoint).transpose()?;
     let of_url = live.as_ref().and_then(|live| live.address().database);
     if arguments

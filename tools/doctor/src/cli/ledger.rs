@@ -211,7 +211,7 @@ impl LedgerArguments {
         );
         let work = |place: Place<'_>| work(Ledger::new(name, place, interrupt));
         let result = if let Some(url) = url_in(&self.source) {
-            let endpoint = Endpoint::new("the server's URL", url, &self.login)?;
+            let endpoint = Endpoint::new("the server's URL", url, &self.login)?.without_info();
             let database = self.database_beside(endpoint.address().database)?;
             let archive = self
                 .archive

@@ -16,4 +16,4 @@ pub(crate) mod nodes;
 pub(crate) mod ranges;
 pub(crate) mod server;
 pub(crate) mod tls;
-mod version;
+pub(crate) mod version;

@@ -13,6 +13,7 @@ use crate::ops::journal::error::JournalError;
 use crate::ops::journal::feed::Feed;
 use crate::ops::live::nodes::code_of;
 use crate::ops::live::server::{Endpoint, Reply};
+use crate::ops::live::version;
 
 const NEEDS_SERVER: &str = "the ledger's oldest entries are only in a journal archive, or are lost; \
     give a server's URL and --archive, or bring them back with `holdfast-doctor journal import`";
@@ -131,6 +132,10 @@ impl<'s> Source<'s> {
 pub(super) fn failure(error: String) -> JournalError {
     match code_of(&error) {
         super::BROKEN | "IOERR" => JournalError::Damaged(error),
+        _ if error.starts_with("ERR unknown command") => {
+            let found = format!("older, or no Holdfast ({error})");
+            JournalError::Refused(version::refusal(&found))
+        }
         _ => JournalError::Refused(error),
     }
 }

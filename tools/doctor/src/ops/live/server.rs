@@ -98,6 +98,8 @@ pub(crate) struct Endpoint {
     is_recalled: bool,
     /// The caller has a use for a server that answers `LOADING`.
     may_be_loading: bool,
+    /// Whether each connection asks INFO, to refuse an old server.
+    checks_version: bool,
     pub(crate) timeout: Duration,
 }
 
@@ -119,6 +121,7 @@ impl Endpoint {
             ip: None,
             is_recalled: false,
             may_be_loading: false,
+            checks_version: true,
             tls: tls.map_err(invalid)?.map(Arc::new),
             timeout: Duration::from_secs(login.timeout),
         })
@@ -165,6 +168,12 @@ impl Endpoint {
         self
     }
 
+    /// The same server, for a user who may only read. A denied INFO would show in its security metrics.
+    pub(crate) const fn without_info(mut self) -> Self {
+        self.checks_version = false;
+        self
+    }
+
     /// The same server with another login. An empty part is left out.
     pub(crate) fn with_login(&self, user: &str, password: &str) -> Self {
         let part = |text: &str| (!text.is_empty()).then(|| text.into());
@@ -208,7 +217,8 @@ impl Endpoint {
         match server.call(&[b"PING"])? {
             Err(error) if self.may_be_loading && error.starts_with("LOADING") => Ok(server),
             Err(error) if !error.starts_with("NOPERM") => Err(error),
-            _ => server.check_version().map(|()| server),
+            _ if self.checks_version => server.check_version().map(|()| server),
+            _ => Ok(server),
         }
     }
 

@@ -19,11 +19,16 @@ pub(super) fn check(info: &HashMap<String, String>) -> Result<(), String> {
         (Some(RELEASE_MIN), Some(OLD_LEVEL)) => format!("at format level {OLD_LEVEL}"),
         _ => return Ok(()),
     };
+    Err(refusal(&found))
+}
+
+/// `found` says what the server is.
+pub(crate) fn refusal(found: &str) -> String {
     let (major, minor) = RELEASE_MIN;
-    Err(format!(
+    format!(
         "OUTDATED the server is {found}, and this doctor needs {major}.{minor}.0 or later after RAFT UPGRADE; \
          upgrade it, or use the doctor of its own release"
-    ))
+    )
 }
 
 #[cfg(test)]
