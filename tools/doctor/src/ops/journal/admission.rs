@@ -6,13 +6,14 @@ use super::archive::Options;
 use super::client::Client;
 use super::error::JournalError;
 use crate::base::report::shown_path;
-use crate::base::stdio::note;
 use crate::inputs::journal::owner::{Group, Owner};
 
 /// The nodes of a cluster learn of a takeover of their backup within this time.
 const TAKEOVER_DELAY_MAX: Duration = Duration::from_secs(3);
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
+const NO_GROUP: &str =
+    "the server names no Raft group, so it is no Holdfast, or has not joined its cluster";
 const ADVICE: &str = "A copy for tests needs an archive of its own. If this server has replaced the archive's for good, \
                       let it take the backup over, or run once with --take-over";
 
@@ -23,7 +24,7 @@ pub(crate) enum OnOtherOwner {
     TakeOver,
 }
 
-/// The server's groups, if they may write. Redis names none, and always may.
+/// The server's groups, if they may write. There is at least one.
 pub(super) fn admitted_groups(
     client: &mut Client<'_>,
     owner: Option<&Owner>,
@@ -32,10 +33,8 @@ pub(super) fn admitted_groups(
     let began = Instant::now();
     loop {
         let groups = client.groups()?;
-        if groups.is_empty() && owner.is_some() {
-            note(
-                "warning: this server does not name its deployment, so it may not be the archive's",
-            );
+        if groups.is_empty() {
+            return Err(JournalError::Refused(NO_GROUP.to_owned()));
         }
         match check(owner, &groups, options) {
             Err(_) if began.elapsed() < TAKEOVER_DELAY_MAX => {
@@ -51,7 +50,7 @@ pub(super) fn check(
     groups: &[Group],
     options: &Options,
 ) -> Result<(), JournalError> {
-    let Some(owner) = owner.filter(|it| !groups.is_empty() && !it.admits(groups)) else {
+    let Some(owner) = owner.filter(|it| !it.admits(groups)) else {
         return Ok(());
     };
     if options.on_other_owner == OnOtherOwner::TakeOver {

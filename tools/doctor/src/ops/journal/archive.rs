@@ -8,7 +8,7 @@ use std::fmt;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
-use holdfast_engine::pattern;
+use holdfast_engine::{ledger, pattern};
 use holdfast_formats::rdb::StreamId;
 
 pub(crate) use super::admission::OnOtherOwner;
@@ -80,7 +80,7 @@ pub(crate) fn archive(endpoint: &Endpoint, options: &Options) -> Result<Outcome,
     if streams.keys.is_empty() && streams.gone.is_empty() {
         return Ok(run.tally.outcome);
     }
-    run.skip_ledgers(&mut streams)?;
+    run.skip_ledgers(&mut streams);
     if !exists {
         refuse_second_archive(&mut run.client, &destination, &streams.keys)?;
         destination.start()?;
@@ -188,11 +188,11 @@ impl<'r> Run<'r> {
         streams
     }
 
-    /// Leaves out the journals of ledgers that have volumes for their old entries. They count as finished.
-    fn skip_ledgers(&mut self, streams: &mut Streams) -> Result<(), JournalError> {
+    /// Leaves out the journals of ledgers, which have volumes for their old entries. They count as finished.
+    fn skip_ledgers(&mut self, streams: &mut Streams) {
         let mut skipped = BTreeSet::new();
         for key in streams.keys.iter().chain(streams.gone.values()) {
-            if self.client.keeps_own_history(key)? {
+            if ledger::owner_of(key).and_then(ledger::journal_key).as_ref() == Some(key) {
                 note_skipped(key);
                 skipped.insert(key.clone());
             }
@@ -200,7 +200,6 @@ impl<'r> Run<'r> {
         streams.keys.retain(|key| !skipped.contains(key));
         streams.gone.retain(|_, key| !skipped.contains(key));
         (self.tally.streams_count, self.tally.finished_count) = (skipped.len(), skipped.len());
-        Ok(())
     }
 
     /// Fails unless this server may write to the archive.
@@ -216,7 +215,6 @@ impl<'r> Run<'r> {
         }
         let server = self.client.server_address()?;
         let owns = match owner.is_some() {
-            _ if groups.is_empty() => false,
             // A shard without a leader does not say that it is fenced.
             true => streams.is_complete || options.on_other_owner == OnOtherOwner::TakeOver,
             false => self.is_adopted(streams)?,

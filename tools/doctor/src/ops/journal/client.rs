@@ -4,7 +4,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use holdfast_engine::ledger;
 use holdfast_resp::ReplyError;
 
 use super::error::JournalError;
@@ -109,16 +108,6 @@ impl<'e> Client<'e> {
         })
     }
 
-    /// Whether a key is the journal of a ledger, on a server that has ledgers.
-    pub(super) fn keeps_own_history(&mut self, key: &[u8]) -> Result<bool, JournalError> {
-        let journal = ledger::owner_of(key).and_then(ledger::journal_key);
-        if journal.is_none_or(|it| it != key) {
-            return Ok(false);
-        }
-        let info = self.retry(|nodes| nodes.info(ENTRY_NODE))?;
-        Ok(info.contains_key("holdfast_version"))
-    }
-
     /// The server's clock, as the time since the Unix epoch.
     pub(super) fn time(&mut self) -> Result<Duration, JournalError> {
         let database = self.database;
@@ -157,7 +146,7 @@ impl<'e> Client<'e> {
         })
     }
 
-    /// The leaders of the groups that serve. Fails if none does. Redis names none.
+    /// The leaders of the groups that serve. Fails if none does.
     pub(super) fn leaders(&mut self) -> Result<Vec<Leader>, JournalError> {
         let database = self.database;
         self.retry(|nodes| {

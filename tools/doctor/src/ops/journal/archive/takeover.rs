@@ -15,7 +15,7 @@ impl Run<'_> {
             Some(owner) => !owner.admits(groups),
             None => !self.listing.is_empty(),
         };
-        is_foreign && !groups.is_empty() && self.options.on_other_owner == OnOtherOwner::TakeOver
+        is_foreign && self.options.on_other_owner == OnOtherOwner::TakeOver
     }
 
     pub(super) fn verify_takeover(&mut self, streams: &Streams) -> Result<(), JournalError> {
