@@ -1,15 +1,15 @@
-import contextlib
 import itertools
+import json
 import shutil
 
 import pytest
-from release.fixtures import unpack
-from servers import temporary_directory
 from servers.group import Group, Node
 from servers.polling import wait_for
 
-from .wallet import Wallet
+from .editable import EditableWallet
+from .wallet import RECORDED, RECORDED_OPTIONS, Wallet
 
+INTACT = ("later", "whole", "secret", "seen", "slow", "tiny", "long", "rewound")
 _numbers = itertools.count()
 
 
@@ -20,35 +20,32 @@ def shared_node(server):
         yield group.leader()
 
 
-@contextlib.contextmanager
-def at_level_8(server, number):
-    """An emptied node of release 0.7.0. Until RAFT UPGRADE, its ledgers have the old format, and any command can damage them."""
-    folder = temporary_directory("level-8")
-    unpack("release-0.7.0/single/node-1", folder)
-    with Node(server, number, ("--holdfast-clock-ahead-max", "0"), directory=folder) as node:
-        for rule in wait_for(lambda: node.call("CHANGES", "LIST"), "the data"):
-            node.call("CHANGES", "DROP", rule["name"])
-        node.call("FLUSHALL")
-        assert node.info()["raft_format_level"] == "8"
-        yield node
-    shutil.rmtree(folder, ignore_errors=True)
-
-
 @pytest.fixture(scope="module")
-def shared_old_node(server):
-    with at_level_8(server, 11) as node:
-        yield node
+def shared_redis():
+    with Node("redis-server", 11, mode="volatile") as redis:
+        yield redis
 
 
 @pytest.fixture
-def old_node(server):
-    with at_level_8(server, 9) as node:
-        yield node
+def editable(server, doctor, files, shared_redis):
+    with Node(server, 9) as node:
+        yield EditableWallet(doctor, files, node, shared_redis).fill()
 
 
 @pytest.fixture
-def old_wallet(wallet_at, shared_old_node):
-    return wallet_at(shared_old_node, f"wallet-{next(_numbers)}")
+def recorded(server, doctor, files):
+    """Gives a ledger of `record.py` by its name, with its `node` and the recorded `facts`."""
+    shutil.unpack_archive(RECORDED, files, filter="data")
+    with Node(server, 9, RECORDED_OPTIONS, directory=files / "node") as node:
+        wait_for(lambda: node.call("RAFT", "UPGRADE"), "RAFT UPGRADE")
+        wait_for(lambda: all(node.call("GETRANGE", name, 1, 7) == "LEDGER2" for name in INTACT), "the conversion")
+
+        def find(name):
+            wallet = Wallet(doctor, files, node.call, f"redis://{node.address}", name)
+            wallet.node, wallet.facts = node, json.loads((files / "facts.json").read_text())
+            return wallet
+
+        yield find
 
 
 @pytest.fixture

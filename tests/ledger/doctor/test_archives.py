@@ -1,7 +1,6 @@
-"""The journal archive of a ledger of release 0.7.0: the archiver leaves it alone after the upgrade, and it becomes volumes."""
+"""The journal archive that release 0.7.0 has left of a ledger: the archiver leaves it alone, and it becomes volumes."""
 
 import json
-import shutil
 
 import pytest
 from servers.polling import wait_for
@@ -10,20 +9,15 @@ from servers.resp3 import Client
 SKIPPED = "skipped, because the ledger keeps its own history"
 
 
-def pay(wallet, node, prefix):
-    with Client(node.port) as client:
+def pay(wallet, prefix):
+    with Client(wallet.node.port) as client:
         return [
             client("LEDGER.TRANSFER", wallet.name, f"{prefix}-{number}", "cash", "bob", "1") for number in range(100)
         ]
 
 
-def upgrade(node):
-    wait_for(lambda: node.call("RAFT", "UPGRADE"), "RAFT UPGRADE")
-    node.call("CONFIG", "SET", "holdfast-ledger-journal-bytes", "4kb")
-
-
-def run_import(wallet, archive="archive", **expected):
-    return "".join(wallet.run("journal", "import", archive, wallet.name, "--into", wallet.url, **expected))
+def run_import(wallet, **expected):
+    return "".join(wallet.run("journal", "import", "archive", wallet.name, "--into", wallet.url, **expected))
 
 
 def missing_count(wallet):
@@ -31,22 +25,19 @@ def missing_count(wallet):
 
 
 @pytest.fixture
-def wallet(old_node, wallet_at):
+def wallet(recorded):
     """All its 313 entries are archived, in three files."""
-    wallet = wallet_at(old_node)
-    for prefix in "abc":
-        pay(wallet, old_node, prefix)
-        wallet.archive()
-    upgrade(old_node)
+    wallet = recorded("long")
+    wallet.call("CONFIG", "SET", "holdfast-ledger-journal-bytes", "4kb")
     return wallet
 
 
-def test_the_archiver_skips_the_ledger_and_goes_on_with_other_streams(old_node, wallet):
-    entries = pay(wallet, old_node, "new")
+def test_the_archiver_skips_the_ledger_and_goes_on_with_other_streams(wallet):
+    entries = pay(wallet, "new")
     wait_for(lambda: wallet.call("XLEN", wallet.journal) < 60, "volumes")
-    old_node.call("XADD", "other-journal", "*", "a", "b")
+    wallet.node.call("XADD", "long-journal", "*", "a", "b")
     words = ("journal", "archive", wallet.url, "--to", "archive", "--older-than", "0s", "--pattern")
-    output, messages = wallet.run(*words, "*journal")
+    output, messages = wallet.run(*words, "*long*journal")
     assert (output, SKIPPED in messages) == (
         "archived 1 entries in 1 files, trimmed 1, finished 2 of 2 streams\n",
         True,
@@ -63,16 +54,16 @@ def test_the_archiver_skips_the_ledger_and_goes_on_with_other_streams(old_node, 
 
 
 @pytest.mark.parametrize("new_count", [0, 100])
-def test_an_archive_becomes_volumes(old_node, wallet, new_count):
+def test_an_archive_becomes_volumes(wallet, new_count):
     if new_count:
-        pay(wallet, old_node, "new")
+        pay(wallet, "new")
     statement = wallet.statement("bob", *wallet.archived)
     assert "imported 313 entries" in run_import(wallet)
-    assert "imported 0 entries in 0 volumes; wallet lacks 0 entries" in run_import(wallet)
+    assert "imported 0 entries in 0 volumes; long lacks 0 entries" in run_import(wallet)
     assert wallet.statement("bob") == statement
     assert f"is intact (entries: {313 + new_count}," in wallet.audit()
     assert wallet("GET", "top-up")["memo"] == "first"
-    wallet.run("restore", old_node.directory, "--output", "out.rdb")
+    wallet.run("restore", wallet.node.directory, "--pattern", wallet.name, "--output", "out.rdb")
     wallet.run("check", "out.rdb")
 
 
@@ -88,10 +79,9 @@ def test_a_run_imports_what_follows_a_gap_and_the_next_goes_on_from_there(wallet
 
 
 @pytest.mark.parametrize("new_count", [0, 100])
-def test_an_archive_that_the_ledger_does_not_continue_changes_nothing(old_node, wallet, new_count):
+def test_an_archive_that_the_ledger_does_not_continue_changes_nothing(wallet, new_count):
     if new_count:
-        pay(wallet, old_node, "new")
-    shutil.copytree(wallet.directory / "archive", wallet.directory / "short")
-    max(wallet.directory.glob("short/streams/*/*")).unlink()
-    run_import(wallet, "short", status=4)
+        pay(wallet, "new")
+    wallet.files()[-1].unlink()
+    run_import(wallet, status=4)
     assert missing_count(wallet) == 313

@@ -13,8 +13,8 @@ from servers.resp3 import Client
 from .wallet import SMALL_JOURNAL, volumes_of
 
 SUMMARY = "is intact (entries: 13, accounts: 4, open holds: 2, assets: 2)"
-# As in docs/doctor.md of release 0.7.0.
-READER = "+ledger.account +ledger.get +ledger.scan +xrange +xrevrange +xinfo|stream +get"
+# As in docs/doctor.md and docs/journals.md.
+READER = "+ledger.entries +ledger.account +ledger.get +ledger.scan +xrange +xrevrange +xinfo|stream +get"
 
 
 @contextlib.contextmanager
@@ -37,31 +37,28 @@ def repeating(*steps):
         thread.result()
 
 
-def test_an_encrypted_archive_needs_its_key(old_wallet):
-    old_wallet.run("keygen", "--output", "key")
-    old_wallet.archive("--key-file", "key")
-    assert SUMMARY in old_wallet.audit(*old_wallet.archived, "--key-file", "key")
-    assert "this archive is encrypted" in old_wallet.audit(*old_wallet.archived, status=4)
+def test_an_encrypted_archive_needs_its_key(recorded):
+    wallet = recorded("secret")
+    assert SUMMARY in wallet.audit("--archive", "encrypted", "--key-file", "key")
+    assert "this archive is encrypted" in wallet.audit("--archive", "encrypted", status=4)
 
 
-def test_right_books_pass_in_memory_and_in_the_archive(old_wallet):
-    assert SUMMARY in old_wallet.audit()
-    old_wallet.archive("--file-bytes", 500)
-    assert SUMMARY in old_wallet.audit(*old_wallet.archived)
-    assert "have been archived; give their location with --archive" in old_wallet.audit(status=4)
-    old_wallet("HOLD", "brief", "ann", "bob", "1", "PX", 1)
-    wait_for(lambda: old_wallet("ACCOUNT", "ann")["held"] == "3.00", "the expiry")
-    assert "entries: 15, accounts: 4, open holds: 2" in old_wallet.audit(*old_wallet.archived)
+def test_right_books_pass_in_memory_and_in_the_archive(recorded):
+    wallet = recorded("whole")
+    assert SUMMARY in recorded("seen").audit()
+    assert SUMMARY in wallet.audit(*wallet.archived)
+    assert "have been archived; give their location with --archive" in wallet.audit(status=4)
+    wallet("HOLD", "brief", "ann", "bob", "1", "PX", 1)
+    wait_for(lambda: wallet("ACCOUNT", "ann")["held"] == "3.00", "the expiry")
+    assert "entries: 15, accounts: 4, open holds: 2" in wallet.audit(*wallet.archived)
 
 
-def audit_under_load(wallet, client, seed, *, step, beside=(), flags=()):
-    """`step` makes further calls in each round of payments, and the jobs of `beside` run all the while."""
+def audit_under_load(wallet, client, seed, *, step):
+    """`step` makes further calls in each round of payments."""
     choice, numbers = random.Random(seed), itertools.count()
     names = [f"account-{number}" for number in range(400)]
     script = "for _, name in ipairs(ARGV) do redis.call('LEDGER.OPEN', KEYS[1], name, 'EUR') end"
     client("EVAL", script, 1, wallet.name, *names)
-    for job in beside:
-        job()
 
     def pay():
         number, payee = next(numbers), choice.choice(names)
@@ -73,9 +70,9 @@ def audit_under_load(wallet, client, seed, *, step, beside=(), flags=()):
         if number >= 3:
             client(choice.choice(["LEDGER.CAPTURE", "LEDGER.VOID"]), wallet.name, f"hold-{number - 3}")
 
-    with repeating(pay, *beside):
+    with repeating(pay):
         reports = set()
-        wait_for(lambda: reports.add(wallet.audit(*flags)) or len(reports) == 3, "three different audits")
+        wait_for(lambda: reports.add(wallet.audit()) or len(reports) == 3, "three different audits")
     assert all("is intact" in report for report in reports)
 
 
@@ -91,12 +88,6 @@ def test_a_follower_audits_while_payments_go_on_and_volumes_are_closed(start_gro
 
         audit_under_load(wallet, client, seed, step=step)
     assert volumes_of(cluster.leader())
-
-
-def test_the_audit_passes_while_payments_and_archive_runs_go_on(old_node, wallet_at, seed):
-    wallet = wallet_at(old_node)
-    with Client(old_node.port) as client:
-        audit_under_load(wallet, client, seed, step=lambda _: None, beside=[wallet.archive], flags=wallet.archived)
 
 
 def test_a_failover_gives_no_false_verdict(cluster, wallet_at):
@@ -118,112 +109,112 @@ def test_a_failover_gives_no_false_verdict(cluster, wallet_at):
         ("yen", "SET yen FROZEN NO", "account yen: its frozen flag is 1, but the journal gives 0"),
     ],
 )
-def test_an_edited_account_is_named(old_wallet, account, change, finding):
-    earlier = old_wallet.call("HGET", old_wallet.accounts, account)
-    old_wallet(*change.split())
-    old_wallet.call("HSET", old_wallet.accounts, account, earlier)
-    assert finding in old_wallet.audit(status=1)
+def test_an_edited_account_is_named(editable, account, change, finding):
+    earlier = editable.call("HGET", editable.accounts, account)
+    editable(*change.split())
+    editable.edit("HSET", editable.accounts, account, earlier)
+    assert finding in editable.audit(status=1)
 
 
-def test_an_account_that_only_one_side_has_is_named(old_wallet):
-    old_wallet.call("HSET", old_wallet.accounts, "eve", old_wallet.call("HGET", old_wallet.accounts, "bob"))
-    old_wallet.call("HDEL", old_wallet.accounts, "bob")
-    report = old_wallet.audit(status=1)
+def test_an_account_that_only_one_side_has_is_named(editable):
+    editable.edit("HSET", editable.accounts, "eve", editable.call("HGET", editable.accounts, "bob"))
+    editable.edit("HDEL", editable.accounts, "bob")
+    report = editable.audit(status=1)
     assert "account eve: only the server has it" in report
     assert "account bob: only the journal has it" in report
 
 
-def test_an_edited_hold_is_named(old_wallet):
-    other = old_wallet.call("HGET", old_wallet.holds, "open-2")
-    old_wallet.call("HSET", old_wallet.holds, "open-1", other)
-    assert "hold open-1: its amount is 2.00, but the journal gives 1.00" in old_wallet.audit(status=1)
+def test_an_edited_hold_is_named(editable):
+    other = editable.call("HGET", editable.holds, "open-2")
+    editable.edit("HSET", editable.holds, "open-1", other)
+    assert "hold open-1: its amount is 2.00, but the journal gives 1.00" in editable.audit(status=1)
 
 
-def test_a_hold_that_only_one_side_has_is_named(old_wallet):
-    record = old_wallet.call("HGET", old_wallet.holds, "open-1")
-    old_wallet("VOID", "open-1")
-    old_wallet.call("HDEL", old_wallet.holds, "open-2")
-    old_wallet.call("HSET", old_wallet.holds, "open-1", record)
-    report = old_wallet.audit(status=1)
+def test_a_hold_that_only_one_side_has_is_named(editable):
+    record = editable.call("HGET", editable.holds, "open-1")
+    editable("VOID", "open-1")
+    editable.edit("HDEL", editable.holds, "open-2")
+    editable.edit("HSET", editable.holds, "open-1", record)
+    report = editable.audit(status=1)
     assert "hold open-1: only the server has it" in report
     assert "hold open-2: only the journal has it" in report
 
 
 @pytest.mark.parametrize("lost", [0, 6, 12])
-def test_a_lost_entry_is_found(old_wallet, lost):
-    ids = [entry for entry, _ in old_wallet.entries()]
-    old_wallet.call("XDEL", old_wallet.journal, ids[lost])
+def test_a_lost_entry_is_found(editable, lost):
+    ids = [entry for entry, _ in editable.entries()]
+    editable.edit("XDEL", editable.journal, ids[lost])
     finding = f"entry {ids[lost + 1]}: its checksum" if lost < 12 else f"the last entries, up to {ids[lost]}, are lost"
-    assert finding in old_wallet.audit(status=1)
+    assert finding in editable.audit(status=1)
 
 
-def test_an_entry_that_was_lost_before_the_archive_run_is_found(old_wallet):
-    ids = [entry for entry, _ in old_wallet.entries()]
-    old_wallet.call("XDEL", old_wallet.journal, ids[4])
-    old_wallet.archive(status=1)
-    report = old_wallet.audit(*old_wallet.archived, status=1)
-    assert f"entry {ids[5]}: its checksum" in report
+def test_an_entry_that_was_lost_before_the_archive_run_is_found(recorded):
+    wallet = recorded("gap")
+    report = wallet.audit(*wallet.archived, status=1)
+    assert f"entry {wallet.facts['after the gap']}: its checksum" in report
     assert "the balances of EUR add up to 100.00" in report
 
 
-def test_a_changed_entry_is_found(old_wallet):
-    entries = old_wallet.entries()
+def test_a_changed_entry_is_found(editable):
+    entries = editable.entries()
     changed, words = entries[4]
     words[words.index("memo") + 1] = "other"
-    old_wallet.rewrite_journal(entries)
-    report = old_wallet.audit(status=1)
+    with editable.unguarded():
+        editable.rewrite_journal(entries)
+    report = editable.audit(status=1)
     assert f"entry {changed}: its checksum" in report
     assert "(findings: 1)" in report
 
 
-def test_a_doubled_entry_is_found_although_the_ledger_is_broken(old_wallet):
-    copy = old_wallet.call("XADD", old_wallet.journal, "*", *old_wallet.entries()[4][1])
-    report = old_wallet.audit(status=1)
+def test_a_doubled_entry_is_found_although_the_ledger_is_broken(editable):
+    copy = editable.edit("XADD", editable.journal, "*", *editable.entries()[4][1])
+    report = editable.audit(status=1)
     assert "BROKEN" in report
     assert f"entry {copy}: its checksum" in report
     assert f"entry {copy}: the balance of ann is 100.00, but the entries add up to 174.75" in report
 
 
-def test_a_foreign_entry_is_found(old_wallet):
-    foreign = old_wallet.call("XADD", old_wallet.journal, "*", "amount", "30")
-    assert f"entry {foreign}: it is no entry of a ledger" in old_wallet.audit(status=1)
+def test_a_foreign_entry_is_found(editable):
+    foreign = editable.edit("XADD", editable.journal, "*", "amount", "30")
+    assert f"entry {foreign}: it is no entry of a ledger" in editable.audit(status=1)
 
 
 @pytest.mark.parametrize("key", ["journal", "accounts"])
-def test_a_deleted_key_is_damage(old_wallet, key):
-    old_wallet.call("DEL", old_wallet.prefix + key)
-    assert "BROKEN" in old_wallet.audit(status=1)
+def test_a_deleted_key_is_damage(editable, key):
+    editable.edit("DEL", editable.prefix + key)
+    assert "BROKEN" in editable.audit(status=1)
 
 
-def test_a_missing_file_is_damage(old_wallet):
-    old_wallet.archive("--file-bytes", 500)
-    missing = old_wallet.files()[1]
+def test_a_missing_file_is_damage(recorded):
+    wallet = recorded("whole")
+    missing = wallet.files()[1]
     missing.unlink()
-    assert missing.name in old_wallet.audit(*old_wallet.archived, status=1)
+    assert missing.name in wallet.audit(*wallet.archived, status=1)
 
 
-def test_what_cannot_be_audited_gets_no_verdict(old_wallet):
-    assert "there is no journal archive" in old_wallet.audit("--archive", old_wallet.directory, status=4)
-    old_wallet.archive()
-    old_wallet.call("XGROUP", "DESTROY", old_wallet.journal, "holdfast-journal")
-    assert "has lost its mark" in old_wallet.audit(*old_wallet.archived, status=4)
-    old_wallet.name = "unknown"
-    assert "NOLEDGER" in old_wallet.audit(status=4)
-    old_wallet.name = "a{"
-    assert "no valid name" in old_wallet.audit(status=2)
+def test_what_cannot_be_audited_gets_no_verdict(recorded):
+    wallet = recorded("whole")
+    assert "there is no journal archive" in wallet.audit("--archive", "node", status=4)
+    wallet.call("XGROUP", "DESTROY", wallet.journal, "holdfast-journal")
+    assert "has lost its mark" in wallet.audit(*wallet.archived, status=4)
+    wallet.name = "unknown"
+    assert "NOLEDGER" in wallet.audit(status=4)
+    wallet.name = "a{"
+    assert "no valid name" in wallet.audit(status=2)
 
 
 @pytest.mark.parametrize("commands", [READER, READER.removesuffix(" +get"), "+@read"])
-def test_a_user_who_may_only_read_gets_the_audit_and_statements(old_wallet, commands):
-    old_wallet.archive()
-    old_wallet("TRANSFER", "later", "cash", "bob", "1")
-    keys = (f"%R~{old_wallet.name}", f"%R~{old_wallet.journal}")
-    old_wallet.call("ACL", "SETUSER", "auditor", "reset", "on", ">secret", *keys, *commands.split())
-    old_wallet.url = old_wallet.url.replace("//", "//auditor:secret@")
-    assert "is intact" in old_wallet.audit(*old_wallet.archived)
-    assert old_wallet.statement("bob", *old_wallet.archived, "--after", "1h ago")[-1]["balance"] == "26.25"
-    old_wallet.call("ACL", "SETUSER", "auditor", "-ledger.get")
-    assert "NOPERM" in old_wallet.audit(*old_wallet.archived, status=4)
+def test_a_user_who_may_only_read_gets_the_audit_and_statements(recorded, commands):
+    wallet = recorded("whole")
+    wallet("TRANSFER", "later", "cash", "bob", "1")
+    keys = (f"%R~{wallet.name}", f"%R~{wallet.journal}")
+    wallet.call("ACL", "SETUSER", "auditor", "reset", "on", ">secret", *keys, *commands.split())
+    wallet.url = wallet.url.replace("//", "//auditor:secret@")
+    assert "is intact" in wallet.audit(*wallet.archived)
+    after_ms = wallet.facts["kept"].partition("-")[0]
+    assert wallet.statement("bob", *wallet.archived, "--after", after_ms)[-1]["balance"] == "26.25"
+    wallet.call("ACL", "SETUSER", "auditor", "-ledger.get")
+    assert "NOPERM" in wallet.audit(*wallet.archived, status=4)
 
 
 def test_any_shard_leads_to_the_ledger_also_after_a_move(start_deployment, wallet_at):

@@ -162,8 +162,8 @@ def test_a_file_is_neither_overwritten_nor_misnamed(wallet):
     assert "cannot write the format" in wallet.report("balances", "--output", "sheet.xlsx", status=2)[1]
 
 
-def test_a_lost_entry_fails_both(old_wallet):
-    old_wallet.call("XDEL", old_wallet.journal, old_wallet.entries()[5][0])
+def test_a_lost_entry_fails_both(editable):
+    editable.edit("XDEL", editable.journal, editable.entries()[5][0])
     for command in ("balances", "export"):
-        assert "an entry is lost" in old_wallet.report(command, "--output", "result.csv", status=1)[1]
-    assert not list(old_wallet.directory.iterdir())
+        assert "an entry is lost" in editable.report(command, "--output", "result.csv", status=1)[1]
+    assert not list(editable.directory.iterdir())

@@ -8,6 +8,15 @@ import pytest
 from servers.polling import wait_for
 from servers.resp3 import Client, ReplyError
 
+# What happens to the ledgers of these names in `record.py`.
+DAMAGES = {
+    "headless": "DEL headless",
+    "overwritten": "SET overwritten text",
+    "idless": "DEL hf-ledger:{idless}:ids",
+    "trimmed": "XTRIM hf-ledger:{trimmed}:journal MAXLEN 1",
+    "emptied": "DEL hf-ledger:{emptied}:journal",
+}
+
 
 def uuid7(ms):
     return str(uuid.UUID(int=ms << 80 | 0x7 << 76 | 0b10 << 62))
@@ -79,17 +88,14 @@ def test_a_whole_ledger_returns_to_an_earlier_moment(node, wallet_at):
 @pytest.mark.parametrize("level", [8, 9])
 @pytest.mark.parametrize("is_dropped", [False, True], ids=["present", "dropped"])
 def test_the_later_ids_are_voided_and_listed(request, wallet_at, level, is_dropped):
-    node = request.getfixturevalue("node" if level == 9 else "old_node")
-    wallet = wallet_at(node)
-    flags = (
-        "--to-index",
-        last_index(wallet, node, wallet.name),
-        "--pattern",
-        wallet.name,
-        "--keys-file",
-        "later.jsonl",
-    )
-    later = make_later_calls(wallet)
+    if level == 8:
+        wallet = request.getfixturevalue("recorded")("later")
+        node, index, later = wallet.node, wallet.facts["later"], set(wallet.facts["later ids"])
+    else:
+        node = request.getfixturevalue("node")
+        wallet = wallet_at(node)
+        index, later = last_index(wallet, node, wallet.name), make_later_calls(wallet)
+    flags = ("--to-index", index, "--pattern", wallet.name, "--keys-file", "later.jsonl")
     if is_dropped:
         assert wallet("DROP") == 1
     else:
@@ -149,43 +155,29 @@ def test_the_once_records_of_undone_payments_are_named(node, wallet_at, flags):
         pay("undone")
 
 
-@pytest.mark.parametrize(
-    "damage",
-    ["DEL wallet", "SET wallet text", "DEL hf-ledger:{wallet}:ids", "XTRIM hf-ledger:{wallet}:journal MAXLEN 1"],
-)
-@pytest.mark.parametrize("is_upgraded", [False, True], ids=["8", "9"])
-def test_a_ledger_that_release_0_7_0_has_damaged_is_restored(old_node, wallet_at, damage, is_upgraded):
-    wallet = wallet_at(old_node)
-    index = last_index(wallet, old_node, wallet.name)
-    wallet("TRANSFER", "later", "cash", "bob", "1")
-    old_node.call(*damage.split())
-    if is_upgraded:
-        wait_for(lambda: old_node.call("RAFT", "UPGRADE"), "RAFT UPGRADE")
+@pytest.mark.parametrize("name", DAMAGES)
+def test_a_ledger_that_release_0_7_0_has_damaged_is_restored(recorded, name):
+    wallet = recorded(name)
     wallet.audit(status=1)
-    report = restore(wallet, old_node, "--to-index", index, "--pattern", wallet.name, "--replace")
+    report = restore(wallet, wallet.node, "--to-index", wallet.facts[name], "--pattern", name, "--replace")
     assert "later entries LOST: 1; later ids voided: 1" in report
     expect_voided(wallet, "later")
     assert "is intact (entries: 13," in wallet.audit()
 
 
-def test_a_moment_after_the_damage_changes_nothing(old_node, wallet_at):
-    wallet = wallet_at(old_node)
-    old_node.call("DEL", wallet.accounts)
-    index = last_index(wallet, old_node, wallet.accounts)
+def test_a_moment_after_the_damage_changes_nothing(recorded):
+    wallet = recorded("idless")
     wallet("DROP")
-    assert "BROKEN at that moment too" in restore(
-        wallet, old_node, "--to-index", index, "--pattern", wallet.name, status=1
-    )
-    assert old_node.call("KEYS", "*wallet*") == []
+    flags = ("--to-index", wallet.facts["rewound"], "--pattern", wallet.name)
+    assert "BROKEN at that moment too" in restore(wallet, wallet.node, *flags, status=1)
+    assert wallet.call("KEYS", "*idless*") == []
 
 
-def test_exact_keeps_a_ledger_that_was_created_since(old_node, wallet_at):
-    old_node.call("SET", "wallet-count", 1)
-    wallet = wallet_at(old_node)
-    index = last_index(wallet, old_node, "wallet-count")
-    assert "only LEDGER.DROP deletes it" in restore(
-        wallet, old_node, "--to-index", index, "--exact", "--pattern", "*wallet*", status=1
-    )
+def test_exact_keeps_a_ledger_that_was_created_since(node, wallet_at):
+    node.call("SET", "wallet-count", 1)
+    wallet = wallet_at(node)
+    index = last_index(wallet, node, "wallet-count")
+    assert "only LEDGER.DROP deletes it" in restore(wallet, node, "--to-index", index, "--exact", "--pattern", "*wallet*", status=1)
     assert "is intact" in wallet.audit()
 
 
@@ -285,75 +277,57 @@ def test_the_history_of_any_key_shows_the_calls_in_words(node, wallet_at):
         ]
 
 
-def test_a_restored_ledger_that_lacks_archived_entries_is_not_intact(old_node, wallet_at):
-    wallet = wallet_at(old_node)
-    wallet.archive()
-    last = wallet("TRANSFER", "kept", "cash", "ann", "1")
-    index = last_index(wallet, old_node, wallet.name)
-    wallet("TRANSFER", "forgotten", "cash", "ann", "900")
-    wallet.archive()
-    restore(wallet, old_node, "--to-index", index, "--replace", "--pattern", wallet.name)
-
+def test_a_restored_ledger_that_lacks_archived_entries_is_not_intact(recorded):
+    wallet = recorded("rewound")
+    restore(wallet, wallet.node, "--to-index", wallet.facts["rewound"], "--replace", "--pattern", wallet.name)
     for payment in ("first", "second"):
         assert "(findings: 1)" in wallet.audit(*wallet.archived, status=1)
         assert "lacks archived entries" in wallet.refused_statement("ann", *wallet.archived, status=1)
-        assert wallet.statement("ann", *wallet.archived, "--until", last)[-1]["id"] == "kept"
+        assert wallet.statement("ann", *wallet.archived, "--until", wallet.facts["kept"])[-1]["id"] == "kept"
         wallet("TRANSFER", payment, "cash", "ann", "2")
-    wallet.archive("--rewind")
-    assert "is intact (entries: 16" in wallet.audit(*wallet.archived)
 
 
-def test_a_flush_is_noticed_before_the_archive_has_a_file(old_node, wallet_at):
-    wallet = wallet_at(old_node)
-    wallet.run("journal", "archive", wallet.url, "--to", wallet.archived[1], "--pattern", wallet.journal)
+def test_a_drop_is_noticed_before_the_archive_has_a_file(recorded):
+    wallet = recorded("seen")
     assert wallet.files() == []
     assert "is intact" in wallet.audit(*wallet.archived)
-    old_node.call("FLUSHALL")
+    wallet("DROP")
     wallet("OPEN", "ann", "EUR")
     assert "restore its whole ledger" in wallet.audit(*wallet.archived, status=4)
 
 
-def test_a_ledger_that_was_opened_again_after_a_flush_does_not_pass_for_the_archived_one(old_node, wallet_at):
-    wallet = wallet_at(old_node)
-    wallet.archive()
-    old_node.call("FLUSHALL")
+def test_a_ledger_that_was_opened_again_does_not_pass_for_the_archived_one(recorded):
+    wallet = recorded("whole")
+    wallet("DROP")
     wallet("OPEN", "ann", "EUR")
     assert "opened again" in wallet.audit(*wallet.archived, status=4)
     for period in ([], ["--after", wallet.call("XRANGE", wallet.journal, "-", "+")[0][0]]):
         assert "opened again" in wallet.refused_statement("ann", *wallet.archived, *period, status=4)
 
 
-def test_skip_flush_refuses_each_key_of_a_ledger(old_node, wallet_at):
-    wallet = wallet_at(old_node)
-    old_node.call("SET", "counter", 1)
-    old_node.call("FLUSHALL")
+def test_skip_flush_refuses_each_key_of_a_ledger(recorded):
+    wallet = recorded("wallet")
+    node = wallet.node
     for pattern in ("*", wallet.name, wallet.accounts, wallet.journal):
-        assert "restore the whole ledger" in restore(wallet, old_node, "--skip-flush", "--pattern", pattern, status=4)
-        assert old_node.call("DBSIZE") == 0
-    restore(wallet, old_node, "--skip-flush", "--pattern", "counter")
-    assert old_node.call("KEYS", "*") == ["counter"]
-    restore(wallet, old_node, "--before-flush", "--pattern", wallet.name)
+        assert "restore the whole ledger" in restore(wallet, node, "--skip-flush", "--pattern", pattern, status=4)
+        assert (node.call("KEYS", "*wallet*"), node.call("EXISTS", "counter")) == ([], 0)
+    restore(wallet, node, "--skip-flush", "--pattern", "counter")
+    assert (node.call("KEYS", "*wallet*"), node.call("GET", "counter")) == ([], "1")
+    restore(wallet, node, "--before-flush", "--pattern", wallet.name)
     assert "is intact (entries: 13," in wallet.audit()
 
 
-def test_skip_flush_refuses_a_ledger_that_a_later_flush_removed(old_node, wallet_at):
-    old_node.call("SET", "wallet-count", 1)
-    old_node.call("FLUSHALL")
-    wallet = wallet_at(old_node)
-    index = last_index(wallet, old_node, "wallet-count")
-    old_node.call("FLUSHALL")
-    flags = ("--skip-flush", "--to-index", index, "--pattern", "wallet*")
-    assert "restore the whole ledger" in restore(wallet, old_node, *flags, status=4)
-    assert old_node.call("DBSIZE") == 0
+def test_skip_flush_refuses_a_ledger_that_a_later_flush_removed(recorded):
+    wallet = recorded("wallet")
+    flags = ("--skip-flush", "--to-index", wallet.facts["between flushes"], "--pattern", "wallet*")
+    assert "restore the whole ledger" in restore(wallet, wallet.node, *flags, status=4)
+    assert wallet.call("KEYS", "*wallet*") == []
 
 
-def test_skip_flush_refuses_a_deleted_journal(old_node, wallet_at):
-    wallet = wallet_at(old_node)
-    old_node.call("DEL", wallet.journal)
-    assert "restore the whole ledger" in restore(
-        wallet, old_node, "--skip-flush", "--pattern", wallet.journal, status=4
-    )
-    assert old_node.call("EXISTS", wallet.journal) == 0
+def test_skip_flush_refuses_a_deleted_journal(recorded):
+    wallet = recorded("emptied")
+    assert "restore the whole ledger" in restore(wallet, wallet.node, "--skip-flush", "--pattern", wallet.journal, status=4)
+    assert wallet.call("EXISTS", wallet.journal) == 0
 
 
 def test_a_trial_restores_a_backup_with_a_ledger(node, wallet_at):

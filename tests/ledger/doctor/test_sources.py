@@ -7,7 +7,6 @@ from servers import repository_root
 from servers.polling import wait_for
 from servers.resp3 import Client
 
-from .test_audit import READER
 from .wallet import SMALL_JOURNAL, volumes_of
 
 COMMANDS = [("audit",), ("statement", "bob"), ("balances",), ("export",)]
@@ -63,6 +62,7 @@ def test_all_sources_agree(node, aged):
     page = (repository_root() / "docs" / "doctor.md").read_text(encoding="utf-8")
     for rules in (re.search("^%R~wallet .*", page, re.MULTILINE)[0], "%R~wallet +@read +ping"):
         assert results(aged, source=log_in(aged, rules)) == wanted
+    assert node.call("ACL", "LOG") == []
     assert results(aged, source=node.directory) == wanted
     node.kill()
     assert results(aged, source=node.directory) == wanted
@@ -120,20 +120,19 @@ def test_a_wrong_source_is_named(node, wallet_at):
     assert "secret" not in wallet.report("audit", source="user:secret@localhost", status=2)[1]
 
 
-def test_a_user_with_the_old_rules_gets_no_verdict_on_volumes(aged):
-    url = log_in(aged, f"%R~wallet %R~{aged.journal} {READER}")
+def test_a_user_who_may_not_read_the_entries_gets_no_verdict(aged):
+    url = log_in(aged, "~* +@read -ledger.entries")
     for command in COMMANDS:
-        assert "only LEDGER.ENTRIES reads" in aged.report(*command, source=url, status=4)[1]
+        assert "NOPERM" in aged.report(*command, source=url, status=4)[1]
 
 
-def test_an_archive_of_the_last_release_continues_in_volumes(old_node, wallet_at):
-    wallet = wallet_at(old_node)
-    wallet.archive("--file-bytes", 500)
+def test_an_archive_continues_in_volumes(recorded):
+    wallet = recorded("whole")
+    node = wallet.node
     first_kept = wallet("TRANSFER", "kept", "cash", "bob", "1")
     wanted = results(wallet, *wallet.archived)
-    old_node.call("RAFT", "UPGRADE")
-    old_node.call("CONFIG", "SET", "holdfast-ledger-journal-bytes", "4kb")
-    pay(wallet, old_node)
+    node.call("CONFIG", "SET", "holdfast-ledger-journal-bytes", "4kb")
+    pay(wallet, node)
     wallet("REVERSE", "refund", "kept")
     audit, statement, _, export = results(wallet, *wallet.archived)
     assert f"is intact (entries: {15 + PAYMENTS_COUNT}," in audit
@@ -141,8 +140,8 @@ def test_an_archive_of_the_last_release_continues_in_volumes(old_node, wallet_at
     assert export.startswith(wanted[3])
     for command in COMMANDS:
         assert "--archive" in wallet.report(*command, status=4)[1]
-        assert "only in a journal archive" in wallet.report(*command, source=old_node.directory, status=4)[1]
-    for source in (wallet.url, old_node.directory):
+        assert "only in a journal archive" in wallet.report(*command, source=node.directory, status=4)[1]
+    for source in (wallet.url, node.directory):
         assert len(wallet.rows("export", "--after", first_kept, source=source)) == 2 * (1 + PAYMENTS_COUNT)
 
 

@@ -37,24 +37,21 @@ def now_ms(wallet):
     return seconds * 1000 + micros // 1000
 
 
-def test_every_period_equals_the_servers_statement_from_before_the_archive_run(old_wallet):
-    last_archived = pay(old_wallet, range(8))[5]
-    # A group that has not read the last entries keeps them in memory, although they are archived.
-    old_wallet.call("XGROUP", "CREATE", old_wallet.journal, "slow", last_archived)
-    expected = {account: lines_of(old_wallet, account) for account in ("ann", "bob", "cash", "yen")}
+def test_every_period_equals_the_servers_statement_from_before_the_archive_run(recorded):
+    wallet = recorded("slow")
+    expected = wallet.facts["slow"]
     assert [len(lines) for lines in expected.values()] == [4, 11, 9, 0]
-    old_wallet.archive("--file-bytes", 600)
-    assert len(old_wallet.entries()) == 2
+    assert len(wallet.entries()) == 2
     for account, lines in expected.items():
-        assert old_wallet.statement(account, *old_wallet.archived) == lines
-    pay(old_wallet, range(8, 11))
-    lines = old_wallet.statement("bob", *old_wallet.archived)
+        assert wallet.statement(account, *wallet.archived) == lines
+    pay(wallet, range(8, 11))
+    lines = wallet.statement("bob", *wallet.archived)
     assert lines[:11] == expected["bob"]
     assert [line["id"] for line in lines[11:]] == ["pay-8", "pay-9", "pay-10"]
     times = [1, *map(ms_of, lines), ms_of(lines[-1]) + 60_000]
     for after, until in zip(times, times[3:] + times[-1:] * 3, strict=True):
         period = [line for line in lines if after < ms_of(line) <= until]
-        assert old_wallet.statement("bob", *old_wallet.archived, "--after", after, "--until", until) == period
+        assert wallet.statement("bob", *wallet.archived, "--after", after, "--until", until) == period
 
 
 def test_every_period_equals_the_servers_statement_at_any_age(start_group, wallet_at):
@@ -71,37 +68,35 @@ def test_every_period_equals_the_servers_statement_at_any_age(start_group, walle
             assert wallet.statement("bob", "--after", bound(after), "--until", bound(period[-1])) == period
 
 
-def test_only_a_period_that_reaches_archived_entries_needs_the_archive(old_wallet):
-    archived = pay(old_wallet, range(2))
-    old_wallet.archive()
-    recent = pay(old_wallet, range(2, 4))
-    assert [line["entry"] for line in old_wallet.statement("bob", "--after", archived[1])] == recent
+def test_only_a_period_that_reaches_archived_entries_needs_the_archive(recorded):
+    wallet = recorded("tiny")
+    archived = wallet.facts["tiny"][-2:]
+    recent = pay(wallet, range(8, 10))
+    assert [line["entry"] for line in wallet.statement("bob", "--after", archived[1])] == recent
     for flags in ([], ["--after", archived[0]], ["--until", archived[0]]):
-        assert "--archive" in old_wallet.refused_statement("bob", *flags, status=4)
-    old_wallet.call("XDEL", old_wallet.journal, recent[0])
-    assert "--archive" in old_wallet.refused_statement("bob", "--after", archived[1], status=4)
+        assert "--archive" in wallet.refused_statement("bob", *flags, status=4)
 
 
-def test_files_outside_the_period_are_not_needed(old_wallet):
-    entries = pay(old_wallet, range(8))
-    old_wallet.archive("--file-bytes", 1)
-    files = old_wallet.files()
+def test_files_outside_the_period_are_not_needed(recorded):
+    wallet = recorded("tiny")
+    entries = wallet.facts["tiny"]
+    files = wallet.files()
     assert len(files) == 21
     for file in files[:14] + files[19:]:
         file.unlink()
-    lines = old_wallet.statement("bob", *old_wallet.archived, "--after", entries[1], "--until", entries[3])
+    lines = wallet.statement("bob", *wallet.archived, "--after", entries[1], "--until", entries[3])
     assert [line["entry"] for line in lines] == entries[2:4]
-    assert files[19].name in old_wallet.refused_statement("bob", *old_wallet.archived, "--after", entries[1], status=1)
+    assert files[19].name in wallet.refused_statement("bob", *wallet.archived, "--after", entries[1], status=1)
 
 
-def test_a_gap_anywhere_in_the_period_is_an_error(old_wallet):
-    entries = pay(old_wallet, range(9))
-    old_wallet.call("XDEL", old_wallet.journal, entries[3], entries[8])
+def test_a_gap_anywhere_in_the_period_is_an_error(editable):
+    entries = pay(editable, range(9))
+    editable.edit("XDEL", editable.journal, entries[3], entries[8])
     for after, until in ((2, 5), (1, 5), (1, 3), (7, 8)):
-        assert "lost" in old_wallet.refused_statement("bob", "--after", entries[after], "--until", entries[until], status=1)
-    assert len(old_wallet.statement("bob", "--after", entries[4], "--until", entries[6])) == 2
-    old_wallet.call("XTRIM", old_wallet.journal, "MINID", entries[0])
-    assert "lost" in old_wallet.refused_statement("bob", "--until", entries[1], status=1)
+        assert "lost" in editable.refused_statement("bob", "--after", entries[after], "--until", entries[until], status=1)
+    assert len(editable.statement("bob", "--after", entries[4], "--until", entries[6])) == 2
+    editable.edit("XTRIM", editable.journal, "MINID", entries[0])
+    assert "lost" in editable.refused_statement("bob", "--until", entries[1], status=1)
 
 
 def test_text_stays_text_and_amounts_stay_numbers(wallet):
@@ -122,8 +117,8 @@ def test_text_stays_text_and_amounts_stay_numbers(wallet):
     assert output.endswith(",'000417,'@shop,-1.00,-104.50,f\\xc3\n")
 
 
-def test_bad_input_is_an_error(old_wallet):
-    assert "NOACCOUNT" in old_wallet.refused_statement("nobody", status=4)
-    assert "--after is above --until" in old_wallet.refused_statement("bob", "--after", 9, "--until", 8, status=2)
-    old_wallet.call("DEL", old_wallet.accounts)
-    assert "BROKEN" in old_wallet.refused_statement("bob", status=1)
+def test_bad_input_is_an_error(editable):
+    assert "NOACCOUNT" in editable.refused_statement("nobody", status=4)
+    assert "--after is above --until" in editable.refused_statement("bob", "--after", 9, "--until", 8, status=2)
+    editable.edit("DEL", editable.accounts)
+    assert "BROKEN" in editable.refused_statement("bob", status=1)

@@ -1,12 +1,22 @@
 """A built-in ledger with its archive, as a test of the doctor sees it."""
 
+import hashlib
 import json
 import subprocess
 from pathlib import Path
 
+from servers import repository_root
 from servers.polling import WAIT_SECONDS_MAX
 
 SMALL_JOURNAL = ("--holdfast-ledger-journal-bytes", "4kb")
+# What `record.py` has made, and the options for a directory that ages.
+RECORDED = repository_root() / "tests" / "fixtures" / "ledgers-level-8.tar.xz"
+DECADES_SECONDS = 2_000_000_000
+RECORDED_OPTIONS = (
+    *("--holdfast-clock-ahead-max", "0"),
+    *("--holdfast-ledger-id-seconds", str(DECADES_SECONDS)),
+    *("--holdfast-history-seconds", str(DECADES_SECONDS)),
+)
 
 
 def volumes_of(node):
@@ -25,7 +35,7 @@ class Wallet:
     def __call__(self, command, *words):
         return self.call(f"LEDGER.{command}", self.name, *words)
 
-    def fill(self):
+    def fill(self, hold_seconds=3600):
         """Makes 13 entries of every kind but `expire`, and leaves two holds open."""
         self("OPEN", "cash", "EUR", "OVERDRAFT", "UNLIMITED")
         self("OPEN", "ann", "EUR")
@@ -38,7 +48,7 @@ class Wallet:
         self("CAPTURE", "captured", "15")
         self("HOLD", "voided", "ann", "bob", "3")
         self("VOID", "voided")
-        self("HOLD", "open-1", "ann", "bob", "1", "EX", 3600)
+        self("HOLD", "open-1", "ann", "bob", "1", "EX", hold_seconds)
         self("HOLD", "open-2", "ann", "cash", "2")
         return self
 
@@ -55,7 +65,9 @@ class Wallet:
         self.run("journal", "archive", self.url, *targets, "--older-than", "0s", *flags, **expected)
 
     def files(self):
-        return sorted(self.archived[1].glob("streams/*/*"))
+        """Those of its journal in the archive."""
+        digest = hashlib.sha256(self.journal.encode()).hexdigest()
+        return sorted(self.archived[1].glob(f"streams/0-{digest}/*"))
 
     def audit(self, *flags, **expected):
         return "".join(self.run("ledger", "audit", self.url, self.name, *flags, **expected))
