@@ -14,7 +14,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use clap::{Parser, ValueEnum};
-use holdfast_resp::{ReplyError, Token};
+use holdfast_resp::{ReplyError, RespClient, Token};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 
 /// Commands are sent up to this much too late, so that they are sent together.
@@ -323,20 +323,17 @@ impl<'o> Load<'o> {
 
 /// Takes a snapshot, and returns how long that took.
 fn save(port: u16) -> std::io::Result<Duration> {
-    let mut stream = TcpStream::connect((Ipv4Addr::LOCALHOST, port))?;
-    let mut ask = |line: &[u8]| {
-        let mut answer = vec![0; READ_BYTES];
-        stream.write_all(line)?;
-        let count = stream.read(&mut answer)?;
-        answer.truncate(count);
+    let mut client = RespClient::new(TcpStream::connect((Ipv4Addr::LOCALHOST, port))?);
+    let mut ask = |words: &[&str]| {
+        let answer = client.call(words)?;
         std::io::Result::Ok(String::from_utf8_lossy(&answer).into_owned())
     };
     let began = Instant::now();
-    let answer = ask(b"BGSAVE\r\n")?;
+    let answer = ask(&["BGSAVE"])?;
     if answer.starts_with('-') {
         return Err(std::io::Error::other(answer));
     }
-    while ask(b"INFO persistence\r\n")?.contains("rdb_bgsave_in_progress:1") {
+    while ask(&["INFO", "persistence"])?.contains("rdb_bgsave_in_progress:1") {
         std::thread::sleep(ASKING_INTERVAL);
     }
     Ok(began.elapsed())

@@ -8,7 +8,6 @@ mod group;
 mod host;
 mod node;
 mod pair;
-mod resp_client;
 
 use std::net::{TcpListener, TcpStream};
 use std::time::{Duration, Instant};
@@ -19,10 +18,10 @@ pub(crate) use clusters::{
 };
 pub(crate) use damage::{files_with, flip, host_with_shim, position_in};
 pub(crate) use group::{Group, deployment};
+pub(crate) use holdfast_resp::RespClient;
 pub(crate) use host::{Host, names_in, write_megabytes};
 pub(crate) use node::Node;
 pub(crate) use pair::leader_and_follower;
-pub(crate) use resp_client::RespClient;
 
 /// The longest wait for a reply or a condition.
 const TIMEOUT: Duration = Duration::from_secs(60);

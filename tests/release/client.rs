@@ -5,10 +5,8 @@ use std::os::unix::net::UnixStream;
 use std::path::Path;
 use std::time::Duration;
 
-use holdfast_resp::{Token, fold_reply};
+use holdfast_resp::{RespClient, Token, fold_reply};
 use serde_json::{Map, Value as Json, json};
-
-use crate::resp_client::RespClient;
 
 const DEPTH_MAX: usize = 32;
 const REPLY_TIMEOUT: Duration = Duration::from_secs(120);

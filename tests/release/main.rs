@@ -14,7 +14,5 @@ mod ledgers;
 mod mode_of_data;
 mod nodes;
 mod replies;
-#[path = "../integration/harness/resp_client.rs"]
-mod resp_client;
 mod stored_data;
 mod version;

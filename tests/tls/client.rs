@@ -5,6 +5,7 @@ use std::net::TcpStream;
 use std::sync::Arc;
 use std::time::Duration;
 
+use holdfast_resp::RespClient;
 use rustls::crypto::ring;
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
@@ -12,7 +13,6 @@ use rustls::{ClientConfig, ClientConnection, RootCertStore, StreamOwned};
 
 use crate::authority::Authority;
 use crate::node::Node;
-use crate::resp_client::RespClient;
 
 /// Whether the server answered a new client's PING.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -7,5 +7,3 @@ mod connections;
 mod node;
 mod openssl_certificates;
 mod renewal;
-#[path = "../integration/harness/resp_client.rs"]
-mod resp_client;

@@ -87,13 +87,6 @@ pub fn over_named(
     ))
 }
 
-/// Writes and flushes all of `bytes`.
-pub fn send(connection: &mut Connection, bytes: &[u8]) -> io::Result<()> {
-    let stream = connection.get_mut();
-    stream.write_all(bytes)?;
-    stream.flush()
-}
-
 /// Reads a line without its CRLF. A bare line feed, which a primary sends as a keepalive, gives an empty line.
 pub fn line(connection: &mut Connection) -> io::Result<Vec<u8>> {
     let mut line = Vec::new();

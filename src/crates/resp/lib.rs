@@ -14,6 +14,7 @@
 //! | `command` | the strict command encoding that effects use in the Raft log |
 //! | `reply` | encodes replies in the session's protocol version |
 //! | `reader` | reads replies, for scripts and for connections to other servers |
+//! | `client` | a blocking client over a stream that the caller has opened |
 //! | `decimal` | formats integers and length headers |
 //! | `double` | formats floating-point numbers |
 
@@ -31,6 +32,7 @@
     )
 )]
 
+mod client;
 mod command;
 mod decimal;
 mod double;
@@ -40,6 +42,7 @@ mod parser;
 mod reader;
 mod reply;
 
+pub use client::RespClient;
 pub use command::{MalformedCommand, encode_command, read_command};
 pub use decimal::{DecimalText, parse_i64};
 pub use double::DoubleText;

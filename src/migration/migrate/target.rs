@@ -3,11 +3,10 @@
 
 use std::net::{TcpStream, ToSocketAddrs};
 
-use bytes::BytesMut;
 use holdfast_engine::CommandError;
 use holdfast_formats::rdb::Compression;
-use holdfast_net::blocking::{self, Connection};
-use holdfast_resp::{DecimalText, Token, encode_command, read_reply, tokens};
+use holdfast_net::blocking::{self, Duplex};
+use holdfast_resp::{DecimalText, RespClient, Token, tokens};
 
 use crate::migration::state::migrating_keys::{Existing, MigrationRequest, Name, Target};
 
@@ -71,10 +70,7 @@ fn restore_all(
     result
 }
 
-struct Link {
-    stream: Connection,
-    output: BytesMut,
-}
+struct Link(RespClient<Box<dyn Duplex>>);
 
 impl Link {
     fn open(target: &Target) -> Result<Self, CommandError> {
@@ -87,10 +83,8 @@ impl Link {
         // Redis connects asynchronously, so it reports a failed connection as a write error.
         let stream = stream.ok_or(CommandError::MigrateNotWritten)?;
         let stream = blocking::over(stream, target.timeout, target.tls.as_ref());
-        Ok(Self {
-            stream: stream.map_err(|_| CommandError::MigrateNoConnection)?,
-            output: BytesMut::new(),
-        })
+        let stream = stream.map_err(|_| CommandError::MigrateNoConnection)?;
+        Ok(Self(RespClient::bounded(stream, REPLY_BYTES_MAX)))
     }
 
     /// Authenticates and selects the database. No key is sent before both have succeeded, since it
@@ -111,23 +105,20 @@ impl Link {
     }
 
     fn write(&mut self, arguments: &[&[u8]]) -> Result<(), CommandError> {
-        encode_command(arguments, &mut self.output);
-        if self.output.len() >= WRITE_BYTES {
+        self.0.queue(arguments);
+        if self.0.output.len() >= WRITE_BYTES {
             self.flush()?;
         }
         Ok(())
     }
 
     fn flush(&mut self) -> Result<(), CommandError> {
-        let written = blocking::send(&mut self.stream, &self.output);
-        self.output.clear();
-        written.map_err(|_| CommandError::MigrateNotWritten)
+        self.0.flush().map_err(|_| CommandError::MigrateNotWritten)
     }
 
     /// Reads one reply, which is a status or an error.
     fn read_reply(&mut self) -> Result<(), CommandError> {
-        let reply = read_reply(&mut self.stream, REPLY_BYTES_MAX)
-            .map_err(|_| CommandError::MigrateNotRead)?;
+        let reply = self.0.receive().map_err(|_| CommandError::MigrateNotRead)?;
         match tokens(&reply).next() {
             Some(Token::Simple(_)) => Ok(()),
             Some(Token::Error(text)) => Err(CommandError::MigrateRefused(

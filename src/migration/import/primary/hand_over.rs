@@ -274,7 +274,7 @@ impl Target {
         let next_offset = offset.saturating_add(1).to_string();
         remote.send(&["PSYNC", id, &next_offset, "FAILOVER"])?;
         // An empty line precedes a full sync, which only a server that has agreed would start.
-        let answer = blocking::line(&mut remote.connection)?;
+        let answer = blocking::line(&mut remote.client.stream)?;
         if !answer.starts_with(b"-") {
             return Ok(Ok(()));
         }

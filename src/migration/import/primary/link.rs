@@ -262,7 +262,7 @@ impl<'a> Link<'a> {
         let (mut bytes, mut tail, mut reported) = (0, Vec::new(), Instant::now());
         while bytes < bytes_max {
             self.check_cancelled()?;
-            let mut rest = (&mut self.remote.connection).take(bytes_max - bytes);
+            let mut rest = (&mut self.remote.client.stream).take(bytes_max - bytes);
             let chunk = rest.fill_buf()?;
             let count = chunk.len();
             if count == 0 {
@@ -294,7 +294,7 @@ impl<'a> Link<'a> {
             let chunk = self.next_chunk()?;
             let count = chunk.len();
             let parsed = stream.feed(chunk).map_err(io::Error::other)?;
-            self.remote.connection.consume(count);
+            self.remote.client.stream.consume(count);
             offset = offset.saturating_add(parsed.bytes);
             self.wait_until(|link| link.events.capacity() > 0)?;
             self.emit(Event::Blocks(parsed.blocks, offset))?;
@@ -309,9 +309,9 @@ impl<'a> Link<'a> {
         let began = Instant::now();
         while began.elapsed() < self.settings.dialer.timeout {
             self.keep_alive()?;
-            match self.remote.connection.fill_buf() {
+            match self.remote.client.stream.fill_buf() {
                 Ok([]) => return Err(io::ErrorKind::UnexpectedEof.into()),
-                Ok(_) => return Ok(self.remote.connection.buffer()),
+                Ok(_) => return Ok(self.remote.client.stream.buffer()),
                 Err(error)
                     if matches!(
                         error.kind(),
@@ -375,7 +375,7 @@ impl<'a> Link<'a> {
     fn read_line(&mut self) -> io::Result<String> {
         loop {
             self.check_cancelled()?;
-            let line = blocking::line(&mut self.remote.connection)?;
+            let line = blocking::line(&mut self.remote.client.stream)?;
             if !line.is_empty() {
                 return Ok(String::from_utf8_lossy(&line).into_owned());
             }

@@ -5,11 +5,10 @@ use std::net::{TcpStream, ToSocketAddrs as _};
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::BytesMut;
 use holdfast_config::Config;
 use holdfast_net::Address;
-use holdfast_net::blocking::{self, Connection};
-use holdfast_resp::{Token, encode_command, read_reply, tokens};
+use holdfast_net::blocking::{self, Duplex};
+use holdfast_resp::{RespClient, Token, tokens};
 use rustls::ClientConfig;
 
 /// The largest reply to HELLO, INFO or CLUSTER NODES.
@@ -60,7 +59,8 @@ impl Dialer {
     pub(super) fn connect(&self, address: &Address) -> io::Result<Remote> {
         let socket = open_socket(address, self.source.as_deref(), self.timeout)?;
         let connection = blocking::over(socket.try_clone()?, self.timeout, self.tls.as_ref())?;
-        let mut remote = Remote { connection, socket };
+        let client = RespClient::bounded(connection, REPLY_BYTES_MAX);
+        let mut remote = Remote { client, socket };
         let auth = [&[b"AUTH".to_vec()], &self.login[..]].concat();
         // The error is not passed on, because it may contain the password.
         if !self.login.is_empty() && !remote.ask(&auth)?.starts_with(b"+") {
@@ -87,22 +87,19 @@ pub(super) fn open_socket(
 
 /// An open connection.
 pub(super) struct Remote {
-    pub(super) connection: Connection,
-    /// The socket under `connection`, for setting timeouts.
+    pub(super) client: RespClient<Box<dyn Duplex>>,
+    /// The socket under `client`, for setting timeouts.
     pub(super) socket: TcpStream,
 }
 
 impl Remote {
     pub(super) fn send(&mut self, command: &[impl AsRef<[u8]>]) -> io::Result<()> {
-        let mut bytes = BytesMut::new();
-        encode_command(command, &mut bytes);
-        blocking::send(&mut self.connection, &bytes)
+        self.client.send(command)
     }
 
     /// Returns the encoded reply, which may be an error.
     pub(super) fn ask(&mut self, command: &[impl AsRef<[u8]>]) -> io::Result<Vec<u8>> {
-        self.send(command)?;
-        read_reply(&mut self.connection, REPLY_BYTES_MAX)
+        self.client.call(command)
     }
 
     /// Returns the reply, which must be a string.

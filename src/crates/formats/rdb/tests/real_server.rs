@@ -2,13 +2,12 @@
 //!
 //! Built only with the feature `real-server`. Fails without `redis-server` and `redis-check-rdb` 7.0 or newer.
 
-use std::io::{BufReader, Write};
 use std::net::{TcpListener, TcpStream};
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
-use holdfast_resp::{Token, encode_command, read_reply};
+use holdfast_resp::{RespClient, Token};
 
 use super::model::{Builder, Keyspace, Packing, Value, dump, read_file, write_file};
 use super::samples::drop_what_version_10_lacks;
@@ -23,7 +22,7 @@ fn free_port() -> u16 {
 
 struct Server {
     process: Child,
-    stream: BufReader<TcpStream>,
+    client: RespClient<TcpStream>,
 }
 
 impl Server {
@@ -47,8 +46,8 @@ impl Server {
         let deadline = Instant::now() + Duration::from_secs(20);
         loop {
             if let Ok(stream) = TcpStream::connect(("127.0.0.1", port)) {
-                let stream = BufReader::new(stream);
-                let mut server = Self { process, stream };
+                let client = RespClient::new(stream);
+                let mut server = Self { process, client };
                 if server.command(&[b"PING"]) == b"+PONG" {
                     return server;
                 }
@@ -67,10 +66,7 @@ impl Server {
 
     /// The reply to a command: a status, error or number as its line, a bulk as its bytes.
     fn command(&mut self, arguments: &[&[u8]]) -> Vec<u8> {
-        let mut request = bytes::BytesMut::new();
-        encode_command(arguments, &mut request);
-        self.stream.get_mut().write_all(&request).expect("a server");
-        let reply = read_reply(&mut self.stream, usize::MAX).expect("a server");
+        let reply = self.client.call(arguments).expect("a server");
         match Token::take(&mut &reply[..]) {
             Ok(Token::Bulk(bytes)) => bytes.to_vec(),
             _ => reply.trim_ascii_end().to_vec(),

@@ -7,11 +7,10 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::BytesMut;
 use clap::{ArgGroup, Args};
 use holdfast_config::secret_file;
-use holdfast_net::blocking::{self, Connection};
-use holdfast_resp::{ReplyError, ReplyScanner, Token, encode_command, read_reply, tokens};
+use holdfast_net::blocking::{self, Connection, Duplex};
+use holdfast_resp::{ReplyError, ReplyScanner, RespClient, Token, tokens};
 use rustls::ClientConfig;
 use rustls::pki_types::ServerName;
 
@@ -226,11 +225,9 @@ impl Endpoint {
     pub(crate) fn connect_without_login(&self) -> Result<Server, String> {
         let opened = self.open();
         let (connection, ip) = opened.map_err(|error| format!("cannot connect: {error}"))?;
-        Ok(Server {
-            connection,
-            ip,
-            output: BytesMut::new(),
-        })
+        // A reply to DUMP is as large as its key.
+        let client = RespClient::bounded(connection, usize::MAX);
+        Ok(Server { client, ip })
     }
 
     fn open(&self) -> io::Result<(Connection, IpAddr)> {
@@ -253,9 +250,8 @@ impl Endpoint {
 
 /// An open connection. Its errors say why the connection is of no further use.
 pub(crate) struct Server {
-    connection: Connection,
+    client: RespClient<Box<dyn Duplex>>,
     pub(super) ip: IpAddr,
-    output: BytesMut,
 }
 
 impl Server {
@@ -277,14 +273,12 @@ impl Server {
 
     /// Adds encoded commands to the pipeline.
     pub(super) fn queue(&mut self, commands: &[u8]) {
-        self.output.extend_from_slice(commands);
+        self.client.output.extend_from_slice(commands);
     }
 
     /// Sends the pipeline.
     pub(super) fn send(&mut self) -> Result<(), String> {
-        let sent = blocking::send(&mut self.connection, &self.output);
-        self.output.clear();
-        sent.map_err(|error| broken(&error))
+        self.client.flush().map_err(|error| broken(&error))
     }
 
     /// Reads the next reply. An array stands for its first error, or else its last element.
@@ -310,13 +304,15 @@ impl Server {
         let (mut reply, mut scanner) = (Vec::new(), ReplyScanner::default());
         while reply.len() < bytes_max {
             let start = reply.len();
-            match self.connection.fill_buf() {
+            match self.client.stream.fill_buf() {
                 Ok([]) => return Err(ErrorKind::UnexpectedEof.into()),
                 Err(error) if error.kind() == ErrorKind::Interrupted => continue,
                 block => reply.extend_from_slice(block?),
             }
             let end = scanner.scan(&reply)?;
-            self.connection.consume(end.unwrap_or(reply.len()) - start);
+            self.client
+                .stream
+                .consume(end.unwrap_or(reply.len()) - start);
             if let Some(end) = end {
                 reply.truncate(end);
                 return Ok(reply);
@@ -327,8 +323,7 @@ impl Server {
 
     /// Reads the next reply with its arrays flattened, or its first error.
     fn words(&mut self) -> Result<Result<Vec<Vec<u8>>, String>, String> {
-        // A reply to DUMP is as large as its key, so there is no limit.
-        let reply = read_reply(&mut self.connection, usize::MAX).map_err(|error| broken(&error))?;
+        let reply = self.client.receive().map_err(|error| broken(&error))?;
         let mut words = Vec::new();
         for token in tokens(&reply) {
             match token {
@@ -345,7 +340,7 @@ impl Server {
 
     /// Sends one command, while no other is pending, and reads its reply.
     pub(super) fn call(&mut self, command: &[&[u8]]) -> Result<Reply, String> {
-        encode_command(command, &mut self.output);
+        self.client.queue(command);
         self.send()?;
         self.reply()
     }
@@ -360,7 +355,7 @@ impl Server {
         &mut self,
         command: &[&[u8]],
     ) -> Result<Result<Vec<Vec<u8>>, String>, String> {
-        encode_command(command, &mut self.output);
+        self.client.queue(command);
         self.send()?;
         self.words()
     }
