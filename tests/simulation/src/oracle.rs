@@ -176,7 +176,7 @@ impl Oracle {
         &self.data.journal
     }
 
-    /// Whether the rules of format level 9 hold for the ledger.
+    /// Whether the rules of format level 10 hold for the ledger.
     pub(crate) const fn is_ledger_current(&self) -> bool {
         self.data.is_ledger_current
     }

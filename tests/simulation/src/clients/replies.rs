@@ -128,11 +128,16 @@ impl Reply {
 
     /// The error that a ROLLEDBACK names.
     pub(crate) fn cause_of_rollback(&self) -> Option<Self> {
+        self.rollback().map(|it| it.1)
+    }
+
+    /// The same, after the position of its command.
+    pub(crate) fn rollback(&self) -> Option<(usize, Self)> {
         let Self::Error(text) = self else {
             return None;
         };
-        let (_position, cause) = text.strip_prefix("ROLLEDBACK ")?.split_once(' ')?;
-        Some(Self::Error(cause.to_owned()))
+        let (position, cause) = text.strip_prefix("ROLLEDBACK ")?.split_once(' ')?;
+        Some((position.parse().ok()?, Self::Error(cause.to_owned())))
     }
 
     pub(crate) fn failure(&self) -> Option<Failure> {

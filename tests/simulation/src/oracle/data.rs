@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use holdfast_engine::commands::FAMILIES;
+use holdfast_engine::level::FormatLevel;
 use holdfast_engine::{Command, Handler};
 
 use super::replica::Replica;
@@ -25,7 +26,7 @@ pub(super) struct Data {
     pub(super) written: BTreeSet<Vec<u8>>,
     /// The entries of [`JOURNAL`].
     pub(super) journal: Vec<Vec<String>>,
-    /// Whether [`LEDGER`] has been created at format level 9, or converted to it.
+    /// Whether [`LEDGER`] has changed at format level 10.
     pub(super) is_ledger_current: bool,
 }
 
@@ -36,19 +37,15 @@ impl Data {
             self.versions.entry(key.to_vec()).or_default().push(at);
             self.made.entry(value.to_vec()).or_default().push(at);
         }
-        match *words {
-            [b"XADD", key, ref entry @ ..] if key == JOURNAL.as_bytes() => {
-                self.journal.push(texts_of(entry.iter().copied()));
-            }
-            [b"LEDGER.BOOK", name, _] if name == LEDGER.as_bytes() => {
-                self.is_ledger_current = true;
-                // A refusal, for example, adds no entry.
-                let last = replica.last_ledger_entry(JOURNAL);
-                let last = last.map(|it| texts_of(it.iter()));
-                let added = last.filter(|it| self.journal.last() != Some(it));
-                self.journal.extend(added);
-            }
-            _ => {}
+        if let [b"LEDGER.BOOK", name, _] = *words
+            && name == LEDGER.as_bytes()
+        {
+            self.is_ledger_current = replica.keyspace.format_level() >= FormatLevel(10);
+            // A refusal, for example, adds no entry.
+            let last = replica.last_ledger_entry(JOURNAL);
+            let last = last.map(|it| texts_of(it.iter()));
+            let added = last.filter(|it| self.journal.last() != Some(it));
+            self.journal.extend(added);
         }
         self.written.extend(words.get(1).map(|it| it.to_vec()));
     }

@@ -1,9 +1,11 @@
 //! The workload `ledger`: payments and holds in one ledger, by clients of all nodes.
 //!
 //! A client resends its call blindly after any error, and some give up while their call is still on its way. Copies of old
-//! calls arrive much later. From format level 9 on, they spell their ids in any way, pay parcels, reverse payments, and try to damage the ledger with plain
-//! commands. `calls` draws the payments, and `books` judges the journal and the replies.
+//! calls arrive much later. The clients also try to damage the ledger with plain commands. From format level 10 on, they spell
+//! their ids and references in any way. `calls` draws the payments, `blocks` sends several calls together, and `books` judges the
+//! journal and the replies.
 
+mod blocks;
 mod books;
 mod calls;
 
@@ -15,6 +17,7 @@ use crate::oracle::{Excuse, LEDGER};
 use crate::plan::{Action, NodeAction, Plan};
 use crate::rules::{Rule, Violation};
 use crate::trace::Trace;
+use blocks::Block;
 use books::{Books, Sending, Timing};
 use calls::{ACCOUNTS, Call, List, MISUSES, Payment, REFERENCES_COUNT, Setting, any_account};
 
@@ -31,7 +34,9 @@ const IMPATIENCE_MS_MAX: u64 = 20;
 /// How far the moment of a past balance lies before or after its call, at most.
 const MOMENT_MS_MAX: u64 = 200;
 /// A multiple of the number of spellings of each kind of id.
-const SPELLINGS_COUNT: u64 = 20;
+const SPELLINGS_COUNT: u64 = 840;
+/// The share of transactions and scripts with several calls.
+const BLOCK_PERCENT: u64 = 12;
 /// How often a client asks for the page after one that it has read.
 const NEXT_PAGE_PERCENT: u64 = 65;
 const SCRIPT: &str = "return(redis.pcall(unpack(ARGV)))";
@@ -69,6 +74,7 @@ pub(super) struct Ledger {
     /// The calls that wait for their time.
     due: Vec<(u64, Call)>,
     attempts: Vec<Attempt>,
+    blocks: Vec<Block>,
     /// The writes that have had an answer, oldest first.
     answered: Vec<Call>,
     has_last_reads: bool,
@@ -89,6 +95,7 @@ impl Ledger {
             books,
             due: Vec::new(),
             attempts: Vec::new(),
+            blocks: Vec::new(),
             answered: Vec::new(),
             has_last_reads: false,
             may_be_busy: plan.workloads.contains_key(&super::Kind::SlowScripts),
@@ -98,18 +105,18 @@ impl Ledger {
         }
     }
 
-    fn draw(&mut self, now_ms: u64, is_current: bool) {
+    fn draw(&mut self, now_ms: u64) {
         let accounts = (0..ACCOUNTS.len()).map(Call::Open);
         let missing = Vec::from_iter(accounts.filter(|it| !self.books.has_entry(*it)));
         match !missing.is_empty() && self.chance.percent(70) {
             true => self.due.extend(missing.into_iter().map(|it| (now_ms, it))),
-            false => self.draw_call(now_ms, is_current),
+            false => self.draw_call(now_ms),
         }
     }
 
-    fn draw_call(&mut self, now_ms: u64, is_current: bool) {
+    fn draw_call(&mut self, now_ms: u64) {
         let calls = match self.chance.below(100) {
-            0..44 => return self.draw_payment(now_ms, is_current),
+            0..44 => return self.draw_payment(now_ms),
             44..50 => {
                 let (account, setting) = Setting::draw(&mut self.chance);
                 vec![Call::Set(account, setting)]
@@ -157,10 +164,10 @@ impl Ledger {
     }
 
     /// Its calls are independent, so a CAPTURE or a VOID may overtake the others.
-    fn draw_payment(&mut self, now_ms: u64, is_current: bool) {
+    fn draw_payment(&mut self, now_ms: u64) {
         let number = self.books.payments.len();
         let mut payment = Payment::draw(number, now_ms, &mut self.chance);
-        if is_current && self.chance.percent(60) {
+        if self.chance.percent(60) {
             payment.extend(&self.books.payments, &mut self.chance);
         }
         let [captures, voids] = payment.hold.map_or([0, 15], |_| [65, 30]);
@@ -185,9 +192,6 @@ impl Ledger {
     }
 
     fn send_due(&mut self, scene: Scene<'_>, machines: &mut Machines) {
-        if !scene.oracle.is_ledger_current() {
-            self.due.retain(|it| it.1.is_plain(&self.books.payments));
-        }
         let due = Vec::from_iter(self.due.extract_if(.., |it| it.0 <= scene.now_ms));
         for (_, call) in due {
             match self.attempt(call, scene, machines) {
@@ -215,15 +219,8 @@ impl Ledger {
             Linearizable => scene.reader_of(LEDGER, &mut self.chance)?,
             _ => scene.writer_of(LEDGER, &mut self.chance)?,
         };
-        let patience_ms = match self.chance.percent(10) {
-            true => self.chance.below(IMPATIENCE_MS_MAX),
-            false => PATIENCE_MS,
-        };
-        let is_current = scene.oracle.is_ledger_current();
-        let spelling = match is_current {
-            true => self.chance.below(SPELLINGS_COUNT) as usize,
-            false => 0,
-        };
+        let (patience_ms, is_current) = (self.draw_patience_ms(), scene.oracle.is_ledger_current());
+        let spelling = self.chance.below(SPELLINGS_COUNT) as usize * usize::from(is_current);
         let command = call.command(&self.books.payments, &self.books.cursors, spelling);
         let lines = wrapping.lines(&command);
         if wrapping != Doomed {
@@ -244,20 +241,26 @@ impl Ledger {
         })
     }
 
+    fn draw_patience_ms(&mut self) -> u64 {
+        match self.chance.percent(10) {
+            true => self.chance.below(IMPATIENCE_MS_MAX),
+            false => PATIENCE_MS,
+        }
+    }
+
     /// Judges how an attempt has ended, and resends its call unless it has an answer.
     fn judge(&mut self, attempt: &Attempt, reply: &Reply, scene: Scene<'_>) -> Result<(), String> {
         let call = attempt.sending.call;
         let cause = reply.cause_of_rollback();
+        if cause.is_some() && attempt.wrapping != Wrapping::Doomed {
+            self.books.take_back(call)?;
+        }
         match cause.as_ref().unwrap_or(reply) {
-            error if error.failure().is_some() || matches!(error.code(), "ARCHIVED" | "IOERR") => {
-                if !self.explains(error, attempt, scene) {
-                    return Err("the plan gives no cause for that".to_owned());
-                }
+            error if is_fault(error) => {
+                let sent = (attempt.sending, attempt.wrapping);
+                self.explain(error, sent, attempt.sent_ms, scene)?;
             }
             error if cause.is_some() && error.code() == "ASSERT" => {}
-            // At format level 8, a rollback takes a refusal back too.
-            error
-                if cause.is_some() && error.code() == "REFUSED" && !attempt.sending.is_current => {}
             _ if attempt.must_roll_back(reply) && cause.is_none() => {
                 return Err("the write beside it has stayed".to_owned());
             }
@@ -279,29 +282,49 @@ impl Ledger {
         Ok(())
     }
 
-    fn explains(&self, error: &Reply, attempt: &Attempt, scene: Scene<'_>) -> bool {
-        let call = attempt.sending.call;
-        let is_new = self.books.may_need_memory(attempt.sending);
-        match error.code() {
-            "MISCONF" | "OOM" if call.only_reads() => false,
-            "OOM" if !is_new && attempt.wrapping == Wrapping::Plain => false,
+    /// Checks that the plan may cause the error of a fault.
+    fn explain(
+        &self,
+        error: &Reply,
+        (sending, wrapping): (Sending, Wrapping),
+        sent_ms: u64,
+        scene: Scene<'_>,
+    ) -> Result<(), String> {
+        let is_new = self.books.may_need_memory(sending);
+        let has_cause = match error.code() {
+            "MISCONF" | "OOM" if sending.call.only_reads() => false,
+            "OOM" if !is_new && wrapping == Wrapping::Plain => false,
             "IOERR" => scene
                 .oracle
                 .excuses
-                .has(Excuse::DamagedVolume, attempt.sent_ms..=scene.now_ms),
-            "ARCHIVED" => attempt.wrapping == Wrapping::Script,
+                .has(Excuse::DamagedVolume, sent_ms..=scene.now_ms),
+            "ARCHIVED" => wrapping == Wrapping::Script,
             "BUSY" => self.may_be_busy,
-            _ => scene.has_cause_for(error, attempt.sent_ms),
+            _ => scene.has_cause_for(error, sent_ms),
+        };
+        match has_cause {
+            true => Ok(()),
+            false => Err("the plan gives no cause for that".to_owned()),
         }
+    }
+
+    /// The calls that wait for their replies.
+    fn sent_calls(&self) -> impl Iterator<Item = Call> {
+        let alone = self.attempts.iter().map(|it| &it.sending);
+        let together = self.blocks.iter().flat_map(|it| &it.sendings);
+        alone.chain(together).map(|it| it.call)
     }
 }
 
 impl Workload for Ledger {
     fn send(&mut self, scene: Scene<'_>, machines: &mut Machines) {
-        let has_room = self.due.len() + self.attempts.len() < OPEN_COUNT_MAX;
+        let has_room = self.due.len() + self.attempts.len() + self.blocks.len() < OPEN_COUNT_MAX;
         if has_room && scene.now_ms >= self.next_ms {
             self.next_ms = scene.now_ms + self.chance.below(self.pause_ms);
-            self.draw(scene.now_ms, scene.oracle.is_ledger_current());
+            match self.chance.percent(BLOCK_PERCENT) {
+                true => _ = self.send_block(scene, machines),
+                false => self.draw(scene.now_ms),
+            }
         }
         self.send_due(scene, machines);
     }
@@ -315,8 +338,8 @@ impl Workload for Ledger {
     /// Every call gets its answer, the holds expire without any call, and then all is read.
     fn finish(&mut self, scene: Scene<'_>, machines: &mut Machines) -> Option<String> {
         self.send_due(scene, machines);
-        let waiting = self.attempts.iter().map(|it| it.sending.call);
-        if let Some(call) = waiting.chain(self.due.iter().map(|it| it.1)).next() {
+        let due = self.due.iter().map(|it| it.1);
+        if let Some(call) = self.sent_calls().chain(due).next() {
             let command = call.command(&self.books.payments, &self.books.cursors, 0);
             return Some(format!(
                 "a call to the ledger gets no answer; it is {command}"
@@ -357,18 +380,23 @@ impl Workload for Ledger {
             let fault = self.judge(&attempt, &reply, scene).err();
             Rule::Ledger.forbid(fault.map(|it| format!("{what}, but {it}")))?;
         }
-        Ok(())
+        self.receive_blocks(scene, trace)
     }
 
     fn disconnect(&mut self, node: u64) {
         let lost = self.attempts.extract_if(.., |it| it.node == node);
         self.due.extend(lost.map(|it| (0, it.sending.call)));
+        let lost = self.blocks.extract_if(.., |it| it.node == node);
+        let lost = lost.flat_map(|it| it.sendings);
+        self.due.extend(lost.map(|it| (0, it.call)));
     }
 
     /// The clients go on with their old calls, as they would after a restore.
     fn forget_past(&mut self) {
-        let lost = self.attempts.drain(..);
-        self.due.extend(lost.map(|it| (0, it.sending.call)));
+        let lost = Vec::from_iter(self.sent_calls().map(|it| (0, it)));
+        self.due.extend(lost);
+        self.attempts.clear();
+        self.blocks.clear();
         self.due.retain(|it| !matches!(it.1, Call::Page(..)));
         self.books.forget_replies();
         self.has_last_reads = false;
@@ -400,7 +428,7 @@ impl Attempt {
     fn must_roll_back(&self, reply: &Reply) -> bool {
         let is_of_ledger = !matches!(self.sending.call, Call::Misuse(_));
         let has_write = self.wrapping == Wrapping::AfterWrite;
-        self.sending.is_current && is_of_ledger && has_write && !reply.code().is_empty()
+        is_of_ledger && has_write && !reply.code().is_empty()
     }
 
     /// The first error, or the reply to the call itself.
@@ -417,6 +445,11 @@ impl Attempt {
         }
         Ok(None)
     }
+}
+
+/// Whether it is an error that says nothing about the books.
+fn is_fault(reply: &Reply) -> bool {
+    reply.failure().is_some() || matches!(reply.code(), "ARCHIVED" | "IOERR")
 }
 
 fn timing_of(plan: &Plan) -> Timing {
@@ -446,7 +479,7 @@ pub(super) fn samples() -> Vec<String> {
     ledger.books.cursors.push(("1".to_owned(), 0));
     let mut calls = Vec::from_iter((0..ACCOUNTS.len()).map(Call::Open));
     for now_ms in 0..3000 {
-        ledger.draw_call(now_ms, true);
+        ledger.draw_call(now_ms);
     }
     for (_, call) in &ledger.due {
         calls.push(*call);

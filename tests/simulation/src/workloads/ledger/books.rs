@@ -1,18 +1,22 @@
 //! The oracle of the ledger workload. It shares no code with the engine.
 //!
-//! It keeps its own books from the journal's entries as they commit. Each entry must be what one call of a client gives,
+//! It keeps its own books from the journal's entries as they commit. Each entry must be what a call gives that was not rolled back,
 //! and each reply must agree with the books when it arrives. Every posting stays within one asset, so the balances that
 //! the books accept add up to 0.
 
 mod postings;
 mod reads;
+mod sendings;
+mod states;
 mod terms;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::calls::{ACCOUNTS, Basis, Call, Leg, List, MISUSES, Payment};
+use super::calls::{ACCOUNTS, Basis, Call, Leg, List, MISUSES, Payment, spellings_of_reference};
 use crate::clients::Reply;
 use postings::{Account, Funds, Posting, Sums};
+pub(super) use sendings::Sending;
+use states::Fields;
 
 /// What the plan says about time.
 #[derive(Clone, Copy, Debug)]
@@ -21,18 +25,6 @@ pub(super) struct Timing {
     pub(super) memory_ms: u64,
     /// Whether no clock steps or drifts, so that the ids of entries can be compared with deadlines.
     pub(super) has_true_clocks: bool,
-}
-
-/// One sending of a call.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct Sending {
-    pub(super) call: Call,
-    /// How many entries had committed by then.
-    position: usize,
-    /// Whether the call had its final reply by then.
-    is_repeat: bool,
-    /// Whether the rules of format level 9 held by then.
-    pub(super) is_current: bool,
 }
 
 #[derive(Debug)]
@@ -46,8 +38,10 @@ pub(super) struct Books {
     holds: Vec<BTreeSet<usize>>,
     /// The position at which each call was first sent. Even a rollback may have recorded its refusal.
     tried: BTreeMap<Call, usize>,
-    /// How often each was sent in a way that may take effect.
+    /// How often each was sent in a way that may take effect, and was not rolled back.
     sent: BTreeMap<Call, usize>,
+    /// How often each may have been refused because of calls that were rolled back.
+    doubts: BTreeMap<Call, usize>,
     /// How many entries each LEDGER.SET has made.
     settings_counts: BTreeMap<Call, usize>,
     /// Each cursor that a page has given, and how many items are older than that page.
@@ -58,14 +52,18 @@ pub(super) struct Books {
     entered: BTreeMap<Call, usize>,
     /// The final replies: an entry's id, OK, or REFUSED and its reason.
     finals: BTreeMap<Call, String>,
-    /// The ids that were told `TOOOLD` at format level 9.
+    /// The ids that were told `TOOOLD`.
     too_old: BTreeSet<usize>,
     /// The cents that each hold with an entry has left for a capture.
     rests: BTreeMap<usize, i64>,
     /// The legs of each id that has paid, with the cents that have not gone back.
     reversible: BTreeMap<usize, Vec<Leg>>,
-    /// How many entries were written at format level 8.
-    old_count: usize,
+    /// The same with the cents that they have paid.
+    paid: BTreeMap<usize, Vec<Leg>>,
+    /// The position of each id's latest entry. That of a parcel counts for its hold too.
+    latest: BTreeMap<usize, usize>,
+    /// What LEDGER.GET shows of each id after the entry at a position, oldest first.
+    states: BTreeMap<usize, Vec<(usize, Fields)>>,
     pub(super) timing: Timing,
     pub(super) may_have_volumes: bool,
 }
@@ -79,6 +77,7 @@ impl Books {
             tried: BTreeMap::new(),
             holds: vec![BTreeSet::new()],
             sent: BTreeMap::new(),
+            doubts: BTreeMap::new(),
             settings_counts: BTreeMap::new(),
             cursors: Vec::new(),
             told_until_ms: [0; _],
@@ -87,7 +86,9 @@ impl Books {
             too_old: BTreeSet::new(),
             rests: BTreeMap::new(),
             reversible: BTreeMap::new(),
-            old_count: 0,
+            paid: BTreeMap::new(),
+            latest: BTreeMap::new(),
+            states: BTreeMap::new(),
             timing,
             may_have_volumes: false,
         }
@@ -98,7 +99,8 @@ impl Books {
         let old = std::mem::replace(self, Self::new(self.timing));
         self.payments = old.payments;
         self.tried = old.tried.into_keys().map(|it| (it, 0)).collect();
-        (self.sent, self.may_have_volumes) = (old.sent, old.may_have_volumes);
+        (self.sent, self.doubts) = (old.sent, old.doubts);
+        self.may_have_volumes = old.may_have_volumes;
     }
 
     pub(super) fn has_entry(&self, call: Call) -> bool {
@@ -112,43 +114,19 @@ impl Books {
         found.map(|it| it.1)
     }
 
-    /// Notes a call that is sent in a way that may take effect.
-    pub(super) fn permit(&mut self, call: Call) {
-        *self.sent.entry(call).or_default() += 1;
-    }
-
-    pub(super) fn sending(&mut self, call: Call, is_current: bool) -> Sending {
-        self.tried.entry(call).or_insert(self.entries.len());
-        Sending {
-            call,
-            position: self.entries.len(),
-            is_repeat: self.finals.contains_key(&call),
-            is_current,
-        }
-    }
-
-    /// Whether it may have had to store something new, and so may get `OOM`.
-    pub(super) fn may_need_memory(&self, sending: Sending) -> bool {
-        let is_new = match sending.call {
-            Call::Open(_) | Call::Set(..) | Call::Pay(_) | Call::Misuse(_) => true,
-            Call::Void(number) => self.lacked(Call::Pay(number), sending),
-            _ => false,
-        };
-        is_new && !sending.is_repeat
-    }
-
-    /// Whether a call had no entry at a sending.
-    fn lacked(&self, call: Call, sending: Sending) -> bool {
-        let entered = self.entered.get(&call);
-        entered.is_none_or(|it| *it >= sending.position)
+    /// Each with the cents that it has left.
+    pub(super) fn open_holds(&self) -> Vec<(usize, i64)> {
+        let open = self.holds[self.entries.len()].iter();
+        open.map(|it| (*it, self.rests[it])).collect()
     }
 
     /// Judges the committed entries that it has not seen yet.
     pub(super) fn follow(&mut self, journal: &[Vec<String>]) -> Result<(), String> {
         while let Some(entry) = journal.get(self.entries.len()) {
+            let call = self.call_of(entry);
             let sums = match field(entry, "kind") {
                 Some("set") => self.after_setting(entry),
-                _ => self.enter(entry),
+                _ => self.enter(call, entry),
             };
             self.sums
                 .push(sums.map_err(|what| format!("an entry {what}; it is {}", entry.join(" ")))?);
@@ -159,24 +137,22 @@ impl Books {
                     .filter(|it| self.is_held(*it))
                     .collect(),
             );
-            self.old_count += usize::from(field(entry, "user").is_none());
             self.entries.push(entry.clone());
+            call.into_iter().for_each(|it| self.note_states(it));
         }
         Ok(())
     }
 
     /// Returns the accounts after it.
-    fn enter(&mut self, entry: &[String]) -> Result<Sums, String> {
-        let call = self.call_of(entry).ok_or("is of no call that was sent")?;
+    fn enter(&mut self, call: Option<Call>, entry: &[String]) -> Result<Sums, String> {
+        let call =
+            call.ok_or("is of no call that was sent, or only of ones that were rolled back")?;
         require(!self.has_entry(call), "repeats an earlier one")?;
         if let Call::Pay(number) | Call::Capture(number) = call {
             require(!self.is_declined(number), "follows REFUSED or VOID's OK")?;
         }
         if let Call::Pay(number) = call {
-            for (name, wanted) in self.payments[number].notes() {
-                let is_right = field(entry, name).unwrap_or_default() == wanted;
-                require(is_right, &format!("should have {name} {wanted:?}"))?;
-            }
+            check_notes(&self.payments[number], entry)?;
         }
         if let Some(number) = self.hold_of(call) {
             require(self.is_held(number), "needs a hold that is not open")?;
@@ -187,10 +163,7 @@ impl Books {
                 "voids a hold that has paid",
             )?;
         }
-        let (mut sums, is_old) = (
-            self.sums[self.entries.len()],
-            field(entry, "user").is_none(),
-        );
+        let mut sums = self.sums[self.entries.len()];
         if let Call::Open(account) = call {
             sums[account] = Some(Account {
                 overdraft: ACCOUNTS[account].2,
@@ -198,7 +171,7 @@ impl Books {
             });
         }
         let postings = self.postings(call).ok_or("pays more than is left")?;
-        let all_sums = postings::run(&postings, sums, self.funds_of(call, is_old));
+        let all_sums = postings::run(&postings, sums, self.funds_of(call));
         let all_sums = all_sums.ok_or("has a leg that must be refused")?;
         for ((place, &posting), after) in (1..).zip(&postings).zip(all_sums) {
             sums = after;
@@ -235,7 +208,7 @@ impl Books {
             }
             _ => return None,
         };
-        self.sent.contains_key(&call).then_some(call)
+        self.is_permitted(call).then_some(call)
     }
 
     fn check_deadline(&self, number: usize, entry: &[String]) -> Result<(), String> {
@@ -312,6 +285,11 @@ impl Books {
                     _ => false,
                 }
             }
+            (Call::Pay(it) | Call::Capture(it) | Call::Void(it) | Call::Get(it), "ERR")
+                if self.payments[it].is_hashed && reply.to_string().contains("hash") =>
+            {
+                !sending.is_current
+            }
             (Call::Capture(it), "ERR") => {
                 self.rests.contains_key(&it) && self.postings(call).is_none()
             }
@@ -319,9 +297,9 @@ impl Books {
             (Call::Pay(it) | Call::Capture(it) | Call::Void(it) | Call::Get(it), "TOOOLD") => {
                 let is_old = |made_ms| now_ms >= made_ms + self.timing.memory_ms;
                 let stayed_held = self.is_held(it) && !lacked(Call::Pay(it));
-                let is_hidden = sending.is_current && self.has_entry(Call::Pay(it));
+                let is_hidden = self.has_entry(Call::Pay(it));
                 self.too_old
-                    .extend((sending.is_current && self.timing.has_true_clocks).then_some(it));
+                    .extend(self.timing.has_true_clocks.then_some(it));
                 self.payments[it].made_ms.is_some_and(is_old) && !stayed_held && !is_hidden
             }
             (Call::Pay(it) | Call::Capture(it), "" | "REFUSED") | (Call::Void(it), "") => {
@@ -336,7 +314,11 @@ impl Books {
         let text = Vec::from_iter(reply.to_string().split(' ').take(2)).join(" ");
         let first = self.finals.entry(call).or_insert_with(|| text.clone());
         require(*first == text, &format!("its final reply was {first}"))?;
-        let entry = self.entered.get(&call).map(|it| &self.entries[*it][0]);
+        // A capture of 0 has the entry that has ended its hold, whichever that is.
+        let ending = self.latest.get(&number);
+        let ending = ending.filter(|_| self.only_releases(call) && !self.is_held(number));
+        let entry = self.entered.get(&call).or(ending);
+        let entry = entry.map(|it| &self.entries[*it][0]);
         match (call, reply.code()) {
             (Call::Void(_), _) => {
                 let is_over = !self.is_paid(number) && !self.is_held(number);
@@ -351,14 +333,15 @@ impl Books {
     }
 
     fn may_refuse(&self, call: Call, number: usize) -> bool {
+        let is_voided = self.is_permitted(Call::Void(number));
+        if call == Call::Capture(number) {
+            let may_be_used = is_voided || self.tried.contains_key(&Call::Pay(number));
+            return may_be_used && !self.is_held(number);
+        }
         // A rollback may have taken back the entry of an expiry, but not the refusal that followed it.
         let may_expire = |it: usize| self.payments[it].lifetime_ms().is_some();
-        if self.sent.contains_key(&Call::Void(number)) || self.hold_of(call).is_some_and(may_expire)
-        {
+        if is_voided || self.is_doubted(call) || self.hold_of(call).is_some_and(may_expire) {
             return true;
-        }
-        if call == Call::Capture(number) {
-            return self.rests.get(&number).is_none_or(|it| *it == 0);
         }
         // What is left of a hold or of an original only shrinks.
         let postings = self
@@ -367,14 +350,8 @@ impl Books {
         let Some(postings) = postings.filter(|_| !self.may_have_had_other_legs(number)) else {
             return true;
         };
-        let fails = |at: usize| {
-            postings::run(
-                &postings,
-                self.sums[at],
-                self.funds_of(call, at <= self.old_count),
-            )
-            .is_none()
-        };
+        let fails =
+            |at: usize| postings::run(&postings, self.sums[at], self.funds_of(call)).is_none();
         self.tried
             .get(&call)
             .is_some_and(|&position| (position..self.sums.len()).any(fails))
@@ -392,12 +369,17 @@ impl Books {
         })
     }
 
-    fn funds_of(&self, call: Call, is_old: bool) -> Funds {
+    fn funds_of(&self, call: Call) -> Funds {
         match call {
-            Call::Pay(number) if !self.payments[number].is_forced && is_old => Funds::AfterEachLeg,
-            Call::Pay(number) if !self.payments[number].is_forced => Funds::AfterAllLegs,
+            Call::Pay(number) if !self.payments[number].is_forced => Funds::Checked,
             _ => Funds::Unchecked,
         }
+    }
+
+    /// Whether it is a capture of 0.
+    fn only_releases(&self, call: Call) -> bool {
+        let is_zero = |number: usize| self.payments[number].hold.and_then(|it| it.part) == Some(0);
+        matches!(call, Call::Capture(it) if is_zero(it))
     }
 
     fn is_held(&self, number: usize) -> bool {
@@ -422,10 +404,27 @@ impl Books {
 
     /// Whether a client was told that this id never moves money.
     fn is_declined(&self, number: usize) -> bool {
+        self.too_old.contains(&number) || self.has_final_no(number)
+    }
+
+    fn has_final_no(&self, number: usize) -> bool {
         let calls = [Call::Pay, Call::Capture, Call::Void].into_iter();
         let mut replies = calls.filter_map(|it| self.finals.get(&it(number)));
-        self.too_old.contains(&number) || replies.any(|it| it == "OK" || it.starts_with("REFUSED"))
+        replies.any(|it| it == "OK" || it.starts_with("REFUSED"))
     }
+}
+
+/// Checks the fields of a first entry that only record what its call has said.
+fn check_notes(payment: &Payment, entry: &[String]) -> Result<(), String> {
+    for (name, wanted) in payment.notes() {
+        let is_right = field(entry, name).unwrap_or_default() == wanted;
+        require(is_right, &format!("should have {name} {wanted:?}"))?;
+    }
+    let is_right = match (payment.reference, field(entry, "ref")) {
+        (Some(it), Some(text)) => spellings_of_reference(it).iter().any(|it| it == text),
+        (number, text) => number.is_none() && text.is_none(),
+    };
+    require(is_right, "has another reference")
 }
 
 /// When an entry was written, if the clocks are true.

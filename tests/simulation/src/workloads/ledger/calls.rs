@@ -89,7 +89,7 @@ pub(super) struct Leg {
 /// The terms of one id.
 #[derive(Debug, Default)]
 pub(super) struct Payment {
-    /// All spellings of the id. Only the first is safe below format level 9.
+    /// All spellings of the id. Only the first is used below format level 10.
     pub(super) spellings: Vec<String>,
     /// The world's time that a UUIDv7 holds.
     pub(super) made_ms: Option<u64>,
@@ -101,8 +101,8 @@ pub(super) struct Payment {
     pub(super) memo: Option<String>,
     pub(super) date: Option<String>,
     pub(super) is_forced: bool,
-    /// Whether it is safe below format level 9.
-    pub(super) is_plain: bool,
+    /// Whether its id looks like a UUIDv7 of the far future, which needs format level 10.
+    pub(super) is_hashed: bool,
 }
 
 /// The earlier payment that one refers to, by its number.
@@ -145,19 +145,15 @@ impl Call {
         }
     }
 
-    /// Whether it is safe below format level 9.
-    pub(super) fn is_plain(self, payments: &[Payment]) -> bool {
+    /// The number of the payment that it may change.
+    pub(super) const fn payment(self) -> Option<usize> {
         match self {
-            Self::Pay(number) | Self::Capture(number) => payments[number].is_plain,
-            Self::Find(_)
-            | Self::Page(List::Find(_), _)
-            | Self::Set(_, Setting::Closed(_))
-            | Self::Misuse(_) => false,
-            _ => true,
+            Self::Pay(number) | Self::Capture(number) | Self::Void(number) => Some(number),
+            _ => None,
         }
     }
 
-    /// Any number chooses a spelling of its id, and 0 the first.
+    /// Any number chooses a spelling of its ids and its reference, and 0 the first.
     pub(super) fn command(
         self,
         payments: &[Payment],
@@ -166,6 +162,10 @@ impl Call {
     ) -> String {
         let id_of = |number: usize| {
             let all = &payments[number].spellings;
+            all[spelling % all.len()].clone()
+        };
+        let reference_of = |number| {
+            let all = spellings_of_reference(number);
             all[spelling % all.len()].clone()
         };
         let (name, arguments) = match self {
@@ -180,7 +180,7 @@ impl Call {
                 )
             }
             Self::Set(account, setting) => ("SET", format!("{} {setting}", ACCOUNTS[account].0)),
-            Self::Pay(number) => payments[number].command(&id_of(number), id_of),
+            Self::Pay(number) => payments[number].command(&id_of(number), id_of, reference_of),
             Self::Capture(number) => {
                 let (id, hold) = (id_of(number), payments[number].hold);
                 let part = hold.and_then(|it| it.part).map(amount);
@@ -208,13 +208,13 @@ impl Call {
                     List::Statement(it) => {
                         ("STATEMENT", format!("{} COUNT 3{cursor}", ACCOUNTS[it].0))
                     }
-                    List::Find(it) => ("FIND", format!("r{it} COUNT 2{cursor}")),
+                    List::Find(it) => ("FIND", format!("{} COUNT 2{cursor}", reference_of(it))),
                 }
             }
             Self::ScanAccounts => ("SCAN", "0 ACCOUNTS COUNT 9999".to_owned()),
             Self::ScanHolds => ("SCAN", "0 HOLDS COUNT 9999".to_owned()),
             Self::Get(number) => ("GET", id_of(number)),
-            Self::Find(reference) => ("FIND", format!("r{reference} COUNT 1000")),
+            Self::Find(it) => ("FIND", format!("{} COUNT 1000", reference_of(it))),
             Self::Journal => return format!("XRANGE {JOURNAL} - +"),
             Self::Misuse(number) => {
                 let start = JOURNAL.trim_end_matches("journal");
@@ -259,55 +259,51 @@ impl fmt::Display for Setting {
 
 impl Payment {
     pub(super) fn draw(number: usize, now_ms: u64, chance: &mut Chance) -> Self {
-        let made_ms = chance.percent(60).then_some(now_ms);
-        let mut spellings = match (made_ms, chance.below(3)) {
+        let mut payment = Self::draw_transfer(number, now_ms, chance);
+        payment.hold = chance
+            .percent(45)
+            .then(|| Hold::draw(payment.legs[0], chance));
+        while payment.hold.is_none() && payment.legs.len() < 4 && chance.percent(30) {
+            payment.legs.push(Leg::draw(chance));
+        }
+        payment
+    }
+
+    pub(super) fn draw_hold(number: usize, now_ms: u64, chance: &mut Chance) -> Self {
+        let mut payment = Self::draw_transfer(number, now_ms, chance);
+        payment.hold = Some(Hold::draw(payment.legs[0], chance));
+        payment
+    }
+
+    /// It has one leg.
+    pub(super) fn draw_transfer(number: usize, now_ms: u64, chance: &mut Chance) -> Self {
+        let (made_ms, kind) = (chance.percent(60).then_some(now_ms), chance.below(4));
+        let mut spellings = match (made_ms, kind) {
             (Some(ms), _) => {
                 let ms = EPOCH_MS + ms.cast_signed();
                 let (high, low) = (ms >> 16, ms & 0xffff);
                 with_hyphens(&format!("{high:08x}-{low:04x}-7abc-8def-{number:012x}"))
             }
             (None, 0) => vec![format!("order:{number}")],
-            (None, 1) => ["01ARZ3NDEKTSV4", "01arz3ndektsv4"]
-                .map(|it| format!("{it}{number:012}"))
-                .into(),
-            (None, _) => {
-                let uuid = format!("c0ffee00-0000-4abc-8def-{number:012x}");
-                [with_hyphens(&uuid), vec![uuid.replace('-', "")]].concat()
-            }
+            (None, 1) => all_spellings(&format!("c0ffee00-0000-7abc-8def-{number:012x}")),
+            (None, _) => all_spellings(&format!("c0ffee00-0000-4abc-8def-{number:012x}")),
         };
         let first = chance.below(spellings.len() as u64) as usize;
         spellings.swap(0, first);
-        let mut legs = vec![Leg::draw(chance)];
-        let hold = chance.percent(45).then(|| {
-            let lifetime_ms = chance
-                .between(1, LIFETIME_MS_MAX + 100)
-                .min(LIFETIME_MS_MAX);
-            let part = chance.between(1, legs[0].cents.unsigned_abs());
-            Hold {
-                lifetime_ms: chance.percent(65).then_some(lifetime_ms),
-                part: chance.percent(50).then_some(part.cast_signed()),
-            }
-        });
-        while hold.is_none() && legs.len() < 4 && chance.percent(30) {
-            legs.push(Leg::draw(chance));
-        }
         Self {
             spellings,
             made_ms,
-            legs,
-            hold,
+            legs: vec![Leg::draw(chance)],
             memo: chance.percent(40).then(|| format!("memo{number}")),
-            is_plain: true,
+            is_hashed: made_ms.is_none() && kind == 1,
             ..Self::default()
         }
     }
 
-    /// Gives it terms of format level 9.
+    /// Gives it more options, and may let it refer to an earlier one.
     pub(super) fn extend(&mut self, earlier: &[Self], chance: &mut Chance) {
-        self.is_plain = false;
         self.reference = Some(chance.below(REFERENCES_COUNT));
-        if let Some(hold) = &mut self.hold {
-            hold.part = chance.percent(30).then_some(0).or(hold.part);
+        if self.hold.is_some() {
             return;
         }
         self.is_forced = chance.percent(15);
@@ -324,17 +320,33 @@ impl Payment {
             return;
         };
         let other = &earlier[number];
-        let cents = chance
-            .between(1, other.legs[0].cents.unsigned_abs())
-            .cast_signed();
-        if other.hold.is_some() && chance.percent(70) {
-            self.basis = Some(Basis::Against(number));
-            self.legs[0] = Leg {
-                cents: chance.any(&[cents, cents, other.legs[0].cents]),
-                ..other.legs[0]
-            };
-        } else if !matches!(other.basis, Some(Basis::Reverse(..))) {
-            self.basis = Some(Basis::Reverse(number, chance.percent(60).then_some(cents)));
+        match other.hold.is_some() && chance.percent(70) {
+            true => self.pay_against((number, other), other.legs[0].cents, chance),
+            false => self.reverse((number, other), chance),
+        }
+    }
+
+    /// Makes it a parcel of a hold, which it often uses up if that has `rest` cents left.
+    pub(super) fn pay_against(
+        &mut self,
+        (number, hold): (usize, &Self),
+        rest: i64,
+        chance: &mut Chance,
+    ) {
+        let part = chance.between(1, rest.unsigned_abs()).cast_signed();
+        self.basis = Some(Basis::Against(number));
+        self.legs[0] = Leg {
+            cents: chance.any(&[part, rest]),
+            ..hold.legs[0]
+        };
+    }
+
+    /// Makes it the reversal of another, unless that is one itself.
+    pub(super) fn reverse(&mut self, (number, other): (usize, &Self), chance: &mut Chance) {
+        if !matches!(other.basis, Some(Basis::Reverse(..))) {
+            let cents = chance.between(1, other.legs[0].cents.unsigned_abs());
+            let cents = chance.percent(60).then_some(cents.cast_signed());
+            self.basis = Some(Basis::Reverse(number, cents));
             (self.legs, self.reference) = (other.legs.clone(), other.reference);
         }
     }
@@ -349,7 +361,12 @@ impl Payment {
             .map(|it| (it.0, it.1.clone().unwrap_or_default()))
     }
 
-    fn command(&self, id: &str, id_of: impl Fn(usize) -> String) -> (&'static str, String) {
+    fn command(
+        &self,
+        id: &str,
+        id_of: impl Fn(usize) -> String,
+        reference_of: impl Fn(u64) -> String,
+    ) -> (&'static str, String) {
         let memo = self.memo.as_ref().map(|it| format!(" MEMO {it}"));
         let date = self.date.as_ref().map(|it| format!(" DATE {it}"));
         let force = self.is_forced.then(|| " FORCE".to_owned());
@@ -373,10 +390,25 @@ impl Payment {
             LIFETIME_MS_MAX => format!(" EX {}", ms / 1000),
             _ => format!(" PX {ms}"),
         });
-        let reference = self.reference.map(|it| format!(" REF r{it}"));
+        let reference = self
+            .reference
+            .map(|it| format!(" REF {}", reference_of(it)));
         let options = String::from_iter([expiry, reference, against].into_iter().flatten());
         let arguments = format!("{id} {legs}{options}{end}");
         (self.hold.map_or("TRANSFER", |_| "HOLD"), arguments)
+    }
+}
+
+impl Hold {
+    fn draw(leg: Leg, chance: &mut Chance) -> Self {
+        let lifetime_ms = chance
+            .between(1, LIFETIME_MS_MAX + 100)
+            .min(LIFETIME_MS_MAX);
+        let part = chance.between(1, leg.cents.unsigned_abs()).cast_signed();
+        Self {
+            lifetime_ms: chance.percent(65).then_some(lifetime_ms),
+            part: chance.any(&[None, None, Some(part), Some(part), Some(0)]),
+        }
     }
 }
 
@@ -401,6 +433,24 @@ impl Leg {
 fn with_hyphens(uuid: &str) -> Vec<String> {
     let (braced, urn) = (format!("{{{uuid}}}"), format!("urn:uuid:{uuid}"));
     vec![uuid.to_owned(), uuid.to_uppercase(), braced, urn]
+}
+
+/// Those of a UUID that is never forgotten, and of its ULID.
+fn all_spellings(uuid: &str) -> Vec<String> {
+    let digits = uuid.replace('-', "");
+    let bits = u128::from_str_radix(&digits, 16).expect("a UUID has 32 digits");
+    let letter = |at: u32| b"0123456789ABCDEFGHJKMNPQRSTVWXYZ"[((bits >> (5 * at)) & 31) as usize];
+    let ulid = String::from_iter((0..26).rev().map(letter).map(char::from));
+    let others = vec![digits, ulid.to_lowercase(), uuid.replace("ff", "FF"), ulid];
+    [with_hyphens(uuid), others].concat()
+}
+
+/// Every other reference is a UUID.
+pub(super) fn spellings_of_reference(number: u64) -> Vec<String> {
+    match number % 2 {
+        0 => all_spellings(&format!("decaff00-0000-4abc-8def-{number:012x}")),
+        _ => vec![format!("r{number}")],
+    }
 }
 
 pub(super) fn any_account(chance: &mut Chance) -> usize {

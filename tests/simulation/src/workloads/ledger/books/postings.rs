@@ -23,11 +23,10 @@ pub(super) struct Account {
 #[derive(Clone, Copy)]
 pub(super) struct Posting(pub(super) Leg, pub(super) i64, pub(super) i64);
 
-/// When overdrafts are judged.
+/// Whether overdrafts and frozen accounts stand in the way.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Funds {
-    AfterEachLeg,
-    AfterAllLegs,
+    Checked,
     Unchecked,
 }
 
@@ -84,8 +83,10 @@ impl Books {
         }
         let paid = postings.iter().filter(|it| it.1 > 0);
         let paid = Vec::from_iter(paid.map(|&Posting(leg, cents, _)| Leg { cents, ..leg }));
-        self.reversible
-            .extend((!paid.is_empty()).then_some((number, paid)));
+        if !paid.is_empty() {
+            self.reversible.insert(number, paid.clone());
+            self.paid.insert(number, paid);
+        }
     }
 }
 
@@ -106,7 +107,6 @@ fn legs_back(left: &[Leg], first_cents: Option<i64>) -> Option<Vec<Leg>> {
 pub(super) fn run(postings: &[Posting], before: Sums, funds: Funds) -> Option<Vec<Sums>> {
     let (mut sums, mut all) = (before, Vec::new());
     for &Posting(Leg { from, to, .. }, moved, held) in postings {
-        let earlier = sums;
         let [Some(payer), Some(payee)] = sums.get_disjoint_mut([from, to]).ok()? else {
             return None;
         };
@@ -115,11 +115,7 @@ pub(super) fn run(postings: &[Posting], before: Sums, funds: Funds) -> Option<Ve
         // An open hold pays whether its accounts are frozen or not.
         let passes_frozen = funds == Funds::Unchecked || held < 0;
         let stands_in_way = |it: &Account| it.is_closed || it.is_frozen && !passes_frozen;
-        if stands_in_way(payer)
-            || stands_in_way(payee)
-            || ACCOUNTS[from].1 != ACCOUNTS[to].1
-            || funds == Funds::AfterEachLeg && is_overdrawn(&earlier, &sums)
-        {
+        if stands_in_way(payer) || stands_in_way(payee) || ACCOUNTS[from].1 != ACCOUNTS[to].1 {
             return None;
         }
         all.push(sums);

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::ops::RangeBounds;
 
-use super::super::calls::{ACCOUNTS, Call, List, amount};
+use super::super::calls::{ACCOUNTS, Call, List, amount, spellings_of_reference};
 use super::postings::{Account, Sums};
 use super::{Books, Sending, field, require, time_of};
 use crate::clients::Reply;
@@ -48,7 +48,7 @@ impl Books {
                     "others were open",
                 )
             }
-            Call::Get(number) => self.check_state(number, reply, position),
+            Call::Get(number) => self.check_state(number, sending, reply),
             _ => self.check_journal(reply, position),
         }
     }
@@ -102,34 +102,6 @@ impl Books {
         Ok(())
     }
 
-    fn check_state(&self, number: usize, reply: &Reply, position: usize) -> Result<(), String> {
-        let changes = self.entered.iter().filter(|(call, _)| {
-            **call == Call::Pay(number) || self.hold_of(**call) == Some(number)
-        });
-        let (earlier, later): (Vec<usize>, _) =
-            changes.map(|it| *it.1).partition(|it| *it < position);
-        let mut fitting = later
-            .into_iter()
-            .map(Some)
-            .chain([earlier.into_iter().max()]);
-        let shown = reply
-            .field("entry")
-            .filter(|it| **it != Reply::Value(None))
-            .map(Reply::to_string);
-        let is_right = fitting.any(|at| at.map(|it| &self.entries[it][0]) == shown.as_ref());
-        require(is_right, "that is not its latest entry")?;
-        let payment = &self.payments[number];
-        let differs = |(name, wanted): &(&str, String)| {
-            reply
-                .field(name)
-                .is_some_and(|it| it.to_string() != *wanted)
-        };
-        require(
-            payment.hold.is_some() || !payment.notes().iter().any(differs),
-            "its call had other notes",
-        )
-    }
-
     /// Only a ledger with volumes may lack its first entries.
     fn check_journal(&self, reply: &Reply, position: usize) -> Result<(), String> {
         let Reply::Array(found) = reply else {
@@ -160,7 +132,10 @@ impl List {
                 .flat_map(|it| lines_of(it, ACCOUNTS[account].0))
                 .collect(),
             Self::Find(reference) => {
-                let has_it = |it: &&Vec<String>| field(it, "ref") == Some(&format!("r{reference}"));
+                let spellings = spellings_of_reference(reference);
+                let has_it = |entry: &&Vec<String>| {
+                    field(entry, "ref").is_some_and(|text| spellings.iter().any(|it| it == text))
+                };
                 let found = entries
                     .filter(has_it)
                     .filter(|it| field(it, "kind") != Some("capture"));
@@ -226,13 +201,11 @@ fn shows_one_of(reply: &Reply, mut states: impl Iterator<Item = Account>) -> boo
                 it.overdraft.map_or("unlimited".to_owned(), amount),
             ),
             ("frozen", u8::from(it.is_frozen).to_string()),
+            ("closed", u8::from(it.is_closed).to_string()),
         ];
-        // Format level 8 has no such field.
-        let is_closed = reply.field("closed") == Some(&Reply::Number(1));
-        is_closed == it.is_closed
-            && fields
-                .iter()
-                .all(|(name, wanted)| text_of(reply.field(name)) == *wanted)
+        fields
+            .iter()
+            .all(|(name, wanted)| text_of(reply.field(name)) == *wanted)
     };
     match reply {
         Reply::Array(_) => states.any(is_shown),

@@ -9,6 +9,10 @@ const HELD: &str = "kind hold id hold from bank to ann amount 5.00 held 5.00 dea
 const CAPTURED: &str = "kind capture id hold from bank to ann amount 5.00 \
     from-balance -5.00 to-balance 5.00 held 0.00";
 const EXPIRED: &str = "kind expire id hold from bank to ann amount 5.00 held 0.00";
+const VOIDED: &str = "kind void id hold from bank to ann amount 5.00 held 0.00";
+const SHOWN_AS_EXPIRED: &str =
+    "[state,expired,entry,50-0,time,50,user,,memo,,ref,,date,,from,bank,to,ann,amount,5.00]";
+const VOID: Call = Call::Void(1);
 const PAY: Call = Call::Pay(0);
 const OVERDRAW: Call = Call::Pay(2);
 
@@ -16,10 +20,11 @@ enum Event {
     /// An entry commits in this millisecond.
     Entry(u64, &'static str),
     Sent(Call),
+    RolledBack(Call),
     /// A call is sent, and gets this reply.
     Answer(Call, &'static str),
 }
-use Event::{Answer, Entry, Sent};
+use Event::{Answer, Entry, RolledBack, Sent};
 
 /// The first fault in a history that begins with two open accounts, once every payment has been sent.
 fn fault_of(events: &[Event]) -> Option<String> {
@@ -63,6 +68,7 @@ fn fault_of(events: &[Event]) -> Option<String> {
         Entry(1, "kind open account bank"),
         Entry(2, "kind open account ann"),
         Sent(PAY),
+        Sent(Call::Pay(1)),
         Sent(OVERDRAW),
     ];
     let mut results = opening.iter().chain(events).map(|event| match *event {
@@ -76,6 +82,7 @@ fn fault_of(events: &[Event]) -> Option<String> {
             books.sending(call, true);
             Ok(())
         }
+        RolledBack(call) => books.take_back(call),
         Answer(call, text) => {
             books.permit(call);
             let sending = books.sending(call, true);
@@ -88,7 +95,11 @@ fn fault_of(events: &[Event]) -> Option<String> {
 fn reply_of(text: &str) -> Reply {
     match text {
         "OK" => Reply::Status(text.to_owned()),
-        "[]" => Reply::Array(Vec::new()),
+        "nil" => Reply::Value(None),
+        _ if let Some(items) = text.strip_prefix('[') => {
+            let items = items.trim_end_matches(']').split_terminator(',');
+            Reply::Array(items.map(reply_of).collect())
+        }
         _ if text.starts_with(char::is_uppercase) => Reply::Error(text.to_owned()),
         _ => Reply::Value(Some(text.into())),
     }
@@ -105,6 +116,11 @@ fn right_books_pass() {
         Entry(4, HELD),
         Entry(50, EXPIRED),
         Answer(Call::Capture(1), "REFUSED expired"),
+        Sent(VOID),
+        RolledBack(VOID),
+        Answer(Call::Get(1), SHOWN_AS_EXPIRED),
+        Answer(Call::Get(2), "[state,refused,entry,nil,reason,nofunds]"),
+        Answer(Call::Get(3), "nil"),
         Answer(Call::Balance(1), "5.00"),
         Answer(Call::BalanceAt(1, 2), "0.00"),
         Answer(Call::BalanceAt(1, 3), "5.00"),
@@ -123,10 +139,18 @@ fn each_wrong_history_is_found() {
         "kind transfer id back from ann to bank amount 3.00 from-balance 2.00 to-balance -2.00";
     let refused = || Answer(OVERDRAW, "REFUSED nofunds");
     #[rustfmt::skip]
-    let cases: [(&[Event], &str); 24] = [
+    let cases: [(&[Event], &str); 32] = [
+        (&[Entry(3, HELD), Sent(VOID), Entry(4, VOIDED), RolledBack(VOID)], "that was rolled back"),
+        (&[Entry(3, HELD), Sent(VOID), RolledBack(VOID), Entry(4, VOIDED)], "were rolled back"),
+        (&[Entry(3, HELD), Answer(Call::Capture(1), "REFUSED spent")], "nothing stood in its way"),
+        (&[Sent(VOID), RolledBack(VOID), Answer(Call::Get(1), "[state,voided,entry,nil]")], "no VOID"),
+        (&[Answer(Call::Get(0), "[state,refused,entry,nil,reason,nofunds]")], "nothing stood in its way"),
+        (&[refused(), Answer(Call::Get(2), "nil")], "the id was used"),
+        (&[Entry(3, PAID), Answer(Call::Get(0), "nil")], "the id was used"),
+        (&[Entry(3, HELD), Entry(51, EXPIRED), Answer(Call::Get(1), SHOWN_AS_EXPIRED)], "its states were"),
         (&[Entry(3, PAID), Entry(4, back), Entry(5, "kind transfer id again")], "more than is left"),
         (&[Entry(3, PAID), Answer(Call::Pay(3), "NOPAYMENT")], "no cause"),
-        (&[Entry(3, PAID), Answer(Call::Get(0), "[]")], "not its latest entry"),
+        (&[Entry(3, PAID), Answer(Call::Get(0), "[]")], "its states were"),
         (&[Entry(3, PAID), Entry(4, respelled)], "repeats an earlier one"),
         (&[Entry(3, PAID), Answer(Call::BalanceAt(1, 2), "5.00")], "it was 0.00"),
         (&[Answer(Call::BalanceAt(1, 3), "0.00"), Entry(3, PAID)], "changes a past balance"),
