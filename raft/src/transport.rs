@@ -102,6 +102,6 @@ pub(crate) enum Purpose {
     Shard,
     /// A request to be replaced, or only the question of `peer_check`.
     Repair,
-    /// A request for a volume. Only groups at format level 9 or later have any.
+    /// A request for a volume.
     Volume,
 }

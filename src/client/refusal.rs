@@ -54,7 +54,7 @@ pub(crate) enum Refusal {
     #[error("LOADING Redis is loading the dataset in memory")]
     Loading,
     #[error(
-        "LOADING the data is below format level 8 until a leader raises it; the server log says what this node waits for"
+        "LOADING the data is below format level 9 until a leader raises it; the server log says what this node waits for"
     )]
     OldLevel,
     #[error("{NO_LEADER}")]

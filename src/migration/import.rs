@@ -132,9 +132,6 @@ pub(crate) enum ImportError {
         /// The key and the kind of data.
         source: modules::Unsupported,
     },
-    /// An older member could not replay the change of a ledger.
-    #[error("the source changes a ledger in a newer format; run RAFT UPGRADE first")]
-    NewerLedger,
     /// A function library does not compile, or conflicts with another.
     #[error("the function library `{name}` cannot be loaded: {error}")]
     Library {
@@ -293,7 +290,7 @@ async fn load_and_verify(
     let mut settings =
         source::Settings::new(&shared.borrow(), path, Commands::Executed, Route::Recovery);
     settings.now_ms = settings.clock.log_ms_at(settings.wall_ms);
-    volumes::check(shared, settings.clone()).await?;
+    volumes::check(settings.clone()).await?;
     let executed = read_and_execute(shared, settings.clone(), present).await;
     if matches!(executed, Err(ImportError::Memory)) {
         log_needed_memory(shared, settings).await;

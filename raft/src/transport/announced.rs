@@ -12,8 +12,8 @@ use crate::types::ElectionTimeout;
 use crate::{FORMAT_LEVEL_MAX, FORMAT_LEVEL_MIN, ImportExpectation, SourceKind};
 
 /// What to do about a node that cannot run beside this version. That node's log shows it too.
-pub const UPGRADE_ADVICE: &str = "start that node with 0.8.0 or later; if most nodes are that old, \
-    either stop all of them first, or run 0.7.0 on every node and send RAFT UPGRADE (docs/releases.md)";
+pub const UPGRADE_ADVICE: &str = "start that node with 0.9.0 or later; if most nodes are that old, \
+    either stop all of them first, or run 0.8.0 on every node and send RAFT UPGRADE (docs/releases.md)";
 
 /// How a node asks for a new, empty cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -92,11 +92,11 @@ impl Announced {
         self.required_level < FORMAT_LEVEL_MIN
     }
 
-    /// Refuses node `id` if it runs a release before 0.7.0.
+    /// Refuses node `id` if it runs a release before 0.8.0.
     pub(super) fn check_release(self, id: u64) -> Result<(), String> {
         match self.level < FORMAT_LEVEL_MIN {
             true => Err(format!(
-                "node {id} runs a release before 0.7.0; {UPGRADE_ADVICE}"
+                "node {id} runs a release before 0.8.0; {UPGRADE_ADVICE}"
             )),
             false => Ok(()),
         }
@@ -140,17 +140,17 @@ mod tests {
 
     #[test]
     fn another_shard_may_support_a_lower_level() {
-        let accepts = |purpose| at(9, 9).for_purpose(purpose).check_peer(0, 0, &at(8, 2));
+        let accepts = |purpose| at(10, 10).for_purpose(purpose).check_peer(0, 0, &at(9, 8));
         assert_eq!(accepts(Purpose::Shard), Ok(()));
         assert!(accepts(Purpose::Probe).is_err());
     }
 
     #[test]
     fn peers_must_support_each_others_level() {
-        assert_eq!(at(9, 8).check_peer(1, 2, &at(8, 8)), Ok(()));
-        assert_eq!(at(9, 9).check_peer(1, 2, &at(10, 8)), Ok(()));
-        for (peer, advice) in [(at(8, 8), "upgrade node 2"), (at(10, 10), "upgrade node 1")] {
-            let refusal = at(9, 9).check_peer(1, 2, &peer).expect_err("a refusal");
+        assert_eq!(at(10, 9).check_peer(1, 2, &at(9, 9)), Ok(()));
+        assert_eq!(at(10, 10).check_peer(1, 2, &at(11, 9)), Ok(()));
+        for (peer, advice) in [(at(9, 9), "upgrade node 2"), (at(11, 11), "upgrade node 1")] {
+            let refusal = at(10, 10).check_peer(1, 2, &peer).expect_err("a refusal");
             assert!(
                 refusal.contains("newer") && refusal.ends_with(advice),
                 "{refusal}"
@@ -161,10 +161,10 @@ mod tests {
     #[test]
     fn releases_before_the_previous_one_are_refused_with_the_upgrade_step() {
         let first: Announced = serde_json::from_str("{}").expect("an announcement");
-        for old in [first, at(7, 7)] {
+        for old in [first, at(8, 8)] {
             let refusal = old.check_release(2).expect_err("a refusal");
             assert!(refusal.ends_with(UPGRADE_ADVICE), "{refusal}");
         }
-        assert_eq!(at(8, 1).check_release(2), Ok(()));
+        assert_eq!(at(9, 8).check_release(2), Ok(()));
     }
 }

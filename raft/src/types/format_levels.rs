@@ -9,9 +9,9 @@ use std::io;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 /// The newest format level that this version supports.
-pub const FORMAT_LEVEL_MAX: u32 = 9;
+pub const FORMAT_LEVEL_MAX: u32 = 10;
 /// The oldest format level that this version writes: that of the previous release.
-pub const FORMAT_LEVEL_MIN: u32 = 8;
+pub const FORMAT_LEVEL_MIN: u32 = 9;
 
 /// Stores the directory's level durably.
 type Persist = Box<dyn Fn(u32) -> io::Result<()> + Send + Sync>;

@@ -24,9 +24,9 @@ pub struct CopyState {
     pub source: String,
     /// The slots that other masters of that server's cluster own.
     pub missing_slots: Option<String>,
-    /// Where each copied stream had its last write that is here. Only from format level 9.
+    /// Where each copied stream had its last write that is here.
     pub positions: Vec<Position>,
-    /// What the doctor's `migrate` keeps between its runs, in ASCII. Only from format level 9.
+    /// What the doctor's `migrate` keeps between its runs, in ASCII.
     pub note: String,
 }
 

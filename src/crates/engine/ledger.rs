@@ -18,7 +18,7 @@
 //! | `wording` | a logged fact in words, for the doctor |
 //! | `call` | takes a call or a logged fact through these steps |
 //! | `guard`, `refusals`, `whole` | keep other commands away; keep refusals through a rollback; drop and restore |
-//! | `old_data`, `level8` | read and convert a ledger of release 0.7.0; write one until the upgrade |
+//! | `old_data` | reads and converts a ledger of release 0.7.0 |
 
 pub(crate) mod account;
 pub(crate) mod amount;
@@ -36,7 +36,6 @@ pub mod history;
 pub(crate) mod id;
 pub mod journal;
 mod keys;
-mod level8;
 pub(crate) mod lookup;
 mod moments;
 mod notes;
@@ -68,13 +67,8 @@ pub use summary::Summary;
 pub use upkeep::{damage, is_upkeep_due, take_upkeep_step};
 pub use wording::words_of_fact;
 
-use crate::level::FormatLevel;
-
 /// The name of the effect that holds a fact. It names only the ledger, but changes its other keys too.
 pub const EFFECT: &[u8] = b"LEDGER.BOOK";
-
-/// From this format level on, ledgers are guarded, and are converted to the current format.
-pub const LEVEL: FormatLevel = FormatLevel(9);
 
 /// The `holdfast-ledger-*` options. They apply to what is new, so lowering one fails no repeat.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -15,10 +15,10 @@ pub struct FormatLevel(pub u32);
 impl FormatLevel {
     /// The level of a keyspace whose log has named none. Release 0.1.0 wrote such logs.
     pub const ONE: Self = Self(1);
-    /// The lowest level at which commands execute, that of release 0.7.0. Lower ones are only read.
-    pub const OLDEST_WRITTEN: Self = Self(8);
+    /// The lowest level at which commands execute, that of release 0.8.0. Lower ones are only read.
+    pub const OLDEST_WRITTEN: Self = Self(9);
     /// Open until the next release.
-    pub const NEWEST: Self = Self(9);
+    pub const NEWEST: Self = Self(10);
 
     /// Parses a positive decimal number.
     #[must_use]

@@ -6,7 +6,7 @@ use holdfast_engine::commands::CommandTable;
 use holdfast_engine::keyspace::DatabaseIndex;
 use holdfast_engine::newer::{Omitted, Translation};
 use holdfast_engine::origin::{Origin, is_search_command};
-use holdfast_engine::{Caller, CommandError, Engine, Keyspace, ledger};
+use holdfast_engine::{Caller, CommandError, Engine, Keyspace};
 use holdfast_lua::Limits;
 use holdfast_resp::{Protocol, Reply};
 
@@ -145,13 +145,6 @@ pub(super) fn execute(
     let found = command.first().and_then(|name| table.command(name));
     if found.is_some_and(|it| it.spec.name == "acl" || it.spec.name.starts_with("holdfast")) {
         return Err(unknown());
-    }
-    let is =
-        |name: &[u8]| found.is_some_and(|it| name.eq_ignore_ascii_case(it.spec.name.as_bytes()));
-    if (is(ledger::EFFECT) || is(ledger::volume::COMMAND))
-        && engine.keyspace.format_level() < ledger::LEVEL
-    {
-        return Err(ImportError::NewerLedger);
     }
     let mut result = Ok(());
     if let Some(found) = found {

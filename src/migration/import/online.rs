@@ -85,7 +85,7 @@ async fn import(shared: &Shared, options: &ImportOptions) -> Result<Counts, Impo
         identity::refuse_one_shard(shared, &options.path).await?;
     }
     let for_checks = settings(&shared.borrow(), options);
-    volumes::check(shared, for_checks.clone()).await?;
+    volumes::check(for_checks.clone()).await?;
     if options.present == Present::Flushed {
         validate(shared, for_checks).await?;
     }

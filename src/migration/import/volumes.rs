@@ -4,8 +4,8 @@
 use std::path::{Path, PathBuf};
 
 use holdfast_engine::keyspace::DatabaseIndex;
+use holdfast_engine::ledger::is_volume_list;
 use holdfast_engine::ledger::volume::{COMMAND, VolumeName};
-use holdfast_engine::ledger::{LEVEL, is_volume_list};
 
 use super::execute::write;
 use super::source::{self, SourceError};
@@ -24,17 +24,13 @@ pub(super) struct Listed {
 /// Reads every volume that the source needs, before the import changes anything.
 ///
 /// # Errors
-/// One is missing or damaged, or this group cannot log it yet.
-pub(super) async fn check(shared: &Shared, settings: source::Settings) -> Result<(), ImportError> {
-    let level = shared.borrow().group.keyspace().format_level();
+/// One is missing or damaged.
+pub(super) async fn check(settings: source::Settings) -> Result<(), ImportError> {
     let check_all = move || {
         // The import itself reports the faults of its files. A pipe can be read only once.
         let files = source::files_at(&settings).unwrap_or_default();
         for file in files.iter().filter(|it| it.is_file()) {
             for name in volumes::needed_by(file).unwrap_or_default() {
-                if level < LEVEL {
-                    return Err(ImportError::NewerLedger);
-                }
                 read(file, name)?;
             }
         }

@@ -7,7 +7,7 @@ use holdfast_engine::command::{Flags, Reach};
 use holdfast_engine::commands::ledger::{WAIT_MS_MAX, awaited_ms};
 use holdfast_engine::error::ClusterError;
 use holdfast_engine::keyspace::DatabaseIndex;
-use holdfast_engine::ledger::{LEVEL, guard};
+use holdfast_engine::ledger::guard;
 use holdfast_engine::{CommandError, Keyspace};
 
 use super::assertion::Assertion;
@@ -34,7 +34,7 @@ pub(super) fn check(
     let keyspace = core.group.keyspace();
     if command.writes_ledger {
         let is_imported = features::transfers(core).may_import(session.database, arguments[1]);
-        return match is_imported && keyspace.format_level() >= LEVEL {
+        return match is_imported {
             true => Err(ClusterError::Refused(IMPORT_RUNNING.into()).into()),
             false => Ok(()),
         };

@@ -5,7 +5,7 @@
 //! that quick: where none was foreseen, `limits` rebuilds the keyspace.
 
 use holdfast_engine::keyspace::DatabaseIndex;
-use holdfast_engine::ledger::{LEVEL, guard, refusals};
+use holdfast_engine::ledger::{guard, refusals};
 use holdfast_engine::number::parse_i64;
 
 use crate::client::session::Writes;
@@ -42,21 +42,15 @@ impl Payments {
     }
 }
 
-/// Whether these rules apply. A failover to an older node must change no answer.
-pub(super) fn apply(core: &Core) -> bool {
-    core.group.keyspace().format_level() >= LEVEL
-}
-
 /// Notes what the running transaction or script is about to write. Returns whether that is a ledger.
 #[inline]
 pub(super) fn note(core: &mut Core, more: Writes) -> bool {
-    let pays = more.to_ledger && apply(core);
     let writes = &mut core.execution.payments_mut().writes;
     writes.to_others |= more.to_others;
-    if pays && !std::mem::replace(&mut writes.to_ledger, true) {
+    if more.to_ledger && !std::mem::replace(&mut writes.to_ledger, true) {
         refusals::begin(core.group.keyspace_mut());
     }
-    pays
+    more.to_ledger
 }
 
 /// Ends the outermost transaction or script.

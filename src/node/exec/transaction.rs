@@ -138,7 +138,7 @@ pub(crate) fn is_watch_violated(core: &mut Core, session: &Session) -> bool {
 pub(crate) fn execute(core: &mut Core, session: &mut Session, queued: Transaction) -> Ending {
     let (commands, has_script) = (queued.commands, queued.has_script);
     let is_asked = commands.iter().any(makes_atomic);
-    let is_atomic = is_asked || queued.writes.are_mixed() && payments::apply(core);
+    let is_atomic = is_asked || queued.writes.are_mixed();
     let mut foreseen_bytes = 0;
     if is_atomic {
         let registry = Rc::clone(core.execution.registry());

@@ -216,8 +216,8 @@ fn each_kind_of_invalid_peer_is_refused_with_its_reason() {
     }
 }
 
-fn at_level_seven() -> FormatLevels {
-    FormatLevels::new(7, Box::new(|_| Ok(())))
+fn at_level_eight() -> FormatLevels {
+    FormatLevels::new(8, Box::new(|_| Ok(())))
 }
 
 #[test]
@@ -227,26 +227,26 @@ fn a_member_at_an_old_level_is_refused_in_both_directions_and_not_raised() {
     let mut runtime = tokio::runtime::Builder::new_current_thread();
     let runtime = runtime.enable_all().build().expect("a runtime");
     let old = FakePeer {
-        format_levels: at_level_seven(),
+        format_levels: at_level_eight(),
         ..FakePeer::second_of(&cluster)
     };
     let answer = runtime.block_on(old.call(&cluster, 1, [1; 16]));
-    let refusal = |id| format!("node {id} runs below format level 8; {UPGRADE_ADVICE}");
+    let refusal = |id| format!("node {id} runs below format level 9; {UPGRADE_ADVICE}");
     assert_eq!(answer, refusal(2));
 
     cluster.stop(1);
-    cluster.format_levels.insert(1, at_level_seven());
+    cluster.format_levels.insert(1, at_level_eight());
     cluster.start(1);
     let new = FakePeer::second_of(&cluster);
     let answer = runtime.block_on(new.call(&cluster, 1, [1; 16]));
     assert_eq!(answer, refusal(1));
-    assert_eq!(cluster.format_levels[&1].directory(), 7);
+    assert_eq!(cluster.format_levels[&1].directory(), 8);
 }
 
 #[test]
 fn an_empty_node_that_announces_an_old_level_joins_and_is_raised() {
     let mut cluster = Cluster::of(3);
-    cluster.format_levels.insert(3, at_level_seven());
+    cluster.format_levels.insert(3, at_level_eight());
     (1..=3).for_each(|id| cluster.start(id));
     cluster.write("first", &[1, 2, 3]);
     assert_eq!(cluster.format_levels[&3].directory(), FORMAT_LEVEL_MAX);

@@ -15,10 +15,6 @@ pub(crate) enum LedgerError {
     #[error("TOOOLD this id has not paid, and is too old to do so now")]
     TooOld,
     #[error(
-        "TOOOLD the ledger may have forgotten this id, so nothing was done; its journal tells what became of it"
-    )]
-    Forgotten,
-    #[error(
         "NOLEDGER no such ledger; LEDGER.OPEN creates a new one, but one that has vanished must be restored"
     )]
     NoLedger,
@@ -57,8 +53,6 @@ pub(crate) enum LedgerError {
         "ERR this would change the ledger '{0}', which only LEDGER commands do; LEDGER.DROP deletes it"
     )]
     Protected(String),
-    #[error("ERR this ledger has the format of a later level, and changes only after RAFT UPGRADE")]
-    NeedsUpgrade,
     #[error("ERR the prefix cannot be empty, start with hf-ledger: or have a brace")]
     InvalidPrefix,
     #[error("ERR no ledger is staged under this prefix")]
@@ -71,8 +65,6 @@ pub(crate) enum LedgerError {
         "ERR an amount is a positive decimal number such as 12.50, with up to 19 digits before the point and 18 after it"
     )]
     InvalidAmount,
-    #[error("ERR {0} only after RAFT UPGRADE")]
-    Early(&'static str),
     #[error("ERR DATE must be a day such as 2026-12-31")]
     InvalidDate,
     #[error("ERR the first leg must have the payer and the payee of the hold")]

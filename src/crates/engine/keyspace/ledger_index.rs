@@ -11,7 +11,7 @@ use super::counts::SlotCounts;
 use super::{DatabaseIndex, Keyspace};
 use crate::hashing::hash_slot;
 use crate::ledger::head::Due;
-use crate::ledger::{KEY_PREFIX, LEVEL, is_volume_list, owner_of};
+use crate::ledger::{KEY_PREFIX, is_volume_list, owner_of};
 
 /// How long a ledger waits after its upkeep was not possible.
 const RETRY_MS: i64 = 200;
@@ -208,8 +208,7 @@ impl Keyspace {
         let mut databases = (0..self.served_databases_count()).map(DatabaseIndex);
         databases.find_map(|database| {
             let mut queues = self.database(database).ledgers.queues.iter().zip(limits);
-            let due =
-                queues.find_map(|(queue, limit)| queue.first().filter(|it| Some(it.0) <= limit));
+            let due = queues.find_map(|(queue, limit)| queue.first().filter(|it| it.0 <= limit));
             Some((database, &*due?.1))
         })
     }
@@ -221,20 +220,19 @@ impl Keyspace {
             return self.database_mut(database).ledgers.forget(name);
         };
         let limits = self.ledger_limits();
-        if times[3].take_if(|size| Some(*size) <= limits[3]).is_some() {
+        if times[3].take_if(|size| *size <= limits[3]).is_some() {
             times[2] = Some(0);
         }
         for (time, limit) in times[..3].iter_mut().zip(limits) {
-            *time = time.map(|ms| limit.map_or(ms, |it| ms.max(it + RETRY_MS)));
+            *time = time.map(|ms| ms.max(limit + RETRY_MS));
         }
         self.database_mut(database).ledgers.list(name, times);
     }
 
     /// The latest times that are due now.
-    fn ledger_limits(&self) -> Times {
+    const fn ledger_limits(&self) -> [i64; 4] {
         let forgotten_ms = self.now_ms.saturating_sub(self.options.ledger.id_ms) - 1;
-        let converted_ms = (self.format_level >= LEVEL).then_some(self.now_ms);
-        let size = converted_ms.map(|_| -self.options.ledger.journal_bytes.cast_signed());
-        [Some(self.now_ms), Some(forgotten_ms), converted_ms, size]
+        let size = -self.options.ledger.journal_bytes.cast_signed();
+        [self.now_ms, forgotten_ms, self.now_ms, size]
     }
 }

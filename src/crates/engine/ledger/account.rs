@@ -38,9 +38,8 @@ impl<'a> Account<'a> {
         self.balance - self.held
     }
 
-    pub(super) fn can_cover(&self, units: i128) -> bool {
-        self.overdraft
-            .is_none_or(|overdraft| self.available() >= units - overdraft)
+    pub(super) fn is_within_overdraft(&self) -> bool {
+        self.overdraft.is_none_or(|it| self.available() >= -it)
     }
 
     /// Whether the invariant holds. One more amount cannot overflow an `i128` then.

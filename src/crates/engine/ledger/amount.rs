@@ -34,11 +34,6 @@ impl Amount {
         }
     }
 
-    /// Whether a valid amount is written with an exponent.
-    pub(crate) fn has_exponent(text: &[u8]) -> bool {
-        text.iter().any(|byte| matches!(byte, b'e' | b'E'))
-    }
-
     /// `None` if a digit would be lost, or the result is too large.
     fn shifted(self, exponent: i8) -> Option<Self> {
         let factor = 10_i128.checked_pow(exponent.unsigned_abs().into())?;

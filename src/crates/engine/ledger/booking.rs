@@ -152,7 +152,7 @@ fn hold(
     parties.check_range(pair, 0)?;
     let lifetime = expiry.map(|((_, deadline_ms), ms)| Lifetime {
         deadline_ms,
-        lifetime_ms: (!books.head.is_old()).then_some(ms),
+        lifetime_ms: Some(ms),
     });
     let reservation = parties.reservation(&id.text, pair, units);
     update.add_entry(

@@ -15,7 +15,7 @@ use super::keys::{Name, Part};
 use super::moments::{Step, TOLERANCE_MS, signed_time_of};
 use super::record::{Hold, Record};
 use super::volume::List;
-use super::{LEVEL, Limits, level8, old_data};
+use super::{Limits, old_data};
 use crate::clock::{self, ClockRecord};
 use crate::context::ReadContext;
 use crate::error::{CommandError, LedgerError};
@@ -109,7 +109,7 @@ impl<'a> Books<'a> {
     }
 
     /// Consumers may have created the journal already, for their groups.
-    fn begin(&mut self, at_name: Option<&Entry>) -> Result<(), LedgerError> {
+    fn begin(&self, at_name: Option<&Entry>) -> Result<(), LedgerError> {
         let is_left = |&part: &Part| match self.find(&self.name.key(part)) {
             Some(entry) if part == Part::Journal && !entry.has_deadline() => {
                 StreamValue::of(entry.value()).is_none_or(|it| it.last_id() != StreamId::MIN)
@@ -121,9 +121,6 @@ impl<'a> Books<'a> {
                 "the key with its name was deleted or replaced, but the one that ends with `:{part}` is left"
             )));
         }
-        if self.is_below_level() {
-            self.head = level8::new_head();
-        }
         at_name.map_or(Ok(()), |_| Err(CommandError::WrongType.into()))
     }
 
@@ -132,11 +129,6 @@ impl<'a> Books<'a> {
             Some(_) => Ok(()),
             None => Err(LedgerError::NoLedger),
         }
-    }
-
-    /// Whether a node of release 0.7.0 may take over, and so its rules hold.
-    pub(crate) fn is_below_level(&self) -> bool {
-        self.keyspace.format_level() < LEVEL
     }
 
     pub(super) const fn limits(&self) -> &'a Limits {

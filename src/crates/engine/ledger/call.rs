@@ -5,7 +5,6 @@ use holdfast_resp::Reply;
 use super::books::Books;
 use super::codec::Reader;
 use super::fact::{Fact, Occasion};
-use super::head::Head;
 use super::keys::Name;
 use super::update::Update;
 use super::{booking, upkeep};
@@ -32,9 +31,6 @@ pub(crate) fn run<T>(
         let is_overdue = matches!(result, Err(LedgerError::Overdue));
         if update.is_empty() && (!is_overdue || releases_count == RELEASES_MAX) {
             return result;
-        }
-        if !books.head.is_old() && books.is_below_level() {
-            return Err(LedgerError::NeedsUpgrade);
         }
         let first = upkeep::before_change(&books);
         let is_done = first.is_none() && !is_overdue;
@@ -68,10 +64,8 @@ pub(crate) fn replay(
         let fact = fact.ok_or(CommandError::Syntax)?;
         let mut books = Books::open_or_new(&context.looking(), name)?;
         books.now = now;
-        match fact {
-            // The level may be another than the leader's, as in the doctor.
-            Fact::Open { .. } if books.journal.is_none() => books.head = Head::default(),
-            _ => books.check_exists()?,
+        if !matches!(fact, Fact::Open { .. }) {
+            books.check_exists()?;
         }
         if books.head.is_old() != matches!(fact, Fact::Convert) {
             return Err(LedgerError::Conflict("the ledger has another format").into());

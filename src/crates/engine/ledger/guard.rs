@@ -5,7 +5,7 @@ use std::ops::RangeInclusive;
 
 use super::head::Head;
 use super::keys::{KEY_PREFIX, Name, Part, journal_key, owner_of};
-use super::{LEVEL, volume};
+use super::volume;
 use crate::command::{Databases, Flags, Reach, Spec};
 use crate::commands::stream::trimming;
 use crate::error::{CommandError, LedgerError};
@@ -97,7 +97,6 @@ pub fn check_key(
 /// The names of the guarded ledgers of a database, also of those that have lost their head.
 pub fn ledgers(keyspace: &Keyspace, database: DatabaseIndex) -> impl Iterator<Item = &[u8]> {
     let names = keyspace.ledger_names(database, b"");
-    let names = names.take_while(move |_| keyspace.format_level() >= LEVEL);
     names.filter(move |name| {
         protector_of(keyspace, database, name).is_some()
             || super::damage(keyspace, database, name).is_some()
@@ -111,9 +110,6 @@ pub fn protector_of<'k>(
     database: DatabaseIndex,
     key: &'k [u8],
 ) -> Option<&'k [u8]> {
-    if keyspace.format_level() < LEVEL {
-        return None;
-    }
     if key.starts_with(KEY_PREFIX) {
         return owner_of(key).filter(|name| Name::new(name).is_ok());
     }

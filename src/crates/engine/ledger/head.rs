@@ -14,7 +14,7 @@ use crate::value::ValueRef;
 use crate::values::string::StringRef;
 
 /// Starts every head. The version of the ledger's format follows.
-pub(super) const TAG: &[u8] = b"\xffLEDGER";
+const TAG: &[u8] = b"\xffLEDGER";
 const VERSION: u8 = b'2';
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -32,9 +32,6 @@ impl<'a> Books<'a> {
         let record = self.known_record(id)?;
         match id.timed().map(Uuid7::time_ms) {
             Some(_) if record.is_some() => Ok(record),
-            Some(_) if self.may_have_forgotten(id) && self.is_below_level() => {
-                Err(LedgerError::Forgotten)
-            }
             Some(_) if self.may_have_forgotten(id) => Err(LedgerError::TooOld),
             Some(ms) if ms - ID_AHEAD_MS_MAX > self.now.wall_ms => Err(LedgerError::IdAhead),
             _ => Ok(record),
@@ -44,7 +41,7 @@ impl<'a> Books<'a> {
     /// The record of an id, from its entries if it was forgotten. `None` means that it has no entry.
     pub(crate) fn known_record(&self, id: &Id<'_>) -> Result<Option<Record<'a>>, LedgerError> {
         let record = self.stored_record(id)?;
-        if record.is_some() || !self.may_have_forgotten(id) || self.is_below_level() {
+        if record.is_some() || !self.may_have_forgotten(id) {
             return Ok(record);
         }
         let key = id::key_of(id.field());

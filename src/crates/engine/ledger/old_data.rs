@@ -19,7 +19,7 @@ use crate::value::ValueRef;
 pub(super) const VERSION: u8 = b'1';
 
 /// The field or member that holds a table's mark. No name or id is empty.
-pub(super) const MARK_FIELD: &[u8] = b"";
+const MARK_FIELD: &[u8] = b"";
 
 /// About what an entry of text takes in memory.
 const ENTRY_BYTES: u64 = 150;

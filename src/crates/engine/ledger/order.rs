@@ -84,7 +84,7 @@ impl<'a> Booking<'a> {
     }
 
     /// Whether release 0.7.0 knows all its terms.
-    pub(crate) const fn is_plain(&self) -> bool {
+    const fn is_plain(&self) -> bool {
         self.notes.is_only_memo() && matches!(self.kind, Kind::Transfer | Kind::Hold(_))
     }
 

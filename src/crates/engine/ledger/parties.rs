@@ -78,10 +78,6 @@ impl<'a> Parties<'a> {
             _ if one.is_closed || other.is_closed => refused(Reason::Closed),
             _ if (one.is_frozen || other.is_frozen) && !passes_frozen => refused(Reason::Frozen),
             None => refused(Reason::Decimals),
-            // Release 0.7.0 judges each leg by itself.
-            Some(units) if books.is_below_level() && !payer.can_cover(units) => {
-                refused(Reason::NoFunds)
-            }
             Some(units) => Ok((pair, units)),
         }
     }
@@ -89,7 +85,7 @@ impl<'a> Parties<'a> {
     /// Checks, after all legs, those accounts whose available money has fallen.
     pub(super) fn check_funds(&self, books: &Books<'_>) -> Result<(), LedgerError> {
         let is_short = |it: &&Party<'_>| {
-            it.account.available() < it.available_before && !it.account.can_cover(0)
+            it.account.available() < it.available_before && !it.account.is_within_overdraft()
         };
         match self.all.iter().find(is_short) {
             Some(party) if !books.now.is_replay => {

@@ -103,7 +103,6 @@ pub(crate) fn open(
 fn check_new_asset(books: &Books<'_>, asset: &[u8]) -> Result<(), LedgerError> {
     books.check_name("asset", asset)?;
     let assets = books.hash(Part::Assets)?;
-    let assets = assets.filter(|_| !books.is_below_level());
     let folded = |name: &[u8]| str::from_utf8(name).ok().map(str::to_lowercase);
     let (own, buffer) = (folded(asset), &mut DecimalBuffer::new());
     let mut known = assets.iter().flat_map(|it| it.iter());

@@ -19,7 +19,7 @@ use super::journal::{self, Change};
 use super::keys::{Name, Part};
 use super::record::{Hold, Record};
 use super::volume::Volume;
-use super::{EFFECT, level8, moments};
+use super::{EFFECT, moments};
 use crate::commands::stream::ids;
 use crate::context::WriteContext;
 use crate::error::{CommandError, LedgerError};
@@ -48,8 +48,8 @@ pub(crate) struct Update {
     bytes: Writer,
     /// Empty until a fact is booked.
     fact: Span,
-    /// The names and values of its entry, if it has one.
-    entry_words: SmallVec<Span, 2>,
+    /// Its packed entry, if it has one.
+    packed: Option<Span>,
     /// Generations that are deleted before the edits.
     dropped: SmallVec<Part, 2>,
     /// Its entries leave the journal after the edits.
@@ -71,16 +71,13 @@ enum Action {
 
 impl Update {
     pub(super) fn new(books: &Books<'_>) -> Result<Self, CommandError> {
-        let entry = match books.head.is_old() {
-            true => StreamValue::next_id(books.last_entry(), books.now.wall_ms),
-            false => moments::next_entry(books.last_entry(), books.now.wall_ms, &books.head.steps),
-        };
+        let entry = moments::next_entry(books.last_entry(), books.now.wall_ms, &books.head.steps);
         Ok(Self {
             head: books.head.clone(),
             entry: entry.ok_or(CommandError::StreamExhausted)?,
             bytes: Writer::with_capacity(BYTES_EXPECTED),
             fact: 0..0,
-            entry_words: SmallVec::new(),
+            packed: None,
             dropped: SmallVec::new(),
             closed: None,
             edits: SmallVec::new(),
@@ -91,36 +88,17 @@ impl Update {
         self.fact.is_empty()
     }
 
-    pub(super) fn changes(&self, table: Part) -> bool {
-        self.edits.iter().any(|it| it.part == table)
-    }
-
-    pub(super) fn drops_generation(&self) -> bool {
-        !self.dropped.is_empty()
-    }
-
     /// Adds the fact's one entry to the journal.
     pub(super) fn add_entry(&mut self, change: &Change<'_>, now: &Occasion<'_>) {
-        let mut check = self.head.journal.check;
-        if self.head.is_old() {
-            check = level8::add_entry(self, change);
-        } else {
-            self.add_entry_word(journal::PACKED_FIELD);
-            let id = self.entry;
-            let pack =
-                |it: &mut Writer| check = journal::pack(id, change, Some(now.user), check, it);
-            let value = self.bytes.span(pack);
-            self.head.journal.bytes += (value.len() + ENTRY_OVERHEAD_BYTES) as u64;
-            self.entry_words.push(value);
-        }
+        let (id, mut check) = (self.entry, self.head.journal.check);
+        let pack = |it: &mut Writer| check = journal::pack(id, change, Some(now.user), check, it);
+        let packed = self.bytes.span(pack);
+        self.head.journal.bytes += (packed.len() + ENTRY_OVERHEAD_BYTES) as u64;
+        self.packed = Some(packed);
         let end = &mut self.head.journal;
         (end.last, end.added_count, end.check) =
             (self.entry, end.added_count.saturating_add(1), check);
         self.head.clock_ms = self.head.clock_ms.max(now.log_ms);
-    }
-
-    pub(super) fn add_entry_word(&mut self, word: &[u8]) {
-        self.entry_words.push(self.bytes.span(|it| it.bytes(word)));
     }
 
     pub(super) fn put_account(&mut self, name: &[u8], account: &Account<'_>) {
@@ -130,7 +108,7 @@ impl Update {
     pub(super) fn put_hold(&mut self, id: &Id<'_>, hold: &Hold<'_>) {
         self.set(Part::Holds, id.field(), |it| hold.write(it));
         if let Some(deadline_ms) = hold.deadline_ms {
-            self.schedule(id.field(), deadline_ms);
+            self.edit(Part::Deadlines, id.field(), Action::Score(deadline_ms));
         }
     }
 
@@ -203,10 +181,6 @@ impl Update {
         self.edit(part, field, Action::Set(value));
     }
 
-    pub(super) fn schedule(&mut self, member: &[u8], score: i64) {
-        self.edit(Part::Deadlines, member, Action::Score(score));
-    }
-
     pub(super) fn remove(&mut self, part: Part, field: &[u8]) {
         self.edit(part, field, Action::Remove);
     }
@@ -239,14 +213,12 @@ impl Update {
     }
 
     pub(super) fn store(&mut self, context: &mut WriteContext<'_>, name: Name<'_>) {
-        if self.head.is_old() {
-            level8::mark_tables(self, context.keyspace.random());
-        }
+        assert!(!self.head.is_old(), "a ledger is converted first");
         for &part in &self.dropped {
             delete(context, context.key(&name.key(part)));
         }
-        if !self.entry_words.is_empty() {
-            self.append(context, context.key(&name.key(Part::Journal)));
+        if let Some(packed) = &self.packed {
+            self.append(context, context.key(&name.key(Part::Journal)), packed);
         }
         for edits in self.edits.chunk_by(|one, next| one.part == next.part) {
             let (part, bytes) = (edits[0].part, &self.bytes.0);
@@ -265,16 +237,10 @@ impl Update {
         if let Some(volume) = self.closed {
             move_entries(context, context.key(&name.key(Part::Journal)), volume);
         }
-        let head = self.bytes.span(|writer| match &self.head.marks {
-            Some(marks) => level8::write_head(&self.head, marks, name.bytes, writer),
-            None => self.head.write(name.bytes, writer),
-        });
+        let head = self.bytes.span(|it| self.head.write(name.bytes, it));
         let (key, head) = (context.key(name.bytes), self.at(&head));
         context.put_string(key, head, Expiry::Never);
         context.changed(key, NotifyClasses::MODULE, "ledger.change");
-        if self.head.is_old() {
-            return self.for_each_command(name, head, &mut |it| context.log(it));
-        }
         context.log_with_substitutes(&[EFFECT, name.bytes, self.at(&self.fact)], || {
             let mut commands = BytesMut::new();
             self.for_each_command(name, head, &mut |it| encode_command(it, &mut commands));
@@ -282,8 +248,8 @@ impl Update {
         });
     }
 
-    fn append(&self, context: &mut WriteContext<'_>, key: Key<'_>) {
-        let words: SmallVec<_, 2> = self.entry_words.iter().map(|it| self.at(it)).collect();
+    fn append(&self, context: &mut WriteContext<'_>, key: Key<'_>, packed: &Span) {
+        let words = [journal::PACKED_FIELD, self.at(packed)];
         let encodings = context.encodings();
         let journal = context.part_or_create::<StreamValue>(key, keyspace::Part::StreamEnd);
         journal
@@ -297,11 +263,9 @@ impl Update {
         for &part in &self.dropped {
             each(&[b"DEL", &name.key(part)]);
         }
-        if !self.entry_words.is_empty() {
+        if let Some(packed) = &self.packed {
             let (key, id) = (name.key(Part::Journal), ids::text(self.entry));
-            let mut command = vec![&b"XADD"[..], &key, &id];
-            command.extend(self.entry_words.iter().map(|it| self.at(it)));
-            each(&command);
+            each(&[b"XADD", &key, &id, journal::PACKED_FIELD, self.at(packed)]);
         }
         for edit in &self.edits {
             let (key, field) = (&name.key(edit.part), self.at(&edit.field));

@@ -74,7 +74,7 @@ fn step(
 ) -> Result<(), CommandError> {
     let name = args.next()?;
     let books = Books::open(&context.looking(), name)?;
-    if is_to_convert(&books) {
+    if books.head.is_old() {
         let mut update = Update::new(&books)?;
         booking::book(&books, &mut update, &Fact::Convert)?;
         drop(books);
@@ -96,16 +96,12 @@ fn step(
 /// What has to be booked before the ledger changes in any other way.
 pub(super) fn before_change(books: &Books<'_>) -> Option<Fact<'static>> {
     if books.head.is_old() {
-        return is_to_convert(books).then_some(Fact::Convert);
+        return Some(Fact::Convert);
     }
     let steps = books.new_steps();
     steps
         .first()
         .map(|&(step, log_ms)| Fact::Step(step, log_ms))
-}
-
-fn is_to_convert(books: &Books<'_>) -> bool {
-    books.head.is_old() && !books.is_below_level()
 }
 
 pub(super) fn expire_first(books: &Books<'_>, update: &mut Update) -> Result<(), LedgerError> {

@@ -63,9 +63,6 @@ pub(crate) fn restore(
             .check_exists()
             .map_err(|_| LedgerError::NothingStaged)?;
         books.head.tables().try_for_each(|it| books.verify(it))?;
-        if !books.head.is_old() && books.is_below_level() {
-            return Err(LedgerError::NeedsUpgrade.into());
-        }
         let mut forgotten = forgotten_by(context, live);
         forgotten.retain(|it| !books.head.generations.forgotten.contains(it));
         (later_ids(context, live, &books)?, forgotten)

@@ -150,8 +150,9 @@ mod tests {
             ("REDIS0010", "7", None),
             ("REDIS0010", "8", None),
             ("REDIS0010", "9", None),
-            ("REDIS0010", "10", Some(("format level", 10))),
-            ("REDIS0099", "10", Some(("format level", 10))),
+            ("REDIS0010", "10", None),
+            ("REDIS0010", "11", Some(("format level", 11))),
+            ("REDIS0099", "11", Some(("format level", 11))),
             ("REDIS0015", "2", Some(("RDB version", 15))),
             ("REDIS0099", "2", Some(("RDB version", 99))),
         ] {
@@ -178,9 +179,9 @@ mod tests {
                 format!("*1\r\n$1\r\nX\r\n*2\r\n$14\r\nHOLDFAST.LEVEL\r\n${len}\r\n{level}\r\n");
             header.entries(body.as_bytes().into()).remove(0)
         };
-        assert_eq!(newer_batch(&entry(9)), None);
-        let newer = NewerFormat::new("format level", 10);
-        assert_eq!(newer_batch(&entry(10)), Some(newer));
+        assert_eq!(newer_batch(&entry(10)), None);
+        let newer = NewerFormat::new("format level", 11);
+        assert_eq!(newer_batch(&entry(11)), Some(newer));
         let mut later = entry(2).to_vec();
         later[0] = 2;
         let newer = NewerFormat::new("batch version", 2);

@@ -117,7 +117,7 @@ pub(super) const FEATURES: &[Feature] = &[
     setting("five-nodes", 8, &["nodes [4|5|5]"]),
     setting("single-node", 14, &["nodes 1"]),
     setting("shards", 15, &["shards 2", "shards 2\nspare-shards [0|1]"]),
-    setting("old-level", 10, &["level 8"]),
+    setting("old-level", 10, &["level 9"]),
     setting("import", 8, &["option [n1|all] import"]),
     setting(
         "read-leases",

@@ -2,35 +2,30 @@
 
 use smallvec::SmallVec;
 
-use super::terms::parse_amount;
 use crate::args::Args;
 use crate::error::{CommandError, LedgerError};
 use crate::ledger::amount::Amount;
 use crate::ledger::order::{Booking, Kind, Order, Orders};
-use crate::ledger::{Date, LEVEL, Notes};
-use crate::level::FormatLevel;
+use crate::ledger::{Date, Notes};
 
-pub(super) type Parse = for<'a> fn(&mut Args<'a>, FormatLevel) -> Result<Booking<'a>, CommandError>;
+pub(super) type Parse = for<'a> fn(&mut Args<'a>) -> Result<Booking<'a>, CommandError>;
 
 /// The booking of a whole command line. `None` if it is malformed, or of another command.
 pub(super) fn in_line<'a>(words: &'a [&'a [u8]]) -> Option<Booking<'a>> {
     let is = |name: &[u8]| words[0].eq_ignore_ascii_case(name);
     let args = &mut Args::new(words.get(2..)?, 0);
     match () {
-        () if is(b"LEDGER.TRANSFER") => parse_transfer(args, LEVEL).ok(),
-        () if is(b"LEDGER.REVERSE") => parse_reversal(args, LEVEL).ok(),
+        () if is(b"LEDGER.TRANSFER") => parse_transfer(args).ok(),
+        () if is(b"LEDGER.REVERSE") => parse_reversal(args).ok(),
         () => None,
     }
 }
 
-pub(super) fn parse_transfer<'a>(
-    args: &mut Args<'a>,
-    level: FormatLevel,
-) -> Result<Booking<'a>, CommandError> {
+pub(super) fn parse_transfer<'a>(args: &mut Args<'a>) -> Result<Booking<'a>, CommandError> {
     let id = args.next()?;
-    let mut orders: Orders<'_> = SmallVec::from([order(args, level)?]);
+    let mut orders: Orders<'_> = SmallVec::from([order(args)?]);
     while args.accept("AND") {
-        orders.push(order(args, level)?);
+        orders.push(order(args)?);
     }
     let (notes, kind) = options(
         args,
@@ -45,11 +40,8 @@ pub(super) fn parse_transfer<'a>(
     })
 }
 
-pub(super) fn parse_hold<'a>(
-    args: &mut Args<'a>,
-    level: FormatLevel,
-) -> Result<Booking<'a>, CommandError> {
-    let (id, orders) = (args.next()?, SmallVec::from([order(args, level)?]));
+pub(super) fn parse_hold<'a>(args: &mut Args<'a>) -> Result<Booking<'a>, CommandError> {
+    let (id, orders) = (args.next()?, SmallVec::from([order(args)?]));
     let (notes, kind) = options(args, Kind::Hold(None), &["MEMO", "REF", "EX", "PX"])?;
     Ok(Booking {
         id,
@@ -59,10 +51,7 @@ pub(super) fn parse_hold<'a>(
     })
 }
 
-pub(super) fn parse_reversal<'a>(
-    args: &mut Args<'a>,
-    _: FormatLevel,
-) -> Result<Booking<'a>, CommandError> {
+pub(super) fn parse_reversal<'a>(args: &mut Args<'a>) -> Result<Booking<'a>, CommandError> {
     let (id, kind) = (args.next()?, Kind::Reverse(args.next()?, Vec::new()));
     let (notes, kind) = options(args, kind, &["AMOUNTS", "MEMO", "DATE", "FORCE"])?;
     let orders = Orders::new();
@@ -116,7 +105,7 @@ fn amounts(args: &mut Args<'_>) -> Result<Vec<Amount>, CommandError> {
     let count = count.filter(|it| (1..=args.remaining()).contains(it));
     let mut amounts = Vec::new();
     for _ in 0..count.ok_or(LedgerError::InvalidAmounts)? {
-        amounts.push(amount_or_zero(args.next()?, LEVEL)?);
+        amounts.push(amount_or_zero(args.next()?)?);
     }
     match amounts.iter().all(|&it| it == Amount::ZERO) {
         true => Err(LedgerError::InvalidAmount.into()),
@@ -124,12 +113,8 @@ fn amounts(args: &mut Args<'_>) -> Result<Vec<Amount>, CommandError> {
     }
 }
 
-fn order<'a>(args: &mut Args<'a>, level: FormatLevel) -> Result<Order<'a>, CommandError> {
-    let (from, to, amount) = (
-        args.next()?,
-        args.next()?,
-        amount_or_zero(args.next()?, level)?,
-    );
+fn order<'a>(args: &mut Args<'a>) -> Result<Order<'a>, CommandError> {
+    let (from, to, amount) = (args.next()?, args.next()?, amount_or_zero(args.next()?)?);
     match amount {
         Amount::ZERO => Err(LedgerError::InvalidAmount.into()),
         _ if from == to => Err(LedgerError::SameAccount.into()),
@@ -137,6 +122,6 @@ fn order<'a>(args: &mut Args<'a>, level: FormatLevel) -> Result<Order<'a>, Comma
     }
 }
 
-pub(super) fn amount_or_zero(text: &[u8], level: FormatLevel) -> Result<Amount, LedgerError> {
-    parse_amount(level, text)?.ok_or(LedgerError::InvalidAmount)
+pub(super) fn amount_or_zero(text: &[u8]) -> Result<Amount, LedgerError> {
+    Amount::parse(text).ok_or(LedgerError::InvalidAmount)
 }

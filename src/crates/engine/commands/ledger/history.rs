@@ -2,7 +2,7 @@
 
 use holdfast_resp::{Protocol, Reply};
 
-use super::terms::{LEDGER, check_level};
+use super::terms::LEDGER;
 use super::{COMMANDS, booking};
 use crate::args::Args;
 use crate::command::Arity::{AtLeast, Exactly};
@@ -136,7 +136,6 @@ fn add_volume(
     let (name, file) = (args.next()?, args.next()?);
     let before = args.accept("BEFORE").then(|| args.next()).transpose()?;
     args.finish()?;
-    check_level(context.keyspace.format_level(), "a ledger has volumes")?;
     let volume = volume::verify(file).map_err(|it| LedgerError::InvalidVolume(it.to_string()))?;
     if let Some(next) = before {
         let next = (next != b"+").then(|| ids::parse(next, 0)).transpose()?;

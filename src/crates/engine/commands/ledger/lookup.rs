@@ -100,11 +100,11 @@ fn get(
         Record::Refused { reason, .. } => fields.add("reason").bulk(reason.word().as_bytes()),
         _ => {}
     }
-    match (!books.is_below_level()).then(|| books.entries(&record)) {
-        Some(Ok(Some(entries))) => add_entries(&mut fields, &record, &entries)?,
+    match books.entries(&record) {
+        Ok(Some(entries)) => add_entries(&mut fields, &record, &entries)?,
         // Release 0.7.0 has answered without the entries, so their archive must not fail the call.
-        None | Some(Ok(None) | Err(LedgerError::Archived)) => {}
-        Some(Err(error)) => return Err(error.into()),
+        Ok(None) | Err(LedgerError::Archived) => {}
+        Err(error) => return Err(error.into()),
     }
     reply.map(fields.count);
     reply.append(&mut fields.reply);

@@ -3,7 +3,7 @@
 use holdfast_resp::Reply;
 
 use super::booking::{Parse, amount_or_zero, parse_hold, parse_reversal, parse_transfer};
-use super::terms::{AMOUNT, ID, LEDGER, check_level};
+use super::terms::{AMOUNT, ID, LEDGER};
 use crate::args::Args;
 use crate::command::Arity::{AtLeast, Exactly};
 use crate::command::{Argument, Command, Group};
@@ -11,7 +11,6 @@ use crate::commands::stream::ids;
 use crate::context::WriteContext;
 use crate::error::CommandError;
 use crate::execute::Handler;
-use crate::ledger::amount::Amount;
 use crate::ledger::{call, payments, refusals};
 
 const FROM: Argument = Argument::string("from");
@@ -118,11 +117,7 @@ fn book(
     reply: &mut Reply,
     parse: Parse,
 ) -> Result<(), CommandError> {
-    let (name, level) = (args.next()?, context.keyspace.format_level());
-    let booking = parse(args, level)?;
-    if !booking.is_plain() {
-        check_level(level, "LEDGER.REVERSE, REF, DATE, AGAINST and FORCE work")?;
-    }
+    let (name, booking) = (args.next()?, parse(args)?);
     let entry = call::run(context, name, |books, update| {
         payments::book(books, update, &booking)
     });
@@ -136,16 +131,9 @@ fn capture(
     args: &mut Args<'_>,
     reply: &mut Reply,
 ) -> Result<(), CommandError> {
-    let (name, id, level) = (args.next()?, args.next()?, context.keyspace.format_level());
-    let wanted = args
-        .next()
-        .ok()
-        .map(|it| amount_or_zero(it, level))
-        .transpose()?;
+    let (name, id) = (args.next()?, args.next()?);
+    let wanted = args.next().ok().map(amount_or_zero).transpose()?;
     args.finish()?;
-    if wanted == Some(Amount::ZERO) {
-        check_level(level, "a capture of 0 works")?;
-    }
     let entry = call::run(context, name, |books, update| {
         payments::capture(books, update, id, wanted)
     });

@@ -131,7 +131,7 @@ fn account(
     let books = Books::open(context, args.next()?)?;
     let account = books.account(args.next()?)?.ok_or(LedgerError::NoAccount)?;
     let text = |units| account.money(units).text();
-    reply.map(if books.is_below_level() { 7 } else { 8 });
+    reply.map(8);
     field(reply, "asset", account.asset);
     field(reply, "balance", &text(account.balance));
     field(reply, "held", &text(account.held));
@@ -144,10 +144,8 @@ fn account(
     reply.bulk(b"frozen");
     reply.integer(account.standing.is_frozen.into());
     field(reply, "entry", &ids::text(books.last_entry()));
-    if !books.is_below_level() {
-        reply.bulk(b"closed");
-        reply.integer(account.standing.is_closed.into());
-    }
+    reply.bulk(b"closed");
+    reply.integer(account.standing.is_closed.into());
     Ok(())
 }
 

@@ -8,10 +8,9 @@ use crate::command::{Argument, Command, Group};
 use crate::context::WriteContext;
 use crate::error::{CommandError, LedgerError};
 use crate::execute::Handler;
-use crate::ledger::amount::{Amount, DECIMALS_MAX};
+use crate::ledger::amount::DECIMALS_MAX;
+use crate::ledger::call;
 use crate::ledger::terms::{self, Opening, Overdraft, Setting};
-use crate::ledger::{LEVEL, call};
-use crate::level::FormatLevel;
 
 pub(super) const LEDGER: Argument = Argument::key("ledger");
 pub(super) const ACCOUNT: Argument = Argument::string("account");
@@ -81,7 +80,7 @@ fn open(
                 .filter(|&it| it <= DECIMALS_MAX);
             decimals = Some(given.ok_or(LedgerError::InvalidDecimals)?);
         } else if overdraft.is_none() && args.accept("OVERDRAFT") {
-            overdraft = Some(overdraft_of(context, args.next()?)?);
+            overdraft = Some(Overdraft::parse(args.next()?)?);
         } else {
             return Err(CommandError::Syntax);
         }
@@ -113,11 +112,10 @@ fn set(
     };
     while !args.is_done() {
         if setting.overdraft.is_none() && args.accept("OVERDRAFT") {
-            setting.overdraft = Some(overdraft_of(context, args.next()?)?);
+            setting.overdraft = Some(Overdraft::parse(args.next()?)?);
         } else if setting.is_frozen.is_none() && args.accept("FROZEN") {
             setting.is_frozen = Some(yes_or_no(args)?);
         } else if setting.is_closed.is_none() && args.accept("CLOSED") {
-            check_level(context.keyspace.format_level(), "CLOSED works")?;
             setting.is_closed = Some(yes_or_no(args)?);
         } else {
             return Err(CommandError::Syntax);
@@ -128,28 +126,6 @@ fn set(
     })?;
     reply.ok();
     Ok(())
-}
-
-fn overdraft_of(context: &WriteContext<'_>, text: &[u8]) -> Result<Overdraft, LedgerError> {
-    parse_amount(context.keyspace.format_level(), text)?;
-    Overdraft::parse(text)
-}
-
-/// A resend may reach a leader of release 0.7.0, which knows less.
-pub(super) fn check_level(level: FormatLevel, what: &'static str) -> Result<(), LedgerError> {
-    match level < LEVEL {
-        true => Err(LedgerError::Early(what)),
-        false => Ok(()),
-    }
-}
-
-/// `None` unless the text is an amount, which may be 0.
-pub(super) fn parse_amount(level: FormatLevel, text: &[u8]) -> Result<Option<Amount>, LedgerError> {
-    let amount = Amount::parse(text);
-    if amount.is_some() && Amount::has_exponent(text) {
-        check_level(level, "an amount can have an exponent")?;
-    }
-    Ok(amount)
 }
 
 fn yes_or_no(args: &mut Args<'_>) -> Result<bool, CommandError> {

@@ -4,6 +4,7 @@ mod clocks;
 mod damage;
 mod guard;
 mod history;
+mod old_data;
 mod parcels;
 mod reversals;
 mod spellings;
@@ -11,26 +12,14 @@ mod time;
 mod volumes;
 mod whole;
 
+use self::old_data::old_wallet;
 use crate::commands::testing::{Harness, START_MS};
-use crate::control;
-use crate::keyspace::{EvictionPolicy, Keyspace};
+use crate::keyspace::EvictionPolicy;
 use crate::ledger;
-use crate::level::FormatLevel;
 
 /// A ledger `w` in which `ann` has 100 and `bob` nothing.
 fn wallet() -> Harness {
     with_wallet(Harness::new())
-}
-
-/// The same at the format level of release 0.7.0.
-fn old_wallet() -> Harness {
-    let mut harness = Harness::new();
-    for keyspace in [&mut harness.keyspace, &mut harness.replica] {
-        *keyspace = Keyspace::new(16, keyspace.encodings, keyspace.random());
-        keyspace.raise_format_level(FormatLevel(8));
-    }
-    harness.keyspace.set_now_ms(START_MS);
-    with_wallet(harness)
 }
 
 fn with_wallet(mut harness: Harness) -> Harness {
@@ -82,11 +71,6 @@ impl Harness {
         let reply = self.texts(&format!("LEDGER.ACCOUNT w {account}"));
         let words: Vec<&str> = reply.split(' ').collect();
         format!("{} held {} available {}", words[3], words[5], words[7])
-    }
-
-    fn upgrade(&mut self) {
-        control::log_level(&mut self.keyspace, &mut self.effects, ledger::LEVEL);
-        self.follow();
     }
 
     /// Lets time pass, and does all upkeep. Returns its number of steps.
@@ -198,26 +182,6 @@ fn a_change_logs_one_small_effect_and_replicas_get_ordinary_commands() {
     }
     let digest = crate::digest::of_keyspace;
     assert_eq!(digest(&copy.keyspace), digest(&harness.keyspace));
-}
-
-#[test]
-fn level_8_logs_only_commands_that_the_last_release_knows() {
-    let mut harness = old_wallet();
-    harness.book("LEDGER.TRANSFER w t ann bob 10");
-    assert!(harness.logged.starts_with("XADD") && !harness.logged.contains("LEDGER.BOOK"));
-    harness.expect_starts(&[
-        (
-            "LEDGER.TRANSFER w e ann bob 1e1",
-            "-ERR an amount can",
-            false,
-        ),
-        (
-            "LEDGER.SET w ann OVERDRAFT 1e1",
-            "-ERR an amount can",
-            false,
-        ),
-        ("LEDGER.OPEN w eve eur", ":1", true),
-    ]);
 }
 
 #[test]

@@ -101,7 +101,7 @@ impl Words {
     }
 
     /// All fields but those of [`Self::end`].
-    pub(in crate::ledger) fn of(entry: StreamId, change: &Change<'_>) -> Self {
+    pub(super) fn of(entry: StreamId, change: &Change<'_>) -> Self {
         let mut words = Self::new(entry);
         match change {
             Change::Open(terms, decimals) => {
@@ -132,7 +132,7 @@ impl Words {
         words
     }
 
-    pub(in crate::ledger) fn end(&mut self, user: Option<&[u8]>, check: u64) {
+    pub(super) fn end(&mut self, user: Option<&[u8]>, check: u64) {
         if let Some(user) = user {
             self.field("user", user);
         }
@@ -149,7 +149,7 @@ impl Words {
     }
 
     /// The checksum of release 0.7.0. It has 63 bits, so that a stream stores it as an integer.
-    pub(in crate::ledger) fn check(&self, previous_check: u64) -> u64 {
+    pub(super) fn check(&self, previous_check: u64) -> u64 {
         XxHash3_64::oneshot_with_seed(previous_check, &self.0) >> 1
     }
 

@@ -5,13 +5,19 @@ use proptest::prelude::*;
 use super::{Harness, old_wallet, uuid, wallet};
 use crate::ledger;
 
-/// A wallet with something in each of its keys, and their names.
+/// A wallet of release 0.7.0 with something in each of its keys, and their names.
 fn full_wallet() -> (Harness, Vec<String>) {
-    filled(old_wallet())
+    with_keys(old_wallet().with_old("all keys 1"))
 }
 
-fn filled(mut harness: Harness) -> (Harness, Vec<String>) {
+/// The same in the current format.
+fn new_full_wallet() -> (Harness, Vec<String>) {
+    let mut harness = wallet();
     use_all_keys(&mut harness, 1);
+    with_keys(harness)
+}
+
+fn with_keys(mut harness: Harness) -> (Harness, Vec<String>) {
     let keys = harness
         .texts("KEYS *")
         .split(' ')
@@ -47,7 +53,7 @@ fn restore(harness: &mut Harness, key: &str, payload: &[u8]) {
 fn any_key_that_is_deleted_replaced_or_restored_alone_breaks_the_ledger() {
     let (mut harness, keys) = full_wallet();
     let earlier: Vec<Vec<u8>> = keys.iter().map(|key| harness.dumped(key)).collect();
-    use_all_keys(&mut harness, 2);
+    harness.replay_old("all keys 2");
     for (key, earlier) in keys.iter().zip(&earlier) {
         let current = harness.dumped(key);
         for damage in ["EXPIRE K 100", "DEL K", "SET K text"] {
@@ -102,13 +108,12 @@ fn open_refuses_any_leftover() {
 fn a_head_from_before_a_refusal_passes_only_with_all_other_keys_of_then() {
     let mut harness = old_wallet();
     let (head, ids) = (harness.dumped("w"), harness.dumped("hf-ledger:{w}:ids"));
-    let line = format!("LEDGER.TRANSFER w {} bob ann 1", uuid(0, 1));
-    harness.expect_starts(&[(&line, "-REFUSED", true)]);
+    harness.replay_old("refusal");
     restore(&mut harness, "w", &head);
     assert_broken(&mut harness);
     restore(&mut harness, "hf-ledger:{w}:ids", &ids);
     harness.book(&format!("LEDGER.TRANSFER w {} ann bob 1", uuid(0, 2)));
-    assert_eq!(harness.texts("HLEN hf-ledger:{w}:ids-0"), ":2");
+    assert_eq!(harness.texts("HLEN hf-ledger:{w}:ids-0"), ":1");
 }
 
 #[test]
@@ -116,7 +121,6 @@ fn a_broken_ledger_is_reported_and_converted_only_once_it_is_whole() {
     let (mut harness, _) = full_wallet();
     let damage = |harness: &Harness| ledger::damage(&harness.keyspace, harness.database, b"w");
     harness.run("EXPIRE hf-ledger:{w}:assets 100");
-    harness.upgrade();
     assert_eq!((harness.pass_ms(0), &*harness.logged), (1, ""));
     assert!(damage(&harness).unwrap().contains("`:assets` has a TTL"));
     harness.run("PERSIST hf-ledger:{w}:assets");
@@ -126,8 +130,8 @@ fn a_broken_ledger_is_reported_and_converted_only_once_it_is_whole() {
 
 #[test]
 fn a_partial_import_of_a_converted_ledger_answers_no_call_that_needs_the_missing_key() {
-    for lost in filled(wallet()).1 {
-        let (mut harness, _) = filled(wallet());
+    for lost in new_full_wallet().1 {
+        let (mut harness, _) = new_full_wallet();
         harness.run(&format!("DEL {lost}"));
         assert!(ledger::damage(&harness.keyspace, harness.database, b"w").is_some());
         let resend = format!("TRANSFER w {} ann bob 1", uuid(0, 1));
@@ -146,7 +150,7 @@ proptest! {
     /// An error or a wrong balance may result, but no panic.
     #[test]
     fn edited_values_are_survived(is_old: bool, which in 0..4_usize, at in any::<prop::sample::Index>(), bytes in prop::collection::vec(any::<u8>(), 1..20)) {
-        let (mut harness, _) = filled(if is_old { old_wallet() } else { wallet() });
+        let (mut harness, _) = if is_old { full_wallet() } else { new_full_wallet() };
         let (key, field) = [("", ""), ("accounts", "ann"), ("holds", "h1"), ("ids", "t1")][which];
         let key = format!("hf-ledger:{{w}}:{key}");
         let (get, set): (&[&[u8]], &[&[u8]]) = match which {

@@ -12,7 +12,7 @@ fn is_refused(harness: &Harness, line: &str) -> bool {
 }
 
 #[test]
-fn only_reads_and_consumers_reach_a_ledger_from_level_9_on() {
+fn only_reads_and_consumers_reach_a_ledger_of_any_format() {
     let (harness, old) = (wallet(), old_wallet());
     for line in [
         "DEL other w",
@@ -37,7 +37,7 @@ fn only_reads_and_consumers_reach_a_ledger_from_level_9_on() {
         "SWAPDB 1 0",
     ] {
         assert!(is_refused(&harness, line), "{line}");
-        assert!(!is_refused(&old, line), "{line}");
+        assert!(is_refused(&old, line), "{line}");
     }
     for line in [
         "GET w",

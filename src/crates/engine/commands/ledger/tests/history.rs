@@ -154,16 +154,20 @@ fn a_page_has_a_bounded_size_whatever_its_count() {
 #[test]
 fn the_journal_has_one_chained_entry_for_each_change() {
     assert_eq!(
-        journal_of(old_wallet()),
+        journal_of(&old_wallet().with_old("each kind")),
         (304_394_894_551_207_158, vec![None; 12])
     );
     let users = ["", "", "", ""].into_iter().chain(["carol"; 7]).chain([""]);
     let users = users.map(|it| Some(it.as_bytes().to_vec())).collect();
-    assert_eq!(journal_of(wallet()), (4_497_423_780_494_429_228, users));
+    assert_eq!(
+        journal_of(&with_each_kind()),
+        (4_497_423_780_494_429_228, users)
+    );
 }
 
-/// Makes each kind of change, and compares their entries. Returns the last check, and the users.
-fn journal_of(mut harness: Harness) -> (u64, Vec<Option<Vec<u8>>>) {
+/// A wallet after each kind of change.
+fn with_each_kind() -> Harness {
+    let mut harness = wallet();
     harness.keyspace.ledger_sender.user = b"carol".into();
     for line in [
         "SET w bob OVERDRAFT 5 FROZEN NO",
@@ -178,6 +182,11 @@ fn journal_of(mut harness: Harness) -> (u64, Vec<Option<Vec<u8>>>) {
         harness.book(&format!("LEDGER.{line}"));
     }
     harness.pass_ms(10);
+    harness
+}
+
+/// Compares the entries of those changes. Returns the last check, and the users.
+fn journal_of(harness: &Harness) -> (u64, Vec<Option<Vec<u8>>>) {
     let key = journal_key(b"w").unwrap();
     let found = harness
         .keyspace

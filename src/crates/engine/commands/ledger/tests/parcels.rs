@@ -1,6 +1,6 @@
 //! Transfers against a hold, closed accounts, FORCE, and the notes of a payment.
 
-use super::{old_wallet, wallet};
+use super::wallet;
 
 #[test]
 fn a_hold_pays_parcels_with_their_own_fees_until_it_is_spent() {
@@ -200,30 +200,4 @@ fn only_the_option_force_needs_the_right_to_set() {
             "{line}"
         );
     }
-}
-
-#[test]
-fn nothing_new_is_booked_while_an_old_node_may_take_over() {
-    let mut harness = old_wallet();
-    harness.book("LEDGER.HOLD w h ann bob 1");
-    for line in [
-        "LEDGER.TRANSFER w a ann bob 1 REF 7",
-        "LEDGER.TRANSFER w a ann bob 1 AGAINST h",
-        "LEDGER.REVERSE w r in",
-        "LEDGER.CAPTURE w h 0",
-        "LEDGER.SET w bob CLOSED NO",
-    ] {
-        assert!(
-            harness.texts(line).ends_with("only after RAFT UPGRADE"),
-            "{line}"
-        );
-    }
-    harness.expect_starts(&[(
-        "LEDGER.TRANSFER w b bob cash 2 AND ann bob 20",
-        "-REFUSED nofunds",
-        true,
-    )]);
-    harness.upgrade();
-    harness.book("LEDGER.TRANSFER w a ann bob 1 AGAINST h");
-    harness.book("LEDGER.REVERSE w r in AMOUNTS 1 5");
 }

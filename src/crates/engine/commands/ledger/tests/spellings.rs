@@ -86,26 +86,14 @@ fn a_hold_keeps_its_spelling_whichever_ends_it() {
 
 #[test]
 fn each_old_record_keeps_its_answer_and_no_new_spelling_pays() {
-    let uses = [
-        "TRANSFER w # ann bob 1",
-        "TRANSFER w # ann bob 1000",
-        "HOLD w # ann bob 1 EX 9",
-        "VOID w #",
-    ];
     for ids in [spellings(RANDOM), spellings(&uuid(0, 0xabc))] {
         for used in [&[0][..], &[7], &[2, 5], &[0, 7], &[0, 3, 6]] {
-            for shift in 0..uses.len() {
+            // The used spellings take turns at a transfer, a refused one, a hold and VOID.
+            for shift in 0..4 {
                 let mut harness = old_wallet();
-                let line = |(number, &at): (usize, &usize)| {
-                    format!(
-                        "LEDGER.{}",
-                        uses[(number + shift) % 4].replace('#', &ids[at])
-                    )
-                };
-                let lines: Vec<_> = used.iter().enumerate().map(line).collect();
-                let replies: Vec<_> = lines.iter().map(|it| harness.texts(it)).collect();
+                let lines = harness.replay_old(&format!("{} {used:?} {shift}", ids[0]));
+                assert_eq!(lines.len(), used.len());
                 let balance = harness.texts("LEDGER.BALANCE w bob");
-                harness.upgrade();
                 // The first change converts the ledger, if upkeep has not.
                 if shift % 2 == 0 {
                     assert_eq!(harness.pass_ms(0), 1);
@@ -113,7 +101,7 @@ fn each_old_record_keeps_its_answer_and_no_new_spelling_pays() {
                 for passed_ms in [0, 9000, 9 * DAY_MS] {
                     ids.iter().for_each(|id| drop(harness.run(&transfer(id))));
                     assert_eq!(harness.texts("LEDGER.BALANCE w bob"), balance, "{lines:?}");
-                    for (line, reply) in lines.iter().zip(&replies) {
+                    for &(line, reply) in &lines {
                         harness.expect_starts(&[(line, reply, false)]);
                     }
                     harness.pass_ms(passed_ms);
@@ -132,10 +120,7 @@ fn each_old_record_keeps_its_answer_and_no_new_spelling_pays() {
 
 #[test]
 fn a_statement_reads_across_the_conversion() {
-    let mut harness = old_wallet();
-    harness.book("LEDGER.HOLD w h ann bob 5");
-    harness.book(&transfer("old"));
-    harness.upgrade();
+    let mut harness = old_wallet().with_old("hold and transfer");
     harness.book("LEDGER.CAPTURE w h");
     let lines = harness.texts("LEDGER.STATEMENT w bob");
     assert!(lines.contains("id h other ann amount 5.00 balance 6.00") && lines.contains("id old"));

@@ -313,14 +313,9 @@ fn file_of(entries: &[Stored<'_>]) -> (Volume, Vec<u8>) {
 #[test]
 fn an_archive_of_an_old_ledger_answers_again_as_volumes() {
     let (mut node, id) = (Node::of(old_wallet()), uuid(0, 1));
-    let hold = format!("LEDGER.HOLD w {id} ann bob 5 EX 100 MEMO old");
-    let entry = node.harness.book(&hold);
-    node.harness.book(&format!("LEDGER.CAPTURE w {id} 3"));
+    let (hold, entry) = node.harness.replay_old("capture")[0];
     let archive = node.entries();
-    node.harness.run(&format!("XTRIM {JOURNAL} MAXLEN 0"));
-    node.pass_ms(MINUTE_MS);
-    assert!(node.call(&hold).starts_with("-TOOOLD"));
-    node.harness.upgrade();
+    node.harness.replay_old("capture is archived and forgotten");
     node.pass_ms(1);
     assert!(node.call("LEDGER.GET w in").starts_with("state booked"));
 
@@ -342,7 +337,7 @@ fn an_archive_of_an_old_ledger_answers_again_as_volumes() {
         node.pass_ms(1);
     }
     assert_eq!((node.summary().missing_count, node.entries()), (0, archive));
-    assert_eq!(node.call(&hold), entry);
+    assert_eq!(node.call(hold), entry);
     assert!(
         node.call(&format!("LEDGER.VOID w {}", uuid(0, 2)))
             .starts_with("-TOOOLD")

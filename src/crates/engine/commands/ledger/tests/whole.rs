@@ -13,8 +13,9 @@ fn stage(harness: &mut Harness) {
 
 #[test]
 fn drop_deletes_all_of_a_ledger_and_nothing_else() {
-    for mut harness in [wallet(), old_wallet()] {
-        harness.book(&format!("LEDGER.TRANSFER w {} ann bob 1", uuid(0, 1)));
+    let mut new = wallet();
+    new.book(&format!("LEDGER.TRANSFER w {} ann bob 1", uuid(0, 1)));
+    for mut harness in [new, old_wallet().with_old("all keys 1")] {
         harness.expect_starts(&[
             ("SET text 1", "+OK", true),
             ("LEDGER.DROP text", "-WRONGTYPE", false),
@@ -31,22 +32,20 @@ fn drop_deletes_all_of_a_ledger_and_nothing_else() {
 
 #[test]
 fn a_restore_voids_every_id_whose_outcome_it_loses() {
-    for (mut harness, upgrades) in [
-        (wallet(), false),
-        (old_wallet(), false),
-        (old_wallet(), true),
-    ] {
-        let later = uuid(0, 1);
-        harness.book("LEDGER.HOLD w open ann bob 1");
-        harness.book("LEDGER.HOLD w ended ann bob 2");
+    let (later, mut new) = (uuid(0, 1), wallet());
+    new.book("LEDGER.HOLD w open ann bob 1");
+    new.book("LEDGER.HOLD w ended ann bob 2");
+    let old = || old_wallet().with_old("two holds");
+    for (mut harness, stays_old) in [(new, false), (old(), false), (old(), true)] {
         stage(&mut harness);
-        if upgrades {
-            harness.upgrade();
+        if stays_old {
+            harness.replay_old("after two holds");
+        } else {
+            harness.book(&format!("LEDGER.TRANSFER w {later} ann bob 30"));
+            harness.book("LEDGER.CAPTURE w ended");
+            harness.book("LEDGER.HOLD w new ann bob 4");
+            harness.run("LEDGER.TRANSFER w refused ann bob 90");
         }
-        harness.book(&format!("LEDGER.TRANSFER w {later} ann bob 30"));
-        harness.book("LEDGER.CAPTURE w ended");
-        harness.book("LEDGER.HOLD w new ann bob 4");
-        harness.run("LEDGER.TRANSFER w refused ann bob 90");
         // A broken ledger still shows its ids.
         harness.run("DEL hf-ledger:{w}:accounts");
         let voided = harness.texts("LEDGER.RESTORE w then:");
