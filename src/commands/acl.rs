@@ -160,7 +160,6 @@ fn set_user(
             })?;
     }
     let rules = permissions.text();
-    users::check_format_level(core, &rules)?;
     users::record_user(core, name, &rules)?;
     users::refresh_users(core, Some(session));
     session.out.reply.ok();

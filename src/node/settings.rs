@@ -1,6 +1,6 @@
 //! Keeps the node's configuration in step with the replicated settings in the Raft log, and reports
 //! where it differs from the leader's. `holdfast_config::layers` defines the precedence, and
-//! `change` implements CONFIG SET. `submitted` logs one of an older node, `members` compares the
+//! `change` implements CONFIG SET. `members` compares the
 //! options that must agree, and `compatibility` keeps the mode with the data. `renewal` reloads
 //! the certificates, and `access` reports a password that is not in force. `network` switches
 //! sockets and certificates for `change`, and for `undo`, which takes a change back. `memory_limit`
@@ -23,7 +23,6 @@ pub(crate) mod password;
 pub(crate) mod provisional;
 pub(crate) mod reconfigure;
 pub(crate) mod renewal;
-pub(crate) mod submitted;
 mod undo;
 mod user_limits;
 
@@ -163,7 +162,7 @@ pub(crate) fn note_saved(core: &mut Core, saved: &holdfast_config::options::Sett
 /// On the leader, logs a change and applies it.
 pub(crate) fn log(core: &mut Core, mut change: Change) {
     if let Change::Set(values) = &mut change {
-        sealed::seal(values, &core.config, core.group.keyspace().format_level());
+        sealed::seal(values, &core.config);
     }
     let engine = core.group.engine();
     settings::log(engine.keyspace, engine.effects, change);

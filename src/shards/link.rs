@@ -38,8 +38,6 @@ pub(super) const STRANGER: &str = "STRANGER this node leads another group";
 pub(super) const COPY: &str = "COPY";
 /// The greeting of a node without `requirepass`, if the caller needs one.
 pub(crate) const NO_PASSWORD: &str = "NOPASSWORD this node has no `requirepass`";
-/// An argument of INSPECT and OFFER. Without it, release 0.7.0 leaves its format level out of the answer.
-pub(crate) const WITH_LEVEL: &[u8] = b"WITHLEVEL";
 /// Why a deployment that was restored at new addresses cannot reach one of its shards.
 const NO_ADDRESS: &str =
     "its address is unknown since the restore; restore it too, and name it with SHARD ADD";

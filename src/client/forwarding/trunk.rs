@@ -27,14 +27,6 @@ use crate::client::acl::users::UserChanges;
 /// How often each end of a trunk sends a keep-alive.
 pub(crate) const KEEP_ALIVE_INTERVAL: Duration = Duration::from_millis(100);
 
-/// What a leader sends after [`Message::Accepted`]. Release 0.7.0 uses these features only if they are
-/// announced. Later releases assume them.
-pub(crate) const ANNOUNCEMENTS: [&[u8]; 3] = [
-    br#""GrantsReads""#,
-    br#""ChecksUsers""#,
-    br#""LogsReceipts""#,
-];
-
 /// Identifies a trunk in the log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct TrunkId(pub(crate) u64);
@@ -68,8 +60,6 @@ pub(crate) enum Message {
     CheckUser(Vec<u8>, Option<String>),
     /// The answer to the oldest `CheckUser`.
     UserChecked(UserAnswer),
-    /// From a follower of release 0.7.0: a CONFIG change that it accepted without a quorum.
-    Submit(Submission),
     /// From the follower: it wants a read lease, or a renewal.
     AskForLease,
     /// The answer to `AskForLease`.
@@ -92,27 +82,6 @@ pub(crate) enum Message {
     EndWaiver,
 }
 
-/// One user's pending changes of options, with the state by which their node has judged them.
-#[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Submission {
-    pub(crate) user: Vec<u8>,
-    /// The user's rules, if the log has any.
-    pub(crate) rules: Option<Vec<u8>>,
-    pub(crate) options: Vec<SubmittedOption>,
-}
-
-/// The pending change of one option.
-#[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct SubmittedOption {
-    pub(crate) name: String,
-    /// The revision of the setting that it replaces.
-    pub(crate) revision: u64,
-    /// `None` removes the setting.
-    pub(crate) value: Option<Vec<u8>>,
-    /// The client's address.
-    pub(crate) address: String,
-}
-
 impl Message {
     pub(crate) fn send(&self, multiplexer: &Multiplexer) {
         multiplexer.send(&self.encode());
@@ -122,7 +91,7 @@ impl Message {
         serde_json::to_vec(self).expect("numbers and strings always serialize")
     }
 
-    /// Returns `None` for one of the [`ANNOUNCEMENTS`], and for a message of a later release.
+    /// Returns `None` for a message that only another release knows.
     pub(crate) fn parse(json: &[u8]) -> Option<Self> {
         serde_json::from_slice(json).ok()
     }

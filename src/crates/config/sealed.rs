@@ -3,7 +3,6 @@
 //! The key follows from `cluster-secret`, which every member has and no data file holds. The format is in
 //! `docs/internals/formats.md`.
 
-use holdfast_engine::level::FormatLevel;
 use holdfast_engine::settings::Values;
 use ring::aead::{Aad, CHACHA20_POLY1305, LessSafeKey, NONCE_LEN, Nonce, UnboundKey};
 use ring::hmac;
@@ -12,15 +11,10 @@ use crate::Config;
 
 const OPTION: &[u8] = b"masterauth";
 const MARK: &[u8] = b"\0sealed\0";
-/// Older releases would send the sealed value as the password.
-const LEVEL: FormatLevel = FormatLevel(9);
 
-/// Seals the password among `values`, which are about to be logged at this level.
-pub fn seal(values: &mut Values, config: &Config, level: FormatLevel) {
-    let Some(password) = values
-        .get_mut(OPTION)
-        .filter(|it| level >= LEVEL && !it.is_empty())
-    else {
+/// Seals the password among `values`, which are about to be logged.
+pub fn seal(values: &mut Values, config: &Config) {
+    let Some(password) = values.get_mut(OPTION).filter(|it| !it.is_empty()) else {
         return;
     };
     let secret = &config.cluster_secret;
@@ -92,25 +86,23 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_password_is_sealed_from_level_9_on_and_opens_only_with_its_secret() {
-        let sealed_at = |level| {
-            let config = Config {
-                cluster_secret: "one".to_owned(),
-                ..Config::default()
-            };
-            let mut values = Values::from([(OPTION.into(), b"hunter2"[..].into())]);
-            seal(&mut values, &config, FormatLevel(level));
-            values[OPTION].to_vec()
+    fn a_sealed_password_opens_only_with_its_secret_and_an_older_one_with_any() {
+        let config = Config {
+            cluster_secret: "one".to_owned(),
+            ..Config::default()
         };
-        assert_eq!(sealed_at(8), b"hunter2");
-        assert!(!sealed_at(9).windows(7).any(|it| it == b"hunter2"));
-        for (secrets, level, opens) in [
-            (["one", "", ""], 9, true),
-            (["two", "one", ""], 9, true),
-            (["two", "", ""], 9, false),
-            (["two", "", ""], 8, true),
+        let clear = &b"hunter2"[..];
+        let mut values = Values::from([(OPTION.into(), clear.into())]);
+        seal(&mut values, &config);
+        let sealed = &values[OPTION][..];
+        assert!(!sealed.windows(7).any(|it| it == clear));
+        for (secrets, logged, opens) in [
+            (["one", "", ""], sealed, true),
+            (["two", "one", ""], sealed, true),
+            (["two", "", ""], sealed, false),
+            (["two", "", ""], clear, true),
         ] {
-            let opened = Secrets(secrets.map(String::from)).open("masterauth", &sealed_at(level));
+            let opened = Secrets(secrets.map(String::from)).open("masterauth", logged);
             assert_eq!(
                 opened.ok(),
                 opens.then(|| b"hunter2".to_vec()),

@@ -10,7 +10,7 @@ use std::rc::Rc;
 use holdfast_engine::CommandError;
 use holdfast_engine::command::Flags;
 use holdfast_engine::level::FormatLevel;
-use tracing::{error, warn};
+use tracing::error;
 
 use crate::client::acl::check::Denied;
 use crate::client::acl::configured::ConfiguredUsers;
@@ -253,9 +253,6 @@ fn add_denial(core: &mut Core, session: &Session, denial: Denial) {
 /// # Errors
 /// The engine rejects a change.
 pub(crate) fn replace_all(core: &mut Core, file: ConfiguredUsers) -> Result<(), CommandError> {
-    for (_, user) in file.definitions() {
-        check_format_level(core, &user.rules)?;
-    }
     let deleted: Vec<Box<[u8]>> = core
         .group
         .keyspace()
@@ -277,39 +274,11 @@ pub(crate) fn replace_all(core: &mut Core, file: ConfiguredUsers) -> Result<(), 
     edits::replace(core, Edits::of_loaded(file))
 }
 
-/// Checks that every member can parse a user's rules.
-///
-/// # Errors
-/// One names a command that release 0.7.0 lacks, and a node of that release may be left.
-pub(crate) fn check_format_level(core: &Core, rules: &[u8]) -> Result<(), CommandError> {
-    let is_newer = |rule: &&str| {
-        let name = rule.strip_prefix(['+', '-']).unwrap_or_default();
-        // A rule may also name a command's first argument.
-        let names = [name, name.split('|').next().unwrap_or_default()];
-        let named = |name: &str| core.execution.registry().named(name.as_bytes());
-        let command = names.into_iter().find_map(named);
-        command.is_some_and(|it| it.spec.docs.since == "0.8.0")
-    };
-    let rules = String::from_utf8_lossy(rules);
-    let mut words = rules.split(' ').map(|word| word.trim_matches(['(', ')']));
-    match words.find(is_newer).filter(|_| !is_upgraded(core)) {
-        Some(rule) => Err(CommandError::UserRule {
-            rule: rule.into(),
-            reason: "release 0.7.0 would turn this user off; run RAFT UPGRADE first".into(),
-        }),
-        None => Ok(()),
-    }
-}
-
 /// Replaces a user's rules and records the change in the Raft log.
 ///
 /// # Errors
 /// The engine rejects the change.
 pub(crate) fn record_user(core: &mut Core, name: &[u8], rules: &[u8]) -> Result<(), CommandError> {
-    // Commands refuse such rules. To skip those of a starting node could leave it without a password.
-    if let Err(error) = check_format_level(core, rules) {
-        warn!(user = ?String::from_utf8_lossy(name), "{error}");
-    }
     let rules = split_rules(rules);
     let mut command: Vec<&[u8]> = vec![b"ACL", b"SETUSER", name, b"reset"];
     command.extend(rules.iter().map(Vec::as_slice));

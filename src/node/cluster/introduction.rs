@@ -27,11 +27,6 @@ pub(crate) enum Introduction {
     Briefing {
         briefing: u64,
     },
-    /// Release 0.7.0 asks a member that has just started for its options, as a client with this id.
-    /// It needs no answer, because the next answer to a probe has them.
-    OptionsQuery {
-        id: u64,
-    },
 }
 
 impl Introduction {
@@ -53,9 +48,6 @@ pub(crate) struct ClientIdentity {
     /// The digest of the user's logged passwords on the follower.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) passwords: Option<String>,
-    /// Always sent as true. Without it, a leader of release 0.7.0 hands no session back.
-    #[serde(default)]
-    resumes: bool,
 }
 
 impl ClientIdentity {
@@ -70,7 +62,6 @@ impl ClientIdentity {
             library: (label(&session.library.0), label(&session.library.1)),
             no_evict: session.no_evict,
             passwords: passwords_digest(core, &session.user.name),
-            resumes: true,
         })
     }
 }

@@ -40,7 +40,7 @@ pub(crate) const fn pairs<'a>(words: &'a [&'a [u8]]) -> Result<&'a [Pair<'a>], C
 }
 
 /// Whether this is the name of a replicated option.
-pub(super) fn is_replicated(core: &Core, name: &[u8]) -> bool {
+fn is_replicated(core: &Core, name: &[u8]) -> bool {
     options::find(name).is_some_and(|(_, option)| {
         // A password enters the log only while the next leader would need it.
         let is_unused = options::PRIMARY_LOGIN.contains(&option.name) && !core.has_primary();
@@ -192,7 +192,7 @@ fn applies_to_all_nodes<'a>(
 }
 
 /// On the leader, logs a change and ends the local values that would hide it.
-pub(super) fn log_for_all_nodes(core: &mut Core, change: Change) {
+fn log_for_all_nodes(core: &mut Core, change: Change) {
     let layers = &mut core.settings.layers;
     match &change {
         Change::Set(values) => values.keys().for_each(|name| layers.remove_local(name)),

@@ -46,7 +46,6 @@ fn accept(shared: &Shared, link: ClientLink) -> io::Result<()> {
         Introduction::Briefing { briefing: term } => {
             briefing::accept(shared, (link.from, term), stream, link.early);
         }
-        Introduction::OptionsQuery { .. } => {}
     }
     Ok(())
 }
@@ -116,16 +115,4 @@ pub(super) fn start_session(
     }
     core.clients.sessions_mut().add(session);
     tokio::task::spawn_local(Connection::new(Rc::clone(shared), id, stream));
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_query_for_options_is_understood() {
-        let json = r#"{"id":7,"address":"","user":[97],"name":[],"library":[[],[]],"no_evict":false,"resumes":false}"#;
-        let parsed = serde_json::from_str(json);
-        assert!(matches!(parsed, Ok(Introduction::OptionsQuery { id: 7 })));
-    }
 }

@@ -268,7 +268,6 @@ fn on_message(core: &mut Core, trunk: &Trunk, watchdog: &mut Watchdog, json: &[u
             | Message::ReturnLease
             | Message::Waiver
             | Message::CheckUser(..)
-            | Message::Submit(_)
             | Message::EditUsers(..)
             | Message::Transferring
             | Message::NoListeners,

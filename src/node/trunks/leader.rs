@@ -14,7 +14,7 @@ use super::grants::Grantor;
 use super::keep_alive_timer;
 use super::silence::KeepAlives;
 use crate::client::forwarding::receipt::Journal;
-use crate::client::forwarding::trunk::{ANNOUNCEMENTS, Message, TrunkId};
+use crate::client::forwarding::trunk::{Message, TrunkId};
 use crate::client::forwarding::trunks::{AcceptedTrunk, Waiver};
 use crate::node::access::users::edits;
 use crate::node::cluster::introduction::ClientIdentity;
@@ -24,7 +24,6 @@ use crate::node::push::receipts;
 use crate::node::routing::follower_reads;
 use crate::node::routing::resolve;
 use crate::node::routing::survey;
-use crate::node::settings::submitted;
 use crate::node::trunks::accept;
 use crate::raft_group::peer_options::is_responsive;
 use crate::raft_group::replication::holders::Holder;
@@ -38,11 +37,7 @@ pub(super) async fn serve(shared: Shared, follower: u64, id: TrunkId, mut driver
         return;
     };
     let multiplexer = driver.multiplexer().clone();
-    // These leave in one write, so the follower has them all before it sends a command.
     Message::Accepted.send(&multiplexer);
-    for announcement in ANNOUNCEMENTS {
-        multiplexer.send(announcement);
-    }
     survey::repeat_kills(&shared.borrow(), follower, &multiplexer);
     let mut grantor = Grantor::new(Holder {
         id: HolderId(id.0),
@@ -165,7 +160,6 @@ fn on_message(core: &mut Core, trunk: TrunkId, grantor: &mut Grantor, json: &[u8
         Some(Message::CheckUser(name, digest)) => {
             Message::UserChecked(check::answer(core, &name, digest.as_deref())).send(&origin.1);
         }
-        Some(Message::Submit(submission)) => submitted::log_if_current(core, &submission),
         Some(Message::EditUsers(basis, changes)) => edits::log_if_current(core, &basis, &changes),
         Some(Message::NoListeners) => core.clients.trunks_mut().note_no_listeners(origin.0),
         Some(Message::Waiver) => {

@@ -195,7 +195,8 @@ async fn offer(shared: &Shared, Attempt { open, bytes, .. }: Attempt) -> Result<
     })
     .await?;
     let [expected, bytes, definitions] = words.each_ref().map(String::as_bytes);
-    let mut words: Vec<&[u8]> = vec![b"OFFER", expected, bytes, definitions, link::WITH_LEVEL];
+    // Release 0.8.0 skips one word before the rules.
+    let mut words: Vec<&[u8]> = vec![b"OFFER", expected, bytes, definitions, b"WITHLEVEL"];
     let encoded = rules
         .know_more_groups_than(&Rules::default())
         .then(|| rules.encode());

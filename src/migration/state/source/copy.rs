@@ -4,14 +4,11 @@
 //! later leader goes on from the logged state. Until its copy has been complete, a single node logs only the position.
 
 use holdfast_engine::copies::{self, CopyState, Position, Skipping, Stage};
-use holdfast_engine::level::FormatLevel;
 use holdfast_engine::source::{Contents, Source};
 
 use super::{cluster_nodes, contents, holds_data, is_logged};
 use crate::node::core::Core;
 
-/// The level from which the log holds the positions and the note.
-const DETAILS_LEVEL: FormatLevel = FormatLevel(9);
 const NOTE_BYTES_MAX: usize = 64 << 10;
 
 /// The state, as far as this node knows.
@@ -107,9 +104,7 @@ pub(crate) fn note_position(core: &mut Core, position: Position) {
 /// # Errors
 /// Why it cannot be kept.
 pub(crate) fn set_note(core: &mut Core, note: &[u8]) -> Result<(), &'static str> {
-    if core.group.keyspace().format_level() < DETAILS_LEVEL {
-        return Err("a note needs format level 9; run RAFT UPGRADE");
-    } else if state(core).stage == Stage::None {
+    if state(core).stage == Stage::None {
         return Err("a note belongs to a copy, and there is none");
     } else if note.len() > NOTE_BYTES_MAX || !note.iter().all(u8::is_ascii_alphanumeric) {
         return Err("a note has up to 65536 letters and digits");
@@ -137,11 +132,8 @@ pub(crate) fn is_in_doubt(core: &Core) -> bool {
 }
 
 /// On the leader, replaces the logged state.
-pub(crate) fn log(core: &mut Core, mut state: CopyState) {
+pub(crate) fn log(core: &mut Core, state: CopyState) {
     let engine = core.group.engine();
-    if engine.keyspace.format_level() < DETAILS_LEVEL {
-        state.positions.clear();
-    }
     if engine.keyspace.copy != state {
         copies::log(engine.keyspace, engine.effects, state);
     }

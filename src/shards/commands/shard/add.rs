@@ -179,7 +179,7 @@ async fn await_polls(shared: &Shared, ids: &[i64]) {
 async fn inspect(shared: &Shared, deployment: u128, target: &Target) -> Result<Inspected, String> {
     let (peer_address, presence) = target.find_peer_port(shared).await?;
     let deployment = deployment.to_string();
-    let words: [&[u8]; 3] = [b"INSPECT", deployment.as_bytes(), link::WITH_LEVEL];
+    let words: [&[u8]; 2] = [b"INSPECT", deployment.as_bytes()];
     let answer = ask_group(shared, &peer_address, &words).await;
     let answer = answer.map_err(|error| error.to_string())?;
     if let Some(id) = answer.integer() {
