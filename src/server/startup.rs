@@ -197,7 +197,7 @@ pub(super) fn build_core(
     core.clients.users_mut().has_marker_file = has_users;
     core.recovery.is_rewound = markers.has(Marker::REWOUND);
     core.features.repair.must_invite = markers.has(Marker::INVITATION_DUE);
-    edits::start(&mut core, users);
+    edits::start(&mut core, users, markers);
     reconfigure::apply(&mut core);
     crate::node::settings::compatibility::track(&mut core);
     core

@@ -97,7 +97,7 @@ fn read_users(config: &Config) -> Result<ConfiguredUsers, ServerError> {
         .is_some_and(|it| it.implies_open_default());
     if was_open && !users.defines_default() && !config.passwords.is_empty() {
         warn!(
-            "`aclfile` without the default user no longer cancels `requirepass`; give all clients the password before RAFT UPGRADE, which closes an open node"
+            "`aclfile` without the default user no longer cancels `requirepass`, so all clients now need the password"
         );
     }
     Ok(users)

@@ -39,8 +39,8 @@ pub(crate) struct Edits {
     pub(crate) standing: Standing,
     /// What the default user returns to when its line is removed.
     pub(crate) requirepass: Option<PasswordHash>,
-    /// Whether RAFT UPGRADE had run when the node caught up.
-    pub(crate) is_upgraded: bool,
+    /// Whether `previous` may be from a release up to 0.7.0.
+    pub(crate) is_raised: bool,
     stage: Stage,
     /// Whether the node has had the cluster's current users since its start.
     has_caught_up: bool,
@@ -242,7 +242,7 @@ impl Edits {
         if removes_default && self.requirepass.is_none() {
             return Verdict::Ignored(DEFAULT_STAYS);
         }
-        if self.has_no_source() && !self.is_upgraded {
+        if self.has_no_source() && self.is_raised {
             return Verdict::Ignored(REMOVED_EARLIER);
         }
         if *edit.name == *DEFAULT_USER && self.opens_cluster(registry) {

@@ -67,7 +67,9 @@ pub(crate) struct SharedPassword {
     configured: Option<PasswordHash>,
     /// Whether the committed log has its outcome.
     is_settled: bool,
-    pub(crate) is_upgraded: bool,
+    /// These two are explained in `Facts`.
+    pub(crate) has_level: bool,
+    pub(crate) is_raised: bool,
     /// Whether this node's configuration defines the default user by rules.
     pub(crate) has_line: bool,
     /// Whether this node has started without a log.
@@ -225,7 +227,7 @@ impl SharedPassword {
 
     /// Ends the effect of this start's `requirepass`, once the committed `store` has its outcome.
     pub(crate) fn settle(&mut self, store: &UserStore, option: Option<PasswordHash>) {
-        self.is_settled = (self.is_upgraded || logged(store).closes_all())
+        self.is_settled = (self.has_level || logged(store).closes_all())
             && self.decide(store, option) != Decision::LogConfigured;
     }
 
@@ -238,7 +240,8 @@ impl SharedPassword {
         let configured = self.configured.filter(|_| !self.is_settled);
         decide(&Facts {
             group: self.group,
-            is_upgraded: self.is_upgraded,
+            has_level: self.has_level,
+            is_raised: self.is_raised,
             logged: logged(store),
             has_line: self.has_line,
             configured: configured.map(|it| self.observe(store, it)),

@@ -70,9 +70,9 @@ fn is_read_ahead_over(core: &Core) -> bool {
         && core.group.replication().has_replayed_log()
 }
 
-/// Whether no node of release 0.7.0 can be left.
-fn is_upgraded(core: &Core) -> bool {
-    core.group.keyspace().format_level() >= FormatLevel(9)
+/// Whether the node has replayed its log up to where a leader has begun or raised it.
+fn has_level(core: &Core) -> bool {
+    core.group.keyspace().format_level() >= FormatLevel::OLDEST_WRITTEN
 }
 
 pub(crate) fn is_open(core: &Core) -> bool {
@@ -117,7 +117,7 @@ fn log_out_anonymous(core: &mut Core) {
 /// reply first.
 pub(crate) fn refresh_users(core: &mut Core, running: Option<&mut Session>) {
     marker::write_if_due(core);
-    core.clients.users_mut().shared_password.is_upgraded = is_upgraded(core);
+    core.clients.users_mut().shared_password.has_level = has_level(core);
     let changed = core.clients.users_mut().sync(
         &core.group.keyspace().users,
         core.execution.registry(),

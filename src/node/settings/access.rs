@@ -45,10 +45,10 @@ impl Finding {
                 "ALARM: these nodes have no password, so their clients can read and change all data and users without a login; set `requirepass` on each, with CONFIG SET and in its configuration"
             ),
             Self::OpenDefaultUser => error!(
-                "ALARM: anyone can log in despite `requirepass`, because the default user has `nopass`; run ACL SETUSER default resetpass >PASSWORD, and correct any file that says `nopass`. If none does, the option applies again at the next start, or at a pending RAFT UPGRADE"
+                "ALARM: anyone can log in despite `requirepass`, because the default user has `nopass`; run ACL SETUSER default resetpass >PASSWORD, and correct any file that says `nopass`. If none does, the option applies again at the next start"
             ),
             Self::Differing => warn!(
-                "the nodes accept different passwords, so an old one may still work, or one has none of its own; set one for all with CONFIG SET requirepass, and in each configuration. Otherwise one of them replaces the others at a pending RAFT UPGRADE"
+                "the nodes accept different passwords, so an old one may still work, or one has none of its own; set one for all with CONFIG SET requirepass, and in each configuration"
             ),
             Self::Borrowed => warn!(
                 "this node has no `requirepass`, so it asks for the password of another member; add it to this node's configuration"

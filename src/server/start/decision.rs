@@ -384,7 +384,10 @@ impl Plan {
             }
             self.leave_cluster(facts);
         }
-        self.push_if(self.directory.old_level.is_some(), Step::RaiseLevel);
+        if self.directory.old_level.is_some() {
+            self.push(Set(Marker::RAISED));
+            self.push(Step::RaiseLevel);
+        }
         Ok(())
     }
 

@@ -21,7 +21,7 @@ struct Cluster {
     /// That of the nodes which start.
     standing: Standing,
     requirepass: Option<PasswordHash>,
-    is_upgraded: bool,
+    is_raised: bool,
 }
 
 impl Cluster {
@@ -34,7 +34,7 @@ impl Cluster {
             readings: Default::default(),
             standing: Standing::Founder,
             requirepass: None,
-            is_upgraded: true,
+            is_raised: false,
         };
         (0..3).for_each(|node| cluster.restart(node, users));
         cluster.standing = Standing::Member;
@@ -66,7 +66,7 @@ impl Cluster {
     fn start_with_log(&self, node: usize, users: &str, own: &UserStore) -> Edits {
         let mut edits = Edits::new(self.configured(users), self.readings[node].clone());
         edits.standing = self.standing;
-        (edits.requirepass, edits.is_upgraded) = (self.requirepass, self.is_upgraded);
+        (edits.requirepass, edits.is_raised) = (self.requirepass, self.is_raised);
         edits.begin(own);
         edits.catch_up(&self.store);
         edits
@@ -370,8 +370,8 @@ fn removing_the_last_line_removes_its_user_once() {
 #[test]
 fn an_upgrade_removes_nobody_whose_line_has_gone_earlier() {
     let mut cluster = Cluster::new(Source::Lines, "app:1");
-    for is_upgraded in [false, true] {
-        cluster.is_upgraded = is_upgraded;
+    for is_raised in [true, false] {
+        cluster.is_raised = is_raised;
         cluster.restart(0, "");
         cluster.expect("app:1");
     }

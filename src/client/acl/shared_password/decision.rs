@@ -7,8 +7,10 @@
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Facts {
     pub(super) group: Group,
-    /// Whether RAFT UPGRADE has run, so that no node of release 0.7.0 is left.
-    pub(super) is_upgraded: bool,
+    /// Whether the node has replayed its log up to where a leader has begun or raised it.
+    pub(super) has_level: bool,
+    /// Whether the last configuration of this directory may have been read by a release up to 0.7.0.
+    pub(super) is_raised: bool,
     pub(super) logged: Logged,
     /// Whether a `user` line or the ACL file defines the default user. As in Redis, that wins.
     pub(super) has_line: bool,
@@ -129,8 +131,8 @@ const fn follow_option(facts: &Facts) -> Decision {
 fn applies(facts: &Facts, configured: Configured) -> bool {
     let is_edited = matches!(configured.previous, Previous::InForce | Previous::Replaced);
     if !facts.logged.closes_all() {
-        // Nodes of release 0.7.0 could have different passwords, so an upgrade alone changes none.
-        return is_edited || facts.is_upgraded;
+        // Until then, the log may have a password that this node has yet to see.
+        return is_edited || facts.has_level;
     }
     match configured.previous {
         _ if configured.is_accepted && !configured.has_others => false,
@@ -140,7 +142,11 @@ fn applies(facts: &Facts, configured: Configured) -> bool {
         // The same edit reaches the nodes one after another, and a command may come in between.
         Previous::Replaced => !configured.is_known,
         // Release 0.7.0 ignored the option beside ACL rules, so it may be long revoked.
-        Previous::None if facts.logged == Logged::ClosedRules && !facts.is_upgraded => false,
+        Previous::None
+            if facts.logged == Logged::ClosedRules && (facts.is_raised || !facts.has_level) =>
+        {
+            false
+        }
         Previous::None => !configured.is_known && !configured.is_accepted,
     }
 }

@@ -21,7 +21,6 @@ enum Step {
     ConfigSet(usize, Word),
     /// ACL SETUSER default, with one password or `nopass`.
     SetUser(Word),
-    Upgrade,
 }
 
 #[derive(Clone, Debug)]
@@ -39,7 +38,6 @@ struct World {
     group: Group,
     store: UserStore,
     nodes: Vec<Node>,
-    is_upgraded: bool,
     /// The passwords that have been in any configuration or command.
     used: BTreeSet<&'static str>,
     path: Vec<Step>,
@@ -74,7 +72,6 @@ impl World {
             group,
             store: UserStore::default(),
             nodes: (0..count).map(node).collect(),
-            is_upgraded: false,
             used: BTreeSet::new(),
             path: Vec::new(),
         };
@@ -82,14 +79,16 @@ impl World {
             world.store.set(DEFAULT_USER, rules);
             world.used.extend(accepted(rules).into_iter().flatten());
         }
-        (0..usize::from(count)).for_each(|at| world.start(at, file));
+        for at in 0..usize::from(count) {
+            world.start(at, file);
+            world.nodes[at].shared.is_raised = logged.is_some();
+        }
         world.settle();
         world
     }
 
     fn steps(&self) -> Vec<Step> {
         let mut steps = vec![Step::SetUser(None), Step::SetUser(Some("c"))];
-        steps.extend((!self.is_upgraded).then_some(Step::Upgrade));
         for word in [None, Some("a"), Some("b")] {
             steps.extend((0..self.nodes.len()).map(|at| Step::Start(at, word)));
             steps.extend([Step::Replace(0, word), Step::Crash(0, word)]);
@@ -115,7 +114,6 @@ impl World {
                 world.used.extend(word);
                 world.store.set(DEFAULT_USER, &own_rules(hash(word)));
             }
-            Step::Upgrade => world.is_upgraded = true,
         }
         world.settle();
         world
@@ -173,7 +171,7 @@ impl World {
     fn settle(&mut self) {
         for at in 0..self.nodes.len() {
             let option = hash(self.nodes[at].option);
-            self.nodes[at].shared.is_upgraded = self.is_upgraded;
+            self.nodes[at].shared.has_level = true;
             self.log(&self.nodes[at].shared.changes(&self.store, option));
             if self.nodes[at].shared.is_waiting() {
                 self.nodes[at].shared.settle(&self.store, option);
@@ -199,7 +197,7 @@ impl World {
     fn state(&self) -> String {
         let (logged, digests) = (self.store.rules(DEFAULT_USER), self.store.seeded());
         let digests = BTreeSet::from_iter(digests.map(String::from_utf8_lossy));
-        let parts = (logged, digests, &self.nodes, self.is_upgraded, &self.used);
+        let parts = (logged, digests, &self.nodes, &self.used);
         format!("{parts:?}")
     }
 
@@ -217,15 +215,15 @@ fn first_worlds() -> Vec<World> {
         for group in [Group::Single, Group::Cluster] {
             for file in [None, Some("a")] {
                 let world = World::new(group, logged, file);
-                let by_rules = logged.filter(|it| !is_shared(DEFAULT_USER, it));
+                let by_rules = logged.filter(|it| **it == *closed);
                 let by_file = file.map(|_| own_rules(hash(file)));
                 let before = by_rules
                     .or(by_file.as_deref())
                     .or(logged)
                     .and_then(accepted);
-                let is_unchanged = world.logins().iter().all(|it| *it == before);
-                assert!(is_unchanged, "an upgrade alone changes no login: {world:?}");
-                worlds.extend([world.after(Step::Upgrade), world]);
+                let is_kept = world.logins().iter().all(|it| *it == before);
+                assert!(is_kept, "the password in force stays: {world:?}");
+                worlds.push(world);
             }
         }
     }
@@ -267,13 +265,10 @@ fn rules(before: &World, step: Step, after: &World) -> Vec<(&'static str, bool)>
             let is_restored = before.is_closed() || !is_cluster;
             rules.push(("an empty disk changes nothing", !is_restored || new == old));
         }
-        Step::Start(..) | Step::Replace(..) | Step::Upgrade => {}
+        Step::Start(..) | Step::Replace(..) => {}
     }
     if let Step::Start(_, Some(_)) = step {
-        rules.push((
-            "a password reaches the log",
-            !after.is_upgraded || after.is_closed(),
-        ));
+        rules.push(("a password reaches the log", after.is_closed()));
     }
     rules
 }

@@ -12,7 +12,7 @@ use holdfast_engine::users::UserStore;
 use tracing::{error, warn};
 
 use super::{
-    is_open, is_upgraded, loan, log_out_anonymous, record_removal, record_user, refresh_users,
+    has_level, is_open, loan, log_out_anonymous, record_removal, record_user, refresh_users,
     sync_users,
 };
 use crate::client::acl::configured::{ConfiguredUsers, Reading};
@@ -29,10 +29,11 @@ use crate::node::effects::internal;
 use crate::node::files;
 use crate::raft_group::replication::Phase;
 use crate::raft_group::role::Space;
+use crate::storage::marker::{Marker, Markers};
 use crate::storage::users_file;
 
 /// Gives a starting node its configured users and password, and what it remembers of the earlier ones.
-pub(crate) fn start(core: &mut Core, users: ConfiguredUsers) {
+pub(crate) fn start(core: &mut Core, users: ConfiguredUsers, markers: Markers) {
     let config = &core.config;
     // An export needs no configuration, so what that lacks means nothing.
     let is_export = config.once.export.is_some();
@@ -52,6 +53,8 @@ pub(crate) fn start(core: &mut Core, users: ConfiguredUsers) {
     shared.is_first_start = !core.group.replication().started_with_log();
     let mut edits = Edits::new(users, previous);
     (edits.standing, edits.requirepass) = (standing_at_start(core), configured);
+    let is_raised = markers.has(Marker::RAISED);
+    (edits.is_raised, shared.is_raised) = (is_raised, is_raised);
     let table = core.clients.users_mut();
     (table.edits, table.shared_password) = (edits, shared);
 }
@@ -67,9 +70,8 @@ pub(crate) fn catch_up(core: &mut Core) {
         true => standing_in_existing_cluster(core),
         false => Standing::Founder,
     };
-    let is_upgraded = is_upgraded(core);
     let edits = &mut core.clients.users_mut().edits;
-    (edits.standing, edits.is_upgraded) = (standing, is_upgraded);
+    edits.standing = standing;
     edits.catch_up(&core.group.keyspace().users);
     refresh_users(core, None);
     let (shared, store) = (
@@ -108,20 +110,37 @@ pub(crate) fn submit(core: &mut Core) {
     if !has_committed_users(core) {
         return;
     }
-    if core.clients.users().shared_password.is_upgraded != is_upgraded(core) {
+    if core.clients.users().shared_password.has_level != has_level(core) {
         refresh_users(core, None);
     }
     sync_users(core);
     settle(core);
     let changes = own_changes(core);
     if changes.is_empty() {
-        return core.clients.users_mut().edits.note_complete();
+        core.clients.users_mut().edits.note_complete();
+        return end_raise(core);
     }
     let basis = digest_of_users(&core.group.keyspace().users);
     match questions::trunk(core) {
         Some(trunk) => Message::EditUsers(basis, changes).send(&trunk.multiplexer),
         None => log_if_current(core, &basis, &changes),
     }
+}
+
+/// Removes [`Marker::RAISED`], once the next start can compare its configuration with that of this one.
+fn end_raise(core: &mut Core) {
+    let is_export = core.config.once.export.is_some();
+    let table = core.clients.users_mut();
+    let is_due = !is_export && !table.edits.is_waiting();
+    if !is_due || !std::mem::take(&mut table.shared_password.is_raised) {
+        return;
+    }
+    let dir = core.config.dir.clone();
+    files::thread(core).spawn(move || {
+        if let Err(error) = Marker::RAISED.remove(&dir) {
+            warn!(%error, "cannot remove the file `level-raised`");
+        }
+    });
 }
 
 /// On the leader, logs changes if they were judged by its current users.

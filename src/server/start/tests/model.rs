@@ -110,7 +110,13 @@ impl World {
 
     /// Without the markers that only tell the running node what to do.
     pub(super) fn without_duties(self) -> Self {
-        self.after(&[Marker::REWOUND, Marker::INVITATION_DUE, Marker::PROMOTED].map(Remove))
+        let duties = [
+            Marker::REWOUND,
+            Marker::INVITATION_DUE,
+            Marker::PROMOTED,
+            Marker::RAISED,
+        ];
+        self.after(&duties.map(Remove))
     }
 
     pub(super) fn joined(&self) -> Self {
