@@ -351,15 +351,15 @@ spec:
                   [[ $refusal || $is_empty != yes ]] || waiting+=", and its volumes are empty: see docs/kubernetes.md#all-volumes-lost"
                   return 1
               }
-              # A node refuses to start beside older releases below format level 8, so each replaced pod would be a lost vote.
-              # A leader that supports level 9 is no older release. Release 0.1.0 has neither field.
+              # A node refuses to start beside older releases below format level 9, so each replaced pod would be a lost vote.
+              # A leader that supports level 10 is no older release. Release 0.1.0 has neither field.
               check_format_level() { # INFO
                   local level level_max
                   level=$$(sed -n 's/^raft_format_level://p' <<<"$1")
                   level_max=$$(sed -n 's/^raft_format_level_max://p' <<<"$1")
-                  ((level >= 8 || level_max >= 9)) && return
+                  ((level >= 9 || level_max >= 10)) && return
                   waiting="$group is at format level ${level:-1}, and cannot be upgraded pod by pod: stop all nodes first,"
-                  waiting+=" or go through 0.7.0 and RAFT UPGRADE; see docs/kubernetes.md#from-a-format-level-below-8"
+                  waiting+=" or go through 0.8.0 and RAFT UPGRADE; see docs/kubernetes.md#from-a-format-level-below-9"
                   return 1
               }
               # A new node that does not run yet must not keep the others waiting.
@@ -548,7 +548,7 @@ spec:
             - {name: PHASE, value: always}
             - {name: NAME, value: holdfast}
             - {name: NAMESPACE, valueFrom: {fieldRef: {fieldPath: metadata.namespace}}}
-            - {name: CHECKSUM, value: "7f5420a589960b59"}
+            - {name: CHECKSUM, value: "2e09dc9d30c13f75"}
             # Both follow the StatefulSet. Set VOTERS only to remove members: see docs/kubernetes.md.
             - {name: REPLICAS, value: ""}
             - {name: VOTERS, value: ""}
@@ -578,7 +578,7 @@ kind: StatefulSet
 metadata:
   name: holdfast
   annotations:
-    holdfast/checksum: "7f5420a589960b59"
+    holdfast/checksum: "2e09dc9d30c13f75"
     holdfast/voters: "3"
 spec:
   # Membership does not follow this number by itself: see docs/kubernetes.md.

@@ -71,21 +71,21 @@ def _run_round(directory: Path, step: str, *infos: str, replicas: int = 3, **set
 @pytest.mark.parametrize(
     ("infos", "complaint"),
     [
-        ([_leader(7, 7)], "holdfast is at format level 7"),
-        ([_leader(7, 8)], "holdfast is at format level 7"),
+        ([_leader(8, 8)], "holdfast is at format level 8"),
+        ([_leader(8, 9)], "holdfast is at format level 8"),
         (["raft_phase:leading\nraft_voters:1,2,3\n"], "holdfast is at format level 1"),
-        ([_leader(8, 8), _leader(6, 8)], "holdfast-shard2 is at format level 6"),
+        ([_leader(9, 9), _leader(8, 9)], "holdfast-shard2 is at format level 8"),
     ],
-    ids=["0.6.0", "0.7.0 before RAFT UPGRADE", "0.1.0", "only the second shard"],
+    ids=["0.7.0", "0.8.0 before RAFT UPGRADE", "0.1.0", "only the second shard"],
 )
-def test_nothing_changes_while_an_older_release_leads_below_level_8(scratch, step, infos, complaint):
+def test_nothing_changes_while_an_older_release_leads_below_level_9(scratch, step, infos, complaint):
     waiting, changes = _run_round(scratch, step, *infos)
     assert waiting.startswith(complaint)
-    assert "stop all nodes first, or go through 0.7.0 and RAFT UPGRADE" in waiting
+    assert "stop all nodes first, or go through 0.8.0 and RAFT UPGRADE" in waiting
     assert changes == []
 
 
-@pytest.mark.parametrize(("level", "level_max"), [(8, 8), (8, 9), (9, 9), (1, 9)])
+@pytest.mark.parametrize(("level", "level_max"), [(9, 9), (9, 10), (10, 10), (1, 10), (8, 10)])
 def test_any_other_group_loses_one_follower_first(scratch, level, level_max):
     assert _run_round(scratch, "prepare", _leader(level, level_max)) == ("done", [])
     _, changes = _run_round(scratch, "settle", _leader(level, level_max))

@@ -137,15 +137,15 @@ read_members() {
     return 1
 }
 
-# A node refuses to start beside older releases below format level 8, so each replaced pod would be a lost vote.
-# A leader that supports level 9 is no older release. Release 0.1.0 has neither field.
+# A node refuses to start beside older releases below format level 9, so each replaced pod would be a lost vote.
+# A leader that supports level 10 is no older release. Release 0.1.0 has neither field.
 check_format_level() { # INFO
     local level level_max
     level=$(sed -n 's/^raft_format_level://p' <<<"$1")
     level_max=$(sed -n 's/^raft_format_level_max://p' <<<"$1")
-    ((level >= 8 || level_max >= 9)) && return
+    ((level >= 9 || level_max >= 10)) && return
     waiting="$group is at format level ${level:-1}, and cannot be upgraded pod by pod: stop all nodes first,"
-    waiting+=" or go through 0.7.0 and RAFT UPGRADE; see docs/kubernetes.md#from-a-format-level-below-8"
+    waiting+=" or go through 0.8.0 and RAFT UPGRADE; see docs/kubernetes.md#from-a-format-level-below-9"
     return 1
 }
 
