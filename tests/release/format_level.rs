@@ -1,4 +1,4 @@
-//! The directories of every release run at format level 8 from their first leader on, and reach the
+//! The directories of every release run at format level 9 from their first leader on, and reach the
 //! newest level only by RAFT UPGRADE. `tests/shipping/upgrade` has the cases with released binaries.
 
 use std::fs;
@@ -7,7 +7,7 @@ use crate::client::Client;
 use crate::fixtures::{RELEASES, releases_since};
 use crate::nodes::{NEWEST_LEVEL, Nodes, OLDEST_RUNNING_LEVEL};
 
-/// Ledgers need format level 8. These names are in slots of the first and of the second shard.
+/// These names are in slots of the first and of the second shard.
 const LEDGERS: [&str; 2] = ["{stays}new", "{before}new"];
 /// The errors of a node that does not serve yet, or whose leader has changed.
 const TRANSIENT_ERRORS: [&str; 3] = ["LOADING", "CLUSTERDOWN", "UNKNOWN"];
@@ -23,14 +23,14 @@ fn a_new_group_starts_at_the_newest_level() {
 }
 
 #[test]
-fn a_single_node_serves_at_level_eight_and_is_upgraded_on_request() {
+fn a_single_node_serves_at_level_nine_and_is_upgraded_on_request() {
     for release in RELEASES {
         check_raise_and_upgrade(Nodes::single(release), LEDGERS[0]);
     }
 }
 
 #[test]
-fn a_cluster_serves_at_level_eight_and_is_upgraded_on_request_at_a_follower() {
+fn a_cluster_serves_at_level_nine_and_is_upgraded_on_request_at_a_follower() {
     for release in RELEASES {
         check_raise_and_upgrade(Nodes::cluster(release), LEDGERS[0]);
     }
@@ -38,12 +38,12 @@ fn a_cluster_serves_at_level_eight_and_is_upgraded_on_request_at_a_follower() {
 
 /// No release has this level as its newest.
 #[test]
-fn a_cluster_of_level_two_serves_at_level_eight_and_is_upgraded_on_request() {
+fn a_cluster_of_level_two_serves_at_level_nine_and_is_upgraded_on_request() {
     check_raise_and_upgrade(Nodes::open("level-2", 3), LEDGERS[0]);
 }
 
 #[test]
-fn each_shard_serves_at_level_eight_and_is_upgraded_on_request() {
+fn each_shard_serves_at_level_nine_and_is_upgraded_on_request() {
     for release in releases_since("0.2.0") {
         for (shard, ledger) in (1..).zip(LEDGERS) {
             check_raise_and_upgrade(Nodes::shard(&format!("{release}/shard-{shard}")), ledger);
@@ -52,7 +52,7 @@ fn each_shard_serves_at_level_eight_and_is_upgraded_on_request() {
 }
 
 #[test]
-fn level_eight_needs_only_a_quorum_but_the_upgrade_needs_every_member() {
+fn level_nine_needs_only_a_quorum_but_the_upgrade_needs_every_member() {
     for (release, dead_id) in RELEASES.into_iter().zip((1..=3).cycle()) {
         let mut nodes = Nodes::cluster_without(release, dead_id);
         open_ledger(&mut nodes, LEDGERS[0]);

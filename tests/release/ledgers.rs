@@ -1,5 +1,5 @@
 //! The ledgers that a release wrote keep their balances, statements and records of ids, also after
-//! RAFT UPGRADE. `test_ledgers.py` checks them together with their archives.
+//! their conversion and RAFT UPGRADE. `test_ledgers.py` checks them together with their archives.
 
 use std::collections::BTreeSet;
 
@@ -34,9 +34,9 @@ fn ledgers_that_have_moved_between_shards_give_their_recorded_replies() {
 fn check_ledgers(mut nodes: Nodes, fixture: &str) {
     let ledgers = format!("{fixture}/ledger");
     check_resends(&mut nodes, &ledgers);
-    nodes.upgrade();
-    check_resends(&mut nodes, &ledgers);
     check_converted(&mut nodes, &ledgers);
+    check_resends(&mut nodes, &ledgers);
+    nodes.upgrade();
     check_resends(&mut nodes, &ledgers);
     for mut client in nodes.clients() {
         assert_eq!(client.ask(&["SAVE"]), "OK");
@@ -47,21 +47,21 @@ fn check_ledgers(mut nodes: Nodes, fixture: &str) {
     check_replies(&mut nodes.clients()[0], &continuation);
 }
 
-/// The ledgers get the current format without any change by a client. They then refuse plain commands, and know
-/// each UUID in another spelling.
+/// The ledgers refuse plain commands, and get the current format without RAFT UPGRADE or any change by a client.
+/// They then know each UUID in another spelling.
 fn check_converted(nodes: &mut Nodes, ledgers: &str) {
     let resends = json_lines(&format!("{ledgers}/resends.jsonl.zst"));
     let names: BTreeSet<_> = resends.iter().map(|pair| words(&pair[0])[1]).collect();
     let client = &mut nodes.clients()[0];
     for name in names {
-        nodes.wait_for(|nodes| {
-            let version = nodes.try_clients()?[0].ask(&["GETRANGE", name, "1", "7"]);
-            (version == "LEDGER2").then_some(())
-        });
         for command in [&["DEL", name][..], &["FLUSHALL"]] {
             let reply = client.ask(command).to_string();
             assert!(reply.contains("would change the ledger"), "{reply}");
         }
+        nodes.wait_for(|nodes| {
+            let version = nodes.try_clients()?[0].ask(&["GETRANGE", name, "1", "7"]);
+            (version == "LEDGER2").then_some(())
+        });
     }
     let is_uuid = |id: &str| id.len() == 36 && id.split('-').count() == 5;
     let with_uuids: Vec<_> = resends

@@ -13,9 +13,9 @@ use crate::client::Client;
 use crate::fixtures;
 
 /// The format level to which the first leader raises an older directory.
-pub(crate) const OLDEST_RUNNING_LEVEL: u8 = 8;
+pub(crate) const OLDEST_RUNNING_LEVEL: u8 = 9;
 /// The format level of a new group, and after RAFT UPGRADE.
-pub(crate) const NEWEST_LEVEL: u8 = 9;
+pub(crate) const NEWEST_LEVEL: u8 = 10;
 
 const START_TIMEOUT: Duration = Duration::from_secs(180);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);

@@ -17,7 +17,9 @@ pub(crate) fn check_reads(nodes: &mut Nodes, fixture: &str) {
 
 /// Sends the commands of `file`, whose lines are pairs of command and reply.
 pub(crate) fn check_replies(client: &mut Client, file: &str) {
-    for pair in json_lines(file) {
+    let pairs = json_lines(file);
+    let has_old_ledgers = pairs.iter().any(|pair| is_head(&pair[1], '1'));
+    for pair in pairs {
         let (command, mut recorded) = (words(&pair[0]), pair[1].clone());
         if command == ["RAFT", "STATUS"] {
             // The fixture of an old format level does not stay at it.
@@ -29,7 +31,9 @@ pub(crate) fn check_replies(client: &mut Client, file: &str) {
             .iter()
             .any(|it| command[0].starts_with(it));
         assert!(
-            agrees(&reply, &recorded, has_doubles) || answers_for_old_entries(&reply, &recorded),
+            agrees(&reply, &recorded, has_doubles)
+                || answers_for_old_entries(&reply, &recorded)
+                || has_old_ledgers && is_converted(&command, &reply, &recorded),
             "{file}: {command:?}\n   found: {reply}\nrecorded: {recorded}"
         );
     }
@@ -66,6 +70,31 @@ fn answers_for_old_entries(reply: &Json, recorded: &Json) -> bool {
         true => is(reply, "TOOOLD") || is(reply, "ARCHIVED") || reply.is_string(),
         false => is(recorded, "ARCHIVED") && is(reply, "ARCHIVED"),
     }
+}
+
+/// Whether a key of a ledger differs only by its conversion, which rewrites the head and takes the mark out of each
+/// table. `ledgers.rs` checks what the head says.
+fn is_converted(command: &[&str], reply: &Json, recorded: &Json) -> bool {
+    let is_table = command
+        .get(1)
+        .is_some_and(|it| it.starts_with("hf-ledger:"));
+    let unmarked = match (command[0], recorded.clone()) {
+        ("GET", _) => return is_head(recorded, '1') && is_head(reply, '2'),
+        // A head has the time of its conversion. The other reads compare each key, and count them.
+        ("DEBUG", _) => return command == ["DEBUG", "DIGEST"] && reply.is_string(),
+        ("HLEN", Json::Number(count)) => count.as_u64().map(|it| json!(it - 1)),
+        ("HGETALL", Json::Object(mut fields)) => fields.remove("").map(|_| Json::Object(fields)),
+        ("ZRANGE", Json::Array(members)) => members.get(1..).map(|it| json!(it)),
+        _ => None,
+    };
+    is_table && unmarked.as_ref() == Some(reply)
+}
+
+fn is_head(value: &Json, version: char) -> bool {
+    let rest = value
+        .as_str()
+        .and_then(|it| it.strip_prefix("\u{ff}LEDGER"));
+    rest.is_some_and(|it| it.starts_with(version))
 }
 
 /// Whether `recorded` has the 17 or more digits that older versions printed for the double `reply`.

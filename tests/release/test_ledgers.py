@@ -1,12 +1,13 @@
-"""The ledgers of a release, with their archives: the doctor audits them, prints the same statements, and archives or imports them."""
+"""The ledgers of a release, with their archives: the doctor audits them, prints the same statements, and imports the archives."""
 
 import json
 import subprocess
 
 import pytest
+from servers import Server, flavour_of
 from servers.group import Node
 from servers.polling import wait_for
-from servers.resp3 import Client
+from servers.resp3 import Client, ReplyError
 
 from .fixtures import json_lines, unpack
 from .record.ledgers import DECADES_SECONDS, reply_of
@@ -27,7 +28,7 @@ def ask_doctor(doctor, files):
 
 
 @pytest.mark.parametrize(("part", "count"), [("single", 1), ("cluster", 3), ("shard-1", 1), ("shard-2", 1)])
-def test_a_data_directory_agrees_with_its_archive_before_and_after_the_upgrade(server, ask_doctor, files, stack, part, count):
+def test_a_data_directory_agrees_with_its_archive(server, ask_doctor, files, stack, part, count):
     unpack(f"{RELEASE}/{part}", files)
     nodes = [Node(server, number, OPTIONS, directory=files / f"node-{number + 1}") for number in range(count)]
     for node in nodes:
@@ -36,19 +37,15 @@ def test_a_data_directory_agrees_with_its_archive_before_and_after_the_upgrade(s
             node.extra += ("--cluster-secret", "fixture")
         stack.callback(node.launch().kill)
     wait_for(lambda: all(node.call("DBSIZE") for node in nodes), "a leader")
-    check_reports(ask_doctor, nodes[0], part)
-    upgrade(nodes[0], part)
+    await_conversion(nodes[0], part)
     check_reports(ask_doctor, nodes[0], part)
     check_replies(nodes[0], part, "resends")
 
 
-@pytest.mark.parametrize("level", [8, 9])
-def test_the_archive_goes_on(server, ask_doctor, files, level):
+def test_an_archive_run_leaves_the_ledgers_alone(server, ask_doctor, files):
     unpack(f"{RELEASE}/single", files)
     with Node(server, options=OPTIONS, directory=files / "node-1") as node:
         wait_for(lambda: node.call("DBSIZE"), "the data")
-        if level == 9:
-            upgrade(node, "single")
         archive_all(ask_doctor, node)
         check_reports(ask_doctor, node, "single")
 
@@ -56,8 +53,7 @@ def test_the_archive_goes_on(server, ask_doctor, files, level):
 def test_an_imported_archive_is_no_longer_needed(server, ask_doctor, files):
     unpack(f"{RELEASE}/single", files)
     with Node(server, options=OPTIONS, directory=files / "node-1") as node:
-        wait_for(lambda: node.call("DBSIZE"), "the data")
-        upgrade(node, "single")
+        await_conversion(node, "single")
         for name in names_of("single"):
             assert "lacks 0 entries" in ask_doctor("journal", "import", "ledger/archive", name, "--into", f"redis://{node.address}")
         check_replies(node, "single", "resends", is_archived=False)
@@ -67,8 +63,7 @@ def test_an_imported_archive_is_no_longer_needed(server, ask_doctor, files):
 def test_old_and_new_entries_pass_the_audit_together(server, ask_doctor, files):
     unpack(f"{RELEASE}/single", files)
     with Node(server, options=OPTIONS, directory=files / "node-1") as node:
-        wait_for(lambda: node.call("DBSIZE"), "the data")
-        upgrade(node, "single")
+        await_conversion(node, "single")
         check_replies(node, "single", "continuation")
 
         def reports():
@@ -84,34 +79,61 @@ def test_old_and_new_entries_pass_the_audit_together(server, ask_doctor, files):
 
 
 @pytest.mark.parametrize(
-    "source", [["node-1"], ["backup"], ["encrypted", "--key-file", "backup.key"]], ids=["history", "backup", "encrypted"]
+    ("source", "form"),
+    [
+        (["node-1"], "rdb14"),
+        (["backup"], "rdb14"),
+        (["encrypted", "--key-file", "backup.key"], "rdb14"),
+        (["node-1", "--pattern", "*books*"], "aof"),
+    ],
+    ids=["history", "backup", "encrypted", "append-only"],
 )
-def test_a_restored_ledger_gives_its_recorded_replies_and_agrees_with_its_archive(server, ask_doctor, files, source):
+def test_a_restored_ledger_gives_its_recorded_replies_and_agrees_with_its_archive(server, ask_doctor, files, source, form):
     unpack(f"{RELEASE}/history", files)
-    ask_doctor("restore", *source, "--before-flush", "--to", "rdb14", "--output", "restored.rdb")
-    options = (*OPTIONS, "--import", str(files / "restored.rdb"))
+    ask_doctor("restore", *source, "--before-flush", "--to", form, "--output", "data")
+    options = (*OPTIONS, "--import", str(files / "data"))
     with Node(server, options=options, directory=files / "restored") as node:
         wait_for(lambda: node.call("DBSIZE"), "the import")
+        await_conversion(node, "history")
         for name in ("resends", "reads"):
             check_replies(node, "history", name)
         check_reports(ask_doctor, node, "history")
+
+
+def test_a_copy_converts_a_ledger_only_once_it_is_promoted(server, ask_doctor, files, stack):
+    unpack(f"{RELEASE}/history", files)
+    (files / "redis").mkdir()
+    ask_doctor("restore", "node-1", "--before-flush", "--pattern", "*books*", "--to", "rdb10", "--output", "redis/dump.rdb")
+    redis = stack.enter_context(Server(flavour_of("redis-server"), "volatile", directory=files / "redis"))
+    with Node(server, options=(*OPTIONS, "--replicaof", f"127.0.0.1 {redis.port}")) as node, Client(redis.port) as primary:
+        primary("SET", "later", "write")
+        wait_for(lambda: node.call("GET", "later"), "the copy")
+        for name in names_of("history"):
+            assert node.call("GET", name) == primary("GET", name)
+        node.call("REPLICAOF", "NO", "ONE")
+        await_conversion(node, "history")
+        check_replies(node, "history", "resends")
 
 
 def names_of(part):
     return sorted({command[1] for command, _ in json_lines(f"{RELEASE}/{part}/ledger/resends.jsonl.zst")})
 
 
-def upgrade(node, part):
-    assert node.info()["raft_format_level"] == "8"
-    wait_for(lambda: node.call("RAFT", "UPGRADE"), "RAFT UPGRADE")
-    wait_for(lambda: all(node.call("GETRANGE", name, 1, 7) == "LEDGER2" for name in names_of(part)), "the conversion")
+def are_converted(node, names):
+    return all(node.call("GETRANGE", name, 1, 7) == "LEDGER2" for name in names)
+
+
+def await_conversion(node, part):
+    """No command is needed for that, or for the guard."""
+    wait_for(lambda: are_converted(node, names_of(part)), "the conversion")
+    with pytest.raises(ReplyError, match="would change the ledger"):
+        node.call("FLUSHALL")
 
 
 def archive_all(ask_doctor, node):
     flags = ("--to", "ledger/archive", "--pattern", "hf-ledger:*:journal", "--older-than", "0s")
     journals = [journal for journal, _ in json_lines(f"{RELEASE}/single/ledger/archived.jsonl.zst")]
-    is_skipped = node.info()["raft_format_level"] == "9"
-    lengths = [node.call("XLEN", it) if is_skipped else 0 for it in journals]
+    lengths = [node.call("XLEN", it) for it in journals]
     ask_doctor("journal", "archive", f"redis://{node.address}", *flags)
     assert [node.call("XLEN", it) for it in journals] == lengths
 

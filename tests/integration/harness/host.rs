@@ -49,12 +49,17 @@ impl Host {
     /// A single node whose empty directory has an older format level, not started yet.
     pub(crate) fn at_level(level: u32) -> Self {
         let host = Self::new("true");
+        host.put_identity(level);
+        host
+    }
+
+    /// Writes the identity of [`Self::at_level`], which differs only in the level.
+    pub(crate) fn put_identity(&self, level: u32) {
         let (log_id, seed) = ("5a".repeat(16), "07".repeat(8));
         let body =
             format!("holdfast-identity {level}\nnode-id 1\nlog-id {log_id}\nhash-seed {seed}\n");
         let checksum = crc32fast::hash(body.as_bytes());
-        host.put("data/identity", &format!("{body}crc32 {checksum:08x}\n"));
-        host
+        self.put("data/identity", &format!("{body}crc32 {checksum:08x}\n"));
     }
 
     /// Like [`Self::at_level`], with a log but no keys. An unused directory would form a cluster at the newest level.

@@ -1,7 +1,10 @@
-//! What the HTTP port reports of ledgers. Only a group at format level 8 lets a client break one.
+//! What the HTTP port reports of ledgers.
 
 use std::io::{Read, Write};
 use std::net::TcpStream;
+
+use bytes::BytesMut;
+use holdfast_resp::encode_command;
 
 use super::history::{OldSale, SMALL_JOURNAL, await_short_journal, pay_many, volumes_in};
 use super::{JOURNAL_LENGTH, PROTECTED, expect_parts, open_wallet};
@@ -9,16 +12,36 @@ use crate::harness::{Host, eventually, expect, free_ports};
 
 const ALARM: &str = "ALARM: a ledger is broken";
 
-fn start_on(mut host: Host) -> (Host, u16) {
+fn start_on(mut host: Host, more: &[&str]) -> (Host, u16) {
     let [port] = free_ports();
     let http = ["--bind", "127.0.0.1", "--http-port", &port.to_string()];
-    host.start(&[&http[..], &SMALL_JOURNAL, &["--logfile", "server.log"]].concat());
+    host.start(
+        &[
+            &http[..],
+            &SMALL_JOURNAL,
+            &["--logfile", "server.log"],
+            more,
+        ]
+        .concat(),
+    );
     (host, port)
 }
 
-fn start() -> (Host, u16) {
-    let (host, port) = start_on(Host::at_level(8));
-    open_wallet(&mut host.client());
+/// Imports a ledger `wallet` and these lines. No client may break a ledger, but a file can.
+fn start_with(lines: &[String]) -> (Host, u16) {
+    let (host, mut file) = (Host::new("true"), BytesMut::new());
+    let lines = lines.iter().map(String::as_str);
+    for line in ["LEDGER.OPEN wallet ann EUR"].into_iter().chain(lines) {
+        encode_command(
+            &Vec::from_iter(line.split(' ').map(str::as_bytes)),
+            &mut file,
+        );
+    }
+    host.put("in.aof", str::from_utf8(&file).expect("text"));
+    let (host, port) = start_on(host, &["--import", "in.aof"]);
+    eventually("it is imported", || {
+        host.client().ask(JOURNAL_LENGTH) == "1"
+    });
     (host, port)
 }
 
@@ -48,14 +71,10 @@ fn wallet_metric(name: &str, value: u64) -> String {
 
 #[test]
 fn idle_broken_ledgers_among_many_raise_the_alarm_until_they_are_dropped() {
-    let (host, port) = start();
+    let mut lines = Vec::from_iter((1..=400).map(|it| format!("LEDGER.OPEN t{it} a EUR")));
+    lines.push("DEL wallet hf-ledger:{t300}:accounts".into());
+    let (host, port) = start_with(&lines);
     let mut client = host.client();
-    let many = "EVAL \"for n = 1, 400 do redis.call('LEDGER.OPEN','t'..n,'a','EUR') end\" 0";
-    let damage = "DEL wallet hf-ledger:{t300}:accounts";
-    expect(
-        &mut client,
-        &[(many, "nil"), (damage, "2"), ("RAFT UPGRADE", "OK")],
-    );
     await_count(port, 2);
     expect(&mut client, &[("LEDGER.DROP t300", "1")]);
     await_count(port, 1);
@@ -69,10 +88,8 @@ fn idle_broken_ledgers_among_many_raise_the_alarm_until_they_are_dropped() {
 
 #[test]
 fn damage_that_only_a_call_finds_raises_it_too() {
-    let (host, port) = start();
+    let (host, port) = start_with(&["HSET hf-ledger:{wallet}:accounts ann x".into()]);
     let mut client = host.client();
-    let edit = [("HSET hf-ledger:{wallet}:accounts ann x", "0")];
-    expect(&mut client, &edit);
     expect_parts(&mut client, &[("LEDGER.BALANCE wallet ann", "BROKEN"); 2]);
     await_count(port, 1);
     host.await_log(ALARM);
@@ -84,7 +101,7 @@ fn damage_that_only_a_call_finds_raises_it_too() {
 
 #[test]
 fn a_stalled_consumer_group_keeps_its_entries_and_is_reported_among_many_ledgers() {
-    let (host, port) = start_on(Host::new("true"));
+    let (host, port) = start_on(Host::new("true"), &[]);
     let (mut client, journal) = (host.client(), "hf-ledger:{wallet}:journal");
     open_wallet(&mut client);
     let many = "EVAL \"for n = 1, 150 do redis.call('LEDGER.OPEN','t'..n,'a','EUR') end\" 0";
@@ -119,7 +136,7 @@ fn a_stalled_consumer_group_keeps_its_entries_and_is_reported_among_many_ledgers
 
 #[test]
 fn a_volume_that_a_call_cannot_read_is_reported() {
-    let (host, port) = start_on(Host::new("true"));
+    let (host, port) = start_on(Host::new("true"), &[]);
     let mut client = host.client();
     let sale = OldSale::book(&mut client);
     let line = "holdfast_ledger_volumes_damaged 0";

@@ -207,18 +207,6 @@ fn a_refusal_whose_ledger_is_taken_back_is_not_called_refused() {
 }
 
 #[test]
-fn before_the_upgrade_a_transaction_is_judged_as_by_the_last_release() {
-    let mut host = Host::at_level(8);
-    let mut client = host.start(&[]);
-    open_wallet(&mut client);
-    let reply = transact(&mut client, &["ATOMIC", OVERDRAW]);
-    assert!(reply.starts_with("ROLLEDBACK 2 REFUSED"), "{reply}");
-    expect(&mut client, &[("LEDGER.GET wallet order-2", "nil")]);
-    let reply = transact(&mut client, &["SET order paid", OVERDRAW]);
-    assert!(reply.starts_with("[OK REFUSED"), "{reply}");
-}
-
-#[test]
 fn a_refusal_outside_an_atomic_block_is_logged() {
     let mut host = Host::new("true");
     let mut client = host.start(&[]);

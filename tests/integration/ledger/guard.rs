@@ -124,18 +124,6 @@ fn every_path_of_a_client_is_guarded() {
 }
 
 #[test]
-fn the_guard_and_the_new_rights_begin_with_the_upgrade() {
-    let mut host = Host::at_level(8);
-    let mut client = host.start(&[]);
-    open_wallet(&mut client);
-    let rule = "ACL SETUSER app +@all -ledger.drop";
-    expect_parts(&mut client, &[("FLUSHALL", "OK"), (rule, "RAFT UPGRADE")]);
-    open_wallet(&mut client);
-    expect(&mut client, &[("RAFT UPGRADE", "OK"), (rule, "OK")]);
-    expect_parts(&mut client, &[("FLUSHALL", PROTECTED)]);
-}
-
-#[test]
 fn a_consumer_starts_before_the_ledger_and_learns_who_has_called() {
     let mut host = Host::new("true");
     let mut client = host.start(&[]);

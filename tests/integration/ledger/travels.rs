@@ -19,85 +19,75 @@ pub(super) fn transfer(client: &mut Client, line: &str) -> String {
     info
 }
 
-fn with_files(mut host: Host) -> (Host, Client) {
+fn with_files() -> (Host, Client) {
+    let mut host = Host::new("true");
     host.put("files/empty", "");
     let client = host.start(&FILES);
     (host, client)
 }
 
 #[test]
-fn a_ledger_of_either_format_is_imported_but_never_overwritten() {
-    for source in [Host::at_level(8), Host::new("true")] {
-        let (source, mut client) = with_files(source);
-        open_wallet(&mut client);
-        let entry = book(&mut client, PAY);
-        expect(&mut client, &[("SET other 1", "OK")]);
-        transfer(&mut client, "HOLDFAST EXPORT out.rdb");
+fn a_ledger_is_imported_but_never_overwritten() {
+    let (source, mut client) = with_files();
+    open_wallet(&mut client);
+    let entry = book(&mut client, PAY);
+    expect(&mut client, &[("SET other 1", "OK")]);
+    transfer(&mut client, "HOLDFAST EXPORT out.rdb");
 
-        let (target, mut client) = with_files(Host::new("true"));
-        let [from, to] = [&source, &target].map(|it| it.path("files/out.rdb"));
-        target.put("files/out.rdb", "");
-        fs::write(to, fs::read(from).expect("it was exported")).expect("written");
-        expect(&mut client, &[("LEDGER.OPEN own a EUR", "1")]);
-        let info = transfer(&mut client, "HOLDFAST IMPORT out.rdb REPLACE");
-        assert!(info.contains("import_last_status:ok"), "{info}");
-        expect(&mut client, &[(PAY, &entry), ("DEL other", "1")]);
-        book(&mut client, "LEDGER.TRANSFER wallet food ann bob 5");
+    let (target, mut client) = with_files();
+    let [from, to] = [&source, &target].map(|it| it.path("files/out.rdb"));
+    target.put("files/out.rdb", "");
+    fs::write(to, fs::read(from).expect("it was exported")).expect("written");
+    expect(&mut client, &[("LEDGER.OPEN own a EUR", "1")]);
+    let info = transfer(&mut client, "HOLDFAST IMPORT out.rdb REPLACE");
+    assert!(info.contains("import_last_status:ok"), "{info}");
+    expect(&mut client, &[(PAY, &entry), ("DEL other", "1")]);
+    book(&mut client, "LEDGER.TRANSFER wallet food ann bob 5");
 
-        let info = transfer(&mut client, "HOLDFAST IMPORT out.rdb REPLACE");
-        assert!(info.contains(PROTECTED), "{info}");
-        expect(&mut client, &[("LEDGER.DROP own", "1")]);
-        expect_parts(&mut client, &[("HOLDFAST IMPORT out.rdb FLUSH", PROTECTED)]);
-        let state = [
-            ("LEDGER.BALANCE wallet bob", "35.00"),
-            ("EXISTS other", "0"),
-        ];
-        expect(&mut client, &state);
-    }
+    let info = transfer(&mut client, "HOLDFAST IMPORT out.rdb REPLACE");
+    assert!(info.contains(PROTECTED), "{info}");
+    expect(&mut client, &[("LEDGER.DROP own", "1")]);
+    expect_parts(&mut client, &[("HOLDFAST IMPORT out.rdb FLUSH", PROTECTED)]);
+    let state = [
+        ("LEDGER.BALANCE wallet bob", "35.00"),
+        ("EXISTS other", "0"),
+    ];
+    expect(&mut client, &state);
 }
 
 #[test]
-fn an_append_only_export_brings_a_ledger_of_either_format() {
-    for host in [Host::at_level(8), Host::new("true")] {
-        let (_host, mut client) = with_files(host);
-        open_wallet(&mut client);
-        let entry = book(&mut client, PAY);
-        transfer(&mut client, "HOLDFAST EXPORT out");
-        expect(
-            &mut client,
-            &[("RAFT UPGRADE", "OK"), ("LEDGER.DROP wallet", "1")],
-        );
-        let info = transfer(&mut client, "HOLDFAST IMPORT out");
-        assert!(info.contains("import_last_status:ok"), "{info}");
-        expect(&mut client, &[(PAY, &entry)]);
-        book(&mut client, "LEDGER.TRANSFER wallet food ann bob 5");
-    }
+fn an_append_only_export_brings_a_ledger() {
+    let (_host, mut client) = with_files();
+    open_wallet(&mut client);
+    let entry = book(&mut client, PAY);
+    transfer(&mut client, "HOLDFAST EXPORT out");
+    expect(&mut client, &[("LEDGER.DROP wallet", "1")]);
+    let info = transfer(&mut client, "HOLDFAST IMPORT out");
+    assert!(info.contains("import_last_status:ok"), "{info}");
+    expect(&mut client, &[(PAY, &entry)]);
+    book(&mut client, "LEDGER.TRANSFER wallet food ann bob 5");
 }
 
 #[test]
-fn a_copy_follows_a_ledger_of_either_format_without_changing_it() {
-    for mut primary in [Host::at_level(8), Host::new("true")] {
-        let mut writer = primary.start(&["--bind", "127.0.0.1"]);
-        open_wallet(&mut writer);
-        let (mut copy, port) = (Host::new("true"), primary.open_port("port"));
-        let mut client = copy.start(&[]);
-        expect(
-            &mut client,
-            &[(&format!("REPLICAOF 127.0.0.1 {port}"), "OK")],
-        );
-        eventually("it is synced", || client.ask(JOURNAL_LENGTH) == "4");
-        let entry = book(&mut writer, PAY);
-        book(&mut writer, "LEDGER.HOLD wallet card ann bob 10 PX 200");
-        eventually("the hold ends", || client.ask(JOURNAL_LENGTH) == "7");
-        for line in ["GET wallet", "LEDGER.ACCOUNT wallet ann"] {
-            // Format level 8 does not show this field.
-            let [own, theirs] =
-                [&mut client, &mut writer].map(|it| it.ask(line).replace(" closed 0", ""));
-            assert_eq!(own, theirs, "{line}");
-        }
-        expect(&mut client, &[("REPLICAOF NO ONE", "OK"), (PAY, &entry)]);
-        book(&mut client, "LEDGER.TRANSFER wallet food ann bob 5");
+fn a_copy_follows_a_ledger_without_changing_it() {
+    let mut primary = Host::new("true");
+    let mut writer = primary.start(&["--bind", "127.0.0.1"]);
+    open_wallet(&mut writer);
+    let (mut copy, port) = (Host::new("true"), primary.open_port("port"));
+    let mut client = copy.start(&[]);
+    expect(
+        &mut client,
+        &[(&format!("REPLICAOF 127.0.0.1 {port}"), "OK")],
+    );
+    eventually("it is synced", || client.ask(JOURNAL_LENGTH) == "4");
+    let entry = book(&mut writer, PAY);
+    book(&mut writer, "LEDGER.HOLD wallet card ann bob 10 PX 200");
+    eventually("the hold ends", || client.ask(JOURNAL_LENGTH) == "7");
+    for line in ["GET wallet", "LEDGER.ACCOUNT wallet ann"] {
+        assert_eq!(client.ask(line), writer.ask(line), "{line}");
     }
+    expect(&mut client, &[("REPLICAOF NO ONE", "OK"), (PAY, &entry)]);
+    book(&mut client, "LEDGER.TRANSFER wallet food ann bob 5");
 }
 
 /// Sends a line to one shard after the other, until one owns its key.

@@ -88,12 +88,6 @@ fn an_import_that_lacks_a_volume_changes_nothing() {
     copy_folder(&target, &new, "files");
     let log = new.refusal(&["--import", "files/out.rdb"]);
     assert!(log.contains(name), "{log}");
-
-    let (old, mut client) = start(Host::at_level(8));
-    copy_folder(&source, &old, "files");
-    let info = transfer(&mut client, "HOLDFAST IMPORT out.rdb");
-    assert!(info.contains("RAFT UPGRADE"), "{info}");
-    expect(&mut client, &[("DBSIZE", "0")]);
 }
 
 #[test]

@@ -136,8 +136,9 @@ fn no_command_of_the_table_uses_a_file() {
 fn options_users_snapshots_and_transfers_use_other_threads() {
     let [http, port, tls] = free_ports();
     let mut host = traced_host(&format!("{OPTIONS} --http-port {http}"));
-    copy(&Host::at_level(8), &host, "data/identity");
+    copy(&Host::at_level(9), &host, "data/identity");
     host.put("data/rewound", "");
+    host.put("data/level-raised", "");
     let mut client = start(&mut host, &[]);
     write_megabytes(&mut client, 2);
     let certificates = "CONFIG SET tls-cert-file pem tls-key-file pem tls-auth-clients no";

@@ -427,7 +427,7 @@ fn the_clients_of_a_follower_learn_of_a_move() {
 
 #[test]
 fn slots_move_to_a_lower_format_level_only_after_its_upgrade() {
-    let mut old = Host::at_level(8);
+    let mut old = Host::at_level(9);
     expect(&mut old.start(&[]), &[("SET {a}key kept", "OK")]);
     let old = Group::start_on(1, vec![old], &[]).hosts.remove(0);
     let hosts = with_target(old, &[]);
@@ -435,7 +435,7 @@ fn slots_move_to_a_lower_format_level_only_after_its_upgrade() {
         .each_ref()
         .map(|it| it.client().info("raft_format_level"));
     let newest = FormatLevel::NEWEST;
-    assert_eq!(levels, [8, newest.0 as usize]);
+    assert_eq!(levels, [9, newest.0 as usize]);
     move_to(&hosts, 1);
 
     begin_move(&hosts, 0);
@@ -452,14 +452,14 @@ fn slots_move_to_a_lower_format_level_only_after_its_upgrade() {
 #[test]
 fn a_group_at_a_lower_format_level_is_added_only_after_its_upgrade() {
     let (source, _) = group(1, &[]);
-    let old = Group::start_on(2, vec![Host::used_at_level(8)], &[]);
+    let old = Group::start_on(2, vec![Host::used_at_level(9)], &[]);
     let add = format!("SHARD ADD {} NOREBALANCE", old.addresses[0]);
     let mut client = source.client();
     for line in ["SHARD INIT", "SHARD MODE STRICT"] {
         eventually(line, || client.ask(line) == "OK");
     }
     let refusal = format!(
-        "it is at format level 8, and this shard is at {}; upgrade its nodes, then run RAFT UPGRADE there",
+        "it is at format level 9, and this shard is at {}; upgrade its nodes, then run RAFT UPGRADE there",
         FormatLevel::NEWEST
     );
     eventually(&refusal, || client.ask(&add).ends_with(&refusal));

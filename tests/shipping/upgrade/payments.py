@@ -22,7 +22,7 @@ Call = Callable[..., Any]
 class Payer:
     """Pays 1 after 1 from `bank` to an account of its own: in turn by a transfer, and by a hold and its capture.
 
-    Its ids are UUIDs in capitals. Format level 9 files their records under another spelling.
+    Its ids are UUIDs in capitals. A ledger files their records under another spelling.
     """
 
     def __init__(self, call: Call, ledger: str, account: str) -> None:
@@ -52,7 +52,7 @@ class Payer:
         assert self.call("LEDGER.ACCOUNT", self.ledger, "bank")["held"] == "0.00"
 
     def check_other_spelling(self) -> None:
-        """From format level 9 on, a resend without hyphens and capitals gets the first reply too."""
+        """A resend without hyphens and capitals gets the first reply too."""
         for (name, ledger, payment_id, *terms), first_reply in self.replies:
             assert self.call(name, ledger, uuid.UUID(payment_id).hex, *terms) == first_reply, payment_id
         self.check()

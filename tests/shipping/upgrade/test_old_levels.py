@@ -1,4 +1,4 @@
-"""A group that runs below format level 8 refuses a node of this version. Each of the two documented steps upgrades it."""
+"""A group that runs below format level 9 refuses a node of this version. Each of the two documented steps upgrades it."""
 
 import pytest
 from release.fixtures import unpack
@@ -13,8 +13,9 @@ from .payments import Payments
 pytestmark = [pytest.mark.long, pytest.mark.alone]
 
 # The format level of the first release, and of the last one that cannot run beside this version.
-LEVELS = {"0.1.0": 1, "0.6.0": 7}
-BRIDGE, BRIDGE_LEVEL = "0.7.0", 8
+LEVELS = {"0.1.0": 1, "0.7.0": 8}
+BRIDGE, BRIDGE_LEVEL = "0.8.0", 9
+UNRAISED_LEVEL = 8
 
 
 def server_of(version):
@@ -29,34 +30,34 @@ def version(request):
 
 @pytest.fixture
 def bridged(cluster, version):
-    """The directories of an older release, which run with 0.7.0 and have had no RAFT UPGRADE."""
+    """The directories of an older release, which run with 0.8.0 and have had no RAFT UPGRADE. That leaves them at level 8."""
     unpack(f"release-{version}/cluster", cluster.folder)
     for node in IDS:
         # The fixtures age, and their keys have TTLs.
         cluster.nodes[node].extra += ("--holdfast-clock-ahead-max", "0")
     cluster.start_all([server_of(BRIDGE)] * len(IDS))
-    cluster.expect_level(LEVELS[version])
+    cluster.expect_level(UNRAISED_LEVEL)
     return cluster
 
 
-def test_a_refused_group_is_upgraded_by_stopping_all_nodes(bridged, version, server):
+def test_a_refused_group_is_upgraded_by_stopping_all_nodes(bridged, server):
     with Load(bridged) as load:
-        expect_refusal(bridged, load, server, server_of(BRIDGE), LEVELS[version])
+        expect_refusal(bridged, load, server, server_of(BRIDGE), UNRAISED_LEVEL)
         restart_all(bridged, server)
-        check_level_eight(bridged, load)
+        check_raised(bridged, load)
     load.check()
 
 
-def test_a_refused_group_is_upgraded_by_raft_upgrade_and_a_roll(bridged, version, server):
+def test_a_refused_group_is_upgraded_by_raft_upgrade_and_a_roll(bridged, server):
     with Load(bridged) as load:
-        expect_refusal(bridged, load, server, server_of(BRIDGE), LEVELS[version])
+        expect_refusal(bridged, load, server, server_of(BRIDGE), UNRAISED_LEVEL)
         wait_for(lambda: bridged.client(1)("RAFT", "UPGRADE"), "RAFT UPGRADE")
         bridged.expect_level(BRIDGE_LEVEL)
         for node in IDS:
             bridged.stop(node)
             bridged.start(node, server)
             load.wait_for_progress()
-        check_level_eight(bridged, load)
+        check_raised(bridged, load)
     load.check()
 
 
@@ -66,7 +67,7 @@ def test_a_group_of_an_older_binary_refuses_a_new_node(cluster, version, server)
     with Load(cluster) as load:
         expect_refusal(cluster, load, server, older, LEVELS[version])
         restart_all(cluster, server)
-        check_level_eight(cluster, load)
+        check_raised(cluster, load)
     load.check()
 
 
@@ -95,7 +96,7 @@ def restart_all(cluster, program):
     cluster.start_all([program] * len(IDS))
 
 
-def check_level_eight(cluster, load):
+def check_raised(cluster, load):
     cluster.expect_level(BRIDGE_LEVEL)
     with Payments.through_each_node(cluster) as payments:
         payments.wait_for_progress()

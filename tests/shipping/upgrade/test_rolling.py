@@ -129,30 +129,22 @@ def old_version_is_refused(cluster, old, new, new_level):
     cluster.kill(NEWCOMER)
 
 
-def archive_and_audit(cluster, doctor, archive):
-    def run(*words):
-        ran = subprocess.run([doctor, *words], capture_output=True, text=True, check=False)
-        assert ran.returncode == 0, ran
-        return ran.stdout
-
+def audit(cluster, doctor):
     url = f"redis://{cluster.nodes[1].address}"
-    audit = ("ledger", "audit", url, "wallet", "--archive", archive)
-    if archive.exists():
-        assert "wallet is intact" in run(*audit)
-    run("journal", "archive", url, "--to", archive, "--pattern", "hf-ledger:{wallet}:journal", "--older-than", "0s")
-    assert "wallet is intact" in run(*audit)
+    ran = subprocess.run([doctor, "ledger", "audit", url, "wallet"], capture_output=True, text=True, check=False)
+    assert ran.returncode == 0 and "wallet is intact" in ran.stdout, ran
 
 
-def test_a_rolling_upgrade_loses_no_write(cluster, old, old_level, new_level, server, doctor, files):
+def test_a_rolling_upgrade_loses_no_write(cluster, old, old_level, new_level, server, doctor):
     cluster.start_all([old] * len(IDS))
     with Load(cluster) as load, Payments.through_each_node(cluster) as payments:
         payments.wait_for_progress()
-        archive_and_audit(cluster, doctor, files / "journals")
+        audit(cluster, doctor)
         rolling_upgrade(cluster, (load, payments), old, server, old_level, new_level)
-        step("the ledger is guarded, and its journal has entries of both formats")
+        step("the ledger is guarded")
         for command in (["DEL", "wallet"], ["FLUSHALL"]):
             expect_refusal(cluster.client(2), command, "would change the ledger")
-        archive_and_audit(cluster, doctor, files / "journals")
+        audit(cluster, doctor)
         if old_level < new_level:
             old_version_is_refused(cluster, old, server, new_level)
     step("every node has every acknowledged write, also after all are killed")
@@ -164,7 +156,7 @@ def test_a_rolling_upgrade_loses_no_write(cluster, old, old_level, new_level, se
     cluster.expect_level(new_level)
     load.check()
     payments.check_other_spelling()
-    archive_and_audit(cluster, doctor, files / "journals")
+    audit(cluster, doctor)
     print(load.summary())
 
 

@@ -101,13 +101,37 @@ fn an_acl_file_without_the_default_user_leaves_it_to_requirepass() {
     }
 }
 
+/// A stopped node whose default user has got these rules, under a release that ignored `requirepass` beside them.
+fn old_host(rules: &str) -> Host {
+    let mut host = Host::at_level(9);
+    let line = format!("ACL SETUSER default {rules}");
+    expect(&mut host.start(&[]), &[(&line, "OK")]);
+    host.kill();
+    host.put_identity(8);
+    host
+}
+
 #[test]
-fn an_upgrade_closes_a_node_that_is_open_despite_its_password_only_at_raft_upgrade() {
-    let mut host = Host::at_level(8);
-    expect(&mut host.start(&[]), &[("ACL SETUSER default -sync", "OK")]);
-    let mut client = host.start(&["--requirepass", "one", "--logfile", "server.log"]);
-    host.await_log("ALARM: anyone can log in despite `requirepass`");
-    assert!(!client.ask("RAFT UPGRADE").starts_with("ERR"));
-    eventually("it is closed", || host.client().ask("GET k") == NOAUTH);
+fn an_upgrade_closes_a_node_that_was_open_despite_its_password() {
+    let mut host = old_host("-sync");
+    restart(&mut host, "--requirepass one", "one");
     expect_only(std::slice::from_ref(&host), "one");
+}
+
+#[test]
+fn an_upgrade_revives_no_revoked_password_even_if_its_first_start_is_cut_short() {
+    for is_cut_short in [false, true] {
+        let mut host = old_host("resetpass >two");
+        if is_cut_short {
+            host.put("data/level-raised", "");
+            host.put_identity(9);
+        }
+        for (word, in_force) in [("one", "two"), ("one", "two"), ("three", "three")] {
+            restart(&mut host, &format!("--requirepass {word}"), in_force);
+            eventually("the raise ends", || {
+                !host.path("data/level-raised").exists()
+            });
+            expect_only(std::slice::from_ref(&host), in_force);
+        }
+    }
 }
