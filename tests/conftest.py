@@ -20,7 +20,7 @@ from servers.group import Group
 from servers.network import online
 from servers.shards import Deployment
 
-pytest_plugins = ["servers.logs", "servers.scheduling"]
+pytest_plugins = ["servers.costs", "servers.logs", "servers.scheduling"]
 # They import their neighbours by bare names, so `faults/test_faults.py` runs them.
 collect_ignore = ["faults/test_checker.py", "faults/test_cut.py", "faults/test_verdicts.py"]
 
