@@ -245,7 +245,8 @@ impl Registered {
 /// does not count, because applications send it all the time.
 fn is_audited(spec: &Spec) -> bool {
     let has = |flag| spec.flags.has(flag);
-    has(Flags::ADMIN) && !has(Flags::UNAUDITED)
+    has(Flags::AUDITED)
+        || has(Flags::ADMIN) && !has(Flags::UNAUDITED)
         || has(Flags::LOGGED) && !has(Flags::SENDS_SCRIPT)
         || has(Flags::WRITE) && (has(Flags::IRREVERSIBLE) || spec.keys.is_empty())
 }

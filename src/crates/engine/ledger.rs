@@ -6,7 +6,8 @@
 //!
 //! | modules | job |
 //! |---|---|
-//! | `amount`, `id`, `moments` | exact amounts; the spellings of an id; the times of entries |
+//! | `amount`, `moments` | exact amounts; the times of entries |
+//! | `spelling`, `id` | the ways to write a UUID or ULID; where an id is filed |
 //! | `keys`, `head`, `generations` | the keys of a ledger, the one that describes the others, and those of UUIDv7 ids |
 //! | `order`, `notes`, `date` | the terms of a call |
 //! | `account`, `record`, `journal`, `codec` | what is stored of an account, an id and a change, and how |
@@ -17,7 +18,7 @@
 //! | `fact`, `booking`, `parties`, `update` | what was decided, what follows from it, and storing that |
 //! | `wording` | a logged fact in words, for the doctor |
 //! | `call` | takes a call or a logged fact through these steps |
-//! | `guard`, `refusals`, `whole` | keep other commands away; keep refusals through a rollback; drop and restore |
+//! | `guard`, `refusals`, `whole` | keep other commands away; settle refusals after a rollback; drop and restore |
 //! | `old_data` | reads and converts a ledger of release 0.7.0 |
 
 pub(crate) mod account;
@@ -46,6 +47,7 @@ pub(crate) mod payments;
 pub(crate) mod record;
 pub mod refusals;
 pub(crate) mod reversals;
+mod spelling;
 pub(crate) mod statement;
 mod summary;
 pub(crate) mod terms;
@@ -67,8 +69,13 @@ pub use summary::Summary;
 pub use upkeep::{damage, is_upkeep_due, take_upkeep_step};
 pub use wording::words_of_fact;
 
+use crate::level::FormatLevel;
+
 /// The name of the effect that holds a fact. It names only the ledger, but changes its other keys too.
 pub const EFFECT: &[u8] = b"LEDGER.BOOK";
+
+/// From this format level on, a ULID and its UUID are one id, and a hash that looks like a UUIDv7 may be one.
+const VALUES_LEVEL: FormatLevel = FormatLevel(10);
 
 /// The `holdfast-ledger-*` options. They apply to what is new, so lowering one fails no repeat.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -79,12 +79,16 @@ fn lacks_entries(
 fn prepare(core: &Core, session: &Session, command: &Registered, line: &[&[u8]]) {
     let (keyspace, registry) = (core.group.keyspace(), core.execution.registry());
     let mut database = session.database;
+    let prepare = match command.has(Flags::RUNS_TRANSACTION) {
+        true => ledger::prepare_queued,
+        false => ledger::prepare,
+    };
     inspect::any_about_to_run(registry, session, command, line, |command, line| {
         if let (true, [_, index]) = (command.selects_database(), line) {
             database = keyspace.database_named(index).unwrap_or(database);
         }
         ledgers::with_call(registry, command, line, |call| {
-            ledger::prepare(keyspace, database, call);
+            prepare(keyspace, database, call);
         });
         false
     });

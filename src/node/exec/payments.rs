@@ -1,11 +1,12 @@
-//! Makes a payment and the writes beside it all or nothing, without ATOMIC, and keeps refusals through
+//! Makes a payment and the writes beside it all or nothing, without ATOMIC, and settles refusals after
 //! the rollback. See "Rollbacks" in `docs/internals/commits.md`.
 //!
 //! What the outermost transaction or script has called decides whether it rolls back. A savepoint only makes
 //! that quick: where none was foreseen, `limits` rebuilds the keyspace.
 
 use holdfast_engine::keyspace::DatabaseIndex;
-use holdfast_engine::ledger::{guard, refusals};
+use holdfast_engine::ledger::guard;
+use holdfast_engine::ledger::refusals::{self, Withdrawn};
 use holdfast_engine::number::parse_i64;
 
 use crate::client::session::Writes;
@@ -14,9 +15,6 @@ use crate::node::log_space;
 
 /// What the record of a refusal may take in the log, with the entry of a change stream.
 const REFUSAL_BYTES_MAX: usize = 16 << 10;
-
-/// The code of a final no.
-const REFUSED: &str = "REFUSED";
 
 /// What the outermost transaction or script has to do with ledgers.
 #[derive(Debug, Default)]
@@ -76,17 +74,15 @@ pub(super) fn declares_ledger(core: &Core, database: DatabaseIndex, line: &[&[u8
     keys.any(|&key| guard::protector_of(keyspace, database, key) == Some(key))
 }
 
-/// After a rollback, records again the refusals that follow the first `earlier_count`. Returns the text for the
-/// error that reports the rollback: it has the word `REFUSED` only if they are all final.
-pub(super) fn keep_refusals(core: &mut Core, earlier_count: usize, error: &str) -> String {
+/// After a rollback, settles the refusals that follow the first `earlier_count`.
+pub(super) fn settle_refusals(core: &mut Core, earlier_count: usize) -> Withdrawn {
     let count = refusals::count(core.group.keyspace()).saturating_sub(earlier_count);
     let bytes = count * REFUSAL_BYTES_MAX;
-    let are_kept = count == 0
-        || core.group.is_leading()
-            && (bytes <= log_space::unchecked_bytes(core) || log_space::may_log_more(core, bytes))
-            && refusals::keep(&mut core.group.engine(), earlier_count);
-    match are_kept {
-        true => error.to_owned(),
-        false => error.replace(REFUSED, "ERR"),
+    let may_log = count > 0
+        && core.group.is_leading()
+        && (bytes <= log_space::unchecked_bytes(core) || log_space::may_log_more(core, bytes));
+    match may_log {
+        true => refusals::settle(&mut core.group.engine(), earlier_count),
+        false => Withdrawn::all(core.group.keyspace(), earlier_count),
     }
 }

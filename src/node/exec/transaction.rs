@@ -286,7 +286,8 @@ fn roll_back(
     }
     log_space::end_transaction(core);
     let error = String::from_utf8_lossy(failure.error.trim_ascii_end());
-    let error = payments::keep_refusals(core, 0, &error);
+    let withdrawn = payments::settle_refusals(core, 0).in_place_of(&error);
+    let error = withdrawn.map_or_else(|| error.into_owned(), |it| it.to_string());
     limits::end(core, Scope::Transaction);
     session.database = progress.database;
     session.out.reply.truncate(reply_start);

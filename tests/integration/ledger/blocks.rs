@@ -195,6 +195,45 @@ fn a_refusal_outlives_a_rollback_at_a_limit() {
 }
 
 #[test]
+fn a_rollback_leaves_a_hold_open_and_its_capture_unrefused() {
+    let (_node, mut client) = wallet();
+    book(&mut client, "LEDGER.HOLD wallet card ann bob 40");
+    let digest = client.ask("DEBUG DIGEST");
+    let parcel = "LEDGER.TRANSFER wallet parcel ann bob 40 AGAINST card";
+    let (capture, mark) = ("LEDGER.CAPTURE wallet card", "SET order paid");
+    let [pay, call] =
+        [parcel, capture].map(|it| format!("redis.call('{}')", it.replace(' ', "','")));
+    let caught = call.replace("call", "pcall");
+    let hidden = format!("{} {capture}", eval("redis.call(unpack(ARGV))"));
+    for (lines, position) in [
+        (&[parcel, capture, mark][..], 2),
+        (&["ATOMIC", parcel, &eval(&call)], 3),
+        (&[parcel, &eval(&caught), &eval(MARK_IN_LUA)], 2),
+        (&[&eval(MARK_IN_LUA), parcel, &hidden], 3),
+    ] {
+        let reply = transact(&mut client, lines);
+        let start = format!("ROLLEDBACK {position} ERR spent");
+        assert!(reply.starts_with(&start), "{lines:?}: {reply}");
+        expect(&mut client, &[("DEBUG DIGEST", &digest)]);
+    }
+    for (end, start) in [
+        (call, "ERR spent"),
+        (format!("error('not paid: ' .. {caught}.err)"), "ERR spent"),
+        (
+            format!("{caught} return redis.error_reply('REFUSED by us')"),
+            "REFUSED by us",
+        ),
+    ] {
+        let reply = client.ask(&eval(&format!("{pay} {end}")));
+        assert!(reply.starts_with(start), "{end}: {reply}");
+        expect(&mut client, &[("DEBUG DIGEST", &digest)]);
+    }
+    let reply = transact(&mut client, &[parcel, "LEDGER.CAPTURE wallet card 0", mark]);
+    let entry = book(&mut client, parcel);
+    assert_eq!(reply, format!("[{entry} {entry} OK]"));
+}
+
+#[test]
 fn a_refusal_whose_ledger_is_taken_back_is_not_called_refused() {
     let (_node, mut client) = wallet();
     let calls = ["LEDGER.OPEN new a EUR", "LEDGER.TRANSFER new t a b 1"];

@@ -40,6 +40,10 @@ FAR = 4_102_444_800_000
 UUID = "01890000-0000-7000-8000-000000000000"
 # Not in the standard spelling.
 HOLD_ID = "C0FFEE0000004000800000000000000A"
+# A hash that looks like a UUIDv7 of the far future.
+HASH = "c0ffee00-0000-7000-8000-000000000000"
+ULID, ULID_AS_UUID = "60ZZQ00000800800000000000B", "c0ffee00-0000-4000-8000-00000000000b"
+MIXED_CASE_REF = "Decaff00-0000-4000-8000-00000000000c"
 # Every effect of levels 3 to 5, except for uploads and checks. They run twice, with `@` as `saved` before the snapshot and as `logged` after it.
 NEWER_WRITES = f"""
 CHANGES CREATE @:changes PREFIX @:doc PREFIX @:later OPS put,del VALUES BOTH MAXLEN 5
@@ -97,6 +101,10 @@ LEDGER.OPEN @:wallet bob EUR
 LEDGER.SET @:wallet bob OVERDRAFT 5
 LEDGER.TRANSFER @:wallet {UUID} bank ann 100 AND ann bob 0.125 MEMO deposit
 EVAL redis.pcall('LEDGER.TRANSFER',KEYS[1],'order','ann','bob','500') 1 @:wallet
+LEDGER.HOLD @:wallet {ULID} bank bob 4
+LEDGER.TRANSFER @:wallet {HASH} bank bob 1 AGAINST {ULID_AS_UUID} REF {MIXED_CASE_REF}
+LEDGER.CAPTURE @:wallet {ULID_AS_UUID}
+LEDGER.REVERSE @:wallet returned-ulid {ULID_AS_UUID}
 LEDGER.HOLD @:wallet hotel ann bob 20
 LEDGER.CAPTURE @:wallet hotel 15
 LEDGER.HOLD @:wallet returned ann bob 1
@@ -148,6 +156,9 @@ LEDGER.GET @:wallet parcels
 LEDGER.GET @:wallet rest
 LEDGER.ACCOUNT @:wallet eve
 LEDGER.FIND @:wallet order-1
+LEDGER.GET @:wallet {HASH}
+LEDGER.GET @:wallet {ULID_AS_UUID}
+LEDGER.FIND @:wallet {MIXED_CASE_REF.upper()}
 """
 NEWER_CONTINUATION = [
     ("XTRIM @:changes MAXLEN 0", 5),
@@ -157,9 +168,11 @@ NEWER_CONTINUATION = [
     ("XADD @:producers IDMPAUTO q * f 2", f"{FAR}-2"),
     ("XADD @:producers IDMP p forgotten * f 3", f"{FAR}-4"),
 ]
+RESEND = "EVAL redis.call('LEDGER.TRANSFER',KEYS[1],unpack(ARGV)) 1 @:wallet"
 LEDGER_CONTINUATION = [
-    (f"EVAL redis.call('LEDGER.TRANSFER',KEYS[1],unpack(ARGV)) 1 @:wallet {UUID} bank ann 100 AND ann bob 0.125 MEMO deposit", None),
+    (f"{RESEND} {UUID} bank ann 100 AND ann bob 0.125 MEMO deposit", None),
     ("EVAL redis.call('LEDGER.CAPTURE',KEYS[1],'card','4') 1 @:wallet", None),
+    (f"{RESEND} {HASH} bank bob 1 AGAINST {ULID} REF {MIXED_CASE_REF.lower()}", None),
     ("LEDGER.BALANCE @:wallet ann", "80.875"),
 ]
 LARGE_VALUES = """

@@ -134,6 +134,8 @@ impl Flags {
     pub const ALLOW_EACH_SHARD: Self = Self::bit(58);
     /// Allowed on a group that stands in the place of a lost shard, to empty it for SHARD ADD.
     pub const ALLOW_STRANGER: Self = Self::bit(59);
+    /// In the audit trail, although it changes only the keys that it names.
+    pub const AUDITED: Self = Self::bit(45);
     /// Left out of the audit trail despite `ADMIN`: it only reports, concerns statistics, or is sent by
     /// other nodes.
     pub const UNAUDITED: Self = Self::bit(47);

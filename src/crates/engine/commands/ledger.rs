@@ -10,11 +10,11 @@ mod terms;
 mod tests;
 mod whole;
 
-use crate::command::{Arity, Categories, Command, Group, Implied, KeySpec, Reach};
+use crate::command::{Arity, Categories, Command, Flags, Group, Implied, KeySpec, Reach};
 use crate::execute::Handler;
 use crate::ledger::call;
 
-pub use history::prepare;
+pub use history::{prepare, prepare_queued};
 pub use read::{WAIT_MS_MAX, awaited_ms};
 
 /// The commands of this family.
@@ -34,8 +34,8 @@ pub const COMMANDS: &[Command<Handler>] = &[
     reading(read::SCAN),
     reading(history::ENTRIES),
     privileged(of_ledger(history::VOLUME)).keys(&[KeySpec::UPDATE]),
-    privileged(of_ledger(whole::DROP)).keys(&[KeySpec::REMOVE]),
-    privileged(of_ledger(whole::RESTORE)).keys(&[KeySpec::UPDATE]),
+    audited(whole::DROP).keys(&[KeySpec::REMOVE]),
+    audited(whole::RESTORE).keys(&[KeySpec::UPDATE]),
 ];
 
 /// Commands that replay accepts in addition to the client commands.
@@ -51,6 +51,11 @@ pub fn needs_set_right(words: &[&[u8]]) -> bool {
     }
     words.iter().any(|it| it.eq_ignore_ascii_case(b"FORCE"))
         && booking::in_line(words).is_some_and(|it| it.notes.is_forced)
+}
+
+/// These take entries out of the journal, so only the audit trail can say who has sent them.
+const fn audited(command: Command<Handler>) -> Command<Handler> {
+    privileged(of_ledger(command)).flags(Flags::AUDITED)
 }
 
 /// These can create money or destroy its records, so `+@write` does not grant them.

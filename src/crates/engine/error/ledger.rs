@@ -8,11 +8,18 @@ use super::CommandError;
 #[derive(Clone, Debug, Error, PartialEq, Eq)]
 pub(crate) enum LedgerError {
     /// The leg counts from 1, and is 0 if the call has only one.
-    #[error("REFUSED {word} {text}{leg}", word = .0.word(), text = .0.text(), leg = in_leg(*.1))]
+    #[error("{code} {text}{leg}", code = .0.code(), text = .0.text(), leg = in_leg(*.1))]
     Refused(Reason, u16),
+    #[error(
+        "ERR {word} {text}{leg}; this refusal was rolled back, so it is not final",
+        word = .0.word(), text = .0.text(), leg = in_leg(*.1)
+    )]
+    Withdrawn(Reason, u16),
     #[error("CONFLICT {0}")]
     Conflict(&'static str),
-    #[error("TOOOLD this id has not paid, and is too old to do so now")]
+    #[error(
+        "TOOOLD this id has not paid, and is too old to do so now; a hash can look like an old UUIDv7, so send hashes without hyphens"
+    )]
     TooOld,
     #[error(
         "NOLEDGER no such ledger; LEDGER.OPEN creates a new one, but one that has vanished must be restored"
@@ -59,6 +66,8 @@ pub(crate) enum LedgerError {
     NothingStaged,
     #[error("ERR the {0} is empty")]
     Empty(&'static str),
+    #[error("ERR the {0} has a space, a line end or a byte order mark around it")]
+    Padded(&'static str),
     #[error("ERR the {0} exceeds holdfast-ledger-{1}-max")]
     Exceeds(&'static str, &'static str),
     #[error(
@@ -86,7 +95,7 @@ pub(crate) enum LedgerError {
     #[error("ERR the amount is more than the hold")]
     MoreThanHeld,
     #[error(
-        "ERR the time in this UUIDv7 is more than a day ahead; check the client's clock, and that its generator follows RFC 9562 and not a draft"
+        "ERR the time in this UUIDv7 is more than a day ahead; check the client's clock and generator, or if the id is a hash, send it without hyphens until RAFT UPGRADE"
     )]
     IdAhead,
     #[error("ERR invalid expire time in 'ledger.hold' command")]
@@ -162,6 +171,11 @@ impl Reason {
 
     pub(crate) fn of_number(number: usize) -> Option<Self> {
         Self::ALL.get(number).copied()
+    }
+
+    /// The two words by which programs know its final refusal.
+    pub(crate) fn code(self) -> String {
+        format!("REFUSED {}", self.word())
     }
 
     pub(crate) const fn word(self) -> &'static str {

@@ -58,7 +58,7 @@ pub(super) fn book(
             update.put_account(name, &account);
         }
         Fact::Book(ref booking, ref derived) => {
-            let identity = (&books.id(booking.id)?, booking.call());
+            let identity = (&books.id(booking.id)?, booking.call(now.level));
             return accept(books, update, (booking, derived), identity);
         }
         Fact::Capture(id, amount) => capture(books, update, id, amount)?,

@@ -9,7 +9,8 @@ use holdfast_formats::rdb::StreamId;
 use uuid::Uuid;
 
 use super::amount::{DECIMALS_MAX, Money, UNITS_MAX};
-use super::id::{self, UuidText};
+use super::id;
+use super::spelling::{self, UuidText};
 
 /// Encoded values.
 #[derive(Debug, Default)]
@@ -75,7 +76,7 @@ impl Writer {
 
     /// A text that is not empty. A UUID in its standard spelling is an empty text and 16 bytes.
     pub(super) fn id(&mut self, text: &[u8]) {
-        match id::standard_uuid(text) {
+        match spelling::standard_uuid(text) {
             Some(uuid) => {
                 self.text(b"");
                 self.bytes(uuid.as_bytes());
@@ -116,6 +117,12 @@ impl<'a> Reader<'a> {
     ) -> Option<T> {
         let mut reader = Self(bytes);
         read(&mut reader).filter(|_| reader.0.is_empty())
+    }
+
+    /// Skips a byte if it comes next, and returns whether it did.
+    pub(super) fn accept(&mut self, byte: u8) -> bool {
+        let rest = self.0.strip_prefix(&[byte]);
+        rest.inspect(|it| self.0 = it).is_some()
     }
 
     #[inline]
@@ -190,7 +197,7 @@ impl<'a> Reader<'a> {
     pub(super) fn id(&mut self, room: &'a mut UuidText) -> Option<&'a [u8]> {
         match self.text()? {
             b"" => {
-                *room = id::spell(Uuid::from_slice(self.0.split_off(..16)?).ok()?);
+                *room = spelling::spell_uuid(Uuid::from_slice(self.0.split_off(..16)?).ok()?);
                 Some(room)
             }
             text => Some(text),

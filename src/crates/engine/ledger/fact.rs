@@ -4,18 +4,25 @@
 
 use holdfast_formats::rdb::StreamId;
 
+use super::VALUES_LEVEL;
 use super::amount::{Amount, DECIMALS_MAX, Money};
 use super::codec::{Reader, Writer};
 use super::generations::Times;
 use super::head::{read_step, write_step};
-use super::id::UuidText;
 use super::journal::Standing;
 use super::keys::GENERATIONS_MAX;
 use super::moments::Step;
 use super::order::Booking;
 use super::record::{Ending, Record};
+use super::spelling::UuidText;
 use super::volume::Volume;
 use crate::keyspace::Keyspace;
+use crate::level::FormatLevel;
+
+/// The level of a fact that names none.
+const FIRST_LEVEL: FormatLevel = FormatLevel(9);
+/// It precedes the kind of a fact of [`VALUES_LEVEL`], and is no kind itself.
+const LEVEL_MARK: u8 = VALUES_LEVEL.0 as u8;
 
 /// When a fact is booked, and for whom.
 #[derive(Clone, Copy, Debug)]
@@ -25,6 +32,8 @@ pub(super) struct Occasion<'a> {
     /// How long a UUIDv7 is remembered.
     pub(super) id_ms: i64,
     pub(super) user: &'a [u8],
+    /// The format level whose rules apply.
+    pub(super) level: FormatLevel,
     /// The fact comes from the log, so its payer's funds and terms have been judged.
     pub(super) is_replay: bool,
 }
@@ -95,6 +104,7 @@ impl<'a> Occasion<'a> {
             wall_ms: now.wall_ms(),
             id_ms: keyspace.options.ledger.id_ms,
             user: &keyspace.ledger_sender.user,
+            level: keyspace.format_level(),
             is_replay: false,
         }
     }
@@ -104,6 +114,9 @@ impl<'a> Occasion<'a> {
         writer.signed(i128::from(self.wall_ms) - i128::from(self.log_ms));
         writer.signed(self.id_ms);
         writer.text(self.user);
+        if self.level >= VALUES_LEVEL {
+            writer.number(LEVEL_MARK);
+        }
     }
 
     pub(super) fn read(reader: &mut Reader<'a>) -> Option<Self> {
@@ -113,6 +126,10 @@ impl<'a> Occasion<'a> {
             wall_ms: log_ms.checked_add(reader.signed()?)?,
             id_ms: reader.signed()?,
             user: reader.text()?,
+            level: match reader.accept(LEVEL_MARK) {
+                true => VALUES_LEVEL,
+                false => FIRST_LEVEL,
+            },
             is_replay: true,
         })
     }

@@ -1,17 +1,17 @@
-//! The id of a transfer or a hold. All spellings of one UUID or ULID are one id.
+//! The id of a transfer or a hold, and where its record is filed.
+//!
+//! All spellings of a UUID share one place, and so do those of a ULID. A value may so have two: see [`Id::twin`].
 
 use std::borrow::Cow;
 
 use uuid::fmt::Hyphenated;
 use uuid::{Uuid, Variant};
 
+use super::spelling::{has_capitals, parse_ulid, parse_uuid, spell_ulid, spell_uuid, value_of};
 use crate::error::LedgerError;
 
-/// A UUID in its standard spelling: in lower case, with hyphens.
-pub(super) type UuidText = [u8; Hyphenated::LENGTH];
-
-const URN_PREFIX: &[u8] = b"urn:uuid:";
-const ULID_LEN: usize = 26;
+/// How far a client's clock may be ahead. A UUIDv7 with a later time is taken for a hash.
+const AHEAD_MS_MAX: i64 = 24 * 3_600_000;
 
 #[derive(Clone, Debug)]
 pub(crate) struct Id<'a> {
@@ -35,8 +35,10 @@ impl<'a> Id<'a> {
         let uuid = parse_uuid(given);
         let standard = match uuid {
             Some(_) if given.len() == Hyphenated::LENGTH && !has_capitals(given) => None,
-            Some(uuid) => Some(spell(uuid).to_vec()),
-            None if is_ulid(given) => Some(given.to_ascii_uppercase()).filter(|it| it != given),
+            Some(uuid) => Some(spell_uuid(uuid).to_vec()),
+            None if parse_ulid(given).is_some() => {
+                Some(given.to_ascii_uppercase()).filter(|it| it != given)
+            }
             None => None,
         };
         let uuid7 = uuid.and_then(Uuid7::of);
@@ -74,6 +76,19 @@ impl<'a> Id<'a> {
         }
     }
 
+    /// The same value as a UUID if this is a ULID, and the other way round.
+    pub(super) fn twin(&self) -> Option<Id<'static>> {
+        let (text, uuid7) = match parse_uuid(&self.text) {
+            Some(value) => (spell_ulid(value).to_vec(), None),
+            None => parse_ulid(&self.text).map(|it| (spell_uuid(it).to_vec(), Uuid7::of(it)))?,
+        };
+        Some(Id {
+            text: text.into(),
+            standard: None,
+            uuid7,
+        })
+    }
+
     pub(super) const fn is_standard(&self) -> bool {
         self.standard.is_none()
     }
@@ -100,57 +115,26 @@ impl Uuid7 {
         (self.0.as_u128() >> 80) as i64
     }
 
+    pub(super) const fn is_far_ahead_of(self, wall_ms: i64) -> bool {
+        self.time_ms() - AHEAD_MS_MAX > wall_ms
+    }
+
     /// Its field in a generation.
     pub(super) const fn field(self) -> [u8; 16] {
         self.0.into_bytes()
     }
 }
 
-/// The same bytes for all spellings of an id, and few of them.
+/// The same bytes for all spellings that share a place, and few of them.
 pub(super) fn key_of(text: &[u8]) -> Cow<'_, [u8]> {
     match parse_uuid(text) {
         Some(uuid) => uuid.as_bytes().to_vec().into(),
-        None if is_ulid(text) => text.to_ascii_uppercase().into(),
+        None if parse_ulid(text).is_some() => text.to_ascii_uppercase().into(),
         None => text.into(),
     }
 }
 
 /// The time in an id that has the bits of a UUIDv7.
 pub(crate) fn time_in(text: &[u8]) -> Option<i64> {
-    parse_uuid(text).and_then(Uuid7::of).map(Uuid7::time_ms)
-}
-
-pub(super) fn spell(uuid: Uuid) -> UuidText {
-    let mut text = [0; Hyphenated::LENGTH];
-    uuid.hyphenated().encode_lower(&mut text);
-    text
-}
-
-/// The UUID that [`spell`] would give this text for.
-pub(super) fn standard_uuid(text: &[u8]) -> Option<Uuid> {
-    let is_standard = text.len() == Hyphenated::LENGTH && !has_capitals(text);
-    is_standard.then(|| Uuid::try_parse_ascii(text).ok())?
-}
-
-fn parse_uuid(text: &[u8]) -> Option<Uuid> {
-    if let Ok(bytes) = text.try_into() {
-        return Some(Uuid::from_bytes(bytes));
-    }
-    // The library knows the prefix of a URN only in lower case.
-    let text = match text.split_last_chunk::<{ Hyphenated::LENGTH }>() {
-        Some((prefix, rest)) if prefix.eq_ignore_ascii_case(URN_PREFIX) => rest,
-        _ => text,
-    };
-    Uuid::try_parse_ascii(text).ok()
-}
-
-/// Crockford's base 32, with 128 bits.
-fn is_ulid(text: &[u8]) -> bool {
-    let is_digit = |byte: &u8| byte.is_ascii_alphanumeric() && !b"ILOUilou".contains(byte);
-    text.len() == ULID_LEN && text[0] <= b'7' && text.iter().all(is_digit)
-}
-
-fn has_capitals(text: &[u8]) -> bool {
-    text.iter()
-        .fold(false, |any, byte| any | byte.is_ascii_uppercase())
+    value_of(text).and_then(Uuid7::of).map(Uuid7::time_ms)
 }

@@ -5,16 +5,17 @@ use holdfast_formats::rdb::StreamId;
 use super::amount::{Amount, Money};
 use super::books::{Books, EDITED, broken};
 use super::history::{History, Search};
-use super::id::{self, Id, Uuid7};
+use super::id::{self, Id};
 use super::journal::{Basis, Change, Stored, Unpacked};
 use super::keys::Part;
 use super::moments::signed_time_of;
 use super::order::Booking;
 use super::record::{Accepted, Ending, Record};
+use super::{VALUES_LEVEL, spelling};
 use crate::error::LedgerError;
 
-/// How far the time in a new UUIDv7 may be ahead of the clock.
-const ID_AHEAD_MS_MAX: i64 = 24 * 3_600_000;
+/// An id as the ledger has filed it, and its record. Only that id may go into a fact.
+pub(crate) type Found<'t, 'a> = (Id<'t>, Option<Record<'a>>);
 
 /// The entries that a record names.
 pub(crate) struct Entries<'a> {
@@ -27,23 +28,49 @@ pub(crate) struct Entries<'a> {
 }
 
 impl<'a> Books<'a> {
-    /// The record of an id that a call wants to use. `None` means that the id is new.
-    pub(crate) fn record(&self, id: &Id<'_>) -> Result<Option<Record<'a>>, LedgerError> {
-        let record = self.known_record(id)?;
-        match id.timed().map(Uuid7::time_ms) {
-            Some(_) if record.is_some() => Ok(record),
-            Some(_) if self.may_have_forgotten(id) => Err(LedgerError::TooOld),
-            Some(ms) if ms - ID_AHEAD_MS_MAX > self.now.wall_ms => Err(LedgerError::IdAhead),
-            _ => Ok(record),
+    /// Looks up an id that a call wants to use. Without a record, it is new.
+    pub(crate) fn record<'t>(&self, text: &'t [u8]) -> Result<Found<'t, 'a>, LedgerError> {
+        let (id, record) = self.known_record(text)?;
+        match id.timed() {
+            Some(_) if record.is_some() => {}
+            Some(_) if self.may_have_forgotten(&id) => return Err(LedgerError::TooOld),
+            Some(it) if self.now.level < VALUES_LEVEL && it.is_far_ahead_of(self.now.wall_ms) => {
+                return Err(LedgerError::IdAhead);
+            }
+            _ => {}
         }
+        Ok((id, record))
     }
 
-    /// The record of an id, from its entries if it was forgotten. `None` means that it has no entry.
-    pub(crate) fn known_record(&self, id: &Id<'_>) -> Result<Option<Record<'a>>, LedgerError> {
-        let record = self.stored_record(id)?;
-        if record.is_some() || !self.may_have_forgotten(id) {
-            return Ok(record);
+    /// Looks up an id of any age. Without a record, it has no entry.
+    ///
+    /// A value that was used both as a UUID and as a ULID below [`VALUES_LEVEL`] keeps both answers.
+    pub(crate) fn known_record<'t>(&self, text: &'t [u8]) -> Result<Found<'t, 'a>, LedgerError> {
+        let id = self.id(text)?;
+        let mut record = self.stored_record(&id)?;
+        if record.is_none() && self.may_have_forgotten(&id) {
+            record = self.recalled_record(&id)?;
         }
+        if record.is_none() && spelling::is_padded_value(text) {
+            return Err(LedgerError::Padded("id"));
+        }
+        if record.is_none()
+            && self.now.level >= VALUES_LEVEL
+            && let Some(twin) = id.twin()
+        {
+            record = self.stored_record(&twin)?;
+            if record.is_none() && self.is_among_forgotten(&twin) {
+                record = self.recalled_record(&twin)?;
+            }
+            if record.is_some() {
+                return Ok((twin, record));
+            }
+        }
+        Ok((id, record))
+    }
+
+    /// Makes the record of a forgotten id from its entries, if it has any.
+    fn recalled_record(&self, id: &Id<'_>) -> Result<Option<Record<'a>>, LedgerError> {
         let key = id::key_of(id.field());
         match History::of(self)?.search(&Search::Id(key.to_vec()))? {
             (_, false) => Err(LedgerError::Archived),
@@ -53,14 +80,16 @@ impl<'a> Books<'a> {
     }
 
     /// Without hyphens, an id is new unless it has entries.
-    pub(super) fn may_have_forgotten(&self, id: &Id<'_>) -> bool {
-        let generations = &self.head.generations;
+    fn may_have_forgotten(&self, id: &Id<'_>) -> bool {
         match id.timed() {
-            Some(uuid) => generations.is_too_old(uuid.time_ms(), &self.now),
-            None => id
-                .uuid7
-                .is_some_and(|it| generations.has_forgotten(it.time_ms())),
+            Some(it) => self.head.generations.is_too_old(it.time_ms(), &self.now),
+            None => self.is_among_forgotten(id),
         }
+    }
+
+    fn is_among_forgotten(&self, id: &Id<'_>) -> bool {
+        id.uuid7
+            .is_some_and(|it| self.head.generations.has_forgotten(it.time_ms()))
     }
 
     /// `None` for an id that has none.
@@ -102,6 +131,9 @@ impl<'a> Books<'a> {
         if next.is_none() && !is_complete {
             return Err(LedgerError::Archived);
         }
+        if entries.is_empty() && last == StreamId::MAX && spelling::is_padded_value(reference) {
+            return Err(LedgerError::Padded("reference"));
+        }
         let id_of = |entry| read(entry, |it| it.change.id().map(<[u8]>::to_vec));
         let ids = entries.iter().take(count).map(id_of);
         Ok((next, ids.collect::<Result<_, _>>()?))
@@ -126,7 +158,7 @@ fn record_of(key: &[u8], entries: &[Stored<'_>]) -> Option<Record<'static>> {
     let (booking_call, mut left) = first.read(|it| {
         let booking = Booking::of_entry(&it.change, signed_time_of(first.id))?;
         Some((
-            booking.call(),
+            booking.call(VALUES_LEVEL),
             matches!(it.change, Change::Hold(..)).then_some(booking.orders[0].amount),
         ))
     })??;

@@ -5,10 +5,11 @@ use twox_hash::XxHash3_64;
 
 use super::amount::Amount;
 use super::codec::{Reader, Writer};
-use super::id;
 use super::journal::{Basis, Change};
 use super::notes::Notes;
 use super::record::Call;
+use super::{VALUES_LEVEL, id, spelling};
+use crate::level::FormatLevel;
 
 // The terms begin with one of these, or with the lifetime of a plain hold. The plain forms are those of
 // release 0.7.0, whose records have their digests.
@@ -88,28 +89,54 @@ impl<'a> Booking<'a> {
         self.notes.is_only_memo() && matches!(self.kind, Kind::Transfer | Kind::Hold(_))
     }
 
-    /// It covers only what the caller has given, and any spelling of another id is the same.
-    pub(super) fn call(&self) -> Call {
-        let mut terms = Writer::with_capacity(128);
-        match &self.kind {
-            Kind::Transfer | Kind::Hold(_) => self.write_terms(&mut terms),
-            Kind::Against(hold) => Booking {
-                kind: Kind::Against(&id::key_of(hold)),
-                orders: self.orders.iter().copied().collect(),
-                ..*self
-            }
-            .write_terms(&mut terms),
-            Kind::Reverse(original, amounts) => Booking {
-                id: self.id,
-                orders: Orders::new(),
-                notes: Notes {
-                    reference: b"",
-                    ..self.notes
-                },
-                kind: Kind::Reverse(&id::key_of(original), amounts.clone()),
-            }
-            .write_terms(&mut terms),
+    /// The id of the hold or the original that it refers to.
+    pub(crate) const fn basis(&self) -> Option<&'a [u8]> {
+        match self.kind {
+            Kind::Against(id) | Kind::Reverse(id, _) => Some(id),
+            Kind::Transfer | Kind::Hold(_) => None,
         }
+    }
+
+    /// The digest that a record gets at a format level.
+    pub(super) fn call(&self, level: FormatLevel) -> Call {
+        let (reference, basis) = (self.notes.reference, self.basis().unwrap_or_default());
+        match level >= VALUES_LEVEL {
+            true => self.digest(&spelling::bytes_of(reference), &spelling::bytes_of(basis)),
+            false => self.digest(reference, &id::key_of(basis)),
+        }
+    }
+
+    /// Whether it repeats a call. Below [`VALUES_LEVEL`], a digest depends on how that call has spelled its values.
+    pub(super) fn repeats(&self, call: Call) -> bool {
+        call == self.call(VALUES_LEVEL) || {
+            let bases = spelling::common(self.basis().unwrap_or_default());
+            let mut keys = Vec::from_iter(bases.iter().map(|it| id::key_of(it)));
+            keys.dedup();
+            let fits =
+                |reference: &Vec<u8>| keys.iter().any(|it| self.digest(reference, it) == call);
+            spelling::common(self.notes.reference).iter().any(fits)
+        }
+    }
+
+    /// It covers only what the caller has given, with the reference and the basis in these forms.
+    fn digest(&self, reference: &[u8], basis: &[u8]) -> Call {
+        let (kind, orders, reference) = match &self.kind {
+            Kind::Reverse(_, amounts) => (Kind::Reverse(basis, amounts.clone()), &[][..], &b""[..]),
+            Kind::Against(_) => (Kind::Against(basis), &self.orders[..], reference),
+            Kind::Hold(ms) => (Kind::Hold(*ms), &self.orders[..], reference),
+            Kind::Transfer => (Kind::Transfer, &self.orders[..], reference),
+        };
+        let given = Booking {
+            id: self.id,
+            orders: orders.iter().copied().collect(),
+            notes: Notes {
+                reference,
+                ..self.notes
+            },
+            kind,
+        };
+        let mut terms = Writer::with_capacity(128);
+        given.write_terms(&mut terms);
         Call(XxHash3_64::oneshot(&terms.0))
     }
 

@@ -14,7 +14,7 @@ use super::journal::Change;
 use super::order::{Booking, Kind, Order};
 use super::record::{Call, Ending, Hold, Record};
 use super::update::Update;
-use super::{booking, lookup, reversals};
+use super::{booking, lookup, reversals, spelling};
 use crate::error::{LedgerError, Reason};
 
 /// The latest deadline, which is exact as a score.
@@ -27,11 +27,12 @@ pub(crate) fn book(
     booking: &Booking<'_>,
 ) -> Result<StreamId, LedgerError> {
     books.check_exists()?;
-    let (id, call) = (books.id(booking.id)?, booking.call());
-    if let Some(record) = books.record(&id)? {
-        return record.repeat(call);
+    let (id, record) = books.record(booking.id)?;
+    if let Some(record) = record {
+        return record.repeat(booking);
     }
-    check_limits(books, booking)?;
+    check_new(books, booking)?;
+    let call = booking.call(books.now.level);
     let (reason, leg) = match accept(books, update, booking, (&id, call)) {
         Err(LedgerError::Refused(reason, leg)) => (reason, leg),
         accepted => return accepted.map(|()| update.entry),
@@ -55,30 +56,40 @@ fn accept(
         Kind::Reverse(original, amounts) => {
             return reversals::accept(books, update, booking, (original, amounts), identity);
         }
-        Kind::Against(hold) => check_source(books, hold, &booking.orders[0])?,
+        Kind::Against(hold) => {
+            let hold = check_source(books, hold, &booking.orders[0])?;
+            let filed = Booking {
+                id: booking.id,
+                orders: booking.orders.iter().copied().collect(),
+                notes: booking.notes,
+                kind: Kind::Against(&hold.text),
+            };
+            return booking::accept(books, update, (&filed, &derived), identity);
+        }
         Kind::Hold(Some(lifetime_ms)) => derived.deadline = Some(deadline_in(books, *lifetime_ms)?),
         Kind::Hold(None) | Kind::Transfer => {}
     }
     booking::accept(books, update, (booking, &derived), identity)
 }
 
-/// Checks that the hold of AGAINST is open, and is between the accounts of a leg.
-pub(crate) fn check_source(
+/// Checks that the hold of AGAINST is open, and is between the accounts of a leg. Returns its id as it is filed.
+pub(crate) fn check_source<'t>(
     books: &Books<'_>,
-    id: &[u8],
+    id: &'t [u8],
     leg: &Order<'_>,
-) -> Result<(), LedgerError> {
+) -> Result<Id<'t>, LedgerError> {
     let check_parties = |from: &[u8], to: &[u8]| match (from, to) == (leg.from, leg.to) {
         true => Ok(()),
         false => Err(LedgerError::OtherParties),
     };
-    let (hold, reason) = match books.known_record(&books.id(id)?)? {
+    let (id, record) = books.known_record(id)?;
+    let (hold, reason) = match record {
         Some(Record::Held(hold)) if is_due(books, &hold) => {
             // The call is decided again after the expiry, and then needs this entry.
             drop(History::of(books)?.entry(hold.accepted.entry));
             return Err(LedgerError::Overdue);
         }
-        Some(Record::Held(hold)) => return check_parties(hold.from, hold.to),
+        Some(Record::Held(hold)) => return check_parties(hold.from, hold.to).map(|()| id),
         Some(Record::Captured { hold, .. }) => (hold, Reason::Spent),
         Some(Record::Released { hold, ending, .. }) => (hold, ending.reason()),
         _ => return Err(LedgerError::NoHold),
@@ -92,13 +103,17 @@ pub(crate) fn check_source(
     Err(LedgerError::Refused(reason, 0))
 }
 
-fn check_limits(books: &Books<'_>, booking: &Booking<'_>) -> Result<(), LedgerError> {
+/// Checks what only a call with a new id must obey.
+fn check_new(books: &Books<'_>, booking: &Booking<'_>) -> Result<(), LedgerError> {
     books.check_name("id", booking.id)?;
     if booking.orders.len() > books.limits().legs_max {
         return Err(LedgerError::Exceeds("transfer", "legs"));
     }
     if booking.notes.reference.len() > books.limits().name_bytes_max {
         return Err(LedgerError::Exceeds("reference", "name-bytes"));
+    }
+    if spelling::is_padded_value(booking.notes.reference) {
+        return Err(LedgerError::Padded("reference"));
     }
     if booking.notes.memo.len() > books.limits().memo_bytes_max {
         return Err(LedgerError::Exceeds("memo", "memo-bytes"));
@@ -129,6 +144,7 @@ fn may_meet_overdue(books: &Books<'_>, booking: &Booking<'_>) -> Result<bool, Le
 }
 
 /// Pays `wanted` of a hold, or all of it, and releases the rest. Returns the id of the entry.
+/// A capture of 0 is content with any ending that is no capture, and returns the entry of that.
 pub(crate) fn capture(
     books: &Books<'_>,
     update: &mut Update,
@@ -143,11 +159,17 @@ pub(crate) fn capture(
             "the hold was captured with another amount",
         )),
     };
-    match books.record(&books.id(id)?)? {
+    let ended = |entry, ending: Ending| match wanted {
+        Some(Amount::ZERO) => Ok(entry),
+        _ => refused(ending.reason(), 0),
+    };
+    let (id, record) = books.record(id)?;
+    let id = &*id.text;
+    match record {
         None | Some(Record::Booked(..)) => Err(LedgerError::NoHold),
         Some(Record::Held(hold)) if is_due(books, &hold) => {
             release(books, update, id, &hold)?;
-            refused(Reason::Expired, 0)
+            ended(update.entry, Ending::Expired)
         }
         Some(Record::Held(hold)) => {
             let fact = match wanted.unwrap_or(hold.amount) {
@@ -167,7 +189,7 @@ pub(crate) fn capture(
             ending: Ending::Released,
             ..
         }) => repeat(entry, Amount::ZERO, false),
-        Some(Record::Released { ending, .. }) => refused(ending.reason(), 0),
+        Some(Record::Released { entry, ending, .. }) => ended(entry, ending),
         Some(Record::Refused { reason, leg, .. }) => refused(reason, leg),
         Some(Record::Voided) => refused(Reason::Voided, 0),
     }
@@ -176,7 +198,9 @@ pub(crate) fn capture(
 /// Makes sure that an id has moved no money, and never will.
 pub(crate) fn void(books: &Books<'_>, update: &mut Update, id: &[u8]) -> Result<(), LedgerError> {
     books.check_exists()?;
-    match books.record(&books.id(id)?)? {
+    let (id, record) = books.record(id)?;
+    let id = &*id.text;
+    match record {
         None => {
             books.check_name("id", id)?;
             books.check_memory()?;
@@ -197,17 +221,12 @@ pub(crate) fn void(books: &Books<'_>, update: &mut Update, id: &[u8]) -> Result<
     }
 }
 
-/// Like [`void`], for an id that must not pay whatever the limits and the clock say. An unknown one gets
-/// `record`. Returns whether that has changed anything.
-pub(super) fn bar(
-    books: &Books<'_>,
-    update: &mut Update,
-    id: &[u8],
-    record: &Record<'_>,
-) -> Result<bool, LedgerError> {
+/// Like [`void`], for an id that must not pay whatever the limits and the clock say. Returns whether that has
+/// changed anything.
+pub(super) fn bar(books: &Books<'_>, update: &mut Update, id: &[u8]) -> Result<bool, LedgerError> {
     books.check_exists()?;
     match books.stored_record(&books.id(id)?)? {
-        None => booking::book(books, update, &Fact::Refuse(id, record.clone()))?,
+        None => booking::book(books, update, &Fact::Refuse(id, Record::Voided))?,
         Some(Record::Held(hold)) => release(books, update, id, &hold)?,
         Some(_) => {}
     }

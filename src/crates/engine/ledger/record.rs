@@ -4,6 +4,7 @@ use holdfast_formats::rdb::StreamId;
 
 use super::amount::Amount;
 use super::codec::{Reader, Writer};
+use super::order::Booking;
 use crate::error::{LedgerError, Reason};
 
 /// A digest of a call's terms, which tells a repeat from another use of its id.
@@ -118,16 +119,25 @@ impl<'a> Record<'a> {
         self
     }
 
+    /// The final no that an id without an entry has got.
+    pub(super) const fn refusal(&self) -> Option<LedgerError> {
+        match *self {
+            Self::Refused { reason, leg, .. } => Some(LedgerError::Refused(reason, leg)),
+            Self::Voided => Some(LedgerError::Refused(Reason::Voided, 0)),
+            _ => None,
+        }
+    }
+
     /// The reply to a TRANSFER, HOLD or REVERSE with this record's id.
-    pub(super) fn repeat(&self, given: Call) -> Result<StreamId, LedgerError> {
+    pub(super) fn repeat(&self, given: &Booking<'_>) -> Result<StreamId, LedgerError> {
         let (call, reply) = match (self.accepted(), self) {
             (Some(first), _) => (first.call, Ok(first.entry)),
             (_, &Self::Refused { call, reason, leg }) => {
                 (call, Err(LedgerError::Refused(reason, leg)))
             }
-            _ => (given, Err(LedgerError::Refused(Reason::Voided, 0))),
+            _ => return Err(LedgerError::Refused(Reason::Voided, 0)),
         };
-        match call == given {
+        match given.repeats(call) {
             true => reply,
             false => Err(LedgerError::Conflict("this id was used with other terms")),
         }

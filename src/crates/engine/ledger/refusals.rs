@@ -1,12 +1,17 @@
-//! Keeps refusals through a rollback. Whoever has seen `REFUSED` has a final no, so its record is stored
-//! again after a rollback has taken it back.
+//! Settles the refusals of a transaction or script after its rollback.
+//!
+//! Invariant: a rollback changes nothing, except that an unused id whose own call was refused is recorded as such,
+//! and that a hold which was due expires. Any other refusal stays final only if the books still give it.
 
 use holdfast_resp::{Protocol, Reply};
 
+use super::books::Books;
 use super::codec::{Reader, Writer};
+use super::fact::Fact;
 use super::order::Booking;
-use super::record::Record;
-use super::{call, payments};
+use super::record::{Ending, Record};
+use super::update::Update;
+use super::{booking, call, payments};
 use crate::args::Args;
 use crate::context::{Caller, WriteContext};
 use crate::error::{CommandError, LedgerError, Reason};
@@ -17,8 +22,42 @@ use crate::keyspace::{DatabaseIndex, Keyspace};
 #[derive(Debug)]
 pub(crate) struct Refusal {
     database: DatabaseIndex,
-    /// The ledger, the id, and the encoded record that it gets if it has none.
-    words: [Vec<u8>; 3],
+    ledger: Vec<u8>,
+    id: Vec<u8>,
+    /// The encoded record that its id gets if that is unused. Empty for a capture, which cannot be recorded.
+    record: Vec<u8>,
+    reason: Reason,
+    leg: u16,
+}
+
+/// What a rollback has made of a refusal.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Finality {
+    /// The books have it, so its call never pays.
+    Final,
+    /// Its call may still succeed.
+    Withdrawn,
+}
+
+/// The refusals that a rollback has taken back. No reply may report one of them as final.
+#[derive(Debug)]
+#[must_use]
+pub struct Withdrawn(Vec<(Reason, u16)>);
+
+impl Withdrawn {
+    /// All that follow the first `earlier_count`, for a leader that cannot log their records.
+    pub fn all(keyspace: &Keyspace, earlier_count: usize) -> Self {
+        let noted = keyspace.ledger_refusals.iter();
+        let later = noted.flat_map(|it| &it[earlier_count..]);
+        Self(later.map(|it| (it.reason, it.leg)).collect())
+    }
+
+    /// The error that stands in for a reply which passes one of them on. A script can only quote it.
+    #[must_use]
+    pub fn in_place_of(&self, reply: &str) -> Option<CommandError> {
+        let &(reason, leg) = self.0.iter().find(|it| reply.contains(&it.0.code()))?;
+        Some(LedgerError::Withdrawn(reason, leg).into())
+    }
 }
 
 /// Starts to note refusals, for a transaction or script that may be rolled back.
@@ -40,64 +79,93 @@ pub fn count(keyspace: &Keyspace) -> usize {
 /// Notes the outcome of a call if it is a refusal that a rollback may take back. A capture has no `booking`.
 pub(crate) fn note<T>(
     context: &mut WriteContext<'_>,
-    (name, id): (&[u8], &[u8]),
+    (ledger, id): (&[u8], &[u8]),
     booking: Option<&Booking<'_>>,
     result: &Result<T, LedgerError>,
 ) {
     let &Err(LedgerError::Refused(reason, leg)) = result else {
         return;
     };
+    let level = context.keyspace.format_level();
     let Some(refusals) = &mut context.keyspace.ledger_refusals else {
         return;
     };
     let mut record = Writer::default();
-    match booking
-        .filter(|_| reason != Reason::Voided)
-        .map(Booking::call)
-    {
-        Some(call) => Record::Refused { call, reason, leg }.write(&mut record),
-        None => Record::Voided.write(&mut record),
+    if let Some(call) = booking.map(|it| it.call(level)) {
+        Record::Refused { call, reason, leg }.write(&mut record);
     }
     refusals.push(Refusal {
         database: context.database,
-        words: [name.to_vec(), id.to_vec(), record.0],
+        ledger: ledger.to_vec(),
+        id: id.to_vec(),
+        record: record.0,
+        reason,
+        leg,
     });
 }
 
-/// Call it after a rollback, with the [`count`] from before what was taken back. Returns whether each later refusal
-/// has a record now. It has none if the rollback has taken back its ledger, and then no reply may say `REFUSED`.
-pub fn keep(engine: &mut Engine<'_>, earlier_count: usize) -> bool {
+/// Call it after a rollback, with the [`count`] from before what was taken back.
+pub fn settle(engine: &mut Engine<'_>, earlier_count: usize) -> Withdrawn {
     let refusals = engine.keyspace.ledger_refusals.take();
-    let (handler, reply) = (Handler::Write(record), &mut Reply::new(Protocol::Resp2));
-    let mut are_all_kept = true;
-    for Refusal { database, words } in refusals.iter().flat_map(|it| &it[earlier_count..]) {
-        let words = words.each_ref().map(Vec::as_slice);
-        let outcome = engine.execute(handler, &words, 0, *database, Caller::default(), reply);
-        engine.keyspace.observed.depend_on(outcome.need);
-        are_all_kept &= outcome.error.is_none();
-    }
+    let later = refusals.iter().flat_map(|it| &it[earlier_count..]);
+    let withdrawn = later.filter(|it| it.settle(engine) == Finality::Withdrawn);
+    let withdrawn = Withdrawn(withdrawn.map(|it| (it.reason, it.leg)).collect());
     // An outer rollback may take them back again.
     engine.keyspace.ledger_refusals = refusals;
-    are_all_kept
+    withdrawn
 }
 
-fn record(
+impl Refusal {
+    /// It is final if its call gets it again.
+    fn settle(&self, engine: &mut Engine<'_>) -> Finality {
+        let (handler, reply) = (Handler::Write(ask_again), &mut Reply::new(Protocol::Resp2));
+        let words = [&self.ledger, &self.id, &self.record].map(Vec::as_slice);
+        let outcome = engine.execute(handler, &words, 0, self.database, Caller::default(), reply);
+        engine.keyspace.observed.depend_on(outcome.need);
+        match outcome.error == Some(LedgerError::Refused(self.reason, self.leg).into()) {
+            true => Finality::Final,
+            false => Finality::Withdrawn,
+        }
+    }
+}
+
+/// Fails with the refusal that the call gets now, if any.
+fn ask_again(
     context: &mut WriteContext<'_>,
     args: &mut Args<'_>,
-    _: &mut Reply,
+    reply: &mut Reply,
 ) -> Result<(), CommandError> {
-    let (name, id) = (args.next()?, args.next()?);
-    let record = Reader::whole(args.next()?, Record::read).expect("`note` has written it");
-    call::run(context, name, |books, update| {
-        // The entries of an id that is too old answer for it.
-        let parsed = books.id(id)?;
-        match parsed.timed().is_some()
-            && books.may_have_forgotten(&parsed)
-            && books.stored_record(&parsed)?.is_none()
-        {
-            true => Ok(false),
-            false => payments::bar(books, update, id, &record),
-        }
+    let (ledger, id) = (args.next()?, args.next()?);
+    let own = Reader::whole(args.next()?, Record::read);
+    call::run(context, ledger, |books, update| {
+        refuse(books, update, id, own.as_ref())
     })?;
+    reply.ok();
     Ok(())
+}
+
+/// Books nothing but the `own` record of an unused id, or the expiry that a capture meets.
+fn refuse(
+    books: &Books<'_>,
+    update: &mut Update,
+    id: &[u8],
+    own: Option<&Record<'_>>,
+) -> Result<(), LedgerError> {
+    books.check_exists()?;
+    let (id, record) = books.record(id)?;
+    let refusal = match (record, own) {
+        (None, Some(own)) => {
+            booking::book(books, update, &Fact::Refuse(&id.text, own.clone()))?;
+            own.refusal()
+        }
+        (Some(Record::Held(hold)), None) if payments::is_due(books, &hold) => {
+            booking::book(books, update, &Fact::Release(&id.text, Ending::Expired))?;
+            Some(LedgerError::Refused(Reason::Expired, 0))
+        }
+        (Some(Record::Released { ending, .. }), None) if ending != Ending::Released => {
+            Some(LedgerError::Refused(ending.reason(), 0))
+        }
+        (record, _) => record.and_then(|it| it.refusal()),
+    };
+    refusal.map_or(Ok(()), Err)
 }

@@ -50,7 +50,7 @@ pub(crate) fn entries_of<'a>(
     books: &Books<'a>,
     original: &[u8],
 ) -> Result<Entries<'a>, LedgerError> {
-    let paid = |id: &[u8]| match books.known_record(&books.id(id)?)? {
+    let paid = |id: &[u8]| match books.known_record(id)?.1 {
         Some(record @ (Record::Booked(..) | Record::Captured { .. })) => {
             books.entries(&record)?.ok_or(LedgerError::NoPayment)
         }

@@ -3,12 +3,12 @@
 use holdfast_formats::DecimalBuffer;
 
 use super::amount::Amount;
-use super::booking;
 use super::books::Books;
 use super::fact::Fact;
 use super::journal::Standing;
 use super::keys::Part;
 use super::update::Update;
+use super::{booking, spelling};
 use crate::error::LedgerError;
 use crate::keyspace::EvictionPolicy;
 
@@ -99,9 +99,12 @@ pub(crate) fn open(
     booking::book(books, update, &fact).map(|()| true)
 }
 
-/// `eur` beside `EUR` would be an account that nobody can pay, and whose name is taken for good.
+/// `eur` or `EUR ` beside `EUR` would be an account that nobody can pay, and whose name is taken for good.
 fn check_new_asset(books: &Books<'_>, asset: &[u8]) -> Result<(), LedgerError> {
     books.check_name("asset", asset)?;
+    if spelling::is_padded(asset) {
+        return Err(LedgerError::Padded("asset"));
+    }
     let assets = books.hash(Part::Assets)?;
     let folded = |name: &[u8]| str::from_utf8(name).ok().map(str::to_lowercase);
     let (own, buffer) = (folded(asset), &mut DecimalBuffer::new());

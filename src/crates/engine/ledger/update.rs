@@ -14,12 +14,12 @@ use super::codec::Writer;
 use super::fact::{Fact, Occasion};
 use super::generations::Times;
 use super::head::Head;
-use super::id::Id;
+use super::id::{Id, Uuid7};
 use super::journal::{self, Change};
 use super::keys::{Name, Part};
 use super::record::{Hold, Record};
 use super::volume::Volume;
-use super::{EFFECT, moments};
+use super::{EFFECT, VALUES_LEVEL, moments};
 use crate::commands::stream::ids;
 use crate::context::WriteContext;
 use crate::error::{CommandError, LedgerError};
@@ -119,9 +119,10 @@ impl Update {
         }
     }
 
-    /// Stores a final record.
+    /// Stores a final record. That of a hash which looks like a UUIDv7 of the future is kept for good.
     pub(super) fn put_record(&mut self, id: &Id<'_>, record: &Record<'_>, now: &Occasion<'_>) {
-        let Some(uuid) = id.timed() else {
+        let is_hash = |it: &Uuid7| now.level >= VALUES_LEVEL && it.is_far_ahead_of(now.wall_ms);
+        let Some(uuid) = id.timed().filter(|it| !is_hash(it)) else {
             return self.keep_record(id, record);
         };
         let (number, is_new) = self.head.generations.add(uuid.time_ms(), now);

@@ -9,7 +9,7 @@ use super::generations::Times;
 use super::head::{Due, Head};
 use super::keys::{Name, Part};
 use super::record::Record;
-use super::{booking, call, id, payments};
+use super::{booking, call, payments, spelling};
 use crate::context::WriteContext;
 use crate::error::{CommandError, LedgerError};
 use crate::keyspace::Expiry;
@@ -85,7 +85,7 @@ pub(crate) fn restore(
     let mut voided = Vec::new();
     for id in later_ids {
         if call::run(context, name, |books, update| {
-            payments::bar(books, update, &id, &Record::Voided)
+            payments::bar(books, update, &id)
         })? {
             voided.push(id);
         }
@@ -135,7 +135,7 @@ fn later_ids(
             let text = match (part, field.to_bytes(buffer)) {
                 (_, b"") => continue,
                 (Part::Generation(_), bytes) if let Ok(uuid) = Uuid::from_slice(bytes) => {
-                    *spelled = id::spell(uuid);
+                    *spelled = spelling::spell_uuid(uuid);
                     &spelled[..]
                 }
                 (_, text) => text,

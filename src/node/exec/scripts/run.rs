@@ -350,8 +350,11 @@ pub(super) fn finish(
             Ok(())
         }
     };
-    if let (Err(CommandError::Script { text, .. }), true) = (&mut result, running.pays) {
-        *text = payments::keep_refusals(core, running.earlier_refusals_count, text).into();
+    if let (Err(CommandError::Script { text, .. }), true) = (&mut result, running.pays)
+        && let Some(error) =
+            payments::settle_refusals(core, running.earlier_refusals_count).in_place_of(text)
+    {
+        *text = error.to_string().into();
     }
     limits::end(core, Scope::Script);
     result

@@ -16,6 +16,7 @@ use crate::ledger::books::Books;
 use crate::ledger::head::Due;
 use crate::ledger::history::{History, Recall};
 use crate::ledger::order::Kind;
+use crate::ledger::record::Record;
 use crate::ledger::{call, closing, id, payments, reversals, volume};
 
 pub(super) const ENTRIES: Command<Handler> =
@@ -68,6 +69,26 @@ pub fn prepare(keyspace: &Keyspace, database: DatabaseIndex, words: &[&[u8]]) {
     }
 }
 
+/// Like [`prepare`], for a line of a transaction. An earlier one may end the open hold that it refers to.
+pub fn prepare_queued(keyspace: &Keyspace, database: DatabaseIndex, words: &[&[u8]]) {
+    prepare(keyspace, database, words);
+    let Some(basis) = booking::in_line(words).and_then(|it| it.basis()) else {
+        return;
+    };
+    let context = ReadContext {
+        keyspace,
+        database,
+        caller: Caller::default(),
+    };
+    Recall::prepare(keyspace, || {
+        if let Ok(books) = Books::open(&context, words[1])
+            && let Ok((_, Some(hold @ Record::Held(_)))) = books.known_record(basis)
+        {
+            drop(books.entries(&hold));
+        }
+    });
+}
+
 /// It spares an ordinary payment the rehearsal.
 fn may_need_history(keyspace: &Keyspace, database: DatabaseIndex, words: &[&[u8]]) -> bool {
     let is = |name: &str| words[0][7..].eq_ignore_ascii_case(name.as_bytes());
@@ -99,9 +120,9 @@ fn rehearse(context: &ReadContext<'_>, words: &[&[u8]]) -> Result<(), CommandErr
         );
     }
     let books = Books::open(context, words[1])?;
-    if let (None, Some(booking)) = (books.record(&books.id(words[2])?)?, booking::in_line(words)) {
+    if let (None, Some(booking)) = (books.record(words[2])?.1, booking::in_line(words)) {
         match booking.kind {
-            Kind::Against(hold) => payments::check_source(&books, hold, &booking.orders[0])?,
+            Kind::Against(hold) => drop(payments::check_source(&books, hold, &booking.orders[0])?),
             Kind::Reverse(original, _) => drop(reversals::entries_of(&books, original)?),
             Kind::Transfer | Kind::Hold(_) => {}
         }

@@ -73,7 +73,7 @@ fn get(
     reply: &mut Reply,
 ) -> Result<(), CommandError> {
     let books = Books::open(context, args.next()?)?;
-    let Some(record) = books.record(&books.id(args.next()?)?)? else {
+    let (_, Some(record)) = books.record(args.next()?)? else {
         reply.null();
         return Ok(());
     };

@@ -7,8 +7,10 @@ mod history;
 mod old_data;
 mod parcels;
 mod reversals;
+mod rollbacks;
 mod spellings;
 mod time;
+mod values;
 mod volumes;
 mod whole;
 
@@ -188,6 +190,22 @@ fn a_change_logs_one_small_effect_and_replicas_get_ordinary_commands() {
 fn an_asset_has_one_letter_case_and_an_amount_may_have_an_exponent() {
     wallet().expect_starts(&[
         ("LEDGER.OPEN w eve eur", "-CONFLICT", false),
+        (
+            "LEDGER.OPEN w eve \"EUR\\r\"",
+            "-ERR the asset has a space",
+            false,
+        ),
+        (
+            "LEDGER.OPEN w eve ' USD'",
+            "-ERR the asset has a space",
+            false,
+        ),
+        (
+            "LEDGER.OPEN w eve \u{feff}EUR",
+            "-ERR the asset has a space",
+            false,
+        ),
+        ("LEDGER.OPEN w joe 'air miles'", ":1", true),
         ("LEDGER.OPEN w eve EUR OVERDRAFT 1E+1", ":1", true),
         ("LEDGER.OPEN w mia öre", ":1", true),
         ("LEDGER.OPEN w tom ÖRE", "-CONFLICT", false),
@@ -210,43 +228,6 @@ fn a_consumer_may_come_before_the_ledger() {
     let read = with_wallet(harness)
         .texts("XREADGROUP GROUP mail c COUNT 1 STREAMS hf-ledger:{w}:journal >");
     assert!(read.contains("kind open account cash"), "{read}");
-}
-
-#[test]
-fn a_refusal_outlives_a_rollback() {
-    let mut harness = wallet();
-    harness.book("LEDGER.HOLD w h ann bob 1");
-    let mut roll_back = |lines: &[&str]| {
-        let mark = harness.effects.mark();
-        harness.keyspace.open_undo_log();
-        ledger::refusals::begin(&mut harness.keyspace);
-        for line in lines {
-            let line = format!("LEDGER.{line}");
-            harness.execute_unreplicated(&line.split(' ').map(str::as_bytes).collect::<Vec<_>>());
-        }
-        harness.effects.truncate(mark);
-        drop(harness.keyspace.undo());
-        let are_kept = ledger::refusals::keep(&mut harness.engine(), 0);
-        harness.follow();
-        are_kept
-    };
-    assert!(!roll_back(&["OPEN new a EUR", "TRANSFER new t a b 1"]));
-    assert!(roll_back(&[
-        "TRANSFER w a ann bob 80",
-        "TRANSFER w b ann bob 80"
-    ]));
-    assert!(roll_back(&[
-        "VOID w h",
-        "CAPTURE w h",
-        "VOID w v",
-        "HOLD w v ann bob 1"
-    ]));
-    harness.expect_starts(&[
-        ("LEDGER.TRANSFER w b ann bob 80", "-REFUSED nofunds", false),
-        ("LEDGER.CAPTURE w h", "-REFUSED voided", false),
-        ("LEDGER.HOLD w v ann bob 2", "-REFUSED voided", false),
-        ("LEDGER.TRANSFER w a ann bob 100", "1", true),
-    ]);
 }
 
 #[test]

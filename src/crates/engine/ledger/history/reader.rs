@@ -188,7 +188,7 @@ fn search_file(
     hits: &mut Hits<'_>,
     decompressor: &mut Decompressor<'_>,
 ) -> io::Result<()> {
-    for page in file.pages_with(search.name())?.into_iter().rev() {
+    for page in file.pages_with(&search.names())?.into_iter().rev() {
         if !hits.is_complete() {
             let offer =
                 |entries: Vec<Stored<'_>>| entries.into_iter().rev().for_each(|it| hits.offer(it));

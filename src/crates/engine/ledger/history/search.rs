@@ -3,6 +3,7 @@
 use holdfast_formats::rdb::StreamId;
 
 use crate::ledger::journal::{Names, Stored};
+use crate::ledger::spelling;
 use crate::values::direction::Direction;
 use crate::values::stream::StreamValue;
 
@@ -10,15 +11,16 @@ use crate::values::stream::StreamValue;
 pub(in crate::ledger) enum Search {
     /// The entries of an id, the last payment against it, and its last reversal. The id is a key.
     Id(Vec<u8>),
-    /// So many first entries with a reference, from an entry back.
+    /// So many first entries with any spelling of a reference, from an entry back.
     Reference(Vec<u8>, StreamId, usize),
 }
 
 impl Search {
-    /// What the index of a volume has.
-    pub(super) fn name(&self) -> &[u8] {
+    /// What the index of a volume may have.
+    pub(super) fn names(&self) -> Vec<Vec<u8>> {
         match self {
-            Self::Id(name) | Self::Reference(name, ..) => name,
+            Self::Id(key) => vec![key.clone()],
+            Self::Reference(reference, ..) => spelling::common(reference),
         }
     }
 
@@ -79,7 +81,7 @@ impl<'s> Hits<'s> {
 
     fn wants(&mut self, names: &Names<'_>) -> bool {
         match self.search {
-            Search::Reference(reference, ..) => names.reference == reference,
+            Search::Reference(reference, ..) => spelling::are_same(reference, names.reference),
             Search::Id(id) if *names.id == **id => {
                 self.has_first = names.is_first;
                 true

@@ -8,8 +8,9 @@ use twox_hash::XxHash3_64;
 
 use super::{Basis, Change, Leg, Lifetime, Links, Payment, Reservation, Side, Standing, Terms};
 use crate::ledger::codec::{Reader, Writer};
-use crate::ledger::id::{self, UuidText};
+use crate::ledger::id;
 use crate::ledger::notes::Notes;
+use crate::ledger::spelling::UuidText;
 
 /// The name of the one field of a packed entry.
 pub const PACKED_FIELD: &[u8] = b"\xffLEDGER2";

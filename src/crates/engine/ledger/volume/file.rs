@@ -13,6 +13,7 @@ use zstd::bulk::{Compressor, Decompressor};
 use super::{Volume, VolumeName};
 use crate::ledger::codec::{Reader, Writer};
 use crate::ledger::journal::{BlockWriter, Names, Stored, entries_in};
+use crate::ledger::spelling;
 
 const MAGIC: &[u8; 8] = b"HFVOLUM\x01";
 /// The magic number, the volume, and the numbers of entry pages and of index pages.
@@ -83,6 +84,12 @@ impl Builder {
         for name in [&names.id, names.reference, &names.against, &names.original] {
             self.index
                 .extend((!name.is_empty()).then(|| (hash_of(name), page as u32)));
+        }
+        // A search tries only the common spellings of a reference.
+        if spelling::is_rare(names.reference)
+            && let Some(value) = spelling::value_of(names.reference)
+        {
+            self.index.push((hash_of(value.as_bytes()), page as u32));
         }
         self.block.push(entry);
         if self.block.len() >= PAGE_BYTES {
@@ -256,9 +263,18 @@ impl<'a> VolumeFile<'a> {
         Ok(low)
     }
 
-    /// The entry pages that may have an id or a reference, in rising order.
-    pub(in crate::ledger) fn pages_with(&self, name: &[u8]) -> io::Result<Vec<u64>> {
-        let hash = hash_of(name);
+    /// The entry pages that may have one of some ids or references, in rising order.
+    pub(in crate::ledger) fn pages_with(&self, names: &[Vec<u8>]) -> io::Result<Vec<u64>> {
+        let mut pages = Vec::new();
+        for name in names {
+            pages.extend(self.pages_with_hash(hash_of(name))?);
+        }
+        pages.sort_unstable();
+        pages.dedup();
+        Ok(pages)
+    }
+
+    fn pages_with_hash(&self, hash: u64) -> io::Result<Vec<u64>> {
         let page =
             self.page(self.entry_pages_count + index_page_of(hash, self.index_pages_count))?;
         let (mut reader, mut pages) = (Reader(&page), Vec::new());
@@ -269,8 +285,6 @@ impl<'a> VolumeFile<'a> {
             let number = number.ok_or_else(|| damaged("its index is malformed"))?;
             pages.extend((*low_half == (hash as u32).to_le_bytes()).then_some(number));
         }
-        pages.sort_unstable();
-        pages.dedup();
         Ok(pages)
     }
 

@@ -80,6 +80,50 @@ fn a_capture_of_0_releases_the_rest_once() {
 }
 
 #[test]
+fn a_capture_of_0_returns_the_entry_that_has_ended_its_hold() {
+    let mut harness = wallet();
+    for id in ["used", "voided", "captured", "expired PX 1", "due PX 2"] {
+        let (id, lifetime) = id.split_once(' ').unwrap_or((id, "EX 99"));
+        harness.book(&format!("LEDGER.HOLD w {id} ann bob 10 {lifetime}"));
+    }
+    harness.book("LEDGER.TRANSFER w parcel ann bob 10 AGAINST used");
+    harness.book("LEDGER.VOID w voided");
+    harness.book("LEDGER.CAPTURE w captured");
+    assert_eq!(harness.pass_ms(1), 1);
+    harness.wait_ms(1);
+    harness.book("LEDGER.CAPTURE w due 0");
+    for (id, state) in [
+        ("used", "spent"),
+        ("voided", "voided"),
+        ("expired", "expired"),
+        ("due", "expired"),
+    ] {
+        let entry = harness.texts(&format!("LEDGER.CAPTURE w {id} 0"));
+        assert!(!harness.outcome.changed, "{id}");
+        harness.expect_starts(&[
+            (
+                &format!("LEDGER.GET w {id}"),
+                &format!("state {state} entry {entry} "),
+                false,
+            ),
+            (
+                &format!("LEDGER.CAPTURE w {id}"),
+                &format!("-REFUSED {state}"),
+                false,
+            ),
+        ]);
+    }
+    harness.expect_starts(&[
+        ("LEDGER.CAPTURE w captured 0", "-CONFLICT", false),
+        ("LEDGER.CAPTURE w unused 0", "-NOHOLD", false),
+        ("LEDGER.VOID w unused", "+OK", true),
+        ("LEDGER.CAPTURE w unused 0", "-REFUSED voided", false),
+        ("LEDGER.HOLD w poor ann bob 500", "-REFUSED nofunds", true),
+        ("LEDGER.CAPTURE w poor 0", "-REFUSED nofunds", false),
+    ]);
+}
+
+#[test]
 fn an_overdue_hold_pays_no_parcel() {
     let mut harness = wallet();
     harness.book("LEDGER.HOLD w h ann bob 100 PX 5");

@@ -3,10 +3,10 @@
 use super::{Harness, old_wallet, uuid, wallet};
 
 const DAY_MS: i64 = 86_400_000;
-const RANDOM: &str = "3f2b8c1e-9d4a-4e7b-a1c6-5b0d7e9f2a34";
+pub(super) const RANDOM: &str = "3f2b8c1e-9d4a-4e7b-a1c6-5b0d7e9f2a34";
 
 /// As words of a line. The first is the standard one, and the last three have no hyphens.
-fn spellings(uuid: &str) -> [String; 8] {
+pub(super) fn spellings(uuid: &str) -> [String; 8] {
     let (capitals, hex) = (uuid.to_uppercase(), uuid.replace('-', ""));
     let bytes = (0..16).map(|at| format!("\\x{}", &hex[2 * at..][..2]));
     [
@@ -21,11 +21,11 @@ fn spellings(uuid: &str) -> [String; 8] {
     ]
 }
 
-fn transfer(id: &str) -> String {
+pub(super) fn transfer(id: &str) -> String {
     format!("LEDGER.TRANSFER w {id} ann bob 1")
 }
 
-fn assert_all_answer(harness: &mut Harness, ids: &[String], reply: &str) {
+pub(super) fn assert_all_answer(harness: &mut Harness, ids: &[String], reply: &str) {
     for id in ids {
         harness.expect_starts(&[(&transfer(id), reply, false)]);
     }
@@ -58,9 +58,6 @@ fn only_an_id_with_hyphens_is_judged_or_forgotten_by_its_time() {
     assert_all_answer(&mut harness, &kept, &entry);
     assert_all_answer(&mut harness, &gone, &forgotten);
     assert_all_answer(&mut harness, &spellings(&uuid(0, 4))[..5], "-TOOOLD");
-    let ahead = spellings(&uuid(99 * DAY_MS, 3));
-    assert_all_answer(&mut harness, &ahead[..5], "-ERR the time");
-    harness.book(&transfer(&ahead[7]));
     harness.book(&transfer(&spellings(&uuid(0, 4))[7]));
 }
 

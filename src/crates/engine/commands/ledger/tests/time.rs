@@ -110,8 +110,6 @@ fn a_record_stays_for_a_week_after_its_time_and_its_last_change() {
     let (held, ahead) = (uuid(0, 1), uuid(DAY_MS, 1));
     harness.book(&format!("LEDGER.HOLD w {held} ann bob 1"));
     harness.book(&format!("LEDGER.TRANSFER w {ahead} ann bob 1"));
-    let too_far = format!("LEDGER.TRANSFER w {} ann bob 1", uuid(DAY_MS + 1, 1));
-    harness.expect_starts(&[(&too_far, "-ERR the time in this UUIDv7", false)]);
     assert_eq!(harness.pass_ms(8 * DAY_MS), 0);
     assert_eq!(harness.pass_ms(DAY_MS), 1);
     let capture = format!("LEDGER.CAPTURE w {held}");

@@ -5,8 +5,9 @@ use std::io;
 
 use holdfast_formats::rdb::StreamId;
 
+use super::values::{MIXED, all_spellings, old_level_wallet};
 use super::{Harness, START_MS, old_wallet, uuid, wallet};
-use crate::commands::ledger::prepare;
+use crate::commands::ledger::{prepare, prepare_queued};
 use crate::commands::random_tests::Random;
 use crate::ledger::history::{Reader, Recall};
 use crate::ledger::journal::{Stored, entries_in};
@@ -347,4 +348,77 @@ fn an_archive_of_an_old_ledger_answers_again_as_volumes() {
             .starts_with("17")
     );
     assert_eq!(node.call("LEDGER.BALANCE w bob"), "0.00");
+}
+
+#[test]
+fn a_reference_is_found_in_any_spelling_at_any_age() {
+    let (mut node, references) = (Node::of(old_level_wallet()), all_spellings());
+    let mut ids = Vec::new();
+    for round in ["old", "new"] {
+        for (number, reference) in references.iter().enumerate() {
+            ids.insert(0, format!("{round}{number}"));
+            let line = format!("LEDGER.TRANSFER w {} cash bob 1 REF {reference}", ids[0]);
+            node.harness.book(&line);
+        }
+        node.harness.upgrade();
+    }
+    for count in [0, 40] {
+        node.pay(count);
+        for reference in references.iter().filter(|it| !it.starts_with('"')) {
+            let found = node.call(&format!("LEDGER.FIND w {reference}"));
+            assert_eq!(found, format!("0 {}", ids.join(" ")), "{reference}");
+        }
+        node.pass_ms(1);
+    }
+    assert!(
+        !node
+            .harness
+            .texts(&format!("XRANGE {JOURNAL} - +"))
+            .contains(MIXED)
+    );
+    let found = node.call(&format!("LEDGER.FIND w {}", references[0]));
+    assert_eq!(found, format!("0 {}", ids.join(" ")));
+}
+
+#[test]
+fn a_forgotten_uuid_answers_to_its_ulid() {
+    let mut node = Node::with_old_payments(40);
+    let resend = |id: &str| format!("LEDGER.TRANSFER w {id} ann bob 0.01 REF r1");
+    let (ulid, entry) = (
+        "01HF7YAT00FAY8VVR000000001",
+        node.call(&resend(&uuid(0, 1))),
+    );
+    assert_eq!(node.call(&resend(ulid)), entry);
+    assert!(
+        node.call(&format!("LEDGER.VOID w {ulid}"))
+            .starts_with("-CONFLICT")
+    );
+    node.call(&format!("LEDGER.REVERSE w back {ulid}"));
+    assert_eq!(node.call("LEDGER.BALANCE w bob"), "0.39");
+}
+
+#[test]
+fn a_transaction_may_end_an_old_hold_and_then_refer_to_it() {
+    for (line, start) in [
+        ("LEDGER.REVERSE w back h", "1"),
+        (
+            "LEDGER.TRANSFER w parcel ann bob 1 AGAINST h",
+            "-REFUSED spent",
+        ),
+    ] {
+        let mut node = Node::of(wallet());
+        node.harness.book("LEDGER.HOLD w h ann bob 5");
+        node.pay(40);
+        node.pass_ms(1);
+        assert!(!node.read_for(line), "{line}");
+        let words = Vec::from_iter(line.split(' ').map(str::as_bytes));
+        prepare_queued(&node.harness.keyspace, node.harness.database, &words);
+        node.harness
+            .keyspace
+            .ledger_recall
+            .get_mut()
+            .read(&node.files);
+        node.harness.book("LEDGER.CAPTURE w h");
+        node.harness.expect_starts(&[(line, start, true)]);
+    }
 }
