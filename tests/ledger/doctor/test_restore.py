@@ -36,12 +36,12 @@ def keys_of(wallet):
 
 
 def later_file(wallet):
-    """The voided ids and the ONCE records that `--keys-file later.jsonl` lists. The file is removed."""
+    """The voided ids and the deleted ONCE records that `--keys-file later.jsonl` lists. The file is removed."""
     path = wallet.directory / "later.jsonl"
     lines = [json.loads(line) for line in path.read_text().splitlines()]
     path.unlink()
     ids = {bytes.fromhex(it["detail"]["hex"]).decode("latin-1") for it in lines if it["reason"] == "voided"}
-    return ids, {it["key"] for it in lines if it["reason"] == "undone-once"}
+    return ids, {it["key"] for it in lines if it["reason"] == "deleted-once"}
 
 
 def expect_voided(wallet, *ids):
@@ -131,8 +131,32 @@ def test_the_server_voids_the_ids_that_a_backup_lacks_and_without_it_the_report_
     assert "PAYS AGAIN" in "".join(wallet.run("restore", "backup", "--into", wallet.url))
 
 
-@pytest.mark.parametrize("flags", [("--pattern", "wallet"), ("--pattern", "wallet", "--replace"), ("--replace",)])
-def test_the_once_records_of_undone_payments_are_named(node, wallet_at, flags):
+def test_a_drop_and_a_restore_are_audit_records(node, wallet_at):
+    wallet = wallet_at(node)
+    index = last_index(wallet, node, wallet.name)
+    wallet("DROP")
+    restore(wallet, node, "--to-index", index, "--pattern", wallet.name)
+    output, _ = wallet.run("history", node.directory, "--audit", "--json")
+    records = [(it["user"], it["status"], *it["command"][:2]) for it in map(json.loads, output.splitlines())]
+    assert records[-2:] == [("default", "ok", command, wallet.name) for command in ("LEDGER.DROP", "LEDGER.RESTORE")]
+
+
+def test_a_restore_voids_a_hash_and_a_ulid_in_all_spellings(node, wallet_at):
+    wallet, hashed = wallet_at(node), uuid7(1 << 47)
+    ulid, same = "1Z5E61X7AA9SXT3HJV1NZ9YAHM", "3f2b8c1e-9d4a-4e7b-a1c6-5b0d7e9f2a34"
+    wallet("HOLD", ulid, "cash", "bob", "1")
+    index = last_index(wallet, node, wallet.name)
+    wallet("TRANSFER", hashed, "cash", "bob", "1", "AGAINST", same)
+    assert "is intact" in wallet.run("ledger", "audit", wallet.url, wallet.name)[0]
+    restore(wallet, node, "--to-index", index, "--pattern", wallet.name, "--replace")
+    expect_voided(wallet, hashed, hashed.replace("-", ""))
+    with pytest.raises(ReplyError, match="REFUSED voided"):
+        wallet("CAPTURE", same)
+    assert "is intact" in wallet.run("ledger", "audit", wallet.url, wallet.name)[0]
+
+
+@pytest.mark.parametrize("flags", [("--pattern", "wallet"), ("--pattern", "wallet", "--replace"), ("--replace",), ("--exact", "--pattern", "[ow][na]*")])
+def test_the_once_records_of_undone_payments_are_deleted(node, wallet_at, flags):
     wallet = wallet_at(node)
 
     def pay(payment, ledger="wallet"):
@@ -145,12 +169,16 @@ def test_the_once_records_of_undone_payments_are_named(node, wallet_at, flags):
     pay("kept")
     index = last_index(wallet, node, wallet.name)
     pay("undone")
+    pay("reused")
+    node.call("SET", "once:reused", "another value")
     wallet_at(node, "other")
     pay("elsewhere", "other")
     wallet("DROP")
-    restore(wallet, node, "--to-index", index, *flags, "--keys-file", "later.jsonl", status=1)
-    assert later_file(wallet) == ({"undone"}, {"once:undone"})
-    node.call("DEL", "once:undone")
+    assert "1 ONCE records of undone payments would be deleted" in restore(wallet, node, "--to-index", index, *flags, "--dry-run")
+    assert node.call("EXISTS", "once:undone") == 1
+    restore(wallet, node, "--to-index", index, *flags, "--keys-file", "later.jsonl")
+    assert later_file(wallet) == ({"undone", "reused"}, {"once:undone"})
+    assert node.call("EXISTS", "once:kept", "once:reused", "once:elsewhere") == (1 if "--exact" in flags else 3)
     with pytest.raises(ReplyError, match="REFUSED voided"):
         pay("undone")
 

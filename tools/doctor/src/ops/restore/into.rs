@@ -114,13 +114,13 @@ fn check_result(
 ) -> Result<(), DoctorError> {
     restorer.flush();
     let (None, Some(on_surplus)) = (&restorer.tally.stopped, restorer.plan.on_surplus) else {
-        return undone::name_records_of_ledgers(state, selection, restorer);
+        return undone::settle_records_of_ledgers(state, selection, restorer);
     };
+    let records = undone::settle_records(state, selection, restorer);
     let keys = match surplus::settle(state, selection, restorer) {
         Err(error) if on_surplus == OnSurplus::Delete => return Err(error),
         result => result,
     };
-    let records = undone::name_records(state, selection, restorer);
     let tally = &mut restorer.tally;
     // `--replace` only names the newer keys, but a record that remains makes a retry fail.
     for (what, result, list) in [

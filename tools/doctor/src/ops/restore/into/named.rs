@@ -36,6 +36,8 @@ pub(crate) enum Reason {
     Deleted,
     /// A remaining ONCE record of a request that the restore has undone.
     UndoneOnce,
+    /// The ONCE record of a ledger's call that the restore has undone.
+    DeletedOnce,
     /// An id that the restore of this ledger has voided: escaped like a key, and as hexadecimal digits.
     Voided {
         id: String,
@@ -85,6 +87,10 @@ impl fmt::Display for Reason {
             Self::UndoneOnce => write!(
                 f,
                 "kept, but it is the ONCE record of an undone request; delete it, or a retry of that request will not run"
+            ),
+            Self::DeletedOnce => write!(
+                f,
+                "deleted, because it is the ONCE record of an undone payment"
             ),
             Self::Voided { id, .. } => write!(
                 f,

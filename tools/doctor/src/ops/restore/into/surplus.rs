@@ -135,7 +135,8 @@ fn scan(
     }
 }
 
-/// Leaves out the keys of the selected ledgers, and refuses to delete those of any other.
+/// Leaves out the keys of the selected ledgers and the ONCE records of their undone calls, and
+/// refuses to delete those of any other.
 fn without_ledgers<'n>(
     Restorer {
         plan, nodes, tally, ..
@@ -146,6 +147,7 @@ fn without_ledgers<'n>(
     let ledger_of = |name: &[u8]| (source, owner_of(name).unwrap_or(name).to_vec());
     let mut names = names.to_vec();
     names.retain(|name| !tally.selected_ledgers.contains(&ledger_of(name)));
+    names.retain(|name| !tally.settled_records.contains(&(source, name.to_vec())));
     if plan.on_surplus != Some(OnSurplus::Delete) {
         return Ok(names);
     }

@@ -31,6 +31,8 @@ pub(crate) struct Surplus {
     deleted: u64,
     /// The remaining ONCE records of undone requests.
     once_records: u64,
+    /// Those of undone payments.
+    deleted_once_records: u64,
 }
 
 /// What became of the selected keys. In a dry run, what would.
@@ -71,6 +73,9 @@ pub(crate) struct Tally {
     /// These, and those that were kept or refused.
     #[serde(skip)]
     pub(crate) selected_ledgers: BTreeSet<LedgerId>,
+    /// The ONCE records of their undone calls, each with its database.
+    #[serde(skip)]
+    pub(crate) settled_records: BTreeSet<(u64, Vec<u8>)>,
     /// The search indexes that were created again.
     pub(crate) indexes: Vec<String>,
     /// What is still gone, apart from keys.
@@ -119,6 +124,7 @@ impl Tally {
             Reason::WrittenMeanwhile => self.written_meanwhile += 1,
             Reason::Deleted => self.surplus.deleted += 1,
             Reason::UndoneOnce => self.surplus.once_records += 1,
+            Reason::DeletedOnce => self.surplus.deleted_once_records += 1,
             Reason::Voided { .. } => {}
             Reason::Refused(error) => {
                 self.refused += 1;
@@ -200,12 +206,32 @@ impl Tally {
             true => format!("dry run: {restored} keys would be restored into {server}\n"),
             false => format!("{restored} keys restored into {server}\n"),
         };
+        for (count, what) in self.counts().into_iter().filter(|it| it.0 > 0) {
+            let _ = writeln!(text, "{count} {what}");
+        }
+        let is = if self.dry_run { "would be" } else { "is" };
+        text.extend(self.ledgers.iter().map(|it| it.to_text(is)));
+        text += &self.named.to_text();
+        if let Some(why) = &self.stopped {
+            text += &match self.is_refused {
+                true => format!("REFUSED: {why}\nnothing was changed\n"),
+                false => format!(
+                    "STOPPED before the last key: {why}\nto restore the rest, remove the cause and run the command again, \
+                     with an absolute time in place of one like '10m ago'\n"
+                ),
+            };
+        }
+        text
+    }
+
+    /// The other lines of the text, each after its count.
+    fn counts(&self) -> Vec<(u64, String)> {
         let were = if self.dry_run { "would be" } else { "were" };
         let remedy = match self.undoes_flush {
             true => "--skip-flush repairs counters and lists, and --replace overwrites them",
             false => "--replace overwrites them",
         };
-        let others = [
+        vec![
             (
                 self.replaced,
                 "of them in place of existing keys".to_owned(),
@@ -223,6 +249,10 @@ impl Tally {
             (
                 self.surplus.once_records,
                 "ONCE records of undone requests REMAIN".to_owned(),
+            ),
+            (
+                self.surplus.deleted_once_records,
+                format!("ONCE records of undone payments {were} deleted"),
             ),
             (
                 self.indexes.len() as u64,
@@ -243,22 +273,6 @@ impl Tally {
                 self.evicted,
                 "keys were EVICTED by the server meanwhile".to_owned(),
             ),
-        ];
-        for (count, what) in others.iter().filter(|(count, _)| *count > 0) {
-            let _ = writeln!(text, "{count} {what}");
-        }
-        let is = if self.dry_run { "would be" } else { "is" };
-        text.extend(self.ledgers.iter().map(|it| it.to_text(is)));
-        text += &self.named.to_text();
-        if let Some(why) = &self.stopped {
-            text += &match self.is_refused {
-                true => format!("REFUSED: {why}\nnothing was changed\n"),
-                false => format!(
-                    "STOPPED before the last key: {why}\nto restore the rest, remove the cause and run the command again, \
-                     with an absolute time in place of one like '10m ago'\n"
-                ),
-            };
-        }
-        text
+        ]
     }
 }

@@ -1,5 +1,8 @@
-//! Names the ONCE records of the requests that a restore has undone, unless it rewinds them
-//! too. While such a record exists, a retry gets the old reply and changes nothing.
+//! Finds the ONCE records of the requests that a restore has undone. While such a record exists, a retry gets the old
+//! reply and changes nothing.
+//!
+//! Those of a ledger's calls are deleted, because the ledger refuses their retries. The others are named, unless the
+//! restore rewinds them too.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
@@ -20,7 +23,7 @@ use crate::ops::restore::target::Rebuilt;
 use crate::ops::selection::{Selection, Type};
 
 /// Reads the log after the state, and asks the server which of the records it still has.
-pub(super) fn name_records(
+pub(super) fn settle_records(
     state: &Rebuilt<'_>,
     selection: &Selection,
     restorer: &mut Restorer<'_>,
@@ -39,6 +42,7 @@ pub(super) fn name_records(
         on_surplus: plan.on_surplus,
         selected_ledgers: &tally.selected_ledgers,
         ledgers: ledgers.collect(),
+        of_payments: BTreeSet::new(),
     };
     let mut batches = state.later_batches()?;
     let (last, mut records) = (state.timeline.horizon(plan.interrupt)?, NameList::new());
@@ -51,6 +55,8 @@ pub(super) fn name_records(
             }
         }
     }
+    let mut of_payments = undone.of_payments;
+    of_payments.retain(|it| plan.database_for(it.0) == Some(it.0));
     records.for_each_group(&mut |database, names| {
         let replies = keys::ask(nodes, database, b"EXISTS", names)
             .map_err(|what| plan.endpoint.failed(what))?;
@@ -61,20 +67,51 @@ pub(super) fn name_records(
         }
         plan.interrupt.check()
     })?;
+    delete(of_payments, restorer)?;
     batches.check_is_complete()
 }
 
+fn delete(
+    records: BTreeSet<(u64, Vec<u8>)>,
+    Restorer {
+        plan, nodes, tally, ..
+    }: &mut Restorer<'_>,
+) -> Result<(), DoctorError> {
+    let command = if plan.is_dry_run {
+        b"EXISTS"
+    } else {
+        b"UNLINK"
+    };
+    let mut all = NameList::new();
+    for (database, name) in &records {
+        all.push(*database, name)?;
+    }
+    tally.settled_records = records;
+    all.for_each_group(&mut |database, names| {
+        let replies = keys::ask(nodes, database, command, names)
+            .map_err(|what| plan.endpoint.failed(what))?;
+        for (name, reply) in names.iter().zip(replies) {
+            match reply {
+                Ok(count) if count == b"0" => {}
+                Ok(_) => tally.note(database, name, Reason::DeletedOnce),
+                Err(_) => tally.note(database, name, Reason::UndoneOnce),
+            }
+        }
+        plan.interrupt.check()
+    })
+}
+
 /// For a restore that overwrites no key. A ledger that it brings back has lost its later calls all the same.
-pub(super) fn name_records_of_ledgers(
+pub(super) fn settle_records_of_ledgers(
     state: &Rebuilt<'_>,
     selection: &Selection,
     restorer: &mut Restorer<'_>,
 ) -> Result<(), DoctorError> {
     if restorer.tally.stopped.is_none()
-        && let Err(error) = name_records(state, selection, restorer)
+        && let Err(error) = settle_records(state, selection, restorer)
     {
         state.interrupt.check()?;
-        let what = "cannot list the ONCE records of undone payments";
+        let what = "cannot delete the ONCE records of undone payments";
         restorer
             .tally
             .missing
@@ -90,13 +127,15 @@ struct Undone<'u> {
     selected_ledgers: &'u BTreeSet<LedgerId>,
     /// The restored ledgers, until the log shows their restore. Each has its staged head.
     ledgers: BTreeMap<&'u LedgerId, &'u [u8]>,
+    /// The records that follow an undone change of a ledger, and that nothing has replaced since.
+    of_payments: BTreeSet<(u64, Vec<u8>)>,
 }
 
 impl Undone<'_> {
-    /// The remaining records that follow an undone change.
+    /// The remaining records that follow undone changes of other keys alone.
     fn records_in(&mut self, transaction: &[u8]) -> Vec<(u64, Vec<u8>)> {
         let (mut records, mut of_key, mut of_ledger) = (Vec::new(), false, false);
-        let (selection, deletes) = (self.selection, self.on_surplus == Some(OnSurplus::Delete));
+        let selection = self.selection;
         let Ok(_) = for_each_change(transaction, &mut |database, words| {
             let database = u64::from(database);
             let is_selected =
@@ -105,8 +144,12 @@ impl Undone<'_> {
                 [b"SET", name, value, b"PXAT", _] if value.starts_with(ONCE_RECORD_TAG) => {
                     let is_covered = is_selected(name)
                         && selection.wants_value(Type::String, Some(0), || value.len() as u64);
-                    if of_key && !is_covered || of_ledger && !(is_covered && deletes) {
-                        records.push((database, name.to_vec()));
+                    let record = (database, name.to_vec());
+                    self.of_payments.remove(&record);
+                    if of_ledger {
+                        self.of_payments.insert(record);
+                    } else if of_key && !is_covered {
+                        records.push(record);
                     }
                     (of_key, of_ledger) = (false, false);
                 }
@@ -115,6 +158,7 @@ impl Undone<'_> {
                 }
                 _ => {
                     for key in changed_keys(words) {
+                        self.of_payments.remove(&(database, key.to_vec()));
                         let id = (database, owner_of(key).unwrap_or(key).to_vec());
                         match self.selected_ledgers.contains(&id) {
                             true => of_ledger |= self.ledgers.contains_key(&id),
