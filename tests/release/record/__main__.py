@@ -19,7 +19,8 @@ from servers.clock import SteppingClock
 from servers.polling import wait_for
 from servers.resp3 import Client
 
-from . import interface, logins, migration, repairs, workload
+from ..fixtures import unpack
+from . import facts, interface, logins, migration, repairs, workload
 from .ledgers import Ledgers
 from .nodes import Nodes
 from .uploads import Uploads
@@ -39,7 +40,7 @@ def record_single(arguments, scratch):
         write_lines(arguments.output / "commands.txt", interface.commands(client))
         write_lines(arguments.output / "options.txt", interface.options(client, arguments.server))
         write_json(arguments.output / "flags.jsonl", interface.flags(client, arguments.server))
-        uploads, ledgers = Uploads(client), new_ledgers(arguments, scratch)
+        uploads, ledgers = Uploads(client), new_ledgers(arguments)
         write_around_snapshot(client, uploads, ledgers)
         reads = workload.reads(client)
         write_lines(arguments.output / "info-single.txt", interface.info_fields(client))
@@ -48,8 +49,8 @@ def record_single(arguments, scratch):
     record_directories(arguments, "single", directories, reads, ledgers)
 
 
-def new_ledgers(arguments, scratch):
-    return Ledgers(functools.partial(doctor, arguments), scratch / "ledger-archive")
+def new_ledgers(arguments):
+    return Ledgers(functools.partial(doctor, arguments))
 
 
 def write_around_snapshot(client, uploads, ledgers):
@@ -70,7 +71,7 @@ def record_cluster(arguments, scratch):
     with Nodes(arguments.server, arguments.port, directories, environment=clock.environment()) as nodes:
         leader = nodes.clients()[0]
         clock.set(-10)
-        uploads, ledgers = Uploads(leader), new_ledgers(arguments, scratch)
+        uploads, ledgers = Uploads(leader), new_ledgers(arguments)
         workload.before_snapshot(leader)
         uploads.before_snapshot()
         ledgers.before_snapshot(leader)
@@ -107,7 +108,7 @@ def record_directories(arguments, name, directories, reads, ledgers):
     folder = arguments.output / name
     for directory in directories:
         snapshot = (directory / "dump.rdb").read_bytes()
-        assert all(field in snapshot for field in (b"hf-piece", b"hf-script-flushes"))
+        assert all(field in snapshot for field in (b"hf-piece", b"hf-script-flushes", b"hf-volumes"))
         pack(directory, folder / directory.name)
     with Nodes(arguments.server, arguments.port, directories) as nodes:
         leader = nodes.clients()[0]
@@ -121,14 +122,23 @@ def record_directories(arguments, name, directories, reads, ledgers):
 
 
 def record_ledgers(client, ledgers, prefixes, fixture):
-    """The archive of some ledgers, and what the server and the doctor say about them. It ends with writes to them."""
+    """What the server and the doctor say about some ledgers. It ends with writes to them."""
     folder = fixture / "ledger"
-    pack(ledgers.archive, folder / "archive")
     write_json(folder / "reads.jsonl.zst", ledgers.reads(client, prefixes))
     write_json(folder / "resends.jsonl.zst", ledgers.resends(client, prefixes))
-    write_json(folder / "archived.jsonl.zst", ledgers.archived_entries(prefixes))
     write_json(folder / "reports.jsonl.zst", ledgers.reports(client, prefixes))
     write_json(folder / "continuation.jsonl.zst", ledgers.continuation(client, prefixes))
+
+
+def record_facts(arguments, scratch):
+    """Every form of a ledger's facts, with the digests that they lead to."""
+    unpack(facts.OLD_FIXTURE, scratch)
+    clock = SteppingClock(scratch)
+    clock.set(0)
+    options = ("--holdfast-clock-ahead-max", "0")
+    with Nodes(arguments.server, arguments.port, [scratch / "node-1"], environment=clock.environment(), options=options) as nodes:
+        lines = facts.Facts(nodes.clients()[0], functools.partial(doctor, arguments), scratch, clock).record()
+    write_lines(arguments.output / "facts.txt", lines)
 
 
 def record_repairs(arguments, scratch):
@@ -144,7 +154,8 @@ def record_repairs(arguments, scratch):
     assert (leaders / "configured-users").exists()
     for directory in directories:
         pack(directory, folder / directory.name)
-    with Nodes(arguments.server, arguments.port, directories) as nodes:
+    write_lines(folder / "node.conf", [repairs.USER_LINE])
+    with Nodes(arguments.server, arguments.port, directories, options=repairs.OPTIONS) as nodes:
         leader = nodes.clients()[0]
         assert repairs.reads(leader) == reads, "a restart changed the contents"
         write_json(folder / "reads.jsonl.zst", reads)
@@ -160,8 +171,9 @@ def record_migration(arguments, scratch):
         leader = nodes.clients()[0]
         reads, copy_state = migration.reads(leader), migration.copy_state(leader)
     snapshot = (directories[0] / "dump.rdb").read_bytes()
-    assert all(field in snapshot for field in (b"hf-source", b"hf-purge", b"hf-copy"))
-    assert any(b"HOLDFAST.COPY" in segment.read_bytes() for segment in directories[0].glob("wal/*.seg"))
+    assert all(field in snapshot for field in (b"hf-source", b"hf-purge", b"hf-copy", b"\0sealed\0"))
+    log = b"".join(segment.read_bytes() for segment in directories[0].glob("wal/*.seg"))
+    assert all(word in log for word in (b"HOLDFAST.COPY", b"\0sealed\0"))
     write(folder / "audit.jsonl", doctor(arguments, "history", directories[0], "--audit", "--json", "--raw").encode())
     for directory in directories:
         pack(directory, folder / directory.name)
@@ -196,7 +208,7 @@ def record_logins(arguments, scratch):
 def record_shards(arguments, scratch):
     """Two shards of one node, with moves before their snapshots, across that of the target, and after them."""
     ports, directories = [arguments.port, arguments.port + 1], [scratch / name / "node-1" for name in "12"]
-    ledgers = new_ledgers(arguments, scratch)
+    ledgers = new_ledgers(arguments)
 
     def start(shard):
         return Nodes(arguments.server, ports[shard - 1], [directories[shard - 1]], is_shard=True)
@@ -245,7 +257,8 @@ def record_shards(arguments, scratch):
         ledgers.go_on(first, ["{returns}"])
         ledgers.go_on(second, ["{before}", "{across}"])
         reads = {1: shard_reads(first), 2: shard_reads(second)}
-    assert any(b"PIECES" in segment.read_bytes() for segment in directories[1].glob("wal/*.seg"))
+    log = b"".join(segment.read_bytes() for segment in directories[1].glob("wal/*.seg"))
+    assert all(word in log for word in (b"PIECES", b"LEDGER.VOLUME"))
     doctor(arguments, "recover", *directories, "--output", scratch / "files")
     for shard, tags in TAGS_BY_SHARD.items():
         folder = arguments.output / f"shard-{shard}"
@@ -302,13 +315,14 @@ def record_history(arguments, scratch):
     folder, directory, backup = arguments.output / "history", scratch / "node-1", scratch / "backup"
     with Nodes(arguments.server, arguments.port, [directory]) as nodes:
         [client] = nodes.clients()
-        uploads, ledgers = Uploads(client), new_ledgers(arguments, scratch)
+        uploads, ledgers = Uploads(client), new_ledgers(arguments)
         write_around_snapshot(client, uploads, ledgers)
     # The restart drops what is not logged: when consumers were last seen.
     with Nodes(arguments.server, arguments.port, [directory]) as nodes:
         [client] = nodes.clients()
         client("SAVE")
         shutil.copy(directory / "dump.rdb", scratch / "before-flush.rdb")
+        shutil.copytree(directory / "volumes", scratch / "volumes")
         write_lines(folder / "ledger" / "index.txt", [client.info()["log_last_index"]])
         ledgers.drop(client, workload.PREFIXES)
         record_keys(arguments, client, directory, folder)
@@ -333,10 +347,19 @@ def record_history(arguments, scratch):
     with Nodes(arguments.server, arguments.port, [successor], options=("--import", scratch / "before-flush.rdb")) as nodes:
         wait_for(lambda: nodes.clients()[0]("SAVE"), "the import")
         doctor(arguments, "backup", successor, "--to", scratch / "taken-over", "--take-over")
+    shutil.copytree(successor, scratch / "with-ledgers")
+    # A start without `--import` removes the marker that has the file's path.
+    with Nodes(arguments.server, arguments.port, [successor]) as nodes:
+        [client] = nodes.clients()
         doctor(arguments, "backup", successor, "--to", scratch / "taken-over")
+        ledgers.drop(client, workload.PREFIXES)
+        client("SAVE")
+        doctor(arguments, "backup", successor, "--to", scratch / "taken-over")
+    for volumes in ("node-1/history/*/volumes", "backup/volumes", "encrypted/volumes"):
+        assert any(scratch.glob(f"{volumes}/*")), volumes
     for name in ("node-1", "backup", "taken-over", "successor", "encrypted", "backup.key"):
         pack(scratch / name, folder / name)
-    with Nodes(arguments.server, arguments.port, [successor]) as nodes:
+    with Nodes(arguments.server, arguments.port, [scratch / "with-ledgers"]) as nodes:
         record_ledgers(nodes.clients()[0], ledgers, workload.PREFIXES, folder)
 
 
@@ -414,6 +437,7 @@ def main():
         parser.error("the zstd program is missing")
     write_json(arguments.output / "doctor-flags.jsonl", interface.doctor_flags(arguments.doctor))
     for record in (
+        record_facts,
         record_single,
         record_history,
         record_journal,

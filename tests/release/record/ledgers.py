@@ -1,4 +1,4 @@
-"""Ledgers with every kind of entry and record, their journal archive, and the replies that describe them.
+"""Ledgers with every kind of entry and record, their volumes, and the replies that describe them.
 
 The replies use only the ledger's commands and its journal, so they hold for any storage format.
 """
@@ -7,15 +7,17 @@ import shlex
 import time
 import uuid
 from collections.abc import Callable, Iterable
-from pathlib import Path
 
 from servers.polling import wait_for
 from servers.resp3 import Client, ReplyError
 
 ID_SECONDS = "holdfast-ledger-id-seconds"
+JOURNAL_BYTES = "holdfast-ledger-journal-bytes"
+# Each round closes a few volumes.
+SMALL_JOURNAL = "3kb"
 DECADES_SECONDS = 2_000_000_000
 HOUR_MS = 3_600_000
-ACCOUNTS = ("bank", "ann", "shop", "fees", "cold", "desk:JPY", "ann:JPY", "mint", "whale", "b\xe9a\xff")
+ACCOUNTS = ("bank", "ann", "shop", "fees", "cold", "gone", "desk:JPY", "ann:JPY", "mint", "whale", "b\xe9a\xff")
 
 # A line is a command without `LEDGER.` and the ledger's name. `<name>` stands for a UUIDv7.
 OPENING = f"""
@@ -24,6 +26,7 @@ OPEN ann EUR
 OPEN shop EUR OVERDRAFT 5
 OPEN fees EUR
 OPEN cold EUR
+OPEN gone EUR
 OPEN b\xe9a\xff EUR
 OPEN desk:JPY JPY DECIMALS 0 OVERDRAFT UNLIMITED
 OPEN ann:JPY JPY
@@ -33,13 +36,14 @@ TRANSFER top-up bank ann 1000 MEMO 'Top-up by card'
 TRANSFER minted mint whale 9999999999999999999.999999999999999999
 HOLD thaw ann cold 3
 SET cold FROZEN YES
+SET gone CLOSED YES
 SET shop OVERDRAFT 50
 HOLD later-captured ann shop 30 EX {DECADES_SECONDS} MEMO Fuel
 HOLD later-voided ann shop 7
 """
 # These ids are hours old. All are forgotten, except for the open hold.
 OLD_IDS = """
-TRANSFER <paid> ann shop 1.01
+TRANSFER <paid> ann shop 1.01 REF order
 TRANSFER <refused> ann shop 99999
 HOLD <open> ann shop 2
 """
@@ -49,7 +53,7 @@ RECENT_IDS = (
     "HOLD <card> ann shop 9\nCAPTURE <card> 8.25\nHOLD <released> ann shop 4\nVOID <released>\nHOLD <waiting> ann shop 6",
 )
 # `#` stands for the number of the round. Other ids are never forgotten.
-BEFORE_ARCHIVING = f"""
+BEFORE_FORGETTING = f"""
 TRANSFER exchange-# ann bank 10.00 AND desk:JPY ann:JPY 1630 MEMO 'At 163'
 HOLD whole-# ann shop 5
 CAPTURE whole-#
@@ -62,15 +66,30 @@ TRANSFER nofunds-# ann shop 1 AND fees shop 500
 HOLD nofunds-hold-# fees shop 500
 TRANSFER noaccount-# ann nobody 1
 TRANSFER frozen-# ann cold 1
+TRANSFER closed-# ann gone 1
+TRANSFER order-# ann shop 9 AND shop fees 1 REF order DATE 2026-12-31
+REVERSE refund-# order-# AMOUNTS 2 2 0 MEMO Damaged
+REVERSE exceeds-# order-# AMOUNTS 2 8 0
+HOLD parcels-# ann shop 8 REF order
+TRANSFER parcel-# ann shop 3 AGAINST parcels-#
+HOLD used-# ann shop 2
+TRANSFER all-# ann shop 2 AGAINST used-#
+TRANSFER spent-# ann shop 1 AGAINST used-#
+HOLD rest-# ann shop 2
+TRANSFER some-# ann shop 1 AGAINST rest-#
+CAPTURE rest-# 0
+TRANSFER C0FFEE0000004000800000000000000# ann shop 0.10
 TRANSFER assets-# ann ann:JPY 1
 TRANSFER decimals-# ann shop 0.001
 TRANSFER overflow-# {" AND ".join(["mint whale 9999999999999999999"] * 10)}
 """
-AFTER_ARCHIVING = f"""
+AFTER_FORGETTING = f"""
 TRANSFER bytes-\xff-# ann b\xe9a\xff 0.07 MEMO '=\xc3\xab,"\xff'
 TRANSFER overdrawn-# shop bank 45
 HOLD part-# ann shop 60 MEMO Hotel
 CAPTURE part-# 2.10
+REVERSE forgotten-# <paid> AMOUNTS 1 0.01 DATE 2027-01-01
+TRANSFER chargeback-# cold ann 4 FORCE
 HOLD open-# ann shop 10 EX {DECADES_SECONDS} MEMO Deposit
 """
 SECOND_ROUND = "CAPTURE later-captured 12.34\nVOID later-voided\nSET ann OVERDRAFT 1.50"
@@ -80,15 +99,18 @@ CAPTURE open-1 4
 CAPTURE thaw
 CAPTURE <open>
 TRANSFER new ann shop 0.01
+TRANSFER last-parcel ann shop 5 AGAINST parcels-1
 """
+# Each exceeds what its original has left by one cent. Only entries in volumes show that.
+EXCESSIVE_REVERSALS = "REVERSE too-much order-1 AMOUNTS 2 7.01 0\nREVERSE too-late <paid> AMOUNTS 1 1.01"
 DISCARD_REPLY = "redis.call(ARGV[1], KEYS[1], unpack(ARGV, 2))"
 
 
 class Ledgers:
     """The ledger `PREFIXbooks` for each of several prefixes. Each gets one or two rounds of calls."""
 
-    def __init__(self, doctor: Callable[..., str], archive: Path) -> None:
-        self.doctor, self.archive = doctor, archive
+    def __init__(self, doctor: Callable[..., str]) -> None:
+        self.doctor = doctor
         self.first_replies: dict[str, list] = {}
         self.uuids: dict[tuple[str, int, str], str] = {}
 
@@ -107,32 +129,31 @@ class Ledgers:
 
     def go_on(self, client: Client, prefixes: list[str]) -> None:
         """Ends holds of the first round, and writes the second."""
-        self._write_round(client, prefixes, 2)
         self._write(client, prefixes, SECOND_ROUND, 2)
+        self._write_round(client, prefixes, 2)
 
     def _write_round(self, client: Client, prefixes: list[str], number: int) -> None:
-        def await_reply(call_id: str, text: str) -> None:
+        def await_end(call_id: str, state: str) -> None:
             for prefix in prefixes:
                 [command] = self._commands(prefix, f"GET {call_id}", number)
-                wait_for(lambda command=command: text in str(reply_of(client, command)), f"{text} for {command}")
+                wait_for(lambda it=command: f"'{state}'" not in str(reply_of(client, it)), f"the end of {command}")
 
-        self._write(client, prefixes, BEFORE_ARCHIVING, number)
-        await_reply("expired-#", "'expired'")
+        client("CONFIG", "SET", JOURNAL_BYTES, SMALL_JOURNAL)
+        self._write(client, prefixes, BEFORE_FORGETTING, number)
+        await_end("expired-#", "held")
         client("CONFIG", "SET", ID_SECONDS, 1)
         # A generation takes ids for a seventh of that time.
         time.sleep(0.3)
         self._write(client, prefixes, OLD_IDS, number)
-        await_reply("<paid>", "TOOOLD")
-        await_reply("<refused>", "TOOOLD")
+        await_end("<refused>", "refused")
         for lines in RECENT_IDS:
             self._write(client, prefixes, lines, number)
             time.sleep(0.3)
         client("CONFIG", "SET", ID_SECONDS, DECADES_SECONDS)
-        for prefix in prefixes:
-            journal = _journal(prefix)
-            self.doctor("journal", "archive", _url(client), "--to", self.archive, "--pattern", journal, "--older-than", "0s")
-            assert client("XLEN", journal) == 0
-        self._write(client, prefixes, AFTER_ARCHIVING, number)
+        self._write(client, prefixes, AFTER_FORGETTING, number)
+        # The leader closes the last volume within a cron period.
+        time.sleep(0.5)
+        assert all(client("EXISTS", key_of(_name(prefix), "volumes")) for prefix in prefixes)
 
     def _write(self, client: Client, prefixes: list[str], lines: str, number: int) -> None:
         for prefix in prefixes:
@@ -147,18 +168,20 @@ class Ledgers:
                 return word.replace("#", str(number))
             # The old ids of a round are newer than those that the round before has forgotten.
             hours = number - 5 if word in OLD_IDS else 1
-            return self.uuids.setdefault((prefix, number, word), _uuid7(hours * HOUR_MS))
+            return self.uuids.setdefault((prefix, number, word), uuid7(hours * HOUR_MS))
 
         split = map(shlex.split, lines.strip().split("\n"))
         return [[f"LEDGER.{verb}", _name(prefix), *map(expand, words)] for verb, *words in split]
 
     def reads(self, client: Client, prefixes: Iterable[str]) -> list:
-        """Pairs of command and reply: every account, statement and id, past balances, and the entries in memory."""
+        """Pairs of command and reply: every account, statement, id and reference, past balances, and the entries in memory."""
         commands = []
         for prefix in prefixes:
-            name, entries = _name(prefix), client("XRANGE", _journal(prefix), "-", "+")
-            first_ms, last_ms = (int(entry[0].split("-")[0]) for entry in (entries[0], entries[-1]))
-            commands.append(["XRANGE", _journal(prefix), "-", "+"])
+            name = _name(prefix)
+            # The first of these entries is in a volume.
+            entries = (client("LEDGER.GET", name, it)["entry"] for it in ("order-1", "open-1"))
+            first_ms, last_ms = (int(entry.split("-")[0]) for entry in entries)
+            commands += [["XRANGE", key_of(name), "-", "+"], ["LEDGER.FIND", name, "order"]]
             for account in ACCOUNTS:
                 commands += [[f"LEDGER.{verb}", name, account] for verb in ("ACCOUNT", "BALANCE", "STATEMENT")]
             for account in ("ann", "shop"):
@@ -169,10 +192,10 @@ class Ledgers:
         return [[command, reply_of(client, command)] for command in commands]
 
     def resends(self, client: Client, prefixes: Iterable[str]) -> list:
-        """Pairs of command and reply that change nothing: each call with its first reply or TOOOLD, and conflicts."""
+        """Pairs of command and reply that change nothing: each call with its first reply, and conflicts. A forgotten refusal gets TOOOLD."""
         pairs = []
         for prefix in prefixes:
-            forgotten = {text for (*_, word), text in self.uuids.items() if word in ("<paid>", "<refused>")}
+            forgotten = {text for (*_, word), text in self.uuids.items() if word == "<refused>"}
             for command, first in self._calls_with_ids(prefix):
                 reply = reply_of(client, command)
                 assert "TOOOLD" in str(reply) if command[2] in forgotten else reply == first, (command, first, reply)
@@ -184,32 +207,29 @@ class Ledgers:
     def _calls_with_ids(self, prefix: str) -> list:
         return [pair for pair in self.first_replies[prefix] if pair[0][0] not in ("LEDGER.OPEN", "LEDGER.SET")]
 
-    def archived_entries(self, prefixes: Iterable[str]) -> list:
-        """Pairs of a journal's key and what `journal read` prints for it."""
-        return [[key, self.doctor("journal", "read", self.archive, key)] for key in map(_journal, prefixes)]
-
     def reports(self, client: Client, prefixes: Iterable[str]) -> list:
-        """Pairs of arguments and output of `holdfast-doctor ledger`. The arguments lack the URL and `--archive`."""
+        """Pairs of arguments and output of `holdfast-doctor ledger`. The arguments lack the source."""
         lines = []
         for name in map(_name, prefixes):
             lines += [["audit", name], *(["statement", name, it, "--json"] for it in ("ann", "shop", "whale"))]
-        return [
-            [[verb, *words], self.doctor("ledger", verb, _url(client), *words, "--archive", self.archive)]
-            for verb, *words in lines
-        ]
+            lines += [[verb, name, "--to", "json"] for verb in ("balances", "export")]
+        return [[[verb, *words], self.doctor("ledger", verb, url_of(client), *words)] for verb, *words in lines]
 
     def drop(self, client: Client, prefixes: Iterable[str]) -> None:
         for name in map(_name, prefixes):
             assert client("LEDGER.DROP", name) == 1
 
     def continuation(self, client: Client, prefixes: Iterable[str]) -> list:
-        """Pairs of command and reply that end open holds and pay."""
+        """Pairs of command and reply that end open holds, pay and reverse."""
         pairs = []
         for prefix in prefixes:
             calls = self._commands(prefix, CONTINUATION, 1)
             commands = [["EVAL", DISCARD_REPLY, "1", name, verb, *words] for verb, name, *words in calls]
             commands += self._commands(prefix, "VOID <waiting>\nBALANCE ann\nBALANCE shop\nBALANCE cold", 1)
             pairs += [[command, client(*command)] for command in commands]
+            for command in self._commands(prefix, EXCESSIVE_REVERSALS, 1):
+                pairs.append([command, reply := reply_of(client, command)])
+                assert reply["error"].startswith("REFUSED exceeds"), reply
         return pairs
 
 
@@ -217,16 +237,15 @@ def _name(prefix: str) -> str:
     return f"{prefix}books"
 
 
-def _journal(prefix: str) -> str:
-    name = _name(prefix)
-    return f"hf-ledger::{name}:journal" if "{" in name else f"hf-ledger:{{{name}}}:journal"
+def key_of(name: str, part: str = "journal") -> str:
+    return f"hf-ledger::{name}:{part}" if "{" in name else f"hf-ledger:{{{name}}}:{part}"
 
 
-def _url(client: Client) -> str:
+def url_of(client: Client) -> str:
     return f"redis://127.0.0.1:{client.socket.getpeername()[1]}"
 
 
-def _uuid7(offset_ms: int) -> str:
+def uuid7(offset_ms: int) -> str:
     time_ms = time.time_ns() // 1_000_000 + offset_ms
     random = uuid.uuid4().hex
     return str(uuid.UUID(f"{time_ms:012x}7{random[13:]}"))

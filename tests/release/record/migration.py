@@ -1,4 +1,4 @@
-"""The writes of format levels 7 and 8: the copy of a Redis Cluster and its state, the stages of an import, a purge with its sender, and audit records."""
+"""The writes of format levels 7 to 9: the copy of a Redis Cluster with its state, note and sealed password, the stages of an import, a purge with its sender, and audit records."""
 
 from pathlib import Path
 
@@ -10,6 +10,8 @@ from servers.wire import encode
 from .nodes import Nodes
 
 SETTINGS = {"snapshot_": ("holdfast-accept-failover", "yes"), "log_": ("holdfast-psync-command", "renamed")}
+# `migrate` writes JSON in hexadecimal.
+NOTE = b"{}".hex()
 IMPORT_OPTIONS = ("--holdfast-files-dir", "../files", "--maxmemory", "64mb")
 # It exceeds `maxmemory`, so the next command fails. No dry run finds that, because a dry run skips scripts.
 LARGE_WRITE = ("EVAL", "redis.call('SETRANGE', 'large', 90000000, 'x')", 0)
@@ -29,21 +31,25 @@ def copy_and_promote(nodes: Nodes, redis: Node) -> None:
     leader("HOLDFAST", "HISTORY", "PURGE")
     wait_for(lambda: all(it.info()["history_last_purge_time_ms"] != "0" for it in nodes.nodes), "the purge")
     leader("CONFIG", "SET", *SETTINGS["snapshot_"])
+    # Redis has no password, and accepts any if the user is named.
+    leader("CONFIG", "SET", "masteruser", "default", "masterauth", "first")
     leader("REPLICAOF", "127.0.0.1", redis.port, "CLUSTER")
     wait_for(lambda: leader.info()["master_link_status"] == "up" and leader("EXISTS", "snapshot_copied"), "the copy")
+    leader("HOLDFAST", "NOTE", NOTE)
     for client in nodes.clients():
-        client("SAVE")
+        wait_for(lambda client=client: client("SAVE"), "the end of another snapshot")
 
     redis.call("SET", "log_copied", "two")
     leader, follower, _ = nodes.clients()
     leader("REPLICAOF", "NO", "ONE")
-    leader("ACL", "SETUSER", "operator", "on", ">password", "~*", "+@all")
+    leader("ACL", "SETUSER", "operator", "on", ">password", "~*", "+@all", "-holdfast|note")
     follower("AUTH", "operator", "password")
     follower("CONFIG", "SET", *SETTINGS["log_"])
+    follower("CONFIG", "SET", "masterauth", "second")
     follower("SELECT", 3)
     follower("FLUSHDB")
     nodes.clients()
-    nodes.nodes[2].call("SAVE")
+    wait_for(lambda: nodes.nodes[2].call("SAVE"), "the end of another snapshot")
 
 
 def copy_state(client: Client) -> list[str]:
@@ -58,6 +64,7 @@ def reads(client: Client) -> list:
         ["MGET", "snapshot_copied", "log_copied"],
         ["DEBUG", "DIGEST"],
         ["ACL", "LIST"],
+        ["CONFIG", "GET", "masterauth"],
         *(["CONFIG", "GET", name] for name, _ in SETTINGS.values()),
     ]
     return [[command, client(*command)] for command in commands]

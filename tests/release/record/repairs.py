@@ -7,7 +7,9 @@ from servers.resp3 import Client, ReplyError
 
 from .nodes import Nodes
 
-OPTIONS = ("--holdfast-self-repair", "yes", "--user", "configured", "on", ">password", "+ping")
+# A start without this line would delete the user.
+USER_LINE = "user configured on >password +ping"
+OPTIONS = ("--holdfast-self-repair", "yes", *f"--{USER_LINE}".split())
 PREFIXES = ("snapshot_", "log_")
 SETTINGS = {"snapshot_": ("holdfast-self-repairs-per-day", "7"), "log_": ("holdfast-read-leases", "yes")}
 FILL = "for number = 1, 3000 do redis.call('HSET', 'row:' .. number, 'text', string.rep('x', 500)) end"

@@ -73,6 +73,7 @@ SETTINGS_IN_SNAPSHOT = {
     "holdfast-json-depth-max": "64",
     "maxmemory-samples": "9",
     "holdfast-ledger-legs-max": "17",
+    "masterauth": "sealed in the snapshot",
     "holdfast-maxmemory-users": "snapshot_-shop 80% log_-shop 2gb",
 }
 SETTINGS_IN_LOG = {
