@@ -249,3 +249,6 @@ impl<'a> Fact<'a> {
         })
     }
 }
+
+#[cfg(test)]
+mod tests;
