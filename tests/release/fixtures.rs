@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use serde_json::Value as Json;
 
 /// The folders of all releases, oldest first.
-pub(crate) const RELEASES: [&str; 7] = [
+pub(crate) const RELEASES: [&str; 8] = [
     "release-0.1.0",
     "release-0.2.0",
     "release-0.3.0",
@@ -15,6 +15,7 @@ pub(crate) const RELEASES: [&str; 7] = [
     "release-0.5.0",
     "release-0.6.0",
     "release-0.7.0",
+    "release-0.8.0",
 ];
 pub(crate) const FIRST_RELEASE: &str = RELEASES[0];
 pub(crate) const NEWEST_RELEASE: &str = RELEASES[RELEASES.len() - 1];

@@ -4,8 +4,7 @@ use std::collections::BTreeSet;
 
 use serde_json::Value as Json;
 
-use crate::fixtures::{NEWEST_RELEASE, json_lines, words};
-use crate::interface::kept_names;
+use crate::fixtures::{NEWEST_RELEASE, json_lines, lines, words};
 use crate::nodes::Nodes;
 
 #[test]
@@ -44,7 +43,7 @@ fn check_names(mut nodes: Nodes, role: &str) {
     for mut client in nodes.clients() {
         assert_eq!(client.ask(&["SAVE"]), "OK");
     }
-    let recorded = kept_names(&format!("http-{role}.txt"));
+    let recorded = lines(&format!("{NEWEST_RELEASE}/http-{role}.txt"));
     // The pages lag behind the node, and the charts need a few seconds for their first point.
     nodes.wait_for(|nodes| {
         let mut client = nodes.try_clients()?.remove(0);

@@ -9,8 +9,8 @@ use crate::nodes::Nodes;
 
 const UNKNOWN_OPTION: &str = "no-such-option";
 
-/// How the names of options begin that the last release had, and that may be ignored now.
-const RETIRED_OPTIONS: [&str; 8] = [
+/// How the names of options begin that the last release accepted, and that may be ignored now.
+const RETIRED_OPTIONS: [&str; 9] = [
     "--holdfast-batch",
     "--holdfast-full-disk-wait-ms",
     "--holdfast-held-bytes-max",
@@ -18,6 +18,7 @@ const RETIRED_OPTIONS: [&str; 8] = [
     "--holdfast-move-",
     "--holdfast-receipt-bytes-max",
     "--holdfast-shard-poll-period-ms",
+    "--holdfast-strict-addresses",
     "--holdfast-tight-disk-bytes",
 ];
 
@@ -174,22 +175,9 @@ fn leaders_and_followers_report_every_info_field() {
 
 /// `list` is a file of the last release.
 fn assert_none_missing(list: &str, mut exists: impl FnMut(&str) -> bool) {
-    let mut missing = kept_names(list);
+    let mut missing = lines(&format!("{NEWEST_RELEASE}/{list}"));
     missing.retain(|name| !exists(name));
     assert!(missing.is_empty(), "missing from {list}: {missing:?}");
-}
-
-/// The lines of a list of the last release, without the fields and metrics that are gone since.
-pub(crate) fn kept_names(list: &str) -> Vec<String> {
-    const GONE: [&str; 4] = [
-        "config_pending",
-        "config_dropped",
-        "status.options.pending",
-        "status.options.dropped",
-    ];
-    let mut names = lines(&format!("{NEWEST_RELEASE}/{list}"));
-    names.retain(|name| !GONE.iter().any(|it| name.contains(it)));
-    names
 }
 
 /// Adds an unknown option, so that no server starts. If that is the only error, the other arguments

@@ -19,6 +19,7 @@ pub(crate) fn check_reads(nodes: &mut Nodes, fixture: &str) {
 pub(crate) fn check_replies(client: &mut Client, file: &str) {
     let pairs = json_lines(file);
     let has_old_ledgers = pairs.iter().any(|pair| is_head(&pair[1], '1'));
+    let has_archives = file.starts_with("release-0.7.0/");
     for pair in pairs {
         let (command, mut recorded) = (words(&pair[0]), pair[1].clone());
         if command == ["RAFT", "STATUS"] {
@@ -32,7 +33,8 @@ pub(crate) fn check_replies(client: &mut Client, file: &str) {
             .any(|it| command[0].starts_with(it));
         assert!(
             agrees(&reply, &recorded, has_doubles)
-                || answers_for_old_entries(&reply, &recorded)
+                || is_error(&recorded, "TOOOLD") && is_error(&reply, "TOOOLD")
+                || has_archives && answers_for_old_entries(&reply, &recorded)
                 || has_old_ledgers && is_converted(&command, &reply, &recorded),
             "{file}: {command:?}\n   found: {reply}\nrecorded: {recorded}"
         );
@@ -65,11 +67,15 @@ fn agrees(reply: &Json, recorded: &Json, has_doubles: bool) -> bool {
 /// Where release 0.7.0 had forgotten an id, the entries now tell its first reply, unless they are archived. The recorded
 /// balances show that it has not paid again.
 fn answers_for_old_entries(reply: &Json, recorded: &Json) -> bool {
-    let is = |it: &Json, code: &str| it["error"].as_str().is_some_and(|it| it.starts_with(code));
-    match is(recorded, "TOOOLD") {
-        true => is(reply, "TOOOLD") || is(reply, "ARCHIVED") || reply.is_string(),
-        false => is(recorded, "ARCHIVED") && is(reply, "ARCHIVED"),
+    match is_error(recorded, "TOOOLD") {
+        true => is_error(reply, "ARCHIVED") || reply.is_string(),
+        false => is_error(recorded, "ARCHIVED") && is_error(reply, "ARCHIVED"),
     }
+}
+
+fn is_error(reply: &Json, code: &str) -> bool {
+    let text = reply["error"].as_str();
+    text.is_some_and(|it| it.starts_with(code))
 }
 
 /// Whether a key of a ledger differs only by its conversion, which rewrites the head and takes the mark out of each

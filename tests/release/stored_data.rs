@@ -108,6 +108,8 @@ fn an_interrupted_import_is_not_served() {
         "release-0.6.0/interrupted-import/snapshot",
         "release-0.7.0/interrupted-import/log",
         "release-0.7.0/interrupted-import/snapshot",
+        "release-0.8.0/interrupted-import/log",
+        "release-0.8.0/interrupted-import/snapshot",
     ] {
         let mut nodes = Nodes::open(fixture, 1);
         let mut client = nodes.wait_for(|nodes| {

@@ -78,10 +78,9 @@ fn check_journal(fixture: &str) {
 
 #[test]
 fn the_archive_of_a_ledger_returns_the_entries_that_were_trimmed() {
-    for release in releases_since("0.7.0") {
-        for part in ["single", "cluster", "shard-1", "shard-2", "history"] {
-            check_ledger_archive(&format!("{release}/{part}/ledger"));
-        }
+    // Later releases have volumes.
+    for part in ["single", "cluster", "shard-1", "shard-2", "history"] {
+        check_ledger_archive(&format!("release-0.7.0/{part}/ledger"));
     }
 }
 
@@ -375,6 +374,7 @@ fn check_restore_against(fixture: &str, inputs: &[&str], snapshot: &str) {
         Some(FIRST_RELEASE) => (&[], 12),
         Some("release-0.2.0") => (&["--to", "rdb14"], 15),
         Some("release-0.7.0") => (&["--to", "rdb14"], 28),
+        Some("release-0.8.0") => (&["--to", "rdb14"], 31),
         _ => (&["--to", "rdb14"], 25),
     };
     let restore = [&["restore"], inputs, format, &["--output", "restored.rdb"]].concat();
