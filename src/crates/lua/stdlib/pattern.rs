@@ -28,11 +28,16 @@ pub(super) struct Matcher<'s> {
 
 type Found = Result<Option<usize>, NativeError>;
 
+/// Lua 5.1 reads a pattern as a C string, so it ends at its first zero byte.
+pub(super) fn before_zero(pattern: &[u8]) -> &[u8] {
+    memchr::memchr(0, pattern).map_or(pattern, |end| &pattern[..end])
+}
+
 impl<'s> Matcher<'s> {
     pub(super) fn new(subject: &'s [u8], pattern: &'s [u8], frame: &'s Frame<'s>) -> Self {
         Self {
             subject,
-            pattern,
+            pattern: before_zero(pattern),
             captures: Vec::new(),
             depth: 0,
             frame,
@@ -69,7 +74,7 @@ impl<'s> Matcher<'s> {
 
     /// The end of the pattern's first item, if that is a class which every match starts with.
     fn required_first(&self) -> Option<usize> {
-        if let [] | [0 | b'(' | b')' | b'$', ..] | [ESCAPE, b'b' | b'f' | b'0'..=b'9', ..] =
+        if let [] | [b'(' | b')' | b'$', ..] | [ESCAPE, b'b' | b'f' | b'0'..=b'9', ..] =
             self.pattern
         {
             return None;
@@ -122,8 +127,6 @@ impl<'s> Matcher<'s> {
                 return Ok(Some(at));
             };
             match (byte, self.byte(item + 1)) {
-                // Lua 5.1 reads patterns as C strings.
-                (0, _) => return Ok(Some(at)),
                 (b'(', Some(b')')) => return self.open(Capture::Position(at), at, item + 2),
                 (b'(', _) => return self.open(Capture::Open(at), at, item + 1),
                 (b')', _) => return self.close(at, item + 1),

@@ -2,7 +2,7 @@
 
 use mlua::Lua;
 
-use super::pattern::Matcher;
+use super::pattern::{Matcher, before_zero};
 use crate::ffi::{self, Frame};
 use crate::native::{self, Named, Returned, Value, bad_argument, text};
 use crate::output::{Output, TOO_LARGE};
@@ -55,7 +55,8 @@ fn find(frame: &Frame<'_>) -> Returned {
     let (subject, pattern) = (frame.string(1)?, frame.string(2)?);
     let from = start(frame.optional_number(3)?, subject.len());
     let is_special = |byte: &u8| b"^$*+?.([%-".contains(byte);
-    if frame.value(4).is_true() || !pattern.iter().any(is_special) {
+    // A plain search takes the whole pattern, with what follows a zero byte.
+    if frame.value(4).is_true() || !before_zero(pattern).iter().any(is_special) {
         let found = memchr::memmem::find(&subject[from..], pattern);
         frame.take_bytes(found.unwrap_or(subject.len() - from))?;
         return match found {

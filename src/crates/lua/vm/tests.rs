@@ -317,6 +317,28 @@ fn a_nil_that_a_script_stores_shortens_an_array_as_in_redis() {
 }
 
 #[test]
+fn a_pattern_ends_at_a_zero_byte_unless_the_search_is_plain() {
+    let mut server = Server::new("");
+    for (call, result) in [
+        (r"find('a\0\0\0\7', '\0\0\0.')", "nil"),
+        (r"find('a\0\0\0.', '\0\0\0.')", "2"),
+        (r"find('xab', 'a.\0c')", "2"),
+        (r"match('ba', 'a$\0c')", "a"),
+        (r"gsub('aa', 'a$\0', 'x')", "ax"),
+    ] {
+        let code = format!("return tostring((string.{call}))");
+        assert_eq!(server.run(&code).unwrap(), result, "{call}");
+    }
+    for (pattern, error) in [
+        (r"[a\0]", "missing ']'"),
+        (r"a%\0", "ends with '%'"),
+        (r"%ba\0", "unbalanced pattern"),
+    ] {
+        server.assert_fails(&format!("string.match('a', '{pattern}')"), error);
+    }
+}
+
+#[test]
 fn a_long_bracket_ends_only_at_its_own_level() {
     let mut server = Server::new("");
     let code = "--[=[ ]] ]=] return [==[a]]]=]]===]b]==] .. [[c]] .. ({'d'})[1] --[= comment";
