@@ -61,8 +61,8 @@ fn every_file_is_valid_as_far_as_the_official_checker_recorded() {
     }
 }
 
-#[cfg(feature = "real-server")]
 #[test]
+#[ignore = "needs redis-check-aof; CI runs it"]
 fn every_file_is_valid_as_far_as_the_official_checker_says() {
     let mut compared = 0;
     let folders = bundled_or_external(&["aof"][..], &["aof", "fixtures"]);

@@ -6,7 +6,6 @@ mod hostile;
 mod model;
 mod newer;
 mod positions;
-#[cfg(feature = "real-server")]
 mod real_server;
 mod round_trip;
 mod samples;

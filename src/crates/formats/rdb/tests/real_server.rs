@@ -1,6 +1,6 @@
 //! Tests against a real redis-server: it loads our files and exchanges DUMP payloads with us.
 //!
-//! Built only with the feature `real-server`. Fails without `redis-server` and `redis-check-rdb` 7.0 or newer.
+//! Run only with `--ignored`. Fails without `redis-server` and `redis-check-rdb` 7.0 or newer.
 
 use std::net::{TcpListener, TcpStream};
 use std::path::Path;
@@ -100,6 +100,7 @@ fn sample(name: &str) -> Keyspace {
 }
 
 #[test]
+#[ignore = "needs redis-server; CI runs it"]
 fn redis_loads_what_the_writer_makes() {
     let folder = tempfile::tempdir().expect("a folder");
     for name in [
@@ -137,6 +138,7 @@ fn redis_loads_what_the_writer_makes() {
 }
 
 #[test]
+#[ignore = "needs redis-server; CI runs it"]
 fn payloads_round_trip_through_redis() {
     let folder = tempfile::tempdir().expect("a folder");
     let mut keyspace = sample(redis_7_sample());
