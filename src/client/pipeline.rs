@@ -149,6 +149,8 @@ fn first_key<'a>(arguments: &[&'a [u8]]) -> Option<&'a [u8]> {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     fn parsed(input: &[u8], count_max: usize) -> (Vec<(usize, usize)>, Rest) {
@@ -165,19 +167,15 @@ mod tests {
     fn complete_commands_are_parsed_and_the_rest_is_classified() {
         let ping = b"*1\r\n$4\r\nPING\r\n";
         let two = [&ping[..], ping].concat();
-        assert!(
-            matches!(parsed(&two, 9), (found, Rest::Unfinished) if found == [(1, 14), (1, 28)])
-        );
-        assert!(matches!(parsed(&two, 1), (found, Rest::More) if found == [(1, 14)]));
+        assert_matches!(parsed(&two, 9), (found, Rest::Unfinished) if found == [(1, 14), (1, 28)]);
+        assert_matches!(parsed(&two, 1), (found, Rest::More) if found == [(1, 14)]);
         let with_nothing = [&ping[..], b"*0\r\n*1\r\n$1"].concat();
-        assert!(matches!(
-            parsed(&with_nothing, 9),
-            (found, Rest::Unfinished) if found == [(1, 14), (0, 18)]
-        ));
+        assert_matches!(parsed(&with_nothing, 9),
+            (found, Rest::Unfinished) if found == [(1, 14), (0, 18)]);
         let inline = [&ping[..], b"PING\r\n"].concat();
-        assert!(matches!(parsed(&inline, 9), (found, Rest::Inline) if found == [(1, 14)]));
+        assert_matches!(parsed(&inline, 9), (found, Rest::Inline) if found == [(1, 14)]);
         let malformed = [&ping[..], b"*1\r\n!4\r\n"].concat();
-        assert!(matches!(parsed(&malformed, 9), (found, Rest::Malformed(_)) if found == [(1, 14)]));
+        assert_matches!(parsed(&malformed, 9), (found, Rest::Malformed(_)) if found == [(1, 14)]);
     }
 
     #[test]

@@ -175,7 +175,7 @@ impl MemoryLimit {
 
 fn without_code(refusal: &Refusal) -> String {
     let text = refusal.to_string();
-    text.strip_prefix("ERR ").unwrap_or(&text).to_owned()
+    text.trim_prefix("ERR ").to_owned()
 }
 
 fn shortened(text: &[u8], bytes_max: usize) -> String {

@@ -268,10 +268,7 @@ fn authenticate(
         return Err(CommandError::Loading);
     }
     let Credentials { user, password } = credentials;
-    match logins::log_in(core, session, [user, password], command) {
-        true => Ok(()),
-        false => Err(CommandError::WrongPassword),
-    }
+    logins::log_in(core, session, [user, password], command).ok_or(CommandError::WrongPassword)
 }
 
 fn hello(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<(), CommandError> {

@@ -71,6 +71,8 @@ pub(super) fn admit(repairs: &BTreeMap<u64, Repair>, case: Case) -> Result<Repai
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     fn ask(
@@ -102,7 +104,7 @@ mod tests {
         assert_eq!(ask(repairs, (4, 3), voter), Err(Objection::Other(3)));
         assert_eq!(ask(repairs, (3, 4), learner(2)), Ok((Role::Voter, 2)));
         let halted = ask(repairs, (3, DAY_MS - 1), learner(3));
-        assert!(matches!(halted, Err(Objection::TooOften(_))), "{halted:?}");
+        assert_matches!(halted, Err(Objection::TooOften(_)));
         assert_eq!(ask(repairs, (3, DAY_MS), learner(3)), Ok((Role::Voter, 3)));
     }
 

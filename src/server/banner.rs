@@ -40,7 +40,7 @@ pub fn log(config: &Config) {
 
 /// The `bind` addresses with a port, or `None` if the port is disabled.
 fn addresses(bind: &[String], port: u16) -> Option<String> {
-    let with_port = |host: &String| match host.strip_prefix('-').unwrap_or(host) {
+    let with_port = |host: &String| match host.trim_prefix('-') {
         host if host.contains(':') => format!("[{host}]:{port}"),
         host => format!("{host}:{port}"),
     };

@@ -61,6 +61,7 @@ pub(crate) fn open(
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
     use std::fs;
 
     use super::*;
@@ -84,9 +85,9 @@ mod tests {
         for segment in fs::read_dir(&wal).expect("a log").flatten() {
             fs::remove_file(segment.path()).expect("removed");
         }
-        assert!(matches!(opened(), Err(WalError::Missing { .. })));
+        assert_matches!(opened(), Err(WalError::Missing { .. }));
         fs::remove_dir_all(&wal).expect("removed");
-        assert!(matches!(opened(), Err(WalError::Missing { .. })));
+        assert_matches!(opened(), Err(WalError::Missing { .. }));
         fs::remove_file(Marker::LOG_BEGUN.path(dir.path())).expect("removed");
         opened().expect("a new one, as before the marker was written");
     }

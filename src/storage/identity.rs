@@ -362,6 +362,8 @@ pub(crate) fn failed(doing: &'static str, path: &Path) -> impl Fn(io::Error) -> 
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     #[test]
@@ -440,20 +442,20 @@ mod tests {
     fn a_log_without_an_identity_is_not_an_empty_directory() {
         let dir = tempfile::tempdir().expect("a temporary directory");
         fs::create_dir(dir.path().join("wal")).expect("made");
-        assert!(matches!(
+        assert_matches!(
             Identity::load_or_create(dir.path(), None),
             Err(IdentityError::Missing(_))
-        ));
+        );
     }
 
     #[test]
     fn another_nodes_directory_is_refused() {
         let dir = tempfile::tempdir().expect("a directory");
         Identity::load_or_create(dir.path(), Some(3)).expect("made");
-        assert!(matches!(
+        assert_matches!(
             Identity::load_or_create(dir.path(), Some(4)),
             Err(IdentityError::OtherNode { found: 3, .. })
-        ));
+        );
     }
 
     #[test]

@@ -31,8 +31,7 @@ pub(crate) const LENT_PASSWORD: UsersFile = UsersFile {
 };
 
 pub(super) fn is_own_name(name: &str) -> bool {
-    [CONFIGURED.name, LENT_PASSWORD.name]
-        .contains(&name.strip_suffix(TEMPORARY_SUFFIX).unwrap_or(name))
+    [CONFIGURED.name, LENT_PASSWORD.name].contains(&name.trim_suffix(TEMPORARY_SUFFIX))
 }
 
 impl UsersFile {

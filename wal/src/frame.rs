@@ -278,6 +278,8 @@ impl AlignedBuffer {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     #[test]
@@ -315,10 +317,10 @@ mod tests {
             checksum: 78,
             ..chain
         };
-        assert!(matches!(
+        assert_matches!(
             header.check_place(&unchained, 42),
             Err(Fault::Broken { .. })
-        ));
+        );
     }
 
     #[test]

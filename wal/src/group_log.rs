@@ -308,6 +308,8 @@ impl GroupLog {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     fn entry(index: u64, term: u64) -> Entry {
@@ -399,10 +401,10 @@ mod tests {
     fn only_durable_entries_leave_memory() {
         let mut log = log_of(&[(1, 1), (2, 1), (3, 1)]);
         log.evict(usize::MAX, 2);
-        assert!(matches!(
+        assert_matches!(
             log.look_up(GroupId(0), 1..4, 99),
             Ok(Lookup::Disk { until: 3 })
-        ));
+        );
         assert_eq!(indexes(&log, 3..4, 99), vec![3]);
     }
 }

@@ -36,10 +36,7 @@ pub fn is_torn_copy(name: &str) -> bool {
 }
 
 fn number_of(name: &str) -> Option<u32> {
-    name.strip_prefix(PREFIX)?
-        .strip_suffix(SUFFIX)?
-        .parse()
-        .ok()
+    name.strip_circumfix(PREFIX, SUFFIX)?.parse().ok()
 }
 
 /// A failed copy is only logged: a crash on a full disk must not prevent the start.

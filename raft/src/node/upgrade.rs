@@ -44,10 +44,7 @@ async fn ask_all(local: &LocalNode, members: &BTreeMap<u64, Node>) -> Result<(),
     let asked = others.map(|(id, node)| obstacle(local, *id, node));
     let obstacles = futures_util::future::join_all(asked).await;
     let obstacles: Vec<String> = obstacles.into_iter().flatten().collect();
-    match obstacles.is_empty() {
-        true => Ok(()),
-        false => Err(obstacles.join(", ")),
-    }
+    obstacles.is_empty().ok_or_else(|| obstacles.join(", "))
 }
 
 async fn obstacle(local: &LocalNode, id: u64, node: &Node) -> Option<String> {

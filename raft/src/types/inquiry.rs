@@ -116,6 +116,8 @@ impl Inquiry {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     #[tokio::test(start_paused = true)]
@@ -130,14 +132,14 @@ mod tests {
             inquiry.release("a");
         };
         fail(&mut inquiry);
-        assert!(matches!(inquiry.begin("a", 0), Turn::PausedUntil(_)));
-        assert!(matches!(inquiry.begin("a", new_case), Turn::Begun(_)));
+        assert_matches!(inquiry.begin("a", 0), Turn::PausedUntil(_));
+        assert_matches!(inquiry.begin("a", new_case), Turn::Begun(_));
         fail(&mut inquiry);
         let Turn::PausedUntil(at) = inquiry.begin("a", new_case) else {
             panic!("only the first attempt of a case needs no pause");
         };
         tokio::time::sleep_until(at).await;
-        assert!(matches!(inquiry.begin("a", new_case), Turn::Begun(_)));
+        assert_matches!(inquiry.begin("a", new_case), Turn::Begun(_));
         let reply = inquiry.replies.at("a").expect("it has failed");
         assert_eq!(reply.failure.as_deref(), Some("no route"));
     }

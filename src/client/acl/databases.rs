@@ -47,7 +47,7 @@ impl Databases {
     /// Parses the list of a `db=` rule. A number may exceed `databases`, which differs by node.
     pub(super) fn parse(list: &[u8]) -> Result<Self, RuleError> {
         let parse = |word: &[u8]| {
-            let digits = word.strip_prefix(b"-").unwrap_or(word);
+            let digits = word.trim_prefix(b"-");
             if digits.is_empty() || !digits.iter().all(u8::is_ascii_digit) {
                 return Err(RuleError::Syntax);
             }

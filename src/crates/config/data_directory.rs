@@ -42,6 +42,8 @@ pub fn data_directory(
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     #[test]
@@ -62,9 +64,7 @@ mod tests {
         }
         std::fs::write(&file, &include).expect("written");
         std::fs::remove_file(included).expect("removed");
-        assert!(
-            matches!(data_directory(&file, []), Ok((dir, Some(_))) if dir == Path::new("/old"))
-        );
+        assert_matches!(data_directory(&file, []), Ok((dir, Some(_))) if dir == Path::new("/old"));
         std::fs::write(&file, include.replace("dir /old", "")).expect("written");
         assert!(data_directory(&file, []).is_err());
     }

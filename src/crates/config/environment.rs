@@ -117,13 +117,13 @@ fn unknown(variable: &str, name: &str) -> StartError {
 
 /// The variable of an option, after the prefix. Options that start with `holdfast-` do not repeat it.
 fn variable_name(option: &str) -> String {
-    let option = option.strip_prefix("holdfast-").unwrap_or(option);
+    let option = option.trim_prefix("holdfast-");
     option.to_ascii_uppercase().replace('-', "_")
 }
 
 /// The directive that a variable stands for, and the option that it sets.
 fn directive_of(name: &str) -> Option<(String, &'static Definition)> {
-    let name = name.strip_prefix(PREFIX).unwrap_or(name);
+    let name = name.trim_prefix(PREFIX);
     let find =
         |name: &str| options::all().find(|it| it.names().any(|it| variable_name(it) == name));
     if let Some(definition) = find(name) {

@@ -164,7 +164,7 @@ pub fn lines(text: &[u8]) -> io::Result<Vec<&[u8]>> {
         false if text.trim_ascii_end().contains(&b'\r') => b'\r',
         _ => b'\n',
     };
-    let text = text.strip_suffix(&[end]).unwrap_or(text);
+    let text = text.trim_suffix(&[end]);
     // Any line may start with a mark, because files get concatenated.
     let lines: Vec<&[u8]> = text
         .split(|byte| *byte == end)
@@ -205,6 +205,8 @@ pub(super) fn split_words(text: &[u8]) -> Option<Vec<Vec<u8>>> {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     fn read(path: &Path) -> Result<Vec<Line>, FileError> {
@@ -295,7 +297,7 @@ mod tests {
             );
         }
         std::fs::write(&outer, "include a[").expect("written");
-        assert!(matches!(read(&outer), Err(FileError::Pattern { .. })));
+        assert_matches!(read(&outer), Err(FileError::Pattern { .. }));
     }
 
     #[test]
@@ -303,6 +305,6 @@ mod tests {
         let dir = tempfile::tempdir().expect("a temporary directory");
         let path = dir.path().join("a.conf");
         std::fs::write(&path, format!("include {}", path.display())).expect("written");
-        assert!(matches!(read(&path), Err(FileError::Depth { .. })));
+        assert_matches!(read(&path), Err(FileError::Depth { .. }));
     }
 }

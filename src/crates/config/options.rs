@@ -283,6 +283,8 @@ impl Settings {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     #[test]
@@ -309,7 +311,7 @@ mod tests {
         for (index, option) in of_scope(Scope::Replicated).chain(of_scope(Scope::MustAgree)) {
             let name = option.name;
             assert_eq!(find(name.as_bytes()).map(|it| it.0), Some(index), "{name}");
-            assert!(matches!(option.meaning, Meaning::Applied(_)), "{name}");
+            assert_matches!(option.meaning, Meaning::Applied(_), "{name}");
             assert_eq!(option.is_secret(), PRIMARY_LOGIN.contains(&name), "{name}");
             let is_settable = option.changes == Changes::AtRunTime;
             assert!(is_settable || !option.is_replicated(), "{name}");

@@ -215,7 +215,7 @@ pub(super) fn title(_: &[u8], words: &[&[u8]], _: Origin) -> Result<Vec<u8>, Str
     for part in shown.split('{').skip(1) {
         let (variable, _) = part.split_once('}').ok_or_else(refused)?;
         let is_known = VARIABLES.contains(&variable) || variable == "unixsocket";
-        is_known.then_some(()).ok_or_else(refused)?;
+        is_known.ok_or_else(refused)?;
     }
     Ok(text)
 }

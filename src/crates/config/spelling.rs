@@ -85,7 +85,7 @@ fn nearest(name: &str, known: impl Iterator<Item = String>) -> Option<String> {
 }
 
 fn without_prefix(name: &str) -> &str {
-    name.strip_prefix("holdfast-").unwrap_or(name)
+    name.trim_prefix("holdfast-")
 }
 
 fn option_names() -> impl Iterator<Item = String> {

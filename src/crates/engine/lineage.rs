@@ -169,6 +169,8 @@ fn continues(before: BatchHeader, next: BatchHeader) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use bytes::BytesMut;
 
     use super::*;
@@ -250,7 +252,7 @@ mod tests {
                 }
             }
             let verdict = lineage.judge(&entries[3]);
-            assert!(matches!(verdict, Ok(Verdict::Valid { body, .. }) if body.joined() == whole));
+            assert_matches!(verdict, Ok(Verdict::Valid { body, .. }) if body.joined() == whole);
         }
     }
 

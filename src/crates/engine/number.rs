@@ -16,7 +16,7 @@ pub use long_double::LongDouble;
 /// underflow to zero.
 pub fn parse_f64(text: &[u8]) -> Option<f64> {
     let text = std::str::from_utf8(text).ok()?;
-    let unsigned = text.strip_prefix(['+', '-']).unwrap_or(text);
+    let unsigned = text.trim_prefix(['+', '-']);
     if let Some(digits) = unsigned.strip_prefix("0x").or(unsigned.strip_prefix("0X")) {
         let magnitude = hexadecimal(digits)?;
         return Some(if text.starts_with('-') {

@@ -466,6 +466,7 @@ impl<A: fmt::Debug, B: fmt::Debug> fmt::Debug for PackedEither<A, B> {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
     use std::cell::Cell;
     use std::rc::Rc;
 
@@ -544,7 +545,7 @@ mod tests {
             .replace_tail(3, &[&[b'x'; 100]]);
         assert_eq!(first.as_first().map(Packed::len), Some(103));
         assert!(first.as_second().is_none() && first.second_header_mut().is_none());
-        assert!(matches!(first.into_kind(), Kind::First(packed) if *packed.header() == 7));
+        assert_matches!(first.into_kind(), Kind::First(packed) if *packed.header() == 7);
 
         let shared = Rc::new(());
         let mut second = Either::second(Packed::new(Rc::clone(&shared), &[b"key"]));

@@ -211,6 +211,8 @@ fn name_of(arguments: &[&[u8]]) -> String {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
     use crate::batch::BatchId;
 
@@ -240,6 +242,6 @@ mod tests {
             Err("the effect `JUNK` is not known to this version".to_owned())
         );
         let no_batch = check_entry(&CommandTable::default(), &Bytes::from_static(b"junk"));
-        assert!(matches!(no_batch, Err(EntryError::Batch(_))));
+        assert_matches!(no_batch, Err(EntryError::Batch(_)));
     }
 }

@@ -389,7 +389,7 @@ impl<'e> ValueBuilder<'e> {
     fn add_member(&mut self, member: &[u8]) -> Result<(), Refused> {
         let encodings = self.encodings;
         let is_new = self.collection::<SetValue>()?.add(member, encodings);
-        is_new.then_some(()).ok_or(TWICE)
+        is_new.ok_or(TWICE)
     }
 
     fn add_field(&mut self, field: &[u8], value: &[u8], at_ms: Option<u64>) -> Result<(), Refused> {
@@ -430,15 +430,11 @@ impl<'e> ValueBuilder<'e> {
         match part {
             Part::StreamNode { master_id, entries } => {
                 let is_node = stream.add_node(master_id, entries);
-                is_node
-                    .then_some(())
-                    .ok_or(Refused("an invalid stream node"))
+                is_node.ok_or(Refused("an invalid stream node"))
             }
             Part::StreamMeta(meta) => {
                 let agrees = stream.set_facts(&meta);
-                agrees
-                    .then_some(())
-                    .ok_or(Refused("a stream with an entry above its last id"))
+                agrees.ok_or(Refused("a stream with an entry above its last id"))
             }
             Part::StreamGroup {
                 name,
@@ -446,13 +442,11 @@ impl<'e> ValueBuilder<'e> {
                 entries_read,
             } => {
                 let is_new = stream.begin_group(name, last_id, entries_read);
-                is_new.then_some(()).ok_or(TWICE)
+                is_new.ok_or(TWICE)
             }
             Part::StreamProducers(bytes) => {
                 let is_valid = !keeps_state || stream.set_producers(bytes);
-                is_valid
-                    .then_some(())
-                    .ok_or(Refused("invalid IDMP state of a stream"))
+                is_valid.ok_or(Refused("invalid IDMP state of a stream"))
             }
             Part::StreamConsumer {
                 name,
@@ -463,7 +457,7 @@ impl<'e> ValueBuilder<'e> {
                 if let Some(active_ms) = active_ms.filter(|_| keeps_state) {
                     stream.set_active(active_ms);
                 }
-                is_new.then_some(()).ok_or(TWICE)
+                is_new.ok_or(TWICE)
             }
             Part::StreamPending {
                 id,
@@ -472,9 +466,7 @@ impl<'e> ValueBuilder<'e> {
                 consumer,
             } => {
                 let is_known = stream.add_pending(id, delivered_ms, deliveries, consumer);
-                is_known
-                    .then_some(())
-                    .ok_or(Refused("a pending entry without a consumer"))
+                is_known.ok_or(Refused("a pending entry without a consumer"))
             }
             _ => Err(MIXED),
         }

@@ -92,7 +92,7 @@ pub(crate) fn decompress_into(
         );
         (rest, at) = (after, at.saturating_add(length));
     }
-    (at == expected).then_some(()).ok_or(size_error)
+    (at == expected).ok_or(size_error)
 }
 
 /// Copies the first `count` bytes, and may overwrite later ones. `None` if either has fewer.

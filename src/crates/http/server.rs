@@ -2,7 +2,6 @@
 
 use std::cell::Cell;
 use std::collections::VecDeque;
-use std::convert::Infallible;
 use std::future::{poll_fn, ready};
 use std::io;
 use std::net::SocketAddr;
@@ -322,7 +321,7 @@ where
         let settings = Arc::clone(&current.borrow());
         deadline.set(Instant::now() + settings.timeout);
         let response = routes::respond(&request, peer, board, &settings);
-        ready(Ok::<_, Infallible>(response))
+        ready(Ok::<_, !>(response))
     });
     let connection = http1::Builder::new()
         .half_close(true)

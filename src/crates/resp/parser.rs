@@ -340,7 +340,7 @@ impl CommandParser {
             return Ok(incomplete(1));
         };
         let line = input.get(..end).unwrap_or_default();
-        let line = line.strip_suffix(b"\r").unwrap_or(line);
+        let line = line.trim_suffix(b"\r");
         self.inline = true;
         let mut words = mem::take(&mut self.words);
         let places = &mut self.places;

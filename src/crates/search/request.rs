@@ -224,7 +224,7 @@ pub(crate) fn read_returned(mut args: Arguments<'_>) -> Result<Content<'_>, Sear
 }
 
 fn order_named(name: &[u8], query: &Query, schema: &Schema) -> Result<Order, SearchError> {
-    let name = name.strip_prefix(b"@").unwrap_or(name);
+    let name = name.trim_prefix(b"@");
     if let Some(probe) = query
         .probes
         .iter()

@@ -148,9 +148,7 @@ impl<'a> DryRun<'a> {
         let read = source::read_into(self.settings, &mut |batch| {
             outcome = self.execute_batch(&batch);
             self.discard_effects();
-            matches!(outcome, Ok(true))
-                .then_some(())
-                .ok_or(SourceError::Stopped)
+            matches!(outcome, Ok(true)).ok_or(SourceError::Stopped)
         });
         if !outcome? {
             return Ok(None);

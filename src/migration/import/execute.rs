@@ -135,9 +135,7 @@ async fn check_fits(shared: &Shared) -> Result<(), ImportError> {
         fits(core) || core.lazy_free.pending_count() == 0
     })
     .await;
-    fits(&shared.borrow())
-        .then_some(())
-        .ok_or(ImportError::Memory)
+    fits(&shared.borrow()).ok_or(ImportError::Memory)
 }
 
 async fn execute_all(

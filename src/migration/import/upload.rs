@@ -138,9 +138,7 @@ impl Uploader {
                 || is_sealed && can_write(core) && log_space::check_size(core, bytes).is_ok()
         })
         .await;
-        is_leading(&shared.borrow())
-            .then_some(())
-            .ok_or(ImportError::Stopped)
+        is_leading(&shared.borrow()).ok_or(ImportError::Stopped)
     }
 
     /// A key keeps its old value until the new one is complete, and that must evict nothing.

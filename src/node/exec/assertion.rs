@@ -103,10 +103,10 @@ pub(crate) fn execute(
         return Err(error);
     }
     let value = scalar(reply.joined())?;
-    match assertion.operator.holds(value, assertion.operand)? {
-        true => Ok(()),
-        false => Err(AtomicError::AssertFailed.into()),
-    }
+    assertion
+        .operator
+        .holds(value, assertion.operand)?
+        .ok_or_else(|| AtomicError::AssertFailed.into())
 }
 
 impl<'r, 'a> Assertion<'r, 'a> {

@@ -137,6 +137,6 @@ impl Input for Addresses {
 }
 
 fn host_name(word: &str) -> Option<&str> {
-    let host = word.strip_prefix('-').unwrap_or(word);
+    let host = word.trim_prefix('-');
     (!host.contains([':', '*']) && host.parse::<IpAddr>().is_err()).then_some(host)
 }

@@ -226,7 +226,7 @@ fn drain(core: &mut Core) -> bool {
 
 fn advance(shared: &Shared, stage: TransferStage) -> Result<(), ChangeError> {
     let has_advanced = shared.borrow_mut().group.leadership_mut().advance(stage);
-    has_advanced.then_some(()).ok_or_else(|| refused(ABORTED))
+    has_advanced.ok_or_else(|| refused(ABORTED))
 }
 
 pub(crate) async fn change(shared: &Shared, change: Change) -> Result<(), ChangeError> {

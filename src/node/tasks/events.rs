@@ -4,7 +4,6 @@
 //! When this node stops leading, `routing::step_down` leaves each client in a state that the next
 //! leader can continue from. A write waits for its outcome, or is told that this is unknown.
 
-use std::convert::Infallible;
 use std::time::Duration;
 
 use holdfast_raft::{Event, Events};
@@ -67,7 +66,7 @@ async fn apply_events(
     shared: &Shared,
     mut events: Events,
     turn: &Mutex<()>,
-) -> Result<Infallible, ReplicationError> {
+) -> Result<!, ReplicationError> {
     let is_install = |event: &Event| matches!(event, Event::Install { .. });
     let mut ready = Vec::new();
     loop {
@@ -95,10 +94,7 @@ async fn apply_events(
     }
 }
 
-async fn complete_reloads(
-    shared: &Shared,
-    turn: &Mutex<()>,
-) -> Result<Infallible, ReplicationError> {
+async fn complete_reloads(shared: &Shared, turn: &Mutex<()>) -> Result<!, ReplicationError> {
     loop {
         let (_guard, deferred) = reload::next(shared, turn).await?;
         let core = &mut *shared.borrow_mut();

@@ -1,5 +1,6 @@
 //! Tests of rollback from a snapshot and the log after it, and of the snapshot writer's checks.
 
+use std::assert_matches;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -322,9 +323,6 @@ fn an_aborted_writer_leaves_no_files() {
     let end = Message::End { keys_count: 1 };
     messages.send(end).expect("received");
     let error = snapshot_writer::run(&job, &receiver).expect_err("a key is missing");
-    assert!(
-        matches!(error, snapshot_writer::SaveError::Missed(1)),
-        "{error}"
-    );
+    assert_matches!(error, snapshot_writer::SaveError::Missed(1), "{error}");
     assert_eq!(files::list(node.dir()).expect("a directory"), []);
 }

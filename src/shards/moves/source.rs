@@ -157,7 +157,7 @@ fn running(core: &mut Core, open: OpenMove) -> Result<&mut Attempt, MoveError> {
 
 async fn committed(shared: &Shared) -> Result<(), MoveError> {
     let is_committed = link::committed(shared).await;
-    is_committed.then_some(()).ok_or(MoveError::LeaderChanged)
+    is_committed.ok_or(MoveError::LeaderChanged)
 }
 
 /// The memory of a slot's keys. Clients are served meanwhile.

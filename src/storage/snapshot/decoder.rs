@@ -238,9 +238,7 @@ impl<R: Read> Decoder<R> {
                     Some(uploads) => uploads.load_field(&value, &self.encodings).is_some(),
                     None => pieces::is_valid_field(&value, &self.encodings),
                 };
-                is_valid
-                    .then_some(())
-                    .ok_or(InstallError::Field("hf-piece"))?;
+                is_valid.ok_or(InstallError::Field("hf-piece"))?;
             }
             Some(Record::Aux { name, value }) => self.found.fields.take(name, value),
             Some(_) => return Err(InstallError::NotKept { at }),
@@ -257,7 +255,7 @@ impl<R: Read> Decoder<R> {
         });
         self.block_start = self.reader.position();
         self.keys_before_block = self.found.keys_count;
-        matches.then_some(()).ok_or(InstallError::Mark { at })
+        matches.ok_or(InstallError::Mark { at })
     }
 
     /// Ends a section that must have been read up to byte `end`. The caller compares the checksum.

@@ -78,7 +78,7 @@ pub(crate) fn list(dir: &Path) -> io::Result<Vec<Generation>> {
 /// The index in a snapshot's name. Only the exact spelling of `path_of` matches:
 /// `snapshot-20250101.rdb` is an operator's backup.
 fn index_of(name: &str) -> Option<u64> {
-    let digits = name.strip_prefix(PREFIX)?.strip_suffix(SUFFIX)?;
+    let digits = name.strip_circumfix(PREFIX, SUFFIX)?;
     let index = digits.parse().ok()?;
     (format!("{index:020}") == digits).then_some(index)
 }

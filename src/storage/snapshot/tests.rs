@@ -1,5 +1,7 @@
 //! Round trips of RDB images, and images that are truncated or corrupted at every byte.
 
+use std::assert_matches;
+
 use holdfast_engine::commands::CommandTable;
 use holdfast_engine::effects::Effects;
 use holdfast_engine::keyspace::EvictionPolicy;
@@ -152,10 +154,7 @@ fn keys_of_a_database_that_does_not_exist_are_refused() {
     let bytes = image(&keyspace());
     let fewer = Keyspace::new(2, Encodings::default(), 1);
     let refused = read_back(&fewer, &bytes).map(drop);
-    assert!(
-        matches!(refused, Err(InstallError::Database(2))),
-        "{refused:?}"
-    );
+    assert_matches!(refused, Err(InstallError::Database(2)));
 }
 
 #[test]

@@ -1,5 +1,6 @@
 //! The copies of keys that background jobs make do not count against `maxmemory`.
 
+use std::assert_matches;
 use std::time::{Duration, Instant};
 
 use crate::harness::{Client, Host, Node, eventually, expect, free_ports, number_in};
@@ -103,7 +104,7 @@ fn a_snapshot_exempts_only_what_a_large_list_or_stream_has_lost() {
             (repeat(1500, replace), LARGE_BYTES),
             ("DEL k".to_owned(), 0),
         ] {
-            assert!(matches!(&*client.ask(&line), "nil" | "1"));
+            assert_matches!(&*client.ask(&line), "nil" | "1");
             eventually(&line, || {
                 counted_bytes(&mut client).abs_diff(empty + live_bytes) < LARGE_BYTES / 4
             });

@@ -7,7 +7,6 @@ use std::time::Duration;
 use holdfast_formats::rdb::{self, Part, RdbReader, Record, Refused, ValueSink};
 use holdfast_resp::read_command;
 
-use super::large_keys::piece;
 use crate::atomic::transact;
 use crate::harness::{Client, Host, RespClient, eventually};
 

@@ -1,5 +1,6 @@
 //! Builds that would pass `maxmemory`.
 
+use std::assert_matches;
 use std::fs;
 
 use super::{COUNT, CREATE, for_many};
@@ -107,7 +108,7 @@ fn a_full_cache_makes_room_for_a_new_index() {
         expect(&mut client, &[CREATE]);
         let count = client.ask(COUNT);
         let count = count.trim_matches(['[', ']']).parse::<usize>();
-        assert!(matches!(count, Ok(500..3000)), "{policy}: {count:?}");
+        assert_matches!(count, Ok(500..3000), "{policy}: {count:?}");
     }
 }
 

@@ -1,5 +1,7 @@
 //! The steps of a slot move on two keyspaces, at moments that a client cannot choose.
 
+use std::assert_matches;
+
 use holdfast_engine::captured::CapturedKeys;
 use holdfast_engine::commands::CommandTable;
 use holdfast_engine::digest::{self, Digest};
@@ -212,10 +214,7 @@ fn a_write_that_the_target_cannot_reproduce_ends_the_move() {
     let pieces = source.changes().expect("none is missed");
     assert_eq!(target.stage(&pieces[0]), Ok(()));
     let repeated = target.stage(&pieces[0]);
-    assert!(
-        matches!(repeated, Err(MoveError::Differs { .. })),
-        "{repeated:?}"
-    );
+    assert_matches!(repeated, Err(MoveError::Differs { .. }));
     let outside = Piece {
         body: "*2\r\n$3\r\nDEL\r\n$1\r\nb\r\n".into(),
         check: String::new(),

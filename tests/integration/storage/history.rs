@@ -96,12 +96,7 @@ impl Kept {
 
 /// The indexes of a node's snapshots, oldest first.
 fn snapshots(host: &Host) -> Vec<u64> {
-    let index = |name: &String| {
-        name.strip_prefix("snapshot-")?
-            .strip_suffix(".rdb")?
-            .parse()
-            .ok()
-    };
+    let index = |name: &String| name.strip_circumfix("snapshot-", ".rdb")?.parse().ok();
     names_in(&host.path("data"))
         .iter()
         .filter_map(index)

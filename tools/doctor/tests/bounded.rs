@@ -1,6 +1,7 @@
 //! Replays and comparisons that exceed `--memory` give the same results. Those that cannot be
 //! partitioned fail with an error that names the limit.
 
+use std::assert_matches;
 use std::fs;
 use std::path::Path;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -186,10 +187,7 @@ fn data_that_cannot_be_partitioned_fails_with_the_memory_limit() {
         let source = Source::open(&path).expect("a file").within(BOUND);
         let error = source.for_each(&Interrupt::default(), &mut |_| Ok(()));
         let error = error.expect_err(last);
-        assert!(
-            matches!(error, DoctorError::MemoryExceeded { .. }),
-            "{last}"
-        );
+        assert_matches!(error, DoctorError::MemoryExceeded { .. }, "{last}");
         let text = error.to_string();
         assert!(
             text.starts_with("more than --memory 16M is needed"),

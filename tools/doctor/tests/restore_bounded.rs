@@ -4,6 +4,8 @@
 #[allow(dead_code, reason = "other tests look at more of it")]
 mod world;
 
+use std::assert_matches;
+
 use holdfast_doctor::base::error::DoctorError;
 use holdfast_doctor::base::memory_bound::{Bytes, MemoryBound};
 use holdfast_doctor::base::os_memory::Counting;
@@ -41,10 +43,7 @@ fn partitioned_restore_matches_in_memory_restore() {
     };
     let last = world.last_index();
     let refused = restore(&origin, &wish(last, TOO_SMALL, "none"), &interrupt);
-    assert!(
-        matches!(refused, Err(DoctorError::MemoryExceeded { .. })),
-        "{refused:?}"
-    );
+    assert_matches!(refused, Err(DoctorError::MemoryExceeded { .. }));
     let (mut dice, mut parts_max) = (Dice::new(11), 0);
     for index in (0..3).map(|_| 1 + dice.below(last)).chain([last]) {
         let name = format!("parts-{index}");

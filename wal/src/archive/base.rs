@@ -28,7 +28,7 @@ impl Base {
 
     /// Parses a file name. Returns `None` for other files.
     pub fn of_name(name: &str) -> Option<Base> {
-        let stem = name.strip_prefix(PREFIX)?.strip_suffix(SUFFIX)?;
+        let stem = name.strip_circumfix(PREFIX, SUFFIX)?;
         let (index, log_time_ms) = stem.split_once('-')?;
         let found = Base {
             index: index.parse().ok()?,

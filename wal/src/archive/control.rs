@@ -185,7 +185,7 @@ impl Control {
         };
         let check = |header: &FrameHeader, nonce: u64| {
             let is_due = header.lsn == lsn && header.nonce == nonce;
-            is_due.then_some(()).ok_or(Fault::Stale)
+            is_due.ok_or(Fault::Stale)
         };
         let frame = stream.read_frame(&self.log_id, lsn, check)?;
         let frame =

@@ -116,7 +116,7 @@ impl Copier<'_> {
             let nonce = segment.header.nonce;
             let check = |header: &FrameHeader, _: u64| {
                 let is_due = header.lsn == lsn && header.nonce == nonce;
-                is_due.then_some(()).ok_or(Fault::Stale)
+                is_due.ok_or(Fault::Stale)
             };
             let frame = match stream.read_frame(&self.log_id, lsn, check)? {
                 Ok(frame) => frame,

@@ -1,5 +1,6 @@
 //! Crashes, I/O errors and bit rot while archiving. Archive and log together must always hold every entry.
 
+use std::assert_matches;
 use std::path::Path;
 use std::sync::{Arc, Mutex, mpsc};
 use std::time::{Duration, Instant};
@@ -227,7 +228,7 @@ fn a_corrupt_archived_segment_ends_the_history_and_is_reported() {
     let (name, bytes) = archive.files().swap_remove(1);
     archive.rot(&name, bytes / 2, |byte| byte ^ 4, 1);
     let found = history(&log, &archive, 200);
-    assert!(matches!(found, Err(error) if error.contains("0000000000000002")));
+    assert_matches!(found, Err(error) if error.contains("0000000000000002"));
 }
 
 #[test]
@@ -236,6 +237,6 @@ fn two_logs_do_not_write_into_one_archive() {
     let disk = || SimulatedDisk::new(Method::Fdatasync);
     let first = Wal::open_archiving_on(options(None), disk(), archive.clone());
     let second = Wal::open_archiving_on(options(None), disk(), archive.clone());
-    assert!(matches!(second.err(), Some(WalError::Locked { .. })));
+    assert_matches!(second.err(), Some(WalError::Locked { .. }));
     first.expect("an empty archive").0.close().expect("well");
 }

@@ -1,5 +1,6 @@
 //! Failing writes, failing syncs and a full disk.
 
+use std::assert_matches;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, mpsc};
 use std::time::Duration;
@@ -39,10 +40,7 @@ fn after_a_failed_write_or_sync_nothing_is_reported_durable() {
         let closed = run.wal.clone().close();
         let failures = failures.lock().expect("no test panics in it").clone();
         if let Some(error) = refused {
-            assert!(
-                matches!(error, WalError::Failed { .. }),
-                "{context}: {error}"
-            );
+            assert_matches!(error, WalError::Failed { .. }, "{context}: {error}");
         }
         if !failures.is_empty() {
             assert_eq!(failures.len(), 1, "{context}");
@@ -51,7 +49,7 @@ fn after_a_failed_write_or_sync_nothing_is_reported_durable() {
                 "{context}: {}",
                 failures[0]
             );
-            assert!(matches!(closed, Err(WalError::Failed { .. })), "{context}");
+            assert_matches!(closed, Err(WalError::Failed { .. }), "{context}");
             let after = reported.load(Ordering::SeqCst);
             assert_eq!(after, count_at_failure.load(Ordering::SeqCst), "{context}");
         }
@@ -170,7 +168,7 @@ fn a_log_closes_although_its_writer_waits_for_disk_space() {
         run.step(0, &Step::Append(1000)).expect("it is queued");
     }
     let closed = wal.close();
-    assert!(matches!(closed, Err(WalError::Failed { .. })), "{closed:?}");
+    assert_matches!(closed, Err(WalError::Failed { .. }));
     let (wal, _) = open(&disk.after_crash(Crash::LosesAll)).expect("a full disk is no damage");
     let kept = run.model.matching(&wal, 1);
     assert!(kept.is_ok(), "{kept:?}");

@@ -126,7 +126,7 @@ impl Search<'_> {
         loop {
             let check = |header: &FrameHeader, nonce| {
                 let is_in_place = header.lsn == lsn && header.nonce == nonce;
-                is_in_place.then_some(()).ok_or(Fault::Stale)
+                is_in_place.ok_or(Fault::Stale)
             };
             match stream.read_frame(&self.scan.log_id, lsn, check)? {
                 Ok(frame) if frame.end() > block => return Ok(frame),

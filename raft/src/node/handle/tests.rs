@@ -1,5 +1,6 @@
 //! The node as the server sees it: proposals in, events out, across restarts.
 
+use std::assert_matches;
 use std::path::Path;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
@@ -243,20 +244,18 @@ fn a_proposal_of_another_term_is_rejected_and_not_appended() {
         .iter()
         .filter(|event| matches!(event, Event::Rejected { .. }))
         .collect();
-    assert!(
-        matches!(
-            rejected.as_slice(),
-            [
-                Event::Rejected {
-                    token: 41,
-                    reason: Rejection::NotLeader { .. }
-                },
-                Event::Rejected {
-                    token: 42,
-                    reason: Rejection::NotLeader { .. }
-                },
-            ]
-        ),
+    assert_matches!(
+        rejected.as_slice(),
+        [
+            Event::Rejected {
+                token: 41,
+                reason: Rejection::NotLeader { .. }
+            },
+            Event::Rejected {
+                token: 42,
+                reason: Rejection::NotLeader { .. }
+            },
+        ],
         "{rejected:?}"
     );
     assert_eq!(client.payloads(), [payload(43)]);
@@ -362,11 +361,9 @@ fn committed_entries_can_be_read_back_and_purged_ones_cannot() {
     let (mut client, _, committed) = with_payloads(dir.path());
     let end = committed.len() as u64;
     assert_eq!(client.raft.read(0..end).expect("in the log"), committed);
-    assert!(
-        matches!(
-            client.raft.read(0..end + 1),
-            Err(RaftError::NotInLog { .. })
-        ),
+    assert_matches!(
+        client.raft.read(0..end + 1),
+        Err(RaftError::NotInLog { .. }),
         "beyond what is committed"
     );
     purge(&client, 50);
@@ -412,10 +409,7 @@ fn the_log_may_reach_further_back_than_the_newest_snapshot() {
         let mut client = Client::start(options);
         client.until_leading();
         let delivered = client.first_entry();
-        assert!(
-            matches!(delivered, Some(Event::Committed(entry)) if entry.index == first),
-            "{delivered:?}"
-        );
+        assert_matches!(delivered, Some(Event::Committed(entry)) if entry.index == first);
         client.stop();
     }
 }
@@ -444,10 +438,7 @@ fn a_purged_log_starts_with_its_snapshot_and_with_no_other() {
     ] {
         let mut options = options(dir.path());
         options.snapshot = snapshot;
-        assert!(
-            matches!(Raft::start(options), Err(RaftError::Gap(_))),
-            "{why}"
-        );
+        assert_matches!(Raft::start(options), Err(RaftError::Gap(_)), "{why}");
     }
 
     let mut with_snapshot = options(dir.path());
@@ -455,10 +446,7 @@ fn a_purged_log_starts_with_its_snapshot_and_with_no_other() {
     let mut client = Client::start(with_snapshot);
     client.until_leading();
     let first = client.first_entry();
-    assert!(
-        matches!(first, Some(Event::Committed(entry)) if entry.index == 51),
-        "{first:?}"
-    );
+    assert_matches!(first, Some(Event::Committed(entry)) if entry.index == 51);
     assert_eq!(client.payloads().last(), Some(&payload(99)));
 }
 
@@ -538,7 +526,7 @@ fn options_that_cannot_work_are_refused() {
     let mut no_election = options(dir.path());
     no_election.election_timeout_min = no_election.election_timeout_max;
     for refused in [no_id, no_election] {
-        assert!(matches!(Raft::start(refused), Err(RaftError::Options(_))));
+        assert_matches!(Raft::start(refused), Err(RaftError::Options(_)));
     }
 }
 
@@ -598,11 +586,9 @@ fn a_log_that_fails_ends_the_node_and_nothing_is_committed_after_it() {
         .seen
         .iter()
         .filter(|event| matches!(event, Event::LeaderStopped { .. } | Event::Failed(_)));
-    assert!(
-        matches!(
-            ends.collect::<Vec<_>>().as_slice(),
-            [Event::LeaderStopped { .. }, Event::Failed(_)]
-        ),
+    assert_matches!(
+        ends.collect::<Vec<_>>().as_slice(),
+        [Event::LeaderStopped { .. }, Event::Failed(_)],
         "{:?}",
         client.seen
     );

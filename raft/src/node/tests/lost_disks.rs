@@ -1,5 +1,6 @@
 //! Data directories that were wiped, or restored from an old copy that lacks acknowledged entries.
 
+use std::assert_matches;
 use std::fs;
 use std::path::Path;
 
@@ -49,8 +50,9 @@ fn a_node_on_an_older_copy_of_its_directory_stops_and_says_why() {
 
     cluster.start(follower);
     let reason = cluster.failure_of(follower);
-    assert!(
-        matches!(reason, RaftError::Forgotten { .. }),
+    assert_matches!(
+        reason,
+        RaftError::Forgotten { .. },
         "another reason: {reason}"
     );
     cluster.stop(follower);
@@ -82,7 +84,7 @@ fn voters_that_lost_their_disks_never_elect_an_empty_cluster() {
     std::thread::sleep(Duration::from_millis(2500));
     cluster.nodes.get_mut(&3).expect("it runs").drain_events();
     for id in [1, 2] {
-        assert!(matches!(cluster.failure_of(id), RaftError::Wiped { .. }));
+        assert_matches!(cluster.failure_of(id), RaftError::Wiped { .. });
         assert!(
             cluster.nodes[&id].raft.membership().nodes.is_empty(),
             "node {id} has a membership"
@@ -118,10 +120,7 @@ fn any_listed_node_creates_the_cluster_on_request_and_lost_disks_create_none() {
     (1..=3).for_each(|id| cluster.start(id));
     cluster.assert_that_nothing_is_formed();
     let outcome = cluster.change_at(3, Change::Init);
-    assert!(
-        matches!(outcome, Ok(()) | Err(crate::ChangeError::Unknown)),
-        "{outcome:?}"
-    );
+    assert_matches!(outcome, Ok(()) | Err(crate::ChangeError::Unknown));
     cluster.write("precious", &[1, 2, 3]);
     assert!(cluster.refusal_to_form(2).contains("is in cluster"));
     for id in 1..=3 {
@@ -195,7 +194,7 @@ fn wiped_founders_stop_when_an_unlisted_member_connects() {
     let (mut cluster, founders) = with_wiped_founders(3);
     (1..=3).for_each(|id| cluster.start_with(id, founders.clone()));
     for id in 1..=3 {
-        assert!(matches!(cluster.failure_of(id), RaftError::Wiped { .. }));
+        assert_matches!(cluster.failure_of(id), RaftError::Wiped { .. });
     }
 }
 

@@ -1,7 +1,6 @@
 //! The per-thread simulation switch and its seeded random number generator.
 
 use std::cell::{Cell, RefCell};
-use std::convert::Infallible;
 
 use holdfast_wal::{Seal, Stepper};
 use rand::TryRng;
@@ -42,13 +41,13 @@ pub fn is_running() -> bool {
 pub struct Chance;
 
 impl TryRng for Chance {
-    type Error = Infallible;
+    type Error = !;
 
-    fn try_next_u32(&mut self) -> Result<u32, Infallible> {
+    fn try_next_u32(&mut self) -> Result<u32, !> {
         self.try_next_u64().map(|number| (number >> 32) as u32)
     }
 
-    fn try_next_u64(&mut self) -> Result<u64, Infallible> {
+    fn try_next_u64(&mut self) -> Result<u64, !> {
         let Some(state) = STATE.get() else {
             return Ok(rand::random());
         };
@@ -61,7 +60,7 @@ impl TryRng for Chance {
         Ok(mixed ^ (mixed >> 31))
     }
 
-    fn try_fill_bytes(&mut self, into: &mut [u8]) -> Result<(), Infallible> {
+    fn try_fill_bytes(&mut self, into: &mut [u8]) -> Result<(), !> {
         for chunk in into.chunks_mut(8) {
             let bytes = self.try_next_u64()?.to_le_bytes();
             chunk.copy_from_slice(bytes.get(..chunk.len()).unwrap_or_default());

@@ -203,7 +203,7 @@ impl<H: Host> Relay<'_, H> {
         if span.settings_replies > 0 {
             span.settings_replies -= 1;
             // The commands behind it would run with the wrong database or protocol.
-            return (!is_error(reply)).then_some(()).ok_or(Disconnect::Closed);
+            return (!is_error(reply)).ok_or(Disconnect::Closed);
         }
         if span.queued_replies > 0 {
             span.queued_replies -= 1;

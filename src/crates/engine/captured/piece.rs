@@ -147,9 +147,7 @@ impl Piece {
         }
         let text =
             || format!("captured {count} of {len} elements: this is a bug, please report it");
-        (count == len)
-            .then_some(())
-            .ok_or_else(|| io::Error::other(text()))
+        (count == len).ok_or_else(|| io::Error::other(text()))
     }
 
     pub(crate) fn for_each(&self, visit: Visitor<'_>) {

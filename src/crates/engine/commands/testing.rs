@@ -127,9 +127,7 @@ impl Harness {
     pub(crate) fn run_words(&mut self, words: &[&[u8]]) -> String {
         let mut reply = self.execute(words);
         let text = String::from_utf8_lossy(reply.joined()).into_owned();
-        text.strip_suffix("\r\n")
-            .unwrap_or(&text)
-            .replace("\r\n", "|")
+        text.trim_suffix("\r\n").replace("\r\n", "|")
     }
 
     /// The key's DUMP payload, which is empty if the key is missing.

@@ -163,7 +163,7 @@ impl Tap {
             Some((upload, Step::Begin)) => self.uploads.extend([upload]),
             // The target lacks the first pieces.
             Some((upload, step)) if !self.uploads.contains(&upload) => {
-                return (step != Step::End).then_some(()).ok_or(MoveError::Changed);
+                return (step != Step::End).ok_or(MoveError::Changed);
             }
             _ => {}
         }

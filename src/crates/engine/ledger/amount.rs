@@ -84,7 +84,7 @@ impl Money {
     /// Parses text such as `-12.50`, whose decimals are taken as the asset's.
     #[must_use]
     pub fn parse(text: &[u8]) -> Option<Self> {
-        let digits = text.strip_prefix(b"-").unwrap_or(text);
+        let digits = text.trim_prefix(b"-");
         let mut halves = digits.splitn(2, |&byte| byte == b'.');
         let (whole, fraction) = (halves.next()?, halves.next());
         if whole.is_empty() || fraction.is_some_and(<[u8]>::is_empty) {

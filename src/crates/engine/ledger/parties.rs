@@ -123,10 +123,9 @@ impl<'a> Parties<'a> {
     }
 
     pub(super) fn check_range(&self, pair: Pair, leg: u16) -> Result<(), LedgerError> {
-        match pair.iter().all(|&at| self.all[at].account.is_in_range()) {
-            true => Ok(()),
-            false => Err(LedgerError::Refused(Reason::Overflow, leg)),
-        }
+        pair.iter()
+            .all(|&at| self.all[at].account.is_in_range())
+            .ok_or(LedgerError::Refused(Reason::Overflow, leg))
     }
 
     pub(super) fn payer(&self, pair: Pair) -> &Account<'a> {

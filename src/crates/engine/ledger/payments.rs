@@ -78,9 +78,8 @@ pub(crate) fn check_source<'t>(
     id: &'t [u8],
     leg: &Order<'_>,
 ) -> Result<Id<'t>, LedgerError> {
-    let check_parties = |from: &[u8], to: &[u8]| match (from, to) == (leg.from, leg.to) {
-        true => Ok(()),
-        false => Err(LedgerError::OtherParties),
+    let check_parties = |from: &[u8], to: &[u8]| {
+        ((from, to) == (leg.from, leg.to)).ok_or(LedgerError::OtherParties)
     };
     let (id, record) = books.known_record(id)?;
     let (hold, reason) = match record {

@@ -1,5 +1,7 @@
 //! The logged forms are those of Redis 8.8 and Valkey 9.1, and so are the expected results.
 
+use std::assert_matches;
+
 use super::{Omitted, Translation, translate};
 use crate::commands::testing::Harness;
 use crate::keyspace::DatabaseIndex;
@@ -124,10 +126,7 @@ fn unsupported_data_is_reported_as_omitted() {
         ("VADD v VALUES 1 1 e", "vector set"),
     ] {
         let omitted = translated(&harness, line).and_then(|translation| translation.omitted);
-        assert!(
-            matches!(omitted, Some(Omitted::Data(what)) if what.contains(name)),
-            "{line}"
-        );
+        assert_matches!(omitted, Some(Omitted::Data(what)) if what.contains(name), "{line}");
     }
 }
 

@@ -266,7 +266,7 @@ fn split_exponent(text: &[u8], letter: u8) -> Option<(&[u8], i64)> {
         return Some((text, 0));
     };
     let exponent = std::str::from_utf8(&text[at + 1..]).ok()?;
-    let digits = exponent.strip_prefix(['+', '-']).unwrap_or(exponent);
+    let digits = exponent.trim_prefix(['+', '-']);
     if digits.is_empty() || !digits.bytes().all(|byte| byte.is_ascii_digit()) {
         return None;
     }

@@ -1,5 +1,7 @@
 //! Replays what earlier releases logged, at their levels.
 
+use std::assert_matches;
+
 use holdfast_formats::crc64;
 
 use super::*;
@@ -125,7 +127,7 @@ fn a_digest_of_slots_covers_their_small_values() {
         &mut keyspace,
         &format!("HOLDFAST.DIGEST 12706 16383 {digest}"),
     );
-    assert!(matches!(found, Err(ReplayError::Differs(_))), "{found:?}");
+    assert_matches!(found, Err(ReplayError::Differs(_)));
 }
 
 #[test]

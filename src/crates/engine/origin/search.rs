@@ -35,9 +35,9 @@ pub(super) fn change(verb: &[u8], words: &[&[u8]]) -> Option<IndexChange> {
 
 /// What follows the prefix of a search command's lower-case name.
 pub(super) fn verb(name: &[u8]) -> Option<&[u8]> {
-    let name = name.strip_prefix(b"_").unwrap_or(name);
+    let name = name.trim_prefix(b"_");
     let verb = name.strip_prefix(b"ft.")?;
-    Some(verb.strip_prefix(b"_").unwrap_or(verb))
+    Some(verb.trim_prefix(b"_"))
 }
 
 /// What is lost without the command.

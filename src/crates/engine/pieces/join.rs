@@ -29,8 +29,7 @@ pub(super) fn add(
     let Value::Stream(stream) = value else {
         return read(piece, &mut |part: Part<'_>| {
             let fits = add_element(value, &part, encodings);
-            fits.then_some(())
-                .ok_or(Refused("an element that is repeated, or of another type"))
+            fits.ok_or(Refused("an element that is repeated, or of another type"))
         });
     };
     match decode(piece, encodings)? {

@@ -1,7 +1,5 @@
 //! Every type must arrive unchanged, and a failed upload must change nothing.
 
-use std::convert::Infallible;
-
 use holdfast_formats::rdb::{Compression, KeyAttributes, RdbReader, RdbWriter, Record};
 
 use super::*;
@@ -71,7 +69,7 @@ fn pieces(value: ValueRef<'_>) -> Vec<Vec<u8>> {
     let Ok(()) = SharedValue::of(value).cut(&mut |piece| {
         assert!(piece.len() < PIECE_BYTES_MAX + 8192, "{}", piece.len());
         pieces.push(piece);
-        Ok::<(), Infallible>(())
+        Ok::<(), !>(())
     });
     pieces
 }

@@ -1,5 +1,6 @@
 //! Which data set a directory stands for.
 
+use std::assert_matches;
 use std::fs::File;
 use std::time::{Duration, SystemTime};
 
@@ -216,8 +217,5 @@ fn a_much_newer_rdb_file_is_a_candidate() {
     aof.set_modified(SystemTime::now() - Duration::from_hours(1))
         .expect("a time");
     let located = locate(dir.path(), &Names::default());
-    assert!(
-        matches!(located, Err(FilesError::Ambiguous { .. })),
-        "{located:?}"
-    );
+    assert_matches!(located, Err(FilesError::Ambiguous { .. }));
 }

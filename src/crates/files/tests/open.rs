@@ -1,5 +1,6 @@
 //! How files in other forms are read or refused.
 
+use std::assert_matches;
 use std::io::{Read, Write};
 
 use super::{SET, directory, rdb};
@@ -110,10 +111,7 @@ fn the_cause_of_an_unreadable_file_is_named() {
         (b"*1\n$4\nPING\n".to_vec(), Cause::CrlfToLf),
     ] {
         let read = read(&bytes);
-        assert!(
-            matches!(read, Err(FilesError::Unreadable { cause, .. }) if cause == want),
-            "{want:?}: {read:?}"
-        );
+        assert_matches!(read, Err(FilesError::Unreadable { cause, .. }) if cause == want, "{want:?}: {read:?}");
     }
     let zeroed_start = [&[0; 10_000], &good[..]].concat();
     assert_eq!(read(&zeroed_start).expect("only damaged").0, zeroed_start);

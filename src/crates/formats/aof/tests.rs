@@ -1,5 +1,6 @@
 //! Tests of AOF reading against `redis-check-aof`, of corrupt files, and of real manifests.
 
+use std::assert_matches;
 use std::io::Read;
 use std::path::Path;
 
@@ -91,7 +92,7 @@ fn commands_follow_a_preamble() {
         let file = samples::path(&format!("aof/{name}/base/appendonly.aof"));
         let bytes = std::fs::read(file).expect("a sample");
         let (commands, end, valid_through) = read_all(&*bytes);
-        assert!(matches!(end, Ok(AofTail::Clean)), "{end:?}");
+        assert_matches!(end, Ok(AofTail::Clean));
         assert_eq!(usize::try_from(valid_through), Ok(bytes.len()));
         assert!(commands.len() > 50, "{}", commands.len());
         assert_eq!(commands[0], [b"SELECT".to_vec(), b"0".to_vec()]);
@@ -148,16 +149,13 @@ fn malformed_commands_are_reported_as_corrupt() {
         b"*2\r\n$3\r\nDEL\r\n$90\r\n0123456789\r\n*1\r\n$4\r\nPING\r\n",
     ] {
         let (_, end, _) = read_all(bytes);
-        assert!(
-            matches!(end, Err(FormatError::Corrupt { .. })),
-            "{bytes:?}: {end:?}"
-        );
+        assert_matches!(end, Err(FormatError::Corrupt { .. }), "{bytes:?}: {end:?}");
     }
     let long = [&b"#"[..], &[b'x'; 2000], b"\r\n"].concat();
     assert!(read_all(&*long).1.is_err());
     // A length past EOF looks like truncation, and must not cause a huge allocation.
     let (_, end, through) = read_all(&b"*1\r\n$9000000000000000000\r\nx"[..]);
-    assert!(matches!(end, Ok(AofTail::Torn)));
+    assert_matches!(end, Ok(AofTail::Torn));
     assert_eq!(through, 0);
 }
 

@@ -77,7 +77,7 @@ fn list(kind: &str, payload: &[u8], starts_entry: fn(&[Saved]) -> bool) -> Optio
         return None;
     };
     let quoted = |name: &[u8]| {
-        let name = name.strip_suffix(b"\0").unwrap_or(name);
+        let name = name.trim_suffix(b"\0");
         format!("\"{:.128}\"", name.escape_ascii().to_string())
     };
     let mut names = vec![quoted(&first)];

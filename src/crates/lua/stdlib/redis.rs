@@ -83,7 +83,7 @@ fn note_error(frame: &Frame<'_>) -> Returned {
 fn error_text(text: &[u8]) -> Vec<u8> {
     // Redis reads it as a C string and drops trailing line ends.
     let text = text.split(|&byte| byte == 0).next().unwrap_or_default();
-    let text = text.strip_prefix(b"-").unwrap_or(text);
+    let text = text.trim_prefix(b"-");
     let end = text.iter().rposition(|byte| !matches!(byte, b'\r' | b'\n'));
     let text = text.get(..end.map_or(0, |end| end + 1)).unwrap_or_default();
     let mut line: Vec<u8> = text
@@ -236,10 +236,7 @@ pub(crate) fn message(lua: &Lua, error: &mlua::Error) -> String {
                 .split("\nstack traceback:")
                 .next()
                 .unwrap_or_default();
-            limits::message(
-                lua,
-                message.strip_prefix("ERR ").unwrap_or(message).as_bytes(),
-            )
+            limits::message(lua, message.trim_prefix("ERR ").as_bytes())
         }
         mlua::Error::MemoryError(_) => "not enough memory".to_owned(),
         mlua::Error::CallbackError { cause, .. } => message(lua, cause),

@@ -1,5 +1,6 @@
 //! Two drivers on a socket pair.
 
+use std::assert_matches;
 use std::future::poll_fn;
 use std::io;
 
@@ -142,5 +143,5 @@ async fn a_keep_alive_produces_no_event() {
     one.multiplexer.send(b"");
     one.multiplexer.send(b"message");
     let event = other.events.recv().await;
-    assert!(matches!(event, Some(Event::Message(text)) if text == b"message"));
+    assert_matches!(event, Some(Event::Message(text)) if text == b"message");
 }

@@ -1,5 +1,7 @@
 //! Parser tests: valid and malformed commands, limits, and independence from read boundaries.
 
+use std::assert_matches;
+
 use super::*;
 use crate::{Protocol, Reply, encode_command};
 use bytes::BytesMut;
@@ -272,10 +274,10 @@ fn reset_frees_the_capacity_of_a_huge_command() {
     let mut parser = CommandParser::new();
     let mut stream = BytesMut::new();
     encode_command(&vec![b"x"; 100_000], &mut stream);
-    assert!(matches!(
+    assert_matches!(
         parser.parse(&stream, &Limits::default()),
         Ok(Progress::Command { .. })
-    ));
+    );
     parser.reset();
     assert!(parser.places.capacity() <= KEPT_PLACES_COUNT_MAX);
 }

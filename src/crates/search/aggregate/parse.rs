@@ -327,5 +327,5 @@ impl Columns {
 }
 
 fn property(word: &[u8]) -> &[u8] {
-    word.strip_prefix(b"@").unwrap_or(word)
+    word.trim_prefix(b"@")
 }

@@ -89,9 +89,7 @@ impl Parser<'_> {
     fn vector_option(&mut self, probe: usize, option: &[u8]) -> Result<(), SearchError> {
         let value = text::unescape(self.operand()?);
         if let Some((hint, is_valid)) = HINTS.iter().find(|it| is(option, it.0)) {
-            return is_valid(&value)
-                .then_some(())
-                .ok_or(SearchError::BadValue(hint));
+            return is_valid(&value).ok_or(SearchError::BadValue(hint));
         }
         if !is(option, "AS") && !is(option, "YIELD_DISTANCE_AS") {
             return Err(unsupported(option));

@@ -47,10 +47,8 @@ pub(super) fn check(protected: &[Position], id: &str, info: &str) -> io::Result<
             || is_known("run_id")
             || is_known("master_replid2") && number(info, "second_repl_offset") > Some(known.offset)
     };
-    match protected.is_empty() || protected.iter().any(continues) {
-        true => Ok(()),
-        false => Err(io::Error::other(LostHistory)),
-    }
+    (protected.is_empty() || protected.iter().any(continues))
+        .ok_or_else(|| io::Error::other(LostHistory))
 }
 
 /// Whether this is the error of [`check`].
@@ -111,7 +109,7 @@ mod tests {
                 offset: 100,
             };
             let found = check(&[position], id, info).map_err(|it| is_lost(&it));
-            assert_eq!(found, is_accepted.then_some(()).ok_or(true), "{id} {info}");
+            assert_eq!(found, is_accepted.ok_or(true), "{id} {info}");
         }
         assert!(check(&[], "new", "").is_ok());
     }

@@ -365,10 +365,7 @@ impl<'a> Link<'a> {
     fn request(&mut self, arguments: &[&str]) -> io::Result<()> {
         self.remote.send(arguments)?;
         let answer = self.read_line()?;
-        match answer.starts_with('+') {
-            true => Ok(()),
-            false => Err(unexpected(&answer)),
-        }
+        answer.starts_with('+').ok_or_else(|| unexpected(&answer))
     }
 
     /// Reads the next non-empty line. The primary sends empty ones while it creates the RDB file.

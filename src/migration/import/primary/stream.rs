@@ -114,6 +114,8 @@ impl Stream {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use holdfast_resp::encode_command;
 
     use super::*;
@@ -146,6 +148,6 @@ mod tests {
         let mut stream = Stream::new(1024);
         assert!(stream.feed(&encoded(&["MULTI"])).is_ok());
         let refused = (0..100).find_map(|_| stream.feed(&encoded(&["INCR a"])).err());
-        assert!(matches!(refused, Some(StreamError::TooLarge)));
+        assert_matches!(refused, Some(StreamError::TooLarge));
     }
 }

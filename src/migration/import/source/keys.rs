@@ -105,10 +105,7 @@ impl Reader<'_> {
                     false => Ok(()),
                 });
             failure = sent.err();
-            failure
-                .is_none()
-                .then_some(())
-                .ok_or(Refused("the import has failed"))
+            failure.is_none().ok_or(Refused("the import has failed"))
         };
         let mut sink = ModuleFilter {
             splitter: Splitter::new(&settings.encodings, prefix, &mut emit),

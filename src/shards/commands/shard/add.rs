@@ -140,7 +140,7 @@ async fn add_all(
     targets: &[Target],
 ) -> Result<Vec<i64>, String> {
     let failure = |target: &Target, reason: String| {
-        let reason = reason.strip_prefix("ERR ").unwrap_or(&reason);
+        let reason = reason.trim_prefix("ERR ");
         format!("ERR cannot add {}: {reason}", target.address)
     };
     let mut groups = Vec::new();
@@ -225,10 +225,8 @@ async fn record_move(
     };
     let map = maps::committed_map(shared).await.map_err(failed)?;
     if shard == map.shard {
-        return match peer.cluster.map(|it| it.id) == check.presence().cluster.map(|it| it.id) {
-            true => Ok(()),
-            false => Err(format!("it has the data of shard {shard}, like this group")),
-        };
+        return (peer.cluster.map(|it| it.id) == check.presence().cluster.map(|it| it.id))
+            .ok_or_else(|| format!("it has the data of shard {shard}, like this group"));
     }
     check.admit_move(peer, &known).await?;
     check_is_gone(shared, &map, shard, peer).await?;

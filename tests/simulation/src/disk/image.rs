@@ -152,9 +152,6 @@ fn volume_at(path: &Path) -> Option<VolumeName> {
 }
 
 pub(super) fn snapshot_end(path: &Path) -> Option<u64> {
-    let index = path
-        .to_str()?
-        .strip_prefix("snapshot-")?
-        .strip_suffix(".rdb")?;
+    let index = path.to_str()?.strip_circumfix("snapshot-", ".rdb")?;
     Some(index.parse::<u64>().ok()? + 1)
 }

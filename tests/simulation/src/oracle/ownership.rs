@@ -390,7 +390,7 @@ fn slots_of(range: &SlotRange) -> RangeInclusive<usize> {
 }
 
 fn require(holds: bool, otherwise: &str) -> Result<(), String> {
-    holds.then_some(()).ok_or_else(|| otherwise.to_owned())
+    holds.ok_or_else(|| otherwise.to_owned())
 }
 
 fn malformed(text: &[u8]) -> String {

@@ -212,9 +212,7 @@ impl Commands {
                 let is_right = failure.is_some()
                     || ["OK", "QUEUED"].contains(&&*reply.to_string())
                     || reply.code() == "ERR" && pending.request.has("WATCH; ONCE");
-                return is_right
-                    .then_some(())
-                    .ok_or_else(|| "a transaction queues that".to_owned());
+                return is_right.ok_or_else(|| "a transaction queues that".to_owned());
             }
             // If CLIENT REPLY was refused, more replies follow.
             Some(_) if pending.request.wrapper == Wrapper::Silent => self.hang_up(number),
@@ -222,9 +220,7 @@ impl Commands {
                 client.pending = None;
                 self.judge.lose(id);
                 let is_right = reply.to_string() == "PONG";
-                return is_right
-                    .then_some(())
-                    .ok_or_else(|| "that reply should be skipped".to_owned());
+                return is_right.ok_or_else(|| "that reply should be skipped".to_owned());
             }
             _ if reply.failure().is_some() => {
                 let only_caches = pending.only_caches;

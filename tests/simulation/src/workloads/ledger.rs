@@ -302,10 +302,7 @@ impl Ledger {
             "BUSY" => self.may_be_busy,
             _ => scene.has_cause_for(error, sent_ms),
         };
-        match has_cause {
-            true => Ok(()),
-            false => Err("the plan gives no cause for that".to_owned()),
-        }
+        has_cause.ok_or_else(|| "the plan gives no cause for that".to_owned())
     }
 
     /// The calls that wait for their replies.

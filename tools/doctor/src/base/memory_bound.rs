@@ -22,7 +22,7 @@ impl FromStr for Bytes {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let text = text.strip_suffix(['b', 'B']).unwrap_or(text);
+        let text = text.trim_suffix(['b', 'B']);
         let unit = text.chars().last().map(|last| last.to_ascii_uppercase());
         let shift = match unit {
             Some('K') => 10,
@@ -31,7 +31,7 @@ impl FromStr for Bytes {
             Some('T') => 40,
             _ => 0,
         };
-        let digits = text.strip_suffix(|_: char| shift > 0).unwrap_or(text);
+        let digits = text.trim_suffix(|_: char| shift > 0);
         let number: u64 = digits
             .parse()
             .map_err(|_| "expected a number followed by K, M, G or T".to_owned())?;

@@ -176,6 +176,8 @@ pub fn sync_folder(folder: &Path) -> Result<(), DoctorError> {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
     use std::fs;
 
@@ -229,10 +231,10 @@ mod tests {
         let path = folder.path().join("out");
         let late = OutputFile::create(&path).expect("nothing there yet");
         fs::write(&path, b"precious").expect("a file");
-        assert!(matches!(
+        assert_matches!(
             OutputFile::create(&path),
             Err(DoctorError::OutputExists { .. })
-        ));
+        );
         assert!(late.finish().is_err());
         assert_eq!(fs::read(&path).expect("still there"), b"precious");
         assert_eq!(names(folder.path()), ["out"]);

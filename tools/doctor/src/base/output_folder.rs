@@ -101,6 +101,8 @@ impl OutputFolder {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     #[test]
@@ -115,10 +117,10 @@ mod tests {
         assert!(!path.exists());
         output.finish().expect("renamed");
         assert_eq!(fs::read(path.join("a")).expect("whole"), b"onetwo");
-        assert!(matches!(
+        assert_matches!(
             OutputFolder::create_like(&path, parent.path()),
             Err(DoctorError::OutputExists { .. })
-        ));
+        );
         let left = fs::read_dir(parent.path()).expect("a folder").count();
         assert_eq!(left, 1);
     }

@@ -175,6 +175,8 @@ impl Drop for Progress {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     #[test]
@@ -183,6 +185,6 @@ mod tests {
         let progress = Progress::new("Reading", 10, &interrupt);
         progress.at(5).expect("no signal yet");
         interrupt.is_set.store(true, Ordering::Relaxed);
-        assert!(matches!(progress.at(6), Err(DoctorError::Interrupted)));
+        assert_matches!(progress.at(6), Err(DoctorError::Interrupted));
     }
 }

@@ -306,7 +306,7 @@ fn show_key(
         Item::Key(key) if key.database == database && key.name == name => {
             found = Some(key);
             // Stop early, except for an AOF: its skipped commands may have changed the key.
-            is_replayed.then_some(()).ok_or(DoctorError::Interrupted)
+            is_replayed.ok_or(DoctorError::Interrupted)
         }
         _ => Ok(()),
     });

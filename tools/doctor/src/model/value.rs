@@ -244,7 +244,7 @@ impl ValueBuilder {
 
     fn once(&mut self, element: &[u8]) -> Result<(), Refused> {
         let is_new = self.seen.insert(element.to_vec());
-        is_new.then_some(()).ok_or(TWICE)
+        is_new.ok_or(TWICE)
     }
 
     fn stream(&mut self) -> Result<&mut Stream, Refused> {

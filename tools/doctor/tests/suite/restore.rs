@@ -1,6 +1,7 @@
 //! Compares states restored from snapshots, an archive and the log with those that a simulated node
 //! recorded.
 
+use std::assert_matches;
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 
@@ -113,10 +114,7 @@ fn restore_writes_the_state_and_never_overwrites_a_file() {
         &Interrupt::default(),
     );
     assert!(difference.expect("both are whole").is_none());
-    assert!(matches!(
-        run(&origin, &wish),
-        Err(DoctorError::OutputExists { .. })
-    ));
+    assert_matches!(run(&origin, &wish), Err(DoctorError::OutputExists { .. }));
 }
 
 #[test]
@@ -180,10 +178,7 @@ fn damage_in_the_log_is_refused_or_kept_as_lossy() {
     fs::write(&segment, bytes).expect("damaged");
     let origin = open(&world.data, &world.archive);
     let refused = run(&origin, &wish(Until::End));
-    assert!(
-        matches!(refused, Err(DoctorError::NothingDone { .. })),
-        "{refused:?}"
-    );
+    assert_matches!(refused, Err(DoctorError::NothingDone { .. }));
     let output = folder.path().join("saved.rdb");
     let keep = RestoreOptions {
         on_damage: OnDamage::KeepWhatIsBefore,

@@ -98,8 +98,8 @@ pub(super) fn modules<'a>(tree: &'a Tree, directory: &str) -> Vec<(&'a File, Vec
             !nested.iter().any(|package| is_inside(package.folder))
         })
         .filter_map(|file| {
-            let path = file.path.strip_prefix(&prefix)?.strip_suffix(".rs")?;
-            let module = path.strip_suffix("/mod").unwrap_or(path);
+            let path = file.path.strip_circumfix(&prefix, ".rs")?;
+            let module = path.trim_suffix("/mod");
             (path != "lib" && path != "main").then(|| (file, module.split('/').collect()))
         })
         .collect()

@@ -1,5 +1,6 @@
 //! Steps are bounded, agree between equal nodes, and together cover every element.
 
+use std::assert_matches;
 use std::collections::BTreeMap;
 
 use super::*;
@@ -45,10 +46,10 @@ fn verdicts(harness: &mut Harness, round: u64) -> Vec<bool> {
         let mut effects = Effects::default();
         log_step(&harness.keyspace, &mut cursor, &mut effects);
         let result = replay(&mut harness.replica, &table, &effects.take(), START_MS);
-        assert!(matches!(
+        assert_matches!(
             result,
             Ok(1) | Err(ReplayError::Differs(ComparisonError::Differs { .. }))
-        ));
+        );
         verdicts.push(result.is_ok());
     }
     verdicts

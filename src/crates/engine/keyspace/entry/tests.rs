@@ -1,5 +1,7 @@
 //! Tests the size of entries, and that changing a value preserves the key and its metadata.
 
+use std::assert_matches;
+
 use super::*;
 use crate::values::direction::Direction;
 use crate::values::encodings::Encodings;
@@ -170,7 +172,7 @@ fn a_hash_stays_inline_until_it_is_large() {
         assert_eq!((hash.first_deadline(), hash.len()), (Some(9), 2));
         let rest = (entry.key(), entry.expires_at_ms(), entry.access());
         assert_eq!(rest, (&b"key"[..], deadline, 5));
-        assert!(matches!(entry.into_value(), Value::Hash(_)));
+        assert_matches!(entry.into_value(), Value::Hash(_));
     }
 }
 
@@ -188,8 +190,5 @@ fn setting_and_clearing_a_ttl_preserves_a_compact_string() {
     assert_eq!((entry.expires_at_ms(), entry.key()), (Some(3), &b"key"[..]));
     let text = i64::MIN.to_string();
     assert_eq!(entry.string(), Some(StringRef::Edited(text.as_bytes())));
-    assert!(matches!(
-        entry.into_value(),
-        Value::String(StringValue::Edited(_))
-    ));
+    assert_matches!(entry.into_value(), Value::String(StringValue::Edited(_)));
 }

@@ -188,10 +188,7 @@ impl VolumeName {
     /// # Errors
     /// They are damaged, or of another one.
     pub fn verify(self, bytes: &[u8]) -> io::Result<()> {
-        match verify(bytes)?.name() == self {
-            true => Ok(()),
-            false => Err(damaged("it is another volume")),
-        }
+        (verify(bytes)?.name() == self).ok_or_else(|| damaged("it is another volume"))
     }
 }
 

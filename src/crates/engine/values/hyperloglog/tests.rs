@@ -1,5 +1,7 @@
 //! Tests of HyperLogLog accuracy, byte compatibility with Redis, and corrupt input.
 
+use std::assert_matches;
+
 use super::*;
 
 /// Elements `first`, `first + 1`, … as texts.
@@ -166,7 +168,7 @@ fn random_sparse_bytes_never_panic() {
         let element = random().to_le_bytes();
         // Either result is fine, as long as there is no panic.
         let added = add(&mut bytes, &element, 3000);
-        assert!(matches!(added, Ok(_) | Err(Corrupt)));
+        assert_matches!(added, Ok(_) | Err(Corrupt));
         let estimate = estimate_of(&bytes);
         let merged = Registers::default().merge(&bytes);
         assert_eq!(estimate.is_ok(), merged.is_ok());

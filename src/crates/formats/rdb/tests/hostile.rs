@@ -1,5 +1,7 @@
 //! Corrupt and crafted input must be rejected without a panic or an excessive allocation.
 
+use std::assert_matches;
+
 use proptest::prelude::*;
 
 use super::model::{Builder, read_file};
@@ -114,18 +116,12 @@ fn unknown_versions_and_truncated_trailers_are_rejected() {
     }
     for version in [35, 79, 101, u16::MAX] {
         let result = restore(&payload(&body, version), &mut Builder::default());
-        assert!(
-            matches!(result, Err(RestoreError::VersionOrChecksum)),
-            "{version}"
-        );
+        assert_matches!(result, Err(RestoreError::VersionOrChecksum), "{version}");
     }
     for cut in 0..10 {
         let payload = &payload(&body, 10)[..cut];
         let result = restore(payload, &mut Builder::default());
-        assert!(
-            matches!(result, Err(RestoreError::VersionOrChecksum)),
-            "{cut} bytes"
-        );
+        assert_matches!(result, Err(RestoreError::VersionOrChecksum), "{cut} bytes");
     }
 }
 
@@ -160,13 +156,13 @@ fn count_hints_are_capped_by_the_input_size() {
 fn a_refusal_names_its_reason() {
     let mut sink = |_: Part<'_>| Err(Refused("no room"));
     let result = restore(&payload(&[0, 1, b'a'], 10), &mut sink);
-    assert!(matches!(
+    assert_matches!(
         result,
         Err(RestoreError::BadData(Some(FormatError::Refused {
             reason: "no room",
             ..
         })))
-    ));
+    );
 }
 
 #[test]
@@ -176,27 +172,12 @@ fn each_kind_of_bad_header_has_its_own_error() {
             .map(drop)
             .expect_err("no header")
     };
-    assert!(matches!(
-        error(b"REDIS000"),
-        FormatError::Truncated { at: 8 }
-    ));
-    assert!(matches!(
-        error(b"*1\r\n$4\r\nPING"),
-        FormatError::Magic { .. }
-    ));
-    assert!(matches!(error(b"REDIS00x1"), FormatError::Magic { .. }));
-    assert!(matches!(
-        error(b"REDIS0000"),
-        FormatError::Version { version: 0 }
-    ));
-    assert!(matches!(
-        error(b"REDIS0035"),
-        FormatError::Version { version: 35 }
-    ));
-    assert!(matches!(
-        error(b"VALKEY101"),
-        FormatError::Version { version: 101 }
-    ));
+    assert_matches!(error(b"REDIS000"), FormatError::Truncated { at: 8 });
+    assert_matches!(error(b"*1\r\n$4\r\nPING"), FormatError::Magic { .. });
+    assert_matches!(error(b"REDIS00x1"), FormatError::Magic { .. });
+    assert_matches!(error(b"REDIS0000"), FormatError::Version { version: 0 });
+    assert_matches!(error(b"REDIS0035"), FormatError::Version { version: 35 });
+    assert_matches!(error(b"VALKEY101"), FormatError::Version { version: 101 });
 }
 
 #[test]

@@ -1,5 +1,7 @@
 //! Later versions, and the hash templates of RDB 15. No server has written these bytes.
 
+use std::assert_matches;
+
 use crate::rdb::{Part, RdbReader, Record, Refused, restore, with_known_trailer};
 use crate::{FormatError, Listpack, crc64};
 
@@ -78,10 +80,7 @@ fn hashes_take_their_fields_from_the_template_of_their_id() {
         "to=ann from=5 to=bo from=6 "
     );
     for wrong in ["8 bo 6", "x bo 6", "7 bo", "7 bo 6 6"] {
-        assert!(
-            matches!(read(wrong), Err(FormatError::Corrupt { .. })),
-            "{wrong}"
-        );
+        assert_matches!(read(wrong), Err(FormatError::Corrupt { .. }), "{wrong}");
     }
     for wrong in [
         &b"\xf2\x07\x01\x01a"[..],
@@ -89,10 +88,7 @@ fn hashes_take_their_fields_from_the_template_of_their_id() {
         b"\xf2\x01\x02\x01a\x01a",
     ] {
         let read = fields(&file(&[b"REDIS0015", TEMPLATE, wrong]));
-        assert!(
-            matches!(read, Err(FormatError::Corrupt { .. })),
-            "{wrong:?}"
-        );
+        assert_matches!(read, Err(FormatError::Corrupt { .. }), "{wrong:?}");
     }
 }
 

@@ -1,5 +1,6 @@
 //! Tests of seeking, skipping values, and salvaging damaged values.
 
+use std::assert_matches;
 use std::io::Cursor;
 
 use super::model::Builder;
@@ -100,7 +101,7 @@ fn salvage_ignores_redundant_fields_of_a_packed_block() {
         bad[at + offset] ^= 0x3f;
         let mut reader = RdbReader::new(bad.as_slice(), None).expect("the header is good");
         let record = reader.next_record().expect("the key is good");
-        assert!(matches!(record, Some(Record::Key(_))));
+        assert_matches!(record, Some(Record::Key(_)));
         let salvaged = reader
             .salvage_value(u64::MAX, 1 << 20)
             .expect("a collection");

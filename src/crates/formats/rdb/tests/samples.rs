@@ -30,7 +30,7 @@ const UNREADABLE: &[(&str, &str)] = &[
 
 fn truth_of(file: &Path) -> Option<Json> {
     let name = file.to_str().expect("sample names are text");
-    let stem = name.strip_suffix(".rdb").unwrap_or(name);
+    let stem = name.trim_suffix(".rdb");
     for start in [name, stem] {
         // If both files exist, the gzipped one is complete.
         let packed = format!("{start}.truth.json.gz");

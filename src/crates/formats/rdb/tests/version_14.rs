@@ -1,5 +1,7 @@
 //! What RDB 14 adds, and KeyDB's auxiliary fields. The values are DUMP payloads of Redis 8.8.
 
+use std::assert_matches;
+
 use super::model::{Builder, Value, read_file};
 use crate::rdb::{
     ARRAY_ID, Compression, DumpWriter, RELEASED_ENTRIES, RdbReader, array_len, restore,
@@ -86,5 +88,5 @@ fn only_a_field_of_keydb_may_stand_between_a_ttl_and_its_key() {
     let entry = &keyspace.databases[&0][&b"k"[..]];
     assert_eq!(entry.attributes.expires_at_ms, Some(7));
     let other = with(b"\xfa\x05ctime\x011");
-    assert!(matches!(other, Err(FormatError::Corrupt { .. })));
+    assert_matches!(other, Err(FormatError::Corrupt { .. }));
 }

@@ -334,7 +334,7 @@ impl<'a> Reader<'a> {
 /// Whether the text starts with a number that strict JSON forbids: a plus sign, leading zeros,
 /// hexadecimal, infinity or NaN.
 fn is_extended(text: &[u8]) -> bool {
-    let digits = text.strip_prefix(b"-").unwrap_or(text);
+    let digits = text.trim_prefix(b"-");
     match *digits {
         _ if text.first() == Some(&b'+') => true,
         [b'0', second, ..] => second.is_ascii_digit() || matches!(second, b'x' | b'X'),

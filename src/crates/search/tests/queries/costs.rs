@@ -1,5 +1,7 @@
 //! The work of a search follows its candidates.
 
+use std::assert_matches;
+
 use holdfast_search::{Limits, SearchError};
 
 use crate::found;
@@ -36,10 +38,7 @@ fn a_selective_search_takes_few_steps_in_a_large_index() {
     ] {
         assert_eq!(found(&sample, query, ""), "00077,", "{query}");
     }
-    assert!(matches!(
-        sample.search(b"fox", ""),
-        Err(SearchError::TooManySteps(_))
-    ));
+    assert_matches!(sample.search(b"fox", ""), Err(SearchError::TooManySteps(_)));
     sample.limits.steps_max = COUNT;
     assert_eq!(
         found(&sample, r#"@n:[0 inf] "red fox" @n:[77 377]"#, "LIMIT 0 1"),

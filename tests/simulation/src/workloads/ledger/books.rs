@@ -439,7 +439,7 @@ fn field<'e>(entry: &'e [String], name: &str) -> Option<&'e str> {
 }
 
 fn require(holds: bool, otherwise: &str) -> Result<(), String> {
-    holds.then_some(()).ok_or_else(|| otherwise.to_owned())
+    holds.ok_or_else(|| otherwise.to_owned())
 }
 
 #[cfg(test)]

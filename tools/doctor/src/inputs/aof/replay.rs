@@ -205,7 +205,7 @@ impl Replay {
     /// must be empty, and stays so.
     pub(crate) fn memory_of(&mut self, key: &Key) -> Option<(u64, &'static str)> {
         Self::restore_of(key, &mut |_, words| {
-            (self.run(words) == Ran::Done).then_some(()).ok_or(())
+            (self.run(words) == Ran::Done).ok_or(())
         })
         .ok()?;
         let entry = self

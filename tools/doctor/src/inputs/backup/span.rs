@@ -47,7 +47,7 @@ pub(crate) fn stored_objects(store: &dyn Store) -> Result<Vec<(String, [i64; 2])
     for folder in [base_object::FOLDER, chunk::FOLDER, volume_object::FOLDER] {
         for object in store.list_as_stored(folder)? {
             let name = format!("{folder}/{}", object.name);
-            let stem = name.strip_suffix(ENCRYPTED_SUFFIX).unwrap_or(&name);
+            let stem = name.trim_suffix(ENCRYPTED_SUFFIX);
             let of_base = base_object::of_name(stem).map(|it| [it.log_time_ms; 2]);
             let of_chunk = Chunk::of_name(stem).map(|it| [it.first_time_ms, it.last_time_ms]);
             let of_volume = volume_object::of_name(stem).map(|_| [0; 2]);

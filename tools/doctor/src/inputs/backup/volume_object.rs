@@ -19,10 +19,7 @@ pub(crate) fn name_of(volume: VolumeName) -> String {
 
 /// Parses an object name. `None` if it does not name a volume.
 pub(crate) fn of_name(name: &str) -> Option<VolumeName> {
-    let stem = name
-        .strip_prefix(FOLDER)?
-        .strip_prefix('/')?
-        .strip_suffix(SUFFIX)?;
+    let stem = name.strip_prefix(FOLDER)?.strip_circumfix('/', SUFFIX)?;
     stem.parse().ok().filter(|it| name_of(*it) == name)
 }
 

@@ -460,9 +460,7 @@ pub(super) fn is_in_use(wal: &Path) -> bool {
 /// The index in the name that a node gives a snapshot. An operator's copy may have any other number.
 fn index_in_name(path: &Path) -> Option<u64> {
     let name = path.file_name()?.to_str()?;
-    let digits = name
-        .strip_prefix(SNAPSHOT_PREFIX)?
-        .strip_suffix(SNAPSHOT_SUFFIX)?;
+    let digits = name.strip_circumfix(SNAPSHOT_PREFIX, SNAPSHOT_SUFFIX)?;
     digits
         .parse()
         .ok()

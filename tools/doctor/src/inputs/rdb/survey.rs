@@ -459,6 +459,8 @@ pub(crate) fn module_name(id: u64) -> String {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     #[test]
@@ -481,6 +483,6 @@ mod tests {
         let surveyed = survey(&path, Depth::Shallow, 0, &progress, |_| {
             std::fs::rename(&newer, &path).expect("renamed");
         });
-        assert!(matches!(surveyed, Ok(Ok(found)) if found.keys == 1 && found.has_checksum));
+        assert_matches!(surveyed, Ok(Ok(found)) if found.keys == 1 && found.has_checksum);
     }
 }

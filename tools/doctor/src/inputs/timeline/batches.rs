@@ -102,7 +102,7 @@ pub(super) fn clock_records(body: &[u8]) -> Vec<ClockRecord> {
             if let [CLOCK, text] = words {
                 records.extend(ClockRecord::parse(text));
             }
-            Ok::<(), std::convert::Infallible>(())
+            Ok::<(), !>(())
         });
     }
     records

@@ -62,9 +62,10 @@ fn compare_with_tip(
     let Some(tip) = destination.tip() else {
         return Ok(Agreement::Continues);
     };
-    let check = |stored: Tip, own: Tip| match stored.agrees_with(own) {
-        true => Ok(()),
-        false => Err(diverged(&*destination.store, stored, own)),
+    let check = |stored: Tip, own: Tip| {
+        stored
+            .agrees_with(own)
+            .ok_or_else(|| diverged(&*destination.store, stored, own))
     };
     // Copies of a single node can diverge within one term, so terms prove nothing after a gap.
     let without_overlap = || match was_refused {

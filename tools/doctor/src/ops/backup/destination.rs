@@ -246,10 +246,7 @@ impl<'o> Destination<'o> {
 
     /// Ends the session if the source has got another id, which a cursor does not notice.
     pub(super) fn check_source(&self) -> Result<(), BackupError> {
-        match self.options.reopen_source()?.data_set_id() == self.log_id {
-            true => Ok(()),
-            false => Err(self.conflict()),
-        }
+        (self.options.reopen_source()?.data_set_id() == self.log_id).ok_or_else(|| self.conflict())
     }
 
     fn conflict(&self) -> BackupError {
@@ -317,19 +314,13 @@ impl<'o> Destination<'o> {
     /// Ends the session if the manifest was replaced or removed.
     pub(super) fn check_manifest(&self) -> Result<(), BackupError> {
         let (_, version) = self.store.get(MANIFEST_NAME)?.unzip();
-        match version == self.catalog.version {
-            true => Ok(()),
-            false => Err(self.conflict()),
-        }
+        (version == self.catalog.version).ok_or_else(|| self.conflict())
     }
 
     /// Ends the session if another run has appended entries since the backup was listed.
     fn check_listing(&self) -> Result<(), BackupError> {
         let end = |catalog: &Catalog| catalog.newest_chunk().map(|chunk| chunk.last);
-        match end(&Catalog::load(&*self.store)?) <= end(&self.catalog) {
-            true => Ok(()),
-            false => Err(self.conflict()),
-        }
+        (end(&Catalog::load(&*self.store)?) <= end(&self.catalog)).ok_or_else(|| self.conflict())
     }
 
     /// Gives up the states before the base at `index`.

@@ -55,10 +55,7 @@ impl<'o> Destination<'o> {
             return Err(self.refused("this is a node's data directory"));
         }
         self.create_root()?;
-        match root::exists(&*self.store)? {
-            true => Ok(()),
-            false => Err(self.refused("the archive's root object is missing right after it was written; check the storage")),
-        }
+        root::exists(&*self.store)?.ok_or_else(|| self.refused("the archive's root object is missing right after it was written; check the storage"))
     }
 
     /// Returns whether the store has accepted it.

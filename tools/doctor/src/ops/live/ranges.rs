@@ -203,11 +203,7 @@ fn same<T: PartialEq>(
     found: impl IntoIterator<Item = T>,
     expected: impl IntoIterator<Item = T>,
 ) -> Result<(), Stop> {
-    found
-        .into_iter()
-        .eq(expected)
-        .then_some(())
-        .ok_or(Stop::Differs)
+    found.into_iter().eq(expected).ok_or(Stop::Differs)
 }
 
 /// The values of a field, in a reply that has names and values in turn.

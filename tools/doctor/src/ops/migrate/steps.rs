@@ -78,10 +78,9 @@ impl Migration<'_> {
         let found = servers::compare(&endpoints, request, self.options.limits, self.interrupt);
         let found = found.map_err(|error| error.with_causes())?.difference;
         say(found.to_text().trim_end());
-        match found.is_none_but_changing() {
-            true => Ok(()),
-            false => Err("the copy differs from the source; --abort discards it".to_owned()),
-        }
+        found
+            .is_none_but_changing()
+            .ok_or_else(|| "the copy differs from the source; --abort discards it".to_owned())
     }
 
     fn unwatch(&mut self) -> Result<(), String> {

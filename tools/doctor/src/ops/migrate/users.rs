@@ -141,7 +141,7 @@ impl Vocabulary {
         for word in words {
             // ACL LIST begins a selector with its keys or channels, and ends it with its commands.
             let text = String::from_utf8_lossy(word);
-            let rule = text.strip_suffix(')').unwrap_or(&text);
+            let rule = text.trim_suffix(')');
             let (sign, name) = match rule.split_at_checked(1) {
                 Some((sign @ ("+" | "-"), name)) if !self.has(name) => (sign, name),
                 _ => {

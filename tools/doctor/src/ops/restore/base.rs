@@ -108,10 +108,7 @@ impl ValueLoad<'_> {
         };
         let mut emit = |fragment| {
             (is_split, failure) = (true, stage(&fragment).err());
-            failure
-                .is_none()
-                .then_some(())
-                .ok_or(Refused("the replay has failed"))
+            failure.is_none().ok_or(Refused("the replay has failed"))
         };
         let mut splitter = Splitter::new(&encodings, self.prefix, &mut emit);
         let (content, last) = (reader.read_value(&mut splitter), splitter.finish());

@@ -1,8 +1,6 @@
 //! `Moment`: the time of a rebuilt state, and the changes on both sides of it. They let the user
 //! check that the mistake is on the right side.
 
-use std::convert::Infallible;
-
 use serde::Serialize;
 
 use super::target::Rebuilt;
@@ -151,7 +149,7 @@ fn lines_of(batch: &Batch, wall_ms: i64) -> Vec<String> {
             };
             lines.push(change.line(Format::Text, Length::Short));
         }
-        Ok::<(), Infallible>(())
+        Ok::<(), !>(())
     });
     lines
 }

@@ -8,7 +8,6 @@
 
 use std::borrow::Cow;
 use std::collections::HashSet;
-use std::convert::Infallible;
 
 use holdfast_engine::control::{is_control, is_restored};
 use holdfast_engine::effects::Effects;
@@ -109,7 +108,7 @@ impl Scope {
                 if self.admit(database.into(), words) && !self.has_grown {
                     selected.push(DatabaseIndex(database), words);
                 }
-                Ok::<(), Infallible>(())
+                Ok::<(), !>(())
             })
         });
         match is_intact {

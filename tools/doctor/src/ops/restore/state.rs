@@ -1,7 +1,5 @@
 //! `State`: a keyspace while it is rebuilt, starting from a base or from nothing.
 
-use std::convert::Infallible;
-
 use holdfast_engine::batch::BatchId;
 use holdfast_engine::effects::Effects;
 use holdfast_engine::hashing::HashSeed;
@@ -151,7 +149,7 @@ impl State {
             if !matches!(move_step(words), Some((Step::Give, _))) {
                 kept.push(DatabaseIndex(database), words);
             }
-            Ok::<(), Infallible>(())
+            Ok::<(), !>(())
         });
         match is_intact {
             true => self.execute(&kept.take(), time_ms),

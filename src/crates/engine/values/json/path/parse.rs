@@ -244,10 +244,7 @@ impl<'a> Parser<'a> {
     }
 
     fn expect(&mut self, token: &str, expected: &'static str) -> Result<(), JsonError> {
-        match self.accept(token) {
-            true => Ok(()),
-            false => Err(self.error(expected)),
-        }
+        self.accept(token).ok_or_else(|| self.error(expected))
     }
 
     fn take_while(&mut self, takes: impl Fn(u8) -> bool) -> &'a [u8] {

@@ -1,5 +1,7 @@
 //! Tests of what a plan drops, and which keys it marks as suspect.
 
+use std::assert_matches;
+
 use super::*;
 use crate::inputs::rdb::hash_of;
 
@@ -25,7 +27,7 @@ fn kept(text: &str) -> (Vec<String>, Vec<String>) {
     let mut scan = Scan::new(&bytes, 0);
     let mut commands = Vec::new();
     while let Some(piece) = scan.next_piece() {
-        assert!(matches!(piece, Piece::Item(..)), "what is kept is whole");
+        assert_matches!(piece, Piece::Item(..), "what is kept is whole");
         let words: Vec<_> = scan.words().map(String::from_utf8_lossy).collect();
         commands.push(words.join(" "));
     }

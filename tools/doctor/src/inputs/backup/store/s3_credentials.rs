@@ -68,7 +68,7 @@ pub(super) fn text_of(path: &Path) -> io::Result<String> {
 fn assignments<'t>(lines: impl Iterator<Item = &'t str>) -> Option<Variables> {
     let mut variables = Variables::new();
     for line in lines {
-        let line = line.strip_prefix("export ").unwrap_or(line).trim_start();
+        let line = line.trim_prefix("export ").trim_start();
         let (name, value) = line.split_once('=')?;
         if !name
             .bytes()

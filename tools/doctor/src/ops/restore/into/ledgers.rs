@@ -4,7 +4,6 @@
 //! the ids that its present ledger has. Those that only the log still shows are collected here.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::convert::Infallible;
 
 use holdfast_engine::hashing::hash_slot;
 use holdfast_engine::ledger::{EFFECT, owner_of, words_of_fact};
@@ -110,7 +109,7 @@ fn read_later(
         progress.at(batch.index)?;
         let Ok(_) = for_each_change(&batch.body, &mut |database, words| {
             note_effect(ledgers, database.into(), words);
-            Ok::<(), Infallible>(())
+            Ok::<(), !>(())
         });
     }
     batches.check_is_complete()

@@ -5,7 +5,6 @@
 //! restore rewinds them too.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::convert::Infallible;
 
 use holdfast_engine::keyspace::ONCE_RECORD_TAG;
 use holdfast_engine::ledger::owner_of;
@@ -167,7 +166,7 @@ impl Undone<'_> {
                     }
                 }
             }
-            Ok::<(), Infallible>(())
+            Ok::<(), !>(())
         });
         records
     }

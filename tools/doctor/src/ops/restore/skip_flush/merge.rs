@@ -1,7 +1,6 @@
 //! `Merge`: runs each effect after a flush twice, on what the server had and on the old values.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::convert::Infallible;
 use std::rc::Rc;
 
 use holdfast_engine::changes::Rules;
@@ -135,7 +134,7 @@ impl Merge {
                     })
                 })
             })?;
-            is_intact.then_some(()).ok_or("is malformed")?;
+            is_intact.ok_or("is malformed")?;
             self.end_transaction(batch);
         }
         Ok(())
@@ -395,7 +394,7 @@ impl Merge {
                 }
                 self.repaired.put_stored(key);
             }
-            Ok::<(), Infallible>(())
+            Ok::<(), !>(())
         });
         effect.run(&mut self.actual);
         Ok(())

@@ -1,8 +1,6 @@
 //! Estimates the work of building a pattern's character classes, which cannot be interrupted and
 //! is not proportional to the pattern's length.
 
-use std::convert::Infallible;
-
 use regex_syntax::ast::{self, Ast, ClassSetBinaryOp, ClassSetItem, Flag, Flags, Visitor};
 
 /// The cost of making a class ignore case, which may visit every Unicode character.
@@ -41,9 +39,9 @@ impl Counts {
 
 impl Visitor for Counts {
     type Output = usize;
-    type Err = Infallible;
+    type Err = !;
 
-    fn finish(self) -> Result<usize, Infallible> {
+    fn finish(self) -> Result<usize, !> {
         let named = self.properties + self.shorthands;
         let ranges = self.ranges + named.min(1) * NAMED_RANGES;
         let folds = usize::from(self.ignores_case) * (self.sets + self.properties);
@@ -56,7 +54,7 @@ impl Visitor for Counts {
         Ok(steps.into_iter().fold(0, usize::saturating_add))
     }
 
-    fn visit_pre(&mut self, tree: &Ast) -> Result<(), Infallible> {
+    fn visit_pre(&mut self, tree: &Ast) -> Result<(), !> {
         match tree {
             Ast::Flags(set) => self.note_flags(Some(&set.flags)),
             Ast::Group(group) => self.note_flags(group.flags()),
@@ -68,7 +66,7 @@ impl Visitor for Counts {
         Ok(())
     }
 
-    fn visit_class_set_item_pre(&mut self, item: &ClassSetItem) -> Result<(), Infallible> {
+    fn visit_class_set_item_pre(&mut self, item: &ClassSetItem) -> Result<(), !> {
         match item {
             ClassSetItem::Bracketed(_) => self.sets += 1,
             ClassSetItem::Unicode(_) => self.properties += 1,
@@ -79,7 +77,7 @@ impl Visitor for Counts {
         Ok(())
     }
 
-    fn visit_class_set_binary_op_pre(&mut self, _: &ClassSetBinaryOp) -> Result<(), Infallible> {
+    fn visit_class_set_binary_op_pre(&mut self, _: &ClassSetBinaryOp) -> Result<(), !> {
         self.sets += 2;
         Ok(())
     }
