@@ -1,15 +1,16 @@
 //! Deletes or replaces a whole ledger, in one step.
 
-use holdfast_formats::{DecimalBuffer, Element};
+use holdfast_formats::Element;
 use uuid::Uuid;
 
 use super::books::Books;
+use super::codec::Reader;
 use super::fact::Fact;
 use super::generations::Times;
 use super::head::{Due, Head};
 use super::keys::{Name, Part};
 use super::record::Record;
-use super::{booking, call, payments, spelling};
+use super::{booking, call, id, payments, spelling};
 use crate::context::WriteContext;
 use crate::error::{CommandError, LedgerError};
 use crate::keyspace::Expiry;
@@ -130,19 +131,35 @@ fn later_ids(
             .keyspace
             .stored(context.database, context.key(&live.key(part)));
         let hash = entry.and_then(|it| HashValue::of(it.value()));
-        for (field, _) in hash.iter().flat_map(|it| it.iter()) {
-            let (buffer, spelled) = (&mut DecimalBuffer::new(), &mut [0; _]);
-            let text = match (part, field.to_bytes(buffer)) {
-                (_, b"") => continue,
-                (Part::Generation(_), bytes) if let Ok(uuid) = Uuid::from_slice(bytes) => {
-                    *spelled = spelling::spell_uuid(uuid);
-                    &spelled[..]
-                }
-                (_, text) => text,
-            };
-            note(text, part != Part::Holds)?;
+        for (field, record) in hash.iter().flat_map(|it| it.iter()) {
+            let id = id_of(part, field.to_vec(), &record.to_vec());
+            if !id.is_empty() {
+                note(&id, part != Part::Holds)?;
+            }
         }
     }
     later.sort_unstable();
     Ok(later)
+}
+
+/// The id of a record, in a spelling that is remembered as long as the one that it was sent in.
+fn id_of(part: Part, field: Vec<u8>, record: &[u8]) -> Vec<u8> {
+    match part {
+        Part::Generation(_) if let Ok(uuid) = Uuid::from_slice(&field) => {
+            spelling::spell_uuid(uuid).to_vec()
+        }
+        Part::Holds
+            if let Some(Record::Held(hold)) = Reader::whole(record, Record::read)
+                && let Some(sent) = hold.spelling =>
+        {
+            sent.to_vec()
+        }
+        Part::Ids
+            if let Some(uuid) = spelling::standard_uuid(&field)
+                && id::time_in(&field).is_some() =>
+        {
+            uuid.simple().to_string().into_bytes()
+        }
+        _ => field,
+    }
 }

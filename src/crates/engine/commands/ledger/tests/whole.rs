@@ -84,6 +84,20 @@ fn ids_that_were_forgotten_since_stay_too_old() {
 }
 
 #[test]
+fn an_id_that_was_kept_for_good_stays_void_for_good() {
+    let id = uuid(0, 1).replace('-', "");
+    for call in ["TRANSFER", "HOLD"] {
+        let mut harness = wallet();
+        stage(&mut harness);
+        let line = format!("LEDGER.{call} w {id} ann bob 30");
+        harness.book(&line);
+        assert_eq!(harness.texts("LEDGER.RESTORE w then:"), format!(":1 {id}"));
+        harness.pass_ms(8 * 86_400_000);
+        harness.expect_starts(&[(&line, "-REFUSED voided", false)]);
+    }
+}
+
+#[test]
 fn only_a_whole_ledger_is_restored() {
     for part in ["head", "journal", "accounts", "assets", "ids"] {
         let mut harness = wallet();
