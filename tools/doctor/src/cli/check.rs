@@ -256,7 +256,10 @@ fn render(
         let checked = Checked {
             verdict,
             report,
-            may_lack_more: lost_keys,
+            may_lack_more: match report.outcome() {
+                Outcome::Unsupported => LostKeys::Unknown,
+                _ => lost_keys,
+            },
             restorable,
             encryption_keys,
         };

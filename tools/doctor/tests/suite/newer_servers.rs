@@ -102,6 +102,9 @@ fn assert_newer(folder: &Path, line: &str, status: i32) {
 fn verdict(folder: &Path) -> Value {
     let output = doctor(&["check", "in", "--json"], folder);
     let report: Value = serde_json::from_slice(&output.stdout).expect("a report");
+    if report["verdict"] == "unsupported" {
+        assert_eq!(report["may_lack_more"], true, "{report}");
+    }
     report["verdict"].clone()
 }
 
