@@ -100,16 +100,15 @@ mod tests {
         }
     }
 
-    /// A record shows the arguments, which would be a key's value.
+    /// A record shows the arguments, which would be a key's value. These three take only names.
     #[test]
-    fn no_write_of_a_named_key_is_audited() {
+    fn no_write_of_a_value_is_audited() {
         let registry = Registry::new();
         let all = registry.iter();
         let all = all.flat_map(|it| std::iter::once(it).chain(&it.subcommands));
         let with_keys = all.filter(|it| it.is_audited && !it.spec.keys.is_empty());
-        assert_eq!(
-            Vec::from_iter(with_keys.map(|it| it.full_name)),
-            ["pfdebug"]
-        );
+        let mut names = Vec::from_iter(with_keys.map(|it| it.full_name));
+        names.sort_unstable();
+        assert_eq!(names, ["ledger.drop", "ledger.restore", "pfdebug"]);
     }
 }
