@@ -5,7 +5,7 @@ use std::fs;
 
 use crate::client::Client;
 use crate::fixtures::{RELEASES, releases_since};
-use crate::nodes::{NEWEST_LEVEL, Nodes, OLDEST_RUNNING_LEVEL};
+use crate::nodes::{NEWEST_LEVEL, Nodes, OLDEST_RUNNING_LEVEL, side_by_side};
 
 /// These names are in slots of the first and of the second shard.
 const LEDGERS: [&str; 2] = ["{stays}new", "{before}new"];
@@ -44,11 +44,11 @@ fn a_cluster_of_level_two_serves_at_level_nine_and_is_upgraded_on_request() {
 
 #[test]
 fn each_shard_serves_at_level_nine_and_is_upgraded_on_request() {
-    for release in releases_since("0.2.0") {
+    side_by_side(releases_since("0.2.0"), |release| {
         for (shard, ledger) in (1..).zip(LEDGERS) {
             check_raise_and_upgrade(Nodes::shard(&format!("{release}/shard-{shard}")), ledger);
         }
-    }
+    });
 }
 
 #[test]

@@ -276,3 +276,16 @@ fn free_ports(nodes_count: usize) -> Vec<Ports> {
     };
     listeners.iter().map(ports).collect()
 }
+
+/// Checks all releases at once. At each start, a shard waits seconds for the others, which are not there.
+pub(crate) fn side_by_side<'a>(
+    releases: impl Iterator<Item = &'a str>,
+    check: impl Fn(&str) + Sync,
+) {
+    let check = &check;
+    std::thread::scope(|scope| {
+        for release in releases {
+            scope.spawn(move || check(release));
+        }
+    });
+}

@@ -4,7 +4,7 @@ use serde_json::json;
 
 use crate::client::Client;
 use crate::fixtures::{RELEASES, lines, releases_since};
-use crate::nodes::{NEWEST_LEVEL, Nodes};
+use crate::nodes::{NEWEST_LEVEL, Nodes, side_by_side};
 use crate::replies::{check_reads, check_replies};
 
 #[test]
@@ -34,20 +34,20 @@ fn two_of_three_nodes_open_with_all_their_contents_and_the_third_catches_up() {
 
 #[test]
 fn two_shards_open_with_the_slots_and_keys_that_their_moves_left_them() {
-    for release in releases_since("0.2.0") {
+    side_by_side(releases_since("0.2.0"), |release| {
         for shard in 1..=2 {
             let fixture = format!("{release}/shard-{shard}");
             check_fixture(Nodes::shard(&fixture), &fixture);
         }
-    }
+    });
 }
 
 #[test]
 fn a_recovered_shard_opens_and_tells_its_consumers_of_the_recovery() {
-    for release in releases_since("0.4.0") {
+    side_by_side(releases_since("0.4.0"), |release| {
         let fixture = format!("{release}/recovered");
         check_fixture(Nodes::shard(&fixture), &fixture);
-    }
+    });
 }
 
 #[test]
