@@ -12,7 +12,9 @@ use crate::base::error::DoctorError;
 use crate::base::progress::Interrupt;
 use crate::base::report::{Finding, Report};
 use crate::inputs::backup::error::BackupError;
-use crate::inputs::timeline::Timeline;
+use crate::inputs::timeline::batch_cursor::BatchCursor;
+use crate::inputs::timeline::batches::{Chain, for_each_change};
+use crate::inputs::timeline::{Base, Timeline};
 
 const EXPECTED: &str = "an intact volume, with old entries of a ledger";
 
@@ -71,9 +73,14 @@ pub(crate) fn of_timeline(
             .filter(|it| folder_beside(&it.location) == folder)
         {
             // The check of the base itself reports why it cannot be read.
-            let names = File::open(&base.location)
+            let mut names = File::open(&base.location)
                 .and_then(named_by_snapshot)
                 .unwrap_or_default();
+            if names.iter().any(|it| !witnesses.contains_key(it)) {
+                // So does that of the log.
+                let logged = logged_after(timeline, base, interrupt).unwrap_or_default();
+                names.retain(|it| !logged.contains(it));
+            }
             witnesses.extend(names.into_iter().map(|it| (it, base.location.clone())));
         }
         for (name, witness) in witnesses {
@@ -83,6 +90,28 @@ pub(crate) fn of_timeline(
         }
     }
     Ok(())
+}
+
+/// A slot move or an import sends a ledger's keys before its volumes. A base in between names volumes that
+/// only the later log has.
+fn logged_after(
+    timeline: &dyn Timeline,
+    base: &Base,
+    interrupt: &Interrupt,
+) -> Result<Vec<VolumeName>, DoctorError> {
+    let chain = timeline.last_batch(base, interrupt)?;
+    let mut batches =
+        BatchCursor::open(timeline, base.index + 1, chain.map_or_default(Chain::after))?;
+    let (last, mut names) = (timeline.horizon(interrupt)?, Vec::new());
+    while let Some(batch) = batches.next(last, interrupt)? {
+        let Ok(_) = for_each_change(&batch.body, &mut |_, words| {
+            if let [volume::COMMAND, _, file, ..] = *words {
+                names.extend(volume::verify(file).ok().map(|it| it.name()));
+            }
+            Ok::<(), !>(())
+        });
+    }
+    Ok(names)
 }
 
 fn examine(
