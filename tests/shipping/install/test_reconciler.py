@@ -110,7 +110,7 @@ def test_a_refused_initialization_is_not_recorded(scratch: Path) -> None:
 
 
 def test_a_group_of_an_earlier_release_is_only_recorded(scratch: Path) -> None:
-    assert _run_round(scratch, "initialize", _leader(8, 8), _leader(8, 8)) == ("done", [_RECORD])
+    assert _run_round(scratch, "initialize", _leader(9, 9), _leader(9, 9)) == ("done", [_RECORD])
 
 
 @pytest.mark.parametrize(
