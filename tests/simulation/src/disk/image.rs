@@ -67,7 +67,11 @@ impl Image {
         // Most of a segment is padding.
         let block = BLOCK_BYTES as usize;
         let first = if damage == Damage::Block { block } else { 0 };
-        let used = Vec::from_iter((first..intact.len()).filter(|at| intact[*at] != 0));
+        // A frame's nonce and checksums differ between runs. One of their bytes may be zero, but not a word.
+        let word = if is_segment(path) { 8 } else { 1 };
+        let words = (first..intact.len()).step_by(word);
+        let used_in = |start| (start..intact.len()).take(word).find(|at| intact[*at] != 0);
+        let used = Vec::from_iter(words.filter_map(used_in));
         let Some(at) = chance.one_of(&used) else {
             return Some(Hit::Nothing);
         };
