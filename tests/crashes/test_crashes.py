@@ -3,6 +3,8 @@
 import pytest
 
 
+# It bounds the delay of reads.
+@pytest.mark.alone
 def test_kills_and_power_cuts(suite):
     suite("crashes --mode fast")
 
