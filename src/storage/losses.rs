@@ -23,7 +23,7 @@ pub(crate) const fn file_version(target: ExportTarget) -> FileVersion {
             FileVersion::Redis(12)
         }
         ExportTarget::Redis8_8 => FileVersion::Redis(14),
-        ExportTarget::Valkey9 => FileVersion::Valkey80,
+        ExportTarget::Valkey9 => FileVersion::Valkey(80),
     }
 }
 

@@ -215,6 +215,7 @@ fn attributes(keyspace: &Keyspace, entry: &Entry) -> KeyAttributes {
         expires_at_ms: entry.expires_at_ms(),
         idle_seconds: usage.idle_seconds.map(u64::from),
         frequency: usage.frequency,
+        is_blessed: false,
     }
 }
 

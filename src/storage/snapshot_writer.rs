@@ -386,6 +386,7 @@ impl<'j> Encoder<'j> {
             expires_at_ms: key.expires_at_ms(),
             idle_seconds: usage.idle_seconds.map(u64::from),
             frequency: usage.frequency,
+            is_blessed: false,
         };
         key.write_before(&mut self.writer)?;
         key.write(self.writer.key(key.key(), attributes)?)?;

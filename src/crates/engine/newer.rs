@@ -6,7 +6,7 @@
 //! | file | forms |
 //! |---|---|
 //! | `streams` | logged forms of XADD, XTRIM and XSETID, and idempotent ids |
-//! | `keys` | flushed slots, payloads, and the commands of types that the engine lacks |
+//! | `keys` | flushed slots, Roaring bitmaps, payloads, and the commands of types that the engine lacks |
 
 mod keys;
 mod streams;
@@ -56,6 +56,8 @@ pub fn translate(
         b"xidmprecord" => streams::xidmprecord,
         b"cluster" => keys::flushslot,
         b"trimslots" => keys::trimslots,
+        b"bitconvert" => keys::bitconvert,
+        b"bitroarop" => keys::bitroarop,
         b"restore" | b"restore-asking" => keys::restore,
         b"function" => keys::function_restore,
         name => {

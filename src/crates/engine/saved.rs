@@ -13,8 +13,9 @@ mod streams;
 use std::io::{self, Write};
 
 use holdfast_formats::rdb::{
-    ARRAY_ID, JSON_ID, JSON_TYPE, JSON_VERSIONS, Part, Refused, ReleasedEntry, StreamLayout,
-    ValueSink, ValueWriter, json_payload, json_text, module_version,
+    ARRAY_ID, BITMAP_ID, JSON_ID, JSON_TYPE, JSON_VERSIONS, LONG_BITMAP_ID, PATH_HASH_ID, Part,
+    Refused, ReleasedEntry, StreamLayout, ValueSink, ValueWriter, bitmap_string, json_payload,
+    json_text, module_version,
 };
 use holdfast_formats::{DecimalBuffer, Element, Listpack};
 
@@ -276,6 +277,7 @@ enum State {
 }
 
 const MIXED: Refused = Refused("parts of different types in one value");
+const NO_MEMBER_TTLS: Refused = Refused("a set with member TTLs, which this version lacks");
 const TWICE: Refused = Refused("a duplicate element");
 
 impl<'e> ValueBuilder<'e> {
@@ -322,7 +324,11 @@ impl<'e> ValueBuilder<'e> {
                 Ok(())
             }
             Part::SetStart { .. } => self.collection::<SetValue>().map(|_| ()),
-            Part::SetMember(member) => self.add_member(member),
+            Part::SetMember {
+                member,
+                expires_at_ms: None,
+            } => self.add_member(member),
+            Part::SetMember { .. } => Err(NO_MEMBER_TTLS),
             Part::SetIntset(integers) => {
                 self.whole(Value::Set(SetValue::from_intset(integers, encodings)))
             }
@@ -493,8 +499,12 @@ const ABSENT: [(&[u8; 9], &str); 5] = [
     (b"vectorset", "a vector set of Redis 8"),
 ];
 
-/// Decodes a value of a built-in module type.
+/// Decodes a value of a built-in module type. A Roaring bitmap becomes a string.
 fn read_module(id: u64, payload: &[u8]) -> Result<Value, Refused> {
+    if id == BITMAP_ID {
+        let bytes = bitmap_string(payload).ok_or(Refused("an invalid Roaring bitmap"))?;
+        return Ok(Value::String(StringValue::from_bytes(&bytes)));
+    }
     if let Some(series) = TimeSeries::of_module(id, payload)? {
         return Ok(Value::TimeSeries(Box::new(series)));
     }
@@ -515,8 +525,12 @@ fn read_module(id: u64, payload: &[u8]) -> Result<Value, Refused> {
 
 /// Describes the module type with this id if it is unsupported.
 pub fn absent_module(id: u64) -> Option<&'static str> {
-    if id == ARRAY_ID {
-        return Some("an array of Redis 8.8");
+    match id {
+        ARRAY_ID => return Some("an array of Redis 8.8"),
+        BITMAP_ID => return None,
+        LONG_BITMAP_ID => return Some("a Roaring bitmap of more than 512 MiB"),
+        PATH_HASH_ID => return Some("a path hash of Valkey 9.2"),
+        _ => {}
     }
     if module_version(id, JSON_TYPE).is_some_and(|version| !JSON_VERSIONS.contains(&version)) {
         return Some("a JSON document in an unknown encoding version");

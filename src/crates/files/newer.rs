@@ -13,8 +13,8 @@ use crate::error::FilesError;
 use crate::open::open;
 
 /// The latest releases whose commands and records are all known, by major and minor version.
-const REDIS_KNOWN: (u32, u32) = (8, 8);
-const VALKEY_KNOWN: (u32, u32) = (9, 1);
+const REDIS_KNOWN: (u32, u32) = (8, 12);
+const VALKEY_KNOWN: (u32, u32) = (9, 2);
 /// The major version that development builds and some forks report.
 const UNRELEASED: u32 = 255;
 /// Servers name their version within this many bytes.

@@ -9,7 +9,8 @@
 //! | `collection` | the count of a large value, and single items of it |
 //! | `template` | hashes that share their field names |
 //! | `skip` | skips a value without decoding it |
-//! | `value`, `stream`, `stream_id`, `stream_producers`, `ziplist`, `packed`, `module`, `array` | one value, by its type code |
+//! | `value`, `stream`, `stream_id`, `stream_producers`, `ziplist`, `packed`, `module`, `expiring` | one value, by its type code |
+//! | `array`, `bitmap`, `path_hash` | types that are handed over like the values of modules |
 //! | `module_values` | encodes and decodes module payloads |
 //! | `json` | JSON documents as RedisJSON and valkey-json save them |
 //! | `series` | time series as Redis's module saves them |
@@ -19,11 +20,13 @@
 //! | `input`, `output` | lengths and strings, position and checksum |
 
 mod array;
+mod bitmap;
 mod block_mark;
 mod block_scan;
 mod codes;
 mod collection;
 mod dump;
+mod expiring;
 mod input;
 mod json;
 mod module;
@@ -32,6 +35,7 @@ mod module_values;
 mod output;
 mod packed;
 mod part;
+mod path_hash;
 mod reader;
 mod salvage;
 mod series;
@@ -49,9 +53,10 @@ mod ziplist;
 pub(crate) use input::Input;
 
 pub use array::{ARRAY_ID, array_len};
+pub use bitmap::{BAD_BITMAP, BITMAP_ID, LONG_BITMAP_ID, bitmap_string};
 pub use block_mark::BlockMark;
 pub use block_scan::{BlockScan, MarkedBlock};
-pub use codes::{TYPE_CODE_MAX, VERSION_REDIS_MAX};
+pub use codes::TYPE_CODE_MAX;
 pub use collection::{Collection, ItemReader};
 pub use dump::{
     DumpWriter, RestoreError, dump_functions, payload_version, restore, restore_functions,
@@ -59,11 +64,13 @@ pub use dump::{
 };
 pub use input::{BAD_COMPRESSION, BAD_SIZE, BAD_ZIPLIST, BAD_ZIPMAP};
 pub use json::{JSON_ID, JSON_TYPE, JSON_VERSIONS, json_payload, json_text};
+pub use module::is_built_in;
 pub use module_aux::{ModuleAux, module_name};
 pub use module_values::{ModuleReader, ModuleWriter, module_id, module_version};
 pub use output::{Compression, put_length};
 pub use packed::is_map;
 pub use part::{Part, Refused, ReleasedEntry, StreamCounters, StreamId, StreamMeta, ValueSink};
+pub use path_hash::{BAD_PATH_HASH, PATH_HASH_ID, PathHash};
 pub use reader::{Checksum, KeyRecord, Next, RdbReader, Record};
 pub use salvage::{Completeness, Salvaged, SalvagedKind};
 pub use series::{

@@ -261,7 +261,7 @@ fn restore_command(config: &Config, source: &Path, output: &Path) -> Command {
     command.arg("restore").arg(as_argument(source));
     command.arg("--output").arg(output).stdin(Stdio::null());
     // The doctor's default format lacks the XNACK and IDMP state of streams.
-    command.args(["--to", "rdb14"]);
+    command.args(["--to", "rdb17"]);
     // The node is empty until the doctor has exited, so the doctor may use its memory. Only a part of
     // the doctor's limit is for keys.
     let memory = config.maxmemory.saturating_mul(2);

@@ -41,7 +41,7 @@ pub(super) fn check(settings: &Settings) -> Result<(), SourceError> {
         Err(SourceError::Shards {
             path: settings.path.clone(),
             problem: format!(
-                "{problem}, and an import reads no log; `holdfast-doctor restore {} --to rdb14 --output FILE` writes \
+                "{problem}, and an import reads no log; `holdfast-doctor restore {} --to rdb17 --output FILE` writes \
                  all its data to a file for the import; to import only a snapshot, copy that out of the directory",
                 dir.display()
             ),

@@ -200,7 +200,7 @@ impl<'a> DryRun<'a> {
     /// Returns whether the piece is valid.
     fn note_members(&mut self, piece: &[u8]) -> bool {
         let mut note = |part: Part<'_>| {
-            if let Part::SetMember(member)
+            if let Part::SetMember { member, .. }
             | Part::HashField { field: member, .. }
             | Part::ZsetMember { member, .. } = part
             {

@@ -18,8 +18,8 @@ use holdfast_engine::value::Value;
 use holdfast_engine::values::encodings::Encodings;
 use holdfast_formats::aof::{Manifest, ManifestFile};
 use holdfast_formats::rdb::{
-    Checksum, Compression, Content, Dialect, KeyAttributes, KeyRecord, Part, RdbReader, RdbWriter,
-    Record, StreamLayout, ValueWriter,
+    Checksum, Compression, Content, Dialect, KeyRecord, Part, RdbReader, RdbWriter, Record,
+    StreamLayout, ValueWriter,
 };
 use holdfast_metadata::Folder;
 use holdfast_wal::durable::{self, Staged, directory_of, sync_directory};
@@ -367,11 +367,7 @@ impl<'a> Converter<'a> {
             self.database = Some(database);
             self.writer.select_db(database)?;
         }
-        let attributes = KeyAttributes {
-            expires_at_ms: record.expires_at_ms,
-            idle_seconds: record.idle_seconds,
-            frequency: record.frequency,
-        };
+        let attributes = record.attributes();
         self.writer.key(&record.key, attributes)
     }
 }

@@ -146,7 +146,7 @@ fn flush_erases_nothing_for_a_source_that_cannot_be_loaded() {
         (packed[..packed.len() - 1].to_vec(), "truncated or damaged"),
         ([&good[..], &good].concat(), "second RDB file"),
         (b"REDIS0099".to_vec(), "newer server"),
-        (b"REDIS0015\xff\0\0\0\0\0\0\0\0".to_vec(), "newer server"),
+        (b"REDIS0018\xff\0\0\0\0\0\0\0\0".to_vec(), "newer server"),
         (
             aof(&[
                 "SELECT 0", "SET a 1", "MULTI", "DECR a", "SELECT 0", "SET b 1",

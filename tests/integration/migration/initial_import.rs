@@ -219,7 +219,7 @@ fn a_backup_is_restored_by_the_doctor_beside_the_server() {
     let arguments = fs::read_to_string(path("arguments")).expect("the doctor ran");
     assert!(
         arguments.starts_with("restore|./my backup|--output|")
-            && arguments.ends_with("/data/import.tmp/backup.rdb|--to|rdb14|--to-time|10m ago|"),
+            && arguments.ends_with("/data/import.tmp/backup.rdb|--to|rdb17|--to-time|10m ago|"),
         "{arguments}"
     );
     eventually("the restored file is deleted", || {

@@ -4,6 +4,7 @@
 //! |---|---|
 //! | `item` | what every reader yields |
 //! | `value`, `kind`, `stream` | a decoded value, its type, and the entries of a stream |
+//! | `builder` | decodes a value from its parts |
 //! | `document` | the text of a JSON document |
 //! | `stream_state` | a stream's released entries and idempotent producers |
 //! | `aux_fields` | scripts, users, hash field TTLs and stream state, which RDB files keep in auxiliary fields |
@@ -16,6 +17,7 @@
 //! | `key_stats`, `memory_estimate` | key listings and statistics, and a key's memory use in Redis and Valkey |
 
 mod aux_fields;
+mod builder;
 mod digest;
 pub(crate) mod document;
 mod image;
@@ -34,6 +36,7 @@ mod stream_state;
 mod value;
 
 pub use aux_fields::AuxField;
+pub use builder::ValueBuilder;
 pub use digest::{digest, name_digest};
 pub(crate) use image::{ImageError, Offer, read_image, read_image_except};
 pub use item::Item;
@@ -41,4 +44,4 @@ pub(crate) use item::Sink;
 pub use kind::Kind;
 pub(crate) use stream::shown_entries;
 pub use stream::{Entry, entries};
-pub use value::{Consumer, Field, Group, Key, Pending, Stream, Value, ValueBuilder};
+pub use value::{Consumer, Field, Group, Key, Member, Pending, Stream, Value};

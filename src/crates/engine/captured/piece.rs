@@ -103,6 +103,7 @@ impl Piece {
             expires_at_ms: head.expires_at_ms,
             idle_seconds: head.usage.idle_seconds.map(u64::from),
             frequency: head.usage.frequency,
+            is_blessed: false,
         };
         let mut writer = writer.key(&head.key, attributes)?;
         match head.kind {

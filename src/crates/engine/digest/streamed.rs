@@ -308,7 +308,7 @@ fn item_of<'p>(part: &Part<'p>) -> Option<Item<&'p [u8]>> {
             value,
             expires_at_ms.map(u64::cast_signed),
         )),
-        Part::SetMember(member) => Some(Item::Member(member)),
+        Part::SetMember { member, .. } => Some(Item::Member(member)),
         Part::ZsetMember { member, score } => Some(Item::Scored(member, score)),
         _ => None,
     }

@@ -153,7 +153,7 @@ mod tests {
             ("REDIS0010", "10", None),
             ("REDIS0010", "11", Some(("format level", 11))),
             ("REDIS0099", "11", Some(("format level", 11))),
-            ("REDIS0015", "2", Some(("RDB version", 15))),
+            ("REDIS0018", "2", Some(("RDB version", 18))),
             ("REDIS0099", "2", Some(("RDB version", 99))),
         ] {
             let mut file = snapshot(header, level);

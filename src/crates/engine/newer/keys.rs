@@ -1,4 +1,4 @@
-//! Translates slot flushes, payloads with unsupported contents, and commands of unsupported types.
+//! Translates slot flushes, Roaring bitmaps, payloads with unsupported contents, and commands of unsupported types.
 
 use holdfast_formats::rdb::{self, Part};
 
@@ -8,7 +8,7 @@ use crate::number::parse_i64;
 use crate::saved;
 
 /// The write commands of each type that the engine lacks: names, and prefixes that end with a dot.
-const ABSENT: [(&[&str], &str); 6] = [
+const ABSENT: [(&[&str], &str); 7] = [
     (
         &[
             "arset",
@@ -22,6 +22,10 @@ const ABSENT: [(&[&str], &str); 6] = [
         "an array of Redis 8.8",
     ),
     (&["vadd", "vrem", "vsetattr"], "a vector set of Redis 8"),
+    (
+        &["phset", "phmset", "phdel", "phpathdel"],
+        "a path hash of Valkey 9.2",
+    ),
     (&["cf."], "a cuckoo filter of the module RedisBloom"),
     (&["cms."], "a count-min sketch of the module RedisBloom"),
     (&["topk."], "a top-k list of the module RedisBloom"),
@@ -80,6 +84,21 @@ fn delete_slots(out: &mut Output<'_>, first: &[u8], last: &[u8]) -> Option<()> {
     Some(())
 }
 
+/// `BITCONVERT key`. A Roaring bitmap is a string here, so this only creates a missing key.
+pub(super) fn bitconvert(out: &mut Output<'_>, words: &[&[u8]]) -> Option<()> {
+    let [_, key] = *words else {
+        return None;
+    };
+    out.push(&[b"APPEND", key, b""]);
+    Some(())
+}
+
+/// `BITROAROP operation destination key ...`
+pub(super) fn bitroarop(out: &mut Output<'_>, words: &[&[u8]]) -> Option<()> {
+    out.push(&[&[&b"BITOP"[..]], words.get(1..)?].concat());
+    Some(())
+}
+
 /// `RESTORE key ttl payload ...` of a newer RDB version, or with something to omit.
 pub(super) fn restore(out: &mut Output<'_>, words: &[&[u8]]) -> Option<()> {
     let Some(known) = rdb::with_known_trailer(words.get(3)?) else {
@@ -94,10 +113,10 @@ pub(super) fn restore(out: &mut Output<'_>, words: &[&[u8]]) -> Option<()> {
 
 /// A payload of an absent type. It only deletes what it would have replaced.
 fn restore_absent(out: &mut Output<'_>, words: &[&[u8]]) -> Option<()> {
-    // The type codes of modules, and those from the streams of Redis 8.6 on.
+    // The type codes of modules and path hashes, and those from the streams of Redis 8.6 on.
     let payload = words
         .get(3)
-        .filter(|payload| matches!(payload.first(), Some(7 | 26..)))?;
+        .filter(|payload| matches!(payload.first(), Some(7 | 23 | 26..)))?;
     let mut absent = None;
     let mut sink = |part: Part<'_>| {
         if let Part::Module { id, .. } = part {

@@ -45,7 +45,13 @@ fn add_element(to: &mut Value, part: &Part<'_>, encodings: &Encodings) -> bool {
             list.push(End::Back, element, encodings);
             true
         }
-        (Value::Set(set), Part::SetMember(member)) => set.add(member, encodings),
+        (
+            Value::Set(set),
+            Part::SetMember {
+                member,
+                expires_at_ms: None,
+            },
+        ) => set.add(member, encodings),
         (Value::SortedSet(set), Part::ZsetMember { member, score }) => {
             set.insert(member, *score, encodings) == Inserted::Added
         }
@@ -68,7 +74,7 @@ fn add_element(to: &mut Value, part: &Part<'_>, encodings: &Encodings) -> bool {
 
 fn read(piece: &[u8], sink: &mut dyn ValueSink) -> Result<(), CommandError> {
     // A piece is logged as it is, and older nodes would refuse this one.
-    if rdb::with_known_trailer(piece).is_some() {
+    if !matches!(rdb::payload_version(piece), Some(..=14 | 80)) {
         return Err(CommandError::DumpTrailer);
     }
     rdb::restore(piece, sink).map_err(|error| match error {

@@ -161,9 +161,9 @@ impl std::fmt::Debug for Splitter<'_> {
 /// The size of a part with which a fragment can begin.
 fn element_bytes(part: &Part<'_>) -> Option<usize> {
     match part {
-        Part::ListElement(it) | Part::SetMember(it) | Part::ZsetMember { member: it, .. } => {
-            Some(it.len())
-        }
+        Part::ListElement(it)
+        | Part::SetMember { member: it, .. }
+        | Part::ZsetMember { member: it, .. } => Some(it.len()),
         Part::HashField { field, value, .. } => Some(field.len() + value.len()),
         Part::ListPacked(block) | Part::StreamNode { entries: block, .. } => {
             Some(block.bytes_len())

@@ -146,7 +146,7 @@ impl<'a, W: Write> ValueCopier<'a, W> {
                 expires_at_ms,
             } => writer.expiring_pair(field, value, expires_at_ms.map(u64::cast_signed)),
             Part::SetStart { count_hint } => writer.set_members(count_hint.max(1)),
-            Part::SetMember(member) => writer.member(member),
+            Part::SetMember { member, .. } => writer.member(member),
             Part::ZsetStart { count_hint } => writer.zset_pairs(count_hint.max(1)),
             Part::ZsetMember { member, score } => writer.scored(member, score),
             _ => Ok(()),

@@ -22,8 +22,8 @@ fn a_later_release_or_rdb_version_is_a_mark() {
     let (redis, valkey) = ("redis-ver", "valkey-ver");
     let release = |product, number| Some(NewerServer::Release(product, number));
     for (header, fields, want) in [
-        ("REDIS0014", &[(redis, "8.8.9")][..], None),
-        ("REDIS0011", &[(redis, "7.2.4"), (valkey, "9.1.0")], None),
+        ("REDIS0017", &[(redis, "8.12.9")][..], None),
+        ("REDIS0011", &[(redis, "7.2.4"), (valkey, "9.2.0")], None),
         ("REDIS0009", &[(redis, "255.255.255")], None),
         ("REDIS0210", &[(redis, "7.0.15")], None),
         (
@@ -41,7 +41,7 @@ fn a_later_release_or_rdb_version_is_a_mark() {
         ("REDIS0030", &[], Some(NewerServer::RdbVersion(30))),
         ("VALKEY099", &[], Some(NewerServer::RdbVersion(99))),
         (
-            "VALKEY080",
+            "VALKEY081",
             &[(valkey, "255.255.255")],
             Some(NewerServer::Unreleased),
         ),

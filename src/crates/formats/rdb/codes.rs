@@ -12,17 +12,23 @@ pub(crate) const VERSION_OF_ACTIVE_TIMES: u16 = 11;
 pub(crate) const VERSION_OF_ARRAYS: u16 = 14;
 /// The first version whose keys may have module metadata (Redis 8.6).
 pub(crate) const VERSION_OF_KEY_METADATA: u32 = 13;
-/// The newest version of Redis that the reader was tested with.
-pub const VERSION_REDIS_MAX: u32 = 14;
+/// The first version with hash templates (Redis 8.10).
+pub(crate) const VERSION_OF_TEMPLATES: u32 = 15;
+/// The newest version of Redis that the reader was tested with (Redis 8.12).
+pub(crate) const VERSION_REDIS_MAX: u32 = 17;
 /// The highest type code of that version.
-pub const TYPE_CODE_MAX: u8 = type_code::ARRAY;
-/// The one version of Valkey's own numbering that the reader knows.
+pub const TYPE_CODE_MAX: u8 = type_code::SET_EXPIRING;
+/// The first version of Valkey's own numbering (Valkey 9.0).
 pub(crate) const VERSION_VALKEY: u32 = 80;
+/// The newest one that the reader was tested with (Valkey 9.2).
+pub(crate) const VERSION_VALKEY_MAX: u32 = 81;
 /// How far past those a number is taken for a later version rather than for damage.
 pub(crate) const LATER_VERSIONS: u32 = 20;
 
 pub(crate) mod opcode {
     //! First bytes of records that are not keys.
+    pub(crate) const BLESSED: u8 = 241;
+    /// Valkey has a command in this place, in the copy of a forkless sync.
     pub(crate) const HASH_TEMPLATE: u8 = 242;
     pub(crate) const KEY_META_OR_SLOT_IMPORT: u8 = 243;
     pub(crate) const SLOT_INFO: u8 = 244;
@@ -64,6 +70,8 @@ pub(crate) mod type_code {
     /// Redis: a hash with field TTLs, in a release candidate's format. Valkey: `HASH_2`.
     pub(crate) const HASH_EXPIRING_22: u8 = 22;
     pub(crate) const HASH_LISTPACK_EXPIRING_RC: u8 = 23;
+    /// Only in Valkey.
+    pub(crate) const PATH_HASH: u8 = 23;
     pub(crate) const HASH_EXPIRING: u8 = 24;
     pub(crate) const HASH_LISTPACK_EXPIRING: u8 = 25;
     pub(crate) const STREAM_4: u8 = 26;
@@ -73,6 +81,9 @@ pub(crate) mod type_code {
     pub(crate) const TEMPLATE_LISTPACK_BY_ID: u8 = 30;
     pub(crate) const TEMPLATE_ARRAY: u8 = 31;
     pub(crate) const TEMPLATE_ARRAY_BY_ID: u8 = 32;
+    pub(crate) const BITMAP: u8 = 33;
+    pub(crate) const SET_LISTPACK_EXPIRING: u8 = 34;
+    pub(crate) const SET_EXPIRING: u8 = 35;
 
     /// Whether this is a hash with a template (RDB 15).
     pub(crate) const fn has_template(code: u8) -> bool {
@@ -80,11 +91,6 @@ pub(crate) mod type_code {
             code,
             TEMPLATE_LISTPACK | TEMPLATE_LISTPACK_BY_ID | TEMPLATE_ARRAY | TEMPLATE_ARRAY_BY_ID
         )
-    }
-
-    /// Whether `value` and `skip` know this type.
-    pub(crate) const fn is_known(code: u8) -> bool {
-        matches!(code, STRING..=ZSET | MODULE | HASH_ZIPMAP..=ARRAY)
     }
 }
 

@@ -6,11 +6,12 @@
 use std::io::Read;
 
 use super::codes::type_code as code;
+use super::expiring::Deadline;
 use super::input::Input;
 use super::part::{Part, StreamId, StreamMeta, ValueSink};
 use super::stream::{self, NodeSummary, Released, StreamLayout};
 use super::stream_producers::ProducerState;
-use super::value::{self, Content, Deadline, Dialect, Receiver};
+use super::value::{self, Content, Dialect, Receiver};
 use crate::error::FormatError;
 
 /// What precedes the items of a collection.
@@ -29,6 +30,7 @@ pub(super) enum Encoding {
     List,
     Quicklist(u8),
     Set,
+    ExpiringSet(Deadline),
     Zset(u8),
     Hash,
     ExpiringHash(Deadline),
@@ -45,6 +47,7 @@ impl Collection {
             code::LIST => Encoding::List,
             code::QUICKLIST_ZIPLIST | code::QUICKLIST => Encoding::Quicklist(code),
             code::SET => Encoding::Set,
+            code::SET_EXPIRING => Encoding::ExpiringSet(Deadline::Above(input.u64_le()?)),
             code::ZSET | code::ZSET_TEXT => Encoding::Zset(code),
             code::HASH => Encoding::Hash,
             code::HASH_EXPIRING_22 => Encoding::ExpiringHash(match dialect {

@@ -7,11 +7,10 @@
 
 use std::io;
 
+use super::codes::opcode::{FUNCTION, KEY_META_OR_SLOT_IMPORT};
 use super::codes::{
-    VERSION_OF_ACTIVE_TIMES, VERSION_OF_ARRAYS, VERSION_OF_FIELD_DEADLINES, VERSION_REDIS_MAX,
-    VERSION_VALKEY, VERSION_WRITTEN, opcode::FUNCTION, opcode::KEY_META_OR_SLOT_IMPORT,
-    type_code::ARRAY, type_code::HASH_EXPIRING, type_code::HASH_EXPIRING_22, type_code::STREAM_3,
-    type_code::STREAM_5, type_code::TEMPLATE_ARRAY, type_code::TEMPLATE_LISTPACK,
+    VERSION_OF_ACTIVE_TIMES, VERSION_OF_ARRAYS, VERSION_OF_FIELD_DEADLINES, VERSION_OF_TEMPLATES,
+    VERSION_REDIS_MAX, VERSION_VALKEY, VERSION_VALKEY_MAX, VERSION_WRITTEN, type_code as code,
 };
 use super::input::Input;
 use super::output::{Compression, Output};
@@ -39,7 +38,7 @@ pub enum RestoreError {
 /// # Errors
 /// If the trailer or the value is invalid. The sink may already have received some parts.
 pub fn restore(payload: &[u8], sink: &mut dyn ValueSink) -> Result<(), RestoreError> {
-    let (body, dialect) = check_trailer(payload).ok_or(RestoreError::VersionOrChecksum)?;
+    let (body, dialect, version) = check_trailer(payload).ok_or(RestoreError::VersionOrChecksum)?;
     let bad_data = |error| RestoreError::BadData(Some(error));
     // The trailer's checksum has covered it.
     let mut input = Input::resume(body, u64::try_from(body.len()).ok(), 0);
@@ -48,8 +47,12 @@ pub fn restore(payload: &[u8], sink: &mut dyn ValueSink) -> Result<(), RestoreEr
         read_key_metadata(&mut input).map_err(bad_data)?;
         code = input.byte().map_err(bad_data)?;
     }
-    let content = match (dialect, code) {
-        (Dialect::Redis, TEMPLATE_LISTPACK | TEMPLATE_ARRAY) => {
+    let content = match code {
+        _ if !dialect.has_type(version, code) => {
+            let (at, what) = (input.position(), "type");
+            Err(FormatError::Unsupported { at, what, code })
+        }
+        code::TEMPLATE_LISTPACK | code::TEMPLATE_ARRAY => {
             Templates::default().read_hash(&mut input, code, sink)
         }
         _ => value::read(&mut input, dialect, code, sink),
@@ -70,28 +73,34 @@ pub fn payload_version(payload: &[u8]) -> Option<u16> {
     summed.last_chunk().copied().map(u16::from_le_bytes)
 }
 
-/// A newer server's payload with the trailer of a known version. `None` if it is not newer, or
-/// its checksum is wrong. Redis logs HIMPORT as a RESTORE without a checksum.
+/// A payload of a newer version, or without a checksum, with a trailer that needs no such allowance.
+/// `None` for any other, and if its checksum is wrong. Redis 8.10 and later log the hashes of
+/// templates as a RESTORE without a checksum.
 #[must_use]
 pub fn with_known_trailer(payload: &[u8]) -> Option<Vec<u8>> {
     let (summed, checksum) = payload.split_last_chunk()?;
     let (body, version) = summed.split_last_chunk()?;
-    let dialect = newer_dialect(u16::from_le_bytes(*version).into(), body)?;
-    let is_intact = [0, crc64(0, summed)].contains(&u64::from_le_bytes(*checksum));
-    let version = u16::try_from(dialect.version_max()).ok()?;
-    is_intact.then(|| seal(body.to_vec(), version))
+    let version = u32::from(u16::from_le_bytes(*version));
+    let dialect = dialect_of(version, body)?;
+    let is_taken = match u64::from_le_bytes(*checksum) {
+        0 if dialect == Dialect::Redis => version >= VERSION_OF_TEMPLATES,
+        0 => dialect.is_newer(version),
+        stored => dialect.is_newer(version) && stored == crc64(0, summed),
+    };
+    let version = u16::try_from(version.min(dialect.version_max())).ok()?;
+    is_taken.then(|| seal(body.to_vec(), version))
 }
 
-/// The dialect of a newer server's payload, unless its type code may have another meaning there.
-fn newer_dialect(version: u32, body: &[u8]) -> Option<Dialect> {
-    let mut dialects = [Dialect::Redis, Dialect::Valkey].into_iter();
-    let dialect = dialects.find(|it| it.is_newer(version))?;
+/// `None` if the version is unknown, or is newer and may give the type code another meaning.
+fn dialect_of(version: u32, body: &[u8]) -> Option<Dialect> {
     // Valkey gives the numbers of Redis's later types to its own.
-    let is_shared = matches!(
-        body.first(),
-        None | Some(&(0..=HASH_EXPIRING_22 | FUNCTION))
-    );
-    (is_shared || dialect == Dialect::Redis).then_some(dialect)
+    let is_known = matches!(body.first(), None | Some(&(0..=code::PATH_HASH | FUNCTION)));
+    match version {
+        0..=VERSION_REDIS_MAX => Some(Dialect::Redis),
+        VERSION_VALKEY..=VERSION_VALKEY_MAX => Some(Dialect::Valkey),
+        _ if Dialect::Redis.is_newer(version) => Some(Dialect::Redis),
+        _ => (Dialect::Valkey.is_newer(version) && is_known).then_some(Dialect::Valkey),
+    }
 }
 
 /// Appends the trailer.
@@ -101,17 +110,13 @@ fn seal(mut payload: Vec<u8>, version: u16) -> Vec<u8> {
     payload
 }
 
-/// Validates the trailer, and returns the body and its dialect.
-fn check_trailer(payload: &[u8]) -> Option<(&[u8], Dialect)> {
+/// Validates the trailer, and returns the body with its dialect and version.
+fn check_trailer(payload: &[u8]) -> Option<(&[u8], Dialect, u32)> {
     let (summed, checksum) = payload.split_last_chunk()?;
     let (body, version) = summed.split_last_chunk()?;
     let version = u32::from(u16::from_le_bytes(*version));
-    let dialect = match version {
-        VERSION_VALKEY => Dialect::Valkey,
-        0..=VERSION_REDIS_MAX => Dialect::Redis,
-        _ => newer_dialect(version, body)?,
-    };
-    (crc64(0, summed) == u64::from_le_bytes(*checksum)).then_some((body, dialect))
+    let dialect = dialect_of(version, body)?;
+    (crc64(0, summed) == u64::from_le_bytes(*checksum)).then_some((body, dialect, version))
 }
 
 /// Reads the source of each library in a `FUNCTION DUMP` payload.
@@ -119,7 +124,7 @@ fn check_trailer(payload: &[u8]) -> Option<(&[u8], Dialect)> {
 /// # Errors
 /// Same as [`restore`].
 pub fn restore_functions(payload: &[u8]) -> Result<Vec<Vec<u8>>, RestoreError> {
-    let (body, _) = check_trailer(payload).ok_or(RestoreError::VersionOrChecksum)?;
+    let (body, ..) = check_trailer(payload).ok_or(RestoreError::VersionOrChecksum)?;
     let bad_data = |error| RestoreError::BadData(Some(error));
     let mut input = Input::new(body, u64::try_from(body.len()).ok());
     let mut libraries = Vec::new();
@@ -172,12 +177,14 @@ impl DumpWriter {
     pub fn finish(self) -> Vec<u8> {
         let payload = self.output.into_bytes();
         let version = match payload.first() {
-            Some(&HASH_EXPIRING) => VERSION_OF_FIELD_DEADLINES,
-            Some(&HASH_EXPIRING_22) => u16::try_from(VERSION_VALKEY).unwrap_or(u16::MAX),
-            Some(&STREAM_3) => VERSION_OF_ACTIVE_TIMES,
-            Some(&(ARRAY | STREAM_5)) => VERSION_OF_ARRAYS,
-            _ => VERSION_WRITTEN,
+            Some(&code::HASH_EXPIRING) => VERSION_OF_FIELD_DEADLINES.into(),
+            Some(&code::HASH_EXPIRING_22) => VERSION_VALKEY,
+            Some(&code::PATH_HASH) => VERSION_VALKEY_MAX,
+            Some(&code::STREAM_3) => VERSION_OF_ACTIVE_TIMES.into(),
+            Some(&(code::ARRAY | code::STREAM_5)) => VERSION_OF_ARRAYS.into(),
+            Some(&(code::BITMAP | code::SET_EXPIRING)) => VERSION_REDIS_MAX,
+            _ => VERSION_WRITTEN.into(),
         };
-        seal(payload, version)
+        seal(payload, u16::try_from(version).unwrap_or(u16::MAX))
     }
 }

@@ -60,7 +60,12 @@ pub enum Part<'a> {
         count_hint: usize,
     },
     /// The next member of a set. The sink must reject a duplicate.
-    SetMember(&'a [u8]),
+    SetMember {
+        /// The member.
+        member: &'a [u8],
+        /// When it expires, in Unix milliseconds.
+        expires_at_ms: Option<u64>,
+    },
     /// A whole set of integers; at least one.
     SetIntset(Intset),
     /// A whole set; at least one member, none twice.
@@ -136,7 +141,7 @@ pub enum Part<'a> {
     /// A stream's encoded idempotent producer state, if it has any. Sent after all groups.
     /// `ProducerState::parse` decodes it.
     StreamProducers(&'a [u8]),
-    /// A whole value of a module, or an array (`ARRAY_ID`).
+    /// A whole value of a module, or of a type for which [`super::is_built_in`] holds.
     Module {
         /// The module type's id: nine characters of six bits and ten bits of version.
         id: u64,

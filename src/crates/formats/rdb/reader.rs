@@ -7,7 +7,7 @@
 
 use std::io::{Read, Seek};
 
-use super::codes::{VERSION_OF_KEY_METADATA, VERSION_REDIS_MAX, VERSION_VALKEY, opcode, type_code};
+use super::codes::{VERSION_OF_KEY_METADATA, VERSION_OF_TEMPLATES, opcode, type_code};
 use super::collection::{Collection, ItemReader};
 use super::input::Input;
 use super::module;
@@ -16,6 +16,7 @@ use super::salvage::{self, Salvaged};
 use super::skip;
 use super::template::{HASH_TEMPLATE, Templates};
 use super::value::{self, Content, Dialect};
+use super::writer::KeyAttributes;
 use crate::error::FormatError;
 
 /// A record of an RDB file.
@@ -74,6 +75,8 @@ pub struct KeyRecord {
     pub idle_seconds: Option<u64>,
     /// The logarithmic LFU counter.
     pub frequency: Option<u8>,
+    /// Whether BLESS protects it from eviction (Redis 8.12).
+    pub is_blessed: bool,
     /// The type code of its value.
     pub type_code: u8,
     /// Encoded per-key module metadata (Redis 8.6 and later). Usually empty.
@@ -81,6 +84,17 @@ pub struct KeyRecord {
 }
 
 impl KeyRecord {
+    /// What a writer puts before the key.
+    #[must_use]
+    pub const fn attributes(&self) -> KeyAttributes {
+        KeyAttributes {
+            expires_at_ms: self.expires_at_ms,
+            idle_seconds: self.idle_seconds,
+            frequency: self.frequency,
+            is_blessed: self.is_blessed,
+        }
+    }
+
     /// Whether the value has one of the encodings that Redis 7.0 gives to large collections.
     #[must_use]
     pub const fn is_unpacked_collection(&self) -> bool {
@@ -95,6 +109,7 @@ impl KeyRecord {
         self.expires_at_ms = None;
         self.idle_seconds = None;
         self.frequency = None;
+        self.is_blessed = false;
         self.type_code = 0;
     }
 }
@@ -166,10 +181,7 @@ impl<R: Read> RdbReader<R> {
             return Err(not_rdb());
         };
         let version = parse_version(digits).ok_or_else(not_rdb)?;
-        let known = match dialect {
-            Dialect::Redis => (1..=VERSION_REDIS_MAX).contains(&version),
-            Dialect::Valkey => version == VERSION_VALKEY,
-        };
+        let known = (dialect.version_min()..=dialect.version_max()).contains(&version);
         if !known && !dialect.is_newer(version) {
             return Err(FormatError::Version { version });
         }
@@ -255,6 +267,7 @@ impl<R: Read> RdbReader<R> {
                 }
                 opcode::IDLE => key.idle_seconds = Some(self.input.length()?),
                 opcode::FREQUENCY => key.frequency = Some(self.input.byte()?),
+                opcode::BLESSED if self.has_blessed_keys() => key.is_blessed = true,
                 opcode::END => {
                     self.state = State::End(self.read_end()?);
                     return Ok(Next::End);
@@ -397,15 +410,15 @@ impl<R: Read> RdbReader<R> {
     }
 
     fn has_templates(&self) -> bool {
-        self.dialect == Dialect::Redis && self.is_newer()
+        self.dialect == Dialect::Redis && self.version >= VERSION_OF_TEMPLATES
+    }
+
+    fn has_blessed_keys(&self) -> bool {
+        self.dialect == Dialect::Redis && self.version > VERSION_OF_TEMPLATES
     }
 
     fn knows_type(&self, code: u8) -> bool {
-        match self.dialect {
-            // Valkey gives the numbers of Redis's later types to its own.
-            Dialect::Valkey if code > type_code::HASH_EXPIRING_22 && self.is_newer() => false,
-            _ => type_code::is_known(code) || type_code::has_template(code) && self.has_templates(),
-        }
+        self.dialect.has_type(self.version, code)
     }
 
     fn read_end(&mut self) -> Result<Checksum, FormatError> {

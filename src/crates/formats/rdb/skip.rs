@@ -18,6 +18,10 @@ pub(super) fn value<R: Read>(
     code: u8,
 ) -> Result<(), FormatError> {
     match code {
+        code::PATH_HASH if dialect == Dialect::Valkey => counted(input, |input| {
+            input.skip_string()?;
+            counted(input, |input| strings(input, 2))
+        }),
         code::STRING
         | code::HASH_ZIPMAP
         | code::LIST_ZIPLIST
@@ -28,7 +32,7 @@ pub(super) fn value<R: Read>(
         | code::ZSET_LISTPACK
         | code::SET_LISTPACK
         | code::HASH_LISTPACK_EXPIRING_RC => input.skip_string(),
-        code::HASH_LISTPACK_EXPIRING => {
+        code::HASH_LISTPACK_EXPIRING | code::SET_LISTPACK_EXPIRING => {
             input.skip(8)?;
             input.skip_string()
         }
@@ -52,6 +56,11 @@ pub(super) fn value<R: Read>(
             input.skip(8)?;
             counted(input, expiring_field)
         }
+        code::SET_EXPIRING => {
+            input.skip(8)?;
+            counted(input, length_and_string)
+        }
+        code::BITMAP => length_and_string(input),
         code::STREAM => stream(input, 1),
         code::STREAM_2 => stream(input, 2),
         code::STREAM_3 => stream(input, 3),
@@ -92,6 +101,11 @@ fn strings<R: Read>(input: &mut Input<R>, count: u32) -> Result<(), FormatError>
 fn expiring_field<R: Read>(input: &mut Input<R>) -> Result<(), FormatError> {
     input.length()?;
     strings(input, 2)
+}
+
+fn length_and_string<R: Read>(input: &mut Input<R>) -> Result<(), FormatError> {
+    input.length()?;
+    input.skip_string()
 }
 
 fn text_score<R: Read>(input: &mut Input<R>) -> Result<(), FormatError> {

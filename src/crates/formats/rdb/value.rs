@@ -7,18 +7,19 @@
 use std::io::Read;
 
 use super::codes::{
-    LATER_VERSIONS, NODE_PACKED, NODE_PLAIN, VERSION_REDIS_MAX, VERSION_VALKEY, type_code as code,
+    LATER_VERSIONS, NODE_PACKED, NODE_PLAIN, VERSION_OF_TEMPLATES, VERSION_REDIS_MAX,
+    VERSION_VALKEY, VERSION_VALKEY_MAX, type_code as code,
 };
 use super::collection::{Collection, Encoding};
 use super::input::{BAD_SIZE, BAD_ZIPLIST, BAD_ZIPMAP, Input};
 use super::packed::{self, ZsetOrder};
 use super::part::{Part, ValueSink};
 use super::ziplist;
-use super::{array, module, stream};
+use super::{array, bitmap, expiring, module, path_hash, stream};
 use crate::error::FormatError;
 use crate::integer::DecimalBuffer;
 use crate::intset::{Intset, IntsetError};
-use crate::listpack::{Element, Listpack, ListpackError};
+use crate::listpack::{Listpack, ListpackError};
 
 /// Whether a value has anything in it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -29,7 +30,7 @@ pub enum Content {
     Empty,
 }
 
-/// The numbering of type codes and opcodes. Redis and Valkey differ at type 22 and opcode 243.
+/// The numbering of type codes and opcodes. Redis and Valkey differ from type 22 on, and below opcode 244.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Dialect {
     /// Redis of any version, and Valkey before 9.
@@ -48,10 +49,36 @@ impl Dialect {
         )
     }
 
-    pub(super) const fn version_max(self) -> u32 {
+    /// The oldest version.
+    #[must_use]
+    pub const fn version_min(self) -> u32 {
+        match self {
+            Self::Redis => 1,
+            Self::Valkey => VERSION_VALKEY,
+        }
+    }
+
+    /// The newest version that the reader was tested with.
+    #[must_use]
+    pub const fn version_max(self) -> u32 {
         match self {
             Self::Redis => VERSION_REDIS_MAX,
-            Self::Valkey => VERSION_VALKEY,
+            Self::Valkey => VERSION_VALKEY_MAX,
+        }
+    }
+
+    /// Whether the reader takes this type under `version`. Tools write the types up to Redis 8.8
+    /// under any version.
+    pub(super) const fn has_type(self, version: u32, code: u8) -> bool {
+        match (self, code) {
+            (Self::Valkey, code::PATH_HASH) => version > VERSION_VALKEY,
+            (Self::Valkey, code::HASH_EXPIRING..) if version > VERSION_VALKEY => false,
+            (Self::Redis, _) if code::has_template(code) => version >= VERSION_OF_TEMPLATES,
+            (Self::Redis, code::BITMAP..=code::SET_EXPIRING) => version > VERSION_OF_TEMPLATES,
+            _ => matches!(
+                code,
+                code::STRING..=code::ZSET | code::MODULE | code::HASH_ZIPMAP..=code::ARRAY
+            ),
         }
     }
 }
@@ -117,11 +144,17 @@ pub(super) fn read<R: Read>(
             }
             give_packed(input, receiver, list, Part::HashPacked)
         }
-        code::HASH_LISTPACK_EXPIRING_RC => read_packed_expiring_hash(input, receiver),
+        code::PATH_HASH if dialect == Dialect::Valkey => path_hash::read(input, receiver),
+        code::HASH_LISTPACK_EXPIRING_RC => expiring::read_packed_hash(input, receiver),
         code::HASH_LISTPACK_EXPIRING => {
             let _minimum = input.u64_le()?;
-            read_packed_expiring_hash(input, receiver)
+            expiring::read_packed_hash(input, receiver)
         }
+        code::SET_LISTPACK_EXPIRING => {
+            let _minimum = input.u64_le()?;
+            expiring::read_packed_set(input, receiver)
+        }
+        code::BITMAP => bitmap::read(input, receiver),
         code::ARRAY => array::read(input, receiver),
         code::MODULE => read_module(input, receiver),
         _ => {
@@ -142,9 +175,10 @@ pub(super) fn read_items<R: Read>(
         Encoding::List => read_list(input, count, receiver),
         Encoding::Quicklist(code) => read_quicklist(input, code, count, receiver),
         Encoding::Set => read_set(input, count, receiver),
+        Encoding::ExpiringSet(deadline) => expiring::read_set(input, deadline, count, receiver),
         Encoding::Zset(code) => read_zset(input, code, count, receiver),
         Encoding::Hash => read_hash(input, count, receiver),
-        Encoding::ExpiringHash(deadline) => read_expiring_hash(input, deadline, count, receiver),
+        Encoding::ExpiringHash(deadline) => expiring::read_hash(input, deadline, count, receiver),
         Encoding::Stream(layout, released) => {
             stream::read(input, layout, released, count, receiver).map(|()| Content::Some)
         }
@@ -213,14 +247,15 @@ fn read_set<R: Read>(
     count: u64,
     receiver: &mut Receiver<'_>,
 ) -> Result<Content, FormatError> {
-    if count > 0 {
-        let count_hint = input.believable(count, 1);
-        receiver.part(input.position(), Part::SetStart { count_hint })?;
-    }
+    start_set(input, receiver, count)?;
     let mut text = Vec::new();
     for _ in 0..count {
         input.string(&mut text)?;
-        receiver.part(input.position(), Part::SetMember(&text))?;
+        let part = Part::SetMember {
+            member: &text,
+            expires_at_ms: None,
+        };
+        receiver.part(input.position(), part)?;
     }
     Ok(content(count))
 }
@@ -306,105 +341,19 @@ fn read_hash<R: Read>(
     Ok(content(count))
 }
 
-/// How a hash field's expiry time is encoded.
-#[derive(Clone, Copy, Debug)]
-pub(super) enum Deadline {
-    /// Before the field, in Unix milliseconds; 0 means no TTL.
-    Absolute,
-    /// Before the field, as `expiry - minimum + 1`; 0 means no TTL.
-    Above(u64),
-    /// After the value, in Unix milliseconds; -1 means no TTL.
-    AfterValue,
-}
-
-fn read_expiring_hash<R: Read>(
+pub(super) fn start_set<R: Read>(
     input: &mut Input<R>,
-    deadline: Deadline,
+    receiver: &mut Receiver<'_>,
     count: u64,
-    receiver: &mut Receiver<'_>,
-) -> Result<Content, FormatError> {
-    start_hash(input, receiver, count)?;
-    let (mut field, mut value) = (Vec::new(), Vec::new());
-    for _ in 0..count {
-        let before = match deadline {
-            Deadline::AfterValue => 0,
-            Deadline::Absolute | Deadline::Above(_) => input.length()?,
-        };
-        input.string(&mut field)?;
-        input.string(&mut value)?;
-        let expires_at_ms = match (deadline, before) {
-            (Deadline::AfterValue, _) => match input.i64_le()? {
-                -1 => None,
-                at => Some(
-                    u64::try_from(at)
-                        .map_err(|_| input.corrupt("a hash field with a negative expiry time"))?,
-                ),
-            },
-            (_, 0) => None,
-            (Deadline::Absolute, at) => Some(at),
-            (Deadline::Above(minimum), above) => Some(
-                minimum
-                    .checked_add(above)
-                    .and_then(|sum| sum.checked_sub(1))
-                    .ok_or_else(|| {
-                        input.corrupt("a hash field with an expiry time out of range")
-                    })?,
-            ),
-        };
-        let part = Part::HashField {
-            field: &field,
-            value: &value,
-            expires_at_ms,
-        };
-        receiver.part(input.position(), part)?;
+) -> Result<(), FormatError> {
+    if count == 0 {
+        return Ok(());
     }
-    Ok(content(count))
+    let count_hint = input.believable(count, 1);
+    receiver.part(input.position(), Part::SetStart { count_hint })
 }
 
-/// Reads a listpack of field, value and expiry time triples. An expiry time of 0 means no TTL.
-fn read_packed_expiring_hash<R: Read>(
-    input: &mut Input<R>,
-    receiver: &mut Receiver<'_>,
-) -> Result<Content, FormatError> {
-    let list = read_listpack(input, receiver)?;
-    let count = list.len() / 3;
-    let whole = list.len().is_multiple_of(3);
-    if !whole || !packed::all_differ(list.iter().step_by(3), count) {
-        return Err(
-            input.corrupt("a packed hash with a missing value or TTL, or a duplicate field")
-        );
-    }
-    start_hash(input, receiver, u64::try_from(count).unwrap_or(u64::MAX))?;
-    let (mut field_buffer, mut value_buffer) = (DecimalBuffer::new(), DecimalBuffer::new());
-    let mut elements = list.iter();
-    while let (Some(field), Some(value), Some(deadline)) =
-        (elements.next(), elements.next(), elements.next())
-    {
-        let expires_at_ms = match deadline {
-            Element::Integer(0) => None,
-            Element::Integer(at) => Some(
-                u64::try_from(at)
-                    .map_err(|_| input.corrupt("a hash field with a negative expiry time"))?,
-            ),
-            Element::Text(_) => {
-                return Err(input.corrupt("a hash field with an expiry time that is not a number"));
-            }
-        };
-        let part = Part::HashField {
-            field: field.to_bytes(&mut field_buffer),
-            value: value.to_bytes(&mut value_buffer),
-            expires_at_ms,
-        };
-        receiver.part(input.position(), part)?;
-    }
-    Ok(if count == 0 {
-        Content::Empty
-    } else {
-        Content::Some
-    })
-}
-
-fn start_hash<R: Read>(
+pub(super) fn start_hash<R: Read>(
     input: &mut Input<R>,
     receiver: &mut Receiver<'_>,
     count: u64,
@@ -421,8 +370,8 @@ fn read_module<R: Read>(
     receiver: &mut Receiver<'_>,
 ) -> Result<Content, FormatError> {
     let id = input.length()?;
-    if id == array::ARRAY_ID {
-        return Err(input.corrupt("a module id that is reserved for arrays"));
+    if module::is_built_in(id) {
+        return Err(input.corrupt("a module id that is reserved for a built-in type"));
     }
     let payload = module::read_values(input)?;
     let part = Part::Module {
@@ -508,7 +457,7 @@ fn give_zset<R: Read>(
     }
 }
 
-fn content(count: u64) -> Content {
+pub(super) fn content(count: u64) -> Content {
     if count == 0 {
         Content::Empty
     } else {

@@ -6,8 +6,8 @@
 
 use std::io::{self, Write};
 
-use super::array::ARRAY_ID;
 use super::codes::{NODE_PACKED, NODE_PLAIN, type_code as code};
+use super::module::built_in_type;
 use super::output::Output;
 use super::packed;
 use super::stream::StreamLayout;
@@ -27,6 +27,8 @@ enum Kind {
     List,
     ListPlain,
     Set,
+    /// A set with member TTLs, stored relative to this minimum expiry time.
+    ExpiringSet(u64),
     Hash,
     /// A hash with field TTLs, stored relative to this minimum expiry time.
     ExpiringHash(u64),
@@ -134,6 +136,28 @@ impl<'w, W: Write> ValueWriter<'w, W> {
         self.output.string(member)
     }
 
+    /// Starts a set with member TTLs, whose earliest expiry time is `first_ms`. Call
+    /// `expiring_member` for each member. This encoding needs version 17 of Redis.
+    ///
+    /// # Errors
+    /// Same as `string`.
+    pub fn expiring_members(&mut self, members: usize, first_ms: i64) -> io::Result<()> {
+        self.start_expiring(code::SET_EXPIRING, Kind::ExpiringSet, members, first_ms)
+    }
+
+    /// Writes the next member and expiry time of a set with member TTLs.
+    ///
+    /// # Errors
+    /// Same as `string`.
+    pub fn expiring_member(&mut self, member: &[u8], at_ms: Option<i64>) -> io::Result<()> {
+        let Kind::ExpiringSet(first_ms) = self.kind else {
+            panic!("a piece of another kind of value");
+        };
+        self.piece(self.kind);
+        self.output.length(above(first_ms, at_ms))?;
+        self.output.string(member)
+    }
+
     /// Writes a complete set of integers.
     ///
     /// # Errors
@@ -169,12 +193,7 @@ impl<'w, W: Write> ValueWriter<'w, W> {
     /// # Errors
     /// Same as `string`.
     pub fn expiring_pairs(&mut self, pairs: usize, first_ms: i64) -> io::Result<()> {
-        assert!(pairs > 0, "an empty collection is no value");
-        // Expiry times are stored relative to `first_ms - 1`, so that 0 can mean no TTL.
-        let first_ms = u64::try_from(first_ms).unwrap_or(0);
-        self.start(code::HASH_EXPIRING, Kind::ExpiringHash(first_ms))?;
-        self.output.bytes(&first_ms.to_le_bytes())?;
-        self.announce(pairs)
+        self.start_expiring(code::HASH_EXPIRING, Kind::ExpiringHash, pairs, first_ms)
     }
 
     /// Like `expiring_pairs`, in the encoding of Valkey 9.
@@ -197,11 +216,7 @@ impl<'w, W: Write> ValueWriter<'w, W> {
     ) -> io::Result<()> {
         self.piece(self.kind);
         if let Kind::ExpiringHash(first_ms) = self.kind {
-            let above = at_ms.map_or(0, |at_ms| {
-                let at_ms = u64::try_from(at_ms).unwrap_or(0);
-                at_ms.saturating_sub(first_ms).saturating_add(1)
-            });
-            self.output.length(above)?;
+            self.output.length(above(first_ms, at_ms))?;
         }
         self.output.string(field)?;
         self.output.string(value)?;
@@ -263,13 +278,13 @@ impl<'w, W: Write> ValueWriter<'w, W> {
         self.output.string(zset.bytes())
     }
 
-    /// Writes a module value or an array, as received in `Part::Module`.
+    /// Writes a value as received in `Part::Module`. A built-in type needs a version that has it.
     ///
     /// # Errors
     /// Same as `string`.
     pub fn module(&mut self, id: u64, payload: &[u8]) -> io::Result<()> {
-        if id == ARRAY_ID {
-            self.start(code::ARRAY, Kind::Whole)?;
+        if let Some(code) = built_in_type(id) {
+            self.start(code, Kind::Whole)?;
         } else {
             self.start(code::MODULE, Kind::Whole)?;
             self.output.length(id)?;
@@ -335,6 +350,20 @@ impl<'w, W: Write> ValueWriter<'w, W> {
         self.announce(pieces)
     }
 
+    fn start_expiring(
+        &mut self,
+        code: u8,
+        kind: fn(u64) -> Kind,
+        pieces: usize,
+        first_ms: i64,
+    ) -> io::Result<()> {
+        assert!(pieces > 0, "an empty collection is no value");
+        let first_ms = u64::try_from(first_ms).unwrap_or(0);
+        self.start(code, kind(first_ms))?;
+        self.output.bytes(&first_ms.to_le_bytes())?;
+        self.announce(pieces)
+    }
+
     fn announce(&mut self, pieces: usize) -> io::Result<()> {
         self.pieces_left = u64::try_from(pieces).unwrap_or(u64::MAX);
         self.output.length(self.pieces_left)
@@ -346,4 +375,12 @@ impl<'w, W: Write> ValueWriter<'w, W> {
         assert!(self.pieces_left > 0, "more pieces than announced");
         self.pieces_left = self.pieces_left.saturating_sub(1);
     }
+}
+
+/// Expiry times are stored relative to `first_ms - 1`, so that 0 can mean no TTL.
+fn above(first_ms: u64, at_ms: Option<i64>) -> u64 {
+    at_ms.map_or(0, |at_ms| {
+        let at_ms = u64::try_from(at_ms).unwrap_or(0);
+        at_ms.saturating_sub(first_ms).saturating_add(1)
+    })
 }

@@ -8,7 +8,7 @@
 use std::io::{self, Write};
 
 use super::block_mark::{BLOCK_BYTES, BlockMark};
-use super::codes::{VERSION_VALKEY, VERSION_WRITTEN, opcode};
+use super::codes::{VERSION_WRITTEN, opcode};
 use super::output::{Compression, Output};
 use super::value_writer::ValueWriter;
 
@@ -21,6 +21,8 @@ pub struct KeyAttributes {
     pub idle_seconds: Option<u64>,
     /// The access frequency counter, written under the LFU policies.
     pub frequency: Option<u8>,
+    /// Whether BLESS protects it from eviction. That needs version 17 of Redis.
+    pub is_blessed: bool,
 }
 
 /// The magic string and version in a file's header.
@@ -28,8 +30,8 @@ pub struct KeyAttributes {
 pub enum FileVersion {
     /// `REDIS` and a version.
     Redis(u16),
-    /// `VALKEY080`.
-    Valkey80,
+    /// `VALKEY` and a version.
+    Valkey(u16),
 }
 
 /// Writes an RDB file to any stream.
@@ -70,7 +72,7 @@ impl<W: Write> RdbWriter<W> {
         let mut output = Output::new(stream, compression);
         let header = match version {
             FileVersion::Redis(version) => format!("REDIS{version:04}"),
-            FileVersion::Valkey80 => format!("VALKEY{VERSION_VALKEY:03}"),
+            FileVersion::Valkey(version) => format!("VALKEY{version:03}"),
         };
         output.bytes(header.as_bytes())?;
         Ok(Self {
@@ -202,6 +204,9 @@ impl<W: Write> RdbWriter<W> {
         if let Some(frequency) = attributes.frequency {
             self.output.byte(opcode::FREQUENCY)?;
             self.output.byte(frequency)?;
+        }
+        if attributes.is_blessed {
+            self.output.byte(opcode::BLESSED)?;
         }
         Ok(ValueWriter::new(&mut self.output, Some(key)))
     }

@@ -25,6 +25,8 @@ use crate::migration::import::volumes::Listed;
 use crate::platform::random;
 use crate::storage::export::volumes::ledger_listed_by;
 
+const BLESSED: &str = "protection from eviction (BLESS)";
+
 /// A key that is being read. It is held back until the fields that follow it have been read.
 pub(super) struct OpenKey {
     database: u32,
@@ -116,7 +118,8 @@ impl Reader<'_> {
         let content =
             content.map_err(|error| failure.unwrap_or_else(|| format_error(path)(error)))?;
         let (name, has_metadata) = (&key.record.key, !key.record.metadata.is_empty());
-        if let Some(what) = absent.or(has_metadata.then_some(KEY_METADATA)) {
+        let blessed = key.record.is_blessed.then_some(BLESSED);
+        if let Some(what) = absent.or(has_metadata.then_some(KEY_METADATA)).or(blessed) {
             self.omit(path, settings.modules, name, Omitted::Data(what))?;
         }
         if absent.is_some() || content == Content::Empty {

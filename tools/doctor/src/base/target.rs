@@ -18,13 +18,13 @@ pub enum Target {
     /// Redis 7.2.
     #[serde(rename = "redis-7.2")]
     Redis7_2,
-    /// Redis 8.8, the newest release of Redis 8.
+    /// Redis 8.12, the newest release of Redis 8.
     #[serde(rename = "redis-8")]
     Redis8,
     /// Valkey 8.
     #[serde(rename = "valkey-8")]
     Valkey8,
-    /// Valkey 9.
+    /// Valkey 9.2, the newest release of Valkey 9.
     #[serde(rename = "valkey-9")]
     Valkey9,
     /// This version of Holdfast, importing the file.
@@ -54,7 +54,7 @@ impl Target {
             Self::Redis6_2 => "Redis 6.2",
             Self::Redis7_0 => "Redis 7.0",
             Self::Redis7_2 => "Redis 7.2",
-            Self::Redis8 => "Redis 8.8",
+            Self::Redis8 => "Redis 8.12",
             Self::Valkey8 => "Valkey 8",
             Self::Valkey9 => "Valkey 9",
             Self::Holdfast => "Holdfast",

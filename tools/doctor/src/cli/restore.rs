@@ -101,7 +101,7 @@ pub(super) struct RestoreArguments {
     /// The file to write
     #[arg(long, takes = Takes::Output)]
     pub(super) output: Option<PathBuf>,
-    /// The output format; rdb14 keeps all of Holdfast's data, rdb12 all but the XNACK and IDMP state of streams
+    /// The output format; rdb17 keeps all of Holdfast's data, rdb14 all but BLESS and the TTLs of set members
     /// [default: by the output's name, or rdb12]
     #[arg(long, value_enum)]
     pub(super) to: Option<Form>,

@@ -51,15 +51,21 @@ pub(super) enum Server {
     /// Redis 7.4 to 8.6
     #[value(name = "redis-7.4")]
     Redis7_4,
-    /// Redis 8.8 and newer
+    /// Redis 8.8 and 8.10
     #[value(name = "redis-8.8")]
     Redis8_8,
+    /// Redis 8.12 and newer
+    #[value(name = "redis-8.12")]
+    Redis8_12,
     /// Valkey 7.2 and 8
     #[value(name = "valkey-8")]
     Valkey8,
-    /// Valkey 9
+    /// Valkey 9.0 and 9.1
     #[value(name = "valkey-9")]
     Valkey9,
+    /// Valkey 9.2 and newer
+    #[value(name = "valkey-9.2")]
+    Valkey9_2,
 }
 
 impl Server {
@@ -68,16 +74,18 @@ impl Server {
         ServerVersion::of_file(path).map(Self::of)
     }
 
-    /// The newest format that a version loads. RDB 13, of Redis 8.6, is not written.
+    /// The newest format that a version loads. RDB 13 and 15, of Redis 8.6 and 8.10, are not written.
     const fn of(version: ServerVersion) -> Self {
         match (version.product, version.major, version.minor) {
             (Product::Valkey, ..9, _) => Self::Valkey8,
-            (Product::Valkey, ..) => Self::Valkey9,
+            (Product::Valkey, 9, ..2) => Self::Valkey9,
+            (Product::Valkey, ..) => Self::Valkey9_2,
             (_, ..7, _) => Self::Redis6_2,
             (_, 7, ..2) => Self::Redis7_0,
             (_, 7, 2 | 3) => Self::Redis7_2,
             (_, 7, _) | (_, 8, ..8) => Self::Redis7_4,
-            _ => Self::Redis8_8,
+            (_, 8, ..12) => Self::Redis8_8,
+            _ => Self::Redis8_12,
         }
     }
 
@@ -88,7 +96,9 @@ impl Server {
             Self::Redis7_2 | Self::Valkey8 => Form::Rdb11,
             Self::Redis7_4 => Form::Rdb12,
             Self::Redis8_8 => Form::Rdb14,
+            Self::Redis8_12 => Form::Rdb17,
             Self::Valkey9 => Form::Valkey80,
+            Self::Valkey9_2 => Form::Valkey81,
         }
     }
 
@@ -97,15 +107,15 @@ impl Server {
             Self::Redis6_2 => Target::Redis6_2,
             Self::Redis7_0 => Target::Redis7_0,
             Self::Redis7_2 => Target::Redis7_2,
-            Self::Redis7_4 | Self::Redis8_8 => Target::Redis8,
+            Self::Redis7_4 | Self::Redis8_8 | Self::Redis8_12 => Target::Redis8,
             Self::Valkey8 => Target::Valkey8,
-            Self::Valkey9 => Target::Valkey9,
+            Self::Valkey9 | Self::Valkey9_2 => Target::Valkey9,
         }
     }
 
     pub(super) const fn program(self) -> &'static str {
         match self {
-            Self::Valkey8 | Self::Valkey9 => "valkey-server",
+            Self::Valkey8 | Self::Valkey9 | Self::Valkey9_2 => "valkey-server",
             _ => "redis-server",
         }
     }

@@ -89,7 +89,7 @@ pub(super) fn run(
         until: Until::End,
         on_damage: OnDamage::Refuse,
         output: None,
-        form: Form::Rdb14,
+        form: Form::Rdb17,
         bound: arguments.bound,
     };
     let all = Selection::default();

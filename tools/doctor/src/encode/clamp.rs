@@ -6,6 +6,7 @@ use crate::model::limits::{FIELD_EXPIRES_AT_MS_MAX, REDIS_FIELD_EXPIRES_AT_MS_MA
 use crate::model::{Stream, Value};
 
 const FIELD_TTLS: &str = "hash field TTLs beyond Redis's limit, which now end at that limit";
+const MEMBER_TTLS: &str = "set member TTLs beyond Redis's limit, which now end at that limit";
 const STREAM_COUNTERS: &str =
     "counters of streams that no command can set, which now have the nearest value";
 
@@ -28,15 +29,11 @@ pub(super) fn for_commands(value: &Value) -> Clamped {
 }
 
 fn field_ttls(value: &Value, ms_max: u64) -> Clamped {
-    let Value::Hash(fields) = value else {
-        return None;
-    };
-    let is_late = fields.iter().any(|it| it.expires_at_ms > Some(ms_max));
-    let mut fields = is_late.then(|| fields.clone())?;
-    for at_ms in fields.iter_mut().filter_map(|it| it.expires_at_ms.as_mut()) {
-        *at_ms = ms_max.min(*at_ms);
-    }
-    Some((Value::Hash(fields), FIELD_TTLS))
+    let is_late = value.deadlines().any(|(_, at_ms)| at_ms > ms_max);
+    let mut value = is_late.then(|| value.clone())?;
+    value.map_deadlines(|at_ms| Some(ms_max.min(at_ms)));
+    let is_set = matches!(value, Value::Set(_));
+    Some((value, if is_set { MEMBER_TTLS } else { FIELD_TTLS }))
 }
 
 fn counters(stream: &Stream) -> Clamped {

@@ -6,7 +6,7 @@ use std::io;
 use holdfast_formats::rdb::{Compression, DumpWriter, StreamId};
 
 use super::rdb_value;
-use crate::model::{Field, Group, Key, Stream, Value, document, entries};
+use crate::model::{Group, Key, Stream, Value, document, entries};
 
 /// The maximum number of elements per command.
 const ELEMENTS_MAX: usize = 64;
@@ -23,8 +23,14 @@ pub(crate) fn commands_of(key: &Key, sink: Sink<'_>) -> io::Result<()> {
     match &key.value {
         Value::String(bytes) => sink(&[b"SET", name, bytes])?,
         Value::List(elements) => in_groups(b"RPUSH", name, elements, &|one| vec![one], sink)?,
-        Value::Set(members) => in_groups(b"SADD", name, members, &|one| vec![one], sink)?,
-        Value::Hash(fields) => hash(name, fields, sink)?,
+        Value::Set(members) => in_groups(b"SADD", name, members, &|one| vec![&one.name], sink)?,
+        Value::Hash(fields) => in_groups(
+            b"HSET",
+            name,
+            fields,
+            &|one| vec![&one.name, &one.value],
+            sink,
+        )?,
         Value::Zset(members) => {
             let scored: Vec<(Vec<u8>, &[u8])> = members
                 .iter()
@@ -42,6 +48,23 @@ pub(crate) fn commands_of(key: &Key, sink: Sink<'_>) -> io::Result<()> {
             rdb_value::native(&key.value, payload.value());
             sink(&[b"RESTORE", name, b"0", &payload.finish()])?;
         }
+    }
+    let [command, unit]: [&[u8]; 2] = match key.value {
+        Value::Set(_) => [b"SPEXPIREAT", b"MEMBERS"],
+        _ => [b"HPEXPIREAT", b"FIELDS"],
+    };
+    for (element, at) in key.value.deadlines() {
+        sink(&[
+            command,
+            name,
+            at.to_string().as_bytes(),
+            unit,
+            b"1",
+            element,
+        ])?;
+    }
+    if key.is_blessed {
+        sink(&[b"BLESS", b"SET", name, b"NO-EVICT"])?;
     }
     match key.expires_at_ms {
         Some(at) => sink(&[b"PEXPIREAT", name, at.to_string().as_bytes()]),
@@ -87,26 +110,6 @@ fn owned_in_groups<T>(
         let mut line = vec![command, name];
         line.extend(all.iter().map(Vec::as_slice));
         sink(&line)?;
-    }
-    Ok(())
-}
-
-fn hash(name: &[u8], fields: &[Field], sink: Sink<'_>) -> io::Result<()> {
-    let words =
-        |field: &'_ Field| -> Vec<Vec<u8>> { vec![field.name.clone(), field.value.clone()] };
-    owned_in_groups(b"HSET", name, fields, &words, sink)?;
-    for field in fields {
-        if let Some(at) = field.expires_at_ms {
-            let at = at.to_string();
-            sink(&[
-                b"HPEXPIREAT",
-                name,
-                at.as_bytes(),
-                b"FIELDS",
-                b"1",
-                &field.name,
-            ])?;
-        }
     }
     Ok(())
 }

@@ -48,7 +48,9 @@ pub(crate) fn lines<W: Write>(key: &Key, options: TextOptions, stream: &mut W) -
             .iter()
             .enumerate()
             .try_for_each(|(index, element)| line(index.to_string().as_bytes(), element)),
-        Value::Set(members) => members.iter().try_for_each(|member| line(member, b"")),
+        Value::Set(members) => members
+            .iter()
+            .try_for_each(|member| line(&member.name, b"")),
         Value::Hash(fields) => fields
             .iter()
             .try_for_each(|field| line(&field.name, &field.value)),
@@ -61,6 +63,13 @@ pub(crate) fn lines<W: Write>(key: &Key, options: TextOptions, stream: &mut W) -
                 line(&[id.as_bytes(), field].concat(), value)
             })
         }),
+        Value::Module { .. } if let Some(paths) = key.value.paths() => {
+            paths.0.iter().try_for_each(|(path, fields)| {
+                let mut fields = fields.iter();
+                fields
+                    .try_for_each(|(field, value)| line(&[path, &b" "[..], field].concat(), value))
+            })
+        }
         Value::Module { payload, .. } => match series_of(&key.value) {
             Some(series) => series.range(0, u64::MAX).try_for_each(|sample| {
                 let (ms, value) = (sample.ms.to_string(), score_text(sample.value));

@@ -11,7 +11,8 @@ use holdfast_engine::ledger::volume::{Volume, VolumeName, listed_in};
 use holdfast_engine::state::{Entry, Kind};
 use holdfast_formats::aof::AofWriter;
 use holdfast_formats::rdb::{
-    ARRAY_ID, Compression, FileVersion, KeyAttributes, RdbWriter, module_version,
+    ARRAY_ID, Compression, FileVersion, KeyAttributes, LONG_BITMAP_ID, PATH_HASH_ID, RdbWriter,
+    module_version,
 };
 use serde::Serialize;
 
@@ -34,10 +35,12 @@ const UNDELIVERED_VOLUMES: &str =
 const LOST_VOLUMES: &str = "volumes with the old entries of ledgers, which are missing or damaged";
 
 pub(super) const LOST_ARRAYS: &str = "arrays, which only `--to rdb14` keeps";
+pub(super) const LOST_BITMAPS: &str = "Roaring bitmaps that are too long for a string";
+const LOST_PATH_HASHES: &str = "path hashes, which only `--to valkey81` keeps";
 pub(super) const LOST_VECTOR_SETS: &str = "vector sets, which only Redis 8 has";
 
-/// A form to write keys in.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+/// A form to write keys in. The RDB versions of each product are in ascending order.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, ValueEnum)]
 pub enum Form {
     /// An RDB file that every server since Redis 5.0 and every Valkey loads (REDIS0009)
     Rdb9,
@@ -49,8 +52,12 @@ pub enum Form {
     Rdb12,
     /// An RDB file for Redis 8.8 and newer, with arrays and the XNACK and IDMP state of streams
     Rdb14,
+    /// An RDB file for Redis 8.12 and newer, with set member TTLs, BLESS and Roaring bitmaps
+    Rdb17,
     /// An RDB file for Valkey 9, with hash field TTLs
     Valkey80,
+    /// An RDB file for Valkey 9.2 and newer, with path hashes
+    Valkey81,
     /// An append-only file of commands
     Aof,
     /// Commands for `redis-cli --pipe`
@@ -70,9 +77,14 @@ impl Form {
             Self::Resp => "resp",
             Self::Json => "json",
             Self::Csv => "csv",
-            Self::Rdb9 | Self::Rdb10 | Self::Rdb11 | Self::Rdb12 | Self::Rdb14 | Self::Valkey80 => {
-                "rdb"
-            }
+            Self::Rdb9
+            | Self::Rdb10
+            | Self::Rdb11
+            | Self::Rdb12
+            | Self::Rdb14
+            | Self::Rdb17
+            | Self::Valkey80
+            | Self::Valkey81 => "rdb",
         }
     }
 
@@ -85,7 +97,9 @@ impl Form {
             Self::Rdb11 => Some(FileVersion::Redis(11)),
             Self::Rdb12 => Some(FileVersion::Redis(12)),
             Self::Rdb14 => Some(FileVersion::Redis(14)),
-            Self::Valkey80 => Some(FileVersion::Valkey80),
+            Self::Rdb17 => Some(FileVersion::Redis(17)),
+            Self::Valkey80 => Some(FileVersion::Valkey(80)),
+            Self::Valkey81 => Some(FileVersion::Valkey(81)),
             Self::Aof | Self::Resp | Self::Json | Self::Csv => None,
         }
     }
@@ -104,31 +118,40 @@ impl Form {
         let Value::Module { id, .. } = value else {
             return None;
         };
-        // Vector sets are part of Redis 8: there is no module that other servers could load for them.
-        let is_vector_set = module_version(*id, *b"vectorset").is_some();
-        match self {
-            Self::Rdb14 | Self::Aof | Self::Resp | Self::Json | Self::Csv => None,
-            _ if *id == ARRAY_ID => Some(LOST_ARRAYS),
-            Self::Rdb12 => None,
-            _ => is_vector_set.then_some(LOST_VECTOR_SETS),
-        }
+        let (what, forms): (_, &[Self]) = match *id {
+            ARRAY_ID => (LOST_ARRAYS, &[Self::Rdb14, Self::Rdb17]),
+            LONG_BITMAP_ID => (LOST_BITMAPS, &[Self::Rdb17]),
+            PATH_HASH_ID => (LOST_PATH_HASHES, &[Self::Valkey81]),
+            // They are part of Redis 8: there is no module that other servers could load for them.
+            id if module_version(id, *b"vectorset").is_some() => {
+                (LOST_VECTOR_SETS, &[Self::Rdb12, Self::Rdb14, Self::Rdb17])
+            }
+            _ => return None,
+        };
+        (self.version().is_some() && !forms.contains(&self)).then_some(what)
     }
 
-    /// This RDB version, or the oldest later one that holds a value.
-    pub(crate) fn or_newer_for(self, value: &Value) -> Self {
-        let is_newest = matches!(value, Value::Stream(stream) if stream.has_newest_state());
-        if self == Self::Rdb14 || is_newest || Self::Rdb12.refuses(value).is_some() {
-            Self::Rdb14
-        } else if self.refuses(value).is_some() || has_field_ttls(value) {
-            Self::Rdb12
-        } else {
-            self
-        }
+    /// The oldest RDB version from 10 on that holds a key.
+    pub(crate) fn oldest_for(key: &Key) -> Self {
+        let oldest = match (&key.value, ttl_loss(&key.value)) {
+            _ if key.is_blessed => Self::Rdb17,
+            (_, Some(Loss::MemberDeadlines)) => Self::Rdb17,
+            (Value::Stream(stream), _) if stream.has_newest_state() => Self::Rdb14,
+            (_, Some(_)) => Self::Rdb12,
+            (_, None) => Self::Rdb10,
+        };
+        let mut forms = Self::value_variants().iter().copied();
+        let found = forms.find(|it| *it >= oldest && it.refuses(&key.value).is_none());
+        found.unwrap_or(oldest)
     }
 }
 
-fn has_field_ttls(value: &Value) -> bool {
-    matches!(value, Value::Hash(fields) if fields.iter().any(|field| field.expires_at_ms.is_some()))
+/// What a value loses in a format without the TTLs of elements.
+fn ttl_loss(value: &Value) -> Option<Loss> {
+    value.deadlines().next().map(|_| match value {
+        Value::Set(_) => Loss::MemberDeadlines,
+        _ => Loss::FieldDeadlines,
+    })
 }
 
 /// One kind of data that a conversion lost.
@@ -275,7 +298,7 @@ impl<W: Write> FormWriter<W> {
 
     /// Writes a large key. Only RDB files from version 10 on need no decoded copy of it.
     pub(crate) fn large_key(&mut self, key: LargeKey<'_>) -> io::Result<()> {
-        let Stream::Rdb(writer, version @ (FileVersion::Redis(10..) | FileVersion::Valkey80)) =
+        let Stream::Rdb(writer, version @ (FileVersion::Redis(10..) | FileVersion::Valkey(_))) =
             &mut self.stream
         else {
             return self.key(&key.decode());
@@ -309,9 +332,17 @@ impl<W: Write> FormWriter<W> {
             self.lose(what, Some(&key.name));
             return Ok(());
         }
+        if self.form != Form::Rdb17
+            && let Some(value) = key.value.bitmap_as_string()
+        {
+            return self.write_key(&Key {
+                value,
+                ..key.clone()
+            });
+        }
         let clamped = match self.form {
             Form::Aof | Form::Resp => clamp::for_commands(&key.value),
-            Form::Rdb12 | Form::Rdb14 => clamp::for_redis_file(&key.value),
+            Form::Rdb12 | Form::Rdb14 | Form::Rdb17 => clamp::for_redis_file(&key.value),
             _ => None,
         };
         let Some((value, what)) = clamped else {
@@ -338,10 +369,11 @@ impl<W: Write> FormWriter<W> {
                     expires_at_ms: key.expires_at_ms,
                     idle_seconds: key.idle_seconds.map(|it| it.min(clamp::COUNT_MAX)),
                     frequency: key.frequency,
+                    is_blessed: key.is_blessed && self.form == Form::Rdb17,
                 };
                 let value = writer.key(&key.name, attributes)?;
                 // Only the module of Redis 8.8 loads every encoding of a document.
-                let is_older = self.form != Form::Rdb14;
+                let is_older = !matches!(self.form, Form::Rdb14 | Form::Rdb17);
                 let portable = is_older.then(|| document::portable(&key.value)).flatten();
                 lost = rdb_value::write(portable.as_ref().unwrap_or(&key.value), *version, value)?;
             }
@@ -364,14 +396,20 @@ impl<W: Write> FormWriter<W> {
         if let (Value::Stream(stream), Form::Csv) = (&key.value, self.form) {
             lost.extend(rdb_value::newest_losses(stream));
         }
+        if key.is_blessed && !matches!(self.form, Form::Rdb17 | Form::Aof | Form::Resp | Form::Json)
+        {
+            lost.push(Loss::Blessing);
+        }
         for loss in lost {
             self.lose(loss.name(), Some(&key.name));
         }
         if matches!(key.value, Value::Stream(_)) && self.form == Form::Csv {
             self.lose("consumer groups and counters of streams", Some(&key.name));
         }
-        if has_field_ttls(&key.value) && self.form == Form::Csv {
-            self.lose(Loss::FieldDeadlines.name(), Some(&key.name));
+        if self.form == Form::Csv
+            && let Some(loss) = ttl_loss(&key.value)
+        {
+            self.lose(loss.name(), Some(&key.name));
         }
         if matches!(self.stream, Stream::Commands(_)) && has_pending_beyond_end(&key.value) {
             self.lose(

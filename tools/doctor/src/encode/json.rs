@@ -2,13 +2,13 @@
 //! so `model::json_lines` reads them back without loss.
 
 use holdfast_formats::DecimalBuffer;
-use holdfast_formats::rdb::{ProducerState, StreamId};
+use holdfast_formats::rdb::{PATH_HASH_ID, ProducerState, StreamId};
 use serde_json::{Value as Json, json};
 
 use super::commands::score_text;
 use crate::base::report::characters;
 use crate::base::text_options::TextOptions;
-use crate::model::{Field, Group, Key, Stream, Value, document, shown_entries};
+use crate::model::{Group, Key, Stream, Value, document, shown_entries};
 
 /// Appends a key as one line. It is serialized directly, except for consumer groups and IDMP state,
 /// which are rare and go through a JSON tree.
@@ -18,6 +18,9 @@ pub(crate) fn line(key: &Key, options: TextOptions, out: &mut Vec<u8>) {
         i64::try_from(key.database).unwrap_or(i64::MAX),
         out,
     );
+    if key.is_blessed {
+        out.extend_from_slice(b",\"blessed\":true");
+    }
     let document = document::text_of(&key.value);
     if let Some(text) = &document {
         out.extend_from_slice(b",\"document\":");
@@ -26,9 +29,7 @@ pub(crate) fn line(key: &Key, options: TextOptions, out: &mut Vec<u8>) {
     if let Some(at) = key.expires_at_ms {
         number(b",\"expires_at_ms\":", at, out);
     }
-    if let Value::Hash(fields) = &key.value {
-        deadlines(fields, out);
-    }
+    deadlines(&key.value, out);
     if let Some(frequency) = key.frequency {
         number(b",\"frequency\":", frequency.into(), out);
     }
@@ -40,7 +41,7 @@ pub(crate) fn line(key: &Key, options: TextOptions, out: &mut Vec<u8>) {
     text(&key.name, out);
     match &key.value {
         Value::Stream(stream) => stream_state(stream, out),
-        Value::Module { id, .. } => {
+        Value::Module { id, .. } if *id != PATH_HASH_ID => {
             out.extend_from_slice(format!(",\"module_id\":{id}").as_bytes());
         }
         _ => {}
@@ -115,19 +116,14 @@ fn all<T>(
 fn value(key: &Key, out: &mut Vec<u8>) {
     match &key.value {
         Value::String(bytes) => text(bytes, out),
-        Value::List(elements) | Value::Set(elements) => {
-            all(*b"[]", elements, out, |element, out| text(element, out));
-        }
-        Value::Hash(fields) => all(*b"{}", fields, out, |field, out| {
-            text(&field.name, out);
-            out.push(b':');
-            text(&field.value, out);
+        Value::List(elements) => all(*b"[]", elements, out, |element, out| text(element, out)),
+        Value::Set(members) => all(*b"[]", members, out, |member, out| text(&member.name, out)),
+        Value::Hash(fields) => all(*b"{}", fields, out, |it, out| {
+            pair(&it.name, &it.value, out);
         }),
         // Scores are text: JSON has no infinity.
         Value::Zset(members) => all(*b"{}", members, out, |(member, score), out| {
-            text(member, out);
-            out.push(b':');
-            text(score_text(*score).as_bytes(), out);
+            pair(member, score_text(*score).as_bytes(), out);
         }),
         Value::Stream(stream) => all(
             *b"[]",
@@ -142,20 +138,35 @@ fn value(key: &Key, out: &mut Vec<u8>) {
                 out.push(b']');
             },
         ),
+        Value::Module { .. } if let Some(paths) = key.value.paths() => {
+            all(*b"{}", &paths.0, out, |(path, fields), out| {
+                text(path, out);
+                out.push(b':');
+                all(*b"{}", fields, out, |(field, value), out| {
+                    pair(field, value, out);
+                });
+            });
+        }
         Value::Module { payload, .. } => text(payload, out),
     }
 }
 
-fn deadlines(fields: &[Field], out: &mut Vec<u8>) {
-    let expiring: Vec<(&[u8], u64)> = fields
-        .iter()
-        .filter_map(|field| Some((field.name.as_slice(), field.expires_at_ms?)))
-        .collect();
-    if !expiring.is_empty() {
-        out.extend_from_slice(b",\"field_expires_at_ms\":");
-        all(*b"{}", &expiring, out, |(name, at), out| {
+fn pair(name: &[u8], value: &[u8], out: &mut Vec<u8>) {
+    text(name, out);
+    out.push(b':');
+    text(value, out);
+}
+
+fn deadlines(value: &Value, out: &mut Vec<u8>) {
+    let mut expiring = value.deadlines().peekable();
+    if expiring.peek().is_some() {
+        out.extend_from_slice(match value {
+            Value::Set(_) => b",\"member_expires_at_ms\":",
+            _ => b",\"field_expires_at_ms\":",
+        });
+        all(*b"{}", expiring, out, |(name, at), out| {
             text(name, out);
-            number(b":", i64::try_from(*at).unwrap_or(i64::MAX), out);
+            number(b":", i64::try_from(at).unwrap_or(i64::MAX), out);
         });
     }
 }
@@ -229,6 +240,7 @@ fn stock_group(group: &Group) -> Json {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::model::Field;
 
     fn key(value: Value) -> Key {
         Key {
@@ -237,6 +249,7 @@ mod tests {
             expires_at_ms: Some(-1),
             idle_seconds: None,
             frequency: Some(7),
+            is_blessed: false,
             metadata: Vec::new(),
             value,
         }

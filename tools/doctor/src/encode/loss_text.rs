@@ -7,7 +7,7 @@ use clap::ValueEnum as _;
 use holdfast_engine::state::Kind;
 use holdfast_formats::rdb::RELEASED_ENTRIES;
 
-use super::format::{Form, LOST_ARRAYS, LOST_VECTOR_SETS, Losses, Lost};
+use super::format::{Form, LOST_ARRAYS, LOST_BITMAPS, LOST_VECTOR_SETS, Losses, Lost};
 use super::rdb_value::Loss;
 
 /// The names that do not explain themselves, each with its description.
@@ -66,6 +66,9 @@ pub(crate) fn line(name: &str, lost: &Lost) -> String {
 /// Names the RDB version that has caused a loss, and the oldest one of Redis that avoids all such losses.
 pub(crate) fn about_version(form: Form, losses: &Losses) -> Option<String> {
     let kept_from = [
+        (Some(Loss::MemberDeadlines.name()), Form::Rdb17),
+        (Some(Loss::Blessing.name()), Form::Rdb17),
+        (Some(LOST_BITMAPS), Form::Rdb17),
         (Some(Loss::Producers.name()), Form::Rdb14),
         (Some(RELEASED_ENTRIES), Form::Rdb14),
         (Some(LOST_ARRAYS), Form::Rdb14),

@@ -14,16 +14,20 @@ use holdfast_formats::rdb::{
 };
 
 use crate::model::stored::{decode_payload, payload_of};
-use crate::model::{Field, Stream, Value, entries};
+use crate::model::{Field, Member, Stream, Value, entries};
 
 /// The RDB version that passes values to the engine without loss.
-const NATIVE: FileVersion = FileVersion::Redis(14);
+const NATIVE: FileVersion = FileVersion::Redis(17);
 
 /// A part of a value that an RDB version cannot hold.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Loss {
     /// Hash field TTLs.
     FieldDeadlines,
+    /// Set member TTLs.
+    MemberDeadlines,
+    /// The protection of a key from eviction.
+    Blessing,
     /// How many entries a stream ever had, its largest deleted id, and how much its groups have read.
     StreamCounters,
     /// When consumers last read something.
@@ -40,6 +44,8 @@ impl Loss {
     pub const fn name(self) -> &'static str {
         match self {
             Self::FieldDeadlines => "when fields of hashes expire",
+            Self::MemberDeadlines => "TTLs of set members, so these members will never expire",
+            Self::Blessing => "the protection of keys from eviction (BLESS)",
             Self::StreamCounters => "counters of streams and their groups, which servers estimate",
             Self::ConsumerActivity => "when consumers of streams last read something",
             Self::Producers => "what streams remember of their producers (IDMP)",
@@ -74,12 +80,7 @@ pub fn write<W: Write>(
                 .iter()
                 .try_for_each(|element| writer.element(element))?;
         }
-        Value::Set(members) => {
-            writer.set_members(members.len())?;
-            members
-                .iter()
-                .try_for_each(|member| writer.member(member))?;
-        }
+        Value::Set(members) => losses = write_set(members, version, &mut writer)?,
         Value::Hash(fields) => losses = write_hash(fields, version, &mut writer)?,
         Value::Zset(members) => {
             writer.zset_pairs(members.len())?;
@@ -102,7 +103,7 @@ pub(super) fn write_stored<W: Write>(
     let mut losses = Vec::new();
     match (saved::beyond_stock(value), version) {
         (None, _) => saved::write_stock_value(value, writer)?,
-        (Some(Beyond::FieldDeadlines), FileVersion::Valkey80) => {
+        (Some(Beyond::FieldDeadlines), FileVersion::Valkey(_)) => {
             saved::write_value_for_valkey(value, writer)?;
         }
         (Some(Beyond::FieldDeadlines), FileVersion::Redis(12..))
@@ -122,11 +123,31 @@ pub(super) fn write_stored<W: Write>(
     Ok(losses)
 }
 
+fn write_set<W: Write>(
+    members: &[Member],
+    version: FileVersion,
+    writer: &mut ValueWriter<'_, W>,
+) -> io::Result<Vec<Loss>> {
+    let deadline = |member: &Member| member.expires_at_ms.map(signed);
+    let first_ms = members.iter().filter_map(deadline).min();
+    if let (Some(first_ms), FileVersion::Redis(17..)) = (first_ms, version) {
+        writer.expiring_members(members.len(), first_ms)?;
+        members
+            .iter()
+            .try_for_each(|it| writer.expiring_member(&it.name, deadline(it)))?;
+        return Ok(Vec::new());
+    }
+    writer.set_members(members.len())?;
+    members.iter().try_for_each(|it| writer.member(&it.name))?;
+    Ok(Vec::from_iter(first_ms.map(|_| Loss::MemberDeadlines)))
+}
+
 fn write_hash<W: Write>(
     fields: &[Field],
     version: FileVersion,
     writer: &mut ValueWriter<'_, W>,
 ) -> io::Result<Vec<Loss>> {
+    let deadline = |field: &Field| field.expires_at_ms.map(signed);
     let Some(first_ms) = fields.iter().filter_map(deadline).min() else {
         writer.hash_pairs(fields.len())?;
         fields
@@ -136,7 +157,7 @@ fn write_hash<W: Write>(
     };
     match version {
         FileVersion::Redis(12..) => writer.expiring_pairs(fields.len(), first_ms)?,
-        FileVersion::Valkey80 => writer.expiring_pairs_of_valkey(fields.len())?,
+        FileVersion::Valkey(_) => writer.expiring_pairs_of_valkey(fields.len())?,
         FileVersion::Redis(_) => {
             writer.hash_pairs(fields.len())?;
             fields
@@ -151,10 +172,9 @@ fn write_hash<W: Write>(
     Ok(Vec::new())
 }
 
-/// A field's expiry time, as the `i64` that the RDB writer takes.
-fn deadline(field: &Field) -> Option<i64> {
-    let at = field.expires_at_ms?;
-    Some(i64::try_from(at).unwrap_or(i64::MAX))
+/// An expiry time as the RDB writer takes it.
+fn signed(at_ms: u64) -> i64 {
+    i64::try_from(at_ms).unwrap_or(i64::MAX)
 }
 
 fn write_stream<W: Write>(

@@ -27,15 +27,22 @@ pub fn write_key(key: &Key, out: &mut dyn Write) -> io::Result<()> {
     if let Some(frequency) = key.frequency {
         write!(out, ", access frequency {frequency}")?;
     }
+    if key.is_blessed {
+        write!(out, ", blessed")?;
+    }
     writeln!(out)?;
-    match &key.value {
+    let expiry = |at: Option<u64>| at.map_or_default(|at| format!(" (expires at {at} ms)"));
+    match key.value.bitmap_as_string().as_ref().unwrap_or(&key.value) {
         Value::String(bytes) => writeln!(out, "  {}", printable(bytes)),
-        Value::List(elements) | Value::Set(elements) => elements
+        Value::List(elements) => elements
             .iter()
             .try_for_each(|element| writeln!(out, "  {}", printable(element))),
+        Value::Set(members) => members.iter().try_for_each(|member| {
+            let expires = expiry(member.expires_at_ms);
+            writeln!(out, "  {}{expires}", printable(&member.name))
+        }),
         Value::Hash(fields) => fields.iter().try_for_each(|field| {
-            let expires = field.expires_at_ms;
-            let expires = expires.map_or_else(String::new, |at| format!(" (expires at {at} ms)"));
+            let expires = expiry(field.expires_at_ms);
             let (name, value) = (printable(&field.name), printable(&field.value));
             writeln!(out, "  {name}: {value}{expires}")
         }),
@@ -43,6 +50,14 @@ pub fn write_key(key: &Key, out: &mut dyn Write) -> io::Result<()> {
             writeln!(out, "  {}: {}", printable(member), score_text(*score))
         }),
         Value::Stream(stream) => write_stream(stream, out),
+        Value::Module { .. } if let Some(paths) = key.value.paths() => {
+            paths.0.iter().try_for_each(|(path, fields)| {
+                fields.iter().try_for_each(|(field, value)| {
+                    let [path, field, value] = [path, field, value].map(|it| printable(it));
+                    writeln!(out, "  {path} {field}: {value}")
+                })
+            })
+        }
         Value::Module { payload, .. } => match series_of(&key.value) {
             Some(series) => write_series(&series, out),
             None => {

@@ -46,6 +46,7 @@ mod tests {
             expires_at_ms: None,
             idle_seconds: None,
             frequency: None,
+            is_blessed: false,
             metadata: Vec::new(),
             value: Value::Module {
                 id: TimeSeries::MODULE_ID,

@@ -14,19 +14,27 @@ use super::document;
 use super::stream::entries;
 use super::value::{Key, Stream, Value};
 
-/// A digest of a key's value, TTL and module metadata.
+/// A digest of a key's value, TTL, protection from eviction and module metadata.
 #[must_use]
 pub fn digest(key: &Key) -> u128 {
     let mut hash = Hash(SipHasher13::new());
     if !key.metadata.is_empty() {
         hash.bytes(&key.metadata);
     }
-    hash.bytes(key.value.type_name().as_bytes());
+    if key.is_blessed {
+        hash.bytes(b"blessed");
+    }
+    let value = key.value.clone().in_order();
+    hash.bytes(value.type_name().as_bytes());
     hash.bytes(format!("{:?}", key.expires_at_ms).as_bytes());
-    match key.value.clone().in_order() {
+    match value {
         Value::String(bytes) => hash.bytes(&bytes),
-        Value::List(elements) | Value::Set(elements) => {
-            elements.iter().for_each(|element| hash.bytes(element));
+        Value::List(elements) => elements.iter().for_each(|element| hash.bytes(element)),
+        Value::Set(members) => {
+            for member in members {
+                hash.bytes(&member.name);
+                hash.0.write_u64(member.expires_at_ms.unwrap_or(u64::MAX));
+            }
         }
         Value::Hash(fields) => {
             for field in fields {

@@ -6,13 +6,13 @@ use std::path::Path;
 use holdfast_engine::clock::{ClockRecord, FIELD as CLOCK_FIELD};
 use holdfast_engine::saved::{FIELD_DEADLINES, STREAM_STATE};
 use holdfast_formats::FormatError;
-use holdfast_formats::rdb::{Content, KeyRecord, ModuleAux, RdbReader, Record};
+use holdfast_formats::rdb::{Content, Dialect, KeyRecord, ModuleAux, RdbReader, Record};
 
 use super::aux_fields::{AuxField, PendingFieldTtls, give_stream_state};
 use super::item::{Item, Sink};
 use super::key_stats::KeyInfo;
 use super::kind::of_code;
-use super::value::{Key, Value, ValueBuilder};
+use super::{Key, Value, ValueBuilder};
 use crate::base::error::DoctorError;
 use crate::base::report::printable;
 
@@ -66,10 +66,11 @@ impl<'r> Offer<'r> {
     fn of(
         database: u64,
         record: &'r KeyRecord,
+        dialect: Dialect,
         clock: ClockRecord,
         ttls: &PendingFieldTtls,
     ) -> Self {
-        let (kind, encoding) = of_code(record.type_code);
+        let (kind, encoding) = of_code(record.type_code, dialect);
         let expires_at_ms = record.expires_at_ms.map(|at| clock.shown_deadline(at));
         Self {
             record,
@@ -119,7 +120,8 @@ pub(crate) fn read_image_except<R: std::io::Read>(
                 continue;
             }
             Some(Record::Key(record)) => {
-                if takes(reader, &Offer::of(database, &record, clock, &deadlines))? {
+                let offer = Offer::of(database, &record, reader.dialect(), clock, &deadlines);
+                if takes(reader, &offer)? {
                     (deadlines, stream_state) = Default::default();
                     continue;
                 }
@@ -188,6 +190,7 @@ fn item_of(database: u64, record: KeyRecord, content: Content, value: Option<Val
             expires_at_ms: record.expires_at_ms,
             idle_seconds: record.idle_seconds,
             frequency: record.frequency,
+            is_blessed: record.is_blessed,
             metadata: record.metadata,
             value,
         }),

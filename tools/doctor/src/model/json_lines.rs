@@ -4,7 +4,9 @@
 //! A member that is unknown, missing or of no use to the key's type is an error, and so is a value
 //! that no server could hold. `docs/doctor-reference.md` describes the format.
 
-use std::collections::{BTreeMap, BTreeSet};
+mod elements;
+
+use std::collections::BTreeSet;
 use std::fmt;
 use std::marker::PhantomData;
 
@@ -19,9 +21,7 @@ use serde::{Deserialize, Deserializer};
 use serde_json::value::RawValue;
 
 use super::stream::{Entry, NodePacker};
-use super::value::{Key, ValueBuilder};
-use super::{document, json_text};
-use crate::base::report::characters;
+use super::{Key, ValueBuilder, document, json_text};
 
 /// A byte string, encoded in JSON as one character per byte.
 #[derive(Debug, Deserialize, PartialEq, Eq, PartialOrd, Ord)]
@@ -101,9 +101,12 @@ struct Line<'l> {
     expires_at_ms: Option<i64>,
     idle_seconds: Option<u64>,
     frequency: Option<u8>,
+    #[serde(default)]
+    blessed: bool,
     /// `json_text` has applied it already.
     charset: Option<String>,
     field_expires_at_ms: Option<Pairs<u64>>,
+    member_expires_at_ms: Option<Pairs<u64>>,
     module_id: Option<u64>,
     last_id: Option<Id>,
     entries_added: Option<u64>,
@@ -118,7 +121,10 @@ impl Line<'_> {
     fn check_members(&self) -> Result<(), String> {
         let name = self.type_name.as_str();
         let is_stream = name == "stream";
-        let is_module = !["string", "list", "set", "hash", "zset", "stream"].contains(&name);
+        let is_module = ![
+            "string", "list", "set", "hash", "zset", "stream", "pathhash",
+        ]
+        .contains(&name);
         for (member, is_given, applies) in [
             (
                 "document",
@@ -129,6 +135,11 @@ impl Line<'_> {
                 "field_expires_at_ms",
                 self.field_expires_at_ms.is_some(),
                 name == "hash",
+            ),
+            (
+                "member_expires_at_ms",
+                self.member_expires_at_ms.is_some(),
+                name == "set",
             ),
             ("module_id", self.module_id.is_some(), is_module),
             ("last_id", self.last_id.is_some(), is_stream),
@@ -228,6 +239,7 @@ pub(crate) fn key(line: &[u8]) -> Result<Key, String> {
         expires_at_ms: line.expires_at_ms,
         idle_seconds: line.idle_seconds,
         frequency: line.frequency,
+        is_blessed: line.blessed,
         metadata: Vec::new(),
         value,
     })
@@ -249,13 +261,9 @@ fn put(line: &Line<'_>, builder: &mut ValueBuilder) -> Result<(), String> {
             let mut elements = elements.iter();
             elements.try_for_each(|element| part(Part::ListElement(&element.0)))
         }
-        "set" => {
-            let members: Vec<Bytes> = some(read(value)?, Vec::is_empty)?;
-            part(Part::SetStart { count_hint: 0 })?;
-            let mut members = members.iter();
-            members.try_for_each(|member| part(Part::SetMember(&member.0)))
-        }
-        "hash" => put_hash(line, value, builder),
+        "set" => elements::put_set(line, value, builder),
+        "hash" => elements::put_hash(line, value, builder),
+        "pathhash" => elements::put_path_hash(value, builder),
         "zset" => {
             let members = some(read::<Pairs<String>>(value)?.0, Vec::is_empty)?;
             part(Part::ZsetStart { count_hint: 0 })?;
@@ -319,31 +327,6 @@ fn some<T>(elements: T, is_empty: impl Fn(&T) -> bool) -> Result<T, String> {
 
 fn refused(reason: Refused) -> String {
     reason.0.to_owned()
-}
-
-fn put_hash(line: &Line<'_>, value: &RawValue, builder: &mut ValueBuilder) -> Result<(), String> {
-    let fields = some(read::<Pairs<Bytes>>(value)?.0, Vec::is_empty)?;
-    let mut expiries = BTreeMap::new();
-    for (field, at_ms) in line.field_expires_at_ms.iter().flat_map(|pairs| &pairs.0) {
-        if expiries.insert(field, *at_ms).is_some() {
-            return Err("`field_expires_at_ms` has a field twice".to_owned());
-        }
-    }
-    let mut part = |part: Part<'_>| builder.part(part).map_err(refused);
-    part(Part::HashStart { count_hint: 0 })?;
-    for (field, value) in &fields {
-        part(Part::HashField {
-            field: &field.0,
-            value: &value.0,
-            expires_at_ms: expiries.remove(field),
-        })?;
-    }
-    expiries.keys().next().map_or(Ok(()), |field| {
-        let field = characters(&field.0);
-        Err(format!(
-            "`field_expires_at_ms` has `{field}`, which the hash lacks"
-        ))
-    })
 }
 
 fn put_stream(line: &Line<'_>, value: &RawValue, builder: &mut ValueBuilder) -> Result<(), String> {

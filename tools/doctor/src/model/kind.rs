@@ -1,6 +1,7 @@
 //! The data types, and the names of their RDB encodings.
 
 use clap::ValueEnum;
+use holdfast_formats::rdb::{BITMAP_ID, Dialect, LONG_BITMAP_ID};
 use serde::Serialize;
 
 use super::Value;
@@ -29,7 +30,11 @@ impl Kind {
     /// The type of a value.
     pub(crate) const fn of(value: &Value) -> Self {
         match value {
-            Value::String(_) => Self::String,
+            Value::String(_)
+            | Value::Module {
+                id: BITMAP_ID | LONG_BITMAP_ID,
+                ..
+            } => Self::String,
             Value::List(_) => Self::List,
             Value::Set(_) => Self::Set,
             Value::Hash(_) => Self::Hash,
@@ -56,7 +61,7 @@ impl Kind {
 
 /// The data type and encoding name of an RDB type code.
 #[must_use]
-pub(crate) fn of_code(code: u8) -> (Kind, &'static str) {
+pub(crate) fn of_code(code: u8, dialect: Dialect) -> (Kind, &'static str) {
     match code {
         0 => (Kind::String, "plain"),
         1 => (Kind::List, "plain"),
@@ -78,12 +83,16 @@ pub(crate) fn of_code(code: u8) -> (Kind, &'static str) {
         20 => (Kind::Set, "listpack"),
         21 => (Kind::Stream, "version 3"),
         22 | 24 => (Kind::Hash, "with deadlines"),
+        23 if dialect == Dialect::Valkey => (Kind::Module, "path hash"),
         23 | 25 => (Kind::Hash, "listpack with deadlines"),
         26 => (Kind::Stream, "version 4"),
         27 => (Kind::Stream, "version 5"),
         28 => (Kind::Module, "array"),
         29 | 30 => (Kind::Hash, "template listpack"),
         31 | 32 => (Kind::Hash, "template array"),
+        33 => (Kind::String, "Roaring bitmap"),
+        34 => (Kind::Set, "listpack with deadlines"),
+        35 => (Kind::Set, "with deadlines"),
         _ => (Kind::Module, "module"),
     }
 }

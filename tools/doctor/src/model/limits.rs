@@ -5,7 +5,7 @@
 
 use holdfast_formats::rdb::{Dialect, Part, ProducerState, Refused};
 
-/// Redis keeps the expiry time of a hash field in 48 bits. Valkey has no such limit.
+/// Redis keeps the expiry time of a field or member in 48 bits. Valkey has no such limit.
 pub(crate) const REDIS_FIELD_EXPIRES_AT_MS_MAX: u64 = (1 << 48) - 1;
 /// Its commands take no later one than this.
 pub(crate) const FIELD_EXPIRES_AT_MS_MAX: u64 = (1 << 46) - 1;
@@ -21,8 +21,12 @@ pub(crate) fn admit(part: &Part<'_>, dialect: Option<Dialect>) -> Result<(), Ref
         Part::HashField {
             expires_at_ms: Some(ms),
             ..
+        }
+        | Part::SetMember {
+            expires_at_ms: Some(ms),
+            ..
         } if ms > REDIS_FIELD_EXPIRES_AT_MS_MAX && dialect == Some(Dialect::Redis) => {
-            Err(Refused("a field's expiry time is out of range"))
+            Err(Refused("an element's expiry time is out of range"))
         }
         _ => Ok(()),
     }

@@ -8,7 +8,7 @@ use holdfast_formats::parse_i64;
 use holdfast_formats::rdb::StreamId;
 
 use super::server_version::{Product, ServerVersion};
-use super::{Field, Key, Stream, Value};
+use super::{Field, Key, Member, Stream, Value};
 
 /// The `robj` header of every value.
 const OBJECT: u64 = 16;
@@ -110,7 +110,8 @@ impl Model {
             Value::List(elements) if encoding == "quicklist" => self.quick_list(elements),
             Value::Set(members) if is_table => self.set(members),
             Value::Set(members) if encoding == "intset" => self.block(intset(members)),
-            Value::List(elements) | Value::Set(elements) => self.listpack(all_packed(elements)),
+            Value::Set(members) => self.listpack(all_packed(members)),
+            Value::List(elements) => self.listpack(all_packed(elements)),
             Value::Hash(fields) if is_table => self.hash(fields),
             Value::Hash(fields) => self.packed_hash(fields),
             Value::Zset(members) if is_table => self.sorted_set(members),
@@ -130,7 +131,7 @@ impl Model {
 
     fn encoding(self, name: &[u8], value: &Value, packing: Option<Packing>) -> &'static str {
         let is_packed = |fits: bool| packing.map_or(fits, |it| it == Packing::Packed);
-        let is_short = |bytes: &Vec<u8>| bytes.len() <= PACKED_VALUE_BYTES_MAX;
+        let is_short = |bytes: &[u8]| bytes.len() <= PACKED_VALUE_BYTES_MAX;
         let has_listpacks = self != Self::Redis7_0;
         match value {
             Value::String(bytes) if parse_i64(bytes).is_some() => "int",
@@ -142,13 +143,17 @@ impl Model {
             Value::List(_) => "quicklist",
             Value::Set(all)
                 if is_packed(all.len() <= INTEGERS_MAX)
-                    && all.iter().all(|it| parse_i64(it).is_some()) =>
+                    && all
+                        .iter()
+                        .all(|it| it.expires_at_ms.is_none() && parse_i64(&it.name).is_some()) =>
             {
                 "intset"
             }
             Value::Set(all)
                 if is_packed(
-                    has_listpacks && all.len() <= PACKED_ENTRIES_MAX && all.iter().all(is_short),
+                    has_listpacks
+                        && all.len() <= PACKED_ENTRIES_MAX
+                        && all.iter().all(|it| is_short(&it.name)),
                 ) =>
             {
                 "listpack"
@@ -245,8 +250,9 @@ impl Model {
         total + QUICK_LIST_NODE + self.listpack(node)
     }
 
-    fn set(self, members: &[Vec<u8>]) -> u64 {
-        self.table(members.len()) + members.iter().map(|it| self.text(it)).sum::<u64>()
+    fn set(self, members: &[Member]) -> u64 {
+        let member = |it: &Member| self.text(&it.name) + it.expires_at_ms.map_or(0, |_| FIELD_TTL);
+        self.table(members.len()) + members.iter().map(member).sum::<u64>()
     }
 
     fn packed_hash(self, fields: &[Field]) -> u64 {
@@ -370,8 +376,8 @@ fn expiry(key: &Key) -> u64 {
     key.expires_at_ms.map_or(0, |_| 8)
 }
 
-fn all_packed(elements: &[Vec<u8>]) -> u64 {
-    elements.iter().map(|it| packed(it)).sum()
+fn all_packed(elements: &[impl AsRef<[u8]>]) -> u64 {
+    elements.iter().map(|it| packed(it.as_ref())).sum()
 }
 
 /// The size of a listpack element: header, data and back-length.
@@ -401,8 +407,11 @@ fn packed(bytes: &[u8]) -> u64 {
     header + length + back
 }
 
-fn intset(members: &[Vec<u8>]) -> u64 {
-    let widths = members.iter().filter_map(|it| parse_i64(it)).map(width);
+fn intset(members: &[Member]) -> u64 {
+    let widths = members
+        .iter()
+        .filter_map(|it| parse_i64(&it.name))
+        .map(width);
     8 + size(members.len()) * widths.max().unwrap_or(2)
 }
 
@@ -415,7 +424,7 @@ fn width(number: i64) -> u64 {
 }
 
 fn is_small_hash(fields: &[Field]) -> bool {
-    let is_short = |bytes: &Vec<u8>| bytes.len() <= PACKED_VALUE_BYTES_MAX;
+    let is_short = |bytes: &[u8]| bytes.len() <= PACKED_VALUE_BYTES_MAX;
     fields.len() <= PACKED_FIELDS_MAX
         && fields
             .iter()
@@ -483,6 +492,7 @@ mod tests {
             expires_at_ms: None,
             idle_seconds: None,
             frequency: None,
+            is_blessed: false,
             metadata: Vec::new(),
             value,
         };
@@ -524,7 +534,13 @@ mod tests {
             (key("s", Value::String(b"text".to_vec())), 64),
             (key("long", Value::String(vec![b'x'; 1000])), 1072),
             (key("list", Value::List(texts(3))), 176),
-            (key("set", Value::Set(texts(300))), 18_248),
+            (
+                key(
+                    "set",
+                    Value::Set(texts(300).into_iter().map(Member::new).collect()),
+                ),
+                18_248,
+            ),
             (key("scores", Value::Zset(scores)), 128),
             (key("s:1", stream), 680),
         ] {

@@ -193,6 +193,7 @@ mod tests {
             expires_at_ms: Some(5),
             idle_seconds: None,
             frequency: None,
+            is_blessed: false,
             metadata: Vec::new(),
             value: Value::String(b"text".to_vec()),
         };

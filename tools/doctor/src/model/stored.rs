@@ -9,7 +9,7 @@ use holdfast_formats::rdb::{Compression, DumpWriter, restore};
 
 use super::key_stats::KeyInfo;
 use super::kind::Kind;
-use super::value::{Key, Value, ValueBuilder};
+use super::{Key, Value, ValueBuilder};
 
 pub(crate) enum Stored<'e> {
     Decoded(Key),
@@ -119,6 +119,7 @@ impl<'e> LargeKey<'e> {
             expires_at_ms: self.entry.expires_at_ms(),
             idle_seconds: None,
             frequency: None,
+            is_blessed: false,
             metadata: Vec::new(),
             value: decode_payload(&payload_of(self.entry.value())),
         }

@@ -4,16 +4,14 @@
 //! has no duplicate element.
 
 use std::borrow::Cow;
-use std::collections::HashSet;
 
 use holdfast_engine::ledger::is_volume_list;
 use holdfast_engine::ledger::volume::{Volume, VolumeName};
+use holdfast_formats::Listpack;
 use holdfast_formats::rdb::{
-    ARRAY_ID, Part, Refused, ReleasedEntry, StreamId, StreamMeta, ValueSink, array_len, module_name,
+    ARRAY_ID, BITMAP_ID, LONG_BITMAP_ID, PATH_HASH_ID, PathHash, StreamId, StreamMeta, array_len,
+    bitmap_string, module_name,
 };
-use holdfast_formats::{Element, Listpack};
-
-use super::limits;
 
 /// A key with its value.
 #[derive(Clone, Debug, PartialEq)]
@@ -28,6 +26,8 @@ pub struct Key {
     pub idle_seconds: Option<u64>,
     /// Its LFU counter.
     pub frequency: Option<u8>,
+    /// Whether BLESS protects it from eviction.
+    pub is_blessed: bool,
     /// Raw module metadata (KEY_META, since Redis 8.6). Usually empty.
     pub metadata: Vec<u8>,
     /// Its value.
@@ -46,14 +46,11 @@ impl Key {
             .filter_map(|(member, _)| Some(Volume::from_bytes(member)?.name()))
     }
 
-    /// Translates the expiry times of the key and its fields.
+    /// Translates the expiry times of the key and its elements.
     pub(crate) fn translate_deadlines(&mut self, translate: impl Fn(i64) -> i64) {
         self.expires_at_ms = self.expires_at_ms.map(&translate);
-        if let Value::Hash(fields) = &mut self.value {
-            for at_ms in fields.iter_mut().filter_map(|it| it.expires_at_ms.as_mut()) {
-                *at_ms = translate(at_ms.cast_signed()).cast_unsigned();
-            }
-        }
+        self.value
+            .map_deadlines(|at_ms| Some(translate(at_ms.cast_signed()).cast_unsigned()));
     }
 
     /// Describes any part of the key that no output format keeps.
@@ -70,20 +67,46 @@ pub enum Value {
     /// A list.
     List(Vec<Vec<u8>>),
     /// A set, in the order of the file.
-    Set(Vec<Vec<u8>>),
+    Set(Vec<Member>),
     /// A hash, in the order of the file.
     Hash(Vec<Field>),
     /// A sorted set, in the order of the file.
     Zset(Vec<(Vec<u8>, f64)>),
     /// A stream.
     Stream(Box<Stream>),
-    /// A value of a module.
+    /// A value of a module, or an array, a Roaring bitmap or a path hash.
     Module {
         /// The module type's id.
         id: u64,
         /// What the module saved, as opcodes and values.
         payload: Vec<u8>,
     },
+}
+
+/// A member of a set.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Member {
+    /// The member itself.
+    pub name: Vec<u8>,
+    /// When it expires, in Unix milliseconds.
+    pub expires_at_ms: Option<u64>,
+}
+
+impl Member {
+    /// A member without a TTL.
+    #[must_use]
+    pub const fn new(name: Vec<u8>) -> Self {
+        Self {
+            name,
+            expires_at_ms: None,
+        }
+    }
+}
+
+impl AsRef<[u8]> for Member {
+    fn as_ref(&self) -> &[u8] {
+        &self.name
+    }
 }
 
 /// A field of a hash.
@@ -162,6 +185,13 @@ impl Value {
             Self::Zset(_) => "zset",
             Self::Stream(_) => "stream",
             Self::Module { id: ARRAY_ID, .. } => "array",
+            Self::Module {
+                id: BITMAP_ID | LONG_BITMAP_ID,
+                ..
+            } => "bitmap",
+            Self::Module {
+                id: PATH_HASH_ID, ..
+            } => "pathhash",
             Self::Module { id, .. } => return Cow::Owned(module_name(*id)),
         })
     }
@@ -171,7 +201,8 @@ impl Value {
     pub fn len(&self) -> u64 {
         let count = match self {
             Self::String(bytes) => bytes.len(),
-            Self::List(elements) | Self::Set(elements) => elements.len(),
+            Self::List(elements) => elements.len(),
+            Self::Set(members) => members.len(),
             Self::Hash(fields) => fields.len(),
             Self::Zset(members) => members.len(),
             Self::Stream(stream) => return stream.meta.length,
@@ -179,6 +210,7 @@ impl Value {
                 id: ARRAY_ID,
                 payload,
             } => return array_len(payload).unwrap_or(0),
+            Self::Module { .. } if let Some(paths) = self.paths() => paths.0.len(),
             Self::Module { payload, .. } => payload.len(),
         };
         u64::try_from(count).unwrap_or(u64::MAX)
@@ -190,7 +222,52 @@ impl Value {
         self.len() == 0
     }
 
-    /// Sorts unordered collections, so that equality does not depend on file order.
+    /// The fields or members that have a TTL, each with its expiry time.
+    pub(crate) fn deadlines(&self) -> impl Iterator<Item = (&[u8], u64)> {
+        let (fields, members) = match self {
+            Self::Hash(fields) => (&fields[..], &[][..]),
+            Self::Set(members) => (&[][..], &members[..]),
+            _ => Default::default(),
+        };
+        let fields = fields.iter().map(|it| (&it.name, it.expires_at_ms));
+        let all = fields.chain(members.iter().map(|it| (&it.name, it.expires_at_ms)));
+        all.filter_map(|(name, at_ms)| Some((name.as_slice(), at_ms?)))
+    }
+
+    /// Replaces the expiry time of each field or member that has one.
+    pub(crate) fn map_deadlines(&mut self, map: impl Fn(u64) -> Option<u64>) {
+        let replace = |at_ms: &mut Option<u64>| *at_ms = at_ms.and_then(&map);
+        match self {
+            Self::Hash(all) => all.iter_mut().for_each(|it| replace(&mut it.expires_at_ms)),
+            Self::Set(all) => all.iter_mut().for_each(|it| replace(&mut it.expires_at_ms)),
+            _ => {}
+        }
+    }
+
+    /// The string with the bits of a Roaring bitmap, if it is one that fits.
+    pub(crate) fn bitmap_as_string(&self) -> Option<Self> {
+        match self {
+            Self::Module {
+                id: BITMAP_ID,
+                payload,
+            } => bitmap_string(payload).map(Self::String),
+            _ => None,
+        }
+    }
+
+    /// Its contents, if it is a path hash.
+    pub(crate) fn paths(&self) -> Option<PathHash> {
+        match self {
+            Self::Module {
+                id: PATH_HASH_ID,
+                payload,
+            } => PathHash::parse(payload),
+            _ => None,
+        }
+    }
+
+    /// Sorts unordered collections and makes a bitmap a string, so that equality does not depend on
+    /// the file.
     #[must_use]
     pub fn in_order(mut self) -> Self {
         match &mut self {
@@ -201,225 +278,6 @@ impl Value {
             }
             Self::String(_) | Self::List(_) | Self::Stream(_) | Self::Module { .. } => {}
         }
-        self
+        self.bitmap_as_string().unwrap_or(self)
     }
-}
-
-/// Builds a value from the parts that a reader yields.
-#[derive(Debug, Default)]
-pub struct ValueBuilder {
-    value: Option<Value>,
-    /// Detects duplicates in collections that arrive element by element.
-    seen: HashSet<Vec<u8>>,
-}
-
-const MIXED: Refused = Refused("parts of different types in one value");
-const TWICE: Refused = Refused("a duplicate element");
-
-impl ValueBuilder {
-    /// The built value, or `None` if no part arrived.
-    #[must_use]
-    pub fn finish(mut self) -> Option<Value> {
-        if let Some(Value::Stream(stream)) = &mut self.value {
-            for group in stream.groups.iter_mut().filter(|it| it.nobody().is_some()) {
-                group.pending.sort_by_key(|one| one.id);
-            }
-        }
-        self.value
-    }
-
-    fn whole(&mut self, value: Value) -> Result<(), Refused> {
-        match self.value.replace(value) {
-            None => Ok(()),
-            Some(_) => Err(MIXED),
-        }
-    }
-
-    fn list(&mut self) -> Result<&mut Vec<Vec<u8>>, Refused> {
-        match self.value.get_or_insert_with(|| Value::List(Vec::new())) {
-            Value::List(elements) => Ok(elements),
-            _ => Err(MIXED),
-        }
-    }
-
-    fn once(&mut self, element: &[u8]) -> Result<(), Refused> {
-        let is_new = self.seen.insert(element.to_vec());
-        is_new.ok_or(TWICE)
-    }
-
-    fn stream(&mut self) -> Result<&mut Stream, Refused> {
-        let empty = || {
-            Value::Stream(Box::new(Stream {
-                nodes: Vec::new(),
-                meta: StreamMeta {
-                    length: 0,
-                    last_id: StreamId::default(),
-                    counters: None,
-                },
-                groups: Vec::new(),
-                producers: None,
-            }))
-        };
-        match self.value.get_or_insert_with(empty) {
-            Value::Stream(stream) => Ok(stream),
-            _ => Err(MIXED),
-        }
-    }
-
-    pub(super) fn group(&mut self) -> Result<&mut Group, Refused> {
-        self.stream()?.groups.last_mut().ok_or(MIXED)
-    }
-
-    fn stream_part(&mut self, part: Part<'_>) -> Result<(), Refused> {
-        match part {
-            Part::StreamNode { master_id, entries } => {
-                self.stream()?.nodes.push((master_id, entries));
-            }
-            Part::StreamMeta(meta) => self.stream()?.meta = meta,
-            Part::StreamGroup {
-                name,
-                last_id,
-                entries_read,
-            } => self.stream()?.groups.push(Group {
-                name: name.to_vec(),
-                last_id,
-                entries_read,
-                consumers: Vec::new(),
-                pending: Vec::new(),
-            }),
-            Part::StreamConsumer {
-                name,
-                seen_ms,
-                active_ms,
-            } => self.group()?.consumers.push(Consumer {
-                name: name.to_vec(),
-                seen_ms,
-                active_ms,
-            }),
-            Part::StreamPending {
-                id,
-                delivered_ms,
-                deliveries,
-                consumer,
-            } => self.group()?.pending.push(Pending {
-                id,
-                delivered_ms,
-                deliveries,
-                consumer,
-            }),
-            Part::StreamProducers(producers) => {
-                limits::admit(&part, None)?;
-                self.stream()?.producers = Some(producers.to_vec());
-            }
-            _ => return Err(MIXED),
-        }
-        Ok(())
-    }
-
-    fn element_part(&mut self, part: &Part<'_>) -> Result<(), Refused> {
-        match part {
-            Part::SetMember(member) => self.once(member)?,
-            Part::HashField { field, .. } => self.once(field)?,
-            Part::ZsetMember { member, .. } => self.once(member)?,
-            _ => {}
-        }
-        match (&mut self.value, part) {
-            (Some(Value::Set(members)), Part::SetMember(member)) => members.push(member.to_vec()),
-            (
-                Some(Value::Hash(fields)),
-                Part::HashField {
-                    field,
-                    value,
-                    expires_at_ms,
-                },
-            ) => fields.push(Field {
-                name: field.to_vec(),
-                value: value.to_vec(),
-                expires_at_ms: *expires_at_ms,
-            }),
-            (Some(Value::Zset(members)), Part::ZsetMember { member, score }) => {
-                members.push((member.to_vec(), *score));
-            }
-            _ => return Err(MIXED),
-        }
-        Ok(())
-    }
-}
-
-impl ValueSink for ValueBuilder {
-    fn part(&mut self, part: Part<'_>) -> Result<(), Refused> {
-        match part {
-            Part::String(bytes) => self.whole(Value::String(bytes.to_vec())),
-            Part::ListElement(element) => {
-                self.list()?.push(element.to_vec());
-                Ok(())
-            }
-            Part::ListPacked(block) => {
-                self.list()?.extend(block.iter().map(Element::to_vec));
-                Ok(())
-            }
-            Part::SetStart { .. } => self.whole(Value::Set(Vec::new())),
-            Part::SetIntset(integers) => {
-                let members = integers
-                    .iter()
-                    .map(|member| Element::Integer(member).to_vec());
-                self.whole(Value::Set(members.collect()))
-            }
-            Part::SetPacked(block) => {
-                self.whole(Value::Set(block.iter().map(Element::to_vec).collect()))
-            }
-            Part::HashStart { .. } => self.whole(Value::Hash(Vec::new())),
-            Part::HashPacked(block) => {
-                let fields = pairs(&block).map(|(name, value)| Field {
-                    name,
-                    value: value.to_vec(),
-                    expires_at_ms: None,
-                });
-                self.whole(Value::Hash(fields.collect()))
-            }
-            Part::ZsetStart { .. } => self.whole(Value::Zset(Vec::new())),
-            Part::ZsetPacked(block) => {
-                let members = pairs(&block).map(|(member, score)| Some((member, number(score)?)));
-                let members = members.collect::<Option<_>>();
-                self.whole(Value::Zset(members.ok_or(Refused("a score"))?))
-            }
-            Part::Module { id, payload } => self.whole(Value::Module {
-                id,
-                payload: payload.to_vec(),
-            }),
-            Part::SetMember(_) | Part::HashField { .. } | Part::ZsetMember { .. } => {
-                self.element_part(&part)
-            }
-            Part::StreamNode { .. }
-            | Part::StreamMeta(_)
-            | Part::StreamGroup { .. }
-            | Part::StreamConsumer { .. }
-            | Part::StreamPending { .. }
-            | Part::StreamProducers(_) => self.stream_part(part),
-            // Nothing of the value itself is lost.
-            Part::NotKept(_) => Ok(()),
-        }
-    }
-
-    fn released(&mut self, entries: &[ReleasedEntry]) -> bool {
-        self.group()
-            .map(|group| group.add_released(entries))
-            .is_ok()
-    }
-}
-
-fn pairs(block: &Listpack) -> impl Iterator<Item = (Vec<u8>, Element<'_>)> {
-    let mut elements = block.iter();
-    std::iter::from_fn(move || Some((elements.next()?.to_vec(), elements.next()?)))
-}
-
-/// Parses a listpack score, which is an integer or a decimal string.
-fn number(element: Element<'_>) -> Option<f64> {
-    if let Some(integer) = element.as_integer() {
-        // As in Redis, a score is a double even if it is stored as an integer.
-        #[expect(clippy::cast_precision_loss, reason = "a score is a double")]
-        return Some(integer as f64);
-    }
-    let score: f64 = std::str::from_utf8(&element.to_vec()).ok()?.parse().ok()?;
-    (!score.is_nan()).then_some(score)
 }

@@ -164,7 +164,7 @@ impl ShardPlan<'_> {
         report: &mut RecoveryReport,
         interrupt: &Interrupt,
     ) -> Result<u64, DoctorError> {
-        let (keys, losses) = output::write_with(path, Form::Rdb14, interrupt, &mut |file| {
+        let (keys, losses) = output::write_with(path, Form::Rdb17, interrupt, &mut |file| {
             file.add_field(MOMENT_FIELD, &self.moment_ms)?;
             match goal {
                 // These files are then like those of a SHARD BACKUP. A cut that is named by its moment
@@ -180,7 +180,7 @@ impl ShardPlan<'_> {
                     until: Until::Index(*source.indexes.start()),
                     on_damage: OnDamage::Refuse,
                     output: None,
-                    form: Form::Rdb14,
+                    form: Form::Rdb17,
                     bound,
                 };
                 let bounds = source

@@ -311,6 +311,7 @@ impl Source {
             expires_at_ms: None,
             idle_seconds: None,
             frequency: None,
+            is_blessed: false,
             metadata: Vec::new(),
             value,
         }))

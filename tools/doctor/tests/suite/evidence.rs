@@ -582,7 +582,7 @@ fn the_verdict_names_the_releases_of_redis_8_that_load_a_version() {
         for folder in [folder_of(&[("dump.rdb", &base)]), directory(&base, b"")] {
             let (status, said) = run(folder.path(), "check .");
             assert!(
-                status == 0 && said.contains("Redis 8.8: loads 1000"),
+                status == 0 && said.contains("Redis 8.12: loads 1000"),
                 "{said}"
             );
             let named = said.split_once("needs Redis ").map(|(_, rest)| &rest[..3]);

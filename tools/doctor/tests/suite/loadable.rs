@@ -279,7 +279,7 @@ fn writes_behind_a_torn_transaction_are_kept_and_its_half_is_not() {
 
 #[test]
 fn a_newer_version_with_known_records_is_read_with_a_note() {
-    for header in ["REDIS0015", "REDIS0017", "VALKEY081"] {
+    for header in ["REDIS0018", "VALKEY082"] {
         let folder = folder_of(&[("in", &image(header, &sessions(0..3)))]);
         for line in ["check in", "convert in --output out"] {
             let (status, said) = run(folder.path(), line);
@@ -295,11 +295,11 @@ fn an_unknown_record_behind_damage_is_named_and_not_repaired() {
         &sessions(0..9)[..],
         &[0; 64],
         &sessions(9..20),
-        b"\x22\x03set\x01v",
+        b"\x24\x03set\x01v",
     ];
-    let folder = folder_of(&[("in", &damaged("REDIS0017", &parts))]);
+    let folder = folder_of(&[("in", &damaged("REDIS0018", &parts))]);
     let (status, said) = run(folder.path(), "repair in --output out");
-    assert!(status == 3 && said.contains("type 34"), "{said}");
+    assert!(status == 3 && said.contains("type 36"), "{said}");
     assert!(!folder.path().join("out").exists());
 }
 

@@ -144,7 +144,7 @@ fn each_mark_holds_for_a_directory_its_parts_and_a_single_file() {
         image("REDIS0030", KEY),
         image("VALKEY099", KEY),
         image("REDIS0011", &field("valkey-ver", "40.0.0")),
-        image("REDIS0014", &field("redis-ver", "255.255.255")),
+        image("REDIS0017", &field("redis-ver", "255.255.255")),
     ] {
         let folder = directory(&base, &log);
         let single = [base, log.clone()].concat();

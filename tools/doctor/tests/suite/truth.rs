@@ -58,7 +58,10 @@ fn is_equal(want: &Json, found: &Value) -> bool {
         Value::String(found) => text(want) == *found,
         Value::List(found) => list(want) == *found,
         Value::Set(found) => {
-            let (mut want, mut found) = (list(want), found.clone());
+            let (mut want, mut found) = (
+                list(want),
+                Vec::from_iter(found.iter().map(|it| it.name.clone())),
+            );
             want.sort();
             found.sort();
             want == found

@@ -16,9 +16,9 @@ fn assert_no_alarm(line: &str, said: &str) {
 fn a_newer_version_or_type_is_unsupported_for_every_subcommand() {
     let newer = [
         image("REDIS0099", b"\x00\x01a\x01b"),
-        image("REDIS0017", b"\x00\x01a\x01b\xf1\x00\x01k\x01v"),
-        b"REDIS0015\x00\x01a\x01b\xff\0\0\0\0\0\0\0\0".to_vec(),
-        image("VALKEY081", b"\x17\x01a\x01b"),
+        image("REDIS0018", b"\x00\x01a\x01b\xf0\x00\x01k\x01v"),
+        b"REDIS0018\x00\x01a\x01b\xff\0\0\0\0\0\0\0\0".to_vec(),
+        image("VALKEY082", b"\x18\x01a\x01b"),
         image("REDIS0014", b"\x00\x01a\x01b\x1e\x01k\x01v"),
     ];
     for bytes in newer {
@@ -49,7 +49,7 @@ fn a_newer_version_or_type_is_unsupported_for_every_subcommand() {
 
 #[test]
 fn a_known_type_that_a_newer_version_encodes_differently_is_not_repaired() {
-    let folder = folder_of(&[("in", &image("REDIS0017", b"\x10\x01a\x0ba new block"))]);
+    let folder = folder_of(&[("in", &image("REDIS0018", b"\x10\x01a\x0ba new block"))]);
     for line in ["check in", "repair in --output out"] {
         assert_eq!(run(folder.path(), line).0, 3, "{line}");
     }

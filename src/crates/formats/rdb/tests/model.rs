@@ -108,7 +108,7 @@ impl Builder {
     fn collection_part(&mut self, part: Part<'_>) -> Result<(), Refused> {
         match part {
             Part::SetStart { .. } => self.begin(Value::Set(BTreeMap::new())),
-            Part::SetMember(member) => {
+            Part::SetMember { member, .. } => {
                 if self.set().insert(member.to_vec(), ()).is_some() {
                     return Err(TWICE);
                 }
@@ -248,6 +248,7 @@ pub(crate) fn read_file(bytes: &[u8], size_known: bool) -> Result<Keyspace, Form
                     expires_at_ms: key.expires_at_ms,
                     idle_seconds: key.idle_seconds,
                     frequency: key.frequency,
+                    is_blessed: false,
                 };
                 let keys = keyspace.databases.entry(database).or_default();
                 // Some crafted samples have duplicate keys. The last one wins.

@@ -46,16 +46,19 @@ fn fields(file: &[u8]) -> Result<String, FormatError> {
 
 #[test]
 fn a_newer_version_needs_known_records_and_a_checksum() {
-    for header in [b"REDIS0015", b"REDIS0017", b"VALKEY081"] {
+    for header in [b"REDIS0018", b"VALKEY082"] {
         let mut bytes = file(&[header, b"\x04\x01k\x01\x01f\x01v"]);
         assert_eq!(fields(&bytes).expect("known"), "f=v ");
         *bytes.last_chunk_mut().expect("a trailer") = [0; 8];
         assert!(fields(&bytes).expect_err("no checksum").is_unsupported());
     }
     for (start, name) in [
-        (b"REDIS0017\x22", "type 34"),
-        (b"REDIS0017\xf1", "opcode 241"),
-        (b"VALKEY081\x17", "type 23"),
+        (b"REDIS0018\x24", "type 36"),
+        (b"REDIS0018\xf0", "opcode 240"),
+        (b"REDIS0015\x22", "type 34"),
+        (b"REDIS0015\xf1", "opcode 241"),
+        (b"VALKEY080\x17", "type 23"),
+        (b"VALKEY081\x18", "type 24"),
         (b"VALKEY081\xf2", "opcode 242"),
     ] {
         let error = fields(&file(&[start, b"\x01k\x00"])).expect_err("unknown");

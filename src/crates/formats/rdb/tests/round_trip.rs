@@ -50,6 +50,7 @@ fn attributes() -> impl Strategy<Value = KeyAttributes> {
             expires_at_ms,
             idle_seconds: idle.map(u64::from),
             frequency,
+            is_blessed: false,
         })
 }
 

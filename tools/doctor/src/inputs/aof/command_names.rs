@@ -26,10 +26,15 @@ const OTHERS: &[(&str, FirstVersion, FirstVersion)] = &[
     ("arring", Some((8, 8)), None),
     ("arseek", Some((8, 8)), None),
     ("arset", Some((8, 8)), None),
+    ("bitconvert", Some((8, 12)), None),
+    ("bitroarop", Some((8, 12)), None),
+    ("bless", Some((8, 12)), None),
+    ("blmovem", Some((8, 10)), None),
+    ("bzmove", Some((8, 12)), None),
     ("client", Some((2, 4)), Some((7, 2))),
     ("cluster", Some((3, 0)), Some((7, 2))),
     ("debug", Some((1, 0)), Some((7, 2))),
-    ("delex", Some((8, 4)), None),
+    ("delex", Some((8, 4)), Some((9, 2))),
     ("delifeq", None, Some((9, 0))),
     ("eval", Some((2, 6)), Some((7, 2))),
     ("evalsha", Some((2, 6)), Some((7, 2))),
@@ -44,24 +49,37 @@ const OTHERS: &[(&str, FirstVersion, FirstVersion)] = &[
     ("hpexpire", Some((7, 4)), Some((9, 0))),
     ("hpexpireat", Some((7, 4)), Some((9, 0))),
     ("hsetex", Some((8, 0)), Some((9, 0))),
-    ("increx", Some((8, 8)), None),
+    ("increx", Some((8, 8)), Some((9, 2))),
+    ("lmovem", Some((8, 10)), None),
     ("msetex", Some((8, 4)), Some((9, 1))),
     ("multi", Some((1, 2)), Some((7, 2))),
+    ("phdel", None, Some((9, 2))),
+    ("phmset", None, Some((9, 2))),
+    ("phpathdel", None, Some((9, 2))),
+    ("phset", None, Some((9, 2))),
     ("ping", Some((1, 0)), Some((7, 2))),
     ("publish", Some((2, 0)), Some((7, 2))),
     ("replconf", Some((2, 8)), Some((7, 2))),
+    ("saddex", Some((8, 12)), None),
     ("script", Some((2, 6)), Some((7, 2))),
     ("select", Some((1, 0)), Some((7, 2))),
+    ("sexpire", Some((8, 12)), None),
+    ("sexpireat", Some((8, 12)), None),
+    ("spersist", Some((8, 12)), None),
+    ("spexpire", Some((8, 12)), None),
+    ("spexpireat", Some((8, 12)), None),
     ("spublish", Some((7, 0)), Some((7, 2))),
     ("trimslots", Some((8, 4)), None),
     ("vadd", Some((8, 0)), None),
     ("vrem", Some((8, 0)), None),
     ("vsetattr", Some((8, 0)), None),
-    ("xackdel", Some((8, 2)), None),
+    ("xackdel", Some((8, 2)), Some((9, 2))),
     ("xcfgset", Some((8, 6)), None),
-    ("xdelex", Some((8, 2)), None),
+    ("xdelex", Some((8, 2)), Some((9, 2))),
     ("xidmprecord", Some((8, 6)), None),
     ("xnack", Some((8, 8)), None),
+    ("zmove", Some((8, 12)), None),
+    ("zmovemember", Some((8, 12)), None),
 ];
 
 /// RDB type codes of module values, the first byte of their DUMP payloads.
@@ -118,9 +136,9 @@ const fn version(target: Target) -> (u8, u8) {
         Target::Redis6_2 => (6, 2),
         Target::Redis7_0 => (7, 0),
         Target::Redis7_2 => (7, 2),
-        Target::Redis8 | Target::Holdfast => (8, 8),
+        Target::Redis8 | Target::Holdfast => (8, 12),
         Target::Valkey8 => (8, 1),
-        Target::Valkey9 => (9, 1),
+        Target::Valkey9 => (9, 2),
     }
 }
 
@@ -157,11 +175,13 @@ pub(super) fn empties_slots(words: &[&[u8]]) -> bool {
     is(0, b"trimslots") || (is(0, b"cluster") && is(1, b"flushslot"))
 }
 
-/// Whether a command leaves a key of a type that the engine lacks: an array, a vector set or a
-/// module's value.
+/// Whether a command leaves a key of a type that the engine lacks: an array, a vector set, a path
+/// hash or a module's value.
 #[must_use]
 pub(super) fn makes_foreign_key(name: &[u8]) -> bool {
-    const NAMES: [&str; 5] = ["arinsert", "armset", "arring", "arset", "vadd"];
+    const NAMES: [&str; 7] = [
+        "arinsert", "armset", "arring", "arset", "phmset", "phset", "vadd",
+    ];
     let is = |known: &&str| name.eq_ignore_ascii_case(known.as_bytes());
     NAMES.iter().any(is) || (is_of_module(name) && !is_search_command(name))
 }
@@ -502,7 +522,10 @@ pub(crate) fn keys<'a>(words: &[&'a [u8]]) -> Vec<&'a [u8]> {
 }
 
 fn spec(words: &[&[u8]]) -> Option<&'static Spec> {
-    let command = TABLE.command(words.first()?)?;
+    let command = TABLE.command(match *words.first()? {
+        name if name.eq_ignore_ascii_case(b"bitroarop") => b"bitop",
+        name => name,
+    })?;
     let sub = words.get(1).and_then(|word| {
         command
             .subcommands

@@ -267,7 +267,7 @@ fn write_suspects(path: &Path, model: &Path, salvage: &Salvage) -> Result<(), Do
     let mut form = Form::Rdb10;
     salvage.state.for_each_key(&mut |key| {
         if is_suspect(&key) {
-            form = form.or_newer_for(&key.value);
+            form = form.max(Form::oldest_for(&key));
         }
         Ok(())
     })?;

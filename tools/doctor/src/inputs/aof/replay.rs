@@ -173,7 +173,8 @@ impl Replay {
     /// Adds a key from an RDB image.
     pub fn put(&mut self, key: Key) {
         let database = u32::try_from(key.database).ok();
-        let Some(database) = database.filter(|number| *number < DATABASES) else {
+        let Some(database) = database.filter(|number| *number < DATABASES && !key.is_blessed)
+        else {
             self.keep_beside(key);
             return;
         };
@@ -358,6 +359,7 @@ impl Replay {
             expires_at_ms,
             idle_seconds: None,
             frequency: None,
+            is_blessed: false,
             metadata: Vec::new(),
             value,
         });

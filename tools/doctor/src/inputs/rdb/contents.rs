@@ -31,7 +31,7 @@ fn read(file: File) -> Result<BTreeMap<KeyName, u64>, FormatError> {
             Record::Key(key) => {
                 let mut digest = Digest::default();
                 if reader.read_value(&mut digest)? == Content::Some {
-                    let value = hash_of(&(digest.value(), key.expires_at_ms));
+                    let value = hash_of(&(digest.value(), key.expires_at_ms, key.is_blessed));
                     let name = KeyName {
                         database,
                         key: key.key,

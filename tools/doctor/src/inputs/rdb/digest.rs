@@ -8,9 +8,7 @@ use std::hash::{BuildHasher as _, BuildHasherDefault, Hash, Hasher};
 
 use foldhash::quality::FixedState;
 
-use holdfast_formats::rdb::{
-    ARRAY_ID, Dialect, Part, Refused, StreamMeta, ValueSink, WRONG_STREAM_LENGTH,
-};
+use holdfast_formats::rdb::{Dialect, Part, Refused, StreamMeta, ValueSink, WRONG_STREAM_LENGTH};
 use holdfast_formats::{DecimalBuffer, Listpack};
 
 use super::oddity::Oddity;
@@ -178,7 +176,7 @@ fn is_inconsistent(part: &Part<'_>) -> bool {
     match part {
         Part::NotKept(what) => *what == WRONG_STREAM_LENGTH,
         Part::StreamMeta(meta) => !is_consistent(meta),
-        Part::Module { id, .. } => *id != ARRAY_ID && !is_module_id(*id),
+        Part::Module { id, .. } => !is_module_id(*id),
         _ => false,
     }
 }
@@ -226,18 +224,23 @@ impl ValueSink for Digest {
                 Ok(())
             })?,
             Part::SetStart { .. } | Part::HashStart { .. } | Part::ZsetStart { .. } => {}
-            Part::SetMember(member) => {
+            Part::SetMember {
+                member,
+                expires_at_ms,
+            } => {
                 self.text(member);
-                self.member(b'S', member, &())?;
+                self.member(b'S', member, &expires_at_ms)?;
             }
             Part::SetIntset(set) => {
                 for number in set.iter() {
                     let mut buffer = DecimalBuffer::new();
-                    self.member(b'S', buffer.format(number), &())?;
+                    self.member(b'S', buffer.format(number), &None::<u64>)?;
                 }
             }
             Part::SetPacked(list) => {
-                self.packed(&list, |digest, member| digest.member(b'S', member, &()))?;
+                self.packed(&list, |digest, member| {
+                    digest.member(b'S', member, &None::<u64>)
+                })?;
             }
             Part::HashField {
                 field,

@@ -3,7 +3,7 @@
 //! The reader has already checked packed encodings, so only plain ones are checked here. It keeps
 //! one hash per member, up to a limit.
 
-use holdfast_formats::rdb::{ARRAY_ID, Dialect, Part, Refused, ValueSink, ZIPMAP_COUNT_255};
+use holdfast_formats::rdb::{Dialect, Part, Refused, ValueSink, ZIPMAP_COUNT_255};
 
 use super::digest::{Hashes, TOLD_APART_MAX, TWICE, hash_of};
 use crate::model::limits;
@@ -50,11 +50,11 @@ impl ValueSink for DuplicateCheck {
     fn part(&mut self, part: Part<'_>) -> Result<(), Refused> {
         limits::admit(&part, self.dialect)?;
         match part {
-            Part::SetMember(member)
+            Part::SetMember { member, .. }
             | Part::HashField { field: member, .. }
             | Part::StreamGroup { name: member, .. }
             | Part::ZsetMember { member, .. } => self.member(member)?,
-            Part::Module { id, .. } if id != ARRAY_ID => self.module = Some(id),
+            Part::Module { id, .. } => self.module = Some(id),
             Part::NotKept(what) if what == ZIPMAP_COUNT_255 => self.stops_servers = Some(what),
             _ => {}
         }
@@ -66,13 +66,21 @@ impl ValueSink for DuplicateCheck {
 mod tests {
     use super::*;
 
+    const fn member(member: &[u8]) -> Part<'_> {
+        let expires_at_ms = None;
+        Part::SetMember {
+            member,
+            expires_at_ms,
+        }
+    }
+
     #[test]
     fn duplicate_members_are_detected_per_value() {
         let mut distinct = DuplicateCheck::default();
-        assert_eq!(distinct.part(Part::SetMember(b"a")), Ok(()));
-        assert_eq!(distinct.part(Part::SetMember(b"b")), Ok(()));
-        assert_eq!(distinct.part(Part::SetMember(b"a")), Err(TWICE));
+        assert_eq!(distinct.part(member(b"a")), Ok(()));
+        assert_eq!(distinct.part(member(b"b")), Ok(()));
+        assert_eq!(distinct.part(member(b"a")), Err(TWICE));
         distinct.begin();
-        assert_eq!(distinct.part(Part::SetMember(b"a")), Ok(()));
+        assert_eq!(distinct.part(member(b"a")), Ok(()));
     }
 }

@@ -1,6 +1,6 @@
 //! The nine-byte header of an RDB file.
 
-use holdfast_formats::rdb::{Dialect, VERSION_REDIS_MAX};
+use holdfast_formats::rdb::{Dialect, KeyRecord};
 
 /// Size of the header.
 pub(crate) const HEADER_BYTES: u64 = 9;
@@ -8,8 +8,8 @@ pub(crate) const HEADER_BYTES: u64 = 9;
 const BEGINNING_BYTES: usize = 4096;
 /// Files before this version have no checksum.
 const VERSION_WITH_CHECKSUM: u32 = 5;
-/// The newest RDB version of Valkey.
-const VERSION_VALKEY: u32 = 80;
+/// The opcode before a key that BLESS protects.
+const BLESSED: u8 = 241;
 
 /// The version and dialect of an RDB file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -20,10 +20,13 @@ pub(crate) struct Header {
 
 impl Header {
     /// The newest header of Redis.
-    pub(crate) const NEWEST: Self = Self {
-        version: VERSION_REDIS_MAX,
-        dialect: Dialect::Redis,
-    };
+    pub(crate) const NEWEST: Self = Self::newest(Dialect::Redis);
+
+    /// The header under which the reader takes all that it knows.
+    pub(crate) const fn newest(dialect: Dialect) -> Self {
+        let version = dialect.version_max();
+        Self { version, dialect }
+    }
 
     /// Parses a header. `None` unless it has a known version.
     pub(crate) fn parse(bytes: &[u8]) -> Option<Self> {
@@ -36,7 +39,7 @@ impl Header {
         let beginning = file.get(..BEGINNING_BYTES).unwrap_or(file);
         let holds = |bytes: &[u8]| memchr::memmem::find(beginning, bytes).is_some();
         let (version, dialect) = match file.last() {
-            _ if holds(b"valkey-ver") => (VERSION_VALKEY, Dialect::Valkey),
+            _ if holds(b"valkey-ver") => (80, Dialect::Valkey),
             _ if holds(b"redis-ver") || holds(b"\xfe\x00\xfb") => (13, Dialect::Redis),
             Some(255) => (4, Dialect::Redis),
             _ => (6, Dialect::Redis),
@@ -56,30 +59,37 @@ impl Header {
 
     /// All headers that the reader accepts.
     pub(crate) fn all() -> impl Iterator<Item = Self> {
-        let of = |dialect: Dialect, first, last| {
-            (first..)
-                .take_while(move |version| *version <= last || dialect.is_newer(*version))
-                .map(move |version| Self { version, dialect })
-        };
-        of(Dialect::Redis, 1, VERSION_REDIS_MAX).chain(of(
-            Dialect::Valkey,
-            VERSION_VALKEY,
-            VERSION_VALKEY,
-        ))
+        [Dialect::Redis, Dialect::Valkey]
+            .into_iter()
+            .flat_map(|dialect| {
+                (dialect.version_min()..)
+                    .take_while(move |it| *it <= dialect.version_max() || dialect.is_newer(*it))
+                    .map(move |version| Self { version, dialect })
+            })
     }
 
     /// Whether the servers that write this header have the type code or opcode `code`.
     pub(crate) fn has_code(self, code: u8) -> bool {
         match self.dialect {
             Dialect::Redis => Self::oldest_with(code, self.dialect).version <= self.version.max(9),
-            Dialect::Valkey => matches!(code, 0..=22 | 243..),
+            Dialect::Valkey => matches!(code, 0..=22 | 243..) || code == 23 && self.version > 80,
+        }
+    }
+
+    /// The one among the type code and the opcodes of a key that needs the newest version.
+    pub(crate) const fn newest_code(key: &KeyRecord) -> u8 {
+        if key.is_blessed {
+            BLESSED
+        } else {
+            key.type_code
         }
     }
 
     /// The header of the oldest version that has the type code or opcode `code`.
     pub(crate) fn oldest_with(code: u8, dialect: Dialect) -> Self {
         let version = match code {
-            _ if dialect == Dialect::Valkey => VERSION_VALKEY,
+            23 if dialect == Dialect::Valkey => 81,
+            _ if dialect == Dialect::Valkey => 80,
             // There is no benefit in going below version 9, the last one before the listpack types.
             0..=14 => 9,
             15 | 248 | 249 | 247 => 9,
@@ -89,6 +99,7 @@ impl Header {
             26 | 243 => 13,
             27 | 28 => 14,
             29..=32 | 242 => 15,
+            33..=35 | BLESSED => 17,
             _ => 9,
         };
         Self { version, dialect }
@@ -119,7 +130,7 @@ mod tests {
             assert_eq!(Header::parse(&header.bytes()), Some(header));
             assert_eq!(header.bytes().len() as u64, HEADER_BYTES);
         }
-        for bytes in [&b"REDIS0000"[..], b"REDIS0035", b"VALKEY079", b"REDIS009"] {
+        for bytes in [&b"REDIS0000"[..], b"REDIS0038", b"VALKEY079", b"REDIS009"] {
             assert_eq!(Header::parse(bytes), None);
         }
     }

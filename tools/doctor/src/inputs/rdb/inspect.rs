@@ -6,6 +6,7 @@ use std::io::Write;
 use std::path::Path;
 
 use holdfast_formats::FormatError;
+use holdfast_formats::rdb::Dialect;
 use serde::Serialize;
 
 use super::diagnose;
@@ -114,9 +115,11 @@ pub fn summarise(path: &Path, interrupt: &Interrupt) -> Result<Summary, DoctorEr
         stop: Stop::default(),
         place: "in the file",
     };
+    let mut dialect = Dialect::Redis;
     let mut by_code: Vec<TypeTotals> = (0..=u8::MAX).map(|_| TypeTotals::default()).collect();
     let surveyed = survey(path, Depth::Shallow, now_ms, &progress, |met| {
         let key = seen(&met);
+        dialect = met.dialect;
         summary.overview.add(&key);
         if let Some(sum) = by_code.get_mut(usize::from(met.key.type_code)) {
             sum.keys += 1;
@@ -126,7 +129,7 @@ pub fn summarise(path: &Path, interrupt: &Interrupt) -> Result<Summary, DoctorEr
     summary.overview.finish();
     for (code, sum) in (0..=u8::MAX).zip(&by_code) {
         if sum.keys > 0 {
-            let (kind, encoding) = of_code(code);
+            let (kind, encoding) = of_code(code, dialect);
             summary.overview.add_to_type(kind, encoding, sum);
         }
     }
@@ -143,7 +146,7 @@ pub fn summarise(path: &Path, interrupt: &Interrupt) -> Result<Summary, DoctorEr
 
 /// Describes a key with its on-disk encoding and size.
 fn seen<'k>(met: &VisitedKey<'k>) -> KeyInfo<'k> {
-    let (kind, encoding) = of_code(met.key.type_code);
+    let (kind, encoding) = of_code(met.key.type_code, met.dialect);
     KeyInfo {
         database: met.database,
         name: &met.key.key,

@@ -32,6 +32,7 @@ pub(crate) struct Profile {
     name_bytes_max: usize,
     /// A bit for each type code.
     types: u64,
+    has_blessed: bool,
     has_metadata: bool,
     database_keys: u64,
     families: HashMap<u64, Family>,
@@ -52,6 +53,7 @@ impl Profile {
         self.name_bytes_max = self.name_bytes_max.max(key.key.len());
         self.binary_names += u64::from(!is_text(&key.key));
         self.types |= type_bit(key);
+        self.has_blessed |= key.is_blessed;
         self.has_metadata |= !key.metadata.is_empty();
         let prefix = prefix(&key.key);
         if self.families.len() < FAMILIES_MAX || self.families.contains_key(&prefix) {
@@ -107,9 +109,11 @@ impl Profile {
             .is_some_and(|it| record_bytes / 2 > it.record_bytes_max)
     }
 
-    /// Whether other keys have this key's type code, and module metadata if it has any.
+    /// Whether other keys have this key's type code, and BLESS or module metadata if it has those.
     pub(super) fn has_codes_of(&self, key: &KeyRecord) -> bool {
-        self.types & type_bit(key) != 0 && (self.has_metadata || key.metadata.is_empty())
+        self.types & type_bit(key) != 0
+            && (self.has_blessed || !key.is_blessed)
+            && (self.has_metadata || key.metadata.is_empty())
     }
 
     fn family(&self, key: &KeyRecord) -> Option<&Family> {

@@ -22,7 +22,7 @@ mod stream;
 use std::io::{Read, Seek};
 use std::ops::Range;
 
-use holdfast_formats::rdb::{Collection, StreamId, put_length};
+use holdfast_formats::rdb::{Collection, Dialect, StreamId, put_length};
 
 use super::digest::Hashes;
 use super::findings::Segment;
@@ -81,7 +81,8 @@ pub(super) fn rebuild<R: Read + Seek>(
     progress: &Progress,
 ) -> Result<Option<Rebuilt>, DoctorError> {
     let mut salvage = Salvage {
-        kind: kind::of_code(extent.type_code).0,
+        // The collections have the same codes in Valkey.
+        kind: kind::of_code(extent.type_code, Dialect::Redis).0,
         left: extent.collection.count,
         extent,
         scanner,

@@ -4,7 +4,7 @@ use std::collections::HashSet;
 use std::io;
 
 use holdfast_formats::rdb::{
-    Completeness, Compression, KeyAttributes, KeyRecord, RdbWriter, Salvaged, SalvagedKind,
+    Completeness, Compression, KeyRecord, RdbWriter, Salvaged, SalvagedKind,
 };
 
 use super::header::HEADER_BYTES;
@@ -71,12 +71,7 @@ fn score(text: &[u8]) -> Option<f64> {
 
 fn write(key: &KeyRecord, kind: SalvagedKind, elements: &[Vec<u8>]) -> io::Result<Vec<u8>> {
     let mut writer = RdbWriter::new(Vec::new(), Compression::Lzf)?;
-    let attributes = KeyAttributes {
-        expires_at_ms: key.expires_at_ms,
-        idle_seconds: key.idle_seconds,
-        frequency: key.frequency,
-    };
-    let mut value = writer.key(&key.key, attributes)?;
+    let mut value = writer.key(&key.key, key.attributes())?;
     match kind {
         SalvagedKind::List => {
             value.list_elements(elements.len())?;

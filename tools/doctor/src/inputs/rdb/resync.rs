@@ -8,7 +8,9 @@ use std::io::{self, Read, Seek, SeekFrom};
 use std::ops::Range;
 use std::rc::Rc;
 
-use holdfast_formats::rdb::{Collection, HASH_TEMPLATE, ItemReader, KeyRecord, RdbReader, Record};
+use holdfast_formats::rdb::{
+    Collection, HASH_TEMPLATE, ItemReader, KeyRecord, RdbReader, Record, TYPE_CODE_MAX,
+};
 
 use super::digest::{Digest, is_module_id};
 
@@ -41,8 +43,6 @@ const SEARCHED_BYTES_MAX: u64 = 64 * 1024;
 const ATTRIBUTE_BYTES_MAX: u64 = 9;
 /// Shorter names occur by chance.
 const NAME_BYTES_MIN: usize = 3;
-/// The highest type code of hashes with a template.
-const TEMPLATE_TYPE_MAX: u8 = 32;
 /// Higher database numbers are implausible after damage.
 const DATABASE_MAX: u64 = 1023;
 
@@ -259,10 +259,9 @@ impl<R: Read + Seek> Scanner<R> {
     /// A cheap check of whether a record can start at `at`: an opcode, or a type and a name.
     fn may_begin_at(&mut self, at: u64, profile: &Profile) -> Result<bool, DoctorError> {
         Ok(match self.window(at, FIRST_BYTES)? {
-            [242..=255, ..] | [..=TEMPLATE_TYPE_MAX, 192..=195, ..] => true,
+            [241..=255, ..] | [..=TYPE_CODE_MAX, 192..=195, ..] => true,
             [_, high @ 64..=127, ..] if profile.is_too_long(usize::from(high & 0x3f) << 8) => false,
-            [..=TEMPLATE_TYPE_MAX, 1..=63, first, ..]
-            | [..=TEMPLATE_TYPE_MAX, 64..=127, _, first, ..] => {
+            [..=TYPE_CODE_MAX, 1..=63, first, ..] | [..=TYPE_CODE_MAX, 64..=127, _, first, ..] => {
                 *first >= b' ' || !profile.has_text_names()
             }
             _ => false,

@@ -5,7 +5,7 @@ use std::io::{Read, Seek, Write};
 use std::path::Path;
 
 use holdfast_formats::FormatError;
-use holdfast_formats::rdb::{KeyRecord, RdbReader, Record};
+use holdfast_formats::rdb::{Dialect, KeyRecord, RdbReader, Record};
 
 use super::fields::{self, Field};
 use super::inspect::Stop;
@@ -24,8 +24,8 @@ const LINE_BYTES: usize = 16;
 /// Only this much of a value is split into fields.
 const VALUE_BYTES_MAX: u64 = 64 << 20;
 
-fn describe(key: &KeyRecord) -> String {
-    let (kind, encoding) = of_code(key.type_code);
+fn describe(key: &KeyRecord, dialect: Dialect) -> String {
+    let (kind, encoding) = of_code(key.type_code, dialect);
     let mut text = format!(
         "key {}, {}, {encoding} (type {})",
         printable(&key.key),
@@ -40,6 +40,9 @@ fn describe(key: &KeyRecord) -> String {
     }
     if let Some(frequency) = key.frequency {
         text.push_str(&format!(", access frequency {frequency}"));
+    }
+    if key.is_blessed {
+        text.push_str(", blessed");
     }
     text
 }
@@ -177,11 +180,11 @@ fn next_field<R: Read + Seek>(
         None => return Ok(None),
     };
     let Record::Key(key) = record else {
-        return Ok(Some((other_text(&record), Vec::new(), 0)));
+        return Ok(Some((other_text(&record, reader.dialect()), Vec::new(), 0)));
     };
     let value = reader.position();
     reader.pass_over_value()?;
-    let (kind, encoding) = of_code(key.type_code);
+    let (kind, encoding) = of_code(key.type_code, reader.dialect());
     let parts = vec![
         (
             start,
@@ -194,10 +197,14 @@ fn next_field<R: Read + Seek>(
             format!("  value: {}, {encoding}", kind.name()),
         ),
     ];
-    Ok(Some((describe(&key), parts, key.type_code)))
+    Ok(Some((
+        describe(&key, reader.dialect()),
+        parts,
+        key.type_code,
+    )))
 }
 
-fn other_text(record: &Record) -> String {
+fn other_text(record: &Record, dialect: Dialect) -> String {
     match record {
         Record::Aux { name, value } => {
             format!("field {}: {}", printable(name), shown_value(name, value))
@@ -210,6 +217,6 @@ fn other_text(record: &Record) -> String {
         Record::Function(source) => format!("function library of {} bytes", source.len()),
         Record::ModuleAux { id, .. } => format!("auxiliary data of module {id:016x}"),
         Record::NotKept(what) => (*what).to_owned(),
-        Record::Key(key) => describe(key),
+        Record::Key(key) => describe(key, dialect),
     }
 }

@@ -16,8 +16,8 @@ use holdfast_engine::saved::absent_module;
 use holdfast_engine::values::time_series::TimeSeries;
 use holdfast_formats::FormatError;
 use holdfast_formats::rdb::{
-    ARRAY_ID, BAD_COMPRESSION, Content, Dialect, HASH_TEMPLATE, KeyRecord, ModuleAux, Next,
-    RdbReader, Record,
+    BAD_COMPRESSION, Content, Dialect, HASH_TEMPLATE, KeyRecord, ModuleAux, Next, RdbReader,
+    Record, is_built_in,
 };
 
 use super::duplicates::DuplicateCheck;
@@ -39,7 +39,6 @@ const AUX_MAX: usize = 1000;
 const RECORD_BYTES_MIN: u64 = 3;
 const TRAILER_BYTES: u64 = 8;
 pub(crate) const TYPE_MODULE: u8 = 7;
-const TYPE_ARRAY: u8 = 28;
 
 /// How thoroughly to validate the file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -56,6 +55,7 @@ pub(crate) enum Depth {
 #[derive(Debug)]
 pub(crate) struct VisitedKey<'k> {
     pub(crate) key: &'k KeyRecord,
+    pub(crate) dialect: Dialect,
     pub(crate) database: u64,
     /// The start offset of its record.
     pub(crate) start: u64,
@@ -250,8 +250,7 @@ fn read(
     reader.seek(HEADER_BYTES).map_err(stream_error)?;
     let mut survey = Survey::new(Header { version, dialect });
     let (mut names, mut distinct) = (NameHashes::default(), DuplicateCheck::of(dialect));
-    let (mut database, mut records) = (0, 0u64);
-    let mut key = KeyRecord::default();
+    let (mut database, mut records, mut key) = (0, 0u64, KeyRecord::default());
     loop {
         records += 1;
         let start = reader.position();
@@ -295,6 +294,7 @@ fn read(
         }
         each(VisitedKey {
             key: &key,
+            dialect,
             database,
             start,
             end: reader.position(),
@@ -387,11 +387,11 @@ impl Survey {
     }
 
     fn note_modules(&mut self, key: &KeyRecord, module: Option<u64>) {
-        self.modules.extend(module.map(module_name));
+        self.modules
+            .extend(module.filter(|id| !is_built_in(*id)).map(module_name));
         if self.foreign.is_none() {
-            let id = module.or((key.type_code == TYPE_ARRAY).then_some(ARRAY_ID));
             let metadata = (!key.metadata.is_empty()).then_some("a module's key metadata");
-            self.foreign = id.and_then(absent_module).or(metadata);
+            self.foreign = module.and_then(absent_module).or(metadata);
         }
     }
 

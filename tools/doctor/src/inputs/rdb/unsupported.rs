@@ -127,7 +127,7 @@ pub(super) fn may_be_new(error: &FormatError) -> bool {
 /// The note for an `image` that was read although its version is newer.
 pub(super) fn newer_version(path: &Path, image: &[u8]) -> Option<Finding> {
     let header = Header::parse(image.get(..9)?).filter(|header| header.is_newer())?;
-    let expected = "a version up to that of Redis 8.8 or Valkey 9.1";
+    let expected = "a version up to that of Redis 8.12 or Valkey 9.2";
     let found = format!(
         "the newer RDB version {}; all its record types are known, but the server that wrote it is not among those listed",
         header.version
@@ -135,15 +135,21 @@ pub(super) fn newer_version(path: &Path, image: &[u8]) -> Option<Finding> {
     Some(Finding::damage(path, 0, expected, found).rated(Severity::Note))
 }
 
-/// The note for an `image` that is newer, or that only the later releases of Redis 8 load.
+/// The note for an `image` that is newer, or that only the later releases of Redis 8 or Valkey 9 load.
 pub(crate) fn version_note(path: &Path, image: &[u8]) -> Option<Finding> {
-    let found = match image.get(..9)? {
-        b"REDIS0013" => "RDB 13, which needs Redis 8.6 or newer",
-        b"REDIS0014" => "RDB 14, which needs Redis 8.8 or newer",
+    let (version, needed, earlier) = match image.get(..9)? {
+        b"REDIS0013" => (13, "Redis 8.6", "redis-7.4"),
+        b"REDIS0014" => (14, "Redis 8.8", "redis-7.4"),
+        b"REDIS0015" => (15, "Redis 8.10", "redis-7.4"),
+        b"REDIS0017" => (17, "Redis 8.12", "redis-7.4"),
+        b"VALKEY081" => (81, "Valkey 9.2", "valkey-9"),
         _ => return newer_version(path, image),
     };
-    let found = format!("{found}; `convert --for redis-7.4` writes a version for the earlier ones");
-    let expected = "a version that every Redis 8 loads";
+    let found = format!(
+        "RDB {version}, which needs {needed} or newer; `convert --for {earlier}` writes a version for the earlier ones"
+    );
+    let major = needed.split('.').next()?;
+    let expected = format!("a version that every {major} loads");
     Some(Finding::damage(path, 0, expected, found).rated(Severity::Note))
 }
 

@@ -1,7 +1,9 @@
 //! Predicts what each server does with an RDB file. The rules were found by testing those servers.
 
 use holdfast_formats::FormatError;
-use holdfast_formats::rdb::{BAD_SIZE, BAD_ZIPLIST, BAD_ZIPMAP, Dialect};
+use holdfast_formats::rdb::{
+    BAD_BITMAP, BAD_PATH_HASH, BAD_SIZE, BAD_ZIPLIST, BAD_ZIPMAP, Dialect,
+};
 
 use super::library::VALKEY_LIBRARY;
 use super::survey::{OWN_SERIES, Survey, SurveyError, TYPE_MODULE};
@@ -127,11 +129,11 @@ pub(crate) fn newest_known(target: Target, dialect: Dialect) -> (u32, u8) {
         Target::Redis6_2 => (9, 15),
         Target::Redis7_0 => (10, 19),
         Target::Redis7_2 | Target::Valkey8 | Target::Valkey9 => (11, 21),
-        Target::Redis8 | Target::Holdfast => (14, 28),
+        Target::Redis8 | Target::Holdfast => (17, 35),
     };
     match (target, dialect) {
         (_, Dialect::Redis) => (version, code),
-        (Target::Valkey9 | Target::Holdfast, _) => (80, code.max(22)),
+        (Target::Valkey9 | Target::Holdfast, _) => (81, code.max(23)),
         _ => (0, code),
     }
 }
@@ -177,7 +179,7 @@ pub(crate) fn database_refusal(last: u64) -> String {
 fn refused_value(target: Target, survey: &Survey) -> Option<String> {
     let is_seen = |broken: &&SurveyError| match broken.error {
         FormatError::Corrupt { what, .. } => {
-            matches!(what, BAD_SIZE | BAD_ZIPMAP)
+            matches!(what, BAD_BITMAP | BAD_PATH_HASH | BAD_SIZE | BAD_ZIPMAP)
                 || what == BAD_ZIPLIST && target != Target::Redis6_2
         }
         _ => false,

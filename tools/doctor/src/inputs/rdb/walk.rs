@@ -21,6 +21,7 @@ mod salvage;
 use super::collect::Collector;
 use super::digest::{Digest, Hashes, hash_of};
 use super::findings::{Findings, Piece};
+use super::header::Header;
 use super::key_profile::Profile;
 use super::library::has_shebang;
 use super::name_hashes::TOLD_APART_MAX;
@@ -146,13 +147,18 @@ impl<'a> Walk<'a> {
         others: &'a RestOfFile,
     ) -> Result<Self, DoctorError> {
         let stream = || file.source.part(part.clone());
-        let (version, dialect) = (file.header.version, file.header.dialect);
+        // A guessed version may be too old for some keys. `evidence` asks more of those.
+        let header = match file.has_header {
+            true => file.header,
+            false => Header::newest(file.header.dialect),
+        };
+        let (version, dialect) = (header.version, header.dialect);
         Ok(Self {
             file,
             others,
             assumed: Assumed::Damaged,
             reader: RdbReader::resume(stream()?, Some(part.end), part.start, version, dialect),
-            scanner: Scanner::new(stream()?, stream()?, file.header, part, file.size),
+            scanner: Scanner::new(stream()?, stream()?, header, part, file.size),
             size: part.end,
             profile,
             pending: None,
@@ -163,7 +169,7 @@ impl<'a> Walk<'a> {
             odd_count: 0,
             database,
             // Snapshots repeat SELECTDB, without RESIZEDB, where a key was captured early.
-            has_sizes: version >= 7 && !file.has_marks,
+            has_sizes: file.header.version >= 7 && !file.has_marks,
             tally: Tally::default(),
             unselected: Vec::new(),
             miscounted_from: None,
@@ -227,7 +233,8 @@ impl<'a> Walk<'a> {
                 Failure::corrupt(at, KEY_TWICE, Some(key)).until(Some(end)),
             ));
         }
-        self.findings.needs(key.type_code, self.file.header.dialect);
+        self.findings
+            .needs(Header::newest_code(&key), self.file.header.dialect);
         self.odd_count += usize::from(digest.oddity.is_some());
         let piece = Piece {
             keys: u64::from(content == Content::Some),

@@ -5,16 +5,16 @@ use std::time::Duration;
 use clap::Args;
 
 use crate::base::duration;
+use crate::model::Item;
 use crate::model::limits::FIELD_EXPIRES_AT_MS_MAX;
-use crate::model::{Item, Value};
 
-/// What happens to the TTLs of keys and hash fields. By default they stay.
+/// What happens to the TTLs of keys, hash fields and set members. By default they stay.
 #[derive(Args, Clone, Copy, Debug, Default)]
 pub(crate) struct TtlChange {
-    /// Remove the TTLs of keys and hash fields
+    /// Remove the TTLs of keys, hash fields and set members
     #[arg(long, conflicts_with = "shift_ttls")]
     drop_ttls: bool,
-    /// Let keys and hash fields expire this much later, such as 36h or 30d
+    /// Let keys, hash fields and set members expire this much later, such as 36h or 30d
     #[arg(long, value_name = "DURATION", value_parser = duration::parse)]
     shift_ttls: Option<Duration>,
 }
@@ -31,14 +31,9 @@ impl TtlChange {
             .expires_at_ms
             .zip(shift_ms)
             .map(|(at, shift)| at.saturating_add_unsigned(shift));
-        if let Value::Hash(fields) = &mut key.value {
-            let later = |(at, shift): (u64, u64)| {
-                at.saturating_add(shift)
-                    .min(FIELD_EXPIRES_AT_MS_MAX.max(at))
-            };
-            for field in fields {
-                field.expires_at_ms = field.expires_at_ms.zip(shift_ms).map(later);
-            }
-        }
+        key.value.map_deadlines(|at| {
+            let later = at.saturating_add(shift_ms?);
+            Some(later.min(FIELD_EXPIRES_AT_MS_MAX.max(at)))
+        });
     }
 }

@@ -66,12 +66,13 @@ impl fmt::Display for ValueDifference {
 /// A key's type, expiry time and elements. A nested line of a stream begins with those above it.
 pub(super) fn lines_of(mut key: Key) -> Vec<String> {
     const INDENT: &str = "  ";
+    key.value = key.value.in_order();
     let expiry = key.expires_at_ms.map(|at| format!("(expires at {at} ms)"));
     let mut lines = vec![
         format!("(type {})", key.value.type_name()),
         expiry.unwrap_or_else(|| "(no TTL)".to_owned()),
     ];
-    key.value = key.value.in_order();
+    lines.extend(key.is_blessed.then(|| "(blessed)".to_owned()));
     let (mut text, mut path) = (Vec::new(), Vec::new());
     write_key(&key, &mut text).expect("memory takes every write");
     let text = String::from_utf8_lossy(&text);

@@ -104,6 +104,7 @@ fn decode(database: u64, name: &[u8], payload: Reply, expiry: Reply) -> Result<L
         expires_at_ms: parse_i64(&expiry).filter(|at| *at >= 0),
         idle_seconds: None,
         frequency: None,
+        is_blessed: false,
         metadata: Vec::new(),
         value: builder.finish().ok_or("its value is empty")?,
     };
@@ -114,13 +115,16 @@ fn decode(database: u64, name: &[u8], payload: Reply, expiry: Reply) -> Result<L
     })))
 }
 
-/// The key without its expired hash fields. `None` if nothing is left of it by now.
+/// The key without its expired fields or members. `None` if nothing is left of it by now.
 pub(crate) fn unexpired(mut key: Key) -> Option<Key> {
     let now_ms = now_ms();
+    let is_past = |at: u64| i64::try_from(at).is_ok_and(|at| at <= now_ms);
     if let Value::Hash(fields) = &mut key.value {
-        let is_past = |at: u64| i64::try_from(at).is_ok_and(|at| at <= now_ms);
         fields.retain(|field| !field.expires_at_ms.is_some_and(is_past));
         fields.first()?;
+    } else if let Value::Set(members) = &mut key.value {
+        members.retain(|member| !member.expires_at_ms.is_some_and(is_past));
+        members.first()?;
     }
     key.expires_at_ms
         .is_none_or(|at| at > now_ms)
@@ -154,6 +158,8 @@ impl Fingerprint {
 /// HyperLogLog, and the delivery counts of a stream. Sorts the members of JSON objects, which
 /// RedisJSON reorders when it deletes one.
 fn normalized(mut key: Key) -> Key {
+    // DUMP does not show it.
+    key.is_blessed = false;
     if let Some(sorted) = document::with_sorted_members(&key.value) {
         key.value = sorted;
     }

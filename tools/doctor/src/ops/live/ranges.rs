@@ -83,7 +83,10 @@ impl Comparison<'_, '_> {
             }
             Value::Set(members) => {
                 let all = vec![word(1); members.len()];
-                same(self.read("SMISMEMBER", members)?, all)
+                same(
+                    self.read("SMISMEMBER", members.into_iter().map(|it| it.name))?,
+                    all,
+                )
             }
             Value::Zset(members) => {
                 let found = self.read("ZMSCORE", members.iter().map(|it| it.0.clone()))?;

@@ -281,6 +281,7 @@ mod tests {
                 expires_at_ms,
                 idle_seconds: None,
                 frequency: None,
+                is_blessed: false,
                 metadata: Vec::new(),
                 value: Value::String(vec![b'x'; length]),
             };

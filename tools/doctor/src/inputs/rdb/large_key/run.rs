@@ -307,9 +307,9 @@ impl<R: Read + Seek> Salvage<'_, R> {
 /// The name and the value of a plain element.
 const fn strings_of<'p>(part: &Part<'p>) -> Option<[&'p [u8]; 2]> {
     match *part {
-        Part::ListElement(name) | Part::SetMember(name) | Part::ZsetMember { member: name, .. } => {
-            Some([name, &[]])
-        }
+        Part::ListElement(name)
+        | Part::SetMember { member: name, .. }
+        | Part::ZsetMember { member: name, .. } => Some([name, &[]]),
         Part::HashField { field, value, .. } => Some([field, value]),
         _ => None,
     }

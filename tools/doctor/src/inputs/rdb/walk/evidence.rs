@@ -10,6 +10,7 @@ use holdfast_formats::rdb::{KeyRecord, Record};
 use super::{TYPE_HASH_WITH_TTLS, Walk};
 use crate::base::error::DoctorError;
 use crate::inputs::rdb::digest::Digest;
+use crate::inputs::rdb::header::Header;
 use crate::inputs::rdb::key_profile::Look;
 use crate::inputs::rdb::library::{BAD_LIBRARY, Library};
 use crate::inputs::rdb::oddity::Oddity;
@@ -55,17 +56,16 @@ impl Walk<'_> {
         if digest.is_inconsistent {
             return Ok(Some(("a value with inconsistent metadata", None)));
         }
-        let look = self.profile.look(key);
+        let (look, code) = (self.profile.look(key), Header::newest_code(key));
         // Some tools write types that their header does not have, so those before the damage count.
         let is_real = look > Look::Stray
             && match self.file.has_header {
                 true => self.findings.damages.is_empty(),
                 false => {
-                    !self.follows_damage
-                        || key.metadata.is_empty() && key.type_code < TYPE_HASH_WITH_TTLS
+                    !self.follows_damage || key.metadata.is_empty() && code < TYPE_HASH_WITH_TTLS
                 }
             };
-        let is_ordinary = self.file.header.has_code(key.type_code) && key.metadata.is_empty();
+        let is_ordinary = self.file.header.has_code(code) && key.metadata.is_empty();
         if !(is_ordinary || is_real || self.profile.has_codes_of(key)) {
             return Ok(Some((
                 "a value type that this file's server version does not write",

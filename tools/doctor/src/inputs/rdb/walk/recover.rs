@@ -11,6 +11,7 @@ use super::{Assumed, Failure, KEY_TWICE, Walk, stream_error};
 use crate::base::error::DoctorError;
 use crate::base::report::{KeyName, Trust};
 use crate::inputs::rdb::findings::{Damage, Piece, Segment};
+use crate::inputs::rdb::header::Header;
 use crate::inputs::rdb::key_profile::Look;
 use crate::inputs::rdb::partial_record;
 use crate::inputs::rdb::suspect_keys::Doubt;
@@ -223,6 +224,8 @@ impl Walk<'_> {
         segments: Vec<Segment>,
         doubt: Option<Doubt>,
     ) {
+        self.findings
+            .needs(Header::newest_code(key), self.file.header.dialect);
         if bytes.end - bytes.start <= FRAGMENT_BYTES_MAX && doubt.is_some() && !self.is_as_written()
         {
             self.fragments.insert(self.hash(key), bytes.clone());

@@ -74,7 +74,6 @@ impl Walk<'_> {
         if prefix_at.is_some() {
             found += "; its field TTLs or newer stream state";
         }
-        self.findings.needs(key.type_code, self.file.header.dialect);
         self.push_rebuilt(start..next, &key, value.segments, Some(Doubt::Partial));
         self.tally.first_damage.get_or_insert(start);
         self.follows_damage = false;

@@ -98,14 +98,9 @@ impl Job {
         if !differs || !matches!(self.on_existing, OnExisting::Verify) {
             return false;
         }
-        let fields = match &self.key.value {
-            Value::Hash(fields) => &fields[..],
-            _ => &[],
-        };
-        let of_fields = fields
-            .iter()
-            .filter_map(|it| it.expires_at_ms?.try_into().ok());
-        expires_soon(of_fields.chain(self.key.expires_at_ms).min())
+        let deadlines = self.key.value.deadlines();
+        let of_elements = deadlines.filter_map(|(_, at_ms)| at_ms.try_into().ok());
+        expires_soon(of_elements.chain(self.key.expires_at_ms).min())
     }
 }
 
