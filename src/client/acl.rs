@@ -13,9 +13,10 @@
 //! - `users`: the user table that sessions share
 //! - `accounts`: a copy of it for the HTTP thread
 //! - `configured`: users defined in configuration files
-//! - `edits`: what an edit of those files changes
+//! - `edits`: what an edit of the configuration changes
+//! - `notes`: what the log knows of outdated configurations
 //! - `shared_password`: who may log in as the default user
-//! - `level`: the rules that older nodes do not understand
+//! - `older_words`: the rules as earlier releases stored them
 //! - `log`: the ACL LOG
 //!
 //! A session always sees its user's current rules. Rules that cannot be parsed allow nothing. Only
@@ -29,6 +30,7 @@ pub(crate) mod configured;
 mod databases;
 pub(crate) mod edits;
 pub(crate) mod log;
+pub(crate) mod notes;
 pub(crate) mod older_words;
 pub(crate) mod permissions;
 pub(crate) mod rule;

@@ -17,7 +17,6 @@ use holdfast_engine::{Args, CommandError};
 use tracing::warn;
 
 use crate::client::acl::configured::ConfiguredUsers;
-use crate::client::acl::edits::Edits;
 use crate::client::acl::permissions::{Permissions, merge_selectors};
 use crate::client::acl::rule::is_one_word;
 use crate::client::acl::{DEFAULT_USER, configured};
@@ -25,11 +24,10 @@ use crate::client::session::Session;
 use crate::node::access::users;
 use crate::node::core::Core;
 use crate::node::exec::file_writes;
-use crate::node::files;
 use crate::node::files::inputs::{self, Contents};
 use crate::node::handlers::ServerHandler;
 use crate::node::handlers::{ANYTIME, no_subcommand, write_help};
-use crate::storage::users_file;
+use crate::node::settings::edits;
 
 /// The commands of this module.
 pub(crate) const COMMANDS: &[Command<ServerHandler>] = &[ACL];
@@ -160,7 +158,7 @@ fn set_user(
             })?;
     }
     let rules = permissions.text();
-    users::record_user(core, name, &rules)?;
+    users::change(core, name, Some(&rules))?;
     users::refresh_users(core, Some(session));
     session.out.reply.ok();
     Ok(())
@@ -178,7 +176,7 @@ fn delete_users(
     let mut count = 0;
     for name in names {
         if core.group.keyspace().users.rules(name).is_some() {
-            users::record_removal(core, name)?;
+            users::change(core, name, None)?;
             count += 1;
         }
     }
@@ -195,17 +193,17 @@ fn load(core: &mut Core, session: &mut Session, _args: &mut Args<'_>) -> Result<
         .clone()
         .ok_or(CommandError::NoAclFile)?;
     let failed = |problems: String| CommandError::AclFile(problems.into());
+    if session.is_forwarded() {
+        let id = core.group.raft().id();
+        return Err(failed(format!(
+            "ACL LOAD reads the leader's file, not this node's; edit the file of node {id} and send the command there, or restart this node"
+        )));
+    }
     let text = inputs::value(core, session, &Contents(path.clone()))
         .map_err(|error| failed(configured::unreadable(&path, &error)))?;
     let (registry, channels) = (core.execution.registry(), core.config.acl.channel_default);
     let definitions = configured::parse_file(&path, &text, registry, channels).map_err(failed)?;
-    users::replace_all(core, ConfiguredUsers::of_file(&text, definitions))?;
-    if session.is_forwarded() {
-        warn!(
-            path = %path.display(),
-            "ACL LOAD was sent to another node, but has loaded this leader's file; if you edited the other one, copy it here and repeat the command"
-        );
-    }
+    edits::load(core, ConfiguredUsers::of_file(&text, definitions))?;
     users::refresh_users(core, Some(session));
     session.out.reply.ok();
     Ok(())
@@ -219,21 +217,17 @@ fn save(core: &mut Core, session: &mut Session, _args: &mut Args<'_>) -> Result<
         .clone()
         .ok_or(CommandError::NoAclFile)?;
     let (text, file) = configured::to_file(core.clients.users());
-    let (text, reading) = (Arc::<[u8]>::from(text), file.reading());
-    // Otherwise the next start would treat the file as edited and undo the changes made since this
-    // save. It is logged first, because this node may no longer lead when the file is written.
-    users::edits::replace(core, Edits::of_saved(file))?;
+    let text = Arc::<[u8]>::from(text);
     inputs::note_written(core, session, path.clone(), &text);
-    let save_reading = files::users_file_job(core, users_file::CONFIGURED, reading.encode());
     let write = move || {
         replace_private_file(&path, &text).inspect_err(|error| {
             warn!(path = %path.display(), %error, "cannot save the ACL file; the old file is unchanged");
-        })?;
-        save_reading();
-        Ok(())
+        })
     };
-    file_writes::write(core, session, "acl|save", write, |_, written| {
-        written.map_err(|_| CommandError::AclNotSaved)
+    file_writes::write(core, session, "acl|save", write, |core, written| {
+        written.map_err(|_| CommandError::AclNotSaved)?;
+        edits::note_acl_file(core, file);
+        Ok(())
     })
 }
 

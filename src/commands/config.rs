@@ -120,8 +120,8 @@ const HELP: Command<ServerHandler> = command("help", help)
 
 fn get(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<(), CommandError> {
     let patterns = args.take_rest();
-    // Self-repair rebuilds nodes unattended. Without it, programs may rely on an answer before the cluster forms.
-    let is_unchecked = core.config.repairs_itself() && logins::is_unchecked(core, session);
+    let sees_secrets = logins::check_sees_secrets(session);
+    let is_unchecked = sees_secrets.is_err();
     let is_withheld = |definition: &Definition, text: &[u8]| {
         is_unchecked && definition.is_secret() && !text.is_empty()
     };
@@ -129,8 +129,7 @@ fn get(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<()
     let named = BTreeMap::from_iter(patterns.iter().filter_map(|it| options::find(it)));
     // A pattern leaves such an option out, so that the others can be read.
     if (named.iter()).any(|(&place, it)| is_withheld(it, &settings.at(place).text)) {
-        let reason = "this node shows no secret until it has joined its cluster, because it cannot check the login; ask another node";
-        return Err(CommandError::Raft(reason.into()));
+        return sees_secrets;
     }
     // An option that is requested by its exact name is returned in the client's spelling.
     let shown_as = |definition: &Definition, name: &'static str| {

@@ -29,10 +29,10 @@ use crate::client::session::SessionId;
 use crate::node::core::{Core, Shared};
 use crate::platform::clock;
 use crate::platform::file_thread::FileThread;
-use crate::storage::users_file::{self, UsersFile};
+use crate::storage::users_file;
 use inputs::{Declare, Fetched};
 
-/// How often a failed write of a [`UsersFile`] is repeated.
+/// How often a failed write of the lent password is repeated.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 /// How many commands read volumes at a time, each on a thread.
 const VOLUME_READERS_MAX: usize = 2;
@@ -103,14 +103,13 @@ pub(crate) async fn run<T: Send + 'static>(
     result.await
 }
 
-/// A job for the file thread that saves this text. [`retry_users_files`] repeats it if it fails.
-pub(crate) fn users_file_job(core: &Core, file: UsersFile, text: Vec<u8>) -> impl FnOnce() + use<> {
-    let writer = core.files.users_writer.clone();
-    let dir = core.config.dir.clone();
-    move || writer.write(file, &dir, &text)
+/// Saves the lent password on the file thread. [`retry_users_files`] repeats that if it fails.
+pub(crate) fn save_lent_password(core: &Core, text: Vec<u8>) {
+    let (writer, dir) = (core.files.users_writer.clone(), core.config.dir.clone());
+    thread(core).spawn(move || writer.write(&dir, text));
 }
 
-/// The task that saves what [`users_file_job`] could not, as on a full disk.
+/// The task that saves what [`save_lent_password`] could not, as on a full disk.
 pub(crate) async fn retry_users_files(shared: Shared) {
     loop {
         clock::tick(RETRY_INTERVAL).await;

@@ -15,6 +15,7 @@ pub(crate) mod restart;
 
 use std::rc::Rc;
 
+use holdfast_engine::CommandError;
 use holdfast_engine::command::{Flags, Routing};
 use holdfast_wal::mutants::{Mutant, has};
 
@@ -200,9 +201,20 @@ fn opens_transaction(core: &Core, line: &[&[u8]]) -> bool {
     matches!(found, Found::Command(command) if command.rules.routing == Routing::OpensQueue)
 }
 
+/// Checks that a session may be shown a secret or a password's hash.
+///
+/// # Errors
+/// Its login is unconfirmed, so its user may have been deleted.
+pub(crate) fn check_sees_secrets(session: &Session) -> Result<(), CommandError> {
+    let reason =
+        "this node shows no secret until a leader has confirmed the login; ask another node";
+    let is_confirmed = session.login.is_confirmed();
+    is_confirmed.ok_or_else(|| CommandError::Raft(reason.into()))
+}
+
 /// Whether only this node's configuration has accepted a session's login, because the node has
 /// never had its cluster's users. The password may have been revoked long ago.
-pub(crate) fn is_unchecked(core: &Core, session: &Session) -> bool {
+fn is_unchecked(core: &Core, session: &Session) -> bool {
     !session.login.is_confirmed()
         && !core.group.replication().started_with_log()
         && !core.clients.users().edits.has_caught_up()

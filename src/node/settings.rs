@@ -1,6 +1,6 @@
 //! Keeps the node's configuration in step with the replicated settings in the Raft log, and reports
 //! where it differs from the leader's. `holdfast_config::layers` defines the precedence, and
-//! `change` implements CONFIG SET. `members` compares the
+//! `change` implements CONFIG SET, and `edits` logs the edits of the configuration. `members` compares the
 //! options that must agree, and `compatibility` keeps the mode with the data. `renewal` reloads
 //! the certificates, and `access` reports a password that is not in force. `network` switches
 //! sockets and certificates for `change`, and for `undo`, which takes a change back. `memory_limit`
@@ -14,6 +14,7 @@
 pub(crate) mod access;
 pub(crate) mod change;
 pub(crate) mod compatibility;
+pub(crate) mod edits;
 pub(crate) mod foreign_state;
 pub(crate) mod inputs;
 pub(crate) mod members;
@@ -57,6 +58,7 @@ pub(crate) struct Settings {
     pub(crate) layers: Layers,
     pub(crate) provisional: UndoLog,
     access: access::Findings,
+    edits: edits::Progress,
     pub(crate) memory_limit: memory_limit::MemoryLimit,
     /// The users without an effective memory limit that the server log last named.
     idle_user_limits: String,
@@ -78,6 +80,7 @@ impl Settings {
         Self {
             provisional: UndoLog::start(config),
             access: access::Findings::default(),
+            edits: edits::Progress::default(),
             memory_limit: memory_limit::MemoryLimit::read(config),
             idle_user_limits: String::new(),
             replay: Replay::Running,
@@ -157,6 +160,7 @@ fn refresh(core: &mut Core, maxmemory_before: usize) {
 pub(crate) fn note_saved(core: &mut Core, saved: &holdfast_config::options::Settings) {
     core.settings.layers.note_saved(saved);
     refresh(core, core.config.maxmemory);
+    edits::note_rewrite(core, saved);
 }
 
 /// On the leader, logs a change and applies it.

@@ -6,7 +6,6 @@ use crate::client::audit::failures;
 use crate::migration::state::{source, uploads};
 use crate::monitoring::catalog::Warnings;
 use crate::monitoring::ledgers;
-use crate::node::access::users;
 use crate::node::connection::idle;
 use crate::node::core::{Core, Shared};
 use crate::node::effects::completion;
@@ -100,7 +99,7 @@ fn run_once(core: &mut Core, last_idle_check: &mut Instant) {
     uploads::drop_abandoned(core);
     eviction::check_limit(core);
     settings::compare_with_leader(core);
-    users::edits::submit(core);
+    settings::edits::submit(core);
     source::lead(core);
     shards::log_if_due(core);
     record_clock(core);

@@ -14,10 +14,9 @@ use super::start::{Claim, Stage};
 use crate::client::acl::configured::ConfiguredUsers;
 use crate::commands;
 use crate::migration::state::source;
-use crate::node::access::users::edits;
 use crate::node::core::Core;
 use crate::node::exec::state::Execution;
-use crate::node::settings::reconfigure;
+use crate::node::settings::{edits, reconfigure};
 use crate::node::tasks::load::StartupLoad;
 use crate::platform::allocator;
 use crate::platform::rare::Rare;
@@ -197,7 +196,7 @@ pub(super) fn build_core(
     core.clients.users_mut().has_marker_file = has_users;
     core.recovery.is_rewound = markers.has(Marker::REWOUND);
     core.features.repair.must_invite = markers.has(Marker::INVITATION_DUE);
-    edits::start(&mut core, users, markers);
+    edits::start(&mut core, users);
     reconfigure::apply(&mut core);
     crate::node::settings::compatibility::track(&mut core);
     core

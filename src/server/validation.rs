@@ -11,13 +11,12 @@ use tracing::warn;
 
 use super::start::{Directory, EXPORT_OF_MEMBER};
 use super::{ServerError, peer_tls};
-use crate::client::acl::configured::{ConfiguredUsers, Reading};
+use crate::client::acl::configured::ConfiguredUsers;
 use crate::client::registry::Registry;
 use crate::migration::import::backup;
 use crate::raft_group::peer_options;
 use crate::storage::identity::{DEFAULT_NODE_ID, Identity};
 use crate::storage::marker::Marker;
-use crate::storage::users_file;
 
 type Check = fn(&Config) -> Result<(), ServerError>;
 
@@ -91,15 +90,6 @@ fn read_users(config: &Config) -> Result<ConfiguredUsers, ServerError> {
     let registry = Registry::new();
     let users = ConfiguredUsers::read(config, &registry)?;
     users.warn_if_open(config, &registry);
-    let previous = users_file::CONFIGURED.try_read(&config.dir).ok().flatten();
-    let was_open = previous
-        .and_then(|it| Reading::decode(&it))
-        .is_some_and(|it| it.implies_open_default());
-    if was_open && !users.defines_default() && !config.passwords.is_empty() {
-        warn!(
-            "`aclfile` without the default user no longer cancels `requirepass`, so all clients now need the password"
-        );
-    }
     Ok(users)
 }
 

@@ -68,12 +68,9 @@ impl Marker {
     pub(crate) const REPLICA: Self = Self("replica-of", 23);
     /// The node last ran with TLS between nodes.
     pub(crate) const PEER_TLS: Self = Self("peer-tls", 24);
-    /// The directory was below format level 9, so its configuration may have parts that its release ignored.
-    pub(crate) const RAISED: Self = Self("level-raised", 25);
 
     /// Every marker of the data directory. `--rejoin` leaves behind a file that is not listed here.
-    pub(crate) const ALL: [Self; 24] = [
-        Self::RAISED,
+    pub(crate) const ALL: [Self; 23] = [
         Self::REPLICA,
         Self::PEER_TLS,
         Self::CLUSTER_COPY,

@@ -5,7 +5,7 @@
 //! | `identity` | records which node and cluster the directory belongs to |
 //! | `data_files`, `marker` | list Holdfast's own files; record facts that a restart needs |
 //! | `clock_file` | keeps the distance between the wall clock and the log's time |
-//! | `users_file` | keeps the configured users and the lent password for the next start |
+//! | `users_file` | keeps the lent password for the next start |
 //! | `first_log` | creates the log exactly once |
 //! | `links` | notices a path that leads to a volume that is not mounted |
 //! | `set_aside` | the folders with a node's former files |

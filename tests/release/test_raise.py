@@ -52,12 +52,11 @@ def digest_once_raised(node):
 
 
 def survives_raise(node, names):
-    """Waits until the node has died, or has ended the raise, converted these ledgers and served a write."""
+    """Waits until the node has died, or has converted these ledgers and served a write."""
 
     def has_ended():
         is_converted = ledgers.are_converted(node, names)
-        has_written = is_converted and node.call("SET", "raised", "1") and node.call("DEL", "raised")
-        return has_written and not (node.directory / "level-raised").exists()
+        return is_converted and node.call("SET", "raised", "1") and node.call("DEL", "raised")
 
     wait_for(lambda: not node.alive() or has_ended(), "the end of the raise")
     return node.alive()

@@ -7,19 +7,15 @@ use std::sync::Arc;
 
 use holdfast_config::file::{self, Line};
 use holdfast_config::{ChannelDefault, Config};
-use holdfast_engine::users::{UserStore, split_field};
 use thiserror::Error;
 use tracing::warn;
 
-use super::DEFAULT_USER;
 use super::permissions::{Permissions, merge_selectors};
 use super::rule::{RuleError, digest_of, has_password, is_one_word};
-use super::users::{RulesByUser, Users};
+use super::users::Users;
+use super::{DEFAULT_USER, notes};
 use crate::client::redaction::REDACTED;
 use crate::client::registry::Registry;
-
-/// What releases up to 0.7.0 read for the default user of an ACL file that lacks it.
-const IMPLIED_DEFAULT: &[u8] = b"on nopass ~* &* +@all";
 
 /// The users defined in this node's configuration.
 #[derive(Clone, Debug, Default)]
@@ -27,8 +23,6 @@ pub(crate) struct ConfiguredUsers {
     source: Source,
     /// Each with the digest of its line, or of the whole file.
     definitions: Vec<(String, UserDefinition)>,
-    /// The digest of `aclfile`, which may define no user.
-    file_digest: Option<String>,
 }
 
 /// Where a configuration defines its users.
@@ -39,61 +33,11 @@ pub(crate) enum Source {
     AclFile,
 }
 
-/// The configured users as a node remembers them for its next start.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Reading {
-    pub(super) source: Source,
-    pub(super) rules: RulesByUser,
-}
-
-impl Reading {
-    /// A line that names the source, and then one with each user's name and rules.
-    pub(crate) fn encode(&self) -> Vec<u8> {
-        let mut text = match self.source {
-            Source::Lines => b"lines\n".to_vec(),
-            Source::AclFile => b"aclfile\n".to_vec(),
-        };
-        for (name, rules) in &self.rules {
-            text.extend([name, b" ".as_slice(), rules, b"\n"].concat());
-        }
-        text
-    }
-
-    /// Whether it has left the default user open, perhaps only because an ACL file lacked it.
-    pub(crate) fn implies_open_default(&self) -> bool {
-        let rules = self.rules.get(DEFAULT_USER);
-        self.source == Source::AclFile && rules.is_some_and(|it| **it == *IMPLIED_DEFAULT)
-    }
-
-    pub(super) fn has_default_line(&self) -> bool {
-        self.rules.contains_key(DEFAULT_USER) && !self.implies_open_default()
-    }
-
-    pub(crate) fn decode(text: &[u8]) -> Option<Self> {
-        let mut lines = text.strip_suffix(b"\n")?.split(|&byte| byte == b'\n');
-        let source = match lines.next()? {
-            b"lines" => Source::Lines,
-            b"aclfile" => Source::AclFile,
-            _ => return None,
-        };
-        let user = |line| split_field(line).map(|(name, rules)| (name.into(), rules.into()));
-        let rules = lines.map(user).collect::<Option<_>>()?;
-        Some(Self { source, rules })
-    }
-}
-
 /// A user name with its normalized rule string.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct UserDefinition {
     pub(crate) name: Box<[u8]>,
     pub(crate) rules: Arc<[u8]>,
-}
-
-impl UserDefinition {
-    /// Identifies it in the Raft log, however its line is written.
-    pub(super) fn digest(&self) -> String {
-        digest_of(&[&*self.name, &*self.rules].join(&b'\n'))
-    }
 }
 
 /// Why the configured users are invalid.
@@ -156,7 +100,6 @@ impl ConfiguredUsers {
         Self {
             source: Source::Lines,
             definitions,
-            file_digest: None,
         }
     }
 
@@ -166,7 +109,6 @@ impl ConfiguredUsers {
         Self {
             source: Source::AclFile,
             definitions: users.into_iter().map(|it| (digest.clone(), it)).collect(),
-            file_digest: Some(digest),
         }
     }
 
@@ -193,63 +135,30 @@ impl ConfiguredUsers {
         }
     }
 
-    pub(crate) fn defines_default(&self) -> bool {
-        self.named(DEFAULT_USER).is_some()
+    pub(crate) fn defines(&self, name: &[u8]) -> bool {
+        self.named(name).is_some()
     }
 
-    /// The digests of an ACL file: that of its text, and one for its lack of a default user.
-    pub(super) fn file_digests(&self) -> impl Iterator<Item = String> {
-        let lacks_default = self.source == Source::AclFile && !self.defines_default();
-        let implied = || digest_of(&[DEFAULT_USER, IMPLIED_DEFAULT].join(&b'\n'));
-        self.file_digest
-            .clone()
-            .into_iter()
-            .chain(lacks_default.then(implied))
+    pub(crate) fn defines_default(&self) -> bool {
+        self.defines(DEFAULT_USER)
     }
 
     pub(super) const fn source(&self) -> Source {
         self.source
     }
 
-    /// The users, each with the digest of its line or file.
-    pub(crate) fn definitions(&self) -> impl Iterator<Item = (&str, &UserDefinition)> {
-        self.definitions.iter().map(|(of, it)| (of.as_str(), it))
+    pub(crate) fn definitions(&self) -> impl Iterator<Item = &UserDefinition> {
+        self.definitions.iter().map(|(_, user)| user)
     }
 
-    pub(crate) fn names(&self) -> impl Iterator<Item = &[u8]> {
-        self.definitions().map(|(_, user)| &*user.name)
+    fn named(&self, name: &[u8]) -> Option<&(String, UserDefinition)> {
+        self.definitions.iter().find(|(_, it)| *it.name == *name)
     }
 
-    fn named(&self, name: &[u8]) -> Option<(&str, &UserDefinition)> {
-        self.definitions().find(|(_, user)| *user.name == *name)
-    }
-
-    /// The digests by which a log may know a user's definition. Releases up to 0.4.0 log only the
-    /// second.
-    pub(crate) fn digests_for(&self, name: &[u8]) -> Option<[String; 2]> {
+    /// The notes by which a backup may know a user's definition. Releases up to 0.4.0 log only the second.
+    pub(crate) fn notes_for(&self, name: &[u8]) -> Option<[String; 2]> {
         let (source_digest, user) = self.named(name)?;
-        Some([user.digest(), source_digest.to_owned()])
-    }
-
-    /// Whether any node has read this user's definition before.
-    pub(super) fn is_known(&self, name: &[u8], store: &UserStore) -> bool {
-        let mut digests = self.digests_for(name).into_iter().flatten();
-        digests.any(|digest| store.has_seeded(digest.as_bytes()))
-    }
-
-    /// Whether this is an ACL file that any node has read or written before.
-    pub(super) fn is_known_file(&self, store: &UserStore) -> bool {
-        self.file_digest
-            .as_ref()
-            .is_some_and(|it| store.has_seeded(it.as_bytes()))
-    }
-
-    pub(crate) fn reading(&self) -> Reading {
-        let users = self.definitions().map(|(_, user)| user.clone());
-        Reading {
-            source: self.source,
-            rules: users.map(|user| (user.name, user.rules)).collect(),
-        }
+        Some([notes::definition(name, &user.rules), source_digest.clone()])
     }
 }
 

@@ -3,9 +3,8 @@
 //! The log holds its hash as rules of the default user. These rules have a redundant word that no ACL
 //! command stores. Any such command on the default user therefore makes it an ordinary replicated user.
 //!
-//! This file observes the facts for `decision`, and turns its result into rules and changes of the log.
-//! What a node must remember for its next start is in the log too, as digests in the batch of the change.
-//! A crash therefore leaves all of a change or none.
+//! This file observes the facts for `decision`, and turns its result into rules and changes of the log. What an
+//! edit of `requirepass` does is up to `edits`.
 
 mod decision;
 
@@ -16,11 +15,11 @@ use holdfast_engine::users::UserStore;
 use serde::{Deserialize, Serialize};
 
 pub(crate) use self::decision::Group;
-use self::decision::{Configured, Decision, Facts, Logged, OptionState, Previous, decide};
-use super::DEFAULT_USER;
+use self::decision::{Decision, Facts, Logged, OptionState, decide};
+use super::edits::Changes;
 use super::permissions::Permissions;
 use super::rule::{PasswordHash, digest_of};
-use crate::client::acl::users::UserChanges;
+use super::{DEFAULT_USER, notes};
 
 const PREFIX: &str = "on resetpass #";
 /// Releases up to 0.7.0 write `~*` for `allkeys`, and read both.
@@ -53,6 +52,16 @@ pub(crate) fn is_overruled(store: &UserStore) -> bool {
     store.rules(DEFAULT_USER).is_some() && stored(store).is_none()
 }
 
+/// Whether all nodes ask for a password that the log has.
+pub(super) fn closes_all(store: &UserStore) -> bool {
+    logged(store).closes_all()
+}
+
+/// Whether the log leaves the default user to each node's `requirepass`.
+pub(super) fn is_unset(store: &UserStore) -> bool {
+    matches!(logged(store), Logged::Nothing | Logged::Earlier)
+}
+
 /// The hash of a node's `requirepass`.
 pub(crate) fn option_of(config: &Config) -> Option<PasswordHash> {
     config.passwords.first().map(|it| PasswordHash::of(it))
@@ -65,15 +74,8 @@ pub(crate) struct SharedPassword {
     log_id: [u8; 16],
     /// The `requirepass` of this start.
     configured: Option<PasswordHash>,
-    /// Whether the committed log has its outcome.
-    is_settled: bool,
-    /// These two are explained in `Facts`.
-    pub(crate) has_level: bool,
-    pub(crate) is_raised: bool,
     /// Whether this node's configuration defines the default user by rules.
     pub(crate) has_line: bool,
-    /// Whether this node has started without a log.
-    pub(crate) is_first_start: bool,
     /// This node was open and has got a password, which it may not have been able to share yet.
     pub(crate) is_owed: bool,
     /// CONFIG SET has given this node its `requirepass`, so even an empty one is meant.
@@ -133,7 +135,7 @@ impl SharedPassword {
     ) -> Option<&'b Arc<[u8]>> {
         let mut own = Vec::from_iter(logged_passwords(store));
         own.extend(self.configured.filter(|_| own.is_empty()));
-        let is_known = |it| backup.has_seeded(known_digest(it).as_bytes());
+        let is_known = |it| notes::has(backup, &notes::password(it));
         let is_outdated = self.group == Group::Cluster
             && logged(store) != Logged::ClosedRules
             && logged(backup) == Logged::Shared
@@ -166,7 +168,6 @@ impl SharedPassword {
     ) -> Arc<[u8]> {
         let rules = match (self.decide(store, option), &self.loan) {
             (Decision::Log, _) => store.rules(DEFAULT_USER).cloned(),
-            (Decision::LogConfigured, _) => self.configured.map(|it| replaced(store, it).into()),
             (Decision::Loan, Loan::Held(lent)) => Some(lent.rules.as_bytes().into()),
             _ => None,
         };
@@ -178,73 +179,36 @@ impl SharedPassword {
         self.decide(store, option) == Decision::Loan
     }
 
-    /// Whether this start has yet to replace the logged password.
-    pub(crate) fn replaces(&self, store: &UserStore, option: Option<PasswordHash>) -> bool {
-        logged(store).closes_all() && self.decide(store, option) == Decision::LogConfigured
-    }
-
-    /// What a log with these users lacks.
-    pub(crate) fn changes(&self, store: &UserStore, option: Option<PasswordHash>) -> UserChanges {
-        let mut changes = UserChanges::default();
-        let rules = match self.decide(store, option) {
-            Decision::LogConfigured => Some(self.configured.map(|it| replaced(store, it))),
-            Decision::LogOption => {
-                changes.note(option.and_then(|it| self.claim(store, it)), store);
-                Some(option.map(rules_for))
-            }
-            Decision::LogRemoval => Some(None),
-            Decision::Log | Decision::Option | Decision::Loan | Decision::Open => None,
-        };
-        if let Some(rules) = rules {
-            changes.note(logged_passwords(store).map(known_digest), store);
+    /// Adds what the log of a single node lacks of its `requirepass`.
+    pub(crate) fn add_changes(
+        &self,
+        store: &UserStore,
+        option: Option<PasswordHash>,
+        changes: &mut Changes,
+    ) {
+        if let Decision::LogOption | Decision::LogRemoval = self.decide(store, option) {
+            let rules = option.map(rules_for);
+            changes
+                .digests
+                .extend(self.notes_for(store, rules.as_deref()));
             changes.users.push((DEFAULT_USER.to_vec(), rules));
         }
-        // The log drops its oldest digests, so a running node adds its own again.
-        if let Some(password) = self.configured.filter(|_| !self.has_line) {
-            let count = self.starts_count(store);
-            if !self.is_last_start(store, count, password) {
-                let digests = [None, Some(password)].map(|it| self.start_digest(count, it));
-                changes.note(digests, store);
-            }
-            // A new member's password that the cluster has not taken may still come as an edit.
-            let is_ignored = self.is_new_member()
-                && logged(store).closes_all()
-                && logged_passwords(store).all(|it| it != password);
-            changes.note((!is_ignored).then(|| known_digest(password)), store);
-        }
-        changes
     }
 
-    /// The change by which CONFIG SET gives the default user these rules. No outdated file undoes it.
-    pub(crate) fn command(&self, store: &UserStore, rules: Option<Vec<u8>>) -> UserChanges {
-        let mut changes = UserChanges::default();
-        let new = Vec::from_iter(rules.as_deref().into_iter().flat_map(passwords_in));
-        changes.note(new.iter().filter_map(|it| self.claim(store, *it)), store);
-        changes.note(logged_passwords(store).chain(new).map(known_digest), store);
-        changes.users.push((DEFAULT_USER.to_vec(), rules));
-        changes
-    }
-
-    /// Ends the effect of this start's `requirepass`, once the committed `store` has its outcome.
-    pub(crate) fn settle(&mut self, store: &UserStore, option: Option<PasswordHash>) {
-        self.is_settled = (self.has_level || logged(store).closes_all())
-            && self.decide(store, option) != Decision::LogConfigured;
-    }
-
-    pub(crate) const fn is_waiting(&self) -> bool {
-        self.configured.is_some() && !self.is_settled
+    /// The notes with which `requirepass` gives the default user these rules.
+    pub(crate) fn notes_for(&self, store: &UserStore, rules: Option<&[u8]>) -> Vec<String> {
+        let new = || rules.into_iter().flat_map(passwords_in);
+        let claims = new().filter_map(|it| self.claim(store, it));
+        let known = logged_passwords(store).chain(new()).map(notes::password);
+        claims.chain(known).collect()
     }
 
     fn decide(&self, store: &UserStore, option: Option<PasswordHash>) -> Decision {
         let is_logged = |it| stored(store).is_some_and(|rules| **rules == *rules_for(it));
-        let configured = self.configured.filter(|_| !self.is_settled);
         decide(&Facts {
             group: self.group,
-            has_level: self.has_level,
-            is_raised: self.is_raised,
             logged: logged(store),
             has_line: self.has_line,
-            configured: configured.map(|it| self.observe(store, it)),
             option: match option {
                 Some(password) if is_logged(password) => OptionState::Logged,
                 Some(_) => OptionState::Unlogged,
@@ -256,49 +220,8 @@ impl SharedPassword {
         })
     }
 
-    fn observe(&self, store: &UserStore, password: PasswordHash) -> Configured {
-        let count = self.starts_count(store);
-        let was_last = |it| self.is_last_start(store, count, it);
-        Configured {
-            is_accepted: logged_passwords(store).any(|it| it == password),
-            has_others: logged_passwords(store).any(|it| it != password),
-            is_known: store.has_seeded(known_digest(password).as_bytes()),
-            previous: match count {
-                0 if self.is_new_member() => Previous::NewDirectory,
-                0 => Previous::None,
-                _ if was_last(password) => Previous::Same,
-                _ if logged_passwords(store).any(was_last) => Previous::InForce,
-                _ => Previous::Replaced,
-            },
-        }
-    }
-
-    fn is_new_member(&self) -> bool {
-        self.is_first_start && self.group == Group::Cluster
-    }
-
-    /// The log holds only a set of digests, so the starts that had another password than the last are numbered.
-    fn starts_count(&self, store: &UserStore) -> usize {
-        let is_noted =
-            |number: &usize| store.has_seeded(self.start_digest(*number, None).as_bytes());
-        (0..=store.seeded().len()).take_while(is_noted).count()
-    }
-
-    fn is_last_start(&self, store: &UserStore, count: usize, password: PasswordHash) -> bool {
-        let digest = |last| self.start_digest(last, Some(password));
-        let last = count.checked_sub(1);
-        last.is_some_and(|it| store.has_seeded(digest(it).as_bytes()))
-    }
-
-    fn start_digest(&self, number: usize, password: Option<PasswordHash>) -> String {
-        digest(
-            &[b"start", &self.log_id, number.to_string().as_bytes()],
-            password,
-        )
-    }
-
     fn has_logged_it(&self, store: &UserStore) -> bool {
-        let is_own = |it| store.has_seeded(self.own_digest(it).as_bytes());
+        let is_own = |it| notes::has(store, &self.own_digest(it));
         self.group == Group::Single && logged_passwords(store).any(is_own)
     }
 
@@ -310,17 +233,9 @@ impl SharedPassword {
     }
 
     fn own_digest(&self, password: PasswordHash) -> String {
-        digest(&[b"own", &self.log_id], Some(password))
+        let hash = password.to_hex();
+        digest_of(&[&b"requirepass\nown"[..], &self.log_id, hash.as_bytes()].join(&b'\n'))
     }
-}
-
-fn known_digest(password: PasswordHash) -> String {
-    digest(&[b"known"], Some(password))
-}
-
-fn digest(parts: &[&[u8]], password: Option<PasswordHash>) -> String {
-    let hash = password.map(PasswordHash::to_hex).unwrap_or_default();
-    digest_of(&[b"requirepass", &*parts.join(&b'\n'), hash.as_bytes()].join(&b'\n'))
 }
 
 fn logged(store: &UserStore) -> Logged {
@@ -337,24 +252,24 @@ fn words(rules: &[u8]) -> impl Iterator<Item = &[u8]> {
     rules.split(|byte| *byte == b' ')
 }
 
-fn passwords_in(rules: &[u8]) -> impl Iterator<Item = PasswordHash> {
+pub(super) fn passwords_in(rules: &[u8]) -> impl Iterator<Item = PasswordHash> {
     words(rules).filter_map(|it| PasswordHash::from_hex(it.strip_prefix(b"#")?).ok())
 }
 
-fn logged_passwords(store: &UserStore) -> impl Iterator<Item = PasswordHash> {
+pub(crate) fn logged_passwords(store: &UserStore) -> impl Iterator<Item = PasswordHash> {
     let rules = store.rules(DEFAULT_USER).into_iter();
     rules.flat_map(|it| passwords_in(it))
 }
 
-/// The default user's logged rules, with this as its only password.
-fn replaced(store: &UserStore, password: PasswordHash) -> Vec<u8> {
-    let Some(rules) = store.rules(DEFAULT_USER).filter(|_| is_overruled(store)) else {
-        return rules_for(password);
+/// The default user's logged rules, with the password of these `shared` ones as its only one.
+pub(super) fn replaced(store: &UserStore, shared: &[u8]) -> Vec<u8> {
+    let rules = store.rules(DEFAULT_USER).filter(|_| is_overruled(store));
+    let Some((rules, hash)) = rules.zip(words(shared).find(|it| it.starts_with(b"#"))) else {
+        return shared.to_vec();
     };
-    let hash = format!("#{}", password.to_hex());
     let mut kept = Vec::from_iter(words(rules).filter(|it| *it != NOPASS && !it.starts_with(b"#")));
     // The first word is `on` or `off`.
-    kept.insert(kept.len().min(1), hash.as_bytes());
+    kept.insert(kept.len().min(1), hash);
     kept.join(&b' ')
 }
 

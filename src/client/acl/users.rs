@@ -11,7 +11,6 @@ use holdfast_engine::Keyspace;
 use holdfast_engine::keyspace::DatabaseIndex;
 use holdfast_engine::options::Compatibility;
 use holdfast_engine::users::UserStore;
-use serde::{Deserialize, Serialize};
 use tracing::error;
 
 use super::check::Denied;
@@ -170,7 +169,7 @@ pub(crate) struct Users {
     pub(crate) shared_password: SharedPassword,
     /// Whether the data directory says that users exist, or is about to.
     pub(crate) has_marker_file: bool,
-    /// The users defined in configuration files, and their edits.
+    /// This node's configuration, and its edits.
     pub(crate) edits: Edits,
     /// The ACL LOG.
     pub(crate) log: AclLog,
@@ -284,10 +283,8 @@ impl Users {
             .iter()
             .map(|(name, text)| (name.into(), Arc::clone(text)))
             .collect();
-        self.edits.begin(store);
-        let has_edits = self.edits.apply(store, registry, &mut rules_by_user);
+        self.has_unlogged_definitions = self.edits.apply(store, registry, &mut rules_by_user);
         let (shared, option) = (&self.shared_password, option_of(config));
-        self.has_unlogged_definitions = has_edits || shared.replaces(store, option);
         self.is_default_edited = rules_by_user.get(DEFAULT_USER) != store.rules(DEFAULT_USER);
         if !self.is_default_edited {
             rules_by_user.insert(DEFAULT_USER.into(), shared.default_rules(store, option));
@@ -357,28 +354,6 @@ pub(crate) fn must_close(
             .patterns
             .iter()
             .any(|pattern| !permissions.allows_channel_pattern(pattern))
-}
-
-/// What the leader has to log, in this order.
-#[derive(Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct UserChanges {
-    /// Names with their new rules, or with `None` for a removal.
-    pub(crate) users: Vec<(Vec<u8>, Option<Vec<u8>>)>,
-    pub(crate) digests: Vec<String>,
-}
-
-impl UserChanges {
-    pub(crate) fn is_empty(&self) -> bool {
-        self.users.is_empty() && self.digests.is_empty()
-    }
-
-    pub(super) fn note(&mut self, digests: impl IntoIterator<Item = String>, store: &UserStore) {
-        for digest in digests {
-            if !store.has_seeded(digest.as_bytes()) && !self.digests.contains(&digest) {
-                self.digests.push(digest);
-            }
-        }
-    }
 }
 
 #[cfg(test)]

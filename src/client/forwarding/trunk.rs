@@ -22,7 +22,7 @@ use super::questions::{Questions, ReadGrant, UserAnswer};
 use super::read_lease::{LeaseGrant, Notice, ReadLease};
 use super::receipt::{Receipt, Undelivered};
 use super::survey::{Found, Survey};
-use crate::client::acl::users::UserChanges;
+use crate::client::acl::edits::Changes;
 
 /// How often each end of a trunk sends a keep-alive.
 pub(crate) const KEEP_ALIVE_INTERVAL: Duration = Duration::from_millis(100);
@@ -72,8 +72,8 @@ pub(crate) enum Message {
     RecallLease,
     /// From the follower: it uses no lease that it has asked for so far.
     ReturnLease,
-    /// From the follower: the edits of its configured users, after a digest of the users that they change.
-    EditUsers(String, UserChanges),
+    /// From the follower: the edits of its configuration, after a digest of the state by which it has judged them.
+    EditUsers(String, Changes),
     /// From the leader: its log cannot grow, so it wants to publish without receipts.
     AskForWaiver,
     /// The answer to `AskForWaiver`.

@@ -1,17 +1,21 @@
 //! The ACL subcommands that report on users and denials: GETUSER, LIST, USERS, WHOAMI and LOG.
 
+use std::rc::Rc;
+
 use holdfast_engine::command::Arity::{AtLeast, Exactly};
 use holdfast_engine::command::{Argument, Command, Flags};
 use holdfast_engine::{Args, CommandError};
 use holdfast_resp::Reply;
 
 use super::{READ_FLAGS, command};
+use crate::client::acl::User;
 use crate::client::acl::log::AclLogEntry;
 use crate::client::session::Session;
 use crate::node::access::audit;
 use crate::node::core::Core;
 use crate::node::handlers::ANYTIME;
 use crate::node::handlers::ServerHandler;
+use crate::node::logins;
 
 /// How many entries ACL LOG returns without a count.
 const LOG_COUNT_DEFAULT: usize = 10;
@@ -76,12 +80,15 @@ fn get_user(
     session: &mut Session,
     args: &mut Args<'_>,
 ) -> Result<(), CommandError> {
-    let reply = &mut session.out.reply;
     let Some(user) = core.clients.users().named(args.next()?) else {
-        reply.null();
+        session.out.reply.null();
         return Ok(());
     };
     let permissions = user.permissions().shown(core.compatibility());
+    if !permissions.password_texts().is_empty() {
+        logins::check_sees_secrets(session)?;
+    }
+    let reply = &mut session.out.reply;
     reply.map(7);
     reply.bulk(b"flags");
     let flags = permissions.flags();
@@ -128,6 +135,10 @@ fn write_selector(reply: &mut Reply, texts: &[Vec<u8>]) {
 }
 
 fn list(core: &mut Core, session: &mut Session, _args: &mut Args<'_>) -> Result<(), CommandError> {
+    let has_password = |user: &Rc<User>| !user.permissions().password_texts().is_empty();
+    if core.clients.users().iter().any(has_password) {
+        logins::check_sees_secrets(session)?;
+    }
     let users = core.clients.users().iter();
     let reply = &mut session.out.reply;
     reply.array(users.len());

@@ -32,8 +32,10 @@ pub(super) const ERRORS_MAX: usize = 100;
 /// Where lines come from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Source {
-    /// A configuration file or the command line, whose lines of one option may accumulate.
+    /// A configuration file, whose lines of one option may accumulate.
     Written,
+    /// The command line, whose options count as further lines.
+    Argument,
     /// The environment or a secret's file. Such a value replaces an earlier one, and a later one replaces it.
     External,
 }
@@ -121,8 +123,8 @@ fn set(
 ) -> Result<(), SetError> {
     let (index, _) = options::find(name.as_bytes()).ok_or(SetError::Unknown)?;
     let origin = match source {
-        Source::Written if seen.insert(index) => Origin::First,
-        Source::Written => Origin::Further,
+        Source::Written | Source::Argument if seen.insert(index) => Origin::First,
+        Source::Written | Source::Argument => Origin::Further,
         Source::External => {
             seen.remove(&index);
             Origin::First
@@ -131,6 +133,9 @@ fn set(
     config.set(name.as_bytes(), words, origin)?;
     let value = (source == Source::External).then(|| config.settings.at(index).clone());
     config.settings.set_external(index, value);
+    if source == Source::Argument {
+        config.settings.note_argument(index);
+    }
     Ok(())
 }
 

@@ -15,6 +15,9 @@ use crate::kind::{Origin, Value};
 use crate::options::{self, Definition, Scope};
 use crate::sealed::Secrets;
 
+/// The options that decide whether keys are evicted.
+pub const EVICTION: [&str; 2] = ["maxmemory", "maxmemory-policy"];
+
 /// The values of all replicated options, by source.
 #[derive(Debug)]
 pub struct Layers {
@@ -264,10 +267,18 @@ impl Sources {
                 option,
                 value = value.string(),
                 configured,
-                "a replicated setting overrides this node's file or command line; CONFIG UNSET removes it"
+                "a replicated setting overrides this node's file or command line"
             ),
         }
     }
+}
+
+/// The value that the cluster goes by: the replicated one, or else that of its last leader.
+pub fn in_force(store: &SettingStore, name: &str) -> Option<Vec<u8>> {
+    let (name, (_, definition)) = (name.as_bytes(), options::find(name.as_bytes())?);
+    let replicated = store.get(name).and_then(|it| it.value.as_ref());
+    let logged = replicated.or_else(|| store.leader_values().get(name));
+    Some(logged.map_or_else(|| definition.default_value().text.into(), |it| it.to_vec()))
 }
 
 /// The thresholds for loading a snapshot, or replaying the log, under these settings. `own` has the configured ones.

@@ -554,8 +554,7 @@ impl Config {
             .read(b"", &[text.as_bytes()], Origin::Command);
         let value = value.map_err(SetError::Refused)?;
         self.apply(definition, &value).map_err(SetError::Refused)?;
-        self.settings.set_external(index, Some(value.clone()));
-        self.settings.set(index, value);
+        self.settings.set_derived(index, value);
         Ok(())
     }
 

@@ -196,6 +196,10 @@ pub struct Settings {
     given: Vec<bool>,
     /// The values that came from the environment or from a secret's file at startup.
     external: Vec<Option<Value>>,
+    /// The values that came from the command line.
+    arguments: Vec<Option<Value>>,
+    /// Which of the external ones are only defaults, which a line in the file would replace.
+    derived: Vec<bool>,
     /// Which of them `--import-setting` has set.
     imported: Vec<bool>,
     /// Which of them were set after startup.
@@ -214,6 +218,8 @@ impl Default for Settings {
             values: all().map(Definition::default_value).collect(),
             given: all().map(|_| false).collect(),
             external: all().map(|_| None).collect(),
+            arguments: all().map(|_| None).collect(),
+            derived: all().map(|_| false).collect(),
             imported: all().map(|_| false).collect(),
             changed: all().map(|_| false).collect(),
         }
@@ -256,6 +262,32 @@ impl Settings {
 
     pub(super) fn set_external(&mut self, place: usize, value: Option<Value>) {
         self.external[place] = value;
+    }
+
+    pub(super) fn is_derived(&self, place: usize) -> bool {
+        self.derived[place]
+    }
+
+    pub(super) fn set_derived(&mut self, place: usize, value: Value) {
+        (self.external[place], self.derived[place]) = (Some(value.clone()), true);
+        self.set(place, value);
+    }
+
+    /// The value that the option at this index got from the command line, unless that was only for an import.
+    pub(super) fn argument(&self, place: usize) -> Option<&Value> {
+        self.arguments[place]
+            .as_ref()
+            .filter(|_| !self.imported[place])
+    }
+
+    pub(super) fn note_argument(&mut self, place: usize) {
+        self.arguments[place] = Some(self.values[place].clone());
+    }
+
+    /// Whether a start like this one takes the option from the configuration file.
+    pub fn is_read_from_file(&self, name: &str) -> bool {
+        let place = find(name.as_bytes()).map(|(place, _)| place);
+        place.is_some_and(|it| self.external[it].is_none() && self.arguments[it].is_none())
     }
 
     pub(super) fn is_imported(&self, place: usize) -> bool {

@@ -35,7 +35,7 @@ pub enum Added {
 /// its reasons to refuse that.
 ///
 /// # Errors
-/// The file cannot be read or replaced, would lack a secret, or `check` has a reason. It is left unchanged.
+/// The file cannot be read or replaced, would lack a secret or be overridden, or `check` has a reason. It is left unchanged.
 pub fn rewrite(
     path: &Path,
     settings: &Settings,
@@ -43,6 +43,7 @@ pub fn rewrite(
     program: &Program,
     check: impl FnOnce(Result<Box<Config>, StartError>) -> Vec<String>,
 ) -> io::Result<()> {
+    selection::check_lasts(settings).map_err(io::Error::other)?;
     let old = match fs::read(path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Vec::new(),
         read => read?,
@@ -58,7 +59,6 @@ pub fn rewrite(
             "the file is unchanged, because the node would not start with the new one: {reasons}"
         )));
     }
-    selection::warn_of_overridden(settings);
     replace_file(path, &text)
 }
 

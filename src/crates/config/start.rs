@@ -123,7 +123,7 @@ pub fn start(
     let sources = [
         (Source::Written, file_lines.as_slice()),
         (Source::External, environment.lines.as_slice()),
-        (Source::Written, reader.lines.as_slice()),
+        (Source::Argument, reader.lines.as_slice()),
     ];
     errors.extend(directives::apply_all(&mut config, &sources, program));
     if !errors.is_empty() {

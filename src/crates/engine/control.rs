@@ -19,6 +19,8 @@ pub const RECEIPT: &[u8] = b"HOLDFAST.RECEIPT";
 pub const RESOLVED: &[u8] = b"HOLDFAST.RESOLVED";
 /// Changes the replicated settings.
 pub const CONFIG: &[u8] = b"HOLDFAST.CONFIG";
+/// Replaces what the members' configurations have said about one user or option.
+pub const CONFIGURED: &[u8] = b"HOLDFAST.CONFIGURED";
 /// Replaces the state of an import or of REPLICAOF.
 pub const SOURCE: &[u8] = b"HOLDFAST.SOURCE";
 /// Makes every node purge its history. Its argument is a [`crate::purge::Purge`].

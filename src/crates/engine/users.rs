@@ -1,11 +1,20 @@
 //! The replicated ACL users, stored as the text that effects and snapshots hold. The server parses
-//! and enforces their rules.
+//! and enforces their rules. Beside them lies what the log remembers of the members' configurations,
+//! which only the server interprets too.
 //!
 //! Invariant: a user's rules are separated by single spaces, and are complete. Applying them to a
 //! user without permissions reproduces that user.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
+
+use crate::control::CONFIGURED;
+use crate::effects::Effects;
+use crate::keyspace::{DatabaseIndex, Keyspace};
+use crate::level::FormatLevel;
+
+/// The format level from which the log has [histories](UserStore::history).
+pub const HISTORIES_LEVEL: FormatLevel = FormatLevel(10);
 
 /// The maximum number of remembered digests of configured users. The oldest is dropped first.
 const SEEDED_COUNT_MAX: usize = 1 << 12;
@@ -17,6 +26,7 @@ pub struct UserStore {
     /// Digests of the definitions already applied from configuration files. Each is applied only
     /// once, so later changes and deletions survive a restart.
     seeded: VecDeque<Box<[u8]>>,
+    histories: BTreeMap<Box<[u8]>, Arc<[u8]>>,
     version: u64,
     /// The version that created each user, for those created since `replaced_at`.
     created_at: BTreeMap<Box<[u8]>, u64>,
@@ -44,8 +54,23 @@ impl UserStore {
         self.seeded.iter().map(AsRef::as_ref)
     }
 
-    /// Changes whenever a user does, or a definition is marked as applied: until then, a node that
-    /// has the definition uses it in place of the stored users.
+    /// What the members' configurations have said about a user or an option.
+    pub fn history(&self, subject: &[u8]) -> Option<&[u8]> {
+        self.histories.get(subject).map(AsRef::as_ref)
+    }
+
+    /// Every subject with its history.
+    pub fn histories(&self) -> impl Iterator<Item = (&[u8], &[u8])> {
+        self.histories.iter().map(|(name, it)| (&**name, &**it))
+    }
+
+    /// Whether the log has neither a user nor a trace of a configuration.
+    pub fn is_empty(&self) -> bool {
+        self.rules.is_empty() && self.seeded.is_empty() && self.histories.is_empty()
+    }
+
+    /// Changes whenever a user, a digest or a history does: until then, a node with an edit uses
+    /// that in place of the stored users.
     pub const fn version(&self) -> u64 {
         self.version
     }
@@ -63,11 +88,14 @@ impl UserStore {
     /// Applies a logged effect if it changes users, and ignores any other.
     pub fn apply_effect(&mut self, effect: &[&[u8]]) {
         match effect {
-            [b"ACL", b"SETUSER", name, _reset, rules @ ..] => self.set(name, &rules.join(&b' ')),
-            [b"ACL", b"DELUSER", name] => self.remove(name),
-            [b"ACL", b"SEEDED", digest] => self.note_seeded(digest),
-            _ => false,
-        };
+            [b"ACL", b"SETUSER", name, _reset, rules @ ..] => {
+                _ = self.set(name, &rules.join(&b' '))
+            }
+            [b"ACL", b"DELUSER", name] => _ = self.remove(name),
+            [b"ACL", b"SEEDED", digest] => _ = self.note_seeded(digest),
+            [CONFIGURED, field] if let Some(it) = split_field(field) => self.set_history(it),
+            _ => {}
+        }
     }
 
     /// Sets a user's rules. Returns whether they changed.
@@ -102,10 +130,17 @@ impl UserStore {
         true
     }
 
+    pub(crate) fn set_history(&mut self, (subject, history): (&[u8], &[u8])) {
+        self.version += 1;
+        self.histories.insert(subject.into(), history.into());
+    }
+
     /// Whether both stores have the same contents.
     #[cfg(test)]
     pub(crate) fn holds_the_same(&self, other: &Self) -> bool {
-        self.rules == other.rules && self.seeded == other.seeded
+        self.rules == other.rules
+            && self.seeded == other.seeded
+            && self.histories == other.histories
     }
 
     /// Replaces the contents with those of `other`.
@@ -120,7 +155,17 @@ impl UserStore {
     }
 }
 
-/// Splits the snapshot field of a user into the name and the rules.
+/// On the leader, replaces the history of a subject, whose name has no space, and logs that.
+pub fn log_history(keyspace: &mut Keyspace, effects: &mut Effects, subject: &[u8], history: &[u8]) {
+    effects.push(
+        DatabaseIndex(0),
+        &[CONFIGURED, &[subject, history].join(&b' ')],
+    );
+    keyspace.dirty.mark_users();
+    keyspace.users.set_history((subject, history));
+}
+
+/// Splits the snapshot field of a user or a history into the name and the rest.
 pub fn split_field(value: &[u8]) -> Option<(&[u8], &[u8])> {
     let mut parts = value.splitn(2, |&byte| byte == b' ');
     Some((parts.next()?, parts.next()?))

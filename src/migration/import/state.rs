@@ -13,8 +13,8 @@ use tracing::{info, warn};
 
 use super::execute::failed;
 use super::{ImportError, shards};
-use crate::client::acl::DEFAULT_USER;
 use crate::client::acl::permissions::Permissions;
+use crate::client::acl::{DEFAULT_USER, notes};
 use crate::migration::state::source::copy;
 use crate::node::access::users;
 use crate::node::core::Core;
@@ -115,9 +115,10 @@ pub(super) fn restore_users(
     source: &Entries,
     route: Route,
 ) -> Result<(), ImportError> {
-    remove_revoked_users(core, source, route)?;
+    let backup = users_of(source);
+    remove_revoked_users(core, &backup)?;
     if route == Route::Recovery {
-        replace_revoked_password(core, source)?;
+        replace_revoked_password(core, &backup)?;
     }
     for entry in source
         .of_kind(Kind::Users)
@@ -130,8 +131,7 @@ pub(super) fn restore_users(
     Ok(())
 }
 
-/// Takes the source's `requirepass` in place of a configured one that the source had replaced.
-fn replace_revoked_password(core: &mut Core, source: &Entries) -> Result<(), ImportError> {
+fn users_of(source: &Entries) -> UserStore {
     let mut backup = UserStore::default();
     let users = source.of_kind(Kind::Users);
     for (name, rules) in users.filter_map(|it| split_field(&it.value)) {
@@ -140,8 +140,13 @@ fn replace_revoked_password(core: &mut Core, source: &Entries) -> Result<(), Imp
     for digest in source.of_kind(Kind::UserDigests) {
         backup.note_seeded(&digest.value);
     }
+    backup
+}
+
+/// Takes the source's `requirepass` in place of a configured one that the source had replaced.
+fn replace_revoked_password(core: &mut Core, backup: &UserStore) -> Result<(), ImportError> {
     let shared = &core.clients.users().shared_password;
-    match shared.successor_in(&backup, &core.group.keyspace().users) {
+    match shared.successor_in(backup, &core.group.keyspace().users) {
         Some(rules) => users::record_user(core, DEFAULT_USER, rules).map_err(failed("ACL SETUSER")),
         None => Ok(()),
     }
@@ -161,31 +166,29 @@ fn keep_closed(core: &mut Core) -> Result<(), ImportError> {
 
 /// Removes the users that the configuration has defined again, although the source had applied that
 /// configuration and deleted them since.
-fn remove_revoked_users(
-    core: &mut Core,
-    source: &Entries,
-    route: Route,
-) -> Result<(), ImportError> {
-    let is_applied = |digest: &[u8]| !source.named(Kind::UserDigests, digest).is_empty();
-    let stored = &core.group.keyspace().users;
-    // The other users of a new cluster come from the configuration of an earlier leader.
-    let are_others_revoked = route == Route::Recovery && stored.seeded().any(is_applied);
+fn remove_revoked_users(core: &mut Core, source: &UserStore) -> Result<(), ImportError> {
+    let (stored, configured) = (
+        &core.group.keyspace().users,
+        &core.clients.users().edits.reading.users,
+    );
     let is_revoked = |name: &Vec<u8>| {
-        let digests = core.clients.users().edits.configured.digests_for(name);
-        digests.map_or(are_others_revoked, |all| {
-            all.iter().any(|it| is_applied(it.as_bytes()))
-        })
+        // Another node's configuration may have defined it.
+        let rules = stored.rules(name).map(AsRef::as_ref);
+        let mut all = notes::revocations(name, rules, None);
+        all.extend(rules.map(|it| notes::definition(name, it)));
+        all.extend(configured.notes_for(name).into_iter().flatten());
+        all.iter().any(|it| notes::has(source, it))
     };
     let (revoked, kept): (Vec<_>, Vec<_>) = stored
         .iter()
         .map(|(name, _)| name.to_vec())
-        .filter(|name| name != DEFAULT_USER && source.named(Kind::Users, name).is_empty())
+        .filter(|name| name != DEFAULT_USER && source.rules(name).is_none())
         .partition(is_revoked);
     for name in revoked {
         warn!(user = %name.escape_ascii(), "removed a configured user that neither the source nor a new definition on this node has");
         users::record_removal(core, &name).map_err(failed("ACL DELUSER"))?;
     }
-    if source.of_kind(Kind::UserDigests).next().is_some() {
+    if source.seeded().next().is_some() {
         for name in kept {
             warn!(user = %name.escape_ascii(), "this user is not in the source, and can still log in");
         }

@@ -1,7 +1,6 @@
 //! Keeps the user table in step with the Raft log, writes changes of users to that log, and records
 //! denials in the ACL LOG. The rules are in `client::acl`.
 
-pub(crate) mod edits;
 pub(crate) mod loan;
 pub(crate) mod marker;
 
@@ -9,17 +8,14 @@ use std::rc::Rc;
 
 use holdfast_engine::CommandError;
 use holdfast_engine::command::Flags;
-use holdfast_engine::level::FormatLevel;
+use holdfast_engine::users::HISTORIES_LEVEL;
 use tracing::error;
 
 use crate::client::acl::check::Denied;
-use crate::client::acl::configured::ConfiguredUsers;
-use crate::client::acl::edits::Edits;
 use crate::client::acl::log::{Denial, DenialContext};
 use crate::client::acl::permissions::split_rules;
-use crate::client::acl::shared_password::{option_of, rules_for};
 use crate::client::acl::users::must_close;
-use crate::client::acl::{DEFAULT_USER, User};
+use crate::client::acl::{User, notes};
 use crate::client::describe::describe;
 use crate::client::forwarding::questions::Ticket;
 use crate::client::registry::Registered;
@@ -34,17 +30,16 @@ use crate::raft_group::replication::Phase;
 
 /// Updates the user table if the stored rules have changed or loading has finished.
 pub(crate) fn sync_users(core: &mut Core) {
-    let was_open = features::is_loading_import(core) && is_open(core);
     let table = core.clients.users();
+    let is_tentative = features::is_loading_import(core) || table.has_unlogged_definitions();
+    let was_open = is_tentative && is_open(core);
     let awaits_replay = table.is_loading || table.unreplayed.is_some();
     if awaits_replay && has_replayed(core) || is_read_ahead_over(core) {
         let table = core.clients.users_mut();
         (table.is_loading, table.unreplayed) = (false, None);
         refresh_users(core, None);
-    } else if !core
-        .clients
-        .users()
-        .is_current(&core.group.keyspace().users)
+    } else if !table.is_current(&core.group.keyspace().users)
+        || table.edits.has_batches != core.group.replication().has_batches()
     {
         refresh_users(core, None);
     }
@@ -70,9 +65,14 @@ fn is_read_ahead_over(core: &Core) -> bool {
         && core.group.replication().has_replayed_log()
 }
 
-/// Whether the node has replayed its log up to where a leader has begun or raised it.
-fn has_level(core: &Core) -> bool {
-    core.group.keyspace().format_level() >= FormatLevel::OLDEST_WRITTEN
+/// Whether the log's format level has the histories of the members' configurations, and salted notes.
+pub(crate) fn keeps_histories(core: &Core) -> bool {
+    core.group.keyspace().format_level() >= HISTORIES_LEVEL
+}
+
+/// The salt of the digests that this node logs.
+pub(crate) fn salt(core: &Core) -> String {
+    notes::salt(core.group.replication().owner().log_id)
 }
 
 pub(crate) fn is_open(core: &Core) -> bool {
@@ -117,7 +117,7 @@ fn log_out_anonymous(core: &mut Core) {
 /// reply first.
 pub(crate) fn refresh_users(core: &mut Core, running: Option<&mut Session>) {
     marker::write_if_due(core);
-    core.clients.users_mut().shared_password.has_level = has_level(core);
+    core.clients.users_mut().edits.has_batches = core.group.replication().has_batches();
     let changed = core.clients.users_mut().sync(
         &core.group.keyspace().users,
         core.execution.registry(),
@@ -247,31 +247,39 @@ fn add_denial(core: &mut Core, session: &Session, denial: Denial) {
         .add(denial, client, now_ms, length_max);
 }
 
-/// Replaces all users with those of an ACL file, and records the change in the Raft log. A file without
-/// the default user never opens the node.
+/// Replaces or deletes a user for a command. No configuration brings back the logins that this revokes.
 ///
 /// # Errors
-/// The engine rejects a change.
-pub(crate) fn replace_all(core: &mut Core, file: ConfiguredUsers) -> Result<(), CommandError> {
-    let deleted: Vec<Box<[u8]>> = core
-        .group
-        .keyspace()
-        .users
-        .iter()
-        .filter(|(name, _)| *name != DEFAULT_USER && !file.names().any(|known| known == *name))
-        .map(|(name, _)| name.into())
-        .collect();
-    for name in deleted {
-        record_removal(core, &name)?;
+/// The engine rejects the change.
+pub(crate) fn change(
+    core: &mut Core,
+    name: &[u8],
+    rules: Option<&[u8]>,
+) -> Result<(), CommandError> {
+    let store = &core.group.keyspace().users;
+    if core.clients.users().edits.concerns(name, store) {
+        let revoked = notes::revocations(name, store.rules(name).map(AsRef::as_ref), rules);
+        record_notes(core, &revoked)?;
     }
-    let has_lost_line = core.clients.users().shared_password.has_line && !file.defines_default();
-    if let Some(password) = option_of(&core.config).filter(|_| has_lost_line) {
-        record_user(core, DEFAULT_USER, &rules_for(password))?;
+    match rules {
+        Some(rules) => record_user(core, name, rules),
+        None => record_removal(core, name),
     }
-    for (_, user) in file.definitions() {
-        record_user(core, &user.name, &user.rules)?;
+}
+
+/// Records `client::acl::notes` in the Raft log.
+///
+/// # Errors
+/// The engine rejects one.
+pub(crate) fn record_notes(core: &mut Core, notes: &[String]) -> Result<(), CommandError> {
+    for note in notes {
+        let stored = match keeps_histories(core) {
+            true => notes::salted(note, &salt(core)),
+            false => note.clone(),
+        };
+        internal::record(&mut core.group, &[b"ACL", b"SEEDED", stored.as_bytes()])?;
     }
-    edits::replace(core, Edits::of_loaded(file))
+    Ok(())
 }
 
 /// Replaces a user's rules and records the change in the Raft log.

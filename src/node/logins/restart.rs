@@ -8,11 +8,10 @@ use std::time::Duration;
 use tracing::warn;
 
 use crate::node::access::users;
-use crate::node::access::users::edits::{catch_up, own_changes, record_or_report};
-use crate::node::access::users::{has_caught_up, refresh_users};
+use crate::node::access::users::has_caught_up;
 use crate::node::core::{Core, Shared};
 use crate::node::settings::provisional::Known;
-use crate::node::settings::{memory_limit, provisional};
+use crate::node::settings::{edits, memory_limit, provisional};
 use crate::platform::{clock, thread};
 use crate::raft_group::replication::user_scan::UserScan;
 
@@ -59,19 +58,13 @@ async fn await_catch_up(shared: &Shared) {
         tokio::time::sleep(POLL_INTERVAL).await;
     }
     let core = &mut *shared.borrow_mut();
-    users::edits::catch_up(core);
-    users::edits::submit(core);
+    edits::catch_up(core);
+    edits::submit(core);
     memory_limit::check_replicated(core);
 }
 
 /// Logs the edits, and judges the provisional changes, before a new leader executes a command.
 pub(crate) fn start_leading(core: &mut Core) {
-    // Nothing can have changed the users of a single node since its start.
-    if core.config.cluster.is_empty() {
-        core.clients.users_mut().edits.begin_again();
-        refresh_users(core, None);
-    }
-    catch_up(core);
-    record_or_report(core, &own_changes(core));
+    edits::start_leading(core);
     provisional::settle(core, Known::All, clock::now(), None);
 }

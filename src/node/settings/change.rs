@@ -192,7 +192,7 @@ fn applies_to_all_nodes<'a>(
 }
 
 /// On the leader, logs a change and ends the local values that would hide it.
-fn log_for_all_nodes(core: &mut Core, change: Change) {
+pub(super) fn log_for_all_nodes(core: &mut Core, change: Change) {
     let layers = &mut core.settings.layers;
     match &change {
         Change::Set(values) => values.keys().for_each(|name| layers.remove_local(name)),

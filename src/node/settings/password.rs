@@ -173,8 +173,9 @@ impl PasswordChange {
             Self::Shared(rules) => rules,
         };
         let shared = &core.clients.users().shared_password;
-        let changes = shared.command(&core.group.keyspace().users, rules);
-        users::edits::record(core, &changes)
+        let notes = shared.notes_for(&core.group.keyspace().users, rules.as_deref());
+        users::record_notes(core, &notes)?;
+        users::change(core, DEFAULT_USER, rules.as_deref())
     }
 }
 

@@ -204,10 +204,6 @@ pub(crate) fn settle(
         return;
     }
     users::sync_users(core);
-    // An outdated file must not vouch for anyone. With such a file, each check awaits a read index.
-    if core.clients.users().has_unlogged_definitions() {
-        users::edits::catch_up(core);
-    }
     let changes = std::mem::take(&mut own(core).changes);
     let (mut judge, saved_count) = (Judge::new(core, &changes), saved::open_count(&changes));
     let mut outcome = Outcome::default();

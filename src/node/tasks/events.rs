@@ -149,7 +149,7 @@ fn apply(core: &mut Core, events: impl IntoIterator<Item = Event>) -> Result<(),
     features::sync_source(core);
     settings::sync(core);
     settings::members::limit_databases(core);
-    users::edits::settle(core);
+    settings::edits::settle(core);
     read_index::wake_caught_up(&mut core.group, |id| core.clients.wake(id));
     completion::release_committed(core);
     if !core.group.keyspace().discarded.is_empty() {

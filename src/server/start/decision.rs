@@ -385,7 +385,6 @@ impl Plan {
             self.leave_cluster(facts);
         }
         if self.directory.old_level.is_some() {
-            self.push(Set(Marker::RAISED));
             self.push(Step::RaiseLevel);
         }
         Ok(())

@@ -1,8 +1,9 @@
-//! Edits of `user` lines and of `aclfile`, and passwords that are not in force.
+//! Edits of `user` lines, of `aclfile` and of replicated options.
 
 use crate::harness::{Host, cluster, eventually, expect, hand_over, steady_cluster};
 
 const OPTIONS: [&str; 4] = ["--cluster-secret", "the-secret", "--logfile", "server.log"];
+const RECORDED: &str = "the log has this node's configuration";
 const OPEN: &str = "user default on nopass ~* &* +@all\n";
 
 fn accepts(host: &Host, credentials: &str) -> bool {
@@ -11,34 +12,34 @@ fn accepts(host: &Host, credentials: &str) -> bool {
     reply == "OK"
 }
 
-/// Restarts a node with these lines in its configuration.
+/// Restarts a node with these lines in its configuration, and waits until the log has their outcome.
 fn restart(host: &mut Host, lines: &str) {
+    host.kill();
     host.put("node.conf", lines);
-    host.start(&["node.conf"]);
+    std::fs::remove_file(host.path("server.log")).expect("removed");
+    host.spawn(&["node.conf"]);
+    host.await_log(RECORDED);
 }
 
-/// Waits until the node has saved its reading of the users, which then has or lacks this one.
-fn await_reading(host: &Host, condition: impl Fn(&str) -> bool) {
-    let path = host.path("data/configured-users");
-    eventually("the reading is saved", || {
-        std::fs::read_to_string(&path).is_ok_and(|text| condition(&text))
-    });
+/// A cluster whose members have their records.
+fn recorded_cluster(options: &[&str]) -> [Host; 3] {
+    let hosts = cluster(options);
+    hosts.iter().for_each(|host| host.await_log(RECORDED));
+    hosts
 }
 
 #[test]
 fn an_edit_on_a_follower_reaches_all_nodes_at_once_and_only_once() {
-    let mut hosts = cluster(&OPTIONS);
+    let mut hosts = recorded_cluster(&OPTIONS);
     restart(&mut hosts[1], "user app on >v1\nuser intern on >word\n");
-    await_reading(&hosts[1], |text| text.contains("intern"));
     restart(&mut hosts[1], "user app on >v2\n");
-    await_reading(&hosts[1], |text| !text.contains("intern"));
     for host in &hosts {
         let accepted = ["app v1", "app v2", "intern word"].map(|it| accepts(host, it));
         assert_eq!(accepted, [false, true, false]);
     }
     expect(&mut hosts[0].client(), &[("ACL DELUSER app", "1")]);
     restart(&mut hosts[2], "user app on >v2\n");
-    hosts[2].await_log("ignored what this node's configuration says about a user");
+    hosts[2].await_log("ALARM: this node's configuration of the user `app` is not applied");
     for leader in &hosts[1..] {
         hand_over(leader);
         assert_eq!(leader.client().ask("ACL USERS"), "[default]");
@@ -47,11 +48,9 @@ fn an_edit_on_a_follower_reaches_all_nodes_at_once_and_only_once() {
 
 #[test]
 fn removing_the_last_line_revokes_its_user_on_all_nodes() {
-    let mut hosts = cluster(&OPTIONS);
+    let mut hosts = recorded_cluster(&OPTIONS);
     restart(&mut hosts[1], "user app on >word\n");
-    await_reading(&hosts[1], |text| text.contains("app"));
     restart(&mut hosts[1], "");
-    await_reading(&hosts[1], |text| !text.contains("app"));
     for host in &hosts {
         assert!(!accepts(host, "app word"));
     }
@@ -59,11 +58,10 @@ fn removing_the_last_line_revokes_its_user_on_all_nodes() {
 
 #[test]
 fn an_edit_of_an_outdated_acl_file_changes_only_the_edited_user() {
-    let mut hosts = cluster(&OPTIONS);
+    let mut hosts = recorded_cluster(&OPTIONS);
     let users = format!("{OPEN}user app on >old\nuser intern on >word\n");
     hosts[1].put("users.acl", &users);
     restart(&mut hosts[1], "aclfile users.acl\n");
-    await_reading(&hosts[1], |text| text.contains("intern"));
     let changes = [
         ("ACL DELUSER intern", "1"),
         ("ACL SETUSER app resetpass >new", "OK"),
@@ -72,7 +70,6 @@ fn an_edit_of_an_outdated_acl_file_changes_only_the_edited_user() {
     expect(&mut hosts[1].client(), &changes);
     hosts[1].put("users.acl", &format!("{users}user report on >word\n"));
     restart(&mut hosts[1], "aclfile users.acl\n");
-    await_reading(&hosts[1], |text| text.contains("report"));
     hand_over(&hosts[1]);
     for host in &hosts {
         let logins = [
@@ -88,35 +85,30 @@ fn an_edit_of_an_outdated_acl_file_changes_only_the_edited_user() {
 }
 
 #[test]
-fn a_replaced_node_applies_a_new_password_and_names_the_users_that_its_file_lacks() {
-    let mut hosts = cluster(&[&OPTIONS[..], &["--holdfast-self-repair", "yes"]].concat());
+fn a_replaced_node_applies_a_new_password_and_a_removal() {
+    let mut hosts = recorded_cluster(&[&OPTIONS[..], &["--holdfast-self-repair", "yes"]].concat());
     let users = format!("{OPEN}user app on >v1\nuser intern on >word\n");
     hosts[2].put("users.acl", &users);
     restart(&mut hosts[2], "aclfile users.acl\n");
-    await_reading(&hosts[2], |text| text.contains("intern"));
     hosts[2].kill();
     std::fs::remove_dir_all(hosts[2].path("data")).expect("removed");
     hosts[2].put("users.acl", &format!("{OPEN}user app on >v2\n"));
-    hosts[2].spawn(&["node.conf"]);
-    await_reading(&hosts[2], |text| text.contains("app"));
+    restart(&mut hosts[2], "aclfile users.acl\n");
     for host in &hosts {
         let accepted = ["app v1", "app v2", "intern word"].map(|it| accepts(host, it));
-        assert_eq!(accepted, [false, true, true]);
+        assert_eq!(accepted, [false, true, false]);
     }
-    hosts[2].await_log("these stay; ACL DELUSER removes them users=\"intern\"");
 }
 
 #[test]
 fn an_edit_applies_although_its_node_has_missed_a_change_of_the_user() {
-    let mut hosts = cluster(&OPTIONS);
+    let mut hosts = recorded_cluster(&OPTIONS);
     restart(&mut hosts[2], "user app on >v1\n");
-    await_reading(&hosts[2], |text| text.contains("app"));
     hosts[2].kill();
     eventually("the change", || {
         hosts[0].client().ask("ACL SETUSER app resetpass >v2") == "OK"
     });
     restart(&mut hosts[2], "user app on >v3 ~edited\n");
-    await_reading(&hosts[2], |text| text.contains("edited"));
     for host in &hosts {
         let accepted = ["app v1", "app v2", "app v3"].map(|it| accepts(host, it));
         assert_eq!(accepted, [false, false, true]);
@@ -124,13 +116,46 @@ fn an_edit_applies_although_its_node_has_missed_a_change_of_the_user() {
 }
 
 #[test]
-fn acl_load_through_a_follower_says_whose_file_it_has_loaded() {
+fn acl_load_fails_at_a_follower_and_names_the_leader() {
     let files = Host::new("true");
     files.put("users.acl", OPEN);
     let path = files.path("users.acl").display().to_string();
     let hosts = steady_cluster(&[&OPTIONS[..], &["--aclfile", &path]].concat());
-    expect(&mut hosts[1].client(), &[("ACL LOAD", "OK")]);
-    hosts[0].await_log("has loaded this leader's file");
+    let refusal = hosts[1].client().ask("ACL LOAD");
+    let advice = format!("edit the file of node {}", hosts[0].node_id());
+    assert!(refusal.contains(&advice), "{refusal}");
+    expect(&mut hosts[0].client(), &[("ACL LOAD", "OK")]);
+}
+
+#[test]
+fn a_rewritten_file_is_no_edit() {
+    let mut hosts = recorded_cluster(&OPTIONS);
+    restart(&mut hosts[0], "lfu-log-factor 1\n");
+    hand_over(&hosts[0]);
+    let lines = [
+        "CONFIG SET lfu-log-factor 2",
+        "CONFIG REWRITE",
+        "CONFIG SET lfu-log-factor 3",
+    ];
+    expect(&mut hosts[0].client(), &lines.map(|line| (line, "OK")));
+    let rewritten = std::fs::read_to_string(hosts[0].path("node.conf")).expect("the file");
+    assert!(rewritten.contains("lfu-log-factor 2"), "{rewritten}");
+    restart(&mut hosts[0], &rewritten);
+    let value = hosts[0].client().ask("CONFIG GET lfu-log-factor");
+    assert_eq!(value, "[lfu-log-factor 3]");
+}
+
+#[test]
+fn the_alarm_about_an_edit_that_would_evict_names_config_set() {
+    let mut hosts = recorded_cluster(&OPTIONS);
+    expect(&mut hosts[0].client(), &[("SET k v", "OK")]);
+    restart(&mut hosts[1], "maxmemory 1\nmaxmemory-policy allkeys-lru\n");
+    hosts[1].await_log("because it would evict keys; correct it, or use CONFIG SET");
+    hand_over(&hosts[1]);
+    expect(
+        &mut hosts[1].client(),
+        &[("SET other v", "OK"), ("DBSIZE", "2")],
+    );
 }
 
 #[test]
@@ -149,13 +174,12 @@ fn a_file_that_was_saved_or_loaded_is_what_the_next_start_compares_with() {
     assert!(!accepts(&host, "app word"));
     host.put("users.acl", &format!("{OPEN}user loaded on\n"));
     expect(&mut client, &[("ACL LOAD", "OK")]);
-    await_reading(&host, |text| text.contains("loaded"));
     host.put("users.acl", OPEN);
     assert_eq!(start(&mut host).ask("ACL USERS"), "[default]");
 }
 
 #[test]
-fn neither_the_original_file_nor_a_start_without_users_undoes_a_save() {
+fn neither_an_outdated_line_nor_a_start_without_users_undoes_a_save() {
     let mut host = Host::new("true");
     let start = |host: &mut Host| host.start(&["--aclfile", "users.acl"]);
     let original = format!("{OPEN}user app on >v1\n");
@@ -167,15 +191,9 @@ fn neither_the_original_file_nor_a_start_without_users_undoes_a_save() {
     ];
     expect(&mut start(&mut host), &lines.map(|line| (line, "OK")));
     host.start(&["--logfile", "server.log"]);
-    host.await_log("ACL DELUSER removes them");
-    await_reading(&host, |text| text.contains("worker"));
-    for text in [
-        &format!("{OPEN}user app on >v1\nuser worker on >word\n"),
-        &original,
-    ] {
-        host.put("users.acl", text);
-        start(&mut host);
-        let accepted = ["app v1", "app v2", "worker word"].map(|it| accepts(&host, it));
-        assert_eq!(accepted, [false, true, true]);
-    }
+    host.await_log(RECORDED);
+    host.put("users.acl", &format!("{original}user worker on >word\n"));
+    start(&mut host);
+    let accepted = ["app v1", "app v2", "worker word"].map(|it| accepts(&host, it));
+    assert_eq!(accepted, [false, true, true]);
 }

@@ -190,7 +190,7 @@ fn a_first_password_closes_every_node_and_only_its_hash_is_stored() {
 
 #[test]
 fn a_new_node_shows_no_secret_to_a_login_that_it_cannot_check() {
-    let own = ["--requirepass", "word", "--holdfast-self-repair", "yes"];
+    let own = ["--requirepass", "word"];
     let mut hosts = Host::members("true", &[&OPTIONS[..], &own].concat());
     hosts[0].spawn(&[]);
     let mut client = logged_in(&hosts[0], "word");

@@ -98,14 +98,22 @@ fn a_rewrite_keeps_external_values_out_of_the_file() {
     let text = "hz 30\nsentinel-requirepass-file secret\n";
     host.put("node.conf", text);
     let mut client = host.start(&["node.conf"]);
-    assert_eq!(
-        client.ask("CONFIG SET timeout 600 sentinel-requirepass hunter3"),
-        "OK"
-    );
+    for (name, changed, first) in [
+        ("timeout", "600", "500"),
+        ("sentinel-requirepass", "hunter3", "hunter2"),
+    ] {
+        assert_eq!(client.ask(&format!("CONFIG SET {name} {changed}")), "OK");
+        let refusal = client.ask("CONFIG REWRITE");
+        assert!(
+            refusal.contains(&format!("takes {name} from the environment")),
+            "{refusal}"
+        );
+        assert_eq!(client.ask(&format!("CONFIG SET {name} {first}")), "OK");
+    }
     assert_eq!(client.ask("CONFIG REWRITE"), "OK");
     let file = fs::read_to_string(host.path("node.conf")).expect("the file");
     assert!(
-        file.starts_with(text) && file.contains("\ntimeout 600\n"),
+        file.starts_with(text) && !file.contains("timeout"),
         "{file}"
     );
     assert!(!file.contains("hunter"), "{file}");

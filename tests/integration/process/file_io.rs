@@ -138,13 +138,14 @@ fn options_users_snapshots_and_transfers_use_other_threads() {
     let mut host = traced_host(&format!("{OPTIONS} --http-port {http}"));
     copy(&Host::at_level(9), &host, "data/identity");
     host.put("data/rewound", "");
-    host.put("data/level-raised", "");
+    host.put("data/configured-users", "");
     let mut client = start(&mut host, &[]);
     write_megabytes(&mut client, 2);
     let certificates = "CONFIG SET tls-cert-file pem tls-key-file pem tls-auth-clients no";
     let lines = [
         "RAFT UPGRADE",
         "CONFIG SET holdfast-compatibility 8 loglevel debug",
+        "CONFIG SET holdfast-compatibility 7",
         &format!("CONFIG SET port {port}"),
         "MULTI",
         certificates,
@@ -197,7 +198,6 @@ fn the_members_of_a_cluster_use_other_threads() {
         "ACL SETUSER app on",
         "CONFIG SET holdfast-compatibility 8 tls-cert-file pem tls-key-file pem tls-auth-clients no",
         "ACL SAVE",
-        "ACL LOAD",
         "CONFIG REWRITE",
     ];
     for (host, port) in hosts.iter().zip(free_ports::<3>()) {

@@ -19,6 +19,7 @@ REPAIRS = "self-repairs"
 BUILDS = "builds of search indexes"
 IMPORTS = "unfinished imports"
 COPIES = "states of copies"
+CONFIGURATIONS = "configurations of members"
 
 # The snapshot field of each kind, by its name in reports.
 PORTABLE = {
@@ -42,6 +43,7 @@ FIELDS = {
     BUILDS: "hf-index-build",
     IMPORTS: "hf-import",
     COPIES: "hf-copy",
+    CONFIGURATIONS: "hf-configured",
 }
 
 # These give a group a digest of configured users, and a setting of its leader.

@@ -294,6 +294,9 @@ def main():
             reads.append((["RAFT", "STATUS"], {"level": int(client.info()["raft_format_level_max"])}))
         segments = cluster.directory(1).glob("wal/*.seg")
         assert any(b"LEDGER.BOOK" in segment.read_bytes() for segment in segments)
+        # The members have recorded their configurations before their snapshots.
+        snapshots = [path.read_bytes() for path in cluster.directory(1).glob("**/*.rdb")]
+        assert any(b"hf-configured" in snapshot for snapshot in snapshots)
         for node in IDS:
             for path, content in cluster.files(node).items():
                 pack(output / path.relative_to(cluster.folder), content)

@@ -1,87 +1,94 @@
-//! What the Raft log remembers of the edits of one user.
-//!
-//! The log holds only a set of digests, so the edits are numbered steps. A step is *exact* if it found
-//! the user as the old definition left it, and records both definitions. Any other step is a *break*:
-//! an ACL command had a part in it, so no edit may return to a definition from before it.
+//! What the Raft log remembers of one user or option in the members' configurations. The format is in
+//! `docs/internals/formats.md`.
+
+use std::collections::BTreeMap;
 
 use holdfast_engine::users::UserStore;
+use serde::{Deserialize, Serialize};
 
 use crate::client::acl::rule::digest_of;
 
-/// A user's rules, or `None` if the configuration has no such user.
-pub(super) type Definition<'a> = Option<&'a [u8]>;
-
-const EXACT: &[u8] = b"exact";
-const BREAK: &[u8] = b"break";
-const REMOVED: &[u8] = b"removed";
-
-pub(super) struct History<'a> {
-    name: &'a [u8],
-    store: &'a UserStore,
-    step_count: usize,
-    /// The number of steps up to and including the last break.
-    exact_from: usize,
+/// The edits of one subject, and what each member last said about it.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct History {
+    salt: String,
+    /// The digest of each value that has had its turn, with the number of its last one. They count from 1.
+    edits: BTreeMap<String, u64>,
+    members: BTreeMap<u64, Statement>,
 }
 
-impl<'a> History<'a> {
-    pub(super) fn of(name: &'a [u8], store: &'a UserStore) -> Self {
-        let mut history = Self {
-            name,
-            store,
-            step_count: 0,
-            exact_from: 0,
+/// What one member last said.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Statement {
+    pub(super) digest: String,
+    pub(super) origin: Origin,
+    /// The number of the latest edit that it has reached.
+    reached: u64,
+}
+
+/// The part of a configuration that has a value.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(super) enum Origin {
+    Line,
+    AclFile,
+    Option,
+    /// `--import-setting`, which hides what the option says.
+    Import,
+}
+
+impl History {
+    /// The stored history of a subject, or a new one with this salt.
+    pub(super) fn of(store: &UserStore, subject: &[u8], salt: &str) -> Self {
+        let stored = store.history(subject);
+        let stored = stored.and_then(|it| serde_json::from_slice(it).ok());
+        stored.unwrap_or_else(|| Self {
+            salt: salt.to_owned(),
+            ..Self::default()
+        })
+    }
+
+    pub(super) fn encode(&self) -> String {
+        serde_json::to_string(self).expect("numbers and strings are valid JSON")
+    }
+
+    /// The digest of a value. `None` is the removal of a user.
+    pub(super) fn digest(&self, value: Option<&[u8]>) -> String {
+        let parts = Vec::from_iter([self.salt.as_bytes()].into_iter().chain(value));
+        digest_of(&parts.join(&b'\n'))
+    }
+
+    pub(super) fn statement(&self, member: u64) -> Option<&Statement> {
+        self.members.get(&member)
+    }
+
+    pub(super) fn has(&self, digest: &str) -> bool {
+        self.edits.contains_key(digest)
+    }
+
+    /// Whether a member that says this only follows the edits so far.
+    pub(super) fn is_ahead_of(&self, member: u64, digest: &str) -> bool {
+        let number = self.edits.get(digest);
+        number.is_some_and(|it| *it >= self.reached(member))
+    }
+
+    /// Makes a value the latest edit.
+    pub(super) fn add(&mut self, digest: &str) {
+        let last = self.edits.values().max().copied().unwrap_or(0);
+        self.edits.insert(digest.to_owned(), last.saturating_add(1));
+    }
+
+    pub(super) fn record(&mut self, member: u64, digest: String, origin: Origin) {
+        let number = self.edits.get(&digest).copied().unwrap_or(0);
+        let statement = Statement {
+            digest,
+            origin,
+            reached: number.max(self.reached(member)),
         };
-        loop {
-            if history.has(history.step_count, BREAK) {
-                history.exact_from = history.step_count + 1;
-            } else if !history.has(history.step_count, EXACT) {
-                return history;
-            }
-            history.step_count += 1;
-        }
+        self.members.insert(member, statement);
     }
 
-    /// Whether the last step was exact and led to this definition.
-    pub(super) fn ends_with(&self, definition: Definition<'_>) -> bool {
-        self.has(self.step_count, definition.unwrap_or(REMOVED))
+    fn reached(&self, member: u64) -> u64 {
+        self.statement(member).map_or(0, |it| it.reached)
     }
-
-    /// Whether only exact steps have followed this definition. The absence of one always qualifies.
-    pub(super) fn may_return_to(&self, definition: Definition<'_>) -> bool {
-        let mut numbers = self.exact_from..self.step_count;
-        definition.is_none_or(|rules| numbers.any(|number| self.has(number, rules)))
-    }
-
-    /// The digests that add an exact step.
-    pub(super) fn exact_step(&self, old: Definition<'_>, new: Definition<'_>) -> Vec<String> {
-        let (number, new) = (self.step_count, new.unwrap_or(REMOVED));
-        // A first definition is where the steps start. An import takes a digest that two logs share
-        // for a shared configuration, so the name alone must not produce one.
-        if number == 0 && old.is_none() {
-            return vec![self.digest(0, new)];
-        }
-        vec![
-            self.digest(number, old.unwrap_or(REMOVED)),
-            self.digest(number, EXACT),
-            self.digest(number + 1, new),
-        ]
-    }
-
-    /// The digest that adds a break.
-    pub(super) fn break_step(&self) -> String {
-        self.digest(self.step_count, BREAK)
-    }
-
-    fn has(&self, number: usize, fact: &[u8]) -> bool {
-        self.store.has_seeded(self.digest(number, fact).as_bytes())
-    }
-
-    fn digest(&self, number: usize, fact: &[u8]) -> String {
-        digest_of(&[number.to_string().as_bytes(), self.name, fact].join(&b'\n'))
-    }
-}
-
-/// Makes a definition known to the Raft log. For rules, this is `UserDefinition::digest`.
-pub(super) fn known_digest(name: &[u8], definition: Definition<'_>) -> String {
-    digest_of(&[name, definition.unwrap_or(REMOVED)].join(&b'\n'))
 }

@@ -1,472 +1,356 @@
-//! Edits on several nodes, with ACL commands between them.
+//! Takes a cluster through starts and commands, and checks what its log has after each.
 
-use std::path::Path;
-
-use holdfast_config::ChannelDefault;
+use holdfast_config::Config;
+use holdfast_config::kind::Origin::First;
+use holdfast_engine::Keyspace;
+use holdfast_engine::effects::Effects;
+use holdfast_engine::settings::{Change, Values};
+use holdfast_engine::users::log_history;
+use holdfast_engine::values::encodings::Encodings;
 
 use super::*;
-use crate::client::acl::configured::parse_file;
-use crate::client::acl::rule::digest_of;
+use crate::client::acl::configured::{ConfiguredUsers, UserDefinition};
+use crate::client::acl::rule::PasswordHash;
+use crate::client::acl::shared_password::{passwords_in, rules_for};
 
-/// A configuration that has a line, but none for the users that the tests look at.
-const OTHER: &str = "default:1";
+const OPTION: &str = "maxmemory";
+const WORDS: [&str; 4] = ["1", "2", "3", "4"];
 
-/// The users of a Raft log, and what each node has read last. A user is written as `name:password`,
-/// with any further rules after commas.
 struct Cluster {
+    keyspace: Keyspace,
     registry: Registry,
-    source: Source,
-    store: UserStore,
-    readings: [Option<Reading>; 4],
-    /// That of the nodes which start.
-    standing: Standing,
-    requirepass: Option<PasswordHash>,
-    is_raised: bool,
+    keeps_histories: bool,
+    has_batches: bool,
+    /// How often each node has lost its disk.
+    disks: [u8; 5],
+}
+
+fn hash(word: &str) -> PasswordHash {
+    PasswordHash::of(word.as_bytes())
+}
+
+fn rules(name: &str, word: &str) -> Vec<u8> {
+    match (name, word.split_once('+')) {
+        _ if word == "nopass" => b"on nopass ~* +@all".to_vec(),
+        ("requirepass", _) => rules_for(hash(word)),
+        (_, Some((word, command))) => format!("on #{} +{command}", hash(word).to_hex()).into(),
+        (_, None) => format!("on #{}", hash(word).to_hex()).into(),
+    }
+}
+
+/// A configuration of words such as `app:1`, `requirepass:2`, `maxmemory:3` and `aclfile`.
+fn reading(text: &str) -> Reading {
+    let (mut config, mut password, mut users) = (Config::default(), None, Vec::new());
+    for (name, word) in text.split(' ').filter_map(|it| it.split_once(':')) {
+        match name {
+            "requirepass" => password = Some(hash(word)),
+            OPTION => config
+                .set(name.as_bytes(), &[word.as_bytes()], First)
+                .expect("valid"),
+            _ => users.push(UserDefinition {
+                name: name.as_bytes().into(),
+                rules: rules(name, word).into(),
+            }),
+        }
+    }
+    let users = match text.contains("aclfile") {
+        true => ConfiguredUsers::of_file(b"", users),
+        false => {
+            ConfiguredUsers::of_lines(users.into_iter().map(|it| (String::new(), it)).collect())
+        }
+    };
+    Reading::new(&config, users, password, |_| false)
 }
 
 impl Cluster {
-    /// Nodes 0 to 2 have started with `users`.
-    fn new(source: Source, users: &str) -> Self {
+    /// Nodes 1 to 3 have started with this configuration. Node 4 has yet to join.
+    fn new(text: &str, keeps_histories: bool) -> Self {
         let mut cluster = Self {
+            keyspace: Keyspace::new(1, Encodings::default(), 1),
             registry: Registry::new(),
-            source,
-            store: UserStore::default(),
-            readings: Default::default(),
-            standing: Standing::Founder,
-            requirepass: None,
-            is_raised: false,
+            keeps_histories,
+            has_batches: false,
+            disks: [0; 5],
         };
-        (0..3).for_each(|node| cluster.restart(node, users));
-        cluster.standing = Standing::Member;
+        (1..=3).for_each(|id| cluster.start(id, text));
         cluster
     }
 
-    fn configured(&self, users: &str) -> ConfiguredUsers {
-        let rules = |user: &str| user.replace(':', " on ~").replace(',', " ");
-        let line = |user: &str| format!("user {}\n", rules(user));
-        let text: String = users.split_whitespace().map(line).collect();
-        let channels = ChannelDefault::None;
-        let parsed = parse_file(Path::new(""), text.as_bytes(), &self.registry, channels);
-        let parsed = parsed.expect("valid users").into_iter();
-        match self.source {
-            Source::AclFile => ConfiguredUsers::of_file(users.as_bytes(), parsed.collect()),
-            Source::Lines => ConfiguredUsers::of_lines(
-                parsed
-                    .map(|it| (format!("line {}", it.digest()), it))
-                    .collect(),
-            ),
+    /// One submission must be enough.
+    fn start(&mut self, id: u8, text: &str) {
+        let member = Member {
+            id: id.into(),
+            salt: format!("{id}-{}", self.disks[usize::from(id)]),
+            is_single: false,
+        };
+        let mut edits = Edits::new(member, reading(text));
+        edits.has_batches = std::mem::replace(&mut self.has_batches, true);
+        edits.catch_up(&self.keyspace.users, &self.keyspace.settings);
+        let changes = edits.changes(&self.log());
+        self.record(changes, &edits.member.salt);
+        assert_eq!(edits.changes(&self.log()), Changes::default(), "{text}");
+    }
+
+    fn log(&self) -> Log<'_> {
+        Log {
+            users: &self.keyspace.users,
+            settings: &self.keyspace.settings,
+            registry: &self.registry,
+            keeps_histories: self.keeps_histories,
+            evicts: false,
         }
     }
 
-    fn start(&self, node: usize, users: &str) -> Edits {
-        self.start_with_log(node, users, &self.store)
-    }
-
-    /// Starts a node whose own log has the users `own`, and lets it catch up.
-    fn start_with_log(&self, node: usize, users: &str, own: &UserStore) -> Edits {
-        let mut edits = Edits::new(self.configured(users), self.readings[node].clone());
-        edits.standing = self.standing;
-        (edits.requirepass, edits.is_raised) = (self.requirepass, self.is_raised);
-        edits.begin(own);
-        edits.catch_up(&self.store);
-        edits
-    }
-
-    /// Starts a node with an empty directory.
-    fn replace_node(&mut self, node: usize, users: &str) {
-        self.readings[node] = None;
-        self.standing = Standing::Newcomer;
-        let edits = self.start_with_log(node, users, &UserStore::default());
-        self.standing = Standing::Member;
-        self.reach_leader(node, edits);
-    }
-
-    fn reach_leader(&mut self, node: usize, mut edits: Edits) {
-        let changes = edits.changes(&self.store, &self.registry);
+    fn record(&mut self, changes: Changes, salt: &str) {
+        let keyspace = &mut self.keyspace;
         for (name, rules) in &changes.users {
             match rules {
-                Some(rules) => drop(self.store.set(name, rules)),
-                None => self.store.apply_effect(&[b"ACL", b"DELUSER", name]),
+                Some(rules) => _ = keyspace.users.set(name, rules),
+                None => keyspace.users.apply_effect(&[b"ACL", b"DELUSER", name]),
             }
         }
-        for digest in &changes.digests {
-            assert!(self.store.note_seeded(digest.as_bytes()));
+        for note in changes.digests {
+            let salted = self.keeps_histories.then(|| notes::salted(&note, salt));
+            keyspace
+                .users
+                .note_seeded(salted.unwrap_or(note).as_bytes());
         }
-        let left = edits.changes(&self.store, &self.registry);
-        assert_eq!(left, UserChanges::default());
-        if let Some(reading) = edits.settle(&self.store, &self.registry) {
-            self.readings[node] = Reading::decode(&reading.encode());
-            assert_eq!(self.readings[node], Some(reading));
+        for (subject, history) in &changes.histories {
+            log_history(
+                keyspace,
+                &mut Effects::default(),
+                subject,
+                history.as_bytes(),
+            );
         }
+        let options = changes.options.into_iter();
+        let values = options.map(|(name, it)| (name.as_bytes().into(), it.into()));
+        keyspace
+            .settings
+            .apply(Change::Set(Values::from_iter(values)));
     }
 
-    fn restart(&mut self, node: usize, users: &str) {
-        self.reach_leader(node, self.start(node, users));
-    }
-
-    /// Sets `users` by commands, and makes them node 0's file as ACL SAVE or ACL LOAD does.
-    fn replace_file(&mut self, before: &str, users: &str) {
-        users.split_whitespace().for_each(|it| self.command(it));
-        let file = self.configured(users);
-        let breaks = self.start(0, before).breaks_for(&file, &self.store);
-        for digest in breaks.digests {
-            assert!(self.store.note_seeded(digest.as_bytes()));
+    /// `name:word` sets something, and a bare name deletes a user.
+    fn command(&mut self, text: &str) {
+        let mut changes = Changes::default();
+        let (name, word) = text
+            .split_once(':')
+            .map_or((text, None), |it| (it.0, Some(it.1)));
+        if name == OPTION {
+            changes
+                .options
+                .extend(word.map(|it| (name.to_owned(), it.into())));
+        } else {
+            let new = word.map(|it| rules(name, it));
+            let user = name.replace("requirepass", "default").into_bytes();
+            let old = self.keyspace.users.rules(&user).map(AsRef::as_ref);
+            changes.digests = notes::revocations(&user, old, new.as_deref());
+            changes.users.push((user, new));
         }
-        self.reach_leader(0, Edits::of_loaded(file));
+        self.record(changes, "command");
     }
 
-    /// ACL SETUSER, or ACL DELUSER for a name alone.
-    fn command(&mut self, user: &str) {
-        match user.split_once(':') {
-            None => self
-                .store
-                .apply_effect(&[b"ACL", b"DELUSER", user.as_bytes()]),
-            Some((name, _)) => {
-                let rules = self.configured(user).reading().rules;
-                self.store.set(name.as_bytes(), &rules[name.as_bytes()]);
-            }
-        }
-    }
-
-    /// Whether the log lets clients in without a password.
-    fn is_open(&self) -> bool {
-        let rules = self.store.rules(DEFAULT_USER);
-        rules.is_some_and(|it| String::from_utf8_lossy(it).contains("nopass"))
-    }
-
-    #[track_caller]
-    fn expect(&self, users: &str) {
-        let shown = |(name, rules): (&[u8], &Arc<[u8]>)| {
-            let rules = String::from_utf8_lossy(rules);
-            let word = rules.split(' ').find_map(|it| it.strip_prefix('~'));
-            format!("{}:{}", name.escape_ascii(), word.expect("a pattern"))
+    /// The passwords of all users and the replicated option, in the words of [`reading`].
+    fn state(&self) -> String {
+        let user = |(name, rules): (&[u8], &std::sync::Arc<[u8]>)| {
+            let works = |word: &&str| passwords_in(rules).any(|it| it == hash(word));
+            let word = WORDS.into_iter().find(works).unwrap_or("nopass");
+            format!("{}:{word}", name.escape_ascii())
         };
-        let stored = self.store.iter().filter(|(name, _)| *name != DEFAULT_USER);
-        let stored = Vec::from_iter(stored.map(shown)).join(" ");
-        assert_eq!(stored, users, "{:?}", self.source);
+        let option = self.keyspace.settings.get(OPTION.as_bytes());
+        let option =
+            option.and_then(|it| Some(format!("{OPTION}:{}", it.value.as_ref()?.escape_ascii())));
+        Vec::from_iter(self.keyspace.users.iter().map(user).chain(option)).join(" ")
     }
-}
 
-fn clusters(users: &str) -> [Cluster; 2] {
-    [Source::Lines, Source::AclFile].map(|source| Cluster::new(source, users))
-}
-
-#[test]
-fn an_edit_applies_once_however_many_nodes_get_it() {
-    for (command, left) in [("app:3", "app:3"), ("app", "")] {
-        for mut cluster in clusters("app:1") {
-            cluster.restart(0, "app:2");
-            cluster.expect("app:2");
-            cluster.restart(1, "app:1");
-            cluster.expect("app:2");
-            cluster.command(command);
-            for node in 0..4 {
-                cluster.restart(node, "app:2");
-                cluster.expect(left);
+    /// Each line has an event, and after ` => ` the state that it leaves. The events are `nID configuration`
+    /// for a start, `rID configuration` for one on an empty disk, `do command`, and `upgrade`.
+    fn play(mut self, script: &str) {
+        for line in script.trim().lines() {
+            let (event, expected) = line.trim().split_once(" =>").expect("a state");
+            let (verb, text) = event.split_once(' ').unwrap_or((event, ""));
+            match verb.as_bytes() {
+                b"do" => self.command(text),
+                b"upgrade" => self.keeps_histories = true,
+                &[kind, digit] => {
+                    self.disks[usize::from(digit - b'0')] += u8::from(kind == b'r');
+                    self.start(digit - b'0', text);
+                }
+                _ => panic!("{line}"),
             }
+            assert_eq!(self.state(), expected.trim(), "{line} in {script}");
         }
     }
 }
 
-#[test]
-fn a_command_beats_an_edit_that_was_read_before_it() {
-    for edited in [&format!("{OTHER} app:2"), OTHER] {
-        for (command, left) in [("app:3", "app:3"), ("app", "")] {
-            for mut cluster in clusters(&format!("{OTHER} app:1")) {
-                let mut waiting = cluster.start(0, edited);
-                cluster.command(command);
-                waiting.catch_up(&cluster.store);
-                let mut overridden = RulesByUser::new();
-                assert!(!waiting.apply(&cluster.store, &cluster.registry, &mut overridden));
-                cluster.reach_leader(0, waiting);
-                cluster.restart(0, edited);
-                cluster.restart(3, edited);
-                cluster.expect(left);
-            }
-        }
+fn play(first: &str, script: &str) {
+    Cluster::new(first, true).play(script);
+}
+
+/// Plays a script in which `X` stands for a user, for the password and for an option.
+fn play_for_each_subject(script: &str) {
+    for (said, logged) in [("app", "app"), ("requirepass", "default"), (OPTION, OPTION)] {
+        let script = script
+            .replace("=> X", &format!("=> {logged}"))
+            .replace('X', said);
+        play(&format!("{said}:1"), &script);
     }
 }
 
 #[test]
-fn an_edit_that_a_new_node_reads_first_applies_and_can_be_taken_back() {
-    for mut cluster in clusters("app:1 old:1") {
-        cluster.replace_node(2, "app:2 fresh:1");
-        cluster.expect("app:2 fresh:1 old:1");
-        for users in ["app:2 fresh:1", "app:1 old:1"] {
-            for node in 0..3 {
-                cluster.restart(node, users);
-                cluster.expect(users);
-            }
-        }
+fn an_edit_runs_once_however_many_nodes_get_it() {
+    play_for_each_subject(
+        "n1 X:2 => X:2
+         n2 X:1 => X:2
+         do X:3 => X:3
+         n2 X:2 => X:3
+         r3 X:2 => X:3
+         n1 X:2 => X:3
+         n3 X:4 => X:4",
+    );
+}
+
+#[test]
+fn an_edit_runs_on_an_empty_disk_and_a_new_member_only_records() {
+    play_for_each_subject(
+        "r1 X:2 => X:2
+         r2 X:1 => X:2
+         n4 X:3 => X:2
+         n4 X:3 => X:2
+         n4 X:4 => X:4",
+    );
+}
+
+#[test]
+fn an_edit_can_be_taken_back_and_a_late_node_repeats_neither() {
+    play_for_each_subject(
+        "n1 X:2 => X:2
+         n1 X:1 => X:1
+         n2 X:2 => X:1
+         n2 X:1 => X:1
+         n2 X:2 => X:2
+         n1 X:2 => X:2
+         n1 X:3 => X:3
+         n3 X:2 => X:3",
+    );
+}
+
+#[test]
+fn what_is_absent_changes_nothing() {
+    play(
+        "aclfile app:1 requirepass:1 maxmemory:1",
+        "do maxmemory:2 => app:1 default:1 maxmemory:2
+         n1 => app:1 default:1 maxmemory:2
+         do app:2 => app:2 default:1 maxmemory:2
+         n1 aclfile app:1 requirepass:1 maxmemory:1 => app:2 default:1 maxmemory:2
+         n1 aclfile => default:1 maxmemory:2",
+    );
+    play(
+        "aclfile default:1 requirepass:2",
+        "n1 requirepass:2 => default:1",
+    );
+}
+
+#[test]
+fn a_removal_runs_once_even_on_an_empty_disk() {
+    play(
+        "app:1 old:1",
+        "r1 app:1 => app:1
+         r2 app:1 old:1 => app:1
+         r1 app:1 old:1 => app:1
+         do old:2 => app:1 old:2
+         n2 app:1 => app:1 old:2
+         n2 => old:2",
+    );
+}
+
+#[test]
+fn no_edit_brings_back_a_login_that_a_command_has_revoked() {
+    play(
+        "app:1 gone:1",
+        "do app:2 => app:2 gone:1
+         do gone => app:2
+         n1 app:1+get gone:1+get => app:2
+         n2 app:3 gone:2 => app:3 gone:2
+         n2 app:1 gone:1 => app:3 gone:2",
+    );
+    play(
+        "requirepass:1",
+        "do requirepass:2 => default:2
+         do requirepass:3 => default:3
+         n1 requirepass:2 => default:3
+         n1 requirepass:1 => default:3",
+    );
+}
+
+#[test]
+fn only_an_edit_to_nopass_on_the_same_disk_opens_a_cluster() {
+    play(
+        "default:1",
+        "n1 => default:1
+         r2 default:nopass => default:1
+         n2 default:nopass => default:1
+         n4 default:nopass => default:1
+         n1 requirepass:2 => default:2
+         n3 default:nopass => default:nopass
+         n1 requirepass:2 => default:2",
+    );
+}
+
+#[test]
+fn a_member_without_a_record_closes_an_open_cluster() {
+    for keeps_histories in [false, true] {
+        Cluster::new("", keeps_histories).play("n4 requirepass:1 app:1 => default:1");
+        Cluster::new("", keeps_histories).play("n4 default:1 app:1 => app:1 default:1");
     }
 }
 
 #[test]
-fn a_new_node_removes_nobody_even_if_its_whole_file_is_new() {
-    for mut cluster in clusters("default:1 app:1") {
-        cluster.command("worker:1");
-        cluster.replace_node(2, "default:2 app:2");
-        cluster.expect("app:2 worker:1");
+fn below_level_10_no_edit_runs_and_the_upgrade_revives_nothing() {
+    Cluster::new("app:1 requirepass:1", false).play(
+        "n1 app:2 requirepass:2 maxmemory:2 => app:1 default:1
+         do app:3 => app:3 default:1
+         upgrade => app:3 default:1
+         n1 app:2 requirepass:2 maxmemory:2 => app:3 default:1
+         n2 app:1 requirepass:1 => app:3 default:1
+         n2 app:1+get requirepass:3 => app:3 default:3
+         n1 app:4 requirepass:2 => app:4 default:3",
+    );
+}
+
+#[test]
+fn a_command_beats_an_edit_that_was_waiting_for_a_leader() {
+    for (name, logged) in [("app", "app"), ("requirepass", "default"), (OPTION, OPTION)] {
+        let mut cluster = Cluster::new(&format!("{name}:1"), true);
+        let (id, salt, is_single) = (1, "1-0".to_owned(), false);
+        let mut edits = Edits::new(
+            Member {
+                id,
+                salt,
+                is_single,
+            },
+            reading(&format!("{name}:2")),
+        );
+        edits.catch_up(&cluster.keyspace.users, &cluster.keyspace.settings);
+        cluster.command(&format!("{name}:3"));
+        let changes = edits.changes(&cluster.log());
+        cluster.record(changes, "1-0");
+        cluster.play(&format!("n2 {name}:2 => {logged}:3"));
     }
 }
 
 #[test]
-fn the_outdated_file_of_a_new_node_changes_nothing() {
-    for mut cluster in clusters("app:1 intern:1 web:1") {
-        cluster.restart(0, "app:2 intern:1 web:1");
-        cluster.command("intern");
-        cluster.command("web:2");
-        cluster.replace_node(2, "app:1 intern:1 web:1");
-        cluster.expect("app:2 web:2");
-    }
-}
-
-#[test]
-fn a_new_node_opens_no_way_back_behind_a_command() {
-    for mut cluster in clusters("app:1") {
-        cluster.command("app:2");
-        cluster.replace_node(2, "app:3");
-        cluster.restart(2, "app:1");
-        cluster.expect("app:3");
-    }
-}
-
-#[test]
-fn a_node_that_was_behind_applies_its_edits_like_any_other() {
-    for mut cluster in clusters("app:1 old:1") {
-        let own = Cluster::new(cluster.source, "app:1 old:1").store;
-        cluster.restart(0, "app:2 old:2");
-        cluster.reach_leader(2, cluster.start_with_log(2, "app:3", &own));
-        cluster.expect("app:3");
-    }
-}
-
-#[test]
-fn an_edit_of_an_outdated_file_leaves_the_other_users_alone() {
-    for mut cluster in clusters("app:1 intern:1") {
-        for command in ["intern", "app:2", "worker:1"] {
-            cluster.command(command);
-        }
-        for node in [3, 0] {
-            cluster.restart(node, " app:1 intern:1 ");
-            cluster.expect("app:2 worker:1");
-        }
-        cluster.restart(1, "app:1 intern:1 report:1");
-        cluster.expect("app:2 report:1 worker:1");
-    }
-}
-
-#[test]
-fn edits_and_removals_can_be_taken_back_again_and_again() {
-    for mut cluster in clusters("app:1") {
-        for users in ["app:2", "app:1", "", "app:1", "app:2", "", "app:1", ""] {
-            for node in 0..3 {
-                cluster.restart(node, &format!("{OTHER} {users}"));
-                cluster.expect(users);
-            }
-        }
-        cluster.restart(3, "app:1");
-        cluster.expect("");
-    }
-}
-
-#[test]
-fn a_line_that_returns_does_not_undo_a_revocation() {
-    for command in ["app", "app:2"] {
-        for mut cluster in clusters("app:1") {
-            cluster.command(command);
-            for users in [OTHER, "app:1"] {
-                cluster.restart(0, users);
-                cluster.expect("");
-            }
-        }
-    }
-}
-
-#[test]
-fn a_removal_applies_once_however_many_nodes_get_it() {
-    for mut cluster in clusters("app:1") {
-        cluster.restart(0, OTHER);
-        cluster.command("app:2");
-        cluster.restart(1, OTHER);
-        cluster.expect("app:2");
-    }
-}
-
-#[test]
-fn a_removal_of_a_changed_user_applies_once() {
-    for (change, again) in [("app:2", "app:3"), ("app:2", "app:1"), ("app", "app:1")] {
-        for mut cluster in clusters("app:1") {
-            cluster.command(change);
-            cluster.restart(0, OTHER);
-            cluster.expect("");
-            cluster.command(again);
-            cluster.restart(1, OTHER);
-            cluster.restart(2, &format!("{OTHER} report:1"));
-            cluster.expect(&format!("{again} report:1"));
-        }
-    }
-}
-
-#[test]
-fn a_command_that_reverses_an_edit_outlasts_the_rollout() {
-    for before in ["app:1", "app:2", "app:3"] {
-        for mut cluster in clusters("app:1") {
-            cluster.command(before);
-            cluster.restart(0, "app:2");
-            cluster.expect("app:2");
-            cluster.command("app:1");
-            for node in 0..4 {
-                cluster.restart(node, "app:2");
-                cluster.expect("app:1");
-            }
-        }
-    }
-}
-
-#[test]
-fn a_command_that_reverses_a_loaded_file_outlasts_the_next_starts() {
-    let mut cluster = Cluster::new(Source::AclFile, "app:1 intern:1");
-    cluster.command("intern");
-    cluster.replace_file("app:1 intern:1", "app:2");
-    cluster.command("app:1");
-    cluster.command("intern:2");
-    cluster.restart(1, "app:2");
-    cluster.restart(2, "app:2 report:1");
-    cluster.expect("app:1 intern:2 report:1");
-}
-
-#[test]
-fn the_original_file_does_not_undo_a_saved_one() {
-    let mut cluster = Cluster::new(Source::AclFile, "app:1 intern:1");
-    cluster.command("intern");
-    cluster.replace_file("app:1 intern:1", "app:2 worker:1");
-    cluster.restart(0, "app:1 intern:1");
-    cluster.expect("app:2 worker:1");
-    cluster.restart(0, "app:1 intern:1 report:1");
-    cluster.expect("app:2 report:1 worker:1");
-}
-
-#[test]
-fn an_edit_of_a_saved_file_applies_and_opens_no_way_back() {
-    let mut cluster = Cluster::new(Source::AclFile, "app:1");
-    cluster.replace_file("app:1", "app:2 worker:1");
-    for users in ["app:3", "app:1"] {
-        cluster.restart(0, users);
-        cluster.expect("app:3");
-    }
-}
-
-#[test]
-fn removing_the_last_line_removes_its_user_once() {
-    let mut cluster = Cluster::new(Source::Lines, "app:1");
-    cluster.restart(0, "");
-    cluster.expect("");
-    cluster.command("app:2");
-    cluster.restart(1, "");
-    cluster.expect("app:2");
-}
-
-#[test]
-fn an_upgrade_removes_nobody_whose_line_has_gone_earlier() {
-    let mut cluster = Cluster::new(Source::Lines, "app:1");
-    for is_raised in [true, false] {
-        cluster.is_raised = is_raised;
-        cluster.restart(0, "");
-        cluster.expect("app:1");
-    }
-}
-
-#[test]
-fn the_digests_of_very_many_users_fit_into_the_log() {
-    let users = (0..NOTED_COUNT_MAX + 100).map(|number| format!("u{number:04}:1"));
-    let users = Vec::from_iter(users).join(" ");
-    let mut cluster = Cluster::new(Source::Lines, "");
-    cluster.restart(0, &users);
-    cluster.expect(&users);
-}
-
-#[test]
-fn a_new_definition_replaces_a_lost_password() {
-    for mut cluster in clusters("admin:1") {
-        cluster.command("admin:lost");
-        cluster.restart(2, "admin:2");
-        cluster.expect("admin:2");
-    }
-}
-
-#[test]
-fn the_first_acl_file_replaces_all_users_and_a_start_without_it_none() {
-    let mut cluster = Cluster::new(Source::Lines, "");
-    cluster.command("worker:1");
-    cluster.source = Source::AclFile;
-    cluster.restart(0, "app:1");
-    cluster.expect("app:1");
-    cluster.source = Source::Lines;
-    cluster.restart(0, "");
-    cluster.expect("app:1");
-}
-
-#[test]
-fn the_default_user_returns_to_requirepass_or_else_outlives_its_line() {
-    for requirepass in [None, Some(PasswordHash::of(b"word"))] {
-        for mut cluster in clusters("default:1") {
-            let before = cluster.store.rules(DEFAULT_USER).map(|it| it.to_vec());
-            cluster.requirepass = requirepass;
-            cluster.restart(0, "");
-            let after = cluster.store.rules(DEFAULT_USER).map(|it| it.to_vec());
-            assert_eq!(after, requirepass.map(rules_for).or(before));
-        }
-    }
-}
-
-#[test]
-fn a_new_node_never_opens_its_cluster() {
-    // Without a line, the cluster's password is `requirepass`.
-    for before in ["default:1", ""] {
-        for (users, left) in [("", ""), ("app:1", "app:1"), ("default:1,nopass", "")] {
-            let mut cluster = Cluster::new(Source::Lines, before);
-            cluster.source = Source::AclFile;
-            cluster.replace_node(2, users);
-            assert!(!cluster.is_open(), "{before} to {users}");
-            cluster.restart(2, users);
-            assert!(!cluster.is_open(), "{before} to {users}, restarted");
-            cluster.expect(left);
-        }
-    }
-}
-
-#[test]
-fn a_member_opens_its_cluster_only_with_nopass() {
-    for (users, is_open) in [("", false), ("app:1", false), ("default:1,nopass", true)] {
-        let edited = Cluster::new(Source::AclFile, "default:1");
-        for mut cluster in [edited, Cluster::new(Source::Lines, "")] {
-            cluster.source = Source::AclFile;
-            cluster.restart(0, users);
-            assert_eq!(cluster.is_open(), is_open, "{users}");
-        }
-    }
-}
-
-#[test]
-fn a_file_without_the_default_user_opens_nothing() {
-    assert!(!Cluster::new(Source::AclFile, "app:1").is_open());
-    let mut single = Cluster::new(Source::AclFile, "default:1");
-    single.standing = Standing::Founder;
-    single.restart(0, "app:1");
-    assert!(!single.is_open());
-}
-
-#[test]
-fn a_file_that_an_older_release_has_applied_is_no_edit() {
-    let mut cluster = Cluster::new(Source::Lines, "");
-    cluster.command("app:2");
-    cluster
-        .store
-        .note_seeded(digest_of(b"app:1 x:1").as_bytes());
-    cluster.source = Source::AclFile;
-    for (node, users) in [(0, "app:1 x:1"), (1, " app:1 x:1")] {
-        cluster.restart(node, users);
-        cluster.expect("app:2");
+fn the_log_has_only_salted_digests_of_a_configuration() {
+    let cluster = Cluster::new("app:1 requirepass:2", true);
+    let store = &cluster.keyspace.users;
+    let note = notes::password(hash("2"));
+    assert!(notes::has(store, &note) && !store.has_seeded(note.as_bytes()));
+    assert_eq!(store.histories().count(), 3);
+    for (_, history) in store.histories() {
+        let text = String::from_utf8_lossy(history);
+        assert!(
+            WORDS.iter().all(|it| !text.contains(&hash(it).to_hex())),
+            "{text}"
+        );
     }
 }

@@ -288,7 +288,7 @@ pub(super) const OPTIONS: &[Definition] = &[
         },
     ),
     text("aclfile", "").at_start().sets(
-        "File that defines ACL users. A start applies its edits to all nodes, and ACL LOAD the whole file.",
+        "File that defines ACL users. A start applies its edits to all nodes, and ACL LOAD at the leader the whole file.",
         |config, value| {
             config.acl.file = (!value.text.is_empty()).then(|| value.string().into());
             Ok(())

@@ -118,16 +118,30 @@ pub(super) fn check_saved(running: &Settings, file: &Settings) -> Result<(), Str
     Ok(())
 }
 
-/// Warns about the changed options that a restart takes from the environment or a secret's file again.
-pub(super) fn warn_of_overridden(settings: &Settings) {
-    for (index, (definition, value)) in settings.iter().enumerate() {
-        if settings.external(index).is_some_and(|it| it != value) {
-            tracing::warn!(
-                option = definition.name,
-                "the next start takes this option from the environment or its secret file again; change it there too"
-            );
+/// Checks that the next start undoes no change by taking the option from outside the file again. A local option on the
+/// command line does not count: as with Redis, a rewrite is how such a flag moves into the file.
+pub(super) fn check_lasts(running: &Settings) -> Result<(), String> {
+    let is_member = running.text("cluster").is_some_and(|it| !it.is_empty());
+    for (index, (definition, value)) in running.iter().enumerate() {
+        let (name, is_shared) = (definition.name, definition.is_replicated());
+        let is_in_log = is_member && (is_shared || name == "requirepass");
+        let argument = running
+            .argument(index)
+            .filter(|_| is_shared || definition.is_secret());
+        let (start_value, source) = match running
+            .external(index)
+            .filter(|_| !running.is_derived(index))
+        {
+            None => (argument, "the command line"),
+            external => (external, "the environment or its secret file"),
+        };
+        if !is_in_log && start_value.is_some_and(|it| it != value) {
+            return Err(format!(
+                "the file is unchanged, because the next start takes {name} from {source} again; change it there"
+            ));
         }
     }
+    Ok(())
 }
 
 #[cfg(test)]

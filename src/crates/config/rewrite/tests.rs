@@ -104,6 +104,34 @@ fn a_rewritten_file_gives_the_same_configuration() {
 }
 
 #[test]
+fn a_change_that_the_next_start_would_undo_is_refused() {
+    let member = "cluster 1=a:1\n";
+    for (file, name, from_flag, from_variable) in [
+        ("", "requirepass", false, false),
+        ("", "maxmemory", false, false),
+        ("", "hz", true, false),
+        (member, "requirepass", true, true),
+        (member, "maxmemory", true, true),
+        (member, "sentinel-requirepass", false, false),
+    ] {
+        let folder = Folder::with(file, "");
+        let variable = format!("HOLDFAST_{}", name.to_uppercase().replace('-', "_"));
+        let configs = [
+            folder.start(&[&format!("--{name}"), "11"], &[]),
+            folder.start(&[], &[(&variable, "11")]),
+        ];
+        let is_written = configs.map(|mut config| {
+            config
+                .set(name.as_bytes(), &[b"12"], Origin::Command)
+                .expect("valid");
+            let (path, settings) = (folder.path(), &config.settings);
+            rewrite(&path, settings, Added::Changed, &program(), |_| Vec::new()).is_ok()
+        });
+        assert_eq!(is_written, [from_flag, from_variable], "{file} {name}");
+    }
+}
+
+#[test]
 fn included_values_are_not_copied() {
     let folder = Folder::with("hz 5\nINCLUDE\n", "hz 20\nrequirepass secret\nsave 9 9\n");
     let text = folder.rewrite(&mut folder.start(&[], &[]), &[]);

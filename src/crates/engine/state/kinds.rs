@@ -36,7 +36,7 @@ pub enum Kind {
     Users,
     /// The definitions of search indexes.
     Indexes,
-    /// The digests of the `user` lines and ACL files that have been applied.
+    /// The digests of the configured users that were in force, and of the logins that were revoked.
     UserDigests,
     /// The time and the sender of the last purge of the history.
     LastPurge,
@@ -58,6 +58,8 @@ pub enum Kind {
     ImportStage,
     /// How far the copy of another server has come.
     CopyState,
+    /// What each member's configuration has last said.
+    Configurations,
 }
 
 /// In the order of [`Kind`].
@@ -79,6 +81,7 @@ pub(super) static ALL: &[Declaration] = &[
     INDEX_BUILDS,
     IMPORT_STAGE,
     COPY_STATE,
+    CONFIGURATIONS,
 ];
 
 const CLOCK_RECORDS: Declaration = Declaration {
@@ -360,6 +363,23 @@ const COPY_STATE: Declaration = Declaration {
     encode: |from| text(Some(&from.copy).filter(|it| **it != CopyState::default())),
     decode: |value| update(CopyState::parse(value), |to, it| to.copy = it),
     effect: Some((control::COPY, |it| replace(Kind::CopyState, it))),
+    portable: None,
+};
+
+const CONFIGURATIONS: Declaration = Declaration {
+    kind: Kind::Configurations,
+    name: "configurations of members",
+    field: "hf-configured",
+    encode: |from| {
+        values(
+            from.users
+                .histories()
+                .map(|(name, it)| [name, it].join(&b' ')),
+        )
+    },
+    decode: |value| update(users::split_field(value), |to, it| to.users.set_history(it)),
+    effect: Some((control::CONFIGURED, |it| replace(Kind::Configurations, it))),
+    // Another group has other members.
     portable: None,
 };
 

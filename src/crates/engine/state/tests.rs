@@ -103,6 +103,7 @@ fn change(leader: &mut Harness, kind: Kind, sample: &Sample) {
             imports::log(keyspace, effects, stages[name.len() % 2]);
         }
         Kind::CopyState => copies::log(keyspace, effects, copy_of(sample)),
+        Kind::Configurations => crate::users::log_history(keyspace, effects, name, bytes),
         Kind::Slots => slots::log(keyspace, effects, slots_of(sample)),
         Kind::Repairs => repairs::log(keyspace, effects, repair_of(sample)),
         Kind::IndexBuilds => {
@@ -197,6 +198,7 @@ fn contents(from: &Keyspace, kind: Kind) -> String {
         Kind::Source => &from.source,
         Kind::ImportStage => &from.import,
         Kind::CopyState => &from.copy,
+        Kind::Configurations => &Vec::from_iter(from.users.histories()),
         Kind::Slots => &from.slots,
         Kind::Repairs => &from.repairs,
         Kind::IndexBuilds => &Vec::from_iter(from.indexes().map(|it| &it.build)),

@@ -11,7 +11,7 @@ use crate::client::acl::shared_password::{self, LentPassword, Loan, option_of};
 use crate::node::access::users;
 use crate::node::core::Core;
 use crate::node::files;
-use crate::storage::users_file::LENT_PASSWORD;
+use crate::storage::users_file;
 
 /// The loan that a node starts with.
 pub(crate) fn remembered(config: &Config) -> Loan {
@@ -36,7 +36,7 @@ fn read_file(config: &Config) -> io::Result<Loan> {
     if config.cluster.is_empty() {
         return Ok(Loan::Unknown);
     }
-    match LENT_PASSWORD.try_read(&config.dir)? {
+    match users_file::read(&config.dir)? {
         Some(text) if !text.is_empty() => Ok(Loan::Held(serde_json::from_slice(&text)?)),
         _ => Ok(Loan::Unknown),
     }
@@ -100,7 +100,7 @@ pub(crate) fn follow_probes(core: &mut Core) {
         (Loan::Held(_), _) => Vec::new(),
         _ => return,
     };
-    files::thread(core).spawn(files::users_file_job(core, LENT_PASSWORD, text));
+    files::save_lent_password(core, text);
 
     refresh_users(core, None);
     if is_open(core) && !was_open {

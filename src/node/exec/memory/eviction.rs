@@ -108,11 +108,17 @@ impl Eviction {
 
 /// Whether this node would evict keys if it served writes now.
 pub(crate) fn is_imminent(core: &Core) -> bool {
-    is_over_limit(core)
+    would_evict(core, &core.config)
+}
+
+/// The same, with the memory limit and the policy of another configuration.
+pub(crate) fn would_evict(core: &Core, config: &holdfast_config::Config) -> bool {
+    config.maxmemory > 0
+        && is_above(core, config.maxmemory)
         && core
             .group
             .keyspace()
-            .has_evictable_keys(core.config.maxmemory_policy)
+            .has_evictable_keys(config.maxmemory_policy)
 }
 
 fn policy_in_force(core: &Core) -> EvictionPolicy {

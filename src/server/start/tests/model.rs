@@ -110,12 +110,7 @@ impl World {
 
     /// Without the markers that only tell the running node what to do.
     pub(super) fn without_duties(self) -> Self {
-        let duties = [
-            Marker::REWOUND,
-            Marker::INVITATION_DUE,
-            Marker::PROMOTED,
-            Marker::RAISED,
-        ];
+        let duties = [Marker::REWOUND, Marker::INVITATION_DUE, Marker::PROMOTED];
         self.after(&duties.map(Remove))
     }
 

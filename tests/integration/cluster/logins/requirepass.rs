@@ -88,10 +88,6 @@ fn an_acl_file_without_the_default_user_leaves_it_to_requirepass() {
     restart(&mut host, options, "one");
     host.put("users.acl", default);
     restart(&mut host, options, "two");
-    let path = host.path("data/configured-users");
-    eventually("the reading is saved", || {
-        fs::read_to_string(&path).is_ok_and(|it| it.contains("default"))
-    });
     host.put("users.acl", "user worker on >word\n");
     let mut client = restart(&mut host, options, "one");
     for (users, word) in [(app, "one"), (default, "two"), (app, "one")] {
@@ -119,19 +115,14 @@ fn an_upgrade_closes_a_node_that_was_open_despite_its_password() {
 }
 
 #[test]
-fn an_upgrade_revives_no_revoked_password_even_if_its_first_start_is_cut_short() {
-    for is_cut_short in [false, true] {
-        let mut host = old_host("resetpass >two");
-        if is_cut_short {
-            host.put("data/level-raised", "");
-            host.put_identity(9);
-        }
-        for (word, in_force) in [("one", "two"), ("one", "two"), ("three", "three")] {
-            restart(&mut host, &format!("--requirepass {word}"), in_force);
-            eventually("the raise ends", || {
-                !host.path("data/level-raised").exists()
-            });
-            expect_only(std::slice::from_ref(&host), in_force);
-        }
+fn an_upgrade_revives_no_revoked_password_and_edits_run_from_level_10() {
+    let mut host = old_host("resetpass >two");
+    restart(&mut host, "--requirepass one --logfile server.log", "two");
+    host.await_log("ALARM: this node's configuration of the user `default` is not applied");
+    let mut client = restart(&mut host, "--requirepass one", "two");
+    expect(&mut client, &[("RAFT UPGRADE", "OK")]);
+    for (word, in_force) in [("one", "two"), ("three", "three")] {
+        restart(&mut host, &format!("--requirepass {word}"), in_force);
+        expect_only(std::slice::from_ref(&host), in_force);
     }
 }
