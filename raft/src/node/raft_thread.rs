@@ -271,7 +271,7 @@ fn lagging_from(raft: &OpenRaft, options: &Options, parts: &Parts) -> Option<u64
 /// Registers a verified snapshot with openraft, and purges entries that snapshots cover.
 async fn note_snapshot(raft: &OpenRaft, parts: &Parts, index: u64, purge_through: Option<u64>) {
     let (_, purged) = parts.store.ends();
-    if purged.is_some_and(|purged| purged.index > index) {
+    if (purged.max(parts.delivered.installed())).is_some_and(|it| it.index > index) {
         // The leader sent a newer snapshot while this one was being written.
         tracing::debug!(index, "ignoring a superseded snapshot");
         return;

@@ -47,6 +47,8 @@ struct Progress {
     /// The snapshot's last entry, and the first delivered one of each later term.
     terms: Vec<LogId>,
     snapshot: Option<SnapshotMeta>,
+    /// The end of the last snapshot from a leader.
+    installed: Option<LogId>,
 }
 
 impl Progress {
@@ -153,6 +155,11 @@ impl Delivered {
     pub(crate) fn end_of_snapshot(&self, index: u64) -> Option<LogId> {
         let end = self.lock().snapshot.as_ref()?.last_log_id?;
         (end.index == index).then_some(end)
+    }
+
+    /// The end of the last snapshot from a leader. The log is purged through it only a moment later.
+    pub(crate) fn installed(&self) -> Option<LogId> {
+        self.lock().installed
     }
 
     /// Records a verified snapshot that ends at `log_id`.
@@ -321,7 +328,9 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         outcome.map_err(io::Error::other)?;
         self.leadership
             .members_changed(meta.last_membership.membership());
-        self.delivered.lock().begin_at(meta.clone());
+        let mut progress = self.delivered.lock();
+        progress.installed = meta.last_log_id;
+        progress.begin_at(meta.clone());
         Ok(())
     }
 

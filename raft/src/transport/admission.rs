@@ -147,6 +147,33 @@ impl Admission {
             .map(|()| true)
     }
 
+    /// Truncates the uncommitted entries if they contradict a snapshot that ends at `last`. The positions of
+    /// this leader must have been checked.
+    ///
+    /// openraft 0.10.2 overlooks a shorter log that ends in a later term, and may truncate a committed
+    /// membership. It has no call that truncates, but does so for a request whose predecessor differs.
+    pub(crate) async fn truncate_for_snapshot(&self, vote: Vote, last: LogId) -> io::Result<()> {
+        let committed = self.committed().await?;
+        let (own, _) = self.store.ends();
+        let contradicts = match self.store.term_at(last.index) {
+            Some(term) => term != last.leader_id.term,
+            None => own.is_some_and(|own| own.index < last.index && own > last),
+        };
+        if contradicts {
+            // Only the first entry of a log has term 0.
+            let first = committed.map_or(1, |it| it.index.saturating_add(1));
+            let request = AppendEntriesRequest {
+                vote,
+                prev_log_id: Some(LogId::new(0.into(), first)),
+                entries: Vec::new(),
+                leader_commit: None,
+            };
+            let refused = self.raft.append_entries(request).await;
+            drop(refused.map_err(io::Error::other)?);
+        }
+        Ok(())
+    }
+
     fn position_check(&self) -> MutexGuard<'_, PositionCheck> {
         self.position_check
             .lock()

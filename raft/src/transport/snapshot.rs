@@ -293,9 +293,10 @@ async fn install(
         },
     };
     let last = LogId::new(offer.position.term.into(), offer.position.index);
-    admission
-        .check_positions(&offer.vote(), std::iter::once(last))
-        .await?;
-    let installed = raft.install_full_snapshot(offer.vote(), snapshot).await;
+    let vote = offer.vote();
+    if admission.check_positions(&vote, [last].into_iter()).await? {
+        admission.truncate_for_snapshot(vote, last).await?;
+    }
+    let installed = raft.install_full_snapshot(vote, snapshot).await;
     Ok(installed.map_err(io::Error::other)?.vote)
 }
