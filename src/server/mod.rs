@@ -12,6 +12,7 @@
 //! | `recovery` | falls back to older data if a snapshot or the log is damaged |
 //! | `self_repair` | asks the cluster to replace a member that cannot start |
 //! | `startup` | opens the log and builds the node's state |
+//! | `addresses` | records where the node runs, for its backup |
 //! | `file_system` | warns if the log is on a copy-on-write file system |
 //! | `tasks`, `timed`, `cron` | spawn and time the background tasks; periodic work |
 //! | `listeners`, `admission`, `runtime_files` | accept clients; the pidfile and the Unix socket |
@@ -21,6 +22,7 @@
 //! | `unwritable` | names the path and the user if a start lacks a permission |
 //! | `simulation` | starts a node in the deterministic simulation |
 
+mod addresses;
 mod admission;
 pub mod banner;
 pub mod check_config;

@@ -9,8 +9,8 @@ use holdfast_raft::{ArchiveOptions, Events, Loss, Options, Raft, RaftError, Star
 use holdfast_wal::mutants::{Mutant, has};
 use tracing::warn;
 
-use super::ServerError;
 use super::start::{Claim, Stage};
+use super::{ServerError, addresses};
 use crate::client::acl::configured::ConfiguredUsers;
 use crate::commands;
 use crate::migration::state::source;
@@ -64,7 +64,9 @@ pub(super) fn start_raft(
     };
     with_consent(config, claim, |consent| {
         let _notice = options.peers.as_ref().and_then(StartNotice::post);
-        Raft::start_with(options, open, consent)
+        Raft::start_with(options, open, |last| {
+            consent(last).inspect(|()| addresses::record(config, claim))
+        })
     })
 }
 

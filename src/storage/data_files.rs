@@ -8,6 +8,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use holdfast_config::Config;
+use holdfast_files::Addresses;
 use holdfast_metadata::Folder;
 use holdfast_wal::archive::{self, HISTORY_DIRECTORY};
 
@@ -95,6 +96,7 @@ fn default_history(config: &Config) -> Option<PathBuf> {
 
 fn is_own_name(name: &str) -> bool {
     identity::is_own_name(name)
+        || name == Addresses::FILE_NAME
         || records::is_own_name(name)
         || clock_file::is_own_name(name)
         || super::users_file::is_own_name(name)

@@ -15,7 +15,9 @@
 //! | `tail` | what follows the end of RDB data |
 //! | `mounts` | tells a bare mount point from an empty directory |
 //! | `backup_status`, `takeover` | what the doctor's backup reports to a Holdfast node |
+//! | `addresses` | what the node reports to the backup |
 
+mod addresses;
 mod backup_status;
 mod cause;
 mod dumps;
@@ -31,6 +33,7 @@ mod scan;
 mod tail;
 mod takeover;
 
+pub use addresses::Addresses;
 pub use backup_status::BackupStatus;
 pub use cause::Cause;
 pub use dumps::{dumps_in, for_each_leading_field, is_shard_file, leading_fields, shard_file_name};

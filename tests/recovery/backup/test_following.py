@@ -181,24 +181,58 @@ def test_a_log_that_diverges_after_the_last_manifest_is_refused(scene, node):
     node.kill()
     shutil.copytree(node.directory, scene.directory / "copy")
     node.launch()
-    copy = Node(scene, "copy", []).launch().wait_until_serving()
     follower = scene.follow(node.wait_until_serving())
     node.client.set("side", "original")
     wait_for(lambda: "original" in scene.run("history", scene.url, "side"), "the upload")
     follower.kill()
-    write(copy, 3)
+    node.kill()
+    copy = Node(scene, "copy", [])
+    copy.port = node.port
+    copy.launch().client = node.client
+    write(copy.wait_until_serving(), 3)
     assert "diverged" in scene.run("backup", copy.name, "--to", scene.url, status=4), "the copy was accepted"
 
 
-def test_a_copy_of_an_idle_node_is_refused_until_its_original_stops(scene, node):
+def copy_directory(node, copy):
+    pause(node.process)
+    shutil.copytree(node.directory, copy.directory, dirs_exist_ok=True)
+    resume(node.process)
+    return copy
+
+
+def test_a_copy_at_another_address_needs_a_takeover_although_no_uploader_runs(scene, node):
+    write(node, 1)
+    scene.backup(node)
+    copy = copy_directory(node, Node(scene, "copy", []))
+    assert scene.backup(copy)["bytes_uploaded"] == 0, "a volume's snapshot has added something"
+    follower = scene.spawn(["backup", copy.name, "--to", scene.url, "--follow", "--interval", "50ms"], "copy.log")
+    scene.wait_for_line("copy.log", "is stale")
+    copy.launch().wait_until_serving().client.set("side", "copy")
+    assert follower.wait(WAIT_SECONDS_MAX) == 4, "the uploader has not noticed that its node has started"
+    node.kill()
+    assert "runs on a copy" in scene.run("backup", copy.name, "--to", scene.url, status=4)
+    scene.backup(node.launch().wait_until_serving())
+    scene.expect_backup_equals(node)
+
+    node.kill()
+    moved = Node(scene, "moved", [])
+    shutil.copytree(node.directory, moved.directory, dirs_exist_ok=True)
+    write(moved.launch().wait_until_serving(), 1)
+    assert "--take-over" in scene.run("backup", moved.name, "--to", scene.url, status=4)
+    for reply in "now belongs", "already belongs":
+        assert reply in scene.run("backup", moved.name, "--to", scene.url, "--take-over")
+        scene.backup(moved)
+    scene.expect_backup_equals(moved)
+    scene.run("backup", node.name, "--to", scene.url, status=4)
+
+
+def test_a_copy_at_the_same_address_is_refused_until_its_original_stops(scene, node):
     write(node, 1)
     follower = scene.follow(node, "--interval", "100ms")
-    pause(node.process)
-    shutil.copytree(node.directory, scene.directory / "copy")
-    resume(node.process)
-    assert scene.backup(Node(scene, "copy", []))["bytes_uploaded"] == 0, "a volume's snapshot has added something"
-    copy = Node(scene, "copy", []).launch().wait_until_serving()
-    copy.client.set("side", "copy")
+    copy = copy_directory(node, Node(scene, "copy", []))
+    copy.launch().wait_until_serving().client.set("side", "copy")
+    # As in another network with the same names.
+    shutil.copy(node.directory / "node-addresses", copy.directory)
     for flags in [], ["--follow"]:
         assert "is a copy of a data directory" in scene.run("backup", copy.name, "--to", scene.url, *flags, status=4)
     assert "moved" not in scene.run("backup", node.name, "--to", scene.url), "a second run beside the original waits"
@@ -211,17 +245,28 @@ def test_a_copy_of_an_idle_node_is_refused_until_its_original_stops(scene, node)
     scene.expect_backup_equals(copy)
 
 
-def test_a_copy_of_a_member_without_an_uploader_is_refused(scene):
+def test_a_moved_member_continues_the_backup_and_a_copy_of_one_does_not(scene):
     nodes = scene.cluster("node")
     nodes[0].insist("SET", "balance", 1)
-    follower = scene.follow(nodes[0])
+    wait_for(lambda: "balance 1" in scene.run("history", nodes[0].name, "balance", status=(0, 1)), "the commit on the disk")
+    scene.backup(nodes[0])
     copies = [Node(scene, f"copy{number}", []) for number in (1, 2, 3)]
-    pause(nodes[2].process)
-    shutil.copytree(nodes[2].directory, copies[2].directory, dirs_exist_ok=True)
-    resume(nodes[2].process)
-    copies[2].join(copies)
+    copy_directory(nodes[2], copies[2]).join(copies)
     wait_for((copies[2].launch().directory / "copy-of-cluster").exists, "the copy to find its original")
-    assert "is a copy of a data directory" in scene.run("backup", copies[2].name, "--to", scene.url, "--follow", status=4)
+    assert "runs on a copy" in scene.run("backup", copies[2].name, "--to", scene.url, status=4)
+
+    nodes[0].kill()
+    moved = Node(scene, "moved", [])
+    shutil.copytree(nodes[0].directory, moved.directory, dirs_exist_ok=True)
+    moved.join([moved, *nodes[1:]])
+    moved.launch().insist("SET", "balance", 2)
+    wait_for(lambda: scene.backup(moved) and "balance 2" in scene.run("history", scene.url, "balance"), "the upload")
+    scene.backup(nodes[1])
+
+    # A backup of release 0.8.0 has no addresses, so only a running uploader can object.
+    follower = scene.follow(nodes[1])
+    scene.s3.request("DELETE", scene.prefix + "holdfast-addresses")
+    assert "a copy of" in scene.run("backup", copies[2].name, "--to", scene.url, "--follow", status=4)
     assert follower.poll() is None, "the original's uploader has ended"
 
 

@@ -299,7 +299,9 @@ def main():
         assert any(b"hf-configured" in snapshot for snapshot in snapshots)
         for node in IDS:
             for path, content in cluster.files(node).items():
-                pack(output / path.relative_to(cluster.folder), content)
+                # That file names this machine.
+                if path.name != "node-addresses":
+                    pack(output / path.relative_to(cluster.folder), content)
     lines = NEWER_CONTINUATION + LEDGER_CONTINUATION
     writes = [(commands(line, prefix)[0], reply) for prefix in PREFIXES for line, reply in lines]
     for name, pairs in (("reads.jsonl", READS + reads), ("continuation.jsonl", CONTINUATION + writes)):

@@ -46,7 +46,7 @@ pub(super) struct BackupArguments {
     /// Keep uploading new entries until SIGTERM or SIGINT
     #[arg(long)]
     follow: bool,
-    /// After a recovery, or to take it back from a copy: give the location to this node's database, and upload nothing. The earlier backup
+    /// After a recovery or a move, or to take it back from a copy: give the location to this node's database, and upload nothing. The earlier backup
     /// stays until it expires. Refused while its uploader runs
     #[arg(long, conflicts_with_all = ["follow", "keep", "json"])]
     take_over: bool,

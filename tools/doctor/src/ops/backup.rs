@@ -8,7 +8,8 @@
 //! | `destination` | the backup as a session knows it, and the order of writes to it |
 //! | `opening` | finds the generation to write |
 //! | `agreement` | refuses another cluster's log, or a diverged one |
-//! | `presence` | refuses a copy of a directory that another run follows |
+//! | `addresses` | refuses a copy that runs at other addresses |
+//! | `presence` | refuses one at the same addresses, if another run follows its original |
 //! | `recipients` | refuses keys that do not fit the backup |
 //! | `copier` | uploads new entries, and the base after a gap |
 //! | `plan`, `upkeep` | choose and run further bases, merges and retention |
@@ -20,6 +21,7 @@
 //! | `report` | what a run has done |
 //! | `status` | tells the node how the run is doing |
 
+mod addresses;
 mod agreement;
 mod copier;
 mod destination;

@@ -17,10 +17,11 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use holdfast_engine::ledger::volume::VolumeName;
+use holdfast_files::Addresses;
 use holdfast_wal::archive::Base;
 
 use super::volumes::Copied;
-use super::{BackupOptions, BackupReport, agreement, recipients, takeover};
+use super::{BackupOptions, BackupReport, addresses, agreement, recipients, takeover};
 use crate::base::error::DoctorError;
 use crate::base::progress::Interrupt;
 use crate::inputs::backup::catalog::Catalog;
@@ -51,6 +52,8 @@ pub(super) struct Destination<'o> {
     /// When this session last wrote the manifest.
     written_at: Option<Instant>,
     listed_at: Instant,
+    /// The source's addresses, once the backup has them.
+    recorded: Option<Addresses>,
 }
 
 impl<'o> Destination<'o> {
@@ -86,6 +89,7 @@ impl<'o> Destination<'o> {
             catalog,
             written_at: None,
             listed_at: Instant::now(),
+            recorded: None,
         };
         match root {
             Some(log_id) if log_id != destination.log_id => {
@@ -249,6 +253,26 @@ impl<'o> Destination<'o> {
         (self.options.reopen_source()?.data_set_id() == self.log_id).ok_or_else(|| self.conflict())
     }
 
+    /// Refuses a source whose node runs elsewhere. Returns its addresses if the backup may lack them.
+    pub(super) fn check_addresses(&self) -> Result<Option<Addresses>, BackupError> {
+        let own = addresses::of_source(&self.options.source)?;
+        let new = own.filter(|it| Some(it) != self.recorded.as_ref());
+        new.iter()
+            .try_for_each(|it| addresses::check(&*self.store, it))?;
+        Ok(new)
+    }
+
+    /// Stores what [`Self::check_addresses`] has returned, once the backup exists.
+    pub(super) fn record_addresses(&mut self, new: Option<Addresses>) -> Result<(), BackupError> {
+        if let Some(new) = new.filter(|_| self.catalog.version.is_some()) {
+            // The location may be a bare mount point by now.
+            self.check_manifest()?;
+            addresses::record(&*self.store, &new)?;
+            self.recorded = Some(new);
+        }
+        Ok(())
+    }
+
     fn conflict(&self) -> BackupError {
         let path = self.store.location().to_path_buf();
         BackupError::Conflict { path }
@@ -257,6 +281,8 @@ impl<'o> Destination<'o> {
     /// Announces an upload that ends at `position`.
     pub(super) fn announce(&mut self, position: Tip) -> Result<(), BackupError> {
         self.check_source()?;
+        // The node of a copy may have started since the source was admitted.
+        let addresses = self.check_addresses()?;
         let is_in_same_term = self.tip().is_some_and(|tip| tip.term == position.term);
         match self.tip() {
             Some(tip) if !tip.agrees_with(position) => {
@@ -267,9 +293,10 @@ impl<'o> Destination<'o> {
         }
         // `recover_tip` finds only chunks, and a base has no checksum.
         match is_in_same_term && position.checksum.is_some() && !self.is_manifest_due() {
-            true => self.check_manifest(),
-            false => self.write_manifest(),
+            true => self.check_manifest()?,
+            false => self.write_manifest()?,
         }
+        self.record_addresses(addresses)
     }
 
     /// Whether it is time to store the changes of the manifest.

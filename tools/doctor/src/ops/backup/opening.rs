@@ -58,8 +58,10 @@ impl<'o> Run<'o> {
         destination: &mut Destination<'_>,
         interrupt: &Interrupt,
     ) -> Result<Agreement, BackupError> {
+        let addresses = destination.check_addresses()?;
         self.presence.check(source, destination, interrupt)?;
         let agreement = agreement::compare(source, destination, interrupt)?;
+        destination.record_addresses(addresses.filter(|_| agreement == Agreement::Continues))?;
         let lacked = destination.tip().filter(|_| agreement == Agreement::Behind);
         self.report.publish_agreement(lacked.map(|tip| tip.index));
         Ok(agreement)

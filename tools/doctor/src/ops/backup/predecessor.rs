@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use super::BackupOptions;
+use super::{BackupOptions, addresses};
 use crate::inputs::backup::error::BackupError;
 use crate::inputs::backup::generations::{self, FIRST};
 use crate::inputs::backup::manifest::{self, MANIFEST_NAME};
@@ -50,7 +50,7 @@ impl Predecessor {
         let names: Vec<_> = objects.into_iter().map(|(name, _)| name).collect();
         self.store.delete(&names)?;
         self.store.clear_leftovers(&|_| true)?;
-        let small = [trial::NAME, MANIFEST_NAME].map(str::to_owned);
+        let small = [trial::NAME, addresses::NAME, MANIFEST_NAME].map(str::to_owned);
         self.store.delete(&small)?;
         Ok(names.len() as u64)
     }

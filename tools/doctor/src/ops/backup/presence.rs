@@ -1,7 +1,8 @@
-//! `Presence`: keeps a copy of a data directory out of the backup while its original is backed up.
+//! `Presence`: keeps a copy of a data directory out of the backup while its original is backed up. It is
+//! for the copies that `addresses` lets pass, such as one in another network with the same names.
 //!
-//! A copy has its original's ids, and its log continues the backup just as well. Only its *place*
-//! differs: the machine's boot, the device and the inode. A move or a reboot changes those too.
+//! Only the *place* of such a copy differs: the machine's boot, the device and the inode. A move or a
+//! reboot changes those too.
 //!
 //! So a run that follows records its directory's place in the backup. A run that finds another place
 //! there adds a challenge, and waits. The first run removes the challenge if its node is running. If

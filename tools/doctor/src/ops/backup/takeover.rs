@@ -1,4 +1,4 @@
-//! Gives a backup location to a recovered database, as a new generation.
+//! Gives a backup location to a recovered or moved database, as a new generation.
 //!
 //! 1. A claim goes into the manifest of the newest generation. A live uploader removes it, and so
 //!    refuses the takeover. No clocks are compared, and idle uploaders need no heartbeat.
@@ -21,7 +21,7 @@ use holdfast_files::Takeover;
 use super::agreement::Agreement;
 use super::destination::Destination;
 use super::sibling::{self, Depth};
-use super::{BackupOptions, IDLE_ROUNDS_MAX, agreement, status};
+use super::{BackupOptions, IDLE_ROUNDS_MAX, addresses, agreement, status};
 use crate::base::clock::{now_ms, utc_text};
 use crate::base::error::DoctorError;
 use crate::base::progress::Interrupt;
@@ -107,12 +107,7 @@ pub(crate) fn take_over(
     let outage_ms = lacked_until_ms.map_or(Ok(None), |at| outage_at(&*source, at, interrupt))?;
     let new = generations::open(&top, number.saturating_add(1), &options.access)?;
     let text = Root::successor_text(&root, &own_id, now_ms(), tip, outage_ms);
-    match new.swap(ROOT_NAME, None, text.as_bytes()) {
-        // Another node of this database has been faster, or only the response was lost.
-        Err(BackupError::Conflict { .. })
-            if manifest::log_id(&*new)?.is_some_and(|it| it == own_id) => {}
-        created => drop(created?),
-    }
+    begin_generation(&*new, &text, &own_id, options)?;
     tell_node(&top, &own_id, options)?;
     if let Some(end_ms) = lacked_until_ms {
         warn_of_lacked_writes(&earlier, end_ms);
@@ -141,6 +136,23 @@ fn end_generation(
     })?;
     manifest::allow_successors(top)?;
     close(store, own_id)
+}
+
+/// Step 4. The generation then gets this node's addresses, so that no copy can be its first uploader.
+fn begin_generation(
+    store: &dyn Store,
+    root: &str,
+    own_id: &str,
+    options: &BackupOptions,
+) -> Result<(), BackupError> {
+    match store.swap(ROOT_NAME, None, root.as_bytes()) {
+        // Another node of this database has been faster, or only the response was lost.
+        Err(BackupError::Conflict { .. })
+            if manifest::log_id(store)?.is_some_and(|it| it == own_id) => {}
+        created => drop(created?),
+    }
+    let own = addresses::of_source(&options.source)?;
+    own.map_or(Ok(()), |own| addresses::record(store, &own))
 }
 
 fn warn_of_second_database(id: &str) {
@@ -302,7 +314,7 @@ pub(super) fn taken_over(store: &dyn Store) -> BackupError {
 }
 
 /// Compares a source that has the backup's id. `None` if it may never continue that generation, as
-/// after a loss of data.
+/// after a loss of data, or at other addresses.
 fn compare(
     store: &Arc<dyn Store>,
     source: &dyn Timeline,
@@ -322,6 +334,10 @@ fn compare(
     let mut destination = Destination::open(store, Rc::default(), &options, source, interrupt)?;
     match agreement::compare(source, &mut destination, interrupt) {
         Err(BackupError::Diverged { .. }) => Ok(None),
+        Ok(Agreement::Continues) => match destination.check_addresses() {
+            Err(BackupError::Refused { .. }) => Ok(None),
+            checked => checked.map(|_| Some(Agreement::Continues)),
+        },
         compared => compared.map(Some),
     }
 }
