@@ -33,6 +33,7 @@ pub use node::restart_delay::is_election_timeout_record;
 pub use state::lease::Lease;
 pub use state::read_leases::{HolderId, ReadLeases};
 pub use state::status::{NodeState, PeerStatus, Status};
+pub use storage::term_history::FormerLog;
 pub use transport::announced::UPGRADE_ADVICE;
 pub use transport::repair::{Applicant, Condition, RepairRequest, Survivor, Verdict};
 pub use transport::standing::{COPY_FILE, FORCED_OUT_FILE};

@@ -8,12 +8,12 @@ use std::time::{Duration, Instant};
 use holdfast_engine::repairs::{Role, Stage};
 use holdfast_raft::{Applicant, Condition, ImportExpectation, RaftError, Verdict};
 use holdfast_wal::mutants::{Mutant, has};
-use tracing::{error, info, warn};
+use tracing::{error, warn};
 
-use super::RESTART_CODE;
+use super::{RESTART_CODE, old_files};
 use crate::node::core::{Core, Shared};
 use crate::node::files;
-use crate::platform::{clock, thread};
+use crate::platform::clock;
 use crate::raft_group::peer_options::is_applicant;
 use crate::raft_group::replication::ReplicationError;
 use crate::storage::marker::Marker;
@@ -87,7 +87,7 @@ pub(crate) async fn run(shared: Shared, mut applicant: Applicant) {
         tokio::time::sleep(ASK_INTERVAL).await;
         if may_have_old_files && is_repaired(&shared.borrow()) {
             may_have_old_files = false;
-            delete_old_files(dir.clone(), cluster_id()).await;
+            old_files::settle(&shared).await;
         }
         if !must_ask(&shared.borrow()) {
             continue;
@@ -97,7 +97,7 @@ pub(crate) async fn run(shared: Shared, mut applicant: Applicant) {
         let verdict = applicant.ask(Condition::Running).await;
         answers.log(&verdict);
         if verdict == Verdict::SetAside {
-            return restart_after(&shared, set_aside::order_intact).await;
+            return restart_after(&shared, set_aside::order).await;
         }
         let is_empty = cluster_id().is_none();
         if verdict > Verdict::Member && is_empty && !std::mem::replace(&mut has_marker, true) {
@@ -178,19 +178,11 @@ fn is_repaired(core: &Core) -> bool {
     let repair = core.group.keyspace().repairs.get(&raft.id());
     let stays_learner =
         repair.is_some_and(|it| (it.stage, it.role) == (Stage::Ended, Role::Learner));
-    own.is_some_and(|it| it.dir_id == replication.owner().log_id)
+    // A reload empties the keyspace, which says what volumes the node needs.
+    !core.group.is_loading()
+        && !core.group.is_reloading()
+        && own.is_some_and(|it| it.dir_id == replication.owner().log_id)
         && (stays_learner || members.voters.iter().all(|it| it.contains(&raft.id())))
-}
-
-async fn delete_old_files(dir: PathBuf, cluster_id: Option<[u8; 16]>) {
-    let deleting = thread::run("self-repair", move || {
-        set_aside::delete_replaced(&dir, cluster_id)
-    });
-    match deleting.await.flatten() {
-        Ok(0) => {}
-        Ok(_) => info!("this node is repaired, and has deleted the files that it had set aside"),
-        Err(error) => warn!(%error, "cannot delete the files that this node had set aside"),
-    }
 }
 
 /// The cluster has data, so this node must never help to form an empty one in its place.

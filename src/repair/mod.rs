@@ -1,7 +1,8 @@
 //! `holdfast-self-repair`: a node whose directory is empty, damaged or outdated is replaced without an
 //! operator. See "Self-repair" in `docs/internals/invariants.md`.
 //!
-//! - `applicant`: asks for this node's replacement, and deletes its old files afterwards
+//! - `applicant`: asks for this node's replacement
+//! - `old_files`: deletes its old files afterwards, if the cluster has their data
 //! - `leader`: answers such requests, and completes the repairs that have begun
 //! - `rules`: which repair may begin
 //! - `info`: the fields of INFO
@@ -11,6 +12,7 @@
 pub(crate) mod applicant;
 pub(crate) mod info;
 pub(crate) mod leader;
+mod old_files;
 mod rules;
 
 use std::rc::Rc;

@@ -26,7 +26,6 @@ use crate::platform::logging;
 use crate::raft_group::peer_options::is_applicant;
 use crate::repair::RESTART_CODE;
 use crate::repair::applicant::{ASK_INTERVAL, Answers};
-use crate::storage::marker::Markers;
 use crate::storage::set_aside;
 
 /// How long a signal that has been caught may take to reach its task.
@@ -58,7 +57,7 @@ pub(super) fn run(
         drop(signal(SignalKind::hangup()).map_err(ServerError::Runtime)?);
         let mut signals = Signals::catch().map_err(ServerError::Runtime)?;
         let ordered = async {
-            await_removal(applicant, &claim.anchor, claim.markers()).await?;
+            await_removal(applicant, &claim.anchor).await?;
             exit_on_signals().await;
             Ok(RESTART_CODE)
         };
@@ -82,11 +81,7 @@ pub(super) async fn exit_on_signals() {
 }
 
 /// Asks until the cluster has removed this directory, and makes the next start set it aside.
-pub(super) async fn await_removal(
-    applicant: &Applicant,
-    dir: &Anchor,
-    markers: Markers,
-) -> io::Result<()> {
+pub(super) async fn await_removal(applicant: &Applicant, dir: &Anchor) -> io::Result<()> {
     let asking = async {
         if has(Mutant::SetAsideBeforeRemoval) {
             return;
@@ -111,7 +106,7 @@ pub(super) async fn await_removal(
         () = asking => {}
         () = applicant.turn_peers_away() => {}
     }
-    set_aside::order(dir.checked_path(), markers)
+    set_aside::order(dir.checked_path())
 }
 
 /// Replaces this process by a new start with the same arguments and `umask`, so that no thread or memory

@@ -58,7 +58,7 @@ impl Marker {
     pub(crate) const INVITATION_DUE: Self = Self("invitation-due", 18);
     /// In a folder of files that are set aside: a self-repair has removed them from the cluster.
     pub(crate) const REPLACED: Self = Self("replaced", 19);
-    /// In place of [`Self::REPLACED`]: the node ran on these files, so they may have writes that the cluster lacks.
+    /// Beside [`Self::REPLACED`], or in its place: the files may have writes that the cluster lacks.
     pub(crate) const INTACT: Self = Self("intact", 20);
     /// The directory is a copy. Its note has the addresses of the original cluster. Raft sets it.
     pub(crate) const CLUSTER_COPY: Self = Self(holdfast_raft::COPY_FILE, 21);

@@ -1,5 +1,5 @@
-//! The folders to which `--rejoin` and a self-repair move a node's files. Only the unusable files of a
-//! self-repair are ever deleted, and a marker inside tells them apart.
+//! The folders to which `--rejoin` and a self-repair move a node's files. Only those of a self-repair
+//! are ever deleted, and a marker inside tells them apart.
 
 use std::fs;
 use std::io;
@@ -7,8 +7,9 @@ use std::path::{Path, PathBuf};
 
 use holdfast_wal::durable::sync_directory;
 
-use crate::storage::identity::{Identity, SET_ASIDE_PREFIX};
+use crate::storage::identity::{self, SET_ASIDE_PREFIX};
 use crate::storage::marker::{Marker, Markers};
+use crate::storage::snapshot::files::remove_if_exists;
 
 /// Where the files are collected. It gets its final name when the move is complete.
 pub(crate) fn staging_folder(dir: &Path) -> PathBuf {
@@ -16,78 +17,49 @@ pub(crate) fn staging_folder(dir: &Path) -> PathBuf {
 }
 
 /// Makes the next start set the files aside. The cluster must have removed this directory.
-///
-/// An outdated directory is kept, because the leader may know only an old copy of it that has gone
-/// another way. It takes the place of the one before it, or a disk that loses writes would fill up.
-pub(crate) fn order(dir: &Path, markers: Markers) -> io::Result<()> {
-    if markers.has(Marker::OUTDATED) {
-        for folder in replaced_folders(dir)? {
-            Marker::OUTDATED.remove(&folder)?;
-        }
-    }
-    stage(dir, Marker::REPLACED)
-}
-
-/// Like [`order`], but the files are never deleted. A leader on old copies can have other entries with
-/// the same terms and indexes, so its order does not prove that the cluster has their writes.
-pub(crate) fn order_intact(dir: &Path) -> io::Result<()> {
-    stage(dir, Marker::INTACT)
-}
-
-fn stage(dir: &Path, marker: Marker) -> io::Result<()> {
+pub(crate) fn order(dir: &Path) -> io::Result<()> {
     let staging = staging_folder(dir);
     holdfast_wal::create_directory(&staging)?;
-    marker.set(&staging)
+    Marker::REPLACED.set(&staging)
 }
 
-/// Deletes what each [`order`] in this cluster has set aside. Returns the number of folders.
-///
-/// Those of a former cluster may be newer than the backup or the survivor that this one began with.
-pub(crate) fn delete_replaced(dir: &Path, cluster_id: Option<[u8; 16]>) -> io::Result<usize> {
-    let mut count = 0;
-    for folder in replaced_folders(dir)? {
-        // An interrupted deletion may have taken the identity.
-        let is_own = |found: Option<Identity>| found.is_none_or(|it| it.cluster_id == cluster_id);
-        if !is_kept(Markers::read(&folder)?) && Identity::load(&folder, None).is_ok_and(is_own) {
-            delete(&folder)?;
-            sync_directory(dir)?;
-            count += 1;
-        }
-    }
-    Ok(count)
-}
-
-/// Whether a folder with these markers has readable files, which stay after the repair.
-pub(crate) const fn is_kept(markers: Markers) -> bool {
-    markers.has(Marker::INTACT) || markers.has(Marker::OUTDATED)
-}
-
-fn replaced_folders(dir: &Path) -> io::Result<Vec<PathBuf>> {
+/// The folders that have their final names, oldest first.
+pub(crate) fn folders(dir: &Path) -> io::Result<Vec<PathBuf>> {
     let mut folders = Vec::new();
     for entry in dir.read_dir()? {
         let entry = entry?;
         let (name, folder) = (entry.file_name(), entry.path());
         if name.to_string_lossy().starts_with(SET_ASIDE_PREFIX)
-            && entry.file_type()?.is_dir()
+            && folder.is_dir()
             && folder != staging_folder(dir)
-            && Marker::REPLACED.is_set(&folder)
         {
             folders.push(folder);
         }
     }
+    folders.sort();
     Ok(folders)
 }
 
-/// The marker goes last, so that a later attempt finishes an interrupted one.
-fn delete(folder: &Path) -> io::Result<()> {
+/// Whether a self-repair has made a folder with these markers.
+pub(crate) const fn is_of_repair(markers: Markers) -> bool {
+    markers.has(Marker::REPLACED) || markers.has(Marker::INTACT)
+}
+
+/// Deletes a self-repair's folder. The identity goes first and the markers last, so that a later
+/// attempt recognizes an interrupted one.
+pub(crate) fn delete(folder: &Path) -> io::Result<()> {
+    remove_if_exists(&identity::path(folder))?;
+    sync_directory(folder)?;
+    let markers = [Marker::REPLACED, Marker::INTACT].map(|it| it.path(folder));
     for entry in folder.read_dir()? {
         let entry = entry?;
         if entry.file_type()?.is_dir() {
             fs::remove_dir_all(entry.path())?;
-        } else if entry.path() != Marker::REPLACED.path(folder) {
+        } else if !markers.contains(&entry.path()) {
             fs::remove_file(entry.path())?;
         }
     }
     sync_directory(folder)?;
-    fs::remove_dir_all(folder)
+    fs::remove_dir_all(folder)?;
+    sync_directory(holdfast_wal::durable::directory_of(folder))
 }

@@ -75,7 +75,7 @@ pub use options::{Create, Failure, OnDamage, WalOptions};
 pub use record::{Checkpoint, PAYLOAD_BYTES_MAX, Record};
 pub use reread::Damage;
 pub use rotation::Rotation;
-pub use salvage::Salvage;
+pub use salvage::{Salvage, for_each_intact_record};
 pub use scrub::{Scrub, ScrubStage};
 pub use segment::{SegmentHeader, is_unfinished_name};
 pub use segments::Frame;

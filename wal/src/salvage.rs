@@ -151,26 +151,53 @@ impl Salvage {
         if self.lacks_header {
             visit(Step::Damage)?;
         }
-        for scan in &self.runs {
-            let mut frames = scan.frames();
-            loop {
-                let Ok(frame) = frames.next()? else {
-                    visit(Step::Damage)?;
-                    if frames.pass_damage()? {
-                        continue;
-                    }
-                    break;
-                };
-                for item in frame.records() {
-                    let (group, record) = item?;
-                    if group == self.group {
-                        visit(Step::Record(record))?;
-                    }
+        for_each_step(&self.runs, self.group, visit)
+    }
+}
+
+/// Visits the records of a group in every intact frame of the log in `directory`, in order.
+///
+/// # Errors
+/// `Io`, or `Newer` for a record of an unknown kind.
+pub fn for_each_intact_record(
+    directory: &Path,
+    log_id: [u8; 16],
+    group: GroupId,
+    mut visit: impl FnMut(Record),
+) -> Result<(), WalError> {
+    let (runs, _) = readable_runs(&Folder(directory.to_owned()), log_id)?;
+    for_each_step(&runs, group, |step| {
+        if let Step::Record(record) = step {
+            visit(record);
+        }
+        Ok(())
+    })
+}
+
+fn for_each_step(
+    runs: &[Scan],
+    wanted: GroupId,
+    mut visit: impl FnMut(Step) -> Result<(), WalError>,
+) -> Result<(), WalError> {
+    for scan in runs {
+        let mut frames = scan.frames();
+        loop {
+            let Ok(frame) = frames.next()? else {
+                visit(Step::Damage)?;
+                if frames.pass_damage()? {
+                    continue;
+                }
+                break;
+            };
+            for item in frame.records() {
+                let (group, record) = item?;
+                if group == wanted {
+                    visit(Step::Record(record))?;
                 }
             }
         }
-        Ok(())
     }
+    Ok(())
 }
 
 /// Follows the records, and keeps the entries that continue the snapshot.

@@ -4,6 +4,8 @@
 //!
 //! The history may have gaps, and the file may be lost. That only leaves a contradiction unnoticed.
 
+mod former;
+
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
@@ -15,6 +17,8 @@ use serde::{Deserialize, Serialize};
 use crate::storage::log_store::LogStore;
 use crate::types::runtime::run_blocking;
 use crate::types::{EntryPayload, LogId};
+
+pub use former::FormerLog;
 
 /// The file in the data directory, and the one from which it is renamed.
 pub(crate) const FILES: [&str; 2] = ["committed-terms", "committed-terms.tmp"];
@@ -50,6 +54,10 @@ impl Run {
 
     pub(crate) const fn term(&self) -> u64 {
         self.term
+    }
+
+    fn has(&self, term: u64, index: u64) -> bool {
+        self.term == term && (self.first..=self.last).contains(&index)
     }
 
     /// The first index of this run that cannot be in one log with `other`.
@@ -134,8 +142,7 @@ impl TermHistory {
 
     /// Whether this node knows that the entry is committed.
     pub(crate) fn contains(&self, term: u64, index: u64) -> bool {
-        let has_entry = |it: &Run| it.term == term && (it.first..=it.last).contains(&index);
-        self.runs().iter().any(has_entry)
+        self.runs().iter().any(|it| it.has(term, index))
     }
 
     /// Continues with the history of a snapshot that ends at `index` and has been installed.

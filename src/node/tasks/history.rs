@@ -4,10 +4,12 @@
 //! 2. A snapshot covers every entry before that segment.
 //! 3. The log is purged up to the snapshot, and the old segments are wiped or removed.
 //! 4. The older snapshots, their volumes and the history are removed. The new snapshot becomes the first base.
+//! 5. Files that were set aside may be a last copy, so the purge stays incomplete until they are gone.
 //!
 //! Clients are served throughout. After a crash or a failure, a logged purge starts again.
 
 use std::io;
+use std::path::{Path, PathBuf};
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -28,9 +30,9 @@ use crate::platform::thread;
 use crate::raft_group::clock::leader_wall_ms;
 use crate::raft_group::purges;
 use crate::raft_group::snapshots::{self, Purpose};
-use crate::storage::data_files;
 use crate::storage::history::{History, records};
-use crate::storage::snapshot::files;
+use crate::storage::snapshot::{dump, files};
+use crate::storage::{data_files, set_aside};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// The pause before a failed purge is tried again.
@@ -47,6 +49,20 @@ enum PurgeError {
     Snapshot,
     #[error("cannot remove the files: {0}")]
     Files(#[from] io::Error),
+    #[error(
+        "{} was set aside, and may hold deleted data; move it off this machine if it is the only copy of something, and otherwise delete it",
+        .0.display()
+    )]
+    SetAside(PathBuf),
+}
+
+/// What a failed attempt leaves to the next one, with the time of its purge.
+#[derive(Default)]
+struct Progress {
+    /// A new scrub would cost another segment.
+    scrub: Option<(i64, Scrub)>,
+    /// Only files that were set aside are left.
+    erased_ms: Option<i64>,
 }
 
 /// Starts the history's thread once the data has loaded, and a purge if one is due. Called by the cron task.
@@ -69,7 +85,7 @@ pub(crate) fn plan(core: &Core) {
 /// Carries out each purge until the process exits.
 pub(crate) async fn run_purges(shared: Shared) {
     let due = Rc::clone(&shared.borrow().group.purges().due);
-    let mut unfinished = None;
+    let mut progress = Progress::default();
     loop {
         due.notified().await;
         if !purges::is_due(&shared.borrow().group) {
@@ -80,8 +96,10 @@ pub(crate) async fn run_purges(shared: Shared) {
             core.group.purges_mut().is_running = true;
             std::mem::take(&mut core.group.purges_mut().waiting)
         };
-        let result = purge(&shared, &clients, &mut unfinished).await;
-        unfinished.take_if(|_| !purges::is_pending(&shared.borrow().group));
+        let result = purge(&shared, &clients, &mut progress).await;
+        if !purges::is_pending(&shared.borrow().group) {
+            progress = Progress::default();
+        }
         finish(&mut shared.borrow_mut(), clients, &result);
         if result.is_err() {
             tokio::time::sleep(RETRY_INTERVAL).await;
@@ -89,11 +107,10 @@ pub(crate) async fn run_purges(shared: Shared) {
     }
 }
 
-/// `unfinished` keeps the scrub of a failed attempt, with the time of its purge. A new one would cost another segment.
 async fn purge(
     shared: &Shared,
     clients: &[(SessionId, Record)],
-    unfinished: &mut Option<(i64, Scrub)>,
+    progress: &mut Progress,
 ) -> Result<(), PurgeError> {
     if shared.borrow().group.replication().is_log_full() {
         return Err(PurgeError::LogFull);
@@ -107,6 +124,26 @@ async fn purge(
         .await?;
     }
     let time_ms = shared.borrow().group.keyspace().last_purge_ms;
+    if progress.erased_ms != Some(time_ms) {
+        erase(shared, time_ms, &mut progress.scrub).await?;
+        *progress = Progress {
+            scrub: None,
+            erased_ms: Some(time_ms),
+        };
+    }
+    let config = shared.borrow().config.clone();
+    let completing = move || complete(&config.dir, &config.dump_file, time_ms);
+    thread::run("purge", completing).await??;
+    shared.borrow_mut().group.purges_mut().completed_ms = time_ms;
+    Ok(())
+}
+
+/// Steps 1 to 4.
+async fn erase(
+    shared: &Shared,
+    time_ms: i64,
+    unfinished: &mut Option<(i64, Scrub)>,
+) -> Result<(), PurgeError> {
     warn!("purging the history");
     unfinished.take_if(|(started_for_ms, _)| *started_for_ms != time_ms);
     let start = || (time_ms, shared.borrow().group.raft().wal().scrub());
@@ -120,9 +157,23 @@ async fn purge(
     }
     snapshots::purge_through_newest(&mut shared.borrow_mut().group);
     until(shared, |_| scrub.advance() == ScrubStage::Done).await?;
-    remove_files(shared, index, time_ms).await?;
-    shared.borrow_mut().group.purges_mut().completed_ms = time_ms;
-    Ok(())
+    Ok(remove_files(shared, index).await?)
+}
+
+/// Records the purge, unless files that it has not reached are left.
+fn complete(dir: &Path, dump_file: &str, time_ms: i64) -> Result<(), PurgeError> {
+    let mut left = set_aside::folders(dir)?;
+    // A new directory repeats the last purge, which the old one may have carried out.
+    left.retain(|folder| records::last_purge_ms(folder) < time_ms);
+    match left
+        .into_iter()
+        .chain(dump::damaged(dir, dump_file)?)
+        .next()
+    {
+        Some(path) => Err(PurgeError::SetAside(path)),
+        None if time_ms == 0 => Ok(()),
+        None => Ok(records::note_purge(dir, time_ms)?),
+    }
 }
 
 /// On the leader, tells all nodes to purge. Returns the batch that does.
@@ -183,7 +234,7 @@ async fn until(shared: &Shared, mut is_met: impl FnMut(&Core) -> bool) -> Result
     }
 }
 
-async fn remove_files(shared: &Shared, index: u64, time_ms: i64) -> io::Result<()> {
+async fn remove_files(shared: &Shared, index: u64) -> io::Result<()> {
     let history = shared.borrow().group.snapshots().history().cloned();
     let dir = shared.borrow().config.dir.clone();
     let dump_file = shared.borrow().config.dump_file.clone();
@@ -194,12 +245,7 @@ async fn remove_files(shared: &Shared, index: u64, time_ms: i64) -> io::Result<(
         let removed = history.map_or(Ok(()), |history| history.purge(index));
         let removed = removed.and_then(|()| files::remove_kept_dumps(&dir, &dump_file, owner));
         let removed = removed.and_then(|()| data_files::remove_torn_copies(&dir));
-        let removed = removed.and_then(|()| volumes.collect());
-        let noted = removed.and_then(|()| match time_ms {
-            0 => Ok(()),
-            _ => records::note_purge(&dir, time_ms),
-        });
-        drop(sender.send(noted));
+        drop(sender.send(removed.and_then(|()| volumes.collect())));
     })?;
     result.await.map_err(io::Error::other)?
 }
@@ -209,11 +255,13 @@ fn finish(core: &mut Core, clients: Vec<(SessionId, Record)>, result: &Result<()
     let reply = error.as_ref().map(|error| format!("ERR {error}"));
     let is_pending = purges::is_pending(&core.group);
     let purges = core.group.purges_mut();
+    let is_repeated = purges.error == error;
     (purges.is_running, purges.error) = (false, error.filter(|_| is_pending));
     match result {
         Ok(()) => warn!("the history was purged"),
-        // A logged purge is repeated, and a failed snapshot has its own alarm.
-        Err(error @ (PurgeError::NoQuorum | PurgeError::Snapshot)) => {
+        Err(PurgeError::SetAside(_)) if is_repeated => {}
+        // A logged purge is repeated. A failed snapshot, and files that stay aside, have their own alarms.
+        Err(error @ (PurgeError::NoQuorum | PurgeError::Snapshot | PurgeError::SetAside(_))) => {
             warn!(%error, "the purge of the history is incomplete");
         }
         Err(error) => error!(%error, "ALARM: the purge of the history is incomplete"),

@@ -124,9 +124,9 @@ impl Setup {
             else {
                 return Err(error);
             };
-            let (dir, markers) = (claim.anchor.clone(), claim.markers());
+            let dir = claim.anchor.clone();
             self.wait(Some(error.to_string()), async move {
-                let ordered = self_repair::await_removal(&applicant, &dir, markers).await;
+                let ordered = self_repair::await_removal(&applicant, &dir).await;
                 Err(ordered.map_or_else(|it| Exit::Failed(it.to_string()), |()| Exit::Restart))
             })
         })

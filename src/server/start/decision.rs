@@ -193,7 +193,7 @@ impl Plan {
             }
             Staging::Nobody => {}
             Staging::Rejoin => refuse_if(!flags.rejoin, Refusal::UnfinishedRejoin)?,
-            Staging::Repair { .. } => {
+            Staging::Repair => {
                 refuse_if(!facts.role.is_member(), Refusal::RepairWithoutCluster)?;
                 self.push(Set(Marker::REPLACEMENT));
                 if take(&mut self.flags.import) {

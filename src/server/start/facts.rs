@@ -12,7 +12,7 @@ use super::questions::Survey;
 use crate::migration::import;
 use crate::raft_group::peer_options::{Findings, is_applicant};
 use crate::storage::data_files::{self, LOG_DIRECTORY};
-use crate::storage::identity::{self, Identity, IdentityError, SET_ASIDE_PREFIX, failed};
+use crate::storage::identity::{self, Identity, IdentityError, failed};
 use crate::storage::marker::{Marker, Markers};
 use crate::storage::{newer, set_aside};
 
@@ -97,10 +97,8 @@ pub(super) enum Staging {
     #[default]
     Nobody,
     Rejoin,
-    /// The cluster has removed this directory. Files that are kept outlast the repair.
-    Repair {
-        is_kept: bool,
-    },
+    /// The cluster has removed this directory.
+    Repair,
 }
 
 impl Facts {
@@ -145,7 +143,7 @@ impl Directory {
             return Err(IdentityError::Newer { path, source });
         }
         let mut found = Self::of_node(dir, config.node_id)?;
-        found.staging = staging(dir, found.markers).map_err(failed("list", dir))?;
+        found.staging = staging(dir).map_err(failed("list", dir))?;
         found.has_files = !files_to_move(config)?.is_empty();
         if !matches!(found.identity, Stored::Nothing | Stored::Unusable) {
             let level = identity::format_level(dir)?;
@@ -208,27 +206,19 @@ pub(super) fn files_to_move(config: &Config) -> Result<Vec<PathBuf>, IdentityErr
     Ok(paths)
 }
 
-fn staging(dir: &Path, markers: Markers) -> io::Result<Staging> {
+fn staging(dir: &Path) -> io::Result<Staging> {
     let folder = set_aside::staging_folder(dir);
     if !folder.exists() || folder.read_dir()?.next().is_none() {
         return Ok(Staging::Nobody);
     }
-    let staged = Markers::read(&folder)?;
-    if !staged.has(Marker::REPLACED) && !staged.has(Marker::INTACT) {
-        return Ok(Staging::Rejoin);
-    }
-    let is_kept = set_aside::is_kept(staged) || set_aside::is_kept(markers);
-    Ok(Staging::Repair { is_kept })
+    Ok(match set_aside::is_of_repair(Markers::read(&folder)?) {
+        true => Staging::Repair,
+        false => Staging::Rejoin,
+    })
 }
 
 fn earlier_data(dir: &Path) -> Option<PathBuf> {
-    let entries = dir.read_dir().ok()?.flatten();
-    let is_set_aside = |name: &str| name.starts_with(SET_ASIDE_PREFIX);
     let is_new = |folder: &Path| Directory::of_node(folder, None).is_ok_and(|it| it.is_new());
-    entries
-        .filter(|it| it.file_name().to_str().is_some_and(is_set_aside))
-        .map(|it| it.path())
-        .filter(|it| *it != set_aside::staging_folder(dir))
-        .filter(|it| it.join(LOG_DIRECTORY).is_dir() && !is_new(it))
-        .max()
+    let mut folders = set_aside::folders(dir).ok()?.into_iter();
+    folders.rfind(|it| it.join(LOG_DIRECTORY).is_dir() && !is_new(it))
 }

@@ -5,7 +5,7 @@ use std::path::Path;
 use holdfast_config::Config;
 use holdfast_engine::level::FormatLevel;
 use holdfast_raft::{RaftError, UPGRADE_ADVICE};
-use tracing::{error, warn};
+use tracing::warn;
 
 use super::decision::{Notice, Objection, Obstacle, Plan, Refusal};
 use super::facts::{Facts, Staging, Stored};
@@ -233,15 +233,10 @@ pub(super) fn announce_obstacle(config: &Config, plan: &Plan) {
 pub(super) fn announce_set_aside(config: &Config, reason: Staging, folder: &Path) {
     let (aside, id) = (folder.display(), config.node_id.unwrap_or(DEFAULT_NODE_ID));
     match reason {
-        Staging::Repair { is_kept: true } => error!(
+        Staging::Repair => warn!(
             %aside,
-            "ALARM: this node's files were set aside because they do not match its cluster; they are \
-             intact, and are kept; if nodes were started on old copies, these files may have the only copy of \
-             acknowledged writes (\"Old copies\" in docs/runbooks/lost-disk.md); otherwise delete that folder"
+            "this node's files were set aside; once it is repaired, it deletes them if the cluster has all their data"
         ),
-        Staging::Repair { is_kept: false } => {
-            warn!(%aside, "this node's files were set aside, and are deleted once it is repaired");
-        }
         Staging::Rejoin | Staging::Nobody => warn!(
             %aside,
             "this node's files were set aside; run RAFT REPLACE {id} with this node's address on the leader, or RAFT ADD if the node was removed"

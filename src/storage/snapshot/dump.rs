@@ -1,19 +1,23 @@
 //! The file that `dbfilename` names: a copy of the newest snapshot, for backup tools.
 //!
 //! As with Redis, operators copy it from a stopped node, and put one back to restore it. So an orderly stop removes it
-//! unless it is current, and a start refuses a file that the node did not leave there.
+//! unless it is current, and a start refuses a file that the node did not leave there. One that no server could load stops
+//! no start, and is set aside.
 //!
 //! An old dump of this node looks like one that the node has not renewed. So the identity file has a note of the last
 //! dump, in an extended attribute. Copies and some file systems lack it.
 
 use std::fs::{self, File};
-use std::io::{self, Read as _};
-use std::os::unix::fs::MetadataExt as _;
-use std::path::Path;
+use std::io;
+use std::os::unix::fs::{FileExt as _, MetadataExt as _};
+use std::path::{Path, PathBuf};
 
+use holdfast_formats::FormatError;
+use holdfast_metadata::SnapshotFields;
 use holdfast_wal::durable::{self, sync_directory};
+use holdfast_wal::is_media_error;
 use rustix::fs::{XattrFlags, getxattr, removexattr, setxattr};
-use tracing::{debug, info, warn};
+use tracing::{debug, error, info, warn};
 
 use super::files::{self, read_position, remove_if_exists};
 use super::position::LogPosition;
@@ -23,17 +27,20 @@ use crate::storage::marker::Marker;
 const ATTRIBUTE: &str = "user.holdfast.dump";
 /// The note that the node has left no dump.
 const ABSENT: &str = "none";
+const DAMAGED_SUFFIX: &str = "damaged";
 /// The longest note: a file name, a log id and a log index.
 const NOTE_BYTES_MAX: usize = 512;
 /// This many bytes at the start of a snapshot contain several of its `hf-` fields.
-const FIELDS_BYTES: u64 = 256;
+const FIELDS_BYTES: usize = 256;
 
 /// Who has put a dump into the directory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Author {
     Node,
-    /// It may be the node's own, damaged or not renewed.
+    /// It may be the node's own, and not renewed.
     Unknown,
+    /// Its start cannot be read, so it may be anybody's.
+    Illegible,
     Operator,
 }
 
@@ -60,20 +67,20 @@ fn predates_import(dir: &Path, name: &str) -> bool {
 /// # Errors
 /// An I/O error.
 pub(crate) fn settle_at_start(dir: &Path, name: &str) -> io::Result<()> {
-    if author(dir, name).is_some_and(|it| it != Author::Node) {
-        set_aside(dir, name)?;
+    if let Some(author) = author(dir, name).filter(|it| *it != Author::Node) {
+        set_aside(dir, name, author)?;
     }
     note(dir, name);
     Ok(())
 }
 
-/// Sets the file `name` aside if it is an operator's, because it may be the only copy of something.
+/// Sets the file `name` aside if it is an operator's or damaged, because it may be the only copy of something.
 ///
 /// # Errors
 /// An I/O error.
 pub(crate) fn make_way(dir: &Path, name: &str) -> io::Result<()> {
-    if author(dir, name) == Some(Author::Operator) {
-        set_aside(dir, name)?;
+    if let Some(author @ (Author::Operator | Author::Illegible)) = author(dir, name) {
+        set_aside(dir, name, author)?;
     }
     // After a crash, that note must not stand beside the new dump.
     let identity = identity::path(dir);
@@ -109,13 +116,28 @@ pub(crate) fn remove_if_stale(dir: &Path, name: &str, log_end: u64) -> io::Resul
         Ok(index) => index.saturating_add(1) < log_end && Some(index) <= newest,
         Err(_) => true,
     };
-    if is_stale && author(dir, name).is_some_and(|it| it != Author::Operator) {
+    if is_stale && matches!(author(dir, name), Some(Author::Node | Author::Unknown)) {
         info!(path = %path.display(), "removing the dump, which lacks later writes; SHUTDOWN SAVE leaves a current one");
         fs::remove_file(&path)?;
         sync_directory(dir)?;
         note(dir, name);
     }
     Ok(())
+}
+
+/// The damaged dumps that were set aside.
+///
+/// # Errors
+/// The directory cannot be read.
+pub(crate) fn damaged(dir: &Path, name: &str) -> io::Result<Vec<PathBuf>> {
+    let (prefix, mut found) = (format!("{name}.{DAMAGED_SUFFIX}-"), Vec::new());
+    for entry in dir.read_dir()? {
+        let entry = entry?;
+        if entry.file_name().to_string_lossy().starts_with(&prefix) {
+            found.push(entry.path());
+        }
+    }
+    Ok(found)
 }
 
 /// `None` if there is no such file.
@@ -130,7 +152,7 @@ fn author(dir: &Path, name: &str) -> Option<Author> {
     let Ok(stored) = read_position(&path) else {
         return Some(match (looks_damaged(&path), linked) {
             (true, Some(_)) => Author::Node,
-            (true, None) => Author::Unknown,
+            (true, None) => Author::Illegible,
             (false, _) => Author::Operator,
         });
     };
@@ -153,11 +175,21 @@ fn author(dir: &Path, name: &str) -> Option<Author> {
     })
 }
 
-/// Tells a snapshot with a damaged start from another server's file.
+/// Tells a file with a damaged start from another server's file, which may be of a newer version.
 fn looks_damaged(path: &Path) -> bool {
-    let mut start = Vec::new();
-    let read = File::open(path).and_then(|it| it.take(FIELDS_BYTES).read_to_end(&mut start));
-    read.is_ok() && (start.windows(3).any(|it| it == b"hf-") || start.iter().all(|it| *it == 0))
+    let Ok(file) = File::open(path) else {
+        return false;
+    };
+    let mut fields = SnapshotFields::default();
+    let is_unreadable = match fields.read_head(&file, file.metadata().ok().map(|it| it.len())) {
+        Ok(()) | Err(FormatError::Version { .. } | FormatError::Unsupported { .. }) => false,
+        Err(FormatError::Io { source, .. }) => is_media_error(&source),
+        Err(_) => true,
+    };
+    let mut start = [0; FIELDS_BYTES];
+    let has_own_field =
+        file.read_at(&mut start, 0).is_ok() && start.windows(3).any(|it| it == b"hf-");
+    is_unreadable || has_own_field
 }
 
 fn fingerprint(stored: &LogPosition) -> String {
@@ -194,17 +226,28 @@ fn note(dir: &Path, name: &str) {
     let _ = removexattr(dir, ATTRIBUTE);
 }
 
-/// Renames the file `name`, and says how to load it.
-fn set_aside(dir: &Path, name: &str) -> io::Result<()> {
+/// Renames the file `name`, and says what to do with it.
+fn set_aside(dir: &Path, name: &str, author: Author) -> io::Result<()> {
     let found = dir.join(name);
-    // A purge of the history deletes this log's snapshots among the `kept` files.
-    let suffix = read_position(&found).map_or("kept", |_| "saved");
+    let suffix = match author {
+        Author::Illegible => DAMAGED_SUFFIX,
+        // A purge of the history deletes this log's snapshots among the `kept` files.
+        _ => read_position(&found).map_or("kept", |_| "saved"),
+    };
     let kept = files::unused_path(dir, &format!("{name}.{suffix}"));
     fs::rename(&found, &kept)?;
-    warn!(
-        found = %found.display(), kept = %kept.display(),
-        "`dbfilename` names a file that this node did not put there; it was not loaded, but set aside; to use \
-         its data, start a node on an empty directory with --import and the new path; otherwise delete it"
-    );
+    let (found, kept) = (found.display(), kept.display());
+    match author {
+        Author::Illegible => error!(
+            %found, %kept,
+            "ALARM: `dbfilename` names a damaged file, which was set aside; this node does not need it; check the \
+             disk; if you have put it there, `holdfast-doctor repair` may save its data for --import"
+        ),
+        _ => warn!(
+            %found, %kept,
+            "`dbfilename` names a file that this node did not put there; it was not loaded, but set aside; to use \
+             its data, start a node on an empty directory with --import and the new path; otherwise delete it"
+        ),
+    }
     sync_directory(dir)
 }

@@ -340,13 +340,13 @@ mod tests {
     }
 
     #[test]
-    fn a_foreign_dump_is_set_aside() {
+    fn an_unreadable_dump_is_set_aside() {
         let dir = tempfile::tempdir().expect("a temporary directory");
         let dir = dir.path();
         for number in 1..=2 {
             fs::write(dir.join("dump.rdb"), b"theirs").expect("written");
             write_image(dir, "dump.rdb", b"ours").expect("written");
-            let kept = dir.join(format!("dump.rdb.kept-{number}"));
+            let kept = dir.join(format!("dump.rdb.damaged-{number}"));
             assert_eq!(fs::read(kept).expect("a file"), b"theirs");
             assert_eq!(fs::read(dir.join("dump.rdb")).expect("a file"), b"ours");
             fs::remove_file(dir.join("dump.rdb")).expect("removed");

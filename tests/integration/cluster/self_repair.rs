@@ -6,6 +6,8 @@ use std::path::PathBuf;
 
 use crate::harness::{Host, await_service, eventually, files_with, flip, free_ports, position_in};
 
+const DELETED: &str = "has deleted the files that it had set aside";
+
 /// Three nodes that all have the key `balance`, the leader first.
 pub(super) fn repairing_cluster(options: &[&str]) -> [Host; 3] {
     let own = ["--holdfast-self-repair", "yes", "--logfile", "server.log"];
@@ -130,9 +132,38 @@ fn an_empty_node_returns_at_a_new_address_and_its_old_disk_meets_the_rate_limit(
     assert!(!lost.log().contains("update this node's `cluster` option"));
     await_field(&lost, "raft_voters:1,2,3");
     await_field(&two, "self_repair_halted:");
-    lost.await_log("they are intact, and are kept");
-    let kept = files_with(&lost.path("data"), "set-aside-").swap_remove(0);
-    assert!(kept.join("intact").exists() && !kept.join("replaced").exists());
+    lost.await_log(DELETED);
+}
+
+#[test]
+fn writes_that_the_cluster_lacks_stay_and_hold_up_a_purge() {
+    let [mut one, mut two, mut damaged] = repairing_cluster(&[]);
+    two.kill();
+    one.kill();
+    one.prelude = "cp -a data monday";
+    one.spawn(&[]);
+    let friday = "SET later written-on-friday";
+    eventually(friday, || damaged.client().ask(friday) == "OK");
+    one.kill();
+    damage(&mut damaged);
+    let old = log_id(&damaged);
+    one.prelude = "rm -r data && mv monday data";
+    for host in [&mut one, &mut two, &mut damaged] {
+        host.spawn(&[]);
+    }
+    await_repair(&damaged, old.as_deref(), "one-hundred");
+    damaged.await_log("ALARM: this node is repaired, but keeps");
+
+    let purge = "HOLDFAST HISTORY PURGE";
+    eventually(purge, || one.client().ask(purge) == "OK");
+    let shows = |text| damaged.client().ask("INFO persistence").contains(text);
+    eventually("it names the folder", || shows("set-aside-"));
+    assert!(shows("history_last_purge_time_ms:-1"));
+    let kept = files_with(&damaged.path("data"), "set-aside-").swap_remove(0);
+    let segment = fs::read(&files_with(&kept.join("wal"), ".seg")[0]).expect("a segment");
+    assert!(position_in(&segment, "written-on-friday").is_some());
+    fs::remove_dir_all(kept).expect("removed");
+    eventually("the purge ends", || shows("history_purge_in_progress:0"));
 }
 
 #[test]
@@ -264,7 +295,7 @@ fn after_a_forced_start_a_learner_stays_one_and_a_removed_node_stays_out() {
     repair(&mut learner, &[], "one-hundred");
     await_field(&survivor, &voters);
 
-    // A learner deletes old files too: all but those of its latest outdated directory.
+    // A learner deletes old files too, also the rest of an interrupted deletion.
     learner.kill();
     let (old, earlier) = (log_id(&learner), learner.path("data/set-aside-1"));
     fs::create_dir(&earlier).expect("created");
@@ -273,11 +304,9 @@ fn after_a_forced_start_a_learner_stays_one_and_a_removed_node_stays_out() {
     }
     learner.spawn(&[]);
     await_repair(&learner, old.as_deref(), "one-hundred");
-    learner.await_log("has deleted the files that it had set aside");
-    assert!(!earlier.exists());
-    let kept = files_with(&learner.path("data"), "set-aside-");
-    assert_eq!(kept.len(), 1);
-    assert!(kept[0].join("wal").exists());
+    eventually("the old files are gone", || {
+        files_with(&learner.path("data"), "set-aside-").is_empty()
+    });
     await_field(&survivor, &voters);
 }
 

@@ -171,6 +171,28 @@ fn an_install_goes_on_without_a_volume_that_its_sender_lacks() {
 }
 
 #[test]
+fn a_repaired_node_takes_the_last_copy_of_a_volume_from_its_old_files() {
+    let more = [SHORT_LOG, NO_HISTORY, "--holdfast-self-repair yes"];
+    let [leader, other, mut repaired] = cluster(&options(&more));
+    book_sale(&mut leader.client());
+    leave_behind(&leader);
+    for host in [&other, &repaired] {
+        await_volumes_of(&leader, host);
+        save(&mut host.client());
+    }
+    repaired.kill();
+    let lost = [&leader, &other].map(|it| volumes_in(it, "data").remove(0));
+    let intact = fs::read(&lost[0]).expect("a volume");
+    lost.iter().for_each(|it| flip(it, middle));
+    repaired.put("data/outdated", "");
+    repaired.spawn(&[]);
+    repaired.await_log("the sender of the snapshot lacks its volume");
+    leader.await_log(REPLACED);
+    assert!(fs::read(&lost[0]).expect("a volume") == intact);
+    repaired.await_log("has deleted the files that it had set aside");
+}
+
+#[test]
 fn a_rollback_of_a_drop_keeps_the_volumes() {
     let [deposed, mut leader, mut third] = cluster(&options(&[SHORT_LOG, NO_HISTORY]));
     let mut client = deposed.client();

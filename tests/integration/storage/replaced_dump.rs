@@ -111,6 +111,29 @@ fn a_running_node_sets_such_a_file_aside() {
 }
 
 #[test]
+fn a_damaged_dump_is_set_aside_and_holds_up_a_purge() {
+    for (damaged, byte, is_restarted) in [
+        (0..300, 0xff, true),
+        (9..300, 0xbf, true),
+        (0..300, 0, false),
+    ] {
+        let (mut host, mut bytes) = node_with_saved_dump(0);
+        bytes[damaged].fill(byte);
+        fs::write(host.path(DUMP), &bytes).expect("written");
+        if is_restarted {
+            stop(&mut host);
+            host.start(&LOGGED);
+        }
+        expect_kept(&host, &bytes);
+        let reply = host.client().ask("HOLDFAST HISTORY PURGE");
+        assert!(
+            reply.contains("dump.rdb.damaged-1 was set aside"),
+            "{reply}"
+        );
+    }
+}
+
+#[test]
 fn the_file_that_a_node_has_imported_from_its_directory_stops_no_start() {
     let mut host = Host::new("true");
     host.put(DUMP, "");

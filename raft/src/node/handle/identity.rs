@@ -5,7 +5,7 @@ use openraft::async_runtime::watch::WatchReceiver as _;
 
 use super::Raft;
 use crate::transport::LocalNode;
-use crate::{Node, PeerCheck};
+use crate::{FormerLog, Node, PeerCheck};
 
 impl Raft {
     /// Whether the latest membership names this node with its data directory.
@@ -15,6 +15,14 @@ impl Raft {
         let stored = &metrics.borrow_watched().membership_config;
         let own = stored.membership().get_node(&self.shared.node_id);
         own.is_some_and(|it| it.dir_id == self.shared.dir_id)
+    }
+
+    /// Whether the entries that this node has committed certainly include all writes of a directory that it had
+    /// before. Blocks.
+    #[must_use]
+    pub fn includes(&self, former: &FormerLog) -> bool {
+        let local = self.shared.local.as_ref();
+        local.is_some_and(|it| it.terms.includes(former))
     }
 
     /// The address at which clients may be told to find member `id`: the one in its record if that

@@ -64,7 +64,7 @@ impl Knowledge {
         hint.freeze()
     }
 
-    pub(super) fn decode(mut hint: Bytes) -> Self {
+    pub(crate) fn decode(mut hint: Bytes) -> Self {
         let mut committed = || {
             let term = hint.try_get_u64_le().ok()?;
             Some(LogId::new(term.into(), hint.try_get_u64_le().ok()?))

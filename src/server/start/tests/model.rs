@@ -145,8 +145,8 @@ impl World {
         self
     }
 
-    pub(super) fn ordered_to_repair(&self, is_kept: bool) -> Self {
-        self.with(|it| it.directory.staging = Staging::Repair { is_kept })
+    pub(super) fn ordered_to_repair(&self) -> Self {
+        self.with(|it| it.directory.staging = Staging::Repair)
     }
 }
 
@@ -346,10 +346,7 @@ impl Run {
     pub(super) fn futures(&self) -> Vec<World> {
         let mut futures = Vec::new();
         if self.asks_for_repair {
-            futures.push(
-                self.after
-                    .ordered_to_repair(self.after.directory.has(Marker::OUTDATED)),
-            );
+            futures.push(self.after.ordered_to_repair());
         }
         let (End::Serves(plan), Some(settled)) = (&self.end, self.settled()) else {
             return futures;
@@ -363,7 +360,7 @@ impl Run {
             futures.extend([
                 marked(Marker::OUTDATED),
                 marked(Marker::DIVERGED),
-                settled.ordered_to_repair(true),
+                settled.ordered_to_repair(),
             ]);
             futures.extend(is_empty.then(|| self.after.clone().after(&[Set(Marker::REPLACEMENT)])));
         } else if is_empty && (plan.flags.import || plan.flags.replicaof) {

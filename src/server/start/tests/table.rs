@@ -164,7 +164,7 @@ fn parse_world(text: &str) -> World {
         "damaged log" => world.with(|it| it.is_damaged = true),
         "damaged identity" => world.with(|it| it.directory.identity = Stored::Unusable),
         "half set aside" => world.with(|it| it.directory.staging = Staging::Rejoin),
-        "repair ordered" => world.ordered_to_repair(false),
+        "repair ordered" => world.ordered_to_repair(),
         "redis files" => world.with(|it| it.directory.foreign_data = Some(String::new())),
         "data set aside" => world.with(|it| it.directory.earlier_data = Some("aside".into())),
         _ => {
@@ -229,7 +229,7 @@ fn build(config: &Config, wanted: &Directory) {
         (wanted.identity == Stored::Unusable, identity::path(dir)),
         (wanted.staging == Staging::Rejoin, staging.join("clock")),
         (
-            matches!(wanted.staging, Staging::Repair { .. }),
+            wanted.staging == Staging::Repair,
             Marker::REPLACED.path(&staging),
         ),
         (wanted.foreign_data.is_some(), dir.join("appendonly.aof")),
