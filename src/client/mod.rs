@@ -13,7 +13,7 @@
 //! | `io_threads` | serves sockets on other threads |
 //! | `requests` | the records of unfinished commands, and their outcomes when a leader is lost |
 //! | `reply_queue`, `output_limits` | hold replies until their batch commits; bound them |
-//! | `registry`, `keys`, `refusal` | the command table; a command's keys; why one is refused |
+//! | `registry`, `calls`, `keys`, `refusal` | the command table; the commands that a line runs; a command's keys; why one is refused |
 //! | `acl`, `audit`, `redaction` | users and permissions; who did what; secrets that logs must not show |
 //! | `pubsub`, `tracking`, `pending_pushes` | subscriptions; client-side caching; their messages |
 //! | `pause`, `replicas`, `stats` | CLIENT PAUSE; Redis replicas; counters, command logs and hot keys |
@@ -26,6 +26,7 @@ pub mod acl;
 pub(crate) mod audit;
 mod backlog;
 pub(crate) mod blocked_timeout;
+pub(crate) mod calls;
 pub(crate) mod census;
 pub(crate) mod describe;
 pub(crate) mod filter;

@@ -6,6 +6,7 @@ mod metadata;
 use std::cell::{Cell, RefCell};
 use std::collections::HashMap;
 use std::hash::{BuildHasherDefault, Hasher};
+use std::iter::repeat_n;
 
 use holdfast_engine::Handler;
 use holdfast_engine::command::{
@@ -262,11 +263,21 @@ pub(crate) enum Found<'r> {
     UnknownSubcommand(&'r Registered),
 }
 
+impl<'r> Found<'r> {
+    pub(crate) const fn command(self) -> Option<&'r Registered> {
+        match self {
+            Self::Command(command) => Some(command),
+            Self::UnknownCommand | Self::UnknownSubcommand(_) => None,
+        }
+    }
+}
+
 /// All commands by name.
 #[derive(Debug)]
 pub(crate) struct Registry {
     all: Vec<Registered>,
-    ids_count: usize,
+    /// For each id, the index of its command or container.
+    by_id: Vec<usize>,
     by_name: HashMap<&'static [u8], usize, BuildHasherDefault<NameHasher>>,
     /// The index of the last command found. Clients tend to repeat the same command.
     latest: Cell<usize>,
@@ -331,10 +342,13 @@ impl Registry {
             .enumerate()
             .map(|(at, command)| (command.spec.name.as_bytes(), at))
             .collect();
+        let by_id = (all.iter().enumerate())
+            .flat_map(|(at, command)| repeat_n(at, 1 + command.subcommands.len()))
+            .collect();
         let registry = Self {
             all,
             by_name,
-            ids_count: ids.start,
+            by_id,
             latest: Cell::new(0),
             described: RefCell::default(),
         };
@@ -358,7 +372,14 @@ impl Registry {
 
     /// The exclusive upper bound of [`Registered::id`].
     pub(crate) const fn ids_count(&self) -> usize {
-        self.ids_count
+        self.by_id.len()
+    }
+
+    /// The command or subcommand with this [`Registered::id`].
+    pub(crate) fn with_id(&self, id: usize) -> &Registered {
+        let command = &self.all[self.by_id[id]];
+        let subcommand = (id - command.id).checked_sub(1);
+        subcommand.map_or(command, |at| &command.subcommands[at])
     }
 
     /// Looks up a command or subcommand (`get`, `config|get`), ignoring case.
@@ -422,6 +443,7 @@ mod tests {
         let subcommands = registry.iter().flat_map(|command| &command.subcommands);
         for command in registry.iter().chain(subcommands) {
             let name = command.full_name;
+            assert_eq!(registry.with_id(command.id).full_name, name);
             let logs = command.has(Flags::WRITE) || command.has(Flags::LOGGED);
             for flag in [Flags::READONLY, Flags::CHANGES_NOTHING, Flags::REPEATABLE] {
                 assert!(!(logs && command.has(flag)), "{name}");

@@ -1,16 +1,18 @@
 //! A session's open transaction, and the keys that it watches.
 
+use std::rc::Rc;
+
 use holdfast_engine::command::{ChannelUse, Flags, Reach};
 use holdfast_engine::keyspace::DatabaseIndex;
 
-use crate::client::registry::Registered;
-use crate::client::types::OwnedCommand;
+use crate::client::calls::{Call, Queued};
+use crate::client::registry::{Registered, Registry};
 
 /// The commands between MULTI and EXEC.
 #[derive(Debug, Default)]
 pub(crate) struct Transaction {
     /// The queued commands.
-    pub(crate) commands: Vec<OwnedCommand>,
+    pub(crate) commands: Vec<Queued>,
     /// Whether a command was refused while being queued. EXEC then fails.
     pub(crate) is_broken: bool,
     /// The size of the commands, counted against `holdfast-transaction-bytes-max`.
@@ -20,13 +22,14 @@ pub(crate) struct Transaction {
     pub(crate) writes: Writes,
     /// Whether a script is among them that may write.
     pub(crate) has_script: bool,
-    /// Whether one of them may call a ledger, as ASSERT can.
+    /// Whether one of them calls a ledger.
     pub(crate) has_ledger: bool,
 }
 
 impl Transaction {
-    /// Adds the requirements of a queued command.
-    pub(crate) const fn note(&mut self, command: &Registered) {
+    /// Queues a call, and adds its requirements. A broken transaction keeps only those.
+    pub(crate) fn push(&mut self, registry: &Rc<Registry>, call: &Call<'_>) {
+        let command = call.command;
         let more = Requirements::of(command);
         self.needs.memory |= more.memory;
         self.needs.writing |= more.writing;
@@ -36,8 +39,19 @@ impl Transaction {
         self.writes.to_ledger |= writes.to_ledger;
         self.writes.to_others |= writes.to_others;
         self.has_script |= command.has(Flags::RUNS_SCRIPT) && !command.has(Flags::READONLY);
-        self.has_ledger |=
-            matches!(command.rules.reach, Reach::Ledger) || command.has(Flags::MAKES_ATOMIC);
+        self.has_ledger |= call.inner.unwrap_or(command).rules.reach == Reach::Ledger;
+        if !self.is_broken {
+            self.commands.push(Queued::new(registry, call));
+        }
+    }
+
+    /// The first result of `look` for a command that the queue runs.
+    pub(crate) fn find_map<T>(
+        &self,
+        mut look: impl FnMut(&Registered, &[&[u8]]) -> Option<T>,
+    ) -> Option<T> {
+        let mut queued = self.commands.iter();
+        queued.find_map(|it| it.with(|call| call.find_map(&mut look)))
     }
 }
 

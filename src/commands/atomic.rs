@@ -8,7 +8,6 @@ use holdfast_engine::{Args, CommandError};
 
 use crate::client::session::Session;
 use crate::node::core::Core;
-use crate::node::exec::assertion;
 use crate::node::exec::atomic::{self, Scope};
 use crate::node::handlers::ServerHandler;
 
@@ -36,13 +35,13 @@ const ATOMIC: Command<ServerHandler> =
 const ASSERT: Command<ServerHandler> = Command::<ServerHandler>::new(
     "assert",
     Group::Transactions,
-    assert,
+    misplaced,
 )
 .arity(AtLeast(5))
 .flags(Flags::NO_SCRIPT.with(Flags::SAFE_TO_RETRY))
 .keys(&[KeySpec::PEEK])
 .flags(Flags::CHANGES_NOTHING)
-.flags(Flags::MAKES_ATOMIC)
+.flags(Flags::MAKES_ATOMIC.with(Flags::ASSERTS))
 .doc(
     "7.0.0",
     "That of the command",
@@ -80,12 +79,7 @@ fn atomic(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result
     Ok(())
 }
 
-fn assert(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<(), CommandError> {
-    // DEBUG can allow scripts to call any command.
-    if session.is_script || !core.execution.can_roll_back() {
-        return Err(AtomicError::AssertMisplaced.into());
-    }
-    assertion::execute(core, session, args.all())?;
-    session.out.reply.ok();
-    Ok(())
+/// Answers an ASSERT that is outside a transaction, or in a script that DEBUG allows any command.
+fn misplaced(_: &mut Core, _: &mut Session, _: &mut Args<'_>) -> Result<(), CommandError> {
+    Err(AtomicError::AssertMisplaced.into())
 }

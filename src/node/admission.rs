@@ -16,6 +16,7 @@ pub(crate) mod waiting;
 use holdfast_engine::command::Flags;
 
 use super::exec::{conditions, once};
+use crate::client::calls::Call;
 use crate::client::refusal::Refusal;
 use crate::client::registry::{Found, Registered, Registry};
 use crate::client::session::{NO_COMMAND, Session};
@@ -23,7 +24,7 @@ use crate::node::admission::checks::Request;
 use crate::node::core::Core;
 use crate::node::logins;
 
-/// Looks a command up and checks it.
+/// Resolves a line into its call, and checks that.
 ///
 /// # Errors
 /// The reason why the command cannot run.
@@ -32,9 +33,12 @@ pub(crate) fn admit<'r>(
     core: &mut Core,
     session: &mut Session,
     registry: &'r Registry,
-    arguments: &[&[u8]],
-) -> Result<&'r Registered, Refusal> {
-    let command = find(registry, arguments).inspect_err(|_| session.last_command = NO_COMMAND)?;
+    arguments: &'r [&'r [u8]],
+) -> Result<Call<'r>, Refusal> {
+    let Some(call @ Call { command, .. }) = Call::resolve(registry, arguments) else {
+        session.last_command = NO_COMMAND;
+        return Err(unknown(registry, arguments));
+    };
     // Set before the checks: ACL LOG and CLIENT LIST also name a command that is refused.
     session.last_command = command.full_name;
     if !session.may_run_commands() {
@@ -47,10 +51,9 @@ pub(crate) fn admit<'r>(
     }
     check(core, session, command, arguments).inspect_err(|_| session.count_rejected(command))?;
     if command.has(Flags::WRAPS_COMMAND) {
-        check_once(core, session, registry, arguments)
-            .inspect_err(|_| session.count_rejected(command))?;
+        check_once(core, session, &call).inspect_err(|_| session.count_rejected(command))?;
     }
-    Ok(command)
+    Ok(call)
 }
 
 /// The checks, in Redis's order.
@@ -83,33 +86,28 @@ fn check(
     request.check_session_mode()
 }
 
-#[inline]
-fn find<'r>(registry: &'r Registry, arguments: &[&[u8]]) -> Result<&'r Registered, Refusal> {
-    match registry.find(arguments) {
-        Found::Command(command) => Ok(command),
-        Found::UnknownCommand => Err(Refusal::unknown_command(arguments)),
+/// The refusal of a line that resolves to no command.
+#[cold]
+fn unknown(registry: &Registry, line: &[&[u8]]) -> Refusal {
+    match registry.find(line) {
         Found::UnknownSubcommand(container) => {
-            Err(Refusal::unknown_subcommand(container.spec.name, arguments))
+            Refusal::unknown_subcommand(container.spec.name, line)
         }
+        _ => Refusal::unknown_command(line),
     }
 }
 
 /// Checks a ONCE line, and the command that it wraps as if it had been sent alone.
 #[inline(never)]
-fn check_once(
-    core: &mut Core,
-    session: &Session,
-    registry: &Registry,
-    line: &[&[u8]],
-) -> Result<(), Refusal> {
-    once::admission::check_line(&core.config, session, line).map_err(Refusal::Once)?;
-    let [_, key, _, arguments @ ..] = line else {
+fn check_once(core: &mut Core, session: &Session, once: &Call<'_>) -> Result<(), Refusal> {
+    once::admission::check_line(&core.config, session, once.arguments).map_err(Refusal::Once)?;
+    let [_, key, _, arguments @ ..] = once.arguments else {
         return Ok(());
     };
     if arguments.is_empty() {
         return Ok(());
     }
-    let command = find(registry, arguments)?;
+    let command = (once.inner).ok_or_else(|| unknown(core.execution.registry(), arguments))?;
     once::admission::check_wrapped(key, command, arguments).map_err(Refusal::Once)?;
     check(core, session, command, arguments).inspect_err(|_| session.count_rejected(command))
 }

@@ -16,6 +16,7 @@ use holdfast_engine::keyspace::DatabaseIndex;
 use holdfast_net::Address;
 use holdfast_raft::{ClientLink, Status};
 
+use crate::client::calls::Call;
 use crate::client::refusal::Refusal;
 use crate::client::registry::Registered;
 use crate::client::requests::Wait;
@@ -104,10 +105,9 @@ pub(crate) fn is_plainly_local(
 pub(crate) fn check_slots(
     core: &Core,
     session: &Session,
-    command: &Registered,
-    line: &[&[u8]],
+    call: &Call<'_>,
 ) -> Result<(), ClusterError> {
-    shards::strict::check(core, session, command, line)
+    shards::strict::check(core, session, call)
 }
 
 /// Checks a command that a script calls. `script` is the placement of the script's keys so far, or
@@ -151,10 +151,9 @@ pub(crate) fn label_query_refusal(core: &Core, command: &Registered) -> Option<C
 pub(crate) fn stranger_objection(
     core: &Core,
     session: &Session,
-    command: &Registered,
-    line: &[&[u8]],
+    call: &Call<'_>,
 ) -> Option<Objection> {
-    shards::strangers::objection(core, session, command, line)
+    shards::strangers::objection(core, session, call)
 }
 
 /// Whether this node leads a group that knows no other shard.
@@ -217,13 +216,13 @@ pub(crate) fn may_be_stranger(core: &Core) -> bool {
 pub(crate) fn move_holds(
     core: &mut Core,
     session: &Session,
-    line: (&Registered, &[&[u8]]),
+    call: &Call<'_>,
     checked: &mut Result<(), ClusterError>,
 ) -> bool {
     core.features.shards.moves.is_pausing()
-        && shards::moves::clients::parks(core, session, line, checked)
+        && shards::moves::clients::parks(core, session, call, checked)
         || core.group.keyspace().is_staging()
-            && shards::moves::clients::parks_flush(core, session, line, checked)
+            && shards::moves::clients::parks_flush(core, session, call, checked)
 }
 
 /// Why a command that is blocked on this key must not time out during a slot move.
@@ -306,13 +305,8 @@ pub(crate) fn begin_sentinel_hold(core: &mut Core) {
 
 /// What the command must wait for, if it is such a held write.
 #[inline]
-pub(crate) fn sentinel_wait(
-    core: &mut Core,
-    session: &Session,
-    command: &Registered,
-    arguments: &[&[u8]],
-) -> Option<Wait> {
-    sentinel::handover::wait_of(core, session, command, arguments)
+pub(crate) fn sentinel_wait(core: &mut Core, session: &Session, call: &Call<'_>) -> Option<Wait> {
+    sentinel::handover::wait_of(core, session, call)
 }
 
 /// Whether any client's writes would still be held.

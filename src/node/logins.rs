@@ -21,6 +21,7 @@ use holdfast_wal::mutants::{Mutant, has};
 
 use crate::client::acl::rule::PasswordHash;
 use crate::client::acl::{DEFAULT_USER, User};
+use crate::client::calls::Call;
 use crate::client::forwarding::handback::SessionUpdate;
 use crate::client::forwarding::upstream::disconnect;
 use crate::client::refusal::Refusal;
@@ -30,7 +31,6 @@ use crate::client::session::{Reads, Session};
 use crate::node::access::{audit, users};
 use crate::node::cluster::introduction::passwords_digest;
 use crate::node::core::Core;
-use crate::node::exec::inspect;
 use crate::node::settings::password;
 use check::{Need, Outcome};
 
@@ -235,7 +235,7 @@ fn logged_rules(core: &Core, name: &[u8]) -> LoggedRules {
 
 /// Why a command needs current rules, if it does.
 fn need_of<'a>(core: &Core, session: &Session, line: &[&'a [u8]]) -> Option<Need<'a>> {
-    let Found::Command(command) = core.execution.registry().find(line) else {
+    let Some(call @ Call { command, .. }) = Call::resolve(core.execution.registry(), line) else {
         return (line == UNREAD).then_some(Need::Denial);
     };
     if command.has(Flags::NO_AUTH) {
@@ -248,7 +248,7 @@ fn need_of<'a>(core: &Core, session: &Session, line: &[&'a [u8]]) -> Option<Need
         }
     }
     let is_stale_read = session.reads == Reads::Stale && command.only_reads();
-    if !is_stale_read && is_in_doubt(core, session, command, line) {
+    if !is_stale_read && is_in_doubt(core, session, &call) {
         return Some(match command.has(Flags::LOCAL) {
             true => Need::LocalDenial,
             false => Need::Denial,
@@ -281,16 +281,10 @@ fn named_user<'a>(command: &Registered, line: &[&'a [u8]]) -> Option<&'a [u8]> {
 
 /// Whether this node would have the last word on a command: it denies it, or lets it pass without
 /// a login. The leader checks the permissions of a forwarded command again.
-fn is_in_doubt(core: &Core, session: &Session, command: &Registered, line: &[&[u8]]) -> bool {
-    let is_denied = |command, line| users::check(core, session, command, line).is_err();
-    if !session.is_authenticated || is_denied(command, line) {
-        return true;
-    }
-    let inner = inspect::inner_command_at(line).map(|at| &line[at..]);
-    inner.is_some_and(|line| {
-        let found = core.execution.registry().find(line);
-        matches!(found, Found::Command(command) if is_denied(command, line))
-    })
+fn is_in_doubt(core: &Core, session: &Session, call: &Call<'_>) -> bool {
+    let is_denied =
+        |it: &Registered, line: &[&[u8]]| users::check(core, session, it, line).is_err();
+    !session.is_authenticated || call.any(is_denied)
 }
 
 /// Judges an unconfirmed login by the current rules.

@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 
 use holdfast_config::Config;
 
-use crate::client::registry::Registered;
+use crate::client::calls::Call;
 use crate::client::requests::Wait;
 use crate::client::session::{ReplyMode, Session};
 use crate::node::core::Core;
@@ -85,31 +85,18 @@ pub(crate) fn is_holding(core: &Core) -> bool {
 
 /// What the command must wait for, if the hold applies to it.
 #[inline]
-pub(crate) fn wait_of(
-    core: &mut Core,
-    session: &Session,
-    command: &Registered,
-    arguments: &[&[u8]],
-) -> Option<Wait> {
+pub(crate) fn wait_of(core: &mut Core, session: &Session, call: &Call<'_>) -> Option<Wait> {
     core.features.sentinel.hold?;
-    wait_unless_over(core, session, command, arguments)
+    wait_unless_over(core, session, call)
 }
 
 #[cold]
-fn wait_unless_over(
-    core: &mut Core,
-    session: &Session,
-    command: &Registered,
-    arguments: &[&[u8]],
-) -> Option<Wait> {
+fn wait_unless_over(core: &mut Core, session: &Session, call: &Call<'_>) -> Option<Wait> {
     let length = core.config.sentinel.switch_hold;
     let is_over = |hold: &mut Hold| hold.remaining(length).is_zero();
     core.features.sentinel.hold.take_if(is_over);
     let hold = hold_of(core, session)?;
-    let writes =
-        |command: &Registered, line: &[&[u8]]| inspect::writes_or_publishes(core, command, line);
-    let registry = core.execution.registry();
-    let is_held = inspect::any_about_to_run(registry, session, command, arguments, writes);
+    let is_held = inspect::is_about_to_write(core, session, call);
     is_held.then(|| match hold.elected {
         Some(_) => Wait::SentinelHold(hold.remaining(length)),
         None => Wait::Transfer,

@@ -18,6 +18,7 @@ use tracing::error;
 
 use super::link::wire::Destination;
 use super::peers;
+use crate::client::calls::Call;
 use crate::client::keys;
 use crate::client::registry::Registered;
 use crate::client::session::Session;
@@ -213,16 +214,8 @@ pub(super) fn awaits_maps(core: &Core) -> bool {
 
 /// Checks an admitted command.
 #[cold]
-pub(crate) fn objection(
-    core: &Core,
-    session: &Session,
-    command: &Registered,
-    line: &[&[u8]],
-) -> Option<Objection> {
-    let registry = core.execution.registry();
-    if session.origin.is_internal()
-        || !inspect::any_about_to_run(registry, session, command, line, misleads)
-    {
+pub(crate) fn objection(core: &Core, session: &Session, call: &Call<'_>) -> Option<Objection> {
+    if session.origin.is_internal() || !inspect::any_about_to_run(session, call, misleads) {
         return None;
     }
     let Some(to) = mistaken_for(core) else {

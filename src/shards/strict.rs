@@ -10,11 +10,12 @@ use holdfast_engine::keyspace::DatabaseIndex;
 use holdfast_engine::number;
 
 use super::members::Member;
+use crate::client::calls::{Call, Queued};
 use crate::client::keys;
 use crate::client::registry::{Found, Registered, Registry, Run};
-use crate::client::session::{OwnedCommand, Reads, Session};
+use crate::client::session::{Reads, Session};
 use crate::node::core::Core;
-use crate::node::exec::{blocking, inspect, once};
+use crate::node::exec::{blocking, inspect};
 
 /// The slot that everything checked so far belongs to.
 #[derive(Clone, Copy, Debug, Default)]
@@ -29,15 +30,10 @@ impl Placement {
     pub(crate) fn of_script(registry: &Registry, line: &[&[u8]]) -> Self {
         let mut placement = Self::default();
         // Dispatch has refused or counted declared keys in several slots.
-        placement.add_line(registry, line).unwrap_or_default();
-        placement
-    }
-
-    fn add_line(&mut self, registry: &Registry, line: &[&[u8]]) -> Result<(), ClusterError> {
-        match registry.find(line) {
-            Found::Command(command) => self.add_command(command, line),
-            Found::UnknownCommand | Found::UnknownSubcommand(_) => Ok(()),
+        if let Found::Command(command) = registry.find(line) {
+            placement.add_command(command, line).unwrap_or_default();
         }
+        placement
     }
 
     fn add_command(&mut self, command: &Registered, line: &[&[u8]]) -> Result<(), ClusterError> {
@@ -89,13 +85,8 @@ pub(crate) fn is_plainly_local(
 ///
 /// # Errors
 /// What strict mode answers instead of running it.
-pub(crate) fn check(
-    core: &Core,
-    session: &Session,
-    command: &Registered,
-    line: &[&[u8]],
-) -> Result<(), ClusterError> {
-    let registry = core.execution.registry();
+pub(crate) fn check(core: &Core, session: &Session, call: &Call<'_>) -> Result<(), ClusterError> {
+    let (command, line) = (call.command, call.arguments);
     let mut placement = Placement::default();
     match &session.transaction {
         Some(transaction) if command.has(Flags::RUNS_TRANSACTION) => {
@@ -104,8 +95,7 @@ pub(crate) fn check(
             }
             placement.add_command(command, line)?;
             for queued in &transaction.commands {
-                let queued: Vec<&[u8]> = queued.iter().map(AsRef::as_ref).collect();
-                placement.add_line(registry, &queued)?;
+                placement.add_command(queued.command(), &queued.arguments())?;
             }
         }
         // The follower has answered these already. Refusing its SELECT would also run the commands
@@ -114,8 +104,8 @@ pub(crate) fn check(
         None if session.is_forwarded() && command.has(Flags::SETS_UP_SESSION) => return Ok(()),
         _ => {
             placement.add_command(command, line)?;
-            if let Some((command, line)) = once::wrapped(registry, command, line) {
-                placement.add_command(command, line)?;
+            if let Some(wrapped) = call.wrapped() {
+                placement.add_command(wrapped.command, wrapped.arguments)?;
             }
         }
     }
@@ -123,8 +113,7 @@ pub(crate) fn check(
         matches!(command.run, Run::Engine(_)) || command.has(Flags::RUNS_SCRIPT)
     };
     if session.database != DatabaseIndex(0)
-        && (placement.has_keys
-            || inspect::any_about_to_run(registry, session, command, line, uses_database))
+        && (placement.has_keys || inspect::any_about_to_run(session, call, uses_database))
     {
         return Err(ClusterError::OtherDatabase);
     }
@@ -143,10 +132,8 @@ pub(crate) fn refuse_blocked(core: &mut Core) {
         let refusal = core.clients.sessions().get(id).and_then(|session| {
             let blocked = session.blocked.as_ref().filter(|it| !it.keys.is_empty())?;
             let line: Vec<&[u8]> = blocked.command.iter().map(AsRef::as_ref).collect();
-            let Found::Command(command) = core.execution.registry().find(&line) else {
-                return None;
-            };
-            check(core, session, command, &line).err()
+            let call = Call::resolve(core.execution.registry(), &line)?;
+            check(core, session, &call).err()
         });
         // A move redirects its own clients, once the target serves them.
         if let Some(error) = refusal.filter(|it| !matches!(it, ClusterError::Moved { .. })) {
@@ -178,7 +165,7 @@ fn check_node(
         || session.is_forwarded()
         || session.requests.is_retrying()
         || command.has(Flags::RUNS_TRANSACTION)
-        || session.reads == Reads::Leader && has_begun_transaction(core, session)
+        || session.reads == Reads::Leader && has_begun_transaction(session)
     {
         return Ok(());
     }
@@ -199,14 +186,11 @@ fn check_node(
 
 /// Whether this node has accepted a WATCH, or queued a command with keys. The rest of that
 /// transaction follows the leader too, since libraries cannot move a part of one to another node.
-fn has_begun_transaction(core: &Core, session: &Session) -> bool {
-    let has_keys = |line: &OwnedCommand| {
-        let line: Vec<&[u8]> = line.iter().map(AsRef::as_ref).collect();
+fn has_begun_transaction(session: &Session) -> bool {
+    let has_keys = |queued: &Queued| {
         let mut placement = Placement::default();
-        placement
-            .add_line(core.execution.registry(), &line)
-            .is_err()
-            || placement.has_keys
+        let added = placement.add_command(queued.command(), &queued.arguments());
+        added.is_err() || placement.has_keys
     };
     let transaction = session.transaction.as_ref();
     session.watches() || transaction.is_some_and(|it| it.commands.iter().any(has_keys))

@@ -1,5 +1,7 @@
 //! [`Host`]: how forwarding reaches the node, which is a layer above it.
 
+use std::rc::Rc;
+
 use holdfast_engine::CommandError;
 use holdfast_engine::keyspace::DatabaseIndex;
 
@@ -10,7 +12,7 @@ use crate::client::session::{OwnedCommand, Session, SessionId};
 /// What a link to the leader needs from the node that it runs on.
 pub(crate) trait Host {
     /// The node's commands.
-    fn registry(&self) -> &Registry;
+    fn registry(&self) -> &Rc<Registry>;
 
     /// Asks the leader for the end marks that clients have begun to wait for.
     fn request_end_marks(&mut self);

@@ -8,7 +8,7 @@ use holdfast_resp::Token;
 
 use super::array_reply::element;
 use crate::client::acl::User;
-use crate::client::registry::{Found, Registry};
+use crate::client::registry::Registry;
 use crate::client::subscriptions::Subscriptions;
 use crate::client::transaction::Transaction;
 use crate::client::types::OwnedCommand;
@@ -82,11 +82,9 @@ impl SessionChanges {
         transaction: &Transaction,
     ) -> Option<Self> {
         let mut session_changes = Self::default();
-        for (index, owned) in transaction.commands.iter().enumerate() {
-            let arguments: Vec<&[u8]> = owned.iter().map(AsRef::as_ref).collect();
-            let Found::Command(command) = registry.find(&arguments) else {
-                continue;
-            };
+        for (index, queued) in transaction.commands.iter().enumerate() {
+            let (command, arguments) = (queued.command(), queued.arguments());
+            let owned = || arguments.iter().map(|&argument| argument.into()).collect();
             let database = session_changes.database.unwrap_or(selected);
             // The user may have lost the permission since the command was queued.
             let is_allowed = || {
@@ -107,12 +105,12 @@ impl SessionChanges {
                     .and_then(|it| DatabaseIndex::parse(it).ok());
                 session_changes.selects.extend(named.map(|it| (index, it)));
             } else if subscribes && is_allowed() {
-                let change = (command.rules, owned.clone());
+                let change = (command.rules, owned());
                 session_changes.subscriptions.push(change);
             } else if command.rules.routing == Routing::SetsOptions && is_allowed() {
                 let index = (!session_changes.changes_subscriptions()).then_some(index);
                 session_changes.config_sets.push(ConfigSet {
-                    command: owned.clone(),
+                    command: owned(),
                     sent: Sent::InTransaction(index),
                 });
             }

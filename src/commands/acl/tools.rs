@@ -8,11 +8,10 @@ use holdfast_engine::{Args, CommandError};
 
 use super::{READ_FLAGS, command, shown};
 use crate::client::acl::categories;
-use crate::client::registry::{Found, Registered};
+use crate::client::calls::Call;
+use crate::client::registry::Registered;
 use crate::client::session::Session;
 use crate::node::core::Core;
-use crate::node::exec::assertion::Assertion;
-use crate::node::exec::once;
 use crate::node::handlers::ANYTIME;
 use crate::node::handlers::ServerHandler;
 
@@ -111,21 +110,15 @@ fn dry_run(
     let user = user.ok_or_else(|| CommandError::UserNotFound(shown(name)))?;
     let words = args.take_rest();
     let registry = Rc::clone(core.execution.registry());
-    let Found::Command(command) = registry.find(words) else {
+    let Some(call @ Call { command, .. }) = Call::resolve(&registry, words) else {
         let name = words.first().copied().unwrap_or_default();
         return Err(CommandError::CommandNotFound(shown(name)));
     };
     if !command.arity().accepts(words.len()) {
         return Err(CommandError::WrongArity(command.full_name.into()));
     }
-    let wrapped = once::wrapped(&registry, command, words);
-    let assertion = Assertion::of(&registry, command, words);
-    let asserted = assertion.as_ref().map(|it| (it.command, &it.arguments[..]));
-    let mut lines = std::iter::once((command, words))
-        .chain(wrapped)
-        .chain(asserted);
     let (keyspace, selected) = (core.group.keyspace(), session.database);
-    let denial = lines.find_map(|(command, words)| {
+    let denial = call.find_map(|command, words| {
         let denied = user
             .check(&registry, command, words, keyspace, selected)
             .err()?;

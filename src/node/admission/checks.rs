@@ -4,6 +4,7 @@ use holdfast_engine::CommandError;
 use holdfast_engine::command::{Flags, Routing};
 use holdfast_engine::scripts::ScriptSha;
 
+use crate::client::calls::Call;
 use crate::client::refusal::{OUT_OF_PROCESS_MEMORY, OUT_OF_USER_MEMORY, Refusal};
 use crate::client::registry::Registered;
 use crate::client::session::{Reads, Requirements, Session};
@@ -319,8 +320,7 @@ fn check_other_logged(
         }
         _ => command.has(Flags::WRITE) || command.has(Flags::LOGGED),
     };
-    let registry = core.execution.registry();
-    if inspect::any_about_to_run(registry, session, command, arguments, is_logged) {
+    if inspect::any_about_to_run(session, &Call::plain(command, arguments), is_logged) {
         return Err(text);
     }
     Ok(())

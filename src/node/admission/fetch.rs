@@ -1,8 +1,6 @@
 //! Parks a command until what it needs from files is there. `files::inputs` does the reading.
 
-use std::rc::Rc;
-
-use crate::client::registry::Registered;
+use crate::client::calls::Call;
 use crate::client::requests::Wait;
 use crate::client::session::Session;
 use crate::node::admission::waiting;
@@ -16,20 +14,19 @@ use crate::node::files::inputs::{AnySlot, Plan, release, start_fetch};
 pub(crate) fn fetch_then(
     core: &mut Core,
     session: &mut Session,
-    command: &Registered,
-    arguments: &[&[u8]],
-    run: fn(&mut Core, &mut Session, &Registered, &[&[u8]]) -> Flow,
+    call: &Call<'_>,
+    run: fn(&mut Core, &mut Session, &Call<'_>) -> Flow,
 ) -> Flow {
     let Some(shared) = core.files.shared() else {
-        return run(core, session, command, arguments);
+        return run(core, session, call);
     };
     let id = session.id;
     if !std::mem::replace(&mut session.requests.current_mut().has_fetched, true) {
         release(core, id);
     }
-    let missing = missing(core, session, command, arguments);
+    let missing = missing(core, session, call);
     let flow = if missing.is_empty() {
-        run(core, session, command, arguments)
+        run(core, session, call)
     } else {
         start_fetch(core, shared, id, missing);
         // A new leader may take the command over, and the disk may never answer.
@@ -44,17 +41,8 @@ pub(crate) fn fetch_then(
     flow
 }
 
-fn missing(
-    core: &Core,
-    session: &Session,
-    command: &Registered,
-    arguments: &[&[u8]],
-) -> Vec<Box<dyn AnySlot>> {
+fn missing(core: &Core, session: &Session, call: &Call<'_>) -> Vec<Box<dyn AnySlot>> {
     let mut plan = Plan::new(core, session);
-    let registry = Rc::clone(core.execution.registry());
-    inspect::any_about_to_run(&registry, session, command, arguments, |command, line| {
-        plan.declare(command, line);
-        false
-    });
+    inspect::for_each_about_to_run(session, call, |it, words| plan.declare(it, words));
     plan.into_missing()
 }

@@ -10,15 +10,15 @@ use std::rc::{Rc, Weak};
 use std::sync::Arc;
 use std::time::Duration;
 
-use holdfast_engine::command::{Flags, Reach};
+use holdfast_engine::command::Reach;
 use holdfast_engine::commands::ledger;
 use tokio::time::{sleep, timeout};
 
-use crate::client::registry::Registered;
+use crate::client::calls::Call;
 use crate::client::requests::Turn;
 use crate::client::session::{Session, SessionId};
 use crate::node::core::{Core, Shared};
-use crate::node::exec::{inspect, ledgers};
+use crate::node::exec::inspect;
 use crate::platform::thread;
 
 /// How long a turn waits for its command, which something else may hold up.
@@ -26,27 +26,8 @@ const OFFER_TIME: Duration = Duration::from_millis(100);
 /// How often a waiting command is dispatched again. A new leader may take it over, and the disk may never answer.
 const WAKE_INTERVAL: Duration = Duration::from_millis(100);
 
-/// Whether the command must wait. If not, its findings are in the keyspace until [`ledgers::end_recall`].
-#[inline]
-pub(super) fn holds(
-    core: &mut Core,
-    session: &mut Session,
-    command: &Registered,
-    line: &[&[u8]],
-) -> bool {
-    let may_recall = match command.has(Flags::RUNS_TRANSACTION) {
-        true => session.transaction.as_ref().is_some_and(|it| it.has_ledger),
-        false => command.rules.reach == Reach::Ledger || command.has(Flags::WRAPS_COMMAND),
-    };
-    may_recall && lacks_entries(core, session, command, line)
-}
-
-fn lacks_entries(
-    core: &mut Core,
-    session: &mut Session,
-    command: &Registered,
-    line: &[&[u8]],
-) -> bool {
+/// Whether the command must wait. If not, its findings are in the keyspace until `ledgers::end_recall`.
+pub(super) fn holds(core: &mut Core, session: &mut Session, call: &Call<'_>) -> bool {
     let keyspace = core.group.keyspace();
     let mut turn = None;
     if let Some(offer) = session.requests.current().and_then(|it| it.turn.upgrade()) {
@@ -57,7 +38,7 @@ fn lacks_entries(
         session.requests.current_mut().turn = Weak::new();
         keyspace.ledger_recall.replace(take(&mut turn.recall));
     }
-    prepare(core, session, command, line);
+    prepare(core, session, call);
     if !keyspace.ledger_recall.borrow().has_questions() {
         return false;
     }
@@ -76,21 +57,18 @@ fn lacks_entries(
 }
 
 /// Notes the questions of a command, or of the commands that it runs.
-fn prepare(core: &Core, session: &Session, command: &Registered, line: &[&[u8]]) {
-    let (keyspace, registry) = (core.group.keyspace(), core.execution.registry());
-    let mut database = session.database;
-    let prepare = match command.has(Flags::RUNS_TRANSACTION) {
-        true => ledger::prepare_queued,
-        false => ledger::prepare,
+fn prepare(core: &Core, session: &Session, call: &Call<'_>) {
+    let (keyspace, mut database) = (core.group.keyspace(), session.database);
+    let prepare = match session.transaction {
+        Some(_) => ledger::prepare_queued,
+        None => ledger::prepare,
     };
-    inspect::any_about_to_run(registry, session, command, line, |command, line| {
-        if let (true, [_, index]) = (command.selects_database(), line) {
+    inspect::for_each_about_to_run(session, call, |command, line| match line {
+        _ if command.rules.reach == Reach::Ledger => prepare(keyspace, database, line),
+        [_, index] if command.selects_database() => {
             database = keyspace.database_named(index).unwrap_or(database);
         }
-        ledgers::with_call(registry, command, line, |call| {
-            prepare(keyspace, database, call);
-        });
-        false
+        _ => {}
     });
 }
 

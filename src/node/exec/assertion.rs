@@ -2,25 +2,21 @@
 //! fails unless its reply satisfies the comparison.
 
 use std::cmp::Ordering;
-use std::rc::Rc;
 
 use holdfast_engine::command::{Flags, UnnamedKeys};
 use holdfast_engine::error::AtomicError;
 use holdfast_engine::number::Exact;
 use holdfast_engine::{Caller, CommandError, Handler};
 use holdfast_resp::{Protocol, Reply, Token};
-use smallvec::SmallVec;
 
+use crate::client::calls::{Call, Words};
 use crate::client::keys;
 use crate::client::refusal::Refusal;
-use crate::client::registry::{Found, Registered, Registry, Run};
+use crate::client::registry::{Registered, Run};
 use crate::client::session::Session;
 use crate::node::access::users;
 use crate::node::core::Core;
 use crate::node::features;
-
-/// The position of the command's name in an ASSERT line.
-pub(crate) const COMMAND_AT: usize = 2;
 
 /// The orderings that satisfy each operator.
 const OPERATORS: [(&str, Operator); 6] = [
@@ -41,29 +37,23 @@ enum Operator {
 
 /// A well-formed ASSERT line.
 #[derive(Debug)]
-pub(crate) struct Assertion<'r, 'a> {
-    pub(crate) command: &'r Registered,
+struct Assertion<'a> {
+    command: &'a Registered,
     /// `command key arg ...`
-    pub(crate) arguments: SmallVec<&'a [u8], 4>,
+    arguments: Words<'a>,
     handler: Handler,
     operator: Operator,
     operand: &'a [u8],
-}
-
-/// Whether `name` is the original name of ASSERT.
-pub(crate) fn is_assert(name: &[u8]) -> bool {
-    name.eq_ignore_ascii_case(b"assert")
 }
 
 /// Checks an ASSERT line that is about to be queued.
 ///
 /// # Errors
 /// The line is malformed, or the user may not run its command.
-pub(crate) fn admit(core: &mut Core, session: &Session, line: &[&[u8]]) -> Result<(), Refusal> {
-    let registry = Rc::clone(core.execution.registry());
+pub(super) fn admit(core: &mut Core, session: &Session, call: &Call<'_>) -> Result<(), Refusal> {
     let Assertion {
         command, arguments, ..
-    } = Assertion::parse(&registry, line)?;
+    } = Assertion::parse(call)?;
     users::check(core, session, command, &arguments).map_err(|denied| {
         users::log_denial(core, session, command, &arguments, denied);
         Refusal::Denied(denied.text(core.compatibility(), &session.user.name, command))
@@ -74,14 +64,13 @@ pub(crate) fn admit(core: &mut Core, session: &Session, line: &[&[u8]]) -> Resul
 ///
 /// # Errors
 /// The assertion does not hold, or cannot be evaluated.
-pub(crate) fn execute(
+pub(super) fn execute(
     core: &mut Core,
     session: &mut Session,
-    line: &[&[u8]],
+    call: &Call<'_>,
 ) -> Result<(), CommandError> {
-    let registry = Rc::clone(core.execution.registry());
     // It was checked when it was queued.
-    let assertion = Assertion::parse(&registry, line).map_err(|_| CommandError::Syntax)?;
+    let assertion = Assertion::parse(call).map_err(|_| CommandError::Syntax)?;
     let mut reply = Reply::new(Protocol::Resp2);
     reply.set_bytes_max(core.group.keyspace().output_bytes_max);
     let caller = Caller {
@@ -103,38 +92,25 @@ pub(crate) fn execute(
         return Err(error);
     }
     let value = scalar(reply.joined())?;
-    assertion
-        .operator
-        .holds(value, assertion.operand)?
-        .ok_or_else(|| AtomicError::AssertFailed.into())
+    let holds = assertion.operator.holds(value, assertion.operand)?;
+    holds.ok_or(AtomicError::AssertFailed)?;
+    session.out.reply.ok();
+    Ok(())
 }
 
-impl<'r, 'a> Assertion<'r, 'a> {
-    /// The assertion in a line of `command`, if that is a well-formed ASSERT.
-    pub(crate) fn of(
-        registry: &'r Registry,
-        command: &Registered,
-        line: &[&'a [u8]],
-    ) -> Option<Self> {
-        is_assert(command.full_name.as_bytes()).then(|| Self::parse(registry, line).ok())?
-    }
-
+impl<'a> Assertion<'a> {
     /// Fails if the operator is unknown, or the command is not a valid read of the key alone.
-    fn parse(registry: &'r Registry, line: &[&'a [u8]]) -> Result<Self, Refusal> {
+    fn parse(call: &Call<'a>) -> Result<Self, Refusal> {
         let refusal = |error: AtomicError| Refusal::Denied(error.to_string());
-        let &[_, key, name, ref rest @ .., operator, operand] = line else {
+        let &[_, _, _, .., operator, operand] = call.arguments else {
             return Err(Refusal::Arity("assert"));
         };
         let mut operators = OPERATORS.iter();
         let &(_, operator) = operators
             .find(|(known, _)| operator.eq_ignore_ascii_case(known.as_bytes()))
             .ok_or_else(|| refusal(AtomicError::AssertOperator))?;
-        let mut arguments = SmallVec::from([name, key]);
-        arguments.extend_from_slice_copy(rest);
-        let command = match registry.find(&arguments[..1]) {
-            Found::Command(command) => command,
-            _ => return Err(Refusal::unknown_command(&arguments)),
-        };
+        let arguments = call.asserted_line();
+        let command = (call.inner).ok_or_else(|| Refusal::unknown_command(&arguments))?;
         let unsuitable = || refusal(AtomicError::AssertCommand(command.full_name));
         let is_plain_read = command.has(Flags::READONLY)
             && !command.is_container()

@@ -18,10 +18,11 @@ use holdfast_engine::value::ValueRef;
 use holdfast_engine::{Block, Caller, Keyspace, OnTimeout};
 use holdfast_resp::Reply;
 
-use super::{call, costs, once};
+use super::{call, costs};
+use crate::client::calls::Call;
 use crate::client::forwarding::report::CallFlags;
 use crate::client::refusal::Refusal;
-use crate::client::registry::{Found, Registered};
+use crate::client::registry::Registered;
 use crate::client::replicas::Grouping;
 use crate::client::requests::BlockedCall;
 use crate::client::session::{Blocked, OwnedCommand, Session, SessionId};
@@ -167,23 +168,21 @@ fn retry(core: &mut Core, id: SessionId, key: &[u8]) -> Retried {
 fn retry_command(core: &mut Core, session: &mut Session, blocked: Blocked, key: &[u8]) -> Retried {
     let arguments: Vec<&[u8]> = blocked.command.iter().map(AsRef::as_ref).collect();
     let registry = Rc::clone(core.execution.registry());
-    let Found::Command(command) = registry.find(&arguments) else {
+    let Some(call) = Call::resolve(&registry, &arguments) else {
         return Retried::Skipped;
     };
-    let wrapped = once::wrapped(&registry, command, &arguments);
-    let mut lines = std::iter::once((command, arguments.as_slice())).chain(wrapped);
+    let mut calls = std::iter::once(call).chain(call.wrapped());
     // A blocked session cannot select another database, so its own is that of the command.
-    let denial =
-        lines.find_map(|line| Some((line, users::check(core, session, line.0, line.1).err()?)));
-    if let Some(((refused, line), denied)) = denial {
-        let waiting = wrapped.map_or(command, |(inner, _)| inner);
+    let check = |it: Call<'_>| users::check(core, session, it.command, it.arguments).err();
+    if let Some((refused, denied)) = calls.find_map(|it| Some((it, check(it)?))) {
+        let waiting = call.unwrapped().command;
         if !is_key_ready(core.group.keyspace(), waiting, blocked.database, key) {
             session.blocked = Some(blocked);
             return Retried::Skipped;
         }
-        users::log_denial(core, session, refused, line, denied);
-        session.count_rejected(command);
-        let text = denied.text(core.compatibility(), &session.user.name, refused);
+        users::log_denial(core, session, refused.command, refused.arguments, denied);
+        session.count_rejected(call.command);
+        let text = denied.text(core.compatibility(), &session.user.name, refused.command);
         refuse_blocked(core, session, &blocked, &Refusal::Denied(text));
         return Retried::Answered;
     }
@@ -206,7 +205,7 @@ fn retry_command(core: &mut Core, session: &mut Session, blocked: Blocked, key: 
     let reply_start = session.out.reply.len();
     core.clients.replicas_mut().set_grouping(Grouping::Atomic);
     core.execution.start_timing(clock::now());
-    let executed = call::execute(core, session, command, &arguments, caller);
+    let executed = call::execute(core, session, &call, caller);
     session.requests.current_mut().blocked_call.nanos += executed.nanos;
     session.database = selected;
     if session.out.reply.len() == reply_start {
@@ -272,7 +271,7 @@ fn record_blocked_call(
     let sent = original.as_ref().unwrap_or(&blocked.command);
     let arguments: Vec<&[u8]> = sent.iter().map(AsRef::as_ref).collect();
     let registry = Rc::clone(core.execution.registry());
-    let Found::Command(command) = registry.find(&arguments) else {
+    let Some(call @ Call { command, .. }) = Call::resolve(&registry, &arguments) else {
         return;
     };
     if let Some(text) = error {
@@ -290,7 +289,7 @@ fn record_blocked_call(
         ..CallFlags::default()
     };
     call::count(core, session, command, &arguments, nanos, call_flags);
-    costs::charge(core, session, (command, &arguments), nanos, reply_bytes);
+    costs::charge(core, session, &call, nanos, reply_bytes);
     if let Some(forwarded) = &session.passed {
         forwarded.note_run(command, nanos, call_flags, "");
     }

@@ -7,9 +7,10 @@ use holdfast_engine::pieces::Owner;
 use holdfast_engine::{Args, Caller, CommandError};
 
 use super::scripts::suspended;
-use super::{blocking, costs, ledgers, once, tentative};
+use super::{assertion, blocking, costs, ledgers, once, tentative};
 use crate::client::acl::DatabaseScope;
 use crate::client::audit::Status;
+use crate::client::calls::Call;
 use crate::client::forwarding::report::CallFlags;
 use crate::client::refusal::MemoryLimit;
 use crate::client::registry::{HandlerIndex, Registered, Run};
@@ -44,8 +45,9 @@ pub(crate) fn call(
     arguments: &[&[u8]],
     caller: Caller,
 ) -> u64 {
-    let executed = execute(core, session, command, arguments, caller);
-    record(core, session, command, arguments, &executed);
+    let call = &Call::plain(command, arguments);
+    let executed = execute(core, session, call, caller);
+    record(core, session, call, &executed);
     executed.required_seq
 }
 
@@ -54,8 +56,7 @@ pub(crate) fn call(
 pub(crate) fn execute_top_level(
     core: &mut Core,
     session: &mut Session,
-    command: &Registered,
-    arguments: &[&[u8]],
+    call: &Call<'_>,
 ) -> Executed {
     let caller = Caller {
         may_block: true,
@@ -64,16 +65,16 @@ pub(crate) fn execute_top_level(
     };
     core.clients
         .replicas_mut()
-        .set_grouping(if command.has(Flags::READONLY) {
+        .set_grouping(if call.command.has(Flags::READONLY) {
             Grouping::Separate
         } else {
             Grouping::Atomic
         });
     // A server command is not muted: it may turn replies on, or push a message.
     let is_muted = matches!(session.reply_mode, ReplyMode::Off | ReplyMode::Skip)
-        && matches!(command.run, Run::Engine(_));
+        && matches!(call.command.run, Run::Engine(_));
     let muted = is_muted.then(|| session.out.reply.mute());
-    let executed = execute(core, session, command, arguments, caller);
+    let executed = execute(core, session, call, caller);
     if let Some(muted) = muted {
         session.out.reply.unmute(&muted);
     }
@@ -85,10 +86,10 @@ pub(crate) fn execute_top_level(
 pub(crate) fn execute(
     core: &mut Core,
     session: &mut Session,
-    command: &Registered,
-    arguments: &[&[u8]],
+    call: &Call<'_>,
     caller: Caller,
 ) -> Executed {
+    let (command, arguments) = (call.command, call.arguments);
     let began = core.execution.command_began();
     let reply_start = session.out.reply.len();
     let is_in_atomic_block = !caller.may_block;
@@ -100,8 +101,8 @@ pub(crate) fn execute(
         || changes::are_captured(core)
         || guard::may_refuse(keyspace, session.database, command.spec, arguments);
     let (required_seq, error) = match is_guarded {
-        true => run_guarded(core, session, command, arguments, caller),
-        false => run(core, session, command, arguments, caller),
+        true => run_guarded(core, session, call, caller),
+        false => run(core, session, call, caller),
     };
     changes::attribute(core, session);
     let reply_bytes = session.out.reply.len().saturating_sub(reply_start);
@@ -131,10 +132,10 @@ pub(crate) fn execute(
 fn run_guarded(
     core: &mut Core,
     session: &mut Session,
-    command: &Registered,
-    arguments: &[&[u8]],
+    call: &Call<'_>,
     caller: Caller,
 ) -> (u64, Option<CommandError>) {
+    let (command, arguments) = (call.command, call.arguments);
     if let Some(error) = refusal(core, session, command, arguments) {
         session.out.reply.error(error.text(core.compatibility()));
         return (core.group.keyspace().observed.take_need(), Some(error));
@@ -145,9 +146,9 @@ fn run_guarded(
     let before = core.group.replication().effects.mark();
     let (required_seq, error) = match session.usage.reached_memory_limit.get() {
         Some(limit) if command.writes_ledger => {
-            run_without_memory(core, session, (command, arguments), caller, limit)
+            run_without_memory(core, session, call, caller, limit)
         }
-        _ => run(core, session, command, arguments, caller),
+        _ => run(core, session, call, caller),
     };
     if let Some(error) = &error {
         features::on_command_error(core, session.database, (command, arguments), error);
@@ -164,13 +165,13 @@ fn run_guarded(
 fn run_without_memory(
     core: &mut Core,
     session: &mut Session,
-    (command, arguments): (&Registered, &[&[u8]]),
+    call: &Call<'_>,
     caller: Caller,
     limit: MemoryLimit,
 ) -> (u64, Option<CommandError>) {
     let reply_start = session.out.reply.len();
     core.group.keyspace_mut().ledger_sender.is_out_of_memory = true;
-    let (required_seq, error) = run(core, session, command, arguments, caller);
+    let (required_seq, error) = run(core, session, call, caller);
     core.group.keyspace_mut().ledger_sender.is_out_of_memory = false;
     if error == Some(CommandError::OutOfMemory) {
         session.out.reply.truncate(reply_start);
@@ -184,10 +185,10 @@ fn run_without_memory(
 fn run(
     core: &mut Core,
     session: &mut Session,
-    command: &Registered,
-    arguments: &[&[u8]],
+    call: &Call<'_>,
     caller: Caller,
 ) -> (u64, Option<CommandError>) {
+    let (command, arguments) = (call.command, call.arguments);
     match command.run {
         Run::Engine(handler) => {
             let caller = Caller {
@@ -217,12 +218,12 @@ fn run(
             }
             (outcome.need, outcome.error)
         }
-        Run::Server(_) if command.has(Flags::WRAPS_COMMAND) && caller.may_block => {
-            once::execute(core, session, command, arguments, caller)
+        Run::Server(_) if let Some(wrapped) = call.wrapped() => {
+            once::execute(core, session, arguments, &wrapped, caller)
         }
         Run::Server(index) => {
             session.may_block = caller.may_block;
-            run_server_handler(core, session, index, command, arguments)
+            run_server_handler(core, session, index, call)
         }
     }
 }
@@ -255,19 +256,21 @@ fn run_server_handler(
     core: &mut Core,
     session: &mut Session,
     index: HandlerIndex,
-    command: &Registered,
-    arguments: &[&[u8]],
+    call: &Call<'_>,
 ) -> (u64, Option<CommandError>) {
     // MONITOR shows a script before the commands that it calls, and also if it fails to start.
-    if command.has(Flags::RUNS_SCRIPT) && !core.clients.monitors().is_empty() {
-        monitor::show(core, session, arguments);
+    if call.command.has(Flags::RUNS_SCRIPT) && !core.clients.monitors().is_empty() {
+        monitor::show(core, session, call.arguments);
     }
     session.need = 0;
     let reply_start = session.out.reply.len();
-    let mut args = Args::new(arguments, command.name_words);
+    let mut args = Args::new(call.arguments, call.command.name_words);
     let handler = core.execution.handler(index);
     let nesting = core.execution.enter_command();
-    let result = handler(core, session, &mut args);
+    let result = match call.inner {
+        Some(_) if core.execution.can_roll_back() => assertion::execute(core, session, call),
+        _ => handler(core, session, &mut args),
+    };
     core.execution.leave_command(nesting);
     if let Err(error) = &result {
         session.out.reply.truncate(reply_start);
@@ -283,18 +286,12 @@ fn run_server_handler(
 /// Shows an executed command to monitors and adds it to the statistics. A command that has blocked
 /// is added when its wait ends, and a suspended script when it has finished.
 #[inline]
-pub(crate) fn record(
-    core: &mut Core,
-    session: &mut Session,
-    command: &Registered,
-    arguments: &[&[u8]],
-    executed: &Executed,
-) {
+pub(crate) fn record(core: &mut Core, session: &mut Session, call: &Call<'_>, executed: &Executed) {
     // After the execution, so that the line is held until the command's effects commit.
     if !core.clients.monitors().is_empty() {
-        monitor::feed(core, session, command, arguments);
+        monitor::feed(core, session, call.command, call.arguments);
     }
-    add_to_statistics(core, session, command, arguments, executed);
+    add_to_statistics(core, session, call, executed);
 }
 
 /// The part of [`record`] that needs the command's whole duration.
@@ -302,8 +299,7 @@ pub(crate) fn record(
 pub(super) fn add_to_statistics(
     core: &mut Core,
     session: &mut Session,
-    command: &Registered,
-    arguments: &[&[u8]],
+    call: &Call<'_>,
     executed: &Executed,
 ) {
     if let Some(wait) = &session.blocked {
@@ -311,7 +307,7 @@ pub(super) fn add_to_statistics(
             session.requests.current_mut().blocked_call.nanos = executed.nanos;
             return;
         }
-        if suspended::defer_call(core, session, arguments, executed.nanos) {
+        if suspended::defer_call(core, session, call.arguments, executed.nanos) {
             return;
         }
     }
@@ -322,11 +318,11 @@ pub(super) fn add_to_statistics(
         ..CallFlags::default()
     };
     let error = error.and_then(|error| core.stats.count_error_of(error));
-    count(core, session, command, arguments, executed.nanos, how);
-    let line = (command, arguments);
-    costs::charge(core, session, line, executed.nanos, executed.reply_bytes);
+    let (command, nanos) = (call.command, executed.nanos);
+    count(core, session, command, call.arguments, nanos, how);
+    costs::charge(core, session, call, nanos, executed.reply_bytes);
     if let Some(passed) = &session.passed {
-        passed.note_run(command, executed.nanos, how, &error.unwrap_or_default());
+        passed.note_run(command, nanos, how, &error.unwrap_or_default());
     }
 }
 

@@ -4,9 +4,8 @@
 use holdfast_engine::hashing::hash_slot;
 use smallvec::SmallVec;
 
-use super::once;
+use crate::client::calls::Call;
 use crate::client::keys;
-use crate::client::registry::Registered;
 use crate::client::session::Session;
 use crate::client::stats::Cost;
 use crate::client::stats::command_log::request_bytes;
@@ -18,7 +17,7 @@ use crate::node::features;
 pub(super) fn charge(
     core: &mut Core,
     session: &Session,
-    (command, arguments): (&Registered, &[&[u8]]),
+    call: &Call<'_>,
     nanos: u64,
     reply_bytes: usize,
 ) {
@@ -26,21 +25,20 @@ pub(super) fn charge(
         return;
     }
     let stats = &mut core.stats;
-    stats.record_sizes(command, arguments, reply_bytes, session);
+    stats.record_sizes(call.command, call.arguments, reply_bytes, session);
     if stats.slots.is_some() || stats.hot_keys.as_ref().is_some_and(|it| !it.is_stopped()) {
         let cost = Cost {
             nanos,
-            request_bytes: request_bytes(arguments),
+            request_bytes: request_bytes(call.arguments),
             reply_bytes: reply_bytes as u64,
         };
-        charge_keys(core, command, arguments, cost);
+        charge_keys(core, &call.unwrapped(), cost);
     }
 }
 
 #[inline(never)]
-fn charge_keys(core: &mut Core, command: &Registered, arguments: &[&[u8]], cost: Cost) {
-    let wrapped = once::wrapped(core.execution.registry(), command, arguments);
-    let (command, arguments) = wrapped.unwrap_or((command, arguments));
+fn charge_keys(core: &mut Core, call: &Call<'_>, cost: Cost) {
+    let (command, arguments) = (call.command, call.arguments);
     let keys: SmallVec<&[u8], 4> = if command.has_one_key {
         arguments.get(1).copied().into_iter().collect()
     } else {

@@ -4,9 +4,9 @@
 use holdfast_engine::command::Flags;
 use holdfast_engine::keyspace::DatabaseIndex;
 
-use super::assertion::Assertion;
-use super::{assertion, once, scripts};
-use crate::client::registry::{Found, Registered, Registry, Run};
+use super::scripts;
+use crate::client::calls::Call;
+use crate::client::registry::{Registered, Run};
 use crate::client::session::Session;
 use crate::node::core::Core;
 use crate::node::exec::payments;
@@ -20,76 +20,68 @@ pub(crate) fn may_write(core: &Core, command: &Registered, arguments: &[&[u8]]) 
 
 /// Whether a command may change keys or publish a message.
 pub(crate) fn writes_or_publishes(core: &Core, command: &Registered, arguments: &[&[u8]]) -> bool {
-    // ASSERT may run PFCOUNT, which logs the count that it caches.
-    let assertion = Assertion::of(core.execution.registry(), command, arguments);
-    let command = assertion.map_or(command, |it| it.command);
     command.has(Flags::MAY_REPLICATE) || may_write(core, command, arguments)
 }
 
 /// Whether a command may make the data grow.
-pub(crate) fn may_use_memory(
-    core: &Core,
-    session: &Session,
-    command: &Registered,
-    arguments: &[&[u8]],
-) -> bool {
+pub(crate) fn may_use_memory(core: &Core, session: &Session, call: &Call<'_>) -> bool {
+    let command = call.command;
     command.has(Flags::DENY_OOM)
         || command.writes_ledger
-        || scripts::may_write(core, command, arguments)
-        || command.has(Flags::RUNS_TRANSACTION) && transaction_writes(core, session)
+        || scripts::may_write(core, command, call.arguments)
+        || command.has(Flags::RUNS_TRANSACTION) && is_about_to_write(core, session, call)
 }
 
-/// Whether a command that the session has queued may write or publish.
-pub(crate) fn transaction_writes(core: &Core, session: &Session) -> bool {
-    any_queued(core.execution.registry(), session, |command, arguments| {
-        writes_or_publishes(core, command, arguments)
+/// Whether a command that a call is about to run may write or publish.
+pub(crate) fn is_about_to_write(core: &Core, session: &Session, call: &Call<'_>) -> bool {
+    any_about_to_run(session, call, |command, line| {
+        writes_or_publishes(core, command, line)
     })
 }
 
-/// Whether `test` holds for a command that this command line is about to run: the command itself,
-/// the one that ONCE wraps, or for EXEC its conditions and the queued commands. A command that will
-/// only be queued runs nothing.
-pub(crate) fn any_about_to_run(
-    registry: &Registry,
+/// The first result of `look` for a command that a call is about to run: its own, the one that ONCE
+/// or ASSERT names, or for EXEC its conditions and the queued commands. A call that will only be
+/// queued runs nothing.
+#[inline]
+pub(crate) fn find_about_to_run<T>(
     session: &Session,
-    command: &Registered,
-    arguments: &[&[u8]],
-    mut test: impl FnMut(&Registered, &[&[u8]]) -> bool,
-) -> bool {
+    call: &Call<'_>,
+    mut look: impl FnMut(&Registered, &[&[u8]]) -> Option<T>,
+) -> Option<T> {
     match &session.transaction {
-        None => {
-            test(command, arguments)
-                || once::wrapped(registry, command, arguments)
-                    .is_some_and(|(command, arguments)| test(command, arguments))
+        None => call.find_map(look),
+        Some(transaction) if call.command.has(Flags::RUNS_TRANSACTION) => {
+            let of_conditions = (call.arguments.len() > 1).then(|| call.find_map(&mut look));
+            of_conditions
+                .flatten()
+                .or_else(|| transaction.find_map(look))
         }
-        Some(_) => {
-            command.has(Flags::RUNS_TRANSACTION)
-                && (arguments.len() > 1 && test(command, arguments)
-                    || any_queued(registry, session, test))
-        }
+        Some(_) => None,
     }
 }
 
-fn any_queued(
-    registry: &Registry,
+/// Whether `test` holds for one of those commands.
+pub(crate) fn any_about_to_run(
     session: &Session,
+    call: &Call<'_>,
     mut test: impl FnMut(&Registered, &[&[u8]]) -> bool,
 ) -> bool {
-    let mut queued = session.transaction.iter().flat_map(|multi| &multi.commands);
-    queued.any(|line| {
-        let arguments: Vec<&[u8]> = line.iter().map(AsRef::as_ref).collect();
-        matches!(registry.find(&arguments), Found::Command(command) if test(command, &arguments))
+    find_about_to_run(session, call, |command, line| {
+        test(command, line).then_some(())
     })
+    .is_some()
 }
 
-/// The position of the command that a line names among its arguments.
-pub(crate) fn inner_command_at(line: &[&[u8]]) -> Option<usize> {
-    let at = match line.first()? {
-        name if once::is_once(name) => once::PREFIX_LEN,
-        name if assertion::is_assert(name) => assertion::COMMAND_AT,
-        _ => return None,
-    };
-    (at < line.len()).then_some(at)
+/// Shows each of those commands to `visit`.
+pub(crate) fn for_each_about_to_run(
+    session: &Session,
+    call: &Call<'_>,
+    mut visit: impl FnMut(&Registered, &[&[u8]]),
+) {
+    any_about_to_run(session, call, |command, line| {
+        visit(command, line);
+        false
+    });
 }
 
 /// Whether a command that changed no data on the leader had no other effect either, so that it

@@ -10,9 +10,9 @@ use holdfast_engine::keyspace::DatabaseIndex;
 use holdfast_engine::ledger::guard;
 use holdfast_engine::{CommandError, Keyspace};
 
-use super::assertion::Assertion;
-use super::{inspect, once};
-use crate::client::registry::{Registered, Registry};
+use super::inspect;
+use crate::client::calls::Call;
+use crate::client::registry::Registered;
 use crate::client::requests::Wait;
 use crate::client::session::{Origin, Session};
 use crate::node::core::Core;
@@ -74,19 +74,13 @@ pub(super) fn name_sender(core: &mut Core, session: &Session) {
     user.extend_from_slice(&session.user.name);
 }
 
-/// Passes the ledger command that a line is, or that it asserts on, to `look`.
+/// Whether a call is about to run a command of a ledger.
 #[inline]
-pub(crate) fn with_call<T>(
-    registry: &Registry,
-    command: &Registered,
-    line: &[&[u8]],
-    look: impl FnOnce(&[&[u8]]) -> T,
-) -> Option<T> {
-    if !command.has(Flags::MAKES_ATOMIC) {
-        return (command.rules.reach == Reach::Ledger).then(|| look(line));
+pub(crate) fn are_called(session: &Session, call: &Call<'_>) -> bool {
+    match &session.transaction {
+        None => call.unwrapped().command.rules.reach == Reach::Ledger,
+        Some(transaction) => transaction.has_ledger && call.command.has(Flags::RUNS_TRANSACTION),
     }
-    let assertion = Assertion::of(registry, command, line)?;
-    (assertion.command.rules.reach == Reach::Ledger).then(|| look(&assertion.arguments))
 }
 
 /// Drops the old entries that were read for a command, unless it goes on after a suspended script.
@@ -97,42 +91,21 @@ pub(crate) fn end_recall(core: &Core) {
     }
 }
 
-/// The moment that a line asks about, also through ONCE.
+/// The moment that a line asks about.
 #[inline]
-fn moment_of(registry: &Registry, command: &Registered, line: &[&[u8]]) -> Option<i64> {
-    let (command, line) = once::wrapped(registry, command, line).unwrap_or((command, line));
-    with_call(registry, command, line, awaited_ms)?
-}
-
-/// The latest moment that the commands of an EXEC ask about.
-fn last_moment_of(
-    registry: &Registry,
-    session: &Session,
-    exec: &Registered,
-    line: &[&[u8]],
-) -> Option<i64> {
-    session.transaction.as_ref().filter(|it| it.has_ledger)?;
-    let mut last_ms = None;
-    inspect::any_about_to_run(registry, session, exec, line, |command, line| {
-        last_ms = last_ms.max(moment_of(registry, command, line));
-        false
-    });
-    last_ms
+fn moment_of(command: &Registered, line: &[&[u8]]) -> Option<i64> {
+    (command.rules.reach == Reach::Ledger && !command.writes_ledger).then(|| awaited_ms(line))?
 }
 
 /// The wait of a command, or of EXEC for its commands, until a moment has passed. One that is further ahead gets
 /// its error at once.
 #[inline]
-pub(crate) fn wait_for_moment(
-    core: &Core,
-    session: &Session,
-    command: &Registered,
-    line: &[&[u8]],
-) -> Option<Wait> {
-    let moment_ms = match command.has(Flags::RUNS_TRANSACTION) {
-        true => last_moment_of(core.execution.registry(), session, command, line)?,
-        false => moment_of(core.execution.registry(), command, line)?,
-    };
+pub(crate) fn wait_for_moment(core: &Core, session: &Session, call: &Call<'_>) -> Option<Wait> {
+    let mut last_ms = None;
+    inspect::for_each_about_to_run(session, call, |command, line| {
+        last_ms = last_ms.max(moment_of(command, line));
+    });
+    let moment_ms = last_ms?;
     let keyspace = core.group.keyspace();
     let ahead_ms = moment_ms.saturating_sub(keyspace.wall_clock.wall_ms_at(keyspace.now_ms()));
     let time = || Wait::Moment(Duration::from_millis(ahead_ms.unsigned_abs() + 1));
@@ -141,7 +114,7 @@ pub(crate) fn wait_for_moment(
 
 /// Whether a read asks about a moment for which this follower may still lack entries.
 pub(crate) fn is_ahead_of_log(core: &Core, command: &Registered, line: &[&[u8]]) -> bool {
-    moment_of(core.execution.registry(), command, line).is_some_and(|moment_ms| {
+    moment_of(command, line).is_some_and(|moment_ms| {
         let log_ms = core.group.replication().log_time_ms();
         // The leader logs only larger changes of its wall clock.
         let sure_ms = core.group.keyspace().wall_clock.wall_ms_at(log_ms) - WAIT_MS_MAX;

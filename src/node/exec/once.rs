@@ -9,8 +9,6 @@ pub(crate) mod admission;
 mod digest;
 mod record;
 
-use std::rc::Rc;
-
 use holdfast_engine::command::Flags;
 use holdfast_engine::keyspace::DatabaseIndex;
 use holdfast_engine::ledger::guard;
@@ -21,18 +19,16 @@ use holdfast_wal::mutants::{Mutant, has};
 
 use super::call;
 use crate::client::acl::log::DenialContext;
+use crate::client::calls::{Call, Queued, WRAPPED_AT};
 use crate::client::forwarding::report::CallFlags;
-use crate::client::registry::{Found, Registered, Registry};
-use crate::client::session::{OwnedCommand, Session};
+use crate::client::registry::Registered;
+use crate::client::session::Session;
 use crate::node::access::users;
 use crate::node::core::Core;
 use crate::node::effects::internal;
 use crate::node::push::monitor;
 use crate::raft_group::RaftGroup;
 use record::{Record, Request};
-
-/// The number of arguments before the wrapped command: `ONCE key ttl-ms`.
-pub(crate) const PREFIX_LEN: usize = 3;
 
 /// The codes of the temporary errors that a request can still meet after its admission.
 const REFUSAL_CODES: [&str; 10] = [
@@ -66,40 +62,17 @@ pub(crate) enum Lookup {
     Missing(Attempt),
 }
 
-/// Whether `name` is the original name of ONCE.
-pub(crate) fn is_once(name: &[u8]) -> bool {
-    name.eq_ignore_ascii_case(b"once")
-}
-
-/// The command that a ONCE line wraps, with its arguments. `None` for any other line.
-pub(crate) fn wrapped<'r, 'l, 'a>(
-    registry: &'r Registry,
-    command: &Registered,
-    arguments: &'l [&'a [u8]],
-) -> Option<(&'r Registered, &'l [&'a [u8]])> {
-    if !command.has(Flags::WRAPS_COMMAND) {
-        return None;
-    }
-    let arguments = arguments.get(PREFIX_LEN..)?;
-    match registry.find(arguments) {
-        Found::Command(command) => Some((command, arguments)),
-        Found::UnknownCommand | Found::UnknownSubcommand(_) => None,
-    }
-}
-
 /// Executes an admitted ONCE line outside a transaction, or retries a blocked one. Returns the
 /// batch that its reply depends on, and the error that it replied with.
 #[inline(never)]
 pub(super) fn execute(
     core: &mut Core,
     session: &mut Session,
-    once: &Registered,
     line: &[&[u8]],
+    wrapped: &Call<'_>,
     caller: Caller,
 ) -> (u64, Option<CommandError>) {
-    let registry = Rc::clone(core.execution.registry());
-    let (command, arguments) =
-        wrapped(&registry, once, line).expect("admission has found the wrapped command");
+    let command = wrapped.command;
     // What the command publishes must not be delivered before its record commits.
     core.execution.open_atomic_block();
     if !caller.has_waited && !core.clients.monitors().is_empty() {
@@ -107,7 +80,7 @@ pub(super) fn execute(
     }
     let request = Request {
         protocol: session.out.reply.protocol(),
-        digest: digest::of_command(command, arguments),
+        digest: digest::of_command(command, wrapped.arguments),
     };
     let attempt = match look_up(core, session, line, request) {
         Ok(Lookup::Missing(attempt)) => attempt,
@@ -124,13 +97,13 @@ pub(super) fn execute(
     };
 
     let reply_start = session.out.reply.len();
-    let executed = call::execute(core, session, command, arguments, caller);
+    let executed = call::execute(core, session, wrapped, caller);
     let waits_for_keys = command.has(Flags::BLOCKING)
         && session.blocked.is_some()
         && session.out.reply.len() == reply_start;
     if waits_for_keys {
         if !caller.has_waited {
-            wrap_blocked(&mut core.group, session, &line[..PREFIX_LEN]);
+            wrap_blocked(&mut core.group, session, &line[..WRAPPED_AT]);
         }
         return (executed.required_seq, None);
     }
@@ -151,17 +124,14 @@ pub(super) fn execute(
 pub(crate) fn look_up_transaction(
     core: &mut Core,
     session: &mut Session,
-    commands: &[OwnedCommand],
+    commands: &[Queued],
 ) -> Result<Option<Lookup>, CommandError> {
     let Some(first) = admission::once_of(commands) else {
         return Ok(None);
     };
-    let line: Vec<&[u8]> = first.iter().map(AsRef::as_ref).collect();
-    let registry = Rc::clone(core.execution.registry());
+    let (once, line) = (first.command(), first.arguments());
     // The user and the eviction policy may have changed since ONCE was queued.
-    if let Found::Command(once) = registry.find(&line)
-        && let Err(denied) = users::check(core, session, once, &line)
-    {
+    if let Err(denied) = users::check(core, session, once, &line) {
         users::log_denial_in(core, DenialContext::Multi, session, once, &line, denied);
         session.count_rejected(once);
         return Err(CommandError::OnceDenied(denied.text_at_exec()));
@@ -169,7 +139,7 @@ pub(crate) fn look_up_transaction(
     admission::check_eviction(&core.config)?;
     let request = Request {
         protocol: session.out.reply.protocol(),
-        digest: digest::of_transaction(&registry, &commands[1..]),
+        digest: digest::of_transaction(&commands[1..]),
     };
     session.need = core.group.keyspace().dirty.need_of_all();
     look_up(core, session, &line, request).map(Some)

@@ -4,9 +4,9 @@
 use holdfast_engine::command::Flags;
 use holdfast_wal::mutants::{Mutant, has};
 
+use crate::client::calls::Call;
 use crate::client::forwarding::frame::FrameKind;
 use crate::client::pause::PauseScope;
-use crate::client::registry::Registered;
 use crate::client::session::Session;
 use crate::node::core::Core;
 use crate::node::effects::hiding;
@@ -16,36 +16,26 @@ use crate::raft_group::role::Space;
 
 /// Whether the pause holds this command. If so, the session is woken when the pause ends.
 #[inline]
-pub(crate) fn holds(
-    core: &mut Core,
-    session: &mut Session,
-    command: &Registered,
-    arguments: &[&[u8]],
-) -> bool {
+pub(crate) fn holds(core: &mut Core, session: &mut Session, call: &Call<'_>) -> bool {
     // The next leader knows nothing of this node's pause.
     core.clients.pause().is_active()
         && core.group.is_leading()
-        && holds_while_active(core, session, command, arguments)
+        && holds_while_active(core, session, call)
 }
 
-fn holds_while_active(
-    core: &mut Core,
-    session: &mut Session,
-    command: &Registered,
-    arguments: &[&[u8]],
-) -> bool {
+fn holds_while_active(core: &mut Core, session: &mut Session, call: &Call<'_>) -> bool {
     // Without waiting for the cron: no write may run while reads still only hide expired keys.
     end_if_overdue(core);
     // The backup's own requests come over links.
     if session.origin.is_shard() && core.clients.pause().is_only_for_backup() {
         return false;
     }
-    if command.has(Flags::CALLS_FUNCTION) || command.has(Flags::RUNS_TRANSACTION) {
+    if call.command.has(Flags::CALLS_FUNCTION) || call.command.has(Flags::RUNS_TRANSACTION) {
         // A library that cannot be compiled for lack of memory counts as one that writes.
         drop(scripts::sync_libraries(core));
     }
-    let writes = inspect::writes_or_publishes(core, command, arguments)
-        || command.has(Flags::RUNS_TRANSACTION) && inspect::transaction_writes(core, session);
+    let writes = call.any(|it, words| inspect::writes_or_publishes(core, it, words))
+        || inspect::is_about_to_write(core, session, call);
     let scope = if writes {
         PauseScope::Writes
     } else {

@@ -5,22 +5,19 @@
 
 mod disk;
 
-use std::rc::Rc;
-
 use holdfast_engine::command::Flags;
 use holdfast_engine::error::AtomicError;
 use holdfast_engine::keyspace::DatabaseIndex;
 use holdfast_engine::{Caller, CommandError};
-use smallvec::SmallVec;
 
-use super::assertion::{self, Assertion};
 use super::atomic::{self, Scope};
 use super::once::{self, actions_count};
-use super::{blocking, call, inspect, limits, payments};
+use super::{assertion, blocking, call, inspect, limits, payments};
 use crate::client::acl::log::DenialContext;
+use crate::client::calls::{Call, Queued};
 use crate::client::refusal::Refusal;
-use crate::client::registry::{Found, Registered, Registry};
-use crate::client::session::{OwnedCommand, Session, Transaction};
+use crate::client::registry::Registered;
+use crate::client::session::{Session, Transaction};
 use crate::node::access::users;
 use crate::node::core::Core;
 use crate::node::exec::flow;
@@ -49,7 +46,7 @@ pub(crate) enum Ending {
 /// The progress of EXEC. It is kept while a script in the transaction is suspended.
 #[derive(Debug)]
 pub(crate) struct Progress {
-    commands: Vec<OwnedCommand>,
+    commands: Vec<Queued>,
     next: usize,
     /// The size in the log of the commands from `next` on.
     queued_bytes: usize,
@@ -85,14 +82,10 @@ struct Failure {
 }
 
 /// Queues a command inside MULTI.
-pub(crate) fn queue(
-    core: &mut Core,
-    session: &mut Session,
-    command: &Registered,
-    arguments: &[&[u8]],
-) {
-    if assertion::is_assert(arguments[0])
-        && let Err(refusal) = assertion::admit(core, session, arguments)
+pub(crate) fn queue(core: &mut Core, session: &mut Session, call: &Call<'_>) {
+    let (command, arguments) = (call.command, call.arguments);
+    if command.has(Flags::ASSERTS)
+        && let Err(refusal) = assertion::admit(core, session, call)
     {
         session.count_rejected(command);
         return flow::write_refusal(core, session, &refusal);
@@ -109,21 +102,17 @@ pub(crate) fn queue(
     let Some(transaction) = &mut session.transaction else {
         return;
     };
-    transaction.note(command);
     transaction.bytes += arguments
         .iter()
         .map(|argument| argument.len() + ARGUMENT_OVERHEAD_BYTES)
         .sum::<usize>();
-    if transaction.bytes > bytes_max {
-        flow::write_refusal(core, session, &Refusal::TransactionTooLarge(bytes_max));
-        return;
+    let is_too_large = transaction.bytes > bytes_max;
+    transaction.is_broken |= is_too_large;
+    transaction.push(core.execution.registry(), call);
+    match is_too_large {
+        true => flow::write_refusal(core, session, &Refusal::TransactionTooLarge(bytes_max)),
+        false => session.out.reply.simple("QUEUED"),
     }
-    if !transaction.is_broken {
-        transaction
-            .commands
-            .push(arguments.iter().map(|&argument| argument.into()).collect());
-    }
-    session.out.reply.simple("QUEUED");
 }
 
 /// Whether a key that the session watches has changed or expired.
@@ -137,20 +126,17 @@ pub(crate) fn is_watch_violated(core: &mut Core, session: &Session) -> bool {
 /// Runs the queued commands of a transaction, and writes its reply.
 pub(crate) fn execute(core: &mut Core, session: &mut Session, queued: Transaction) -> Ending {
     let (commands, has_script) = (queued.commands, queued.has_script);
-    let is_asked = commands.iter().any(makes_atomic);
+    let is_asked = (commands.iter()).any(|it| it.command().has(Flags::MAKES_ATOMIC));
     let is_atomic = is_asked || queued.writes.are_mixed();
     let mut foreseen_bytes = 0;
-    if is_atomic {
-        let registry = Rc::clone(core.execution.registry());
-        if let Some((position, command)) = first_irreversible(&registry, session, &commands) {
-            let error = match is_asked {
-                true => AtomicError::Irreversible(command.full_name),
-                false => AtomicError::IrreversibleBesidePayment(command.full_name),
-            };
-            session.count_rejected(command);
-            write_rolled_back(core, session, position, &error.to_string());
-            return Ending::Ran;
-        }
+    if is_atomic && let Some((command, position)) = first_irreversible(session, &commands) {
+        let error = match is_asked {
+            true => AtomicError::Irreversible(command.full_name),
+            false => AtomicError::IrreversibleBesidePayment(command.full_name),
+        };
+        session.count_rejected(command);
+        write_rolled_back(core, session, position, &error.to_string());
+        return Ending::Ran;
     }
     limits::begin(core, Scope::Transaction);
     let pays = payments::note(core, queued.writes);
@@ -171,7 +157,7 @@ pub(crate) fn execute(core: &mut Core, session: &mut Session, queued: Transactio
     session.out.reply.array(commands.len());
     let queued_bytes = commands
         .iter()
-        .map(|line| log_space::logged_bytes(line))
+        .map(|it| log_space::logged_bytes(&it.arguments()))
         .sum();
     let progress = Progress {
         commands,
@@ -193,31 +179,19 @@ pub(crate) fn execute(core: &mut Core, session: &mut Session, queued: Transactio
     run_remaining(core, session, progress, reply_start)
 }
 
-fn makes_atomic(line: &OwnedCommand) -> bool {
-    let name = line.first();
-    name.is_some_and(|name| name.eq_ignore_ascii_case(b"atomic") || assertion::is_assert(name))
-}
-
-fn has_paying_script(core: &Core, session: &Session, commands: &[OwnedCommand]) -> bool {
-    let mut commands = disk::commands(core.execution.registry(), commands);
-    core.group.keyspace().may_have_ledgers(session.database)
-        && commands.any(|(it, line)| inspect::may_pay(core, session.database, it, &line))
+fn has_paying_script(core: &Core, session: &Session, commands: &[Queued]) -> bool {
+    let pays =
+        |it: &Queued| inspect::may_pay(core, session.database, it.command(), &it.arguments());
+    core.group.keyspace().may_have_ledgers(session.database) && commands.iter().any(pays)
 }
 
 /// The first command that a rollback could not take back, with its position from 1.
-fn first_irreversible<'r>(
-    registry: &'r Registry,
+fn first_irreversible<'q>(
     session: &Session,
-    commands: &[OwnedCommand],
-) -> Option<(usize, &'r Registered)> {
-    commands.iter().zip(1..).find_map(|(line, position)| {
-        let names: SmallVec<&[u8], 2> = line.iter().take(2).map(AsRef::as_ref).collect();
-        let Found::Command(command) = registry.find(&names) else {
-            return None;
-        };
-        let is_irreversible = atomic::check_reversible(session, command).is_err();
-        is_irreversible.then_some((position, command))
-    })
+    commands: &'q [Queued],
+) -> Option<(&'q Registered, usize)> {
+    let mut commands = commands.iter().map(Queued::command).zip(1..);
+    commands.find(|(command, _)| atomic::check_reversible(session, command).is_err())
 }
 
 /// Continues EXEC after its suspended script has ended. The script's reply follows the partial one.
@@ -241,11 +215,12 @@ fn run_remaining(
     mut progress: Progress,
     reply_start: usize,
 ) -> Ending {
-    let registry = Rc::clone(core.execution.registry());
-    while progress.next < progress.commands.len() {
+    let commands = std::mem::take(&mut progress.commands);
+    while let rest @ [next, ..] = &commands[progress.next..] {
         let command_start = session.out.reply.len();
-        progress.run_next(core, session, &registry);
+        next.with(|call| progress.run_next(core, session, call, rest));
         if let Some(suspended) = &mut core.execution.scripts_mut().suspended {
+            progress.commands = commands;
             progress.partial = session.out.reply.bytes_from(reply_start).into_owned();
             session.out.reply.truncate(reply_start);
             suspended.set_transaction(progress);
@@ -321,21 +296,23 @@ impl Progress {
         }
     }
 
-    fn run_next(&mut self, core: &mut Core, session: &mut Session, registry: &Registry) {
+    /// Runs `call`, which is the first of `rest`.
+    fn run_next(
+        &mut self,
+        core: &mut Core,
+        session: &mut Session,
+        call: &Call<'_>,
+        rest: &[Queued],
+    ) {
+        let command = call.command;
         self.next += 1;
-        let line = &self.commands[self.next - 1];
-        let arguments: Vec<&[u8]> = line.iter().map(AsRef::as_ref).collect();
-        self.queued_bytes -= log_space::logged_bytes(&arguments);
+        self.queued_bytes -= log_space::logged_bytes(call.arguments);
         log_space::reserve_for_queued(core, self.queued_bytes);
-        // The lookup succeeded when the command was queued.
-        let Found::Command(command) = registry.find(&arguments) else {
-            return;
-        };
-        if let Err(text) = self.check_permissions(core, session, registry, command, &arguments) {
+        if let Some(text) = call.find_map(|it, line| denial(core, session, it, line)) {
             self.has_refusal = true;
             return refuse(core, session, command, &text);
         }
-        if let Err(text) = self.check_limits(core, session, command, &arguments) {
+        if let Err(text) = self.check_limits(core, session, call, rest) {
             core.execution.limits_mut().note_reached();
             return refuse(core, session, command, &text);
         }
@@ -356,8 +333,8 @@ impl Progress {
         let allocated = |session: &Session| allocator::thread_bytes_besides(&session.out.reply);
         let bytes_before = core.execution.outer_scope().map(|_| allocated(session));
         self.actions_before = actions_count(core);
-        let executed = call::execute(core, session, command, &arguments, caller);
-        call::record(core, session, command, &arguments, &executed);
+        let executed = call::execute(core, session, call, caller);
+        call::record(core, session, call, &executed);
         self.required_seq = self.required_seq.max(executed.required_seq);
         if executed
             .error
@@ -388,33 +365,14 @@ impl Progress {
         self.idle_actions_count += self.actions_before.saturating_sub(before);
     }
 
-    /// Checks that the user may still run a queued command. The error is the text of its reply.
-    fn check_permissions(
-        &self,
-        core: &mut Core,
-        session: &Session,
-        registry: &Registry,
-        command: &Registered,
-        arguments: &[&[u8]],
-    ) -> Result<(), String> {
-        check_permission(core, session, command, arguments)?;
-        if self.is_atomic
-            && !session.user.is_unrestricted()
-            && let Some(assertion) = Assertion::of(registry, command, arguments)
-        {
-            check_permission(core, session, assertion.command, &assertion.arguments)?;
-        }
-        Ok(())
-    }
-
     /// Checks the limits on memory and effects. A savepoint that the client has not asked for gives
     /// way to them, and to a command that it cannot take back.
     fn check_limits(
         &self,
         core: &mut Core,
         session: &Session,
-        command: &Registered,
-        arguments: &[&[u8]],
+        call: &Call<'_>,
+        rest: &[Queued],
     ) -> Result<(), String> {
         if core.execution.outer_scope().is_some() {
             let grown_bytes =
@@ -423,8 +381,8 @@ impl Progress {
             if self.is_atomic && is_too_large {
                 return Err(AtomicError::GrownTooMuch.to_string());
             }
-            if !self.is_atomic && (is_too_large || !disk::keeps_savepoint(session, command)) {
-                disk::release(core, session, &self.commands[self.next - 1..])?;
+            if !self.is_atomic && (is_too_large || !disk::keeps_savepoint(session, call.command)) {
+                disk::release(core, session, rest)?;
             }
         }
         // Queuing bounds the commands that are logged verbatim. SORT, SPOP or a script may log far
@@ -432,7 +390,7 @@ impl Progress {
         let in_batch = core.group.open_batch_bytes();
         let written = in_batch.saturating_sub(self.effects_bytes_before);
         if written > core.config.transactions.effects_bytes_max
-            && inspect::may_write(core, command, arguments)
+            && inspect::may_write(core, call.command, call.arguments)
         {
             return Err(TOO_LARGE.to_owned());
         }
@@ -461,18 +419,17 @@ impl Progress {
     }
 }
 
-fn check_permission(
+/// The error for a queued command that the user may no longer run.
+fn denial(
     core: &mut Core,
     session: &Session,
     command: &Registered,
     arguments: &[&[u8]],
-) -> Result<(), String> {
-    let Err(denied) = users::check(core, session, command, arguments) else {
-        return Ok(());
-    };
+) -> Option<String> {
+    let denied = users::check(core, session, command, arguments).err()?;
     let context = DenialContext::Multi;
     users::log_denial_in(core, context, session, command, arguments, denied);
-    Err(format!(
+    Some(format!(
         "NOPERM ACLs rules changed between the moment the transaction was accumulated and the EXEC call. \
          This command is no longer allowed for the following reason: {}",
         denied.text_at_exec()

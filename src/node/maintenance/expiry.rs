@@ -13,8 +13,8 @@ use std::time::Duration;
 use holdfast_engine::{Engine, Keyspace, ledger};
 use tokio::sync::Notify;
 
+use crate::client::calls::Call;
 use crate::client::keys;
-use crate::client::registry::Registered;
 use crate::client::replicas::Grouping;
 use crate::client::requests::Wait;
 use crate::client::session::Session;
@@ -88,12 +88,7 @@ pub(crate) fn expire_for_writer(core: &mut Core, changes_count: u64) {
 /// Whether a command must wait because a hash that it names has too many expired fields to remove
 /// at once. If so, one slice of them is removed, and the command waits until that commits.
 #[inline]
-pub(crate) fn holds(
-    core: &mut Core,
-    session: &mut Session,
-    command: &Registered,
-    arguments: &[&[u8]],
-) -> bool {
+pub(crate) fn holds(core: &mut Core, session: &mut Session, call: &Call<'_>) -> bool {
     // If background writes are not allowed, the command handles expired fields itself.
     if !core.group.keyspace().may_have_due_fields(session.database)
         || !core.may_log_in_background(Space::Reserve)
@@ -103,7 +98,7 @@ pub(crate) fn holds(
     let mut names = match session.requests.wait() {
         // Search only before the first slice, because a transaction may be long.
         Some(Wait::Expiry) => std::mem::take(&mut session.requests.current_mut().expiring),
-        _ => hashes_with_many_due(core, session, command, arguments),
+        _ => hashes_with_many_due(core, session, call),
     };
     while let Some(name) = names.pop_first() {
         if has_many_due(core.group.keyspace(), session, &name) {
@@ -116,28 +111,16 @@ pub(crate) fn holds(
     false
 }
 
-fn hashes_with_many_due(
-    core: &Core,
-    session: &Session,
-    command: &Registered,
-    arguments: &[&[u8]],
-) -> BTreeSet<Box<[u8]>> {
+fn hashes_with_many_due(core: &Core, session: &Session, call: &Call<'_>) -> BTreeSet<Box<[u8]>> {
     let mut found = BTreeSet::new();
-    inspect::any_about_to_run(
-        core.execution.registry(),
-        session,
-        command,
-        arguments,
-        |command, arguments| {
-            let positions = keys::accesses(command, arguments).into_iter();
-            for &name in positions.filter_map(|(at, _)| arguments.get(at)) {
-                if !found.contains(name) && has_many_due(core.group.keyspace(), session, name) {
-                    found.insert(Box::from(name));
-                }
+    inspect::for_each_about_to_run(session, call, |command, arguments| {
+        let positions = keys::accesses(command, arguments).into_iter();
+        for &name in positions.filter_map(|(at, _)| arguments.get(at)) {
+            if !found.contains(name) && has_many_due(core.group.keyspace(), session, name) {
+                found.insert(Box::from(name));
             }
-            false
-        },
-    );
+        }
+    });
     found
 }
 

@@ -11,7 +11,7 @@ use holdfast_engine::Engine;
 use holdfast_engine::commands::search::{self, Usage};
 use tokio::sync::Notify;
 
-use crate::client::registry::Registered;
+use crate::client::calls::Call;
 use crate::client::replicas::Grouping;
 use crate::client::requests::Wait;
 use crate::client::session::Session;
@@ -129,14 +129,8 @@ fn check_pending(core: &mut Core) -> bool {
 
 /// Whether a command must wait for an index.
 #[cold]
-pub(crate) fn holds(
-    core: &mut Core,
-    session: &mut Session,
-    command: &Registered,
-    arguments: &[&[u8]],
-) -> bool {
-    let is_held =
-        awaits_build(core, session, arguments) || expires_slice(core, session, command, arguments);
+pub(crate) fn holds(core: &mut Core, session: &mut Session, call: &Call<'_>) -> bool {
+    let is_held = awaits_build(core, session, call.arguments) || expires_slice(core, session, call);
     if is_held {
         core.indexing.has_work.notify_one();
     }
@@ -157,27 +151,14 @@ fn awaits_build(core: &Core, session: &Session, arguments: &[&[u8]]) -> bool {
 }
 
 /// If an index that the command reads has too many expired keys to remove at once, removes some.
-fn expires_slice(
-    core: &mut Core,
-    session: &mut Session,
-    command: &Registered,
-    arguments: &[&[u8]],
-) -> bool {
+fn expires_slice(core: &mut Core, session: &mut Session, call: &Call<'_>) -> bool {
     let keyspace = core.group.keyspace();
-    let mut found = None;
-    inspect::any_about_to_run(
-        core.execution.registry(),
-        session,
-        command,
-        arguments,
-        |_, words| {
-            found = search::usage(keyspace, words).filter(|(index, usage)| {
-                matches!(usage, Usage::Searches | Usage::Counts)
-                    && keyspace.has_expiry_backlog(index.name(), EXPIRED_PER_SLICE)
-            });
-            found.is_some()
-        },
-    );
+    let found = inspect::find_about_to_run(session, call, |_, words| {
+        search::usage(keyspace, words).filter(|(index, usage)| {
+            matches!(usage, Usage::Searches | Usage::Counts)
+                && keyspace.has_expiry_backlog(index.name(), EXPIRED_PER_SLICE)
+        })
+    });
     let Some((index, _)) = found.filter(|_| keyspace.hides_only || may_expire(core)) else {
         return false;
     };

@@ -8,6 +8,7 @@ use smallvec::SmallVec;
 use tracing::warn;
 
 use crate::client::audit::Sender;
+use crate::client::calls::{Call, inner_at};
 use crate::client::refusal::Refusal;
 use crate::client::registry::{Found, Registered};
 use crate::client::requests::Wait;
@@ -16,7 +17,7 @@ use crate::node::access::audit;
 use crate::node::admission::{backpressure, fetch, waiting};
 use crate::node::core::Core;
 use crate::node::exec::flow::{Flow, finish, hold_if_stale, refuse, write_refusal};
-use crate::node::exec::inspect::{inner_command_at, is_repeatable};
+use crate::node::exec::inspect::is_repeatable;
 use crate::node::exec::scripts::kept;
 use crate::node::exec::{blocking, call, ledgers, transaction};
 use crate::node::features::Objection;
@@ -44,8 +45,9 @@ pub(crate) fn dispatch_renamed(
     let renames = &core.config.acl.renames;
     let unknown = match renames.translate(&mut original) {
         None => Some(arguments),
-        Some(line) => inner_command_at(line)
-            .filter(|&at| renames.translate(&mut original[at..]).is_none())
+        Some(line) => (core.execution.registry().command(line[0]))
+            .and_then(inner_at)
+            .filter(|&at| at < arguments.len() && renames.translate(&mut original[at..]).is_none())
             .map(|at| &arguments[at..]),
     };
     let Some(unknown) = unknown else {
@@ -81,73 +83,64 @@ pub(crate) fn dispatch(core: &mut Core, session: &mut Session, arguments: &[&[u8
         Err(Stop::Refuse(refusal)) => return reject(core, session, arguments, refusal),
     }
 
-    // 1. Look the command up, and check its arity, the user's permissions and the node's state.
+    // 1. Resolve the line, and check its arity, the user's permissions and the node's state.
     let registry = Rc::clone(core.execution.registry());
     session.commands_count += 1;
     let admitted = admission::admit(core, session, &registry, arguments);
-    let may_send_script =
-        |it: &&Registered| it.has(Flags::RUNS_SCRIPT) || it.has(Flags::WRAPS_COMMAND);
-    if admitted.as_ref().map_or(true, may_send_script) {
-        kept::note_line(core, session, arguments);
+    match &admitted {
+        Ok(call) if !call.unwrapped().command.has(Flags::SENDS_SCRIPT) => {}
+        Ok(call) => kept::note(core, session, call),
+        Err(_) if let Some(call) = Call::resolve(&registry, arguments) => {
+            kept::note(core, session, &call);
+        }
+        Err(_) => {}
     }
     // Admission may evict keys. Their invalidations precede this command's reply.
     push::deliver_pending(core, session);
+    let call = &match admitted {
+        Ok(call) => call,
+        Err(refusal) => return reject(core, session, arguments, refusal),
+    };
     if features::may_be_stranger(core)
-        && let Ok(command) = admitted
-        && let Some(flow) = stop_at_stranger(core, session, command, arguments)
+        && let Some(flow) = stop_at_stranger(core, session, call)
     {
         return flow;
     }
-    match admitted {
-        Ok(command)
-            if features::is_sharded(core)
-                && !features::is_plainly_local(core, session, command, arguments) =>
-        {
-            run_in_cluster_mode(core, session, command, arguments)
-        }
-        Ok(command) => run_admitted(core, session, command, arguments),
-        Err(refusal) => reject(core, session, arguments, refusal),
+    if features::is_sharded(core)
+        && !features::is_plainly_local(core, session, call.command, arguments)
+    {
+        return run_in_cluster_mode(core, session, call);
     }
+    run_admitted(core, session, call)
 }
 
 /// Keeps a command from running on a node that may stand in the place of a lost shard.
 #[cold]
-fn stop_at_stranger(
-    core: &mut Core,
-    session: &mut Session,
-    command: &Registered,
-    arguments: &[&[u8]],
-) -> Option<Flow> {
-    Some(
-        match features::stranger_objection(core, session, command, arguments)? {
-            Objection::Wait => waiting::park(core, session, Wait::Slots),
-            Objection::Refuse(error) => {
-                session.count_rejected(command);
-                reject(core, session, arguments, Refusal::Cluster(error.into()))
-            }
-        },
-    )
+fn stop_at_stranger(core: &mut Core, session: &mut Session, call: &Call<'_>) -> Option<Flow> {
+    Some(match features::stranger_objection(core, session, call)? {
+        Objection::Wait => waiting::park(core, session, Wait::Slots),
+        Objection::Refuse(error) => {
+            session.count_rejected(call.command);
+            let refusal = Refusal::Cluster(error.into());
+            reject(core, session, call.arguments, refusal)
+        }
+    })
 }
 
 /// Refuses a command that breaks the rules of strict mode. In open mode it runs, and is counted by
 /// its client's node, once however often it is dispatched.
 #[inline(never)]
-fn run_in_cluster_mode(
-    core: &mut Core,
-    session: &mut Session,
-    command: &Registered,
-    arguments: &[&[u8]],
-) -> Flow {
-    let is_transaction = command.has(Flags::RUNS_TRANSACTION);
-    let is_queued = session.transaction.is_some() && !command.has(Flags::NEVER_QUEUED);
+fn run_in_cluster_mode(core: &mut Core, session: &mut Session, call: &Call<'_>) -> Flow {
+    let is_transaction = call.command.has(Flags::RUNS_TRANSACTION);
+    let is_queued = session.transaction.is_some() && !call.command.has(Flags::NEVER_QUEUED);
     let is_counted = !is_queued && !session.is_forwarded() && !session.requests.is_retrying();
-    let mut checked = features::check_slots(core, session, command, arguments);
-    if features::move_holds(core, session, (command, arguments), &mut checked) {
+    let mut checked = features::check_slots(core, session, call);
+    if features::move_holds(core, session, call, &mut checked) {
         return waiting::park(core, session, Wait::Slots);
     }
     match checked {
         Err(error) if features::is_strict(core) => {
-            session.count_rejected(command);
+            session.count_rejected(call.command);
             if is_transaction {
                 session.transaction = None;
                 watch::clear(&mut core.group, session);
@@ -155,7 +148,7 @@ fn run_in_cluster_mode(
             refuse(core, session, &Refusal::Cluster(error.into()))
         }
         checked => {
-            let flow = run_admitted(core, session, command, arguments);
+            let flow = run_admitted(core, session, call);
             if let Err(error) = checked
                 && is_counted
                 && flow != Flow::Park
@@ -169,78 +162,63 @@ fn run_in_cluster_mode(
 
 /// The steps after admission.
 #[inline(always)] // With two callers, every command would otherwise pay for a call.
-fn run_admitted(
-    core: &mut Core,
-    session: &mut Session,
-    command: &Registered,
-    arguments: &[&[u8]],
-) -> Flow {
+fn run_admitted(core: &mut Core, session: &mut Session, call: &Call<'_>) -> Flow {
     // 2. Wait for a pause, a leadership transfer, free memory, or room in the log.
-    if let Some(wait) = backpressure::before_routing(core, session, command, arguments) {
+    if let Some(wait) = backpressure::before_routing(core, session, call) {
         return waiting::park(core, session, wait);
     }
 
     // Fetch what it needs from files.
-    if inputs::are_possible(core, session, command) {
-        return fetch::fetch_then(core, session, command, arguments, route_and_run);
+    if inputs::are_possible(core, session, call.command) {
+        return fetch::fetch_then(core, session, call, route_and_run);
     }
 
-    route_and_run(core, session, command, arguments)
+    route_and_run(core, session, call)
 }
 
 #[inline(always)] // As for `run_admitted`.
-fn route_and_run(
-    core: &mut Core,
-    session: &mut Session,
-    command: &Registered,
-    arguments: &[&[u8]],
-) -> Flow {
+fn route_and_run(core: &mut Core, session: &mut Session, call: &Call<'_>) -> Flow {
     // 3. On a follower, forward the command to the leader.
     if (session.upstream.is_some() || session.is_forwarded() || !core.group.is_leading())
-        && let Some(flow) = route::route(core, session, command, arguments)
+        && let Some(flow) = route::route(core, session, call)
     {
         return flow;
     }
 
-    run_here(core, session, command, arguments)
+    run_here(core, session, call)
 }
 
 /// The steps after routing.
 #[inline(always)] // As for `run_admitted`.
-pub(crate) fn run_here(
-    core: &mut Core,
-    session: &mut Session,
-    command: &Registered,
-    arguments: &[&[u8]],
-) -> Flow {
+pub(crate) fn run_here(core: &mut Core, session: &mut Session, call: &Call<'_>) -> Flow {
     let reply_start = session.out.reply.len();
 
     // 4. Inside MULTI, only queue it.
-    if session.transaction.is_some() && !command.has(Flags::NEVER_QUEUED) {
-        transaction::queue(core, session, command, arguments);
+    if session.transaction.is_some() && !call.command.has(Flags::NEVER_QUEUED) {
+        transaction::queue(core, session, call);
         session.out.note_session_change();
         return finish(core, session, reply_start, 0);
     }
 
     // 5. Wait for the leader lease, a search index, a ledger's old entries and the like.
-    if let Some(wait) = backpressure::before_execution(core, session, command, arguments) {
+    if let Some(wait) = backpressure::before_execution(core, session, call) {
         return waiting::park(core, session, wait);
     }
 
     // 6. Execute it: change the keyspace, record the effects, and write the reply.
-    let executed = call::execute_top_level(core, session, command, arguments);
+    let executed = call::execute_top_level(core, session, call);
     if session.requests.current().is_some() {
         ledgers::end_recall(core);
     }
 
     // 7. Check that no other leader can have made the reply stale.
-    let is_stale = may_be_stale(&core.group, session, command, executed.required_seq);
-    if is_stale && is_repeatable(&core.group, command) {
+    let is_stale = may_be_stale(&core.group, session, call.command, executed.required_seq);
+    if is_stale && is_repeatable(&core.group, call.command) {
         // A quorum may be about to renew the lease. If not, this node steps down soon.
         session.out.reply.truncate(reply_start);
         return waiting::park(core, session, Wait::Lease);
     }
-    call::record(core, session, command, arguments, &executed);
+    call::record(core, session, call, &executed);
     let required_seq = if is_stale {
         hold_if_stale(core, session, reply_start, executed.required_seq)
     } else if core.group.is_stepping_down() {
@@ -250,7 +228,7 @@ pub(crate) fn run_here(
     };
 
     // 8. Hold the reply until its batch commits, and schedule the group commit.
-    let flow = finish_executed(core, session, command, reply_start, required_seq);
+    let flow = finish_executed(core, session, call.command, reply_start, required_seq);
 
     // 9. Serve the clients that were blocked on the keys that it changed.
     if core.group.keyspace().interest.any_touched() && !core.execution.scripts().is_busy() {

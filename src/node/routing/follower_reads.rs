@@ -11,6 +11,7 @@ use holdfast_wal::mutants::{Mutant, has};
 
 use super::barrier;
 use super::send::forward;
+use crate::client::calls::Call;
 use crate::client::forwarding::questions::ReadGrant;
 use crate::client::registry::Registered;
 use crate::client::requests::Wait;
@@ -51,12 +52,8 @@ pub(crate) fn grant(core: &mut Core) -> ReadGrant {
 }
 
 /// Runs, parks or forwards a read. Returns `None` if dispatch should run it.
-pub(super) fn route(
-    core: &mut Core,
-    session: &mut Session,
-    command: &Registered,
-    arguments: &[&[u8]],
-) -> Option<Flow> {
+pub(super) fn route(core: &mut Core, session: &mut Session, call: &Call<'_>) -> Option<Flow> {
+    let (command, arguments) = (call.command, call.arguments);
     let (keyspace, database) = (core.group.keyspace(), session.database);
     let first_expiry_ms = || first_expiry_ms(keyspace, database, command, arguments);
     // Behind pending replies a round would stall the pipeline, which forwarding does not.
@@ -68,7 +65,7 @@ pub(super) fn route(
         || reads_unnamed_keys(command, arguments) && keyspace.has_deadlines()
         || (trunk.is_none() || evicts_unread_keys(core)) && first_expiry_ms().is_some()
     {
-        return Some(forward(core, session, command, arguments));
+        return Some(forward(core, session, call));
     }
     let Some(trunk) = trunk else {
         return barrier::require(core, session);
@@ -83,15 +80,15 @@ pub(super) fn route(
         Progress::Asked => return Some(waiting::park(core, session, Wait::Replies)),
         Progress::Behind(end) => return Some(waiting::park(core, session, Wait::Applied(end))),
         Progress::Current(Some(leader_ms)) => log_ms.max(leader_ms),
-        _ => return Some(forward(core, session, command, arguments)),
+        _ => return Some(forward(core, session, call)),
     };
     let mut is_overdue = first_expiry_ms().is_some_and(|at_ms| at_ms <= time_ms);
     if has(Mutant::FollowerHidesOverdue) {
         is_overdue = false;
     }
     Some(match is_overdue {
-        true => forward(core, session, command, arguments),
-        false => run_at(core, session, command, arguments, time_ms),
+        true => forward(core, session, call),
+        false => run_at(core, session, call, time_ms),
     })
 }
 
@@ -99,14 +96,13 @@ pub(super) fn route(
 pub(super) fn run_at(
     core: &mut Core,
     session: &mut Session,
-    command: &Registered,
-    arguments: &[&[u8]],
+    call: &Call<'_>,
     time_ms: i64,
 ) -> Flow {
     hiding::update(core);
     // The time is not in the log, so neither stale reads nor a later term may see it.
     let own_ms = core.group.keyspace_mut().replace_now_ms(time_ms);
-    let flow = dispatch::run_here(core, session, command, arguments);
+    let flow = dispatch::run_here(core, session, call);
     core.group.keyspace_mut().replace_now_ms(own_ms);
     flow
 }

@@ -21,7 +21,7 @@ use crate::node::features;
 use crate::node::routing::resolve;
 
 impl Host for Core {
-    fn registry(&self) -> &Registry {
+    fn registry(&self) -> &Rc<Registry> {
         self.execution.registry()
     }
 
@@ -120,10 +120,7 @@ fn count_report(core: &mut Core, session: &Session, mut report: &[u8], commands:
 
 fn find_by_full_name<'r>(registry: &'r Registry, name: &str) -> Option<&'r Registered> {
     let parts: SmallVec<&[u8], 2> = name.split('|').map(str::as_bytes).collect();
-    match registry.find(&parts) {
-        Found::Command(command) => Some(command),
-        Found::UnknownCommand | Found::UnknownSubcommand(_) => None,
-    }
+    registry.find(&parts).command()
 }
 
 /// The commands of a request, without a transaction's MULTI.

@@ -9,6 +9,7 @@ use holdfast_wal::mutants::{Mutant, has};
 
 use super::follower_reads::{self, evicts_unread_keys, first_expiry_ms, reads_unnamed_keys};
 use super::send::forward;
+use crate::client::calls::Call;
 use crate::client::forwarding::read_lease::{LeaseGrant, Notice};
 use crate::client::forwarding::trunk::{Message, Trunk};
 use crate::client::forwarding::upstream::Upstream;
@@ -22,21 +23,14 @@ use crate::platform::rare::Rare;
 
 /// Runs a read under the lease, or else routes it as without leases. Returns `None` if dispatch
 /// should run it.
-pub(super) fn route(
-    core: &mut Core,
-    session: &mut Session,
-    command: &Registered,
-    arguments: &[&[u8]],
-) -> Option<Flow> {
-    let is_eligible = is_eligible(core, session, command, arguments);
-    let leased = is_eligible.then(|| time_under_lease(core, session, command, arguments));
+pub(super) fn route(core: &mut Core, session: &mut Session, call: &Call<'_>) -> Option<Flow> {
+    let is_eligible = is_eligible(core, session, call.command, call.arguments);
+    let leased = is_eligible.then(|| time_under_lease(core, session, call.command, call.arguments));
     let time_ms = leased.flatten();
     let flow = match (time_ms, session.reads) {
-        (Some(ms), _) => Some(follower_reads::run_at(
-            core, session, command, arguments, ms,
-        )),
-        (None, Reads::Linearizable) => follower_reads::route(core, session, command, arguments),
-        (None, _) => Some(forward(core, session, command, arguments)),
+        (Some(ms), _) => Some(follower_reads::run_at(core, session, call, ms)),
+        (None, Reads::Linearizable) => follower_reads::route(core, session, call),
+        (None, _) => Some(forward(core, session, call)),
     };
     // A parked read comes here again.
     if flow != Some(Flow::Park) {

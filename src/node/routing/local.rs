@@ -10,6 +10,7 @@ use holdfast_engine::command::{Flags, Routing};
 use super::barrier;
 use super::scripts::{self, Stage};
 use super::send::{connect, open_link, take_silence};
+use crate::client::calls::Call;
 use crate::client::registry::Registered;
 use crate::client::requests::Purpose;
 use crate::client::session::Session;
@@ -72,22 +73,17 @@ fn lacks_leader_counts(session: &Session, sections: &[&[u8]]) -> bool {
 }
 
 /// Queues a command of a transaction, subject to the leader's admission check.
-pub(super) fn queue(
-    core: &mut Core,
-    session: &mut Session,
-    command: &Registered,
-    arguments: &[&[u8]],
-) -> Option<Flow> {
-    if command.has(Flags::LOCAL) || !core.group.hears_leader() {
+pub(super) fn queue(core: &mut Core, session: &mut Session, call: &Call<'_>) -> Option<Flow> {
+    if call.command.has(Flags::LOCAL) || !core.group.hears_leader() {
         return None;
     }
     if let Some(flow) = connect(core, session) {
         return Some(flow);
     }
-    scripts::send_ahead(core, session, arguments, Stage::Queued);
+    scripts::send_ahead(session, call, Stage::Queued);
     let reply_start = session.out.reply.len();
-    transaction::queue(core, session, command, arguments);
-    Some(request_admission(session, command, reply_start))
+    transaction::queue(core, session, call);
+    Some(request_admission(session, call.command, reply_start))
 }
 
 /// Runs a command locally, and holds its reply for the admission check.

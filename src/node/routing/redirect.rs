@@ -1,13 +1,12 @@
 //! CLIENT TRACKING REDIRECT names a second client that receives the invalidations. The leader can
 //! only send them to a client that has a session there, so this module creates that session first.
 
-use std::rc::Rc;
 use std::time::{Duration, Instant};
 
 use holdfast_engine::command::Routing;
 
 use super::send::{Connectivity, try_connect};
-use crate::client::registry::Registered;
+use crate::client::calls::Call;
 use crate::client::requests::Wait;
 use crate::client::session::{Session, SessionId};
 use crate::node::core::Core;
@@ -35,19 +34,14 @@ fn target_of(arguments: &[&[u8]]) -> Option<SessionId> {
 pub(super) fn register_targets(
     core: &mut Core,
     session: &mut Session,
-    command: &Registered,
-    arguments: &[&[u8]],
+    call: &Call<'_>,
 ) -> Option<Wait> {
-    let (registry, mut wait) = (Rc::clone(core.execution.registry()), None);
     let mut since = session
         .requests
         .current()
         .and_then(|it| it.leaderless_since);
-    inspect::any_about_to_run(&registry, session, command, arguments, |command, line| {
-        if command.rules.routing == Routing::Tracks {
-            wait = register(core, line, &mut since);
-        }
-        wait.is_some()
+    let wait = inspect::find_about_to_run(session, call, |it, words| {
+        (it.rules.routing == Routing::Tracks).then(|| register(core, words, &mut since))?
     });
     wait.inspect(|_| session.requests.current_mut().leaderless_since = since)
 }

@@ -7,11 +7,12 @@ use holdfast_engine::error::ClusterError;
 
 use super::send::forward;
 use super::{barrier, follower_reads, leased_reads, local, resume, settings, step_down};
+use crate::client::calls::{Call, Queued};
 use crate::client::forwarding::upstream::{Upstream, disconnect};
 use crate::client::refusal::Refusal;
-use crate::client::registry::{Found, Registered, Registry};
+use crate::client::registry::{Found, Registered};
 use crate::client::requests::Wait;
-use crate::client::session::{OwnedCommand, Reads, Session, Transaction};
+use crate::client::session::{Reads, Session};
 use crate::node::admission::waiting;
 use crate::node::core::Core;
 use crate::node::effects::hiding;
@@ -33,12 +34,8 @@ pub(crate) fn awaits_replies(core: &Core, session: &Session, arguments: &[&[u8]]
 }
 
 /// Handles a command that cannot run locally now. Returns `None` if dispatch should run it.
-pub(crate) fn route(
-    core: &mut Core,
-    session: &mut Session,
-    command: &Registered,
-    arguments: &[&[u8]],
-) -> Option<Flow> {
+pub(crate) fn route(core: &mut Core, session: &mut Session, call: &Call<'_>) -> Option<Flow> {
+    let (command, arguments) = (call.command, call.arguments);
     if session.is_stale_forwarded(core.group.leading_term()) {
         step_down::decline(session);
         return Some(Flow::Stop);
@@ -64,7 +61,7 @@ pub(crate) fn route(
             return waiting::for_replies(session);
         }
         Routing::OpensQueue | Routing::DropsQueue => return None,
-        _ if is_queued => return local::queue(core, session, command, arguments),
+        _ if is_queued => return local::queue(core, session, call),
         _ => {}
     }
     if needs_read_index(command, arguments) && session.reads != Reads::Stale {
@@ -73,28 +70,24 @@ pub(crate) fn route(
     if let Some(flow) = local::consult_leader(core, session, command, arguments) {
         return Some(flow);
     }
-    if let Some(flow) = settings::route(core, session, command, arguments) {
+    if let Some(flow) = settings::route(core, session, call) {
         return Some(flow);
     }
     if is_local {
         return waiting::for_replies(session);
     }
-    route_own_client(core, session, command, arguments)
+    route_own_client(core, session, call)
 }
 
 /// Routes a command of this node's own client that the leader may have to run.
-fn route_own_client(
-    core: &mut Core,
-    session: &mut Session,
-    command: &Registered,
-    arguments: &[&[u8]],
-) -> Option<Flow> {
+fn route_own_client(core: &mut Core, session: &mut Session, call: &Call<'_>) -> Option<Flow> {
+    let (command, arguments) = (call.command, call.arguments);
     let is_exec = command.has(Flags::RUNS_TRANSACTION);
     let changes_channels =
         command.has(Flags::CHANGES_SUBSCRIPTIONS) && command.rules.has_channels(Channels::Plain);
     match command.rules.routing {
         _ if is_exec && !must_forward_exec(core, session, arguments) => return None,
-        _ if is_exec && let Some(name) = unforwardable_in_transaction(core, session) => {
+        _ if is_exec && let Some(name) = unforwardable_in_transaction(session) => {
             session.transaction = None;
             watch::clear(&mut core.group, session);
             return Some(flow::refuse(core, session, &Refusal::Divided(name)));
@@ -118,24 +111,19 @@ fn route_own_client(
         }
         _ => {}
     }
-    route_data_command(core, session, command, arguments)
+    route_data_command(core, session, call)
 }
 
 /// Routes a data command. Returns `None` for a read that this node can answer now.
-fn route_data_command(
-    core: &mut Core,
-    session: &mut Session,
-    command: &Registered,
-    arguments: &[&[u8]],
-) -> Option<Flow> {
+fn route_data_command(core: &mut Core, session: &mut Session, call: &Call<'_>) -> Option<Flow> {
     let upstream = session.upstream.as_ref();
     let is_observed = upstream.is_some_and(|it| it.watches() || it.is_tracking());
     match session.reads {
         // WATCH does not notice writes that the leader executed before it, committed or not, so
         // reads must see those writes. And the leader sends invalidations only for keys that were
         // read there.
-        _ if is_observed || !command.only_reads() => {}
-        _ if ledgers::is_ahead_of_log(core, command, arguments) => {}
+        _ if is_observed || !call.command.only_reads() => {}
+        _ if ledgers::is_ahead_of_log(core, call.command, call.arguments) => {}
         // The keyspace may hold writes that will be rolled back, or is empty during a reload.
         _ if core.group.is_stepping_down() || core.group.is_reloading() => {}
         Reads::Stale if !core.group.replication().has_regained_data() => {
@@ -151,14 +139,14 @@ fn route_data_command(
             return waiting::for_replies(session);
         }
         _ if core.config.uses_read_leases && session.login.is_confirmed() => {
-            return leased_reads::route(core, session, command, arguments);
+            return leased_reads::route(core, session, call);
         }
         Reads::Linearizable if session.login.is_confirmed() => {
-            return follower_reads::route(core, session, command, arguments);
+            return follower_reads::route(core, session, call);
         }
         Reads::Linearizable | Reads::Leader => {}
     }
-    Some(forward(core, session, command, arguments))
+    Some(forward(core, session, call))
 }
 
 /// Whether a local command must see every acknowledged write: an export, or a DEBUG subcommand
@@ -236,12 +224,9 @@ pub(super) fn must_forward_exec(core: &Core, session: &Session, exec: &[&[u8]]) 
     let Some(transaction) = &session.transaction else {
         return false;
     };
-    let is_local = |arguments: &OwnedCommand| {
-        let arguments: Vec<&[u8]> = arguments.iter().map(AsRef::as_ref).collect();
-        let Found::Command(command) = core.execution.registry().find(&arguments) else {
-            return false;
-        };
-        command.has(Flags::LOCAL) && !overrides_local(core, session, command, &arguments)
+    let is_local = |it: &Queued| {
+        it.command().has(Flags::LOCAL)
+            && !overrides_local(core, session, it.command(), &it.arguments())
     };
     let reads_keys = exec.len() > 1 || session.upstream.as_deref().is_some_and(Upstream::watches);
     let runs_locally = !transaction.commands.is_empty()
@@ -253,25 +238,13 @@ pub(super) fn must_forward_exec(core: &Core, session: &Session, exec: &[&[u8]]) 
 
 /// The first queued command that changes the client's connection or only this node. The leader
 /// cannot run such a command.
-fn unforwardable_in_transaction(core: &Core, session: &Session) -> Option<&'static str> {
-    let mut queued = queued_in(core.execution.registry(), session.transaction.as_ref()?);
+fn unforwardable_in_transaction(session: &Session) -> Option<&'static str> {
+    let queued = session.transaction.as_ref()?.commands.iter();
     queued
+        .map(Queued::command)
         .find(|command| {
             command.has(Flags::CHANGES_CONNECTION)
                 || command.rules.routing == Routing::SetsLocalOptions
         })
         .map(|command| command.full_name)
-}
-
-pub(super) fn queued_in<'a>(
-    registry: &'a Registry,
-    transaction: &'a Transaction,
-) -> impl Iterator<Item = &'a Registered> {
-    transaction.commands.iter().filter_map(|arguments| {
-        let arguments: Vec<&[u8]> = arguments.iter().map(AsRef::as_ref).collect();
-        match registry.find(&arguments) {
-            Found::Command(found) => Some(found),
-            _ => None,
-        }
-    })
 }

@@ -3,9 +3,9 @@
 
 use holdfast_engine::scripts::ScriptSha;
 
+use crate::client::calls::Call;
 use crate::client::requests::Purpose;
 use crate::client::session::Session;
-use crate::node::core::Core;
 use crate::node::exec::scripts::kept::ScriptUse;
 
 /// How a command line is on its way to the leader.
@@ -18,19 +18,14 @@ pub(super) enum Stage {
 }
 
 /// Queues the requests that must precede a command line.
-pub(super) fn send_ahead(
-    core: &Core,
-    session: &mut Session,
-    line: &[impl AsRef<[u8]>],
-    stage: Stage,
-) {
+pub(super) fn send_ahead(session: &mut Session, call: &Call<'_>, stage: Stage) {
     if session.scripts.is_empty() {
         return;
     }
-    match ScriptUse::of(core.execution.registry(), line) {
-        Some(ScriptUse::Sends { body, .. }) => note_sent(session, body, stage),
+    match ScriptUse::of(call) {
+        Some(ScriptUse::Sends(body)) => note_sent(session, body, stage),
         Some(ScriptUse::Names(names)) if stage == Stage::Sent => {
-            for sha in names.iter().filter_map(|it| ScriptSha::read(it.as_ref())) {
+            for sha in names.iter().filter_map(|it| ScriptSha::read(it)) {
                 supply(session, sha);
             }
         }

@@ -5,8 +5,8 @@ use std::time::{Duration, Instant};
 use holdfast_engine::command::{Flags, Routing};
 
 use super::redirect;
-use super::route::queued_in;
 use super::scripts::{self, Stage};
+use crate::client::calls::{Call, Queued};
 use crate::client::forwarding::mirror::SessionChanges;
 use crate::client::forwarding::trunk::TrunkChannel;
 use crate::client::refusal::Refusal;
@@ -26,12 +26,8 @@ use crate::platform::clock;
 use crate::raft_group::watch;
 
 /// Forwards a command to the leader. EXEC is sent together with its transaction.
-pub(super) fn forward(
-    core: &mut Core,
-    session: &mut Session,
-    command: &Registered,
-    arguments: &[&[u8]],
-) -> Flow {
+pub(super) fn forward(core: &mut Core, session: &mut Session, call: &Call<'_>) -> Flow {
+    let (command, arguments) = (call.command, call.arguments);
     if let Some(flow) = connect(core, session) {
         if flow != Flow::Park {
             session.transaction = None; // A refused EXEC ends the transaction.
@@ -41,7 +37,7 @@ pub(super) fn forward(
         }
         return flow;
     }
-    if let Some(wait) = redirect::register_targets(core, session, command, arguments) {
+    if let Some(wait) = redirect::register_targets(core, session, call) {
         return waiting::park(core, session, wait);
     }
     let request = session.requests.end_current();
@@ -68,7 +64,7 @@ pub(super) fn forward(
         forwarded.session_changes = Some(SessionChanges::of_config_set(arguments).into());
         push(session, forwarded, &[&logged_part(core, arguments)]);
     } else {
-        scripts::send_ahead(core, session, arguments, Stage::Sent);
+        scripts::send_ahead(session, call, Stage::Sent);
         push(session, forwarded, &[arguments]);
     }
     if command.rules.routing == Routing::SetsPrimary {
@@ -124,9 +120,8 @@ fn push_primary_login(core: &Core, session: &mut Session) {
 /// Queues MULTI, the session's queued commands and `exec` as one request.
 fn push_transaction(core: &Core, session: &mut Session, mut forwarded: Forwarded, exec: &[&[u8]]) {
     let transaction = session.transaction.take().unwrap_or_default();
-    let registry = core.execution.registry();
     forwarded.session_changes = SessionChanges::of_transaction(
-        registry,
+        core.execution.registry(),
         core.group.keyspace(),
         &session.user,
         session.database,
@@ -137,26 +132,27 @@ fn push_transaction(core: &Core, session: &mut Session, mut forwarded: Forwarded
         watched: std::mem::take(&mut session.upstream.get_or_insert_default().watched),
         is_broken: transaction.is_broken,
     }));
-    for queued in queued_in(registry, &transaction) {
+    for queued in transaction.commands.iter().map(Queued::command) {
         forwarded.effect = forwarded.effect.max(effect_of(queued));
         forwarded.may_publish |= may_publish(queued);
         forwarded.sets_tracking |=
             queued.rules.routing == Routing::Tracks && !transaction.is_broken;
     }
-    let mut queued: Vec<Vec<&[u8]>> = transaction
-        .commands
-        .iter()
-        .map(|arguments| arguments.iter().map(AsRef::as_ref).collect())
-        .collect();
+    let mut lines = Vec::new();
     if transaction.is_broken {
         // An arity error aborts the transaction at the leader as well.
-        queued = vec![vec![b"GET"]];
+        lines.push(vec![&b"GET"[..]]);
     }
-    for line in &queued {
-        scripts::send_ahead(core, session, line, Stage::Sent);
+    for queued in transaction
+        .commands
+        .iter()
+        .filter(|_| !transaction.is_broken)
+    {
+        queued.with(|call| scripts::send_ahead(session, call, Stage::Sent));
+        lines.push(queued.arguments().to_vec());
     }
     let mut commands: Vec<&[&[u8]]> = vec![&[b"MULTI"]];
-    commands.extend(queued.iter().map(Vec::as_slice));
+    commands.extend(lines.iter().map(Vec::as_slice));
     commands.push(exec);
     push(session, forwarded, &commands);
 }

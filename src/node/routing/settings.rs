@@ -12,8 +12,8 @@ use tracing::warn;
 
 use super::barrier;
 use super::send::forward;
+use crate::client::calls::Call;
 use crate::client::forwarding::mirror::ConfigSet;
-use crate::client::registry::Registered;
 use crate::client::requests::Wait;
 use crate::client::session::Session;
 use crate::node::admission::waiting;
@@ -29,12 +29,8 @@ const RECHECK_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Handles a client's command that changes settings. Returns `None` for any other command, and for
 /// one that runs on this node now.
-pub(super) fn route(
-    core: &mut Core,
-    session: &mut Session,
-    command: &Registered,
-    arguments: &[&[u8]],
-) -> Option<Flow> {
+pub(super) fn route(core: &mut Core, session: &mut Session, call: &Call<'_>) -> Option<Flow> {
+    let (command, arguments) = (call.command, call.arguments);
     if !option_names(command, arguments).any(change::may_be_logged) {
         return None;
     }
@@ -57,10 +53,10 @@ pub(super) fn route(
         return can_catch_up.then(|| barrier::attempt(core, session))?;
     }
     if command.rules.routing != Routing::SetsOptions {
-        return Some(forward(core, session, command, arguments));
+        return Some(forward(core, session, call));
     }
     Some(match check(core, session, arguments) {
-        Ok(()) => forward(core, session, command, arguments),
+        Ok(()) => forward(core, session, call),
         Err(error) => {
             let (reply_start, text) = (session.out.reply.len(), error.to_string());
             core.stats.count_error_for(session, &text);

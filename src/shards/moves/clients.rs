@@ -12,6 +12,7 @@ use holdfast_engine::hashing::hash_slot;
 use holdfast_engine::slots::moves::OpenMove;
 
 use super::slot_map;
+use crate::client::calls::Call;
 use crate::client::keys;
 use crate::client::pubsub::ChannelKind;
 use crate::client::registry::Registered;
@@ -62,7 +63,7 @@ pub(super) fn resume(core: &mut Core) {
 pub(crate) fn parks(
     core: &mut Core,
     session: &Session,
-    (command, arguments): (&Registered, &[&[u8]]),
+    call: &Call<'_>,
     checked: &mut Result<(), ClusterError>,
 ) -> bool {
     let Some(slots) = core
@@ -87,11 +88,10 @@ pub(crate) fn parks(
             && (changes::freeze_stops_expiry(core)
                 || inspect::writes_or_publishes(core, command, arguments))
     };
-    let registry = core.execution.registry();
     let given = match *checked {
         Err(ClusterError::Moved { slot, .. }) if slots.contains(&slot) => Some(slot),
         // The freeze has a time limit of its own.
-        Ok(()) if inspect::any_about_to_run(registry, session, command, arguments, writes) => None,
+        Ok(()) if inspect::any_about_to_run(session, call, writes) => None,
         _ => return false,
     };
     if let Some(pause) = &mut core.features.shards.moves.pause {
@@ -126,16 +126,15 @@ pub(crate) fn timeout_objection(core: &Core, key: &[u8]) -> Option<Objection> {
 pub(crate) fn parks_flush(
     core: &mut Core,
     session: &Session,
-    (command, arguments): (&Registered, &[&[u8]]),
+    call: &Call<'_>,
     checked: &mut Result<(), ClusterError>,
 ) -> bool {
     let flushes = |command: &Registered, _: &[&[u8]]| {
         command.rules.reach == Reach::Database && command.has(Flags::WRITE)
     };
-    let registry = core.execution.registry();
     if checked.is_err()
         || !core.group.is_leading()
-        || !inspect::any_about_to_run(registry, session, command, arguments, flushes)
+        || !inspect::any_about_to_run(session, call, flushes)
     {
         return false;
     }

@@ -1,13 +1,16 @@
 //! Ends a link to the leader, and retries or fails its unanswered requests as `outcome` decides.
 
+use std::rc::Rc;
+
 use holdfast_resp::{CommandParser, Limits, Progress};
 
 use super::relay::Relay;
 use super::{Link, Upstream};
+use crate::client::calls::{Call, Words};
 use crate::client::forwarding::host::Host;
 use crate::client::forwarding::link_state::Disconnect;
 use crate::client::forwarding::trunk::Recovery;
-use crate::client::registry::{Found, Registry};
+use crate::client::registry::Registry;
 use crate::client::requests::outcome::{self, Effect, Event, Outcome, State, Verdict};
 use crate::client::requests::{Forwarded, Purpose, Retry, Returned, Sent};
 use crate::client::session::{OwnedCommand, Session, Transaction};
@@ -180,7 +183,7 @@ impl<H: Host> Relay<'_, H> {
             // Routing sends a WATCH or an EXEC only when nothing is pending, so none follows this one.
             self.upstream.watched = exec.watched;
             let queued = lines.split_off(lines.len().min(1)); // Skip MULTI.
-            transaction_of(self.host.registry(), queued, exec.is_broken)
+            transaction_of(self.host.registry(), &queued, exec.is_broken)
         });
         Some(Retry {
             command: sent.rewritten.or(whole).unwrap_or(last),
@@ -192,22 +195,15 @@ impl<H: Host> Relay<'_, H> {
 }
 
 /// Rebuilds a transaction from the commands that were sent with its EXEC.
-fn transaction_of(
-    registry: &Registry,
-    commands: Vec<OwnedCommand>,
-    is_broken: bool,
-) -> Transaction {
-    let mut transaction = Transaction {
-        is_broken,
-        ..Transaction::default()
-    };
-    for queued in &commands {
-        let arguments: Vec<&[u8]> = queued.iter().map(AsRef::as_ref).collect();
-        if let Found::Command(command) = registry.find(&arguments) {
-            transaction.note(command);
+fn transaction_of(registry: &Rc<Registry>, lines: &[OwnedCommand], is_broken: bool) -> Transaction {
+    let mut transaction = Transaction::default();
+    for line in lines {
+        let arguments: Words<'_> = line.iter().map(AsRef::as_ref).collect();
+        if let Some(call) = Call::resolve(registry, &arguments) {
+            transaction.push(registry, &call);
         }
     }
-    transaction.commands = commands;
+    transaction.is_broken = is_broken;
     transaction
 }
 

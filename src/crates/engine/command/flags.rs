@@ -105,6 +105,8 @@ impl Flags {
     pub const ALLOW_FROM_PRIMARY: Self = Self::bit(42);
     /// Runs the command that follows its own arguments (ONCE).
     pub const WRAPS_COMMAND: Self = Self::bit(48);
+    /// Runs a read of its key, which its arguments name (ASSERT).
+    pub const ASSERTS: Self = Self::bit(46);
     /// Changes data without the undo log, so a transaction or script that can roll back refuses it.
     pub const IRREVERSIBLE: Self = Self::bit(49);
     /// It changes no key but is logged, so it needs disk space like a write.

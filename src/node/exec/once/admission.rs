@@ -6,10 +6,10 @@ use holdfast_engine::command::{Flags, Group};
 use holdfast_engine::keyspace::EvictionPolicy;
 use holdfast_engine::{CommandError, number};
 
-use super::{PREFIX_LEN, is_once};
+use crate::client::calls::{Queued, WRAPPED_AT};
 use crate::client::keys;
 use crate::client::registry::{Registered, Run};
-use crate::client::session::{OwnedCommand, Session, Transaction};
+use crate::client::session::{Session, Transaction};
 
 /// The longest TTL. Adding the current time to it cannot overflow.
 const TTL_MS_MAX: i64 = i64::MAX / 2;
@@ -27,7 +27,7 @@ pub(crate) fn check_line(
     if !(1..=TTL_MS_MAX).contains(&ttl_ms.ok_or(CommandError::NotAnInteger)?) {
         return Err(CommandError::InvalidExpireTime("once"));
     }
-    let has_command = line.len() > PREFIX_LEN;
+    let has_command = line.len() > WRAPPED_AT;
     let is_in_place = match &session.transaction {
         None => has_command,
         Some(transaction) => !has_command && transaction.commands.is_empty(),
@@ -75,7 +75,7 @@ pub(crate) fn check_queued(
     command: &Registered,
     arguments: &[&[u8]],
 ) -> Result<(), CommandError> {
-    let Some(key) = once_of(&transaction.commands).and_then(|line| line.get(1)) else {
+    let Some(key) = once_of(&transaction.commands).map(|once| once.arguments()[1]) else {
         return Ok(());
     };
     if command.has(Flags::CHANGES_NOTHING)
@@ -88,10 +88,8 @@ pub(crate) fn check_queued(
 }
 
 /// The ONCE line that covers these queued commands, if any.
-pub(super) fn once_of(commands: &[OwnedCommand]) -> Option<&OwnedCommand> {
-    commands
-        .first()
-        .filter(|line| line.first().is_some_and(|name| is_once(name)))
+pub(super) fn once_of(commands: &[Queued]) -> Option<&Queued> {
+    (commands.first()).filter(|it| it.command().has(Flags::WRAPS_COMMAND))
 }
 
 /// Whether all that a command does is in its batch and its messages. A record cannot stand for a

@@ -11,8 +11,8 @@
 use holdfast_engine::scripts::ScriptSha;
 use sha2::{Digest as _, Sha256};
 
-use crate::client::registry::{Found, Registered, Registry};
-use crate::client::session::OwnedCommand;
+use crate::client::calls::Queued;
+use crate::client::registry::Registered;
 use crate::client::{blocked_timeout, keys};
 
 pub(super) const DIGEST_BYTES: usize = 16;
@@ -26,15 +26,11 @@ pub(super) fn of_command(command: &Registered, arguments: &[&[u8]]) -> Digest {
 }
 
 /// The digest of the commands that follow ONCE in a transaction.
-pub(super) fn of_transaction(registry: &Registry, commands: &[OwnedCommand]) -> Digest {
+pub(super) fn of_transaction(commands: &[Queued]) -> Digest {
     let mut hasher = Hasher::default();
     hasher.add(b"multi");
-    for line in commands {
-        let arguments: Vec<&[u8]> = line.iter().map(AsRef::as_ref).collect();
-        // The lookup succeeded when the command was queued.
-        if let Found::Command(command) = registry.find(&arguments) {
-            hasher.add_command(command, &arguments);
-        }
+    for queued in commands {
+        hasher.add_command(queued.command(), &queued.arguments());
     }
     hasher.finish()
 }
@@ -87,14 +83,12 @@ impl Hasher {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::client::registry::Registry;
 
     fn digest(line: &str) -> Digest {
         let arguments: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
         let registry = Registry::new();
-        let Found::Command(command) = registry.find(&arguments) else {
-            panic!("unknown command: {line}");
-        };
-        of_command(command, &arguments)
+        of_command(registry.find(&arguments).command().expect(line), &arguments)
     }
 
     #[test]

@@ -7,37 +7,29 @@ use std::rc::Rc;
 use holdfast_engine::command::Flags;
 use holdfast_engine::scripts::ScriptSha;
 
-use crate::client::registry::{Found, Registry};
+use crate::client::calls::Call;
 use crate::client::script_sources::ScriptSource;
 use crate::client::session::Session;
 use crate::client::session::kept_scripts::{KeptScript, KeptScripts};
 use crate::node::access::users;
 use crate::node::core::Core;
-use crate::node::exec::once;
 
 /// What a command line has to do with the script cache.
-pub(crate) enum ScriptUse<'a, T> {
-    /// It carries a script. `line` is the EVAL, without any ONCE before it.
-    Sends { body: &'a [u8], line: &'a [T] },
+pub(crate) enum ScriptUse<'a> {
+    /// It carries this script.
+    Sends(&'a [u8]),
     /// It names scripts by their SHA-1.
-    Names(&'a [T]),
+    Names(&'a [&'a [u8]]),
 }
 
-impl<'a, T: AsRef<[u8]>> ScriptUse<'a, T> {
-    pub(crate) fn of(registry: &Registry, line: &'a [T]) -> Option<Self> {
-        let line = match once::is_once(line.first()?.as_ref()) {
-            true => line.get(once::PREFIX_LEN..)?,
-            false => line,
-        };
-        let [name, second, rest @ ..] = line else {
-            return None;
-        };
-        let Found::Command(command) = registry.find(&[name.as_ref(), second.as_ref()]) else {
+impl<'a> ScriptUse<'a> {
+    pub(crate) fn of(call: &Call<'a>) -> Option<Self> {
+        let call = call.unwrapped();
+        let (command, [_, second, rest @ ..]) = (call.command, call.arguments) else {
             return None;
         };
         if command.has(Flags::RUNS_SCRIPT.with(Flags::SENDS_SCRIPT)) {
-            let body = second.as_ref();
-            (!rest.is_empty()).then_some(Self::Sends { body, line })
+            (!rest.is_empty()).then_some(Self::Sends(second))
         } else if command.has(Flags::RUNS_SCRIPT.with(Flags::NAMES_SCRIPT)) {
             Some(Self::Names(std::slice::from_ref(second)))
         } else {
@@ -51,11 +43,11 @@ impl<'a, T: AsRef<[u8]>> ScriptUse<'a, T> {
 /// Keeps the script of a command line that may yet be refused, discarded or forwarded. A user who
 /// may only run EVALSHA must not get a script in this way.
 #[inline(never)]
-pub(crate) fn note_line(core: &mut Core, session: &mut Session, line: &[&[u8]]) {
-    if let Some(ScriptUse::Sends { body, line }) = ScriptUse::of(core.execution.registry(), line)
-        && let Found::Command(command) = core.execution.registry().find(line)
+pub(crate) fn note(core: &mut Core, session: &mut Session, call: &Call<'_>) {
+    let script = call.unwrapped();
+    if let Some(ScriptUse::Sends(body)) = ScriptUse::of(call)
         && session.may_run_commands()
-        && users::check(core, session, command, line).is_ok()
+        && users::check(core, session, script.command, script.arguments).is_ok()
     {
         keep(core, session, body);
     }

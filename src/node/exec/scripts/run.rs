@@ -16,6 +16,7 @@ use smallvec::SmallVec;
 
 use super::suspended::{self, Suspended};
 use crate::client::acl::log::DenialContext;
+use crate::client::calls::Call;
 use crate::client::refusal::{MemoryLimit, PRIMARY_DOWN};
 use crate::client::registry::{Found, Registered};
 use crate::client::session::{Session, SessionId, Writes};
@@ -434,10 +435,7 @@ impl Running {
         let arguments = translate_renamed(core, &mut named);
         let mut reply = vm.command_reply();
         let registry = Rc::clone(core.execution.registry());
-        let command = match registry.find(arguments) {
-            Found::Command(command) => Some(command),
-            Found::UnknownCommand | Found::UnknownSubcommand(_) => None,
-        };
+        let command = registry.find(arguments).command();
         let pays = command.is_some_and(|it| self.note_writes(core, vm, it));
         match self.admit(core, vm, command, arguments) {
             Ok(command) => {
@@ -463,11 +461,12 @@ impl Running {
                 if is_imported {
                     core.group.keyspace_mut().pause_expiry();
                 }
-                let executed = call::execute(core, &mut self.session, command, arguments, caller);
+                let call = &Call::plain(command, arguments);
+                let executed = call::execute(core, &mut self.session, call, caller);
                 if is_imported {
                     core.group.keyspace_mut().resume_expiry();
                 }
-                call::record(core, &mut self.session, command, arguments, &executed);
+                call::record(core, &mut self.session, call, &executed);
                 std::mem::swap(&mut *reply, &mut self.session.out.reply);
                 self.required_seq = self.required_seq.max(executed.required_seq);
                 self.grown_bytes +=

@@ -15,8 +15,8 @@ use holdfast_net::Stream;
 use holdfast_resp::Protocol;
 
 use super::run::{self, Running, Step, advance};
+use crate::client::calls::Call;
 use crate::client::refusal::SCRIPT_STOPPED;
-use crate::client::registry::Found;
 use crate::client::session::{OwnedCommand, Session};
 use crate::node::core::{Core, Shared};
 use crate::node::effects::completion;
@@ -78,8 +78,8 @@ impl UnrecordedCall {
         };
         let arguments: Vec<&[u8]> = self.line.iter().map(AsRef::as_ref).collect();
         let registry = Rc::clone(core.execution.registry());
-        if let Found::Command(command) = registry.find(&arguments) {
-            call::add_to_statistics(core, session, command, &arguments, &executed);
+        if let Some(call) = Call::resolve(&registry, &arguments) {
+            call::add_to_statistics(core, session, &call, &executed);
         }
     }
 }

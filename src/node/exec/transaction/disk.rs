@@ -6,9 +6,10 @@ use std::collections::HashMap;
 use holdfast_engine::command::Flags;
 use holdfast_engine::commands::search;
 
+use crate::client::calls::Queued;
 use crate::client::keys;
-use crate::client::registry::{Found, Registered, Registry};
-use crate::client::session::{OwnedCommand, Session};
+use crate::client::registry::Registered;
+use crate::client::session::Session;
 use crate::node::core::Core;
 use crate::node::effects::changes;
 use crate::node::exec::atomic::{self, Scope};
@@ -23,9 +24,9 @@ const UNKNOWN_BYTES: usize = 16 << 20;
 /// Takes the savepoint, if the transaction needs one. Returns the room that it needs if one of its
 /// scripts gives that up.
 #[cold]
-pub(super) fn begin(core: &mut Core, session: &Session, lines: &[OwnedCommand]) -> usize {
+pub(super) fn begin(core: &mut Core, session: &Session, lines: &[Queued]) -> usize {
     let (mut has_script, mut may_log_more) = (false, false);
-    for (command, _) in commands(core.execution.registry(), lines) {
+    for command in lines.iter().map(Queued::command) {
         has_script |= command.has(Flags::RUNS_SCRIPT);
         may_log_more |= command.has(Flags::WRITE)
             && (changes::are_captured(core) || !command.has(Flags::LOGS_ARGUMENTS));
@@ -49,7 +50,7 @@ pub(super) fn keeps_savepoint(session: &Session, command: &Registered) -> bool {
 pub(super) fn release(
     core: &mut Core,
     session: &Session,
-    rest: &[OwnedCommand],
+    rest: &[Queued],
 ) -> Result<(), &'static str> {
     let bytes = foreseen_bytes(core, session, rest);
     if !log_space::may_release_savepoint(core, bytes) {
@@ -60,11 +61,11 @@ pub(super) fn release(
 }
 
 /// About what commands will log besides their arguments.
-fn foreseen_bytes(core: &Core, session: &Session, lines: &[OwnedCommand]) -> usize {
+fn foreseen_bytes(core: &Core, session: &Session, lines: &[Queued]) -> usize {
     let keyspace = core.group.keyspace();
     let (mut deletion_bytes, mut added_bytes) = (0, HashMap::<&[u8], usize>::new());
     let mut unknown_bytes = 0;
-    for (command, arguments) in commands(core.execution.registry(), lines) {
+    for (command, arguments) in lines.iter().map(|it| (it.command(), it.arguments())) {
         let is_known = command.has(Flags::LOGS_ARGUMENTS) || command.has(Flags::WRAPS_COMMAND);
         if !is_known && inspect::may_write(core, command, &arguments) {
             unknown_bytes = UNKNOWN_BYTES;
@@ -81,17 +82,4 @@ fn foreseen_bytes(core: &Core, session: &Session, lines: &[OwnedCommand]) -> usi
         .into_iter()
         .map(|(key, bytes)| keyspace.write_entries_bytes(session.database, key, bytes));
     deletion_bytes + entries.sum::<usize>() + unknown_bytes
-}
-
-pub(super) fn commands<'a>(
-    registry: &'a Registry,
-    lines: &'a [OwnedCommand],
-) -> impl Iterator<Item = (&'a Registered, Vec<&'a [u8]>)> {
-    lines.iter().filter_map(|line| {
-        let arguments: Vec<&[u8]> = line.iter().map(AsRef::as_ref).collect();
-        match registry.find(&arguments) {
-            Found::Command(command) => Some((command, arguments)),
-            _ => None,
-        }
-    })
 }

@@ -10,6 +10,7 @@ use holdfast_resp::Protocol;
 
 use super::{ASKS_OTHERS, command};
 use crate::client::audit::Sender;
+use crate::client::calls::Call;
 use crate::client::refusal::Refusal;
 use crate::client::registry::{Found, Registered};
 use crate::client::session::{OwnedCommand, Session};
@@ -98,7 +99,12 @@ fn run_here(
 ) -> Answer {
     let (start, protocol) = (session.out.reply.len(), session.out.reply.protocol());
     session.out.reply.set_protocol(Protocol::Resp2);
-    call::execute(core, session, command, line, Caller::default());
+    call::execute(
+        core,
+        session,
+        &Call::plain(command, line),
+        Caller::default(),
+    );
     let reply = &mut session.out.reply;
     let parsed = Answer::parse(&reply.bytes_from(start));
     reply.truncate(start);
