@@ -149,6 +149,18 @@ impl Clients {
         newest.map(|(_, ids)| ids).unwrap_or_default()
     }
 
+    /// Whether sessions wait for the open batch `seq`, and none of them loses by a later seal.
+    pub(crate) fn are_all_pipelining(&self, seq: u64) -> bool {
+        let is_pipelining = |id: &SessionId| {
+            self.sessions.get(*id).is_some_and(|session| {
+                let receipt = session.forwarded().map(|it| &it.journal);
+                session.io.is_runnable && receipt.is_none_or(|it| it.is_half_empty())
+            })
+        };
+        let newest = self.commit_waiters.back();
+        newest.is_some_and(|(batch, ids)| *batch == seq && ids.iter().all(is_pipelining))
+    }
+
     /// How many sessions wait for a commit.
     pub(crate) fn commit_waiters_count(&self) -> usize {
         self.commit_waiters.iter().map(|(_, ids)| ids.len()).sum()
@@ -375,5 +387,31 @@ impl Clients {
 
     pub(crate) const fn pending_pushes_mut(&mut self) -> &mut PendingPushes {
         &mut self.pending_pushes
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use holdfast_config::Config;
+    use holdfast_net::Stream;
+    use tokio::net::UnixStream;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_batch_lingers_for_pipelines_only_while_no_other_client_waits_for_it() {
+        let users = Users::new(&registry::Registry::new(), &Config::default());
+        let user = Rc::clone(users.default_user());
+        let mut clients = Clients::new(users);
+        for (id, is_runnable) in [(1, true), (2, true), (3, false)] {
+            let stream = Rc::new(Stream::Unix(UnixStream::pair().unwrap().0));
+            let mut session = Session::new(SessionId(id), stream, Rc::clone(&user));
+            session.io.is_runnable = is_runnable;
+            clients.sessions.add(session);
+        }
+        for (id, seq, want) in [(3, 6, false), (1, 7, true), (2, 7, true), (3, 7, false)] {
+            clients.await_commit(seq, SessionId(id));
+            assert_eq!(clients.are_all_pipelining(7), want, "{id} waits for {seq}");
+        }
     }
 }

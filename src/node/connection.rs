@@ -125,6 +125,7 @@ impl Connection {
         {
             (session.closing, next) = (Closing::Now, Next::Wait);
         }
+        session.io.is_runnable = next == Next::Again;
         core.clients.sessions_mut().put_back(session);
         let changes_count = core
             .group

@@ -3,8 +3,9 @@
 //!
 //! A batch has a fixed cost whatever it holds: three thread wake-ups and one disk write. Clients
 //! that waited for the same fsync send their next writes at about the same time, so the batch
-//! stays open while each poll of the sockets brings another write. Many clients that write
-//! without a pause do better in two alternating groups: see `double_buffer`.
+//! stays open while each poll of the sockets brings another write. It stays open longer while all
+//! its clients are in the middle of a pipeline, whose end they wait for anyway. Many clients that
+//! write without a pause do better in two alternating groups: see `double_buffer`.
 
 mod double_buffer;
 

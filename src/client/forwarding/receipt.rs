@@ -119,6 +119,11 @@ impl Journal {
         }
     }
 
+    /// Whether the open batch can take many more replies before its receipt gets a gap.
+    pub(crate) fn is_half_empty(&self) -> bool {
+        self.tail.borrow().bytes.len() < self.bytes_max / 2
+    }
+
     /// Records that output has been lost, so that no later receipt can be used.
     pub(crate) fn record_loss(&self) {
         self.tail.borrow_mut().drop_before(u64::MAX / 2);

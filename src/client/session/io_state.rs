@@ -15,6 +15,8 @@ pub(crate) struct IoState {
     /// Whether a sample has found output since the last `take_has_output`.
     has_sampled_output: bool,
     has_backlog: bool,
+    /// Whether the connection has only yielded to others, and will go on with more input.
+    pub(crate) is_runnable: bool,
     refuses_input: bool,
 }
 
@@ -26,6 +28,7 @@ impl IoState {
             has_sent: false,
             has_sampled_output: false,
             has_backlog: false,
+            is_runnable: false,
             refuses_input: false,
         }
     }

@@ -17,6 +17,8 @@ use crate::raft_group::group_commit::{self, PollOutcome};
 
 /// How long the first write of a batch waits for others: about the time of one fsync.
 const LINGER_MAX: Duration = Duration::from_micros(500);
+/// The same while only pipelines wait for the batch, and each has more commands to run.
+const PIPELINE_LINGER_MAX: Duration = Duration::from_millis(2);
 /// An incomplete group of writers is awaited while its writes arrive at most this far apart.
 const WRITER_GAP_MAX: Duration = Duration::from_micros(100);
 /// How long the command thread busy-polls for a commit before it sleeps.
@@ -74,9 +76,13 @@ pub(crate) fn end_time_slice(core: &mut Core, session: &mut Session, commands_co
     }
 }
 
-/// Keeps the batch open while each poll of the sockets adds to it.
+/// Keeps the batch open while none of its clients is done, and then while each poll of the sockets
+/// adds to it.
 async fn linger(shared: &Shared) {
     let began = clock::now();
+    while is_filled_by_pipelines(&shared.borrow()) && clock::elapsed(began) < PIPELINE_LINGER_MAX {
+        serve_connections(shared).await;
+    }
     let (mut seen_bytes, mut grew) = (0, began);
     while clock::elapsed(began) < LINGER_MAX {
         let open_bytes = growable_batch_bytes(&shared.borrow());
@@ -90,10 +96,19 @@ async fn linger(shared: &Shared) {
             }
             _ => return,
         }
-        // The runtime polls its own sockets before it resumes this task.
-        shared.borrow().clients.io_threads().receive_wakeups();
-        tokio::task::yield_now().await;
+        serve_connections(shared).await;
     }
+}
+
+async fn serve_connections(shared: &Shared) {
+    // The runtime polls its own sockets before it resumes this task.
+    shared.borrow().clients.io_threads().receive_wakeups();
+    tokio::task::yield_now().await;
+}
+
+fn is_filled_by_pipelines(core: &Core) -> bool {
+    let batch = core.group.keyspace().dirty.filling();
+    core.clients.are_all_pipelining(batch) && core.group.replication().may_seal()
 }
 
 /// The size of the open batch, if it could be sealed now and some client could still add to it.
