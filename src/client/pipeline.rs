@@ -10,7 +10,7 @@ use smallvec::SmallVec;
 pub(crate) use parsed::ParsedCommands;
 
 /// How many arguments fit on the stack. More cost one allocation for all commands together.
-const ARGUMENTS_INLINE: usize = 4 * KEYS_WARMED_AT_ONCE;
+const ARGUMENTS_INLINE: usize = 8 * KEYS_WARMED_AT_ONCE;
 
 /// The complete commands at the front of a connection's input. It is filled in place, because moving
 /// its inline storage would cost a lone GET 7 % of its instructions.

@@ -10,7 +10,7 @@
 pub(crate) mod backpressure;
 pub(crate) mod checks;
 pub(crate) mod fetch;
-mod recall;
+pub(crate) mod recall;
 pub(crate) mod waiting;
 
 use holdfast_engine::command::Flags;

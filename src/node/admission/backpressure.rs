@@ -61,8 +61,8 @@ pub(crate) fn before_execution(
     if needs_lease && core.group.replication().awaits_lease() {
         return Some(Wait::Lease);
     }
-    let calls_ledger = ledgers::are_called(session, call);
-    if calls_ledger && let Some(wait) = ledgers::wait_for_moment(core, session, call) {
+    let is_for_ledger = ledgers::may_hold(session, call);
+    if is_for_ledger && let Some(wait) = ledgers::wait_for_moment(core, session, call) {
         return Some(wait);
     }
     if expiry::holds(core, session, call) {
@@ -73,7 +73,7 @@ pub(crate) fn before_execution(
         return Some(Wait::Index);
     }
     // Last, because the command must run while its findings are in place.
-    (calls_ledger && recall::holds(core, session, call)).then_some(Wait::Volumes)
+    (is_for_ledger && recall::holds(core, session, call)).then_some(Wait::Volumes)
 }
 
 #[inline]

@@ -10,6 +10,7 @@ use std::rc::{Rc, Weak};
 use std::sync::Arc;
 use std::time::Duration;
 
+use holdfast_engine::CommandError;
 use holdfast_engine::command::Reach;
 use holdfast_engine::commands::ledger;
 use tokio::time::{sleep, timeout};
@@ -54,6 +55,17 @@ pub(super) fn holds(core: &mut Core, session: &mut Session, call: &Call<'_>) -> 
     session.requests.current_mut().turn = Rc::downgrade(&offer);
     tokio::task::spawn_local(serve(core.files.core(), session.id, turn, offer));
     true
+}
+
+/// Whether a write that has run without preparation must wait, and then run again.
+#[cold]
+pub(crate) fn holds_after(
+    core: &mut Core,
+    session: &mut Session,
+    call: &Call<'_>,
+    error: &CommandError,
+) -> bool {
+    call.command.writes_ledger && ledger::is_unprepared(error) && holds(core, session, call)
 }
 
 /// Notes the questions of a command, or of the commands that it runs.

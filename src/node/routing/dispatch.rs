@@ -14,8 +14,9 @@ use crate::client::registry::{Found, Registered};
 use crate::client::requests::Wait;
 use crate::client::session::{Closing, NO_COMMAND, Session};
 use crate::node::access::audit;
-use crate::node::admission::{backpressure, fetch, waiting};
+use crate::node::admission::{backpressure, fetch, recall, waiting};
 use crate::node::core::Core;
+use crate::node::effects::completion;
 use crate::node::exec::flow::{Flow, finish, hold_if_stale, refuse, write_refusal};
 use crate::node::exec::inspect::is_repeatable;
 use crate::node::exec::scripts::kept;
@@ -209,6 +210,14 @@ pub(crate) fn run_here(core: &mut Core, session: &mut Session, call: &Call<'_>) 
     let executed = call::execute_top_level(core, session, call);
     if session.requests.current().is_some() {
         ledgers::end_recall(core);
+    } else if let Some(error) = &executed.error
+        && recall::holds_after(core, session, call, error)
+    {
+        session.out.reply.truncate(reply_start);
+        // It may have released overdue holds first.
+        completion::propagate(core);
+        serve_blocked(core, session);
+        return waiting::park(core, session, Wait::Volumes);
     }
 
     // 7. Check that no other leader can have made the reply stale.
@@ -231,11 +240,16 @@ pub(crate) fn run_here(core: &mut Core, session: &mut Session, call: &Call<'_>) 
     let flow = finish_executed(core, session, call.command, reply_start, required_seq);
 
     // 9. Serve the clients that were blocked on the keys that it changed.
+    serve_blocked(core, session);
+    flow
+}
+
+#[inline]
+fn serve_blocked(core: &mut Core, session: &mut Session) {
     if core.group.keyspace().interest.any_touched() && !core.execution.scripts().is_busy() {
         blocking::serve_touched_keys(core);
         push::deliver_pending(core, session);
     }
-    flow
 }
 
 /// Whether a reply needs the leader lease, and this node does not hold it. A reply that waits for

@@ -149,6 +149,9 @@ fn an_old_payment_answers_as_when_it_was_new_also_after_a_restart() {
     let unused = sale.resend.0.replace("000000000001", "000000000002");
     expect_parts(&mut client, &[(&unused, "TOOOLD this id has not paid")]);
     expect_refunds(&mut client, &sale);
+    // A write's first attempt, without its old entries, is no call.
+    let errors = client.ask("INFO errorstats");
+    assert!(!errors.contains("ARCHIVED"), "{errors}");
 }
 
 #[test]

@@ -14,7 +14,7 @@ use crate::command::{Arity, Categories, Command, Flags, Group, Implied, KeySpec,
 use crate::execute::Handler;
 use crate::ledger::call;
 
-pub use history::{prepare, prepare_queued};
+pub use history::{is_unprepared, prepare, prepare_queued};
 pub use read::{WAIT_MS_MAX, awaited_ms};
 
 /// The commands of this family.

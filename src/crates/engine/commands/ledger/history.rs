@@ -69,6 +69,12 @@ pub fn prepare(keyspace: &Keyspace, database: DatabaseIndex, words: &[&[u8]]) {
     }
 }
 
+/// Whether a command has failed only for lack of [`prepare`]. It has then booked nothing of its own.
+#[must_use]
+pub fn is_unprepared(error: &CommandError) -> bool {
+    *error == LedgerError::OnDisk.into()
+}
+
 /// Like [`prepare`], for a line of a transaction. An earlier one may end the open hold that it refers to.
 pub fn prepare_queued(keyspace: &Keyspace, database: DatabaseIndex, words: &[&[u8]]) {
     prepare(keyspace, database, words);
