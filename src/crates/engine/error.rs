@@ -9,6 +9,7 @@ mod cluster;
 mod data;
 mod eight;
 mod json;
+#[path = "../ledger/error.rs"]
 mod ledger;
 mod limits;
 mod moves;

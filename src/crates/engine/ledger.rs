@@ -21,40 +21,71 @@
 //! | `guard`, `refusals`, `whole` | keep other commands away; settle refusals after a rollback; drop and restore |
 //! | `old_data` | reads and converts a ledger of release 0.7.0 |
 
+#[path = "../ledger/format/account.rs"]
 pub(crate) mod account;
+#[path = "../ledger/format/amount.rs"]
 pub(crate) mod amount;
+#[path = "../ledger/booking.rs"]
 mod booking;
+#[path = "../ledger/books.rs"]
 pub(crate) mod books;
+#[path = "../ledger/open.rs"]
 pub(crate) mod call;
+#[path = "../ledger/rules/closing.rs"]
 pub(crate) mod closing;
+#[path = "../ledger/format/codec.rs"]
 mod codec;
+#[path = "../ledger/format/date.rs"]
 mod date;
+#[path = "../ledger/format/fact.rs"]
 pub(crate) mod fact;
+#[path = "../ledger/format/generations.rs"]
 mod generations;
 pub mod guard;
+#[path = "../ledger/format/head.rs"]
 pub(crate) mod head;
+#[path = "../ledger/books/entries.rs"]
 pub mod history;
+#[path = "../ledger/format/id.rs"]
 pub(crate) mod id;
+#[path = "../ledger/format/journal.rs"]
 pub mod journal;
 mod keys;
+#[path = "../ledger/books/lookup.rs"]
 pub(crate) mod lookup;
+#[path = "../ledger/format/moments.rs"]
 mod moments;
+#[path = "../ledger/format/notes.rs"]
 mod notes;
+#[path = "../ledger/booking/old_data.rs"]
 mod old_data;
+#[path = "../ledger/format/order.rs"]
 pub(crate) mod order;
+#[path = "../ledger/booking/parties.rs"]
 mod parties;
+#[path = "../ledger/rules/payments.rs"]
 pub(crate) mod payments;
+#[path = "../ledger/format/record.rs"]
 pub(crate) mod record;
 pub mod refusals;
+#[path = "../ledger/rules/reversals.rs"]
 pub(crate) mod reversals;
+#[path = "../ledger/format/spelling.rs"]
 mod spelling;
+#[path = "../ledger/books/statement.rs"]
 pub(crate) mod statement;
+#[path = "../ledger/books/summary.rs"]
 mod summary;
+#[path = "../ledger/rules/terms.rs"]
 pub(crate) mod terms;
+#[path = "../ledger/booking/update.rs"]
 pub(crate) mod update;
+#[path = "../ledger/rules/upkeep.rs"]
 mod upkeep;
+#[path = "../ledger/format/volume.rs"]
 pub mod volume;
 pub(crate) mod whole;
+#[path = "../ledger/format/wording.rs"]
 mod wording;
 
 pub use amount::Money;

@@ -4,8 +4,11 @@
 //! The journal stores an entry `packed` into one value, and a reader gets it as `text`. Release 0.7.0
 //! stored the text. Every entry ends with a checksum of itself and of the previous entry's.
 
+#[path = "journal/packed.rs"]
 mod packed;
+#[path = "journal/stored.rs"]
 mod stored;
+#[path = "journal/text.rs"]
 mod text;
 
 use holdfast_formats::rdb::StreamId;

@@ -251,4 +251,5 @@ impl<'a> Fact<'a> {
 }
 
 #[cfg(test)]
+#[path = "fact/tests.rs"]
 mod tests;

@@ -7,7 +7,9 @@
 //! Invariant: the listed volumes and the journal follow each other without a gap. Entries can be missing only
 //! before the first of them.
 
+#[path = "volume/file.rs"]
 mod file;
+#[path = "../books/unwritten.rs"]
 mod unwritten;
 
 use std::fmt;

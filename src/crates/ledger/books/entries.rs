@@ -4,8 +4,11 @@
 //! nothing. So before the server runs it, the command is prepared: each miss becomes a question, which another thread
 //! answers with a [`Reader`]. A script cannot wait for that.
 
+#[path = "entries/reader.rs"]
 mod reader;
+#[path = "entries/recall.rs"]
 mod recall;
+#[path = "entries/search.rs"]
 mod search;
 
 use holdfast_formats::rdb::StreamId;
