@@ -3,9 +3,10 @@
 use std::cmp::Reverse;
 
 use holdfast_engine::keyspace::{DatabaseIndex, Entry};
-use holdfast_engine::ledger::volume::Volume;
-use holdfast_engine::ledger::{Summary, keys_of};
+use holdfast_engine::ledger::{inspect, keys_of};
 use holdfast_http::report::Ledger;
+use holdfast_ledger::Summary;
+use holdfast_ledger::volume::Volume;
 
 use crate::raft_group::RaftGroup;
 
@@ -62,7 +63,10 @@ impl Survey {
 
 fn measure(group: &RaftGroup, database: DatabaseIndex, name: &[u8]) -> Option<Ledger> {
     let keyspace = group.keyspace();
-    let (summary, keys) = (Summary::of(keyspace, database, name)?, keys_of(name)?);
+    let (summary, keys) = (
+        inspect(keyspace, database, name, Summary::of).ok()?,
+        keys_of(name)?,
+    );
     let stored = keys
         .iter()
         .filter_map(|it| keyspace.stored(database, keyspace.key(it)));

@@ -39,8 +39,9 @@ pub(crate) mod watch;
 use std::collections::BTreeSet;
 
 use holdfast_engine::commands::CommandTable;
-use holdfast_engine::ledger::volume::{self, VolumeName};
+use holdfast_engine::ledger::volumes;
 use holdfast_engine::{Engine, Keyspace};
+use holdfast_ledger::volume::VolumeName;
 use holdfast_raft::{Event, FormatLevels, InitialImport, Raft};
 
 use crate::storage::volumes::Store;
@@ -212,7 +213,7 @@ impl RaftGroup {
     pub(crate) fn owed_volumes(&self) -> Vec<VolumeName> {
         let unwritten = self.keyspace.volumes.to_write();
         let unwritten: BTreeSet<_> = unwritten.map(|it| it.volume.name()).collect();
-        let mut names = volume::of_all_ledgers(&self.keyspace);
+        let mut names = volumes::of_all_ledgers(&self.keyspace);
         names.retain(|it| !unwritten.contains(it));
         names
     }

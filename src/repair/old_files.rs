@@ -4,7 +4,7 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
-use holdfast_engine::ledger::volume::VolumeName;
+use holdfast_ledger::volume::VolumeName;
 use holdfast_metadata::Folder;
 use holdfast_raft::{FormerLog, Raft, VolumeFiles};
 use holdfast_wal::archive::{HISTORY_DIRECTORY, directory_of};

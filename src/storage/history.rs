@@ -30,7 +30,7 @@ use std::thread::Thread;
 use std::time::{Duration, Instant};
 
 use holdfast_config::{Config, HistoryLimits};
-use holdfast_engine::ledger::volume::VolumeName;
+use holdfast_ledger::volume::VolumeName;
 use holdfast_metadata::Folder as Volumes;
 use holdfast_wal::archive::{Control, HISTORY_DIRECTORY, directory_of};
 use holdfast_wal::{Covered, GroupId, Recovery, Wal, WalError, WalOptions};

@@ -13,8 +13,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-use holdfast_engine::ledger::volume::VolumeName;
 use holdfast_engine::level::FormatLevel;
+use holdfast_ledger::volume::VolumeName;
 use holdfast_metadata::Folder;
 use holdfast_wal::archive::verify_archived;
 use holdfast_wal::uncached::{self, ReadOnce};

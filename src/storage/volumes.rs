@@ -10,7 +10,8 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
-use holdfast_engine::ledger::volume::{Unwritten, UnwrittenVolumes, VolumeName};
+use holdfast_ledger::volume::VolumeName;
+use holdfast_ledger::{Unwritten, UnwrittenVolumes};
 use holdfast_metadata::Folder;
 use holdfast_wal::RemovedFile;
 

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use std::rc::Weak;
 use std::time::Instant;
 
-use holdfast_engine::ledger::history::Recall;
+use holdfast_ledger::Recall;
 use tokio::sync::OwnedSemaphorePermit;
 
 use super::unwritten::Unwritten;

@@ -9,7 +9,6 @@ mod cluster;
 mod data;
 mod eight;
 mod json;
-#[path = "../ledger/error.rs"]
 mod ledger;
 mod limits;
 mod moves;
@@ -26,7 +25,6 @@ pub(crate) use changes::ChangesError;
 pub use cluster::ClusterError;
 pub use data::DataError;
 pub use json::JsonError;
-pub(crate) use ledger::{LedgerError, Reason};
 pub use moves::MoveError;
 pub use streams::StreamError;
 pub use time_series::TimeSeriesError;

@@ -197,11 +197,11 @@ pub struct Keyspace {
     pub(crate) pending_changes: Pending,
     /// Who sends the running ledger command.
     pub ledger_sender: crate::ledger::Sender,
-    pub(crate) ledger_refusals: Option<Vec<crate::ledger::refusals::Refusal>>,
+    pub(crate) ledgers: crate::ledger::Local,
     /// What was read from volumes for the running command.
-    pub ledger_recall: RefCell<crate::ledger::history::Recall>,
+    pub ledger_recall: RefCell<holdfast_ledger::Recall>,
     /// The volumes of ledgers that this node has in memory.
-    pub volumes: crate::ledger::volume::UnwrittenVolumes,
+    pub volumes: holdfast_ledger::UnwrittenVolumes,
     /// The replicated settings.
     pub settings: SettingStore,
     /// The state of a cluster's import or REPLICAOF, if it ever had one.
@@ -277,9 +277,9 @@ impl Keyspace {
             change_rules: Rules::default(),
             pending_changes: Pending::default(),
             ledger_sender: crate::ledger::Sender::default(),
-            ledger_refusals: None,
+            ledgers: crate::ledger::Local::default(),
             ledger_recall: RefCell::default(),
-            volumes: crate::ledger::volume::UnwrittenVolumes::default(),
+            volumes: holdfast_ledger::UnwrittenVolumes::default(),
             settings: SettingStore::default(),
             source: None,
             slots: None,

@@ -14,7 +14,7 @@
 //! | `options`, `settings` | the options that handlers read, and the values that are replicated |
 //! | `clock` | the records that relate the log's time to the wall clock |
 //! | `changes` | change streams: their rules, and the entries that the leader appends |
-//! | `ledger` | the built-in ledger: its rules, and the keys that hold it |
+//! | `ledger` | the keys that hold a ledger, whose rules are a crate of their own |
 //! | `slots` | the replicated state of cluster mode |
 //! | `source` | the replicated state of an import or of REPLICAOF in a cluster |
 //! | `imports` | the replicated stage of an import into a running group |

@@ -80,7 +80,7 @@ pub struct Options {
     /// The `holdfast-changes-*` options.
     pub changes: changes::Limits,
     /// The `holdfast-ledger-*` options.
-    pub ledger: crate::ledger::Limits,
+    pub ledger: holdfast_ledger::Limits,
     /// `holdfast-dump-format`.
     pub dump_format: DumpFormat,
     /// `stream-idmp-duration` and `stream-idmp-maxsize`.

@@ -3,22 +3,29 @@
 //!
 //! A fact that fails leaves the update as it was.
 
-use super::account::Account;
-use super::amount::{Amount, Money};
-use super::books::Books;
-use super::fact::{Derived, Fact, Occasion};
-use super::id::Id;
-use super::journal::{Basis, Change, Lifetime, Terms};
-use super::keys::Part;
-use super::notes::Notes;
-use super::order::{Booking, Kind};
-use super::parties::{FIRST_PAIR, Parties};
-use super::record::{Accepted, Call, Ending, Hold, Record};
-use super::update::Update;
-use super::{closing, old_data};
-use crate::error::{LedgerError, Reason};
+mod old_data;
+mod parties;
+pub(crate) mod update;
 
-pub(super) fn book(
+use holdfast_formats::rdb::StreamId;
+
+use crate::booking::parties::{FIRST_PAIR, Parties};
+use crate::booking::update::Update;
+use crate::books::{Books, DIFFERS, broken};
+use crate::error::{LedgerError, Reason};
+use crate::format::account::Account;
+use crate::format::amount::{Amount, Money};
+use crate::format::fact::{Derived, Fact};
+use crate::format::id::Id;
+use crate::format::journal::{Basis, Change, Lifetime, Terms};
+use crate::format::notes::Notes;
+use crate::format::occasion::Occasion;
+use crate::format::order::{Booking, Kind};
+use crate::format::part::Part;
+use crate::format::record::{Accepted, Call, Ending, OpenHold, Record};
+use crate::format::volume::Volume;
+
+pub(crate) fn book(
     books: &Books<'_>,
     update: &mut Update,
     fact: &Fact<'_>,
@@ -27,9 +34,9 @@ pub(super) fn book(
         user: if fact.is_upkeep() {
             b""
         } else {
-            books.now.user
+            books.now().user
         },
-        ..books.now
+        ..*books.now()
     };
     match *fact {
         Fact::Open {
@@ -54,11 +61,11 @@ pub(super) fn book(
         } => {
             let mut account = books.account(name)?.ok_or(LedgerError::NoAccount)?;
             (account.overdraft, account.standing) = (overdraft, standing);
-            update.add_entry(&Change::Set(terms_of(name, &account), standing), now);
+            update.add_entry(&Change::Set(terms_of(name, &account), standing), None, now);
             update.put_account(name, &account);
         }
         Fact::Book(ref booking, ref derived) => {
-            let identity = (&books.id(booking.id)?, booking.call(now.level));
+            let identity = (&books.id(booking.id)?, update.call(booking, now.level));
             return accept(books, update, (booking, derived), identity);
         }
         Fact::Capture(id, amount) => capture(books, update, id, amount)?,
@@ -70,10 +77,10 @@ pub(super) fn book(
             update.head.clock_ms = update.head.clock_ms.max(log_ms);
         }
         Fact::Convert => old_data::convert(books, update)?,
-        Fact::Close(last, count) => closing::close(books, update, last, count)?,
+        Fact::Close(last, count) => close(books, update, last, count)?,
         Fact::Prepend(volume, missing_count) => update.list(volume, missing_count),
     }
-    update.finish(books, fact, now)
+    update.finish(books, now, |it| fact.write(it))
 }
 
 fn open(
@@ -91,7 +98,7 @@ fn open(
         });
     }
     let change = Change::Open(terms_of(name, account), account.decimals);
-    update.add_entry(&change, &books.now);
+    update.add_entry(&change, None, books.now());
     update.put_account(name, account);
     Ok(())
 }
@@ -105,7 +112,7 @@ fn terms_of<'a>(name: &'a [u8], account: &Account<'a>) -> Terms<'a> {
 }
 
 /// Books a [`Fact::Book`], for a caller that has its id and its digest already. A leg may be refused.
-pub(super) fn accept(
+pub(crate) fn accept(
     books: &Books<'_>,
     update: &mut Update,
     (booking, derived): (&Booking<'_>, &Derived),
@@ -123,15 +130,13 @@ pub(super) fn accept(
         )?,
         _ => transfer(books, update, booking, identity, &derived.reversed)?,
     }
-    update.finish(
-        books,
-        &Fact::Book(booking.clone(), derived.clone()),
-        &books.now,
-    )
+    update.finish(books, books.now(), |it| {
+        derived.write_fact(booking, Some(id), it)
+    })
 }
 
 /// How a refusal names a leg.
-pub(super) fn leg_number(at: usize, legs_count: usize) -> u16 {
+pub(crate) fn leg_number(at: usize, legs_count: usize) -> u16 {
     u16::try_from(at + 1)
         .ok()
         .filter(|_| legs_count > 1)
@@ -157,9 +162,10 @@ fn hold(
     let reservation = parties.reservation(&id.text, pair, units);
     update.add_entry(
         &Change::Hold(reservation, booking.notes, lifetime),
-        &books.now,
+        Some(id),
+        books.now(),
     );
-    let hold = Hold {
+    let hold = OpenHold {
         accepted,
         from: order.from,
         to: order.to,
@@ -210,14 +216,14 @@ fn transfer(
     let basis = match (&source, &booking.kind) {
         (Some((id, hold)), _) => {
             let amount = Amount(hold.amount.0 - booking.orders[0].amount.0);
-            let rest = Hold {
+            let rest = OpenHold {
                 amount,
                 last_payment: Some(update.entry),
                 ..*hold
             };
             let (left, held) = (books.amount_of(&rest)?, parties.held(FIRST_PAIR));
             match amount {
-                Amount::ZERO => end_hold(update, (id, &rest), Ending::UsedUp, &books.now),
+                Amount::ZERO => end_hold(update, (id, &rest), Ending::UsedUp, books.now()),
                 _ => update.put_hold(id, &rest),
             }
             Basis::Hold {
@@ -232,8 +238,8 @@ fn transfer(
         _ => Basis::None,
     };
     let payment = parties.payment(&id.text, booking.notes, basis);
-    update.add_entry(&Change::Transfer(payment), &books.now);
-    update.put_record(id, &Record::Booked(accepted, None), &books.now);
+    update.add_entry(&Change::Transfer(payment), Some(id), books.now());
+    update.put_record(id, &Record::Booked(accepted, None), books.now());
     parties.store(update);
     Ok(())
 }
@@ -294,7 +300,7 @@ fn capture(
         parties.payment(&id.text, notes, Basis::None),
         parties.held(pair),
     );
-    update.add_entry(&change, &books.now);
+    update.add_entry(&change, Some(&id), books.now());
     parties.store(update);
     let record = Record::Captured {
         hold: hold.accepted,
@@ -304,7 +310,7 @@ fn capture(
         reversal: None,
     };
     update.remove_hold(&id, &hold);
-    update.put_record(&id, &record, &books.now);
+    update.put_record(&id, &record, books.now());
     Ok(())
 }
 
@@ -323,7 +329,7 @@ fn release(
         Ending::Expired => Change::Expire(reservation),
         Ending::UsedUp | Ending::Released => Change::Release(reservation),
     };
-    update.add_entry(&change, now);
+    update.add_entry(&change, Some(&id), now);
     parties.store(update);
     end_hold(update, (&id, &hold), ending, now);
     Ok(())
@@ -331,7 +337,7 @@ fn release(
 
 fn end_hold(
     update: &mut Update,
-    (id, hold): (&Id<'_>, &Hold<'_>),
+    (id, hold): (&Id<'_>, &OpenHold<'_>),
     ending: Ending,
     now: &Occasion<'_>,
 ) {
@@ -346,10 +352,39 @@ fn end_hold(
 }
 
 /// An open hold, and its id as the hold has spelled it.
-fn open_hold<'a>(books: &Books<'a>, id: &'a [u8]) -> Result<(Id<'a>, Hold<'a>), LedgerError> {
+fn open_hold<'a>(books: &Books<'a>, id: &'a [u8]) -> Result<(Id<'a>, OpenHold<'a>), LedgerError> {
     let id = books.id(id)?;
     match books.field(Part::Holds, id.field(), Record::read)? {
         Some(Record::Held(hold)) => Ok((id.respelled(hold.spelling), hold)),
         _ => Err(LedgerError::NoHold),
     }
+}
+
+/// Moves so many entries, up to the `last`, into a volume.
+fn close(
+    books: &Books<'_>,
+    update: &mut Update,
+    last: StreamId,
+    count: u64,
+) -> Result<(), LedgerError> {
+    let journal = books.journal.ok_or(LedgerError::NoLedger)?;
+    let is_last = count.checked_sub(1).and_then(|at| journal.id_at(at)) == Some(last);
+    let ends = journal
+        .id_at(0)
+        .zip(journal.entry(last))
+        .filter(|_| is_last);
+    let (first, entry) = ends.ok_or_else(|| broken(Part::Journal, DIFFERS))?;
+    let check = entry.check();
+    let (bytes, len) = (&mut update.head.journal.bytes, journal.entries_count());
+    *bytes -= (u128::from(*bytes) * u128::from(count) / u128::from(len)) as u64;
+    update.close(
+        Volume {
+            first,
+            last,
+            count,
+            check,
+        },
+        journal.end().1.saturating_sub(len),
+    );
+    Ok(())
 }

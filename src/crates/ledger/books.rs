@@ -1,54 +1,103 @@
-//! `Books`: read access to one ledger. Each key is compared with the head before it is used.
+//! `Books`: read access to one ledger. Each part is compared with the head before it is used.
+
+pub(crate) mod entries;
+pub mod lookup;
+pub(crate) mod source;
+pub mod statement;
+pub(crate) mod summary;
+pub(crate) mod unwritten;
 
 use std::cell::Cell;
 
-use holdfast_formats::Element;
 use holdfast_formats::rdb::StreamId;
+use holdfast_formats::{DecimalBuffer, Element};
 
-use super::account::Account;
-use super::amount::{DECIMALS_MAX, Money};
-use super::codec::Reader;
-use super::fact::Occasion;
-use super::head::{Due, Head};
-use super::id::Id;
-use super::keys::{Name, Part};
-use super::moments::{Step, TOLERANCE_MS, signed_time_of};
-use super::record::{Hold, Record};
-use super::volume::List;
-use super::{Limits, old_data};
-use crate::clock::{self, ClockRecord};
-use crate::context::ReadContext;
-use crate::error::{CommandError, LedgerError};
-use crate::keyspace::{DatabaseIndex, Entry, Keyspace};
-use crate::value::{Collection as _, ValueRef};
-use crate::values::direction::Direction;
-use crate::values::hash::{HashRef, HashValue};
-use crate::values::sorted_set::SortedSet;
-use crate::values::stream::StreamValue;
+use crate::error::LedgerError;
+use crate::format::account::Account;
+use crate::format::amount::{DECIMALS_MAX, Money};
+use crate::format::codec::Reader;
+use crate::format::head::{Head, Marks, is_head};
+use crate::format::id::Id;
+use crate::format::moments::{Step, TOLERANCE_MS, signed_time_of};
+use crate::format::occasion::Occasion;
+use crate::format::part::Part;
+use crate::format::record::{OpenHold, Record};
+use source::{Environment, Journal, Limits, ReadOrder, Source, Table, Unfit};
 
-pub(crate) struct Books<'a> {
-    pub(super) keyspace: &'a Keyspace,
-    database: DatabaseIndex,
-    pub(super) name: Name<'a>,
-    pub(super) head: Head,
+/// The field that holds a table's mark in release 0.7.0. No name or id is empty.
+pub(crate) const MARK_FIELD: &[u8] = b"";
+
+/// One ledger, as it is now.
+pub struct Books<'a> {
+    pub(crate) source: &'a dyn Source,
+    pub(crate) environment: Environment<'a>,
+    pub(crate) head: &'a Head,
     /// `None` for a ledger that OPEN is about to create.
-    pub(super) journal: Option<&'a StreamValue>,
-    accounts: Option<HashRef<'a>>,
+    pub(crate) journal: Option<&'a dyn Journal>,
+    accounts: Option<&'a dyn Table>,
     /// A bit for each table that was found as the head says.
     verified: Cell<u32>,
-    pub(super) now: Occasion<'a>,
+}
+
+/// A head in both forms, so that it is decoded again only if something else has changed it.
+#[derive(Debug, Default)]
+pub(crate) struct KnownHead {
+    pub(crate) bytes: Vec<u8>,
+    pub(crate) decoded: Head,
+}
+
+impl KnownHead {
+    /// Returns whether the ledger exists. If not, the head is that of a new one.
+    fn refresh(&mut self, source: &dyn Source) -> Result<bool, LedgerError> {
+        let problem = |text: &str| LedgerError::Broken(format!("the key with its name {text}"));
+        match source.head() {
+            Ok(bytes) if *bytes == *self.bytes && !bytes.is_empty() => Ok(true),
+            Ok(bytes) if is_head(bytes) => {
+                let head = Head::decode(bytes, source.name());
+                self.decoded = head.ok_or_else(|| problem("was renamed or edited"))?;
+                bytes.clone_into(&mut self.bytes);
+                Ok(true)
+            }
+            Err(Unfit::Expiring) => Err(problem(HAS_TTL)),
+            other => {
+                *self = Self::default();
+                check_nothing_is_left(source)?;
+                (other == Err(Unfit::Missing))
+                    .then_some(false)
+                    .ok_or(LedgerError::WrongType)
+            }
+        }
+    }
+}
+
+/// Consumers may have created the journal already, for their groups.
+fn check_nothing_is_left(source: &dyn Source) -> Result<(), LedgerError> {
+    let is_left = |&part: &Part| match part {
+        Part::Journal => !matches!(
+            source.journal().map(|it| it.end().0),
+            Ok(StreamId::MIN) | Err(Unfit::Missing)
+        ),
+        _ => !matches!(source.table(part), Err(Unfit::Missing)),
+    };
+    Part::all().find(is_left).map_or(Ok(()), |part| {
+        Err(LedgerError::Broken(format!(
+            "the key with its name was deleted or replaced, but the one that ends with `:{part}` is left"
+        )))
+    })
 }
 
 /// What LEDGER.SCAN lists.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum Listing {
+pub enum Listing {
+    /// All accounts.
     Accounts,
+    /// The open holds.
     Holds,
 }
 
 impl Listing {
     /// The id of a listed hold as its entry has it, unless that is its field.
-    pub(crate) fn spelling_in(self, value: Element<'_>) -> Option<Vec<u8>> {
+    pub fn spelling_in(self, value: Element<'_>) -> Option<Vec<u8>> {
         match (self, value) {
             (Self::Holds, Element::Text(bytes)) => match Reader::whole(bytes, Record::read)? {
                 Record::Held(hold) => hold.spelling.map(<[u8]>::to_vec),
@@ -60,91 +109,84 @@ impl Listing {
 }
 
 impl<'a> Books<'a> {
-    /// The books of a ledger that exists.
-    pub(crate) fn open(context: &ReadContext<'a>, name: &'a [u8]) -> Result<Self, LedgerError> {
-        let books = Self::open_or_new(context, Name::new(name)?)?;
-        books.check_exists()?;
-        Ok(books)
-    }
-
-    /// Like [`Self::open`], but gives empty books if there is nothing of the ledger.
-    pub(super) fn open_or_new(
-        context: &ReadContext<'a>,
-        name: Name<'a>,
+    /// They are empty if there is nothing of the ledger.
+    #[inline]
+    pub(crate) fn open(
+        source: &'a dyn Source,
+        known: &'a mut KnownHead,
     ) -> Result<Self, LedgerError> {
+        let exists = known.refresh(source)?;
         let mut books = Self {
-            keyspace: context.keyspace,
-            database: context.database,
-            name,
-            head: Head::default(),
+            source,
+            environment: source.environment(),
+            head: &known.decoded,
             journal: None,
             accounts: None,
             verified: Cell::new(0),
-            now: Occasion::of(context.keyspace),
         };
-        match books.find(&name.head_key()) {
-            Some(entry) if Due::of(entry.value()).is_some() => books.read_head(entry)?,
-            other => books.begin(other)?,
+        if exists {
+            books.find_parts()?;
         }
         Ok(books)
     }
 
-    fn read_head(&mut self, entry: &Entry) -> Result<(), LedgerError> {
-        let problem = |text: &str| LedgerError::Broken(format!("the key with its name {text}"));
-        self.head = Head::decode(entry.value(), self.name.bytes)
-            .ok_or_else(|| problem("was renamed or edited"))?;
-        if entry.has_deadline() {
-            return Err(problem(HAS_TTL));
+    fn find_parts(&mut self) -> Result<(), LedgerError> {
+        let journal = self
+            .source
+            .journal()
+            .map_err(|it| unfit(Part::Journal, it))?;
+        if journal.end() != (self.head.journal.last, self.head.journal.added_count) {
+            return Err(broken(Part::Journal, DIFFERS));
         }
-        let end = (self.head.journal.last, self.head.journal.added_count);
-        self.journal = match self.value(Part::Journal)? {
-            ValueRef::Stream(it) if (it.last_id(), it.entries_added()) == end => Some(it),
-            _ => return Err(broken(Part::Journal, DIFFERS)),
-        };
-        self.accounts = self.hash(Part::Accounts)?;
-        match &self.head.marks {
-            Some(marks) => old_data::verify_marks(self, marks),
-            None => Ok(()),
-        }
+        (self.journal, self.accounts) = (Some(journal), self.table(Part::Accounts)?);
+        self.head
+            .marks
+            .as_ref()
+            .map_or(Ok(()), |it| self.verify_marks(it))
     }
 
-    /// Consumers may have created the journal already, for their groups.
-    fn begin(&self, at_name: Option<&Entry>) -> Result<(), LedgerError> {
-        let is_left = |&part: &Part| match self.find(&self.name.key(part)) {
-            Some(entry) if part == Part::Journal && !entry.has_deadline() => {
-                StreamValue::of(entry.value()).is_none_or(|it| it.last_id() != StreamId::MIN)
+    /// In release 0.7.0, any command could change a table. In the deadlines, the mark is a negative score, and so comes first.
+    fn verify_marks(&self, marks: &Marks) -> Result<(), LedgerError> {
+        for part in self.head.tables() {
+            let mark = self.table(part)?.and_then(|table| match table.at_rank(0) {
+                Some((field, score)) => {
+                    (field == Element::Text(MARK_FIELD)).then_some(-score as i64)
+                }
+                None => table.get(MARK_FIELD)?.as_integer(),
+            });
+            if mark != Some(marks[part.index()]) {
+                return Err(broken(part, DIFFERS));
             }
-            found => found.is_some(),
-        };
-        if let Some(part) = Part::all().find(is_left) {
-            return Err(LedgerError::Broken(format!(
-                "the key with its name was deleted or replaced, but the one that ends with `:{part}` is left"
-            )));
         }
-        at_name.map_or(Ok(()), |_| Err(CommandError::WrongType.into()))
+        Ok(())
     }
 
-    pub(super) const fn check_exists(&self) -> Result<(), LedgerError> {
+    pub(crate) const fn check_exists(&self) -> Result<(), LedgerError> {
         match self.journal {
             Some(_) => Ok(()),
             None => Err(LedgerError::NoLedger),
         }
     }
 
-    pub(super) const fn limits(&self) -> &'a Limits {
-        &self.keyspace.options.ledger
+    pub(crate) const fn limits(&self) -> &'a Limits {
+        self.environment.limits
+    }
+
+    pub(crate) const fn now(&self) -> &Occasion<'a> {
+        &self.environment.now
     }
 
     /// The id of the journal's last entry.
-    pub(crate) const fn last_entry(&self) -> StreamId {
+    pub const fn last_entry(&self) -> StreamId {
         self.head.journal.last
     }
 
-    pub(crate) fn account(&self, name: &[u8]) -> Result<Option<Account<'a>>, LedgerError> {
+    /// An account by its name.
+    pub fn account(&self, name: &[u8]) -> Result<Option<Account<'a>>, LedgerError> {
         field_of(Part::Accounts, self.accounts, name, Account::read)
     }
 
-    pub(super) fn decimals(&self, asset: &[u8]) -> Result<Option<u8>, LedgerError> {
+    pub(crate) fn decimals(&self, asset: &[u8]) -> Result<Option<u8>, LedgerError> {
         self.field(Part::Assets, asset, |reader| {
             reader.number().filter(|&it| it <= DECIMALS_MAX)
         })
@@ -165,13 +207,13 @@ impl<'a> Books<'a> {
     }
 
     /// The record of an id. `None` may also mean that it was forgotten.
-    pub(super) fn stored_record(&self, id: &Id<'_>) -> Result<Option<Record<'a>>, LedgerError> {
+    pub(crate) fn stored_record(&self, id: &Id<'_>) -> Result<Option<Record<'a>>, LedgerError> {
         Ok(self.locate(id)?.map(|it| it.1))
     }
 
     /// The same, with the table that has it.
     #[inline]
-    pub(super) fn locate(&self, id: &Id<'_>) -> Result<Option<(Part, Record<'a>)>, LedgerError> {
+    pub(crate) fn locate(&self, id: &Id<'_>) -> Result<Option<(Part, Record<'a>)>, LedgerError> {
         let look = |part, field: &[u8]| {
             Ok::<_, LedgerError>(self.field(part, field, Record::read)?.map(|it| (part, it)))
         };
@@ -188,53 +230,43 @@ impl<'a> Books<'a> {
         look(Part::Ids, id.field())
     }
 
-    pub(super) fn volumes(&self) -> Result<List<'a>, LedgerError> {
-        Ok(List(self.table(Part::Volumes)?.and_then(SortedSet::of)))
-    }
-
     /// A hold's amount, with the decimals of its asset.
-    pub(crate) fn amount_of(&self, hold: &Hold<'_>) -> Result<Money, LedgerError> {
+    pub fn amount_of(&self, hold: &OpenHold<'_>) -> Result<Money, LedgerError> {
         let payer = self.account(hold.from)?;
         let amount = payer.and_then(|it| Some(it.money(hold.amount.in_units(it.decimals)?)));
         amount.ok_or_else(|| broken(Part::Holds, EDITED))
     }
 
-    pub(super) fn has_overdue_hold(&self) -> bool {
+    pub(crate) fn has_overdue_hold(&self) -> bool {
         self.head
             .deadline_ms
-            .is_some_and(|ms| ms <= self.now.log_ms)
+            .is_some_and(|ms| ms <= self.now().log_ms)
     }
 
-    /// The hash whose fields are the names.
-    pub(crate) fn listed(&self, listing: Listing) -> Result<Option<HashRef<'a>>, LedgerError> {
-        self.hash(match listing {
+    /// The table whose fields are the names.
+    pub fn listed(&self, listing: Listing) -> Result<Option<&'a dyn Table>, LedgerError> {
+        self.table(match listing {
             Listing::Accounts => Part::Accounts,
             Listing::Holds => Part::Holds,
         })
     }
 
     /// The steps of the clock that the head lacks, each with the log time that follows it.
-    pub(super) fn new_steps(&self) -> Vec<(Step, i64)> {
-        let (logged, newest) = (&self.keyspace.clock_records, self.keyspace.wall_clock);
+    pub(crate) fn new_steps(&self) -> Vec<(Step, i64)> {
         let mut steps = Vec::new();
-        if self.journal.is_some() && newest.log_ms >= self.head.clock_ms {
-            let unlogged = clock::unlogged(self.keyspace);
-            let is_new = |it: &&ClockRecord| {
-                it.log_ms >= self.head.clock_ms && it.step_ms.abs() > TOLERANCE_MS
-            };
-            for it in logged.as_slice().iter().chain(&unlogged).filter(is_new) {
-                steps.push((
-                    self.step(it.wall_ms - it.step_ms, it.wall_ms),
-                    it.log_ms + 1,
-                ));
+        if self.journal.is_some() {
+            for it in self.source.clock_steps(self.head.clock_ms) {
+                if (it.after_ms - it.before_ms).abs() > TOLERANCE_MS {
+                    steps.push((self.step(it.before_ms, it.after_ms), it.log_ms + 1));
+                }
             }
         }
         // The ledger may have come from a group with another clock.
         let last = steps.last().map(|it| &it.0).or(self.head.steps.last());
         let last = last.filter(|it| it.last == self.last_entry());
         let known_ms = last.map_or(signed_time_of(self.last_entry()), |it| it.after_ms);
-        if known_ms > self.now.wall_ms.saturating_add(TOLERANCE_MS) {
-            steps.push((self.step(known_ms, self.now.wall_ms), self.now.log_ms));
+        if known_ms > self.now().wall_ms.saturating_add(TOLERANCE_MS) {
+            steps.push((self.step(known_ms, self.now().wall_ms), self.now().log_ms));
         }
         steps
     }
@@ -250,8 +282,9 @@ impl<'a> Books<'a> {
             // Entries from the future have wrong times. The first one may have left the journal.
             let ms = u64::try_from(after_ms).unwrap_or(0);
             let from = StreamId { ms, sequence: 0 };
-            let journal = self.journal.filter(|it| it.first_id() < from);
-            let first = journal.and_then(|it| it.range(from, step.last, Direction::Forward).next());
+            let journal = self.journal.filter(|it| it.id_at(0) < Some(from));
+            let first =
+                journal.and_then(|it| it.entries(from, step.last, ReadOrder::OldestFirst).next());
             let first_ms = first.map_or(after_ms, |it| signed_time_of(it.id));
             let written_ms = first_ms.saturating_add(step.size_ms() - TOLERANCE_MS);
             step.sure_until_ms = written_ms.min(after_ms);
@@ -260,62 +293,69 @@ impl<'a> Books<'a> {
     }
 
     /// `None` if it is empty.
-    pub(super) fn table(&self, part: Part) -> Result<Option<ValueRef<'a>>, LedgerError> {
-        let len = self.head.len(part);
-        if len == 0 {
-            return Ok(None);
+    #[inline]
+    pub(crate) fn table(&self, part: Part) -> Result<Option<&'a dyn Table>, LedgerError> {
+        match self.head.len(part) {
+            0 => Ok(None),
+            len => self.table_with(part, len).map(Some),
         }
-        let value = self.value(part)?;
-        let found_len = match value {
-            ValueRef::SortedSet(set) if part.is_sorted_set() => set.len(),
-            ValueRef::Hash(hash) if !part.is_sorted_set() => hash.len(),
-            _ => 0,
-        };
-        if found_len as u64 != len {
+    }
+
+    fn table_with(&self, part: Part, len: u64) -> Result<&'a dyn Table, LedgerError> {
+        let table = self.source.table(part).map_err(|it| unfit(part, it))?;
+        if table.fields_count() as u64 != len {
             return Err(broken(part, DIFFERS));
         }
-        self.verified.update(|bits| bits | 1 << part.table_index());
-        Ok(Some(value))
+        self.verified.update(|bits| bits | 1 << part.index());
+        Ok(table)
+    }
+
+    /// Checks that all tables are as the head says. It takes constant time.
+    pub fn verify_all(&self) -> Result<(), LedgerError> {
+        self.head.tables().try_for_each(|it| self.verify(it))
     }
 
     /// Checks that a table is as the head says, even if it should be empty.
-    pub(super) fn verify(&self, part: Part) -> Result<(), LedgerError> {
-        if self.verified.get() & 1 << part.table_index() != 0 {
+    pub(crate) fn verify(&self, part: Part) -> Result<(), LedgerError> {
+        if self.verified.get() & 1 << part.index() != 0 {
             return Ok(());
         }
         match self.table(part)? {
-            None if self.find(&self.name.key(part)).is_some() => Err(broken(part, DIFFERS)),
+            None if !matches!(self.source.table(part), Err(Unfit::Missing)) => {
+                Err(broken(part, DIFFERS))
+            }
             _ => Ok(()),
         }
     }
 
-    pub(super) fn hash(&self, part: Part) -> Result<Option<HashRef<'a>>, LedgerError> {
-        Ok(self.table(part)?.and_then(HashValue::of))
+    pub(crate) fn for_each_field(
+        &self,
+        part: Part,
+        visit: &mut dyn FnMut(&[u8]),
+    ) -> Result<(), LedgerError> {
+        const STEP_COUNT: usize = 1024;
+        let (table, mut cursor) = (self.table(part)?, Some(0));
+        let visit = &mut |field: Element<'_>, _: Element<'_>| {
+            visit(field.to_bytes(&mut DecimalBuffer::new()))
+        };
+        while let Some((table, from)) = table.zip(cursor) {
+            cursor = table.scan(from, STEP_COUNT, visit);
+        }
+        Ok(())
     }
 
-    pub(super) fn field<T>(
+    #[inline]
+    pub(crate) fn field<T>(
         &self,
         part: Part,
         name: &[u8],
         read: impl FnOnce(&mut Reader<'a>) -> Option<T>,
     ) -> Result<Option<T>, LedgerError> {
-        field_of(part, self.hash(part)?, name, read)
-    }
-
-    fn value(&self, part: Part) -> Result<ValueRef<'a>, LedgerError> {
-        match self.find(&self.name.key(part)) {
-            None => Err(broken(part, "is missing")),
-            Some(entry) if entry.has_deadline() => Err(broken(part, HAS_TTL)),
-            Some(entry) => Ok(entry.value()),
-        }
-    }
-
-    fn find(&self, key: &[u8]) -> Option<&'a Entry> {
-        self.keyspace.peek(self.database, self.keyspace.key(key))
+        field_of(part, self.table(part)?, name, read)
     }
 
     /// Checks a new name or id against its limit.
-    pub(super) fn check_name(&self, what: &'static str, name: &[u8]) -> Result<(), LedgerError> {
+    pub(crate) fn check_name(&self, what: &'static str, name: &[u8]) -> Result<(), LedgerError> {
         match name.len() {
             0 => Err(LedgerError::Empty(what)),
             len if len > self.limits().name_bytes_max => {
@@ -326,22 +366,23 @@ impl<'a> Books<'a> {
     }
 
     /// Checks that there is memory for something new.
-    pub(super) fn check_memory(&self) -> Result<(), LedgerError> {
-        match self.keyspace.ledger_sender.is_out_of_memory {
-            true => Err(CommandError::OutOfMemory.into()),
+    pub(crate) fn check_memory(&self) -> Result<(), LedgerError> {
+        match self.environment.is_out_of_memory {
+            true => Err(LedgerError::OutOfMemory),
             false => Ok(()),
         }
     }
 }
 
 /// No value of a ledger is the text of an integer.
+#[inline]
 fn field_of<'a, T>(
     part: Part,
-    hash: Option<HashRef<'a>>,
+    table: Option<&'a dyn Table>,
     name: &[u8],
     read: impl FnOnce(&mut Reader<'a>) -> Option<T>,
 ) -> Result<Option<T>, LedgerError> {
-    match hash
+    match table
         .filter(|_| !name.is_empty())
         .and_then(|it| it.get(name))
     {
@@ -354,10 +395,19 @@ fn field_of<'a, T>(
 }
 
 const HAS_TTL: &str = "has a TTL; remove it with PERSIST or HPERSIST";
-pub(super) const DIFFERS: &str = "was changed by another command, or is of another moment";
-pub(super) const EDITED: &str = "was edited by another command";
+pub(crate) const DIFFERS: &str = "was changed by another command, or is of another moment";
+pub(crate) const EDITED: &str = "was edited by another command";
 
 #[cold]
-pub(super) fn broken(part: Part, problem: &str) -> LedgerError {
+pub(crate) fn broken(part: Part, problem: &str) -> LedgerError {
     LedgerError::Broken(format!("its key that ends with `:{part}` {problem}"))
+}
+
+#[cold]
+fn unfit(part: Part, unfit: Unfit) -> LedgerError {
+    match unfit {
+        Unfit::Missing => broken(part, "is missing"),
+        Unfit::Expiring => broken(part, HAS_TTL),
+        Unfit::OtherType => broken(part, DIFFERS),
+    }
 }

@@ -2,11 +2,10 @@
 
 use thiserror::Error;
 
-use super::CommandError;
-
 /// Only `Refused` may follow a change of its call.
 #[derive(Clone, Debug, Error, PartialEq, Eq)]
-pub(crate) enum LedgerError {
+#[expect(missing_docs, reason = "each has its text")]
+pub enum LedgerError {
     /// The leg counts from 1, and is 0 if the call has only one.
     #[error("{code} {text}{leg}", code = .0.code(), text = .0.text(), leg = in_leg(*.1))]
     Refused(Reason, u16),
@@ -49,8 +48,13 @@ pub(crate) enum LedgerError {
     Overdue,
     #[error("TRYAGAIN this moment has not passed yet")]
     NotPast,
-    #[error("{0}")]
-    General(CommandError),
+    // The engine words these three as it does for all commands.
+    #[error("the ledger's name holds another value")]
+    WrongType,
+    #[error("the memory is full")]
+    OutOfMemory,
+    #[error("the journal has used its last id")]
+    Exhausted,
 
     #[error(
         "ERR a ledger's name cannot be empty, start with hf-ledger: or have a brace without a hash tag"
@@ -110,6 +114,8 @@ pub(crate) enum LedgerError {
         "ERR the server's clock was wrong around this moment; give one before {0} or after {1}"
     )]
     WrongClock(i64, i64),
+    #[error("ERR this is no fact of a ledger")]
+    InvalidFact,
     #[error("ERR invalid cursor, or its entry was deleted from the journal")]
     InvalidCursor,
     #[error("ERR a ledger needs maxmemory-policy noeviction, or a volatile one")]
@@ -123,24 +129,10 @@ fn in_leg(leg: u16) -> String {
     }
 }
 
-impl From<CommandError> for LedgerError {
-    fn from(error: CommandError) -> Self {
-        Self::General(error)
-    }
-}
-
-impl From<LedgerError> for CommandError {
-    fn from(error: LedgerError) -> Self {
-        match error {
-            LedgerError::General(error) => error,
-            _ => Self::from_text(error),
-        }
-    }
-}
-
 /// Why a call was refused for good. Records store its position in this list.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Reason {
+#[expect(missing_docs, reason = "each has its text")]
+pub enum Reason {
     NoFunds,
     NoAccount,
     Frozen,
@@ -174,11 +166,12 @@ impl Reason {
     }
 
     /// The two words by which programs know its final refusal.
-    pub(crate) fn code(self) -> String {
+    pub fn code(self) -> String {
         format!("REFUSED {}", self.word())
     }
 
-    pub(crate) const fn word(self) -> &'static str {
+    /// The second of them.
+    pub const fn word(self) -> &'static str {
         self.words().0
     }
 

@@ -6,11 +6,11 @@ use std::io::Read;
 
 use holdfast_engine::batch::BatchId;
 use holdfast_engine::clock::{self, ClockRecords};
-use holdfast_engine::ledger::volume::{self, VolumeName};
 use holdfast_engine::level::FormatLevel;
 use holdfast_engine::saved::KeyPrefix;
 use holdfast_formats::FormatError;
 use holdfast_formats::rdb::{RdbReader, Record};
+use holdfast_ledger::volume::{self, VolumeName};
 use thiserror::Error;
 
 use crate::identity::parse_seed;

@@ -5,7 +5,7 @@ use std::io;
 use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
 
-use holdfast_engine::ledger::volume::{Bytes, Files, VolumeName};
+use holdfast_ledger::volume::{Bytes, Files, VolumeName};
 
 const EXTENSION: &str = "vol";
 

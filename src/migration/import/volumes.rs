@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use holdfast_engine::keyspace::DatabaseIndex;
 use holdfast_engine::ledger::is_volume_list;
-use holdfast_engine::ledger::volume::{COMMAND, VolumeName};
+use holdfast_ledger::volume::{COMMAND, VolumeName};
 
 use super::execute::write;
 use super::source::{self, SourceError};

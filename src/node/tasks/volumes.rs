@@ -9,7 +9,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use holdfast_engine::ledger::volume::Unwritten;
+use holdfast_ledger::Unwritten;
 use holdfast_wal::Shortage;
 use tokio::sync::Notify;
 use tracing::{error, info};

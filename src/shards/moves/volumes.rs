@@ -11,8 +11,9 @@ use holdfast_engine::Keyspace;
 use holdfast_engine::error::MoveError;
 use holdfast_engine::hashing::hash_slot;
 use holdfast_engine::keyspace::{DatabaseIndex, Entry};
-use holdfast_engine::ledger::volume::{self, Volume};
+use holdfast_engine::ledger::volumes;
 use holdfast_engine::slots::transfer::Piece;
+use holdfast_ledger::volume::{self, Volume};
 use holdfast_resp::encode_command;
 
 use crate::node::core::Shared;
@@ -28,7 +29,7 @@ pub(super) fn listed(keyspace: &Keyspace, slots: &RangeInclusive<u16>) -> Vec<(V
     let of_list = |entry: &Entry| {
         let (key, volumes) = (
             entry.key().to_vec(),
-            volume::listed_in(entry.key(), entry.value()),
+            volumes::listed_in(entry.key(), entry.value()),
         );
         volumes.into_iter().map(move |it| (key.clone(), it))
     };

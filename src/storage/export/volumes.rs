@@ -4,13 +4,14 @@ use std::fs;
 use std::io;
 use std::path::Path;
 
-use holdfast_engine::ledger::volume::{self, VolumeName};
+use holdfast_engine::ledger::volumes;
 use holdfast_engine::ledger::{is_volume_list, owner_of};
 use holdfast_engine::saved::ValueBuilder;
 use holdfast_engine::slots::{self, SlotMap, SlotMode};
 use holdfast_engine::values::encodings::Encodings;
 use holdfast_formats::aof::{self, AofStart};
 use holdfast_formats::rdb::Record;
+use holdfast_ledger::volume::{self, VolumeName};
 use holdfast_metadata::Folder;
 use holdfast_wal::durable::{self, directory_of, sync_directory};
 
@@ -47,7 +48,7 @@ pub(crate) fn needed_by(file: &Path) -> io::Result<Vec<VolumeName>> {
                 let mut builder = ValueBuilder::new(&encodings);
                 rdb.read_value(&mut builder).map_err(io::Error::other)?;
                 let value = builder.finish();
-                let listed = value.map(|it| volume::listed_in(&record.key, it.as_ref()));
+                let listed = value.map(|it| volumes::listed_in(&record.key, it.as_ref()));
                 names.extend(listed.iter().flatten().map(volume::Volume::name));
             }
             _ => {}

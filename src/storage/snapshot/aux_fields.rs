@@ -7,13 +7,14 @@ use std::sync::Arc;
 use holdfast_engine::Keyspace;
 use holdfast_engine::clock::ClockRecord;
 use holdfast_engine::keyspace::Replacement;
-use holdfast_engine::ledger::volume::{self, VolumeName};
+use holdfast_engine::ledger::volumes;
 use holdfast_engine::level::FormatLevel;
 use holdfast_engine::pieces::CapturedUploads;
 use holdfast_engine::settings::SettingStore;
 use holdfast_engine::slots::{self, SlotMap};
 use holdfast_engine::state::{Field, Kind};
 use holdfast_formats::rdb::{RdbWriter, Record};
+use holdfast_ledger::volume::{self, VolumeName};
 
 use super::InstallError;
 use crate::platform::allocator::Exemption;
@@ -38,7 +39,7 @@ impl AuxFields {
     pub(crate) fn of(keyspace: &Keyspace) -> Self {
         Self {
             state: Field::all_of(keyspace),
-            volumes: volume::named_by(keyspace),
+            volumes: volumes::named_by(keyspace),
             backup: None,
             format_level: keyspace.format_level(),
             uploads: keyspace.uploads.capture(),

@@ -39,7 +39,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::OnceLock;
 
 use holdfast::platform::rare;
-use holdfast_engine::ledger::volume::VolumeName;
+use holdfast_ledger::volume::VolumeName;
 use holdfast_wal::mutants;
 use serde::{Deserialize, Serialize};
 

@@ -1,4 +1,4 @@
-//! The LEDGER commands: their arguments and replies. The rules are in [`crate::ledger`].
+//! The LEDGER commands: their arguments and replies. The rules are in [`holdfast_ledger::rules`].
 
 mod booking;
 mod history;
@@ -12,7 +12,7 @@ mod whole;
 
 use crate::command::{Arity, Categories, Command, Flags, Group, Implied, KeySpec, Reach};
 use crate::execute::Handler;
-use crate::ledger::call;
+use crate::ledger::store;
 
 pub use history::{is_unprepared, prepare, prepare_queued};
 pub use read::{WAIT_MS_MAX, awaited_ms};
@@ -40,7 +40,7 @@ pub const COMMANDS: &[Command<Handler>] = &[
 
 /// Commands that replay accepts in addition to the client commands.
 pub const EFFECTS: &[Command<Handler>] = &[writing(
-    Command::write("ledger.book", Group::Module, call::replay).arity(Arity::Exactly(3)),
+    Command::write("ledger.book", Group::Module, store::replay).arity(Arity::Exactly(3)),
 )];
 
 /// Whether a line grants an overdraft, or passes one with FORCE. It need not be well-formed.

@@ -133,8 +133,8 @@ impl Random {
 }
 
 fn volume_file() -> Vec<u8> {
-    let mut builder = crate::ledger::volume::Builder::default();
-    builder.push(&crate::ledger::journal::Stored::of_words(
+    let mut builder = holdfast_ledger::volume::Builder::default();
+    builder.push(&holdfast_ledger::journal::Stored::of_words(
         Default::default(),
         &["check", "1"],
     ));

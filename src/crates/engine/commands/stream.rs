@@ -47,7 +47,6 @@ use crate::command::Command;
 use crate::commands::element::write_element;
 use crate::error::CommandError;
 use crate::execute::Handler;
-use crate::ledger;
 use crate::values::stream::Entry;
 
 /// The stream commands.
@@ -84,7 +83,7 @@ fn write_id_and_fields(reply: &mut Reply, entry: &Entry<'_>) {
     ids::write(reply, entry.id);
     if entry.len() == 1
         && let Some((Element::Text(field), Element::Text(value))) = entry.pairs().next()
-        && let Some(words) = ledger::journal::shown(entry.id, field, value)
+        && let Some(words) = holdfast_ledger::journal::shown(entry.id, field, value)
     {
         reply.array_of(|reply| words.iter().skip(1).inspect(|it| reply.bulk(it)).count());
         return;

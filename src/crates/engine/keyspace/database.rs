@@ -16,8 +16,7 @@ use super::ledger_index::LedgerIndex;
 use super::series_index::SeriesIndex;
 use super::{Key, KeyHash};
 use crate::hashing::{HashSeed, hash_slot};
-use crate::ledger::head::Due;
-use crate::ledger::{is_volume_list, owner_of};
+use crate::ledger::{due_of, is_volume_list, owner_of};
 use crate::table::Table;
 use crate::value::ValueRef;
 use crate::values::hash::HashValue;
@@ -207,7 +206,7 @@ impl Database {
         self.ledgers.note_key(entry.key());
         match entry.value() {
             ValueRef::TimeSeries(series) => self.series.note(entry.key(), &series.labels),
-            value if let Some(due) = Due::of(value) => self.ledgers.note(entry.key(), due),
+            value if let Some(due) = due_of(value) => self.ledgers.note(entry.key(), due),
             _ => {}
         }
     }
@@ -386,7 +385,7 @@ impl Database {
         match self.find(key).map(Entry::value) {
             Some(ValueRef::Hash(_)) => self.note_field_deadlines(key),
             Some(ValueRef::TimeSeries(_)) => self.note_labels(key),
-            Some(value) if let Some(due) = Due::of(value) => self.ledgers.note(key.bytes, due),
+            Some(value) if let Some(due) = due_of(value) => self.ledgers.note(key.bytes, due),
             _ => {}
         }
     }
@@ -717,7 +716,7 @@ fn noted_ms(entry: &Entry) -> Option<i64> {
 fn is_indexed(entry: &Entry) -> bool {
     entry.expires_at_ms().or_else(|| noted_ms(entry)).is_some()
         || matches!(entry.value(), ValueRef::TimeSeries(_))
-        || Due::of(entry.value()).is_some()
+        || due_of(entry.value()).is_some()
         || owner_of(entry.key()).is_some()
         || is_volume_list(entry.key())
 }

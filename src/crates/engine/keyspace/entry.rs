@@ -15,7 +15,7 @@ use holdfast_formats::ListpackRef;
 
 pub use compact_mut::CompactMut;
 
-use crate::ledger::head::Due;
+use crate::ledger::due_of;
 use crate::packed::{Kind, Packed, PackedEither};
 use crate::relocate::{Mover, Reallocate};
 use crate::value::{Collection, Value, ValueRef};
@@ -186,9 +186,9 @@ impl Contents<'_> {
     #[inline]
     pub(super) fn may_be_indexed(&self) -> bool {
         match self {
-            Self::String(string) => Due::of(ValueRef::String(*string)).is_some(),
+            Self::String(string) => due_of(ValueRef::String(*string)).is_some(),
             Self::Value(Value::Hash(_) | Value::TimeSeries(_)) => true,
-            Self::Value(value) => Due::of(value.as_ref()).is_some(),
+            Self::Value(value) => due_of(value.as_ref()).is_some(),
         }
     }
 

@@ -7,11 +7,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 use std::sync::Arc;
 
+use holdfast_ledger::Due;
+
 use super::counts::SlotCounts;
 use super::{DatabaseIndex, Keyspace};
 use crate::hashing::hash_slot;
-use crate::ledger::head::Due;
-use crate::ledger::{KEY_PREFIX, is_volume_list, owner_of};
+use crate::ledger::{KEY_PREFIX, due_of, is_volume_list, owner_of};
 
 /// How long a ledger waits after its upkeep was not possible.
 const RETRY_MS: i64 = 200;
@@ -216,7 +217,7 @@ impl Keyspace {
     /// Indexes a ledger by its head again, but not as due before [`RETRY_MS`] have passed.
     pub(crate) fn postpone_ledger(&mut self, database: DatabaseIndex, name: &[u8]) {
         let head = self.stored(database, self.key(name));
-        let Some(mut times) = head.and_then(|it| Due::of(it.value())).map(times_of) else {
+        let Some(mut times) = head.and_then(|it| due_of(it.value())).map(times_of) else {
             return self.database_mut(database).ledgers.forget(name);
         };
         let limits = self.ledger_limits();

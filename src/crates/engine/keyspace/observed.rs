@@ -100,6 +100,11 @@ impl Observed {
         }
     }
 
+    /// Forgets the expired keys and fields that were met outside a command. The next one would remove them.
+    pub(crate) fn forget_met(&self) {
+        drop((self.take_unseen(), self.take_due_fields()));
+    }
+
     /// Takes the missing keys and leaves the expired ones.
     pub(super) fn take_missing(&self) -> Vec<MetKey> {
         if !self.any_unseen.get() {

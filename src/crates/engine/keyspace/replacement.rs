@@ -139,7 +139,7 @@ impl Replacement {
     }
 
     /// The volumes that its replay has made.
-    pub const fn volumes_mut(&mut self) -> &mut crate::ledger::volume::UnwrittenVolumes {
+    pub const fn volumes_mut(&mut self) -> &mut holdfast_ledger::UnwrittenVolumes {
         &mut self.0.volumes
     }
 
@@ -261,7 +261,7 @@ impl Keyspace {
             loans: _,
             undo_log: _,
             ledger_sender: _,
-            ledger_refusals: _,
+            ledgers: _,
             ledger_recall: _,
             #[cfg(test)]
                 key_trace: _,

@@ -3,12 +3,13 @@
 
 use std::ops::RangeInclusive;
 
-use super::head::Head;
-use super::keys::{KEY_PREFIX, Name, Part, journal_key, owner_of};
-use super::volume;
+use holdfast_ledger::{LedgerError, Part, is_head_of};
+
+use super::keys::{KEY_PREFIX, Name, journal_key, owner_of};
+use super::{text_of, volumes};
 use crate::command::{Databases, Flags, Reach, Spec};
 use crate::commands::stream::trimming;
-use crate::error::{CommandError, LedgerError};
+use crate::error::CommandError;
 use crate::hashing::hash_slot;
 use crate::keyspace::{DatabaseIndex, Keyspace};
 use crate::slots::LAST_SLOT;
@@ -115,7 +116,10 @@ pub fn protector_of<'k>(
     }
     // An application may store any bytes, but cannot create the other keys.
     let is_head = keyspace.is_listed_as_ledger(database, key)
-        && Head::decode(keyspace.stored(database, keyspace.key(key))?.value(), key).is_some();
+        && is_head_of(
+            key,
+            text_of(keyspace.stored(database, keyspace.key(key))?.value())?,
+        );
     (is_head && has_parts(keyspace, database, Name::new(key).ok()?)).then_some(key)
 }
 
@@ -140,7 +144,7 @@ fn is_harmless(
         // They repair a ledger of release 0.7.0.
         "persist" | "hpersist" => true,
         // Its handler then trims nothing.
-        "xtrim" if volume::closed_through(keyspace, database, key).is_some() => true,
+        "xtrim" if volumes::closed_through(keyspace, database, key).is_some() => true,
         "xtrim" if is_journal => {
             let journal = keyspace.stored(database, keyspace.key(key));
             let journal = journal.and_then(|it| StreamValue::of(it.value()));

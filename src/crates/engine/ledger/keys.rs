@@ -1,105 +1,13 @@
 //! The keys of a ledger. Its name is its head; the others are derived from the whole name, and are
 //! in the same hash slot.
 
-use std::fmt;
-
+use holdfast_ledger::{LedgerError, Part};
 use smallvec::SmallVec;
 
-use crate::error::LedgerError;
 use crate::hashing::hash_tag;
-use crate::number::DecimalBuffer;
 
 /// Starts every key of a ledger but its head.
 pub const KEY_PREFIX: &[u8] = b"hf-ledger:";
-
-/// How many generations of ids a ledger may have at a time.
-pub(super) const GENERATIONS_MAX: u8 = 16;
-
-/// A key of a ledger other than its head.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Part {
-    /// A stream.
-    Journal,
-    /// A hash of the accounts by name.
-    Accounts,
-    /// A hash of the assets' decimals.
-    Assets,
-    /// A hash of the open holds by id.
-    Holds,
-    /// A sorted set of the open holds that expire.
-    Deadlines,
-    /// A hash of the records that are kept for good.
-    Ids,
-    /// A hash of the records of UUIDv7 ids that were made during one period.
-    Generation(u8),
-    /// A sorted set of the volumes. Release 0.7.0 does not have it.
-    Volumes,
-}
-
-impl Part {
-    /// The hashes and the sorted set that every ledger has.
-    pub(super) const TABLES: [Self; 5] = [
-        Self::Accounts,
-        Self::Assets,
-        Self::Holds,
-        Self::Deadlines,
-        Self::Ids,
-    ];
-
-    /// How many hashes and sorted sets a ledger may have.
-    pub(super) const TABLES_MAX: usize = Self::TABLES.len() + GENERATIONS_MAX as usize + 1;
-
-    /// A number below [`Self::TABLES_MAX`] for each but the journal.
-    pub(super) const fn table_index(self) -> usize {
-        match self {
-            Self::Journal => panic!("the journal is no table"),
-            Self::Accounts => 0,
-            Self::Assets => 1,
-            Self::Holds => 2,
-            Self::Deadlines => 3,
-            Self::Ids => 4,
-            Self::Generation(number) => Self::TABLES.len() + number as usize,
-            Self::Volumes => Self::TABLES_MAX - 1,
-        }
-    }
-
-    pub(super) const fn is_sorted_set(self) -> bool {
-        matches!(self, Self::Deadlines | Self::Volumes)
-    }
-
-    pub(super) fn all() -> impl Iterator<Item = Self> {
-        let generations = (0..GENERATIONS_MAX).map(Self::Generation);
-        [Self::Journal]
-            .into_iter()
-            .chain(Self::TABLES)
-            .chain(generations)
-            .chain([Self::Volumes])
-    }
-
-    fn write_suffix(self, key: &mut KeyName) {
-        key.extend_from_slice_copy(match self {
-            Self::Journal => b"journal",
-            Self::Accounts => b"accounts",
-            Self::Assets => b"assets",
-            Self::Holds => b"holds",
-            Self::Deadlines => b"deadlines",
-            Self::Ids => b"ids",
-            Self::Generation(_) => b"ids-",
-            Self::Volumes => b"volumes",
-        });
-        if let Self::Generation(number) = self {
-            key.extend_from_slice_copy(DecimalBuffer::new().format(number.into()));
-        }
-    }
-}
-
-impl fmt::Display for Part {
-    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let mut suffix = KeyName::new();
-        self.write_suffix(&mut suffix);
-        suffix.escape_ascii().fmt(formatter)
-    }
-}
 
 pub(super) type KeyName = SmallVec<u8, 64>;
 
@@ -109,7 +17,7 @@ pub(crate) struct Name<'a> {
     pub(super) bytes: &'a [u8],
     has_tag: bool,
     /// Precedes all its keys while they wait for LEDGER.RESTORE, and is empty otherwise.
-    staging: &'a [u8],
+    pub(super) staging: &'a [u8],
 }
 
 impl<'a> Name<'a> {
@@ -144,7 +52,7 @@ impl<'a> Name<'a> {
 
     pub(super) fn key(self, part: Part) -> KeyName {
         let mut key = self.key_start();
-        part.write_suffix(&mut key);
+        key.extend_from_slice_copy(part.to_string().as_bytes());
         key
     }
 

@@ -1,20 +1,13 @@
 //! Settles the refusals of a transaction or script after its rollback.
-//!
-//! Invariant: a rollback changes nothing, except that an unused id whose own call was refused is recorded as such,
-//! and that a hold which was due expires. Any other refusal stays final only if the books still give it.
 
+use holdfast_ledger::rules::refusals;
+use holdfast_ledger::{Booking, LedgerError, Reason};
 use holdfast_resp::{Protocol, Reply};
 
-use super::books::Books;
-use super::codec::{Reader, Writer};
-use super::fact::Fact;
-use super::order::Booking;
-use super::record::{Ending, Record};
-use super::update::Update;
-use super::{booking, call, payments};
+use super::store;
 use crate::args::Args;
 use crate::context::{Caller, WriteContext};
-use crate::error::{CommandError, LedgerError, Reason};
+use crate::error::CommandError;
 use crate::execute::{Engine, Handler};
 use crate::keyspace::{DatabaseIndex, Keyspace};
 
@@ -47,7 +40,7 @@ pub struct Withdrawn(Vec<(Reason, u16)>);
 impl Withdrawn {
     /// All that follow the first `earlier_count`, for a leader that cannot log their records.
     pub fn all(keyspace: &Keyspace, earlier_count: usize) -> Self {
-        let noted = keyspace.ledger_refusals.iter();
+        let noted = keyspace.ledgers.refusals.iter();
         let later = noted.flat_map(|it| &it[earlier_count..]);
         Self(later.map(|it| (it.reason, it.leg)).collect())
     }
@@ -62,18 +55,18 @@ impl Withdrawn {
 
 /// Starts to note refusals, for a transaction or script that may be rolled back.
 pub fn begin(keyspace: &mut Keyspace) {
-    keyspace.ledger_refusals = Some(Vec::new());
+    keyspace.ledgers.refusals = Some(Vec::new());
 }
 
 /// Forgets them.
 pub fn end(keyspace: &mut Keyspace) {
-    keyspace.ledger_refusals = None;
+    keyspace.ledgers.refusals = None;
 }
 
 /// How many were noted.
 #[must_use]
 pub fn count(keyspace: &Keyspace) -> usize {
-    keyspace.ledger_refusals.as_ref().map_or(0, Vec::len)
+    keyspace.ledgers.refusals.as_ref().map_or(0, Vec::len)
 }
 
 /// Notes the outcome of a call if it is a refusal that a rollback may take back. A capture has no `booking`.
@@ -86,19 +79,15 @@ pub(crate) fn note<T>(
     let &Err(LedgerError::Refused(reason, leg)) = result else {
         return;
     };
-    let level = context.keyspace.format_level();
-    let Some(refusals) = &mut context.keyspace.ledger_refusals else {
+    let level = context.keyspace.format_level().into();
+    let Some(noted) = &mut context.keyspace.ledgers.refusals else {
         return;
     };
-    let mut record = Writer::default();
-    if let Some(call) = booking.map(|it| it.call(level)) {
-        Record::Refused { call, reason, leg }.write(&mut record);
-    }
-    refusals.push(Refusal {
+    noted.push(Refusal {
         database: context.database,
         ledger: ledger.to_vec(),
         id: id.to_vec(),
-        record: record.0,
+        record: booking.map_or_default(|it| refusals::record_of(it, level, reason, leg)),
         reason,
         leg,
     });
@@ -106,12 +95,12 @@ pub(crate) fn note<T>(
 
 /// Call it after a rollback, with the [`count`] from before what was taken back.
 pub fn settle(engine: &mut Engine<'_>, earlier_count: usize) -> Withdrawn {
-    let refusals = engine.keyspace.ledger_refusals.take();
-    let later = refusals.iter().flat_map(|it| &it[earlier_count..]);
+    let noted = engine.keyspace.ledgers.refusals.take();
+    let later = noted.iter().flat_map(|it| &it[earlier_count..]);
     let withdrawn = later.filter(|it| it.settle(engine) == Finality::Withdrawn);
     let withdrawn = Withdrawn(withdrawn.map(|it| (it.reason, it.leg)).collect());
     // An outer rollback may take them back again.
-    engine.keyspace.ledger_refusals = refusals;
+    engine.keyspace.ledgers.refusals = noted;
     withdrawn
 }
 
@@ -135,37 +124,10 @@ fn ask_again(
     args: &mut Args<'_>,
     reply: &mut Reply,
 ) -> Result<(), CommandError> {
-    let (ledger, id) = (args.next()?, args.next()?);
-    let own = Reader::whole(args.next()?, Record::read);
-    call::run(context, ledger, |books, update| {
-        refuse(books, update, id, own.as_ref())
+    let (ledger, id, own) = (args.next()?, args.next()?, args.next()?);
+    store::run(context, ledger, |books, update| {
+        refusals::ask_again(books, update, id, own)
     })?;
     reply.ok();
     Ok(())
-}
-
-/// Books nothing but the `own` record of an unused id, or the expiry that a capture meets.
-fn refuse(
-    books: &Books<'_>,
-    update: &mut Update,
-    id: &[u8],
-    own: Option<&Record<'_>>,
-) -> Result<(), LedgerError> {
-    books.check_exists()?;
-    let (id, record) = books.record(id)?;
-    let refusal = match (record, own) {
-        (None, Some(own)) => {
-            booking::book(books, update, &Fact::Refuse(&id.text, own.clone()))?;
-            own.refusal()
-        }
-        (Some(Record::Held(hold)), None) if payments::is_due(books, &hold) => {
-            booking::book(books, update, &Fact::Release(&id.text, Ending::Expired))?;
-            Some(LedgerError::Refused(Reason::Expired, 0))
-        }
-        (Some(Record::Released { ending, .. }), None) if ending != Ending::Released => {
-            Some(LedgerError::Refused(ending.reason(), 0))
-        }
-        (record, _) => record.and_then(|it| it.refusal()),
-    };
-    refusal.map_or(Ok(()), Err)
 }

@@ -4,6 +4,9 @@
 
 use std::fmt;
 
+use holdfast_resp::DecimalText;
+use smallvec::SmallVec;
+
 use super::part::StreamId;
 
 impl StreamId {
@@ -14,6 +17,26 @@ impl StreamId {
         ms: u64::MAX,
         sequence: u64::MAX,
     };
+
+    /// Its text, which is faster than [`fmt::Display`].
+    #[must_use]
+    pub fn text(self) -> SmallVec<u8, 40> {
+        let (Ok(ms), Ok(sequence)) = (i64::try_from(self.ms), i64::try_from(self.sequence)) else {
+            return self.to_string().into_bytes().into();
+        };
+        let mut text = SmallVec::from(DecimalText::new().format(ms));
+        text.push(b'-');
+        text.extend_from_slice_copy(DecimalText::new().format(sequence));
+        text
+    }
+
+    /// The inverse of [`Self::text`]. Commands accept more forms.
+    #[must_use]
+    pub fn parse(text: &[u8]) -> Option<Self> {
+        let (ms, sequence) = str::from_utf8(text).ok()?.split_once('-')?;
+        let (ms, sequence) = (ms.parse().ok()?, sequence.parse().ok()?);
+        Some(Self { ms, sequence })
+    }
 
     /// The id right after this one.
     #[must_use]

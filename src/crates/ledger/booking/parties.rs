@@ -6,19 +6,19 @@
 use holdfast_formats::rdb::StreamId;
 use smallvec::SmallVec;
 
-use super::account::Account;
-use super::amount::Money;
-use super::books::{Books, EDITED, broken};
-use super::journal::{Basis, Leg, Links, Payment, Reservation, Side};
-use super::keys::Part;
-use super::notes::Notes;
-use super::order::Order;
-use super::record::Hold;
-use super::update::Update;
+use crate::booking::update::Update;
+use crate::books::{Books, EDITED, broken};
 use crate::error::{LedgerError, Reason};
+use crate::format::account::Account;
+use crate::format::amount::Money;
+use crate::format::journal::{Basis, Leg, Links, Payment, Reservation, Side};
+use crate::format::notes::Notes;
+use crate::format::order::Order;
+use crate::format::part::Part;
+use crate::format::record::OpenHold;
 
 #[derive(Default)]
-pub(super) struct Parties<'a> {
+pub(crate) struct Parties<'a> {
     all: SmallVec<Party<'a>, 2>,
     /// What [`totals_of`] gives for them as they were read.
     totals: [i128; 2],
@@ -36,17 +36,17 @@ struct Party<'a> {
 }
 
 /// The positions of a payer and a payee among the parties.
-pub(super) type Pair = [usize; 2];
+pub(crate) type Pair = [usize; 2];
 
 /// Those of the first leg.
-pub(super) const FIRST_PAIR: Pair = [0, 1];
+pub(crate) const FIRST_PAIR: Pair = [0, 1];
 
 impl<'a> Parties<'a> {
     /// Takes a hold out of the sums of its accounts. Returns them, and its amount in their units.
-    pub(super) fn release(
+    pub(crate) fn release(
         &mut self,
         books: &Books<'a>,
-        hold: &Hold<'a>,
+        hold: &OpenHold<'a>,
     ) -> Result<(Pair, i128), LedgerError> {
         let edited = || broken(Part::Holds, EDITED);
         let pair = self.load(books, [hold.from, hold.to])?.ok_or_else(edited)?;
@@ -58,7 +58,7 @@ impl<'a> Parties<'a> {
     }
 
     /// Checks that a leg may run, whatever the funds. Returns its accounts, and its amount in their units.
-    pub(super) fn admit(
+    pub(crate) fn admit(
         &mut self,
         books: &Books<'a>,
         order: &Order<'a>,
@@ -74,7 +74,7 @@ impl<'a> Parties<'a> {
         let (one, other) = (payer.standing, payee.standing);
         match order.amount.in_units(payer.decimals) {
             _ if payer.asset != payee.asset => refused(Reason::Assets),
-            Some(units) if books.now.is_replay => Ok((pair, units)),
+            Some(units) if books.now().is_replay => Ok((pair, units)),
             _ if one.is_closed || other.is_closed => refused(Reason::Closed),
             _ if (one.is_frozen || other.is_frozen) && !passes_frozen => refused(Reason::Frozen),
             None => refused(Reason::Decimals),
@@ -83,12 +83,12 @@ impl<'a> Parties<'a> {
     }
 
     /// Checks, after all legs, those accounts whose available money has fallen.
-    pub(super) fn check_funds(&self, books: &Books<'_>) -> Result<(), LedgerError> {
+    pub(crate) fn check_funds(&self, books: &Books<'_>) -> Result<(), LedgerError> {
         let is_short = |it: &&Party<'_>| {
             it.account.available() < it.available_before && !it.account.is_within_overdraft()
         };
         match self.all.iter().find(is_short) {
-            Some(party) if !books.now.is_replay => {
+            Some(party) if !books.now().is_replay => {
                 Err(LedgerError::Refused(Reason::NoFunds, party.leg))
             }
             _ => Ok(()),
@@ -122,23 +122,23 @@ impl<'a> Parties<'a> {
         Ok(Some(pair))
     }
 
-    pub(super) fn check_range(&self, pair: Pair, leg: u16) -> Result<(), LedgerError> {
+    pub(crate) fn check_range(&self, pair: Pair, leg: u16) -> Result<(), LedgerError> {
         pair.iter()
             .all(|&at| self.all[at].account.is_in_range())
             .ok_or(LedgerError::Refused(Reason::Overflow, leg))
     }
 
-    pub(super) fn payer(&self, pair: Pair) -> &Account<'a> {
+    pub(crate) fn payer(&self, pair: Pair) -> &Account<'a> {
         &self.all[pair[0]].account
     }
 
-    pub(super) fn reserve(&mut self, [payer, payee]: Pair, units: i128) {
+    pub(crate) fn reserve(&mut self, [payer, payee]: Pair, units: i128) {
         self.all[payer].account.held += units;
         self.all[payee].account.incoming += units;
     }
 
     /// Runs a leg.
-    pub(super) fn pay(&mut self, pair: Pair, units: i128, entry: StreamId) {
+    pub(crate) fn pay(&mut self, pair: Pair, units: i128, entry: StreamId) {
         assert!(units > 0, "a leg pays {units}");
         let (from, to) = (
             self.add(pair[0], -units, entry),
@@ -169,7 +169,7 @@ impl<'a> Parties<'a> {
     }
 
     /// Takes the legs that have run.
-    pub(super) fn payment(
+    pub(crate) fn payment(
         &mut self,
         id: &'a [u8],
         notes: Notes<'a>,
@@ -184,7 +184,7 @@ impl<'a> Parties<'a> {
         }
     }
 
-    pub(super) fn reservation(&self, id: &'a [u8], pair: Pair, units: i128) -> Reservation<'a> {
+    pub(crate) fn reservation(&self, id: &'a [u8], pair: Pair, units: i128) -> Reservation<'a> {
         let payer = self.payer(pair);
         Reservation {
             id,
@@ -197,11 +197,11 @@ impl<'a> Parties<'a> {
     }
 
     /// What the payer's open holds add up to.
-    pub(super) fn held(&self, pair: Pair) -> Money {
+    pub(crate) fn held(&self, pair: Pair) -> Money {
         self.payer(pair).money(self.payer(pair).held)
     }
 
-    pub(super) fn store(&self, update: &mut Update) {
+    pub(crate) fn store(&self, update: &mut Update) {
         let accounts = self.all.iter().map(|it| &it.account);
         let totals = accounts.fold([0; 2], totals_of);
         assert_eq!(totals, self.totals, "money would be created or destroyed");

@@ -1,97 +1,157 @@
-//! `Update`: the changes that one fact makes to a ledger's keys. They are collected while the books are
+//! `Update`: the changes that one fact makes to a ledger's parts. They are collected while the books are
 //! read, and then stored together, which cannot fail.
 
 use std::ops::Range;
 
-use bytes::BytesMut;
+use holdfast_formats::Element;
 use holdfast_formats::rdb::StreamId;
-use holdfast_resp::encode_command;
-use smallvec::SmallVec;
 
-use super::account::Account;
-use super::books::Books;
-use super::codec::Writer;
-use super::fact::{Fact, Occasion};
-use super::generations::Times;
-use super::head::Head;
-use super::id::{Id, Uuid7};
-use super::journal::{self, Change};
-use super::keys::{Name, Part};
-use super::record::{Hold, Record};
-use super::volume::Volume;
-use super::{EFFECT, VALUES_LEVEL, moments};
-use crate::commands::stream::ids;
-use crate::context::WriteContext;
-use crate::error::{CommandError, LedgerError};
-use crate::keyspace::{self, Expiry, Key};
-use crate::notify::NotifyClasses;
-use crate::number::DecimalBuffer;
-use crate::values::hash::HashValue;
-use crate::values::sorted_set::SortedSet;
-use crate::values::stream::StreamValue;
+use crate::books::source::{Source, Table};
+use crate::books::{Books, KnownHead, MARK_FIELD};
+use crate::error::LedgerError;
+use crate::format::account::Account;
+use crate::format::codec::Writer;
+use crate::format::generations::Times;
+use crate::format::head::Head;
+use crate::format::id::{Id, Uuid7};
+use crate::format::journal::{self, Change};
+use crate::format::moments;
+use crate::format::occasion::Level;
+use crate::format::occasion::Occasion;
+use crate::format::order::Booking;
+use crate::format::part::Part;
+use crate::format::record::{Call, OpenHold, Record};
+use crate::format::volume::Volume;
 
-/// Enough for all values of an ordinary transfer.
-const BYTES_EXPECTED: usize = 1024;
+/// An update that has needed more memory does not keep it for the next.
+const KEPT_BYTES_MAX: usize = 16 << 10;
 
 /// About what a journal needs for an entry beside its value.
 const ENTRY_OVERHEAD_BYTES: usize = 8;
 
-const VERIFIED: &str = "the books have verified the type";
+/// Where the changes of a ledger go.
+pub trait Store {
+    /// What it has now.
+    fn source(&self) -> impl Source;
+    /// Makes one change. The books have verified its part. For [`Write::Edit`], it returns the table's new length.
+    fn write(&mut self, write: Write<'_>) -> usize;
+    /// Logs the fact of an update that has been written.
+    fn log(&mut self, update: &Update);
+}
+
+/// A change of one part.
+#[derive(Clone, Copy, Debug)]
+pub enum Write<'a> {
+    /// A table goes, if it is there.
+    Delete(Part),
+    /// The journal gets a packed entry.
+    Append(StreamId, &'a [u8]),
+    /// Fields of a table change. It is created if it is missing, and goes if it becomes empty.
+    Edit(Part, Edits<'a>),
+    /// The journal's first entries move to the node's unwritten volumes.
+    Close(Volume),
+    /// The head is replaced. This comes last.
+    Head(&'a [u8]),
+}
+
+/// The edits of one table.
+#[derive(Clone, Copy, Debug)]
+pub struct Edits<'a> {
+    edits: &'a [Planned],
+    bytes: &'a [u8],
+}
+
+/// A field, and what becomes of it.
+pub type Edit<'a> = (&'a [u8], Action<&'a [u8]>);
+
+impl<'a> Edits<'a> {
+    /// In the order in which they apply.
+    #[inline]
+    pub fn iter(self) -> impl Iterator<Item = Edit<'a>> {
+        self.edits.iter().map(move |edit| {
+            let action = match &edit.action {
+                Action::Set(value) => Action::Set(&self.bytes[value.clone()]),
+                Action::Score(score) => Action::Score(*score),
+                Action::Remove => Action::Remove,
+            };
+            (&self.bytes[edit.field.clone()], action)
+        })
+    }
+}
+
+/// What becomes of a field.
+#[derive(Clone, Copy, Debug)]
+pub enum Action<Value> {
+    /// It gets a value.
+    Set(Value),
+    /// It gets a score.
+    Score(i64),
+    /// It goes.
+    Remove,
+}
 
 /// A place in [`Update::bytes`].
 type Span = Range<usize>;
 
-pub(crate) struct Update {
-    pub(super) head: Head,
+/// The changes of one fact. Its memory serves one call after the other.
+#[derive(Debug, Default)]
+pub struct Update {
+    pub(crate) head: Head,
     /// The id that its entry gets.
-    pub(super) entry: StreamId,
+    pub(crate) entry: StreamId,
     bytes: Writer,
     /// Empty until a fact is booked.
     fact: Span,
+    /// The encoded head, once the update is stored.
+    stored_head: Span,
     /// Its packed entry, if it has one.
     packed: Option<Span>,
     /// Generations that are deleted before the edits.
-    dropped: SmallVec<Part, 2>,
+    dropped: Vec<Part>,
     /// Its entries leave the journal after the edits.
     closed: Option<Volume>,
-    edits: SmallVec<Edit, 4>,
+    edits: Vec<Planned>,
 }
 
-struct Edit {
+#[derive(Debug)]
+struct Planned {
     part: Part,
     field: Span,
-    action: Action,
-}
-
-enum Action {
-    Set(Span),
-    Score(i64),
-    Remove,
+    action: Action<Span>,
 }
 
 impl Update {
-    pub(super) fn new(books: &Books<'_>) -> Result<Self, CommandError> {
-        let entry = moments::next_entry(books.last_entry(), books.now.wall_ms, &books.head.steps);
-        Ok(Self {
-            head: books.head.clone(),
-            entry: entry.ok_or(CommandError::StreamExhausted)?,
-            bytes: Writer::with_capacity(BYTES_EXPECTED),
-            fact: 0..0,
-            packed: None,
-            dropped: SmallVec::new(),
-            closed: None,
-            edits: SmallVec::new(),
-        })
+    /// Forgets the last fact, and starts from these books.
+    pub(crate) fn begin(&mut self, books: &Books<'_>) -> Result<(), LedgerError> {
+        let entry = moments::next_entry(books.last_entry(), books.now().wall_ms, &books.head.steps);
+        self.entry = entry.ok_or(LedgerError::Exhausted)?;
+        self.head.copy_from(books.head);
+        (self.fact, self.packed, self.closed) = (0..0, None, None);
+        self.bytes.0.clear();
+        self.dropped.clear();
+        self.edits.clear();
+        Ok(())
     }
 
-    pub(super) fn is_empty(&self) -> bool {
+    /// The digest of a call.
+    pub(crate) fn call(&mut self, booking: &Booking<'_>, level: Level) -> Call {
+        booking.call(level, &mut self.bytes)
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
         self.fact.is_empty()
     }
 
     /// Adds the fact's one entry to the journal.
-    pub(super) fn add_entry(&mut self, change: &Change<'_>, now: &Occasion<'_>) {
-        let (id, mut check) = (self.entry, self.head.journal.check);
-        let pack = |it: &mut Writer| check = journal::pack(id, change, Some(now.user), check, it);
+    pub(crate) fn add_entry(
+        &mut self,
+        change: &Change<'_>,
+        id: Option<&Id<'_>>,
+        now: &Occasion<'_>,
+    ) {
+        let (entry, mut check) = (self.entry, self.head.journal.check);
+        let pack =
+            |it: &mut Writer| check = journal::pack(entry, (change, id), Some(now.user), check, it);
         let packed = self.bytes.span(pack);
         self.head.journal.bytes += (packed.len() + ENTRY_OVERHEAD_BYTES) as u64;
         self.packed = Some(packed);
@@ -101,18 +161,18 @@ impl Update {
         self.head.clock_ms = self.head.clock_ms.max(now.log_ms);
     }
 
-    pub(super) fn put_account(&mut self, name: &[u8], account: &Account<'_>) {
+    pub(crate) fn put_account(&mut self, name: &[u8], account: &Account<'_>) {
         self.set(Part::Accounts, name, |it| account.write(it));
     }
 
-    pub(super) fn put_hold(&mut self, id: &Id<'_>, hold: &Hold<'_>) {
+    pub(crate) fn put_hold(&mut self, id: &Id<'_>, hold: &OpenHold<'_>) {
         self.set(Part::Holds, id.field(), |it| hold.write(it));
         if let Some(deadline_ms) = hold.deadline_ms {
             self.edit(Part::Deadlines, id.field(), Action::Score(deadline_ms));
         }
     }
 
-    pub(super) fn remove_hold(&mut self, id: &Id<'_>, hold: &Hold<'_>) {
+    pub(crate) fn remove_hold(&mut self, id: &Id<'_>, hold: &OpenHold<'_>) {
         self.remove(Part::Holds, id.field());
         if hold.deadline_ms.is_some() {
             self.remove(Part::Deadlines, id.field());
@@ -120,8 +180,8 @@ impl Update {
     }
 
     /// Stores a final record. That of a hash which looks like a UUIDv7 of the future is kept for good.
-    pub(super) fn put_record(&mut self, id: &Id<'_>, record: &Record<'_>, now: &Occasion<'_>) {
-        let is_hash = |it: &Uuid7| now.level >= VALUES_LEVEL && it.is_far_ahead_of(now.wall_ms);
+    pub(crate) fn put_record(&mut self, id: &Id<'_>, record: &Record<'_>, now: &Occasion<'_>) {
+        let is_hash = |it: &Uuid7| now.level >= Level::Ten && it.is_far_ahead_of(now.wall_ms);
         let Some(uuid) = id.timed().filter(|it| !is_hash(it)) else {
             return self.keep_record(id, record);
         };
@@ -134,7 +194,7 @@ impl Update {
     }
 
     /// Stores a final record in a table that the head has.
-    pub(super) fn replace_record(&mut self, part: Part, id: &Id<'_>, record: &Record<'_>) {
+    pub(crate) fn replace_record(&mut self, part: Part, id: &Id<'_>, record: &Record<'_>) {
         match (part, id.uuid7) {
             (Part::Generation(_), Some(uuid)) => {
                 self.set(part, &uuid.field(), |it| record.write(it));
@@ -144,7 +204,7 @@ impl Update {
     }
 
     /// Lists a volume that so many entries precede.
-    pub(super) fn list(&mut self, volume: Volume, earlier_count: u64) {
+    pub(crate) fn list(&mut self, volume: Volume, earlier_count: u64) {
         self.edit(
             Part::Volumes,
             &volume.to_bytes(),
@@ -153,17 +213,17 @@ impl Update {
     }
 
     /// Lists a volume, and moves the journal's first entries into it.
-    pub(super) fn close(&mut self, volume: Volume, earlier_count: u64) {
+    pub(crate) fn close(&mut self, volume: Volume, earlier_count: u64) {
         self.list(volume, earlier_count);
         self.closed = Some(volume);
     }
 
     /// Stores a final record for good.
-    pub(super) fn keep_record(&mut self, id: &Id<'_>, record: &Record<'_>) {
+    pub(crate) fn keep_record(&mut self, id: &Id<'_>, record: &Record<'_>) {
         self.set(Part::Ids, id.field(), |it| record.write(it));
     }
 
-    pub(super) fn forget(&mut self, times: Times, generation: Option<u8>) {
+    pub(crate) fn forget(&mut self, times: Times, generation: Option<u8>) {
         self.head.generations.forget(times);
         if let Some(number) = generation {
             self.head.generations.kept.retain(|it| it.number != number);
@@ -173,22 +233,22 @@ impl Update {
 
     fn drop_generation(&mut self, number: u8) {
         let part = Part::Generation(number);
-        self.head.lens[part.table_index()] = 0;
+        self.head.lens[part.index()] = 0;
         self.dropped.push(part);
     }
 
-    pub(super) fn set(&mut self, part: Part, field: &[u8], write: impl FnOnce(&mut Writer)) {
+    pub(crate) fn set(&mut self, part: Part, field: &[u8], write: impl FnOnce(&mut Writer)) {
         let value = self.bytes.span(write);
         self.edit(part, field, Action::Set(value));
     }
 
-    pub(super) fn remove(&mut self, part: Part, field: &[u8]) {
+    pub(crate) fn remove(&mut self, part: Part, field: &[u8]) {
         self.edit(part, field, Action::Remove);
     }
 
-    fn edit(&mut self, part: Part, field: &[u8], action: Action) {
+    fn edit(&mut self, part: Part, field: &[u8], action: Action<Span>) {
         let field = self.bytes.span(|it| it.bytes(field));
-        self.edits.push(Edit {
+        self.edits.push(Planned {
             part,
             field,
             action,
@@ -196,11 +256,11 @@ impl Update {
     }
 
     /// Ends the booking of a fact. Storing relies on the check of the tables that it will touch.
-    pub(super) fn finish(
+    pub(crate) fn finish(
         &mut self,
         books: &Books<'_>,
-        fact: &Fact<'_>,
         now: &Occasion<'_>,
+        write_fact: impl FnOnce(&mut Writer),
     ) -> Result<(), LedgerError> {
         assert!(self.is_empty(), "an update has one fact");
         let tables = self.edits.iter().map(|it| it.part);
@@ -208,148 +268,84 @@ impl Update {
         kept.try_for_each(|table| books.verify(table))?;
         self.fact = self.bytes.span(|writer| {
             now.write(writer);
-            fact.write(writer);
+            write_fact(writer);
         });
         Ok(())
     }
 
-    pub(super) fn store(&mut self, context: &mut WriteContext<'_>, name: Name<'_>) {
+    /// Makes and logs the changes. The new head becomes the `known` one.
+    #[inline]
+    pub(crate) fn store(&mut self, store: &mut impl Store, known: &mut KnownHead) {
         assert!(!self.head.is_old(), "a ledger is converted first");
+        let (mut lens, mut deadline_ms) = (self.head.lens, self.head.deadline_ms);
+        self.for_each_write_to_parts(|write| {
+            let len = store.write(write);
+            if let Write::Edit(part, _) = write {
+                lens[part.index()] = len as u64;
+                if part == Part::Deadlines {
+                    deadline_ms = first_deadline_ms(&store.source());
+                }
+            }
+        });
+        (self.head.lens, self.head.deadline_ms) = (lens, deadline_ms);
+        self.encode_head(store.source().name(), known);
+        store.write(Write::Head(&known.bytes));
+        store.log(self);
+        if self.bytes.0.capacity() > KEPT_BYTES_MAX {
+            *self = Self::default();
+        }
+    }
+
+    fn encode_head(&mut self, name: &[u8], known: &mut KnownHead) {
+        self.stored_head = self.bytes.span(|it| self.head.write(name, it));
+        self.at(&self.stored_head).clone_into(&mut known.bytes);
+        debug_assert_eq!(Head::decode(&known.bytes, name).as_ref(), Some(&self.head));
+        std::mem::swap(&mut known.decoded, &mut self.head);
+    }
+
+    /// The fact, as the log has it.
+    #[inline]
+    #[must_use]
+    pub fn fact(&self) -> &[u8] {
+        self.at(&self.fact)
+    }
+
+    /// Repeats all that was written, for a copy that books no facts.
+    pub fn for_each_write(&self, mut each: impl FnMut(Write<'_>)) {
+        self.for_each_write_to_parts(&mut each);
+        each(Write::Head(self.at(&self.stored_head)));
+    }
+
+    #[inline]
+    fn for_each_write_to_parts(&self, mut each: impl FnMut(Write<'_>)) {
         for &part in &self.dropped {
-            delete(context, context.key(&name.key(part)));
+            each(Write::Delete(part));
         }
         if let Some(packed) = &self.packed {
-            self.append(context, context.key(&name.key(Part::Journal)), packed);
+            each(Write::Append(self.entry, self.at(packed)));
         }
         for edits in self.edits.chunk_by(|one, next| one.part == next.part) {
-            let (part, bytes) = (edits[0].part, &self.bytes.0);
-            let key = name.key(part);
-            let key = context.key(&key);
-            let len = match part.is_sorted_set() {
-                true => edit_sorted_set(context, key, (edits, bytes), &mut self.head),
-                false => edit_hash(context, key, (edits, bytes)),
-            };
-            self.head.lens[part.table_index()] = len as u64;
-            match len {
-                0 => delete(context, key),
-                _ => context.changed_quietly(key),
-            }
+            let bytes = &self.bytes.0;
+            each(Write::Edit(edits[0].part, Edits { edits, bytes }));
         }
         if let Some(volume) = self.closed {
-            move_entries(context, context.key(&name.key(Part::Journal)), volume);
+            each(Write::Close(volume));
         }
-        let head = self.bytes.span(|it| self.head.write(name.bytes, it));
-        let (key, head) = (context.key(name.bytes), self.at(&head));
-        context.put_string(key, head, Expiry::Never);
-        context.changed(key, NotifyClasses::MODULE, "ledger.change");
-        context.log_with_substitutes(&[EFFECT, name.bytes, self.at(&self.fact)], || {
-            let mut commands = BytesMut::new();
-            self.for_each_command(name, head, &mut |it| encode_command(it, &mut commands));
-            commands
-        });
     }
 
-    fn append(&self, context: &mut WriteContext<'_>, key: Key<'_>, packed: &Span) {
-        let words = [journal::PACKED_FIELD, self.at(packed)];
-        let encodings = context.encodings();
-        let journal = context.part_or_create::<StreamValue>(key, keyspace::Part::StreamEnd);
-        journal
-            .expect(VERIFIED)
-            .append(self.entry, &words, &encodings);
-        context.changed(key, NotifyClasses::STREAM, "xadd");
-    }
-
-    /// The ordinary commands that make the same changes.
-    fn for_each_command(&self, name: Name<'_>, head: &[u8], each: &mut dyn FnMut(&[&[u8]])) {
-        for &part in &self.dropped {
-            each(&[b"DEL", &name.key(part)]);
-        }
-        if let Some(packed) = &self.packed {
-            let (key, id) = (name.key(Part::Journal), ids::text(self.entry));
-            each(&[b"XADD", &key, &id, journal::PACKED_FIELD, self.at(packed)]);
-        }
-        for edit in &self.edits {
-            let (key, field) = (&name.key(edit.part), self.at(&edit.field));
-            match edit.action {
-                Action::Set(ref value) => each(&[b"HSET", key, field, self.at(value)]),
-                Action::Score(it) => each(&[b"ZADD", key, DecimalBuffer::new().format(it), field]),
-                Action::Remove if edit.part == Part::Deadlines => each(&[b"ZREM", key, field]),
-                Action::Remove => each(&[b"HDEL", key, field]),
-            }
-        }
-        if let Some(first_kept) = self.closed.and_then(|it| it.last.next()) {
-            each(&[
-                b"XTRIM",
-                &name.key(Part::Journal),
-                b"MINID",
-                &ids::text(first_kept),
-            ]);
-        }
-        each(&[b"SET", name.bytes, head]);
-    }
-
+    #[inline]
     fn at(&self, span: &Span) -> &[u8] {
         &self.bytes.0[span.clone()]
     }
 }
 
-/// Edits of one table, and the bytes that their spans refer to.
-type Edits<'a> = (&'a [Edit], &'a [u8]);
-
-fn fields<'a>((edits, bytes): Edits<'a>) -> impl Iterator<Item = &'a [u8]> {
-    edits.iter().map(|edit| &bytes[edit.field.clone()])
+fn first_deadline_ms(source: &dyn Source) -> Option<i64> {
+    let (_, score) = first_to_expire(source.table(Part::Deadlines).ok()?)?;
+    Some(score.max(0.0) as i64)
 }
 
-fn delete(context: &mut WriteContext<'_>, key: Key<'_>) {
-    if context.remove(key) {
-        context.changed_quietly(key);
-    }
-}
-
-fn move_entries(context: &mut WriteContext<'_>, journal: Key<'_>, volume: Volume) {
-    let stream = context
-        .get_or_create::<StreamValue>(journal)
-        .expect(VERIFIED);
-    let entries = stream.split_off_front(volume.last);
-    context.keyspace.volumes.add_closed(volume, entries);
-    context.changed(journal, NotifyClasses::STREAM, "xtrim");
-}
-
-/// Returns the new number of fields.
-fn edit_hash(context: &mut WriteContext<'_>, key: Key<'_>, edits: Edits<'_>) -> usize {
-    let encodings = context.encodings();
-    let hash = context.elements_or_create::<HashValue>(key, fields(edits));
-    let mut hash = hash.expect(VERIFIED);
-    for (edit, field) in edits.0.iter().zip(fields(edits)) {
-        if let Action::Set(value) = &edit.action {
-            hash.set(field, &edits.1[value.clone()], &encodings);
-        } else {
-            hash.remove(field);
-        }
-    }
-    hash.as_ref().len()
-}
-
-/// Returns the new number of members, and keeps the head's first deadline current.
-fn edit_sorted_set(
-    context: &mut WriteContext<'_>,
-    key: Key<'_>,
-    edits: Edits<'_>,
-    head: &mut Head,
-) -> usize {
-    let encodings = context.encodings();
-    let set = context.elements_or_create::<SortedSet>(key, fields(edits));
-    let mut set = set.expect(VERIFIED);
-    for (edit, member) in edits.0.iter().zip(fields(edits)) {
-        if let Action::Score(score) = edit.action {
-            set.insert(member, score as f64, &encodings);
-        } else {
-            set.remove(member);
-        }
-    }
-    if edits.0[0].part == Part::Deadlines {
-        head.deadline_ms =
-            super::upkeep::first_to_expire(set.as_ref()).map(|it| it.1.max(0.0) as i64);
-    }
-    set.as_ref().len()
+/// In a ledger of release 0.7.0, the mark comes before it.
+pub(crate) fn first_to_expire(deadlines: &dyn Table) -> Option<(Element<'_>, f64)> {
+    let mut first_two = (0..2).filter_map(|rank| deadlines.at_rank(rank));
+    first_two.find(|it| it.0 != Element::Text(MARK_FIELD))
 }

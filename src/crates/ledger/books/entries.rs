@@ -2,29 +2,26 @@
 //!
 //! A command finds entries in memory, or among the findings of its [`Recall`]. For any other it fails, and changes
 //! nothing. So before the server runs it, the command is prepared: each miss becomes a question, which another thread
-//! answers with a [`Reader`]. A script cannot wait for that.
+//! answers with an [`EntryReader`]. A script cannot wait for that.
 
-#[path = "entries/reader.rs"]
 mod reader;
-#[path = "entries/recall.rs"]
 mod recall;
-#[path = "entries/search.rs"]
 mod search;
 
+use holdfast_formats::Element;
 use holdfast_formats::rdb::StreamId;
 
-pub use reader::{ReadError, Reader};
-pub(super) use recall::Question;
+pub use reader::{EntryReader, ReadError};
+pub(crate) use recall::Question;
 pub use recall::Recall;
-pub(super) use search::Search;
+pub(crate) use search::Search;
 
-use super::books::{Books, broken};
-use super::journal::{BlockWriter, Stored};
-use super::keys::Part;
-use super::volume::List;
+use crate::books::source::{Journal, ReadOrder, Table};
+use crate::books::{Books, broken};
 use crate::error::LedgerError;
-use crate::values::direction::Direction;
-use crate::values::stream::StreamValue;
+use crate::format::journal::{BlockWriter, Stored};
+use crate::format::part::Part;
+use crate::format::volume::Volume;
 use recall::Findings;
 use search::Hits;
 
@@ -33,53 +30,89 @@ const SEARCHED_LEN_MAX: u64 = 1024;
 /// A reply of LEDGER.ENTRIES ends at about this size.
 const BLOCK_BYTES: usize = 1 << 20;
 
+/// The most that one volume takes of a journal. It travels in one command.
+const VOLUME_BYTES_MAX: u64 = 32 << 20;
+
 /// The entries of one ledger, as the command thread sees them.
-pub(crate) struct History<'a, 'k> {
+pub struct AllEntries<'a, 'k> {
     books: &'a Books<'k>,
-    journal: &'k StreamValue,
-    volumes: List<'k>,
+    journal: &'k dyn Journal,
+    /// Its scores count the entries before each volume.
+    volumes: Option<&'k dyn Table>,
 }
 
-impl<'a, 'k> History<'a, 'k> {
-    pub(crate) fn of(books: &'a Books<'k>) -> Result<Self, LedgerError> {
+impl<'a, 'k> AllEntries<'a, 'k> {
+    /// It fails if the list of volumes is broken.
+    pub fn of(books: &'a Books<'k>) -> Result<Self, LedgerError> {
         Ok(Self {
             books,
             journal: books.journal.ok_or(LedgerError::NoLedger)?,
-            volumes: books.volumes()?,
+            volumes: books.table(Part::Volumes)?,
         })
     }
 
     /// How many entries are in neither the journal nor a volume. They are the oldest.
-    pub(crate) fn missing_count(&self) -> u64 {
+    pub fn missing_count(&self) -> u64 {
         let before_journal = self
             .journal
-            .entries_added()
-            .saturating_sub(self.journal.len());
-        self.volumes.missing_count().unwrap_or(before_journal)
+            .end()
+            .1
+            .saturating_sub(self.journal.entries_count());
+        let first = self.volumes.and_then(|it| it.at_rank(0));
+        first.map_or(before_journal, |it| it.1 as u64)
     }
 
     /// The oldest entry that is not missing.
-    pub(super) fn first(&self) -> Option<StreamId> {
-        let in_journal = || self.journal.first().map(|it| it.id);
-        self.volumes.get(0).map(|it| it.first).or_else(in_journal)
+    pub(crate) fn first(&self) -> Option<StreamId> {
+        self.volume(0)
+            .map(|it| it.first)
+            .or_else(|| self.journal.id_at(0))
+    }
+
+    /// Oldest first. `None` stands for one that was edited.
+    pub(crate) fn volumes(
+        &self,
+    ) -> impl DoubleEndedIterator<Item = Option<Volume>> + ExactSizeIterator {
+        (0..self.volumes.map_or(0, Table::fields_count)).map(|at| self.volume(at))
+    }
+
+    fn volume(&self, at: usize) -> Option<Volume> {
+        match self.volumes?.at_rank(at)?.0 {
+            Element::Text(bytes) => Volume::from_bytes(bytes),
+            Element::Integer(_) => None,
+        }
+    }
+
+    /// The last entry and the count of half of what the journal may hold, if it holds more and its consumers can spare them.
+    pub(crate) fn due_to_close(&self) -> Option<(StreamId, u64)> {
+        let (journal, bytes) = (self.journal, self.books.head.journal.bytes);
+        let limit_bytes = Some(self.books.limits().journal_bytes).filter(|&it| it <= bytes)?;
+        let share = u128::from((limit_bytes / 2).min(VOLUME_BYTES_MAX));
+        let count = (u128::from(journal.entries_count()) * share / u128::from(bytes)).max(1) as u64;
+        let held_from = journal
+            .first_unacknowledged()
+            .map_or(StreamId::MAX, |it| it.1);
+        // The last entry stays, and shows a waiting command that its findings are of this ledger.
+        let last = journal.id_at(count - 1)?;
+        (last < held_from.min(journal.end().0)).then_some((last, count))
     }
 
     /// An entry that a record names.
-    pub(super) fn entry(&self, id: StreamId) -> Result<Stored<'k>, LedgerError> {
+    pub(crate) fn entry(&self, id: StreamId) -> Result<Stored<'k>, LedgerError> {
         self.or_ask(self.known(id), || Question::Entry(id))
     }
 
     /// Like [`Self::entry`], but a miss asks nothing.
-    pub(super) fn known(&self, id: StreamId) -> Result<Stored<'k>, LedgerError> {
-        if let Some(entry) = self.in_memory().find_map(|it| it.get(id)) {
-            return Ok(Stored::of(&entry));
+    pub(crate) fn known(&self, id: StreamId) -> Result<Stored<'k>, LedgerError> {
+        if let Some(entry) = self.in_memory().find_map(|it| it.entry(id)) {
+            return Ok(entry);
         }
         if self.first().is_none_or(|first| id < first) {
             return Err(LedgerError::Archived);
         }
         let is_lost = self
             .in_memory()
-            .any(|it| !it.is_empty() && it.first_id() < id);
+            .any(|it| it.id_at(0).is_some_and(|first| first < id));
         match self.recalled(|it| it.entries.get(&id).cloned()) {
             Some(Some(entry)) => Ok(entry),
             None if !is_lost => Err(LedgerError::OnDisk),
@@ -88,11 +121,11 @@ impl<'a, 'k> History<'a, 'k> {
     }
 
     /// The entries that a search finds, newest first, and whether it has all that it wants.
-    pub(super) fn search(
+    pub(crate) fn search(
         &self,
         search: &Search,
     ) -> Result<(Vec<Stored<'static>>, bool), LedgerError> {
-        let is_small = self.volumes.len() == 0 && self.journal.len() <= SEARCHED_LEN_MAX;
+        let is_small = self.volumes.is_none() && self.journal.entries_count() <= SEARCHED_LEN_MAX;
         let earlier = match is_small {
             true => Some((StreamId::MIN, Vec::new())),
             false => self.recalled(|it| Some((it.through.0, it.searches.get(search)?.clone()))),
@@ -109,22 +142,27 @@ impl<'a, 'k> History<'a, 'k> {
     }
 
     /// A block of the entries that follow an id. It is empty at the end.
-    pub(crate) fn block_after(&self, after: StreamId) -> Result<Vec<u8>, LedgerError> {
-        let last_closed = self.volumes.get(self.volumes.len().saturating_sub(1));
+    pub fn block_after(&self, after: StreamId) -> Result<Vec<u8>, LedgerError> {
+        let last_closed = self.volumes().next_back().flatten();
         if last_closed.is_none_or(|it| it.last <= after) {
             return Ok(block_of(self.journal, after));
         }
         // The entries may have been in the journal when the command was prepared.
         let mut closed = self.in_memory().skip(1);
-        let holds_next =
-            |it: &&StreamValue| it.first_id() <= after && it.last().is_some_and(|it| after < it.id);
+        let holds_next = |it: &&dyn Journal| {
+            it.id_at(0) <= Some(after)
+                && it
+                    .entries(after, StreamId::MAX, ReadOrder::NewestFirst)
+                    .next()
+                    .is_some_and(|it| after < it.id)
+        };
         let block = closed.find(holds_next).map(|it| block_of(it, after));
         let block = block.or_else(|| self.recalled(|it| it.blocks.get(&after).cloned()));
         self.or_ask(block.ok_or(LedgerError::OnDisk), || Question::Block(after))
     }
 
     /// Turns a miss into a question while the command is being prepared, or into the error of the last read.
-    pub(super) fn or_ask<T>(
+    pub(crate) fn or_ask<T>(
         &self,
         result: Result<T, LedgerError>,
         question: impl FnOnce() -> Question,
@@ -135,16 +173,18 @@ impl<'a, 'k> History<'a, 'k> {
         if let Some(problem) = self.recalled(|it| it.failure.clone()) {
             return Err(LedgerError::Unreadable(problem));
         }
-        let mut recall = self.books.keyspace.ledger_recall.borrow_mut();
+        let mut recall = self.books.environment.recall.borrow_mut();
         recall.ask(self.books, question);
         result
     }
 
     /// The journal, and then the newest volumes as long as they are in memory.
-    fn in_memory(&self) -> impl Iterator<Item = &'k StreamValue> {
-        let (unwritten, volumes) = (&self.books.keyspace.volumes, self.volumes);
-        let closed = (0..volumes.len()).rev();
-        let closed = closed.map_while(move |at| unwritten.get(&volumes.get(at)?)?.closed_entries());
+    fn in_memory(&self) -> impl Iterator<Item = &'k dyn Journal> {
+        let unwritten = self.books.environment.unwritten;
+        let closed = self
+            .volumes()
+            .rev()
+            .map_while(|it| unwritten.get(&it?)?.closed_entries());
         std::iter::once(self.journal).chain(closed)
     }
 
@@ -152,23 +192,22 @@ impl<'a, 'k> History<'a, 'k> {
     fn recalled<T>(&self, look: impl Fn(&Findings) -> Option<T>) -> Option<T> {
         let end = self.books.head.journal;
         let is_own = |&(id, check): &(StreamId, u64)| {
-            let entry = || self.in_memory().find_map(|it| it.get(id));
-            (id, check) == (end.last, end.check)
-                || entry().is_some_and(|it| Stored::of(&it).check() == check)
+            let entry = || self.in_memory().find_map(|it| it.entry(id));
+            (id, check) == (end.last, end.check) || entry().is_some_and(|it| it.check() == check)
         };
-        let recall = self.books.keyspace.ledger_recall.borrow();
+        let recall = self.books.environment.recall.borrow();
         let mut findings = recall.findings.iter().rev();
         findings.find_map(|it| look(it).filter(|_| is_own(&it.through)))
     }
 }
 
-fn block_of(entries: &StreamValue, after: StreamId) -> Vec<u8> {
+fn block_of(entries: &dyn Journal, after: StreamId) -> Vec<u8> {
     let mut block = BlockWriter::default();
-    for entry in entries.range(after, StreamId::MAX, Direction::Forward) {
+    for entry in entries.entries(after, StreamId::MAX, ReadOrder::OldestFirst) {
         if block.len() >= BLOCK_BYTES {
             break;
         } else if entry.id > after {
-            block.push(&Stored::of(&entry));
+            block.push(&entry);
         }
     }
     block.finish()

@@ -2,39 +2,41 @@
 
 use holdfast_formats::rdb::StreamId;
 
-use super::amount::{Amount, Money};
-use super::books::{Books, EDITED, broken};
-use super::history::{History, Search};
-use super::id::{self, Id};
-use super::journal::{Basis, Change, Stored, Unpacked};
-use super::keys::Part;
-use super::moments::signed_time_of;
-use super::order::Booking;
-use super::record::{Accepted, Ending, Record};
-use super::{VALUES_LEVEL, spelling};
+use crate::books::entries::{AllEntries, Search};
+use crate::books::{Books, EDITED, broken};
 use crate::error::LedgerError;
+use crate::format::amount::{Amount, Money};
+use crate::format::codec::Writer;
+use crate::format::id::{self, Id};
+use crate::format::journal::{Basis, Change, Stored, Unpacked};
+use crate::format::moments::signed_time_of;
+use crate::format::occasion::Level;
+use crate::format::order::Booking;
+use crate::format::part::Part;
+use crate::format::record::{Accepted, Ending, Record};
+use crate::format::spelling;
 
 /// An id as the ledger has filed it, and its record. Only that id may go into a fact.
-pub(crate) type Found<'t, 'a> = (Id<'t>, Option<Record<'a>>);
+pub type Found<'t, 'a> = (Id<'t>, Option<Record<'a>>);
 
 /// The entries that a record names.
-pub(crate) struct Entries<'a> {
+pub struct Entries<'a> {
     /// That of the call which has used the id.
-    pub(crate) first: Stored<'a>,
+    pub first: Stored<'a>,
     /// That of its latest change, which may be the same.
-    pub(crate) last: Stored<'a>,
+    pub last: Stored<'a>,
     /// What has gone back of each leg. Empty if nothing has.
-    pub(crate) reversed: Vec<Money>,
+    pub reversed: Vec<Money>,
 }
 
 impl<'a> Books<'a> {
     /// Looks up an id that a call wants to use. Without a record, it is new.
-    pub(crate) fn record<'t>(&self, text: &'t [u8]) -> Result<Found<'t, 'a>, LedgerError> {
+    pub fn record<'t>(&self, text: &'t [u8]) -> Result<Found<'t, 'a>, LedgerError> {
         let (id, record) = self.known_record(text)?;
         match id.timed() {
             Some(_) if record.is_some() => {}
             Some(_) if self.may_have_forgotten(&id) => return Err(LedgerError::TooOld),
-            Some(it) if self.now.level < VALUES_LEVEL && it.is_far_ahead_of(self.now.wall_ms) => {
+            Some(it) if self.now().level < Level::Ten && it.is_far_ahead_of(self.now().wall_ms) => {
                 return Err(LedgerError::IdAhead);
             }
             _ => {}
@@ -44,8 +46,8 @@ impl<'a> Books<'a> {
 
     /// Looks up an id of any age. Without a record, it has no entry.
     ///
-    /// A value that was used both as a UUID and as a ULID below [`VALUES_LEVEL`] keeps both answers.
-    pub(crate) fn known_record<'t>(&self, text: &'t [u8]) -> Result<Found<'t, 'a>, LedgerError> {
+    /// A value that was used both as a UUID and as a ULID below [`Level::Ten`] keeps both answers.
+    pub fn known_record<'t>(&self, text: &'t [u8]) -> Result<Found<'t, 'a>, LedgerError> {
         let id = self.id(text)?;
         let mut record = self.stored_record(&id)?;
         if record.is_none() && self.may_have_forgotten(&id) {
@@ -55,7 +57,8 @@ impl<'a> Books<'a> {
             return Err(LedgerError::Padded("id"));
         }
         if record.is_none()
-            && self.now.level >= VALUES_LEVEL
+            && self.now().level >= Level::Ten
+            && self.may_have_twin(&id)
             && let Some(twin) = id.twin()
         {
             record = self.stored_record(&twin)?;
@@ -69,10 +72,15 @@ impl<'a> Books<'a> {
         Ok((id, record))
     }
 
+    /// A ULID is never in a generation.
+    const fn may_have_twin(&self, id: &Id<'_>) -> bool {
+        id.bits.is_none() || self.head.len(Part::Holds) > 0 || self.head.len(Part::Ids) > 0
+    }
+
     /// Makes the record of a forgotten id from its entries, if it has any.
     fn recalled_record(&self, id: &Id<'_>) -> Result<Option<Record<'a>>, LedgerError> {
         let key = id::key_of(id.field());
-        match History::of(self)?.search(&Search::Id(key.to_vec()))? {
+        match AllEntries::of(self)?.search(&Search::Id(key.to_vec()))? {
             (_, false) => Err(LedgerError::Archived),
             (entries, _) if entries.is_empty() => Ok(None),
             (entries, _) => record_of(&key, &entries).map(Some).ok_or_else(edited),
@@ -82,7 +90,7 @@ impl<'a> Books<'a> {
     /// Without hyphens, an id is new unless it has entries.
     fn may_have_forgotten(&self, id: &Id<'_>) -> bool {
         match id.timed() {
-            Some(it) => self.head.generations.is_too_old(it.time_ms(), &self.now),
+            Some(it) => self.head.generations.is_too_old(it.time_ms(), self.now()),
             None => self.is_among_forgotten(id),
         }
     }
@@ -93,12 +101,12 @@ impl<'a> Books<'a> {
     }
 
     /// `None` for an id that has none.
-    pub(crate) fn entries(&self, record: &Record<'_>) -> Result<Option<Entries<'a>>, LedgerError> {
+    pub fn entries(&self, record: &Record<'_>) -> Result<Option<Entries<'a>>, LedgerError> {
         let (Some(first), Some(last)) = (record.accepted(), record.state().1) else {
             return Ok(None);
         };
         // All three are asked for before the first miss ends the call.
-        let history = History::of(self)?;
+        let history = AllEntries::of(self)?;
         let (first, last) = (history.entry(first.entry), history.entry(last));
         let reversal = record.reversal().map(|it| history.entry(it));
         let reversed = match reversal.transpose()? {
@@ -116,14 +124,14 @@ impl<'a> Books<'a> {
     }
 
     /// The ids with a reference from an entry back, and the entry at which the next page begins.
-    pub(crate) fn ids_with(
+    pub fn ids_with(
         &self,
         reference: &[u8],
         last: StreamId,
         count: usize,
     ) -> Result<(Option<StreamId>, Vec<Vec<u8>>), LedgerError> {
         let search = Search::Reference(reference.to_vec(), last, count + 1);
-        let (entries, is_complete) = History::of(self)?.search(&search)?;
+        let (entries, is_complete) = AllEntries::of(self)?.search(&search)?;
         let next = match entries.get(count) {
             None if !is_complete => entries.last().and_then(|it| it.id.previous()),
             next => next.map(|it| it.id),
@@ -141,7 +149,7 @@ impl<'a> Books<'a> {
 }
 
 /// Reads an entry that the books lead to. It is damage if `read` gives nothing.
-pub(crate) fn read<T>(
+pub fn read<T>(
     entry: &Stored<'_>,
     read: impl FnOnce(&Unpacked<'_>) -> Option<T>,
 ) -> Result<T, LedgerError> {
@@ -158,7 +166,7 @@ fn record_of(key: &[u8], entries: &[Stored<'_>]) -> Option<Record<'static>> {
     let (booking_call, mut left) = first.read(|it| {
         let booking = Booking::of_entry(&it.change, signed_time_of(first.id))?;
         Some((
-            booking.call(VALUES_LEVEL),
+            booking.call(Level::Ten, &mut Writer::default()),
             matches!(it.change, Change::Hold(..)).then_some(booking.orders[0].amount),
         ))
     })??;

@@ -6,15 +6,14 @@ use std::rc::Rc;
 
 use holdfast_formats::rdb::StreamId;
 
-use super::amount::Money;
-use super::books::Books;
-use super::history::{History, Question};
-use super::journal::{Links, Payment, Stored};
-use super::lookup;
-use super::moments::{Moment, Step};
-use crate::commands::stream::ids;
+use crate::books::Books;
+use crate::books::entries::{AllEntries, Question};
+use crate::books::lookup;
 use crate::error::LedgerError;
-use crate::number::parse_i64;
+use crate::format::amount::Money;
+use crate::format::journal::{Links, Payment, Stored};
+use crate::format::moments::{Moment, Step};
+use holdfast_formats::parse_i64;
 
 /// A page ends at about this size, whatever COUNT says.
 const PAGE_BYTES_MAX: usize = 1 << 20;
@@ -23,18 +22,18 @@ const LINE_BYTES: usize = 200;
 
 /// Where a page begins: at an entry, after so many of its lines.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Cursor {
+pub struct Cursor {
     entry: StreamId,
     shown_count: usize,
 }
 
 impl Cursor {
     /// `None` for `0`, the start.
-    pub(crate) fn parse(text: &[u8]) -> Result<Option<Self>, LedgerError> {
+    pub fn parse(text: &[u8]) -> Result<Option<Self>, LedgerError> {
         let parse = || {
             let (entry, count) = text.split_at(text.iter().position(|&byte| byte == b':')?);
             Some(Self {
-                entry: ids::parse(entry, 0).ok()?,
+                entry: StreamId::parse(entry)?,
                 shown_count: parse_i64(&count[1..])?.try_into().ok()?,
             })
         };
@@ -60,38 +59,49 @@ impl fmt::Display for Cursor {
 
 /// The options of LEDGER.STATEMENT. The period includes both ends.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Query {
-    pub(crate) from_ms: i64,
-    pub(crate) to_ms: i64,
-    pub(crate) count: usize,
-    pub(crate) cursor: Option<Cursor>,
+pub struct Query {
+    /// FROM.
+    pub from_ms: i64,
+    /// TO.
+    pub to_ms: i64,
+    /// COUNT.
+    pub count: usize,
+    /// CURSOR.
+    pub cursor: Option<Cursor>,
 }
 
 /// One leg, as one of its accounts sees it.
 #[derive(Debug)]
-pub(crate) struct Line {
-    pub(crate) entry: StreamId,
-    pub(crate) id: Rc<[u8]>,
-    pub(crate) other: Vec<u8>,
-    pub(crate) amount: Money,
-    pub(crate) balance: Money,
-    pub(crate) memo: Rc<[u8]>,
+pub struct Line {
+    /// The entry that has the leg.
+    pub entry: StreamId,
+    /// The caller's id.
+    pub id: Rc<[u8]>,
+    /// The other account.
+    pub other: Vec<u8>,
+    /// It is negative for the payer.
+    pub amount: Money,
+    /// After the leg.
+    pub balance: Money,
+    /// That of the payment.
+    pub memo: Rc<[u8]>,
 }
 
 /// A page of lines, newest first, and the cursor of the next page unless the period has no more.
-pub(crate) type Page = (Option<Cursor>, Vec<Line>);
+pub type Page = (Option<Cursor>, Vec<Line>);
 
 /// An account's balance at the end of a millisecond.
-pub(crate) fn balance_at(books: &Books<'_>, account: &[u8], ms: i64) -> Result<Money, LedgerError> {
-    let (trace, history) = (Trace::of(books, account)?, History::of(books)?);
-    let balance = trace.balance_at(ms, &mut |id| history.known(id));
-    history.or_ask(balance, || Question::Balance(trace, ms))
+pub fn balance_at(books: &Books<'_>, account: &[u8], ms: i64) -> Result<Money, LedgerError> {
+    let (trace, entries) = (Trace::of(books, account)?, AllEntries::of(books)?);
+    let balance = trace.balance_at(ms, &mut |id| entries.known(id));
+    entries.or_ask(balance, || Question::Balance(trace, ms))
 }
 
-pub(crate) fn page(books: &Books<'_>, account: &[u8], query: Query) -> Result<Page, LedgerError> {
-    let (trace, history) = (Trace::of(books, account)?, History::of(books)?);
-    let page = trace.page(query, &mut |id| history.known(id));
-    history.or_ask(page, || Question::Page(trace, query))
+/// A page of an account's statement.
+pub fn page(books: &Books<'_>, account: &[u8], query: Query) -> Result<Page, LedgerError> {
+    let (trace, entries) = (Trace::of(books, account)?, AllEntries::of(books)?);
+    let page = trace.page(query, &mut |id| entries.known(id));
+    entries.or_ask(page, || Question::Page(trace, query))
 }
 
 /// Gives the entry with an id.
@@ -99,7 +109,7 @@ type Entries<'a, 'e> = &'a mut dyn FnMut(StreamId) -> Result<Stored<'e>, LedgerE
 
 /// All that a walk through the entries of one account needs beside them, so that any thread can take it.
 #[derive(Debug)]
-pub(super) struct Trace {
+pub(crate) struct Trace {
     name: Vec<u8>,
     balance: Money,
     last: Option<StreamId>,
@@ -119,7 +129,7 @@ impl Trace {
         })
     }
 
-    pub(super) fn balance_at(
+    pub(crate) fn balance_at(
         &self,
         ms: i64,
         entries: Entries<'_, '_>,
@@ -132,7 +142,7 @@ impl Trace {
         })
     }
 
-    pub(super) fn page(&self, query: Query, entries: Entries<'_, '_>) -> Result<Page, LedgerError> {
+    pub(crate) fn page(&self, query: Query, entries: Entries<'_, '_>) -> Result<Page, LedgerError> {
         if let Some(cursor) = query.cursor
             && let Err(LedgerError::Broken(_)) = self.lines(cursor.entry, entries)
         {

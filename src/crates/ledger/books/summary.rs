@@ -1,11 +1,9 @@
 //! The size of a ledger, for monitoring.
 
-use super::books::Books;
-use super::closing;
-use super::history::History;
-use super::volume::{self, Volume};
-use crate::context::{Caller, ReadContext};
-use crate::keyspace::{DatabaseIndex, Keyspace};
+use crate::books::Books;
+use crate::books::entries::AllEntries;
+use crate::error::LedgerError;
+use crate::format::volume::Volume;
 
 /// Where a ledger's entries are.
 #[derive(Debug)]
@@ -23,28 +21,23 @@ pub struct Summary {
 }
 
 impl Summary {
-    /// `None` if there is no such ledger, or it is broken.
-    #[must_use]
-    pub fn of(keyspace: &Keyspace, database: DatabaseIndex, name: &[u8]) -> Option<Self> {
-        let context = ReadContext {
-            keyspace,
-            database,
-            caller: Caller::default(),
-        };
-        let books = Books::open(&context, name);
-        // No command is running, so the next one would remove what has expired.
-        drop(keyspace.observed.take_unseen());
-        let books = books.ok()?;
-        let journal = books.journal?;
+    /// It fails if the ledger is broken.
+    pub fn of(books: &Books<'_>) -> Result<Self, LedgerError> {
+        let (journal, entries) = (
+            books.journal.ok_or(LedgerError::NoLedger)?,
+            AllEntries::of(books)?,
+        );
+        let (last, entries_count) = journal.end();
         let is_held = books.head.journal.bytes > books.limits().journal_bytes
-            && closing::due(&books).is_none();
-        let group = closing::first_unacknowledged(journal)
-            .filter(|it| is_held && it.1 <= journal.last_id());
-        Some(Self {
-            entries_count: journal.entries_added(),
-            missing_count: History::of(&books).ok()?.missing_count(),
-            journal_bytes: journal.allocated_bytes(),
-            volumes: volume::of_ledger(keyspace, database, name),
+            && entries.due_to_close().is_none();
+        let group = journal
+            .first_unacknowledged()
+            .filter(|it| is_held && it.1 <= last);
+        Ok(Self {
+            entries_count,
+            missing_count: entries.missing_count(),
+            journal_bytes: journal.memory_bytes(),
+            volumes: entries.volumes().flatten().collect(),
             holding_group: group.map(|it| it.0.to_vec()),
         })
     }

@@ -7,28 +7,26 @@ use std::sync::Arc;
 
 use holdfast_formats::rdb::StreamId;
 
-use super::{Builder, Volume};
-use crate::ledger::journal::Stored;
-use crate::values::direction::Direction;
-use crate::values::stream::StreamValue;
+use crate::books::source::{Journal, ReadOrder};
+use crate::format::volume::{Builder, Volume};
 
 /// While it lives, the volumes that are closed after it was taken stay in memory. So a command that has waited for
 /// the disk finds all later entries without another wait.
 #[derive(Clone, Debug, Default)]
-pub(in crate::ledger) struct Pin(Arc<()>);
+pub(crate) struct Pin(Arc<()>);
 
 /// A volume in memory. Any thread can make its file.
 #[derive(Debug)]
 pub struct Unwritten {
     /// Its range.
     pub volume: Volume,
-    pub(in crate::ledger) contents: Contents,
+    pub(crate) contents: Contents,
 }
 
 #[derive(Debug)]
-pub(in crate::ledger) enum Contents {
+pub(crate) enum Contents {
     /// Entries that have left a journal.
-    Closed(StreamValue),
+    Closed(Box<dyn Journal>),
     /// A verified file from outside.
     Received(Vec<u8>),
 }
@@ -45,8 +43,8 @@ impl Unwritten {
             Contents::Received(bytes) => return bytes.into(),
         };
         let mut builder = Builder::default();
-        for entry in entries.range(StreamId::MIN, StreamId::MAX, Direction::Forward) {
-            builder.push(&Stored::of(&entry));
+        for entry in entries.entries(StreamId::MIN, StreamId::MAX, ReadOrder::OldestFirst) {
+            builder.push(&entry);
         }
         let (volume, bytes) = builder.finish().expect("no volume is empty");
         assert_eq!(
@@ -60,14 +58,14 @@ impl Unwritten {
     #[must_use]
     pub fn bytes(&self) -> usize {
         match &self.contents {
-            Contents::Closed(entries) => entries.allocated_bytes(),
+            Contents::Closed(entries) => entries.memory_bytes(),
             Contents::Received(bytes) => bytes.len(),
         }
     }
 
-    pub(in crate::ledger) const fn closed_entries(&self) -> Option<&StreamValue> {
+    pub(crate) fn closed_entries(&self) -> Option<&dyn Journal> {
         match &self.contents {
-            Contents::Closed(entries) => Some(entries),
+            Contents::Closed(entries) => Some(&**entries),
             Contents::Received(_) => None,
         }
     }
@@ -121,15 +119,17 @@ impl UnwrittenVolumes {
         self.all().find(|it| it.volume == *volume)
     }
 
-    pub(in crate::ledger) fn all(&self) -> impl Iterator<Item = &Arc<Unwritten>> {
+    pub(crate) fn all(&self) -> impl Iterator<Item = &Arc<Unwritten>> {
         self.kept.iter().rev().map(|it| &it.unwritten)
     }
 
-    pub(in crate::ledger) fn add_closed(&mut self, volume: Volume, entries: StreamValue) {
+    /// Keeps the entries that have left a journal.
+    pub fn add_closed(&mut self, volume: Volume, entries: Box<dyn Journal>) {
         self.add(volume, Contents::Closed(entries));
     }
 
-    pub(crate) fn add_received(&mut self, volume: Volume, file: Vec<u8>) {
+    /// Keeps a verified file from outside.
+    pub fn add_received(&mut self, volume: Volume, file: Vec<u8>) {
         self.add(volume, Contents::Received(file));
     }
 
@@ -142,11 +142,11 @@ impl UnwrittenVolumes {
     }
 
     /// Takes over those of a keyspace whose data replaces this one's.
-    pub(crate) fn append(&mut self, mut other: Self) {
+    pub fn append(&mut self, mut other: Self) {
         self.kept.append(&mut other.kept);
     }
 
-    pub(in crate::ledger) fn pin(&self) -> Pin {
+    pub(crate) fn pin(&self) -> Pin {
         self.pin.clone()
     }
 }

@@ -4,46 +4,53 @@
 
 use holdfast_formats::rdb::StreamId;
 
-use super::amount::{DECIMALS_MAX, Money, UNITS_MAX};
-use super::codec::{Reader, Writer};
-use super::journal::{Links, Standing};
+use crate::format::amount::{DECIMALS_MAX, Money, UNITS_MAX};
+use crate::format::codec::{Reader, Writer};
+use crate::format::journal::{Links, Standing};
 
 /// All amounts are in the asset's smallest unit.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Account<'a> {
-    pub(crate) asset: &'a [u8],
+pub struct Account<'a> {
+    /// What it holds.
+    pub asset: &'a [u8],
     pub(crate) decimals: u8,
-    pub(crate) balance: i128,
+    /// What it has, held or not.
+    pub balance: i128,
     /// The sum of its open holds as a payer.
-    pub(crate) held: i128,
+    pub held: i128,
     /// The same as a payee.
-    pub(super) incoming: i128,
+    pub(crate) incoming: i128,
     /// `None` is unlimited.
-    pub(crate) overdraft: Option<i128>,
+    pub overdraft: Option<i128>,
     /// The overdraft that a repeated OPEN names.
-    pub(super) first_overdraft: Option<i128>,
-    pub(crate) standing: Standing,
-    pub(super) trail: Trail<'a>,
+    pub(crate) first_overdraft: Option<i128>,
+    /// What it refuses.
+    pub standing: Standing,
+    pub(crate) trail: Trail<'a>,
 }
 
 impl<'a> Account<'a> {
-    pub(crate) const fn money(&self, units: i128) -> Money {
+    /// An amount of its asset.
+    #[must_use]
+    pub const fn money(&self, units: i128) -> Money {
         Money {
             units,
             decimals: self.decimals,
         }
     }
 
-    pub(crate) const fn available(&self) -> i128 {
+    /// What is not held.
+    #[must_use]
+    pub const fn available(&self) -> i128 {
         self.balance - self.held
     }
 
-    pub(super) fn is_within_overdraft(&self) -> bool {
+    pub(crate) fn is_within_overdraft(&self) -> bool {
         self.overdraft.is_none_or(|it| self.available() >= -it)
     }
 
     /// Whether the invariant holds. One more amount cannot overflow an `i128` then.
-    pub(super) fn is_in_range(&self) -> bool {
+    pub(crate) fn is_in_range(&self) -> bool {
         let is_sum = |units| (0..=UNITS_MAX).contains(&units);
         is_sum(self.held)
             && is_sum(self.incoming)
@@ -51,7 +58,7 @@ impl<'a> Account<'a> {
             && self.balance <= UNITS_MAX - self.incoming
     }
 
-    pub(super) fn write(&self, writer: &mut Writer) {
+    pub(crate) fn write(&self, writer: &mut Writer) {
         assert!(self.is_in_range(), "an account is out of range: {self:?}");
         writer.text(self.asset);
         writer.number(self.decimals);
@@ -64,7 +71,7 @@ impl<'a> Account<'a> {
         self.trail.write(writer);
     }
 
-    pub(super) fn read(reader: &mut Reader<'a>) -> Option<Self> {
+    pub(crate) fn read(reader: &mut Reader<'a>) -> Option<Self> {
         let account = Self {
             asset: reader.text()?,
             decimals: reader.number().filter(|&it| it <= DECIMALS_MAX)?,
@@ -89,14 +96,14 @@ impl<'a> Account<'a> {
 /// The links are the jump pointers of Myers, "An applicative random-access stack" (1983): the
 /// entries form complete binary trees, and this is the list of their roots with their heights.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) struct Trail<'a> {
+pub(crate) struct Trail<'a> {
     /// Encoded roots. Each has its time as the distance from the one before.
     stored: &'a [u8],
     /// The root that follows them, in the same form.
     added: Option<(StreamId, u8)>,
 }
 
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, Default)]
 struct Root {
     entry: StreamId,
     height: u8,
@@ -106,12 +113,12 @@ struct Root {
 
 impl Trail<'_> {
     /// The last stored entry that has moved the balance.
-    pub(super) fn last(self) -> Option<StreamId> {
+    pub(crate) fn last(self) -> Option<StreamId> {
         self.last_roots()[2].map(|root| root.entry)
     }
 
     /// Adds one entry to a trail that was read, and returns its links.
-    pub(super) fn push(&mut self, entry: StreamId) -> Links {
+    pub(crate) fn push(&mut self, entry: StreamId) -> Links {
         assert!(self.added.is_none(), "a call has one entry");
         let [third, second, last] = self.last_roots();
         let (before, skip, height) = match (second, last) {
@@ -130,15 +137,17 @@ impl Trail<'_> {
     }
 
     fn last_roots(self) -> [Option<Root>; 3] {
-        let (mut reader, mut roots, mut ms) = (Reader(self.stored), [None; 3], 0_u64);
+        let (mut reader, mut ms) = (Reader(self.stored), 0_u64);
+        let (mut ring, mut count) = ([Root::default(); 4], 0_usize);
         loop {
             let at = self.stored.len() - reader.0.len();
             let (Some(relative), Some(height)) = (reader.entry(), reader.number()) else {
-                return roots;
+                return [3, 2, 1].map(|back| Some(ring[count.checked_sub(back)? % ring.len()]));
             };
             ms = ms.wrapping_add(relative.ms);
             let entry = StreamId { ms, ..relative };
-            roots = [roots[1], roots[2], Some(Root { entry, height, at })];
+            ring[count % ring.len()] = Root { entry, height, at };
+            count += 1;
         }
     }
 

@@ -5,7 +5,7 @@ use std::fmt;
 use smallvec::SmallVec;
 
 /// The most decimals of an asset.
-pub(crate) const DECIMALS_MAX: u8 = 18;
+pub const DECIMALS_MAX: u8 = 18;
 /// The most digits before the point of an amount in a call.
 const WHOLE_DIGITS_MAX: usize = 19;
 /// The largest balance, in an asset's smallest unit: 38 digits.
@@ -13,13 +13,14 @@ pub(crate) const UNITS_MAX: i128 = 10_i128.pow(38) - 1;
 
 /// An amount as a call gives it, before its asset is known. 10 and 10.00 are equal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Amount(pub(super) i128);
+pub struct Amount(pub(crate) i128);
 
 impl Amount {
-    pub(crate) const ZERO: Self = Self(0);
+    /// No money.
+    pub const ZERO: Self = Self(0);
 
     /// Parses decimal text without a sign. It may have an exponent, as in `4.3E-7`.
-    pub(crate) fn parse(text: &[u8]) -> Option<Self> {
+    pub fn parse(text: &[u8]) -> Option<Self> {
         let mut halves = text.splitn(2, |&byte| byte == b'e' || byte == b'E');
         let (digits, exponent) = (halves.next()?, halves.next());
         let whole = digits.split(|&byte| byte == b'.').next()?;
@@ -45,14 +46,14 @@ impl Amount {
     }
 
     /// `None` for a number that no payment can have.
-    pub(super) fn stored(number: i128) -> Option<Self> {
+    pub(crate) fn stored(number: i128) -> Option<Self> {
         (1..=UNITS_MAX / 10)
             .contains(&number)
             .then_some(Self(number))
     }
 
     /// The inverse of [`Self::in_units`]. `None` if it is negative or too large.
-    pub(super) fn of(money: Money) -> Option<Self> {
+    pub(crate) fn of(money: Money) -> Option<Self> {
         let number = money.units.checked_mul(unit_of(money.decimals))?;
         (0..=UNITS_MAX / 10)
             .contains(&number)
@@ -107,7 +108,9 @@ impl Money {
         })
     }
 
-    pub(crate) fn text(self) -> SmallVec<u8, 48> {
+    /// With all decimals of its asset.
+    #[must_use]
+    pub fn text(self) -> SmallVec<u8, 48> {
         let (mut text, mut rest) = (SmallVec::new(), self.units.unsigned_abs());
         let decimals = usize::from(self.decimals);
         while rest > 0 || text.len() <= decimals {

@@ -8,77 +8,94 @@ use std::ops::Range;
 use holdfast_formats::rdb::StreamId;
 use uuid::Uuid;
 
-use super::amount::{DECIMALS_MAX, Money, UNITS_MAX};
-use super::id;
-use super::spelling::{self, UuidText};
+use crate::format::amount::{DECIMALS_MAX, Money, UNITS_MAX};
+use crate::format::id::{self, Id};
+use crate::format::spelling::{self, UuidText};
+
+/// The bit of each byte that says that the number goes on.
+const MORE: u64 = 0x8080_8080_8080_8080;
+/// The bits of a number that fit in eight bytes.
+const BITS_PER_WORD: u32 = 56;
 
 /// Encoded values.
 #[derive(Debug, Default)]
-pub(super) struct Writer(pub(super) Vec<u8>);
+pub(crate) struct Writer(pub(crate) Vec<u8>);
 
 impl Writer {
-    pub(super) fn with_capacity(bytes: usize) -> Self {
+    pub(crate) fn with_capacity(bytes: usize) -> Self {
         Self(Vec::with_capacity(bytes))
     }
 
     /// Returns where the bytes of `write` lie.
     #[inline]
-    pub(super) fn span(&mut self, write: impl FnOnce(&mut Self)) -> Range<usize> {
+    pub(crate) fn span(&mut self, write: impl FnOnce(&mut Self)) -> Range<usize> {
         let start = self.0.len();
         write(self);
         start..self.0.len()
     }
 
     #[inline]
-    pub(super) fn bytes(&mut self, bytes: &[u8]) {
+    pub(crate) fn bytes(&mut self, bytes: &[u8]) {
         self.0.extend_from_slice(bytes);
     }
 
     #[inline]
-    pub(super) fn number(&mut self, number: impl Into<u128>) {
-        let mut rest = number.into();
-        while rest >= 0x80 {
-            self.0.push(rest as u8 | 0x80);
-            rest >>= 7;
+    pub(crate) fn number(&mut self, number: impl Into<u128>) {
+        match number.into() {
+            small @ ..0x80 => self.0.push(small as u8),
+            number => self.long_number(number),
         }
-        self.0.push(rest as u8);
+    }
+
+    /// A word at a time: a loop over the bytes would mispredict its end.
+    fn long_number(&mut self, mut rest: u128) {
+        while rest >> BITS_PER_WORD > 0 {
+            self.word(spread(rest as u64) | MORE);
+            rest >>= BITS_PER_WORD;
+        }
+        let bytes = spread(rest as u64);
+        let unused_count = bytes.leading_zeros() / 8;
+        self.word(bytes | MORE >> 8 >> (8 * unused_count));
+        self.0.truncate(self.0.len() - unused_count as usize);
     }
 
     /// A number whose lowest bit is its sign.
     #[inline]
-    pub(super) fn signed(&mut self, number: impl Into<i128>) {
+    pub(crate) fn signed(&mut self, number: impl Into<i128>) {
         let number = number.into();
         self.number(number.unsigned_abs() << 1 | u128::from(number < 0));
     }
 
     /// A number that is not negative, or -1 for none.
     #[inline]
-    pub(super) fn optional(&mut self, number: Option<impl Into<i128>>) {
+    pub(crate) fn optional(&mut self, number: Option<impl Into<i128>>) {
         self.signed(number.map_or(-1, Into::into));
     }
 
     /// Eight bytes, which are faster than a number.
     #[inline]
-    pub(super) fn word(&mut self, word: u64) {
+    pub(crate) fn word(&mut self, word: u64) {
         self.bytes(&word.to_le_bytes());
     }
 
     #[inline]
-    pub(super) fn time(&mut self, ms: i64) {
+    pub(crate) fn time(&mut self, ms: i64) {
         self.word(ms.cast_unsigned());
     }
 
     #[inline]
-    pub(super) fn text(&mut self, text: &[u8]) {
+    pub(crate) fn text(&mut self, text: &[u8]) {
         self.number(text.len() as u64);
         self.bytes(text);
     }
 
     /// A text that is not empty. A UUID in its standard spelling is an empty text and 16 bytes.
-    pub(super) fn id(&mut self, text: &[u8]) {
-        match spelling::standard_uuid(text) {
+    /// It need not be parsed again if it is the `known` one.
+    pub(crate) fn id(&mut self, text: &[u8], known: Option<&Id<'_>>) {
+        let known = known.filter(|it| *it.text == *text);
+        match known.map_or_else(|| spelling::standard_uuid(text), |it| it.bits) {
             Some(uuid) => {
-                self.text(b"");
+                self.number(0_u8);
                 self.bytes(uuid.as_bytes());
             }
             None => self.text(text),
@@ -86,32 +103,48 @@ impl Writer {
     }
 
     #[inline]
-    pub(super) fn entry(&mut self, id: StreamId) {
+    pub(crate) fn entry(&mut self, id: StreamId) {
         self.number(id.ms);
         self.number(id.sequence);
     }
 
     #[inline]
-    pub(super) fn money(&mut self, money: Money) {
+    pub(crate) fn money(&mut self, money: Money) {
         self.signed(money.units);
         self.number(money.decimals);
     }
 
     #[inline]
-    pub(super) fn list<T>(&mut self, items: &[T], write: impl Fn(&mut Self, &T)) {
+    pub(crate) fn list<T>(&mut self, items: &[T], write: impl Fn(&mut Self, &T)) {
         self.number(items.len() as u64);
         items.iter().for_each(|it| write(self, it));
     }
 }
 
+/// Puts the lowest [`BITS_PER_WORD`] bits into eight bytes.
+#[inline]
+const fn spread(bits: u64) -> u64 {
+    let bits = bits & 0x0fff_ffff | (bits & 0x00ff_ffff_f000_0000) << 4;
+    let bits = bits & 0x0000_3fff_0000_3fff | (bits & 0x0fff_c000_0fff_c000) << 2;
+    bits & 0x007f_007f_007f_007f | (bits & 0x3f80_3f80_3f80_3f80) << 1
+}
+
+/// The inverse of [`spread`].
+#[inline]
+const fn gather(bytes: u64) -> u64 {
+    let bits = bytes & 0x007f_007f_007f_007f | (bytes & 0x7f00_7f00_7f00_7f00) >> 1;
+    let bits = bits & 0x0000_3fff_0000_3fff | (bits & 0x3fff_0000_3fff_0000) >> 2;
+    bits & 0x0fff_ffff | (bits & 0x0fff_ffff_0000_0000) >> 4
+}
+
 /// The unread part of an encoded value. Each method returns `None` for invalid bytes.
 #[derive(Debug)]
-pub(super) struct Reader<'a>(pub(super) &'a [u8]);
+pub(crate) struct Reader<'a>(pub(crate) &'a [u8]);
 
 impl<'a> Reader<'a> {
     /// Reads all of `bytes` with `read`.
     #[inline]
-    pub(super) fn whole<T>(
+    pub(crate) fn whole<T>(
         bytes: &'a [u8],
         read: impl FnOnce(&mut Self) -> Option<T>,
     ) -> Option<T> {
@@ -120,28 +153,35 @@ impl<'a> Reader<'a> {
     }
 
     /// Skips a byte if it comes next, and returns whether it did.
-    pub(super) fn accept(&mut self, byte: u8) -> bool {
+    pub(crate) fn accept(&mut self, byte: u8) -> bool {
         let rest = self.0.strip_prefix(&[byte]);
         rest.inspect(|it| self.0 = it).is_some()
     }
 
     #[inline]
-    pub(super) fn rest(&mut self) -> &'a [u8] {
+    pub(crate) fn rest(&mut self) -> &'a [u8] {
         std::mem::take(&mut self.0)
     }
 
     #[inline]
-    pub(super) fn number<T: TryFrom<u128>>(&mut self) -> Option<T> {
-        match *self.0.split_off_first()? {
-            byte @ ..0x80 => u128::from(byte),
-            byte => self.long_number(byte)?,
+    pub(crate) fn number<T: TryFrom<u128>>(&mut self) -> Option<T> {
+        if let [byte @ ..0x80, rest @ ..] = self.0 {
+            self.0 = rest;
+            return u128::from(*byte).try_into().ok();
         }
-        .try_into()
-        .ok()
+        if let Some(word) = self.0.first_chunk().copied().map(u64::from_le_bytes)
+            && let ends @ 1.. = !word & MORE
+        {
+            self.0 = &self.0[ends.trailing_zeros() as usize / 8 + 1..];
+            return u128::from(gather(word & (ends ^ (ends - 1))))
+                .try_into()
+                .ok();
+        }
+        self.number_by_bytes()?.try_into().ok()
     }
 
-    fn long_number(&mut self, first: u8) -> Option<u128> {
-        let (mut number, mut shift) = (u128::from(first & 0x7f), 7);
+    fn number_by_bytes(&mut self) -> Option<u128> {
+        let (mut number, mut shift) = (0, 0);
         while shift < u128::BITS {
             let byte = *self.0.split_off_first()?;
             number |= u128::from(byte & 0x7f) << shift;
@@ -155,7 +195,7 @@ impl<'a> Reader<'a> {
 
     /// It has at most 38 digits.
     #[inline]
-    pub(super) fn signed<T: TryFrom<i128>>(&mut self) -> Option<T> {
+    pub(crate) fn signed<T: TryFrom<i128>>(&mut self) -> Option<T> {
         let number: u128 = self.number()?;
         let size = i128::try_from(number >> 1)
             .ok()
@@ -164,7 +204,7 @@ impl<'a> Reader<'a> {
     }
 
     #[inline]
-    pub(super) fn optional<T: TryFrom<i128>>(&mut self) -> Option<Option<T>> {
+    pub(crate) fn optional<T: TryFrom<i128>>(&mut self) -> Option<Option<T>> {
         match self.signed::<i128>()? {
             -1 => Some(None),
             number @ 0.. => number.try_into().ok().map(Some),
@@ -173,28 +213,28 @@ impl<'a> Reader<'a> {
     }
 
     #[inline]
-    pub(super) fn flag(&mut self) -> Option<bool> {
+    pub(crate) fn flag(&mut self) -> Option<bool> {
         Some(self.number::<u8>()? != 0)
     }
 
     #[inline]
-    pub(super) fn word(&mut self) -> Option<u64> {
+    pub(crate) fn word(&mut self) -> Option<u64> {
         Some(u64::from_le_bytes(self.0.split_off(..8)?.try_into().ok()?))
     }
 
     #[inline]
-    pub(super) fn time(&mut self) -> Option<i64> {
+    pub(crate) fn time(&mut self) -> Option<i64> {
         self.word().map(u64::cast_signed)
     }
 
     #[inline]
-    pub(super) fn text(&mut self) -> Option<&'a [u8]> {
+    pub(crate) fn text(&mut self) -> Option<&'a [u8]> {
         let len: usize = self.number()?;
         self.0.split_off(..len)
     }
 
     /// A UUID is spelled out in `room`.
-    pub(super) fn id(&mut self, room: &'a mut UuidText) -> Option<&'a [u8]> {
+    pub(crate) fn id(&mut self, room: &'a mut UuidText) -> Option<&'a [u8]> {
         match self.text()? {
             b"" => {
                 *room = spelling::spell_uuid(Uuid::from_slice(self.0.split_off(..16)?).ok()?);
@@ -206,7 +246,7 @@ impl<'a> Reader<'a> {
 
     /// The same, in the form of [`id::key_of`].
     #[inline]
-    pub(super) fn id_key(&mut self) -> Option<Cow<'a, [u8]>> {
+    pub(crate) fn id_key(&mut self) -> Option<Cow<'a, [u8]>> {
         match self.text()? {
             b"" => self.0.split_off(..16).map(Cow::from),
             text => Some(id::key_of(text)),
@@ -214,22 +254,46 @@ impl<'a> Reader<'a> {
     }
 
     #[inline]
-    pub(super) fn money(&mut self) -> Option<Money> {
+    pub(crate) fn money(&mut self) -> Option<Money> {
         Some(Money {
             units: self.signed()?,
             decimals: self.number().filter(|&it| it <= DECIMALS_MAX)?,
         })
     }
 
-    pub(super) fn list<T>(&mut self, read: impl Fn(&mut Self) -> Option<T>) -> Option<Vec<T>> {
+    pub(crate) fn list<T>(&mut self, read: impl Fn(&mut Self) -> Option<T>) -> Option<Vec<T>> {
         (0..self.number::<u16>()?).map(|_| read(self)).collect()
     }
 
     #[inline]
-    pub(super) fn entry(&mut self) -> Option<StreamId> {
+    pub(crate) fn entry(&mut self) -> Option<StreamId> {
         Some(StreamId {
             ms: self.number()?,
             sequence: self.number()?,
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    proptest! {
+        #[test]
+        fn a_number_is_leb128_wherever_it_stands(bits: u128, shift in 0..128, after: Vec<u8>) {
+            let number: u128 = bits >> shift;
+            let mut wanted = Vec::from_iter((0..=number.max(1).ilog2() / 7).map(|at| (number >> (7 * at)) as u8 | 0x80));
+            *wanted.last_mut().unwrap() &= 0x7f;
+            let mut writer = Writer::default();
+            writer.number(number);
+            prop_assert_eq!(&writer.0, &wanted);
+            for after in [&[][..], &after] {
+                let bytes = [&wanted, after].concat();
+                let mut reader = Reader(&bytes);
+                prop_assert_eq!((reader.number(), reader.0), (Some(number), after));
+            }
+        }
     }
 }

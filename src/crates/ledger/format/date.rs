@@ -24,11 +24,11 @@ impl Date {
     }
 
     /// Its eight digits.
-    pub(super) const fn number(self) -> u32 {
+    pub(crate) const fn number(self) -> u32 {
         self.0
     }
 
-    pub(super) fn of_number(number: u32) -> Option<Self> {
+    pub(crate) fn of_number(number: u32) -> Option<Self> {
         let (year, month, day) = Self(number).parts();
         let days_count = match month {
             2 if year % 4 == 0 && (year % 100 != 0 || year % 400 == 0) => 29,

@@ -1,45 +1,24 @@
 //! `Fact`: one change of a ledger as the leader has decided it, and its form in the Raft log.
 //!
-//! Booking a fact reads no clock and no option. What it needs of them is in its [`Occasion`].
+//! Booking a fact reads no clock and no option. What it needs of them is in its [`crate::Occasion`].
 
 use holdfast_formats::rdb::StreamId;
 
-use super::VALUES_LEVEL;
-use super::amount::{Amount, DECIMALS_MAX, Money};
-use super::codec::{Reader, Writer};
-use super::generations::Times;
-use super::head::{read_step, write_step};
-use super::journal::Standing;
-use super::keys::GENERATIONS_MAX;
-use super::moments::Step;
-use super::order::Booking;
-use super::record::{Ending, Record};
-use super::spelling::UuidText;
-use super::volume::Volume;
-use crate::keyspace::Keyspace;
-use crate::level::FormatLevel;
-
-/// The level of a fact that names none.
-const FIRST_LEVEL: FormatLevel = FormatLevel(9);
-/// It precedes the kind of a fact of [`VALUES_LEVEL`], and is no kind itself.
-const LEVEL_MARK: u8 = VALUES_LEVEL.0 as u8;
-
-/// When a fact is booked, and for whom.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct Occasion<'a> {
-    pub(super) log_ms: i64,
-    pub(super) wall_ms: i64,
-    /// How long a UUIDv7 is remembered.
-    pub(super) id_ms: i64,
-    pub(super) user: &'a [u8],
-    /// The format level whose rules apply.
-    pub(super) level: FormatLevel,
-    /// The fact comes from the log, so its payer's funds and terms have been judged.
-    pub(super) is_replay: bool,
-}
+use crate::format::amount::{Amount, DECIMALS_MAX, Money};
+use crate::format::codec::{Reader, Writer};
+use crate::format::generations::Times;
+use crate::format::head::{read_step, write_step};
+use crate::format::id::Id;
+use crate::format::journal::Standing;
+use crate::format::moments::Step;
+use crate::format::order::Booking;
+use crate::format::part::GENERATIONS_MAX;
+use crate::format::record::{Ending, Record};
+use crate::format::spelling::UuidText;
+use crate::format::volume::Volume;
 
 #[derive(Debug)]
-pub(super) enum Fact<'a> {
+pub(crate) enum Fact<'a> {
     Open {
         account: &'a [u8],
         asset: &'a [u8],
@@ -72,18 +51,27 @@ pub(super) enum Fact<'a> {
 
 /// What the leader has worked out for a booking, from its clock or from entries that another node may have on disk.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Derived {
+pub(crate) struct Derived {
     /// A hold's deadline in the log's time, and as its entry shows it.
-    pub(super) deadline: Option<(i64, i64)>,
+    pub(crate) deadline: Option<(i64, i64)>,
     /// For a reversal, what will have gone back of each leg of its original.
-    pub(super) reversed: Vec<Money>,
+    pub(crate) reversed: Vec<Money>,
 }
 
 impl Derived {
-    fn write(&self, writer: &mut Writer) {
+    /// Writes a [`Fact::Book`].
+    pub(crate) fn write_fact(
+        &self,
+        booking: &Booking<'_>,
+        known: Option<&Id<'_>>,
+        writer: &mut Writer,
+    ) {
+        writer.number(b'b');
+        writer.id(booking.id, known);
         writer.optional(self.deadline.map(|it| it.0));
         self.deadline.inspect(|it| writer.signed(it.1));
         writer.list(&self.reversed, |writer, it| writer.money(*it));
+        booking.write_terms(writer);
     }
 
     fn read(reader: &mut Reader<'_>) -> Option<Self> {
@@ -96,48 +84,9 @@ impl Derived {
     }
 }
 
-impl<'a> Occasion<'a> {
-    pub(super) fn of(keyspace: &'a Keyspace) -> Self {
-        let now = keyspace.now();
-        Self {
-            log_ms: now.log_ms,
-            wall_ms: now.wall_ms(),
-            id_ms: keyspace.options.ledger.id_ms,
-            user: &keyspace.ledger_sender.user,
-            level: keyspace.format_level(),
-            is_replay: false,
-        }
-    }
-
-    pub(super) fn write(&self, writer: &mut Writer) {
-        writer.signed(self.log_ms);
-        writer.signed(i128::from(self.wall_ms) - i128::from(self.log_ms));
-        writer.signed(self.id_ms);
-        writer.text(self.user);
-        if self.level >= VALUES_LEVEL {
-            writer.number(LEVEL_MARK);
-        }
-    }
-
-    pub(super) fn read(reader: &mut Reader<'a>) -> Option<Self> {
-        let log_ms: i64 = reader.signed()?;
-        Some(Self {
-            log_ms,
-            wall_ms: log_ms.checked_add(reader.signed()?)?,
-            id_ms: reader.signed()?,
-            user: reader.text()?,
-            level: match reader.accept(LEVEL_MARK) {
-                true => VALUES_LEVEL,
-                false => FIRST_LEVEL,
-            },
-            is_replay: true,
-        })
-    }
-}
-
 impl<'a> Fact<'a> {
     /// Whether the ledger does it by itself, and not for a user.
-    pub(super) const fn is_upkeep(&self) -> bool {
+    pub(crate) const fn is_upkeep(&self) -> bool {
         matches!(
             self,
             Self::Release(_, Ending::Expired)
@@ -148,10 +97,10 @@ impl<'a> Fact<'a> {
         )
     }
 
-    pub(super) fn write(&self, writer: &mut Writer) {
+    pub(crate) fn write(&self, writer: &mut Writer) {
         let mut begin = |kind: u8, id: &[u8]| {
             writer.number(kind);
-            writer.id(id);
+            writer.id(id, None);
         };
         match *self {
             Self::Open {
@@ -174,11 +123,7 @@ impl<'a> Fact<'a> {
                 writer.optional(overdraft);
                 writer.number(standing.number());
             }
-            Self::Book(ref booking, ref derived) => {
-                begin(b'b', booking.id);
-                derived.write(writer);
-                booking.write_terms(writer);
-            }
+            Self::Book(ref booking, ref derived) => derived.write_fact(booking, None, writer),
             Self::Capture(id, amount) => {
                 begin(b'c', id);
                 writer.signed(amount.0);
@@ -217,7 +162,7 @@ impl<'a> Fact<'a> {
     }
 
     /// The fact borrows room for a UUID.
-    pub(super) fn read(reader: &mut Reader<'a>, id: &'a mut UuidText) -> Option<Self> {
+    pub(crate) fn read(reader: &mut Reader<'a>, id: &'a mut UuidText) -> Option<Self> {
         Some(match reader.number()? {
             b'o' => Self::Open {
                 account: reader.id(id)?,
@@ -251,5 +196,4 @@ impl<'a> Fact<'a> {
 }
 
 #[cfg(test)]
-#[path = "fact/tests.rs"]
 mod tests;

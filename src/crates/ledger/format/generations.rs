@@ -3,10 +3,8 @@
 //! Records that were made during one period form a *generation*, a hash that is deleted whole.
 //! Invariant: the time in an id that had a record is in the range of a generation, or in a forgotten range.
 
-use smallvec::SmallVec;
-
-use super::fact::Occasion;
-use super::keys::GENERATIONS_MAX;
+use crate::format::occasion::Occasion;
+use crate::format::part::GENERATIONS_MAX;
 
 /// A generation takes new records for this share of the time that ids are remembered.
 const GENERATIONS_PER_PERIOD: i64 = 7;
@@ -14,30 +12,30 @@ const GENERATIONS_PER_PERIOD: i64 = 7;
 const FORGOTTEN_MAX: usize = 4;
 
 /// The oldest and the newest time in some ids.
-pub(super) type Times = (i64, i64);
+pub(crate) type Times = (i64, i64);
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) struct Generations {
+pub(crate) struct Generations {
     /// Oldest first.
-    pub(super) kept: SmallVec<Generation, 8>,
+    pub(crate) kept: Vec<Generation>,
     /// Sorted by their start. One time for all would not do: after a week of a clock that was far ahead,
     /// it would cover the ids of the corrected clock.
-    pub(super) forgotten: SmallVec<Times, FORGOTTEN_MAX>,
+    pub(crate) forgotten: Vec<Times>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Generation {
-    pub(super) number: u8,
+pub(crate) struct Generation {
+    pub(crate) number: u8,
     /// This and the next are in the log's time.
-    pub(super) started_ms: i64,
+    pub(crate) started_ms: i64,
     /// Its age counts from here: its last change, or the newest time in its ids.
-    pub(super) changed_ms: i64,
-    pub(super) ids_ms: Times,
+    pub(crate) changed_ms: i64,
+    pub(crate) ids_ms: Times,
 }
 
 impl Generations {
     /// The numbers of those that may have an id of this time.
-    pub(super) fn covering(&self, time_ms: i64) -> impl Iterator<Item = u8> {
+    pub(crate) fn covering(&self, time_ms: i64) -> impl Iterator<Item = u8> {
         let covering = self
             .kept
             .iter()
@@ -47,24 +45,24 @@ impl Generations {
 
     /// Whether an id of this time that has no record is refused. So are those before a forgotten range, unless
     /// that lies in the future.
-    pub(super) fn is_too_old(&self, time_ms: i64, now: &Occasion<'_>) -> bool {
+    pub(crate) fn is_too_old(&self, time_ms: i64, now: &Occasion<'_>) -> bool {
         let refuses =
             |&times: &Times| covers(times, time_ms) || (time_ms..now.wall_ms).contains(&times.1);
         self.forgotten.iter().any(refuses)
     }
 
     /// Whether an id of this time may have had a record.
-    pub(super) fn has_forgotten(&self, time_ms: i64) -> bool {
+    pub(crate) fn has_forgotten(&self, time_ms: i64) -> bool {
         self.forgotten.iter().any(|&it| covers(it, time_ms))
     }
 
     /// No later id is too old.
-    pub(super) fn forgotten_ms_max(&self) -> Option<i64> {
+    pub(crate) fn forgotten_ms_max(&self) -> Option<i64> {
         self.forgotten.iter().map(|it| it.1).max()
     }
 
     /// Notes a new record. Returns the number of its generation, and whether that is new.
-    pub(super) fn add(&mut self, time_ms: i64, now: &Occasion<'_>) -> (u8, bool) {
+    pub(crate) fn add(&mut self, time_ms: i64, now: &Occasion<'_>) -> (u8, bool) {
         // Ids of a wrong clock stay apart from the others, so that no range spans both.
         let takes_it = |it: &Generation| {
             let (oldest_ms, newest_ms) = it.ids_ms;
@@ -93,12 +91,12 @@ impl Generations {
     }
 
     /// The time from which the age of the oldest counts.
-    pub(super) fn changed_ms_min(&self) -> Option<i64> {
+    pub(crate) fn changed_ms_min(&self) -> Option<i64> {
         self.kept.iter().map(|it| it.changed_ms).min()
     }
 
     /// One that is old enough by both clocks.
-    pub(super) fn first_due(&self, now: &Occasion<'_>) -> Option<&Generation> {
+    pub(crate) fn first_due(&self, now: &Occasion<'_>) -> Option<&Generation> {
         self.kept.iter().find(|it| {
             it.changed_ms < now.log_ms.saturating_sub(now.id_ms)
                 && it.ids_ms.1 < now.wall_ms.saturating_sub(now.id_ms)
@@ -106,7 +104,7 @@ impl Generations {
     }
 
     /// Adds a forgotten range. If there are too many, the two nearest become one.
-    pub(super) fn forget(&mut self, times: Times) {
+    pub(crate) fn forget(&mut self, times: Times) {
         let ranges = &mut self.forgotten;
         ranges.insert(ranges.partition_point(|it| *it < times), times);
         let gap_before = |&at: &usize| ranges[at].0.saturating_sub(ranges[at - 1].1);

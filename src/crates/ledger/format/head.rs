@@ -5,56 +5,79 @@
 
 use holdfast_formats::rdb::StreamId;
 
-use super::codec::{Reader, Writer};
-use super::generations::{Generation, Generations};
-use super::keys::{GENERATIONS_MAX, Part};
-use super::moments::Step;
-use super::old_data::{self, Marks};
-use crate::value::ValueRef;
-use crate::values::string::StringRef;
+use crate::format::codec::{Reader, Writer};
+use crate::format::generations::{Generation, Generations};
+use crate::format::moments::Step;
+use crate::format::part::{GENERATIONS_MAX, Part};
 
 /// Starts every head. The version of the ledger's format follows.
 const TAG: &[u8] = b"\xffLEDGER";
 const VERSION: u8 = b'2';
+/// That of release 0.7.0.
+const OLD_VERSION: u8 = b'1';
 
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) struct Head {
+/// By [`Part::index`]. In release 0.7.0, each table had a random number that the head had too.
+pub(crate) type Marks = [i64; Part::COUNT];
+
+#[derive(Debug, Default, PartialEq, Eq)]
+pub(crate) struct Head {
     /// When the first open hold expires, in the log's time.
-    pub(super) deadline_ms: Option<i64>,
-    pub(super) journal: JournalEnd,
-    /// By [`Part::table_index`].
-    pub(super) lens: [u64; Part::TABLES_MAX],
-    pub(super) generations: Generations,
+    pub(crate) deadline_ms: Option<i64>,
+    pub(crate) journal: JournalEnd,
+    /// By [`Part::index`].
+    pub(crate) lens: [u64; Part::COUNT],
+    pub(crate) generations: Generations,
     /// Oldest first.
-    pub(super) steps: Vec<Step>,
+    pub(crate) steps: Vec<Step>,
     /// The clock records before this log time are of no concern, or are among the steps.
-    pub(super) clock_ms: i64,
+    pub(crate) clock_ms: i64,
     /// Only a ledger in the format of release 0.7.0 has them.
-    pub(super) marks: Option<Box<Marks>>,
+    pub(crate) marks: Option<Box<Marks>>,
 }
 
 /// The end of the journal, and its size.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) struct JournalEnd {
-    pub(super) last: StreamId,
-    pub(super) added_count: u64,
+pub(crate) struct JournalEnd {
+    pub(crate) last: StreamId,
+    pub(crate) added_count: u64,
     /// The last entry's `check`.
-    pub(super) check: u64,
+    pub(crate) check: u64,
     /// About what its entries take in memory. It is the same on every node.
-    pub(super) bytes: u64,
+    pub(crate) bytes: u64,
 }
 
 impl Head {
-    pub(super) const fn is_old(&self) -> bool {
+    /// Makes it equal to another, in the memory that it has.
+    pub(crate) fn copy_from(&mut self, other: &Self) {
+        let Self {
+            deadline_ms,
+            journal,
+            lens,
+            generations,
+            steps,
+            clock_ms,
+            marks,
+        } = other;
+        (self.deadline_ms, self.journal, self.lens, self.clock_ms) =
+            (*deadline_ms, *journal, *lens, *clock_ms);
+        self.generations.kept.clone_from(&generations.kept);
+        self.generations
+            .forgotten
+            .clone_from(&generations.forgotten);
+        self.steps.clone_from(steps);
+        self.marks.clone_from(marks);
+    }
+
+    pub(crate) const fn is_old(&self) -> bool {
         self.marks.is_some()
     }
 
-    pub(super) const fn len(&self, table: Part) -> u64 {
-        self.lens[table.table_index()]
+    pub(crate) const fn len(&self, table: Part) -> u64 {
+        self.lens[table.index()]
     }
 
     /// Its hashes and its sorted sets.
-    pub(super) fn tables(&self) -> impl Iterator<Item = Part> {
+    pub(crate) fn tables(&self) -> impl Iterator<Item = Part> {
         let generations = self.generations.kept.iter();
         let generations = generations.map(|it| Part::Generation(it.number));
         let volumes = (!self.is_old()).then_some(Part::Volumes);
@@ -62,7 +85,7 @@ impl Head {
     }
 
     /// Each call reads and writes a head, so it is made of words.
-    pub(super) fn write(&self, name: &[u8], writer: &mut Writer) {
+    pub(crate) fn write(&self, name: &[u8], writer: &mut Writer) {
         writer.bytes(TAG);
         writer.number(VERSION);
         writer.time(self.deadline_ms.unwrap_or(-1));
@@ -92,8 +115,8 @@ impl Head {
     }
 
     /// `None` unless it is the head of the ledger with this name.
-    pub(super) fn decode(value: ValueRef<'_>, name: &[u8]) -> Option<Self> {
-        let reader = &mut Reader(after_tag(value)?);
+    pub(crate) fn decode(bytes: &[u8], name: &[u8]) -> Option<Self> {
+        let reader = &mut Reader(bytes.strip_prefix(TAG)?);
         let due = Due::read(reader)?;
         reader.text().filter(|&own| own == name)?;
         let mut head = Self {
@@ -101,7 +124,7 @@ impl Head {
             ..Self::default()
         };
         match due.is_old {
-            true => old_data::read_head(&mut head, reader)?,
+            true => head.read_old(reader)?,
             false => head.read(reader, due.journal_bytes)?,
         }
         Some(head)
@@ -126,7 +149,7 @@ impl Head {
         }
         let mut lens = self.lens;
         for table in self.tables() {
-            lens[table.table_index()] = reader.word()?;
+            lens[table.index()] = reader.word()?;
         }
         self.lens = lens;
         for _ in 0..reader.number::<u8>()? {
@@ -139,22 +162,53 @@ impl Head {
         Some(())
     }
 
+    /// Reads what follows the name in release 0.7.0.
+    fn read_old(&mut self, reader: &mut Reader<'_>) -> Option<()> {
+        let forgotten = reader.optional()?.map(|newest_ms| (0, newest_ms));
+        self.generations.forgotten.extend(forgotten);
+        self.journal = JournalEnd {
+            last: reader.entry()?,
+            added_count: reader.number()?,
+            check: reader.word()?,
+            bytes: 0,
+        };
+        self.clock_ms = i64::MAX;
+        let mut marks = Marks::default();
+        for table in Part::TABLES {
+            let at = table.index();
+            (marks[at], self.lens[at]) = (reader.signed()?, reader.number()?);
+        }
+        while !reader.0.is_empty() {
+            let (number, stamp) = (reader.number()?, (reader.signed()?, reader.number()?));
+            self.add_generation(Generation {
+                number,
+                started_ms: reader.signed()?,
+                changed_ms: reader.signed()?,
+                ids_ms: (reader.signed()?, reader.signed()?),
+            })?;
+            let at = Part::Generation(number).index();
+            (marks[at], self.lens[at]) = stamp;
+        }
+        self.marks = Some(Box::new(marks));
+        Some(())
+    }
+
     /// `None` if its number is invalid or taken.
-    pub(super) fn add_generation(&mut self, new: Generation) -> Option<()> {
+    fn add_generation(&mut self, new: Generation) -> Option<()> {
         let kept = &mut self.generations.kept;
         let is_free = new.number < GENERATIONS_MAX && kept.iter().all(|it| it.number != new.number);
         is_free.then(|| kept.push(new))
     }
 }
 
-pub(super) fn write_step(step: &Step, writer: &mut Writer) {
+pub(crate) fn write_step(step: &Step, writer: &mut Writer) {
     writer.entry(step.last);
     for ms in [step.before_ms, step.after_ms, step.sure_until_ms] {
         writer.time(ms);
     }
 }
 
-pub(super) fn read_step(reader: &mut Reader<'_>) -> Option<Step> {
+pub(crate) fn read_step(reader: &mut Reader<'_>) -> Option<Step> {
     Some(Step {
         last: reader.entry()?,
         before_ms: reader.time()?,
@@ -165,30 +219,31 @@ pub(super) fn read_step(reader: &mut Reader<'_>) -> Option<Step> {
 
 /// The start of a head, by which each node indexes it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Due {
+pub struct Due {
     /// When the first hold expires.
-    pub(crate) deadline_ms: Option<i64>,
+    pub deadline_ms: Option<i64>,
     /// The time from which the age of the oldest generation counts.
-    pub(crate) ids_ms: Option<i64>,
+    pub ids_ms: Option<i64>,
     /// No id with a later time was forgotten.
-    pub(crate) forgotten_ms: Option<i64>,
-    /// See [`JournalEnd::bytes`].
-    pub(crate) journal_bytes: u64,
+    pub forgotten_ms: Option<i64>,
+    /// About what the journal's entries take in memory.
+    pub journal_bytes: u64,
     /// It has the format of release 0.7.0.
-    pub(crate) is_old: bool,
+    pub is_old: bool,
 }
 
 impl Due {
-    /// `None` unless the value is a head.
+    /// `None` unless the string is a head.
     #[inline]
-    pub(crate) fn of(value: ValueRef<'_>) -> Option<Self> {
-        Self::read(&mut Reader(after_tag(value)?))
+    #[must_use]
+    pub fn of(string: &[u8]) -> Option<Self> {
+        Self::read(&mut Reader(string.strip_prefix(TAG)?))
     }
 
     fn read(reader: &mut Reader<'_>) -> Option<Self> {
         let time = |reader: &mut Reader<'_>| reader.time().map(|ms| (ms >= 0).then_some(ms));
         match reader.number()? {
-            old_data::VERSION => Some(Self {
+            OLD_VERSION => Some(Self {
                 deadline_ms: reader.optional()?,
                 ids_ms: reader.optional()?,
                 forgotten_ms: Some(i64::MAX),
@@ -210,15 +265,11 @@ impl Due {
 /// Whether a string is the head of a ledger.
 #[must_use]
 pub fn is_head(string: &[u8]) -> bool {
-    Due::of(ValueRef::String(StringRef::Whole(string))).is_some()
+    Due::of(string).is_some()
 }
 
-#[inline]
-fn after_tag(value: ValueRef<'_>) -> Option<&[u8]> {
-    match value {
-        ValueRef::String(StringRef::Whole(bytes) | StringRef::Edited(bytes)) => {
-            bytes.strip_prefix(TAG)
-        }
-        _ => None,
-    }
+/// Whether a string is the whole head of the ledger with this name.
+#[must_use]
+pub fn is_head_of(name: &[u8], string: &[u8]) -> bool {
+    Head::decode(string, name).is_some()
 }

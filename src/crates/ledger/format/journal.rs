@@ -4,26 +4,23 @@
 //! The journal stores an entry `packed` into one value, and a reader gets it as `text`. Release 0.7.0
 //! stored the text. Every entry ends with a checksum of itself and of the previous entry's.
 
-#[path = "journal/packed.rs"]
 mod packed;
-#[path = "journal/stored.rs"]
 mod stored;
-#[path = "journal/text.rs"]
 mod text;
 
 use holdfast_formats::rdb::StreamId;
 use smallvec::SmallVec;
 
-pub(super) use packed::{Names, pack};
+pub(crate) use packed::{Names, pack};
 pub use packed::{PACKED_FIELD, Unpacked};
-pub(super) use stored::BlockWriter;
+pub(crate) use stored::BlockWriter;
 pub use stored::{Stored, entries_in};
 pub use text::Words;
 
-use super::amount::Money;
-use super::codec::Writer;
-use super::notes::Notes;
-use crate::number::parse_i64;
+use crate::format::amount::Money;
+use crate::format::codec::Writer;
+use crate::format::notes::Notes;
+use holdfast_formats::parse_i64;
 
 /// What an entry records.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -164,7 +161,7 @@ pub struct Reservation<'a> {
 }
 
 /// How an unlimited overdraft is shown.
-pub(crate) const UNLIMITED: &[u8] = b"unlimited";
+pub const UNLIMITED: &[u8] = b"unlimited";
 
 impl<'a> Change<'a> {
     /// The money that it has moved.
@@ -191,11 +188,11 @@ impl<'a> Change<'a> {
 
 impl Standing {
     /// Release 0.7.0 knows only 0 and 1.
-    pub(super) const fn number(self) -> u8 {
+    pub(crate) const fn number(self) -> u8 {
         self.is_frozen as u8 + 2 * self.is_closed as u8
     }
 
-    pub(super) const fn of_number(number: u8) -> Self {
+    pub(crate) const fn of_number(number: u8) -> Self {
         Self {
             is_frozen: number & 1 != 0,
             is_closed: number & 2 != 0,
@@ -205,7 +202,7 @@ impl Standing {
 
 impl Links {
     /// The link to follow in a search for the last entry that is not later than some moment.
-    pub(super) fn towards(self, is_later: impl Fn(StreamId) -> bool) -> Option<StreamId> {
+    pub(crate) fn towards(self, is_later: impl Fn(StreamId) -> bool) -> Option<StreamId> {
         self.skip.filter(|&skip| is_later(skip)).or(self.previous)
     }
 }
@@ -229,7 +226,13 @@ pub fn shown(entry: StreamId, field: &[u8], value: &[u8]) -> Option<Words> {
 #[must_use]
 pub fn packed_from(entry: StreamId, words: &[impl AsRef<[u8]>]) -> Option<Vec<u8>> {
     let (change, mut writer) = (Change::parse(entry, words)?, Writer::default());
-    pack(entry, &change, Some(user_of(words)?), 0, &mut writer);
+    pack(
+        entry,
+        (&change, None),
+        Some(user_of(words)?),
+        0,
+        &mut writer,
+    );
     let mut value = writer.0.to_vec();
     *value.last_chunk_mut()? = parse_i64(words.last()?.as_ref())?.to_le_bytes();
     let own = shown(entry, PACKED_FIELD, &value)?;
@@ -256,7 +259,7 @@ pub fn verify(previous_check: u64, entry: StreamId, words: &[impl AsRef<[u8]>]) 
             let change = Change::parse(entry, words)?;
             let check = pack(
                 entry,
-                &change,
+                (&change, None),
                 Some(user),
                 previous_check,
                 &mut Writer::default(),

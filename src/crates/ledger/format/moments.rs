@@ -6,13 +6,11 @@
 
 use holdfast_formats::rdb::StreamId;
 
-use super::head::Head;
 use crate::error::LedgerError;
-use crate::value::ValueRef;
-use crate::values::string::StringRef;
+use crate::format::head::Head;
 
 /// Clocks that differ by no more than this count as equal.
-pub(super) const TOLERANCE_MS: i64 = 1000;
+pub(crate) const TOLERANCE_MS: i64 = 1000;
 /// How many steps a ledger remembers. The smallest goes first.
 const STEPS_MAX: usize = 32;
 /// A step is the correction of an earlier one only within this many times its size. Two small
@@ -34,13 +32,13 @@ pub const fn time_of(entry: StreamId) -> u64 {
     }
 }
 
-pub(super) fn signed_time_of(entry: StreamId) -> i64 {
+pub(crate) fn signed_time_of(entry: StreamId) -> i64 {
     i64::try_from(time_of(entry)).unwrap_or(i64::MAX)
 }
 
 /// The id of the entry after `last`. `None` if there is none. If the clock is a little behind and has
 /// not jumped, the entry keeps the last one's time.
-pub(super) fn next_entry(last: StreamId, wall_ms: i64, steps: &[Step]) -> Option<StreamId> {
+pub(crate) fn next_entry(last: StreamId, wall_ms: i64, steps: &[Step]) -> Option<StreamId> {
     let ms = u64::try_from(wall_ms).unwrap_or(0);
     if ms > last.ms {
         return Some(StreamId { ms, sequence: 0 });
@@ -61,22 +59,22 @@ pub(super) fn next_entry(last: StreamId, wall_ms: i64, steps: &[Step]) -> Option
 
 /// A jump of the wall clock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Step {
+pub(crate) struct Step {
     /// The last entry before it.
-    pub(super) last: StreamId,
-    pub(super) before_ms: i64,
-    pub(super) after_ms: i64,
+    pub(crate) last: StreamId,
+    pub(crate) before_ms: i64,
+    pub(crate) after_ms: i64,
     /// If it has corrected a clock that was wrong for an unknown time: no entry that may have a wrong
     /// time was really written before this.
-    pub(super) sure_until_ms: i64,
+    pub(crate) sure_until_ms: i64,
 }
 
 impl Step {
-    pub(super) const fn size_ms(self) -> i64 {
+    pub(crate) const fn size_ms(self) -> i64 {
         self.after_ms.saturating_sub(self.before_ms)
     }
 
-    pub(super) fn add_to(self, steps: &mut Vec<Self>) {
+    pub(crate) fn add_to(self, steps: &mut Vec<Self>) {
         let size = |&at: &usize| steps[at].size_ms().unsigned_abs();
         if steps.len() >= STEPS_MAX
             && let Some(smallest) = (0..steps.len()).min_by_key(size)
@@ -109,7 +107,7 @@ pub struct Moment {
 
 impl Moment {
     /// The present clock is taken to be right.
-    pub(super) fn find(ms: i64, mut steps: &[Step]) -> Result<Self, LedgerError> {
+    pub(crate) fn find(ms: i64, mut steps: &[Step]) -> Result<Self, LedgerError> {
         let mut until = StreamId::MAX;
         while let [earlier @ .., step] = steps {
             if ms >= step.after_ms {
@@ -137,7 +135,7 @@ impl Moment {
     /// # Errors
     /// The text that says when the clock was wrong.
     pub fn in_ledger(ms: i64, name: &[u8], head: &[u8]) -> Result<Self, String> {
-        let head = Head::decode(ValueRef::String(StringRef::Whole(head)), name);
+        let head = Head::decode(head, name);
         Self::find(ms, &head.unwrap_or_default().steps).map_err(|error| error.to_string())
     }
 

@@ -1,7 +1,7 @@
 //! `Notes`: what a call says of a payment or a hold beside its legs.
 
-use super::codec::{Reader, Writer};
-use super::date::Date;
+use crate::format::codec::{Reader, Writer};
+use crate::format::date::Date;
 
 const HAS_REFERENCE: u8 = 1;
 const HAS_DATE: u8 = 2;
@@ -26,7 +26,7 @@ impl<'a> Notes<'a> {
         self.reference.is_empty() && self.date.is_none() && !self.is_forced
     }
 
-    pub(super) fn write(&self, writer: &mut Writer) {
+    pub(crate) fn write(&self, writer: &mut Writer) {
         let has_reference = !self.reference.is_empty();
         writer.text(self.memo);
         writer.number(
@@ -42,7 +42,7 @@ impl<'a> Notes<'a> {
         }
     }
 
-    pub(super) fn read(reader: &mut Reader<'a>) -> Option<Self> {
+    pub(crate) fn read(reader: &mut Reader<'a>) -> Option<Self> {
         let (memo, flags) = (reader.text()?, reader.number::<u8>()?);
         let mut notes = Self {
             memo,

@@ -2,27 +2,29 @@
 
 use holdfast_formats::rdb::StreamId;
 
-use super::amount::Amount;
-use super::codec::{Reader, Writer};
-use super::order::Booking;
 use crate::error::{LedgerError, Reason};
+use crate::format::amount::Amount;
+use crate::format::codec::{Reader, Writer};
+use crate::format::order::Booking;
 
 /// A digest of a call's terms, which tells a repeat from another use of its id.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Call(pub(super) u64);
+pub struct Call(pub(crate) u64);
 
 /// A call that has written an entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Accepted {
-    pub(super) call: Call,
+pub struct Accepted {
+    pub(crate) call: Call,
     pub(crate) entry: StreamId,
 }
 
+/// What became of an id.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Record<'a> {
+#[expect(missing_docs, reason = "the names say it all")]
+pub enum Record<'a> {
     /// With the entry of its last reversal.
     Booked(Accepted, Option<StreamId>),
-    Held(Hold<'a>),
+    Held(OpenHold<'a>),
     Captured {
         hold: Accepted,
         entry: StreamId,
@@ -48,7 +50,7 @@ pub(crate) enum Record<'a> {
 
 /// How a hold has ended without a payment of its own. The first two numbers are those of release 0.7.0.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Ending {
+pub enum Ending {
     Voided = 6,
     Expired = 7,
     /// Transfers against it have taken all of it.
@@ -58,13 +60,13 @@ pub(crate) enum Ending {
 }
 
 impl Ending {
-    pub(super) fn of_number(number: u8) -> Option<Self> {
+    pub(crate) fn of_number(number: u8) -> Option<Self> {
         let all = [Self::Voided, Self::Expired, Self::UsedUp, Self::Released];
         all.into_iter().find(|&it| it as u8 == number)
     }
 
     /// Why nothing can be paid from the hold now.
-    pub(super) const fn reason(self) -> Reason {
+    pub(crate) const fn reason(self) -> Reason {
         match self {
             Self::Voided => Reason::Voided,
             Self::Expired => Reason::Expired,
@@ -75,28 +77,30 @@ impl Ending {
 
 /// An open hold.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Hold<'a> {
+pub struct OpenHold<'a> {
     pub(crate) accepted: Accepted,
-    pub(crate) from: &'a [u8],
-    pub(crate) to: &'a [u8],
+    /// The payer.
+    pub from: &'a [u8],
+    /// The payee.
+    pub to: &'a [u8],
     /// What is left.
     pub(crate) amount: Amount,
     /// The entry of the last transfer against it.
-    pub(super) last_payment: Option<StreamId>,
+    pub(crate) last_payment: Option<StreamId>,
     /// In the log's time.
-    pub(crate) deadline_ms: Option<i64>,
-    pub(super) memo: &'a [u8],
-    pub(super) reference: &'a [u8],
+    pub deadline_ms: Option<i64>,
+    pub(crate) memo: &'a [u8],
+    pub(crate) reference: &'a [u8],
     /// Its id as its entry has it, unless that is the standard spelling.
-    pub(super) spelling: Option<&'a [u8]>,
+    pub(crate) spelling: Option<&'a [u8]>,
 }
 
 impl<'a> Record<'a> {
     /// The call that has written the id's first entry.
-    pub(super) const fn accepted(&self) -> Option<Accepted> {
+    pub(crate) const fn accepted(&self) -> Option<Accepted> {
         match *self {
             Self::Booked(first, _)
-            | Self::Held(Hold {
+            | Self::Held(OpenHold {
                 accepted: first, ..
             })
             | Self::Captured { hold: first, .. }
@@ -105,14 +109,14 @@ impl<'a> Record<'a> {
         }
     }
 
-    pub(super) const fn reversal(&self) -> Option<StreamId> {
+    pub(crate) const fn reversal(&self) -> Option<StreamId> {
         match *self {
             Self::Booked(_, reversal) | Self::Captured { reversal, .. } => reversal,
             _ => None,
         }
     }
 
-    pub(super) const fn with_reversal(mut self, entry: StreamId) -> Self {
+    pub(crate) const fn with_reversal(mut self, entry: StreamId) -> Self {
         if let Self::Booked(_, reversal) | Self::Captured { reversal, .. } = &mut self {
             *reversal = Some(entry);
         }
@@ -120,7 +124,7 @@ impl<'a> Record<'a> {
     }
 
     /// The final no that an id without an entry has got.
-    pub(super) const fn refusal(&self) -> Option<LedgerError> {
+    pub(crate) const fn refusal(&self) -> Option<LedgerError> {
         match *self {
             Self::Refused { reason, leg, .. } => Some(LedgerError::Refused(reason, leg)),
             Self::Voided => Some(LedgerError::Refused(Reason::Voided, 0)),
@@ -129,7 +133,7 @@ impl<'a> Record<'a> {
     }
 
     /// The reply to a TRANSFER, HOLD or REVERSE with this record's id.
-    pub(super) fn repeat(&self, given: &Booking<'_>) -> Result<StreamId, LedgerError> {
+    pub(crate) fn repeat(&self, given: &Booking<'_>) -> Result<StreamId, LedgerError> {
         let (call, reply) = match (self.accepted(), self) {
             (Some(first), _) => (first.call, Ok(first.entry)),
             (_, &Self::Refused { call, reason, leg }) => {
@@ -144,7 +148,7 @@ impl<'a> Record<'a> {
     }
 
     /// The word that LEDGER.GET reports, and the entry of the latest change.
-    pub(crate) fn state(&self) -> (&'static str, Option<StreamId>) {
+    pub fn state(&self) -> (&'static str, Option<StreamId>) {
         match *self {
             Self::Booked(first, _) => ("booked", Some(first.entry)),
             Self::Held(ref hold) => ("held", hold.last_payment.or(Some(hold.accepted.entry))),
@@ -156,7 +160,7 @@ impl<'a> Record<'a> {
     }
 
     /// What release 0.7.0 does not know is at the end, and is left out if it says nothing.
-    pub(super) fn write(&self, writer: &mut Writer) {
+    pub(crate) fn write(&self, writer: &mut Writer) {
         match *self {
             Self::Booked(accepted, _) => accepted.write(b'b', writer),
             Self::Held(ref hold) => hold.write(writer),
@@ -196,14 +200,14 @@ impl<'a> Record<'a> {
         self.reversal().inspect(|&it| writer.entry(it));
     }
 
-    pub(super) fn read(reader: &mut Reader<'a>) -> Option<Self> {
+    pub(crate) fn read(reader: &mut Reader<'a>) -> Option<Self> {
         let accepted = |reader: &mut Reader<'_>| {
             let (call, entry) = (Call(reader.word()?), reader.entry()?);
             Some(Accepted { call, entry })
         };
         Some(match reader.number()? {
             b'b' => Self::Booked(accepted(reader)?, reader.entry()),
-            kind @ (b'h' | b'H') => Self::Held(Hold {
+            kind @ (b'h' | b'H') => Self::Held(OpenHold {
                 accepted: accepted(reader)?,
                 from: reader.text()?,
                 to: reader.text()?,
@@ -249,8 +253,8 @@ impl Accepted {
     }
 }
 
-impl Hold<'_> {
-    pub(super) fn write(&self, writer: &mut Writer) {
+impl OpenHold<'_> {
+    pub(crate) fn write(&self, writer: &mut Writer) {
         let is_plain = self.reference.is_empty() && self.last_payment.is_none();
         self.accepted
             .write(if is_plain { b'h' } else { b'H' }, writer);

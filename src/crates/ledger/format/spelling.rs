@@ -6,7 +6,7 @@ use uuid::Uuid;
 use uuid::fmt::Hyphenated;
 
 /// A UUID in its standard spelling: in lower case, with hyphens.
-pub(super) type UuidText = [u8; Hyphenated::LENGTH];
+pub(crate) type UuidText = [u8; Hyphenated::LENGTH];
 
 const URN_PREFIX: &[u8] = b"urn:uuid:";
 const ULID_LEN: usize = 26;
@@ -14,21 +14,21 @@ const ULID_LEN: usize = 26;
 const ULID_DIGITS: &[u8; 32] = b"0123456789ABCDEFGHJKMNPQRSTVWXYZ";
 const BYTE_ORDER_MARK: char = '\u{feff}';
 
-pub(super) fn value_of(text: &[u8]) -> Option<Uuid> {
+pub(crate) fn value_of(text: &[u8]) -> Option<Uuid> {
     parse_uuid(text).or_else(|| parse_ulid(text))
 }
 
 /// The 16 bytes of a value, or else the text itself.
-pub(super) fn bytes_of(text: &[u8]) -> Cow<'_, [u8]> {
+pub(crate) fn bytes_of(text: &[u8]) -> Cow<'_, [u8]> {
     value_of(text).map_or(text.into(), |it| it.as_bytes().to_vec().into())
 }
 
-pub(super) fn are_same(one: &[u8], other: &[u8]) -> bool {
+pub(crate) fn are_same(one: &[u8], other: &[u8]) -> bool {
     one == other || value_of(one).is_some_and(|it| value_of(other) == Some(it))
 }
 
 /// The text, and all spellings of its value except for those of [`is_rare`].
-pub(super) fn common(text: &[u8]) -> Vec<Vec<u8>> {
+pub(crate) fn common(text: &[u8]) -> Vec<Vec<u8>> {
     let mut all = vec![text.to_vec()];
     if let Some(value) = value_of(text) {
         let uuid = spell_uuid(value);
@@ -50,18 +50,18 @@ pub(super) fn common(text: &[u8]) -> Vec<Vec<u8>> {
 }
 
 /// Whether it may be a spelling that [`common`] lacks, since it has both letter cases.
-pub(super) fn is_rare(text: &[u8]) -> bool {
+pub(crate) fn is_rare(text: &[u8]) -> bool {
     has_capitals(text) && text.iter().any(u8::is_ascii_lowercase)
 }
 
 /// Whether it has white space or a byte order mark at one of its ends.
-pub(super) fn is_padded(text: &[u8]) -> bool {
+pub(crate) fn is_padded(text: &[u8]) -> bool {
     let text = String::from_utf8_lossy(text);
     text.starts_with(is_padding) || text.ends_with(is_padding)
 }
 
 /// Whether it is the text of a UUID or ULID with such padding. Any bytes may stand around a binary one.
-pub(super) fn is_padded_value(text: &[u8]) -> bool {
+pub(crate) fn is_padded_value(text: &[u8]) -> bool {
     let is_bare = |end: Option<&u8>| end.is_none_or(u8::is_ascii_graphic);
     !(is_bare(text.first()) && is_bare(text.last()))
         && str::from_utf8(text).is_ok_and(|whole| {
@@ -74,26 +74,26 @@ fn is_padding(character: char) -> bool {
     character.is_whitespace() || character == BYTE_ORDER_MARK
 }
 
-pub(super) fn spell_uuid(value: Uuid) -> UuidText {
+pub(crate) fn spell_uuid(value: Uuid) -> UuidText {
     let mut text = [0; Hyphenated::LENGTH];
     value.hyphenated().encode_lower(&mut text);
     text
 }
 
 /// In capitals.
-pub(super) fn spell_ulid(value: Uuid) -> [u8; ULID_LEN] {
+pub(crate) fn spell_ulid(value: Uuid) -> [u8; ULID_LEN] {
     let digit = |at: usize| (value.as_u128() >> (5 * (ULID_LEN - 1 - at))) as usize % 32;
     std::array::from_fn(|at| ULID_DIGITS[digit(at)])
 }
 
 /// The value that [`spell_uuid`] would give this text for.
-pub(super) fn standard_uuid(text: &[u8]) -> Option<Uuid> {
+pub(crate) fn standard_uuid(text: &[u8]) -> Option<Uuid> {
     let is_standard = text.len() == Hyphenated::LENGTH && !has_capitals(text);
     is_standard.then(|| Uuid::try_parse_ascii(text).ok())?
 }
 
 /// Any 16 bytes count as a UUID.
-pub(super) fn parse_uuid(text: &[u8]) -> Option<Uuid> {
+pub(crate) fn parse_uuid(text: &[u8]) -> Option<Uuid> {
     if let Ok(bytes) = text.try_into() {
         return Some(Uuid::from_bytes(bytes));
     }
@@ -105,7 +105,7 @@ pub(super) fn parse_uuid(text: &[u8]) -> Option<Uuid> {
     Uuid::try_parse_ascii(text).ok()
 }
 
-pub(super) fn parse_ulid(text: &[u8]) -> Option<Uuid> {
+pub(crate) fn parse_ulid(text: &[u8]) -> Option<Uuid> {
     let add = |bits: u128, byte: &u8| {
         let digit = ULID_DIGITS.binary_search(&byte.to_ascii_uppercase()).ok()?;
         Some(bits.checked_mul(32)? + digit as u128)
@@ -114,7 +114,7 @@ pub(super) fn parse_ulid(text: &[u8]) -> Option<Uuid> {
     digits.iter().try_fold(0, add).map(Uuid::from_u128)
 }
 
-pub(super) fn has_capitals(text: &[u8]) -> bool {
+pub(crate) fn has_capitals(text: &[u8]) -> bool {
     text.iter()
         .fold(false, |any, byte| any | byte.is_ascii_uppercase())
 }

@@ -1,13 +1,14 @@
 //! A logged fact in words, for the doctor. They resemble the call that has caused it.
 
-use super::amount::{Amount, DECIMALS_MAX, Money};
-use super::codec::Reader;
-use super::fact::{Fact, Occasion};
-use super::order::{Booking, Kind};
-use super::record::{Ending, Record};
 use crate::error::Reason;
+use crate::format::amount::{Amount, DECIMALS_MAX, Money};
+use crate::format::codec::Reader;
+use crate::format::fact::Fact;
+use crate::format::occasion::Occasion;
+use crate::format::order::{Booking, Kind};
+use crate::format::record::{Ending, Record};
 
-/// The words for the last argument of [`super::EFFECT`]. `None` if it is malformed.
+/// The words for the last argument of [`crate::EFFECT`]. `None` if it is malformed.
 ///
 /// The id follows TRANSFER, HOLD, REVERSE, CAPTURE, VOID, EXPIRE and REFUSE. The last also stands for a VOID of an unknown id.
 #[must_use]

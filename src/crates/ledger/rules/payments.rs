@@ -5,23 +5,26 @@
 
 use holdfast_formats::rdb::StreamId;
 
-use super::amount::Amount;
-use super::books::Books;
-use super::fact::{Derived, Fact};
-use super::history::History;
-use super::id::Id;
-use super::journal::Change;
-use super::order::{Booking, Kind, Order};
-use super::record::{Call, Ending, Hold, Record};
-use super::update::Update;
-use super::{booking, lookup, reversals, spelling};
+use crate::booking;
+use crate::booking::update::Update;
+use crate::books::Books;
+use crate::books::entries::AllEntries;
+use crate::books::lookup;
 use crate::error::{LedgerError, Reason};
+use crate::format::amount::Amount;
+use crate::format::fact::{Derived, Fact};
+use crate::format::id::Id;
+use crate::format::journal::Change;
+use crate::format::order::{Booking, Kind, Order};
+use crate::format::record::{Call, Ending, OpenHold, Record};
+use crate::format::spelling;
+use crate::rules::reversals;
 
 /// The latest deadline, which is exact as a score.
 const DEADLINE_MS_MAX: i64 = 1 << 48;
 
 /// Books a transfer, a hold or a reversal, and returns the id of its entry.
-pub(crate) fn book(
+pub fn book(
     books: &Books<'_>,
     update: &mut Update,
     booking: &Booking<'_>,
@@ -32,7 +35,7 @@ pub(crate) fn book(
         return record.repeat(booking);
     }
     check_new(books, booking)?;
-    let call = booking.call(books.now.level);
+    let call = update.call(booking, books.now().level);
     let (reason, leg) = match accept(books, update, booking, (&id, call)) {
         Err(LedgerError::Refused(reason, leg)) => (reason, leg),
         accepted => return accepted.map(|()| update.entry),
@@ -73,7 +76,7 @@ fn accept(
 }
 
 /// Checks that the hold of AGAINST is open, and is between the accounts of a leg. Returns its id as it is filed.
-pub(crate) fn check_source<'t>(
+pub fn check_source<'t>(
     books: &Books<'_>,
     id: &'t [u8],
     leg: &Order<'_>,
@@ -85,7 +88,7 @@ pub(crate) fn check_source<'t>(
     let (hold, reason) = match record {
         Some(Record::Held(hold)) if is_due(books, &hold) => {
             // The call is decided again after the expiry, and then needs this entry.
-            drop(History::of(books)?.entry(hold.accepted.entry));
+            drop(AllEntries::of(books)?.entry(hold.accepted.entry));
             return Err(LedgerError::Overdue);
         }
         Some(Record::Held(hold)) => return check_parties(hold.from, hold.to).map(|()| id),
@@ -93,7 +96,7 @@ pub(crate) fn check_source<'t>(
         Some(Record::Released { hold, ending, .. }) => (hold, ending.reason()),
         _ => return Err(LedgerError::NoHold),
     };
-    lookup::read(&History::of(books)?.entry(hold.entry)?, |it| {
+    lookup::read(&AllEntries::of(books)?.entry(hold.entry)?, |it| {
         match it.change {
             Change::Hold(hold, ..) => Some(check_parties(hold.from, hold.to)),
             _ => None,
@@ -121,12 +124,10 @@ fn check_new(books: &Books<'_>, booking: &Booking<'_>) -> Result<(), LedgerError
 }
 
 fn deadline_in(books: &Books<'_>, lifetime_ms: i64) -> Result<(i64, i64), LedgerError> {
-    let now = books.keyspace.now();
-    let at_ms = now
-        .deadline_in(lifetime_ms)
-        .filter(|&ms| ms <= DEADLINE_MS_MAX);
-    let at_ms = at_ms.ok_or(LedgerError::InvalidLifetime)?;
-    Ok((at_ms, now.clock.shown_deadline(at_ms)))
+    let deadline = books.source.deadline_in(lifetime_ms);
+    deadline
+        .filter(|it| it.0 <= DEADLINE_MS_MAX)
+        .ok_or(LedgerError::InvalidLifetime)
 }
 
 /// Whether an account of the call may have a hold that should have expired.
@@ -144,7 +145,7 @@ fn may_meet_overdue(books: &Books<'_>, booking: &Booking<'_>) -> Result<bool, Le
 
 /// Pays `wanted` of a hold, or all of it, and releases the rest. Returns the id of the entry.
 /// A capture of 0 is content with any ending that is no capture, and returns the entry of that.
-pub(crate) fn capture(
+pub fn capture(
     books: &Books<'_>,
     update: &mut Update,
     id: &[u8],
@@ -195,7 +196,7 @@ pub(crate) fn capture(
 }
 
 /// Makes sure that an id has moved no money, and never will.
-pub(crate) fn void(books: &Books<'_>, update: &mut Update, id: &[u8]) -> Result<(), LedgerError> {
+pub fn void(books: &Books<'_>, update: &mut Update, id: &[u8]) -> Result<(), LedgerError> {
     books.check_exists()?;
     let (id, record) = books.record(id)?;
     let id = &*id.text;
@@ -222,7 +223,7 @@ pub(crate) fn void(books: &Books<'_>, update: &mut Update, id: &[u8]) -> Result<
 
 /// Like [`void`], for an id that must not pay whatever the limits and the clock say. Returns whether that has
 /// changed anything.
-pub(super) fn bar(books: &Books<'_>, update: &mut Update, id: &[u8]) -> Result<bool, LedgerError> {
+pub fn bar(books: &Books<'_>, update: &mut Update, id: &[u8]) -> Result<bool, LedgerError> {
     books.check_exists()?;
     match books.stored_record(&books.id(id)?)? {
         None => booking::book(books, update, &Fact::Refuse(id, Record::Voided))?,
@@ -232,9 +233,9 @@ pub(super) fn bar(books: &Books<'_>, update: &mut Update, id: &[u8]) -> Result<b
     Ok(!update.is_empty())
 }
 
-pub(super) fn is_due(books: &Books<'_>, hold: &Hold<'_>) -> bool {
+pub(crate) fn is_due(books: &Books<'_>, hold: &OpenHold<'_>) -> bool {
     hold.deadline_ms
-        .is_some_and(|at_ms| at_ms <= books.now.log_ms)
+        .is_some_and(|at_ms| at_ms <= books.now().log_ms)
 }
 
 /// Ends a hold without a payment: as expired if it is due, and otherwise as voided.
@@ -242,7 +243,7 @@ fn release(
     books: &Books<'_>,
     update: &mut Update,
     id: &[u8],
-    hold: &Hold<'_>,
+    hold: &OpenHold<'_>,
 ) -> Result<(), LedgerError> {
     let ending = match is_due(books, hold) {
         true => Ending::Expired,

@@ -3,21 +3,21 @@
 //! Invariant: the reversals of a leg never exceed it. Each has the sums so far in its entry, and the original's
 //! record names the last one. Once that record is forgotten, a search finds it.
 
-use super::amount::{Amount, Money};
-use super::booking;
-use super::books::Books;
-use super::fact::Derived;
-use super::id::Id;
-use super::journal::{Basis, Payment};
-use super::lookup::{self, Entries};
-use super::notes::Notes;
-use super::order::{Booking, Kind, Order, Orders};
-use super::record::{Call, Record};
-use super::update::Update;
+use crate::booking;
+use crate::booking::update::Update;
+use crate::books::Books;
+use crate::books::lookup::{self, Entries};
 use crate::error::{LedgerError, Reason};
+use crate::format::amount::{Amount, Money};
+use crate::format::fact::Derived;
+use crate::format::id::Id;
+use crate::format::journal::{Basis, Payment};
+use crate::format::notes::Notes;
+use crate::format::order::{Booking, Kind, Order, Orders};
+use crate::format::record::{Call, Record};
 
 /// Books a reversal whose id is new. It may be refused.
-pub(super) fn accept(
+pub(crate) fn accept(
     books: &Books<'_>,
     update: &mut Update,
     booking: &Booking<'_>,
@@ -46,10 +46,7 @@ pub(super) fn accept(
 }
 
 /// The entries of an id that has paid.
-pub(crate) fn entries_of<'a>(
-    books: &Books<'a>,
-    original: &[u8],
-) -> Result<Entries<'a>, LedgerError> {
+pub fn entries_of<'a>(books: &Books<'a>, original: &[u8]) -> Result<Entries<'a>, LedgerError> {
     let paid = |id: &[u8]| match books.known_record(id)?.1 {
         Some(record @ (Record::Booked(..) | Record::Captured { .. })) => {
             books.entries(&record)?.ok_or(LedgerError::NoPayment)

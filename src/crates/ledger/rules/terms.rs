@@ -1,30 +1,32 @@
 //! The rules of LEDGER.OPEN and LEDGER.SET.
 
-use holdfast_formats::DecimalBuffer;
-
-use super::amount::Amount;
-use super::books::Books;
-use super::fact::Fact;
-use super::journal::Standing;
-use super::keys::Part;
-use super::update::Update;
-use super::{booking, spelling};
+use crate::booking;
+use crate::booking::update::Update;
+use crate::books::Books;
 use crate::error::LedgerError;
-use crate::keyspace::EvictionPolicy;
+use crate::format::amount::Amount;
+use crate::format::fact::Fact;
+use crate::format::journal::Standing;
+use crate::format::part::Part;
+use crate::format::spelling;
 
 const DECIMALS_DEFAULT: u8 = 2;
 
 /// How far an account may go below 0.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Overdraft {
+pub enum Overdraft {
+    /// By this amount.
     Limited(Amount),
+    /// By any amount.
     Unlimited,
 }
 
 impl Overdraft {
-    pub(crate) const NONE: Self = Self::Limited(Amount::ZERO);
+    /// The default.
+    pub const NONE: Self = Self::Limited(Amount::ZERO);
 
-    pub(crate) fn parse(text: &[u8]) -> Result<Self, LedgerError> {
+    /// Parses an amount, or UNLIMITED.
+    pub fn parse(text: &[u8]) -> Result<Self, LedgerError> {
         match text.eq_ignore_ascii_case(b"unlimited") {
             true => Ok(Self::Unlimited),
             false => Amount::parse(text)
@@ -46,15 +48,19 @@ impl Overdraft {
 
 /// The arguments of LEDGER.OPEN.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Opening<'a> {
-    pub(crate) account: &'a [u8],
-    pub(crate) asset: &'a [u8],
-    pub(crate) decimals: Option<u8>,
-    pub(crate) overdraft: Overdraft,
+pub struct Opening<'a> {
+    /// Its name.
+    pub account: &'a [u8],
+    /// What it holds.
+    pub asset: &'a [u8],
+    /// DECIMALS.
+    pub decimals: Option<u8>,
+    /// OVERDRAFT.
+    pub overdraft: Overdraft,
 }
 
 /// Returns whether the account is new.
-pub(crate) fn open(
+pub fn open(
     books: &Books<'_>,
     update: &mut Update,
     opening: Opening<'_>,
@@ -78,14 +84,13 @@ pub(crate) fn open(
         };
     }
     books.check_name("account's name", opening.account)?;
-    let policy = books.keyspace.access.policy;
     // Holdfast would spare the keys, but a replica or a copy with this configuration would not.
-    if policy != EvictionPolicy::NoEviction && !policy.is_volatile() {
+    if books.environment.evicts_any_key {
         return Err(LedgerError::EvictingPolicy);
     }
     books.check_memory()?;
     if books.journal.is_none() {
-        books.check_name("ledger's name", books.name.bytes)?;
+        books.check_name("ledger's name", books.source.name())?;
     }
     if known_decimals.is_none() {
         check_new_asset(books, opening.asset)?;
@@ -105,11 +110,12 @@ fn check_new_asset(books: &Books<'_>, asset: &[u8]) -> Result<(), LedgerError> {
     if spelling::is_padded(asset) {
         return Err(LedgerError::Padded("asset"));
     }
-    let assets = books.hash(Part::Assets)?;
     let folded = |name: &[u8]| str::from_utf8(name).ok().map(str::to_lowercase);
-    let (own, buffer) = (folded(asset), &mut DecimalBuffer::new());
-    let mut known = assets.iter().flat_map(|it| it.iter());
-    match known.any(|(name, _)| own.is_some() && folded(name.to_bytes(buffer)) == own) {
+    let (own, mut is_taken) = (folded(asset), false);
+    books.for_each_field(Part::Assets, &mut |name| {
+        is_taken |= own.is_some() && folded(name) == own
+    })?;
+    match is_taken {
         true => Err(LedgerError::Conflict(
             "the ledger has this asset in another letter case",
         )),
@@ -119,14 +125,19 @@ fn check_new_asset(books: &Books<'_>, asset: &[u8]) -> Result<(), LedgerError> {
 
 /// The arguments of LEDGER.SET.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Setting<'a> {
-    pub(crate) account: &'a [u8],
-    pub(crate) overdraft: Option<Overdraft>,
-    pub(crate) is_frozen: Option<bool>,
-    pub(crate) is_closed: Option<bool>,
+pub struct Setting<'a> {
+    /// Its name.
+    pub account: &'a [u8],
+    /// OVERDRAFT.
+    pub overdraft: Option<Overdraft>,
+    /// FROZEN.
+    pub is_frozen: Option<bool>,
+    /// CLOSED.
+    pub is_closed: Option<bool>,
 }
 
-pub(crate) fn set(
+/// Changes an account's terms.
+pub fn set(
     books: &Books<'_>,
     update: &mut Update,
     setting: Setting<'_>,

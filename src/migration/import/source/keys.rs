@@ -7,7 +7,7 @@ use holdfast_engine::clock::ClockRecord;
 use holdfast_engine::digest::{self, Digest};
 use holdfast_engine::hashing::hash_slot;
 use holdfast_engine::keyspace::DatabaseIndex;
-use holdfast_engine::ledger::volume;
+use holdfast_engine::ledger::volumes;
 use holdfast_engine::newer::Omitted;
 use holdfast_engine::pieces::{self, Checksum, SharedValue, Splitter, Step, Upload};
 use holdfast_engine::saved::{self, KeyPrefix};
@@ -251,7 +251,7 @@ impl Reader<'_> {
         if self.settings.route == Route::Replica {
             return Err(SourceError::without_volumes(key));
         }
-        let listed = volume::listed_in(key, part.as_ref());
+        let listed = volumes::listed_in(key, part.as_ref());
         self.volumes.extend(listed.iter().map(|it| Listed {
             database: DatabaseIndex(database),
             ledger: ledger.to_vec(),

@@ -5,7 +5,7 @@ use std::io;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 
-use holdfast_engine::ledger::volume::VolumeName;
+use holdfast_ledger::volume::VolumeName;
 use holdfast_metadata::Folder as Volumes;
 use holdfast_raft::VolumeFiles;
 use holdfast_wal::{RemovedFile, durable};

@@ -9,7 +9,6 @@ use holdfast_engine::commands::CommandTable;
 use holdfast_engine::digest::{self, Digest};
 use holdfast_engine::hashing::hash_slot;
 use holdfast_engine::keyspace::{DatabaseIndex, Entry, ONCE_RECORD_TAG};
-use holdfast_engine::ledger::journal::{self, Words};
 use holdfast_engine::state::Field;
 use holdfast_engine::value::ValueRef;
 use holdfast_engine::values::direction::Direction;
@@ -19,6 +18,7 @@ use holdfast_engine::values::string::IntegerText;
 use holdfast_engine::{Keyspace, replay};
 use holdfast_formats::Element;
 use holdfast_formats::rdb::StreamId;
+use holdfast_ledger::journal::{self, Words};
 
 use super::log::{Committed, Effect};
 use crate::model::{Deadline, Group, Item, Stream, Value};

@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use holdfast_engine::ledger::volume::VolumeName;
+use holdfast_ledger::volume::VolumeName;
 
 use super::World;
 use super::faults::{Effect, Fault};

@@ -2,7 +2,7 @@
 //! replaces it if another member can help.
 
 use holdfast::server::simulation::Node;
-use holdfast_engine::ledger::volume::VolumeName;
+use holdfast_ledger::volume::VolumeName;
 use holdfast_metadata::Folder;
 
 use super::World;

@@ -7,13 +7,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Write};
 
 use clap::ValueEnum;
-use holdfast_engine::ledger::volume::{Volume, VolumeName, listed_in};
+use holdfast_engine::ledger::volumes::listed_in;
 use holdfast_engine::state::{Entry, Kind};
 use holdfast_formats::aof::AofWriter;
 use holdfast_formats::rdb::{
     ARRAY_ID, Compression, FileVersion, KeyAttributes, LONG_BITMAP_ID, PATH_HASH_ID, RdbWriter,
     module_version,
 };
+use holdfast_ledger::volume::{Volume, VolumeName};
 use serde::Serialize;
 
 use super::commands::{commands_of, has_pending_beyond_end};

@@ -72,7 +72,7 @@ impl<'e> Stored<'e> {
     /// Whether it is the head of a ledger, or another of its keys.
     pub(crate) fn is_of_ledger(&self) -> bool {
         ledger::owner_of(self.name()).is_some()
-            || matches!(self, Self::Decoded(Key { value: Value::String(it), .. }) if ledger::is_head(it))
+            || matches!(self, Self::Decoded(Key { value: Value::String(it), .. }) if holdfast_ledger::is_head(it))
     }
 
     pub(crate) fn decode(self) -> Key {

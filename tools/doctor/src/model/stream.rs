@@ -3,9 +3,10 @@
 //! The readers have already validated the nodes. A malformed one still only ends the iteration and
 //! never panics.
 
-use holdfast_engine::ledger::{journal, owner_of};
+use holdfast_engine::ledger::owner_of;
 use holdfast_formats::rdb::StreamId;
 use holdfast_formats::{Element, Listpack, ListpackIter};
+use holdfast_ledger::journal;
 
 use super::value::Stream;
 

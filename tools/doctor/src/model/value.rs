@@ -6,12 +6,12 @@
 use std::borrow::Cow;
 
 use holdfast_engine::ledger::is_volume_list;
-use holdfast_engine::ledger::volume::{Volume, VolumeName};
 use holdfast_formats::Listpack;
 use holdfast_formats::rdb::{
     ARRAY_ID, BITMAP_ID, LONG_BITMAP_ID, PATH_HASH_ID, PathHash, StreamId, StreamMeta, array_len,
     bitmap_string, module_name,
 };
+use holdfast_ledger::volume::{Volume, VolumeName};
 
 /// A key with its value.
 #[derive(Clone, Debug, PartialEq)]

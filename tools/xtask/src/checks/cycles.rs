@@ -1,4 +1,4 @@
-//! No import cycle among the files of `src/client` spans two of its modules.
+//! No import cycle spans two modules of `src/client`, or two top-level modules of a crate in `src/crates`.
 //!
 //! An order of layers cannot express this: `forwarding` and `replicas` each have files that define
 //! a part of `Session`, and others that use sessions.
@@ -8,22 +8,36 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::layers::modules;
 use crate::finding::Finding;
 use crate::paths::crate_paths;
-use crate::tree::Tree;
+use crate::tree::{File, Tree};
 
 /// For the module path of each file, the files that it imports.
 type Graph<'a> = BTreeMap<&'a [&'a str], BTreeSet<&'a [&'a str]>>;
 
+/// Its keyspace holds every kind of state, and the code of each kind takes the keyspace.
+const EXEMPT_CRATE: &str = "src/crates/engine";
+
 pub(super) fn check(tree: &Tree, findings: &mut Vec<Finding>) {
     let mut files = modules(tree, "src");
     files.retain(|(_, module)| module[0] == "client");
+    check_files(&files, 1, findings);
+    for package in tree.packages() {
+        let folder = package.folder.trim_suffix('/');
+        if folder.starts_with("src/crates/") && folder != EXEMPT_CRATE {
+            check_files(&modules(tree, folder), 0, findings);
+        }
+    }
+}
+
+/// The modules that a cycle must not span are at this `depth` of the files' paths.
+fn check_files(files: &[(&File, Vec<&str>)], depth: usize, findings: &mut Vec<Finding>) {
     let all: Vec<&[&str]> = files.iter().map(|(_, module)| &module[..]).collect();
     let graph: Graph<'_> = files
         .iter()
         .map(|(file, module)| (&module[..], imports(&file.text, module, &all)))
         .collect();
-    for (file, module) in &files {
+    for (file, module) in files {
         for &imported in &graph[&module[..]] {
-            if imported.get(1) != module.get(1) && reaches(&graph, imported, module) {
+            if imported.get(depth) != module.get(depth) && reaches(&graph, imported, module) {
                 let message = format!("import cycle through `{}`", imported.join("::"));
                 findings.push(Finding::new(&file.path, 1, message));
             }
@@ -86,5 +100,17 @@ mod tests {
             "src/client/b/part.rs:1: import cycle through `client::a`",
         ];
         assert_eq!(found("use crate::client::a::A;"), want);
+    }
+
+    #[test]
+    fn a_cycle_in_a_crate_is_reported() {
+        let tree = Tree::of(&[
+            ("src/crates/c/Cargo.toml", "[package]\nname = \"c\""),
+            ("src/crates/c/a.rs", "use crate::b::B;"),
+            ("src/crates/c/b.rs", "use crate::a::A;"),
+        ]);
+        let mut findings = Vec::new();
+        check(&tree, &mut findings);
+        assert_eq!(findings.len(), 2);
     }
 }

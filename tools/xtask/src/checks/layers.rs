@@ -32,6 +32,13 @@ const CRATES: &[Layers] = &[
             "server",
         ],
     ),
+    // The ledger.
+    (
+        "src/crates/ledger",
+        &[
+            "error", "format", "books", "booking", "rules", "open", "tests",
+        ],
+    ),
     // The doctor.
     (
         "tools/doctor/src",

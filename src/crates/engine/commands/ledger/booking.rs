@@ -1,12 +1,10 @@
 //! Parses what follows the ledger's name in LEDGER.TRANSFER, LEDGER.HOLD and LEDGER.REVERSE.
 
+use holdfast_ledger::{Amount, Booking, Date, Kind, LedgerError, Notes, Order, Orders};
 use smallvec::SmallVec;
 
 use crate::args::Args;
-use crate::error::{CommandError, LedgerError};
-use crate::ledger::amount::Amount;
-use crate::ledger::order::{Booking, Kind, Order, Orders};
-use crate::ledger::{Date, Notes};
+use crate::error::CommandError;
 
 pub(super) type Parse = for<'a> fn(&mut Args<'a>) -> Result<Booking<'a>, CommandError>;
 

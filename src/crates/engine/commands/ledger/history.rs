@@ -1,5 +1,7 @@
 //! The commands that carry a ledger's history, and the preparation of any command that may need its volumes.
 
+use holdfast_ledger::rules::{closing, payments, reversals};
+use holdfast_ledger::{AllEntries, Books, Kind, LedgerError, Recall, Record, time_in, volume};
 use holdfast_resp::{Protocol, Reply};
 
 use super::terms::LEDGER;
@@ -9,15 +11,10 @@ use crate::command::Arity::{AtLeast, Exactly};
 use crate::command::{Argument, Command, Group};
 use crate::commands::stream::ids;
 use crate::context::{Caller, ReadContext, WriteContext};
-use crate::error::{CommandError, LedgerError};
+use crate::error::CommandError;
 use crate::execute::Handler;
 use crate::keyspace::{DatabaseIndex, Keyspace};
-use crate::ledger::books::Books;
-use crate::ledger::head::Due;
-use crate::ledger::history::{History, Recall};
-use crate::ledger::order::Kind;
-use crate::ledger::record::Record;
-use crate::ledger::{call, closing, id, payments, reversals, volume};
+use crate::ledger::{due_of, store};
 
 pub(super) const ENTRIES: Command<Handler> =
     Command::read("ledger.entries", Group::Module, entries)
@@ -65,7 +62,8 @@ pub fn prepare(keyspace: &Keyspace, database: DatabaseIndex, words: &[&[u8]]) {
             caller: Caller::default(),
         };
         // The command meets any error again when it runs.
-        Recall::prepare(keyspace, || drop(rehearse(&context, words)));
+        Recall::prepare(&keyspace.ledger_recall, || drop(rehearse(&context, words)));
+        keyspace.observed.forget_met();
     }
 }
 
@@ -81,17 +79,12 @@ pub fn prepare_queued(keyspace: &Keyspace, database: DatabaseIndex, words: &[&[u
     let Some(basis) = booking::in_line(words).and_then(|it| it.basis()) else {
         return;
     };
-    let context = ReadContext {
-        keyspace,
-        database,
-        caller: Caller::default(),
+    let read_hold = |books: &Books<'_>| match books.known_record(basis)?.1 {
+        Some(hold @ Record::Held(_)) => books.entries(&hold).map(drop),
+        _ => Ok(()),
     };
-    Recall::prepare(keyspace, || {
-        if let Ok(books) = Books::open(&context, words[1])
-            && let Ok((_, Some(hold @ Record::Held(_)))) = books.known_record(basis)
-        {
-            drop(books.entries(&hold));
-        }
+    Recall::prepare(&keyspace.ledger_recall, || {
+        drop(store::inspect(keyspace, database, words[1], read_hold))
     });
 }
 
@@ -100,9 +93,9 @@ fn may_need_history(keyspace: &Keyspace, database: DatabaseIndex, words: &[&[u8]
     let is = |name: &str| words[0][7..].eq_ignore_ascii_case(name.as_bytes());
     if is("TRANSFER") || is("HOLD") || is("CAPTURE") || is("VOID") {
         let head = keyspace.stored(database, keyspace.key(words[1]));
-        let forgotten_ms = head.and_then(|it| Due::of(it.value())?.forgotten_ms);
+        let forgotten_ms = head.and_then(|it| due_of(it.value())?.forgotten_ms);
         return forgotten_ms
-            .is_some_and(|last_ms| id::time_in(words[2]).is_some_and(|ms| ms <= last_ms))
+            .is_some_and(|last_ms| time_in(words[2]).is_some_and(|ms| ms <= last_ms))
             || words[3..]
                 .iter()
                 .any(|it| it.eq_ignore_ascii_case(b"AGAINST"));
@@ -125,15 +118,18 @@ fn rehearse(context: &ReadContext<'_>, words: &[&[u8]]) -> Result<(), CommandErr
             &mut Reply::new(Protocol::Resp2),
         );
     }
-    let books = Books::open(context, words[1])?;
-    if let (None, Some(booking)) = (books.record(words[2])?.1, booking::in_line(words)) {
-        match booking.kind {
-            Kind::Against(hold) => drop(payments::check_source(&books, hold, &booking.orders[0])?),
-            Kind::Reverse(original, _) => drop(reversals::entries_of(&books, original)?),
-            Kind::Transfer | Kind::Hold(_) => {}
+    store::read(context, words[1], |books| {
+        if let (None, Some(booking)) = (books.record(words[2])?.1, booking::in_line(words)) {
+            match booking.kind {
+                Kind::Against(hold) => {
+                    drop(payments::check_source(books, hold, &booking.orders[0])?)
+                }
+                Kind::Reverse(original, _) => drop(reversals::entries_of(books, original)?),
+                Kind::Transfer | Kind::Hold(_) => {}
+            }
         }
-    }
-    Ok(())
+        Ok(())
+    })
 }
 
 /// Replies with the number of entries that the ledger lacks, a block, and the id of the ledger's last entry.
@@ -142,17 +138,15 @@ fn entries(
     args: &mut Args<'_>,
     reply: &mut Reply,
 ) -> Result<(), CommandError> {
-    let (books, after) = (
-        Books::open(context, args.next()?)?,
-        ids::parse(args.next()?, 0)?,
-    );
-    let history = History::of(&books)?;
-    let block = history.block_after(after)?;
-    reply.array(3);
-    reply.integer(history.missing_count().cast_signed());
-    reply.bulk(&block);
-    ids::write(reply, books.last_entry());
-    Ok(())
+    store::read(context, args.next()?, |books| {
+        let entries = AllEntries::of(books)?;
+        let block = entries.block_after(ids::parse(args.next()?, 0)?)?;
+        reply.array(3);
+        reply.integer(entries.missing_count().cast_signed());
+        reply.bulk(&block);
+        ids::write(reply, books.last_entry());
+        Ok(())
+    })
 }
 
 fn add_volume(
@@ -166,7 +160,7 @@ fn add_volume(
     let volume = volume::verify(file).map_err(|it| LedgerError::InvalidVolume(it.to_string()))?;
     if let Some(next) = before {
         let next = (next != b"+").then(|| ids::parse(next, 0)).transpose()?;
-        call::run(context, name, |books, update| {
+        store::run(context, name, |books, update| {
             closing::prepend(books, update, volume, next)
         })?;
     }

@@ -1,6 +1,9 @@
 //! The commands that look for ids.
 
 use holdfast_formats::rdb::StreamId;
+use holdfast_ledger::journal::{Basis, Change, Leg, Unpacked};
+use holdfast_ledger::lookup::{self, Entries};
+use holdfast_ledger::{Books, LedgerError, Money, Notes, Record, time_of};
 use holdfast_resp::Reply;
 
 use super::read::{COUNT, count, field};
@@ -10,13 +13,9 @@ use crate::command::Arity::{AtLeast, Exactly};
 use crate::command::{Argument, Command, Group};
 use crate::commands::stream::ids;
 use crate::context::ReadContext;
-use crate::error::{CommandError, LedgerError};
+use crate::error::CommandError;
 use crate::execute::Handler;
-use crate::ledger::books::Books;
-use crate::ledger::journal::{Basis, Change, Leg, Unpacked};
-use crate::ledger::lookup::{self, Entries};
-use crate::ledger::record::Record;
-use crate::ledger::{Money, Notes, time_of};
+use crate::ledger::store;
 
 const IDS_COUNT_DEFAULT: usize = 100;
 /// LEDGER.FIND takes any higher COUNT for this one.
@@ -72,8 +71,19 @@ fn get(
     args: &mut Args<'_>,
     reply: &mut Reply,
 ) -> Result<(), CommandError> {
-    let books = Books::open(context, args.next()?)?;
-    let (_, Some(record)) = books.record(args.next()?)? else {
+    let (name, id) = (args.next()?, args.next()?);
+    store::read(context, name, |books| {
+        write_outcome(context, books, id, reply)
+    })
+}
+
+fn write_outcome(
+    context: &ReadContext<'_>,
+    books: &Books<'_>,
+    id: &[u8],
+    reply: &mut Reply,
+) -> Result<(), CommandError> {
+    let (_, Some(record)) = books.record(id)? else {
         reply.null();
         return Ok(());
     };
@@ -85,7 +95,7 @@ fn get(
     fields.add("state").bulk(state.as_bytes());
     fields
         .add("entry")
-        .bulk_or_null(entry.map(ids::text).as_deref());
+        .bulk_or_null(entry.map(StreamId::text).as_deref());
     match &record {
         Record::Held(hold) => {
             fields.add_leg(hold.from, hold.to, books.amount_of(hold)?);
@@ -207,9 +217,11 @@ fn find(
     if reference.is_empty() {
         return Err(LedgerError::Empty("reference").into());
     }
-    let (next, found) = Books::open(context, name)?.ids_with(reference, last, wanted_count)?;
+    let (next, found) = store::read(context, name, |books| {
+        books.ids_with(reference, last, wanted_count)
+    })?;
     reply.array(2);
-    reply.bulk(next.map(ids::text).as_deref().unwrap_or(b"0"));
+    reply.bulk(next.map(StreamId::text).as_deref().unwrap_or(b"0"));
     reply.array(found.len());
     found.iter().for_each(|id| reply.bulk(id));
     Ok(())

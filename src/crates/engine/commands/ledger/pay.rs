@@ -1,5 +1,6 @@
 //! The commands that move or hold money.
 
+use holdfast_ledger::rules::payments;
 use holdfast_resp::Reply;
 
 use super::booking::{Parse, amount_or_zero, parse_hold, parse_reversal, parse_transfer};
@@ -11,7 +12,7 @@ use crate::commands::stream::ids;
 use crate::context::WriteContext;
 use crate::error::CommandError;
 use crate::execute::Handler;
-use crate::ledger::{call, payments, refusals};
+use crate::ledger::{refusals, store};
 
 const FROM: Argument = Argument::string("from");
 const TO: Argument = Argument::string("to");
@@ -118,7 +119,7 @@ fn book(
     parse: Parse,
 ) -> Result<(), CommandError> {
     let (name, booking) = (args.next()?, parse(args)?);
-    let entry = call::run(context, name, |books, update| {
+    let entry = store::run(context, name, |books, update| {
         payments::book(books, update, &booking)
     });
     refusals::note(context, (name, booking.id), Some(&booking), &entry);
@@ -134,7 +135,7 @@ fn capture(
     let (name, id) = (args.next()?, args.next()?);
     let wanted = args.next().ok().map(amount_or_zero).transpose()?;
     args.finish()?;
-    let entry = call::run(context, name, |books, update| {
+    let entry = store::run(context, name, |books, update| {
         payments::capture(books, update, id, wanted)
     });
     refusals::note(context, (name, id), None, &entry);
@@ -148,7 +149,7 @@ fn void(
     reply: &mut Reply,
 ) -> Result<(), CommandError> {
     let (name, id) = (args.next()?, args.next()?);
-    call::run(context, name, |books, update| {
+    store::run(context, name, |books, update| {
         payments::void(books, update, id)
     })?;
     reply.ok();

@@ -1,5 +1,8 @@
 //! The commands that read accounts.
 
+use holdfast_ledger::journal::UNLIMITED;
+use holdfast_ledger::statement::{self, Cursor, Query};
+use holdfast_ledger::{Books, LedgerError, Listing};
 use holdfast_resp::Reply;
 
 use super::terms::{self, LEDGER};
@@ -8,13 +11,10 @@ use crate::command::Arity::{AtLeast, Exactly};
 use crate::command::{Argument, Command, Group};
 use crate::commands::cursors::Scanned;
 use crate::commands::scan_options::{self, ScanOptions};
-use crate::commands::stream::ids;
 use crate::context::ReadContext;
-use crate::error::{CommandError, LedgerError};
+use crate::error::CommandError;
 use crate::execute::Handler;
-use crate::ledger::books::{Books, Listing};
-use crate::ledger::journal::UNLIMITED;
-use crate::ledger::statement::{self, Cursor, Query};
+use crate::ledger::store;
 use crate::number::parse_i64;
 
 const LINES_COUNT_DEFAULT: usize = 100;
@@ -97,16 +97,16 @@ fn balance(
     let (name, account) = (args.next()?, args.next()?);
     let at_ms = args.accept("AT").then(|| time(args)).transpose()?;
     args.finish()?;
-    let books = Books::open(context, name)?;
-    let balance = match at_ms.map(|ms| (ms, ms - context.keyspace.now().wall_ms())) {
+    let ahead_ms = at_ms.map(|ms| (ms, ms - context.keyspace.now().wall_ms()));
+    let balance = store::read(context, name, |books| match ahead_ms {
         None => {
             let account = books.account(account)?.ok_or(LedgerError::NoAccount)?;
-            account.money(account.balance)
+            Ok(account.money(account.balance))
         }
-        Some((ms, ..0)) => statement::balance_at(&books, account, ms)?,
-        Some((_, 0..=WAIT_MS_MAX)) => return Err(LedgerError::NotPast.into()),
-        Some(_) => return Err(LedgerError::TimeAhead.into()),
-    };
+        Some((ms, ..0)) => statement::balance_at(books, account, ms),
+        Some((_, 0..=WAIT_MS_MAX)) => Err(LedgerError::NotPast),
+        Some(_) => Err(LedgerError::TimeAhead),
+    })?;
     reply.bulk(&balance.text());
     Ok(())
 }
@@ -128,8 +128,12 @@ fn account(
     args: &mut Args<'_>,
     reply: &mut Reply,
 ) -> Result<(), CommandError> {
-    let books = Books::open(context, args.next()?)?;
-    let account = books.account(args.next()?)?.ok_or(LedgerError::NoAccount)?;
+    let (name, account) = (args.next()?, args.next()?);
+    store::read(context, name, |books| write_account(books, account, reply))
+}
+
+fn write_account(books: &Books<'_>, name: &[u8], reply: &mut Reply) -> Result<(), CommandError> {
+    let account = books.account(name)?.ok_or(LedgerError::NoAccount)?;
     let text = |units| account.money(units).text();
     reply.map(8);
     field(reply, "asset", account.asset);
@@ -143,7 +147,7 @@ fn account(
     );
     reply.bulk(b"frozen");
     reply.integer(account.standing.is_frozen.into());
-    field(reply, "entry", &ids::text(books.last_entry()));
+    field(reply, "entry", &books.last_entry().text());
     reply.bulk(b"closed");
     reply.integer(account.standing.is_closed.into());
     Ok(())
@@ -174,8 +178,9 @@ fn statement(
             return Err(CommandError::Syntax);
         }
     }
-    let books = Books::open(context, name)?;
-    let (next, lines) = statement::page(&books, account, query)?;
+    let (next, lines) = store::read(context, name, |books| {
+        statement::page(books, account, query)
+    })?;
     reply.array(2);
     match next {
         Some(cursor) => reply.bulk_display(cursor),
@@ -184,7 +189,7 @@ fn statement(
     reply.array(lines.len());
     for line in lines {
         reply.map(6);
-        field(reply, "entry", &ids::text(line.entry));
+        field(reply, "entry", &line.entry.text());
         field(reply, "id", &line.id);
         field(reply, "other", &line.other);
         field(reply, "amount", &line.amount.text());
@@ -213,19 +218,22 @@ fn scan(
     }
     args.finish()?;
     let mut names = Vec::new();
-    let hash = Books::open(context, name)?.listed(listing)?;
-    let next = Scanned::Elements.page(
-        context.keyspace,
-        (options.from, options.count),
-        &mut |from, count, admit| {
-            hash?.scan(from, count, &mut |field, value| {
-                let field = field.to_vec();
-                if admit(&field) && !field.is_empty() {
-                    names.push(listing.spelling_in(value).unwrap_or(field));
-                }
-            })
-        },
-    );
+    let next = store::read(context, name, |books| {
+        let table = books.listed(listing)?;
+        let page = (options.from, options.count);
+        Ok::<_, LedgerError>(Scanned::Elements.page(
+            context.keyspace,
+            page,
+            &mut |from, count, admit| {
+                table?.scan(from, count, &mut |field, value| {
+                    let field = field.to_vec();
+                    if admit(&field) && !field.is_empty() {
+                        names.push(listing.spelling_in(value).unwrap_or(field));
+                    }
+                })
+            },
+        ))
+    })?;
     scan_options::write(reply, next, &names);
     Ok(())
 }

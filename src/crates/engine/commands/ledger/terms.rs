@@ -1,16 +1,16 @@
 //! The commands that open an account and set its terms.
 
+use holdfast_ledger::rules::terms::{self, Opening, Overdraft, Setting};
+use holdfast_ledger::{DECIMALS_MAX, LedgerError};
 use holdfast_resp::Reply;
 
 use crate::args::Args;
 use crate::command::Arity::AtLeast;
 use crate::command::{Argument, Command, Group};
 use crate::context::WriteContext;
-use crate::error::{CommandError, LedgerError};
+use crate::error::CommandError;
 use crate::execute::Handler;
-use crate::ledger::amount::DECIMALS_MAX;
-use crate::ledger::call;
-use crate::ledger::terms::{self, Opening, Overdraft, Setting};
+use crate::ledger::store;
 
 pub(super) const LEDGER: Argument = Argument::key("ledger");
 pub(super) const ACCOUNT: Argument = Argument::string("account");
@@ -91,7 +91,7 @@ fn open(
         decimals,
         overdraft: overdraft.unwrap_or(Overdraft::NONE),
     };
-    let is_new = call::run(context, name, |books, update| {
+    let is_new = store::run(context, name, |books, update| {
         terms::open(books, update, opening)
     })?;
     reply.integer(is_new.into());
@@ -121,7 +121,7 @@ fn set(
             return Err(CommandError::Syntax);
         }
     }
-    call::run(context, name, |books, update| {
+    store::run(context, name, |books, update| {
         terms::set(books, update, setting)
     })?;
     reply.ok();

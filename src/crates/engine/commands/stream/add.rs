@@ -18,7 +18,7 @@ use crate::context::WriteContext;
 use crate::error::{CommandError, StreamError};
 use crate::execute::Handler;
 use crate::keyspace::{Key, Part};
-use crate::ledger::volume;
+use crate::ledger::volumes;
 use crate::notify::NotifyClasses;
 use crate::values::encodings::Encodings;
 use crate::values::stream::StreamValue;
@@ -205,7 +205,7 @@ fn log(
     length: Option<u64>,
     fields: &[&[u8]],
 ) {
-    let (id, mut text) = (ids::text(id), DecimalBuffer::new());
+    let (id, mut text) = (id.text(), DecimalBuffer::new());
     let mut command: SmallVec<&[u8], 16> = SmallVec::from([b"XADD", key.bytes]);
     if let Some(length) = length {
         command.extend_from_slice_copy(&[b"MAXLEN", b"=", text.format(counter(length))]);
@@ -231,7 +231,7 @@ fn xtrim(
     let trimming = trimming.ok_or(CommandError::TrimMissing)?;
     let is_held = trimming.heeds_groups() && context.awaits_group(key.bytes);
     // A journal with volumes keeps all that they lack. Only a copy of a ledger has other entries.
-    let closed = volume::closed_through(context.keyspace, context.database, key.bytes);
+    let closed = volumes::closed_through(context.keyspace, context.database, key.bytes);
     let may_trim =
         |it: &&mut StreamValue| !is_held && closed.is_none_or(|last| it.first_id() <= last);
     let found = context.get_mut::<StreamValue>(key)?.filter(may_trim);

@@ -6,7 +6,7 @@ use holdfast_formats::rdb::StreamId;
 use holdfast_resp::Reply;
 use smallvec::SmallVec;
 
-use super::{counter, ids};
+use super::counter;
 use crate::context::{Caller, WriteContext};
 use crate::error::CommandError;
 use crate::keyspace::Key;
@@ -158,7 +158,7 @@ pub(super) fn log_pending(
     entries: &[(StreamId, Pending)],
     last_id: StreamId,
 ) {
-    let tail: &[&[u8]] = &[b"FORCE", b"JUSTID", b"LASTID", &ids::text(last_id)];
+    let tail: &[&[u8]] = &[b"FORCE", b"JUSTID", b"LASTID", &last_id.text()];
     log_claims(context, place, consumer, entries, tail);
 }
 
@@ -182,7 +182,7 @@ fn log_claims(
 ) {
     for (id, pending) in entries {
         let (mut time, mut deliveries) = (DecimalBuffer::new(), DecimalBuffer::new());
-        let id = ids::text(*id);
+        let id = id.text();
         let mut command: SmallVec<&[u8], 14> = SmallVec::from([
             b"XCLAIM",
             place.key.bytes,
@@ -202,7 +202,7 @@ fn log_claims(
 
 /// Logs a group's read position as XGROUP SETID.
 pub(super) fn log_position(context: &mut WriteContext<'_>, place: Place<'_>, position: Position) {
-    let (last_id, mut read) = (ids::text(position.last_id), DecimalBuffer::new());
+    let (last_id, mut read) = (position.last_id.text(), DecimalBuffer::new());
     let read = read.format(position.entries_read.map_or(-1, counter));
     context.log(&[
         b"XGROUP",
@@ -277,7 +277,7 @@ pub(super) fn log_trimmed(context: &mut WriteContext<'_>, key: Key<'_>, gone: &[
 }
 
 fn log_ids(context: &mut WriteContext<'_>, head: &[&[u8]], ids: &[StreamId], tail: &[&[u8]]) {
-    let texts: Vec<_> = ids.iter().map(|&id| ids::text(id)).collect();
+    let texts: Vec<_> = ids.iter().map(|&id| id.text()).collect();
     let mut command = head.to_vec();
     command.extend(texts.iter().map(SmallVec::as_slice));
     command.extend(tail);

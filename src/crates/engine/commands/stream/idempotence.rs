@@ -274,7 +274,7 @@ pub(super) fn record(
         .idempotence_mut()
         .record(producer, id, entry);
     context.changed_beside(key);
-    context.log(&[b"XIDMPRECORD", key.bytes, producer, id, &ids::text(entry)]);
+    context.log(&[b"XIDMPRECORD", key.bytes, producer, id, &entry.text()]);
 }
 
 fn xidmprecord(

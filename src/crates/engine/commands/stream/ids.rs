@@ -1,8 +1,7 @@
 //! Parses stream ids: complete ids, ids without a sequence number, and range bounds.
 
 use holdfast_formats::rdb::StreamId;
-use holdfast_resp::{DecimalText, Reply};
-use smallvec::SmallVec;
+use holdfast_resp::Reply;
 
 use crate::command::Argument;
 use crate::error::CommandError;
@@ -158,18 +157,7 @@ pub(super) fn parse_or_edge(text: &[u8], sequence: u64) -> Result<StreamId, Comm
 
 /// Writes an id.
 pub(crate) fn write(reply: &mut Reply, id: StreamId) {
-    reply.bulk(&text(id));
-}
-
-/// An id as clients and effects have it. `Display` would cost a sixth of an XADD.
-pub(crate) fn text(id: StreamId) -> SmallVec<u8, 40> {
-    let (Ok(ms), Ok(sequence)) = (i64::try_from(id.ms), i64::try_from(id.sequence)) else {
-        return id.to_string().into_bytes().into();
-    };
-    let mut text = SmallVec::from(DecimalText::new().format(ms));
-    text.push(b'-');
-    text.extend_from_slice_copy(DecimalText::new().format(sequence));
-    text
+    reply.bulk(&id.text());
 }
 
 #[cfg(test)]
@@ -225,7 +213,7 @@ mod tests {
         for &ms in &parts {
             for &sequence in &parts {
                 let id = StreamId { ms, sequence };
-                assert_eq!(&text(id)[..], id.to_string().as_bytes());
+                assert_eq!(&id.text()[..], id.to_string().as_bytes());
             }
         }
     }

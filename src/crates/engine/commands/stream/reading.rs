@@ -201,7 +201,7 @@ impl<'a> Wanted<'a> {
         let first_id = command.len() - self.after.len();
         for (word, id) in command.iter_mut().skip(first_id).zip(last_ids) {
             if matches!(&**word, b"$" | b"+") {
-                *word = ids::text(*id).into_boxed_slice();
+                *word = id.text().into_boxed_slice();
             }
         }
         context.block(Block {

@@ -1,4 +1,4 @@
-//! `Reader`: all entries of a ledger at one moment, for a thread that may read files.
+//! `EntryReader`: all entries of a ledger at one moment, for a thread that may read files.
 
 use std::sync::Arc;
 use std::{fmt, io};
@@ -8,15 +8,14 @@ use thiserror::Error;
 use zstd::bulk::Decompressor;
 
 use super::search::{Hits, Search};
-use super::{BLOCK_BYTES, History, block_of};
-use crate::context::{Caller, ReadContext};
-use crate::error::{CommandError, LedgerError};
-use crate::keyspace::{DatabaseIndex, Keyspace};
-use crate::ledger::books::{Books, EDITED, broken};
-use crate::ledger::journal::{BlockWriter, Stored};
-use crate::ledger::keys::Part;
-use crate::ledger::volume::{self, Contents, Files, Unwritten, Volume, VolumeFile, VolumeName};
-use crate::values::stream::StreamValue;
+use super::{AllEntries, BLOCK_BYTES, block_of};
+use crate::books::source::Journal;
+use crate::books::unwritten::{Contents, Unwritten};
+use crate::books::{Books, EDITED, broken};
+use crate::error::LedgerError;
+use crate::format::journal::{BlockWriter, Stored};
+use crate::format::part::Part;
+use crate::format::volume::{self, Files, Volume, VolumeFile, VolumeName};
 
 /// A volume is missing or damaged.
 #[derive(Debug, Error)]
@@ -29,17 +28,17 @@ pub struct ReadError {
 }
 
 /// It shares the journal's memory, and sees no later change.
-pub struct Reader {
+pub struct EntryReader {
     /// The last entry, and its check.
     pub(super) end: (StreamId, u64),
     missing_count: u64,
-    journal: StreamValue,
+    journal: Box<dyn Journal>,
     volumes: Vec<Volume>,
     unwritten: Vec<Arc<Unwritten>>,
     decompressor: Decompressor<'static>,
 }
 
-impl fmt::Debug for Reader {
+impl fmt::Debug for EntryReader {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.end.fmt(formatter)
     }
@@ -47,39 +46,24 @@ impl fmt::Debug for Reader {
 
 /// The entries of a volume.
 enum Source<'a> {
-    Closed(&'a StreamValue),
+    Closed(&'a dyn Journal),
     File(VolumeFile<'a>),
 }
 
-impl Reader {
+impl EntryReader {
     /// The entries of a ledger.
     ///
     /// # Errors
-    /// There is no such ledger, or it is broken.
-    pub fn of(
-        keyspace: &Keyspace,
-        database: DatabaseIndex,
-        ledger: &[u8],
-    ) -> Result<Self, CommandError> {
-        let context = ReadContext {
-            keyspace,
-            database,
-            caller: Caller::default(),
-        };
-        Ok(Self::of_books(&Books::open(&context, ledger)?)?)
-    }
-
-    pub(super) fn of_books(books: &Books<'_>) -> Result<Self, LedgerError> {
-        let history = History::of(books)?;
-        let volumes = (0..history.volumes.len()).map(|at| history.volumes.get(at));
+    /// The ledger is broken.
+    pub fn of(books: &Books<'_>) -> Result<Self, LedgerError> {
+        let entries = AllEntries::of(books)?;
+        let volumes = entries.volumes().collect::<Option<_>>();
         Ok(Self {
             end: (books.head.journal.last, books.head.journal.check),
-            missing_count: history.missing_count(),
-            journal: history.journal.entries_alone(),
-            volumes: volumes
-                .collect::<Option<_>>()
-                .ok_or_else(|| broken(Part::Volumes, EDITED))?,
-            unwritten: books.keyspace.volumes.all().cloned().collect(),
+            missing_count: entries.missing_count(),
+            journal: entries.journal.share(),
+            volumes: volumes.ok_or_else(|| broken(Part::Volumes, EDITED))?,
+            unwritten: books.environment.unwritten.all().cloned().collect(),
             decompressor: Decompressor::default(),
         })
     }
@@ -101,7 +85,7 @@ impl Reader {
     ) -> Result<Vec<u8>, ReadError> {
         let at = self.volumes.partition_point(|it| it.last <= after);
         if at == self.volumes.len() {
-            return Ok(block_of(&self.journal, after));
+            return Ok(block_of(&*self.journal, after));
         }
         self.read(at, files, |source, decompressor| {
             let file = match source {
@@ -125,10 +109,10 @@ impl Reader {
         id: StreamId,
         files: &dyn Files,
     ) -> Result<Option<Stored<'static>>, ReadError> {
-        let get = |entries: &StreamValue| entries.get(id).map(|it| Stored::of(&it).into_owned());
+        let get = |entries: &dyn Journal| entries.entry(id).map(Stored::into_owned);
         let at = self.volumes.partition_point(|it| it.last < id);
         if self.volumes.get(at).is_none_or(|it| id < it.first) {
-            return Ok(get(&self.journal));
+            return Ok(get(&*self.journal));
         }
         self.read(at, files, |source, decompressor| match source {
             Source::Closed(entries) => Ok(get(entries)),
@@ -147,7 +131,7 @@ impl Reader {
         files: &dyn Files,
     ) -> Result<Vec<Stored<'static>>, ReadError> {
         let mut hits = Hits::of(search);
-        hits.scan(&self.journal, StreamId::MIN);
+        hits.scan(&*self.journal, StreamId::MIN);
         for at in (0..self.volumes.partition_point(|it| it.first <= search.last())).rev() {
             if hits.is_complete() {
                 break;
@@ -173,7 +157,7 @@ impl Reader {
         let open = |bytes| VolumeFile::open(bytes, Some(name)).map(Source::File);
         let unwritten = self.unwritten.iter().find(|it| it.volume == volume);
         let source = match unwritten.map(|it| &it.contents) {
-            Some(Contents::Closed(entries)) => Ok(Source::Closed(entries)),
+            Some(Contents::Closed(entries)) => Ok(Source::Closed(&**entries)),
             Some(Contents::Received(bytes)) => open(volume::in_memory(bytes)),
             None => files.open(name).and_then(open),
         };

@@ -1,17 +1,18 @@
 //! `Recall`: what one command or transaction asks of the volumes, and what has been read for it.
 
+use std::cell::RefCell;
 use std::collections::BTreeMap;
 
 use holdfast_formats::rdb::StreamId;
 
-use super::reader::{ReadError, Reader};
+use super::reader::{EntryReader, ReadError};
 use super::search::Search;
+use crate::books::Books;
+use crate::books::statement::{Query, Trace};
+use crate::books::unwritten::Pin;
 use crate::error::LedgerError;
-use crate::keyspace::Keyspace;
-use crate::ledger::books::Books;
-use crate::ledger::journal::Stored;
-use crate::ledger::statement::{Query, Trace};
-use crate::ledger::volume::{Files, Pin, VolumeName};
+use crate::format::journal::Stored;
+use crate::format::volume::{Files, VolumeName};
 
 /// What one command or transaction may have read.
 const BYTES_MAX: usize = 64 << 20;
@@ -21,14 +22,14 @@ const BYTES_MAX: usize = 64 << 20;
 pub struct Recall {
     is_asking: bool,
     /// For each ledger.
-    questions: Vec<(Reader, Vec<Question>)>,
+    questions: Vec<(EntryReader, Vec<Question>)>,
     pub(super) findings: Vec<Findings>,
     bytes: usize,
     pin: Option<Pin>,
 }
 
 #[derive(Debug)]
-pub(in crate::ledger) enum Question {
+pub(crate) enum Question {
     Entry(StreamId),
     Search(Search),
     /// The entries that a past balance reads.
@@ -55,13 +56,10 @@ pub(super) struct Findings {
 
 impl Recall {
     /// Runs `rehearse`, and notes a question for each entry that it misses.
-    pub(crate) fn prepare(keyspace: &Keyspace, rehearse: impl FnOnce()) {
-        keyspace.ledger_recall.borrow_mut().is_asking = true;
+    pub fn prepare(recall: &RefCell<Self>, rehearse: impl FnOnce()) {
+        recall.borrow_mut().is_asking = true;
         rehearse();
-        keyspace.ledger_recall.borrow_mut().is_asking = false;
-        // No command is running, so the next one would remove what has expired.
-        drop(keyspace.observed.take_unseen());
-        drop(keyspace.observed.take_due_fields());
+        recall.borrow_mut().is_asking = false;
     }
 
     /// Whether the command must wait for [`Self::read`], and then be prepared again.
@@ -103,8 +101,9 @@ impl Recall {
         if let Some((_, questions)) = self.questions.iter_mut().find(|it| it.0.end == end) {
             return questions.push(question());
         }
-        self.pin.get_or_insert_with(|| books.keyspace.volumes.pin());
-        let reader = Reader::of_books(books).map(|it| (it, vec![question()]));
+        self.pin
+            .get_or_insert_with(|| books.environment.unwritten.pin());
+        let reader = EntryReader::of(books).map(|it| (it, vec![question()]));
         self.questions.extend(reader);
     }
 }
@@ -113,7 +112,7 @@ impl Findings {
     fn answer(
         &mut self,
         question: Question,
-        reader: &mut Reader,
+        reader: &mut EntryReader,
         files: &dyn Files,
     ) -> Result<(), ReadError> {
         let mut failure = None;
@@ -149,7 +148,7 @@ impl Findings {
     fn entry(
         &mut self,
         id: StreamId,
-        reader: &mut Reader,
+        reader: &mut EntryReader,
         files: &dyn Files,
     ) -> Result<Option<Stored<'static>>, ReadError> {
         if let Some(known) = self.entries.get(&id) {

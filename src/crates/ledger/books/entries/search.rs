@@ -2,13 +2,12 @@
 
 use holdfast_formats::rdb::StreamId;
 
-use crate::ledger::journal::{Names, Stored};
-use crate::ledger::spelling;
-use crate::values::direction::Direction;
-use crate::values::stream::StreamValue;
+use crate::books::source::{Journal, ReadOrder};
+use crate::format::journal::{Names, Stored};
+use crate::format::spelling;
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(in crate::ledger) enum Search {
+pub(crate) enum Search {
     /// The entries of an id, the last payment against it, and its last reversal. The id is a key.
     Id(Vec<u8>),
     /// So many first entries with any spelling of a reference, from an entry back.
@@ -61,13 +60,13 @@ impl<'s> Hits<'s> {
         }
     }
 
-    /// Offers the entries of a stream back to an id.
-    pub(super) fn scan(&mut self, entries: &StreamValue, oldest: StreamId) {
-        for entry in entries.range(oldest, self.search.last(), Direction::Backward) {
+    /// Offers the entries of a journal back to an id.
+    pub(super) fn scan(&mut self, entries: &dyn Journal, oldest: StreamId) {
+        for entry in entries.entries(oldest, self.search.last(), ReadOrder::NewestFirst) {
             if self.is_complete() {
                 return;
             }
-            self.offer(Stored::of(&entry));
+            self.offer(entry);
         }
     }
 

@@ -3,14 +3,15 @@
 //! A new kind, variant or field does not compile here until it has a pattern, and that fails until
 //! a recorded fact matches it. So no pattern may stand for several variants.
 
-use super::{Derived, Fact, Occasion};
+use super::{Derived, Fact};
 use crate::error::Reason;
-use crate::ledger::codec::{Reader, Writer};
-use crate::ledger::journal::Standing;
-use crate::ledger::notes::Notes;
-use crate::ledger::order::{Booking, Kind};
-use crate::ledger::record::{Ending, Record};
-use crate::ledger::spelling::UuidText;
+use crate::format::codec::{Reader, Writer};
+use crate::format::journal::Standing;
+use crate::format::notes::Notes;
+use crate::format::occasion::Occasion;
+use crate::format::order::{Booking, Kind};
+use crate::format::record::{Ending, Record};
+use crate::format::spelling::UuidText;
 
 const RECORDINGS: [&str; 1] = [include_str!(
     "../../../../../tests/fixtures/release-0.8.0/facts.txt"

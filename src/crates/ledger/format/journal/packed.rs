@@ -7,10 +7,10 @@ use smallvec::SmallVec;
 use twox_hash::XxHash3_64;
 
 use super::{Basis, Change, Leg, Lifetime, Links, Payment, Reservation, Side, Standing, Terms};
-use crate::ledger::codec::{Reader, Writer};
-use crate::ledger::id;
-use crate::ledger::notes::Notes;
-use crate::ledger::spelling::UuidText;
+use crate::format::codec::{Reader, Writer};
+use crate::format::id::{self, Id};
+use crate::format::notes::Notes;
+use crate::format::spelling::UuidText;
 
 /// The name of the one field of a packed entry.
 pub const PACKED_FIELD: &[u8] = b"\xffLEDGER2";
@@ -29,16 +29,16 @@ pub struct Unpacked<'a> {
     pub check: u64,
 }
 
-/// Writes an entry, and returns its check.
-pub(in crate::ledger) fn pack(
+/// Writes an entry, and returns its check. The change may come with its parsed id.
+pub(crate) fn pack(
     entry: StreamId,
-    change: &Change<'_>,
+    (change, id): (&Change<'_>, Option<&Id<'_>>),
     user: Option<&[u8]>,
     previous_check: u64,
     writer: &mut Writer,
 ) -> u64 {
     let start = writer.0.len();
-    Packer { writer, entry }.change(change);
+    Packer { writer, entry, id }.change(change);
     writer.text(user.unwrap_or(NO_USER));
     let check = check_of(entry, writer, start, previous_check);
     writer.word(check);
@@ -73,19 +73,19 @@ pub(super) fn unpack<'a>(
 
 /// What an entry is found by. Ids are in the form of [`id::key_of`], and a missing name is empty.
 #[derive(Debug, Default)]
-pub(in crate::ledger) struct Names<'a> {
-    pub(in crate::ledger) id: Cow<'a, [u8]>,
+pub(crate) struct Names<'a> {
+    pub(crate) id: Cow<'a, [u8]>,
     /// It is a transfer or a hold, and so the first entry of its id.
-    pub(in crate::ledger) is_first: bool,
+    pub(crate) is_first: bool,
     /// Only a first entry is found by it.
-    pub(in crate::ledger) reference: &'a [u8],
-    pub(in crate::ledger) against: Cow<'a, [u8]>,
-    pub(in crate::ledger) original: Cow<'a, [u8]>,
+    pub(crate) reference: &'a [u8],
+    pub(crate) against: Cow<'a, [u8]>,
+    pub(crate) original: Cow<'a, [u8]>,
 }
 
 impl<'a> Names<'a> {
     /// Reads only the start of an entry. `None` if that has no id.
-    pub(in crate::ledger) fn of(bytes: &'a [u8]) -> Option<Self> {
+    pub(crate) fn of(bytes: &'a [u8]) -> Option<Self> {
         let reader = &mut Reader(bytes);
         let kind = reader.number().filter(|it| b"tchver".contains(it))?;
         let mut names = Self {
@@ -110,6 +110,7 @@ impl<'a> Names<'a> {
 struct Packer<'w> {
     writer: &'w mut Writer,
     entry: StreamId,
+    id: Option<&'w Id<'w>>,
 }
 
 impl Packer<'_> {
@@ -144,7 +145,7 @@ impl Packer<'_> {
 
     fn payment(&mut self, kind: u8, payment: &Payment<'_>) {
         self.writer.number(kind);
-        self.writer.id(payment.id);
+        self.writer.id(payment.id, self.id);
         payment.notes.write(self.writer);
         self.basis(&payment.basis);
         self.writer.number(payment.legs.len() as u64);
@@ -192,7 +193,7 @@ impl Packer<'_> {
 
     fn reservation(&mut self, kind: u8, reservation: &Reservation<'_>, notes: Option<&Notes<'_>>) {
         self.writer.number(kind);
-        self.writer.id(reservation.id);
+        self.writer.id(reservation.id, self.id);
         notes.inspect(|it| it.write(self.writer));
         self.writer.money(reservation.amount);
         self.writer.money(reservation.held);
@@ -286,7 +287,7 @@ impl<'a> Unpacker<'_, 'a> {
         let (account, units) = (self.reader.text()?, self.reader.signed()?);
         Some(Side {
             account,
-            balance: crate::ledger::Money { units, decimals },
+            balance: crate::Money { units, decimals },
             links: Links {
                 previous: self.link()?,
                 skip: self.link()?,

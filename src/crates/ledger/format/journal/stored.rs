@@ -7,9 +7,8 @@ use holdfast_formats::rdb::StreamId;
 
 use super::packed::{self, PACKED_FIELD, Unpacked};
 use super::{Change, Words, user_of};
-use crate::ledger::codec::{Reader, Writer};
-use crate::number::parse_i64;
-use crate::values::stream::Entry;
+use crate::format::codec::{Reader, Writer};
+use holdfast_formats::parse_i64;
 
 /// Starts an entry that no ledger has written. Plain commands could add one in release 0.7.0.
 const FOREIGN: u8 = b'?';
@@ -24,15 +23,19 @@ pub struct Stored<'a> {
 }
 
 impl<'a> Stored<'a> {
-    /// An entry of a journal, in either form.
-    pub(in crate::ledger) fn of(entry: &Entry<'a>) -> Self {
-        if let Some((Element::Text(PACKED_FIELD), Element::Text(value))) = entry.pairs().next() {
-            let (id, bytes) = (entry.id, value.into());
+    /// An entry of a journal, in either form, from its names and values.
+    #[inline]
+    pub fn of_pairs(id: StreamId, pairs: impl Iterator<Item = (Element<'a>, Element<'a>)>) -> Self {
+        let mut pairs = pairs.peekable();
+        if let Some(&(Element::Text(PACKED_FIELD), Element::Text(value))) = pairs.peek() {
+            let bytes = value.into();
             return Self { id, bytes };
         }
-        let elements = entry.pairs().flat_map(<[_; 2]>::from);
-        let words: Vec<_> = elements.map(Element::to_vec).collect();
-        Self::of_words(entry.id, &words)
+        let words: Vec<_> = pairs
+            .flat_map(<[_; 2]>::from)
+            .map(Element::to_vec)
+            .collect();
+        Self::of_words(id, &words)
     }
 
     /// Packs an entry that is given as its names and values. It keeps the check that it states.
@@ -40,7 +43,7 @@ impl<'a> Stored<'a> {
     pub fn of_words(id: StreamId, words: &[impl AsRef<[u8]>]) -> Self {
         let mut writer = Writer::default();
         if let Some(change) = Change::parse(id, words) {
-            packed::pack(id, &change, user_of(words), 0, &mut writer);
+            packed::pack(id, (&change, None), user_of(words), 0, &mut writer);
             writer.0.truncate(writer.0.len() - size_of::<u64>());
         } else {
             writer.number(FOREIGN);
@@ -86,23 +89,23 @@ impl<'a> Stored<'a> {
 
 /// Collects entries with rising ids into a block. Each has its time as the distance from the one before.
 #[derive(Debug, Default)]
-pub(in crate::ledger) struct BlockWriter {
+pub(crate) struct BlockWriter {
     writer: Writer,
     last_ms: u64,
 }
 
 impl BlockWriter {
-    pub(in crate::ledger) fn push(&mut self, entry: &Stored<'_>) {
+    pub(crate) fn push(&mut self, entry: &Stored<'_>) {
         let ms = entry.id.ms - std::mem::replace(&mut self.last_ms, entry.id.ms);
         self.writer.entry(StreamId { ms, ..entry.id });
         self.writer.text(&entry.bytes);
     }
 
-    pub(in crate::ledger) const fn len(&self) -> usize {
+    pub(crate) const fn len(&self) -> usize {
         self.writer.0.len()
     }
 
-    pub(in crate::ledger) fn finish(self) -> Vec<u8> {
+    pub(crate) fn finish(self) -> Vec<u8> {
         self.writer.0
     }
 }

@@ -10,11 +10,10 @@ use twox_hash::XxHash3_64;
 use super::{
     Basis, Change, Leg, Lifetime, Links, Payment, Reservation, Side, Standing, Terms, UNLIMITED,
 };
-use crate::commands::stream::ids;
-use crate::ledger::amount::Money;
-use crate::ledger::date::Date;
-use crate::ledger::notes::Notes;
-use crate::number::{DecimalBuffer, parse_i64};
+use crate::format::amount::Money;
+use crate::format::date::Date;
+use crate::format::notes::Notes;
+use holdfast_formats::{DecimalBuffer, parse_i64};
 
 /// The fields of a leg. From the second leg on, `.2` and so on follows each name.
 const LEG_FIELDS: [&str; 8] = [
@@ -65,7 +64,7 @@ impl Links {
                 text.push(b' ');
             }
             let ms = entry.ms.wrapping_sub(link.ms);
-            text.extend_from_slice_copy(&ids::text(StreamId { ms, ..link }));
+            text.extend_from_slice_copy(&StreamId { ms, ..link }.text());
         }
         text
     }
@@ -74,7 +73,7 @@ impl Links {
         let mut links = [None; 2];
         let words = text.split(|&byte| byte == b' ').filter(|it| !it.is_empty());
         for (link, word) in links.iter_mut().zip(words) {
-            let relative = ids::parse(word, 0).ok()?;
+            let relative = StreamId::parse(word)?;
             let ms = entry.ms.checked_sub(relative.ms)?;
             *link = Some(Some(StreamId { ms, ..relative }).filter(|&it| it < entry)?);
         }
@@ -90,7 +89,7 @@ pub struct Words(Vec<u8>);
 impl Words {
     fn new(entry: StreamId) -> Self {
         let mut words = Self(Vec::with_capacity(512));
-        words.push(&ids::text(entry));
+        words.push(&entry.text());
         words
     }
 

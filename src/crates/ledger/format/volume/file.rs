@@ -11,9 +11,9 @@ use twox_hash::XxHash3_64;
 use zstd::bulk::{Compressor, Decompressor};
 
 use super::{Volume, VolumeName};
-use crate::ledger::codec::{Reader, Writer};
-use crate::ledger::journal::{BlockWriter, Names, Stored, entries_in};
-use crate::ledger::spelling;
+use crate::format::codec::{Reader, Writer};
+use crate::format::journal::{BlockWriter, Names, Stored, entries_in};
+use crate::format::spelling;
 
 const MAGIC: &[u8; 8] = b"HFVOLUM\x01";
 /// The magic number, the volume, and the numbers of entry pages and of index pages.
@@ -195,7 +195,7 @@ impl VolumeName {
 /// Fills a buffer from an offset of a file.
 pub type Bytes<'a> = Box<dyn Fn(&mut [u8], u64) -> io::Result<()> + 'a>;
 
-/// The files of volumes. The engine opens none itself.
+/// The files of volumes. This crate opens none itself.
 pub trait Files {
     /// Opens one.
     ///
@@ -204,7 +204,9 @@ pub trait Files {
     fn open(&self, name: VolumeName) -> io::Result<Bytes<'_>>;
 }
 
-pub(crate) fn in_memory(file: &[u8]) -> Bytes<'_> {
+/// A file that is in memory.
+#[must_use]
+pub fn in_memory(file: &[u8]) -> Bytes<'_> {
     Box::new(|buffer, offset| {
         let mut rest = file.get(offset as usize..).unwrap_or_default();
         io::Read::read_exact(&mut rest, buffer)
@@ -212,16 +214,16 @@ pub(crate) fn in_memory(file: &[u8]) -> Bytes<'_> {
 }
 
 /// An open volume. It never trusts its bytes.
-pub(in crate::ledger) struct VolumeFile<'a> {
+pub(crate) struct VolumeFile<'a> {
     bytes: Bytes<'a>,
     header: [u8; HEADER_BYTES],
     volume: Volume,
-    pub(in crate::ledger) entry_pages_count: u64,
+    pub(crate) entry_pages_count: u64,
     index_pages_count: u64,
 }
 
 impl<'a> VolumeFile<'a> {
-    pub(in crate::ledger) fn open(bytes: Bytes<'a>, name: Option<VolumeName>) -> io::Result<Self> {
+    pub(crate) fn open(bytes: Bytes<'a>, name: Option<VolumeName>) -> io::Result<Self> {
         let mut header = [0; HEADER_BYTES];
         bytes(&mut header, 0)?;
         let parse = || {
@@ -247,7 +249,7 @@ impl<'a> VolumeFile<'a> {
     }
 
     /// The entry page whose range has an id, or the first one.
-    pub(in crate::ledger) fn page_of(&self, id: StreamId) -> io::Result<u64> {
+    pub(crate) fn page_of(&self, id: StreamId) -> io::Result<u64> {
         let (mut low, mut high) = (0, self.entry_pages_count);
         while high - low > 1 {
             let middle = low.midpoint(high);
@@ -261,7 +263,7 @@ impl<'a> VolumeFile<'a> {
     }
 
     /// The entry pages that may have one of some ids or references, in rising order.
-    pub(in crate::ledger) fn pages_with(&self, names: &[Vec<u8>]) -> io::Result<Vec<u64>> {
+    pub(crate) fn pages_with(&self, names: &[Vec<u8>]) -> io::Result<Vec<u64>> {
         let mut pages = Vec::new();
         for name in names {
             pages.extend(self.pages_with_hash(hash_of(name))?);
@@ -286,7 +288,7 @@ impl<'a> VolumeFile<'a> {
     }
 
     /// Calls `read` with the entries of an entry page.
-    pub(in crate::ledger) fn read_page<T>(
+    pub(crate) fn read_page<T>(
         &self,
         number: u64,
         decompressor: &mut Decompressor<'_>,

@@ -326,7 +326,7 @@ pub(crate) fn is_flush(name: &[u8]) -> bool {
 #[must_use]
 pub(crate) fn reads_any_key(name: &[u8]) -> bool {
     // A log has only these effects, which stay within their ledger. A file from elsewhere may have any LEDGER command.
-    let is_of_ledger = ![ledger::EFFECT, ledger::volume::COMMAND].contains(&name)
+    let is_of_ledger = ![ledger::EFFECT, holdfast_ledger::volume::COMMAND].contains(&name)
         && spec(&[name]).is_some_and(|it| it.rules().reach == Reach::Ledger);
     is_script_call(name) || name.eq_ignore_ascii_case(b"sort") || is_of_ledger
 }
@@ -438,7 +438,7 @@ pub(crate) fn changed_keys<'w>(words: &[&'w [u8]]) -> Vec<&'w [u8]> {
 
 /// Whether this is the effect of a ledger that may have a wanted key. It names only the head.
 pub(crate) fn books_into(words: &[&[u8]], is_wanted: impl Fn(&[u8]) -> bool) -> bool {
-    let ([ledger::EFFECT, name, _] | [ledger::volume::COMMAND, name, ..]) = *words else {
+    let ([ledger::EFFECT, name, _] | [holdfast_ledger::volume::COMMAND, name, ..]) = *words else {
         return false;
     };
     ledger::keys_of(name).is_some_and(|keys| keys.iter().any(|key| is_wanted(key)))
@@ -447,11 +447,18 @@ pub(crate) fn books_into(words: &[&[u8]], is_wanted: impl Fn(&[u8]) -> bool) -> 
 /// Calls `show` with an effect as it is shown: the binary fact of a ledger becomes words, and a volume its size.
 pub(crate) fn readable<T>(words: &[&[u8]], show: impl FnOnce(&[&[u8]]) -> T) -> T {
     match *words {
-        [effect @ ledger::EFFECT, name, fact] if let Some(fact) = ledger::words_of_fact(fact) => {
+        [effect @ ledger::EFFECT, name, fact]
+            if let Some(fact) = holdfast_ledger::words_of_fact(fact) =>
+        {
             let fact = fact.iter().map(Vec::as_slice);
             show(&[effect, name].into_iter().chain(fact).collect::<Vec<_>>())
         }
-        [effect @ ledger::volume::COMMAND, name, file, ref rest @ ..] => {
+        [
+            effect @ holdfast_ledger::volume::COMMAND,
+            name,
+            file,
+            ref rest @ ..,
+        ] => {
             let size = format!("({} bytes)", file.len());
             show(&[&[effect, name, size.as_bytes()], rest].concat())
         }

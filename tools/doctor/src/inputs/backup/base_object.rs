@@ -7,8 +7,8 @@ use std::fs::File;
 use std::io::{self, Read, Seek as _, Write};
 use std::path::Path;
 
-use holdfast_engine::ledger::volume::VolumeName;
 use holdfast_formats::crc64;
+use holdfast_ledger::volume::VolumeName;
 use holdfast_metadata::SnapshotPosition;
 use holdfast_wal::archive::Base;
 

@@ -7,8 +7,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
-use holdfast_engine::ledger::volume::VolumeName;
 use holdfast_engine::level::NewerFormat;
+use holdfast_ledger::volume::VolumeName;
 use holdfast_wal::Entry;
 use holdfast_wal::archive::Base;
 use serde::{Deserialize, Serialize};

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::path::Path;
 
-use holdfast_engine::ledger::volume::{self, VolumeName};
+use holdfast_ledger::volume::{self, VolumeName};
 use holdfast_metadata::Folder;
 
 use super::{folder_beside, listed_by_keys, named_by_snapshot};

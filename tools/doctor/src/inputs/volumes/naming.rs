@@ -5,9 +5,9 @@ use std::io::{self, BufReader, Read};
 use std::path::Path;
 
 use holdfast_engine::ledger::is_volume_list;
-use holdfast_engine::ledger::volume::{SNAPSHOT_FIELD, VolumeName, names_in_field};
 use holdfast_formats::FormatError;
 use holdfast_formats::rdb::{RdbReader, Record};
+use holdfast_ledger::volume::{SNAPSHOT_FIELD, VolumeName, names_in_field};
 
 use crate::base::error::DoctorError;
 use crate::base::progress::Interrupt;

@@ -3,7 +3,8 @@
 use std::fs;
 use std::sync::{Arc, OnceLock};
 
-use holdfast_engine::ledger::volume::{UnwrittenVolumes, VolumeName};
+use holdfast_ledger::UnwrittenVolumes;
+use holdfast_ledger::volume::VolumeName;
 use holdfast_metadata::Folder;
 use tempfile::TempDir;
 

@@ -16,8 +16,8 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use holdfast_engine::ledger::volume::VolumeName;
 use holdfast_files::Addresses;
+use holdfast_ledger::volume::VolumeName;
 use holdfast_wal::archive::Base;
 
 use super::volumes::Copied;

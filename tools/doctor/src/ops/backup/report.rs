@@ -4,7 +4,7 @@ use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use holdfast_engine::ledger::volume::VolumeName;
+use holdfast_ledger::volume::VolumeName;
 use serde::Serialize;
 
 use super::BackupOptions;

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
-use holdfast_engine::ledger::volume::VolumeName;
+use holdfast_ledger::volume::VolumeName;
 use holdfast_wal::archive::Base;
 
 use super::agreement::{self, Agreement};

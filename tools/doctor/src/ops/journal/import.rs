@@ -3,9 +3,9 @@
 //! Each entry's check covers all earlier ones, so the ledger's oldest entry vouches for the archive. The
 //! volumes go in newest first, and the ledger has no gap at any time. A new run begins where it ends now.
 
-use holdfast_engine::ledger::journal::{Stored, entries_in};
-use holdfast_engine::ledger::volume::{self, Builder, Volume};
 use holdfast_formats::rdb::StreamId;
+use holdfast_ledger::journal::{Stored, entries_in};
+use holdfast_ledger::volume::{self, Builder, Volume};
 
 use super::client::Client;
 use super::error::JournalError;

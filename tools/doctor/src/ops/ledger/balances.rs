@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 
 use foldhash::HashMap;
-use holdfast_engine::ledger::Money;
-use holdfast_engine::ledger::journal::Change;
 use holdfast_formats::rdb::StreamId;
+use holdfast_ledger::Money;
+use holdfast_ledger::journal::Change;
 
 use super::Ledger;
 use super::table::{Cell, Column, Kind, Output, Table};

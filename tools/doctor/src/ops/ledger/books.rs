@@ -6,11 +6,9 @@
 use std::collections::BTreeMap;
 
 use foldhash::HashMap;
-use holdfast_engine::ledger::Money;
-use holdfast_engine::ledger::journal::{
-    Basis, Change, Leg, Payment, Reservation, Side, Standing, Terms,
-};
 use holdfast_formats::rdb::StreamId;
+use holdfast_ledger::Money;
+use holdfast_ledger::journal::{Basis, Change, Leg, Payment, Reservation, Side, Standing, Terms};
 
 use super::findings::Findings;
 use super::reversals::Reversals;

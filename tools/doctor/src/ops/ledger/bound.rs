@@ -1,8 +1,8 @@
 //! `Bound`: an end of a period. After a clock was set back, an entry's id no longer starts
 //! with its time, so a time is placed by the steps of the clock that the ledger's head lists.
 
-use holdfast_engine::ledger::Moment;
 use holdfast_formats::rdb::StreamId;
+use holdfast_ledger::Moment;
 
 use super::source::Source;
 use crate::ops::journal::error::JournalError;

@@ -1,7 +1,7 @@
 //! `Checksums`: follows the chain of a journal's checks, which a lost, doubled or changed entry breaks.
 
-use holdfast_engine::ledger::journal::{Stored, Unpacked};
 use holdfast_formats::rdb::StreamId;
+use holdfast_ledger::journal::{Stored, Unpacked};
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) struct Checksums {

@@ -5,8 +5,8 @@
 
 use std::ops::ControlFlow;
 
-use holdfast_engine::ledger::journal::{Stored, Unpacked, entries_in};
 use holdfast_formats::rdb::StreamId;
+use holdfast_ledger::journal::{Stored, Unpacked, entries_in};
 
 use super::BROKEN;
 use super::checksums::Checksums;

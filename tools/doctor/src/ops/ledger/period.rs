@@ -4,9 +4,9 @@
 
 use std::ops::ControlFlow;
 
-use holdfast_engine::ledger::journal::Unpacked;
-use holdfast_engine::ledger::time_of;
 use holdfast_formats::rdb::StreamId;
+use holdfast_ledger::journal::Unpacked;
+use holdfast_ledger::time_of;
 
 use super::Ledger;
 use super::bound::Bound;

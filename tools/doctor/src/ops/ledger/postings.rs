@@ -1,8 +1,8 @@
 //! `ledger statement` and `ledger export`: a row for each posting, which is one side of a leg. Oldest first.
 
-use holdfast_engine::ledger::journal::{Leg, Side};
-use holdfast_engine::ledger::{Money, time_of};
 use holdfast_formats::rdb::StreamId;
+use holdfast_ledger::journal::{Leg, Side};
+use holdfast_ledger::{Money, time_of};
 
 use super::Ledger;
 use super::bound::time_in;

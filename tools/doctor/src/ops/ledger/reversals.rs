@@ -4,9 +4,9 @@
 //! second pass over the entries compares the sums with their originals.
 
 use foldhash::HashMap;
-use holdfast_engine::ledger::Money;
-use holdfast_engine::ledger::journal::{Basis, Leg, Payment};
 use holdfast_formats::rdb::StreamId;
+use holdfast_ledger::Money;
+use holdfast_ledger::journal::{Basis, Leg, Payment};
 
 use crate::base::report::Printable;
 

@@ -6,8 +6,8 @@ use std::io::{self, Write};
 use std::path::Path;
 
 use clap::ValueEnum;
-use holdfast_engine::ledger::{Date, Money};
 use holdfast_formats::rdb::StreamId;
+use holdfast_ledger::{Date, Money};
 
 use self::parquet::ParquetFile;
 use crate::base::clock::utc_text;

@@ -1,10 +1,10 @@
 //! The journal, statements and past balances.
 
 use super::{Harness, START_MS, old_wallet, wallet};
-use crate::ledger::journal::{self, Change};
 use crate::ledger::journal_key;
 use crate::value::ValueRef;
 use crate::values::direction::Direction;
+use holdfast_ledger::journal::{self, Change};
 
 /// `bob` gets 1, 2, 3 and so on in one transfer for every ten milliseconds, with two legs each.
 fn with_payments(count: i64) -> Harness {

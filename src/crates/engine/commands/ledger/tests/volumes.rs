@@ -9,10 +9,12 @@ use super::values::{MIXED, all_spellings, old_level_wallet};
 use super::{Harness, START_MS, old_wallet, uuid, wallet};
 use crate::commands::ledger::{prepare, prepare_queued};
 use crate::commands::random_tests::Random;
-use crate::ledger::history::{Reader, Recall};
-use crate::ledger::journal::{Stored, entries_in};
-use crate::ledger::volume::{self, Builder, Bytes, Files, Volume, VolumeName};
-use crate::ledger::{Summary, is_upkeep_due};
+use crate::ledger::volumes;
+use crate::ledger::{inspect, is_upkeep_due};
+use holdfast_ledger::Summary;
+use holdfast_ledger::journal::{Stored, entries_in};
+use holdfast_ledger::volume::{self, Builder, Bytes, Files, Volume, VolumeName};
+use holdfast_ledger::{EntryReader, Recall};
 
 const JOURNAL: &str = "hf-ledger:{w}:journal";
 /// Long enough to forget an id.
@@ -21,13 +23,16 @@ const MINUTE_MS: i64 = 60_000;
 /// Does what a server does for a ledger with a tiny journal and a short memory.
 struct Node {
     harness: Harness,
-    files: BTreeMap<VolumeName, Vec<u8>>,
+    files: Folder,
 }
 
-impl Files for BTreeMap<VolumeName, Vec<u8>> {
+#[derive(Default)]
+struct Folder(BTreeMap<VolumeName, Vec<u8>>);
+
+impl Files for Folder {
     fn open(&self, name: VolumeName) -> io::Result<Bytes<'_>> {
         Ok(volume::in_memory(
-            self.get(&name).ok_or(io::ErrorKind::NotFound)?,
+            self.0.get(&name).ok_or(io::ErrorKind::NotFound)?,
         ))
     }
 }
@@ -38,7 +43,7 @@ impl Node {
         (limits.journal_bytes, limits.id_ms) = (1024, 1000);
         Self {
             harness,
-            files: BTreeMap::new(),
+            files: Folder::default(),
         }
     }
 
@@ -68,7 +73,7 @@ impl Node {
                 self.harness.replica.volumes.get(&volume).unwrap().file(),
                 file
             );
-            self.files.insert(volume.name(), file.into_owned());
+            self.files.0.insert(volume.name(), file.into_owned());
             volumes.note_written(&volume);
         }
         volumes.release();
@@ -92,11 +97,23 @@ impl Node {
     }
 
     fn summary(&self) -> Summary {
-        Summary::of(&self.harness.keyspace, self.harness.database, b"w").unwrap()
+        inspect(
+            &self.harness.keyspace,
+            self.harness.database,
+            b"w",
+            Summary::of,
+        )
+        .unwrap()
     }
 
     fn entries(&self) -> Vec<Stored<'static>> {
-        let mut reader = Reader::of(&self.harness.keyspace, self.harness.database, b"w").unwrap();
+        let mut reader = inspect(
+            &self.harness.keyspace,
+            self.harness.database,
+            b"w",
+            EntryReader::of,
+        )
+        .unwrap();
         let mut all: Vec<Stored<'static>> = Vec::new();
         loop {
             let block = reader
@@ -247,13 +264,13 @@ fn no_damage_of_a_volume_gives_a_wrong_answer() {
     ];
     let right = lines.clone().map(|it| node.call(&it));
     let name = node.summary().volumes[0].name();
-    let good = node.files[&name].clone();
+    let good = node.files.0[&name].clone();
     for at in 0..good.len() {
         let mut flipped = good.clone();
         flipped[at] ^= 1 << (at % 8);
         for bytes in [&flipped, &good[..at]] {
             assert!(volume::verify(bytes).is_err(), "{at}");
-            node.files.insert(name, bytes.to_vec());
+            node.files.0.insert(name, bytes.to_vec());
             for (line, right) in lines.iter().zip(&right) {
                 let reply = node.call(line);
                 assert!(
@@ -263,7 +280,7 @@ fn no_damage_of_a_volume_gives_a_wrong_answer() {
             }
         }
     }
-    node.files.remove(&name);
+    node.files.0.remove(&name);
     assert!(
         node.call(&format!("LEDGER.VOID w {id}"))
             .starts_with("-IOERR the volume")
@@ -298,11 +315,11 @@ fn entries_stay_until_every_consumer_has_acknowledged_them() {
         "{summary:?}"
     );
     assert_eq!(
-        volume::named_by(&node.harness.keyspace).len(),
+        volumes::named_by(&node.harness.keyspace).len(),
         summary.volumes.len()
     );
     node.harness.run("LEDGER.DROP w");
-    assert_eq!(volume::named_by(&node.harness.keyspace), []);
+    assert_eq!(volumes::named_by(&node.harness.keyspace), []);
 }
 
 fn file_of(entries: &[Stored<'_>]) -> (Volume, Vec<u8>) {

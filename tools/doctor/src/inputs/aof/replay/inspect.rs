@@ -1,9 +1,10 @@
 //! Questions about a replayed state that need no copy of a value.
 
 use holdfast_engine::keyspace::Entry;
-use holdfast_engine::ledger::volume::{self, Volume, VolumeName};
+use holdfast_engine::ledger::volumes;
 use holdfast_engine::value::ValueRef;
 use holdfast_engine::{Keyspace, ledger};
+use holdfast_ledger::volume::{Volume, VolumeName};
 
 use super::Replay;
 use crate::base::clock::replay_ms;
@@ -93,7 +94,7 @@ impl Replay {
                 && list.is_some_and(|it| self.is_selected(selection, &it))
             {
                 names.extend(
-                    volume::of_ledger(&self.keyspace, database, name)
+                    volumes::of_ledger(&self.keyspace, database, name)
                         .iter()
                         .map(Volume::name),
                 );

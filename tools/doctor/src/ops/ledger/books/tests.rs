@@ -1,7 +1,7 @@
 //! No server writes an entry that breaks a rule, so these tests make their own.
 
-use holdfast_engine::ledger::Notes;
-use holdfast_engine::ledger::journal::Links;
+use holdfast_ledger::Notes;
+use holdfast_ledger::journal::Links;
 
 use super::*;
 

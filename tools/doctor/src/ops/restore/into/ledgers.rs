@@ -6,8 +6,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use holdfast_engine::hashing::hash_slot;
-use holdfast_engine::ledger::{EFFECT, owner_of, words_of_fact};
+use holdfast_engine::ledger::{EFFECT, owner_of};
 use holdfast_engine::slots::moves::Step;
+use holdfast_ledger::words_of_fact;
 use serde::Serialize;
 
 use super::restorer::{OnExisting, Restorer};

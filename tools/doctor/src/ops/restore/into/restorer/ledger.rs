@@ -6,8 +6,9 @@
 use std::hash::{BuildHasher as _, RandomState};
 
 use holdfast_engine::keyspace::DatabaseIndex;
-use holdfast_engine::ledger::volume;
+use holdfast_engine::ledger::volumes;
 use holdfast_engine::ledger::{journal_key, keys_of, later_ids_key, owner_of, staged_key};
+use holdfast_ledger::volume;
 
 use super::{
     Found, INVALID_PAYLOAD, OnExisting, PIPELINE_KEYS, Restorer, Subject, cause_of, payload,
@@ -286,7 +287,7 @@ impl Restorer<'_> {
     fn send_volumes(&mut self, ledger: Ledger<'_>) -> Result<(), String> {
         let database =
             DatabaseIndex(u32::try_from(ledger.source).expect("an engine holds the ledger"));
-        for it in volume::of_ledger(ledger.part.keyspace(), database, ledger.name) {
+        for it in volumes::of_ledger(ledger.part.keyspace(), database, ledger.name) {
             self.plan.interrupt.check().map_err(|_| "interrupted")?;
             let file = ledger
                 .volumes

@@ -1,0 +1,58 @@
+//! What a restored ledger takes over from the one that it replaces, so that no id gets a second outcome.
+
+use uuid::Uuid;
+
+use crate::booking;
+use crate::booking::update::Update;
+use crate::books::Books;
+use crate::error::LedgerError;
+use crate::format::codec::Reader;
+use crate::format::fact::Fact;
+use crate::format::generations::Times;
+use crate::format::head::Head;
+use crate::format::part::Part;
+use crate::format::record::Record;
+use crate::format::{id, spelling};
+
+/// The ranges of ids that only the replaced ledger has forgotten, if that has a head.
+#[must_use]
+pub fn forgotten_since(restored: &Books<'_>, replaced_head: &[u8]) -> Vec<Times> {
+    let head = Head::decode(replaced_head, restored.source.name());
+    let mut forgotten = head.unwrap_or_default().generations.forgotten;
+    forgotten.retain(|it| !restored.head.generations.forgotten.contains(it));
+    forgotten
+}
+
+/// Notes one of them.
+pub fn forget(books: &Books<'_>, update: &mut Update, times: Times) -> Result<(), LedgerError> {
+    booking::book(books, update, &Fact::Forget(times, None))
+}
+
+/// Whether the restored books lack an id, or still have it as a hold although that has ended.
+pub fn is_later(restored: &Books<'_>, id: &[u8], has_ended: bool) -> Result<bool, LedgerError> {
+    let record = restored.stored_record(&restored.id(id)?)?;
+    Ok(record.is_none_or(|it| has_ended && matches!(it, Record::Held(_))))
+}
+
+/// The id of a record, in a spelling that is remembered as long as the one that it was sent in.
+#[must_use]
+pub fn id_of(part: Part, field: Vec<u8>, record: &[u8]) -> Vec<u8> {
+    match part {
+        Part::Generation(_) if let Ok(uuid) = Uuid::from_slice(&field) => {
+            spelling::spell_uuid(uuid).to_vec()
+        }
+        Part::Holds
+            if let Some(Record::Held(hold)) = Reader::whole(record, Record::read)
+                && let Some(sent) = hold.spelling =>
+        {
+            sent.to_vec()
+        }
+        Part::Ids
+            if let Some(uuid) = spelling::standard_uuid(&field)
+                && id::time_in(&field).is_some() =>
+        {
+            uuid.simple().to_string().into_bytes()
+        }
+        _ => field,
+    }
+}
