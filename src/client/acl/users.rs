@@ -165,7 +165,7 @@ pub(crate) struct Users {
     is_read_ahead: bool,
     has_unlogged_definitions: bool,
     /// Whether an edit that the Raft log does not have yet defines the default user.
-    is_default_edited: bool,
+    pub(crate) is_default_edited: bool,
     pub(crate) shared_password: SharedPassword,
     /// Whether the data directory says that users exist, or is about to.
     pub(crate) has_marker_file: bool,

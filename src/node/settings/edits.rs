@@ -114,16 +114,15 @@ pub(crate) fn log_if_current(core: &mut Core, basis: &str, changes: &Changes) {
     }
 }
 
-/// Ends this start as soon as its outcome is committed, so that it runs no second time behind a command.
+/// Submits again as soon as the users have changed: another member's changes have outdated this one's, or its
+/// own are committed. They then run no second time behind a command.
 pub(crate) fn settle(core: &mut Core) {
-    if !core.clients.users().edits.is_starting() || !has_current_users(core) || !is_committed(core)
-    {
-        return;
-    }
     let version = core.group.keyspace().users.version();
-    let is_news = std::mem::replace(&mut core.settings.edits.seen_version, version) != version;
-    if is_news && own_changes(core).is_empty() {
-        complete(core);
+    if core.clients.users().edits.is_starting()
+        && is_committed(core)
+        && std::mem::replace(&mut core.settings.edits.seen_version, version) != version
+    {
+        submit(core);
     }
 }
 

@@ -58,9 +58,10 @@ fn offer(core: &Core) -> Option<LentPassword> {
     let is_lent = !core.config.passwords.is_empty()
         && !goes_through_log
         && !core.settings.provisional.has(users::NAME);
-    // The log may have replaced the option.
-    let store = core.clients.users().logged(&core.group.keyspace().users);
-    let rules = || match shared_password::is_overruled(store) {
+    // The log may have replaced the option, unless that is an edit which is about to run.
+    let table = core.clients.users();
+    let store = table.logged(&core.group.keyspace().users);
+    let rules = || match shared_password::is_overruled(store) || table.is_default_edited {
         true => shared_password::own_rules(option_of(&core.config)),
         false => own.default_rules(store, option_of(&core.config)),
     };
