@@ -3,10 +3,12 @@
 use std::collections::{HashMap, HashSet};
 
 use holdfast_engine::Keyspace;
+use holdfast_engine::command::Routing;
 use holdfast_engine::keyspace::{DatabaseIndex, Touch};
 use holdfast_wal::mutants::{Mutant, has};
 
 use crate::client::forwarding::handback::WatchedKeys;
+use crate::client::registry::Registered;
 use crate::client::session::{Session, SessionId, Watched};
 use crate::platform::rare::Rare;
 use crate::raft_group::RaftGroup;
@@ -70,6 +72,14 @@ pub(crate) fn add(group: &mut RaftGroup, session: &mut Session, key: &[u8]) {
     let since = group.replication.last_logged_seq();
     let database = session.database;
     add_since(group, session, (database, key), since);
+}
+
+/// Fails the next transaction if `command` is a WATCH that was refused. Clients do not wait for its reply,
+/// so that transaction would run unguarded. A forwarded session's own node does this.
+pub(crate) fn on_refused(group: &mut RaftGroup, session: &Session, command: &Registered) {
+    if command.rules.routing == Routing::Watches && !session.is_forwarded() {
+        group.watches.fail(session.id);
+    }
 }
 
 /// Continues a watch that began at another leader, or on another link, after batch `since`. It

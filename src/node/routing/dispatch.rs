@@ -55,6 +55,9 @@ pub(crate) fn dispatch_renamed(
         return dispatch(core, session, &original);
     };
     session.last_command = NO_COMMAND;
+    if let Found::Command(command) = Rc::clone(core.execution.registry()).find(arguments) {
+        watch::on_refused(&mut core.group, session, command);
+    }
     refuse(core, session, &Refusal::unknown_command(unknown))
 }
 
@@ -142,6 +145,7 @@ fn run_in_cluster_mode(core: &mut Core, session: &mut Session, call: &Call<'_>) 
     match checked {
         Err(error) if features::is_strict(core) => {
             session.count_rejected(call.command);
+            watch::on_refused(&mut core.group, session, call.command);
             if is_transaction {
                 session.transaction = None;
                 watch::clear(&mut core.group, session);
@@ -228,6 +232,9 @@ pub(crate) fn run_here(core: &mut Core, session: &mut Session, call: &Call<'_>) 
         return waiting::park(core, session, Wait::Lease);
     }
     call::record(core, session, call, &executed);
+    if executed.error.is_some() {
+        watch::on_refused(&mut core.group, session, call.command);
+    }
     let required_seq = if is_stale {
         hold_if_stale(core, session, reply_start, executed.required_seq)
     } else if core.group.is_stepping_down() {
@@ -327,7 +334,7 @@ fn reject(core: &mut Core, session: &mut Session, arguments: &[&[u8]], refusal: 
         session.closing = Closing::Now;
         return Flow::Stop;
     }
-    match core.execution.registry().find(arguments) {
+    match Rc::clone(core.execution.registry()).find(arguments) {
         // As in Redis, a refused EXEC answers EXECABORT even outside a transaction.
         Found::Command(command) if command.has(Flags::RUNS_TRANSACTION) => {
             session.transaction = None;
@@ -340,7 +347,10 @@ fn reject(core: &mut Core, session: &mut Session, arguments: &[&[u8]], refusal: 
         {
             session.close_after_replies();
         }
-        Found::Command(command) => route::owe_tracking_options(session, command),
+        Found::Command(command) => {
+            watch::on_refused(&mut core.group, session, command);
+            route::owe_tracking_options(session, command);
+        }
         _ => {}
     }
     refuse(core, session, &refusal)

@@ -34,6 +34,7 @@ pub(super) fn forward(core: &mut Core, session: &mut Session, call: &Call<'_>) -
             if command.has(Flags::RUNS_TRANSACTION) {
                 watch::clear(&mut core.group, session);
             }
+            watch::on_refused(&mut core.group, session, command);
         }
         return flow;
     }

@@ -105,7 +105,8 @@ def transaction(links, drawn, generator):
     queued = [_plain(generator) for _ in range(generator.random.randrange(1, 5))]
     end = ["DISCARD"] if drawn.name == "discard" else ["EXEC"]
     before = [drawn.words] if drawn.name == "watch" else [["WATCH", "string:1"]] if drawn.name == "unwatch" else []
-    if drawn.name == "unwatch":
+    # Unlike Redis, Holdfast fails the EXEC after a refused WATCH.
+    if drawn.name == "unwatch" or drawn.name == "watch" and len(drawn.words) == 1:
         before.append(["UNWATCH"])
     commands = [*before, ["MULTI"], *(each.words for each in queued), end]
     ones, twos = (link.all(commands) for link in links)

@@ -41,6 +41,7 @@ fn check_paths(client: Client) {
     expect(
         &mut client,
         &[
+            ("UNWATCH", "OK"),
             ("PING", "PONG"),
             ("PUBLISH c m", "0"),
             ("ACL DRYRUN u SENTINEL MASTERS", "OK"),

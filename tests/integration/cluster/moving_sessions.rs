@@ -36,6 +36,28 @@ fn a_watch_on_an_untouched_key_outlasts_transfers_and_a_crash() {
 }
 
 #[test]
+fn a_refused_watch_fails_the_next_exec_and_no_later_one() {
+    let hosts = cluster(&[]);
+    let user = "ACL SETUSER ann on nopass +@all ~mine";
+    expect(&mut hosts[0].client(), &[(user, "OK")]);
+    for host in &hosts {
+        let mut client = host.client();
+        expect(&mut client, &[("AUTH ann any", "OK")]);
+        for refused in ["WATCH", "WATCH mine other"] {
+            expect(&mut client, &[("WATCH mine", "OK")]);
+            assert_ne!(client.ask(refused), "OK");
+            assert_eq!([exec(&mut client), exec(&mut client)], ["nil", "[ran]"]);
+            assert_ne!(client.ask(refused), "OK");
+            expect(&mut client, &[("UNWATCH", "OK")]);
+            assert_eq!(exec(&mut client), "[ran]");
+        }
+        expect(&mut client, &[("MULTI", "OK")]);
+        assert_ne!(client.ask("WATCH mine"), "OK");
+        expect(&mut client, &[("SET mine 1", "QUEUED"), ("EXEC", "nil")]);
+    }
+}
+
+#[test]
 fn a_watch_fails_for_a_change_under_either_leader() {
     let hosts = cluster(&LONG_LEASE);
     let mut admin = hosts[0].client();

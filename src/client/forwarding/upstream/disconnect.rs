@@ -170,6 +170,9 @@ impl<H: Host> Relay<'_, H> {
             if outcome == Outcome::Abandoned {
                 Rare::BusyScriptAbandoned.note();
             }
+            if command.is_watch {
+                self.host.fail_watches(self.session.id);
+            }
             self.host.count_error(error);
             (!command.is_silent).then(|| Returned::Answered(format!("-{error}\r\n").into()))
         };

@@ -305,6 +305,7 @@ impl<H: Host> Relay<'_, H> {
     fn on_watch_reply<'r>(&mut self, reply: &'r [u8]) -> &'r [u8] {
         let Ok(since) = read_integer(reply) else {
             self.upstream.watched.on_not_executed();
+            self.host.fail_watches(self.session.id);
             return reply;
         };
         self.upstream.watched.on_accepted(since);

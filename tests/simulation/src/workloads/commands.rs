@@ -216,6 +216,8 @@ impl Commands {
             }
             // If CLIENT REPLY was refused, more replies follow.
             Some(_) if pending.request.wrapper == Wrapper::Silent => self.hang_up(number),
+            // A refused WATCH fails the next EXEC.
+            Some(_) if pending.request.has("WATCH") => self.hang_up(number),
             _ if pending.request.wrapper == Wrapper::Silent => {
                 client.pending = None;
                 self.judge.lose(id);

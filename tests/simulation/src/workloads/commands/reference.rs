@@ -257,7 +257,10 @@ fn is_refused_by_once(request: &Request) -> bool {
 fn refusals(request: &Request, session: &Session) -> impl Iterator<Item = Outcome> {
     let is_transaction = request.has("EXEC");
     let replies = [
-        (session.may_watch, Reply::Value(None)),
+        (
+            session.may_watch || request.has("WATCH"),
+            Reply::Value(None),
+        ),
         (request.has(UNFORWARDABLE), error("EXECABORT")),
     ];
     let possible = replies.into_iter().filter(move |it| is_transaction && it.0);
