@@ -196,10 +196,15 @@ impl<R: BufRead> Read for WithoutCr<R> {
 fn is_converted(path: &Path) -> io::Result<bool> {
     let verifies = |stream: Opened| {
         let mut reader = RdbReader::new(stream, None).ok()?;
-        let mut key = KeyRecord::default();
+        let (mut key, mut was_nameless) = (KeyRecord::default(), false);
         loop {
             match reader.next_into(&mut key).ok()? {
-                Next::Key => reader.pass_over_value().ok()?,
+                // Zeros read as one nameless key after another.
+                Next::Key if key.key.is_empty() && was_nameless => return None,
+                Next::Key => {
+                    was_nameless = key.key.is_empty();
+                    reader.pass_over_value().ok()?;
+                }
                 Next::Other(_) => {}
                 Next::End => return reader.checksum().filter(|sum| *sum == Checksum::Verified),
             }
@@ -211,23 +216,30 @@ fn is_converted(path: &Path) -> io::Result<bool> {
 }
 
 fn has_bare_lf(stream: impl Read) -> io::Result<bool> {
-    let mut before = 0;
-    any_byte(stream, |byte| {
-        std::mem::replace(&mut before, byte) != b'\r' && byte == b'\n'
+    let mut last = 0;
+    any_chunk(stream, |chunk| {
+        let before = [std::mem::replace(&mut last, chunk[chunk.len() - 1])];
+        let mut pairs = before.iter().chain(chunk).zip(chunk);
+        chunk.contains(&b'\n') && pairs.any(|(before, byte)| *before != b'\r' && *byte == b'\n')
     })
 }
 
 fn is_zeros(stream: impl Read) -> io::Result<bool> {
-    any_byte(stream, |byte| byte != 0).map(|has_other| !has_other)
+    let has_other = |chunk: &[u8]| chunk[0] != 0 || chunk[1..] != chunk[..chunk.len() - 1];
+    Ok(!any_chunk(stream, has_other)?)
 }
 
-fn any_byte(stream: impl Read, mut is_wanted: impl FnMut(u8) -> bool) -> io::Result<bool> {
-    for byte in BufReader::new(stream).bytes() {
-        if is_wanted(byte?) {
-            return Ok(true);
+/// No chunk is empty.
+fn any_chunk(stream: impl Read, mut is_wanted: impl FnMut(&[u8]) -> bool) -> io::Result<bool> {
+    let mut stream = BufReader::with_capacity(BUFFER_BYTES, stream);
+    loop {
+        let chunk = stream.fill_buf()?;
+        if chunk.is_empty() || is_wanted(chunk) {
+            return Ok(!chunk.is_empty());
         }
+        let count = chunk.len();
+        stream.consume(count);
     }
-    Ok(false)
 }
 
 /// Whether a file ends with the RDB checksum of all its other bytes. If it does, a record that the

@@ -8,7 +8,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use holdfast_doctor::base::error::DoctorError;
 use holdfast_doctor::base::memory_bound::{Bytes, MemoryBound};
-use holdfast_doctor::base::os_memory::Counting;
+use holdfast_doctor::base::os_memory::{Counting, used_bytes};
 use holdfast_doctor::base::progress::Interrupt;
 use holdfast_doctor::base::text_options::TextOptions;
 use holdfast_doctor::encode::format::Form;
@@ -193,5 +193,40 @@ fn data_that_cannot_be_partitioned_fails_with_the_memory_limit() {
             text.starts_with("more than --memory 16M is needed"),
             "{text}"
         );
+    }
+}
+
+#[test]
+fn commands_that_allocate_from_a_number_stay_within_the_limit() {
+    let _alone = alone();
+    let folder = tempfile::tempdir().expect("a folder");
+    let path = folder.path().join("in.aof");
+    // The size of each value is about 1 MB, or 100 times as much.
+    for line in [
+        "BF.RESERVE K 0.01 1N",
+        "BF.INSERT K CAPACITY 1N ITEMS a",
+        "SETRANGE K 1N a",
+    ] {
+        for (zeros, fits) in [("000000", true), ("00000000", false)] {
+            let mut text = Vec::new();
+            command(&mut text, "MULTI");
+            for number in 0..20 {
+                let line = line.replace(" K ", &format!(" {number} "));
+                command(&mut text, &line.replace("1N", &format!("1{zeros}")));
+            }
+            command(&mut text, "EXEC");
+            fs::write(&path, text).expect("a file");
+            let (before, mut most, mut keys) = (used_bytes(), 0, 0);
+            let source = Source::open(&path).expect("a file").within(BOUND);
+            let read = source.for_each(&Interrupt::default(), &mut |_| {
+                (most, keys) = (most.max(used_bytes().saturating_sub(before)), keys + 1);
+                Ok(())
+            });
+            match fits {
+                true => assert_eq!((read.is_ok(), keys), (true, 20), "{line}"),
+                false => assert_matches!(read, Err(DoctorError::MemoryExceeded { .. }), "{line}"),
+            }
+            assert!(most < BOUND.bytes_max.0, "{line}: {most}");
+        }
     }
 }

@@ -280,8 +280,8 @@ pub(super) const OPTIONS: &[Definition] = &[
         },
     ),
     memory("holdfast-command-output-max", 1 << 20, LONG_MAX, "1gb").replicated().sets(
-        "Maximum size of what SORT fetches or stores, of a reply with repeated random elements (SRANDMEMBER with a negative \
-         count, for example), and of what a JSON command returns or logs.",
+        "Maximum size of what SORT fetches or stores, of the values that a reply repeats (MGET of one key many times, or \
+         SRANDMEMBER with a negative count), and of what a JSON command returns or logs.",
         |config, value| {
             config.command_output_bytes_max = value.size();
             Ok(())

@@ -11,6 +11,7 @@ use crate::args::Args;
 use crate::command::Arity::AtLeast;
 use crate::command::{Argument, Command, Flags, Group, KeySpec};
 use crate::commands::element::write_element;
+use crate::commands::output_budget::Repeats;
 use crate::commands::time_unit::{EX, EXAT, PX, PXAT, TimeUnit};
 use crate::context::WriteContext;
 use crate::error::CommandError;
@@ -138,11 +139,15 @@ fn reply_values(
     fields: &[&[u8]],
     reply: &mut Reply,
 ) -> Result<(), CommandError> {
+    let mut repeats = Repeats::among(context.keyspace, fields);
     let hash = context.get::<HashValue>(key)?;
     reply.array(fields.len());
     for field in fields {
         match hash.and_then(|hash| hash.get(field)) {
-            Some(value) => write_element(reply, value),
+            Some(value) => {
+                repeats.note(field, value.bytes_len())?;
+                write_element(reply, value);
+            }
             None => reply.null(),
         }
     }

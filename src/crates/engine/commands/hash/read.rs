@@ -8,6 +8,7 @@ use crate::command::Arity::{AtLeast, Exactly};
 use crate::command::{Argument, ArgumentKind, Command, Group, KeySpec};
 use crate::commands::cursors::Scanned;
 use crate::commands::element::write_element;
+use crate::commands::output_budget::Repeats;
 use crate::commands::scan_options::{self, ScanOptions};
 use crate::context::ReadContext;
 use crate::error::CommandError;
@@ -149,8 +150,11 @@ fn hmget(
     let (key, fields) = (context.key(args.next()?), args.take_rest());
     let hash = context.fields(key)?;
     reply.array(fields.len());
+    let mut repeats = Repeats::among(context.keyspace, fields);
     for field in fields {
-        write_or_null(reply, hash.and_then(|hash| hash.get(field)));
+        let value = hash.and_then(|hash| hash.get(field));
+        repeats.note(field, value.map_or(0, Element::bytes_len))?;
+        write_or_null(reply, value);
     }
     Ok(())
 }

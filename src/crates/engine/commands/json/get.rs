@@ -12,6 +12,7 @@ use super::reader;
 use crate::args::Args;
 use crate::command::Arity::AtLeast;
 use crate::command::{Argument, Command, KeySpec};
+use crate::commands::output_budget::Repeats;
 use crate::context::ReadContext;
 use crate::error::{CommandError, JsonError};
 use crate::execute::Handler;
@@ -127,6 +128,7 @@ fn get(
             for path in paths {
                 selected.push(select_all(*path, view, budget)?.unwrap_or_default());
             }
+            spend_on_repeats(budget, view, &selected.concat())?;
             if format == Format::Expand1 {
                 output.check_layout(selected.iter().flatten().copied())?;
             }
@@ -156,6 +158,8 @@ fn write_by_path(
     for path in paths.iter().filter(|path| seen.insert(path.text)) {
         members.extend(select_all(*path, view, budget)?.map(|matches| (path.text, matches)));
     }
+    let all = Vec::from_iter(members.iter().flat_map(|(_, matches)| matches).copied());
+    spend_on_repeats(budget, view, &all)?;
     output.text(|printer| {
         printer.object(members.into_iter(), |printer, matches| {
             print_matches(printer, shape, &matches)
@@ -172,12 +176,10 @@ fn select_all<'d>(
     let Some(path) = unless_malformed(path.parse(budget))? else {
         return Ok(None);
     };
-    let matches = view.select(&path, budget)?;
-    spend_on_repeats(budget, view, &matches)?;
-    Ok(Some(matches))
+    view.select(&path, budget).map(Some)
 }
 
-/// Nested matches can amount to many times the document. What exceeds its size costs steps, so
+/// Nested or repeated matches can amount to many times the document. What exceeds its size costs steps, so
 /// that such a path fails before anything is printed.
 fn spend_on_repeats(
     budget: &mut Budget,
@@ -225,25 +227,27 @@ fn mget(
     let parsed = unless_malformed(path.parse(budget))?;
     let mut output = Output::new(reply, context.keyspace.output_bytes_max);
     output.reply.array(keys.len());
+    let mut repeats = Repeats::among(context.keyspace, keys);
     for key in keys {
         let document = document_of(context.value(context.key(key))).unwrap_or_default();
         let Some((document, parsed)) = document.zip(parsed.as_ref()) else {
             output.reply.null();
             continue;
         };
+        let before = output.bytes_left;
         if path.is_root() {
             budget.spend(1)?;
             output.text(|printer| print_whole(printer, path, document))?;
-            continue;
-        }
-        let view = &View::new(document);
-        let matches = view.select(parsed, budget)?;
-        spend_on_repeats(budget, view, &matches)?;
-        if path.is_legacy() && matches.is_empty() {
-            output.reply.null();
         } else {
-            output.text(|printer| print_matches(printer, path, &matches))?;
+            let view = &View::new(document);
+            let matches = view.select(parsed, budget)?;
+            spend_on_repeats(budget, view, &matches)?;
+            match path.is_legacy() && matches.is_empty() {
+                true => output.reply.null(),
+                false => output.text(|printer| print_matches(printer, path, &matches))?,
+            }
         }
+        repeats.note(key, before - output.bytes_left)?;
     }
     Ok(())
 }

@@ -37,7 +37,7 @@ impl Format {
 pub(super) struct Output<'r, 'a> {
     pub(super) reply: &'r mut Reply,
     pub(super) layout: Layout<'a>,
-    bytes_left: usize,
+    pub(super) bytes_left: usize,
 }
 
 impl<'r, 'a> Output<'r, 'a> {

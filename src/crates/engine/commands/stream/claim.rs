@@ -3,6 +3,8 @@
 //! A claim drops pending entries that no longer exist in the stream. XCLAIM is also the effect that
 //! assigns pending entries on followers, where its times are applied unchanged.
 
+use std::collections::BTreeSet;
+
 use holdfast_formats::rdb::StreamId;
 use holdfast_resp::Reply;
 
@@ -12,11 +14,13 @@ use crate::args::Args;
 use crate::clock::Now;
 use crate::command::Arity::AtLeast;
 use crate::command::{Argument, ArgumentKind, Command, Flags, Group as CommandGroup, KeySpec};
+use crate::commands::output_budget::Repeats;
 use crate::context::WriteContext;
 use crate::error::CommandError;
 use crate::execute::Handler;
 use crate::keyspace::Mode;
 use crate::number::parse_i64;
+use crate::values::direction::Direction;
 use crate::values::stream::{COUNTER_MAX, Pending, StreamValue};
 
 const KEY: Argument = Argument::key("key");
@@ -313,6 +317,10 @@ fn xclaim(
     if let Some(mut budget) = PendingBudget::of(context.caller, reply) {
         budget.spend(place, consumer, wanted.iter())?;
     }
+    // A claim cannot be taken back, so the entries are measured first if an id may be repeated.
+    if !options.just_ids && !is_replay && !wanted.is_sorted_by(|one, next| one < next) {
+        check_repeats(context, place, &wanted)?;
+    }
     let stream = with_group(context.get_mut::<StreamValue>(place.key)?, place)?;
     let claimed = claim.take(stream, place.group, &wanted);
     claim.write(stream, &claimed, reply);
@@ -331,6 +339,21 @@ fn xclaim(
         effects::log_position(context, place, position);
     }
     Ok(())
+}
+
+fn check_repeats(
+    context: &mut WriteContext<'_>,
+    place: Place<'_>,
+    wanted: &[StreamId],
+) -> Result<(), CommandError> {
+    let (mut repeats, mut written) = (Repeats::among(context.keyspace, wanted), Reply::default());
+    let stream = with_group(context.read_mut::<StreamValue>(place.key)?, place)?;
+    BTreeSet::from_iter(wanted).into_iter().try_for_each(|id| {
+        written.truncate(0);
+        let found = stream.range(*id, *id, Direction::Forward);
+        found.for_each(|entry| write_entry(&mut written, &entry));
+        repeats.note(id, written.len())
+    })
 }
 
 /// XAUTOCLAIM scans at most COUNT times this many pending entries.

@@ -3,6 +3,8 @@
 //! As in Redis 7.0, a woken command reads only the stream that woke it. In mode 8, or with CLAIM,
 //! it rereads all of its streams.
 
+use std::collections::BTreeSet;
+
 use holdfast_formats::rdb::StreamId;
 use holdfast_resp::{Protocol, Reply};
 
@@ -12,6 +14,7 @@ use super::{idempotence, ids, no_key_or_group, write_entry};
 use crate::args::Args;
 use crate::command::Arity::AtLeast;
 use crate::command::{Argument, Command, Flags, Group, KeyAccess, KeySpec};
+use crate::commands::output_budget::Repeats;
 use crate::commands::waiting::keeps_waiting;
 use crate::context::{Block, OnTimeout, WriteContext};
 use crate::error::{CommandError, StreamError};
@@ -258,12 +261,17 @@ fn xread(
         };
         streams.push((key, after, last_id));
     }
+    let (mut repeats, mut fits) = (Repeats::among(context.keyspace, wanted.keys), Ok(()));
     let found_any = write_streams(reply, |reply| {
-        let written = streams
-            .iter()
-            .filter(|&&(key, after, _)| write_after(context, key, after, wanted.count, reply));
-        written.count()
+        let written = streams.iter().map_while(|&(key, after, _)| {
+            let before = reply.len();
+            let has_entries = write_after(context, key, after, wanted.count, reply);
+            fits = repeats.note(&key.bytes, reply.len() - before);
+            fits.is_ok().then_some(usize::from(has_entries))
+        });
+        written.sum()
     });
+    fits?;
     if !found_any {
         let last_ids: Vec<StreamId> = streams.iter().map(|&(_, _, last_id)| last_id).collect();
         wanted.wait(context, reply, &last_ids);
@@ -322,8 +330,17 @@ fn xreadgroup(
         };
         streams.push((key, from));
     }
+    let mut repeats = Repeats::among(context.keyspace, wanted.keys);
+    let mut named = BTreeSet::new();
     for (key, _) in &streams {
         context.check_not_rewound(key.bytes, reader.group)?;
+        // A delivery cannot be taken back, so a stream that is named again counts with its whole size.
+        if streams.len() > 1
+            && !named.insert(key.bytes)
+            && let Some(stream) = context.looking().get::<StreamValue>(*key)?
+        {
+            repeats.note(&key.bytes, stream.allocated_bytes())?;
+        }
     }
     if let Some(budget) = PendingBudget::of(context.caller, reply) {
         reader.check_effects(context, budget, &streams)?;

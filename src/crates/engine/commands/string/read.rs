@@ -5,6 +5,7 @@ use holdfast_resp::Reply;
 use crate::args::Args;
 use crate::command::Arity::{AtLeast, Exactly};
 use crate::command::{Argument, Command, Group, KeySpec};
+use crate::commands::output_budget::Repeats;
 use crate::context::ReadContext;
 use crate::error::CommandError;
 use crate::execute::Handler;
@@ -97,10 +98,16 @@ fn mget<'a>(
             .keyspace
             .warm_keys(context.database, names.iter().copied())
     };
+    let mut repeats = Repeats::among(context.keyspace, keys);
     for key in keys.chunks(KEYS_WARMED_AT_ONCE).flat_map(warm) {
         match context.value(key) {
-            Some(ValueRef::String(string)) => reply.bulk(string.bytes(&mut IntegerText::default())),
-            // MGET never fails: a key of another type answers as if it were absent.
+            Some(ValueRef::String(string)) => {
+                let text = &mut IntegerText::default();
+                let bytes = string.bytes(text);
+                repeats.note(&key.bytes, bytes.len())?;
+                reply.bulk(bytes);
+            }
+            // A key of another type answers as if it were absent.
             _ => reply.null(),
         }
     }

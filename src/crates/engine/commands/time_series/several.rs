@@ -146,6 +146,7 @@ fn mget(
 ) -> Result<(), CommandError> {
     let (is_latest, shown, filters) = read_mget(args)?;
     let found = find_readable(context, &filters)?;
+    shown.check_size(context.keyspace, found.iter().map(|it| it.series))?;
     write_reply::map_of_pairs(reply, found.len());
     for named in found {
         begin_series(reply, named.name, 3);
@@ -195,6 +196,9 @@ fn reply_ranges(
 ) -> Result<(), CommandError> {
     let options = SeveralOptions::read(args)?;
     let found = find_readable(context, &options.filters)?;
+    options
+        .shown
+        .check_size(context.keyspace, found.iter().map(|it| it.series))?;
     if let Some((label, reducer)) = options.group {
         let grouped = Grouped {
             context,

@@ -2,8 +2,13 @@
 
 use holdfast_resp::{Protocol, Reply};
 
+use crate::commands::output_budget::OutputBudget;
+use crate::error::CommandError;
+use crate::keyspace::Keyspace;
 use crate::values::time_series::{Label, Sample, TimeSeries};
 
+/// The framing of a label and its value.
+const PAIR_BYTES: usize = 16;
 /// 2^52. Integers below this are written without an exponent, even with trailing zeros.
 const PLAIN_WHOLE_BOUND: f64 = 4_503_599_627_370_496.0;
 
@@ -107,6 +112,24 @@ pub(super) enum Shown<'a> {
 }
 
 impl Shown<'_> {
+    /// Refuses selected labels that would not fit. A query can name one label many times.
+    pub(super) fn check_size<'s>(
+        &self,
+        keyspace: &Keyspace,
+        mut all: impl ExactSizeIterator<Item = &'s TimeSeries>,
+    ) -> Result<(), CommandError> {
+        let Self::Selected(names) = self else {
+            return Ok(());
+        };
+        let mut budget = OutputBudget::of(keyspace);
+        let names_bytes: usize = names.iter().map(|it| it.len() + PAIR_BYTES).sum();
+        budget.spend(names_bytes.saturating_mul(all.len()))?;
+        all.try_for_each(|series| {
+            let values = names.iter().filter_map(|name| series.label(name));
+            budget.spend(values.map(<[u8]>::len).sum())
+        })
+    }
+
     /// Writes the selected labels of a series.
     pub(super) fn write(&self, reply: &mut Reply, series: &TimeSeries) {
         match self {

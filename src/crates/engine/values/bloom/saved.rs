@@ -156,6 +156,15 @@ impl BloomFilter {
         head
     }
 
+    /// How many bytes [`Self::from_dump_head`] may allocate for this chunk.
+    pub fn bytes_of_dump_head(head: &[u8]) -> u64 {
+        let rest = head.get(HEAD_BYTES..).unwrap_or_default();
+        let filters = rest.as_chunks::<FILTER_BYTES>().0.iter();
+        filters
+            .map_while(|it| Some(read_filter(it)?.0.bytes()))
+            .sum()
+    }
+
     /// Creates a zeroed filter from the first chunk of a dump. `None` if the chunk is invalid.
     pub fn from_dump_head(head: &[u8]) -> Option<Self> {
         let (start, mut rest) = head.split_first_chunk::<HEAD_BYTES>()?;

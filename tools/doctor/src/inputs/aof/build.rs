@@ -5,6 +5,8 @@
 //! built in the same way. Only one `Replay` holds keys at a time. The volumes that ledgers close go to
 //! temporary files at once.
 
+use std::collections::BTreeMap;
+
 use holdfast_engine::hashing::HashSeed;
 use holdfast_engine::origin::Origin;
 use holdfast_formats::rdb::{RdbReader, Record};
@@ -17,6 +19,7 @@ use crate::base::error::DoctorError;
 use crate::base::memory_bound::MemoryBound;
 use crate::base::os_memory::used_bytes;
 use crate::base::progress::{Interrupt, Progress};
+use crate::base::report::printable;
 use crate::inputs::volumes::Scratch;
 use crate::model::{Item, Key};
 
@@ -37,6 +40,10 @@ pub struct Build {
     used_before: u64,
     /// The size of the largest key when it was last measured, if that does not count.
     exempt_bytes: u64,
+    /// The one key that a number may make too large to spill, if the largest key does not count.
+    oversize_key: Option<Vec<u8>>,
+    /// What the current command or transaction is about to allocate from numbers, by key and in all.
+    reaches: (BTreeMap<Vec<u8>, u64>, u64),
     held: Storage,
     defrag: Defrag,
     /// The server that wrote the append-only files. `None` for a Raft log.
@@ -95,6 +102,8 @@ impl Build {
             seed,
             used_before: used_bytes(),
             exempt_bytes: 0,
+            oversize_key: None,
+            reaches: Default::default(),
             held: Storage::Keys(replay),
             defrag: Defrag::new(),
             origin: None,
@@ -160,10 +169,13 @@ impl Build {
     /// # Errors
     /// As `begin_file`.
     pub fn execute(&mut self, words: &[&[u8]]) -> Result<(), DoctorError> {
-        self.refuse_reach(words)?;
+        self.make_room_for(words)?;
         match &mut self.held {
             Storage::Keys(replay) => drop(replay.execute(words)),
             Storage::Commands(spill) => return spill.execute(words),
+        }
+        if !self.in_transaction() {
+            self.reaches = Default::default();
         }
         self.make_room()
     }
@@ -202,17 +214,25 @@ impl Build {
         self.make_room()
     }
 
-    /// Rejects a short command, such as SETRANGE, that would create a string too large to hold
-    /// `TIMES_HELD` times while spilling.
-    fn refuse_reach(&self, words: &[&[u8]]) -> Result<(), DoctorError> {
-        let reach = command_names::reach_bytes(words);
-        if reach.saturating_mul(TIMES_HELD) <= self.bound.keys_bytes_max() {
+    /// Spills before a short command, such as SETRANGE or BF.RESERVE, would allocate past the limit. Rejects
+    /// it if its value is too large to hold `TIMES_HELD` times while spilling.
+    fn make_room_for(&mut self, words: &[&[u8]]) -> Result<(), DoctorError> {
+        let (reach @ 1.., &[name, key, ..]) = (command_names::reach_bytes(words), words) else {
+            return Ok(());
+        };
+        if reach.saturating_mul(TIMES_HELD) > self.bound.keys_bytes_max() {
+            let is_exempt = self.bound.exempts_largest_key()
+                && self.oversize_key.get_or_insert_with(|| key.to_vec()) == key;
+            let what = || format!("{} makes a value of {reach} bytes", printable(name));
+            return is_exempt.ok_or_else(|| self.bound.exceeded(what()));
+        }
+        if self.in_memory().is_none() {
             return Ok(());
         }
-        let name = String::from_utf8_lossy(words.first().copied().unwrap_or_default()).into_owned();
-        Err(self
-            .bound
-            .exceeded(format!("{name} makes a string of {reach} bytes")))
+        let known = self.reaches.0.entry(key.to_vec()).or_default();
+        self.reaches.1 += reach.saturating_sub(*known);
+        *known = reach.max(*known);
+        self.make_room()
     }
 
     /// Defragments the keys, and spills all of them to disk if they exceed the memory limit.
@@ -221,7 +241,7 @@ impl Build {
             self.volumes.take_from(&mut replay.keyspace_mut().volumes)?;
             self.defrag.run_if_due(replay.keyspace_mut());
         }
-        let keys_bytes = used_bytes().saturating_sub(self.used_before);
+        let keys_bytes = used_bytes().saturating_sub(self.used_before) + self.reaches.1;
         let bytes_max = self.bound.keys_bytes_max();
         if keys_bytes.saturating_sub(self.exempt_bytes) <= bytes_max {
             return Ok(());

@@ -7,7 +7,9 @@ use holdfast_engine::command::{Flags, KeySpec, Reach, Spec};
 use holdfast_engine::commands::CommandTable;
 use holdfast_engine::control::is_restored;
 use holdfast_engine::ledger;
+use holdfast_engine::number::parse_f64;
 use holdfast_engine::origin::{is_script_call, is_search_command};
+use holdfast_engine::values::bloom::{BloomFilter, Shape};
 use holdfast_formats::parse_i64;
 use holdfast_formats::rdb::{JSON_TYPE, module_version};
 
@@ -373,13 +375,37 @@ pub(crate) fn is_of_series(words: &[&[u8]]) -> bool {
     is_command || name.eq_ignore_ascii_case(b"restore") && words.get(3).is_some_and(is_module)
 }
 
-/// The string length that a SETBIT, SETRANGE or BITFIELD may produce. Returns 0 above the maximum
-/// string size, because the engine rejects such a command.
+/// The size of the string or Bloom filter that a command may allocate from a number. Returns 0 above the
+/// maximum size, because the engine rejects such a command.
 #[must_use]
 pub(super) fn reach_bytes(words: &[&[u8]]) -> u64 {
     const STRING_BYTES_MAX: u64 = 512 << 20;
     let wanted = wanted_bytes(words);
-    if wanted > STRING_BYTES_MAX { 0 } else { wanted }
+    match wanted {
+        0 => filter_bytes(words).unwrap_or(0),
+        1..=STRING_BYTES_MAX => wanted,
+        _ => 0,
+    }
+}
+
+fn filter_bytes(words: &[&[u8]]) -> Option<u64> {
+    let is = |word: &[u8], name: &str| word.eq_ignore_ascii_case(name.as_bytes());
+    let (rate, capacity) = match *words {
+        [name, _, b"1", head] if is(name, "bf.loadchunk") => {
+            return Some(BloomFilter::bytes_of_dump_head(head));
+        }
+        [name, _, rate, capacity, ..] if is(name, "bf.reserve") => (rate, capacity),
+        [name, _, ref rest @ ..] if is(name, "bf.insert") => {
+            let options = rest.split(|it| is(it, "items")).next()?;
+            let value = |name| Some(options.windows(2).rfind(|it| is(it[0], name))?[1]);
+            (value("error").unwrap_or(b"0.01"), value("capacity")?)
+        }
+        _ => return None,
+    };
+    let (rate, capacity) = (parse_f64(rate)?, u64::try_from(parse_i64(capacity)?).ok()?);
+    // A filter that can grow begins at half its error rate.
+    let shape = Shape::new(capacity, rate / 2.0).or_else(|| Shape::new(capacity, rate))?;
+    Some(shape.bytes())
 }
 
 fn wanted_bytes(words: &[&[u8]]) -> u64 {
@@ -657,6 +683,12 @@ mod tests {
             ("BITFIELD k SET i64 0 4000000000 INCRBY u8 800 1", 100),
             ("BITFIELD k SET u8 #100 4000000000", 800),
             ("SET k 4000000000", 0),
+            ("BF.RESERVE k 0.5 1000000", 360_680),
+            (
+                "BF.INSERT k ERROR 0.5 CAPACITY 1000000 ITEMS CAPACITY 9",
+                360_680,
+            ),
+            ("BF.RESERVE k 0.0001 1000000000", 0),
         ] {
             let words: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
             assert_eq!(reach_bytes(&words), want, "{line}");

@@ -22,6 +22,8 @@ use crate::base::error::DoctorError;
 use crate::base::progress::Progress;
 
 const WINDOW_BYTES: usize = 64 * 1024;
+/// The step in which a run of one byte is passed. It divides `WINDOW_BYTES`.
+const RUN_BYTES: u64 = 8 * 1024;
 /// The number of records read to judge a candidate offset.
 const PROBED_RECORDS: usize = 4;
 /// The same for unfamiliar strings, which the fields of a hash with TTLs resemble.
@@ -147,7 +149,8 @@ impl<R: Read + Seek> Scanner<R> {
         profile: &Profile,
         progress: &Progress,
     ) -> Result<Option<u64>, DoctorError> {
-        for at in from..self.size {
+        let mut at = from;
+        while at < self.size {
             if at.is_multiple_of(WINDOW_BYTES as u64) {
                 progress.at(at)?;
             }
@@ -155,8 +158,19 @@ impl<R: Read + Seek> Scanner<R> {
             if probe.is_chain || probe.proves_itself || probe.is_familiar(profile) {
                 return Ok(Some(at));
             }
+            at += if self.is_in_run(at)? { RUN_BYTES } else { 1 };
         }
         Ok(None)
+    }
+
+    /// Whether one byte repeats so long from `at` on that the next offsets look the same, as in a hole.
+    fn is_in_run(&mut self, at: u64) -> Result<bool, DoctorError> {
+        const COMPARED_BYTES: usize = 2 * RUN_BYTES as usize;
+        if !at.is_multiple_of(RUN_BYTES) {
+            return Ok(false);
+        }
+        let bytes = self.window(at, COMPARED_BYTES)?;
+        Ok(bytes.len() == COMPARED_BYTES && bytes[1..] == bytes[..COMPARED_BYTES - 1])
     }
 
     /// Finds other keys inside the bytes that parsed as `own`, as after a change to its type or a length.
