@@ -18,6 +18,7 @@
 //! - `shards`: directories with a dump of each shard, and what strict mode refuses.
 //! - `cluster_nodes`, `coverage`: the nodes of a Redis Cluster, and the slots that a copy of it lacks.
 //! - `identity`: whether a new cluster becomes the shard whose data it imports.
+//! - `losses`: refuses a source that is known to lack data.
 //! - `dry_run`: checks the input before the node's data is erased for it.
 //!
 //! A marker file records an unfinished `--import`, and the directory is not served until an import
@@ -37,6 +38,7 @@ pub(crate) mod initial;
 mod item;
 mod ledgers;
 mod libraries;
+mod losses;
 mod modules;
 pub(crate) mod online;
 pub(crate) mod outdated;
@@ -63,6 +65,7 @@ use holdfast_engine::digest::{self, Digest};
 use holdfast_engine::keyspace::{DatabaseIndex, Entry};
 use holdfast_engine::pieces::SharedValue;
 use holdfast_engine::state::Route;
+use holdfast_files::{Losses, OnLoss};
 use thiserror::Error;
 use tracing::{error, info};
 
@@ -77,6 +80,7 @@ use crate::raft_group::snapshots::{self, Purpose};
 use crate::storage::marker::{Marker, Markers};
 use backup::Input;
 use execute::{Tally, read_and_execute};
+use losses::Reading;
 use source::{Commands, SourceError};
 
 /// How often progress is logged.
@@ -204,6 +208,13 @@ fn note_of(config: &Config) -> Option<String> {
     Some(format!("{}\n{}", source.display(), String::from_iter(time)))
 }
 
+const fn on_loss_of(config: &Config) -> OnLoss {
+    match config.once.allows_loss {
+        true => OnLoss::Allow,
+        false => OnLoss::Refuse,
+    }
+}
+
 /// Starts to serve the imported data.
 fn end_import(core: &mut Core) {
     core.features.migration.set_loading_import(false);
@@ -259,9 +270,11 @@ async fn import_all(shared: &Shared, path: &Path, markers: Markers) -> Result<Co
         .await
         .map_err(ImportError::Mark)?;
     let input = Input::fetch(shared, path, time).await?;
-    // A single node becomes no shard, so this only warns or refuses.
-    identity::to_adopt(shared, input.path()).await?;
-    let (tally, counts) = load_and_verify(shared, input.path(), Present::Absent).await?;
+    // A single node becomes no shard.
+    let (_, losses) = identity::to_adopt(shared, input.path()).await?;
+    let on_loss = on_loss_of(&shared.borrow().config);
+    let (tally, counts) =
+        load_and_verify(shared, input.path(), Present::Absent, losses, on_loss).await?;
     state::finish(&mut shared.borrow_mut(), &tally.state, Route::Recovery)?;
     migration::state::source::online::end(&mut shared.borrow_mut());
     completion::propagate(&mut shared.borrow_mut());
@@ -286,11 +299,15 @@ async fn load_and_verify(
     shared: &Shared,
     path: &Path,
     present: Present,
+    losses: Losses,
+    on_loss: OnLoss,
 ) -> Result<(Tally, Counts), ImportError> {
     let mut settings =
         source::Settings::new(&shared.borrow(), path, Commands::Executed, Route::Recovery);
     settings.now_ms = settings.clock.log_ms_at(settings.wall_ms);
+    settings.on_loss = on_loss;
     volumes::check(settings.clone()).await?;
+    losses::check(settings.clone(), losses, Reading::Unseen).await?;
     let executed = read_and_execute(shared, settings.clone(), present).await;
     if matches!(executed, Err(ImportError::Memory)) {
         log_needed_memory(shared, settings).await;

@@ -180,7 +180,7 @@ pub(crate) fn serve(
     match request {
         [b"REPORT", scope] => report::encode(core, scope),
         [b"BACKUP", step, cut, ..] => backup::serve(core, step, cut, file),
-        [b"IMPORT", id, _, present] => import::begin(core, id, file, present),
+        [b"IMPORT", id, _, mode @ ..] => import::begin(core, id, file, mode),
         [b"IMPORTED", id] => import::outcome(core, id),
         _ if !can_log(core) => Err("TRYAGAIN this shard cannot write now".to_owned()),
         [b"IMPORTFAILED", id] => Ok(import::remove_added_rules(core, id)),
@@ -201,7 +201,7 @@ pub(crate) fn serve(
 /// The path in `holdfast-files-dir` that a request uses.
 pub(crate) fn file_name<'a>(request: &[&'a [u8]]) -> Option<&'a [u8]> {
     match request {
-        [b"BACKUP", b"PREPARE", _, name, ..] | [b"IMPORT", _, name, _] => Some(name),
+        [b"BACKUP", b"PREPARE", _, name, ..] | [b"IMPORT", _, name, ..] => Some(name),
         _ => None,
     }
 }

@@ -212,9 +212,9 @@ def kept(source, layout):
     return wanted
 
 
-def arrives(flavour, path, wanted):
+def arrives(flavour, path, wanted, *flags):
     """An import gives these contents, and they are there without it as well."""
-    server = Server(flavour, extra=("--save", "", "--import", str(path)))
+    server = Server(flavour, extra=("--save", "", "--import", str(path), *flags))
     try:
         server.start()
         contents.compare(contents.read(client(server)), wanted)
@@ -235,7 +235,7 @@ def torn(flavour, path, wanted):
     incremental = next(path.glob("appendonlydir/*.incr.aof"))
     whole = incremental.read_bytes()
     incremental.write_bytes(whole + b"*3\r\n$3\r\nSET\r\n$4\r\nlost")
-    arrives(flavour, path, wanted)
+    arrives(flavour, path, wanted, "--allow-loss")
     middle = whole.index(b"\r\n*", len(whole) // 2)
     incremental.write_bytes(whole[:middle] + b"*x" + whole[middle:])
     with contextlib.ExitStack() as stack:

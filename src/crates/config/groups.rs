@@ -96,6 +96,8 @@ pub struct StartupFlags {
     pub names_force: bool,
     /// `--import`.
     pub import: Option<PathBuf>,
+    /// `--allow-loss`, for an import or an export.
+    pub allows_loss: bool,
     /// `--export` and `--target`.
     pub export: Option<ExportOptions>,
 }

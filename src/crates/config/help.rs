@@ -79,7 +79,8 @@ Import and export:
             Write a single node's data for the given Redis version, and exit. PATH becomes an RDB
             file if it ends in .rdb, and otherwise an append-only directory.
     --allow-loss
-            Let --export leave out what that version cannot store. Otherwise it fails.
+            Let --import go on although data is missing or stale, and --export leave out what that
+            version cannot store. Otherwise they fail, and list all of it.
 
 Recovery (each flag applies to one start):
     --rejoin

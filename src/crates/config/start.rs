@@ -198,12 +198,17 @@ fn finish(mut config: Config) -> Result<Box<Config>, StartError> {
         && config.tls.port != 0
         && !config.tls.secures_cluster
         && config.settings.given_text("tls-replication").is_none();
-    if let Some(export) = &config.once.export {
+    if config.once.allows_loss && config.once.import.is_none() && config.once.export.is_none() {
+        let why = "--allow-loss requires --import or --export";
+        return Err(StartError::Arguments(why.to_owned()));
+    }
+    if let Some(export) = &mut config.once.export {
         if export.path.as_os_str().is_empty() {
             return Err(StartError::Arguments(
-                "--target and --allow-loss require --export".to_owned(),
+                "--target requires --export".to_owned(),
             ));
         }
+        export.allows_loss = config.once.allows_loss;
         // An export serves no clients, and the process exits when it is done.
         config.port = 0;
         config.tls.port = 0;
@@ -309,10 +314,6 @@ fn option_lines(arguments: &[Vec<u8>], config: &mut Config) -> Result<Vec<Line>,
             config.once.export.get_or_insert_default().path = path;
             continue;
         }
-        if argument == b"--allow-loss" {
-            config.once.export.get_or_insert_default().allows_loss = true;
-            continue;
-        }
         if argument == b"--target" {
             let target = arguments
                 .next()
@@ -358,6 +359,7 @@ fn stray(argument: &[u8]) -> StartError {
 fn switch<'c>(argument: &[u8], config: &'c mut Config) -> Option<&'c mut bool> {
     match argument {
         b"--init" => Some(&mut config.once.init),
+        b"--allow-loss" => Some(&mut config.once.allows_loss),
         b"--rejoin" => Some(&mut config.once.rejoin),
         b"--force-new-cluster" => Some(&mut config.once.force_new_cluster),
         b"--accept-data-loss" => Some(&mut config.once.accept_data_loss),

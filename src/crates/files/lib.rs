@@ -6,6 +6,7 @@
 //! | `scan` | lists the data sets in a directory |
 //! | `locate` | chooses one of them, or refuses with the candidates |
 //! | `rivals` | finds those that may hold more than the chosen one |
+//! | `losses` | lists what an import or a conversion would lack, and refuses it |
 //! | `dumps` | directories with one RDB file for each shard |
 //! | `parts` | the files of a multi-part AOF, by its manifest and by their names |
 //! | `only_part` | tells that a file is only one of them |
@@ -23,6 +24,7 @@ mod cause;
 mod dumps;
 mod error;
 mod locate;
+mod losses;
 mod mounts;
 mod newer;
 mod only_part;
@@ -39,12 +41,13 @@ pub use cause::Cause;
 pub use dumps::{dumps_in, for_each_leading_field, is_shard_file, leading_fields, shard_file_name};
 pub use error::FilesError;
 pub use locate::{Located, has_data, locate};
+pub use losses::{Losses, Lossy, OnLoss};
 pub use mounts::refuse_unmounted;
 pub use newer::NewerServer;
 pub use only_part::OnlyPart;
 pub use open::{Decoding, Opened, has_valid_checksum, open};
 pub use parts::{ManifestState, MultiPart, Part, Role};
-pub use rivals::Rival;
+pub use rivals::{Rival, unfinished_logs};
 pub use scan::{APPEND_DIR_NAME, DataSet, Names, RDB_NAME};
 pub use tail::{Tail, has_commands_after_rdb};
 pub use takeover::Takeover;

@@ -1,6 +1,6 @@
 //! Finds the data sets of a directory that may hold data which the chosen one lacks.
 //!
-//! This is only evidence for a warning: keys are counted from their names, without a replay. The
+//! This is evidence, and no proof: keys are counted from their names, without a replay. The
 //! data sets are read once each, in bounded memory, and only if the directory has several.
 
 use std::cmp::Reverse;
@@ -16,7 +16,7 @@ use holdfast_formats::rdb::Record;
 
 use crate::locate::{RDB_LATER_MAX, locate, name_of};
 use crate::open::open;
-use crate::scan::{DataSet, Names, scan, without_compression};
+use crate::scan::{APPEND_DIR_NAME, DataSet, Names, scan, without_compression};
 
 /// Only this many other data sets are read, the largest first.
 const COMPARED_MAX: usize = 3;
@@ -94,12 +94,21 @@ impl fmt::Display for Rival {
 
 /// The files of saves that a server has not renamed, as after a crash.
 fn unfinished_saves(dir: &Path) -> impl Iterator<Item = DataSet> {
+    temporary_files(dir.to_owned(), b".rdb").map(DataSet::File)
+}
+
+/// The files with the writes of a server that has not finished turning `appendonly` on.
+pub fn unfinished_logs(dir: &Path) -> impl Iterator<Item = PathBuf> {
+    let folders = [dir.to_owned(), dir.join(APPEND_DIR_NAME)].into_iter();
+    folders.flat_map(|folder| temporary_files(folder, b".incr"))
+}
+
+fn temporary_files(dir: PathBuf, ending: &[u8]) -> impl Iterator<Item = PathBuf> {
     let entries = fs::read_dir(dir).into_iter().flatten().flatten();
-    let is_save = |path: &PathBuf| {
-        name_of(path).starts_with(b"temp-") && name_of(path).ends_with(b".rdb") && path.is_file()
-    };
-    let paths = entries.map(|entry| entry.path());
-    paths.filter(is_save).map(DataSet::File)
+    entries.map(|entry| entry.path()).filter(move |path| {
+        let has_bytes = || path.metadata().is_ok_and(|it| it.is_file() && it.len() > 0);
+        name_of(path).starts_with(b"temp-") && name_of(path).ends_with(ending) && has_bytes()
+    })
 }
 
 fn bytes_of(data: &DataSet) -> u64 {

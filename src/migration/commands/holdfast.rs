@@ -14,7 +14,7 @@ use crate::migration::state::source::restore::{Request, has_configured_password,
 use crate::node::access::audit;
 use crate::node::core::Core;
 use crate::node::exec::blocking;
-use crate::node::files::import_options::{ImportOptions, Present};
+use crate::node::files::import_options::{ImportOptions, Present, accept_loss};
 use crate::node::files::paths::resolve_path;
 use crate::node::handlers::ServerHandler;
 use crate::node::handlers::{no_subcommand, write_help};
@@ -78,6 +78,7 @@ const IMPORT: Command<ServerHandler> = command("import", import)
                 ],
             )
             .optional(),
+            Argument::word("allowloss", "ALLOWLOSS").optional(),
         ],
     );
 
@@ -99,6 +100,7 @@ const RESTORE: Command<ServerHandler> = command("restore", restore)
         &[
             Argument::string("time").token("TIME").optional(),
             Argument::word("takeover", "TAKEOVER").optional(),
+            Argument::word("allowloss", "ALLOWLOSS").optional(),
         ],
     );
 
@@ -158,9 +160,16 @@ fn export(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result
 
 fn import(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<(), CommandError> {
     let path = resolve_path(core, session, args.next()?)?.path;
-    let present = Present::accept(args);
+    let (present, on_loss) = (Present::accept(args), accept_loss(args));
     args.finish()?;
-    start_here(core, ImportOptions { path, present })?;
+    start_here(
+        core,
+        ImportOptions {
+            path,
+            present,
+            on_loss,
+        },
+    )?;
     session.out.reply.simple("Background import started");
     Ok(())
 }
@@ -177,6 +186,8 @@ fn restore(
                 Some(String::from_utf8_lossy(args.next()?).replace(char::is_control, "?"));
         } else if args.accept("TAKEOVER") {
             request.takes_over = true;
+        } else if args.next_is("ALLOWLOSS") {
+            request.on_loss = accept_loss(args);
         } else {
             break;
         }
@@ -232,10 +243,11 @@ fn help(_: &mut Core, session: &mut Session, _: &mut Args<'_>) -> Result<(), Com
         "EXPORT <path> [TARGET <7.0|7.4|8|8.8|stack|valkey9>] [ALLOWLOSS]",
         "    Exports all data to <path> in holdfast-files-dir: an RDB file if the name ends in .rdb,",
         "    otherwise an append-only directory. INFO persistence shows the status.",
-        "IMPORT <path> [FLUSH|REPLACE]",
+        "IMPORT <path> [FLUSH|REPLACE] [ALLOWLOSS]",
         "    Imports an RDB file, append-only file or data directory of Redis or Valkey. The keyspace",
         "    must be empty, unless FLUSH empties it first or REPLACE overwrites keys of the same name.",
-        "RESTORE [TIME <time>] [TAKEOVER]",
+        "    It fails if data is missing or stale, and lists what ALLOWLOSS would accept.",
+        "RESTORE [TIME <time>] [TAKEOVER] [ALLOWLOSS]",
         "    Restores the backup at holdfast-backup-location into a new cluster that waits for it, and",
         "    replies when that is done. TAKEOVER also makes this cluster the one that is backed up there.",
         "HISTORY PURGE",

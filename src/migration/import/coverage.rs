@@ -2,7 +2,6 @@
 
 use holdfast_engine::hashing::hash_slot;
 use holdfast_engine::slots::{LAST_SLOT, SlotMap};
-use tracing::warn;
 
 use super::cluster_nodes;
 
@@ -109,17 +108,11 @@ impl DumpCoverage {
     }
 }
 
-/// Logs a result of [`DumpCoverage::probably_missing`].
-pub(super) fn warn_of_missing(slots: &str) {
-    if slots == UNKNOWN {
-        warn!(
-            "the keys use too few slots to tell whether the dump of a master is missing; compare the key count with the source's"
-        );
-    } else {
-        warn!(
-            "the files have no key in slots {slots}; the dump of a master of a Redis Cluster is probably missing"
-        );
-    }
+/// The loss that a result of [`DumpCoverage::probably_missing`] shows, if it shows one.
+pub(super) fn loss_of(slots: &str) -> Option<String> {
+    (slots != UNKNOWN).then(|| {
+        format!("the files have no key in slots {slots}; the dump of a master of a Redis Cluster is probably missing")
+    })
 }
 
 #[cfg(test)]

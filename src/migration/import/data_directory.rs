@@ -1,15 +1,13 @@
 //! Refuses the snapshot in a node's data directory if the log beside it has later writes. An import
 //! reads no log, and would drop them.
 
-use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 
 use holdfast_engine::batch::BatchHeader;
 use holdfast_engine::control::{changes_data, is_control};
 use holdfast_engine::effects::{Piece, next_piece};
-use holdfast_files::{RDB_NAME, locate};
+use holdfast_files::locate;
 use holdfast_wal::{Entry, EntryKind, Record, WalError};
-use tracing::warn;
 
 use super::source::{Settings, SourceError};
 use crate::storage::data_files::LOG_DIRECTORY;
@@ -20,66 +18,55 @@ use crate::storage::snapshot::files;
 /// The log entries that hold batches.
 const BATCH_KIND: EntryKind = EntryKind(1);
 
-/// Checks the path of an import.
+/// Checks the path of an import. Returns the loss if it is a snapshot with only an earlier state.
 ///
 /// # Errors
-/// It stands for a node's current data, and its files have only an earlier state.
-pub(super) fn check(settings: &Settings) -> Result<(), SourceError> {
+/// It is a node's whole directory, and that is so for its files.
+pub(super) fn check(settings: &Settings) -> Result<Option<String>, SourceError> {
     // The import itself reports a bad path.
     let Ok(path) = settings.path.canonicalize() else {
-        return Ok(());
+        return Ok(None);
     };
     let dir = path.parent().filter(|_| !path.is_dir()).unwrap_or(&path);
     if !dir.join(LOG_DIRECTORY).is_dir() {
-        return Ok(());
+        return Ok(None);
     }
-    let problem = match dir == path {
-        true => fault_of_directory(dir, settings),
-        false => fault_of_file(dir, &path),
+    let describe = |fault| {
+        let dir = dir.display();
+        format!(
+            "the data directory {dir} {fault}, and an import reads no log; \
+             `holdfast-doctor restore {dir} --to rdb17 --output FILE` writes all its data to a file for the import"
+        )
     };
-    problem.map_or(Ok(()), |problem| {
+    if dir != path {
+        let index = index_of_own_snapshot(dir, &path);
+        return Ok(index
+            .and_then(|index| fault_after(dir, index))
+            .map(describe));
+    }
+    fault_of_directory(dir, settings).map_or(Ok(None), |fault| {
         Err(SourceError::Shards {
             path: settings.path.clone(),
-            problem: format!(
-                "{problem}, and an import reads no log; `holdfast-doctor restore {} --to rdb17 --output FILE` writes \
-                 all its data to a file for the import; to import only a snapshot, copy that out of the directory",
-                dir.display()
-            ),
+            problem: describe(fault),
         })
     })
 }
 
 fn fault_of_directory(dir: &Path, settings: &Settings) -> Option<String> {
     let located = locate(dir, &settings.names).ok();
-    let index = located.and_then(|it| index_of_own_snapshot(dir, &it.data.path()));
-    let fault = match index.map(|index| has_writes_after(dir, index)) {
+    match located.and_then(|it| index_of_own_snapshot(dir, &it.data.path())) {
+        Some(index) => fault_after(dir, index),
         // A node may import the files of another server from its own, new directory.
-        None if settings.own_dir.canonicalize().is_ok_and(|own| own == dir) => return None,
-        None => "has no current snapshot".to_owned(),
-        Some(Ok(false)) => return None,
-        Some(Ok(true)) => "has later writes in its log than in its snapshot".to_owned(),
-        Some(Err(error)) => format!("may have later writes than its snapshot ({error})"),
-    };
-    Some(format!("this data directory of Holdfast {fault}"))
+        None if settings.own_dir.canonicalize().is_ok_and(|own| own == dir) => None,
+        None => Some("has no current snapshot".to_owned()),
+    }
 }
 
-/// Whoever names an older snapshot, a copy, or one of a running node or beside a damaged log, wants just that state.
-fn fault_of_file(dir: &Path, file: &Path) -> Option<String> {
-    let index = index_of_own_snapshot(dir, file)?;
-    let inode = |path: &Path| path.metadata().ok().map(|it| it.ino());
-    let newest = files::list(dir).ok().and_then(|it| it.into_iter().next());
-    let is_current =
-        file.ends_with(RDB_NAME) || newest.is_some_and(|it| inode(&it.path) == inode(file));
-    let is_stopped = || matches!(holdfast_wal::is_in_use(&dir.join(LOG_DIRECTORY)), Ok(false));
-    match (is_current && is_stopped()).then(|| has_writes_after(dir, index)) {
-        Some(Ok(false)) => None,
-        Some(Ok(true)) => {
-            Some("the data directory of this snapshot has later writes in its log".to_owned())
-        }
-        Some(Err(_)) | None => {
-            warn!(path = %file.display(), "importing only this snapshot, without any later writes in the log beside it");
-            None
-        }
+fn fault_after(dir: &Path, index: u64) -> Option<String> {
+    match has_writes_after(dir, index) {
+        Ok(false) => None,
+        Ok(true) => Some("has later writes in its log than in the snapshot".to_owned()),
+        Err(error) => Some(format!("may have later writes than the snapshot ({error})")),
     }
 }
 

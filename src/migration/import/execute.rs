@@ -17,7 +17,7 @@ use tokio::sync::mpsc;
 use tracing::{info, warn};
 
 use super::commands::{self, Replayer};
-use super::coverage::warn_of_missing;
+use super::coverage;
 use super::indexes::mirror::IndexMirror;
 use super::source;
 use super::source::{Batch, SourceError};
@@ -118,8 +118,13 @@ pub(super) async fn read_and_execute(
     if failed_builds_count() > failed_before {
         return Err(ImportError::Memory);
     }
-    if let Some(slots) = missing_slots.get() {
-        warn_of_missing(slots);
+    if missing_slots
+        .get()
+        .is_some_and(|it| it == coverage::UNKNOWN)
+    {
+        warn!(
+            "the keys use too few slots to tell whether the dump of a master is missing; compare the key count with the source's"
+        );
     }
     Ok((tally, counts))
 }

@@ -3,8 +3,8 @@
 use std::path::{Path, PathBuf};
 
 use holdfast_config::Config;
-use holdfast_files::{DataSet, FilesError, ManifestState, Names, OnlyPart, Rival, locate};
-use tracing::{info, warn};
+use holdfast_files::{DataSet, FilesError, ManifestState, Names, OnlyPart, locate};
+use tracing::info;
 
 use super::source::SourceError;
 
@@ -21,16 +21,12 @@ pub(super) fn names(config: &Config) -> Names {
 /// The files to read for a path, in replay order.
 pub(super) fn files_of(path: &Path, names: &Names) -> Result<Vec<PathBuf>, SourceError> {
     let located = locate(path, names)?;
-    match OnlyPart::of(path) {
-        Some(part) if part.builds_on_others => {
-            return Err(SourceError::Incomplete {
-                path: path.to_owned(),
-                defect: part.to_string(),
-                others: Vec::new(),
-            });
-        }
-        Some(part) => warn!(path = %path.display(), "{part}"),
-        None => {}
+    if let Some(part) = OnlyPart::of(path).filter(|it| it.builds_on_others) {
+        return Err(SourceError::Incomplete {
+            path: path.to_owned(),
+            defect: part.to_string(),
+            others: Vec::new(),
+        });
     }
     if let DataSet::MultiPart(files) = &located.data {
         if let ManifestState::Damaged(source) = files.manifest {
@@ -46,19 +42,9 @@ pub(super) fn files_of(path: &Path, names: &Names) -> Result<Vec<PathBuf>, Sourc
                 others: located.others,
             });
         }
-        if !files
-            .parts
-            .iter()
-            .any(|part| part.is_named && part.role == holdfast_files::Role::Base)
-        {
-            warn!(path = %path.display(), "the manifest has no base file; importing only its incremental files");
-        }
     }
     for other in &located.others {
         info!(path = %other.display(), "not importing this other data set of the directory");
-    }
-    for rival in Rival::all_in(path, names) {
-        warn!("{rival}");
     }
     Ok(located.data.files())
 }

@@ -10,8 +10,7 @@ use holdfast_engine::number::parse_i64;
 use holdfast_engine::slots::members::{ShardNode, ShardState};
 use holdfast_engine::slots::recovery::{MOMENT_FIELD, Recovery};
 use holdfast_engine::slots::{self, SlotMap, backup};
-use holdfast_files::{Names, leading_fields, locate, shard_file_name};
-use tracing::warn;
+use holdfast_files::{Losses, Names, leading_fields, locate, shard_file_name};
 
 use super::source::SourceError;
 use super::{files, in_background, shards, wait_until};
@@ -24,11 +23,14 @@ use crate::shards::peers::maps;
 use crate::shards::plans::import::is_for_all_shards;
 use crate::shards::{claims, link, strangers};
 
-/// The map of the shard that this group becomes by importing `path`, if any.
+/// The map of the shard that this group becomes by importing `path`, if any, and what it then lacks of the other shards.
 ///
 /// # Errors
 /// The group must become a shard and cannot, the shard still runs, or this group is another shard.
-pub(super) async fn to_adopt(shared: &Shared, path: &Path) -> Result<Option<SlotMap>, SourceError> {
+pub(super) async fn to_adopt(
+    shared: &Shared,
+    path: &Path,
+) -> Result<(Option<SlotMap>, Losses), SourceError> {
     let refused = |problem: String| SourceError::Shards {
         path: path.to_owned(),
         problem,
@@ -39,9 +41,9 @@ pub(super) async fn to_adopt(shared: &Shared, path: &Path) -> Result<Option<Slot
     let (source, names) = (path.to_owned(), files::names(&shared.borrow().config));
     let now_ms = leader_wall_ms(&shared.borrow().group);
     let found = in_background(move || map_in(&source, &names, None, now_ms)).await?;
-    let chosen = choose(&shared.borrow(), found);
+    let chosen = choose(&shared.borrow(), found.clone());
     let Some(map) = chosen.map_err(refused)? else {
-        return Ok(None);
+        return Ok((None, lacks_others(&shared.borrow(), found.as_ref())));
     };
     for address in addresses(&map) {
         if link::belongs_to(shared, address, Destination::of(&map)).await {
@@ -51,7 +53,47 @@ pub(super) async fn to_adopt(shared: &Shared, path: &Path) -> Result<Option<Slot
             )));
         }
     }
-    Ok(Some(map))
+    let losses = lacks_common_moment(shared, &map).await;
+    Ok((Some(map), losses))
+}
+
+/// The loss of a database that is no shard, and takes the data of one.
+fn lacks_others(core: &Core, found: Option<&SlotMap>) -> Losses {
+    let is_wanted = core.config.sharding.imports_as_shard == Some(false);
+    let part = found.filter(|map| has_others(map) && !is_wanted);
+    let mut losses = Losses::default();
+    losses.extend(part.map(|map| only_a_part(map, "import the files of all shards")));
+    losses
+}
+
+/// Shards that are lost together must come back at one moment, or a transfer between them may be there
+/// in part. So the data must be of a cut through all shards, unless the others still run.
+async fn lacks_common_moment(shared: &Shared, map: &SlotMap) -> Losses {
+    let mut losses = Losses::default();
+    if map.recovery().is_some_and(|it| it.cut != 0) {
+        return losses;
+    }
+    'shards: for (shard, record) in map.shards.live().filter(|(id, _)| *id != map.shard) {
+        let deployment = map.deployment;
+        for node in &record.nodes {
+            if link::belongs_to(
+                shared,
+                &node.peer_address,
+                Destination { deployment, shard },
+            )
+            .await
+            {
+                continue 'shards;
+            }
+        }
+        losses.add(format!(
+            "shard {shard} does not answer, and if it is lost too, it would come back at another moment than shard {}; \
+             start it, or import the files that `holdfast-doctor recover` makes of all backups, as in {}",
+            map.shard,
+            strangers::RUNBOOK
+        ));
+    }
+    losses
 }
 
 /// Refuses the files of all shards at the address of one. Each shard would do the same, and serve every key.
@@ -83,29 +125,22 @@ pub(super) async fn refuse_all_shards(shared: &Shared, path: &Path) -> Result<()
     })
 }
 
-/// Refuses the data of one of several shards as all that a running deployment is to hold.
-///
-/// # Errors
-/// The import is for all slots, in cluster mode.
-pub(super) async fn refuse_one_shard(shared: &Shared, path: &Path) -> Result<(), SourceError> {
+/// What a running database lacks if the data of one of several shards is all that it is to hold.
+pub(super) async fn losses_of_one_shard(
+    shared: &Shared,
+    path: &Path,
+) -> Result<Losses, SourceError> {
     let (own, names) = {
         let core = &*shared.borrow();
-        let is_for_all_slots = |own: &SlotMap| sharding::is_alone(own) || is_for_all_shards(core);
-        match sharding::slot_map(core).filter(|own| is_for_all_slots(own)) {
-            Some(own) if core.config.sharding.imports_as_shard != Some(false) => {
-                (own.into_owned(), files::names(&core.config))
-            }
-            _ => return Ok(()),
+        let own = sharding::slot_map(core).map(std::borrow::Cow::into_owned);
+        if own.as_ref().is_some_and(|own| !sharding::is_alone(own)) && !is_for_all_shards(core) {
+            return Ok(Losses::default());
         }
+        (own, files::names(&core.config))
     };
     let source = path.to_owned();
-    let found = in_background(move || map_in(&source, &names, Some(&own), 0)).await?;
-    found.filter(has_others).map_or(Ok(()), |map| {
-        Err(SourceError::Shards {
-            path: path.to_owned(),
-            problem: only_a_part(&map, "import a directory with the files of all shards"),
-        })
-    })
+    let found = in_background(move || map_in(&source, &names, own.as_ref(), 0)).await?;
+    Ok(lacks_others(&shared.borrow(), found.as_ref()))
 }
 
 fn choose(core: &Core, found: Option<SlotMap>) -> Result<Option<SlotMap>, String> {
@@ -121,7 +156,6 @@ fn choose(core: &Core, found: Option<SlotMap>) -> Result<Option<SlotMap>, String
                 .to_owned(),
         ),
         (Some(true), map) => Ok(map),
-        (Some(false), _) | (None, None) => Ok(None),
         (None, Some(map)) if has_peer_port && is_in_place_of(core, &map) => Ok(Some(map)),
         (None, Some(map)) if has_peer_port && let Some(other) = listed_as(core, &map) => {
             Err(format!(
@@ -134,16 +168,7 @@ fn choose(core: &Core, found: Option<SlotMap>) -> Result<Option<SlotMap>, String
             true => Ok(Some(claims::detach(map))),
             false => Err(only_a_part(&map, "set `cluster`, which a shard needs")),
         },
-        (None, Some(map)) => {
-            if !sharding::is_alone(&map) {
-                warn!(
-                    shard = map.shard,
-                    "importing the keys of one shard as a separate database; to replace that shard, see {}",
-                    strangers::RUNBOOK
-                );
-            }
-            Ok(None)
-        }
+        (Some(false) | None, _) => Ok(None),
     }
 }
 

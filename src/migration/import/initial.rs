@@ -14,9 +14,10 @@ use tracing::{info, warn};
 
 use super::backup::{self, Input};
 use super::execute::{can_execute, failed};
+use super::source::SourceError;
 use super::{
     ImportError, as_long_as, exit_after, files, identity, in_background, load_and_verify,
-    log_success, outdated, state, wait_until,
+    log_success, on_loss_of, outdated, state, wait_until,
 };
 use crate::migration::state::queue::Counts;
 use crate::migration::state::source;
@@ -67,6 +68,7 @@ pub(crate) async fn run(shared: Shared, path: PathBuf) {
     let request = Request {
         time: shared.borrow().config.import_time.clone(),
         takes_over: false,
+        on_loss: on_loss_of(&shared.borrow().config),
     };
     let plan = Plan::new(path, request);
     match import_when_leading(&shared, &plan).await {
@@ -171,7 +173,8 @@ async fn check(shared: &Shared, plan: &Plan, input: &Input) -> Result<(), Import
     {
         return Ok(());
     }
-    match identity::to_adopt(shared, input.path()).await? {
+    let (map, losses) = identity::to_adopt(shared, input.path()).await?;
+    match map {
         Some(map) if plan.request.time.is_none() && !shards::is_alone(&map) => {
             Err(ImportError::Backup(format!(
                 "it is of shard {} alone, and may not fit the other shards; use `holdfast-doctor recover` as in {}",
@@ -179,7 +182,10 @@ async fn check(shared: &Shared, plan: &Plan, input: &Input) -> Result<(), Import
                 strangers::RUNBOOK
             )))
         }
-        _ => Ok(()),
+        _ => {
+            let accepted = losses.accept(plan.request.on_loss);
+            Ok(accepted.map(drop).map_err(SourceError::Lossy)?)
+        }
     }
 }
 
@@ -213,13 +219,14 @@ async fn in_term(
 }
 
 async fn attempt(shared: &Shared, plan: &Plan, path: &Path) -> Result<Counts, ImportError> {
-    let shard_map = identity::to_adopt(shared, path).await?;
+    let (shard_map, losses) = identity::to_adopt(shared, path).await?;
     let (source, names) = (path.to_owned(), files::names(&shared.borrow().config));
     let settings = in_background(move || state::leading_settings(&source, &names)).await?;
     wait_until(shared, can_execute).await;
     remove_earlier_attempt(&mut shared.borrow_mut())?;
     state::restore_settings(&mut shared.borrow_mut(), &settings)?;
-    let (tally, counts) = load_and_verify(shared, path, Present::Flushed).await?;
+    let (tally, counts) =
+        load_and_verify(shared, path, Present::Flushed, losses, plan.request.on_loss).await?;
     wait_until(shared, can_execute).await;
     let last_seq = {
         let core = &mut *shared.borrow_mut();

@@ -13,6 +13,7 @@ use tracing::{error, info};
 
 use super::dry_run::validate;
 use super::execute::{read_and_execute, write};
+use super::losses::{self, Reading};
 use super::source::{self, Commands};
 use super::{ImportError, as_long_as, identity, ledgers, state, volumes, wait_until};
 use crate::migration::state::queue::{Counts, Imported};
@@ -74,20 +75,24 @@ fn settings(core: &Core, options: &ImportOptions) -> source::Settings {
         (true, Present::Absent) => Route::ShardImport,
         (true, _) => Route::ShardImportOverData,
     };
-    source::Settings::new(core, &options.path, commands, route)
+    source::Settings {
+        on_loss: options.on_loss,
+        ..source::Settings::new(core, &options.path, commands, route)
+    }
 }
 
 async fn import(shared: &Shared, options: &ImportOptions) -> Result<Counts, ImportError> {
     if !is_for_all_shards(&shared.borrow()) {
         identity::refuse_all_shards(shared, &options.path).await?;
     }
-    if options.present != Present::Replaced {
-        identity::refuse_one_shard(shared, &options.path).await?;
-    }
+    let losses = identity::losses_of_one_shard(shared, &options.path).await?;
     let for_checks = settings(&shared.borrow(), options);
     volumes::check(for_checks.clone()).await?;
     if options.present == Present::Flushed {
+        losses::check(for_checks.clone(), losses, Reading::Unseen).await?;
         validate(shared, for_checks).await?;
+    } else {
+        losses::check(for_checks, losses, Reading::Served).await?;
     }
     // The flush must not land between two commands of a suspended script.
     wait_until(shared, |core| !core.execution.scripts().is_busy()).await;

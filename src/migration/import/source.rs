@@ -3,7 +3,7 @@
 //! RDB preamble, or a directory with a manifest.
 //!
 //! Only records that do not affect the data are skipped silently. A transaction is sent only if it
-//! is complete, and only the last file may be truncated.
+//! is complete. Only the last file may be truncated, and that is a loss.
 
 mod keys;
 mod rdb;
@@ -23,8 +23,8 @@ use holdfast_engine::slots::{SlotMap, SlotMode};
 use holdfast_engine::state::{Entries, Route};
 use holdfast_engine::values::encodings::Encodings;
 use holdfast_files::{
-    Decoding, FilesError, Names, NewerServer, Opened, Tail, has_commands_after_rdb,
-    has_valid_checksum, locate,
+    Decoding, FilesError, Losses, Lossy, Names, NewerServer, OnLoss, Opened, Tail,
+    has_commands_after_rdb, has_valid_checksum, locate,
 };
 use holdfast_formats::FormatError;
 use holdfast_formats::aof::{self, AofReader, AofStart, AofStep, AofTail, ManifestError};
@@ -32,11 +32,11 @@ use thiserror::Error;
 use tokio::sync::mpsc::Sender;
 use tracing::{info, warn};
 
-use super::coverage::DumpCoverage;
+use super::coverage::{self, DumpCoverage};
 use super::files::{self, files_of};
 use super::modules::{ModulePolicy, Omissions, Unsupported};
 use super::volumes::Listed;
-use super::{data_directory, shards};
+use super::{losses, shards};
 use crate::migration::import::item::Item;
 use crate::migration::state::primary_link::Slots;
 use crate::migration::state::queue::Counts;
@@ -65,6 +65,7 @@ pub(super) struct Settings {
     pub(super) clock: ClockRecord,
     pub(super) commands: Commands,
     pub(super) modules: ModulePolicy,
+    pub(super) on_loss: OnLoss,
     /// Whether RediSearch's indexes are created.
     pub(super) imports_indexes: bool,
     /// In strict mode, the slots. Keys of other shards are skipped.
@@ -99,6 +100,7 @@ impl Settings {
             now_ms: core.group.keyspace().now_ms(),
             commands: slots.as_ref().map_or(commands, |_| Commands::Refused),
             modules: ModulePolicy::of(core),
+            on_loss: OnLoss::Refuse,
             imports_indexes: core.config.imports_search_indexes,
             slots,
             master_slots: None,
@@ -162,6 +164,9 @@ pub(crate) enum SourceError {
     /// A directory has several data sets, or a file is in a form that cannot be read.
     #[error(transparent)]
     Files(FilesError),
+    /// Data is missing or stale, and the user has not accepted that.
+    #[error(transparent)]
+    Lossy(#[from] Lossy),
     /// A multi-part AOF lacks its manifest or a file.
     #[error("{}: {defect}; look at it with `holdfast-doctor check`{}", path.display(), alternatives(others))]
     Incomplete {
@@ -331,7 +336,6 @@ fn read_files(
     purpose: Purpose,
     batches: &mut dyn FnMut(Batch) -> Result<(), SourceError>,
 ) -> Result<Counts, SourceError> {
-    data_directory::check(settings)?;
     let dumps = shards::dumps(&settings.path, settings.slots.as_ref())?;
     // Dumps are independent of each other, so each is a last file.
     let are_parts = dumps.is_none();
@@ -360,6 +364,7 @@ fn read_files(
         batch_bytes: 0,
         counts: Counts::default(),
         omissions: Omissions::default(),
+        losses: Losses::default(),
         origin: Origin::default(),
         state: Entries::default(),
         change_rules: Rules::default(),
@@ -386,7 +391,12 @@ fn read_files(
         .as_ref()
         .filter(|_| !settings.is_for_all_shards());
     if let Some(slots) = reader.coverage.and_then(|it| it.probably_missing(shard)) {
+        reader.losses.extend(coverage::loss_of(&slots));
         settings.missing_slots.get_or_init(|| slots);
+    }
+    let accepted = reader.losses.accept(settings.on_loss)?;
+    if purpose == Purpose::Import {
+        losses::log_accepted(&accepted);
     }
     settings.state.get_or_init(|| reader.state);
     reader.counts.skipped = reader.omissions.skipped;
@@ -439,6 +449,7 @@ struct Reader<'s> {
     batch_bytes: usize,
     counts: Counts,
     omissions: Omissions,
+    losses: Losses,
     origin: Origin,
     state: Entries,
     /// The rules that will be added after the keys.
@@ -546,9 +557,11 @@ impl Reader<'_> {
                 AofStep::Timestamp(_) | AofStep::Annotation => {}
                 AofStep::End(AofTail::Clean) => return Ok(()),
                 AofStep::End(AofTail::Torn) if position == Position::Last => {
-                    let (valid_bytes, ignored_bytes) =
-                        (commands.valid_through(), commands.torn_bytes());
-                    warn!(path = %path.display(), valid_bytes, ignored_bytes, "import file is truncated; ignoring its incomplete tail");
+                    self.losses.add(format!(
+                        "{} is truncated, by a crash or an unfinished copy: its last {} bytes are an incomplete command or transaction",
+                        path.display(),
+                        commands.torn_bytes()
+                    ));
                     return Ok(());
                 }
                 AofStep::End(AofTail::Torn) => return Err(SourceError::Torn(path.to_owned())),

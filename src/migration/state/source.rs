@@ -324,7 +324,7 @@ fn transfer_to_importer(core: &mut Core) {
     } else if was_searched {
         warn!(
             "this cluster serves nothing until its import has finished: send HOLDFAST RESTORE to any of its nodes, \
-             start one with --import, or empty all data directories to do without"
+             start one with --import, or empty all data directories to do without; shards need the files of `holdfast-doctor recover`"
         );
     }
 }

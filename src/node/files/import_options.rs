@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 
 use holdfast_engine::Args;
+use holdfast_files::OnLoss;
 
 /// What an import does with existing data.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -36,4 +37,13 @@ pub(crate) struct ImportOptions {
     pub(crate) path: PathBuf,
     /// What to do with existing data.
     pub(crate) present: Present,
+    pub(crate) on_loss: OnLoss,
+}
+
+/// Takes ALLOWLOSS from the arguments, if it comes next.
+pub(crate) fn accept_loss(args: &mut Args<'_>) -> OnLoss {
+    match args.accept("ALLOWLOSS") {
+        true => OnLoss::Allow,
+        false => OnLoss::Refuse,
+    }
 }

@@ -208,7 +208,7 @@ fn help(_: &mut Core, session: &mut Session, _: &mut Args<'_>) -> Result<(), Com
         "    Stops the plans of all shards after their current moves.",
         "BACKUP <path>",
         "    Saves a snapshot of every shard, all of the same moment, in holdfast-files-dir.",
-        "IMPORT <path> [FLUSH|REPLACE]",
+        "IMPORT <path> [FLUSH|REPLACE] [ALLOWLOSS]",
         "    Imports such a backup, or the dumps of a Redis Cluster, into all shards.",
         "EACH <command> [<argument> ...]",
         "    Runs an ACL, FUNCTION, SCRIPT, CONFIG or CHANGES command on every shard.",

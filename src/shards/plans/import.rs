@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use holdfast_engine::CommandError;
 use holdfast_engine::changes::{self, Rule, Rules};
+use holdfast_files::OnLoss;
 
 use super::report::{self, Scope};
 use super::{all_ok, ask_each, number, refusal, text};
@@ -59,7 +60,12 @@ pub(crate) fn is_for_all_shards(core: &Core) -> bool {
 }
 
 /// Coordinates the import of `name`, and replies with each shard's counts.
-pub(crate) async fn run(shared: Shared, name: Vec<u8>, present: Present) -> Result<Answer, String> {
+pub(crate) async fn run(
+    shared: Shared,
+    name: Vec<u8>,
+    present: Present,
+    on_loss: OnLoss,
+) -> Result<Answer, String> {
     let (_, reports) = report::gather(&shared, Scope::Brief).await?;
     for (shard, report) in &reports {
         let report = report.as_ref().map_err(|error| format!("ERR {error}"))?;
@@ -77,7 +83,9 @@ pub(crate) async fn run(shared: Shared, name: Vec<u8>, present: Present) -> Resu
     let id = random_hex().into_bytes();
     let mode = MODES.iter().find(|(mode, _)| *mode == present);
     let mode = mode.map_or(&b""[..], |(_, word)| *word);
-    let started = ask_each(&shared, &shards, &[b"IMPORT", &id, &name, mode]).await;
+    let mut request: Vec<&[u8]> = vec![b"IMPORT", &id, &name, mode];
+    request.extend((on_loss == OnLoss::Allow).then_some(&b"ALLOWLOSS"[..]));
+    let started = ask_each(&shared, &shards, &request).await;
     // Also after a failure, the reply waits for the imports that have started.
     let ended = loop {
         let ended = ask_each(&shared, &shards, &[b"IMPORTED", &id]).await;
@@ -110,18 +118,30 @@ pub(crate) async fn run(shared: Shared, name: Vec<u8>, present: Present) -> Resu
     Ok(Answer::Array(counts.collect()))
 }
 
-/// Answers `IMPORT id name mode` with this shard's slots.
+/// Answers `IMPORT id name mode [ALLOWLOSS]` with this shard's slots.
 pub(super) fn begin(
     core: &mut Core,
     id: &[u8],
     file: Result<Resolved, CommandError>,
-    mode: &[u8],
+    words: &[&[u8]],
 ) -> Result<Answer, String> {
     let start = || {
+        let (mode, on_loss) = match *words {
+            [mode] => (mode, OnLoss::Refuse),
+            [mode, b"ALLOWLOSS"] => (mode, OnLoss::Allow),
+            _ => return Err(CommandError::Syntax),
+        };
         let found = MODES.iter().find(|(_, word)| *word == mode);
         let present = found.ok_or(CommandError::Syntax)?.0;
         let path = file?.path;
-        start_here(core, ImportOptions { path, present })
+        start_here(
+            core,
+            ImportOptions {
+                path,
+                present,
+                on_loss,
+            },
+        )
     };
     start().map_err(|error| error.to_string())?;
     core.features.shards.plans.import = id.to_vec();

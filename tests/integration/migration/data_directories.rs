@@ -22,7 +22,11 @@ fn with_old_directory(lines: &[&str]) -> Host {
 
 /// Returns INFO after the import.
 fn import(client: &mut Client, path: &str) -> String {
-    let line = format!("HOLDFAST IMPORT {path} FLUSH");
+    import_with(client, path, "")
+}
+
+fn import_with(client: &mut Client, path: &str, flag: &str) -> String {
+    let line = format!("HOLDFAST IMPORT {path} FLUSH{flag}");
     expect(client, &[(&line, "Background import started")]);
     eventually("it ends", || client.info("transfer_in_progress") == 0);
     client.ask("INFO persistence")
@@ -64,7 +68,8 @@ fn a_directory_or_its_current_snapshot_is_refused_if_the_log_has_later_writes() 
         );
         expect(&mut client, &[("GET balance", "101")]);
     }
-    import(&mut client, older);
+    assert!(import(&mut client, older).contains("has later writes"));
+    import_with(&mut client, older, " ALLOWLOSS");
     expect(&mut client, &[("GET balance", "50")]);
 }
 
@@ -98,6 +103,6 @@ fn a_running_node_can_go_back_to_its_own_snapshot() {
         &[("SET a 1", "OK"), ("SAVE", "OK"), ("INCR a", "2")],
     );
     assert!(import(&mut client, "data").contains("has later writes"));
-    import(&mut client, "data/dump.rdb");
+    import_with(&mut client, "data/dump.rdb", " ALLOWLOSS");
     expect(&mut client, &[("GET a", "1")]);
 }

@@ -78,7 +78,11 @@ impl Importer {
 
     /// Imports with FLUSH over the key `mine`. Returns the error, after which the key must be there.
     fn import_path(&mut self, path: &str) -> Result<(), String> {
-        let started = format!("HOLDFAST IMPORT {path} FLUSH");
+        self.import_with(&format!("{path} FLUSH"))
+    }
+
+    fn import_with(&mut self, arguments: &str) -> Result<(), String> {
+        let started = format!("HOLDFAST IMPORT {arguments}");
         expect(
             &mut self.client,
             &[
@@ -365,10 +369,41 @@ fn a_file_that_builds_on_others_of_its_directory_is_refused() {
     let error = error.expect_err("a refusal");
     assert!(error.contains("only one part"), "{error}");
     assert!(error.contains("d/a.manifest"), "{error}");
+    assert!(
+        importer
+            .import_with("d/a.2.incr.aof FLUSH ALLOWLOSS")
+            .is_err()
+    );
+    let error = importer.import_path("d/a.2.base.rdb").expect_err("a loss");
+    assert!(error.contains("lacks the later writes"), "{error}");
     importer
-        .import_path("d/a.2.base.rdb")
+        .import_with("d/a.2.base.rdb FLUSH ALLOWLOSS")
         .expect("an earlier state");
     expect(&mut importer.client, &[("DBSIZE", "1")]);
+}
+
+#[test]
+fn a_loss_at_the_end_of_the_source_is_refused_before_any_key_arrives() {
+    let mut importer = Importer::start(&[]);
+    let member_ttl = [
+        aux("keydb-subexpire-key", "m"),
+        aux("keydb-subexpire-when", "5"),
+    ];
+    let timed = rdb(&[KEY, b"\x02\x01s\x01\x01m", &member_ttl.concat()]);
+    let torn = [rdb(&[KEY]), b"*3\r\n$3".to_vec()].concat();
+    for (bytes, loss) in [(timed, "lose the TTLs"), (torn, "is truncated")] {
+        importer.put("input", &bytes);
+        for mode in ["FLUSH", "REPLACE"] {
+            let error = importer.import_with(&format!("input {mode}"));
+            assert!(
+                error.as_ref().is_err_and(|it| it.contains(loss)),
+                "{error:?}"
+            );
+            expect(&mut importer.client, &[("DBSIZE", "1")]);
+        }
+        assert_eq!(importer.import_with("input FLUSH ALLOWLOSS"), Ok(()));
+        expect(&mut importer.client, &[("GET k", "v"), ("FLUSHALL", "OK")]);
+    }
 }
 
 #[test]

@@ -254,15 +254,22 @@ fn an_import_above_maxmemory_names_the_flag_with_which_it_fits() {
 }
 
 #[test]
-fn an_import_warns_of_a_fuller_dump_beside_the_append_only_file() {
+fn an_import_lists_all_losses_and_serves_only_once_they_are_allowed() {
     let dump = snapshot_after(&["DEBUG POPULATE 100"]);
     let mut host = Host::new("true");
     host.put("redis/dump.rdb", "");
     fs::write(host.path("redis/dump.rdb"), dump).expect("written");
     let set = "*3\r\n$3\r\nSET\r\n$1\r\na\r\n$1\r\n1\r\n";
-    host.put("redis/appendonly.aof", set);
+    host.put("redis/appendonly.aof", &format!("{set}*3\r\n$3"));
+    let refusal = host.refusal(&["--import", "redis"]);
+    for loss in [
+        "(1) redis/dump.rdb is not used",
+        "(2) redis/appendonly.aof is truncated",
+    ] {
+        assert!(refusal.contains(loss), "{refusal}");
+    }
     let log = host.path("server.log").display().to_string();
-    host.spawn(&["--import", "redis", "--logfile", &log]);
+    host.spawn(&["--import", "redis", "--allow-loss", "--logfile", &log]);
     host.await_log("dump.rdb is not used, but has about 100 keys");
     assert_eq!(first_answer(&mut host.client(), "DBSIZE"), "1");
 }

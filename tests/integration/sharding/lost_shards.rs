@@ -11,6 +11,7 @@ use crate::harness::{Client, Group, Host, deployment, eventually, expect, free_p
 const STRANGER: &str = "CLUSTERDOWN this node stands in the place of shard";
 const IMPORT: [&str; 2] = ["--import", "saved.rdb"];
 const CLUSTER_MODE: [&str; 2] = ["--cluster-enabled", "yes"];
+const LOSSY_IMPORT: [&str; 3] = ["--import", "saved.rdb", "--allow-loss"];
 const AS_COPY: [&str; 2] = ["--holdfast-import-as-shard", "copy"];
 
 fn move_slot(from: &Group, slot: u16, shard: u32) {
@@ -146,7 +147,10 @@ fn a_restore_elsewhere_replaces_only_a_stopped_shard_and_only_on_request() {
     let [one, mut two] = two_shards();
     let mut copy = Group::start(3, 1, &["--logfile", "server.log"]);
     save(&two, &copy.hosts[0]);
-    start_anew(&mut copy, &IMPORT);
+    wipe(&mut copy.hosts[0]);
+    copy.hosts[0].spawn(&IMPORT);
+    copy.hosts[0].await_log("this is the data of shard 2 alone");
+    start_anew(&mut copy, &LOSSY_IMPORT);
     await_value(&copy, "a", "100");
     copy.await_reply("INFO cluster", "cluster_enabled:0\r");
 
@@ -168,7 +172,7 @@ fn a_restore_elsewhere_replaces_only_a_stopped_shard_and_only_on_request() {
 fn restore_elsewhere(shard: &Group, number: usize, options: [&str; 2]) -> Group {
     let mut copy = Group::start(number, 1, &[]);
     save(shard, &copy.hosts[0]);
-    start_anew(&mut copy, &[IMPORT, options].concat());
+    start_anew(&mut copy, &[&LOSSY_IMPORT[..], &options].concat());
     copy.await_reply("INFO cluster", "shard_fenced:1\r");
     copy
 }
@@ -191,7 +195,7 @@ fn shards_that_are_restored_elsewhere_serve_only_together_and_never_call_the_ori
         TcpListener::bind(format!("127.0.0.1:{port}")).expect("the port is free")
     });
     for (copy, options) in copies.iter_mut().zip([CLUSTER_MODE, AS_COPY]) {
-        start_anew(copy, &[IMPORT, options].concat());
+        start_anew(copy, &[&LOSSY_IMPORT[..], &options].concat());
         copy.await_reply("SHARD STATUS", "name it with SHARD ADD");
         for line in ["GET a", "GET b", "INCRBY a 1", "INCRBY b 1"] {
             assert!(copy.client().ask(line).starts_with("CLUSTERDOWN"), "{line}");
@@ -281,8 +285,8 @@ fn a_group_at_the_address_of_one_shard_refuses_the_data_of_another() {
 
     let right = fs::read(two.hosts[0].path("saved.rdb")).expect("a snapshot");
     fs::write(one.hosts[0].path("saved.rdb"), right).expect("written");
-    one.hosts[0].spawn(&IMPORT);
     two.hosts[0].start(&[]);
+    one.hosts[0].spawn(&IMPORT);
     await_value(&one, "b", "100");
 }
 
@@ -407,7 +411,7 @@ fn a_recorded_restore_of_a_shard_gives_its_deployment_and_its_mode() {
     fs::write(group.hosts[0].path("saved.rdb"), recorded).expect("written");
     start_anew(
         &mut group,
-        &[IMPORT, ["--holdfast-import-as-shard", "yes"]].concat(),
+        &[&LOSSY_IMPORT[..], &["--holdfast-import-as-shard", "yes"]].concat(),
     );
     await_value(&group, "a", "100");
     group.await_reply(
@@ -417,14 +421,17 @@ fn a_recorded_restore_of_a_shard_gives_its_deployment_and_its_mode() {
 }
 
 #[test]
-fn shards_that_are_recovered_to_different_moments_say_so_even_after_a_restart() {
+fn shards_come_back_at_different_moments_only_on_request_and_say_so_even_after_a_restart() {
     let mut shards = two_shards();
     save(&shards[0], &shards[0].hosts[0]);
     expect(&mut shards[1].client(), &[("INCRBY a 30", "130")]);
     save(&shards[1], &shards[1].hosts[0]);
     shards[1].hosts[0].kill();
+    wipe(&mut shards[0].hosts[0]);
+    let refusal = shards[0].hosts[0].refusal(&IMPORT);
+    assert!(refusal.contains("shard 2 does not answer"), "{refusal}");
     for shard in &mut shards {
-        start_anew(shard, &IMPORT);
+        start_anew(shard, &LOSSY_IMPORT);
     }
     await_value(&shards[0], "b", "100");
     shards[0].hosts[0].kill();

@@ -247,8 +247,16 @@ fn an_import_of_two_dumps_of_three_names_the_missing_slots() {
     share(&hosts, "redis/0.rdb", &dump(0, keys_of(0)));
     share(&hosts, "redis/1.rdb", &dump(0, keys_of(1)));
     let mut client = hosts[0].client();
-    let reply = client.ask("SHARD IMPORT redis");
     let slots = format!("{}-16383", keys_of(1).map(slot).max().expect("a key") + 1);
+    let refusal = client.ask("SHARD IMPORT redis");
+    assert!(
+        refusal.contains(&format!("no key in slots {slots};")),
+        "{refusal}"
+    );
+    for host in &hosts {
+        assert_eq!(host.client().ask("DBSIZE"), "0");
+    }
+    let reply = client.ask("SHARD IMPORT redis ALLOWLOSS");
     assert_eq!(
         reply.matches(&format!("missing-slots {slots}]")).count(),
         2,
@@ -297,8 +305,11 @@ fn an_import_of_one_masters_dump_into_a_plain_node_names_the_missing_slots() {
             &[header, record, body, &no_checksum].concat(),
         );
         let path = hosts[0].path("files/0.rdb").display().to_string();
-        hosts[0].start(&["--logfile", "server.log", "--import", &path]);
-        hosts[0].await_log(&format!("no key in slots {first}-16383;"));
+        let log = hosts[0].refusal(&["--import", &path]);
+        assert!(
+            log.contains(&format!("no key in slots {first}-16383;")),
+            "{log}"
+        );
     }
 }
 
@@ -310,7 +321,7 @@ fn an_import_into_one_shard_misses_only_its_own_slots() {
         let (dump, first) = dump_of_master(3000, slots_count);
         let name = format!("{slots_count}.rdb");
         share(&hosts, &name, &dump);
-        let reply = client.ask(&format!("HOLDFAST IMPORT {name} FLUSH"));
+        let reply = client.ask(&format!("HOLDFAST IMPORT {name} FLUSH ALLOWLOSS"));
         let mut info = String::new();
         eventually(&format!("the import ends after {reply}"), || {
             info = client.ask("INFO");

@@ -100,8 +100,9 @@ def lose_and_import(drill, groups):
     drill.ledger.await_transfers(5)
     destroy([node for group in groups for node in group.nodes])
     as_shard = ["--holdfast-import-as-shard", "yes"] if len(drill.deployment.groups) > 1 else []
+    one_by_one = ["--allow-loss"] if len(groups) > 1 else []
     for group in groups:
-        start(group.nodes[0], "--import", str(group.directory / "backup"), *as_shard)
+        start(group.nodes[0], "--import", str(group.directory / "backup"), *as_shard, *one_by_one)
         group.start()
     drill.pass_time()
     drill.ledger.stop()

@@ -18,6 +18,7 @@ mod journal;
 mod keys;
 mod ledger;
 mod leftovers;
+mod losses;
 mod man;
 mod memory;
 mod merge;

@@ -341,6 +341,8 @@ impl<'a> Replicator<'a> {
             // Overdue keys stay until the primary deletes them.
             now_ms: 0,
             master_slots: self.slots.clone(),
+            // A replica takes what its primary sends.
+            on_loss: holdfast_files::OnLoss::Allow,
             ..source::Settings::new(
                 &self.shared.borrow(),
                 image,

@@ -147,7 +147,7 @@ impl Reader<'_> {
         })
     }
 
-    /// Keeps the TTL of a hash field. That of another member is skipped, as Redis does, and logged.
+    /// Keeps the TTL of a hash field. That of another member is lost.
     pub(super) fn add_member_ttl(
         &mut self,
         path: &Path,
@@ -158,6 +158,8 @@ impl Reader<'_> {
         let (Value::Hash(hash), Some(field), Some(at_ms)) =
             (last, key.member.take(), parse_i64(time))
         else {
+            self.losses
+                .add("members of sets and sorted sets lose the TTLs that KeyDB gave them");
             let omitted = Omitted::Data("KeyDB's TTL of a member; the member is kept without it");
             return self.omit(path, ModulePolicy::Skipped, name, omitted);
         };

@@ -5,6 +5,7 @@
 //! transfers leadership here.
 
 use holdfast_engine::source::Source;
+use holdfast_files::OnLoss;
 use tokio::sync::mpsc::UnboundedReceiver;
 
 use crate::client::acl::{DEFAULT_USER, shared_password};
@@ -17,13 +18,14 @@ use crate::node::exec::blocking;
 use crate::platform::mailbox::Mailbox;
 
 const AWAITED: &str = "LOADING this cluster waits for a restore: send HOLDFAST RESTORE [TIME time] [TAKEOVER] to one of its nodes, \
-                       or start one with --import";
+                       or start one with --import; shards need the files of `holdfast-doctor recover`";
 
 /// The arguments of the command.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Request {
     pub(crate) time: Option<String>,
     pub(crate) takes_over: bool,
+    pub(crate) on_loss: OnLoss,
 }
 
 /// At most one restore runs on a node.

@@ -10,7 +10,7 @@ use holdfast_engine::{Args, CommandError};
 use super::{ASKS_OTHERS, CHANGE, check_may_log, command};
 use crate::client::session::Session;
 use crate::node::core::Core;
-use crate::node::files::import_options::Present;
+use crate::node::files::import_options::{Present, accept_loss};
 use crate::node::files::paths::resolve_path;
 use crate::node::handlers::ServerHandler;
 use crate::shards;
@@ -94,6 +94,7 @@ pub(super) const IMPORT: Command<ServerHandler> = command("import", import_all)
         &[
             Argument::string("path"),
             Argument::one_of("present", PRESENT).optional(),
+            Argument::word("allowloss", "ALLOWLOSS").optional(),
         ],
     );
 
@@ -207,9 +208,11 @@ fn import_all(
     args: &mut Args<'_>,
 ) -> Result<(), CommandError> {
     let name = next_name(core, session, args)?;
-    let present = Present::accept(args);
+    let (present, on_loss) = (Present::accept(args), accept_loss(args));
     args.finish()?;
-    background::start(core, session, |shared| import::run(shared, name, present));
+    background::start(core, session, |shared| {
+        import::run(shared, name, present, on_loss)
+    });
     Ok(())
 }
 

@@ -7,6 +7,7 @@ use clap::Args;
 use holdfast_files::OnlyPart;
 
 use super::flags::{Shared as _, Takes};
+use super::losses::AllowLoss;
 use super::next_step;
 use super::output::form_for;
 use super::server_folder::{Server, ServerParser};
@@ -50,6 +51,8 @@ pub(super) struct ConvertArguments {
     #[arg(long, takes = Takes::Output)]
     pub(super) output: PathBuf,
     #[command(flatten)]
+    losses: AllowLoss,
+    #[command(flatten)]
     ttls: TtlChange,
     #[command(flatten)]
     pub(super) selection: Selection,
@@ -75,6 +78,9 @@ pub(crate) fn run(
         bound: arguments.bound,
         interrupt,
     };
+    arguments
+        .losses
+        .check(conversion.inputs, &arguments.output)?;
     let changes = &Changes {
         exclusions: arguments.exclusions.clone(),
         ttls: arguments.ttls,

@@ -6,6 +6,7 @@ use clap::{ArgGroup, Args};
 
 use super::convert::{say, say_version, unmatched, write};
 use super::flags::{Shared as _, Takes};
+use super::losses::AllowLoss;
 use super::output::form_for;
 use crate::base::error::DoctorError;
 use crate::base::memory_bound::MemoryBound;
@@ -48,6 +49,8 @@ pub(super) struct MergeArguments {
     #[arg(long, takes = Takes::Output)]
     pub(super) output: PathBuf,
     #[command(flatten)]
+    losses: AllowLoss,
+    #[command(flatten)]
     pub(super) selection: Selection,
     #[command(flatten)]
     exclusions: Exclusions,
@@ -83,6 +86,8 @@ pub(super) struct SplitArguments {
     #[arg(long, takes = Takes::File)]
     pub(super) output_prefix: PathBuf,
     #[command(flatten)]
+    losses: AllowLoss,
+    #[command(flatten)]
     pub(super) selection: Selection,
     #[command(flatten)]
     exclusions: Exclusions,
@@ -104,6 +109,7 @@ pub(crate) fn merge(
         bound: arguments.bound,
         interrupt,
     };
+    arguments.losses.check(&inputs, &arguments.output)?;
     let changes = Changes {
         exclusions: arguments.exclusions.clone(),
         ..Changes::default()
@@ -127,6 +133,9 @@ pub(crate) fn split(
         bound: arguments.bound,
         interrupt,
     };
+    arguments
+        .losses
+        .check(conversion.inputs, &arguments.output_prefix)?;
     let written = conversion.split(
         arguments.text,
         &arguments.exclusions,

@@ -3,15 +3,15 @@
 //! Each is on its own line, after `run: ` unless it is optional. None of them overwrites anything.
 //! `free_path` chooses the paths that they create.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use clap::ValueEnum as _;
-use holdfast_files::{APPEND_DIR_NAME, FilesError, Names, OnlyPart, RDB_NAME, Rival, locate};
+use holdfast_files::{FilesError, Names, OnlyPart, RDB_NAME, Rival, locate, unfinished_logs};
 use holdfast_formats::parse_i64;
 
 use super::cluster_file;
 use super::free_path::{Destination, room_for, unused};
-use super::replacement::{Place, entries_of};
+use super::replacement::Place;
 use super::server_folder::{AOF, Server};
 use crate::base::clock::now_ms;
 use crate::base::error::DoctorError;
@@ -215,24 +215,15 @@ pub(super) fn with_rivals(input: &Path) -> String {
         )
     };
     let rivals = Rival::all_in(input, &Names::default());
-    let folders = [input.to_owned(), input.join(APPEND_DIR_NAME)];
-    let files = folders.iter().flat_map(|folder| entries_of(folder));
-    let unfinished = files.filter_map(with_unfinished_log);
-    rivals.iter().map(warning).chain(unfinished).collect()
-}
-
-/// A warning if `file` has the writes of a server that has not finished turning `appendonly` on.
-fn with_unfinished_log(file: PathBuf) -> Option<String> {
-    let name = file.file_name()?.to_string_lossy();
-    let is_log = name.starts_with("temp-") && file.extension()? == "incr";
-    (is_log && file.metadata().ok()?.len() > 0).then(|| {
+    let unfinished = unfinished_logs(input).map(|file| {
         format!(
             "warning: {} is not used, but has writes from while the server was turning appendonly on, \
              which the other files may lack. To list them:\n  holdfast-doctor inspect {} --commands\n",
             shown_path(&file),
             quoted(&file, "")
         )
-    })
+    });
+    rivals.iter().map(warning).chain(unfinished).collect()
 }
 
 /// The commands that separate two concatenated RDB files, if the report names such.

@@ -477,7 +477,10 @@ fn one_file_of_a_directory_is_called_a_part() {
         ("convert a.2.incr.aof --output out", 4),
         ("diff a.2.incr.aof .", 4),
         ("check a.2.base.rdb", 0),
-        ("convert a.2.base.rdb --output earlier", 0),
+        ("convert a.2.base.rdb --output out", 4),
+        ("merge a.2.base.rdb --output out", 4),
+        ("split a.2.base.rdb --parts 2 --output-prefix out", 4),
+        ("convert a.2.base.rdb --output earlier --allow-loss", 0),
     ] {
         let (status, said) = run(folder.path(), line);
         assert_eq!(status, want, "{line}: {said}");

@@ -126,7 +126,7 @@ fn dump(keys: usize, value_bytes: usize, second: &str) -> Vec<u8> {
 }
 
 #[test]
-fn a_fuller_or_newer_data_set_beside_the_chosen_one_gets_a_warning() {
+fn a_fuller_or_newer_data_set_beside_the_chosen_one_is_named_and_stops_convert() {
     let counter = ["INCR n"; 2000].join(", ");
     let many = Some("has about 100 keys");
     for (name, other, log, want) in [
@@ -158,10 +158,13 @@ fn a_fuller_or_newer_data_set_beside_the_chosen_one_gets_a_warning() {
         };
         let file = [dump(4, 1, "5"), log.into_bytes()].concat();
         fs::write(data.join("appendonly.aof"), file).expect("a file");
+        let (status, text) = said(&["convert", "data", "--output", "all.rdb"], folder.path());
+        assert_eq!(status, Some(if want.is_some() { 4 } else { 0 }), "{text}");
+        assert_eq!(folder.path().join("all.rdb").exists(), want.is_none());
         for line in [
             "check data",
             "repair data --for redis-7.0 --output repaired",
-            "convert data --output converted.rdb",
+            "convert data --output converted.rdb --allow-loss",
         ] {
             let (status, text) = said(&line.split(' ').collect::<Vec<_>>(), folder.path());
             assert_eq!(status, Some(0), "{line}: {text}");

@@ -136,7 +136,7 @@ pub(super) fn skipped_findings(
         .collect()
 }
 
-/// Predicts the result of Holdfast's import, which tolerates only a torn tail in the last file.
+/// Predicts the result of Holdfast's import, which can accept only a torn tail in the last file.
 fn import(layout: &Layout, salvage: &Salvage, gaps: &Gaps, keys: u64) -> Action {
     let last = salvage.files.last();
     let is_torn = last.is_some_and(|file| {
@@ -156,9 +156,10 @@ fn import(layout: &Layout, salvage: &Salvage, gaps: &Gaps, keys: u64) -> Action 
         .or_else(|| gaps.skipped.first_refused());
     match refusal {
         Some(reason) => Action::Refuses { reason },
-        None if is_torn => Action::Loses {
-            keys,
-            what: "an unfinished command or transaction".to_owned(),
+        None if is_torn => Action::Refuses {
+            reason: format!(
+                "the last command or transaction is unfinished; with --allow-loss it imports {keys} keys"
+            ),
         },
         None => Action::Loads {
             keys,

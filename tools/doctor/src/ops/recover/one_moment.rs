@@ -20,7 +20,7 @@ use crate::inputs::timeline::batches::Chain;
 
 /// Healthy backups and slot moves cost seconds. To go back further gets a warning.
 const USUAL_LOSS_MS_MAX: i64 = 120_000;
-const ALTERNATIVE: &str = "to keep all writes, --import each backup separately, which restores the shards to different times and can split a transfer between them";
+const ALTERNATIVE: &str = "look for a later copy of that input, such as a data directory. Shards that are restored to different times can have the credit of a transfer without its debit, so --import takes their backups only with --allow-loss";
 
 pub(super) fn plan<'t>(
     shards: &mut [Ownership<'t>],
