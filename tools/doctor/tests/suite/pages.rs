@@ -224,3 +224,18 @@ fn a_zeroed_page_inside_a_value_of_a_damaged_dump_is_not_good() {
         "{said}"
     );
 }
+
+#[test]
+fn the_keys_behind_a_long_run_of_one_byte_are_found() {
+    let key = |number| format!("\0\x07key:{number:03}\x01v").into_bytes();
+    let keys = |first: usize| Vec::from_iter((first..first + 100).flat_map(key));
+    for run_of in [vec![0; 24_575], vec![0; 300_001], vec![255; 300_001]] {
+        let (head, end) = (b"REDIS0009\xfe\0".to_vec(), b"\xff12345678".to_vec());
+        let file = [head, keys(0), run_of, keys(100), end].concat();
+        let (status, said) = run(folder_of(&[("in", &file)]).path(), "check in");
+        assert!(
+            status == 1 && said.contains("199 good, 1 suspect"),
+            "{said}"
+        );
+    }
+}

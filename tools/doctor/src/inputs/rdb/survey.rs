@@ -33,6 +33,8 @@ use crate::base::report::KeyName;
 
 /// The number of records between progress updates and interrupt checks.
 const RECORDS_PER_STEP: u64 = 4096;
+/// Zeros read as one nameless key after another. Each database may have one, but no file this many.
+const NAMELESS_MAX: u64 = 1 << 16;
 /// Maximum number of auxiliary fields kept.
 const AUX_MAX: usize = 1000;
 /// Type, name and value of the shortest record.
@@ -99,6 +101,8 @@ pub(crate) struct Survey {
     /// The number of keys since the last SELECTDB.
     database_keys: u64,
     last_type: Option<u8>,
+    /// The number of keys whose name is empty.
+    nameless_count: u64,
 }
 
 impl Survey {
@@ -126,6 +130,7 @@ impl Survey {
             has_checksum: false,
             database_keys: 0,
             last_type: None,
+            nameless_count: 0,
         }
     }
 }
@@ -287,6 +292,9 @@ fn read(
             }
         };
         survey.count(&key, content, now_ms);
+        if survey.nameless_count > NAMELESS_MAX {
+            return broken(key_twice(start), None);
+        }
         survey.lists_volumes |= is_volume_list(&key.key);
         survey.note_modules(&key, distinct.module.take());
         if depth != Depth::Shallow {
@@ -369,6 +377,7 @@ fn key_twice(at: u64) -> FormatError {
 
 impl Survey {
     fn count(&mut self, key: &KeyRecord, content: Content, now_ms: i64) {
+        self.nameless_count += u64::from(key.key.is_empty());
         // Most keys have the same type as the previous one, so avoid the set insertion.
         if self.last_type != Some(key.type_code) {
             self.last_type = Some(key.type_code);
