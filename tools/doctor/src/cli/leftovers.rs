@@ -142,7 +142,7 @@ impl Repaired<'_> {
         format!(
             "each key gets its value from the first of these that has it, even if it was deleted later: {}\n\
              {note}to write a new directory for the server, run each of these, even after exit status 1:\n\
-             {RUN}{setup}{}holdfast-doctor merge {} --output {merged}{}\n{RUN}{}",
+             {RUN}{setup}{}holdfast-doctor merge {} --allow-loss --output {merged}{}\n{RUN}{}",
             inputs.join(", "),
             other.setup,
             inputs.join(" "),
