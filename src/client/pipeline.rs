@@ -2,7 +2,7 @@
 
 mod parsed;
 
-use holdfast_engine::Keyspace;
+use holdfast_engine::{Keyspace, ledger};
 use holdfast_engine::keyspace::{DatabaseIndex, KEYS_WARMED_AT_ONCE};
 use holdfast_resp::{CommandParser, Limits, Progress, ProtocolError};
 use smallvec::SmallVec;
@@ -115,7 +115,7 @@ impl<'a> Pipeline<'a> {
         self.commands.is_empty()
     }
 
-    /// Prefetches the first key of each command into the CPU cache. A wrong guess about which
+    /// Prefetches the first key of each command, and what payments look up, into the CPU cache. A wrong guess about which
     /// argument is the key costs only a lookup.
     pub(crate) fn prefetch(&self, keyspace: &Keyspace, database: DatabaseIndex) {
         if self.commands.len() > 1 {
@@ -123,6 +123,7 @@ impl<'a> Pipeline<'a> {
                 .iter()
                 .filter_map(|(arguments, _)| first_key(arguments));
             keyspace.warm(database, keys);
+            ledger::warm(keyspace, database, self.iter().map(|it| it.0));
         }
     }
 

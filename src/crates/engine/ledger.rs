@@ -6,8 +6,10 @@
 //! | `values`, `store` | its tables and its journal as values; reading and writing them for a call |
 //! | `volumes` | the volumes that keys list |
 //! | `upkeep` | what a leader does without a call |
-//! | `guard`, `refusals`, `whole` | keep other commands away; settle refusals after a rollback; drop and restore |
+//! | `guard`, `refusals` | keep other commands away; settle refusals after a rollback |
+//! | `whole`, `comparison` | drop and restore; find the ids that a restore would lose |
 
+mod comparison;
 pub mod guard;
 mod keys;
 pub mod refusals;
@@ -20,7 +22,7 @@ pub(crate) mod whole;
 pub use keys::{
     KEY_PREFIX, is_volume_list, journal_key, keys_of, later_ids_key, owner_of, staged_key,
 };
-pub use store::inspect;
+pub use store::{inspect, warm};
 pub use upkeep::{damage, is_upkeep_due, take_upkeep_step};
 pub(crate) use values::{due_of, text_of};
 

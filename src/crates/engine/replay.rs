@@ -124,6 +124,7 @@ fn replay_all(
         if group.ends.len() > 1 {
             let keys = group.commands().filter_map(|words| words.get(1).copied());
             keyspace.warm(group.database, keys);
+            crate::ledger::warm(keyspace, group.database, group.commands());
         }
         count += group.ends.len();
         for arguments in group.commands() {

@@ -15,6 +15,7 @@ mod row;
 mod scan;
 mod segments;
 
+use std::collections::BTreeSet;
 use std::fmt;
 use std::sync::Arc;
 
@@ -259,6 +260,13 @@ impl<T, H: Hold<Item = T>> Table<T, H> {
     /// Every item, unordered.
     pub fn iter(&self) -> impl Iterator<Item = &T> {
         self.tables().flat_map(HashTable::iter)
+    }
+
+    /// The items of the segments that are not those of another table, such as an earlier clone.
+    pub(crate) fn not_shared_with<'a>(&'a self, other: &'a Self) -> impl Iterator<Item = &'a T> {
+        let shared: BTreeSet<_> = other.tables().map(|it| std::ptr::from_ref(it).addr()).collect();
+        let own = self.tables().filter(move |&it| !shared.contains(&std::ptr::from_ref(it).addr()));
+        own.flat_map(HashTable::iter)
     }
 
     /// A random item, uniform to within 0.1%.

@@ -131,7 +131,7 @@ pub(crate) fn accept(
         _ => transfer(books, update, booking, identity, &derived.reversed)?,
     }
     update.finish(books, books.now(), |it| {
-        derived.write_fact(booking, Some(id), it)
+        derived.write_fact(booking, Some(id), it);
     })
 }
 

@@ -6,6 +6,7 @@ pub(crate) mod source;
 pub mod statement;
 pub(crate) mod summary;
 pub(crate) mod unwritten;
+pub(crate) mod warming;
 
 use std::cell::Cell;
 
@@ -336,7 +337,7 @@ impl<'a> Books<'a> {
         const STEP_COUNT: usize = 1024;
         let (table, mut cursor) = (self.table(part)?, Some(0));
         let visit = &mut |field: Element<'_>, _: Element<'_>| {
-            visit(field.to_bytes(&mut DecimalBuffer::new()))
+            visit(field.to_bytes(&mut DecimalBuffer::new()));
         };
         while let Some((table, from)) = table.zip(cursor) {
             cursor = table.scan(from, STEP_COUNT, visit);

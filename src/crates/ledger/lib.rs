@@ -26,10 +26,11 @@ pub mod rules;
 mod tests;
 
 pub use booking::update::{Action, Edit, Edits, Store, Update, Write};
-pub use books::entries::{AllEntries, EntryReader, ReadError, Recall};
+pub use books::entries::{AllEntries, EntryReader, Job, ReadError, Recall};
 pub use books::source::{ClockStep, Environment, Journal, Limits, ReadOrder, Source, Table, Unfit};
 pub use books::summary::Summary;
 pub use books::unwritten::{Unwritten, UnwrittenVolumes};
+pub use books::warming::Upcoming;
 pub use books::{Books, Listing, lookup, statement};
 pub use error::{LedgerError, Reason};
 pub use format::account::Account;

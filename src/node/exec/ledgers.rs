@@ -74,12 +74,12 @@ pub(super) fn name_sender(core: &mut Core, session: &Session) {
     user.extend_from_slice(&session.user.name);
 }
 
-/// Whether a call may have to wait for a moment or for old entries. A plain write hardly ever needs
+/// Whether a call may have to wait for a moment or for old entries. A payment hardly ever needs
 /// those, so it first runs without them: see `recall::holds_after`.
 #[inline]
 pub(crate) fn may_hold(session: &Session, call: &Call<'_>) -> bool {
     match &session.transaction {
-        None if call.command.writes_ledger => session.requests.current().is_some(),
+        None if call.command.writes_ledger && call.command.has(Flags::FAST) => session.requests.current().is_some(),
         None => call.unwrapped().command.rules.reach == Reach::Ledger,
         Some(transaction) => transaction.has_ledger && call.command.has(Flags::RUNS_TRANSACTION),
     }

@@ -5,7 +5,7 @@ mod writing;
 
 use std::cell::{OnceCell, RefCell};
 
-use holdfast_ledger::{Books, LedgerError, OpenLedger, Part, Update};
+use holdfast_ledger::{Books, LedgerError, OpenLedger, Part, Upcoming, Update};
 use holdfast_resp::Reply;
 
 use super::keys::{KeyName, Name};
@@ -162,6 +162,29 @@ pub fn inspect<T>(
     let result = read(&context, name, look);
     keyspace.observed.forget_met();
     result
+}
+
+/// Prefetches what the payments among some commands or effects will look up. Of several ledgers, it serves the first.
+pub fn warm<'a>(keyspace: &Keyspace, database: DatabaseIndex, lines: impl Iterator<Item = &'a [&'a [u8]]>) {
+    let pays = |command: &[u8]| command.eq_ignore_ascii_case(b"LEDGER.TRANSFER") || command.eq_ignore_ascii_case(b"LEDGER.HOLD");
+    let upcoming_of = |line: &[&'a [u8]]| match *line {
+        [super::EFFECT, name, fact] => Some((name, Upcoming::of_fact(fact)?)),
+        [command, name, id, from, to, ..] if pays(command) => Some((name, Upcoming::of_call(id, from, to))),
+        _ => None,
+    };
+    let mut upcoming = lines.filter_map(upcoming_of).peekable();
+    if keyspace.may_have_ledgers(database)
+        && let Some(&(name, _)) = upcoming.peek()
+    {
+        let own = upcoming.filter(|it| it.0 == name).map(|it| it.1);
+        let warm = |books: &Books<'_>| {
+            books.warm(own);
+            Ok(())
+        };
+        // The calls meet any error again, and no reply depends on what was seen here.
+        drop(inspect(keyspace, database, name, warm));
+        keyspace.observed.take_need();
+    }
 }
 
 /// Runs a call on a ledger, which need not exist. See [`OpenLedger::run`].

@@ -43,6 +43,10 @@ impl Table for Entry {
         HashValue::of(self.value())?.get(field)
     }
 
+    fn warm(&self, fields: &[&[u8]]) {
+        HashValue::of(self.value()).inspect(|it| it.warm(fields));
+    }
+
     fn scan(
         &self,
         from: u64,

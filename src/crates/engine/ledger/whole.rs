@@ -4,9 +4,10 @@ use holdfast_formats::Element;
 use holdfast_ledger::rules::{payments, restoring};
 use holdfast_ledger::{Books, LedgerError, Part};
 
+use super::comparison::Comparison;
 use super::keys::Name;
 use super::{due_of, store, text_of};
-use crate::context::WriteContext;
+use crate::context::{ReadContext, WriteContext};
 use crate::error::CommandError;
 use crate::keyspace::Expiry;
 use crate::notify::NotifyClasses;
@@ -41,6 +42,15 @@ fn is_foreign(context: &mut WriteContext<'_>, name: Name<'_>) -> bool {
     value.is_some_and(|it| due_of(it).is_none())
 }
 
+/// Lets another thread do the long part of a [`restore`] beforehand.
+pub(crate) fn prepare_restore(context: &ReadContext<'_>, name: &[u8], prefix: &[u8]) {
+    if let Ok(live) = Name::new(name)
+        && let Some(staged) = live.staged(prefix)
+    {
+        Comparison::prepare(context, live, staged);
+    }
+}
+
 /// Replaces a ledger by the one whose keys are staged under `prefix`. Returns the ids that it has voided:
 /// those whose outcome is lost, and for which a resend would get another one.
 pub(crate) fn restore(
@@ -53,12 +63,14 @@ pub(crate) fn restore(
     if is_foreign(context, live) {
         return Err(CommandError::WrongType);
     }
+    let comparison = Comparison::take(context.keyspace);
+    let records = || comparison.records(&context.looking(), live, staged);
     let compare = |books: &Books<'_>| {
         books.verify_all()?;
         let head = context.keyspace.stored(context.database, context.key(name));
         let head = head.and_then(|it| text_of(it.value())).unwrap_or_default();
         Ok((
-            later_ids(context, (live, staged), books)?,
+            later_ids(context, records(), staged, books)?,
             restoring::forgotten_since(books, head),
         ))
     };
@@ -66,6 +78,7 @@ pub(crate) fn restore(
         Err(LedgerError::NoLedger) => Err(LedgerError::NothingStaged),
         compared => compared,
     }?;
+    comparison.discard(context.keyspace);
     delete(context, name)?;
     for (from, to) in staged.keys().zip(live.keys()) {
         let (from, to) = (context.key(&from), context.key(&to));
@@ -92,11 +105,12 @@ pub(crate) fn restore(
     Ok(voided)
 }
 
-/// The ids that the staged books lack, and the holds that have ended since. The live ledger may be broken,
-/// so its keys are taken as they are. The doctor lists those that only the history has.
+/// The ids that the staged books lack, and the holds that have ended since. The doctor
+/// lists those that only the history has.
 fn later_ids(
     context: &WriteContext<'_>,
-    (live, staged): (Name<'_>, Name<'_>),
+    records: Vec<(Part, Vec<u8>, Vec<u8>)>,
+    staged: Name<'_>,
     books: &Books<'_>,
 ) -> Result<Vec<Vec<u8>>, LedgerError> {
     let mut later = Vec::new();
@@ -111,16 +125,10 @@ fn later_ids(
     for (id, state) in listed.iter().flat_map(|it| it.iter()) {
         note(&id.to_vec(), state != Element::Text(b"held"))?;
     }
-    for part in Part::all().filter(|it| it.has_records()) {
-        let entry = context
-            .keyspace
-            .stored(context.database, context.key(&live.key(part)));
-        let hash = entry.and_then(|it| HashValue::of(it.value()));
-        for (field, record) in hash.iter().flat_map(|it| it.iter()) {
-            let id = restoring::id_of(part, field.to_vec(), &record.to_vec());
-            if !id.is_empty() {
-                note(&id, part != Part::Holds)?;
-            }
+    for (part, field, record) in records {
+        let id = restoring::id_of(part, field, &record);
+        if !id.is_empty() {
+            note(&id, part != Part::Holds)?;
         }
     }
     later.sort_unstable();

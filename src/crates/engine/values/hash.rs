@@ -414,6 +414,16 @@ impl<'a> HashRef<'a> {
         self.plain().scan(from, count, visit)
     }
 
+    /// Prefetches some fields, or the places that they would get.
+    pub(crate) fn warm(self, names: &[&[u8]]) {
+        self.plain().warm(names);
+    }
+
+    /// At least the fields that have changed since `earlier` was cloned from this hash. It skips the memory that they still share.
+    pub(crate) fn not_shared_with(self, earlier: Self) -> Box<dyn Iterator<Item = (Element<'a>, Element<'a>)> + 'a> {
+        self.plain().not_shared_with(earlier.plain())
+    }
+
     /// A uniformly random field.
     pub fn random(self, random: &mut dyn FnMut() -> u64) -> Option<(Element<'a>, Element<'a>)> {
         let View::Timed(timed) = self.0 else {

@@ -13,7 +13,7 @@ use holdfast_formats::rdb::StreamId;
 
 pub use reader::{EntryReader, ReadError};
 pub(crate) use recall::Question;
-pub use recall::Recall;
+pub use recall::{Job, Recall};
 pub(crate) use search::Search;
 
 use crate::books::source::{Journal, ReadOrder, Table};

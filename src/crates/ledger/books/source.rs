@@ -47,6 +47,8 @@ pub trait Table {
     fn fields_count(&self) -> usize;
     /// The value of a field.
     fn get(&self, field: &[u8]) -> Option<Element<'_>>;
+    /// Loads some fields into the CPU caches, or the places that they would get.
+    fn warm(&self, fields: &[&[u8]]);
     /// Visits about `count` fields with their values, from a cursor that begins at 0. Returns the next one.
     fn scan(
         &self,

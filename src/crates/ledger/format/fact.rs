@@ -74,7 +74,7 @@ impl Derived {
         booking.write_terms(writer);
     }
 
-    fn read(reader: &mut Reader<'_>) -> Option<Self> {
+    pub(crate) fn read(reader: &mut Reader<'_>) -> Option<Self> {
         let deadline = match reader.optional()? {
             Some(log_ms) => Some((log_ms, reader.signed()?)),
             None => None,

@@ -114,7 +114,7 @@ impl<'a> Id<'a> {
 }
 
 impl Uuid7 {
-    fn of(uuid: Uuid) -> Option<Self> {
+    pub(crate) fn of(uuid: Uuid) -> Option<Self> {
         let is_version_7 = uuid.get_version_num() == 7 && uuid.get_variant() == Variant::RFC4122;
         is_version_7.then_some(Self(uuid))
     }

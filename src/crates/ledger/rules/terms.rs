@@ -113,7 +113,7 @@ fn check_new_asset(books: &Books<'_>, asset: &[u8]) -> Result<(), LedgerError> {
     let folded = |name: &[u8]| str::from_utf8(name).ok().map(str::to_lowercase);
     let (own, mut is_taken) = (folded(asset), false);
     books.for_each_field(Part::Assets, &mut |name| {
-        is_taken |= own.is_some() && folded(name) == own
+        is_taken |= own.is_some() && folded(name) == own;
     })?;
     match is_taken {
         true => Err(LedgerError::Conflict(

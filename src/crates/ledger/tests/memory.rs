@@ -160,6 +160,8 @@ impl Table for Fields {
         self.0.get(field).map(|it| Element::Text(&it.0))
     }
 
+    fn warm(&self, _: &[&[u8]]) {}
+
     fn scan(
         &self,
         _: u64,

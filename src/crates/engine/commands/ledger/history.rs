@@ -14,7 +14,7 @@ use crate::context::{Caller, ReadContext, WriteContext};
 use crate::error::CommandError;
 use crate::execute::Handler;
 use crate::keyspace::{DatabaseIndex, Keyspace};
-use crate::ledger::{due_of, store};
+use crate::ledger::{due_of, store, whole};
 
 pub(super) const ENTRIES: Command<Handler> =
     Command::read("ledger.entries", Group::Module, entries)
@@ -84,7 +84,7 @@ pub fn prepare_queued(keyspace: &Keyspace, database: DatabaseIndex, words: &[&[u
         _ => Ok(()),
     };
     Recall::prepare(&keyspace.ledger_recall, || {
-        drop(store::inspect(keyspace, database, words[1], read_hold))
+        drop(store::inspect(keyspace, database, words[1], read_hold));
     });
 }
 
@@ -101,7 +101,7 @@ fn may_need_history(keyspace: &Keyspace, database: DatabaseIndex, words: &[&[u8]
                 .any(|it| it.eq_ignore_ascii_case(b"AGAINST"));
     }
     is("BALANCE") && words.len() > 3
-        || ["GET", "REVERSE", "STATEMENT", "FIND", "ENTRIES"]
+        || ["GET", "REVERSE", "STATEMENT", "FIND", "ENTRIES", "RESTORE"]
             .into_iter()
             .any(is)
 }
@@ -118,11 +118,15 @@ fn rehearse(context: &ReadContext<'_>, words: &[&[u8]]) -> Result<(), CommandErr
             &mut Reply::new(Protocol::Resp2),
         );
     }
+    if words[0].eq_ignore_ascii_case(b"LEDGER.RESTORE") {
+        whole::prepare_restore(context, words[1], words[2]);
+        return Ok(());
+    }
     store::read(context, words[1], |books| {
         if let (None, Some(booking)) = (books.record(words[2])?.1, booking::in_line(words)) {
             match booking.kind {
                 Kind::Against(hold) => {
-                    drop(payments::check_source(books, hold, &booking.orders[0])?)
+                    payments::check_source(books, hold, &booking.orders[0])?;
                 }
                 Kind::Reverse(original, _) => drop(reversals::entries_of(books, original)?),
                 Kind::Transfer | Kind::Hold(_) => {}

@@ -2,6 +2,7 @@
 //! that. `values/hash.rs` adds the deadlines of those that have one.
 
 use holdfast_formats::{DecimalBuffer, Element, Listpack, ListpackRef, Position};
+use smallvec::SmallVec;
 
 use super::SetField;
 use crate::hashing::HashSeed;
@@ -286,6 +287,25 @@ impl<'a> PlainRef<'a> {
                     visit(Element::Text(name), Element::Text(value));
                 })
             }
+        }
+    }
+
+    /// Each step is a short loop of its own, so that its cache misses overlap.
+    pub(super) fn warm(self, names: &[&[u8]]) {
+        let Self::Table(fields) = self else {
+            return;
+        };
+        let hashes: SmallVec<u64, 32> = names.iter().map(|it| fields.seed.hash(it)).collect();
+        hashes.iter().for_each(|&hash| fields.table.warm(hash));
+        for &hash in &hashes {
+            fields.table.get(hash, |_| true).inspect(|it| it.warm_lines(2));
+        }
+    }
+
+    pub(super) fn not_shared_with(self, earlier: Self) -> Box<dyn Iterator<Item = (Element<'a>, Element<'a>)> + 'a> {
+        match earlier {
+            Self::Table(earlier) => Box::new(self.iter_by(|it| it.table.not_shared_with(&earlier.table))),
+            Self::Listpack(_) => Box::new(self.iter()),
         }
     }
 

@@ -1,7 +1,9 @@
 //! `Recall`: what one command or transaction asks of the volumes, and what has been read for it.
 
+use std::any::Any;
 use std::cell::RefCell;
 use std::collections::BTreeMap;
+use std::fmt::Debug;
 
 use holdfast_formats::rdb::StreamId;
 
@@ -26,6 +28,14 @@ pub struct Recall {
     pub(super) findings: Vec<Findings>,
     bytes: usize,
     pin: Option<Pin>,
+    /// With whether it has run.
+    job: Option<(Box<dyn Job>, bool)>,
+}
+
+/// Other work that would hold up the command thread.
+pub trait Job: Any + Debug + Send {
+    /// Does it, and keeps the result.
+    fn run(&mut self);
 }
 
 #[derive(Debug)]
@@ -65,11 +75,26 @@ impl Recall {
     /// Whether the command must wait for [`Self::read`], and then be prepared again.
     #[must_use]
     pub const fn has_questions(&self) -> bool {
-        !self.questions.is_empty()
+        !self.questions.is_empty() || matches!(self.job, Some((_, false)))
+    }
+
+    /// Lets [`Self::read`] run a job too, unless the command has one already.
+    pub fn ask_for(&mut self, job: impl FnOnce() -> Box<dyn Job>) {
+        self.job.get_or_insert_with(|| (job(), false));
+    }
+
+    /// The job, if it has run.
+    pub fn take_job<J: Job>(&mut self) -> Option<Box<J>> {
+        let job: Box<dyn Any> = self.job.take_if(|it| it.1)?.0;
+        job.downcast().ok()
     }
 
     /// Answers the questions, on any thread but the command thread. Returns the volumes that could not be read.
     pub fn read(&mut self, files: &dyn Files) -> Vec<VolumeName> {
+        if let Some((job, has_run @ false)) = &mut self.job {
+            job.run();
+            *has_run = true;
+        }
         let mut unreadable = Vec::new();
         for (mut reader, questions) in std::mem::take(&mut self.questions) {
             let mut findings = Findings {

@@ -205,7 +205,6 @@ pub trait Files {
 }
 
 /// A file that is in memory.
-#[must_use]
 pub fn in_memory(file: &[u8]) -> Bytes<'_> {
     Box::new(|buffer, offset| {
         let mut rest = file.get(offset as usize..).unwrap_or_default();
