@@ -2,8 +2,8 @@
 
 mod parsed;
 
-use holdfast_engine::{Keyspace, ledger};
 use holdfast_engine::keyspace::{DatabaseIndex, KEYS_WARMED_AT_ONCE};
+use holdfast_engine::{Keyspace, ledger};
 use holdfast_resp::{CommandParser, Limits, Progress, ProtocolError};
 use smallvec::SmallVec;
 

@@ -110,7 +110,8 @@ impl<H> Packed<H> {
     /// Prefetches so many cache lines from its start on.
     #[inline]
     pub(crate) fn warm_lines(&self, count: usize) {
-        (0..count).for_each(|line| prefetch(self.start.as_ptr().wrapping_add(line * CACHE_LINE_BYTES)));
+        (0..count)
+            .for_each(|line| prefetch(self.start.as_ptr().wrapping_add(line * CACHE_LINE_BYTES)));
     }
 
     /// The header.

@@ -264,8 +264,13 @@ impl<T, H: Hold<Item = T>> Table<T, H> {
 
     /// The items of the segments that are not those of another table, such as an earlier clone.
     pub(crate) fn not_shared_with<'a>(&'a self, other: &'a Self) -> impl Iterator<Item = &'a T> {
-        let shared: BTreeSet<_> = other.tables().map(|it| std::ptr::from_ref(it).addr()).collect();
-        let own = self.tables().filter(move |&it| !shared.contains(&std::ptr::from_ref(it).addr()));
+        let shared: BTreeSet<_> = other
+            .tables()
+            .map(|it| std::ptr::from_ref(it).addr())
+            .collect();
+        let own = self
+            .tables()
+            .filter(move |&it| !shared.contains(&std::ptr::from_ref(it).addr()));
         own.flat_map(HashTable::iter)
     }
 

@@ -64,6 +64,7 @@ pub enum ValueRef<'a> {
 
 impl Value {
     /// Borrows the value.
+    #[inline]
     pub fn as_ref(&self) -> ValueRef<'_> {
         match self {
             Self::String(value) => ValueRef::String(value.as_ref()),

@@ -44,7 +44,7 @@ pub struct Books<'a> {
 #[derive(Debug, Default)]
 pub(crate) struct KnownHead {
     pub(crate) bytes: Vec<u8>,
-    pub(crate) decoded: Head,
+    pub(crate) decoded: Box<Head>,
 }
 
 impl KnownHead {
@@ -55,7 +55,7 @@ impl KnownHead {
             Ok(bytes) if *bytes == *self.bytes && !bytes.is_empty() => Ok(true),
             Ok(bytes) if is_head(bytes) => {
                 let head = Head::decode(bytes, source.name());
-                self.decoded = head.ok_or_else(|| problem("was renamed or edited"))?;
+                *self.decoded = head.ok_or_else(|| problem("was renamed or edited"))?;
                 bytes.clone_into(&mut self.bytes);
                 Ok(true)
             }
@@ -183,6 +183,7 @@ impl<'a> Books<'a> {
     }
 
     /// An account by its name.
+    #[inline]
     pub fn account(&self, name: &[u8]) -> Result<Option<Account<'a>>, LedgerError> {
         field_of(Part::Accounts, self.accounts, name, Account::read)
     }
@@ -208,27 +209,38 @@ impl<'a> Books<'a> {
     }
 
     /// The record of an id. `None` may also mean that it was forgotten.
+    #[inline(always)] // A record is large, and most ids have none.
     pub(crate) fn stored_record(&self, id: &Id<'_>) -> Result<Option<Record<'a>>, LedgerError> {
-        Ok(self.locate(id)?.map(|it| it.1))
+        self.find_record(id)?
+            .map(|(part, value)| decoded(part, value, Record::read))
+            .transpose()
     }
 
     /// The same, with the table that has it.
-    #[inline]
     pub(crate) fn locate(&self, id: &Id<'_>) -> Result<Option<(Part, Record<'a>)>, LedgerError> {
-        let look = |part, field: &[u8]| {
-            Ok::<_, LedgerError>(self.field(part, field, Record::read)?.map(|it| (part, it)))
-        };
-        if let found @ Some(_) = look(Part::Holds, id.field())? {
+        let decode = |(part, value)| Ok((part, decoded(part, value, Record::read)?));
+        self.find_record(id)?.map(decode).transpose()
+    }
+
+    fn find_record(&self, id: &Id<'_>) -> Result<Option<(Part, Element<'a>)>, LedgerError> {
+        let look =
+            |part, table: Option<&'a dyn Table>, field: &[u8]| Some((part, table?.get(field)?));
+        if let found @ Some(_) = look(Part::Holds, self.table(Part::Holds)?, id.field()) {
             return Ok(found);
         }
         if let Some(uuid) = id.uuid7 {
-            for number in self.head.generations.covering(uuid.time_ms()) {
-                if let found @ Some(_) = look(Part::Generation(number), &uuid.field())? {
+            for part in self
+                .head
+                .generations
+                .covering(uuid.time_ms())
+                .map(Part::Generation)
+            {
+                if let found @ Some(_) = look(part, self.table(part)?, &uuid.field()) {
                     return Ok(found);
                 }
             }
         }
-        look(Part::Ids, id.field())
+        Ok(look(Part::Ids, self.table(Part::Ids)?, id.field()))
     }
 
     /// A hold's amount, with the decimals of its asset.
@@ -375,7 +387,6 @@ impl<'a> Books<'a> {
     }
 }
 
-/// No value of a ledger is the text of an integer.
 #[inline]
 fn field_of<'a, T>(
     part: Part,
@@ -383,15 +394,22 @@ fn field_of<'a, T>(
     name: &[u8],
     read: impl FnOnce(&mut Reader<'a>) -> Option<T>,
 ) -> Result<Option<T>, LedgerError> {
-    match table
+    let value = table
         .filter(|_| !name.is_empty())
-        .and_then(|it| it.get(name))
-    {
-        None => Ok(None),
-        Some(Element::Text(bytes)) if let Some(value) = Reader::whole(bytes, read) => {
-            Ok(Some(value))
-        }
-        Some(_) => Err(broken(part, EDITED)),
+        .and_then(|it| it.get(name));
+    value.map(|it| decoded(part, it, read)).transpose()
+}
+
+/// No value of a ledger is the text of an integer.
+#[inline]
+fn decoded<'a, T>(
+    part: Part,
+    value: Element<'a>,
+    read: impl FnOnce(&mut Reader<'a>) -> Option<T>,
+) -> Result<T, LedgerError> {
+    match value {
+        Element::Text(bytes) if let Some(value) = Reader::whole(bytes, read) => Ok(value),
+        _ => Err(broken(part, EDITED)),
     }
 }
 

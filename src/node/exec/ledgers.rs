@@ -79,7 +79,9 @@ pub(super) fn name_sender(core: &mut Core, session: &Session) {
 #[inline]
 pub(crate) fn may_hold(session: &Session, call: &Call<'_>) -> bool {
     match &session.transaction {
-        None if call.command.writes_ledger && call.command.has(Flags::FAST) => session.requests.current().is_some(),
+        None if call.command.writes_ledger && call.command.has(Flags::FAST) => {
+            session.requests.current().is_some()
+        }
         None => call.unwrapped().command.rules.reach == Reach::Ledger,
         Some(transaction) => transaction.has_ledger && call.command.has(Flags::RUNS_TRANSACTION),
     }

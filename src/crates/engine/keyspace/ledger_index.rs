@@ -10,7 +10,7 @@ use std::sync::Arc;
 use holdfast_ledger::Due;
 
 use super::counts::SlotCounts;
-use super::{DatabaseIndex, Keyspace};
+use super::{Counts, DatabaseIndex, Key, Keyspace, Part};
 use crate::hashing::hash_slot;
 use crate::ledger::{KEY_PREFIX, due_of, is_volume_list, owner_of};
 
@@ -133,6 +133,7 @@ impl LedgerIndex {
     }
 }
 
+#[inline]
 fn times_of(due: Due) -> Times {
     // Only the first four bits of the size count, so that most calls leave the queues alone.
     let shift = (due.journal_bytes | 8).ilog2() - 3;
@@ -156,6 +157,22 @@ impl Keyspace {
     pub(crate) fn is_listed_as_ledger(&self, database: DatabaseIndex, key: &[u8]) -> bool {
         let database = self.databases.get(database.0 as usize);
         database.is_some_and(|it| it.ledgers.by_name.contains_key(key))
+    }
+
+    /// Replaces a head in place, if the index lists the new one as it does the old. Returns whether it did.
+    #[inline]
+    pub(crate) fn overwrite_head(
+        &mut self,
+        database: DatabaseIndex,
+        key: Key<'_>,
+        head: &[u8],
+    ) -> bool {
+        let overwrite = |old: &mut Vec<u8>| {
+            let is_listed_alike = Due::of(old).map(times_of) == Due::of(head).map(times_of);
+            is_listed_alike.then(|| head.clone_into(old))
+        };
+        let entry = self.read_mut(database, key, Counts::AsWriter, Part::All);
+        entry.and_then(|it| it.edit_string(overwrite)?).is_some()
     }
 
     /// The names after `after` for which a key other than a head exists, in order.

@@ -53,14 +53,26 @@ impl Comparison {
 
     /// What was prepared for the running command, or else nothing.
     pub(super) fn take(keyspace: &Keyspace) -> Box<Self> {
-        keyspace.ledger_recall.borrow_mut().take_job().unwrap_or_default()
+        keyspace
+            .ledger_recall
+            .borrow_mut()
+            .take_job()
+            .unwrap_or_default()
     }
 
     /// The table, the field and the value of each live record that the staged table lacks.
-    pub(super) fn records(&self, context: &ReadContext<'_>, live: Name<'_>, staged: Name<'_>) -> Vec<(Part, Vec<u8>, Vec<u8>)> {
+    pub(super) fn records(
+        &self,
+        context: &ReadContext<'_>,
+        live: Name<'_>,
+        staged: Name<'_>,
+    ) -> Vec<(Part, Vec<u8>, Vec<u8>)> {
         let mut records = Vec::new();
         for pair in pairs(context, live, staged) {
-            let earlier = self.0.iter().find(|it| it.part == pair.part && it.has_staged(pair.staged));
+            let earlier = self
+                .0
+                .iter()
+                .find(|it| it.part == pair.part && it.has_staged(pair.staged));
             for field in pair.differing_fields(earlier) {
                 let value = pair.live.get(&field);
                 records.extend(value.map(|it| (pair.part, field, it.to_vec())));
@@ -103,11 +115,15 @@ impl Compared {
 impl<'a> Pair<'a> {
     fn differing_fields(self, earlier: Option<&'a Compared>) -> Vec<Vec<u8>> {
         let (mut fields, unknown) = match earlier {
-            Some(it) => (it.fields.clone(), self.live.not_shared_with(it.live.as_ref())),
+            Some(it) => (
+                it.fields.clone(),
+                self.live.not_shared_with(it.live.as_ref()),
+            ),
             None => (Vec::new(), Box::new(self.live.iter()) as _),
         };
         let unknown = unknown.map(|(field, value)| (field.to_vec(), value));
-        let differing = unknown.filter(|(field, value)| self.staged.and_then(|it| it.get(field)) != Some(*value));
+        let differing = unknown
+            .filter(|(field, value)| self.staged.and_then(|it| it.get(field)) != Some(*value));
         fields.extend(differing.map(|it| it.0));
         fields.sort_unstable();
         fields.dedup();
@@ -115,16 +131,24 @@ impl<'a> Pair<'a> {
     }
 }
 
-fn pairs<'a>(context: &ReadContext<'a>, live: Name<'_>, staged: Name<'_>) -> impl Iterator<Item = Pair<'a>> {
+fn pairs<'a>(
+    context: &ReadContext<'a>,
+    live: Name<'_>,
+    staged: Name<'_>,
+) -> impl Iterator<Item = Pair<'a>> {
     let hash = move |name: Name<'_>, part| {
-        let entry = context.keyspace.stored(context.database, context.key(&name.key(part)))?;
+        let entry = context
+            .keyspace
+            .stored(context.database, context.key(&name.key(part)))?;
         HashValue::of(entry.value())
     };
-    Part::all().filter(|it| it.has_records()).filter_map(move |part| {
-        Some(Pair {
-            part,
-            live: hash(live, part)?,
-            staged: hash(staged, part),
+    Part::all()
+        .filter(|it| it.has_records())
+        .filter_map(move |part| {
+            Some(Pair {
+                part,
+                live: hash(live, part)?,
+                staged: hash(staged, part),
+            })
         })
-    })
 }

@@ -165,11 +165,22 @@ pub fn inspect<T>(
 }
 
 /// Prefetches what the payments among some commands or effects will look up. Of several ledgers, it serves the first.
-pub fn warm<'a>(keyspace: &Keyspace, database: DatabaseIndex, lines: impl Iterator<Item = &'a [&'a [u8]]>) {
-    let pays = |command: &[u8]| command.eq_ignore_ascii_case(b"LEDGER.TRANSFER") || command.eq_ignore_ascii_case(b"LEDGER.HOLD");
+pub fn warm<'a>(
+    keyspace: &Keyspace,
+    database: DatabaseIndex,
+    lines: impl Iterator<Item = &'a [&'a [u8]]>,
+) {
+    let pays = |command: &[u8]| {
+        matches!(
+            command,
+            b"LEDGER.TRANSFER" | b"ledger.transfer" | b"LEDGER.HOLD" | b"ledger.hold"
+        )
+    };
     let upcoming_of = |line: &[&'a [u8]]| match *line {
         [super::EFFECT, name, fact] => Some((name, Upcoming::of_fact(fact)?)),
-        [command, name, id, from, to, ..] if pays(command) => Some((name, Upcoming::of_call(id, from, to))),
+        [command, name, id, from, to, ..] if pays(command) => {
+            Some((name, Upcoming::of_call(id, from, to)))
+        }
         _ => None,
     };
     let mut upcoming = lines.filter_map(upcoming_of).peekable();

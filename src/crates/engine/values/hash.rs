@@ -420,7 +420,10 @@ impl<'a> HashRef<'a> {
     }
 
     /// At least the fields that have changed since `earlier` was cloned from this hash. It skips the memory that they still share.
-    pub(crate) fn not_shared_with(self, earlier: Self) -> Box<dyn Iterator<Item = (Element<'a>, Element<'a>)> + 'a> {
+    pub(crate) fn not_shared_with(
+        self,
+        earlier: Self,
+    ) -> Box<dyn Iterator<Item = (Element<'a>, Element<'a>)> + 'a> {
         self.plain().not_shared_with(earlier.plain())
     }
 

@@ -153,6 +153,7 @@ impl<'a> Parties<'a> {
         });
     }
 
+    #[inline]
     fn add(&mut self, at: usize, units: i128, entry: StreamId) -> Side<'a> {
         let Party {
             name,

@@ -35,8 +35,8 @@ pub trait Store {
     fn source(&self) -> impl Source;
     /// Makes one change. The books have verified its part. For [`Write::Edit`], it returns the table's new length.
     fn write(&mut self, write: Write<'_>) -> usize;
-    /// Logs the fact of an update that has been written.
-    fn log(&mut self, update: &Update);
+    /// Logs the fact of an update that has been written, and has led to this head.
+    fn log(&mut self, update: &Update, head: &[u8]);
 }
 
 /// A change of one part.
@@ -96,14 +96,12 @@ type Span = Range<usize>;
 /// The changes of one fact. Its memory serves one call after the other.
 #[derive(Debug, Default)]
 pub struct Update {
-    pub(crate) head: Head,
+    pub(crate) head: Box<Head>,
     /// The id that its entry gets.
     pub(crate) entry: StreamId,
     bytes: Writer,
     /// Empty until a fact is booked.
     fact: Span,
-    /// The encoded head, once the update is stored.
-    stored_head: Span,
     /// Its packed entry, if it has one.
     packed: Option<Span>,
     /// Generations that are deleted before the edits.
@@ -246,6 +244,7 @@ impl Update {
         self.edit(part, field, Action::Remove);
     }
 
+    #[inline]
     fn edit(&mut self, part: Part, field: &[u8], action: Action<Span>) {
         let field = self.bytes.span(|it| it.bytes(field));
         self.edits.push(Planned {
@@ -278,7 +277,7 @@ impl Update {
     pub(crate) fn store(&mut self, store: &mut impl Store, known: &mut KnownHead) {
         assert!(!self.head.is_old(), "a ledger is converted first");
         let (mut lens, mut deadline_ms) = (self.head.lens, self.head.deadline_ms);
-        self.for_each_write_to_parts(|write| {
+        self.for_each_write(|write| {
             let len = store.write(write);
             if let Write::Edit(part, _) = write {
                 lens[part.index()] = len as u64;
@@ -290,16 +289,18 @@ impl Update {
         (self.head.lens, self.head.deadline_ms) = (lens, deadline_ms);
         self.encode_head(store.source().name(), known);
         store.write(Write::Head(&known.bytes));
-        store.log(self);
+        store.log(self, &known.bytes);
         if self.bytes.0.capacity() > KEPT_BYTES_MAX {
             *self = Self::default();
         }
     }
 
     fn encode_head(&mut self, name: &[u8], known: &mut KnownHead) {
-        self.stored_head = self.bytes.span(|it| self.head.write(name, it));
-        self.at(&self.stored_head).clone_into(&mut known.bytes);
-        debug_assert_eq!(Head::decode(&known.bytes, name).as_ref(), Some(&self.head));
+        let mut writer = Writer(std::mem::take(&mut known.bytes));
+        writer.0.clear();
+        self.head.write(name, &mut writer);
+        known.bytes = writer.0;
+        debug_assert_eq!(Head::decode(&known.bytes, name).as_ref(), Some(&*self.head));
         std::mem::swap(&mut known.decoded, &mut self.head);
     }
 
@@ -310,14 +311,9 @@ impl Update {
         self.at(&self.fact)
     }
 
-    /// Repeats all that was written, for a copy that books no facts.
-    pub fn for_each_write(&self, mut each: impl FnMut(Write<'_>)) {
-        self.for_each_write_to_parts(&mut each);
-        each(Write::Head(self.at(&self.stored_head)));
-    }
-
+    /// All writes but that of the head.
     #[inline]
-    fn for_each_write_to_parts(&self, mut each: impl FnMut(Write<'_>)) {
+    pub fn for_each_write(&self, mut each: impl FnMut(Write<'_>)) {
         for &part in &self.dropped {
             each(Write::Delete(part));
         }

@@ -31,6 +31,7 @@ pub struct Entries<'a> {
 
 impl<'a> Books<'a> {
     /// Looks up an id that a call wants to use. Without a record, it is new.
+    #[inline]
     pub fn record<'t>(&self, text: &'t [u8]) -> Result<Found<'t, 'a>, LedgerError> {
         let (id, record) = self.known_record(text)?;
         match id.timed() {
@@ -47,6 +48,7 @@ impl<'a> Books<'a> {
     /// Looks up an id of any age. Without a record, it has no entry.
     ///
     /// A value that was used both as a UUID and as a ULID below [`Level::Ten`] keeps both answers.
+    #[inline]
     pub fn known_record<'t>(&self, text: &'t [u8]) -> Result<Found<'t, 'a>, LedgerError> {
         let id = self.id(text)?;
         let mut record = self.stored_record(&id)?;
@@ -78,6 +80,7 @@ impl<'a> Books<'a> {
     }
 
     /// Makes the record of a forgotten id from its entries, if it has any.
+    #[cold]
     fn recalled_record(&self, id: &Id<'_>) -> Result<Option<Record<'a>>, LedgerError> {
         let key = id::key_of(id.field());
         match AllEntries::of(self)?.search(&Search::Id(key.to_vec()))? {

@@ -14,8 +14,10 @@ use crate::format::spelling;
 
 /// A table with fewer fields stays in the CPU caches.
 const WARMED_LEN_MIN: u64 = 4096;
-/// More payments at a time cost an allocation.
-const INLINE_COUNT: usize = 16;
+/// It prefetches for so many payments at a time.
+const COUNT_MAX: usize = 16;
+
+type Fields<'a> = SmallVec<&'a [u8], { 2 * COUNT_MAX }>;
 
 /// What a transfer or a hold will look up. A wrong guess costs only time.
 #[derive(Clone, Copy, Debug)]
@@ -44,7 +46,9 @@ impl<'a> Upcoming<'a> {
         let reader = &mut Reader(logged);
         Occasion::read(reader).filter(|_| reader.accept(b'b'))?;
         let id = reader.text()?;
-        let uuid = id.is_empty().then(|| Uuid::from_slice(reader.0.split_off(..16)?).ok());
+        let uuid = id
+            .is_empty()
+            .then(|| Uuid::from_slice(reader.0.split_off(..16)?).ok());
         Derived::read(reader)?;
         let order = Booking::read(id, reader)?.orders[0];
         Some(Self {
@@ -58,11 +62,10 @@ impl<'a> Upcoming<'a> {
 impl Books<'_> {
     /// It has no visible effect.
     pub fn warm<'u>(&self, upcoming: impl Iterator<Item = Upcoming<'u>>) {
-        let mut accounts = SmallVec::<&[u8], { 2 * INLINE_COUNT }>::new();
-        let (mut timed, mut spelled) = (SmallVec::<_, INLINE_COUNT>::new(), Vec::new());
-        let mut others = SmallVec::<&[u8], INLINE_COUNT>::new();
-        for it in upcoming {
-            accounts.extend(it.accounts);
+        let (mut timed, mut spelled) = (SmallVec::<_, COUNT_MAX>::new(), Vec::new());
+        let (mut accounts, mut others) = (Fields::new(), Fields::new());
+        for it in upcoming.take(COUNT_MAX) {
+            it.accounts.into_iter().for_each(|name| accounts.push(name));
             match it.uuid {
                 Some(uuid) if let Some(uuid) = Uuid7::of(uuid) => timed.push(uuid.field()),
                 Some(uuid) if it.id.is_empty() => spelled.push(spelling::spell_uuid(uuid)),
@@ -71,10 +74,11 @@ impl Books<'_> {
         }
         self.warm_fields(Part::Accounts, &accounts);
         if let Some(newest) = self.head.generations.kept.last() {
-            let fields: SmallVec<_, INLINE_COUNT> = timed.iter().map(|it| &it[..]).collect();
+            let mut fields = Fields::new();
+            timed.iter().for_each(|it| fields.push(it));
             self.warm_fields(Part::Generation(newest.number), &fields);
         }
-        let others: SmallVec<_, INLINE_COUNT> = spelled.iter().map(|it| &it[..]).chain(others.iter().copied()).collect();
+        spelled.iter().for_each(|it| others.push(it));
         self.warm_fields(Part::Ids, &others);
     }
 

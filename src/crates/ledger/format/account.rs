@@ -71,6 +71,7 @@ impl<'a> Account<'a> {
         self.trail.write(writer);
     }
 
+    #[inline]
     pub(crate) fn read(reader: &mut Reader<'a>) -> Option<Self> {
         let account = Self {
             asset: reader.text()?,
@@ -103,52 +104,65 @@ pub(crate) struct Trail<'a> {
     added: Option<(StreamId, u8)>,
 }
 
-#[derive(Clone, Copy, Default)]
-struct Root {
-    entry: StreamId,
-    height: u8,
-    /// Where its encoding starts.
-    at: usize,
-}
+/// Where a root's encoding starts, and the time of the one before it.
+type Place = (usize, u64);
 
 impl Trail<'_> {
     /// The last stored entry that has moved the balance.
     pub(crate) fn last(self) -> Option<StreamId> {
-        self.last_roots()[2].map(|root| root.entry)
+        self.root(self.last_places()[2]).map(|it| it.0)
     }
 
     /// Adds one entry to a trail that was read, and returns its links.
+    #[inline]
     pub(crate) fn push(&mut self, entry: StreamId) -> Links {
         assert!(self.added.is_none(), "a call has one entry");
-        let [third, second, last] = self.last_roots();
-        let (before, skip, height) = match (second, last) {
-            (Some(left), Some(right)) if left.height == right.height => {
-                self.stored = &self.stored[..left.at];
-                (third, third, left.height.saturating_add(1))
+        let [third, second, last] = self.last_places();
+        let last = self.root(last);
+        let (before, skip, height) = match (self.root(second), last) {
+            (Some((_, left)), Some((_, right))) if left == right => {
+                let third = self.root(third);
+                self.stored = &self.stored[..second.0];
+                (third, third, left.saturating_add(1))
             }
             _ => (last, None, 0),
         };
-        let ms = entry.ms.wrapping_sub(before.map_or(0, |it| it.entry.ms));
+        let ms = entry.ms.wrapping_sub(before.map_or(0, |it| it.0.ms));
         self.added = Some((StreamId { ms, ..entry }, height));
         Links {
-            previous: last.map(|it| it.entry),
-            skip: skip.map(|it| it.entry),
+            previous: last.map(|it| it.0),
+            skip: skip.map(|it| it.0),
         }
     }
 
-    fn last_roots(self) -> [Option<Root>; 3] {
+    /// Where there are fewer than three, the first are at its end.
+    #[inline]
+    fn last_places(self) -> [Place; 3] {
         let (mut reader, mut ms) = (Reader(self.stored), 0_u64);
-        let (mut ring, mut count) = ([Root::default(); 4], 0_usize);
+        let mut places = [(self.stored.len(), 0); 3];
         loop {
-            let at = self.stored.len() - reader.0.len();
-            let (Some(relative), Some(height)) = (reader.entry(), reader.number()) else {
-                return [3, 2, 1].map(|back| Some(ring[count.checked_sub(back)? % ring.len()]));
+            let place = (self.stored.len() - reader.0.len(), ms);
+            let (Some(distance_ms), Some(_), Some(_)) = (
+                reader.small_number(),
+                reader.small_number(),
+                reader.small_number(),
+            ) else {
+                return places;
             };
-            ms = ms.wrapping_add(relative.ms);
-            let entry = StreamId { ms, ..relative };
-            ring[count % ring.len()] = Root { entry, height, at };
-            count += 1;
+            ms = ms.wrapping_add(distance_ms);
+            places = [places[1], places[2], place];
         }
+    }
+
+    /// The entry and the height.
+    #[inline]
+    fn root(self, (at, before_ms): Place) -> Option<(StreamId, u8)> {
+        let reader = &mut Reader(&self.stored[at..]);
+        let entry = StreamId {
+            ms: before_ms.wrapping_add(reader.small_number()?),
+            sequence: reader.small_number()?,
+        };
+        Some((entry, reader.small_number()? as u8))
     }
 
     fn write(self, writer: &mut Writer) {

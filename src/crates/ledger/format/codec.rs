@@ -39,28 +39,31 @@ impl Writer {
         self.0.extend_from_slice(bytes);
     }
 
-    #[inline]
+    #[inline(always)]
     pub(crate) fn number(&mut self, number: impl Into<u128>) {
         match number.into() {
             small @ ..0x80 => self.0.push(small as u8),
-            number => self.long_number(number),
+            short if short >> BITS_PER_WORD == 0 => self.short_number(short as u64),
+            long => self.long_number(long),
         }
     }
 
-    /// A word at a time: a loop over the bytes would mispredict its end.
-    fn long_number(&mut self, mut rest: u128) {
-        while rest >> BITS_PER_WORD > 0 {
-            self.word(spread(rest as u64) | MORE);
-            rest >>= BITS_PER_WORD;
-        }
-        let bytes = spread(rest as u64);
-        let unused_count = bytes.leading_zeros() / 8;
+    /// In one word: a loop over the bytes would mispredict its end.
+    #[inline]
+    fn short_number(&mut self, number: u64) {
+        let bytes = spread(number);
+        let unused_count = (bytes | 1).leading_zeros() / 8;
         self.word(bytes | MORE >> 8 >> (8 * unused_count));
         self.0.truncate(self.0.len() - unused_count as usize);
     }
 
+    fn long_number(&mut self, number: u128) {
+        self.word(spread(number as u64) | MORE);
+        self.number(number >> BITS_PER_WORD);
+    }
+
     /// A number whose lowest bit is its sign.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn signed(&mut self, number: impl Into<i128>) {
         let number = number.into();
         self.number(number.unsigned_abs() << 1 | u128::from(number < 0));
@@ -76,6 +79,11 @@ impl Writer {
     #[inline]
     pub(crate) fn word(&mut self, word: u64) {
         self.bytes(&word.to_le_bytes());
+    }
+
+    #[inline]
+    pub(crate) fn words<const N: usize>(&mut self, words: [u64; N]) {
+        self.bytes(words.map(u64::to_le_bytes).as_flattened());
     }
 
     #[inline]
@@ -163,23 +171,42 @@ impl<'a> Reader<'a> {
         std::mem::take(&mut self.0)
     }
 
-    #[inline]
+    #[inline(always)]
     pub(crate) fn number<T: TryFrom<u128>>(&mut self) -> Option<T> {
-        if let [byte @ ..0x80, rest @ ..] = self.0 {
-            self.0 = rest;
-            return u128::from(*byte).try_into().ok();
+        match self.short_number() {
+            Some(number) => u128::from(number).try_into().ok(),
+            None => self.number_by_bytes()?.try_into().ok(),
         }
-        if let Some(word) = self.0.first_chunk().copied().map(u64::from_le_bytes)
-            && let ends @ 1.. = !word & MORE
-        {
-            self.0 = &self.0[ends.trailing_zeros() as usize / 8 + 1..];
-            return u128::from(gather(word & (ends ^ (ends - 1))))
-                .try_into()
-                .ok();
-        }
-        self.number_by_bytes()?.try_into().ok()
     }
 
+    /// A number of one byte, or one that ends in the next word. Otherwise it reads nothing.
+    #[inline(always)]
+    fn short_number(&mut self) -> Option<u64> {
+        if let [byte @ ..0x80, rest @ ..] = self.0 {
+            self.0 = rest;
+            return Some((*byte).into());
+        }
+        let word = u64::from_le_bytes(*self.0.first_chunk()?);
+        let ends = Some(!word & MORE).filter(|&it| it != 0)?;
+        self.0 = &self.0[ends.trailing_zeros() as usize / 8 + 1..];
+        Some(gather(word & (ends ^ (ends - 1))))
+    }
+
+    /// A number of up to 64 bits, where most have one or two bytes. Further bits are dropped.
+    #[inline(always)]
+    pub(crate) fn small_number(&mut self) -> Option<u64> {
+        let (mut number, mut shift) = (0, 0);
+        loop {
+            let byte = *self.0.split_off_first()?;
+            number |= u64::from(byte & 0x7f).wrapping_shl(shift);
+            if byte < 0x80 {
+                return Some(number);
+            }
+            shift = shift.wrapping_add(7);
+        }
+    }
+
+    #[inline(never)]
     fn number_by_bytes(&mut self) -> Option<u128> {
         let (mut number, mut shift) = (0, 0);
         while shift < u128::BITS {
@@ -194,16 +221,27 @@ impl<'a> Reader<'a> {
     }
 
     /// It has at most 38 digits.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn signed<T: TryFrom<i128>>(&mut self) -> Option<T> {
-        let number: u128 = self.number()?;
+        let Some(number) = self.short_number() else {
+            return self.signed_by_bytes()?.try_into().ok();
+        };
+        let size = (number >> 1).cast_signed();
+        i128::from(if number & 1 == 0 { size } else { -size })
+            .try_into()
+            .ok()
+    }
+
+    #[inline(never)]
+    fn signed_by_bytes(&mut self) -> Option<i128> {
+        let number = self.number_by_bytes()?;
         let size = i128::try_from(number >> 1)
             .ok()
             .filter(|&it| it <= UNITS_MAX)?;
-        if number & 1 == 0 { size } else { -size }.try_into().ok()
+        Some(if number & 1 == 0 { size } else { -size })
     }
 
-    #[inline]
+    #[inline(always)]
     pub(crate) fn optional<T: TryFrom<i128>>(&mut self) -> Option<Option<T>> {
         match self.signed::<i128>()? {
             -1 => Some(None),

@@ -88,24 +88,34 @@ impl Head {
     pub(crate) fn write(&self, name: &[u8], writer: &mut Writer) {
         writer.bytes(TAG);
         writer.number(VERSION);
-        writer.time(self.deadline_ms.unwrap_or(-1));
-        writer.time(self.generations.changed_ms_min().unwrap_or(-1));
-        writer.time(self.generations.forgotten_ms_max().unwrap_or(-1));
-        writer.word(self.journal.bytes);
+        let (end, generations) = (self.journal, &self.generations);
+        let due = [
+            self.deadline_ms,
+            generations.changed_ms_min(),
+            generations.forgotten_ms_max(),
+        ];
+        writer.words(due.map(|ms| ms.unwrap_or(-1).cast_unsigned()));
+        writer.word(end.bytes);
         writer.text(name);
-        let end = self.journal;
-        for word in [end.last.ms, end.last.sequence, end.added_count, end.check] {
-            writer.word(word);
-        }
-        writer.time(self.clock_ms);
-        writer.number(self.generations.kept.len() as u64);
-        for it in &self.generations.kept {
+        writer.words([
+            end.last.ms,
+            end.last.sequence,
+            end.added_count,
+            end.check,
+            self.clock_ms.cast_unsigned(),
+        ]);
+        writer.number(generations.kept.len() as u64);
+        for it in &generations.kept {
             writer.number(it.number);
-            for ms in [it.started_ms, it.changed_ms, it.ids_ms.0, it.ids_ms.1] {
-                writer.time(ms);
-            }
+            writer.words(
+                [it.started_ms, it.changed_ms, it.ids_ms.0, it.ids_ms.1].map(i64::cast_unsigned),
+            );
         }
-        self.tables().for_each(|table| writer.word(self.len(table)));
+        writer.words(Part::TABLES.map(|it| self.len(it)));
+        for it in &generations.kept {
+            writer.word(self.len(Part::Generation(it.number)));
+        }
+        writer.word(self.len(Part::Volumes));
         writer.number(self.generations.forgotten.len() as u64);
         for &(oldest_ms, newest_ms) in &self.generations.forgotten {
             writer.time(oldest_ms);
@@ -240,6 +250,7 @@ impl Due {
         Self::read(&mut Reader(string.strip_prefix(TAG)?))
     }
 
+    #[inline]
     fn read(reader: &mut Reader<'_>) -> Option<Self> {
         let time = |reader: &mut Reader<'_>| reader.time().map(|ms| (ms >= 0).then_some(ms));
         match reader.number()? {

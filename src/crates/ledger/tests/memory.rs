@@ -102,7 +102,7 @@ impl Store for Memory {
         0
     }
 
-    fn log(&mut self, update: &Update) {
+    fn log(&mut self, update: &Update, _: &[u8]) {
         self.state.log.push(update.fact().to_vec());
     }
 }

@@ -8,16 +8,15 @@ use holdfast_resp::encode_command;
 
 use super::{Keys, Reading};
 use crate::context::WriteContext;
-use crate::keyspace::{self, Expiry, Key};
+use crate::keyspace::{self, Counts, Entry, Expiry, Key};
 use crate::ledger::EFFECT;
 use crate::ledger::keys::Name;
 use crate::notify::NotifyClasses;
 use crate::number::DecimalBuffer;
+use crate::value::Collection;
 use crate::values::hash::HashValue;
 use crate::values::sorted_set::SortedSet;
 use crate::values::stream::StreamValue;
-
-const VERIFIED: &str = "the books have verified the type";
 
 pub(super) struct Writing<'a, 'c> {
     pub(super) context: &'a mut WriteContext<'c>,
@@ -40,10 +39,11 @@ impl Store for Writing<'_, '_> {
                     keys.part(context.keyspace, Part::Journal),
                     context.encodings(),
                 );
-                let journal = context.part_or_create::<StreamValue>(key, keyspace::Part::StreamEnd);
-                journal
-                    .expect(VERIFIED)
-                    .append(id, &[PACKED_FIELD, packed], &encodings);
+                verified::<StreamValue>(context, key, keyspace::Part::StreamEnd).append(
+                    id,
+                    &[PACKED_FIELD, packed],
+                    &encodings,
+                );
                 context.changed(key, NotifyClasses::STREAM, "xadd");
             }
             Write::Edit(part, edits) => {
@@ -59,10 +59,10 @@ impl Store for Writing<'_, '_> {
                 return len;
             }
             Write::Close(volume) => {
-                close(context, keys.part(context.keyspace, Part::Journal), volume)
+                close(context, keys.part(context.keyspace, Part::Journal), volume);
             }
             Write::Head(head) => {
-                context.put_string(keys.head.as_key(), head, Expiry::Never);
+                put_head(context, keys.head.as_key(), head);
                 context.changed(keys.head.as_key(), NotifyClasses::MODULE, "ledger.change");
             }
         }
@@ -70,16 +70,45 @@ impl Store for Writing<'_, '_> {
     }
 
     #[inline]
-    fn log(&mut self, update: &Update) {
+    fn log(&mut self, update: &Update, head: &[u8]) {
         let keys = self.keys;
         self.context
             .log_with_substitutes(&[EFFECT, &keys.name, update.fact()], || {
                 let (name, mut commands) = (keys.name(), BytesMut::new());
-                update.for_each_write(|it| {
-                    commands_of(name, it, &mut |it| encode_command(it, &mut commands))
-                });
+                let mut add = |write: Write<'_>| {
+                    commands_of(name, write, &mut |it| encode_command(it, &mut commands))
+                };
+                update.for_each_write(&mut add);
+                add(Write::Head(head));
                 commands
             });
+    }
+}
+
+/// A part that the books have found without a TTL and of this type, or missing.
+#[inline]
+fn verified<'c, C: Collection>(
+    context: &'c mut WriteContext<'_>,
+    key: Key<'_>,
+    part: keyspace::Part<'_, '_>,
+) -> C::Mut<'c> {
+    if context.keyspace.stored(context.database, key).is_none() {
+        context.put(key, C::empty().into_value(), Expiry::Never);
+    }
+    let entry = context
+        .keyspace
+        .read_mut(context.database, key, Counts::AsWriter, part);
+    entry
+        .and_then(Entry::collection_mut::<C>)
+        .expect("the books have verified the type")
+}
+
+#[inline]
+fn put_head(context: &mut WriteContext<'_>, key: Key<'_>, head: &[u8]) {
+    let old_type = context.type_before_overwrite(key);
+    match context.keyspace.overwrite_head(context.database, key, head) {
+        true => context.notify_overwritten(key, old_type),
+        false => context.put_string(key, head, Expiry::Never),
     }
 }
 
@@ -92,8 +121,8 @@ fn delete(context: &mut WriteContext<'_>, key: Key<'_>) {
 /// Returns the new number of fields.
 fn edit_hash(context: &mut WriteContext<'_>, key: Key<'_>, edits: Edits<'_>) -> usize {
     let encodings = context.encodings();
-    let hash = context.elements_or_create::<HashValue>(key, edits.iter().map(|it| it.0));
-    let mut hash = hash.expect(VERIFIED);
+    let names = &mut edits.iter().map(|it| it.0);
+    let mut hash = verified::<HashValue>(context, key, keyspace::Part::Elements(names));
     for (field, action) in edits.iter() {
         if let Action::Set(value) = action {
             hash.set(field, value, &encodings);
@@ -107,8 +136,8 @@ fn edit_hash(context: &mut WriteContext<'_>, key: Key<'_>, edits: Edits<'_>) -> 
 /// Returns the new number of members.
 fn edit_sorted_set(context: &mut WriteContext<'_>, key: Key<'_>, edits: Edits<'_>) -> usize {
     let encodings = context.encodings();
-    let set = context.elements_or_create::<SortedSet>(key, edits.iter().map(|it| it.0));
-    let mut set = set.expect(VERIFIED);
+    let names = &mut edits.iter().map(|it| it.0);
+    let mut set = verified::<SortedSet>(context, key, keyspace::Part::Elements(names));
     for (member, action) in edits.iter() {
         if let Action::Score(score) = action {
             set.insert(member, score as f64, &encodings);
@@ -120,9 +149,7 @@ fn edit_sorted_set(context: &mut WriteContext<'_>, key: Key<'_>, edits: Edits<'_
 }
 
 fn close(context: &mut WriteContext<'_>, journal: Key<'_>, volume: Volume) {
-    let stream = context
-        .get_or_create::<StreamValue>(journal)
-        .expect(VERIFIED);
+    let stream = verified::<StreamValue>(context, journal, keyspace::Part::All);
     let entries = Box::new(stream.split_off_front(volume.last));
     context.keyspace.volumes.add_closed(volume, entries);
     context.changed(journal, NotifyClasses::STREAM, "xtrim");
@@ -145,7 +172,7 @@ fn commands_of(name: Name<'_>, write: Write<'_>, each: &mut dyn FnMut(&[&[u8]]))
                 match action {
                     Action::Set(value) => each(&[b"HSET", key, field, value]),
                     Action::Score(it) => {
-                        each(&[b"ZADD", key, DecimalBuffer::new().format(it), field])
+                        each(&[b"ZADD", key, DecimalBuffer::new().format(it), field]);
                     }
                     Action::Remove if part.is_sorted_set() => each(&[b"ZREM", key, field]),
                     Action::Remove => each(&[b"HDEL", key, field]),

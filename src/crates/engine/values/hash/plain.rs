@@ -295,16 +295,27 @@ impl<'a> PlainRef<'a> {
         let Self::Table(fields) = self else {
             return;
         };
-        let hashes: SmallVec<u64, 32> = names.iter().map(|it| fields.seed.hash(it)).collect();
+        let mut hashes = SmallVec::<u64, 32>::new();
+        names
+            .iter()
+            .for_each(|it| hashes.push(fields.seed.hash(it)));
         hashes.iter().for_each(|&hash| fields.table.warm(hash));
         for &hash in &hashes {
-            fields.table.get(hash, |_| true).inspect(|it| it.warm_lines(2));
+            fields
+                .table
+                .get(hash, |_| true)
+                .inspect(|it| it.warm_lines(2));
         }
     }
 
-    pub(super) fn not_shared_with(self, earlier: Self) -> Box<dyn Iterator<Item = (Element<'a>, Element<'a>)> + 'a> {
+    pub(super) fn not_shared_with(
+        self,
+        earlier: Self,
+    ) -> Box<dyn Iterator<Item = (Element<'a>, Element<'a>)> + 'a> {
         match earlier {
-            Self::Table(earlier) => Box::new(self.iter_by(|it| it.table.not_shared_with(&earlier.table))),
+            Self::Table(earlier) => {
+                Box::new(self.iter_by(|it| it.table.not_shared_with(&earlier.table)))
+            }
             Self::Listpack(_) => Box::new(self.iter()),
         }
     }

@@ -62,7 +62,7 @@ impl Entries {
             Some((master, node)) if accepts(node, text_bytes, fields, encodings) => {
                 self.edit(master, |node| node.push(master, id, fields));
             }
-            _ => self.insert(id, Node::holding(fields)),
+            full => self.insert(id, Node::holding(fields, full.map(|it| it.1))),
         }
     }
 

@@ -33,6 +33,9 @@ const FLAGS_BITS: u32 = FLAGS.count_ones();
 const ELEMENTS_BESIDE: usize = 16;
 const BYTES_BESIDE_ELEMENT: usize = 10;
 
+/// A new node gets no more room than this in advance.
+const RESERVED_BYTES_MAX: usize = 4096;
+
 /// The reference counts of an `Arc`.
 const COUNTS_BYTES: usize = 2 * size_of::<usize>();
 
@@ -134,11 +137,18 @@ pub(super) struct Node {
 }
 
 impl Node {
-    /// A node with one entry, whose id is the master id.
-    pub(super) fn holding(fields: &[&[u8]]) -> Self {
+    /// A node with one entry, whose id is the master id. It gets the room that a `full` one before it has needed, since it
+    /// would otherwise move a dozen times while it fills.
+    pub(super) fn holding(fields: &[&[u8]], full: Option<&Self>) -> Self {
         let pairs = pairs_of(fields);
         let mut node = Self::with_header(&pairs);
         node.append(StreamId::MIN, StreamId::MIN, SAME_FIELDS, &pairs);
+        if let Some(bytes) = full
+            .map(|it| it.used().len().min(RESERVED_BYTES_MAX))
+            .filter(|&it| it > node.block.len())
+        {
+            node.reallocate(bytes);
+        }
         node
     }
 
@@ -419,10 +429,12 @@ fn counted_pairs<'a>(tokens: &mut Tokens<'a>, pairs: &[Pair<'a>]) {
     }
 }
 
+#[inline]
 fn pairs_of<'a>(fields: &[&'a [u8]]) -> SmallVec<Pair<'a>, 8> {
     let element = |text| parse_i64(text).map_or(Element::Text(text), Element::Integer);
-    let pairs = fields.as_chunks().0.iter();
+    let mut pairs = SmallVec::new();
+    for &[name, value] in fields.as_chunks().0 {
+        pairs.push((element(name), element(value)));
+    }
     pairs
-        .map(|&[name, value]| (element(name), element(value)))
-        .collect()
 }

@@ -27,7 +27,7 @@ struct Node {
 }
 
 #[derive(Default)]
-struct Folder(BTreeMap<VolumeName, Vec<u8>>);
+pub(super) struct Folder(BTreeMap<VolumeName, Vec<u8>>);
 
 impl Files for Folder {
     fn open(&self, name: VolumeName) -> io::Result<Bytes<'_>> {

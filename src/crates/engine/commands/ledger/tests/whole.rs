@@ -1,6 +1,11 @@
 //! LEDGER.DROP and LEDGER.RESTORE.
 
+use holdfast_resp::{Protocol, Reply};
+
+use super::volumes::Folder;
 use super::{Harness, old_wallet, uuid, wallet};
+use crate::commands::ledger::{pay, prepare};
+use crate::context::Caller;
 use crate::ledger;
 
 /// Stages the ledger as it is now.
@@ -111,5 +116,45 @@ fn only_a_whole_ledger_is_restored() {
             ("LEDGER.RESTORE w ''", "-ERR the prefix", false),
             ("LEDGER.BALANCE w ann", "100.00", false),
         ]);
+    }
+}
+
+#[test]
+fn a_large_restore_also_voids_the_ids_that_came_during_its_comparison() {
+    for is_staged_again in [false, true] {
+        let mut harness = wallet();
+        for id in (0..10_000).map(|number| uuid(0, number)) {
+            let (words, database) = ([b"w", id.as_bytes()], harness.database);
+            let reply = &mut Reply::new(Protocol::Resp2);
+            harness
+                .engine()
+                .execute(pay::VOID.run, &words, 0, database, Caller::default(), reply);
+        }
+        harness.follow();
+        harness.book("LEDGER.HOLD w ended ann bob 2");
+        stage(&mut harness);
+        harness.book(&format!("LEDGER.TRANSFER w {} ann bob 1", uuid(1, 1)));
+        prepare(
+            &harness.keyspace,
+            harness.database,
+            &[b"LEDGER.RESTORE", b"w", b"then:"],
+        );
+        let mut recall = harness.keyspace.ledger_recall.take();
+        assert!(recall.has_questions());
+        recall.read(&Folder::default());
+        assert!(!recall.has_questions());
+        harness.book("LEDGER.CAPTURE w ended");
+        harness.run(&format!("LEDGER.TRANSFER w {} ann bob 900", uuid(1, 2)));
+        let mut wanted = format!(":3 {} {} ended", uuid(1, 1), uuid(1, 2));
+        if is_staged_again {
+            // The comparison has found this record in both ledgers.
+            let key = b"then:hf-ledger:{w}:ids-0";
+            let field = |number| hex::decode(uuid(0, number).replace('-', "")).unwrap();
+            harness.run_words(&[b"HDEL", key, &field(7)]);
+            harness.run_words(&[b"HSET", key, &field(20_000), b"v"]);
+            wanted = wanted.replace(":3", &format!(":4 {}", uuid(0, 7)));
+        }
+        harness.keyspace.ledger_recall.replace(recall);
+        assert_eq!(harness.texts("LEDGER.RESTORE w then:"), wanted);
     }
 }
