@@ -1,7 +1,7 @@
 //! The option table. Each entry gives an option's name, type, default, mutability, scope, effect and description. The configuration
 //! file, the command line, `CONFIG`, `--help` and `docs/configuration.md` are all driven by it.
 //!
-//! It contains every option of Redis 7.0 to 8.8 and of Valkey 8 and 9. Those that apply to Holdfast set a field of [`Config`].
+//! It contains every option of Redis 7.0 to 8.12 and of Valkey 8 and 9. Those that apply to Holdfast set a field of [`Config`].
 //! The others are stored and shown by `CONFIG GET`, and setting one logs a warning.
 //!
 //! To add an option, add an entry to the submodule of its topic and a field to [`Config`], then regenerate the reference as
@@ -51,6 +51,7 @@ const SECRETS: &[&str] = &[
     "masteruser",
     "requirepass",
     "sentinel-requirepass",
+    "tls-alt-key-file-pass",
     "tls-client-key-file-pass",
     "tls-key-file-pass",
 ];

@@ -23,9 +23,9 @@ pub enum Cause {
     /// It is compressed with this program.
     #[error("the file is compressed with {0}; decompress it first")]
     Compressed(&'static str),
-    /// Valkey's envelope around a compressed RDB file, as with `rdbcompression lz4`.
+    /// Valkey's envelope around a compressed RDB file, with an unknown version or codec.
     #[error(
-        "a newer server has written the file in Valkey's compressed format, which this version cannot read; keep it as it is. With `rdbcompression yes`, that server writes a plain file"
+        "a newer server has written the file in a compressed format of Valkey that this version cannot read; keep it as it is. With `rdbcompression yes`, that server writes a plain file"
     )]
     NewerCompression,
     /// A newer server's manifest lists a file that is neither a base nor incremental.

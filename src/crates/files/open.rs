@@ -1,7 +1,7 @@
 //! Opens a file as a stream of RDB data or commands, in bounded memory.
 //!
-//! gzip and zstd are decompressed. A conversion of LF to CRLF is undone only if the RDB checksum
-//! confirms the result. Other forms are refused with their [`Cause`].
+//! gzip, zstd and Valkey's compression are decoded. A conversion of LF to CRLF is undone only if the
+//! RDB checksum confirms the result. Other forms are refused with their [`Cause`].
 
 use std::fmt;
 use std::fs::File;
@@ -13,6 +13,7 @@ use holdfast_formats::crc64;
 use holdfast_formats::rdb::{Checksum, KeyRecord, Next, RdbReader};
 
 use crate::cause::{Cause, is_rdb};
+use crate::envelope::Envelope;
 use crate::error::FilesError;
 
 /// How much of a file's beginning is looked at.
@@ -26,6 +27,8 @@ pub enum Decoding {
     Gzip,
     /// They are decompressed.
     Zstd,
+    /// They are decompressed, as the server that wrote them does.
+    Valkey(Envelope),
     /// CRLF is turned back into LF.
     CrlfUndone,
 }
@@ -35,6 +38,7 @@ impl fmt::Display for Decoding {
         out.write_str(match self {
             Self::Gzip => "the file is compressed with gzip",
             Self::Zstd => "the file is compressed with zstd",
+            Self::Valkey(codec) => return write!(out, "the file is compressed with {codec} by Valkey"),
             Self::CrlfUndone => {
                 "the file's line endings were converted from LF to CRLF, as by a text-mode transfer; \
                 the conversion is undone, and the checksum confirms the result"
@@ -98,31 +102,48 @@ fn open_decoded(path: &Path) -> io::Result<Result<Opened, Cause>> {
 }
 
 impl Opened {
-    fn decompressed(path: &Path) -> io::Result<Self> {
+    /// Like [`open`], but it only decompresses, and does not look at the result.
+    ///
+    /// # Errors
+    /// The file cannot be read.
+    pub fn decompressed(path: &Path) -> io::Result<Self> {
         let file = File::open(path)?;
         let metadata = file.metadata()?;
-        let mut plain = Self {
+        let mut opened = Self {
             stream: Box::new(file),
             size: metadata.is_file().then_some(metadata.len()),
             decodings: Vec::new(),
         };
-        let buffered = |plain| BufReader::with_capacity(BUFFER_BYTES, plain);
-        let (decoding, stream): (_, Box<dyn Read + Send>) = match plain.peek()?[..] {
-            [0x1f, 0x8b, 0x08, ..] => (
-                Decoding::Gzip,
-                Box::new(MultiGzDecoder::new(buffered(plain))),
-            ),
+        opened = match opened.peek()?[..] {
+            [0x1f, 0x8b, 0x08, ..] => {
+                opened.through(Decoding::Gzip, |it| Ok(MultiGzDecoder::new(it)))?
+            }
             // pzstd starts with a skippable frame.
-            [0x28, 0xb5, 0x2f, 0xfd, ..] | [0x50..=0x5f, 0x2a, 0x4d, 0x18, ..] => (
-                Decoding::Zstd,
-                Box::new(zstd::Decoder::with_buffer(buffered(plain))?),
-            ),
-            _ => return Ok(plain),
+            [0x28, 0xb5, 0x2f, 0xfd, ..] | [0x50..=0x5f, 0x2a, 0x4d, 0x18, ..] => {
+                opened.through(Decoding::Zstd, zstd::Decoder::with_buffer)?
+            }
+            _ => opened,
         };
+        match Envelope::of(&opened.peek()?) {
+            Some(envelope) => opened.through(Decoding::Valkey(envelope), |it| envelope.open(it)),
+            None => Ok(opened),
+        }
+    }
+
+    fn through<D: Read + Send + 'static>(
+        mut self,
+        decoding: Decoding,
+        decoder: impl FnOnce(BufReader<Box<dyn Read + Send>>) -> io::Result<D>,
+    ) -> io::Result<Self> {
+        let stream = Box::new(decoder(BufReader::with_capacity(
+            BUFFER_BYTES,
+            self.stream,
+        ))?);
+        self.decodings.push(decoding);
         Ok(Self {
             stream: Box::new(Decompressed { stream, decoding }),
             size: None,
-            decodings: vec![decoding],
+            decodings: self.decodings,
         })
     }
 
@@ -162,7 +183,7 @@ impl Read for Decompressed {
                 Some(_) => error,
                 None => {
                     let text = format!("{}, and is truncated or damaged: {error}", self.decoding);
-                    io::Error::new(io::ErrorKind::InvalidData, text)
+                    io::Error::new(error.kind(), text)
                 }
             })
     }

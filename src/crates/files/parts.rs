@@ -257,6 +257,25 @@ pub(crate) fn split_name(name: &[u8]) -> Option<(&[u8], Role, u64)> {
     Some((words.next()?, role, sequence))
 }
 
+/// The checksum that the first block of an incremental file continues, if its manifest tells. `last`
+/// is the last checksum in the file before it.
+#[must_use]
+pub fn checksum_before(file: &Path, last: Option<u64>) -> Option<u64> {
+    let name = file.file_name()?.as_bytes();
+    let (prefix, ..) = split_name(name)?;
+    let manifest = file.with_file_name(OsStr::from_bytes(&[prefix, MANIFEST_ENDING].concat()));
+    let Manifest {
+        base, incremental, ..
+    } = Manifest::parse(&fs::read(manifest).ok()?).ok()?;
+    let index = incremental.iter().position(|it| it.name == name)?;
+    match incremental[..index].last() {
+        _ if !incremental[index].has_integrity => None,
+        None => Some(base.and_then(|it| it.checksum).unwrap_or(0)),
+        Some(before) if before.has_integrity => last,
+        Some(_) => Some(0),
+    }
+}
+
 /// Whether a line has an unknown type, and its file is not named like those of the known types.
 fn lists_unknown_kind(manifest: &[u8]) -> bool {
     manifest.split_inclusive(|byte| *byte == b'\n').any(|line| {

@@ -372,6 +372,7 @@ fn read_files(
         has_data: false,
         volumes: Vec::new(),
         coverage,
+        last_checksum: None,
     };
     for (number, path) in files {
         info!(path = %path.display(), "reading import file");
@@ -461,6 +462,8 @@ struct Reader<'s> {
     volumes: Vec<Listed>,
     /// The slots of the keys so far, if the files may be some of the dumps of a cluster.
     coverage: Option<DumpCoverage>,
+    /// The last checksum in the append-only files so far.
+    last_checksum: Option<u64>,
 }
 
 impl Reader<'_> {
@@ -529,7 +532,10 @@ impl Reader<'_> {
                 commands
             }
         };
-        self.read_commands(path, &mut commands, position)
+        commands.continue_checksum(holdfast_files::checksum_before(path, self.last_checksum));
+        self.read_commands(path, &mut commands, position)?;
+        self.last_checksum = commands.last_checksum();
+        Ok(())
     }
 
     fn database(&self, path: &Path, database: u64) -> Result<u32, SourceError> {

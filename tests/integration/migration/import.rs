@@ -109,6 +109,68 @@ impl Importer {
     }
 }
 
+/// The path of a file or directory that one of the newest servers has written.
+fn newest(name: &str) -> String {
+    let root = env!("CARGO_MANIFEST_DIR");
+    format!("{root}/tests/fixtures/newest-servers/{name}")
+}
+
+#[test]
+fn the_dumps_of_the_newest_servers_are_imported() {
+    let mut importer = Importer::start(&[]);
+    let read = |name| fs::read(newest(name)).expect("a fixture");
+    for name in ["valkey-9.2-lz4.rdb", "valkey-9.2-zstd.rdb"] {
+        let mut bytes = read(name);
+        assert_eq!(importer.import(&bytes), Ok(()));
+        expect(
+            &mut importer.client,
+            &[("DBSIZE", "400"), ("STRLEN user:7", "420")],
+        );
+        *bytes.last_mut().expect("a checksum") ^= 1;
+        let error = importer.import(&bytes).expect_err("damaged");
+        assert!(error.contains("truncated or damaged"), "{error}");
+    }
+    let error = importer
+        .import(&read("valkey-9.2-paths.rdb"))
+        .expect_err("no such type");
+    assert!(error.contains("path hash"), "{error}");
+    assert_eq!(importer.import(&read("redis-8.12.rdb")), Ok(()));
+    expect(
+        &mut importer.client,
+        &[
+            ("DBSIZE", "125"),
+            ("TYPE seen:7", "string"),
+            ("BITPOS seen:7 1", "1007"),
+            ("BITCOUNT runs", "72000"),
+            ("BITCOUNT dense", "8001"),
+            ("SCARD large", "201"),
+            ("HGET bob age", "40"),
+        ],
+    );
+}
+
+#[test]
+fn an_import_verifies_the_checksums_of_append_only_files() {
+    let mut importer = Importer::start(&[]);
+    for (old, new, is_intact) in [
+        ("1000", "9000", false),
+        ("a-value", "a-valve", false),
+        ("len:35", "len:85", false),
+        ("third", "thirt", false),
+        ("", "", true),
+    ] {
+        for name in ["a.manifest", "a.2.base.aof", "a.2.incr.aof"] {
+            let text = fs::read_to_string(newest(&format!("valkey-checksums/{name}")));
+            let text = text.expect("a fixture").replace(old, new);
+            importer.put(&format!("aof/{name}"), text.as_bytes());
+        }
+        let result = importer.import_path("aof");
+        assert_eq!(result.is_ok(), is_intact, "{new}: {result:?}");
+        assert!(result.err().is_none_or(|it| it.contains("checksum")));
+    }
+    expect(&mut importer.client, &[("GET wallet", "1005")]);
+}
+
 #[test]
 fn an_import_lets_no_key_expire_during_a_pause() {
     let mut importer = Importer::start(&["--enable-debug-command", "yes"]);

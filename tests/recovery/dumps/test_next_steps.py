@@ -14,6 +14,7 @@ from .peers import PEERS, connect, each_peer, elements
 
 BUS_OFFSET = 50
 NOBODY = 65534
+REFUSED = 4
 WRITES = b"".join(encode("SET", f"order:{number}", "x" * 1000) for number in range(400))
 
 
@@ -61,7 +62,7 @@ def test_each_incident_is_repaired_and_keeps_the_earlier_ones(files, name):
         command = follow('holdfast-doctor check "./$NAME"', files, NAME=name)
         assert log.read_bytes() == WRITES
         again = shell(command, files)
-        assert (again.returncode, "FAILED" in again.stderr, log.read_bytes()) == (1, True, WRITES)
+        assert (again.returncode, log.read_bytes()) == (REFUSED, WRITES)
     assert len(list(files.glob("*.damaged/*.incr.aof"))) == 3
 
 
@@ -96,7 +97,7 @@ def test_a_repair_does_not_replace_an_input_that_a_server_has_written_to_since(f
     write(log)
     newer = {path: path.read_bytes() for path in log.parent.iterdir()}
     done = shell(command, files)
-    assert (done.returncode, "has changed since" in done.stderr, "FAILED" in done.stderr) == (1, True, True)
+    assert (done.returncode, "has changed since" in done.stderr) == (REFUSED, True)
     assert {path: path.read_bytes() for path in log.parent.iterdir()} == newer
 
 
@@ -220,7 +221,7 @@ def test_a_dump_from_before_the_base_does_not_stand_in_for_a_lost_incremental_fi
     os.utime(base, (base.stat().st_mtime + 60,) * 2)
     next(base.parent.glob("*.incr.aof")).unlink()
     said = shell("holdfast-doctor repair data --output out", files).stdout
-    assert ("It is older" in said, "mv -n" in said) == (True, True), said
+    assert ("It is older" in said, "doctor replace" in said) == (True, True), said
 
 
 @pytest.mark.parametrize("name", ["dump.rdb", "6379.rdb"])
@@ -264,7 +265,7 @@ def test_a_repair_is_not_put_in_place_under_a_running_server(files, ending):
         (data / "appendonlydir" / f"appendonly.aof.{ending}").unlink()
         (command,) = printed(shell("holdfast-doctor repair appendonlydir --output out", data))
         done = shell(command, data)
-        assert (done.returncode, "has the input open" in done.stderr, list(data.glob("*.damaged"))) == (1, True, [])
+        assert (done.returncode, "has the input open" in done.stderr, list(data.glob("*.damaged"))) == (REFUSED, True, [])
     follow(command, data)
 
 
@@ -282,7 +283,7 @@ def test_a_dump_is_not_put_in_place_once_append_only_files_have_appeared(files, 
     (command,) = printed(shell("holdfast-doctor repair dump.rdb --output out --keep-suspects", files))
     (files / name).mkdir(parents=True)
     done = shell(command, files)
-    assert (done.returncode, "have appeared" in done.stderr, list(files.glob("*.damaged"))) == (1, True, [])
+    assert (done.returncode, "have appeared" in done.stderr, list(files.glob("*.damaged"))) == (REFUSED, True, [])
     (files / name).rmdir()
     follow(command, files)
 
@@ -345,13 +346,26 @@ def test_a_repair_is_put_in_place_on_a_small_volume(files, mount, size, place, c
 @pytest.mark.root
 def test_a_volume_that_fills_up_after_the_repair_keeps_the_input(files, mount):
     log = torn(mount(files / "volume", "1m") / "aof")
-    (command,) = printed(shell("holdfast-doctor repair volume/aof --output out", files))
+    (command,) = printed(shell(f"holdfast-doctor repair volume/aof --output {mount(files / 'other', '600k')}/out", files))
     (files / "volume" / "filler").write_bytes(bytes(400_000))
-    assert "FAILED" in shell(command, files).stderr
+    assert "cannot be put in place" in shell(command, files).stderr
     assert log.read_bytes() == WRITES + b"*3\r\n$3"
     (files / "volume" / "filler").unlink()
     follow(command, files)
     assert log.read_bytes() == WRITES
+
+
+@pytest.mark.root
+def test_a_replacement_that_fails_halfway_is_taken_back(files, stack):
+    log = torn(files / "aof")
+    manifest = log.with_name("appendonly.aof.manifest")
+    (command,) = printed(shell("holdfast-doctor repair aof --output out", files))
+    before = {path: path.read_bytes() for path in files.glob("*/*")}
+    # A mount point cannot be renamed.
+    subprocess.run(["mount", "--bind", manifest, manifest], check=True)
+    stack.callback(subprocess.run, ["umount", "--lazy", manifest], check=True)
+    assert "cannot move" in shell(command, files).stderr
+    assert {path: path.read_bytes() for path in files.glob("*/*")} == before
 
 
 @pytest.mark.root
@@ -378,6 +392,8 @@ def test_each_version_gets_a_format_that_it_loads(files):
         b"REDIS0011": "redis-7.2 valkey-7.2 valkey-8 valkey-8.1",
         b"REDIS0012": "redis-7.4 redis-8 redis-8.0 redis-8.2 redis-8.4 redis-8.6",
         b"REDIS0014": "redis-8.8 redis-8.10",
+        b"REDIS0017": "redis-8.12",
+        b"VALKEY081": "valkey-9.2",
         b"VALKEY080": "valkey-9 valkey-9.0 valkey-9.1",
     }.items():
         for name in names.split():

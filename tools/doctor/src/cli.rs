@@ -27,6 +27,7 @@ mod next_step;
 mod output;
 mod recover;
 mod repair;
+mod replace;
 mod replacement;
 mod restore;
 mod server_folder;
@@ -45,7 +46,7 @@ use crate::base::stdio::{note, print};
 
 /// Check, inspect, convert and repair RDB, AOF and Holdfast files offline.
 ///
-/// Inputs are recognised by their content and are never modified.
+/// Inputs are recognised by their content and are never modified; only `replace` moves them.
 #[derive(Debug, Parser)]
 #[command(name = "holdfast-doctor", version, after_help = EXIT_STATUS)]
 struct Cli {
@@ -93,6 +94,8 @@ enum Command {
     Completions(man::CompletionsArguments),
     /// Write the recoverable data of a damaged file to a new one
     Repair(repair::RepairArguments),
+    /// Put the output of a repair in the place of its input, which is kept
+    Replace(replace::ReplaceArguments),
     /// Restore a point in time from a snapshot and Holdfast's log
     Restore(restore::RestoreArguments),
     /// List the changes of keys in Holdfast's log, with their times
@@ -173,6 +176,7 @@ fn run_subcommand(command: &Command, times: Vec<String>) -> Result<Shortfall, Do
         Command::Man(arguments) => man::man(arguments),
         Command::Completions(arguments) => man::completions(arguments),
         Command::Repair(arguments) => repair::run(arguments, &interrupt()?),
+        Command::Replace(arguments) => replace::run(arguments, &interrupt()?),
         Command::Restore(arguments) => restore::run(arguments, &interrupt()?),
         Command::Backup(arguments) => backup::run(arguments, &interrupt()?),
         Command::Keygen(arguments) => keys::keygen(arguments),
@@ -198,6 +202,7 @@ fn data_sets_of(command: &Command) -> Vec<&PathBuf> {
         Command::History(_)
         | Command::Man(_)
         | Command::Completions(_)
+        | Command::Replace(_)
         | Command::Restore(_)
         | Command::Backup(_)
         | Command::Keygen(_)

@@ -3,7 +3,7 @@
 //! | module | job |
 //! |---|---|
 //! | `detect` | finds out what a path holds |
-//! | `open` | decodes a compressed or converted file, or names its damage |
+//! | `open`, `decoded` | decode a compressed or converted file, or name its damage |
 //! | `rdb` | RDB files and Holdfast snapshots |
 //! | `aof` | append-only files |
 //! | `seam` | tells overwritten pages from those of another file, in both |
@@ -18,6 +18,7 @@
 
 pub mod aof;
 pub(crate) mod backup;
+pub(crate) mod decoded;
 pub mod detect;
 pub(crate) mod journal;
 pub mod log;

@@ -108,10 +108,10 @@ pub(super) const OPTIONS: &[Definition] = &[
     ),
     yes_no("stop-writes-on-bgsave-error", "yes")
         .only("no", "Writes continue after a failed snapshot, because the log keeps them."),
-    yes_no("rdbcompression", "yes").sets(
-        "Whether strings in snapshots are compressed.",
+    choice("rdbcompression", &["yes", "no", "lzf", "lz4", "zstd"], "yes").sets(
+        "Whether strings in snapshots are compressed. Valkey's codecs all mean `yes`.",
         |config, value| {
-            config.rdb_compression = value.is_yes();
+            config.rdb_compression = *value.text != *b"no";
             Ok(())
         },
     ),

@@ -278,6 +278,18 @@ fn options_of_newer_servers_load_with_warnings() {
 }
 
 #[test]
+fn the_stock_options_of_redis_8_12_and_valkey_9_2_load() {
+    let text = "backupdirname backupdir\nbackup-sealed-ttl 0\noff-cpu-tracking yes\nhash-min-template-entries 0\n\
+                hash-rdb-load-template-disassembly-threshold 0\nrepl-compression no\nrepl-throttling-enabled no\n\
+                rdbcompression lz4\n";
+    let config = serve_file(text, &[]).expect("valid");
+    assert_eq!(warned(&config), ["off-cpu-tracking"]);
+    assert!(config.rdb_compression);
+    let error = serve_file("preload-file rdb:/a.rdb", &[]).expect_err("a node would start empty");
+    assert!(error.contains("--import"), "{error}");
+}
+
+#[test]
 fn only_a_known_field_of_a_certificate_selects_the_user() {
     for field in ["off", "cn", "URI"] {
         assert!(serve(&["--tls-auth-clients-user", field]).is_ok());

@@ -71,6 +71,29 @@ fn compressed_and_converted_files_read_as_the_original() {
     }
 }
 
+fn compressed_by_valkey(bytes: &[u8]) -> [Vec<u8>; 2] {
+    let mut lz4 = lz4_flex::frame::FrameEncoder::new(b"VCS\x01\x01\x00\x01".to_vec());
+    lz4.write_all(bytes).expect("memory");
+    let zstd = zstd::encode_all(bytes, 1).expect("memory");
+    [
+        lz4.finish().expect("memory"),
+        [b"VCS\x01\x02\x00\x01", &zstd[..]].concat(),
+    ]
+}
+
+#[test]
+fn valkey_compresses_only_the_rdb_data_of_a_file() {
+    for image in compressed_by_valkey(&good()) {
+        let file = [&image, SET].concat();
+        for bytes in [gzip(&file), file] {
+            assert_eq!(read(&bytes).expect("readable").0, [&good(), SET].concat());
+        }
+        for cut in 4..image.len() {
+            assert_matches!(read(&image[..cut]), Err(_), "{cut}");
+        }
+    }
+}
+
 #[test]
 fn a_truncated_compressed_file_is_an_error_not_a_shorter_file() {
     for whole in [gzip(SET), zstd::encode_all(SET, 1).expect("memory")] {

@@ -23,6 +23,10 @@ pub struct ManifestFile {
     pub start_offset: Option<u64>,
     /// The replication offset at its end, if Redis 8 recorded it.
     pub end_offset: Option<u64>,
+    /// Whether Valkey has written it with checksums.
+    pub has_integrity: bool,
+    /// For a base, the checksum that the first incremental file continues.
+    pub checksum: Option<u64>,
 }
 
 /// The files of a multi-part AOF, in replay order.
@@ -174,6 +178,10 @@ fn parse_line(line: &[u8]) -> Result<(Role, ManifestFile), &'static str> {
             file.start_offset = Some(parse_number(value).ok_or("a bad offset")?);
         } else if name.eq_ignore_ascii_case(b"endoffset") {
             file.end_offset = Some(parse_number(value).ok_or("a bad offset")?);
+        } else if name.eq_ignore_ascii_case(b"integrity") {
+            file.has_integrity = value == b"1";
+        } else if name.eq_ignore_ascii_case(b"checksum") {
+            file.checksum = str::from_utf8(value).ok().and_then(|it| it.parse().ok());
         }
         // Unknown names are ignored, for compatibility with later versions.
     }
@@ -203,6 +211,12 @@ fn put_line(text: &mut Vec<u8>, file: &ManifestFile, role: u8) {
     }
     if let Some(offset) = file.end_offset {
         number(text, b" endoffset ", offset);
+    }
+    if file.has_integrity {
+        number(text, b" integrity ", 1);
+    }
+    if let Some(checksum) = file.checksum {
+        text.extend(format!(" checksum {checksum}").bytes());
     }
     text.push(b'\n');
 }

@@ -6,7 +6,9 @@
 
 use std::io::Read;
 
+use super::checksum::ChecksumLine;
 use super::cut::commands_after_cut;
+use crate::crc64::crc64;
 use crate::error::FormatError;
 use crate::integer::parse_i64;
 use crate::rdb::{Input, RdbReader};
@@ -18,6 +20,7 @@ const ANNOTATION_BYTES_MAX: usize = 1024;
 /// A server that crashes inside a transaction may leave its MULTI, and append behind it.
 const HIDDEN_WRITES: &str = "later writes follow a transaction without its EXEC";
 const DAMAGED_LENGTH: &str = "a length that points past the end of the file, over later commands";
+const WRONG_CHECKSUM: &str = "commands that do not match their checksum";
 
 /// How a file begins.
 #[derive(Debug)]
@@ -82,6 +85,10 @@ pub struct AofReader<R> {
     valid_through: u64,
     /// The length of the file, once it has ended inside a command or a transaction.
     torn_at: u64,
+    /// The end and the stored checksum of the block that is being read.
+    block: Option<(u64, u64)>,
+    /// The checksum of the last whole block, unless it is unknown.
+    last_checksum: Option<u64>,
 }
 
 impl<R: Read> AofReader<R> {
@@ -109,7 +116,20 @@ impl<R: Read> AofReader<R> {
             selected: None,
             restarted_after: None,
             torn_at: 0,
+            block: None,
+            last_checksum: None,
         }
+    }
+
+    /// Sets the checksum that the first block continues. Without one, that block is not verified.
+    pub fn continue_checksum(&mut self, before: Option<u64>) {
+        self.last_checksum = before;
+    }
+
+    /// The checksum that a next block would continue.
+    #[must_use]
+    pub fn last_checksum(&self) -> Option<u64> {
+        self.last_checksum
     }
 
     /// The next command or line, or how the file ends.
@@ -119,7 +139,7 @@ impl<R: Read> AofReader<R> {
     pub fn next_step(&mut self) -> Result<AofStep, FormatError> {
         if self.input.at_end()? {
             return match (self.queued, self.restarted_after) {
-                (None, _) => Ok(AofStep::End(AofTail::Clean)),
+                (None, _) if self.block.is_none() => Ok(AofStep::End(AofTail::Clean)),
                 (_, None) => Ok(self.end_torn(self.input.position())),
                 (_, Some(_)) => Err(self.input.corrupt(HIDDEN_WRITES)),
             };
@@ -137,6 +157,7 @@ impl<R: Read> AofReader<R> {
             Err(FormatError::Truncated { at }) => Ok(self.end_torn(at)),
             Err(error) => Err(error),
             Ok(step) => {
+                self.end_block()?;
                 if step == AofStep::Command {
                     self.follow_transaction()?;
                 }
@@ -225,11 +246,41 @@ impl<R: Read> AofReader<R> {
     fn read_annotation(&mut self) -> Result<AofStep, FormatError> {
         self.read_line(ANNOTATION_BYTES_MAX)?;
         let Some(seconds) = self.line.strip_prefix(b"TS:") else {
+            self.read_checksum()?;
             return Ok(AofStep::Annotation);
         };
         parse_i64(seconds)
             .map(AofStep::Timestamp)
             .ok_or_else(|| self.input.corrupt("a timestamp that is not a number"))
+    }
+
+    /// Begins a block or verifies a base, if the annotation has a checksum.
+    fn read_checksum(&mut self) -> Result<(), FormatError> {
+        let line = [b"#", &self.line[..], b"\r\n"].concat();
+        let holds = match ChecksumLine::parse(&line) {
+            None => true,
+            Some(ChecksumLine::Trailer(stored)) => {
+                !self.input.at_end()? || self.input.checksum() == crc64(stored, &line)
+            }
+            Some(ChecksumLine::Header(header)) => {
+                let end = self.input.position().saturating_add(header.payload_bytes);
+                let crc = header.crc_after(self.last_checksum.unwrap_or(0));
+                self.input.set_checksum(crc);
+                self.block.replace((end, header.checksum)).is_none()
+            }
+        };
+        holds.ok_or_else(|| self.input.corrupt(WRONG_CHECKSUM))
+    }
+
+    /// Verifies the block if the last item has ended it.
+    fn end_block(&mut self) -> Result<(), FormatError> {
+        let at = self.input.position();
+        let Some((end, stored)) = self.block.take_if(|(end, _)| *end <= at) else {
+            return Ok(());
+        };
+        let is_unverified = self.last_checksum.replace(stored).is_none();
+        let holds = end == at && (is_unverified || self.input.checksum() == stored);
+        holds.ok_or_else(|| self.input.corrupt(WRONG_CHECKSUM))
     }
 
     fn read_number(&mut self, what: &'static str) -> Result<u64, FormatError> {

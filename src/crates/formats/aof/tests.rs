@@ -277,7 +277,7 @@ proptest! {
                     name: name.into_bytes(),
                     sequence,
                     start_offset: start_offset.map(u64::from),
-                    end_offset: None,
+                    ..ManifestFile::default()
                 })
                 .collect(),
         };

@@ -119,6 +119,11 @@ impl<R: Read> Input<R> {
         self.crc
     }
 
+    /// Makes `crc` the checksum of the bytes consumed so far.
+    pub(crate) fn set_checksum(&mut self, crc: u64) {
+        (self.crc, self.summed) = (crc, self.from);
+    }
+
     pub(crate) fn corrupt(&self, what: &'static str) -> FormatError {
         FormatError::Corrupt {
             at: self.position(),

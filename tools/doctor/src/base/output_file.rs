@@ -14,7 +14,7 @@ use tempfile::{NamedTempFile, TempPath};
 
 use super::error::DoctorError;
 
-const BUFFER_BYTES: usize = 256 * 1024;
+pub(super) const BUFFER_BYTES: usize = 256 * 1024;
 /// Outputs hold keys and password hashes, so they get the modes of the server's data files. The umask can narrow them.
 pub(crate) const FILE_MODE: u32 = 0o640;
 pub(crate) const FOLDER_MODE: u32 = 0o750;

@@ -5,13 +5,13 @@
 //! directory is removed.
 
 use std::fs::{self, File};
-use std::io::Write;
+use std::io::{BufWriter, Write};
 use std::path::{Path, PathBuf};
 
 use tempfile::TempDir;
 
 use super::error::DoctorError;
-use super::output_file::{folder_of, give_owner_of, refuse_existing, sync_folder};
+use super::output_file::{BUFFER_BYTES, folder_of, give_owner_of, refuse_existing, sync_folder};
 
 /// An output directory that is still being written.
 #[derive(Debug)]
@@ -66,15 +66,16 @@ impl OutputFolder {
         &self,
         name: &Path,
         model: &Path,
-        pieces: impl Iterator<Item = &'a [u8]>,
+        mut pieces: impl Iterator<Item = &'a [u8]>,
     ) -> Result<(), DoctorError> {
         let path = self.temporary.path().join(name);
-        let mut file = File::create_new(&path).map_err(DoctorError::io("create", &path))?;
+        let file = File::create_new(&path).map_err(DoctorError::io("create", &path))?;
         give_owner_of(model, &file).map_err(DoctorError::io("create", &path))?;
-        for piece in pieces {
-            file.write_all(piece)
-                .map_err(DoctorError::io("write", &path))?;
-        }
+        let mut out = BufWriter::with_capacity(BUFFER_BYTES, &file);
+        let written = pieces.try_for_each(|piece| out.write_all(piece));
+        written
+            .and_then(|()| out.flush())
+            .map_err(DoctorError::io("write", &path))?;
         file.sync_all().map_err(DoctorError::io("sync", &path))
     }
 

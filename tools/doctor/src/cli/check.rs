@@ -133,7 +133,7 @@ fn check_input(
         }
     };
     input.complete(&mut report);
-    if input.is_copy() {
+    if input.needs_decoding() {
         refuse_encoded(&input, &mut report);
     }
     if kind == InputKind::AofDirectory {

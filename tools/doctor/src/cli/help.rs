@@ -15,7 +15,7 @@ const EXAMPLE_COLUMNS_MAX: usize = 80;
 const CONTINUATION_INDENT: &str = "    ";
 
 const TASKS: [(&str, &[&str]); 7] = [
-    ("Check and repair", &["check", "repair"]),
+    ("Check and repair", &["check", "repair", "replace"]),
     ("Look at data", &["inspect", "diff", "memory"]),
     ("Convert files", &["convert", "split", "merge"]),
     ("Undo a mistake", &["history", "restore"]),

@@ -245,7 +245,7 @@ fn converted_form(input: &Input, arguments: &RepairArguments) -> Result<Option<F
 /// Whether the output can take the place of the input. One in another format is for another server,
 /// and a part is repaired with its directory.
 fn is_replaced(input: &Input, arguments: &RepairArguments) -> bool {
-    arguments.to.is_none() && !input.is_copy() && input.part.is_none()
+    arguments.to.is_none() && !input.needs_decoding() && input.part.is_none()
 }
 
 /// Outputs that exist, or are the same file, are refused before any work is done.
@@ -325,7 +325,11 @@ fn repair_rdb(
     interrupt: &Interrupt,
 ) -> Result<(Shortfall, String), DoctorError> {
     let place = Place::of(input);
-    let mut report = rdb::repair(&input.path, paths, interrupt)?;
+    let known = rdb::Known {
+        doubt: input.doubt,
+        ..rdb::Known::default()
+    };
+    let mut report = rdb::repair_with(known, &input.path, paths, interrupt)?;
     input.complete(&mut report.report);
     if let Some(path) = &arguments.report {
         write_report(path, &report)?;

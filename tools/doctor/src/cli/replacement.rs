@@ -1,15 +1,13 @@
-//! The command that puts a repair in the place of its input.
+//! `Place`: where a server keeps a data set, and how a repair gets there.
 //!
-//! It is one line, whose steps stop at the first failure. It checks the names again when it runs,
-//! because `mv -n` succeeds without moving anything. It also checks that the input has not changed,
-//! and that no process has it open. The input is kept, as is a dump beside append-only files, and a
-//! copy gets the input's name only once it is complete and synced.
+//! `repair` prints the command for that, and `replace` looks at the place again and carries it out.
 
 use std::os::unix::ffi::OsStrExt as _;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
 use holdfast_files::{APPEND_DIR_NAME, RDB_NAME};
+use holdfast_formats::crc64;
 use rustix::fs::{AtFlags, CWD, StatxFlags, statx};
 
 use super::free_path::{lack_of_room, named, room_for, unused};
@@ -17,14 +15,10 @@ use super::next_step::{RUN, if_append_only, instead_of_dump};
 use crate::base::error::DoctorError;
 use crate::base::output_file::folder_of;
 use crate::base::report::shown_path;
-use crate::base::shell::{quoted, quoted_word};
+use crate::base::shell::quoted;
 use crate::inputs::aof::layout::{Layout, is_named_as_aof};
 use crate::inputs::open::Input;
 
-const FAILURE: &str = "FAILED: check the data before you start the server";
-const CHANGED: &str = "the input has changed since the repair, so repair it again, to a new output";
-const OPEN: &str = "a process has the input open, so stop the server first";
-const IGNORED: &str = "append-only files have appeared, and their server ignores the dump, so repair it again, to a new output";
 /// The mode bit that lets every user read a file.
 const READABLE_BY_ALL: u32 = 0o004;
 
@@ -32,20 +26,35 @@ const READABLE_BY_ALL: u32 = 0o004;
 pub(super) struct Place {
     /// The file, or the directory of a multi-part AOF. It is no symbolic link.
     path: PathBuf,
-    /// The path as the server knows it, which may be a link.
+    /// A path that means only this data set. It is as the server knows it, and may be a link.
     named: PathBuf,
+    /// Its files, or the decoded copy of the one file.
     pub(super) layout: Layout,
     /// For append-only files, the dump that their server overwrites when it saves. It may not exist.
     pub(super) dump: Option<PathBuf>,
     /// The existing files of the data set.
     files: Vec<PathBuf>,
-    /// The step that fails unless the data set is as it was when this was made.
-    test_unchanged: String,
+    /// It changes if one of them is written to or removed, or another one appears.
+    pub(super) fingerprint: String,
     /// For a multi-part AOF, the path of its files without their endings.
     prefix: Option<PathBuf>,
-    /// Whether the directory is a mount point or has other files, so that only its files can move.
+    /// Whether the directory is a mount point or has other files, so that what is made goes inside it.
     is_fixed: bool,
     is_append_only: bool,
+}
+
+/// How a repair gets into the place of its input.
+pub(super) struct Route {
+    /// Where the input goes: a file, or a new directory for the files of a multi-part AOF.
+    pub(super) kept: PathBuf,
+    pub(super) moves: Vec<Move>,
+    /// A line on why the input leaves its volume, if it does.
+    note: String,
+}
+
+pub(super) struct Move {
+    pub(super) from: PathBuf,
+    pub(super) to: PathBuf,
 }
 
 impl Place {
@@ -54,17 +63,14 @@ impl Place {
     pub(super) fn of(input: &Input) -> Result<Self, DoctorError> {
         let (layout, is_append_only) = (Layout::of(&input.path)?, input.kind.is_append_only());
         if !layout.is_multi_part() {
-            let files: Vec<_> = layout.parts.iter().map(|it| layout.path(it)).collect();
-            let file = files.first().filter(|_| input.path.is_dir());
-            let path = resolved(file.unwrap_or(&input.shown));
-            let dump = files.first().filter(|_| is_append_only);
-            let dump = dump.and_then(|it| dump_beside(it));
-            let files: Vec<_> = files.iter().map(|it| resolved(it)).collect();
+            let file = layout.parts.first().filter(|_| input.path.is_dir());
+            let named = file.map_or_else(|| input.shown.clone(), |it| layout.path(it));
+            let files = vec![resolved(&named)];
             return Ok(Self {
-                dump,
-                path,
-                named: input.shown.clone(),
-                test_unchanged: test_unchanged(&files),
+                dump: dump_beside(&named).filter(|_| is_append_only),
+                path: resolved(&named),
+                named,
+                fingerprint: fingerprint(&files),
                 files,
                 layout,
                 prefix: None,
@@ -72,25 +78,25 @@ impl Place {
                 is_append_only,
             });
         }
-        let path = resolved(&layout.folder);
-        let inside = |file: PathBuf| path.join(file.file_name().unwrap_or_default());
-        let parts = layout.parts.iter().map(|part| layout.path(part));
-        let mut files: Vec<_> = parts.chain([layout.manifest_path()]).map(inside).collect();
-        let test_unchanged = test_unchanged(&files);
+        let (path, manifest) = (resolved(&layout.folder), layout.manifest_path());
+        let inside = |file: &Path| path.join(file.file_name().unwrap_or_default());
+        let parts = layout.parts.iter().map(|part| inside(&layout.path(part)));
+        let mut files: Vec<_> = parts.chain([inside(&manifest)]).collect();
         files.retain(|file| file.exists());
-        let is_foreign = |file: &PathBuf| {
-            let name = file.file_name().unwrap_or_default().as_bytes();
-            !file.is_dir() && !files.contains(file) && !name.starts_with(b"temp-")
-        };
+        let is_foreign =
+            |file: &PathBuf| !file.is_dir() && !files.contains(file) && !is_temporary(file);
+        let is_shared = entries_of(&path).iter().any(is_foreign);
         Ok(Self {
             dump: dump_beside(&layout.folder),
-            is_fixed: mount_of(&path) != mount_of(folder_of(&path))
-                || entries_of(&path).iter().any(is_foreign),
-            prefix: Some(inside(layout.manifest_path()).with_extension("")),
+            is_fixed: is_shared || mount_of(&path) != mount_of(folder_of(&path)),
+            prefix: Some(inside(&manifest).with_extension("")),
             path,
-            named: input.shown.clone(),
+            named: match is_shared && manifest.exists() {
+                true => manifest,
+                false => layout.folder.clone(),
+            },
+            fingerprint: fingerprint(&files),
             files,
-            test_unchanged,
             layout,
             is_append_only,
         })
@@ -102,9 +108,16 @@ impl Place {
         prefix.unwrap_or(&self.path)
     }
 
-    /// The room that a copy of the data set takes.
+    /// The directory of a multi-part AOF.
+    pub(super) fn folder(&self) -> &Path {
+        &self.path
+    }
+
+    /// The room that a decoded copy of the data set takes.
     pub(super) fn room(&self) -> u64 {
-        self.files.iter().map(|file| room_for(file)).sum()
+        let parts = self.layout.parts.iter().map(|it| self.layout.path(it));
+        let files = parts.chain([self.layout.manifest_path()]);
+        files.map(|file| room_for(&file)).sum()
     }
 
     /// The command that replaces the data set by `output`, or why there is none.
@@ -112,110 +125,105 @@ impl Place {
         if let Some(other) = self.append_only_beside() {
             return instead_of_dump(&other, &self.path, output);
         }
-        let absolute = |path: &Path| path.canonicalize().unwrap_or_else(|_| named(path));
-        let is_inside = absolute(output).starts_with(absolute(&self.path));
-        // A working directory that is moved to another volume no longer exists.
-        let is_entered = absolute(".".as_ref()).starts_with(absolute(&self.path))
-            && mount_of(output) != mount_of(&self.path);
-        let prefix = self.prefix.as_ref();
-        let prefix = prefix.filter(|_| self.is_fixed || is_inside || is_entered);
-        let stem = prefix.unwrap_or(&self.path);
-        let (home, names) = (folder_of(stem), prefix.map(|_| entries_of(output)));
-        let aside = |kept: &Path| match prefix {
-            Some(_) => format!("mkdir {0} && mv -n {1} {0}", word(kept), words(&self.files)),
-            None => format!("mv -n {} {}", word(&self.path), word(kept)),
+        let mut note = match self.route(output) {
+            Ok(route) => route.note,
+            Err(reason) => return reason + "\n",
         };
-        let install = |from: &Path| match &names {
-            Some(names) => {
-                let names = names.iter().filter_map(|it| it.file_name());
-                let files: Vec<_> = names.map(|name| from.join(name)).collect();
-                format!("mv -n {} {}", words(&files), word(&self.path))
-            }
-            None => format!("mv -n {} {}", word(from), word(&self.path)),
-        };
-        let (mut kept, mut note) = (unused(stem, ".damaged"), String::new());
-        let steps = if mount_of(output) == mount_of(home) {
-            [aside(&kept), install(output)].join(" && ")
-        } else {
-            let (output, copy) = (named(output), unused(stem, ".tmp"));
-            let copy_in = format!("cp -aT {} {1} && sync -f {1}", word(&output), word(&copy));
-            let bytes = room_for(&output);
-            match lack_of_room(home, bytes) {
-                None => [copy_in, aside(&kept), install(&copy)].join(" && "),
-                Some(lack) if !self.can_make_room(home, &output) => {
-                    return format!(
-                        "the output cannot be put in place: {lack}. Correct that and repair again, \
-                         or start the server on the output's volume\n"
-                    );
-                }
-                Some(lack) => {
-                    let name = stem.file_name().unwrap_or_default();
-                    kept = unused(&output.with_file_name(name), ".damaged");
-                    note = format!("{lack}, so the input moves to {}\n", shown_path(&kept));
-                    [aside(&kept), copy_in, install(&copy)].join(" && ")
-                }
-            }
-        };
-        let mut tests = self.test_closed() + &self.test_unchanged;
         if self.is_dump() {
             note += &if_append_only(&self.path, output);
-            tests += &self.test_alone();
         }
-        let (change_owner, keep_dump) = (self.change_owner(output), self.keep_dump());
-        let user = if change_owner.is_empty() {
-            ""
-        } else {
-            " as root"
+        let user = match self.is_foreign(output) {
+            true => " as root",
+            false => "",
         };
         format!(
             "{note}to put it in place{user}, stop the server first:\n\
-             {RUN}test -e {} && test ! -e {} && {tests}{keep_dump}{change_owner}{steps} && sync {} || {{ echo '{FAILURE}' >&2; false; }}\n",
+             {RUN}holdfast-doctor replace {} --with {} --unchanged {}\n",
+            word(&self.named),
             word(output),
-            word(&kept),
-            word(home),
+            self.fingerprint
         )
     }
 
-    /// The step that fails if a process has a file of the data set open. A server would go on
-    /// writing to it. In a container it has another path, and a deleted file has only its path.
-    fn test_closed(&self) -> String {
-        let path = self.path.canonicalize();
-        let path = path.unwrap_or_else(|_| self.path.clone());
-        let name = self.prefix.as_ref().and_then(|it| it.file_name());
-        let stem = name.map_or_else(|| path.clone(), |name| path.join(name));
-        let literal = |byte: &u8| match b"*?[\\".contains(byte) {
-            true => vec![b'\\', *byte],
-            false => vec![*byte],
+    /// The moves that replace the data set by `output`, or why there are none.
+    pub(super) fn route(&self, output: &Path) -> Result<Route, String> {
+        let (output, stem) = (resolved(output), self.stem());
+        let mut installs = self.installs(&output)?;
+        let (mut kept, mut note, mut moves) = (unused(stem, ".damaged"), String::new(), Vec::new());
+        let home = folder_of(stem);
+        if mount_of(&output) != mount_of(home) {
+            match lack_of_room(home, room_for(&output)) {
+                // The slow copies are made while the input is still in place.
+                None => moves.extend(installs.iter_mut().map(Move::split_off_copy)),
+                Some(lack) if self.can_make_room(home, &output) => {
+                    let name = stem.file_name().unwrap_or_default();
+                    kept = unused(&output.with_file_name(name), ".damaged");
+                    note = format!("{lack}, so the input moves to {}\n", shown_path(&kept));
+                }
+                Some(lack) => {
+                    return Err(format!(
+                        "the output cannot be put in place: {lack}. Correct that and repair again, \
+                         or start the server on the output's volume"
+                    ));
+                }
+            }
+        }
+        let first_swap = moves.len();
+        moves.extend(self.removals(&kept).into_iter().chain(installs));
+        // While it has a manifest, a server refuses to start from incomplete files.
+        moves[first_swap..].sort_by_key(|it| is_manifest(&it.from) || is_manifest(&it.to));
+        Ok(Route { kept, moves, note })
+    }
+
+    fn installs(&self, output: &Path) -> Result<Vec<Move>, String> {
+        let moves = match self.prefix {
+            Some(_) => Move::all_into(entries_of(output), &self.path),
+            None => vec![Move {
+                from: output.to_owned(),
+                to: self.path.clone(),
+            }],
         };
-        let pattern = stem.as_os_str().as_bytes().iter().flat_map(literal);
-        let deleted = quoted_word(pattern.chain(*b"* (deleted)").collect());
-        let same = |file: &PathBuf| format!("-samefile {}", word(file));
-        let same = Vec::from_iter(self.files.iter().map(same)).join(" -o ");
-        format!(
-            "{{ test -z \"$(exec 2>/dev/null; find -L /proc/[0-9]*/fd -maxdepth 1 {same}; \
-             find /proc/[0-9]*/fd -lname {deleted})\" || {{ echo '{OPEN}' >&2; false; }}; }} && "
-        )
+        let is_new = |it: &Move| it.from.is_file() && !self.has_file(&it.from);
+        let is_whole = self.prefix.is_none() || moves.iter().any(|it| is_manifest(&it.from));
+        match is_whole && moves.iter().all(is_new) {
+            true => Ok(moves),
+            false => Err(format!("{} is not a repair of it", shown_path(output))),
+        }
     }
 
-    /// The step that fails if `append_only_beside` would find something by then.
-    fn test_alone(&self) -> String {
-        let folder = word(folder_of(&self.named));
-        format!(
-            "{{ test -z \"$(exec 2>/dev/null; find -L {folder} -mindepth 1 -maxdepth 1 -name {APPEND_DIR_NAME} -o -name '*.aof'; \
-             find -L {folder} -mindepth 2 -maxdepth 2 -name '*.manifest')\" || \
-             {{ echo '{IGNORED}' >&2; false; }}; }} && "
-        )
+    /// The moves that take the data set to `kept`, with the temporary files of its server.
+    fn removals(&self, kept: &Path) -> Vec<Move> {
+        if self.prefix.is_none() {
+            let (from, to) = (self.path.clone(), kept.to_owned());
+            return vec![Move { from, to }];
+        }
+        let mut files = entries_of(&self.path);
+        files.retain(|it| self.files.contains(it) || !self.is_fixed && is_temporary(it));
+        Move::all_into(files, kept)
     }
 
-    /// The step that gives the dump a second name. A server replaces a dump by a rename.
-    fn keep_dump(&self) -> String {
-        self.dump.as_ref().map_or_else(String::new, |dump| {
-            let (dump, kept) = (word(dump), word(&unused(dump, ".saved")));
-            format!(
-                "{{ test ! -e {dump} || test {dump} -ef {kept} || ln {dump} {kept} || \
-                 cp -p --backup=numbered {dump} {kept}; }} && "
-            )
-        })
+    /// Whether `path` is or leads to one of the files.
+    fn has_file(&self, path: &Path) -> bool {
+        let identity = |path: &Path| path.metadata().ok().map(|it| (it.dev(), it.ino()));
+        let wanted = identity(path);
+        wanted.is_some() && self.files.iter().any(|file| identity(file) == wanted)
+    }
+
+    /// Whether a process has a file of the data set open. A server would go on writing to it. In a
+    /// container the file has another path, and a deleted file has only its path.
+    pub(super) fn is_open(&self) -> bool {
+        let mut stem = self
+            .path
+            .canonicalize()
+            .unwrap_or_else(|_| self.path.clone());
+        stem.extend(self.prefix.as_ref().and_then(|it| it.file_name()));
+        let is_deleted = |target: PathBuf| {
+            let target = target.as_os_str().as_bytes();
+            target.starts_with(stem.as_os_str().as_bytes()) && target.ends_with(b" (deleted)")
+        };
+        let processes = entries_of("/proc".as_ref());
+        let mut open = processes.iter().flat_map(|it| entries_of(&it.join("fd")));
+        open.any(|link| self.has_file(&link) || link.read_link().is_ok_and(is_deleted))
     }
 
     fn is_dump(&self) -> bool {
@@ -228,11 +236,10 @@ impl Place {
         if !self.is_dump() {
             return None;
         }
-        let is_manifest = |file: &PathBuf| file.extension().is_some_and(|it| it == "manifest");
         let is_other = |path: &PathBuf| {
             path.ends_with(APPEND_DIR_NAME)
                 || is_named_as_aof(path)
-                || entries_of(path).iter().any(is_manifest)
+                || entries_of(path).iter().any(|it| is_manifest(it))
         };
         entries_of(folder_of(&self.named))
             .into_iter()
@@ -251,23 +258,45 @@ impl Place {
             && lack_of_room(folder_of(output), self.room()).is_none()
     }
 
-    /// The step that gives the output to the input's owner, if the repair was not allowed to.
-    fn change_owner(&self, output: &Path) -> String {
-        let model = self.files.first().unwrap_or(&self.path);
-        let written = entries_of(output)
-            .pop()
-            .unwrap_or_else(|| output.to_owned());
-        match (model.metadata(), written.metadata()) {
-            (Ok(model), Ok(written))
-                if model.uid() != written.uid()
-                    && (self.is_append_only || written.mode() & READABLE_BY_ALL == 0) =>
-            {
-                let (user, group) = (model.uid(), model.gid());
-                format!("chown -R {user}:{group} {} && ", word(output))
-            }
-            _ => String::new(),
-        }
+    /// The file whose owner the server is.
+    pub(super) fn model(&self) -> &Path {
+        self.files.first().unwrap_or(&self.path)
     }
+
+    /// Whether the server could not use `output`, because the repair was not allowed to give it away.
+    pub(super) fn is_foreign(&self, output: &Path) -> bool {
+        let written = entries_of(output).pop();
+        let written = written.as_deref().unwrap_or(output).metadata();
+        matches!((self.model().metadata(), written), (Ok(model), Ok(written))
+            if model.uid() != written.uid()
+                && (self.is_append_only || written.mode() & READABLE_BY_ALL == 0))
+    }
+}
+
+impl Move {
+    fn all_into(files: Vec<PathBuf>, folder: &Path) -> Vec<Self> {
+        let into = |from: PathBuf| Self {
+            to: folder.join(from.file_name().unwrap_or_default()),
+            from,
+        };
+        files.into_iter().map(into).collect()
+    }
+
+    /// Makes this a rename from an unused name beside its target. Returns the move to that name.
+    fn split_off_copy(&mut self) -> Self {
+        let to = unused(&self.to, ".tmp");
+        let from = std::mem::replace(&mut self.from, to.clone());
+        Self { from, to }
+    }
+}
+
+fn is_manifest(file: &Path) -> bool {
+    file.extension().is_some_and(|it| it == "manifest")
+}
+
+fn is_temporary(file: &Path) -> bool {
+    let name = file.file_name().unwrap_or_default();
+    name.as_bytes().starts_with(b"temp-") && !file.is_dir()
 }
 
 /// The dump in the directory of the append-only files at `data`: the only RDB file, or else the one
@@ -284,19 +313,17 @@ fn dump_beside(data: &Path) -> Option<PathBuf> {
     Some(data.with_file_name(name)).filter(|dump| *dump != data)
 }
 
-/// The step that compares the sizes and times of these files with the present ones. A file that is
-/// missing must stay so: a server that starts without its manifest writes a new one, and other files.
-fn test_unchanged(files: &[PathBuf]) -> String {
-    if files.is_empty() {
-        return String::new();
-    }
-    let existing = files.iter().filter_map(|it| it.metadata().ok());
-    let stamps = Vec::from_iter(existing.map(|it| format!("{}@{}", it.len(), it.mtime())));
-    format!(
-        "{{ test \"$(stat -Lc %s@%Y {} 2>/dev/null | xargs)\" = '{}' || {{ echo '{CHANGED}' >&2; false; }}; }} && ",
-        words(files),
-        stamps.join(" "),
-    )
+/// A short hash of the names, sizes and modification times of files.
+fn fingerprint(files: &[PathBuf]) -> String {
+    let stamp = |file: &PathBuf| {
+        let status = file
+            .metadata()
+            .ok()
+            .map(|it| (it.len(), it.mtime(), it.mtime_nsec()));
+        format!("{:?}", (file.file_name(), status))
+    };
+    let stamps: String = files.iter().map(stamp).collect();
+    format!("{:08x}", crc64(0, stamps.as_bytes()) >> 32)
 }
 
 /// A link stays, and what it points to is replaced, so the data stays on its volume.
@@ -308,7 +335,7 @@ fn resolved(path: &Path) -> PathBuf {
     }
 }
 
-/// Identifies the mount that a path is on. `mv` copies between two mounts, even of one device.
+/// Identifies the mount that a path is on. A file cannot be renamed between two mounts, even of one device.
 fn mount_of(path: &Path) -> (Option<u64>, Option<u64>) {
     let status = statx(CWD, path, AtFlags::empty(), StatxFlags::MNT_ID).ok();
     let device = path.metadata().ok().map(|it| it.dev());

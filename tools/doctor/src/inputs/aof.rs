@@ -18,6 +18,7 @@
 //! | `file`, `plan`, `suspect_keys`, `salvage` | decide what to keep, and track which keys the damage affects |
 //! | `ends` | finds where damage, `--before-flush` or `--until` ends the output |
 //! | `pages` | finds repeated, older and zeroed pages that still parse |
+//! | `checksums` | verifies Valkey's checksums, which locate changed bytes |
 //! | `gaps` | infers what lost commands may have done |
 //! | `unplaced` | handles the commands whose database or place in time is unknown |
 //! | `torn` | finds the writes behind a torn transaction |
@@ -26,6 +27,7 @@
 pub(crate) mod blank_lines;
 pub mod build;
 mod check;
+pub(crate) mod checksums;
 mod choice;
 mod command_filter;
 pub(crate) mod command_names;

@@ -3,22 +3,20 @@
 //! The readers seek and map their files, so a compressed or CRLF-converted file is first decoded into
 //! a temporary directory in TMPDIR, which lasts as long as the `Input`. So is a file of commands with blank lines.
 
-use std::fs::File;
-use std::io::{BufWriter, Read as _, Write as _};
+use std::io::BufWriter;
 use std::path::{Path, PathBuf};
 
-use holdfast_files::{Cause, Decoding, FilesError, OnlyPart, Opened};
+use holdfast_files::{Cause, Decoding, FilesError, OnlyPart};
 use tempfile::TempDir;
 
 use super::aof::blank_lines;
 use super::aof::sections::Expected;
+use super::decoded::{Decoded, temporary_file};
 use super::detect::{InputKind, kind_of, place_of, recognise};
 use crate::base::error::DoctorError;
 use crate::base::os_memory::FileBytes;
 use crate::base::report::{Finding, Report, Severity, without_controls};
 use crate::base::stdio::note;
-
-const BUFFER_BYTES: usize = 256 * 1024;
 
 /// An input that is ready to be read.
 #[derive(Debug)]
@@ -34,6 +32,8 @@ pub(crate) struct Input {
     pub(crate) cause: Option<Cause>,
     /// Why the copy ends early: the compressed data is truncated or damaged.
     pub(crate) decoding_error: Option<String>,
+    /// Why that makes all its keys suspect, if it does.
+    pub(crate) doubt: Option<&'static str>,
     /// Set if it is one file of a multi-part AOF whose other files hold data too.
     pub(crate) part: Option<OnlyPart>,
     /// Whether the copy lacks blank lines that were between the commands.
@@ -56,18 +56,19 @@ impl Input {
             decodings: Vec::new(),
             cause: None,
             decoding_error: None,
+            doubt: None,
             has_blank_lines: false,
             copy: None,
         };
         // Segments of an archive are compressed too, but only their directory can be read.
         let is_of_archive = input.path.to_string_lossy().ends_with(".seg.zst");
-        if input.path.is_file()
-            && !matches!(input.kind, InputKind::AofDirectory | InputKind::JsonLines)
-            && !is_of_archive
-        {
+        let is_file = input.path.is_file() && !is_of_archive;
+        if is_file && let Some(decoded) = Decoded::of_valkey(&input.path)? {
+            input.take(decoded)?;
+        } else if is_file && !matches!(input.kind, InputKind::AofDirectory | InputKind::JsonLines) {
             match holdfast_files::open(&input.path) {
                 Ok(opened) if opened.decodings.is_empty() => {}
-                Ok(opened) => input.decode(opened)?,
+                Ok(opened) => input.take(Decoded::of(&input.path, opened)?)?,
                 Err(FilesError::Unreadable { .. }) if input.kind == InputKind::Empty => {}
                 // A page may have overwritten the beginning of a server's file.
                 Err(FilesError::Unreadable {
@@ -92,9 +93,7 @@ impl Input {
         {
             return Ok(());
         }
-        let dir = temporary_folder()?;
-        let path = dir.path().join(self.path.file_name().unwrap_or_default());
-        let file = File::create(&path).map_err(DoctorError::io("create", &path))?;
+        let (dir, path, file) = temporary_file(self.path.file_name().unwrap_or_default())?;
         blank_lines::leave_out(&bytes, &mut BufWriter::new(file))
             .map_err(DoctorError::io("write to", &path))?;
         (self.path, self.copy) = (path, Some(dir));
@@ -102,31 +101,17 @@ impl Input {
         Ok(())
     }
 
-    fn decode(&mut self, mut opened: Opened) -> Result<(), DoctorError> {
-        let dir = temporary_folder()?;
-        let name = match opened.decodings[..] {
-            [Decoding::CrlfUndone] => self.shown.file_name(),
-            _ => self.shown.file_stem(),
-        };
-        let path = dir.path().join(name.unwrap_or("input".as_ref()));
-        let mut file = File::create(&path).map_err(DoctorError::io("create", &path))?;
-        let mut buffer = vec![0; BUFFER_BYTES];
-        loop {
-            match opened.read(&mut buffer) {
-                Ok(0) => break,
-                Ok(count) => file
-                    .write_all(&buffer[..count])
-                    .map_err(DoctorError::io("write to", &path))?,
-                Err(error) if error.raw_os_error().is_none() => {
-                    self.decoding_error = Some(error.to_string());
-                    break;
-                }
-                Err(error) => return Err(DoctorError::io("read", &self.shown)(error)),
-            }
-        }
-        self.kind = recognise(&path)?;
-        (self.path, self.copy, self.decodings) = (path, Some(dir), opened.decodings);
+    fn take(&mut self, decoded: Decoded) -> Result<(), DoctorError> {
+        self.kind = recognise(&decoded.path)?;
+        (self.path, self.copy) = (decoded.path, Some(decoded.folder));
+        (self.decodings, self.decoding_error) = (decoded.decodings, decoded.error);
+        self.doubt = decoded.doubt;
         Ok(())
+    }
+
+    /// Whether no server reads the file in the form in which it is stored.
+    pub(crate) fn needs_decoding(&self) -> bool {
+        self.is_copy() && !matches!(self.decodings[..], [Decoding::Valkey(_)])
     }
 
     /// Whether `path` is a decoded copy.
@@ -196,6 +181,10 @@ impl Input {
         }
         let decodings = self.decodings.iter().map(|decoding| match decoding {
             Decoding::CrlfUndone => (Severity::Damage, decoding.to_string()),
+            Decoding::Valkey(_) => (
+                Severity::Note,
+                format!("{decoding}; offsets count in the decompressed data"),
+            ),
             _ => (
                 Severity::Note,
                 format!("{decoding}; decompress it for Redis or Valkey"),
@@ -224,22 +213,21 @@ impl Input {
             .iter()
             .map(|part| without_controls(&part.to_string()));
         let part = part.map(|found| finding("a whole data set", (Severity::Warning, found)));
-        let findings =
-            part.chain(findings.map(|it| finding("the file as the server wrote it", it)));
+        let expected = match self.decodings[..] {
+            [Decoding::Valkey(_)] => "plain RDB data",
+            _ => "the file as the server wrote it",
+        };
+        let findings = part.chain(findings.map(|it| finding(expected, it)));
         // The counts and the servers' verdicts would be those of wrong values.
         if self.part.as_ref().is_some_and(|part| part.builds_on_others) {
             report.counts_keys = false;
             report.verdicts.clear();
         }
+        if self.doubt.is_some() {
+            report.keys.suspect += std::mem::take(&mut report.keys.good);
+        }
         report.findings.splice(..0, findings);
     }
-}
-
-fn temporary_folder() -> Result<TempDir, DoctorError> {
-    tempfile::tempdir().map_err(DoctorError::io(
-        "create a directory in",
-        &std::env::temp_dir(),
-    ))
 }
 
 /// Whether a server's file was damaged, as opposed to a file of another kind.

@@ -61,7 +61,7 @@ pub(crate) use key_names::for_each_name;
 pub(crate) use library::{VALKEY_LIBRARY, checked_record, needs_valkey};
 pub(crate) use name_hashes::{HASHES_BYTES_MAX, NameHashes};
 pub(crate) use output::read_back_and_finish;
-pub(crate) use repair::repair_in;
+pub(crate) use repair::{Known, repair_with};
 pub use repair::{Method, RepairPaths, RepairReport, repair};
 pub(crate) use show::print_fields;
 pub use show::show_offset;
@@ -69,8 +69,8 @@ pub(crate) use signs::{
     RESTARTED_COPY, has_end_mark, has_magic, holds_records, is_packed, longest_copy,
 };
 pub(crate) use survey::has_distinct_keys;
-pub(crate) use syndrome::{Patch, explain};
+pub(crate) use syndrome::{ADJACENT_BYTES_MAX, Patch, explain, explain_block};
 pub(crate) use tail::second_image_at;
 pub(crate) use undo::undone;
-pub(crate) use unsupported::{Unread, refuse_unsupported, version_note};
+pub(crate) use unsupported::{END_WITHOUT_CHECKSUM, Unread, refuse_unsupported, version_note};
 pub(crate) use verdict::{DATABASES, database_refusal, newest_known};

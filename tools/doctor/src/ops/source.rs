@@ -25,12 +25,14 @@ use crate::base::report::{Finding, Severity, bytes_of, printable, shown_path};
 use crate::base::stdio::note;
 use crate::base::text_options::TextOptions;
 use crate::inputs::aof::build::Build;
+use crate::inputs::aof::checksums::Chain;
 use crate::inputs::aof::item::Item as AofItem;
 use crate::inputs::aof::layout::Layout;
 use crate::inputs::aof::replay::Replay;
 use crate::inputs::aof::scan::{Piece, Scan};
 use crate::inputs::aof::{Skipped, first_layout_damage};
 use crate::inputs::backup::is_backup;
+use crate::inputs::decoded::plain_bytes;
 use crate::inputs::detect::InputKind;
 use crate::inputs::open::Input;
 use crate::inputs::payload;
@@ -338,12 +340,13 @@ impl Source {
             });
         }
         let mut build = Build::new(self.bound, interrupt);
-        let mut not_built = ReplayLosses::new();
+        let (mut not_built, mut chain) = (ReplayLosses::new(), Chain::default());
         for part in layout.parts.iter().filter(|part| part.is_named) {
             execute_file(
                 &layout.path(part),
                 &mut build,
                 &mut not_built,
+                &mut chain,
                 wants,
                 sink,
                 interrupt,
@@ -457,11 +460,15 @@ fn execute_file(
     path: &Path,
     build: &mut Build,
     not_built: &mut ReplayLosses,
+    chain: &mut Chain,
     wants: Wants<'_>,
     sink: Sink<'_>,
     interrupt: &Interrupt,
 ) -> Result<(), DoctorError> {
-    let bytes = FileBytes::open(path)?;
+    let (bytes, decoded) = plain_bytes(path)?;
+    if let Some(error) = decoded.and_then(|it| it.error) {
+        return Err(damaged(path, &error));
+    }
     Unread::compressed(&bytes).map_or(Ok(()), |it| Err(it.at(path)))?;
     let size = u64::try_from(bytes.len()).unwrap_or(u64::MAX);
     let progress = Progress::new("Executing", size, interrupt);
@@ -500,16 +507,25 @@ fn execute_file(
         note_newer(path, &reader);
         at = usize::try_from(reader.position()).unwrap_or(bytes.len());
     }
-    let mut scan = Scan::new(&bytes, at);
-    let nothing = |what: String| DoctorError::NothingDone {
-        path: path.to_path_buf(),
-        what,
-    };
+    *chain = chain.into_file(path);
+    execute_commands(path, &bytes, at, build, chain, &progress)
+}
+
+/// Replays the commands of a file from offset `at` on.
+fn execute_commands(
+    path: &Path,
+    bytes: &FileBytes,
+    at: usize,
+    build: &mut Build,
+    chain: &mut Chain,
+    progress: &Progress,
+) -> Result<(), DoctorError> {
+    let mut scan = Scan::new(bytes, at);
+    let refuse = |what: &str| Err(damaged(path, what));
     while let Some(piece) = scan.next_piece() {
         match piece {
             Piece::Damage(damage) => {
-                let at = damage.fault.at;
-                return Err(nothing(format!("damaged at byte {at}; repair it first")));
+                return refuse(&format!("damaged at byte {}", damage.fault.at));
             }
             Piece::Item(AofItem::Command, range) => {
                 progress.at(u64::try_from(range.end).unwrap_or(u64::MAX))?;
@@ -517,19 +533,26 @@ fn execute_file(
                 let words: Vec<&[u8]> = scan.words().collect();
                 if build.in_transaction() && words[0].eq_ignore_ascii_case(b"multi") {
                     let at = range.start;
-                    return Err(nothing(format!(
-                        "the transaction before byte {at} has no EXEC; repair it first"
-                    )));
+                    return refuse(&format!("the transaction before byte {at} has no EXEC"));
                 }
                 build.execute(&words)?;
+            }
+            Piece::Item(AofItem::Annotation, line) if chain.check(bytes, &line).is_some() => {
+                let at = line.start;
+                return refuse(&format!("the checksum at byte {at} does not match"));
             }
             Piece::Item(AofItem::Timestamp(_) | AofItem::Annotation, _) => {}
         }
     }
     match build.in_transaction() {
-        true => Err(nothing(
-            "it ends inside a transaction; repair it first".to_owned(),
-        )),
+        true => refuse("it ends inside a transaction"),
         false => Ok(()),
+    }
+}
+
+fn damaged(path: &Path, what: &str) -> DoctorError {
+    DoctorError::NothingDone {
+        path: path.to_path_buf(),
+        what: format!("{what}; repair it first"),
     }
 }

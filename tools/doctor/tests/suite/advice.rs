@@ -74,7 +74,7 @@ fn the_last_words_about_a_part_lead_to_the_whole_directory() {
         assert!(last[1].contains("only a part"), "{line}: {said}");
         let command = format!("holdfast-doctor check {whole}");
         assert!(last[0].ends_with(&command), "{line}: {said}");
-        for wrong in ["nothing is lost", "--dir", "--for", "mv -n"] {
+        for wrong in ["nothing is lost", "--dir", "--for", "doctor replace"] {
             assert!(!said.contains(wrong), "{line}: {said}");
         }
     }
@@ -99,11 +99,9 @@ fn a_directory_is_put_in_place_however_its_path_ends() {
         let (_, said) = run(&here, &format!("check {input}"));
         let repair = said.split_once("run: holdfast-doctor ").expect(&said).1;
         let (_, said) = run(&here, repair.trim_end());
-        let moves = said.lines().filter_map(|it| it.strip_prefix("run: "));
-        let script = moves.collect::<Vec<_>>().join(" && ");
-        let mut shell = Command::new("sh");
-        let moved = shell.args(["-c", &script]).current_dir(&here).status();
-        assert!(moved.expect("a shell").success(), "{input}: {said}");
+        let replace = said.split_once("run: holdfast-doctor ").expect(&said).1;
+        let (status, said) = run(&here, replace.trim_end());
+        assert_eq!(status, 0, "{input}: {said}");
         assert_eq!(fs::read(&log).expect("a file"), bytes, "{input}: {said}");
         assert!(folder.path().join("dir.damaged/a.manifest").exists());
     }

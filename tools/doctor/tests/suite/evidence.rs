@@ -342,7 +342,7 @@ fn an_output_that_saved_little_is_not_advised_as_a_replacement() {
     ] {
         let folder = folder_of(&[("in", input)]);
         let (_, said) = run(folder.path(), &format!("repair in --output out{options}"));
-        assert_eq!(said.contains("mv -n"), is_advised, "{said}");
+        assert_eq!(said.contains("doctor replace"), is_advised, "{said}");
     }
 }
 
@@ -361,7 +361,7 @@ fn an_output_without_most_keys_is_not_advised_as_a_replacement() {
     ] {
         let line = format!("repair . --past-damage --output out{options}");
         let (_, said) = run(folder.path(), &line);
-        assert_eq!(said.contains("mv -n"), is_advised, "{said}");
+        assert_eq!(said.contains("doctor replace"), is_advised, "{said}");
         assert_eq!(said.contains("do not replace"), !is_advised, "{said}");
     }
 }
@@ -377,7 +377,7 @@ fn a_small_output_with_all_the_data_is_advised_as_a_replacement() {
     ] {
         let folder = folder_of(&[("in", &input)]);
         let (_, said) = run(folder.path(), "repair in --output out");
-        assert!(said.contains("mv -n"), "{said}");
+        assert!(said.contains("doctor replace"), "{said}");
         assert_eq!(said.contains("in 200000 zeros"), has_caution, "{said}");
     }
 }

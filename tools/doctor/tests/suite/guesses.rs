@@ -79,7 +79,7 @@ fn a_deletion_in_an_unknown_database_is_withheld() {
         let (text, keys, suspects) = repaired(&format!("{TWO_DATABASES}, {later}"));
         assert_eq!((&*keys, &*suspects), (want_keys, want_suspects), "{later}");
         assert!(text.contains("whose database is unknown"), "{text}");
-        assert!(!text.contains("mv -n"), "{text}");
+        assert!(!text.contains("doctor replace"), "{text}");
     }
 }
 
@@ -106,7 +106,11 @@ fn with_one_database_every_command_runs() {
     let lines = format!("SELECT 3, SET old 1, HOLE, FLUSHDB, SET new {value}, SELECT 3, SET z 1");
     let (text, keys, suspects) = repaired(&lines);
     assert_eq!((&*keys, &*suspects), ("3:new 3:z", ""));
-    for part in ["may hide a SELECT", "has emptied database 3", "mv -n"] {
+    for part in [
+        "may hide a SELECT",
+        "has emptied database 3",
+        "doctor replace",
+    ] {
         assert!(text.contains(part), "{text}");
     }
 }

@@ -37,6 +37,7 @@ mod log;
 mod manifests;
 mod newer_servers;
 mod newest;
+mod newest_files;
 mod output;
 mod pages;
 mod rdb_samples;

@@ -97,7 +97,7 @@ fn files_that_belong_together_are_repaired_without_loss() {
     ] {
         let (_, said) = repaired(files, want);
         assert!(said.contains(" 0 suspect, 0 lost"), "{files}: {said}");
-        assert!(said.contains("mv -n"), "{files}: {said}");
+        assert!(said.contains("doctor replace"), "{files}: {said}");
     }
 }
 
@@ -123,7 +123,7 @@ fn a_guess_is_never_reported_as_certain() {
         let (_, said) = repaired(files, want);
         assert!(said.contains("an unknown number lost"), "{files}: {said}");
         assert!(said.contains("not certain"), "{files}: {said}");
-        assert!(!said.contains("mv -n"), "{files}: {said}");
+        assert!(!said.contains("doctor replace"), "{files}: {said}");
     }
 }
 
@@ -145,7 +145,7 @@ fn the_printed_commands_merge_two_histories_and_no_suspect_fragment_wins() {
             let mut shell = std::process::Command::new("sh");
             let done = shell.args(["-c", &script]).current_dir(&folder).output();
             said = String::from_utf8(done.expect("a shell").stdout).expect("text");
-            assert!(!said.contains("mv -n"), "{said}");
+            assert!(!said.contains("doctor replace"), "{said}");
         }
         let keys = keys_of(folder.path(), "dir.server");
         assert_eq!(keys["q"]["value"], json!(want), "{files}: {said}");
@@ -183,7 +183,7 @@ fn an_end_that_the_files_do_not_have_is_reported() {
             &format!("repair in.aof --output out {option}"),
         );
         assert!(
-            said.contains(want) && !said.contains("mv -n"),
+            said.contains(want) && !said.contains("doctor replace"),
             "{option}: {said}"
         );
     }

@@ -76,6 +76,17 @@ fn one_damaged_stretch_leaves_the_other_keys_good() {
     }
 }
 
+#[test]
+fn the_records_of_the_newest_servers_are_recovered_like_others() {
+    for name in ["redis-8.12.rdb", "valkey-9.2-paths.rdb"] {
+        let bytes = fs::read(samples::newest(name)).expect("a fixture");
+        check_cuts(&bytes);
+        let sum = score_stretches(&bytes, 4);
+        eprintln!("{name}: {sum}");
+        assert_limits(&sum, 85);
+    }
+}
+
 fn assert_limits(sum: &Score, good_percent_min: u64) {
     assert!(sum.good * 100 >= sum.untouched * good_percent_min, "{sum}");
     let errors = sum.wrong + sum.ghosts;

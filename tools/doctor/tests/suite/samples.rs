@@ -18,6 +18,12 @@ pub(crate) fn path(name: &str) -> PathBuf {
     root.join(name)
 }
 
+/// A file or directory that one of the newest servers has written.
+pub(crate) fn newest(name: &str) -> PathBuf {
+    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/fixtures/newest-servers");
+    folder.join(name)
+}
+
 /// Picks what applies to the set in use, such as the expected number of files.
 pub(crate) fn bundled_or_external<T>(bundled: T, external: T) -> T {
     match std::env::var_os(EXTERNAL_VARIABLE) {

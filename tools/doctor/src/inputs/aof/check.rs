@@ -337,5 +337,6 @@ fn found_text(bytes: &[u8], plan: &Plan, dropped: &Dropped) -> String {
         }
         Reason::HalfTransaction => format!("the end of the file; its MULTI is at byte {start}"),
         Reason::LoneExec => "another command".to_owned(),
+        Reason::Checksum => "others: they were changed, or some before them are missing".to_owned(),
     }
 }

@@ -5,6 +5,7 @@ use std::fs::File;
 use std::io::{self, BufWriter, Read as _, Seek as _, SeekFrom, Write as _};
 use std::ops::Range;
 
+use super::checksums::{CORRECTED, Chain};
 use super::command_names;
 use super::gaps::{self, Likeness};
 use super::item::Item;
@@ -21,7 +22,8 @@ use crate::base::error::DoctorError;
 use crate::base::os_memory::FileBytes;
 use crate::base::progress::{Interrupt, Progress};
 use crate::base::report::{Finding, KeyName};
-use crate::inputs::rdb::{self, Unread};
+use crate::inputs::decoded::plain_bytes;
+use crate::inputs::rdb::{self, Patch, Unread};
 
 /// One scanned file and its repair plan.
 #[derive(Debug)]
@@ -41,6 +43,10 @@ pub struct Salvaged {
     pub(super) database: FirstDatabase,
     /// The suspect keys before the file's first command.
     doubt_before: SuspectKeys,
+    /// The checksum that its first block continues.
+    chain_before: Chain,
+    /// Whether a checksum shows damage that may be in any of its keys.
+    is_all_suspect: bool,
     /// What to do with its commands.
     pub plan: Plan,
     /// What became of the commands whose SELECT may be lost.
@@ -160,12 +166,22 @@ impl Salvaged {
             &self.bytes,
             range,
             self.database,
+            self.chain_before,
             doubt,
             &mut |at| {
                 self.bytes.passed(at);
                 progress.at(at as u64)
             },
         )?;
+        self.spread_doubt()
+    }
+
+    fn spread_doubt(&mut self) -> Result<(), DoctorError> {
+        let mut names = Vec::new();
+        if self.is_all_suspect {
+            self.for_each_name(&mut |name| names.push(name))?;
+        }
+        self.plan.doubt.suspects.extend(names);
         Ok(())
     }
 }
@@ -205,7 +221,12 @@ impl<'r> Reader<'r> {
             let file = self.plan(part, bytes, sections, earlier, doubt.clone());
             file.map(|file| Salvaged { undone, ..file })
         };
-        let mut file = self.read_transferred(part, earlier, doubt)?;
+        let (bytes, decoded) = plain_bytes(&self.layout.path(part))?;
+        let mut file = self.read_transferred(part, bytes, earlier, doubt)?;
+        if !file.plan.corrections.is_empty() {
+            let bytes = patched(&file.bytes, &file.plan.corrections)?;
+            file = replan(bytes, file.undone, CORRECTED)?;
+        }
         let repeated = pages::repeated(&file.bytes, &file.plan);
         if !repeated.is_empty() {
             file = replan(
@@ -219,6 +240,11 @@ impl<'r> Reader<'r> {
             file = replan(zeroed(&file.bytes, &stale)?, file.undone, pages::STALE)?;
         }
         file.foreign = pages::foreign(&file.bytes, &file.plan);
+        let is_unlocated =
+            matches!(&file.plan.dropped[..], [only] if only.reason == Reason::Checksum);
+        file.is_all_suspect =
+            is_unlocated && file.is_rewritten() || decoded.is_some_and(|it| it.doubt.is_some());
+        file.spread_doubt()?;
         Ok(file)
     }
 
@@ -226,6 +252,7 @@ impl<'r> Reader<'r> {
     fn read_transferred(
         &self,
         part: &Part,
+        bytes: FileBytes,
         earlier: &[Salvaged],
         doubt: &SuspectKeys,
     ) -> Result<Salvaged, DoctorError> {
@@ -235,7 +262,6 @@ impl<'r> Reader<'r> {
             let file = self.plan(part, bytes, sections, earlier, doubt.clone())?;
             Ok(Salvaged { undone, ..file })
         };
-        let bytes = FileBytes::open(&self.layout.path(part))?;
         let sections = Sections::of(&bytes, expected);
         let is_dump = sections.error.is_some() && expected == Expected::Image;
         if let Some((conversion, at)) = sections.conversion(&bytes).filter(|_| !is_dump) {
@@ -286,9 +312,9 @@ impl<'r> Reader<'r> {
         earlier: &[Salvaged],
         mut doubt: SuspectKeys,
     ) -> Result<Salvaged, DoctorError> {
-        let mut image_damage = None;
+        let (path, mut image_damage) = (self.layout.path(part), None);
         if let Some(error) = error {
-            let (path, database) = (self.layout.path(part), self.lowest_database()?);
+            let database = self.lowest_database()?;
             let damage = mend(
                 &bytes[..at],
                 &path,
@@ -299,6 +325,7 @@ impl<'r> Reader<'r> {
             )?;
             image_damage = Some(damage);
         }
+        let chain = earlier.last().map_or_default(|it| it.plan.chain);
         let mut file = Salvaged {
             part: part.clone(),
             bytes,
@@ -310,6 +337,8 @@ impl<'r> Reader<'r> {
             unread,
             database: FirstDatabase::default(),
             doubt_before: doubt,
+            chain_before: chain.into_file(&path),
+            is_all_suspect: false,
             plan: Plan::default(),
             unplaced: Unplaced::default(),
         };
@@ -408,6 +437,16 @@ fn zeroed(bytes: &[u8], ranges: &[Range<usize>]) -> Result<FileBytes, DoctorErro
         ranges.iter().try_for_each(|range| {
             out.seek(SeekFrom::Start(range.start as u64))?;
             io::copy(&mut io::repeat(0).take(range.len() as u64), out).map(drop)
+        })
+    })
+}
+
+fn patched(bytes: &[u8], patch: &Patch) -> Result<FileBytes, DoctorError> {
+    temporary(|out| {
+        out.write_all(bytes)?;
+        patch.iter().try_for_each(|(at, mask)| {
+            out.seek(SeekFrom::Start(*at))?;
+            out.write_all(&[bytes[*at as usize] ^ mask])
         })
     })
 }

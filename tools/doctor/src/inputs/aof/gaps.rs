@@ -101,7 +101,7 @@ pub(super) fn may_hide_select(files: &[Salvaged], number: usize, dropped: &Dropp
             let mut words = words.take(LINE_BYTES_MAX);
             words.any(|it| it.eq_ignore_ascii_case(b"select"))
         }
-        Reason::Cut(_) | Reason::HalfTransaction | Reason::LoneExec => false,
+        Reason::Cut(_) | Reason::HalfTransaction | Reason::LoneExec | Reason::Checksum => false,
     };
     is_select
         || is_gap(files, number, dropped)
@@ -164,7 +164,9 @@ fn hides_commands(file: &Salvaged, dropped: &Dropped) -> bool {
     let fault = match dropped.reason {
         Reason::Damaged(fault) if dropped.range.len() <= COMMAND_BYTES_MAX => fault,
         Reason::Damaged(_) | Reason::Cut(_) => return true,
-        Reason::Unknown(_) | Reason::HalfTransaction | Reason::LoneExec => return false,
+        Reason::Unknown(_) | Reason::HalfTransaction | Reason::LoneExec | Reason::Checksum => {
+            return false;
+        }
     };
     let (mut text, mut words) = (file.bytes[dropped.range.clone()].to_vec(), Vec::new());
     // A wrong length shows only at the end of its argument, and a wrong count after the last one.

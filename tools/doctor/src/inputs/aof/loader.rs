@@ -22,6 +22,7 @@ use crate::base::memory_bound::MemoryBound;
 use crate::base::os_memory::FileBytes;
 use crate::base::progress::Interrupt;
 use crate::base::target::{Action, Target};
+use crate::inputs::decoded::plain_bytes;
 use crate::inputs::rdb::{DATABASES, database_refusal, has_magic, verdicts_and_last_database};
 use crate::model::{ImageError, read_image};
 
@@ -263,7 +264,8 @@ impl Loader {
     }
 
     fn load_file(&mut self, name: &str, path: &Path, is_last: bool) -> Result<(), Stop> {
-        let bytes = &FileBytes::open(path)?;
+        let (bytes, decoded) = &plain_bytes(path)?;
+        let path = decoded.as_ref().map_or(path, |it| &it.path);
         self.begin_file()?;
         let mut at = 0;
         if has_magic(bytes) {

@@ -12,7 +12,7 @@ use crate::base::os_memory::FileBytes;
 use crate::base::output_file::private_folder;
 use crate::base::progress::Interrupt;
 use crate::base::report::Finding;
-use crate::inputs::rdb::{self, Hashes, RepairPaths, hash_of};
+use crate::inputs::rdb::{self, Hashes, Known, RepairPaths, hash_of};
 
 /// A damaged RDB image.
 #[derive(Debug)]
@@ -56,7 +56,11 @@ pub(super) fn mend(
         suspects: Some(suspects.clone()),
         keeps_suspects: true,
     };
-    let repair = match rdb::repair_in(database, &copy, &paths, interrupt) {
+    let known = Known {
+        first_database: database,
+        ..Known::default()
+    };
+    let repair = match rdb::repair_with(known, &copy, &paths, interrupt) {
         Ok(repair) if mended.exists() => repair,
         Err(DoctorError::Unsupported { what, .. }) if NewerServer::of_image(image).is_some() => {
             let path = path.to_path_buf();

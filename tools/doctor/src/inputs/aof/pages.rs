@@ -96,8 +96,12 @@ pub(super) fn step_back(plan: &Plan) -> Option<u64> {
 
 fn damaged(plan: &Plan) -> Vec<Range<u64>> {
     let dropped = plan.dropped.iter();
-    let broken =
-        dropped.filter(|it| !matches!(it.reason, Reason::HalfTransaction | Reason::LoneExec));
+    let broken = dropped.filter(|it| {
+        !matches!(
+            it.reason,
+            Reason::HalfTransaction | Reason::LoneExec | Reason::Checksum
+        )
+    });
     broken
         .map(|it| it.range.start as u64..it.range.end as u64)
         .collect()

@@ -11,6 +11,7 @@ use std::ops::Range;
 
 use holdfast_files::NewerServer;
 
+use super::checksums::{Chain, Mismatch};
 use super::command_names;
 use super::item::{Fault, FaultKind, Item, word_header_at};
 use super::scan::{Damage, Piece, Scan};
@@ -18,6 +19,7 @@ use super::suspect_keys::SuspectKeys;
 use super::torn::Restart;
 use crate::base::error::DoctorError;
 use crate::base::report::KeyName;
+use crate::inputs::rdb::Patch;
 
 /// The RESP encoding of EXEC.
 pub const EXEC: &[u8] = b"*1\r\n$4\r\nEXEC\r\n";
@@ -69,6 +71,8 @@ pub enum Reason {
     HalfTransaction,
     /// An EXEC without its MULTI.
     LoneExec,
+    /// A checksum that does not match. The commands that it covers stay, and their keys are suspect.
+    Checksum,
 }
 
 impl Reason {
@@ -80,6 +84,7 @@ impl Reason {
             Self::Unknown(_) => "a known command",
             Self::HalfTransaction => "the EXEC of this transaction",
             Self::LoneExec => "the MULTI of this EXEC",
+            Self::Checksum => "commands that match this checksum",
         }
     }
 
@@ -135,6 +140,10 @@ pub struct Plan {
     pub is_database_in_doubt: bool,
     /// The name of the unknown command at which the last dropped range cuts the file, if it does.
     pub(super) cut_at_unknown: Option<Vec<u8>>,
+    /// The checksums up to the end of the file.
+    pub(super) chain: Chain,
+    /// The changed bytes that they have located.
+    pub(super) corrections: Patch,
 }
 
 impl Plan {
@@ -155,6 +164,7 @@ impl Plan {
             bytes,
             at..bytes.len(),
             FirstDatabase::default(),
+            Chain::default(),
             doubt,
             step,
         )
@@ -167,6 +177,7 @@ impl Plan {
         file: &[u8],
         range: Range<usize>,
         database: FirstDatabase,
+        chain: Chain,
         doubt: SuspectKeys,
         step: &mut dyn FnMut(usize) -> Result<(), DoctorError>,
     ) -> Result<Self, DoctorError> {
@@ -177,11 +188,13 @@ impl Plan {
             unknown,
             plan: Self {
                 doubt,
+                chain,
                 ..Self::default()
             },
             selected: (database.number > 0).then_some(database.number),
             doubtful_until: 0,
             in_doubt: false,
+            is_block_torn: false,
             open: None,
         };
         let mut scan = Scan::new(bytes, range.start).written_by(unknown.newer_server());
@@ -201,7 +214,7 @@ impl Plan {
                 Piece::Item(Item::Timestamp(seconds), range) => {
                     planner.plan.timestamps.push((seconds, range.start));
                 }
-                Piece::Item(Item::Annotation, _) => {}
+                Piece::Item(Item::Annotation, range) => planner.annotation(range),
             }
         }
         Ok(planner.end())
@@ -280,10 +293,12 @@ struct Planner<'a> {
     unknown: UnknownCommands,
     plan: Plan,
     selected: Option<u64>,
-    /// Commands before this offset may belong to a torn transaction.
+    /// Commands before this offset may belong to a torn transaction, or do not match their checksum.
     doubtful_until: usize,
     /// Whether a SELECT may have been lost since the last one.
     in_doubt: bool,
+    /// Whether a header has announced more bytes than the file has.
+    is_block_torn: bool,
     open: Option<OpenTransaction>,
 }
 
@@ -295,7 +310,7 @@ impl Planner<'_> {
             && restart.at <= range.start
         {
             self.drop_transaction(range.start);
-            self.doubtful_until = restart.doubtful_until;
+            self.doubtful_until = self.doubtful_until.max(restart.doubtful_until);
         }
         if is(b"multi") {
             // Transactions do not nest, so one that is still open must have lost its EXEC.
@@ -403,7 +418,20 @@ impl Planner<'_> {
         }
     }
 
+    fn annotation(&mut self, line: Range<usize>) {
+        match self.plan.chain.check(self.file, &line) {
+            None => {}
+            Some(Mismatch::Torn) => self.is_block_torn = true,
+            Some(Mismatch::Changed { end, patch }) => {
+                self.doubtful_until = self.doubtful_until.max(end);
+                self.plan.corrections.extend(patch);
+                self.drop_one(line, Reason::Checksum, Vec::new());
+            }
+        }
+    }
+
     fn damage(&mut self, damage: &Damage) {
+        self.plan.chain.note_damage();
         let text = self.bytes.get(damage.range.clone()).unwrap_or_default();
         let is_cut = damage.is_cut_tail(self.bytes);
         let commands = match is_cut {
@@ -468,7 +496,16 @@ impl Planner<'_> {
 
     fn end(mut self) -> Plan {
         self.close_by_damage();
-        self.drop_transaction(self.bytes.len());
+        let end = self.bytes.len();
+        self.drop_transaction(end);
+        let is_told = self
+            .plan
+            .dropped
+            .last()
+            .is_some_and(|it| it.range.end == end);
+        if self.is_block_torn && !is_told {
+            self.drop_one(end..end, Reason::Cut(cut_fault(end)), Vec::new());
+        }
         self.plan
     }
 

@@ -15,6 +15,7 @@ use holdfast_formats::parse_i64;
 use serde::Serialize;
 
 use super::check::{file_findings, layout_findings, skipped_findings};
+use super::checksums::without_checksums;
 use super::choice::{Choice, Fate};
 use super::ends::Ends;
 use super::file::Reader;
@@ -308,23 +309,17 @@ struct Kept {
 
 impl Kept {
     /// Each file with the byte slices to write for it.
-    fn files(&self) -> impl Iterator<Item = (&Salvaged, Vec<&[u8]>)> {
+    fn files(&self) -> impl Iterator<Item = (&Salvaged, impl Iterator<Item = &[u8]>)> {
         let last = self.files.len().saturating_sub(1);
         self.files.iter().enumerate().map(move |(index, file)| {
-            let mut pieces = vec![file.image(), &self.selects[index]];
-            let withheld = file
-                .unplaced
-                .withheld
-                .iter()
-                .map(|(range, _)| range.clone());
-            pieces.extend(
-                file.plan
-                    .kept_except(&file.bytes, file.at, withheld.collect()),
-            );
-            if index == last {
-                pieces.push(&self.deletions);
-            }
-            (file, pieces)
+            let withheld = file.unplaced.withheld.iter();
+            let withheld = withheld.map(|(range, _)| range.clone()).collect();
+            let commands = file.plan.kept_except(&file.bytes, file.at, withheld);
+            let pieces = [file.image(), &self.selects[index]]
+                .into_iter()
+                .chain(commands.flat_map(without_checksums))
+                .chain((index == last).then_some(&*self.deletions));
+            (file, pieces.filter(|piece| !piece.is_empty()))
         })
     }
 }
@@ -427,14 +422,14 @@ fn write_folder(
     let mut model = layout.folder.clone();
     for (file, pieces) in kept.files() {
         interrupt.check()?;
-        let part = &file.part;
+        let (part, mut pieces) = (&file.part, pieces.peekable());
         // Omit an empty base, which would look like one that lost its contents.
-        if part.role == Role::Base && pieces.iter().all(|piece| piece.is_empty()) {
+        if part.role == Role::Base && pieces.peek().is_none() {
             continue;
         }
         model = layout.path(part);
         let name = Path::new(OsStr::from_bytes(&part.name));
-        folder.write(name, &model, pieces.into_iter())?;
+        folder.write(name, &model, pieces)?;
         let line = ManifestFile {
             name: part.name.clone(),
             sequence: part.sequence,

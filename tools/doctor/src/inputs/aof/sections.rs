@@ -141,7 +141,8 @@ fn is_preamble(bytes: &[u8]) -> bool {
 }
 
 pub(crate) fn begins_with_commands(bytes: &[u8]) -> bool {
-    matches!(bytes, [b'*', b'0'..=b'9', ..]) || bytes.starts_with(b"#TS:")
+    let is_annotated = bytes.starts_with(b"#TS:") || bytes.starts_with(b"#HDR:");
+    is_annotated || matches!(bytes, [b'*', b'0'..=b'9', ..])
 }
 
 /// The end of the intact image that a file starts with.

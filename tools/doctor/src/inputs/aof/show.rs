@@ -15,6 +15,7 @@ use crate::base::outcome::Outcome;
 use crate::base::progress::{Interrupt, Progress};
 use crate::base::report::{printable, words_text};
 use crate::base::stdio::{OUTPUT, note};
+use crate::inputs::decoded::plain_bytes;
 use crate::inputs::rdb;
 use crate::model::selection::Selection;
 
@@ -30,7 +31,7 @@ pub(crate) fn list_commands(
     let (mut outcome, newer) = (Outcome::Good, layout.newer_server());
     for part in layout.believed() {
         let path = layout.path(part);
-        let bytes = FileBytes::open(&path)?;
+        let (bytes, _) = plain_bytes(&path)?;
         let Sections { at, error, unread } = Sections::of(&bytes, layout.expected(part));
         if let Some(unread) = unread {
             note(&unread.at(&path).to_string());

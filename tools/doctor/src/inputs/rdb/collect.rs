@@ -43,6 +43,17 @@ pub(crate) struct Collected {
     pub(crate) doubt: Option<String>,
 }
 
+impl Collected {
+    /// Makes all keys suspect if there is a `reason`.
+    pub(crate) fn doubted(mut self, reason: Option<&str>) -> Self {
+        if let Some(reason) = reason {
+            self.findings.suspect(EVERYWHERE, Doubt::Checksum);
+            self.doubt = Some(reason.to_owned());
+        }
+        self
+    }
+}
+
 impl Collector<'_> {
     /// Walks each range of the file and combines the findings.
     pub(crate) fn collect(&self, stretches: &[RangeFacts]) -> Result<Collected, DoctorError> {

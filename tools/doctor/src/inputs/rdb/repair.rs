@@ -132,12 +132,20 @@ pub fn repair(
     paths: &RepairPaths,
     interrupt: &Interrupt,
 ) -> Result<RepairReport, DoctorError> {
-    repair_in(0, path, paths, interrupt)
+    repair_with(Known::default(), path, paths, interrupt)
 }
 
-/// Like `repair`. If the first SELECTDB is lost, its keys go to `first_database`.
-pub(crate) fn repair_in(
-    first_database: u64,
+/// What is known of a damaged file from outside it.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Known {
+    /// The database of the first keys, if their SELECTDB is lost.
+    pub(crate) first_database: u64,
+    /// Why all keys are suspect, if they are.
+    pub(crate) doubt: Option<&'static str>,
+}
+
+pub(crate) fn repair_with(
+    known: Known,
     path: &Path,
     paths: &RepairPaths,
     interrupt: &Interrupt,
@@ -152,7 +160,7 @@ pub(crate) fn repair_in(
         path,
         bytes: &bytes,
         image: 0..size,
-        first_database,
+        known,
         paths,
         progress,
     };
@@ -187,7 +195,7 @@ struct Repair<'r> {
     bytes: &'r FileBytes,
     /// The part of the file that is repaired.
     image: Range<u64>,
-    first_database: u64,
+    known: Known,
     paths: &'r RepairPaths,
     progress: &'r Progress,
 }
@@ -325,11 +333,12 @@ impl Repair<'_> {
             is_sum_wrong: sum_error.is_some(),
             is_short: matches!(error, Some(FormatError::Truncated { .. })),
             has_marks: !blocks.is_empty(),
-            first_database: self.first_database,
+            first_database: self.known.first_database,
             progress: self.progress,
         };
         let stretches = blocks.stretches(start.min(size)..size);
-        let Collected { findings, doubt } = collector.collect(&stretches)?;
+        let Collected { findings, doubt } =
+            collector.collect(&stretches)?.doubted(self.known.doubt);
         if let Some(error) = &findings.unknown {
             return Err(beyond_repair(path, self.bytes, error));
         }

@@ -12,11 +12,12 @@ use super::resync::Scanner;
 
 const MAGICS: [&[u8]; 2] = [b"REDIS", b"VALKEY"];
 /// The magic bytes of zstd, gzip, xz, bzip2 and lz4.
-const PACKED_MAGICS: [&[u8]; 5] = [
+const PACKED_MAGICS: [&[u8]; 6] = [
     b"\x28\xb5\x2f\xfd",
     b"\x1f\x8b\x08",
     b"\xfd7zXZ\0",
     b"BZh",
+    b"VCS\x01",
     b"\x04\x22\x4d\x18",
 ];
 /// How many offsets are tried for a record. Zeros do not count.

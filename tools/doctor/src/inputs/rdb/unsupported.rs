@@ -21,7 +21,7 @@ const END_MARK: u8 = 255;
 /// Servers number their types upwards and their opcodes downwards, so the next ones lie here.
 const NEXT_CODES: [std::ops::RangeInclusive<u8>; 2] = [23..=48, 232..=242];
 /// How an image ends with `rdbchecksum no`.
-const END_WITHOUT_CHECKSUM: &[u8] = &[END_MARK, 0, 0, 0, 0, 0, 0, 0, 0];
+pub(crate) const END_WITHOUT_CHECKSUM: &[u8] = &[END_MARK, 0, 0, 0, 0, 0, 0, 0, 0];
 /// The length of a shorter key name is no printable byte, so the inside of a text does not pass for one.
 pub(super) const SHORT_NAME_BYTES_MAX: usize = 31;
 /// A Holdfast snapshot names its format within this many bytes.
