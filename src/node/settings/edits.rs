@@ -119,6 +119,7 @@ pub(crate) fn log_if_current(core: &mut Core, basis: &str, changes: &Changes) {
 pub(crate) fn settle(core: &mut Core) {
     let version = core.group.keyspace().users.version();
     if core.clients.users().edits.is_starting()
+        && has_current_users(core)
         && is_committed(core)
         && std::mem::replace(&mut core.settings.edits.seen_version, version) != version
     {
