@@ -1,7 +1,9 @@
 //! Writes the plan of a seed. Each plan has a random set of the `features`, each with a random weight, so
-//! that every few of them meet often in some plans (swarm testing).
+//! that every few of them meet often in some plans (swarm testing). Most plans also have one of the `themes`.
 
+mod edits;
 mod features;
+mod themes;
 mod trials;
 
 use holdfast_engine::hashing::hash_slot;
@@ -10,7 +12,8 @@ use holdfast_engine::slots::LAST_SLOT;
 use crate::chance::Chance;
 use crate::clients::TAGS;
 use crate::plan::Plan;
-use features::{FEATURES, Feature, GENTLE, GROWTH, MACROS, PAUSED_SHARD, Part};
+use features::{FEATURES, Feature, GROWTH, MACROS, PAUSED_SHARD, Part};
+use themes::{THEMES, Theme};
 
 /// How many templates make up the steps of most plans, and of the long ones.
 const SHORT_COUNT: (u64, u64) = (6, 14);
@@ -38,7 +41,7 @@ const ROLES: [&str; 7] = [
 /// The features that are not left to chance.
 #[derive(Clone, Debug, Default, clap::Args)]
 pub struct Bias {
-    /// Features that every plan has, at the highest weight.
+    /// Features that every plan has, at the highest weight, or its theme.
     #[arg(long, value_delimiter = ',', value_name = "FEATURE", value_parser = feature_names())]
     with: Vec<String>,
     /// Features that no plan has, even if --with names them.
@@ -47,19 +50,22 @@ pub struct Bias {
 }
 
 fn feature_names() -> Vec<&'static str> {
-    FEATURES.iter().map(|it| it.name).collect()
+    let themes = THEMES.iter().map(|it| it.name);
+    themes.chain(FEATURES.iter().map(|it| it.name)).collect()
 }
 
 /// The plan of a seed. It depends on this module and its trials alone, and not on the server.
 #[must_use]
 pub fn generate(seed: u64, bias: &Bias) -> Plan {
     let mut chance = Chance::named(seed, "generator");
+    let theme = Theme::choose(&mut chance, bias);
     let mut writer = Writer {
+        theme,
         lines: vec![
             format!("seed {seed}"),
             format!("tick {}", chance.between(2, 5)),
         ],
-        features: choose(&mut chance, bias),
+        features: choose(theme, &mut chance, bias),
         delay_ms_max: chance.any(&DELAYS_MS_MAX),
         chance,
     };
@@ -73,7 +79,7 @@ pub fn generate(seed: u64, bias: &Bias) -> Plan {
 }
 
 /// The features of a plan. Each is listed as often as its weight says.
-fn choose(chance: &mut Chance, bias: &Bias) -> Vec<&'static Feature> {
+fn choose(theme: Option<&Theme>, chance: &mut Chance, bias: &Bias) -> Vec<&'static Feature> {
     let (step_percent, mut chosen) = (chance.any(&[8, 15, 30, 60]), Vec::new());
     for feature in FEATURES {
         let has = |name| chosen.iter().any(|it: &&Feature| it.name == name);
@@ -82,31 +88,30 @@ fn choose(chance: &mut Chance, bias: &Bias) -> Vec<&'static Feature> {
             Part::Setting(percent) | Part::Once(percent) => percent,
             Part::Trial => 65,
             Part::Bootstrap | Part::Closed | Part::Lasting => 6,
+            Part::Edits => 12,
             Part::Forced => 2,
             Part::Planned | Part::Skew => 20,
             Part::Step => step_percent,
             Part::Drastic => step_percent / 3,
             Part::Resharding => 100,
         };
-        let raised = GENTLE
-            .iter()
-            .find(|it| it.0 == feature.name && has("gentle"));
-        let percent = raised.map_or(percent, |it| it.1);
+        let percent = theme.map_or(percent, |it| it.percent_of(feature, percent));
         let is_excluded = match feature.name {
-            "single-node" => has("gentle"),
             // Only an empty group can become a shard.
             "import" => has_shards,
             "quiet-move" | "stuck-move" | "slot-moves" => !has_shards,
             "trials" => has_shards || has("five-nodes") || has("single-node"),
             "timer" | "second-timer" | "bootstrap" => has("trials"),
+            "edits" => has("old-level") || has("import"),
             "rewind" => has("slow-scripts"),
             _ => false,
         };
         let is_harsh = !matches!(feature.part, Part::Setting(_) | Part::Planned);
+        let is_gentle = theme.is_some_and(Theme::is_gentle);
         let drawn = u64::from(chance.percent(percent)) * chance.between(1, WEIGHT_MAX);
         let weight =
             match [&bias.without, &bias.with].map(|it| it.iter().any(|it| it == feature.name)) {
-                _ if is_excluded || is_harsh && has("gentle") => 0,
+                _ if is_excluded || is_harsh && is_gentle => 0,
                 [true, _] => 0,
                 [_, true] => WEIGHT_MAX,
                 _ if feature.name == "lost-volume" && !has("volumes") => 0,
@@ -118,6 +123,7 @@ fn choose(chance: &mut Chance, bias: &Bias) -> Vec<&'static Feature> {
 }
 
 struct Writer {
+    theme: Option<&'static Theme>,
     lines: Vec<String>,
     features: Vec<&'static Feature>,
     delay_ms_max: u64,
@@ -133,7 +139,10 @@ impl Writer {
         for feature in FEATURES {
             if matches!(feature.part, Part::Setting(_)) && self.has(feature.name) {
                 let template = self.chance.any(feature.templates);
-                let lines = self.fill(template);
+                let mut lines = self.fill(template);
+                if self.theme.is_some_and(|it| it.stresses(feature)) {
+                    lines.iter_mut().for_each(hurry);
+                }
                 // Of two numbers of nodes, the later counts.
                 if template.starts_with("nodes") {
                     self.lines.retain(|it| !it.starts_with("nodes"));
@@ -155,14 +164,22 @@ impl Writer {
         } else if self.has("trials") {
             self.write_trials();
         } else if !self.has("single-node") && !self.has("shards") {
-            self.write_one_of(&[Part::Closed]);
+            let edits = self.has("edits").then(|| edits::draw(&mut self.chance));
+            match edits {
+                Some(template) => self.write(&template),
+                None => self.write_one_of(&[Part::Closed]),
+            }
         }
 
         if self.has("planned") && !self.has("single-node") {
             if self.has("shards") && self.has("subscribers") {
                 self.write(PAUSED_SHARD);
             }
-            let count_max = if self.has("gentle") { SHORT_COUNT.1 } else { 3 };
+            let count_max = if self.theme.is_some_and(Theme::is_gentle) {
+                SHORT_COUNT.1
+            } else {
+                3
+            };
             let count = self.chance.between(count_max / 3, count_max);
             (0..count).for_each(|_| self.write_one_of(&[Part::Planned]));
             self.write("+[100..500] heal");
@@ -310,6 +327,17 @@ impl Writer {
     }
 }
 
+/// Halves the pause in the line of a workload.
+fn hurry(line: &mut String) {
+    if let Some((start, pause)) = line
+        .rsplit_once(' ')
+        .filter(|_| line.starts_with("workload"))
+        && let Ok(pause_ms) = pause.parse::<u64>()
+    {
+        *line = format!("{start} {}", pause_ms.div_ceil(2));
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -317,9 +345,9 @@ mod tests {
     #[test]
     fn every_feature_gives_valid_plans_and_the_median_one_has_ten_events() {
         let mut counts = Vec::new();
-        for (number, feature) in (0..).zip(FEATURES) {
+        for (number, name) in (0..).zip(feature_names()) {
             let bias = Bias {
-                with: vec![feature.name.to_owned()],
+                with: vec![name.to_owned()],
                 without: Vec::new(),
             };
             counts.extend((0..5).map(|it| {

@@ -17,7 +17,7 @@ use crate::chance::Chance;
 use crate::hosts::group_of;
 pub(crate) use dial::{Attempts, DialFaults, Handshake, SimulatedDial};
 pub(crate) use stream::{SimulatedAccept, Stream};
-pub(crate) use tap::is_administrative;
+pub(crate) use tap::{blocking_ms, is_administrative};
 
 /// The host of all clients. Its links have no delay and are never cut.
 pub(crate) const CLIENTS: u64 = 0;

@@ -1,7 +1,8 @@
 //! Checks the invariants of the Raft logs and the nodes' data as the nodes report events.
 //!
 //! - `log`, `replica`: the log of one database, and the data that it gives
-//! - `cells`, `data`, `options`: what the workloads need to know of the effects
+//! - `cells`, `data`, `options`, `versions`: what the workloads need to know of the effects
+//! - `captures`: whether the change stream agrees with them
 //! - `ownership`: which shard owns each slot
 //! - `time`: how the log's time may pass
 //! - `excuses`: what the plan allows for a time
@@ -9,6 +10,7 @@
 //! The entries of all groups are put in the order in which they are first seen committed. A reply
 //! follows its commit, so the history of all shards together must be linearizable in that order.
 
+mod captures;
 mod cells;
 mod data;
 mod excuses;
@@ -17,6 +19,7 @@ pub(crate) mod options;
 mod ownership;
 mod replica;
 mod time;
+mod versions;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -28,14 +31,17 @@ use crate::machine::Seen;
 use crate::rules::{Rule, Violation};
 use crate::workloads::canaries;
 use crate::workloads::logins::UserHistory;
+use captures::Captures;
+pub(crate) use captures::{capture_command, is_capture};
 use cells::Cells;
-pub(crate) use cells::{Batch, CAPTURED_PREFIX, Change, cell_of};
+pub(crate) use cells::{Batch, Change, cell_of};
 use data::Data;
 pub(crate) use data::{JOURNAL, LEDGER, Position};
 pub(crate) use excuses::{Excuse, Excuses};
 pub(crate) use log::{Committed, Effect, Log, Origin, effects_in};
 pub(crate) use ownership::Ownership;
 pub(crate) use replica::{DATABASES_COUNT, INSPECTION_INTERVAL, Replica};
+pub(crate) use versions::{Place, Touch, Version, Versions};
 
 /// The number of a database. A group gets a new one when it is forced, or gives up a part of its log.
 pub(crate) type Database = usize;
@@ -53,6 +59,8 @@ pub(crate) struct Oracle {
     entries_count: usize,
     data: Data,
     cells: Cells,
+    versions: Versions,
+    captures: Captures,
     time_limit: time::TimeLimit,
     pub(crate) ownership: Ownership,
     pub(crate) user_history: UserHistory,
@@ -88,6 +96,7 @@ impl Oracle {
         let log = self.logs[origin.database].fork(origin, first);
         if self.ownership.shard_of(log.group).is_none() {
             (self.data, self.cells, self.user_history, self.options) = Default::default();
+            (self.versions, self.captures) = Default::default();
         }
         let database = self.add_log(log);
         self.take_news(database);
@@ -161,9 +170,8 @@ impl Oracle {
         &self.cells.batches
     }
 
-    /// Where a key was set, oldest first.
-    pub(crate) fn versions(&self, key: &[u8]) -> &[Position] {
-        self.data.versions.get(key).map_or(&[], Vec::as_slice)
+    pub(crate) const fn versions(&self) -> &Versions {
+        &self.versions
     }
 
     /// Where a unique value was written.
@@ -234,8 +242,11 @@ impl Oracle {
                 let applied = self.apply(database, at, effect, entry.time_ms);
                 self.judge(applied);
             }
-            let captured = self.cells.end_batch(entry.index, &time, self.now_ms);
-            self.judge(Rule::Changes.forbid(captured.err()));
+            self.cells.end_batch(entry.index, &time, self.now_ms);
+            let missed = self.captures.end_batch(&self.replicas[database]).err();
+            self.judge(
+                Rule::Changes.forbid(missed.map(|it| format!("at entry {}, {it}", entry.index))),
+            );
             if entry.index.is_multiple_of(INSPECTION_INTERVAL) {
                 self.replicas[database].note_digest(entry.index);
             }
@@ -267,14 +278,27 @@ impl Oracle {
         let replica = &self.replicas[database];
         self.options.note(&words);
         match words[..] {
-            [b"HOLDFAST.CHANGES", rules] => self.cells.note_rules(rules),
-            [b"HOLDFAST.MOVE", b"TAKE", text] if let Some(slots) = ownership::slots_in(text) => {
-                self.cells.note_take(&slots, replica);
+            [b"HOLDFAST.MOVE", step, text] if let Some(slots) = ownership::slots_in(text) => {
+                self.versions
+                    .note_move((at, group), (step, &slots), replica);
+                if step == b"TAKE" {
+                    self.cells.note_take(&slots, replica);
+                }
             }
             [b"ACL", ..] if group == 0 => self.user_history.apply(&words),
-            _ if effect.database == 0 && names_keys(&words) => {
+            _ if is_capture(&words) => {
+                Rule::Changes.forbid(self.captures.note_entry(&words).err())?;
+            }
+            // Database 1 has the keys of a slot that arrives.
+            _ if effect.database != 1 && changes_keys(&words) => {
                 self.data.apply(at, &words, replica);
-                Rule::Changes.forbid(self.cells.note(&words, replica).err())?;
+                let places = self
+                    .versions
+                    .note((at, group), (effect.database, &words), replica);
+                self.captures.note_keys(places, replica);
+                if effect.database == 0 {
+                    self.cells.note(&words, replica);
+                }
             }
             _ => {}
         }
@@ -308,17 +332,11 @@ pub(crate) fn counter_of(kind: Kind) -> String {
     format!("stored-{}", kind.field().trim_start_matches("hf-"))
 }
 
-fn names_keys(words: &[&[u8]]) -> bool {
-    let others: [&[u8]; 6] = [
-        b"ACL",
-        b"SCRIPT",
-        b"FUNCTION",
-        b"SWAPDB",
-        b"FLUSHALL",
-        b"FLUSHDB",
-    ];
+fn changes_keys(words: &[&[u8]]) -> bool {
     let is_control = |name: &[u8]| name.starts_with(b"HOLDFAST") || name.starts_with(b"%");
-    words
-        .first()
-        .is_some_and(|it| !others.contains(it) && !is_control(it))
+    !matches!(words[0], b"ACL" | b"SCRIPT" | b"FUNCTION") && !is_control(words[0])
+}
+
+fn names_keys(words: &[&[u8]]) -> bool {
+    changes_keys(words) && !matches!(words[0], b"SWAPDB" | b"FLUSHALL" | b"FLUSHDB")
 }

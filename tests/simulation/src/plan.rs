@@ -122,6 +122,19 @@ impl Plan {
         (self.shards_count + self.spare_shards_count) as usize
     }
 
+    /// Whether memory or a disk may run out.
+    pub(crate) fn may_lack_room(&self) -> bool {
+        use NodeAction::{FillDisk, LimitMemory};
+        let mut steps = self.steps.iter();
+        steps.any(|it| matches!(it.action, Action::At(_, FillDisk | LimitMemory(..))))
+    }
+
+    /// Whether a setting gives all nodes an option that begins with this text.
+    pub(crate) fn gives_all(&self, start: &str) -> bool {
+        let mut options = self.options.iter();
+        options.any(|it| it.text.trim_prefix("option all ").starts_with(start))
+    }
+
     /// The numbers that follow a word anywhere in the plan, such as the values of an option.
     pub(crate) fn numbers_after<T: FromStr>(&self, word: &str) -> impl Iterator<Item = T> {
         let steps = self.options.iter().chain(&self.steps);

@@ -54,7 +54,7 @@ pub enum Rule {
     History,
     /// A reply is one that a single server could give, or an error that the faults so far allow.
     Reply,
-    /// A change stream has each change once, in the batch that makes it.
+    /// A change stream has each change of a key of any type once, in the batch that makes it.
     Changes,
     /// A session expires on time, and for good. The log's time does not jump.
     Expiry,
@@ -68,13 +68,15 @@ pub enum Rule {
     Order,
     /// A tracking client is told of each change. In planned events, a BCAST client is told the key.
     Cache,
-    /// A subscriber hears each message of its shard once and in order, until it is closed.
+    /// Each change of a key has a keyspace notification, and each notification has a committed effect.
+    Notifications,
+    /// A subscriber hears each message of its shard once and in order, until it is closed or told that its channel has moved.
     Messages,
     /// A failover runs no PUBLISH a second time.
     RepeatedMessages,
-    /// Planned events neither lose nor reorder the messages between shards.
+    /// Only faults lose or reorder the messages between shards, and planned events do not.
     ShardMessages,
-    /// In planned events, PUBSUB NUMSUB and PUBLISH count every subscriber that stays connected.
+    /// PUBSUB NUMSUB and PUBLISH count the leader's subscribers, and in planned events also those on their way.
     SubscriberCount,
     /// A ledger books each acknowledged payment once, and none after `REFUSED` or VOID. Its replies agree with its journal,
     /// and no plain command changes it.

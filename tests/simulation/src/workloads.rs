@@ -9,6 +9,7 @@ mod keys;
 mod ledger;
 mod locks;
 pub(crate) mod logins;
+mod nesting;
 mod sessions;
 mod tails;
 
@@ -23,7 +24,7 @@ use crate::plan::Plan;
 use crate::rules::Violation;
 use crate::trace::Trace;
 use canaries::Canaries;
-pub(crate) use connections::Succession;
+pub(crate) use connections::{RARE_STATES, Succession};
 use keys::Keys;
 pub(crate) use keys::RequestKind;
 
@@ -151,6 +152,11 @@ pub(crate) trait Workload {
 
     /// How many results it has had to judge.
     fn results_count(&self) -> usize;
+
+    /// How often it has reached each of its own rare states.
+    fn rare_counts(&self) -> Vec<(&'static str, u64)> {
+        Vec::new()
+    }
 }
 
 /// The workloads of a run. The first two also make its last reads, so they always exist.
@@ -185,10 +191,7 @@ impl Workloads {
                 "tails",
                 pause(Kind::Tails).map(|ms| tails::Tails::new(ms, chance("tails"))),
             ),
-            named(
-                "connections",
-                connections::Connections::new(&plan.workloads, plan.seed),
-            ),
+            named("connections", connections::Connections::new(plan)),
             named(
                 "ledger",
                 pause(Kind::Ledger).map(|ms| ledger::Ledger::new(plan, ms)),
@@ -227,12 +230,13 @@ impl Scene<'_> {
         chance.one_of(&Vec::from_iter(members.filter(|it| group_of(*it) == group)))
     }
 
+    fn owner_of(&self, key: &str) -> Option<Group> {
+        self.oracle.ownership.owner_of(hash_slot(key.as_bytes()))
+    }
+
     /// Any node of the shard that has a key.
     fn reader_of(&self, key: &str, chance: &mut Chance) -> Option<u64> {
-        self.member_of(
-            self.oracle.ownership.owner_of(hash_slot(key.as_bytes()))?,
-            chance,
-        )
+        self.member_of(self.owner_of(key)?, chance)
     }
 
     /// A node that takes writes to a key. With shards, only a leader does.

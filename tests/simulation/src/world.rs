@@ -356,8 +356,10 @@ impl<'p> World<'p> {
     }
 
     fn report(&mut self) -> Report {
+        let of_clients = Vec::from_iter(self.workloads.all().flat_map(|it| it.rare_counts()));
         let states = rare::counts()
             .into_iter()
+            .chain(of_clients)
             .map(|(name, count)| (name.to_owned(), count));
         let results = self
             .workloads

@@ -74,22 +74,13 @@ impl fmt::Display for Summary {
             out,
             "faults and operator's steps in the median plan: {median}"
         )?;
-        let reached = self.reached.iter().filter(|it| *it.1 > 0);
-        writeln!(
-            out,
-            "plans that reached a state: {}",
-            list(reached.map(|it| format!("{} {}", it.0, it.1)))
-        )?;
-        writeln!(
-            out,
-            "never reached: {}",
-            list(
-                self.reached
-                    .iter()
-                    .filter(|it| *it.1 == 0)
-                    .map(|it| it.0.clone())
-            )
-        )?;
+        writeln!(out, "plans that reached each state, the rarest first:")?;
+        let mut reached = Vec::from_iter(self.reached.iter().map(|it| (it.1, it.0)));
+        reached.sort_unstable();
+        for same in reached.chunk_by(|one, next| one.0 == next.0) {
+            let names = list(same.iter().map(|it| it.1.clone()));
+            writeln!(out, "{:7}  {names}", same[0].0)?;
+        }
         writeln!(
             out,
             "plans that waived a rule: {}",

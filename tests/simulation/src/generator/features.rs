@@ -7,6 +7,7 @@
 //! | `FOUNDER` | one of the first three nodes, or the single one |
 //! | `SLOTS` | a range of slots that has keys |
 //! | `DISTANCE`, `RESUMED` | round trips of up to 150 ms between the nodes; a wait for the write that the rule `progress` demands |
+//! | `SAVING`, `STOPPING` | the command of a `save` or `stop`, or none |
 //! | `BRIEF` | writes a key and a field that soon expire |
 //! | `WHOLE` | mostly a wait for the repair, because few plans should lose their majority |
 //!
@@ -34,6 +35,8 @@ pub(super) enum Part {
     Bootstrap,
     /// Before the workloads, whose clients do not log in.
     Closed,
+    /// Likewise, but written by `edits`.
+    Edits,
     /// Before the first fault, while clients may notice nothing.
     Planned,
     /// The only fault so far, so the group must recover while it lasts.
@@ -78,6 +81,7 @@ const OPTIONS: &[&str] = &[
     "option [all|n1|n2|n3] stream-idmp-maxsize [1|100]",
     "option [all|n1|n2|n3] stream-node-max-entries [1|100]",
     "option [all|n1|n2|n3] zset-max-listpack-entries [0|128]",
+    "option all tracking-table-max-keys [2|8]",
     "option [all|n1|n2|n3] holdfast-batch-bytes-target 1kb",
     "option [all|n1|n2|n3] holdfast-batches-in-flight-max [1|16]",
     "option [all|n1|n2|n3] holdfast-held-bytes-max 1kb",
@@ -99,13 +103,12 @@ const TIMERS: &[&str] = &[
     "option all holdfast-move-freeze-max-ms [200|2000]",
 ];
 
-/// With `gentle`, these are in more plans than otherwise, and no other step is in any.
-pub(super) const GENTLE: [(&str, u64); 5] = [
-    ("planned", 100),
-    ("shards", 50),
-    ("subscribers", 90),
-    ("counters", 60),
-    ("caches", 60),
+/// What an operator reads. No log predicts the replies, but each must come, whatever the state of the node.
+const INSPECTIONS: &[&str] = &[
+    "tell [NODE|group] RAFT STATUS ; RAFT COUNTS ; RAFT LEADER ; SENTINEL MASTERS ; SENTINEL REPLICAS mymaster ; WAITAOF 1 1 50",
+    "tell [NODE|group] CLUSTER SHARDS ; CLUSTER INFO ; CLUSTERSCAN 0 ; CHANGES LIST ; FUNCTION STATS",
+    "tell [NODE|group] CLIENT INFO ; CLIENT GETREDIR ; CLIENT TRACKINGINFO ; PUBSUB CHANNELS ; PUBSUB NUMPAT ; CONFIG RESETSTAT",
+    "tell [NODE|group] ACL LIST ; ACL USERS ; ACL GETUSER guest ; ACL DRYRUN guest GET far-key ; ACL LOG",
 ];
 
 /// Without some kinds of request, the others meet more often.
@@ -113,7 +116,6 @@ const REQUESTS: &str = "requests [lists|] [hashes|] [groups|] [ttls|] [failing|]
     [multi|multi|] watch [atomic|] once [scripts|]";
 
 pub(super) const FEATURES: &[Feature] = &[
-    setting("gentle", 10, &[""]),
     setting("five-nodes", 8, &["nodes [4|5|5]"]),
     setting("single-node", 14, &["nodes 1"]),
     setting("shards", 15, &["shards 2", "shards 2\nspare-shards [0|1]"]),
@@ -208,6 +210,7 @@ pub(super) const FEATURES: &[Feature] = &[
             "+0 when elected n1\n+[0..40] [kill|power-cut] [n1|FOUNDER|all] for SHORT",
         ],
     ),
+    feature("edits", Part::Edits, &[""]),
     feature("lent-password", Part::Closed, &[LENT_PASSWORD]),
     feature("old-machine", Part::Closed, &[OLD_MACHINE]),
     feature("old-majority", Part::Forced, &[OLD_MAJORITY]),
@@ -275,7 +278,7 @@ pub(super) const FEATURES: &[Feature] = &[
     feature(
         "quiet-restart",
         Part::Once(35),
-        &["heal\nBRIEF\n+0 quiet for 6000\n[|+0 save group]\n\
+        &["heal\nBRIEF\n+0 quiet for 6000\n[|+0 save group SAVING]\n\
             +[0..300] [[kill|power-cut|stop] [group|group|leader] for SHORT|kill leader for 5500|transfer follower]\n+6000 heal"],
     ),
     feature(
@@ -298,7 +301,7 @@ pub(super) const FEATURES: &[Feature] = &[
         "damaged-snapshot",
         Part::Once(20),
         &[
-            "[save group|]\nsave NODE\n+[100..400] damage it snapshot for SHORT\n+0 when ready it\nWHOLE",
+            "[save group|]\nsave NODE SAVING\n+[100..400] damage it snapshot for SHORT\n+0 when ready it\nWHOLE",
         ],
     ),
     feature(
@@ -396,11 +399,11 @@ pub(super) const FEATURES: &[Feature] = &[
         "blackout",
         &["[power-cut|hard-cut] [all|group|followers] for SHORT"],
     ),
-    step("shutdown", &["stop NODE for TIME"]),
+    step("shutdown", &["stop NODE STOPPING for TIME"]),
     step(
         "tear",
         &[
-            "tear NODE [1..6]\n+0 [save|save|start] it",
+            "tear NODE [1..6]\n+0 [save it SAVING|save it SAVING|start it]",
             "tear NODE [1..12]",
         ],
     ),
@@ -440,8 +443,8 @@ pub(super) const FEATURES: &[Feature] = &[
     step(
         "snapshot",
         &[
-            "save [NODE|group|group]",
-            "[kill follower|pause follower|cut leader all] for [600..2000]\n+[200..1000] save group\n+200 save group",
+            "save [NODE|group|group] SAVING\n[||+[0..30] save it SAVING|+[0..10] tell it BGSAVE CANCEL]",
+            "[kill follower|pause follower|cut leader all] for [600..2000]\n+[200..1000] save group SAVING\n+200 save group SAVING",
         ],
     ),
     step("large-write", &["write NODE [20|40|300|1100]"]),
@@ -462,7 +465,7 @@ pub(super) const FEATURES: &[Feature] = &[
     ),
     step(
         "client-pause",
-        &["tell NODE CLIENT PAUSE [1..600] [WRITE|ALL]"],
+        &["tell NODE CLIENT PAUSE [1..600] [WRITE|ALL]\n[||tell NODE CLIENT UNPAUSE]"],
     ),
     step(
         "users",
@@ -473,8 +476,12 @@ pub(super) const FEATURES: &[Feature] = &[
     ),
     step(
         "settings",
-        &["tell NODE CONFIG SET [holdfast-read-leases [yes|no]|lfu-log-factor [1..99]]"],
+        &[
+            "tell NODE CONFIG SET [holdfast-read-leases [yes|no]|lfu-log-factor [1..99]]",
+            "tell NODE CONFIG [SET-LOCAL lfu-log-factor [1..99]|UNSET lfu-log-factor]",
+        ],
     ),
+    step("inspection", INSPECTIONS),
     step("edited-options", OPTIONS),
     step("upgrade", &["tell NODE RAFT UPGRADE"]),
     step(
@@ -563,7 +570,12 @@ pub(super) const FEATURES: &[Feature] = &[
 ];
 
 /// Words that stand for a template.
-pub(super) const MACROS: [(&str, &str); 10] = [
+pub(super) const MACROS: [(&str, &str); 12] = [
+    ("SAVING", "[|SAVE|SAVE|BGSAVE|BGREWRITEAOF]"),
+    (
+        "STOPPING",
+        "[|SHUTDOWN|SHUTDOWN NOW|SHUTDOWN NOSAVE|SHUTDOWN SAVE]",
+    ),
     (
         "BRIEF",
         "tell leader SET {c}far-brief 1 PX [300..2000] ; HSET {c}far-fields a 1 b 2 ; HPEXPIRE {c}far-fields [300..2000] FIELDS 1 a",

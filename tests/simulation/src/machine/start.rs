@@ -10,13 +10,15 @@ use super::{EPOCH_MS, Machine, News, Process, State, tune};
 use crate::network::SimulatedAccept;
 
 /// What every node is started with, unless the plan says otherwise.
-const OPTIONS: [(&str, &str); 7] = [
+const OPTIONS: [(&str, &str); 8] = [
     ("cluster-secret", "simulated"),
     // The operator replaces nodes, unless a plan turns this on.
     ("holdfast-self-repair", "no"),
     ("holdfast-compatibility", "7"),
     // The second one holds the keys of an incoming move.
     ("databases", "2"),
+    // With larger values, the entries of one transaction could fill a segment of the log.
+    ("holdfast-changes-value-bytes-max", "8kb"),
     // Short enough for many faults to outlast it.
     ("holdfast-shard-link-timeout-ms", "1500"),
     // A leader waits for its slow disk, unless a plan sets this.

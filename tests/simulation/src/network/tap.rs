@@ -131,7 +131,7 @@ impl Tap {
 }
 
 /// For how long a command may wait for something other than a leader or a commit.
-fn blocking_ms(words: &[&str]) -> Option<u64> {
+pub(crate) fn blocking_ms(words: &[&str]) -> Option<u64> {
     let (timeout, per_second) = match *words {
         ["ONCE", _, _, ref command @ ..] => return blocking_ms(command),
         ["BLPOP" | "BRPOP" | "BZPOPMIN" | "BZPOPMAX", .., seconds]

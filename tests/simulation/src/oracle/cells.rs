@@ -1,4 +1,4 @@
-//! What the committed effects do to the cells of the workload `keys`, and to their change stream.
+//! What the committed effects do to the cells of the workload `keys`.
 
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
@@ -7,10 +7,7 @@ use std::rc::Rc;
 use holdfast_engine::hashing::hash_slot;
 
 use super::replica::Replica;
-use crate::model::{Item, Store, Value, unpadded};
-
-/// The start of the keys that the change stream covers. They only hold strings.
-pub(crate) const CAPTURED_PREFIX: &str = "{a}text";
+use crate::model::{Item, Store};
 
 /// The effects of one committed batch on one cell.
 #[derive(Clone, Debug)]
@@ -37,8 +34,6 @@ pub(super) struct Cells {
     store: Store,
     /// The effects of the batch that is being applied, by their cell.
     changes: BTreeMap<usize, Vec<Change>>,
-    /// The strings according to the change stream, once there is one.
-    captured: Option<BTreeMap<String, String>>,
 }
 
 /// The number of the cell that a key or a message belongs to.
@@ -66,10 +61,7 @@ impl Change {
 
 impl Cells {
     /// Takes an effect on database 0 that the replica has applied.
-    pub(super) fn note(&mut self, words: &[&[u8]], replica: &Replica) -> Result<(), String> {
-        if let [b"XADD", b"changes", _, ref fields @ ..] = *words {
-            return self.note_captured(fields);
-        }
+    pub(super) fn note(&mut self, words: &[&[u8]], replica: &Replica) {
         let keys = words
             .iter()
             .filter(|it| it.starts_with(b"{") && cell_of(it).is_some());
@@ -79,7 +71,6 @@ impl Cells {
             name: String::from_utf8_lossy(words[0]).to_ascii_uppercase(),
             items: items.collect(),
         });
-        Ok(())
     }
 
     /// Keys expire on both sides of a move, so the target may lack some that are due.
@@ -109,47 +100,7 @@ impl Cells {
         }
     }
 
-    pub(super) fn note_rules(&mut self, rules: &[u8]) {
-        if String::from_utf8_lossy(rules).contains(CAPTURED_PREFIX) {
-            self.captured.get_or_insert_default();
-        }
-    }
-
-    fn note_captured(&mut self, fields: &[&[u8]]) -> Result<(), String> {
-        let field = |name: &str| {
-            let pair = fields
-                .as_chunks()
-                .0
-                .iter()
-                .find(|[it, _]| *it == name.as_bytes());
-            pair.map(|[_, value]| String::from_utf8_lossy(value).into_owned())
-        };
-        let (Some(captured), Some(key), Some(operation)) =
-            (&mut self.captured, field("key"), field("op"))
-        else {
-            return Ok(());
-        };
-        let before = match (operation.as_str(), field("new")) {
-            ("ttl", _) => return Ok(()),
-            (_, Some(new)) => captured.insert(key.clone(), new),
-            (_, None) => captured.remove(&key),
-        };
-        match before == field("old") || operation == "evicted" {
-            true => Ok(()),
-            false => Err(format!(
-                "an entry for {key} does not continue the one before it"
-            )),
-        }
-    }
-
-    /// Ends a batch. The change stream must have all of its changes.
-    pub(super) fn end_batch(
-        &mut self,
-        index: u64,
-        time: &RangeInclusive<i64>,
-        seen_ms: u64,
-    ) -> Result<(), String> {
-        let first = self.batches.len();
+    pub(super) fn end_batch(&mut self, index: u64, time: &RangeInclusive<i64>, seen_ms: u64) {
         let changes = std::mem::take(&mut self.changes).into_iter();
         self.batches.extend(changes.map(|(cell, changes)| Batch {
             cell,
@@ -158,23 +109,5 @@ impl Cells {
             seen_ms,
             changes,
         }));
-        let Some(captured) = &self.captured else {
-            return Ok(());
-        };
-        let changes = self.batches[first..].iter().flat_map(|it| &it.changes);
-        let keys = changes.flat_map(|it| &it.items).map(|it| &*it.0);
-        for key in keys.filter(|it| it.starts_with(CAPTURED_PREFIX)) {
-            let text = self.store.0.get(key).and_then(|it| match &it.value {
-                Value::Text(text) => Some(text),
-                _ => None,
-            });
-            if text != captured.get(key) {
-                let [text, told] = [text, captured.get(key)].map(|it| it.map(|it| unpadded(it)));
-                return Err(format!(
-                    "after entry {index} {key} is {text:?}, and the change stream says {told:?}"
-                ));
-            }
-        }
-        Ok(())
     }
 }

@@ -18,8 +18,6 @@ pub(crate) type Position = (u64, u32);
 
 #[derive(Debug, Default)]
 pub(super) struct Data {
-    /// The positions at which each key was set, oldest first.
-    pub(super) versions: BTreeMap<Vec<u8>, Vec<Position>>,
     /// The positions at which each value was written.
     pub(super) made: BTreeMap<Vec<u8>, Vec<Position>>,
     /// The keys that any effect has named first.
@@ -33,8 +31,7 @@ pub(super) struct Data {
 impl Data {
     /// Takes an effect that the replica has applied.
     pub(super) fn apply(&mut self, at: Position, words: &[&[u8]], replica: &Replica) {
-        if let [b"SET" | b"MSET" | b"SADD", key, value, ..] = *words {
-            self.versions.entry(key.to_vec()).or_default().push(at);
+        if let [b"SET" | b"MSET" | b"SADD", _, value, ..] = *words {
             self.made.entry(value.to_vec()).or_default().push(at);
         }
         if let [b"LEDGER.BOOK", name, _] = *words

@@ -19,6 +19,8 @@ pub(crate) enum Excuse {
     ClockJump,
     /// A call that needs old entries of a ledger may get IOERR.
     DamagedVolume,
+    /// A message for another shard may be lost or late.
+    BrokenRelay,
 }
 
 /// The times at which each excuse holds.
@@ -33,6 +35,10 @@ impl Excuses {
             Some(last) => *last = *last.start()..=*last.end().max(time_ms.end()),
             None => times.push(time_ms),
         }
+    }
+
+    pub(crate) fn revoke(&mut self, excuse: Excuse) {
+        self.0.remove(&excuse);
     }
 
     /// Whether it holds at any moment of this time.

@@ -21,6 +21,7 @@ use holdfast_formats::rdb::StreamId;
 use holdfast_ledger::journal::{self, Words};
 
 use super::log::{Committed, Effect};
+use super::versions::Place;
 use crate::model::{Deadline, Group, Item, Stream, Value};
 
 pub(crate) const DATABASES_COUNT: u32 = 16;
@@ -128,6 +129,10 @@ impl Replica {
             )
         };
         chosen.map(summary).collect()
+    }
+
+    pub(super) fn entry(&self, place: &Place) -> Option<&Entry> {
+        entry_of(&self.keyspace, place.database, place.key.as_bytes())
     }
 
     /// A key of database 0, in the model's terms.

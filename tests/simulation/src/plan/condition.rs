@@ -143,7 +143,9 @@ pub(super) fn expected(words: &[&str]) -> Result<String, String> {
 fn counter(name: &str) -> Result<String, String> {
     match name.strip_prefix("results-of-") {
         Some(workload) => one_of(workload, &crate::workloads::NAMES).map(|_| name.to_owned()),
-        None if name == "database-replaced" => Ok(name.to_owned()),
+        None if name == "database-replaced" || crate::workloads::RARE_STATES.contains(&name) => {
+            Ok(name.to_owned())
+        }
         None if Kind::all().any(|it| counter_of(it) == name) => Ok(name.to_owned()),
         None => rare_state(name),
     }

@@ -75,7 +75,8 @@ pub(crate) enum NodeAction {
     HardCut,
     /// A power cut just before this sync of a file or folder, counted from 1.
     Tear(u64),
-    Stop,
+    /// By SIGTERM, or by this command.
+    Stop(Option<String>),
     /// Starts or restarts it, with these flags for this start.
     Start(Vec<String>),
     Pause,
@@ -95,7 +96,8 @@ pub(crate) enum NodeAction {
     StallDisk,
     FailSync,
     FillDisk,
-    Save,
+    /// A snapshot as the node's own triggers request it, or by this command.
+    Save(Option<String>),
     Wipe,
     Damage(Damage),
     /// Copies its directory under a name.
@@ -208,7 +210,7 @@ impl Action {
             ),
             Self::At(
                 _,
-                Kill | PowerCut | HardCut | Stop | Wipe | Damage(_) | Restore(_) | Move,
+                Kill | PowerCut | HardCut | Stop(_) | Wipe | Damage(_) | Restore(_) | Move,
             )
             | Self::At(_, Pause | Lag | NoDial | SlowDisk(_) | FillDisk)
             | Self::At(
@@ -252,12 +254,13 @@ impl LinkAction {
 
 impl NodeAction {
     fn parse(verb: &str, arguments: &[&str]) -> Result<Self, String> {
+        let command = || (!arguments.is_empty()).then(|| arguments.join(" "));
         Ok(match (verb, arguments) {
             ("kill", []) => Self::Kill,
             ("power-cut", []) => Self::PowerCut,
             ("hard-cut", []) => Self::HardCut,
             ("tear", [count]) => Self::Tear(number(count, 1..=1000)?),
-            ("stop", []) => Self::Stop,
+            ("stop", [] | ["SHUTDOWN", ..]) => Self::Stop(command()),
             ("start", flags) => Self::Start(
                 flags
                     .iter()
@@ -280,7 +283,7 @@ impl NodeAction {
             ("stall-disk", []) => Self::StallDisk,
             ("fail-sync", []) => Self::FailSync,
             ("fill-disk", []) => Self::FillDisk,
-            ("save", []) => Self::Save,
+            ("save", [] | ["SAVE" | "BGSAVE" | "BGREWRITEAOF", ..]) => Self::Save(command()),
             ("wipe", []) => Self::Wipe,
             ("damage", [what]) => Self::Damage(choice(what)?),
             ("keep", [] | [_]) => Self::Keep(arguments.concat()),

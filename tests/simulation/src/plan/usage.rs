@@ -5,11 +5,11 @@ pub(super) const SETTINGS: &str = "seed N, nodes N, shards N, spare-shards N, le
     bug NAME, catches NAME RULE, fails RULE, long";
 
 pub(super) const STEPS: &str = "cut A B, block A B, lose A B PERCENT, delay A B MIN MAX, reset A B, half-reset A B, \
-    mute A B WAY, slow A B WAY TIME, no-dial A, no-names A, slow-handshake A TRIPS TIME, kill A, stop A, power-cut A, \
+    mute A B WAY, slow A B WAY TIME, no-dial A, no-names A, slow-handshake A TRIPS TIME, kill A, stop A [COMMAND], power-cut A, \
     hard-cut A, tear A N, pause A, lag A, starve A TIME, campaign A, clock A OFFSET, clock-rate A RATE, \
     slow-disk A TIME, fail-sync A, fill-disk A, stall-disk A, wipe A, damage A WHAT, keep A [NAME], restore A [NAME], \
     clone A, twin A, start A [FLAG ...], option A NAME [VALUE], unset A NAME, move A, grow A, relocate A, boot-old A, \
-    add A, promote A, remove A, replace A, transfer A, add-shard A, lead A, save A, write A KIB, \
+    add A, promote A, remove A, replace A, transfer A, add-shard A, lead A, save A [COMMAND], write A KIB, \
     limit-memory A KEYS POLICY, tell A COMMANDS, send NAME A COMMANDS, expect NAME TEXT, close NAME, \
     ask NAME A COMMANDS => TEXT, repeat-offer A B, when CONDITION, await CONDITION, check CONDITION, quiet, heal, set-up";
 

@@ -1,4 +1,4 @@
-//! The workload `commands`: every data command, alone and in all wrappers, judged by the engine alone on the committed log.
+//! The workload `commands`: every data command, alone and in any nesting of wrappers, judged by the engine alone on the committed log.
 //!
 //! Its clients send in bursts, at all nodes and within a few milliseconds. The requests of a burst use the same two keys,
 //! so reads meet writes that have not committed.
@@ -19,13 +19,14 @@ use super::{Kind, Scene, Workload};
 use crate::clients::{Console, Failure, Reply};
 use crate::hosts::group_of;
 use crate::machine::Machines;
+use crate::network::blocking_ms;
 use crate::plan::Plan;
 use crate::rules::{Rule, Violation};
 use crate::trace::Trace;
 use grammar::Grammar;
 use judge::{CallId, Judge};
 use reference::Session;
-use request::{Command, PREFIX, Request, Wrapper};
+use request::{Command, PREFIX, Request, Wrapper, leaves_of};
 use settings::Settings;
 
 const CLIENTS_COUNT: usize = 6;
@@ -36,6 +37,8 @@ const BURST_MS: u64 = 14;
 /// The share of the bursts that turn to another family, and of the requests that go to another node.
 const TURNS_PERCENT: u64 = 25;
 const MOVES_PERCENT: u64 = 3;
+/// A blocking command waits at least this share of its timeout, on the fastest clock.
+const WAITING_PERCENT_MIN: u64 = 80;
 
 pub(super) struct Commands {
     clients: [Client; CLIENTS_COUNT],
@@ -65,6 +68,8 @@ struct Pending {
     /// It is a read that may store a count. As with a read that expires a key, an error does not rule that out.
     only_caches: bool,
     sent_ms: u64,
+    /// Before this time, it cannot time out.
+    blocks_until_ms: Option<u64>,
     replies_count: usize,
 }
 
@@ -139,15 +144,19 @@ impl Commands {
             _ => grammar.request(client.session.database),
         };
         console.send_words(&Vec::from_iter(request.lines().into_iter().map(|it| it.0)));
-        let writes = Vec::from_iter(request.commands.iter().filter(|it| grammar.is_write(it)));
-        let only_caches = request.has("PFCOUNT") && writes.iter().all(|it| it.is("PFCOUNT"));
+        let writes = Vec::from_iter(leaves_of(&request.commands).filter(|it| grammar.is_write(it)));
+        let only_caches = request.calls("PFCOUNT") && writes.iter().all(|it| it.is("PFCOUNT"));
         let id = self
             .judge
             .begin(request.clone(), client.session.clone(), group_of(*node));
         if only_caches {
             self.judge.allow_repeats(id);
         }
+        let first = request.commands[0].to_string();
+        let timeout_ms = blocking_ms(&Vec::from_iter(first.split(' ')))
+            .filter(|it| *it > 0 && request.wrapper != Wrapper::Transaction);
         client.pending = Some(Pending {
+            blocks_until_ms: timeout_ms.map(|it| scene.now_ms + it * WAITING_PERCENT_MIN / 100),
             id,
             may_write: !writes.is_empty(),
             only_caches,
@@ -271,6 +280,16 @@ impl Workload for Commands {
         _: &Machines,
         trace: &mut Trace,
     ) -> Result<(), Violation> {
+        // The entries of this tick may follow the timeout, so they come afterwards.
+        for pending in self.clients.iter_mut().filter_map(|it| it.pending.as_mut()) {
+            if pending
+                .blocks_until_ms
+                .take_if(|it| *it <= scene.now_ms)
+                .is_some()
+            {
+                self.judge.near_timeout(pending.id);
+            }
+        }
         let mut groups = 0..self.groups_count;
         Rule::Commands.forbid(
             groups

@@ -20,16 +20,15 @@ const UNSENT: &[(&str, &str)] = &[
     ),
     (
         "It concerns the statistics or the view of one node, which no log predicts",
-        "LASTSAVE; MONITOR; MEMORY; LATENCY; SLOWLOG; COMMANDLOG; HOTKEYS; CLUSTER; CLUSTERSCAN; SENTINEL; PUBSUB
-        ACL LOG; CONFIG RESETSTAT; FUNCTION STATS; RAFT STATUS; RAFT COUNTS; RAFT LEADER",
+        "LASTSAVE; MONITOR; MEMORY; LATENCY; SLOWLOG; COMMANDLOG; HOTKEYS; CLUSTER; SENTINEL; PUBSUB",
     ),
     (
-        "It only labels, describes or ends a connection",
-        "QUIT; ASKING; ACL WHOAMI; CLIENT CAPA; CLIENT SETINFO; CLIENT INFO; CLIENT GETREDIR; CLIENT TRACKINGINFO; CLIENT UNBLOCK",
+        "It only labels or ends a connection",
+        "QUIT; ASKING; CLIENT CAPA",
     ),
     (
-        "Steps do the same through the node's own functions",
-        "SAVE; BGSAVE; BGREWRITEAOF; SHUTDOWN; RAFT INIT",
+        "A gap: all groups are founded by the flag `init`",
+        "RAFT INIT",
     ),
     (
         "The nodes send it to each other",
@@ -45,17 +44,12 @@ const UNSENT: &[(&str, &str)] = &[
         "FLUSHALL; DEBUG; PFDEBUG; LEDGER.DROP; SHARD CLAIM; SHARD FORGET",
     ),
     (
-        "Random plans let each pause run out",
-        "CLIENT UNPAUSE",
-    ),
-    (
         "It needs a script that runs in real time",
         "SCRIPT KILL; SCRIPT DEBUG; FUNCTION KILL",
     ),
     (
-        "A gap: the reference has no users, rules, settings or nodes to judge it by",
-        "ACL DRYRUN; ACL GETUSER; ACL LIST; ACL USERS; CHANGES LIST; CONFIG SET-LOCAL; SHARD EACH; WAITAOF
-        SUNSUBSCRIBE",
+        "A gap: no client knows what to expect of it",
+        "CLIENT UNBLOCK; SHARD EACH; SUNSUBSCRIBE",
     ),
 ];
 
@@ -78,10 +72,11 @@ const UNSTORED: &[(&str, &[Kind])] = &[
 /// The steps of so many random plans count.
 const PLANS_COUNT: u64 = 1000;
 /// The sources that name their commands in their text. The other workloads draw theirs.
-const SOURCES: [&str; 9] = [
-    "src/workloads/connections/client.rs",
+const SOURCES: [&str; 10] = [
+    "src/oracle/captures.rs",
     "src/workloads/connections/connection.rs",
-    "src/workloads/keys.rs",
+    "src/workloads/connections/results.rs",
+    "src/workloads/connections/roles.rs",
     "src/workloads/logins.rs",
     "src/workloads/tails.rs",
     "src/world/conditions.rs",

@@ -21,8 +21,8 @@ use crate::clients::TAGS;
 use crate::hosts::MACHINES_COUNT;
 use crate::machine::Machines;
 use crate::model::Request;
-use crate::oracle::CAPTURED_PREFIX;
-use crate::plan::{Action, NodeAction, Plan};
+use crate::oracle::capture_command;
+use crate::plan::Plan;
 use crate::rules::Violation;
 use crate::trace::Trace;
 use cells::Cells;
@@ -80,15 +80,9 @@ impl Keys {
                 clients.push(Client::new(habit, node, tag, pause_ms, chance.fork()));
             }
         }
-        let takes_room = |action: &Action| {
-            matches!(
-                action,
-                Action::At(_, NodeAction::FillDisk | NodeAction::LimitMemory(..))
-            )
-        };
         let vocabulary = Vocabulary {
             kinds: plan.requests.clone(),
-            may_lack_room: plan.steps.iter().any(|it| takes_room(&it.action)),
+            may_lack_room: plan.may_lack_room(),
         };
         let mut chance = Chance::named(plan.seed, "keys");
         let listens = has(Kind::Keys) && plan.requests.contains(&RequestKind::Publish);
@@ -160,8 +154,7 @@ impl Keys {
 
 impl Workload for Keys {
     fn set_up(&self) -> Vec<String> {
-        let command = format!("CHANGES CREATE changes PREFIX {CAPTURED_PREFIX} VALUES BOTH");
-        Vec::from_iter(self.has_change_stream.then_some(command))
+        Vec::from_iter(self.has_change_stream.then(capture_command))
     }
 
     fn send(&mut self, scene: Scene<'_>, machines: &mut Machines) {

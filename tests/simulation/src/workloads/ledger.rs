@@ -9,6 +9,7 @@ mod blocks;
 mod books;
 mod calls;
 
+use super::nesting::{Layer, Nesting};
 use super::{Scene, Workload};
 use crate::chance::Chance;
 use crate::clients::{Console, PATIENCE_MS, Reply};
@@ -39,29 +40,17 @@ const SPELLINGS_COUNT: u64 = 840;
 const BLOCK_PERCENT: u64 = 12;
 /// How often a client asks for the page after one that it has read.
 const NEXT_PAGE_PERCENT: u64 = 65;
-const SCRIPT: &str = "return(redis.pcall(unpack(ARGV)))";
-
-/// How a call is sent.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Wrapping {
-    Plain,
-    /// A read that a follower may answer by itself.
-    Linearizable,
-    Script,
-    Multi,
-    Atomic,
-    /// A transaction that first writes another key, and does not ask for a rollback.
-    AfterWrite,
-    /// A transaction whose last command fails, so that it must leave no trace but a refusal.
-    Doomed,
-}
+/// What a transaction may do beside a call, so that it must be all or nothing. `%` is a unique value.
+const COMPANIONS: [&str; 3] = ["SET {c}order %", "SET {c}order %", "PUBLISH orders %"];
 
 /// A call that waits for its reply, on a connection of its own.
 #[derive(Debug)]
 struct Attempt {
     sending: Sending,
     command: String,
-    wrapping: Wrapping,
+    nesting: Nesting,
+    /// The command that precedes it in its transaction.
+    companion: Option<String>,
     node: u64,
     sent_ms: u64,
     console: Console,
@@ -207,29 +196,43 @@ impl Ledger {
         scene: Scene<'_>,
         machines: &mut Machines,
     ) -> Option<Attempt> {
-        use Wrapping::*;
-        let wrapping = match call.only_reads() {
-            true => self.chance.any(&[Plain, Linearizable]),
-            false if self.chance.percent(65) => Plain,
-            false => self
-                .chance
-                .any(&[Script, Multi, Atomic, AfterWrite, Doomed]),
+        let is_plain = self.chance.percent(if call.only_reads() { 85 } else { 55 });
+        let mut nesting = match call.only_reads() {
+            _ if is_plain => Nesting::default(),
+            true => Nesting {
+                once: None,
+                ..Nesting::draw_sound(&mut self.chance)
+            },
+            false => Nesting::draw(&mut self.chance),
         };
-        let node = match wrapping {
-            Linearizable => scene.reader_of(LEDGER, &mut self.chance)?,
-            _ => scene.writer_of(LEDGER, &mut self.chance)?,
+        // A script cannot wait for a moment.
+        if matches!(call, Call::BalanceAt(..) | Call::Period(..)) {
+            nesting.script = Layer::Absent;
+        }
+        let has_companion =
+            nesting.transaction != Layer::Absent && !call.only_reads() && self.chance.percent(40);
+        let companion = has_companion.then(|| draw_companion(&mut self.chance));
+        let is_linearizable = is_plain && call.only_reads() && self.chance.percent(55);
+        let node = match is_linearizable {
+            true => scene.reader_of(LEDGER, &mut self.chance)?,
+            false => scene.writer_of(LEDGER, &mut self.chance)?,
         };
         let (patience_ms, is_current) = (self.draw_patience_ms(), scene.oracle.is_ledger_current());
         let spelling = self.chance.below(SPELLINGS_COUNT) as usize * usize::from(is_current);
         let command = call.command(&self.books.payments, &self.books.cursors, spelling);
-        let lines = wrapping.lines(&command);
-        if wrapping != Doomed {
+        let mut lines = nesting.lines(LEDGER, companion.as_deref(), &command);
+        lines.splice(
+            ..0,
+            is_linearizable.then(|| "READONLY LINEARIZABLE".to_owned()),
+        );
+        if !nesting.is_doomed() {
             self.books.permit(call);
         }
         Some(Attempt {
             sending: self.books.sending(call, is_current),
             command,
-            wrapping,
+            nesting,
+            companion,
             node,
             sent_ms: scene.now_ms,
             console: Console::send_all(
@@ -250,20 +253,22 @@ impl Ledger {
 
     /// Judges how an attempt has ended, and resends its call unless it has an answer.
     fn judge(&mut self, attempt: &Attempt, reply: &Reply, scene: Scene<'_>) -> Result<(), String> {
-        let call = attempt.sending.call;
-        let cause = reply.cause_of_rollback();
-        if cause.is_some() && attempt.wrapping != Wrapping::Doomed {
+        let (call, nesting) = (attempt.sending.call, attempt.nesting);
+        if reply.rollback().is_some() && !nesting.is_doomed() {
             self.books.take_back(call)?;
         }
-        match cause.as_ref().unwrap_or(reply) {
+        let (result, times) = (nesting.result(reply), attempt.sent_ms..=scene.now_ms);
+        let may_lack_space = scene.oracle.excuses.has(Excuse::FullDisk, times);
+        if !is_fault(&result) {
+            attempt.check_atomicity(reply, &result, scene)?;
+        }
+        match &result {
             error if is_fault(error) => {
-                let sent = (attempt.sending, attempt.wrapping);
-                self.explain(error, sent, attempt.sent_ms, scene)?;
+                self.explain(error, (attempt.sending, nesting), attempt.sent_ms, scene)?;
             }
-            error if cause.is_some() && error.code() == "ASSERT" => {}
-            _ if attempt.must_roll_back(reply) && cause.is_none() => {
-                return Err("the write beside it has stayed".to_owned());
-            }
+            error if nesting.is_doom(error) => {}
+            // A rollback has met a refusal that cannot be recorded.
+            error if error.code() == "ERR" && nesting != Nesting::default() && may_lack_space => {}
             answer => {
                 let cursor = self.books.cursors.len();
                 self.books.answer(attempt.sending, answer, scene.now_ms)?;
@@ -286,19 +291,21 @@ impl Ledger {
     fn explain(
         &self,
         error: &Reply,
-        (sending, wrapping): (Sending, Wrapping),
+        (sending, nesting): (Sending, Nesting),
         sent_ms: u64,
         scene: Scene<'_>,
     ) -> Result<(), String> {
         let is_new = self.books.may_need_memory(sending);
         let has_cause = match error.code() {
-            "MISCONF" | "OOM" if sending.call.only_reads() => false,
-            "OOM" if !is_new && wrapping == Wrapping::Plain => false,
+            "MISCONF" | "OOM" if sending.call.only_reads() && nesting == Nesting::default() => {
+                false
+            }
+            "OOM" if !is_new && nesting == Nesting::default() => false,
             "IOERR" => scene
                 .oracle
                 .excuses
                 .has(Excuse::DamagedVolume, sent_ms..=scene.now_ms),
-            "ARCHIVED" => wrapping == Wrapping::Script,
+            "ARCHIVED" => nesting.script != Layer::Absent,
             "BUSY" => self.may_be_busy,
             _ => scene.has_cause_for(error, sent_ms),
         };
@@ -370,9 +377,16 @@ impl Workload for Ledger {
                 self.attempts.push(attempt);
                 continue;
             };
-            let command = &attempt.command;
-            let (node, wrapping, text) = (attempt.node, attempt.wrapping, reply.to_string());
-            let what = format!("n{node} answers `{command}` ({wrapping:?}): {text:.200}");
+            let Attempt {
+                node,
+                command,
+                nesting,
+                companion,
+                ..
+            } = &attempt;
+            let text = reply.to_string();
+            let what =
+                format!("n{node} answers `{command}` ({nesting:?}, {companion:?}): {text:.200}");
             trace.add(scene.now_ms, format_args!("{what}"));
             let fault = self.judge(&attempt, &reply, scene).err();
             Rule::Ledger.forbid(fault.map(|it| format!("{what}, but {it}")))?;
@@ -405,43 +419,49 @@ impl Workload for Ledger {
     }
 }
 
-impl Wrapping {
-    fn lines(self, command: &str) -> Vec<String> {
-        let lines = match self {
-            Self::Plain => command.to_owned(),
-            Self::Linearizable => format!("READONLY LINEARIZABLE;{command}"),
-            Self::Script => format!("EVAL {SCRIPT} 1 {LEDGER} {command}"),
-            Self::Multi => format!("MULTI;{command};EXEC"),
-            Self::Atomic => format!("MULTI;ATOMIC;{command};EXEC"),
-            Self::AfterWrite => format!("MULTI;SET {{c}}order paid;{command};EXEC"),
-            Self::Doomed => format!("MULTI;{command};ASSERT {LEDGER} EXISTS EQ 2;EXEC"),
-        };
-        lines.split(';').map(str::to_owned).collect()
-    }
-}
-
 impl Attempt {
-    /// Whether a ledger call has failed beside another write.
-    fn must_roll_back(&self, reply: &Reply) -> bool {
+    /// A call that fails takes its companion with it. Nothing else makes a transaction atomic unasked.
+    fn check_atomicity(
+        &self,
+        reply: &Reply,
+        result: &Reply,
+        scene: Scene<'_>,
+    ) -> Result<(), String> {
+        let (is_undone, has_failed) = (reply.rollback().is_some(), !result.code().is_empty());
+        let value = self
+            .companion
+            .as_ref()
+            .and_then(|it| it.strip_prefix("SET {c}order "));
+        let is_logged = value.map(|it| !scene.oracle.made(it.as_bytes()).is_empty());
         let is_of_ledger = !matches!(self.sending.call, Call::Misuse(_));
-        let has_write = self.wrapping == Wrapping::AfterWrite;
-        is_of_ledger && has_write && !reply.code().is_empty()
+        let fault = match self.companion {
+            _ if self.nesting.is_doomed() && !has_failed => "it outlasts a failure",
+            None if is_of_ledger && is_undone && self.nesting.transaction == Layer::Plain => {
+                "nothing asks for a rollback"
+            }
+            Some(_) if is_of_ledger && has_failed && !is_undone => "the write beside it has stayed",
+            _ if is_logged == Some(is_undone) => "the log disagrees about the write beside it",
+            _ => return Ok(()),
+        };
+        Err(fault.to_owned())
     }
 
-    /// The first error, or the reply to the call itself.
+    /// The first error, or the last reply.
     fn receive(&mut self, now_ms: u64) -> Result<Option<Reply>, String> {
         while let Some(reply) = self.console.receive(now_ms)? {
             self.replies_count -= 1;
-            match reply {
-                Reply::Array(mut all) if !self.sending.call.only_reads() => {
-                    return Ok(Some(all.pop().ok_or("EXEC answers with no reply")?));
-                }
-                _ if self.replies_count == 0 || !reply.code().is_empty() => return Ok(Some(reply)),
-                _ => {}
+            if self.replies_count == 0 || !reply.code().is_empty() {
+                return Ok(Some(reply));
             }
         }
         Ok(None)
     }
+}
+
+fn draw_companion(chance: &mut Chance) -> String {
+    chance
+        .any(&COMPANIONS)
+        .replace('%', &format!("order{}", chance.number()))
 }
 
 /// Whether it is an error that says nothing about the books.

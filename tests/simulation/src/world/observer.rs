@@ -17,7 +17,6 @@ pub(super) struct Observer {
     databases: BTreeMap<Name, Database>,
     /// By host. A restored disk lowers a node's term, but the votes that it was given stay.
     highest_terms: BTreeMap<u64, u64>,
-    /// That of group 0.
     pub(super) succession: Succession,
 }
 
@@ -223,6 +222,9 @@ impl World<'_> {
                 );
             }
         }
+        let is_newest = |host: &u64| self.oracle.newest(group_of(*host)) == Some(serving[host]);
+        let leaders = serving.keys().copied().filter(is_newest);
+        self.observer.succession.note_serving(leaders, self.now_ms);
         self.check_leases(&serving);
         self.check_deletions();
     }

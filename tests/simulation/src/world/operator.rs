@@ -3,6 +3,8 @@
 
 use std::collections::BTreeMap;
 
+use holdfast::server::simulation::Node;
+
 use super::{Traffic, World};
 use crate::clients::{Console, Reply};
 use crate::hosts::{Group, group_of, host_of};
@@ -22,6 +24,7 @@ pub(super) struct Operator {
     orders: Vec<Order>,
     /// The connections whose replies only go into the trace, and how many each still expects.
     told: Vec<(Console, usize)>,
+    node_commands: Vec<NodeCommand>,
     /// The connections that the plan has named.
     pub(super) consoles: BTreeMap<String, Console>,
 }
@@ -33,6 +36,15 @@ struct Order {
     attempt: Option<Console>,
     next_ms: u64,
     until_ms: u64,
+}
+
+/// A command that saves or stops a node. Nothing waits for its reply.
+#[derive(Debug)]
+struct NodeCommand {
+    host: u64,
+    console: Console,
+    /// What a snapshot must include before the command may succeed.
+    owed_index: Option<u64>,
 }
 
 impl Operator {
@@ -160,6 +172,33 @@ impl World<'_> {
             .extend((!commands.is_empty()).then_some((console, commands.len())));
     }
 
+    pub(super) fn command_node(&mut self, host: u64, command: &str) {
+        let until_ms = self.now_ms + STEP_MS_MAX;
+        let machine = self.machine(host);
+        let command = NodeCommand {
+            host,
+            owed_index: machine.applied_index().filter(|_| command == "SAVE"),
+            console: Console::send(machine, command, until_ms),
+        };
+        self.operator.node_commands.push(command);
+    }
+
+    /// Returns whether the command still waits for its reply.
+    fn follow_node_command(&mut self, command: &mut NodeCommand) -> bool {
+        let Some(reply) = self.read(&mut command.console) else {
+            return true;
+        };
+        let (host, owed) = (command.host, command.owed_index);
+        let saved = self.machines[&host].core().map(Node::saved_index);
+        if let Some(saved) = saved.filter(|it| reply.code().is_empty() && *it < owed) {
+            let what = format!(
+                "n{host} answers SAVE with a snapshot at {saved:?}, and had applied {owed:?}"
+            );
+            self.oracle.violated(Rule::Durability, what);
+        }
+        false
+    }
+
     pub(super) fn order(&mut self, change: Change, host: u64) {
         if change == Change::Add && !self.hosts[&host].is_in_use() {
             self.start(host);
@@ -181,6 +220,9 @@ impl World<'_> {
             *count -= usize::from(self.read(console).is_some());
             *count > 0
         });
+        let mut commands = std::mem::take(&mut self.operator.node_commands);
+        commands.retain_mut(|it| self.follow_node_command(it));
+        self.operator.node_commands = commands;
         let mut orders = std::mem::take(&mut self.operator.orders);
         orders.retain_mut(|it| self.follow(it));
         (self.operator.told, self.operator.orders) = (told, orders);

@@ -52,7 +52,7 @@ impl Progress {
     /// Called for each step that is not harmless.
     pub(super) fn note_step(&mut self, action: &Action, now_ms: u64) {
         use NodeAction::{Lead, Member, Stop, Tell};
-        if let Action::At(_, Lead | Member(_) | Stop | Tell(_))
+        if let Action::At(_, Lead | Member(_) | Stop(_) | Tell(_))
         | Action::Between(.., LinkAction::Mute(_) | LinkAction::HalfReset) = action
         {
             self.aftermath_until_ms = now_ms + AFTERMATH_MS;

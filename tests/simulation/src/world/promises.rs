@@ -6,11 +6,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use holdfast_ledger::volume::VolumeName;
 
 use super::World;
+use super::deadlines::SILENCE_MS;
 use super::faults::{Effect, Fault};
 use crate::hosts::{Group, group_of, host_of};
 use crate::machine::Machine;
 use crate::oracle::Excuse;
-use crate::plan::{Action, Change, NodeAction, Plan, Step};
+use crate::plan::{Action, Change, LinkAction, NodeAction, Plan, Step};
 use crate::rules::Rule;
 use crate::workloads::{Period, Workload};
 
@@ -18,8 +19,6 @@ use crate::workloads::{Period, Workload};
 const REST_MS: u64 = 300;
 /// Nodes that are ready this long after the last fault are not about to lose their leader.
 const SETTLING_MS: u64 = 1000;
-/// The rules that hold only in planned events.
-const PLANNED_RULES: [Rule; 2] = [Rule::ShardMessages, Rule::SubscriberCount];
 /// A pause that outlasts a lease.
 const LONG_PAUSE_MS: u64 = 1000;
 /// A node that hears its leader has saved its clock's distance after this.
@@ -77,9 +76,9 @@ impl World<'_> {
             && now_ms >= self.promises.busy_ms + REST_MS;
         self.promises.period = match (&step.action, hosts) {
             (it, _) if it.is_harmless() => return,
-            (Action::At(_, Save | Keep(_) | Configure(..)), _) => return,
+            (Action::At(_, Save(_) | Keep(_) | Configure(..)), _) => return,
             (Action::At(_, Lead | Member(Change::Transfer)), [_]) if is_quiet => before,
-            (Action::At(_, Stop), &[host]) if is_quiet => Period::Planned {
+            (Action::At(_, Stop(None)), &[host]) if is_quiet => Period::Planned {
                 stopping: Some(host),
             },
             (Action::At(_, Pause), &[node])
@@ -101,7 +100,15 @@ impl World<'_> {
             &[]
         });
         if !matches!(self.promises.period, Period::Planned { .. }) {
-            self.waive(&PLANNED_RULES);
+            if matches!(before, Period::Planned { .. }) {
+                self.audit();
+            }
+            let lasts_ms = if may_harm_links(&step.action) {
+                u64::MAX
+            } else {
+                SILENCE_MS
+            };
+            self.excuse(Excuse::BrokenRelay, lasts_ms);
         }
         match step.action {
             Action::At(_, Twin) => return,
@@ -135,7 +142,7 @@ impl World<'_> {
     pub(super) fn renew_promises(&mut self) {
         if self.now_ms >= self.promises.disturbed_ms + SETTLING_MS {
             self.promises.period = Promises::new(self.plan).period;
-            self.oracle.waived.retain(|it| !PLANNED_RULES.contains(it));
+            self.oracle.excuses.revoke(Excuse::BrokenRelay);
             self.unknowns.end_incident();
         }
     }
@@ -196,6 +203,14 @@ impl World<'_> {
             .any(|it| it.effect == Effect::FullDisk || was_full && holds_up(it.effect))
         {
             self.excuse(Excuse::FullDisk, FULL_DISK_MS);
+        }
+        let lacks_leader = |it| self.observer.succession.reign_ms(it).is_none();
+        if !matches!(self.promises.period, Period::Planned { .. })
+            && (!self.faults.is_empty()
+                || self.operator.is_busy()
+                || self.groups().any(lacks_leader))
+        {
+            self.excuse(Excuse::BrokenRelay, SILENCE_MS);
         }
         self.admit_split();
     }
@@ -303,4 +318,23 @@ impl World<'_> {
             self.oracle.waived.extend(rules);
         }
     }
+}
+
+/// Whether a step may leave an unused link between shards dead, or its address outdated. That shows only when a
+/// message is lost on it, at any later time.
+const fn may_harm_links(action: &Action) -> bool {
+    use NodeAction::*;
+    !matches!(
+        action,
+        Action::Between(
+            ..,
+            LinkAction::Both(_) | LinkAction::Block | LinkAction::Reset
+        ) | Action::At(
+            _,
+            Kill | Stop(_) | Pause | Lag | Starve(_) | Lead | Member(Change::Transfer)
+        ) | Action::At(
+            _,
+            SlowDisk(_) | StallDisk | FillDisk | ClockRate(_) | Tell(_) | Write(_)
+        )
+    )
 }

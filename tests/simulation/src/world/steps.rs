@@ -211,7 +211,8 @@ impl World<'_> {
         use NodeAction::*;
         let machine = self.machines.get_mut(&host).expect("a machine of this run");
         match *action {
-            Kill | PowerCut | HardCut | Stop | Wipe | Damage(_) | Restore(_) | Move | Relocate => {
+            Kill | PowerCut | HardCut | Stop(_) | Wipe | Damage(_) | Restore(_) | Move
+            | Relocate => {
                 self.take_down(host, action);
                 self.add_fault(host, Effect::Down, lasts_ms);
             }
@@ -239,7 +240,8 @@ impl World<'_> {
             ClockRate(rate) => machine.rate_permille = rate,
             ClockOffset(ms) => machine.set_wall_offset(ms),
             FailSync => machine.disk.fail_next_log_sync(),
-            Save => machine.core().into_iter().for_each(Node::request_save),
+            Save(None) => machine.core().into_iter().for_each(Node::request_save),
+            Save(Some(ref command)) => self.command_node(host, command),
             Keep(ref name) => self.keep(host, name),
             Twin => self.start_twin(host),
             Grow => self.grow(host),
@@ -268,7 +270,12 @@ impl World<'_> {
         match action {
             NodeAction::PowerCut => self.end_process(host, Parting::Machine, random),
             NodeAction::HardCut => self.end_process(host, Parting::Machine, Crash::LosesAll),
-            NodeAction::Stop if let Some(core) = self.machines[&host].core() => core.shut_down(),
+            NodeAction::Stop(Some(command)) if self.machines[&host].is_up() => {
+                self.command_node(host, command);
+            }
+            NodeAction::Stop(None) if let Some(core) = self.machines[&host].core() => {
+                core.shut_down();
+            }
             NodeAction::Wipe => {
                 self.replace_directory(host, &Image::default(), Directory::default());
             }

@@ -55,7 +55,10 @@ enum Harm {
 impl Unknowns {
     /// Called for each step that is not harmless.
     pub(super) fn note_step(&mut self, action: &Action, now_ms: u64) {
-        self.has_saved |= matches!(action, Action::At(_, NodeAction::Save));
+        self.has_saved |= matches!(
+            action,
+            Action::At(_, NodeAction::Save(_) | NodeAction::Stop(Some(_)))
+        );
         let Some(harm) = harm_of(action) else {
             return;
         };
@@ -143,13 +146,13 @@ fn harm_of(action: &Action) -> Option<Harm> {
                 .any(|it| is_administrative(it.as_bytes()))
                 .then_some(Harm::LosesReplies)?
         }
-        Action::At(_, Save | Keep(_) | Write(_) | ClockRate(_)) => return None,
+        Action::At(_, Save(_) | Keep(_) | Write(_) | ClockRate(_)) => return None,
         Action::At(_, Configure(_, value)) if value.as_deref() != Some("") => return None,
         // `follow_incident` finds those that exceed the limits.
         Action::At(_, SlowDisk(_) | StallDisk | SlowHandshake(_) | Starve(_))
         | Action::Between(.., LinkAction::Both(_)) => Harm::Delays,
         Action::At(_, Start(flags)) if flags.is_empty() => Harm::DeposesLeader,
-        Action::At(_, Kill | PowerCut | HardCut | Stop | Pause | Lag | NoDial | NoNames)
+        Action::At(_, Kill | PowerCut | HardCut | Stop(_) | Pause | Lag | NoDial | NoNames)
         | Action::At(_, Campaign | Lead | Member(Change::Transfer))
         | Action::Between(..) => Harm::DeposesLeader,
         _ => Harm::LosesReplies,

@@ -4,7 +4,7 @@ use holdfast_engine::Handler;
 use holdfast_engine::commands::CommandTable;
 use holdfast_formats::rdb::{Compression, DumpWriter, dump_functions};
 
-use super::request::{self, Access, Command, PREFIX, Request, Source, Wrapper};
+use super::request::{self, Access, Command, PREFIX, Request, Script, Source, Wrapper, leaves_of};
 use super::table::{
     CODE, CONNECTION, DATABASES, FAMILIES, Family, GENERIC, LONERS, MISPLACED, SURVEYS, items_of,
 };
@@ -19,6 +19,8 @@ const YEAR_2100_SECONDS: u64 = 4_102_444_800;
 
 pub(super) struct Grammar {
     is_sharded: bool,
+    /// Whether memory or a disk may run out. That could refuse a script in the middle of its transaction.
+    may_lack_room: bool,
     /// Whether another workload relies on a loaded script.
     must_keep_scripts: bool,
     family: &'static Family,
@@ -32,6 +34,7 @@ impl Grammar {
     pub(super) fn new(plan: &Plan) -> Self {
         Self {
             is_sharded: plan.groups_count() > 1,
+            may_lack_room: plan.may_lack_room(),
             must_keep_scripts: plan.workloads.keys().any(Kind::loads_script),
             family: &FAMILIES[0],
             numbers_count: 10,
@@ -62,16 +65,18 @@ impl Grammar {
         if first.is(LONERS) {
             return Request::plain(first);
         }
-        let scripts_percent = if self.family.name == CODE.name { 80 } else { 8 };
-        if self.chance.percent(scripts_percent) {
-            return self.script(first);
+        if self.chance.percent(22) {
+            return self.transaction(first);
         }
+        let command = match self.takes_script() {
+            true => self.script(first),
+            false => first,
+        };
         let (wrapper, commands) = match self.chance.below(100) {
-            0..2 => (Wrapper::Once(self.number()), vec![self.intruder(50)]),
-            2..7 => (Wrapper::Once(self.number()), vec![first]),
-            7..9 if self.is_write(&first) => (Wrapper::Silent, vec![first]),
-            9..28 => return self.transaction(first),
-            _ => return Request::plain(first),
+            0..3 => (Wrapper::Once(self.number()), vec![self.intruder(50)]),
+            3..12 => (Wrapper::Once(self.number()), vec![command]),
+            12..15 if self.is_write(&command) => (Wrapper::Silent, vec![command]),
+            _ => return Request::plain(command),
         };
         Request { wrapper, commands }
     }
@@ -90,13 +95,25 @@ impl Grammar {
         let guard = match self.chance.below(10) {
             0 | 1 => Some(Command::parse("ATOMIC")),
             2 => Some(self.fill("ASSERT : EXISTS EQ 1")),
-            3 => Some(request::once(self.number())),
             _ => None,
         };
-        let mut commands = self.block(first, if guard.is_some() { 30 } else { 0 });
+        let once = self
+            .chance
+            .percent(15)
+            .then(|| request::once(self.number()));
+        let is_guarded = guard.is_some() || once.is_some();
+        let mut commands = self.block(first, if is_guarded { 30 } else { 0 });
         // It would end the transaction, and the rest would run alone.
         commands.retain(|it| !it.is("RESET"));
-        commands.splice(..0, guard);
+        for command in &mut commands {
+            if !self.may_lack_room && !command.is(MISPLACED) && self.takes_script() {
+                *command = self.script(command.clone());
+            }
+        }
+        self.mark(&mut commands);
+        let at = self.chance.between(0, commands.len() as u64) as usize;
+        commands.splice(at..at, guard);
+        commands.splice(..0, once);
         let end = match self.chance.percent(75) {
             true => "EXEC",
             false => self
@@ -108,11 +125,20 @@ impl Grammar {
         Request { wrapper, commands }
     }
 
-    fn script(&mut self, first: Command) -> Request {
-        let mut commands = self.block(first, 30);
+    fn takes_script(&mut self) -> bool {
+        self.chance.percent(if self.family.name == CODE.name {
+            70
+        } else {
+            14
+        })
+    }
+
+    fn script(&mut self, first: Command) -> Command {
+        let mut calls = self.block(first, 30);
         // In a simulation, it makes a script slow.
-        commands.retain(|it| !it.is("PING"));
-        let only_reads = !commands.iter().any(|it| self.is_write(it));
+        calls.retain(|it| !it.is("PING"));
+        self.mark(&mut calls);
+        let only_reads = !calls.iter().any(|it| self.is_write(it));
         let access = match only_reads && self.chance.percent(60) {
             true => Access::Reads,
             false => Access::Writes,
@@ -123,25 +149,41 @@ impl Grammar {
                 .chance
                 .any(&[Source::Text, Source::Loaded, Source::Library]),
         };
-        let wrapper = Wrapper::Script(source, access);
-        Request { wrapper, commands }
+        if access == Access::Writes && self.chance.percent(35) {
+            calls.insert(0, Command::parse("ATOMIC"));
+        }
+        let throws = self.chance.percent(50);
+        Script {
+            source,
+            access,
+            throws,
+            calls,
+        }
+        .command()
     }
 
-    /// The commands of a transaction or script.
+    /// The commands of a transaction or script. Most meet on the keys of one family.
     fn block(&mut self, first: Command, misplaced_percent: u64) -> Vec<Command> {
-        let mut commands = vec![first];
+        let (mut commands, family) = (vec![first], self.family);
         while commands.len() < 4 && self.chance.percent(50) {
+            if self.chance.percent(15) {
+                self.change_family();
+            }
             commands.push(self.command(|it| !it.is(LONERS)));
         }
+        self.family = family;
         if self.chance.percent(35) {
             commands.push(self.intruder(misplaced_percent));
             self.chance.shuffle(&mut commands);
         }
-        // Otherwise its effects could pass for those of several other requests.
-        if commands.iter().filter(|it| self.is_write(it)).count() > 1 {
+        commands
+    }
+
+    /// Begins several writes with a unique one. Otherwise their effects could pass for those of several other requests.
+    fn mark(&mut self, commands: &mut Vec<Command>) {
+        if leaves_of(commands).filter(|it| self.is_write(it)).count() > 1 {
             commands.insert(0, self.fill("SET :mark %"));
         }
-        commands
     }
 
     /// A command that changes the connection.
@@ -169,6 +211,9 @@ impl Grammar {
     }
 
     pub(super) fn is_write(&self, command: &Command) -> bool {
+        if let Some(script) = &command.1 {
+            return script.calls.iter().any(|it| self.is_write(it));
+        }
         let handler = self.table.find(&command.words());
         matches!(handler, Some((Handler::Write(_), _))) || command.is("FUNCTION RESTORE")
     }
@@ -179,7 +224,7 @@ impl Grammar {
     }
 
     fn fill(&mut self, form: &str) -> Command {
-        Command(words_of(form).map(|it| self.word(it)).collect())
+        Command(words_of(form).map(|it| self.word(it)).collect(), None)
     }
 
     fn word(&mut self, form: &str) -> Vec<u8> {

@@ -103,6 +103,23 @@ impl Judge {
             .and_modify(|it| it.may_run_twice = true);
     }
 
+    /// Notes that a blocking call has waited for most of its timeout. Any earlier data must have woken it, so it can
+    /// time out only in this state or a later one. A key of another type wakes nobody.
+    pub(super) fn near_timeout(&mut self, id: CallId) {
+        if let Some(call) = self.calls.get_mut(&id)
+            && let Some(follower) = self.followers.get_mut(&call.group)
+            && call.stage == Stage::Open
+        {
+            let earlier_count = call.outcomes.len();
+            call.visit(&mut follower.reference, &self.settings);
+            let later = call.outcomes.split_off(earlier_count);
+            if !later.iter().any(|it| it.0.reply.starts_with('-')) {
+                call.outcomes.retain(|it| it.0.reply != "nil");
+            }
+            call.outcomes.extend(later);
+        }
+    }
+
     /// Judges a call's last reply. Returns the state of its connection.
     pub(super) fn answer(&mut self, id: CallId, reply: &Reply) -> Result<Session, String> {
         let call = self.calls.get_mut(&id).expect("a call ends once");
@@ -329,7 +346,7 @@ impl Call {
             return Vec::new();
         }
         // A lost call is not run in every state. Any other that has blocked could have timed out.
-        self.circumstances.may_have_blocked =
+        self.circumstances.may_have_blocked |=
             self.stage == Stage::Lost || self.outcomes.iter().any(|it| it.0.reply == "nil");
         let mut outcomes =
             reference.outcomes(&self.request, &self.session, settings, self.circumstances);

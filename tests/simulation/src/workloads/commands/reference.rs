@@ -16,11 +16,11 @@ use holdfast_engine::{Caller, Engine, Keyspace, control};
 use holdfast_formats::rdb::{Compression, dump_functions, restore_functions};
 use holdfast_resp::Protocol;
 
-use super::request::{self, Command, PREFIX, Request, Source, Wrapper};
+use super::request::{self, Command, PREFIX, Request, Script, Source, Wrapper};
 use super::settings::Settings;
 use super::shown;
 use crate::clients::Reply;
-use crate::oracle::{DATABASES_COUNT, Effect, Replica, effects_in};
+use crate::oracle::{DATABASES_COUNT, Effect, Replica, effects_in, is_capture};
 
 /// The commands about the connection or the node that neither ONCE nor ATOMIC takes.
 const UNWRAPPABLE: &str = "SELECT; HELLO; RESET; CLIENT; READONLY; READWRITE; WATCH; MEMORY
@@ -85,6 +85,8 @@ struct Trial<'a> {
     effects: Effects,
     session: Session,
     caller: Caller,
+    /// Whether it is in an atomic transaction or script.
+    is_atomic: bool,
 }
 
 impl Reference {
@@ -154,7 +156,7 @@ impl Reference {
 
     fn cases_of(&self, request: &Request, circumstances: Circumstances) -> Vec<Case> {
         let mut cases = vec![Case::Ordinary];
-        if circumstances.may_lack_space && request.has("PFCOUNT") {
+        if circumstances.may_lack_space && request.calls("PFCOUNT") {
             cases.push(Case::FullLog);
         }
         if let Wrapper::Plain | Wrapper::Once(_) | Wrapper::Silent = request.wrapper
@@ -211,6 +213,7 @@ impl Reference {
             effects: Effects::default(),
             session: session.clone(),
             caller: Caller::default(),
+            is_atomic: false,
         };
         if let Case::Woken(at) = case {
             (trial.caller.has_waited, trial.caller.woken_by) = (true, at);
@@ -242,7 +245,7 @@ pub(super) fn own_effect(effect: &Effect) -> Option<String> {
         // The leader forgets idempotent ids by itself.
         b"XCFGSET" if words.get(2) == Some(&&b"IDMP-EXPIRE"[..]) => false,
         // Database 1 has the keys of a slot that arrives.
-        _ if control::is_control(&words) || effect.database == 1 => false,
+        _ if control::is_control(&words) || is_capture(&words) || effect.database == 1 => false,
         _ => words.iter().any(|it| it.starts_with(PREFIX.as_bytes())),
     };
     is_own.then(|| shown::of_effect(effect.database, &words))
@@ -363,23 +366,6 @@ impl Trial<'_> {
                 self.command(request.commands.last().expect("a transaction has its end"))
             }
             Wrapper::Transaction => self.transaction(request),
-            Wrapper::Script(source, access) => {
-                let scripts = &self.keyspace.scripts;
-                let version = match source {
-                    Source::Text => Ok(0),
-                    Source::Loaded => scripts
-                        .script(&request::sha(access))
-                        .map(|_| 0)
-                        .ok_or("NOSCRIPT"),
-                    Source::Library => {
-                        let library = scripts.library(b"any");
-                        library
-                            .and_then(|it| request::version_of(&it.code))
-                            .ok_or("ERR")
-                    }
-                };
-                version.map_or_else(error, |it| self.script(it, request))
-            }
         }
     }
 
@@ -393,7 +379,7 @@ impl Trial<'_> {
         if request.has("ONCE") && !self.has_database() {
             return error("ERR");
         }
-        if let Some(Command(end)) = request.commands.last()
+        if let Some(Command(end, _)) = request.commands.last()
             && let [_, condition, key] = &end[..]
             && self.engine(&[b"EXISTS", key]) != Reply::Number((condition == b"XX").into())
         {
@@ -402,6 +388,7 @@ impl Trial<'_> {
         if is_unwrappable && is_atomic {
             return error("ROLLEDBACK");
         }
+        self.is_atomic = is_atomic;
         let replies = Vec::from_iter(request.queued().map(|it| self.command(it)));
         if is_atomic && replies.iter().any(|it| !it.code().is_empty()) {
             self.effects = Effects::default();
@@ -416,23 +403,71 @@ impl Trial<'_> {
     }
 
     /// A script speaks RESP2, and its SELECT ends with it.
-    fn script(&mut self, version: i64, request: &Request) -> Reply {
-        let outside = self.session.clone();
-        (self.session.has_resp3, self.caller.in_script) = (false, true);
-        let (table, is_seven) = (self.table, !self.keyspace.compatibility().is_eight());
-        let call = |it: &Command| match it.is(UNSCRIPTABLE)
-            || is_seven && has_flag(table, it, Flags::NO_SCRIPT)
-        {
-            true => error("ERR"),
-            false => self.command(it),
+    fn script(&mut self, script: &Script) -> Reply {
+        let version = match self.version_of(script) {
+            Ok(version) => version,
+            Err(code) => return error(code),
         };
-        let mut replies = vec![Reply::Number(version)];
-        replies.extend(request.commands.iter().map(call));
-        self.session = outside;
-        Reply::Array(replies)
+        let outside = (self.session.clone(), self.caller, self.is_atomic);
+        (
+            self.session.has_resp3,
+            self.caller.in_script,
+            self.caller.may_block,
+        ) = (false, true, false);
+        let is_atomic = script.calls.iter().any(|it| it.is("ATOMIC"));
+        self.is_atomic |= is_atomic;
+        let mark = self.effects.mark();
+        self.keyspace.open_undo_log();
+        let replies = script.calls.iter().map(|it| match self.call(it) {
+            error @ Reply::Error(_) if script.throws => Err(error),
+            reply => Ok(reply),
+        });
+        let result: Result<_, _> = [Ok(Reply::Number(version))]
+            .into_iter()
+            .chain(replies)
+            .collect();
+        if is_atomic && result.is_err() {
+            self.effects.truncate(mark);
+            drop(self.keyspace.undo());
+        } else {
+            self.keyspace.close_undo_log();
+        }
+        (self.session, self.caller, self.is_atomic) = outside;
+        result.map_or_else(|error| error, Reply::Array)
+    }
+
+    /// Fails with the code of the error for a script that is missing.
+    fn version_of(&self, script: &Script) -> Result<i64, &'static str> {
+        let scripts = &self.keyspace.scripts;
+        match script.source {
+            Source::Text => Ok(0),
+            Source::Loaded => scripts
+                .script(&request::sha(script.access))
+                .map(|_| 0)
+                .ok_or("NOSCRIPT"),
+            Source::Library => scripts
+                .library(b"any")
+                .and_then(|it| request::version_of(&it.code))
+                .ok_or("ERR"),
+        }
+    }
+
+    /// A command of a script.
+    fn call(&mut self, command: &Command) -> Reply {
+        let is_seven = !self.keyspace.compatibility().is_eight();
+        let is_refused = command.is(UNSCRIPTABLE)
+            || is_seven && has_flag(self.table, command, Flags::NO_SCRIPT)
+            || self.is_atomic && command.is(UNWRAPPABLE) && !command.is("SELECT");
+        match is_refused {
+            true => error("ERR"),
+            false => self.command(command),
+        }
     }
 
     fn command(&mut self, command: &Command) -> Reply {
+        if let Some(script) = &command.1 {
+            return self.script(script);
+        }
         let session = &mut self.session;
         match command.words()[..] {
             [b"SELECT", number] => match self.keyspace.database_named(number) {

@@ -1,4 +1,5 @@
-//! A request of the workload `commands`: some commands, and how they are wrapped.
+//! A request of the workload `commands`: some commands, and how they are wrapped. A script is a command that has others
+//! in it, so it can stand wherever a command can.
 
 use std::fmt;
 
@@ -12,13 +13,24 @@ pub(super) const PREFIX: &str = "{c}any:";
 /// The start of its records of ONCE, which no request reads.
 const RECORD_PREFIX: &str = "{c}any-record:";
 const RECORD_MS: u64 = 2000;
-/// Returns `version`, and the replies of the commands in `ARGV`. The number of its words precedes each.
-const RUNNER: &str = "local r, i = {version}, 1 while ARGV[i] do \
-    r[#r + 1] = redis.pcall(unpack(ARGV, i + 1, i + ARGV[i])) i = i + ARGV[i] + 1 end return r";
+/// Returns `version`, and the replies of the commands in `ARGV`. Its first word names the function that calls them, and
+/// the number of its words precedes each.
+const RUNNER: &str = "local r, i = {version}, 2 while ARGV[i] do \
+    r[#r + 1] = redis[ARGV[1]](unpack(ARGV, i + 1, i + ARGV[i])) i = i + ARGV[i] + 1 end return r";
 
-/// A command's name and arguments.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Command(pub(super) Vec<Vec<u8>>);
+/// A command's name and arguments, and the script that they call.
+#[derive(Clone, Debug)]
+pub(super) struct Command(pub(super) Vec<Vec<u8>>, pub(super) Option<Script>);
+
+#[derive(Clone, Debug)]
+pub(super) struct Script {
+    pub(super) source: Source,
+    pub(super) access: Access,
+    /// Whether it fails at the first error, or catches all.
+    pub(super) throws: bool,
+    /// ATOMIC may be the first.
+    pub(super) calls: Vec<Command>,
+}
 
 #[derive(Clone, Debug)]
 pub(super) struct Request {
@@ -35,7 +47,6 @@ pub(super) enum Wrapper {
     Silent,
     /// After MULTI. Its last command ends it, and ATOMIC, ASSERT and ONCE are among the others.
     Transaction,
-    Script(Source, Access),
 }
 
 /// Where the server finds a script.
@@ -66,11 +77,11 @@ impl Request {
             Wrapper::Once(number) => {
                 vec![Command(
                     [once(number).0, self.commands[0].0.clone()].concat(),
+                    None,
                 )]
             }
             Wrapper::Silent => [after("CLIENT REPLY SKIP"), vec![Command::parse("PING")]].concat(),
             Wrapper::Transaction => after("MULTI"),
-            Wrapper::Script(source, access) => vec![self.call(source, access)],
         }
     }
 
@@ -81,23 +92,7 @@ impl Request {
         }
     }
 
-    fn call(&self, source: Source, access: Access) -> Command {
-        let (name, script) = match source {
-            Source::Text => ("EVAL", script(source, access)),
-            Source::Loaded => ("EVALSHA", sha(access).as_str().to_owned()),
-            Source::Library => ("FCALL", format!("{access:?}")),
-        };
-        let end = if access == Access::Reads { "_RO" } else { "" };
-        let words = [format!("{name}{end}"), script, "1".into(), PREFIX.into()];
-        let mut words = Vec::from(words.map(String::into_bytes));
-        for Command(command) in &self.commands {
-            words.push(command.len().to_string().into());
-            words.extend(command.iter().cloned());
-        }
-        Command(words)
-    }
-
-    /// The commands whose replies EXEC or the script returns.
+    /// The commands whose replies EXEC returns.
     pub(super) fn queued(&self) -> impl Iterator<Item = &Command> {
         let is_transaction = self.wrapper == Wrapper::Transaction;
         let all = self.commands.iter();
@@ -116,17 +111,55 @@ impl Request {
                 .flat_map(|it| &it.0)
                 .any(|it| it == key)
         };
-        keys.peek().is_none() || self.has("FT.; TS.") || keys.any(names)
+        keys.peek().is_none() || self.calls("FT.; TS.") || keys.any(names)
     }
 
     pub(super) fn has(&self, starts: &str) -> bool {
         self.commands.iter().any(|it| it.is(starts))
     }
+
+    /// The same, also in its scripts.
+    pub(super) fn calls(&self, starts: &str) -> bool {
+        leaves_of(&self.commands).any(|it| it.is(starts))
+    }
+}
+
+impl Script {
+    /// The command that calls it.
+    pub(super) fn command(self) -> Command {
+        let (name, script) = match self.source {
+            Source::Text => ("EVAL", script(self.source, self.access)),
+            Source::Loaded => ("EVALSHA", sha(self.access).as_str().to_owned()),
+            Source::Library => ("FCALL", format!("{:?}", self.access)),
+        };
+        let end = if self.access == Access::Reads {
+            "_RO"
+        } else {
+            ""
+        };
+        let words = [
+            &format!("{name}{end}"),
+            &script,
+            "1",
+            PREFIX,
+            self.function(),
+        ];
+        let mut words = Vec::from(words.map(Vec::from));
+        for Command(call, _) in &self.calls {
+            words.push(call.len().to_string().into());
+            words.extend(call.iter().cloned());
+        }
+        Command(words, Some(self))
+    }
+
+    const fn function(&self) -> &'static str {
+        if self.throws { "call" } else { "pcall" }
+    }
 }
 
 impl Command {
     pub(super) fn parse(line: &str) -> Self {
-        Self(arguments_in(line))
+        Self(arguments_in(line), None)
     }
 
     pub(super) fn words(&self) -> Vec<&[u8]> {
@@ -150,6 +183,11 @@ impl Command {
 
 impl fmt::Display for Command {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if let Some(script) = &self.1 {
+            let calls = Vec::from_iter(script.calls.iter().map(Self::to_string)).join("; ");
+            let (name, function) = (self.0[0].escape_ascii(), script.function());
+            return write!(formatter, "{name} {function}({calls})");
+        }
         let words = self
             .0
             .iter()
@@ -163,6 +201,14 @@ impl fmt::Display for Request {
         let commands = Vec::from_iter(self.commands.iter().map(Command::to_string));
         write!(formatter, "`{}` ({:?})", commands.join("; "), self.wrapper)
     }
+}
+
+/// These commands, with the calls of each script in its place.
+pub(super) fn leaves_of(commands: &[Command]) -> impl Iterator<Item = &Command> {
+    commands.iter().flat_map(|it| {
+        it.1.as_ref()
+            .map_or(std::slice::from_ref(it), |script| &script.calls)
+    })
 }
 
 /// ONCE without a command.

@@ -60,8 +60,7 @@ impl Settings {
 
 /// The values that a node of the plan may have.
 fn values_of(plan: &Plan, name: &str, default: u32) -> Vec<u32> {
-    let is_for_all = |text: &str| text.starts_with(&format!("option all {name} "));
-    let has_default = !plan.options.iter().any(|it| is_for_all(&it.text));
+    let has_default = !plan.gives_all(&format!("{name} "));
     let mut values = Vec::from_iter(
         plan.numbers_after(name)
             .chain(has_default.then_some(default)),

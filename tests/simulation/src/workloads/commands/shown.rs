@@ -47,20 +47,28 @@ const PARTS: [(Part, &str); 3] = [
 pub(super) fn of_reply(request: &Request, reply: &Reply) -> String {
     match (request.wrapper, reply) {
         (Wrapper::Plain | Wrapper::Once(_), _) => of_command(&request.commands[0], reply),
-        (_, Reply::Array(all)) => {
-            let version = matches!(request.wrapper, Wrapper::Script(..)).then_some(None);
-            let mut commands = version.into_iter().chain(request.queued().map(Some));
-            let parts = all.iter().map(|it| match commands.next().flatten() {
-                Some(command) => of_command(command, it),
-                None => whole(it),
-            });
-            format!("[{}]", Vec::from_iter(parts).join(", "))
-        }
+        (_, Reply::Array(all)) => of_each(request.queued().map(Some), all),
         _ => whole(reply),
     }
 }
 
+/// Each reply with its command, if it has one.
+fn of_each<'c>(
+    mut commands: impl Iterator<Item = Option<&'c Command>>,
+    replies: &[Reply],
+) -> String {
+    let parts = replies.iter().map(|it| match commands.next().flatten() {
+        Some(command) => of_command(command, it),
+        None => whole(it),
+    });
+    format!("[{}]", Vec::from_iter(parts).join(", "))
+}
+
 fn of_command(command: &Command, reply: &Reply) -> String {
+    if let (Some(script), Reply::Array(all)) = (&command.1, reply) {
+        // The script's version comes first.
+        return of_each([None].into_iter().chain(script.calls.iter().map(Some)), all);
+    }
     let part = PARTS.iter().find(|it| command.is(it.1)).map(|it| it.0);
     let mut found = Vec::new();
     match (part, reply) {

@@ -1,20 +1,23 @@
-//! One connection of the workload: its requests, its state, and the checks of what arrives on it.
+//! One connection of the workload: its requests, its state, and the checks of its push messages and errors.
 
 use std::collections::VecDeque;
 use std::rc::Rc;
 
 use super::cache::Cache;
-use super::writes::change_between;
-use super::{Outcome, Period, Records, Scene};
+use super::notices::Notices;
+use super::sights::Sight;
+use super::{Outcome, Period, Records, Scene, log_end};
 use crate::clients::{Console, Failure, Reply};
-use crate::hosts::group_of;
+use crate::hosts::{Group, group_of};
 use crate::machine::Machine;
-use crate::oracle::Position;
-use crate::rules::{Rule, Violation};
+use crate::oracle::{Place, Position, Touch};
+use crate::rules::Violation;
+use crate::workloads::nesting::Nesting;
 
-const LISTEN: &str = "SUBSCRIBE __redis__:invalidate";
 /// It matches all channels of the workload but the shard channels.
 pub(super) const PATTERN: &str = "news*";
+/// With shards, a shard channel that nobody publishes on. Its subscribers must be told when its slot moves.
+pub(super) const MOVING_CHANNEL: &str = "{c}moving";
 
 /// One or more commands, of which the last has the result.
 #[derive(Debug)]
@@ -24,17 +27,24 @@ pub(super) enum Request {
     /// Nothing depends on it.
     Aside,
     Subscribe(usize),
-    /// A subscriber's command that the leader answers.
-    Probe(usize),
+    /// Of [`MOVING_CHANNEL`].
+    ShardSubscribe,
+    /// A command that the leader answers, and so after all that it owes the connection.
+    Probe {
+        /// Whether the slot of [`MOVING_CHANNEL`] had left its shard by then.
+        has_channel_moved: bool,
+    },
     Publish(usize),
     /// PUBSUB NUMSUB of this channel.
     Count(&'static str),
     Write(usize),
     /// The read of a key that was just watched.
-    WatchedRead(String),
+    WatchedRead(Place),
     /// A write in a transaction that watches.
     Exec(usize, Watch),
-    CachedRead(String),
+    /// A transaction that watches, and names no key. So no redirect can answer it.
+    EmptyExec(Watch),
+    CachedRead(Place),
     /// The steps that set up the target of a REDIRECT, and then the REDIRECT.
     TargetId,
     TargetSetup(String),
@@ -46,19 +56,23 @@ pub(super) enum Request {
 /// A watched key.
 #[derive(Debug)]
 pub(super) struct Watch {
-    pub(super) key: String,
-    /// The version that was read after the WATCH.
-    pub(super) read: Position,
-    /// The end of the committed log when the WATCH was sent.
-    since: Position,
+    pub(super) place: Place,
+    /// What was read after the WATCH.
+    pub(super) sight: Option<Sight>,
+    /// The end of the committed log when the WATCH was sent, and how many leaders there had been.
+    pub(super) since: (Position, usize),
+    /// Whether its client sends EXEC after the first change, so that no later one hides that from the check.
+    pub(super) is_eager: bool,
 }
 
 #[derive(Debug)]
 pub(super) struct Pending {
     pub(super) request: Request,
     pub(super) sent_ms: u64,
-    /// The end of the committed log at that time.
-    log_end: Position,
+    /// The end of the committed log at that time, and how many leaders there had been.
+    pub(super) log_end: Position,
+    pub(super) leaders_count: usize,
+    nesting: Nesting,
     replies_count: usize,
 }
 
@@ -67,9 +81,10 @@ pub(super) struct Pending {
 pub(super) struct Connection {
     pub(super) node: u64,
     pub(super) opened_ms: u64,
+    pub(super) database: u32,
     console: Console,
     /// The target of its REDIRECT. Only one of the two has requests at a time, and they end together.
-    target: Option<Console>,
+    pub(super) target: Option<Console>,
     /// Oldest first.
     pub(super) pending: VecDeque<Pending>,
     /// Its node is gone, which a power loss does not show.
@@ -78,11 +93,14 @@ pub(super) struct Connection {
     pub(super) restarted: Vec<u64>,
     /// A part of its state could not be set up.
     pub(super) is_useless: bool,
+    pub(super) was_redirected: bool,
+    /// Whether it has sent its last probe.
+    pub(super) is_leaving: bool,
     pub(super) subscription: Option<Rc<usize>>,
     pub(super) watch: Option<Watch>,
-    /// The command that turns tracking on, if it is a cache.
-    pub(super) tracking: &'static str,
-    cache: Cache,
+    pub(super) has_moving_channel: bool,
+    pub(super) notices: Option<Notices>,
+    pub(super) cache: Cache,
 }
 
 impl Connection {
@@ -90,17 +108,25 @@ impl Connection {
         Self {
             node: machine.id,
             opened_ms,
+            database: 0,
             console: Console::open(machine),
             target: None,
             pending: VecDeque::new(),
             is_cut: false,
             restarted: Vec::new(),
             is_useless: false,
+            was_redirected: false,
+            is_leaving: false,
             subscription: None,
             watch: None,
-            tracking: "",
+            has_moving_channel: false,
+            notices: None,
             cache: Cache::default(),
         }
+    }
+
+    pub(super) const fn group(&self) -> Group {
+        group_of(self.node)
     }
 
     pub(super) fn send(
@@ -109,11 +135,28 @@ impl Connection {
         request: Request,
         commands: &[impl AsRef<str>],
     ) {
-        if let Request::CachedRead(key) = &request {
-            self.cache.awaited = Some(key.clone());
-        }
         self.console.send_more(commands);
-        self.expect(scene, request, commands.len());
+        self.expect(scene, request, Nesting::default(), commands.len());
+    }
+
+    pub(super) fn send_nested(
+        &mut self,
+        scene: Scene<'_>,
+        request: Request,
+        nesting: Nesting,
+        (key, command): (&str, &str),
+    ) {
+        let lines = nesting.lines(key, None, command);
+        self.console.send_more(&lines);
+        self.expect(scene, request, nesting, lines.len());
+    }
+
+    /// Whether a key has changed that it should act on at once.
+    pub(super) fn has_news(&self, scene: Scene<'_>) -> bool {
+        let (oracle, end) = (scene.oracle, log_end(scene));
+        let watch = self.watch.as_ref().filter(|it| it.is_eager);
+        let watched = watch.and_then(|it| it.sight.as_ref()?.first(Touch::Left, end, oracle));
+        watched.is_some() || self.cache.stale(oracle, end).is_some()
     }
 
     /// Begins to turn tracking on, with a second connection for the invalidations.
@@ -122,18 +165,26 @@ impl Connection {
         self.send_to_target(scene, Request::TargetId, "CLIENT ID");
     }
 
-    fn send_to_target(&mut self, scene: Scene<'_>, request: Request, command: &str) {
+    pub(super) fn send_to_target(&mut self, scene: Scene<'_>, request: Request, command: &str) {
         if let Some(target) = &self.target {
             target.send_more(&[command]);
-            self.expect(scene, request, 1);
+            self.expect(scene, request, Nesting::default(), 1);
         }
     }
 
-    fn expect(&mut self, scene: Scene<'_>, request: Request, replies_count: usize) {
+    fn expect(
+        &mut self,
+        scene: Scene<'_>,
+        request: Request,
+        nesting: Nesting,
+        replies_count: usize,
+    ) {
         self.pending.push_back(Pending {
             request,
             sent_ms: scene.now_ms,
             log_end: log_end(scene),
+            leaders_count: scene.oracle.leaders_count(),
+            nesting,
             replies_count,
         });
     }
@@ -162,41 +213,23 @@ impl Connection {
         scene: Scene<'_>,
         records: &mut Records,
     ) -> Result<(), Violation> {
-        if let Reply::Array(parts) = reply
-            && let [kind, .., last] = &parts[..]
-        {
-            match (kind.to_string().as_str(), self.subscription.as_deref()) {
-                ("message" | "pmessage" | "smessage", Some(by)) => {
-                    return Ok(records
-                        .messages
-                        .hear(*by, &last.to_string(), scene.now_ms)?);
-                }
-                ("message", None) if self.target.is_none() => return Ok(()), // Sentinel's.
-                ("invalidate" | "message", _) => {
-                    // In planned events, a BCAST client can rely on names alone.
-                    let needs_names = self.tracking.contains("BCAST")
-                        && matches!(scene.period, Period::Planned { .. });
-                    if !needs_names || matches!(last, Reply::Array(_)) {
-                        self.cache.invalidate(last);
-                    }
-                    return Ok(());
-                }
-                ("tracking-redir-broken", _) if self.may_lose_target(scene) => {
-                    (self.is_useless, self.cache) = (true, Cache::default());
-                    return Ok(());
-                }
-                ("tracking-redir-broken", _) => return Err(format!("gets {reply}").into()),
-                _ => {}
-            }
+        if self.takes_push(reply, scene, records)? {
+            return Ok(());
         }
         let Some(mut pending) = self.pending.pop_front() else {
             return Err(format!("gets {reply} for no command").into());
         };
-        if matches!(reply, Reply::Error(_)) && !self.may_fail(&pending, reply, scene) {
+        pending.replies_count -= 1;
+        let reply = &pending.nesting.result(reply);
+        let (is_error, is_doom) = (
+            matches!(reply, Reply::Error(_)),
+            pending.nesting.is_doom(reply),
+        );
+        if is_error && !is_doom && !self.may_fail(&pending, reply, scene) {
             let period = scene.period;
             return Err(format!("gets {reply}; in {period:?}: {pending:?}").into());
         }
-        pending.replies_count -= 1;
+        self.was_redirected |= reply.code() == "MOVED";
         if pending.replies_count > 0 {
             self.pending.push_front(pending);
             return Ok(());
@@ -206,27 +239,75 @@ impl Connection {
             (_, _, Reply::Error(_)) | (None, Request::Exec(..), Reply::Value(None)) => {
                 Outcome::NotRun
             }
+            _ if pending.nesting.is_doomed() => {
+                return Err(format!("gets {reply} in spite of a failure; {pending:?}").into());
+            }
             _ => Outcome::Done,
         };
         note_outcome(&pending.request, outcome, scene.now_ms, records);
         if let Request::Write(number) | Request::Exec(number, _) = pending.request {
             records.writes.check(number, scene.oracle)?;
         }
-        if !matches!(reply, Reply::Error(_)) {
+        if !is_error {
             records.results_count += 1;
             return self.on_result(pending, reply, scene, records);
         }
-        self.is_useless |= scene.is_sharded || reply.failure().is_none();
-        self.is_useless |= matches!(
-            pending.request,
+        self.is_useless |= match pending.request {
             Request::Setup
-                | Request::Subscribe(_)
-                | Request::WatchedRead(_)
-                | Request::TargetId
-                | Request::TargetSetup(_)
-                | Request::Redirect
-        );
+            | Request::Subscribe(_)
+            | Request::WatchedRead(_)
+            | Request::TargetId
+            | Request::TargetSetup(_)
+            | Request::Redirect => true,
+            Request::ShardSubscribe => false,
+            _ => !is_doom && (scene.is_sharded || reply.failure().is_none()),
+        };
         Ok(())
+    }
+
+    /// Judges a push message. Returns whether it is one.
+    fn takes_push(
+        &mut self,
+        reply: &Reply,
+        scene: Scene<'_>,
+        records: &mut Records,
+    ) -> Result<bool, Violation> {
+        let Reply::Array(parts) = reply else {
+            return Ok(false);
+        };
+        let [kind, .., last] = &parts[..] else {
+            return Ok(false);
+        };
+        match (kind.to_string().as_str(), self.subscription.as_deref()) {
+            ("message" | "pmessage" | "smessage", Some(by)) => {
+                records
+                    .messages
+                    .hear(*by, &last.to_string(), scene.now_ms)?;
+            }
+            ("pmessage", None) if let Some(notices) = &mut self.notices => {
+                notices.hear(&parts[2].to_string(), &last.to_string(), scene)?;
+            }
+            ("sunsubscribe", _) => {
+                self.has_moving_channel = false;
+                records.reach("shard-channel-ended");
+            }
+            ("message", None) if self.target.is_none() => {} // Sentinel's.
+            ("invalidate" | "message", _) => {
+                // In planned events, a BCAST client can rely on names alone, unless its database is flushed.
+                let needs_names = self.cache.is_broadcast()
+                    && self.database == 0
+                    && matches!(scene.period, Period::Planned { .. });
+                if !needs_names || matches!(last, Reply::Array(_)) {
+                    self.cache.invalidate(last);
+                }
+            }
+            ("tracking-redir-broken", _) if self.may_lose_target(scene) => {
+                (self.is_useless, self.cache) = (true, Cache::default());
+            }
+            ("tracking-redir-broken", _) => return Err(format!("gets {reply}").into()),
+            _ => return Ok(false),
+        }
+        Ok(true)
     }
 
     fn may_lose_target(&self, scene: Scene<'_>) -> bool {
@@ -249,101 +330,6 @@ impl Connection {
             _ => true,
         }
     }
-
-    fn on_result(
-        &mut self,
-        pending: Pending,
-        reply: &Reply,
-        scene: Scene<'_>,
-        records: &mut Records,
-    ) -> Result<(), Violation> {
-        let subscriptions = &mut records.messages.subscriptions;
-        match pending.request {
-            Request::Subscribe(number) => subscriptions[number].confirmed_ms = Some(scene.now_ms),
-            Request::Probe(number) => subscriptions[number].probed_ms = pending.sent_ms,
-            Request::Count(channel) => {
-                let count = reply.field(channel);
-                self.check_count(count, &[channel], pending.sent_ms, scene, records)?;
-            }
-            Request::Publish(number) => {
-                let count = match reply {
-                    Reply::Array(of_transaction) => of_transaction.first(),
-                    count => Some(count),
-                };
-                let channel = records.messages.channel_of(number);
-                let names = Vec::from_iter(
-                    [channel]
-                        .into_iter()
-                        .chain(matches_pattern(channel).then_some(PATTERN)),
-                );
-                self.check_count(count, &names, pending.sent_ms, scene, records)?;
-            }
-            Request::WatchedRead(key) => {
-                let (read, since) = (version_of(reply, scene)?, pending.log_end);
-                self.watch = Some(Watch { key, read, since });
-            }
-            Request::Exec(_, Watch { key, since, .. })
-                if *reply == Reply::Value(None)
-                    && matches!(scene.period, Period::Planned { .. })
-                    && !scene
-                        .leader_of(key.as_bytes())
-                        .is_some_and(|it| self.restarted.contains(&it))
-                    && change_between(scene.oracle, &key, since, log_end(scene)).is_none() =>
-            {
-                return Err(format!("gets nil from EXEC for the untouched key {key}").into());
-            }
-            Request::CachedRead(key) => {
-                // The leader has made those changes before this read, so their invalidations precede it.
-                if self.target.is_none() {
-                    self.cache.check(scene.oracle, pending.log_end)?;
-                }
-                if self.target.is_none() || self.cache.awaited.take().is_some() {
-                    self.cache.insert(key, version_of(reply, scene)?);
-                }
-                self.send_to_target(scene, Request::TargetProbe(pending.log_end), LISTEN);
-            }
-            Request::TargetProbe(end) => self.cache.check(scene.oracle, end)?,
-            Request::TargetId => {
-                self.send_to_target(scene, Request::TargetSetup(reply.to_string()), LISTEN);
-            }
-            Request::TargetSetup(id) => {
-                self.send(scene, Request::Setup, &["HELLO 3"]);
-                let commands = [format!("{} REDIRECT {id}", self.tracking)];
-                self.send(scene, Request::Redirect, &commands);
-            }
-            _ => {}
-        }
-        Ok(())
-    }
-
-    /// In planned events, a count includes each subscriber of these names that stays connected.
-    fn check_count(
-        &self,
-        count: Option<&Reply>,
-        names: &[&str],
-        sent_ms: u64,
-        scene: Scene<'_>,
-        records: &Records,
-    ) -> Result<(), Violation> {
-        let Period::Planned { stopping } = scene.period else {
-            return Ok(());
-        };
-        let counted = records
-            .messages
-            .subscribers(sent_ms)
-            .filter(|(node, name)| {
-                names.contains(name)
-                    && Some(*node) != stopping
-                    && group_of(*node) == group_of(self.node)
-            });
-        let least = counted.count() as i64;
-        match count {
-            Some(Reply::Number(count)) if *count >= least => Ok(()),
-            _ => Err(Rule::SubscriberCount.broken(format!(
-                "counts {count:?} of {least} subscribers of {names:?}"
-            ))),
-        }
-    }
 }
 
 fn note_outcome(request: &Request, outcome: Outcome, now_ms: u64, records: &mut Records) {
@@ -354,21 +340,6 @@ fn note_outcome(request: &Request, outcome: Outcome, now_ms: u64, records: &mut 
         }
         _ => {}
     }
-}
-
-/// A position after all committed effects, and before all others.
-const fn log_end(scene: Scene<'_>) -> Position {
-    (scene.oracle.entries_count() as u64, 0)
-}
-
-/// Where the log has the value that a GET has returned.
-fn version_of(reply: &Reply, scene: Scene<'_>) -> Result<Position, String> {
-    let version = match reply {
-        Reply::Value(None) => Some((0, 0)),
-        Reply::Value(Some(value)) => scene.oracle.made(value).first().copied(),
-        _ => None,
-    };
-    version.ok_or_else(|| format!("reads {reply}, which is not committed"))
 }
 
 pub(super) fn matches_pattern(channel: &str) -> bool {

@@ -3,14 +3,19 @@
 //! A message is *known* once its PUBLISH is acknowledged or anyone has heard it. A subscriber is owed
 //! each known message that was sent after its subscription was confirmed: once, and before any message
 //! that follows it in its pipeline or was sent after it was known. One that is closed may miss the last.
-//! The messages of each shard are judged apart.
+//! The messages of each shard are judged apart, and those of another shard only if no fault was near.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::RangeInclusive;
 use std::rc::{Rc, Weak};
 
 use super::Outcome;
 use crate::hosts::{Group, group_of};
+use crate::oracle::{Excuse, Excuses};
 use crate::rules::{Rule, Violation};
+
+/// Without faults, a known message has reached the other shards after this time.
+const RELAY_MS_MAX: u64 = 2000;
 
 /// One PUBLISH. Its payload is its number.
 #[derive(Debug)]
@@ -26,13 +31,15 @@ struct Message {
 /// The subscription of one connection.
 #[derive(Debug)]
 pub(super) struct Subscription {
-    node: u64,
+    pub(super) node: u64,
     /// A channel, or the start of a channel and `*`.
-    name: &'static str,
+    pub(super) name: &'static str,
     asked_ms: u64,
     pub(super) confirmed_ms: Option<u64>,
     /// The leader has answered a command of the connection that was sent at this time.
     pub(super) probed_ms: u64,
+    /// From the sending to the reply of that command, or else of the subscription.
+    pub(super) served_ms: RangeInclusive<u64>,
     heard: Vec<usize>,
     /// Its number, which its connection owns while that is open.
     number: Weak<usize>,
@@ -72,6 +79,7 @@ impl Messages {
             asked_ms,
             confirmed_ms: None,
             probed_ms: 0,
+            served_ms: 0..=0,
             heard: Vec::new(),
             number: Rc::downgrade(&number),
         });
@@ -102,17 +110,7 @@ impl Messages {
         self.sent[number].channel
     }
 
-    /// The node and the name of each open subscription that was confirmed by this time.
-    pub(super) fn subscribers(&self, by_ms: u64) -> impl Iterator<Item = (u64, &'static str)> {
-        let open = self
-            .subscriptions
-            .iter()
-            .filter(|it| it.number.strong_count() > 0);
-        open.filter(move |it| it.confirmed_ms.is_some_and(|ms| ms <= by_ms))
-            .map(|it| (it.node, it.name))
-    }
-
-    pub(super) fn audit(&self) -> Result<(), Violation> {
+    pub(super) fn audit(&self, excuses: &Excuses) -> Result<(), Violation> {
         Rule::RepeatedMessages.forbid(
             self.subscriptions
                 .iter()
@@ -124,7 +122,7 @@ impl Messages {
             .iter()
             .flat_map(|it| origins.iter().map(move |origin| (it, *origin)));
         let found = pairs.filter_map(|(subscription, origin)| {
-            let (what, number) = self.fault(subscription, origin)?;
+            let (what, number) = self.fault(subscription, origin, excuses)?;
             let (node, since_ms, message) = (
                 subscription.node,
                 subscription.confirmed_ms,
@@ -163,7 +161,12 @@ impl Messages {
     }
 
     /// How a subscription differs from one at a single server, and the message of `origin` that shows it.
-    fn fault(&self, subscription: &Subscription, origin: Group) -> Option<(&'static str, usize)> {
+    fn fault(
+        &self,
+        subscription: &Subscription,
+        origin: Group,
+        excuses: &Excuses,
+    ) -> Option<(&'static str, usize)> {
         let is_judged = |number: &usize| self.sent[*number].publisher.1 == origin;
         let mut places = BTreeMap::new();
         // For each place: the newest message that was heard before it.
@@ -186,6 +189,10 @@ impl Messages {
         (0..self.sent.len()).filter(is_judged).find_map(|number| {
             let message = &self.sent[number];
             let (known_ms, place) = (message.known_ms?, places.get(&number).copied());
+            let relayed = message.sent_ms..=known_ms + RELAY_MS_MAX;
+            if origin != group_of(subscription.node) && excuses.has(Excuse::BrokenRelay, relayed) {
+                return None;
+            }
             let end = place.unwrap_or(places.len());
             let is_heard_earlier = |it: usize| places.get(&it).is_some_and(|at| *at < end);
             let is_overtaken = newest[end].is_some_and(|it| known_ms <= self.sent[it].sent_ms)
@@ -209,6 +216,10 @@ impl Messages {
 }
 
 impl Subscription {
+    pub(super) fn is_open(&self) -> bool {
+        self.number.strong_count() > 0
+    }
+
     fn wants(&self, message: &Message) -> bool {
         message.channel.starts_with(self.name.trim_end_matches('*'))
     }
@@ -232,10 +243,12 @@ mod tests {
                 asked_ms: 0,
                 confirmed_ms: Some(10),
                 probed_ms,
+                served_ms: 0..=0,
                 heard: heard.to_vec(),
                 number: Weak::new(),
             },
             0,
+            &Excuses::default(),
         )
     }
 

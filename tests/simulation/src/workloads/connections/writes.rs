@@ -2,7 +2,8 @@
 //! of its own, so the log shows whether and where it ran.
 
 use super::Outcome;
-use crate::oracle::{Oracle, Position};
+use super::sights::Sight;
+use crate::oracle::{Oracle, Position, Touch};
 use crate::rules::{Rule, Violation};
 
 /// One attempt to write.
@@ -11,8 +12,8 @@ pub(super) struct Write {
     pub(super) client: usize,
     pub(super) node: u64,
     pub(super) sent_ms: u64,
-    /// The key that its transaction watches, and the version that the client has read.
-    pub(super) watched: Option<(String, Position)>,
+    /// The key that its transaction watches.
+    pub(super) watched: Option<Sight>,
     pub(super) outcome: Outcome,
     /// Its client left for a new leader that its node had not heard of.
     pub(super) is_abandoned: bool,
@@ -62,9 +63,10 @@ impl Writes {
     /// Why a write should not have run as late as `at`.
     fn disorder(&self, number: usize, at: Position, oracle: &Oracle) -> Option<String> {
         let write = &self.0[number];
-        if let Some((key, read)) = &write.watched
-            && let Some(change) = change_between(oracle, key, *read, at)
+        if let Some(sight) = &write.watched
+            && let Some(change) = sight.first(Touch::Left, at, oracle)
         {
+            let key = &sight.place.key;
             return Some(format!(
                 "ran at {at:?}, after its watched key {key} had changed at {change:?}"
             ));
@@ -82,16 +84,4 @@ impl Writes {
 
 fn runs(number: usize, oracle: &Oracle) -> &[Position] {
     oracle.made(Writes::value_of(number).as_bytes())
-}
-
-/// The first change of a key strictly between two positions.
-pub(super) fn change_between(
-    oracle: &Oracle,
-    key: &str,
-    after: Position,
-    before: Position,
-) -> Option<Position> {
-    let versions = oracle.versions(key.as_bytes());
-    let next = versions.get(versions.partition_point(|it| *it <= after))?;
-    (*next < before).then_some(*next)
 }

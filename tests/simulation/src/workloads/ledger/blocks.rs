@@ -5,7 +5,7 @@
 
 use super::books::Sending;
 use super::calls::{Call, Payment, Setting};
-use super::{Ledger, SPELLINGS_COUNT, Wrapping};
+use super::{Ledger, SPELLINGS_COUNT, draw_companion};
 use crate::chance::Chance;
 use crate::clients::{Console, Reply};
 use crate::machine::Machines;
@@ -13,10 +13,10 @@ use crate::oracle::{Excuse, LEDGER};
 use crate::rules::{Rule, Violation};
 use crate::trace::Trace;
 use crate::workloads::Scene;
+use crate::workloads::nesting::{Layer, Nesting, once_line};
 
 /// How often a call is sent again by itself after a rollback.
 const RESEND_PERCENT: u64 = 40;
-const WRITE: &str = "SET {c}order paid";
 /// The errors that a call may get from the state which the calls before it have left.
 const CAUSES: [&str; 7] = [
     "ERR",
@@ -34,6 +34,7 @@ pub(super) struct Block {
     pub(super) sendings: Vec<Sending>,
     pub(super) node: u64,
     frame: Frame,
+    has_once: bool,
     steps: Vec<Step>,
     text: String,
     sent_ms: u64,
@@ -104,15 +105,24 @@ impl Ledger {
             self.books.doubt(call);
             sendings.push(self.books.sending(call, is_current));
         }
+        let once = self
+            .chance
+            .percent(25)
+            .then(|| once_line(LEDGER, self.chance.number()));
+        let (has_once, companion) = (once.is_some(), draw_companion(&mut self.chance));
         let (lines, gives_up_ms) = (
-            frame.lines(&steps, &commands),
+            frame.lines(&steps, &commands, (once, &companion)),
             scene.now_ms + self.draw_patience_ms(),
         );
         self.blocks.push(Block {
-            text: format!("`{}` ({frame:?} {steps:?})", commands.join("; ")),
+            text: format!(
+                "`{}` ({frame:?} {steps:?}, ONCE {has_once})",
+                commands.join("; ")
+            ),
             sendings,
             node,
             frame,
+            has_once,
             steps,
             sent_ms: scene.now_ms,
             console: Console::send_all(machine, &lines, gives_up_ms),
@@ -197,14 +207,19 @@ impl Ledger {
                 self.follow_up(sending.call, scene.now_ms);
             }
         }
-        let wrapping = match block.has_script() {
-            true => Wrapping::Script,
-            false => Wrapping::Multi,
+        let nesting = Nesting {
+            once: None,
+            transaction: Layer::Plain,
+            script: if block.has_script() {
+                Layer::Plain
+            } else {
+                Layer::Absent
+            },
         };
         for (&sending, outcome) in outcomes {
             match outcome {
                 Outcome::Answered(error) | Outcome::Failed(error) if super::is_fault(&error) => {
-                    self.explain(&error, (sending, wrapping), block.sent_ms, scene)?;
+                    self.explain(&error, (sending, nesting), block.sent_ms, scene)?;
                     self.send_later(sending.call, scene.now_ms);
                 }
                 Outcome::Failed(error) if error.code() != "REFUSED" => {
@@ -287,8 +302,13 @@ impl Block {
 
     /// One for each call.
     fn outcomes(&self, reply: &Reply) -> Result<Vec<Outcome>, String> {
-        let first = usize::from(matches!(self.frame, Frame::Atomic | Frame::AfterWrite));
+        let first = usize::from(matches!(self.frame, Frame::Atomic | Frame::AfterWrite))
+            + usize::from(self.has_once);
+        let writes = |it: &Step| matches!(it, Step::Script(Script::Writes, _));
         let outcomes = match (reply, reply.rollback()) {
+            (_, Some(_)) if self.frame == Frame::Multi && !self.steps.iter().any(writes) => {
+                return Err("nothing asks for a rollback".to_owned());
+            }
             (_, Some((position, cause))) => {
                 self.rolled_back(position.wrapping_sub(first + 1), &cause)
             }
@@ -340,20 +360,26 @@ impl Block {
 }
 
 impl Frame {
-    fn lines(self, steps: &[Step], mut commands: &[String]) -> Vec<String> {
+    fn lines(
+        self,
+        steps: &[Step],
+        mut commands: &[String],
+        (once, write): (Option<String>, &str),
+    ) -> Vec<String> {
         let line = |step: &Step| {
             let own = commands.split_off(..step.calls_count());
             step.line(own.expect("the steps have all calls"))
         };
         let steps = Vec::from_iter(steps.iter().map(line)).join(";");
-        let lines = match self {
-            Self::Bare => steps,
-            Self::Multi => format!("MULTI;{steps};EXEC"),
-            Self::Atomic => format!("MULTI;ATOMIC;{steps};EXEC"),
-            Self::AfterWrite => format!("MULTI;{WRITE};{steps};EXEC"),
-            Self::BeforeWrite => format!("MULTI;{steps};{WRITE};EXEC"),
-            Self::Doomed => format!("MULTI;{steps};ASSERT {LEDGER} EXISTS EQ 2;EXEC"),
+        let queued = match self {
+            Self::Bare => return vec![format!("{} {steps}", once.unwrap_or_default())],
+            Self::Multi => steps,
+            Self::Atomic => format!("ATOMIC;{steps}"),
+            Self::AfterWrite => format!("{write};{steps}"),
+            Self::BeforeWrite => format!("{steps};{write}"),
+            Self::Doomed => format!("{steps};ASSERT {LEDGER} EXISTS EQ 2"),
         };
+        let lines = format!("MULTI;{}{queued};EXEC", once.map_or_default(|it| it + ";"));
         lines.split(';').map(str::to_owned).collect()
     }
 }

@@ -259,6 +259,8 @@ impl Books {
             (Call::Misuse(it), "") if self.may_have_volumes && MISUSES[it].starts_with("XTRIM") => {
                 *reply == Reply::Number(0)
             }
+            // The ledger may not exist yet.
+            (Call::Misuse(_), "") if position == 0 && *reply == Reply::Number(0) => true,
             (Call::Misuse(_), _) => {
                 let is_refused = reply.to_string().contains("would change the ledger");
                 return require(is_refused, "only ledger commands may change it");
