@@ -16,7 +16,6 @@ use serde::{Deserialize, Serialize};
 
 pub(crate) use self::decision::Group;
 use self::decision::{Decision, Facts, Logged, OptionState, decide};
-use super::edits::Changes;
 use super::permissions::Permissions;
 use super::rule::{PasswordHash, digest_of};
 use super::{DEFAULT_USER, notes};
@@ -179,20 +178,10 @@ impl SharedPassword {
         self.decide(store, option) == Decision::Loan
     }
 
-    /// Adds what the log of a single node lacks of its `requirepass`.
-    pub(crate) fn add_changes(
-        &self,
-        store: &UserStore,
-        option: Option<PasswordHash>,
-        changes: &mut Changes,
-    ) {
-        if let Decision::LogOption | Decision::LogRemoval = self.decide(store, option) {
-            let rules = option.map(rules_for);
-            changes
-                .digests
-                .extend(self.notes_for(store, rules.as_deref()));
-            changes.users.push((DEFAULT_USER.to_vec(), rules));
-        }
+    /// Whether the log of a single node has yet to follow its `requirepass`.
+    pub(crate) fn is_due(&self, store: &UserStore, option: Option<PasswordHash>) -> bool {
+        let decision = self.decide(store, option);
+        matches!(decision, Decision::LogOption | Decision::LogRemoval)
     }
 
     /// The notes with which `requirepass` gives the default user these rules.

@@ -233,7 +233,12 @@ fn own_changes(core: &mut Core) -> Changes {
         &core.clients.users().shared_password,
         &core.group.keyspace().users,
     );
-    shared.add_changes(store, option_of(&core.config), &mut changes);
+    if shared.is_due(store, option_of(&core.config)) {
+        let rules = option_of(&core.config).map(rules_for);
+        let notes = shared.notes_for(store, rules.as_deref());
+        changes.digests.extend(notes);
+        changes.users.push((DEFAULT_USER.to_vec(), rules));
+    }
     changes
 }
 

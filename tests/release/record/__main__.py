@@ -151,7 +151,7 @@ def record_repairs(arguments, scratch):
     snapshot, log = (leaders / "dump.rdb").read_bytes(), b"".join(it.read_bytes() for it in leaders.glob("wal/*.seg"))
     assert all(field in snapshot for field in (b"hf-repair", b"hf-index-build", b"hf-acl-seeded"))
     assert all(word in log for word in (b"HOLDFAST.REPAIR", b"PENDING", b"ACCEPTED", b"FAILED", b"REVERTED"))
-    assert (leaders / "configured-users").exists()
+    assert b"hf-configured" in snapshot
     for directory in directories:
         pack(directory, folder / directory.name)
     write_lines(folder / "node.conf", [repairs.USER_LINE])

@@ -17,17 +17,17 @@ fn store_with(rules: Option<&[u8]>) -> UserStore {
 
 /// Starts a single node with this option, and logs what it lacks.
 fn start_single(store: &mut UserStore, log_id: u8, word: Option<&str>) -> Vec<PasswordHash> {
-    let (option, mut changes) = (word.map(hash), Changes::default());
+    let option = word.map(hash);
     let shared = SharedPassword::new(Group::Single, [log_id; 16], option);
-    shared.add_changes(store, option, &mut changes);
-    for (name, rules) in &changes.users {
-        match rules {
-            Some(rules) => _ = store.set(name, rules),
-            None => store.apply_effect(&[b"ACL", b"DELUSER", name]),
+    if shared.is_due(store, option) {
+        let rules = option.map(rules_for);
+        for note in shared.notes_for(store, rules.as_deref()) {
+            store.note_seeded(note.as_bytes());
         }
-    }
-    for note in &changes.digests {
-        store.note_seeded(note.as_bytes());
+        match rules {
+            Some(rules) => _ = store.set(DEFAULT_USER, &rules),
+            None => store.apply_effect(&[b"ACL", b"DELUSER", DEFAULT_USER]),
+        }
     }
     passwords_in(&shared.default_rules(store, option)).collect()
 }
