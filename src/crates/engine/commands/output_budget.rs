@@ -155,7 +155,7 @@ mod tests {
             "SET w_1 V",
             "RPUSH l 1 1 1",
             "RPUSH wide V V V",
-            "JSON.SET j $ {\"V\":1}",
+            "JSON.SET j $ '{\"V\":1}'",
             "XADD x 1 f V",
             "XGROUP CREATE x g 0",
             "XREADGROUP GROUP g c STREAMS x >",
