@@ -73,6 +73,10 @@ fn find(command: &[impl AsRef<[u8]>]) -> Option<(usize, Unit)> {
         Some((command.len() - 1, Unit::Seconds))
     } else if is_one_of(&["blmpop", "bzmpop"]) {
         Some((1, Unit::Seconds))
+    } else if is_one_of(&["bzmove"]) {
+        Some((4, Unit::Seconds))
+    } else if is_one_of(&["blmovem"]) {
+        Some((5, Unit::Seconds))
     } else if is_one_of(&["xread", "xreadgroup"]) {
         Some((block_option_of(command)?, Unit::Milliseconds))
     } else if is_one_of(&["once"]) {
@@ -96,7 +100,7 @@ fn block_option_of(command: &[impl AsRef<[u8]>]) -> Option<usize> {
                 2
             }
             b"group" => 3,
-            b"count" | b"claim" => 2,
+            b"count" | b"maxcount" | b"maxsize" | b"claim" => 2,
             b"noack" => 1,
             _ => return found,
         };
@@ -119,6 +123,15 @@ mod tests {
             ("BLPOP a b 5", "BLPOP a b 4.750"),
             ("BLPOP a 0.1", "BLPOP a 0.001"),
             ("blmpop 5 1 a LEFT", "blmpop 4.750 1 a LEFT"),
+            ("BZMOVE a b MIN 5 COUNT 2", "BZMOVE a b MIN 4.750 COUNT 2"),
+            (
+                "BLMOVEM a b LEFT LEFT 5 COUNT 2 OBO",
+                "BLMOVEM a b LEFT LEFT 4.750 COUNT 2 OBO",
+            ),
+            (
+                "XREAD MAXSIZE 9 BLOCK 500 STREAMS s 0",
+                "XREAD MAXSIZE 9 BLOCK 250 STREAMS s 0",
+            ),
             ("ONCE k 9 BRPOP a 1", "ONCE k 9 BRPOP a 0.750"),
             (
                 "XREAD COUNT 1 BLOCK 500 STREAMS block 0",

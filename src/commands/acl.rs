@@ -158,6 +158,7 @@ fn set_user(
             })?;
     }
     let rules = permissions.text();
+    users::check_format_level(core, &rules)?;
     users::change(core, name, Some(&rules))?;
     users::refresh_users(core, Some(session));
     session.out.reply.ok();
@@ -203,6 +204,9 @@ fn load(core: &mut Core, session: &mut Session, _args: &mut Args<'_>) -> Result<
         .map_err(|error| failed(configured::unreadable(&path, &error)))?;
     let (registry, channels) = (core.execution.registry(), core.config.acl.channel_default);
     let definitions = configured::parse_file(&path, &text, registry, channels).map_err(failed)?;
+    for definition in &definitions {
+        users::check_format_level(core, &definition.rules)?;
+    }
     edits::load(core, ConfiguredUsers::of_file(&text, definitions))?;
     users::refresh_users(core, Some(session));
     session.out.reply.ok();

@@ -24,6 +24,7 @@ pub(crate) const fn file_version(target: ExportTarget) -> FileVersion {
         }
         ExportTarget::Redis8_8 => FileVersion::Redis(14),
         ExportTarget::Valkey9 => FileVersion::Valkey(80),
+        ExportTarget::Redis8_12 => FileVersion::Redis(17),
     }
 }
 
@@ -38,14 +39,14 @@ pub(crate) const fn stream_layout_max(target: ExportTarget) -> StreamLayout {
 
 /// Whether the target can store this kind of data.
 pub(crate) const fn keeps(target: ExportTarget, beyond: Beyond) -> bool {
-    use ExportTarget::{Redis7_0, Redis7_4, Redis8, Redis8_8, Stack, Valkey9};
+    use ExportTarget::{Redis7_0, Redis7_4, Redis8, Redis8_8, Redis8_12, Stack, Valkey9};
     match (target, beyond) {
-        (Redis8_8, _) => true,
-        (_, Beyond::StreamState) => false,
+        (Redis8_12, _) | (Redis8_8, Beyond::StreamState) => true,
+        (_, Beyond::StreamState | Beyond::MemberDeadlines | Beyond::Blessing) => false,
         (Redis7_0, _) | (Redis7_4 | Valkey9, Beyond::Bloom | Beyond::TimeSeries | Beyond::Json) => {
             false
         }
-        (Redis7_4 | Valkey9, Beyond::FieldDeadlines) | (Redis8 | Stack, _) => true,
+        (Redis7_4 | Valkey9, Beyond::FieldDeadlines) | (Redis8 | Redis8_8 | Stack, _) => true,
     }
 }
 
@@ -156,6 +157,8 @@ impl Losses {
 const fn name_of(beyond: Beyond) -> &'static str {
     match beyond {
         Beyond::FieldDeadlines => "deadlines of hash fields",
+        Beyond::MemberDeadlines => "deadlines of set members",
+        Beyond::Blessing => "BLESS flags",
         Beyond::StreamState => "XNACK and IDMP state of streams",
         Beyond::Bloom => "Bloom filters",
         Beyond::TimeSeries => "time series",

@@ -35,9 +35,7 @@ use holdfast_engine::saved::{self, KeyPrefix, ValueBuilder};
 use holdfast_engine::value::Value;
 use holdfast_engine::values::encodings::Encodings;
 use holdfast_formats::FormatError;
-use holdfast_formats::rdb::{
-    Compression, Content, KeyAttributes, KeyRecord, RdbReader, RdbWriter, Record,
-};
+use holdfast_formats::rdb::{Compression, Content, KeyRecord, RdbReader, RdbWriter, Record};
 use holdfast_metadata::{IMAGE_FIELD, InvalidField};
 use holdfast_raft::SnapshotFiles;
 use thiserror::Error;
@@ -201,22 +199,14 @@ fn write_database<W: Write>(
     writer.resize_db(keyspace.len(database) as u64, expiring)?;
     for entry in keyspace.iter(database) {
         saved::write_key_prefix(entry.value(), writer)?;
-        let value = writer.key(entry.key(), attributes(keyspace, entry))?;
+        let attributes = keyspace
+            .access
+            .usage(entry)
+            .attributes(entry.expires_at_ms());
+        let value = writer.key(entry.key(), attributes)?;
         saved::write_stock_value(entry.value(), value)?;
     }
     Ok(())
-}
-
-/// A key's expiry time and access data. As in Redis, access data is written only if the eviction
-/// policy uses it.
-fn attributes(keyspace: &Keyspace, entry: &Entry) -> KeyAttributes {
-    let usage = keyspace.access.usage(entry);
-    KeyAttributes {
-        expires_at_ms: entry.expires_at_ms(),
-        idle_seconds: usage.idle_seconds.map(u64::from),
-        frequency: usage.frequency,
-        is_blessed: false,
-    }
 }
 
 /// Reads an RDB image into a replacement keyspace. Expired keys are kept, because only log entries
@@ -287,7 +277,7 @@ fn decode_key(
         &record.key,
         value,
         record.expires_at_ms,
-        access,
+        access | if record.is_blessed { Entry::BLESSED } else { 0 },
     ))
 }
 

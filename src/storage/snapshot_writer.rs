@@ -18,7 +18,7 @@ use holdfast_engine::digest::streamed::Digests;
 use holdfast_engine::keyspace::DatabaseIndex;
 use holdfast_engine::saved::Beyond;
 use holdfast_engine::values::encodings::Encodings;
-use holdfast_formats::rdb::{Compression, KeyAttributes, RdbWriter};
+use holdfast_formats::rdb::{Compression, RdbWriter};
 use holdfast_ledger::Unwritten;
 use holdfast_wal::{durable, uncached};
 use thiserror::Error;
@@ -380,14 +380,9 @@ impl<'j> Encoder<'j> {
     }
 
     fn key(&mut self, key: CapturedKey<'_>) -> io::Result<()> {
-        self.begin_key(key.database(), key.key(), key.beyond_stock())?;
-        let usage = key.usage();
-        let attributes = KeyAttributes {
-            expires_at_ms: key.expires_at_ms(),
-            idle_seconds: usage.idle_seconds.map(u64::from),
-            frequency: usage.frequency,
-            is_blessed: false,
-        };
+        let (beyond, usage) = (key.beyond_stock(), key.usage());
+        self.begin_key(key.database(), key.key(), beyond, usage.is_blessed)?;
+        let attributes = usage.attributes(key.expires_at_ms());
         key.write_before(&mut self.writer)?;
         key.write(self.writer.key(key.key(), attributes)?)?;
         self.digests = self.digests.plus(key.digests());
@@ -396,7 +391,12 @@ impl<'j> Encoder<'j> {
 
     /// Writes the key that starts with `first`, and whose other pieces are the next messages.
     fn large_key(&mut self, first: Piece, messages: &Receiver<Message>) -> io::Result<()> {
-        self.begin_key(first.database(), first.key(), first.beyond_stock())?;
+        self.begin_key(
+            first.database(),
+            first.key(),
+            first.beyond_stock(),
+            first.is_blessed(),
+        )?;
         let progress = &self.job.progress;
         let mut held_bytes = first.bytes();
         let digests = first.write_key(&mut self.writer, &mut || {
@@ -424,13 +424,17 @@ impl<'j> Encoder<'j> {
         database: DatabaseIndex,
         name: &[u8],
         beyond: Option<Beyond>,
+        is_blessed: bool,
     ) -> io::Result<()> {
         let before = self.database.unwrap_or(0);
         self.writer.mark_block_if_due(before.into())?;
         if self.database != Some(database.0) {
             self.select(database.0)?;
         }
-        if let Some(beyond) = beyond {
+        for beyond in beyond
+            .into_iter()
+            .chain(is_blessed.then_some(Beyond::Blessing))
+        {
             self.losses.add(beyond, name);
         }
         self.keys_count += 1;

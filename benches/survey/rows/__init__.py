@@ -14,6 +14,7 @@ from . import (
     keyspace,
     ledger,
     modules,
+    newer,
     replication,
     scripts,
     shards,
@@ -24,7 +25,7 @@ from . import (
 
 _SUBJECTS = (
     *(everyday, strings, collections, streams, keyspace, transactions, scripts, clients, connections),
-    *(files, replication, shards, modules, ledger, backups),
+    *(files, replication, shards, modules, newer, ledger, backups),
 )
 
 

@@ -44,8 +44,8 @@ pub(super) fn in_wall_time(
 fn position_of_time(effect: &[&[u8]]) -> Option<usize> {
     match effect {
         [b"SET", _, _, b"PXAT", _] => Some(4),
-        [b"HSETEX", _, b"PXAT", _, ..] => Some(3),
-        [b"PEXPIREAT" | b"HPEXPIREAT", _, _, ..] => Some(2),
+        [b"HSETEX" | b"SADDEX", _, b"PXAT", _, ..] => Some(3),
+        [b"PEXPIREAT" | b"HPEXPIREAT" | b"SPEXPIREAT", _, _, ..] => Some(2),
         [b"XCLAIM", _, _, _, _, _, b"TIME", _, ..] => Some(7),
         [name, _, _, ..] if is_restore(name) => Some(2),
         _ => None,

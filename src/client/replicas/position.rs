@@ -15,12 +15,13 @@ const PREFIX: &str = "f01dfa57";
 const MARK: &str = "900d1d";
 /// How much of the group's id a replication id holds.
 const GROUP_DIGITS: usize = 12;
-const FORMATS: [ExportTarget; 5] = [
+const FORMATS: [ExportTarget; 6] = [
     ExportTarget::Redis7_0,
     ExportTarget::Redis7_4,
     ExportTarget::Stack,
     ExportTarget::Redis8,
     ExportTarget::Redis8_8,
+    ExportTarget::Redis8_12,
 ];
 
 /// What a former primary reads.

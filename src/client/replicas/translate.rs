@@ -81,10 +81,16 @@ impl<'a> Translator<'a> {
         let has_stream_state = keeps(self.target, Beyond::StreamState);
         let has_hsetex = matches!(
             self.target,
-            ExportTarget::Redis8 | ExportTarget::Redis8_8 | ExportTarget::Valkey9
+            ExportTarget::Redis8
+                | ExportTarget::Redis8_8
+                | ExportTarget::Redis8_12
+                | ExportTarget::Valkey9
         );
         let is_kept = match name.to_ascii_uppercase().as_slice() {
             b"HSETEX" if !has_hsetex => return self.hsetex(key, rest),
+            b"SADDEX" if !keeps(self.target, Beyond::MemberDeadlines) => {
+                return self.saddex(key, rest);
+            }
             b"XNACK" if !has_stream_state => return self.xnack(key, rest),
             b"XDELEX" => {
                 return self.push(&[&[b"XDEL", *key], rest.get(3..).unwrap_or_default()].concat());
@@ -98,6 +104,9 @@ impl<'a> Translator<'a> {
             }
             b"HPEXPIREAT" => self.keeps(Beyond::FieldDeadlines, key),
             b"HPERSIST" => keeps(self.target, Beyond::FieldDeadlines),
+            b"SPEXPIREAT" => self.keeps(Beyond::MemberDeadlines, key),
+            b"SPERSIST" => keeps(self.target, Beyond::MemberDeadlines),
+            b"BLESS" => self.keeps(Beyond::Blessing, rest.first().unwrap_or(key)),
             [b'B', b'F', b'.', ..] => self.keeps(Beyond::Bloom, key),
             [b'T', b'S', b'.', ..] => self.keeps(Beyond::TimeSeries, key),
             [b'J', b'S', b'O', b'N', b'.', ..] => self.keeps(Beyond::Json, key),
@@ -148,6 +157,15 @@ impl<'a> Translator<'a> {
         }
     }
 
+    /// `rest` is as it is logged: `[PXAT time] MEMBERS count member ...`.
+    fn saddex(&mut self, key: &[u8], mut rest: &[&[u8]]) {
+        if let [b"PXAT", _, list @ ..] = rest {
+            self.keeps(Beyond::MemberDeadlines, key);
+            rest = list;
+        }
+        self.push(&[&[b"SADD", key], rest.get(2..).unwrap_or_default()].concat());
+    }
+
     /// `rest` is as it is logged: `group FAIL IDS count id ... RETRYCOUNT count FORCE`.
     fn xnack(&mut self, key: &[u8], rest: &[&[u8]]) {
         self.keeps(Beyond::StreamState, key);
@@ -172,7 +190,7 @@ impl<'a> Translator<'a> {
     }
 
     /// The payload may come from any server version, so it is written again as Redis 7.0 has it.
-    /// Field TTLs follow as commands.
+    /// The TTLs of fields and members follow as commands.
     fn restore(&mut self, command: &[&[u8]]) {
         let [name, key, ttl, payload, options @ ..] = command else {
             return self.push(command);
@@ -183,10 +201,10 @@ impl<'a> Translator<'a> {
             return self.push(command);
         };
         let mut deadlines = Vec::new();
-        if let Value::Hash(hash) = &mut value {
-            let all = hash.as_ref().deadlines();
-            deadlines.extend(all.map(|(field, at_ms)| (field.to_vec(), at_ms)));
-            hash.forget_deadlines();
+        (value.as_ref())
+            .for_each_deadline(|name, at_ms| deadlines.push((name.to_vec(), at_ms.to_string())));
+        if let Some(elements) = value.as_expiring() {
+            elements.forget_deadlines();
         }
         if saved::beyond_stock(value.as_ref()).is_some_and(|beyond| !self.keeps(beyond, key)) {
             match &mut value {
@@ -199,8 +217,12 @@ impl<'a> Translator<'a> {
             .expect("writing to memory cannot fail");
         let payload = writer.finish();
         self.push(&[&[*name, *key, *ttl, payload.as_slice()], options].concat());
-        for (field, at_ms) in deadlines {
-            self.expire_fields(key, at_ms.to_string().as_bytes(), &[&field]);
+        for (name, time) in deadlines {
+            if let Value::Hash(_) = value {
+                self.expire_fields(key, time.as_bytes(), &[&name]);
+            } else if self.keeps(Beyond::MemberDeadlines, key) {
+                self.push(&[b"SPEXPIREAT", key, time.as_bytes(), b"MEMBERS", b"1", &name]);
+            }
         }
     }
 
@@ -245,9 +267,9 @@ impl<'a> Translator<'a> {
                     self.expire_fields(key, at_ms.to_string().as_bytes(), &[field]);
                 }
             }
-        } else if saved::beyond_stock(entry.value())
-            .is_some_and(|it| it != Beyond::StreamState && !self.keeps(it, key))
-        {
+        } else if saved::beyond_stock(entry.value()).is_some_and(|it| {
+            !matches!(it, Beyond::StreamState | Beyond::MemberDeadlines) && !self.keeps(it, key)
+        }) {
             self.push(&[b"DEL", key]);
         }
     }

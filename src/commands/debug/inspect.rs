@@ -60,7 +60,7 @@ pub(super) fn object(
         "Value at:0x{:012x} refcount:1 encoding:{} serializedlength:{serialized} lru:{} lru_seconds_idle:{}",
         place.hash & 0xffff_ffff_ffff,
         value.shown_encoding(key, &keyspace.options),
-        entry.access(),
+        entry.access() & !Entry::BLESSED,
         if clock.policy.counts_uses() {
             0
         } else {

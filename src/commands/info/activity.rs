@@ -1,5 +1,6 @@
 //! The INFO sections `persistence`, `stats` and `cpu`.
 
+use holdfast_engine::keyspace::DatabaseIndex;
 use std::time::Duration;
 
 use super::leader_counts::LeaderCounts;
@@ -312,6 +313,9 @@ fn removals(core: &Core, counts: &LeaderCounts, text: &mut Text) {
         stats.expiry_took.as_millis(),
     );
     text.line("evicted_keys", counts.evicted_keys);
+    let keyspace = core.group.keyspace();
+    let blessed = (0..keyspace.databases_count()).map(|it| keyspace.blessed_len(DatabaseIndex(it)));
+    text.line("blessed_keys", blessed.sum::<usize>());
     text.line("evicted_clients", stats.evicted_clients);
     text.line("evicted_scripts", counts.evicted_scripts);
     text.line("total_eviction_exceeded_time", 0);

@@ -25,6 +25,8 @@ pub enum ExportTarget {
     Redis8,
     /// Redis 8.8, which adds the XNACK and IDMP state of streams.
     Redis8_8,
+    /// Redis 8.12, which adds TTLs of set members and blessed keys.
+    Redis8_12,
     /// Redis Stack 7.4.
     Stack,
     /// Valkey 9, which has hash field TTLs in a file format of its own.
@@ -42,7 +44,9 @@ pub enum ReplicaFormat {
 
 impl ReplicaFormat {
     /// The values of `holdfast-replica-format`.
-    pub(crate) const NAMES: &[&str] = &["7.0", "7.4", "8", "8.8", "stack", "valkey9", "holdfast"];
+    pub(crate) const NAMES: &[&str] = &[
+        "7.0", "7.4", "8", "8.8", "8.12", "stack", "valkey9", "holdfast",
+    ];
 
     /// Parses one of [`Self::NAMES`].
     pub(crate) fn of_name(name: &[u8]) -> Self {
@@ -59,6 +63,7 @@ impl ExportTarget {
             b"7.4" => Some(Self::Redis7_4),
             b"8" => Some(Self::Redis8),
             b"8.8" => Some(Self::Redis8_8),
+            b"8.12" => Some(Self::Redis8_12),
             b"stack" => Some(Self::Stack),
             b"valkey9" => Some(Self::Valkey9),
             _ => None,
@@ -73,6 +78,7 @@ impl ExportTarget {
             Self::Redis7_4 => "7.4",
             Self::Redis8 => "8",
             Self::Redis8_8 => "8.8",
+            Self::Redis8_12 => "8.12",
             Self::Stack => "stack",
             Self::Valkey9 => "valkey9",
         }

@@ -75,7 +75,7 @@ Import and export:
     --import-setting OPTION VALUE
             Use this value in place of the replicated setting that --import would restore, such
             as maxmemory on smaller machines. May be repeated.
-    --export PATH [--target 7.0|7.4|8|8.8|stack|valkey9]
+    --export PATH [--target 7.0|7.4|8|8.8|8.12|stack|valkey9]
             Write a single node's data for the given Redis version, and exit. PATH becomes an RDB
             file if it ends in .rdb, and otherwise an append-only directory.
     --allow-loss

@@ -318,7 +318,7 @@ fn option_lines(arguments: &[Vec<u8>], config: &mut Config) -> Result<Vec<Line>,
             let target = arguments
                 .next()
                 .and_then(|name| ExportTarget::of_name(name));
-            let why = "--target must be 7.0, 7.4, 8, 8.8, stack or valkey9";
+            let why = "--target must be 7.0, 7.4, 8, 8.8, 8.12, stack or valkey9";
             let target = target.ok_or_else(|| StartError::Arguments(why.to_owned()))?;
             config.once.export.get_or_insert_default().target = target;
             continue;

@@ -75,6 +75,7 @@ impl CapturedValue {
                 None => Self::Value(Value::SortedSet(set.to_value())),
             },
             ValueRef::Hash(hash) => Self::Value(Value::Hash(hash.to_captured())),
+            ValueRef::Set(set) => Self::Value(Value::Set(set.to_captured())),
             other => Self::Value(other.to_value()),
         }
     }

@@ -10,6 +10,7 @@ mod flags;
 mod keys;
 mod rules;
 
+use crate::level::FormatLevel;
 pub use docs::{Argument, ArgumentKind, Docs};
 pub use extraction::{KeyFinder, LinkFinder, LinkedKey, UnnamedKeys};
 pub use flags::{Categories, Flags};
@@ -23,6 +24,8 @@ pub enum Arity {
     Exactly(u8),
     /// This many or more.
     AtLeast(u8),
+    /// This many, and then perhaps this word of Valkey. To any other line it is what Redis has: `Exactly`.
+    WithOption(u8, &'static str),
 }
 
 impl Arity {
@@ -31,13 +34,27 @@ impl Arity {
         match self {
             Self::Exactly(wanted) => count == wanted as usize,
             Self::AtLeast(wanted) => count >= wanted as usize,
+            Self::WithOption(wanted, _) => count == wanted as usize || count == wanted as usize + 1,
+        }
+    }
+
+    /// Like [`Self::accepts`], and checks the word of [`Self::WithOption`].
+    #[inline]
+    pub fn accepts_line(self, words: &[&[u8]]) -> bool {
+        match self {
+            Self::WithOption(wanted, option)
+                if let [last] = words.get(wanted.into()..).unwrap_or_default() =>
+            {
+                last.eq_ignore_ascii_case(option.as_bytes())
+            }
+            _ => self.accepts(words.len()),
         }
     }
 
     /// The number that `COMMAND INFO` prints: negative for a minimum.
     pub const fn wire(self) -> i64 {
         match self {
-            Self::Exactly(wanted) => wanted as i64,
+            Self::Exactly(wanted) | Self::WithOption(wanted, _) => wanted as i64,
             Self::AtLeast(wanted) => -(wanted as i64),
         }
     }
@@ -280,6 +297,14 @@ impl Spec {
     /// no version 0.
     pub fn is_own(&self) -> bool {
         self.docs.since.starts_with("0.")
+    }
+
+    /// The format level from which every node knows it, so that ACL rules may name it.
+    pub fn known_since(&self) -> FormatLevel {
+        match self.docs.since {
+            "0.9.0" | "8.10.0" | "8.12.0" => FormatLevel::TEN,
+            _ => FormatLevel::ONE,
+        }
     }
 
     /// Whether the positions of its keys depend on the arguments (`movablekeys` in `COMMAND INFO`).

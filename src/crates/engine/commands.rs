@@ -34,6 +34,7 @@ pub mod set;
 pub mod sorted_set;
 pub mod stream;
 pub mod string;
+mod subkeys;
 #[cfg(test)]
 pub(crate) mod testing;
 pub mod time_series;

@@ -18,9 +18,11 @@ use crate::keyspace::{
 };
 use crate::notify::NotifyClasses;
 use crate::number::DecimalBuffer;
+use crate::subkey::Subkey;
 use crate::value::{Collection, Value, ValueRef};
 use crate::values::encodings::Encodings;
 use crate::values::hash::{HashValue, UnexpiredFields};
+use crate::values::set::{SetRef, SetValue, UnexpiredMembers};
 use crate::values::string::{StringRef, StringValue};
 
 /// What a handler may know about its caller.
@@ -98,6 +100,30 @@ impl<'a> ReadContext<'a> {
     pub(crate) fn fields(&self, key: Key<'_>) -> Result<Option<UnexpiredFields<'a>>, CommandError> {
         let hash = self.get::<HashValue>(key)?;
         Ok(hash.map(|hash| UnexpiredFields::new(hash, self.keyspace.expiry_ms())))
+    }
+
+    /// Like [`Self::fields`], for a set.
+    ///
+    /// # Errors
+    /// `WRONGTYPE` if the key holds another type.
+    pub(crate) fn members(
+        &self,
+        key: Key<'_>,
+    ) -> Result<Option<UnexpiredMembers<'a>>, CommandError> {
+        Ok(self.get::<SetValue>(key)?.map(|set| self.unexpired(set)))
+    }
+
+    /// Hides the expired members of a set, unless an effect is being replayed.
+    #[inline]
+    pub(crate) fn unexpired(&self, stored: SetRef<'a>) -> UnexpiredMembers<'a> {
+        let now_ms = self.keyspace.expiry_ms();
+        let hides = self.keyspace.mode() == Mode::Execute
+            && self.keyspace.may_have_due_fields(self.database)
+            && stored.ttls().is_any_due(now_ms);
+        UnexpiredMembers {
+            stored,
+            hides_at_ms: hides.then_some(now_ms),
+        }
     }
 
     /// The leader's time in milliseconds since 1970.
@@ -236,7 +262,7 @@ impl<'a> WriteContext<'a> {
 
     // ---- reading -------------------------------------------------------------------------------
 
-    /// Removes the key if it has expired, or else the expired fields of its hash, and logs the
+    /// Removes the key if it has expired, or else its expired fields or members, and logs the
     /// removal. Returns whether the key had expired.
     pub fn expire_if_due(&mut self, key: Key<'_>) -> bool {
         self.keyspace
@@ -486,7 +512,7 @@ impl<'a> WriteContext<'a> {
             .set_deadline(self.database, key, expires_at_ms)
     }
 
-    /// Updates the expiry index after the field TTLs of a hash have changed.
+    /// Updates the expiry index after the TTLs of fields or members have changed.
     pub fn field_deadlines_changed(&mut self, key: Key<'_>) {
         self.keyspace.note_field_deadlines(self.database, key);
     }
@@ -545,6 +571,7 @@ impl<'a> WriteContext<'a> {
             if let Some(at_ms) = stored.and_then(Entry::expires_at_ms) {
                 self.log(&[b"PEXPIREAT", key.bytes, DecimalBuffer::new().format(at_ms)]);
             }
+            self.log_blessing(key);
         }
         result
     }
@@ -577,7 +604,7 @@ impl<'a> WriteContext<'a> {
         fields: impl IntoIterator<Item: AsRef<[u8]>>,
     ) {
         self.keyspace
-            .notice_fields(self.database, event, key.bytes, fields);
+            .notice_fields(self.database, (Subkey::Field, event), key.bytes, fields);
     }
 
     /// Like [`Self::changed`], without a notification.
@@ -640,6 +667,13 @@ impl<'a> WriteContext<'a> {
     pub fn log(&mut self, command: &[&[u8]]) {
         if self.keyspace.mode() == Mode::Execute {
             self.effects.push(self.database, command);
+        }
+    }
+
+    /// Records that a key is still blessed, if it is, after effects that delete it and create it again.
+    pub(crate) fn log_blessing(&mut self, key: Key<'_>) {
+        if self.keyspace.is_blessed(self.database, key) {
+            self.log(&[b"BLESS", b"SET", key.bytes, b"NO-EVICT"]);
         }
     }
 

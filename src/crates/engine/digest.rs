@@ -160,7 +160,8 @@ fn feed_item(hash: &mut Hash, item: Item<&[u8]>) {
                 hash.number(at_ms.cast_unsigned());
             }
         }
-        Item::Member(_) => {}
+        Item::Member(_, None) => {}
+        Item::Member(_, Some(at_ms)) => hash.number(at_ms.cast_unsigned()),
         Item::Scored(_, score) => hash.number(score.to_bits()),
     }
 }

@@ -31,6 +31,7 @@ pub use time_series::TimeSeriesError;
 pub(crate) use upload::UploadError;
 
 use crate::scripts::HeaderError;
+use crate::subkey::Subkey;
 
 /// The error reply of a failed command. Its handler has changed nothing, but a ledger records a refusal.
 #[derive(Clone, Debug, Error, PartialEq, Eq)]
@@ -254,24 +255,24 @@ pub enum CommandError {
     HashValueNotAnInteger,
     #[error("ERR hash value is not a float")]
     HashValueNotAFloat,
-    #[error("ERR Mandatory argument FIELDS is missing or not at the right position")]
-    FieldsMissing,
-    #[error("ERR Parameter `numFields` should be greater than 0")]
-    FieldsParameter,
-    #[error("ERR Number of fields must be a positive integer")]
-    FieldsCount,
-    #[error("ERR invalid number of fields")]
-    FieldsCountInvalid,
-    #[error("ERR The `numfields` parameter must match the number of arguments")]
-    FieldsMismatch,
+    #[error("ERR Mandatory argument {} is missing or not at the right position", .0.words().keyword)]
+    FieldsMissing(Subkey),
+    #[error("ERR Parameter `num{0:?}s` should be greater than 0")]
+    FieldsParameter(Subkey),
+    #[error("ERR Number of {0}s must be a positive integer")]
+    FieldsCount(Subkey),
+    #[error("ERR invalid number of {0}s")]
+    FieldsCountInvalid(Subkey),
+    #[error("ERR The `num{0}s` parameter must match the number of arguments")]
+    FieldsMismatch(Subkey),
     #[error("ERR invalid expire time, must be >= 0")]
     ExpireTimeNegative,
     #[error("ERR missing expire time")]
     ExpireTimeMissing,
     #[error("ERR unknown argument: {0}")]
     UnknownArgument(Box<str>),
-    #[error("ERR Only one of FXX or FNX arguments can be specified")]
-    FieldConditions,
+    #[error("ERR Only one of {} arguments can be specified", .0.words().conditions)]
+    FieldConditions(Subkey),
     #[error("ERR Only one of EX, PX, EXAT, PXAT or {0} arguments can be specified")]
     FieldExpiries(&'static str),
 
@@ -720,7 +721,7 @@ pub enum CommandError {
     NoFilesDir,
     #[error("ERR the path must be relative to holdfast-files-dir and stay inside it")]
     PathOutside,
-    #[error("ERR TARGET must be 7.0, 7.4, 8, 8.8, stack or valkey9")]
+    #[error("ERR TARGET must be 7.0, 7.4, 8, 8.8, 8.12, stack or valkey9")]
     ExportTarget,
     #[error("ERR an export or import is already in progress")]
     TransferUnderway,

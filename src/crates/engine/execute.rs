@@ -11,6 +11,7 @@ use crate::effects::Effects;
 use crate::error::CommandError;
 use crate::keyspace::{DatabaseIndex, Keyspace, MetKey, Unseen};
 use crate::notify::NotifyClasses;
+use crate::subkey::Subkey;
 
 /// The function that implements an engine command.
 #[derive(Clone, Copy, Debug)]
@@ -122,7 +123,7 @@ impl Engine<'_> {
             self.settle_unseen();
         }
         self.keyspace.update_indexes();
-        if self.keyspace.notices_fields() {
+        if self.keyspace.notices_fields(Subkey::Field) {
             let after_key = arguments.get(skip + 1..).unwrap_or_default();
             self.keyspace
                 .order_expired_fields(notices_before, after_key);
@@ -145,7 +146,7 @@ impl Engine<'_> {
         }
     }
 
-    /// Removes the expired fields of the hashes that the command read.
+    /// Removes the expired elements of the hashes and sets that the command read.
     fn expire_fields(&mut self, met: &[MetKey]) {
         for hash in met {
             let key = self.keyspace.key(&hash.key);

@@ -26,6 +26,7 @@
 //! | `warming` | prefetching keys into the CPU caches |
 
 mod access;
+mod blessed;
 mod budget;
 mod capture;
 mod change_capture;
@@ -96,7 +97,7 @@ use crate::settings::SettingStore;
 use crate::slots::SlotMap;
 use crate::source::Source;
 use crate::users::UserStore;
-use crate::value::{Value, ValueRef};
+use crate::value::Value;
 use crate::values::encodings::Encodings;
 
 /// Values with more parts than this are freed by the server's background thread.
@@ -136,7 +137,7 @@ pub enum Mode {
 pub struct KeyspaceStats {
     /// Keys removed by expiry.
     pub expired: u64,
-    /// Hash fields removed by expiry.
+    /// Hash fields and set members removed by expiry.
     pub expired_fields: u64,
     /// Keys removed by eviction.
     pub evicted: u64,
@@ -157,7 +158,7 @@ pub struct Keyspace {
     is_expiry_paused: bool,
     mode: Mode,
     format_level: FormatLevel,
-    /// Reads hide expired keys and hash fields but do not remove them. Set on a follower, during a
+    /// Reads hide expired keys and elements but do not remove them. Set on a follower, during a
     /// client pause, and while data arrives from another server, which may still extend a TTL.
     pub hides_only: bool,
     /// Thresholds of the compact encodings.
@@ -428,22 +429,17 @@ impl Keyspace {
         Some(entry)
     }
 
-    /// Whether the entry is a hash that is hidden because all of its fields have expired and
-    /// cannot be removed now.
+    /// Whether the entry is hidden because all of its fields or members have expired and cannot be
+    /// removed now.
     pub(crate) fn hides_all_fields(&self, entry: &Entry) -> bool {
         self.hides_only
             && self.mode == Mode::Execute
-            && matches!(entry.value(), ValueRef::Hash(hash) if hash.is_all_due(self.expiry_ms()))
+            && entry.value().ttls().are_all_due(self.expiry_ms())
     }
 
-    /// Whether the entry is a hash with an expired field.
+    /// Whether the entry has an expired field or member.
     fn has_due_fields(&self, entry: &Entry) -> bool {
-        match entry.value() {
-            ValueRef::Hash(hash) if self.mode == Mode::Execute => hash
-                .first_deadline()
-                .is_some_and(|at_ms| at_ms <= self.expiry_ms()),
-            _ => false,
-        }
+        self.mode == Mode::Execute && entry.value().ttls().is_any_due(self.expiry_ms())
     }
 
     /// A lookup without side effects, for internal use. It also returns expired keys.
@@ -472,7 +468,7 @@ impl Keyspace {
         self.database(index).volatile_len()
     }
 
-    /// Number of hashes with fields that expire.
+    /// Number of hashes and sets with elements that expire.
     pub fn expiring_hashes_len(&self, index: DatabaseIndex) -> usize {
         self.database(index).expiring_hashes_len()
     }
@@ -696,7 +692,7 @@ impl Keyspace {
         self.database_mut(index).note_labels(key);
     }
 
-    /// Reindexes a hash under its earliest field expiry time.
+    /// Reindexes a key under the earliest expiry time of its elements.
     pub(crate) fn note_field_deadlines(&mut self, index: DatabaseIndex, key: Key<'_>) {
         self.database_mut(index).note_field_deadlines(key);
     }

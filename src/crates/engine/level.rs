@@ -17,8 +17,10 @@ impl FormatLevel {
     pub const ONE: Self = Self(1);
     /// The lowest level at which commands execute, that of release 0.8.0. Lower ones are only read.
     pub const OLDEST_WRITTEN: Self = Self(9);
+    /// That of release 0.9.0.
+    pub const TEN: Self = Self(10);
     /// Open until the next release.
-    pub const NEWEST: Self = Self(10);
+    pub const NEWEST: Self = Self::TEN;
 
     /// Parses a positive decimal number.
     #[must_use]

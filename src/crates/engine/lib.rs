@@ -22,7 +22,7 @@
 //! | `repairs` | the replicated record of self-repairs |
 //! | `batch`, `lineage` | the batch format, and the batch chain check |
 //! | `keyspace/` | databases, expiry, eviction, uncommitted keys, watched keys |
-//! | `value`, `values/` | the data types |
+//! | `value`, `values/`, `subkey` | the data types, and the elements that can have TTLs |
 //! | `table/`, `packed`, `hashing` | the hash tables and allocations behind them |
 //! | `relocate` | moves allocations, for defragmentation |
 //! | `notify`, `number`, `pattern` | keyspace notifications, number parsing, glob patterns |
@@ -76,6 +76,7 @@ pub mod settings;
 pub mod slots;
 pub mod source;
 pub mod state;
+pub mod subkey;
 pub mod table;
 pub mod users;
 pub mod value;

@@ -42,12 +42,17 @@ use crate::values::sorted_set::{SortedSet, SortedSetBuilder, SortedSetRef};
 use crate::values::stream::StreamBuilder;
 use crate::values::string::{IntegerText, StringValue};
 use crate::values::time_series::TimeSeries;
+use crate::values::ttls::Expiring as _;
 
-/// A feature of a value that Redis 7.0 does not support.
+/// A feature of a key that Redis 7.0 does not support.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Beyond {
     /// Hash field TTLs, added in Redis 7.4.
     FieldDeadlines,
+    /// Set member TTLs, added in Redis 8.12.
+    MemberDeadlines,
+    /// A key's protection from eviction, added in Redis 8.12. It is no part of the value.
+    Blessing,
     /// A stream's released entries or idempotent producers: Redis has both since 8.8.
     StreamState,
     /// A Bloom filter, which needs Redis Stack or Redis 8.
@@ -62,7 +67,8 @@ pub enum Beyond {
 #[must_use]
 pub fn beyond_stock(value: ValueRef<'_>) -> Option<Beyond> {
     match value {
-        ValueRef::Hash(hash) if hash.has_deadlines() => Some(Beyond::FieldDeadlines),
+        ValueRef::Hash(hash) if hash.ttls().any() => Some(Beyond::FieldDeadlines),
+        ValueRef::Set(set) if set.ttls().any() => Some(Beyond::MemberDeadlines),
         ValueRef::Stream(stream) if stream.has_newest_state() => Some(Beyond::StreamState),
         ValueRef::Bloom(_) => Some(Beyond::Bloom),
         ValueRef::TimeSeries(_) => Some(Beyond::TimeSeries),
@@ -71,8 +77,8 @@ pub fn beyond_stock(value: ValueRef<'_>) -> Option<Beyond> {
     }
 }
 
-/// Writes a value with all its state. A hash with field TTLs uses the encoding of Redis 7.4, and a
-/// time series uses Holdfast's own encoding.
+/// Writes a value with all its state. A hash with field TTLs uses the encoding of Redis 7.4, a set
+/// with member TTLs that of Redis 8.12, and a time series Holdfast's own.
 ///
 /// # Errors
 /// Writing to the underlying stream fails.
@@ -81,9 +87,19 @@ pub fn write_value<W: Write>(
     mut writer: ValueWriter<'_, W>,
 ) -> io::Result<()> {
     match value {
-        ValueRef::Hash(hash) if hash.has_deadlines() => {
-            writer.expiring_pairs(hash.len(), hash.first_deadline().unwrap_or(0))?;
+        ValueRef::Hash(hash) if hash.ttls().any() => {
+            writer.expiring_pairs(hash.len(), hash.ttls().first().unwrap_or(0))?;
             write_expiring_fields(hash, &mut writer)?;
+            writer.finish();
+            Ok(())
+        }
+        ValueRef::Set(set) if let Some(first_ms) = set.ttls().first() => {
+            writer.expiring_members(set.len(), first_ms)?;
+            let mut text = DecimalBuffer::new();
+            for member in set.in_order() {
+                let member = member.to_bytes(&mut text);
+                writer.expiring_member(member, set.deadline(member))?;
+            }
             writer.finish();
             Ok(())
         }
@@ -119,7 +135,7 @@ pub fn write_value_for_valkey<W: Write>(
     mut writer: ValueWriter<'_, W>,
 ) -> io::Result<()> {
     match value {
-        ValueRef::Hash(hash) if hash.has_deadlines() => {
+        ValueRef::Hash(hash) if hash.ttls().any() => {
             writer.expiring_pairs_of_valkey(hash.len())?;
             write_expiring_fields(hash, &mut writer)?;
             writer.finish();
@@ -277,7 +293,6 @@ enum State {
 }
 
 const MIXED: Refused = Refused("parts of different types in one value");
-const NO_MEMBER_TTLS: Refused = Refused("a set with member TTLs, which this version lacks");
 const TWICE: Refused = Refused("a duplicate element");
 
 impl<'e> ValueBuilder<'e> {
@@ -300,7 +315,7 @@ impl<'e> ValueBuilder<'e> {
     pub fn finish(self) -> Option<Value> {
         match self.state {
             State::Nothing => None,
-            State::Value(Value::Hash(mut hash)) if !hash.as_ref().has_deadlines() => {
+            State::Value(Value::Hash(mut hash)) if !hash.as_ref().ttls().any() => {
                 hash.forget_deadlines();
                 Some(Value::Hash(hash))
             }
@@ -326,9 +341,8 @@ impl<'e> ValueBuilder<'e> {
             Part::SetStart { .. } => self.collection::<SetValue>().map(|_| ()),
             Part::SetMember {
                 member,
-                expires_at_ms: None,
-            } => self.add_member(member),
-            Part::SetMember { .. } => Err(NO_MEMBER_TTLS),
+                expires_at_ms,
+            } => self.add_member(member, expires_at_ms),
             Part::SetIntset(integers) => {
                 self.whole(Value::Set(SetValue::from_intset(integers, encodings)))
             }
@@ -392,15 +406,18 @@ impl<'e> ValueBuilder<'e> {
         Ok(())
     }
 
-    fn add_member(&mut self, member: &[u8]) -> Result<(), Refused> {
-        let encodings = self.encodings;
-        let is_new = self.collection::<SetValue>()?.add(member, encodings);
-        is_new.ok_or(TWICE)
+    fn add_member(&mut self, member: &[u8], at_ms: Option<u64>) -> Result<(), Refused> {
+        let (at_ms, encodings) = (signed(at_ms)?, self.encodings);
+        let set = self.collection::<SetValue>()?;
+        set.add(member, encodings).ok_or(TWICE)?;
+        if at_ms.is_some() {
+            set.set_deadline(member, at_ms, encodings.seed);
+        }
+        Ok(())
     }
 
     fn add_field(&mut self, field: &[u8], value: &[u8], at_ms: Option<u64>) -> Result<(), Refused> {
-        let at_ms = at_ms.map(i64::try_from).transpose();
-        let at_ms = at_ms.map_err(|_| Refused("an expiry time out of range"))?;
+        let at_ms = signed(at_ms)?;
         let encodings = self.encodings;
         let hash = self.collection::<HashValue>()?;
         match hash.set_with(field, value, at_ms.map_or(Ttl::Kept, Ttl::At), encodings) {
@@ -482,8 +499,13 @@ impl<'e> ValueBuilder<'e> {
         let mut text = DecimalBuffer::new();
         block
             .iter()
-            .try_for_each(|member: Element<'_>| self.add_member(member.to_bytes(&mut text)))
+            .try_for_each(|member: Element<'_>| self.add_member(member.to_bytes(&mut text), None))
     }
+}
+
+fn signed(at_ms: Option<u64>) -> Result<Option<i64>, Refused> {
+    let at_ms = at_ms.map(i64::try_from).transpose();
+    at_ms.map_err(|_| Refused("an expiry time out of range"))
 }
 
 /// Types of modules that this server has built in.

@@ -22,6 +22,7 @@ use std::sync::Arc;
 use hashbrown::HashTable;
 
 pub(crate) use relocate::BucketCursor;
+pub(crate) use scan::hash_at;
 pub use scan::{POSITION_BITS, position_of};
 use segments::Segments;
 

@@ -89,7 +89,7 @@ impl UserStore {
     pub fn apply_effect(&mut self, effect: &[&[u8]]) {
         match effect {
             [b"ACL", b"SETUSER", name, _reset, rules @ ..] => {
-                _ = self.set(name, &rules.join(&b' '))
+                _ = self.set(name, &rules.join(&b' '));
             }
             [b"ACL", b"DELUSER", name] => _ = self.remove(name),
             [b"ACL", b"SEEDED", digest] => _ = self.note_seeded(digest),

@@ -4,6 +4,7 @@ mod encoding;
 
 use std::ops::DerefMut;
 
+use crate::hashing::HashSeed;
 use crate::keyspace::{CompactMut, Entry};
 use crate::relocate::{Mover, Reallocate};
 use crate::values::bloom::BloomFilter;
@@ -15,6 +16,8 @@ use crate::values::sorted_set::{SortedSet, SortedSetRef};
 use crate::values::stream::StreamValue;
 use crate::values::string::{StringRef, StringValue};
 use crate::values::time_series::TimeSeries;
+use crate::values::ttls::{Expiring, Ttls};
+use crate::values::unordered::Unordered;
 
 /// An owned value.
 #[derive(Clone, Debug)]
@@ -79,6 +82,15 @@ impl Value {
         }
     }
 
+    /// The value, if its elements can have TTLs.
+    pub fn as_expiring(&mut self) -> Option<&mut dyn Expiring> {
+        match self {
+            Self::Hash(hash) => Some(hash),
+            Self::Set(set) => Some(set),
+            _ => None,
+        }
+    }
+
     /// Copies the parts that it shares with a clone. Two keys must not share memory: a node that
     /// loads them from a snapshot would need more than `maxmemory` has counted.
     pub(crate) fn unshare(&mut self) {
@@ -117,7 +129,7 @@ impl Value {
     }
 }
 
-impl ValueRef<'_> {
+impl<'a> ValueRef<'a> {
     /// The name that `TYPE` answers.
     pub const fn type_name(self) -> &'static str {
         match self {
@@ -192,13 +204,44 @@ impl ValueRef<'_> {
         }
     }
 
-    /// A copy of a hash with the TTLs of its fields translated. `None` if that changes none.
+    /// The deadlines of its fields or members.
+    #[inline]
+    pub fn ttls(self) -> Ttls<'a> {
+        Unordered::of(self).map_or_default(Unordered::ttls)
+    }
+
+    /// Visits the fields or members that expire, with their deadlines, in no particular order.
+    pub fn for_each_deadline(self, mut visit: impl FnMut(&[u8], i64)) {
+        if let Some(items) = Unordered::of(self).filter(|it| it.ttls().any()) {
+            items.for_each(&mut |mut item| {
+                if let Some(at_ms) = item.take_deadline() {
+                    visit(item.name(), at_ms);
+                }
+            });
+        }
+    }
+
+    /// A copy with the TTLs of its fields or members translated. `None` if that changes none.
     #[must_use]
     pub fn with_deadlines(self, translate: impl Fn(i64) -> i64) -> Option<Value> {
-        match self {
-            Self::Hash(hash) => hash.with_deadlines(translate).map(Value::Hash),
-            _ => None,
-        }
+        let mut copy = None;
+        self.for_each_deadline(|name, at_ms| {
+            let translated_ms = translate(at_ms);
+            if translated_ms != at_ms
+                && let Some(copy) = copy.get_or_insert_with(|| self.to_value()).as_expiring()
+            {
+                // Only a value's first TTL needs the seed.
+                copy.set_deadline(name, Some(translated_ms), HashSeed::default());
+            }
+        });
+        copy
+    }
+
+    /// A copy without the fields or members that have expired at `now_ms`. `None` if none has.
+    pub(crate) fn without_due(self, now_ms: i64) -> Option<Value> {
+        let mut copy = self.ttls().is_any_due(now_ms).then(|| self.to_value())?;
+        copy.as_expiring()?.take_due(now_ms, usize::MAX);
+        Some(copy)
     }
 }
 

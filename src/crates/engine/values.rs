@@ -15,4 +15,5 @@ pub mod sorted_set;
 pub mod stream;
 pub mod string;
 pub mod time_series;
+pub mod ttls;
 pub(crate) mod unordered;

@@ -240,7 +240,7 @@ fn note(core: &mut Core, session: &mut Session, args: &mut Args<'_>) -> Result<(
 
 fn help(_: &mut Core, session: &mut Session, _: &mut Args<'_>) -> Result<(), CommandError> {
     let lines = [
-        "EXPORT <path> [TARGET <7.0|7.4|8|8.8|stack|valkey9>] [ALLOWLOSS]",
+        "EXPORT <path> [TARGET <7.0|7.4|8|8.8|8.12|stack|valkey9>] [ALLOWLOSS]",
         "    Exports all data to <path> in holdfast-files-dir: an RDB file if the name ends in .rdb,",
         "    otherwise an append-only directory. INFO persistence shows the status.",
         "IMPORT <path> [FLUSH|REPLACE] [ALLOWLOSS]",

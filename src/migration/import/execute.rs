@@ -6,6 +6,7 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use holdfast_engine::commands::generic::bless;
 use holdfast_engine::digest::{self, Digest};
 use holdfast_engine::error::ClusterError;
 use holdfast_engine::keyspace::{DatabaseIndex, KEYS_WARMED_AT_ONCE};
@@ -361,10 +362,10 @@ fn restore_key(
         key,
         payload,
         expires_at_ms,
+        is_blessed,
         idle_seconds,
         frequency,
         digest,
-        ..
     } = item
     else {
         return Ok(());
@@ -388,6 +389,15 @@ fn restore_key(
     let found = digest::of_name(core.group.keyspace(), DatabaseIndex(*database), key);
     if found != Some(*digest) {
         return Err(ImportError::Key(key.escape_ascii().to_string()));
+    }
+    if *is_blessed {
+        let (mut engine, table) = core.group.engine_with_replay_table();
+        commands::execute(
+            &mut engine,
+            table,
+            DatabaseIndex(*database),
+            &bless::effect(key),
+        )?;
     }
     tally.digest = tally.digest.plus(*digest);
     Ok(())

@@ -19,8 +19,8 @@ pub(crate) enum Item {
         payload: Vec<u8>,
         /// When it expires.
         expires_at_ms: Option<i64>,
-        /// When its first field expires.
-        field_expires_at_ms: Option<i64>,
+        /// Whether BLESS protects it.
+        is_blessed: bool,
         /// Its LRU idle time, if the file has one.
         idle_seconds: Option<u64>,
         /// Its LFU counter, if the file has one.

@@ -4,6 +4,7 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
+use holdfast_engine::commands::generic::bless;
 use holdfast_engine::digest::{self, Digest};
 use holdfast_engine::error::ClusterError;
 use holdfast_engine::keyspace::{DatabaseIndex, Entry};
@@ -120,6 +121,13 @@ impl Uploader {
                 execute(&mut shared.borrow_mut(), upload.database, command)
             })
         })?;
+        if record.is_blessed {
+            execute(
+                &mut shared.borrow_mut(),
+                upload.database,
+                &bless::effect(&upload.key),
+            )?;
+        }
         self.overlap.end();
         Ok(digest::of_key(
             upload.database,

@@ -9,7 +9,7 @@ use std::rc::Rc;
 use holdfast_engine::CommandError;
 use holdfast_engine::command::Flags;
 use holdfast_engine::users::HISTORIES_LEVEL;
-use tracing::error;
+use tracing::{error, warn};
 
 use crate::client::acl::check::Denied;
 use crate::client::acl::log::{Denial, DenialContext};
@@ -18,7 +18,7 @@ use crate::client::acl::users::must_close;
 use crate::client::acl::{User, notes};
 use crate::client::describe::describe;
 use crate::client::forwarding::questions::Ticket;
-use crate::client::registry::Registered;
+use crate::client::registry::{Found, Registered};
 use crate::client::session::{Closing, Session};
 use crate::node::cluster::questions;
 use crate::node::cluster::questions::{Progress, Subject};
@@ -282,11 +282,41 @@ pub(crate) fn record_notes(core: &mut Core, notes: &[String]) -> Result<(), Comm
     Ok(())
 }
 
+/// Checks that every member knows the commands that a user's rules name. A node turns a user off if it
+/// cannot parse one of them.
+///
+/// # Errors
+/// A rule needs a higher format level.
+pub(crate) fn check_format_level(core: &Core, rules: &[u8]) -> Result<(), CommandError> {
+    let (registry, level) = (
+        core.execution.registry(),
+        core.group.keyspace().format_level(),
+    );
+    let is_newer = |rule: &&str| {
+        let names = rule.strip_prefix(['+', '-']).unwrap_or_default().split('|');
+        let names: Vec<_> = names.map(str::as_bytes).collect();
+        matches!(registry.find(&names), Found::Command(it) if it.spec.known_since() > level)
+    };
+    let rules = String::from_utf8_lossy(rules);
+    let mut words = rules.split(' ').map(|word| word.trim_matches(['(', ')']));
+    words.find(is_newer).map_or(Ok(()), |rule| {
+        Err(CommandError::UserRule {
+            rule: rule.into(),
+            reason: "a node of an older release would turn this user off; run RAFT UPGRADE first"
+                .into(),
+        })
+    })
+}
+
 /// Replaces a user's rules and records the change in the Raft log.
 ///
 /// # Errors
 /// The engine rejects the change.
 pub(crate) fn record_user(core: &mut Core, name: &[u8], rules: &[u8]) -> Result<(), CommandError> {
+    // Commands refuse such rules. Skipping a file's could leave the node without a password.
+    if let Err(error) = check_format_level(core, rules) {
+        warn!(user = ?String::from_utf8_lossy(name), "{error}");
+    }
     let rules = split_rules(rules);
     let mut command: Vec<&[u8]> = vec![b"ACL", b"SETUSER", name, b"reset"];
     command.extend(rules.iter().map(Vec::as_slice));

@@ -35,7 +35,7 @@ impl Request<'_> {
         let Self {
             command, arguments, ..
         } = *self;
-        if !command.arity().accepts(arguments.len()) {
+        if !command.arity().accepts_line(arguments) {
             return Err(Refusal::Arity(command.full_name));
         }
         Ok(())

@@ -118,7 +118,7 @@ impl<'a> Assertion<'a> {
         let (Run::Engine(handler), true) = (command.run, is_plain_read) else {
             return Err(unsuitable());
         };
-        if !command.arity().accepts(arguments.len()) {
+        if !command.arity().accepts_line(&arguments) {
             return Err(Refusal::Arity(command.full_name));
         }
         if !command.has_one_key && !matches!(keys::accesses(command, &arguments)[..], [(1, _)]) {

@@ -254,6 +254,11 @@ fn open_as(
         ReplicaFormat::Native if is_misread => {
             let target = match beyond_stock.count() {
                 0 => ExportTarget::Redis7_0,
+                _ if beyond_stock.has(Beyond::MemberDeadlines)
+                    || beyond_stock.has(Beyond::Blessing) =>
+                {
+                    ExportTarget::Redis8_12
+                }
                 _ => ExportTarget::Redis8_8,
             };
             let file = convert::for_backup(&path, encodings, target).map_err(io::Error::other)?;
@@ -264,7 +269,7 @@ fn open_as(
     let modules = [Beyond::Bloom, Beyond::TimeSeries, Beyond::Json];
     let has_modules = modules.into_iter().any(|it| beyond_stock.has(it));
     let (file, losses) = if target == ExportTarget::Redis7_0 && !has_modules && !is_misread {
-        // Redis 7.0 skips the auxiliary fields that hold the TTLs of hash fields.
+        // Redis 7.0 skips the auxiliary fields that hold the TTLs of elements, and blessings.
         (File::open(path)?, beyond_stock)
     } else {
         convert::for_replica(&path, encodings, target, format.missing).map_err(io::Error::other)?

@@ -31,7 +31,15 @@ impl Lane {
         };
         match name.to_ascii_lowercase().as_slice() {
             b"blpop" | b"brpop" | b"brpoplpush" | b"blmove" | b"blmpop" => Self::List,
-            b"bzpopmin" | b"bzpopmax" | b"bzmpop" => Self::SortedSet,
+            // With EXACTLY, it may wait while the list has enough for those behind it.
+            b"blmovem"
+                if arguments
+                    .get(5)
+                    .is_none_or(|it| it.eq_ignore_ascii_case(b"count")) =>
+            {
+                Self::List
+            }
+            b"bzpopmin" | b"bzpopmax" | b"bzmpop" | b"bzmove" => Self::SortedSet,
             b"xreadgroup" => Self::of_group_read(arguments),
             _ => Self::Independent,
         }

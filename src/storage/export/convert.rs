@@ -319,8 +319,12 @@ impl<'a> Converter<'a> {
             self.written.losses.add(Beyond::StreamState, &record.key);
         }
         let mut deadlines = prefix.split_off_deadlines();
-        if !deadlines.is_empty() && !keeps(self.target, Beyond::FieldDeadlines) {
-            self.written.losses.add(Beyond::FieldDeadlines, &record.key);
+        let beyond = match record.is_unpacked_set() {
+            true => Beyond::MemberDeadlines,
+            false => Beyond::FieldDeadlines,
+        };
+        if !deadlines.is_empty() && !keeps(self.target, beyond) {
+            self.written.losses.add(beyond, &record.key);
             deadlines = ArrivingDeadlines::default();
         }
         let dialect = match self.target {
@@ -343,9 +347,9 @@ impl<'a> Converter<'a> {
         let (target, beyond) = (self.target, saved::beyond_stock(value.as_ref()));
         if let Some(beyond) = beyond.filter(|it| !keeps(target, *it) || self.missing.has(*it)) {
             self.written.losses.add(beyond, &record.key);
-            match &mut value {
-                Value::Hash(hash) => hash.forget_deadlines(),
-                _ => return Ok(()),
+            match value.as_expiring() {
+                Some(elements) => elements.forget_deadlines(),
+                None => return Ok(()),
             }
         }
         let writer = self.begin_key(database, record)?;
@@ -367,7 +371,11 @@ impl<'a> Converter<'a> {
             self.database = Some(database);
             self.writer.select_db(database)?;
         }
-        let attributes = record.attributes();
+        let mut attributes = record.attributes();
+        if attributes.is_blessed && !keeps(self.target, Beyond::Blessing) {
+            self.written.losses.add(Beyond::Blessing, &record.key);
+            attributes.is_blessed = false;
+        }
         self.writer.key(&record.key, attributes)
     }
 }

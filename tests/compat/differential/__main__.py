@@ -6,6 +6,7 @@
     python3 tests/compat/differential --templates --groups zset
     python3 tests/compat/differential --against redis-8 --commands 30000 --successes 3
     python3 tests/compat/differential --against valkey-9
+    python3 tests/compat/differential --against redis-8 --peer PROGRAM      a later release, with its new commands
 
 Compares the command tables first (`tables.py`). Then nine rounds in ten play 1,000 commands drawn from
 redis-server's own table (`generator.py`), and compare all keys by contents, deadline and encoding; the tenth
@@ -104,7 +105,7 @@ def play(options, worker, ports, differences, coverage):
                 seed = f"{options.seed}-{number}"
                 if is_newer and (options.templates or number % 2 == 1):
                     is_older = number % 8 == 7 and not peers.current.only
-                    compared += this.templates(grammar.Grammar(options.groups, seed) if is_older else NewerGrammar(seed), resp)
+                    compared += this.templates(grammar.Grammar(options.groups, seed) if is_older else NewerGrammar(seed, tables[0].docs), resp)
                 elif options.templates or number % 10 == 9:
                     compared += this.templates(grammar.Grammar(options.groups, seed), resp)
                 else:

@@ -29,11 +29,15 @@ APART = {
     "sync": "turns the connection into a stream: tests/compat/skipped",
 }
 APART_GROUPS = ("cluster|", "module|")
+_ABSENT = (
+    *("trimslots", "cluster|syncslots", "bitconvert", "bitrangeintarray", "bitroarop", "config|info"),
+    *("acl|delrole", "acl|digest", "acl|getrole", "acl|roles", "acl|setrole"),
+)
 
 
 def is_absent(name):
-    """Whether a command of Redis 8.8 is one that Holdfast lacks: of arrays, of vector sets, or internal to slot migration."""
-    return name.lower().startswith(("ar", "v")) or name in ("trimslots", "cluster|syncslots")
+    """Whether a command of a newer peer is one that docs/commands.md lists as not available."""
+    return name.lower().startswith(("ar", "v", "ph", "backup", "himport")) or name in _ABSENT
 
 
 # Only the type of the reply and its error, if it is one, are compared.

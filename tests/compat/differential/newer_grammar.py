@@ -3,6 +3,8 @@
 `grammar.py` explains the notation. Caller: `__main__.py`.
 """
 
+from collections.abc import Container
+
 import grammar
 import peers
 
@@ -68,6 +70,27 @@ CLIENT (LIST|KILL) (ID|NOT-ID|IDLE|MAXAGE|DB|NOT-DB|FLAGS|NOT-FLAGS|CAPA|TYPE|NO
 ACL SETUSER limited (db=|db=x|db=-1|db=1,|db=1,,2|db=99999999999|db=1|alldbs|resetdbs)
 """
 
+_MEMBERS = "MEMBERS (1 <m>|2 <m> <m>|<num> <m> [<m>])"
+_OF_REDIS_8_12 = f"""
+SADD <x> <m>+|SMEMBERS <x>|SCARD <x>|SMOVE <x> <x> <m>|SUNIONSTORE <x> <x>+|COPY <x> <x> REPLACE|RENAME <x> <x>|DEL <x>
+SADDEX <x> [(MNX|MXX)] [({_EXPIRY}|KEEPTTL)] {_MEMBERS} [({_EXPIRY}|KEEPTTL|MNX)]
+(SEXPIRE <x> <ttl>|SPEXPIRE <x> <ttlms>|SEXPIREAT <x> <at>|SPEXPIREAT <x> <atms>) [(NX|XX)] {_MEMBERS} [(NX|XX)]
+(STTL|SPTTL|SEXPIRETIME|SPEXPIRETIME|SPERSIST) <x> {_MEMBERS}|(SUNIONCARD|SDIFFCARD) (2|2|<num>) <x> <x> [LIMIT <i>]
+BLESS (SET|CLEAR) <x> (NO-EVICT|NO-EVICT|NOSUCH)|BLESS GET <x>|SET <x> <v>
+"""
+_MOVES_OF_REDIS_8_12 = f"""
+RPUSH <x> <v>+|LMOVEM <x> <x> (LEFT|RIGHT) (LEFT|RIGHT) [(COUNT|EXACTLY) <i> (OBO|BULK|NOSUCH)]|DEL <x>
+ZADD <x> <s> <m> <s> <m>|ZMOVE <x> <x> (MIN|MAX|BYSCORE <s> <s>) [COUNT <i>]|ZMOVEMEMBER <x> <x> [(NX|XX)] {_MEMBERS}
+XADD <x> <next> f <v>|XGROUP CREATE <x> <g> 0|XREAD [COUNT <i>] MAXCOUNT <i> STREAMS <x> <x> 0 0
+XREADGROUP GROUP <g> <c> [MAXCOUNT <i>] [MAXSIZE <n>] STREAMS <x> (>|0)
+"""
+_OF_VALKEY_9_2 = """
+SADD <x> <m>|SISMEMBER <x> <m> [XX]|ZADD <x> <s> <m>|(ZRANGE|ZREVRANGE) <x> <i> <i> [WITHSCORES] [XX]|DEL <x>
+(ZRANGEBYSCORE|ZREVRANGEBYSCORE) <x> <s> <s> [XX]|ZRANGEBYLEX <x> - + [XX]|MOVE <x> (0|1) [REPLACE]
+"""
+
+# For a peer of a later release than the usual one, by a command that shows this.
+_LATER_GROUPS = {"saddex": (_OF_REDIS_8_12, _MOVES_OF_REDIS_8_12), "phset": (_OF_VALKEY_9_2,)}
 _GROUPS = {"redis-8": (_CONDITIONS, _FIELD_TTLS, _STREAMS, _STREAMS, _OTHERS), "valkey-9": (_OF_VALKEY,)}
 # The digests of "a" and "17", the first in capitals too, and one of no value.
 _DIGESTS = ("e6c632b61e964e1f", "E6C632B61E964E1F", "a24b1d542cede2db", "0123456789abcdef")
@@ -77,9 +100,10 @@ _NO_DIGESTS = ("abc", "", "g" * 16)
 class NewerGrammar(grammar.Grammar):
     """The templates of one family, so that a round meets the values that it has made."""
 
-    def __init__(self, seed: str) -> None:
+    def __init__(self, seed: str, commands: Container[str]) -> None:
         super().__init__([], seed)
-        lines = self.random.choice(_GROUPS[peers.current.name]).strip().splitlines()
+        later = [group for name, groups in _LATER_GROUPS.items() if name in commands for group in groups]
+        lines = self.random.choice([*_GROUPS[peers.current.name], *later]).strip().splitlines()
         self.templates = [template for line in lines for template in grammar._split(line)]
         self.last_id = 0
 

@@ -235,8 +235,13 @@ def _cancel(drawn: Drawn, *_: object) -> None:
 
 
 _OF_FIELDS = ("hexpire", "hpexpire", "hexpireat", "hpexpireat", "hpersist", "hgetex", "hgetdel")
+_OF_MEMBERS = (
+    *("saddex", "sexpire", "spexpire", "sexpireat", "spexpireat", "spersist"),
+    *("sttl", "spttl", "sexpiretime", "spexpiretime", "zmovemember"),
+)
 _MENDS: dict[str, Callable[[Drawn, Words, str | None], None]] = {
     **dict.fromkeys((*_OF_FIELDS, "httl", "hpttl", "hexpiretime", "hpexpiretime"), _count_after("FIELDS")),
+    **dict.fromkeys(_OF_MEMBERS, _count_after("MEMBERS")),
     "hsetex": _count_after("FIELDS", 2),
     **dict.fromkeys(("xackdel", "xdelex", "xnack"), _count_after("IDS")),
     "msetex": _msetex,

@@ -12,7 +12,7 @@ _FACTS = ("arity", "flags", "keys", "categories", "tips", "specifications", "kin
 _SENTENCES = {"summary", "complexity", "history", "notes"}
 # An argument's `since` is part of the history.
 _OF_ARGUMENTS = _SENTENCES | {"since"}
-_EXTENDED = ("bgsave", "bitcount", "bitop", "geosearch", "geosearchstore", "set", "xadd", "xreadgroup", "xtrim", "zinter", "zinterstore", "zscan", "zunion", "zunionstore")
+_EXTENDED = ("bgsave", "bitcount", "bitop", "geosearch", "geosearchstore", "move", "set", "sismember", "xadd", "xread", "xreadgroup", "xtrim", "zinter", "zinterstore", "zrange", "zrangebylex", "zrangebyscore", "zrevrange", "zrevrangebylex", "zrevrangebyscore", "zscan", "zunion", "zunionstore")
 # Where the table of this server says something else on purpose.
 KNOWN = {
     ("acl|deluser", "flags"): "waits for the end of loading, as users live in the log",

@@ -25,6 +25,8 @@ pub(crate) fn fill(client: &mut Client) {
             (&format!("EVAL \"{script}\" 1 {{a}}"), "nil"),
             ("HEXPIRE {a}hash 9999 FIELDS 3 1 2 3", "[1 1 1]"),
             ("PEXPIREAT {a}set 4000000000000", "1"),
+            ("SADDEX {a}set EX 9999 MEMBERS 2 brief 7", "1"),
+            ("BLESS SET {a}set NO-EVICT", "1"),
             ("XGROUP CREATE {a}stream group $", "OK"),
             ("XCLAIM {a}stream group worker 0 7 FORCE JUSTID", "[7-0]"),
         ],
@@ -92,12 +94,22 @@ fn import(client: &mut Client, mode: &str) -> Option<String> {
 fn every_type_is_imported() {
     let (mut host, mut client) = importer(Host::new("true"));
     fill(&mut client);
+    expect(
+        &mut client,
+        &[
+            ("SADDEX small EX 9999 MEMBERS 1 1", "1"),
+            ("BLESS SET small NO-EVICT", "1"),
+        ],
+    );
     let digest = client.ask("DEBUG DIGEST");
     save_as_input(&host, &mut client);
+    assert_eq!(host.start(OPTIONS).info("blessed_keys"), 2);
+    let mut client = host.client();
     for mode in ["FLUSH", "REPLACE"] {
         expect(&mut client, &[("SET {a}list other", "OK")]);
         assert_eq!(import(&mut client, mode), None);
         assert_eq!(client.ask("DEBUG DIGEST"), digest);
+        assert_eq!(client.info("blessed_keys"), 2);
     }
     assert_eq!(host.start(OPTIONS).ask("DEBUG DIGEST"), digest);
 }

@@ -274,6 +274,42 @@ fn each_replica_is_sent_what_its_format_can_load() {
 }
 
 #[test]
+fn only_redis_8_12_is_sent_member_ttls_and_blessings() {
+    let mut host = Host::new("true");
+    let mut client = host.start(&LOSSY);
+    run(
+        &mut client,
+        &["SADDEX old EX 9999 MEMBERS 1 a", "BLESS SET old NO-EVICT"],
+    );
+    let timed = format!("SADDEX s PXAT {FAR} MEMBERS 1 a");
+    let whole = [&timed, "SPERSIST s MEMBERS 1 a", "BLESS SET s NO-EVICT"];
+    let cases = [
+        ("8.12", (35, true), &whole[..]),
+        ("8.8", (2, false), &["SADD s a"]),
+    ];
+    let replicas = cases.map(|(format, expected, _)| {
+        run(
+            &mut client,
+            &[&format!("CONFIG SET holdfast-replica-format {format}")],
+        );
+        let mut replica = Replica::attach(&host, &[]);
+        let file = replica.file();
+        let mut reader = RdbReader::new(&file[..], None).expect("an RDB file");
+        let mut records = std::iter::from_fn(|| reader.next_record().expect("a record"));
+        let key = records.find_map(|record| match record {
+            Record::Key(key) => Some((key.type_code, key.is_blessed)),
+            _ => None,
+        });
+        assert_eq!(key, Some(expected), "{format}");
+        replica
+    });
+    run(&mut client, &[&whole[..], &["SET end 1"]].concat());
+    for (mut replica, (format, _, writes)) in replicas.into_iter().zip(cases) {
+        assert_eq!(replica.writes(), writes, "{format}");
+    }
+}
+
+#[test]
 fn a_replica_is_disconnected_before_it_would_miss_data() {
     let timed = format!("HSETEX h PXAT {FAR} FIELDS 1 f timed");
     for write in [timed.as_str(), "JSON.SET timed $ 1"] {

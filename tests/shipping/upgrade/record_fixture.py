@@ -25,7 +25,7 @@ READS = [
     (["CONFIG", "GET", "holdfast-json-depth-max"], {"holdfast-json-depth-max": "64"}),
     (["CONFIG", "GET", "holdfast-ledger-id-seconds"], {"holdfast-ledger-id-seconds": "2000000000"}),
     (["CONFIG", "GET", "holdfast-maxmemory-users"], {"holdfast-maxmemory-users": "saved-user 80% logged-user 2gb"}),
-    (["DBSIZE"], 40),
+    (["DBSIZE"], 42),
     (["SMEMBERS", "uploaded"], ["x", "y", "z"]),
     (["FT.TAGVALS", "saved:index", "weight"], ["texts"]),
     (["FT.TAGVALS", "logged:index", "weight"], ["texts"]),
@@ -44,7 +44,7 @@ HOLD_ID = "C0FFEE0000004000800000000000000A"
 HASH = "c0ffee00-0000-7000-8000-000000000000"
 ULID, ULID_AS_UUID = "60ZZQ00000800800000000000B", "c0ffee00-0000-4000-8000-00000000000b"
 MIXED_CASE_REF = "Decaff00-0000-4000-8000-00000000000c"
-# Every effect of levels 3 to 5, except for uploads and checks. They run twice, with `@` as `saved` before the snapshot and as `logged` after it.
+# Every effect of levels 3 to 5 and 10, except for uploads and checks. They run twice, with `@` as `saved` before the snapshot and as `logged` after it.
 NEWER_WRITES = f"""
 CHANGES CREATE @:changes PREFIX @:doc PREFIX @:later OPS put,del VALUES BOTH MAXLEN 5
 XGROUP CREATE @:changes mirror 0
@@ -89,7 +89,13 @@ XTRIM @:groups MAXLEN 2 ACKED
 XNACK @:groups g FAIL IDS 1 4-1
 XNACK @:groups g FATAL IDS 1 3-1
 XREADGROUP GROUP g reader STREAMS @:groups 0
-ACL SETUSER @-user on nopass ~* +@json +xnack +ft.aggregate +incrbydecimal db=0,2
+SADDEX @:members PXAT {FAR} MEMBERS 3 a b c
+SPEXPIREAT @:members {FAR + 1} MEMBERS 1 b
+SPERSIST @:members MEMBERS 1 c
+BLESS SET @:members NO-EVICT
+BLESS SET @:amount NO-EVICT
+BLESS CLEAR @:amount NO-EVICT
+ACL SETUSER @-user on nopass ~* +@json +saddex +xnack +ft.aggregate +incrbydecimal db=0,2
 ACL SETUSER @-teller on nopass ~* +@transaction -assert (~account:* +atomic)
 ACL SETUSER @-shop on nopass ~wallet +@ledger -ledger.set
 ACL SETUSER @-keeper on nopass ~wallet +ledger.drop +ledger.restore +ledger.volume +ledger.reverse +ledger.find +ledger.entries
@@ -128,6 +134,9 @@ NEWER_READS = f"""
 JSON.GET @:doc
 GET @:amount
 HGET @:amounts f
+SPEXPIRETIME @:members MEMBERS 3 a b c
+BLESS GET @:members
+BLESS GET @:amount
 XRANGE @:changes - +
 FT._LIST
 FT.SEARCH @:index tex*|@new:{{true}} NOCONTENT

@@ -69,7 +69,7 @@ impl LargeKey {
     ) -> Option<Self> {
         let items =
             Unordered::of(entry.value()).filter(|it| !it.is_packed() && it.len() >= len_min)?;
-        let has_deadlines = matches!(items, Unordered::Hash(hash) if hash.has_deadlines());
+        let has_deadlines = items.ttls().any();
         let bytes = entry.allocated_bytes();
         let item_bytes = bytes.div_ceil(items.len().max(1));
         Some(Self {

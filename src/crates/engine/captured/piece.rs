@@ -5,7 +5,7 @@ use std::io::{self, Write};
 use std::ops::Range;
 use std::sync::Arc;
 
-use holdfast_formats::rdb::{KeyAttributes, RdbWriter};
+use holdfast_formats::rdb::RdbWriter;
 
 use super::large::Cloned;
 use crate::digest;
@@ -65,7 +65,16 @@ impl Piece {
     /// The feature of the value that Redis 7.0 does not support, if any.
     #[must_use]
     pub fn beyond_stock(&self) -> Option<Beyond> {
-        self.head.has_deadlines.then_some(Beyond::FieldDeadlines)
+        self.head.has_deadlines.then_some(match self.head.kind {
+            Kind::Set => Beyond::MemberDeadlines,
+            _ => Beyond::FieldDeadlines,
+        })
+    }
+
+    /// Whether its key is blessed.
+    #[must_use]
+    pub fn is_blessed(&self) -> bool {
+        self.head.usage.is_blessed
     }
 
     /// The approximate memory held, including what is shared.
@@ -92,19 +101,14 @@ impl Piece {
         let head = Arc::clone(&self.head);
         if head.has_deadlines {
             let mut chunk = DeadlineChunk::default();
-            self.write_pass(next, |item| match item {
-                Item::Field(name, _, Some(at_ms)) => chunk.add(name, at_ms, writer),
-                _ => Ok(()),
+            self.write_pass(next, |mut item| match item.take_deadline() {
+                Some(at_ms) => chunk.add(item.name(), at_ms, writer),
+                None => Ok(()),
             })?;
             chunk.flush(writer)?;
             self = next()?;
         }
-        let attributes = KeyAttributes {
-            expires_at_ms: head.expires_at_ms,
-            idle_seconds: head.usage.idle_seconds.map(u64::from),
-            frequency: head.usage.frequency,
-            is_blessed: false,
-        };
+        let attributes = head.usage.attributes(head.expires_at_ms);
         let mut writer = writer.key(&head.key, attributes)?;
         match head.kind {
             Kind::Hash => writer.hash_pairs(head.len)?,
@@ -116,7 +120,7 @@ impl Piece {
             sums.add(item);
             match item {
                 Item::Field(name, value, _) => writer.pair(name, value),
-                Item::Member(name) => writer.member(name),
+                Item::Member(name, _) => writer.member(name),
                 Item::Scored(name, score) => writer.scored(name, score),
             }
         })?;

@@ -13,7 +13,6 @@ use super::groups::GroupChange;
 use super::rule::{Op, Rules};
 use super::state::{State, Words, estimated_bytes};
 use crate::keyspace::{DatabaseIndex, Entry, Key, KeyHash, Part};
-use crate::value::ValueRef;
 
 /// About the size of an entry in the log, without its key and values.
 const ENTRY_BYTES: usize = 190;
@@ -313,8 +312,7 @@ impl Pending {
     }
 }
 
-/// Whether a key has expired, by its own TTL or with its last field.
+/// Whether a key has expired, by its own TTL or with its last field or member.
 fn is_overdue(entry: &Entry, expiry_ms: i64) -> bool {
-    entry.is_expired(expiry_ms)
-        || matches!(entry.value(), ValueRef::Hash(hash) if hash.is_all_due(expiry_ms))
+    entry.is_expired(expiry_ms) || entry.value().ttls().are_all_due(expiry_ms)
 }

@@ -75,9 +75,9 @@ pub fn translate_payload(
     }
     let mut builder = ValueBuilder::new(encodings);
     rdb::restore(payload, &mut builder).ok()?;
-    let hash = builder.finish()?.as_ref().with_deadlines(translate)?;
+    let value = builder.finish()?.as_ref().with_deadlines(translate)?;
     let mut writer = DumpWriter::new(Compression::None);
-    saved::write_value(hash.as_ref(), writer.value()).expect("writing to memory does not fail");
+    saved::write_value(value.as_ref(), writer.value()).expect("writing to memory does not fail");
     Some(writer.finish())
 }
 

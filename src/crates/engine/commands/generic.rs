@@ -4,10 +4,12 @@
 //! - `moving`: RENAME, COPY, MOVE
 //! - `listing`: KEYS, SCAN, RANDOMKEY
 //! - `object`: OBJECT
+//! - `bless`: BLESS
 //! - `dump`: DUMP, RESTORE
 //! - `sort`, `sort_options`, `sort_patterns`: SORT
 //! - `slots`: CLUSTERSCAN, CLUSTER FLUSHSLOT
 
+pub mod bless;
 mod dump;
 mod keys;
 mod listing;
@@ -36,6 +38,7 @@ pub const COMMANDS: &[Command<Handler>] = &[
     listing::KEYS,
     listing::SCAN,
     object::OBJECT,
+    bless::BLESS,
     dump::DUMP,
     dump::RESTORE,
     dump::RESTORE_ASKING,

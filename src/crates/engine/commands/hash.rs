@@ -2,7 +2,6 @@
 
 mod expiring_fields;
 mod expiry;
-mod field_list;
 mod random;
 mod read;
 mod write;

@@ -36,6 +36,8 @@ pub const COMMANDS: &[Command<Handler>] = &[
     moving::LMOVE,
     moving::BRPOPLPUSH,
     moving::BLMOVE,
+    moving::LMOVEM,
+    moving::BLMOVEM,
 ];
 
 const ENDS: &[Argument] = &[

@@ -23,7 +23,8 @@ pub(crate) fn read_pop_count(args: &mut Args<'_>) -> Result<usize, CommandError>
     Ok(count)
 }
 
-fn read_positive(args: &mut Args<'_>) -> Option<usize> {
+/// Reads a count above zero.
+pub(crate) fn read_positive(args: &mut Args<'_>) -> Option<usize> {
     let number = args.next_i64().ok()?;
     usize::try_from(number).ok().filter(|&number| number > 0)
 }

@@ -186,7 +186,7 @@ fn commands_with(flag: Flags) -> BTreeSet<String> {
 /// The template's command name, including any subcommand.
 fn name_of(template: &str) -> String {
     let words: Vec<&str> = template.split(' ').collect();
-    let named = if matches!(words[0], "XGROUP" | "XINFO") {
+    let named = if matches!(words[0], "BLESS" | "XGROUP" | "XINFO") {
         2
     } else {
         1

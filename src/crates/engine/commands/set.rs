@@ -1,6 +1,7 @@
-//! Set commands.
+//! Set commands, including member expiry.
 
 mod algebra;
+mod expiry;
 mod random;
 mod read;
 mod write;
@@ -27,6 +28,18 @@ pub const COMMANDS: &[Command<Handler>] = &[
     algebra::SUNIONSTORE,
     algebra::SDIFF,
     algebra::SDIFFSTORE,
+    algebra::SUNIONCARD,
+    algebra::SDIFFCARD,
+    expiry::SADDEX,
+    expiry::SEXPIRE,
+    expiry::SPEXPIRE,
+    expiry::SEXPIREAT,
+    expiry::SPEXPIREAT,
+    expiry::SPERSIST,
+    expiry::STTL,
+    expiry::SPTTL,
+    expiry::SEXPIRETIME,
+    expiry::SPEXPIRETIME,
 ];
 
 #[cfg(test)]

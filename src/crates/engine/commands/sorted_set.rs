@@ -2,6 +2,7 @@
 
 mod add;
 mod algebra;
+mod moving;
 mod pop;
 mod random;
 mod range;
@@ -48,6 +49,9 @@ pub const COMMANDS: &[Command<Handler>] = &[
     pop::BZPOPMIN,
     pop::BZPOPMAX,
     pop::BZMPOP,
+    moving::ZMOVE,
+    moving::BZMOVE,
+    moving::ZMOVEMEMBER,
     random::ZRANDMEMBER,
     algebra::ZUNION,
     algebra::ZUNIONSTORE,

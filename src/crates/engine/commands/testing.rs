@@ -1,7 +1,7 @@
 //! The harness for command tests. It runs command lines on one keyspace, replays their effects on a
 //! second keyspace, and compares the two.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use holdfast_resp::{Protocol, Reply, Token, split_inline};
 
@@ -11,6 +11,7 @@ use crate::effects::Effects;
 use crate::execute::{Engine, Outcome};
 use crate::hashing::HashSeed;
 use crate::keyspace::{DatabaseIndex, Expiry, Keyspace};
+use crate::level::FormatLevel;
 use crate::options::{Compatibility, Options};
 use crate::replay::replay;
 use crate::saved::StreamState;
@@ -111,6 +112,15 @@ impl Harness {
         }
     }
 
+    /// A keyspace that nodes of release 0.8.0 may follow.
+    pub(crate) fn at_level_nine() -> Self {
+        let mut harness = Self::new();
+        harness.keyspace = Keyspace::new(16, harness.keyspace.encodings, 7);
+        harness.keyspace.raise_format_level(FormatLevel(9));
+        harness.keyspace.set_now_ms(START_MS);
+        harness
+    }
+
     /// Runs a line with inline-command quoting, and replays its effects on the replica, which must
     /// match. Returns the reply with the final CRLF removed and the others replaced by `|`.
     pub(crate) fn run(&mut self, line: &str) -> String {
@@ -203,6 +213,8 @@ impl Harness {
         );
         let (own, replicas) = (stream_states(&self.keyspace), stream_states(&self.replica));
         assert_eq!(own, replicas, "{} {}", self.logged, self.note);
+        let (own, replicas) = (blessed_keys(&self.keyspace), blessed_keys(&self.replica));
+        assert_eq!(own, replicas, "{} {}", self.logged, self.note);
         let (own, replicas) = (&self.keyspace.scripts, &self.replica.scripts);
         assert!(own.holds_the_same(replicas), "{}", self.logged);
         assert_eq!(self.keyspace.change_rules, self.replica.change_rules);
@@ -286,6 +298,17 @@ fn stream_states(keyspace: &Keyspace) -> BTreeMap<(u32, &[u8]), StreamState> {
         _ => None,
     });
     states.collect()
+}
+
+/// Digests leave blessings out too.
+fn blessed_keys(keyspace: &Keyspace) -> BTreeSet<(u32, Vec<u8>)> {
+    let all = (0..keyspace.databases_count()).map(DatabaseIndex);
+    let databases = all.filter(|&it| keyspace.blessed_len(it) > 0);
+    let keys = databases.flat_map(|database| {
+        let blessed = keyspace.iter(database).filter(|it| it.is_blessed());
+        blessed.map(move |it| (database.0, it.key().to_vec()))
+    });
+    keys.collect()
 }
 
 /// Effects as text.

@@ -1,7 +1,7 @@
 //! The streamed digest, which verifies a file without building its collections.
 //!
 //! It covers the same data as the logical digest, in the order of an RDB file. The two differ for a
-//! stream, whose counters follow its entries there, and for a hash with field TTLs, which precede
+//! stream, whose counters follow its entries there, and for fields or members with TTLs, which precede
 //! the key in a snapshot. A value that is written as one packed block is compared by its bytes. The
 //! digest is never stored, so its definition may change.
 
@@ -89,12 +89,12 @@ impl ItemSums {
         }
     }
 
-    pub(crate) fn add(&mut self, item: Item<&[u8]>) {
+    pub(crate) fn add(&mut self, mut item: Item<&[u8]>) {
         let logical = of_item(item);
         let mut streamed = logical;
-        if let Item::Field(name, value, Some(at_ms)) = item {
-            streamed = of_item(Item::Field(name, value, None));
-            self.deadlines = self.deadlines.plus(of_deadline(name, at_ms));
+        if let Some(at_ms) = item.take_deadline() {
+            streamed = of_item(item);
+            self.deadlines = self.deadlines.plus(of_deadline(item.name(), at_ms));
         }
         self.items = self.items.plus(Digests { logical, streamed });
     }
@@ -110,7 +110,7 @@ impl ItemSums {
 fn of_packed(value: ValueRef<'_>) -> Option<Digest> {
     let (kind, block) = match value {
         ValueRef::Set(set) => return Some(of_block(Kind::Set, set.as_intset()?.bytes())),
-        ValueRef::Hash(hash) if !hash.has_deadlines() => (Kind::Hash, hash.as_listpack()?),
+        ValueRef::Hash(hash) if !hash.ttls().any() => (Kind::Hash, hash.as_listpack()?),
         ValueRef::SortedSet(set) => (Kind::SortedSet, set.as_listpack()?),
         _ => return None,
     };
@@ -308,7 +308,10 @@ fn item_of<'p>(part: &Part<'p>) -> Option<Item<&'p [u8]>> {
             value,
             expires_at_ms.map(u64::cast_signed),
         )),
-        Part::SetMember { member, .. } => Some(Item::Member(member)),
+        Part::SetMember {
+            member,
+            expires_at_ms,
+        } => Some(Item::Member(member, expires_at_ms.map(u64::cast_signed))),
         Part::ZsetMember { member, score } => Some(Item::Scored(member, score)),
         _ => None,
     }

@@ -2,7 +2,9 @@
 
 use thiserror::Error;
 
-/// The texts are those of Redis 8.8, or of Valkey 9.1 for its own options.
+use crate::subkey::Subkey;
+
+/// The texts are those of Redis 8, or of Valkey 9 for its own options.
 #[derive(Clone, Debug, Error, PartialEq, Eq)]
 #[expect(missing_docs, reason = "the text of each variant says what it is")]
 pub enum DataError {
@@ -40,19 +42,29 @@ pub enum DataError {
     #[error("ERR BITOP {0} must be called with at least two source keys.")]
     SingleSource(&'static str),
 
-    // Hashes.
-    #[error("ERR missing FIELDS argument")]
-    FieldsAbsent,
-    #[error("ERR FIELDS keyword specified multiple times")]
-    FieldsRepeated,
-    #[error("ERR FIELDS requires at least numfields and one field argument")]
-    FieldsEmpty,
+    // Hashes and sets.
+    #[error("ERR missing {} argument", .0.words().keyword)]
+    FieldsAbsent(Subkey),
+    #[error("ERR {} keyword specified multiple times", .0.words().keyword)]
+    FieldsRepeated(Subkey),
+    #[error("ERR {keyword} requires at least num{0}s and one {0} argument", keyword = .0.words().keyword)]
+    FieldsEmpty(Subkey),
     #[error("ERR wrong number of arguments")]
     FieldsTooFew,
     #[error("ERR Multiple condition flags specified")]
     SeveralConditions,
     #[error("ERR NOVALUES option can only be used in HSCAN")]
     NoValuesOutsideHscan,
+
+    // ZMOVEMEMBER.
+    #[error("ERR Mandatory argument MEMBERS is missing")]
+    MembersAbsent,
+    #[error("ERR The `num-members` parameter must match the number of arguments")]
+    MembersTooFew,
+
+    // What the nodes of an older release could not replay.
+    #[error("ERR {0} need format level 10; upgrade all nodes, then run RAFT UPGRADE")]
+    NeedsUpgrade(&'static str),
 
     // Geospatial commands.
     #[error("ERR invalid number of vertices")]

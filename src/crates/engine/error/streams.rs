@@ -16,6 +16,10 @@ pub enum StreamError {
     ClaimTimeNotAnInteger,
     #[error("ERR min-idle-time must be a positive integer")]
     ClaimTimeNegative,
+    #[error("ERR {0} must be a positive integer")]
+    LimitNotPositive(&'static str),
+    #[error("ERR MAXCOUNT must be greater than or equal to COUNT")]
+    MaxcountBelowCount,
 
     // XDELEX and XACKDEL.
     #[error("ERR Number of IDs must be a positive integer")]

@@ -2,6 +2,8 @@
 //! The scheme (16 bits of minutes, 8 bits of counter, probabilistic increments) is the one that
 //! Redis documents for `maxmemory-policy`, so that OBJECT FREQ and IDLETIME mean the same.
 
+use holdfast_formats::rdb::KeyAttributes;
+
 use super::entry::Entry;
 use super::{DatabaseIndex, Key, Keyspace};
 
@@ -61,6 +63,21 @@ pub struct Usage {
     pub idle_seconds: Option<u32>,
     /// The logarithmic LFU counter.
     pub frequency: Option<u8>,
+    /// Whether BLESS protects it from eviction.
+    pub is_blessed: bool,
+}
+
+impl Usage {
+    /// What an RDB file has before a key with this usage and expiry time.
+    #[must_use]
+    pub fn attributes(self, expires_at_ms: Option<i64>) -> KeyAttributes {
+        KeyAttributes {
+            expires_at_ms,
+            idle_seconds: self.idle_seconds.map(u64::from),
+            frequency: self.frequency,
+            is_blessed: self.is_blessed,
+        }
+    }
 }
 
 /// The current time and the eviction settings, used to update and interpret access clocks.
@@ -147,6 +164,7 @@ impl AccessClock {
         Usage {
             idle_seconds: keeps_idle_time.then(|| self.idle_seconds(entry)),
             frequency: self.policy.counts_uses().then(counter),
+            is_blessed: entry.is_blessed(),
         }
     }
 

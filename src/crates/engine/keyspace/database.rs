@@ -2,13 +2,14 @@
 //! Only [`super::Keyspace`] uses it.
 //!
 //! Invariants: a key with an expiry time is in either `deadlines` or `record_deadlines`, and no
-//! other key is in them. A hash is in `field_deadlines` under exactly the time that the hash has
+//! other key is in them. A hash or set is in `field_deadlines` under exactly the time that it has
 //! recorded. The counts match the tables.
 
 use std::cell::Cell;
 use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 
+use super::blessed::Blessed;
 use super::budget::Budget;
 use super::counts::{SLOTS, SlotCounts};
 use super::entry::{Contents, Entry};
@@ -19,7 +20,6 @@ use crate::hashing::{HashSeed, hash_slot};
 use crate::ledger::{due_of, is_volume_list, owner_of};
 use crate::table::Table;
 use crate::value::ValueRef;
-use crate::values::hash::HashValue;
 
 /// The low bits of a SCAN position, which give the position within a hash slot.
 const SCAN_PLACE_BITS: u32 = 39;
@@ -42,19 +42,20 @@ pub(super) struct Database {
     counts: SlotCounts,
     volatile: SlotCounts,
     deadlines: BTreeSet<Deadline>,
-    /// The keys that held a ONCE record when they got their expiry time or their value. They are
-    /// apart from `deadlines` so that eviction never has to search among them.
+    /// The keys that held a ONCE record when they got their expiry time or their value, and blessed keys.
+    /// They are apart from `deadlines` so that eviction never has to search among them.
     record_deadlines: BTreeSet<Deadline>,
     /// The sum of the times in both sets.
     deadlines_sum_ms: i128,
     /// The table position at which [`Self::next_persistent`] last found a key.
     persistent_cursor: Cell<u64>,
-    /// The hashes with field TTLs. Each is indexed by its `noted_ms`, a lower bound on the expiry
-    /// times of its fields.
+    /// The hashes and sets whose elements have TTLs. Each is indexed by its `noted_ms`, a lower bound
+    /// on their expiry times.
     field_deadlines: BTreeSet<Deadline>,
     /// The label index of the time series.
     series: SeriesIndex,
     pub(super) ledgers: LedgerIndex,
+    pub(super) blessed: Blessed,
     seed: HashSeed,
 }
 
@@ -90,7 +91,7 @@ enum Index {
 
 impl Index {
     fn of(entry: &Entry) -> Self {
-        match entry.is_once_record() {
+        match entry.is_once_record() || entry.is_blessed() {
             true => Self::Records,
             false => Self::Ordinary,
         }
@@ -110,6 +111,7 @@ impl Database {
             field_deadlines: BTreeSet::new(),
             series: SeriesIndex::default(),
             ledgers: LedgerIndex::default(),
+            blessed: Blessed::default(),
             seed,
         }
     }
@@ -122,7 +124,7 @@ impl Database {
         self.volatile.total()
     }
 
-    /// The number of ONCE records, which all have an expiry time.
+    /// The number of keys with a TTL that are never evicted: ONCE records and blessed keys.
     pub(super) fn records_len(&self) -> usize {
         self.record_deadlines.len()
     }
@@ -188,6 +190,7 @@ impl Database {
             self.add_deadline(deadline, place, Index::of(&entry));
         }
         self.note_contents(&entry);
+        self.blessed.add(place.slot, &entry);
         if let Some(at_ms) = note_first_deadline(&mut entry) {
             self.field_deadlines.insert(Deadline::new(at_ms, place));
         }
@@ -223,7 +226,7 @@ impl Database {
         if let Some(deadline) = entry.expires_at_ms() {
             self.remove_deadline(deadline, key.place);
         }
-        self.forget(key, entry.value());
+        self.forget(key, &entry);
         Some(entry)
     }
 
@@ -235,7 +238,7 @@ impl Database {
             if let Some(deadline) = entry.expires_at_ms() {
                 self.remove_deadline(deadline, key.place);
             }
-            self.forget(key, entry.value());
+            self.forget(key, entry);
         }
         table
     }
@@ -248,6 +251,7 @@ impl Database {
                 self.add_deadline(deadline, place, Index::of(entry));
             }
             self.note_contents(entry);
+            self.blessed.add(slot, entry);
             if let Some(at_ms) = noted_ms(entry) {
                 self.field_deadlines.insert(Deadline::new(at_ms, place));
             }
@@ -302,6 +306,7 @@ impl Database {
         self.field_deadlines.append(&mut other.field_deadlines);
         self.series.merge(other.series);
         self.ledgers.merge(other.ledgers);
+        self.blessed.merge(other.blessed);
         Some(())
     }
 
@@ -313,7 +318,7 @@ impl Database {
         }
     }
 
-    /// Whether any hash may have an expired field.
+    /// Whether any hash or set may have an expired element.
     #[inline]
     pub(super) fn may_have_due_fields(&self, now_ms: i64) -> bool {
         let first = self.field_deadlines.first();
@@ -328,12 +333,12 @@ impl Database {
         count(&self.deadlines) + count(&self.record_deadlines)
     }
 
-    /// How many hashes have fields that expire.
+    /// How many hashes and sets have elements that expire.
     pub(super) fn expiring_hashes_len(&self) -> usize {
         self.field_deadlines.len()
     }
 
-    /// The first hash in the field expiry index, if its indexed time has been reached.
+    /// The first key in the field expiry index, if its indexed time has been reached.
     pub(super) fn first_with_due_fields(&self, now_ms: i64) -> Option<&Entry> {
         let first = self.field_deadlines.first()?;
         if first.ms() > now_ms {
@@ -347,22 +352,20 @@ impl Database {
         })
     }
 
-    /// Removes a value from the index of field expiry times, of labels or of ledgers.
-    fn forget(&mut self, key: Key<'_>, value: ValueRef<'_>) {
+    /// Removes a key from the index of field expiry times, of labels, of ledgers or of blessed keys.
+    fn forget(&mut self, key: Key<'_>, entry: &Entry) {
+        self.blessed.subtract(key.place.slot, entry);
         if self.ledgers.has_keys_in(key.place.slot) || is_volume_list(key.bytes) {
             self.ledgers.forget_key(key.bytes);
         }
-        match value {
-            ValueRef::Hash(hash) => {
-                if let Some(at_ms) = hash.noted_ms() {
-                    self.field_deadlines
-                        .remove(&Deadline::new(at_ms, key.place));
-                }
-            }
-            ValueRef::TimeSeries(_) => {
-                self.series.forget(key.bytes);
-            }
-            _ => {}
+        let value = entry.value();
+        if let ValueRef::TimeSeries(_) = value {
+            self.series.forget(key.bytes);
+        } else if !self.field_deadlines.is_empty()
+            && let Some(at_ms) = value.ttls().noted_ms()
+        {
+            self.field_deadlines
+                .remove(&Deadline::new(at_ms, key.place));
         }
     }
 
@@ -372,7 +375,7 @@ impl Database {
             return;
         }
         match self.find(key).map(Entry::value) {
-            Some(ValueRef::Hash(_)) => self.forget_field_deadlines(key),
+            Some(ValueRef::Hash(_) | ValueRef::Set(_)) => self.forget_field_deadlines(key),
             Some(ValueRef::TimeSeries(_)) => {
                 self.series.forget(key.bytes);
             }
@@ -383,7 +386,7 @@ impl Database {
     /// Adds a key's new value to the index of field expiry times, of labels or of ledgers.
     pub(super) fn after_replacing(&mut self, key: Key<'_>) {
         match self.find(key).map(Entry::value) {
-            Some(ValueRef::Hash(_)) => self.note_field_deadlines(key),
+            Some(ValueRef::Hash(_) | ValueRef::Set(_)) => self.note_field_deadlines(key),
             Some(ValueRef::TimeSeries(_)) => self.note_labels(key),
             Some(value) if let Some(due) = due_of(value) => self.ledgers.note(key.bytes, due),
             _ => {}
@@ -406,7 +409,7 @@ impl Database {
         }
     }
 
-    /// Removes a hash from the field expiry index.
+    /// Removes a key from the field expiry index.
     fn forget_field_deadlines(&mut self, key: Key<'_>) {
         if let Some(at_ms) = self.find(key).and_then(noted_ms) {
             self.field_deadlines
@@ -414,7 +417,7 @@ impl Database {
         }
     }
 
-    /// Reindexes a hash under its earliest field expiry time.
+    /// Reindexes a key under the earliest expiry time of its elements.
     pub(super) fn note_field_deadlines(&mut self, key: Key<'_>) {
         self.forget_field_deadlines(key);
         if let Some(at_ms) = self.find_mut(key).and_then(note_first_deadline) {
@@ -433,6 +436,9 @@ impl Database {
         }
         entry.set_expires_at_ms(expires_at_ms);
         let index = Index::of(entry);
+        if entry.is_blessed() && before.is_some() != expires_at_ms.is_some() {
+            self.blessed.note_ttl(key.place.slot, expires_at_ms);
+        }
         match (before, expires_at_ms) {
             (Some(old), Some(new)) => {
                 // The counts stay as they are, and reaching them may miss the cache.
@@ -444,6 +450,20 @@ impl Database {
             (None, None) => {}
         }
         true
+    }
+
+    /// Blesses a key, or ends that.
+    pub(super) fn toggle_blessing(&mut self, key: Key<'_>) {
+        let (table, hash) = (&self.slots[usize::from(key.place.slot)], key.place.hash);
+        let entry = table.get(hash, |entry| entry.key() == key.bytes);
+        let entry = entry.expect("the caller has found the key");
+        self.blessed.subtract(key.place.slot, entry);
+        entry.toggle_blessing();
+        self.blessed.add(key.place.slot, entry);
+        if let (Some(at_ms), index) = (entry.expires_at_ms(), Index::of(entry)) {
+            self.unindex(at_ms, key.place);
+            self.index(at_ms, key.place, index);
+        }
     }
 
     /// Notes that a key has become a ONCE record without a change of its expiry time.
@@ -485,7 +505,7 @@ impl Database {
         self.entry_of(*firsts.into_iter().flatten().min()?)
     }
 
-    /// The key that expires first, apart from ONCE records.
+    /// The key that expires first, apart from ONCE records and blessed keys.
     pub(super) fn first_ordinary_to_expire(&self) -> Option<&Entry> {
         self.entry_of(*self.deadlines.first()?)
     }
@@ -495,17 +515,17 @@ impl Database {
         if self.len() == self.volatile_len() {
             return self.entry_of(*self.deadlines.last().max(self.record_deadlines.last())?);
         }
-        self.next_persistent(None, |_| true)
+        self.next_persistent([None; 2], |_| true)
     }
 
     /// A key without an expiry time. The search continues where the last one ended, so removing
     /// all such keys of a slot takes one pass over it. It skips slots that have only `unwanted` ones.
     pub(super) fn next_persistent(
         &self,
-        unwanted: Option<&SlotCounts>,
+        unwanted: [Option<&SlotCounts>; 2],
         is_wanted: impl Fn(&Entry) -> bool,
     ) -> Option<&Entry> {
-        let skipped = Vec::from_iter(unwanted.into_iter().chain([&self.volatile]));
+        let skipped = Vec::from_iter(unwanted.into_iter().flatten().chain([&self.volatile]));
         let next = |slot| self.counts.next_with_more_than(&skipped, slot);
         std::iter::successors(next(0), |slot| next(slot + 1))
             .find_map(|slot| self.next_persistent_in(slot, &is_wanted))
@@ -690,32 +710,26 @@ impl Database {
     }
 }
 
-/// Records a hash's earliest field expiry time in the hash, and returns it for indexing.
+/// Records the earliest expiry time of a key's elements in its value, and returns it for indexing.
 fn note_first_deadline(entry: &mut Entry) -> Option<i64> {
-    let ValueRef::Hash(hash) = entry.value() else {
-        return None;
-    };
-    let first = hash.first_deadline();
-    if first != hash.noted_ms()
-        && let Some(mut hash) = entry.collection_mut::<HashValue>()
-    {
-        hash.set_noted_ms(first);
+    let ttls = entry.value().ttls();
+    let first = ttls.first();
+    if first != ttls.noted_ms() {
+        entry.edit_expiring(|it| it.set_noted_ms(first));
     }
     first
 }
 
-/// The time under which a hash is listed in the field expiry index.
+/// The time under which a key is listed in the field expiry index.
 fn noted_ms(entry: &Entry) -> Option<i64> {
-    match entry.value() {
-        ValueRef::Hash(hash) => hash.noted_ms(),
-        _ => None,
-    }
+    entry.value().ttls().noted_ms()
 }
 
-/// Whether a key is in an index of expiry times, of labels or of ledgers.
+/// Whether a key is in an index of expiry times, of labels, of ledgers or of blessed keys.
 fn is_indexed(entry: &Entry) -> bool {
     entry.expires_at_ms().or_else(|| noted_ms(entry)).is_some()
         || matches!(entry.value(), ValueRef::TimeSeries(_))
+        || entry.is_blessed()
         || due_of(entry.value()).is_some()
         || owner_of(entry.key()).is_some()
         || is_volume_list(entry.key())
@@ -749,43 +763,4 @@ pub(super) fn place_of(seed: HashSeed, key: &[u8]) -> KeyHash {
 }
 
 #[cfg(test)]
-impl super::Keyspace {
-    /// Checks that the counts and the indexes of every database agree with its keys.
-    pub(crate) fn check_indexes(&self, note: &str) {
-        for database in self.databases.iter().filter(|it| !it.slots.is_empty()) {
-            let mut wanted = Database::new(self.seed);
-            for entry in database.iter() {
-                let place = place_of(self.seed, entry.key());
-                wanted.counts.increase(place.slot);
-                if let Some(at_ms) = entry.expires_at_ms() {
-                    wanted.add_deadline(at_ms, place, Index::of(entry));
-                }
-                match entry.value() {
-                    ValueRef::TimeSeries(series) => wanted.series.note(entry.key(), &series.labels),
-                    ValueRef::Hash(hash) => {
-                        let (noted, first) = (hash.noted_ms(), hash.first_deadline());
-                        assert!(
-                            first.is_none() || noted.is_some() && noted <= first,
-                            "{note}"
-                        );
-                        let listed = noted.map(|at_ms| Deadline::new(at_ms, place));
-                        wanted.field_deadlines.extend(listed);
-                    }
-                    _ => {}
-                }
-            }
-            let sums = |it: &Database| (it.len(), it.volatile_len(), it.deadlines_sum_ms);
-            assert_eq!(sums(database), sums(&wanted), "{note}");
-            let deadlines = |it: &Database| &it.deadlines | &it.record_deadlines;
-            assert_eq!(deadlines(database), deadlines(&wanted), "{note}");
-            assert!(
-                wanted
-                    .record_deadlines
-                    .is_subset(&database.record_deadlines),
-                "{note}"
-            );
-            assert_eq!(database.field_deadlines, wanted.field_deadlines, "{note}");
-            assert_eq!(database.series, wanted.series, "{note}");
-        }
-    }
-}
+mod tests;

@@ -19,10 +19,11 @@ use crate::ledger::due_of;
 use crate::packed::{Kind, Packed, PackedEither};
 use crate::relocate::{Mover, Reallocate};
 use crate::value::{Collection, Value, ValueRef};
-use crate::values::hash::HashRef;
-use crate::values::set::SetRef;
+use crate::values::hash::{HashRef, HashValue};
+use crate::values::set::{SetRef, SetValue};
 use crate::values::sorted_set::SortedSetRef;
 use crate::values::string::{StringRef, StringValue};
+use crate::values::ttls::Expiring;
 
 /// Starts every record of ONCE. The last byte is the version of the record's format.
 pub const ONCE_RECORD_TAG: &[u8] = b"\xffONCE1";
@@ -187,7 +188,7 @@ impl Contents<'_> {
     pub(super) fn may_be_indexed(&self) -> bool {
         match self {
             Self::String(string) => due_of(ValueRef::String(*string)).is_some(),
-            Self::Value(Value::Hash(_) | Value::TimeSeries(_)) => true,
+            Self::Value(Value::Hash(_) | Value::Set(_) | Value::TimeSeries(_)) => true,
             Self::Value(value) => due_of(value.as_ref()).is_some(),
         }
     }
@@ -253,6 +254,9 @@ impl<'a> CompactValue<'a> {
 }
 
 impl Entry {
+    /// The bit of [`Self::access`] that protects a key from eviction.
+    pub const BLESSED: u32 = 1 << 31;
+
     /// A key with a value.
     pub(crate) fn new(
         key: &[u8],
@@ -347,19 +351,15 @@ impl Entry {
             )
     }
 
-    /// Whether the key or any of its hash fields has a TTL.
+    /// Whether the key or any of its fields or members has a TTL.
     pub fn has_deadline(&self) -> bool {
-        self.expires_at_ms().is_some()
-            || matches!(self.value(), ValueRef::Hash(hash) if hash.has_deadlines())
+        self.expires_at_ms().is_some() || self.value().ttls().any()
     }
 
-    /// When the key or the first of its hash fields expires.
+    /// When the key or the first of its fields or members expires.
     pub fn first_expiry_ms(&self) -> Option<i64> {
-        let of_fields = match self.value() {
-            ValueRef::Hash(hash) => hash.first_deadline(),
-            _ => None,
-        };
-        self.expires_at_ms().into_iter().chain(of_fields).min()
+        let of_elements = self.value().ttls().first();
+        self.expires_at_ms().into_iter().chain(of_elements).min()
     }
 
     /// The value.
@@ -382,14 +382,36 @@ impl Entry {
         }
     }
 
-    /// The 24-bit access clock. Its meaning depends on the eviction policy.
+    /// The 24-bit access clock, whose meaning depends on the eviction policy, and [`Self::BLESSED`].
     pub fn access(&self) -> u32 {
         self.access_cell().get()
     }
 
     /// Sets the access clock. Takes `&self` because reads update it too.
     pub fn set_access(&self, access: u32) {
-        self.access_cell().set(access);
+        let cell = self.access_cell();
+        cell.set(cell.get() & Self::BLESSED | access & !Self::BLESSED);
+    }
+
+    /// Whether BLESS protects it from eviction.
+    #[inline]
+    pub fn is_blessed(&self) -> bool {
+        self.access() & Self::BLESSED != 0
+    }
+
+    pub(super) fn toggle_blessing(&self) {
+        self.access_cell().update(|access| access ^ Self::BLESSED);
+    }
+
+    /// Changes the value in place, if its elements can have TTLs.
+    pub(crate) fn edit_expiring<R>(
+        &mut self,
+        edit: impl FnOnce(&mut dyn Expiring) -> R,
+    ) -> Option<R> {
+        if let ValueRef::Set(_) = self.value() {
+            return Some(edit(&mut *self.collection_mut::<SetValue>()?));
+        }
+        Some(edit(&mut *self.collection_mut::<HashValue>()?))
     }
 
     /// A collection that can be changed in place, if it is of this type.

@@ -6,7 +6,7 @@
 //! needs no sampling, because the expiry index is already sorted.
 //!
 //! No policy evicts a ONCE record, because a retry would then run its command again. Nor is the
-//! stream of a change rule evicted, or a key of a ledger.
+//! stream of a change rule evicted, a key of a ledger, or a blessed key.
 
 use super::counts::SlotCounts;
 use super::{DatabaseIndex, Entry, EvictionPolicy, Keyspace};
@@ -125,7 +125,9 @@ impl Keyspace {
         } else {
             let streams = self.change_rules.streams().filter(|it| it.0 == database);
             let of_ledgers = self.database(database).ledgers.key_counts();
-            let spared_count = streams.count() + of_ledgers.map_or(0, SlotCounts::total);
+            let spared_count = streams.count()
+                + of_ledgers.map_or(0, SlotCounts::total)
+                + self.database(database).blessed.lasting_len();
             // A key of a ledger is not spared if it has a TTL.
             let others_count = self.len(database).saturating_sub(spared_count);
             others_count.max(self.volatile_len(database))
@@ -141,18 +143,20 @@ impl Keyspace {
         let mut drawn = (0..RECORDS_DRAWN_MAX).filter_map(|_| self.draw_any(database, policy));
         let keys = self.database(database);
         let may_go = |entry: &Entry| !self.is_spared(database, entry);
+        let spared_counts = [keys.ledgers.key_counts(), keys.blessed.lasting.as_deref()];
         drawn
             .find(|entry| !entry.is_once_record() && may_go(entry))
             .or_else(|| keys.first_ordinary_to_expire())
             // Under a volatile policy, the count above guarantees a key with an expiry time.
-            .or_else(|| keys.next_persistent(keys.ledgers.key_counts(), may_go))
+            .or_else(|| keys.next_persistent(spared_counts, may_go))
     }
 
-    /// Whether it is a change stream, or a key of a ledger to which nobody has given a TTL.
+    /// Whether it is blessed, a change stream, or a key of a ledger to which nobody has given a TTL.
     fn is_spared(&self, database: DatabaseIndex, entry: &Entry) -> bool {
         let key = entry.key();
         let is_of_ledger = owner_of(key).is_some() || self.is_listed_as_ledger(database, key);
         is_of_ledger && entry.expires_at_ms().is_none()
+            || entry.is_blessed()
             || self.change_rules.is_stream(database, key)
     }
 
@@ -249,7 +253,7 @@ impl Keyspace {
             let found = self.stored(database, self.key(&key));
             let found = found.filter(|_| database.0 < self.served_databases_count());
             let may_go = found.is_some_and(|entry| match entry.expires_at_ms() {
-                Some(_) => !entry.is_once_record(),
+                Some(_) => !entry.is_once_record() && !entry.is_blessed(),
                 None => !policy.is_volatile() && !self.is_spared(database, entry),
             });
             if may_go {

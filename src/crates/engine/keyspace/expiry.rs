@@ -1,15 +1,18 @@
-//! Removes expired keys and hash fields. Lazy and active expiry both log each removal as a DEL or
-//! HDEL, so followers never expire anything by their own clock.
+//! Removes expired keys, hash fields and set members. Lazy and active expiry both log each removal as a
+//! DEL, HDEL or SREM, so followers never expire anything by their own clock. "Field" stands for both
+//! kinds of [`Subkey`] here.
 
 use super::budget::Budget;
 use super::{DatabaseIndex, Entry, Expiry, Key, Keyspace, Mode, Part};
 use crate::changes::Op;
 use crate::effects::Effects;
 use crate::notify::NotifyClasses;
+use crate::subkey::Subkey;
 use crate::value::{Value, ValueRef};
 use crate::values::hash::HashValue;
+use crate::values::unordered::Unordered;
 
-/// The maximum number of fields in one logged HDEL.
+/// The maximum number of fields in one effect.
 const FIELDS_IN_ONE_EFFECT_MAX: usize = 256;
 /// A step ends after keys of this size, which search indexes and change streams may have to read.
 const STEP_BYTES: usize = 32 << 10;
@@ -42,7 +45,7 @@ impl Keyspace {
         }
     }
 
-    /// Removes the key if it has expired, or else the expired fields of its hash, and logs the
+    /// Removes the key if it has expired, or else its expired fields, and logs the
     /// removal. Returns whether the key had expired.
     #[inline]
     pub(crate) fn expire_if_due(
@@ -91,7 +94,7 @@ impl Keyspace {
     }
 
     /// Removes up to `count_max` expired fields, earliest first, and the key if no field remains. A
-    /// large, fully expired hash is deleted at once, regardless of `count_max`. Returns the number
+    /// large, fully expired value is deleted at once, regardless of `count_max`. Returns the number
     /// of fields removed.
     pub fn expire_fields(
         &mut self,
@@ -125,7 +128,7 @@ impl Keyspace {
     ) -> bool {
         let is_all_due = |entry: &Entry| {
             !entry.is_expired(self.expiry_ms())
-                && matches!(entry.value(), ValueRef::Hash(hash) if hash.is_all_due(self.expiry_ms()))
+                && matches!(entry.value(), ValueRef::Hash(hash) if hash.ttls().are_all_due(self.expiry_ms()))
         };
         let applies = self.mode == Mode::Execute
             && self.may_have_due_fields(index)
@@ -142,7 +145,7 @@ impl Keyspace {
     }
 
     /// Logs and announces the expiry of up to `count_max` fields. Returns their number and whether
-    /// they were the last. If so, the caller discards the hash; otherwise they are removed here.
+    /// they were the last. If so, the caller discards the value; otherwise they are removed here.
     fn log_expired_fields(
         &mut self,
         effects: &mut Effects,
@@ -150,66 +153,61 @@ impl Keyspace {
         key: Key<'_>,
         count_max: usize,
     ) -> (usize, bool) {
-        let (count, is_last, names) = match self.stored(index, key).map(Entry::value) {
-            Some(ValueRef::Hash(hash))
-                if hash.len() > FIELDS_IN_ONE_EFFECT_MAX
-                    && hash.is_all_due(self.expiry_ms())
-                    && (!self.notices_fields()
-                        || hash.len() <= count_max.max(ANNOUNCED_FIELDS_MAX)) =>
-            {
-                effects.push_expiry(index, &[b"DEL", key.bytes]);
-                let mut names = Vec::new();
-                if self.notices_fields() {
-                    names.extend(hash.iter().map(|(field, _)| field.to_vec().into()));
-                }
-                (hash.len(), true, names)
-            }
-            _ => {
-                let (names, is_last) = self.take_due_fields(effects, index, key, count_max);
-                (names.len(), is_last, names)
-            }
+        let value = self.stored(index, key).map(Entry::value);
+        let Some((subkey, items)) = value.and_then(|it| Subkey::of(it).zip(Unordered::of(it)))
+        else {
+            return (0, false);
         };
+        let (len, names_fields) = (items.len(), self.notices_fields(subkey));
+        let goes_whole = len > FIELDS_IN_ONE_EFFECT_MAX
+            && items.ttls().are_all_due(self.expiry_ms())
+            && (!names_fields || len <= count_max.max(ANNOUNCED_FIELDS_MAX));
+        let mut names = Vec::new();
+        if goes_whole {
+            effects.push_expiry(index, &[b"DEL", key.bytes]);
+            if names_fields {
+                items.for_each(&mut |item| names.push(Box::from(*item.name())));
+            }
+        } else {
+            names = self.take_due_fields(index, key, count_max);
+            for part in names.chunks(FIELDS_IN_ONE_EFFECT_MAX) {
+                let mut command = vec![subkey.words().remove.0, key.bytes];
+                command.extend(part.iter().map(|name| &**name));
+                effects.push_expiry(index, &command);
+            }
+        }
+        let count = if goes_whole { len } else { names.len() };
         if count > 0 {
             self.stats.expired_fields += count as u64;
-            self.notice_fields(index, "hexpired", key.bytes, names);
+            let event = (subkey, subkey.words().expired_event);
+            self.notice_fields(index, event, key.bytes, names);
         }
-        (count, is_last)
+        (count, count == len)
     }
 
-    /// Removes expired fields and logs HDELs. Returns their names and whether the hash is now
-    /// empty.
+    /// Removes expired fields, and returns their names.
     fn take_due_fields(
         &mut self,
-        effects: &mut Effects,
         index: DatabaseIndex,
         key: Key<'_>,
         count_max: usize,
-    ) -> (Vec<Box<[u8]>>, bool) {
+    ) -> Vec<Box<[u8]>> {
         let now_ms = self.expiry_ms();
         let entry = self.part_mut(index, key, Part::DueFields { now_ms, count_max });
-        let Some(mut hash) = entry.and_then(|entry| entry.collection_mut::<HashValue>()) else {
-            return (Vec::new(), false);
-        };
-        let names = hash.take_due(now_ms, count_max);
-        let is_empty = hash.as_ref().is_empty();
-        drop(hash);
+        let names =
+            entry.and_then(|entry| entry.edit_expiring(|it| it.take_due(now_ms, count_max)));
         self.note_field_deadlines(index, key);
-        for part in names.chunks(FIELDS_IN_ONE_EFFECT_MAX) {
-            let mut command: Vec<&[u8]> = vec![b"HDEL", key.bytes];
-            command.extend(part.iter().map(|name| &**name));
-            effects.push_expiry(index, &command);
-        }
-        (names, is_empty)
+        names.unwrap_or_default()
     }
 
-    /// Whether any hash in this database may have an expired field. Needs no key lookup.
+    /// Whether any key in this database may have an expired field. Needs no key lookup.
     #[inline]
     #[must_use]
     pub fn may_have_due_fields(&self, index: DatabaseIndex) -> bool {
         self.database(index).may_have_due_fields(self.expiry_ms())
     }
 
-    /// Whether the key is an unexpired hash with more than `count` expired fields.
+    /// Whether the key has not expired, and has more than `count` expired fields.
     #[must_use]
     pub fn has_more_due_fields_than(
         &self,
@@ -221,10 +219,10 @@ impl Keyspace {
         let value = entry
             .filter(|entry| !entry.is_expired(self.expiry_ms()))
             .map(Entry::value);
-        matches!(value, Some(ValueRef::Hash(hash)) if hash.has_more_due_than(count, self.expiry_ms()))
+        value.is_some_and(|it| it.ttls().due_count(self.expiry_ms(), count + 1) > count)
     }
 
-    /// Removes all expired fields of the hash at a key.
+    /// Removes all expired fields of a key.
     fn expire_fields_if_due(&mut self, effects: &mut Effects, index: DatabaseIndex, key: Key<'_>) {
         if self.mode == Mode::Execute
             && self.may_have_due_fields(index)
@@ -308,7 +306,7 @@ impl Keyspace {
             && let Some(entry) = self.database(index).first_with_due_fields(self.expiry_ms())
         {
             let (name, bytes) = (Box::<[u8]>::from(entry.key()), entry.budget_bytes());
-            // This also reindexes a hash whose indexed time was too early.
+            // This also reindexes a key whose indexed time was too early.
             let fields = self.expire_fields(effects, index, self.key(&name), budget.count);
             budget.spend(fields.max(1), bytes);
         }

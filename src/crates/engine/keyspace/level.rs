@@ -1,6 +1,7 @@
 //! The format level of a keyspace.
 
-use super::Keyspace;
+use super::{Keyspace, Mode};
+use crate::error::{CommandError, DataError};
 use crate::level::FormatLevel;
 use crate::values::encodings::Encodings;
 
@@ -15,6 +16,12 @@ impl Keyspace {
     /// The format level at this point in the log. On the leader, that includes the open batch.
     pub const fn format_level(&self) -> FormatLevel {
         self.format_level
+    }
+
+    /// Refuses to create `what`, a plural, while nodes of release 0.8.0 may be members.
+    pub(crate) fn require_level_ten(&self, what: &'static str) -> Result<(), CommandError> {
+        let is_allowed = self.format_level >= FormatLevel::TEN || self.mode == Mode::Replay;
+        is_allowed.ok_or_else(|| DataError::NeedsUpgrade(what).into())
     }
 
     pub(crate) fn raise_format_level(&mut self, level: FormatLevel) {

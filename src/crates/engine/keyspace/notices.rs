@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 
 use super::{DatabaseIndex, Keyspace};
 use crate::notify::{Notice, NotifyClasses, SUBKEY};
+use crate::subkey::Subkey;
 
 impl Keyspace {
     /// Queues a keyspace notification if its class is enabled.
@@ -32,17 +33,17 @@ impl Keyspace {
         }
     }
 
-    /// Notes an event of a hash with the fields that it concerns. `fields` is not read unless a
+    /// Notes an event with the fields or members that it concerns. `fields` is not read unless a
     /// subkey class is enabled.
     pub(crate) fn notice_fields(
         &mut self,
         index: DatabaseIndex,
-        event: &'static str,
+        (subkey, event): (Subkey, &'static str),
         key: &[u8],
         fields: impl IntoIterator<Item: AsRef<[u8]>>,
     ) {
-        self.notice(index, NotifyClasses::HASH, event, key);
-        if self.notices_fields() {
+        self.notice(index, subkey.words().class, event, key);
+        if self.notices_fields(subkey) {
             self.notices.extend(fields.into_iter().map(|field| Notice {
                 database: index,
                 event: SUBKEY,
@@ -71,8 +72,8 @@ impl Keyspace {
         }
     }
 
-    /// Whether subscribers are told which fields a hash event concerns.
-    pub(crate) const fn notices_fields(&self) -> bool {
-        self.notify.has(NotifyClasses::HASH) && self.notify.has_any(NotifyClasses::SUBKEYS)
+    /// Whether subscribers are told which fields or members an event concerns.
+    pub(crate) const fn notices_fields(&self, subkey: Subkey) -> bool {
+        self.notify.has(subkey.words().class) && self.notify.has_any(NotifyClasses::SUBKEYS)
     }
 }

@@ -15,7 +15,7 @@ const RANKS_LEN_MAX: usize = 4096;
 pub(crate) enum Part<'p, 'n> {
     /// The whole key.
     All,
-    /// Only its TTL.
+    /// Only its TTL, or whether it is blessed.
     Ttl,
     /// Only the bytes of its string in these ranges, and those that it gains at its end.
     Bytes(&'p mut dyn Iterator<Item = Range<usize>>),
@@ -25,7 +25,7 @@ pub(crate) enum Part<'p, 'n> {
     Elements(&'p mut dyn Iterator<Item = &'n [u8]>),
     /// Only the members at these ranks of its sorted set.
     Ranks(&'p dyn Fn(SortedSetRef<'_>) -> Range<usize>),
-    /// Only the first expired fields of its hash.
+    /// Only the first expired elements of its hash or set.
     DueFields { now_ms: i64, count_max: usize },
 }
 
@@ -41,6 +41,9 @@ impl Part<'_, '_> {
             (Self::Elements(names), _) => names.for_each(visit),
             (Self::DueFields { now_ms, count_max }, Unordered::Hash(hash)) => {
                 hash.for_each_due(*now_ms, *count_max, &mut visit);
+            }
+            (Self::DueFields { now_ms, count_max }, Unordered::Set(set)) => {
+                set.for_each_due(*now_ms, *count_max, &mut visit);
             }
             (Self::Ranks(ranks), Unordered::SortedSet(set)) => {
                 let ranks = Some(ranks(set)).filter(|it| it.len() <= RANKS_LEN_MAX)?;

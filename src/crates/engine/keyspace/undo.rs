@@ -56,8 +56,9 @@ impl OwnedKey {
 #[derive(Debug)]
 enum Saved {
     Absent,
-    Whole(Value, Option<i64>),
-    Ttl(Option<i64>),
+    /// These two also say whether the key was blessed.
+    Whole(Value, Option<i64>, bool),
+    Ttl(Option<i64>, bool),
     Bytes(Bytes),
     StreamEnd(End),
     Elements(Elements),
@@ -104,7 +105,7 @@ impl Keyspace {
                 && !outer.has_whole(record.key.database, record.key.as_key())
             {
                 outer.push(record);
-            } else if let Saved::Whole(value, _) = record.saved {
+            } else if let Saved::Whole(value, ..) = record.saved {
                 self.discard(value);
             }
         }
@@ -147,12 +148,14 @@ impl Keyspace {
             Saved::Absent => {
                 self.remove(index, key);
             }
-            Saved::Whole(value, expires_at_ms) => {
+            Saved::Whole(value, expires_at_ms, is_blessed) => {
                 let expiry = expires_at_ms.map_or(Expiry::Never, Expiry::At);
                 self.put(index, key, value.into(), expiry);
+                self.set_blessed(index, key, is_blessed);
             }
-            Saved::Ttl(expires_at_ms) => {
+            Saved::Ttl(expires_at_ms, is_blessed) => {
                 self.set_deadline(index, key, expires_at_ms);
+                self.set_blessed(index, key, is_blessed);
             }
             Saved::Bytes(bytes) => {
                 let entry = self.entry_mut(index, key);
@@ -225,16 +228,17 @@ impl UndoLog {
 
 impl Saved {
     fn of(entry: &Entry, part: Part<'_, '_>) -> Self {
+        let (at_ms, is_blessed) = (entry.expires_at_ms(), entry.is_blessed());
         let partial = match part {
             Part::All => None,
-            Part::Ttl => Some(Self::Ttl(entry.expires_at_ms())),
+            Part::Ttl => Some(Self::Ttl(at_ms, is_blessed)),
             Part::Bytes(ranges) => Bytes::save(entry, ranges).map(Self::Bytes),
             Part::StreamEnd => StreamValue::of(entry.value()).map(|it| Self::StreamEnd(it.end())),
             Part::Elements(_) | Part::Ranks(_) | Part::DueFields { .. } => {
                 Elements::save(entry.value(), part).map(Self::Elements)
             }
         };
-        partial.unwrap_or_else(|| Self::Whole(entry.value().to_value(), entry.expires_at_ms()))
+        partial.unwrap_or_else(|| Self::Whole(entry.value().to_value(), at_ms, is_blessed))
     }
 }
 
@@ -287,12 +291,18 @@ mod tests {
             "HDEL h 3 4",
             "SADD s new",
             "SREM s 1",
+            "SADDEX s EX 9 MEMBERS 2 3 timed",
+            "SEXPIRE t 5 MEMBERS 2 t1 t2",
+            "SPERSIST t MEMBERS 1 t1",
+            "BLESS SET t NO-EVICT",
             "SMOVE s t 2",
             "ZADD z 5 1 6 new",
             "ZINCRBY z 5 2",
             "ZREM z 3",
             "ZREMRANGEBYSCORE z 6 6",
             "ZPOPMIN z",
+            "ZMOVE z y MAX COUNT 2",
+            "ZMOVEMEMBER y z MEMBERS 1 1",
             "ZPOPMAX z 3",
             "ZMPOP 1 z MIN COUNT 2",
             "ZREMRANGEBYRANK z 5 9",

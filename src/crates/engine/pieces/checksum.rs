@@ -49,7 +49,9 @@ impl Checksum {
                     Item::Field(name, value, at_ms) => {
                         self.element(at_ms.map(i64::cast_unsigned), [name, value]);
                     }
-                    Item::Member(name) => self.element([], [name]),
+                    Item::Member(name, at_ms) => {
+                        self.element(at_ms.map(i64::cast_unsigned), [name]);
+                    }
                     Item::Scored(name, score) => self.element([score.to_bits()], [name]),
                 });
             }

@@ -67,7 +67,7 @@ impl SharedValue {
             CapturedValue::Value(Value::List(list)) => cut(write_list, emit, |visit| {
                 let mut text = DecimalBuffer::new();
                 list.iter()
-                    .for_each(|it| visit(Item::Member(it.to_bytes(&mut text))));
+                    .for_each(|it| visit(Item::Member(it.to_bytes(&mut text), None)));
             }),
             unordered => cut_items(emit, |visit| unordered.for_each_item(visit)),
         }
@@ -127,15 +127,16 @@ fn write_list(items: &[Item<&[u8]>], mut writer: Writer<'_>) -> io::Result<()> {
 }
 
 fn write_items(items: &[Item<&[u8]>], mut writer: Writer<'_>) -> io::Result<()> {
-    let expiry_times = items.iter().filter_map(|item| match item {
-        Item::Field(_, _, at_ms) => *at_ms,
-        _ => None,
-    });
+    let expiry_times = items
+        .iter()
+        .copied()
+        .filter_map(|mut it| it.take_deadline());
     let first_ms = expiry_times.min();
     match (items[0], first_ms) {
         (Item::Field(..), Some(first_ms)) => writer.expiring_pairs(items.len(), first_ms)?,
         (Item::Field(..), None) => writer.hash_pairs(items.len())?,
-        (Item::Member(_), _) => writer.set_members(items.len())?,
+        (Item::Member(..), Some(first_ms)) => writer.expiring_members(items.len(), first_ms)?,
+        (Item::Member(..), None) => writer.set_members(items.len())?,
         (Item::Scored(..), _) => writer.zset_pairs(items.len())?,
     }
     items.iter().try_for_each(|item| match *item {
@@ -143,7 +144,8 @@ fn write_items(items: &[Item<&[u8]>], mut writer: Writer<'_>) -> io::Result<()> 
             writer.expiring_pair(name, value, at_ms)
         }
         Item::Field(name, value, _) => writer.pair(name, value),
-        Item::Member(name) => writer.member(name),
+        Item::Member(name, at_ms) if first_ms.is_some() => writer.expiring_member(name, at_ms),
+        Item::Member(name, _) => writer.member(name),
         Item::Scored(name, score) => writer.scored(name, score),
     })?;
     writer.finish();

@@ -2,6 +2,7 @@
 
 use holdfast_formats::rdb::{self, Part, Refused, RestoreError, ValueSink};
 
+use super::VERSION_OF_MEMBER_TTLS;
 use crate::error::CommandError;
 use crate::saved::ValueBuilder;
 use crate::value::Value;
@@ -9,6 +10,7 @@ use crate::values::encodings::Encodings;
 use crate::values::hash::SetField;
 use crate::values::list::End;
 use crate::values::sorted_set::Inserted;
+use crate::values::ttls::Expiring;
 
 /// Decodes a piece as a value of its own.
 pub(super) fn decode(piece: &[u8], encodings: &Encodings) -> Result<Value, CommandError> {
@@ -49,9 +51,9 @@ fn add_element(to: &mut Value, part: &Part<'_>, encodings: &Encodings) -> bool {
             Value::Set(set),
             Part::SetMember {
                 member,
-                expires_at_ms: None,
+                expires_at_ms,
             },
-        ) => set.add(member, encodings),
+        ) => set.add(member, encodings) && give_deadline(set, member, *expires_at_ms, encodings),
         (Value::SortedSet(set), Part::ZsetMember { member, score }) => {
             set.insert(member, *score, encodings) == Inserted::Added
         }
@@ -64,17 +66,29 @@ fn add_element(to: &mut Value, part: &Part<'_>, encodings: &Encodings) -> bool {
             },
         ) => {
             hash.set(field, value, encodings) == SetField::Added
-                && expires_at_ms.map(i64::try_from).is_none_or(|at_ms| {
-                    at_ms.is_ok() && hash.set_deadline(field, at_ms.ok(), encodings.seed)
-                })
+                && give_deadline(hash, field, *expires_at_ms, encodings)
         }
         _ => false,
     }
 }
 
+fn give_deadline(
+    to: &mut impl Expiring,
+    name: &[u8],
+    at_ms: Option<u64>,
+    encodings: &Encodings,
+) -> bool {
+    at_ms
+        .map(i64::try_from)
+        .is_none_or(|at_ms| at_ms.is_ok() && to.set_deadline(name, at_ms.ok(), encodings.seed))
+}
+
 fn read(piece: &[u8], sink: &mut dyn ValueSink) -> Result<(), CommandError> {
     // A piece is logged as it is, and older nodes would refuse this one.
-    if !matches!(rdb::payload_version(piece), Some(..=14 | 80)) {
+    if !matches!(
+        rdb::payload_version(piece),
+        Some(..=14 | VERSION_OF_MEMBER_TTLS | 80)
+    ) {
         return Err(CommandError::DumpTrailer);
     }
     rdb::restore(piece, sink).map_err(|error| match error {

@@ -12,6 +12,7 @@ use super::{ELEMENT_BYTES, WHOLE_BYTES_MAX};
 use crate::saved::{KeyPrefix, ValueBuilder};
 use crate::value::Value;
 use crate::values::encodings::Encodings;
+use crate::values::unordered::Unordered;
 
 const INVALID: Refused = Refused("an invalid value");
 
@@ -58,7 +59,7 @@ impl<'s> Splitter<'s> {
         self.prefix.give(&mut value, self.encodings.seed)?;
         match self.deadlines.is_none_or(|it| it.is_empty()) {
             true => Ok(value),
-            false => Err(Refused("a TTL for a hash field that does not exist")),
+            false => Err(Refused("a TTL for a field or member that does not exist")),
         }
     }
 
@@ -90,13 +91,14 @@ impl<'s> Splitter<'s> {
         self.bytes = 0;
         let builder = std::mem::replace(&mut self.builder, ValueBuilder::new(self.encodings));
         let mut value = builder.finish().ok_or(INVALID)?;
-        if let (Value::Hash(hash), Some(deadlines)) = (&mut value, &mut self.deadlines)
+        if let (Some(items), Some(deadlines)) = (Unordered::of(value.as_ref()), &mut self.deadlines)
             && !deadlines.is_empty()
         {
-            let fields = hash.as_ref().iter();
-            let found = fields.filter_map(|(field, _)| deadlines.remove_entry(&*field.to_vec()));
-            for (field, at_ms) in found.collect::<Vec<_>>() {
-                hash.set_deadline(&field, Some(at_ms), self.encodings.seed);
+            let mut found = Vec::new();
+            items.for_each(&mut |item| found.extend(deadlines.remove_entry(*item.name())));
+            for (name, at_ms) in found {
+                let elements = value.as_expiring().ok_or(INVALID)?;
+                elements.set_deadline(&name, Some(at_ms), self.encodings.seed);
             }
         }
         Ok(value)

@@ -19,7 +19,7 @@ pub struct ValueCopier<'a, W> {
     output: io::Result<Output<'a, W>>,
     digest: StreamedDigest<'a>,
     layout: StreamLayout,
-    /// The field TTLs, ordered by name, and whose encoding they get.
+    /// The TTLs of fields or members, ordered by name, and whose encoding they get.
     deadlines: Vec<(i64, &'a [u8])>,
     dialect: Dialect,
     /// How many nodes were announced, and how many have come.
@@ -53,7 +53,7 @@ impl<'a, W: Write> ValueCopier<'a, W> {
         }
     }
 
-    /// Gives a hash these field TTLs. `None` if they are malformed.
+    /// Gives a hash or set these TTLs. `None` if they are malformed.
     pub fn with_deadlines(
         mut self,
         deadlines: &'a ArrivingDeadlines,
@@ -111,6 +111,10 @@ impl<'a, W: Write> ValueCopier<'a, W> {
         Ok(output)
     }
 
+    fn first_deadline(&self) -> Option<i64> {
+        self.deadlines.iter().map(|it| it.0).min()
+    }
+
     fn write_element(
         &mut self,
         writer: &mut ValueWriter<'a, W>,
@@ -126,17 +130,13 @@ impl<'a, W: Write> ValueCopier<'a, W> {
         match *part {
             Part::ListElement(element) => writer.plain_node(element),
             Part::ListPacked(ref block) => writer.packed_node(block),
-            Part::HashStart { count_hint } => {
-                match (self.deadlines.iter().map(|it| it.0).min(), self.dialect) {
-                    (None, _) => writer.hash_pairs(count_hint.max(1)),
-                    (Some(first_ms), Dialect::Redis) => {
-                        writer.expiring_pairs(count_hint.max(1), first_ms)
-                    }
-                    (Some(_), Dialect::Valkey) => {
-                        writer.expiring_pairs_of_valkey(count_hint.max(1))
-                    }
+            Part::HashStart { count_hint } => match (self.first_deadline(), self.dialect) {
+                (None, _) => writer.hash_pairs(count_hint.max(1)),
+                (Some(first_ms), Dialect::Redis) => {
+                    writer.expiring_pairs(count_hint.max(1), first_ms)
                 }
-            }
+                (Some(_), Dialect::Valkey) => writer.expiring_pairs_of_valkey(count_hint.max(1)),
+            },
             Part::HashField { field, value, .. } if self.deadlines.is_empty() => {
                 writer.pair(field, value)
             }
@@ -145,8 +145,15 @@ impl<'a, W: Write> ValueCopier<'a, W> {
                 value,
                 expires_at_ms,
             } => writer.expiring_pair(field, value, expires_at_ms.map(u64::cast_signed)),
-            Part::SetStart { count_hint } => writer.set_members(count_hint.max(1)),
-            Part::SetMember { member, .. } => writer.member(member),
+            Part::SetStart { count_hint } => match self.first_deadline() {
+                Some(first_ms) => writer.expiring_members(count_hint.max(1), first_ms),
+                None => writer.set_members(count_hint.max(1)),
+            },
+            Part::SetMember { member, .. } if self.deadlines.is_empty() => writer.member(member),
+            Part::SetMember {
+                member,
+                expires_at_ms,
+            } => writer.expiring_member(member, expires_at_ms.map(u64::cast_signed)),
             Part::ZsetStart { count_hint } => writer.zset_pairs(count_hint.max(1)),
             Part::ZsetMember { member, score } => writer.scored(member, score),
             _ => Ok(()),
@@ -157,11 +164,15 @@ impl<'a, W: Write> ValueCopier<'a, W> {
 impl<W: Write> ValueSink for ValueCopier<'_, W> {
     fn part(&mut self, mut part: Part<'_>) -> Result<(), Refused> {
         if let Part::HashField {
-            field,
+            field: name,
             expires_at_ms,
             ..
+        }
+        | Part::SetMember {
+            member: name,
+            expires_at_ms,
         } = &mut part
-            && let Ok(at) = self.deadlines.binary_search_by(|it| it.1.cmp(*field))
+            && let Ok(at) = self.deadlines.binary_search_by(|it| it.1.cmp(*name))
         {
             *expires_at_ms = Some(self.deadlines[at].0.cast_unsigned());
         }

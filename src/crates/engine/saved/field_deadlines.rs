@@ -1,13 +1,12 @@
-//! Stores hash field TTLs in an RDB file that Redis 7.0 can still load, for snapshots and imports.
+//! Stores the TTLs of hash fields and set members in an RDB file that Redis 7.0 can still load.
 //! The expiry times go into auxiliary fields, which Redis skips.
 //!
-//! Each auxiliary field holds at most one 64 KiB chunk plus a field name. The chunks of a hash
-//! directly precede its key, and contain each hash field once.
+//! Each auxiliary field holds at most one 64 KiB chunk plus a field name. The chunks of a value
+//! directly precede its key, and contain each field or member once.
 
 use std::collections::BTreeMap;
 use std::io::{self, Write};
 
-use holdfast_formats::DecimalBuffer;
 use holdfast_formats::rdb::{RdbWriter, Refused};
 
 use crate::hashing::HashSeed;
@@ -19,7 +18,7 @@ pub const FIELD_DEADLINES: &[u8] = b"hf-field-deadlines";
 /// The size at which a chunk is written out.
 pub(super) const PIECE_BYTES: usize = 64 << 10;
 
-/// Writes the field expiry times of a hash. Writes nothing for other values.
+/// Writes the expiry times of a value's fields or members, if there are any.
 ///
 /// # Errors
 /// Writing to the underlying stream fails.
@@ -27,14 +26,13 @@ pub fn write_field_deadlines<W: Write>(
     value: ValueRef<'_>,
     writer: &mut RdbWriter<W>,
 ) -> io::Result<()> {
-    let ValueRef::Hash(hash) = value else {
-        return Ok(());
-    };
-    let mut chunk = DeadlineChunk::default();
-    for (field, at_ms) in hash.deadlines() {
-        chunk.add(field.to_bytes(&mut DecimalBuffer::new()), at_ms, writer)?;
-    }
-    chunk.flush(writer)
+    let (mut chunk, mut written) = (DeadlineChunk::default(), Ok(()));
+    value.for_each_deadline(|name, at_ms| {
+        if written.is_ok() {
+            written = chunk.add(name, at_ms, writer);
+        }
+    });
+    written.and_then(|()| chunk.flush(writer))
 }
 
 /// Field expiry times that have yet to be written.
@@ -122,17 +120,19 @@ impl ArrivingDeadlines {
     /// Applies the buffered expiry times to the value of the following key.
     ///
     /// # Errors
-    /// The value is not a hash, a chunk is truncated, or a field is missing or repeated.
+    /// The value is not a hash or set, a chunk is truncated, or a field is missing or repeated.
     pub fn give(&mut self, value: &mut Value, seed: HashSeed) -> Result<(), Refused> {
         for piece in self.0.drain(..) {
-            let Value::Hash(hash) = value else {
-                return Err(Refused("hash field TTLs before a value that is not a hash"));
+            let Some(elements) = value.as_expiring() else {
+                return Err(Refused("TTLs before a value that is not a hash or set"));
             };
             let found = field_deadlines(&piece).ok_or(Refused("a truncated hash field TTL"))?;
             for (at_ms, field) in found {
-                let is_new = hash.as_ref().deadline(field).is_none();
-                if !is_new || !hash.set_deadline(field, Some(at_ms), seed) {
-                    return Err(Refused("a duplicate TTL, or one for a missing hash field"));
+                let is_new = elements.deadline_of(field) == Some(None);
+                if !is_new || !elements.set_deadline(field, Some(at_ms), seed) {
+                    return Err(Refused(
+                        "a duplicate TTL, or one for a missing field or member",
+                    ));
                 }
             }
         }
@@ -169,6 +169,7 @@ mod tests {
     use crate::digest;
     use crate::values::encodings::Encodings;
     use crate::values::hash::HashValue;
+    use crate::values::ttls::Expiring as _;
 
     fn hash(fields: u32) -> HashValue {
         let encodings = Encodings::default();

@@ -1,5 +1,5 @@
 //! The auxiliary fields that precede a key in a snapshot. They hold what Redis 7.0's format cannot
-//! represent: hash field TTLs and the newer stream state.
+//! represent: the TTLs of hash fields and set members, and the newer stream state.
 
 use std::collections::BTreeMap;
 use std::io::{self, Write};

@@ -134,7 +134,7 @@ impl Maintained {
         let expires_at_ms = next_expiry_ms(entry, now_ms);
         let mut read_bytes = 0;
         match (definition.schema().key_type, entry.value()) {
-            (KeyType::Hash, ValueRef::Hash(hash)) if !hash.is_all_due(now_ms) => {
+            (KeyType::Hash, ValueRef::Hash(hash)) if !hash.ttls().are_all_due(now_ms) => {
                 let fields = UnexpiredFields::new(hash, now_ms);
                 self.index.put(key, expires_at_ms, &mut |position, value| {
                     if let Some(found) =
@@ -165,7 +165,7 @@ const fn document_key(key: Key<'_>) -> DocumentKey<'_> {
 /// When the key expires, or the first of its fields that is left at `now_ms`.
 fn next_expiry_ms(entry: &Entry, now_ms: i64) -> Option<i64> {
     let of_field = match entry.value() {
-        ValueRef::Hash(hash) => match hash.first_deadline() {
+        ValueRef::Hash(hash) => match hash.ttls().first() {
             Some(at_ms) if at_ms <= now_ms => hash
                 .deadlines()
                 .map(|it| it.1)

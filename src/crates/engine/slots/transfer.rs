@@ -16,6 +16,7 @@ use smallvec::SmallVec;
 
 use crate::captured::{CapturedKey, CapturedKeys};
 use crate::commands::CommandTable;
+use crate::commands::generic::bless;
 use crate::comparison;
 use crate::context::Caller;
 use crate::digest::{self, Digest};
@@ -131,6 +132,9 @@ fn encode_key(key: CapturedKey<'_>, body: &mut BytesMut) {
             let words: [&[u8]; 5] = [b"RESTORE", key.key(), ttl, &key.exact_payload(), b"ABSTTL"];
             encode_command(&[&words[..], &usage[..]].concat(), body);
         }
+    }
+    if key.usage().is_blessed {
+        encode_command(&bless::effect(key.key()), body);
     }
 }
 
@@ -251,11 +255,11 @@ fn check_of(
     depth: &str,
     mut names: Vec<&[u8]>,
 ) -> String {
-    // The copy has each key once.
+    // The effects of the copy name a key only in a row.
     if depth != WHOLE {
         names.sort_unstable();
-        names.dedup();
     }
+    names.dedup();
     let digest = names
         .into_iter()
         .filter_map(|name| keyspace.stored(database, keyspace.key(name)))

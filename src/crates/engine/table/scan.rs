@@ -16,8 +16,8 @@ pub const fn position_of(hash: u64) -> u64 {
     hash >> (u64::BITS - POSITION_BITS)
 }
 
-/// The lowest hash with this position.
-const fn hash_at(position: u64) -> u64 {
+/// The lowest hash with this position. A lookup uses no other bits, so it finds all items there.
+pub(crate) const fn hash_at(position: u64) -> u64 {
     position << (u64::BITS - POSITION_BITS)
 }
 
@@ -29,12 +29,22 @@ impl<T, H: Hold<Item = T>> Table<T, H> {
         warm: impl Fn(&T),
         hash_of: impl Fn(&'t T) -> Option<u64>,
     ) -> impl Iterator<Item = &'t T> {
-        self.segments_from(0).flat_map(move |items| {
+        self.in_order_from(0, warm, hash_of).map(|(_, item)| item)
+    }
+
+    /// Like [`Self::in_order`], with the hashes. It starts with the segment of the position `from`.
+    pub(crate) fn in_order_from<'t>(
+        &'t self,
+        from: u64,
+        warm: impl Fn(&T),
+        hash_of: impl Fn(&'t T) -> Option<u64>,
+    ) -> impl Iterator<Item = (u64, &'t T)> {
+        self.segments_from(from).flat_map(move |items| {
             items.iter().for_each(&warm);
             let mut found: SmallVec<(u64, &T), 32> = SmallVec::with_capacity(items.len());
             found.extend(items.iter().filter_map(|item| Some((hash_of(item)?, item))));
             found.sort_unstable_by_key(|&(hash, _)| hash);
-            found.into_iter().map(|(_, item)| item)
+            found
         })
     }
 

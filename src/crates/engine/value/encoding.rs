@@ -14,7 +14,10 @@ impl ValueRef<'_> {
         match self {
             _ if !options.compatibility.is_eight() => self.encoding_name(),
             Self::List(list) if list.is_one_block() => "listpack",
-            Self::Set(set) if set.counts_as_listpack(options) => "listpack",
+            Self::Set(set) if set.counts_as_listpack(options) => match set.is_timed() {
+                true => "listpackex",
+                false => "listpack",
+            },
             Self::String(StringRef::Whole(bytes))
                 if key.len() + bytes.len() > EMBEDDED_WITH_KEY_BYTES_MAX =>
             {

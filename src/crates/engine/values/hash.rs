@@ -1,10 +1,9 @@
 //! Hashes: fields and values (`plain`), and field expiry times, or deadlines. A listpack has them in
-//! an array (`timed`), a table in indexes of their own (`deadlines`).
+//! an array (`timed`), a table in indexes of their own (see `values/ttls.rs`).
 //!
 //! Only an existing field can have a deadline. A hash that never had one uses no memory for field
 //! expiry.
 
-mod deadlines;
 mod plain;
 mod timed;
 mod unexpired;
@@ -12,10 +11,10 @@ mod unexpired;
 use holdfast_formats::{DecimalBuffer, Element, Listpack, ListpackRef};
 
 use super::encodings::Encodings;
+use super::ttls::{Deadlines, Expiring, Ttls};
 use crate::hashing::HashSeed;
 use crate::keyspace::{Compact, CompactBlock, CompactKind};
 use crate::relocate::{Mover, Reallocate};
-use deadlines::Deadlines;
 use plain::{PlainHash, PlainRef};
 use timed::{Timed, TimedRef};
 pub(crate) use unexpired::UnexpiredFields;
@@ -29,16 +28,14 @@ enum Inner {
     Plain(PlainHash),
     /// A listpack that has, or had, a field with a deadline.
     Timed(Box<Timed>),
-    Expiring(Box<Expiring>),
+    Expiring(Box<TimedTable>),
 }
 
 /// A table that has, or had, a field with a deadline.
 #[derive(Clone, Debug)]
-struct Expiring {
+struct TimedTable {
     plain: PlainHash,
     deadlines: Deadlines,
-    /// The deadline under which the keyspace's expiry index lists the hash.
-    noted_ms: Option<i64>,
 }
 
 /// The result of setting a field.
@@ -152,33 +149,6 @@ impl HashValue {
         }
     }
 
-    /// Sets or removes the deadline of a field. Returns whether the field is there.
-    pub fn set_deadline(&mut self, name: &[u8], at_ms: Option<i64>, seed: HashSeed) -> bool {
-        if let Inner::Timed(timed) = &mut self.0 {
-            return timed.set_deadline(name, at_ms);
-        }
-        if !self.as_ref().contains(name) {
-            return false;
-        }
-        match (&mut self.0, at_ms) {
-            (Inner::Plain(plain), Some(_)) => {
-                self.0 = match plain.take_listpack() {
-                    Some(block) => Inner::Timed(Box::new(Timed::new(block))),
-                    None => Inner::Expiring(Box::new(Expiring {
-                        plain: std::mem::replace(plain, PlainHash::new()),
-                        deadlines: Deadlines::new(seed),
-                        noted_ms: None,
-                    })),
-                };
-                self.set_deadline(name, at_ms, seed);
-            }
-            (Inner::Expiring(expiring), Some(at_ms)) => expiring.deadlines.insert(name, at_ms),
-            (Inner::Expiring(expiring), None) => expiring.deadlines.remove(name),
-            (Inner::Plain(_) | Inner::Timed(_), _) => {}
-        }
-        true
-    }
-
     /// Moves the fields into a table, however few they are.
     pub(crate) fn convert(&mut self, seed: HashSeed) {
         match &mut self.0 {
@@ -188,57 +158,12 @@ impl HashValue {
                 for (name, at_ms) in HashRef(View::Timed(timed.view())).deadlines() {
                     deadlines.insert(name.to_bytes(&mut text), at_ms);
                 }
-                let (noted_ms, mut plain) = (timed.view().noted_ms(), timed.take_plain());
+                deadlines.noted_ms = timed.view().ttls().noted_ms();
+                let mut plain = timed.take_plain();
                 plain.convert(seed);
-                self.0 = Inner::Expiring(Box::new(Expiring {
-                    plain,
-                    deadlines,
-                    noted_ms,
-                }));
+                self.0 = Inner::Expiring(Box::new(TimedTable { plain, deadlines }));
             }
             Inner::Expiring(_) => {}
-        }
-    }
-
-    /// Removes the TTLs of all fields.
-    pub fn forget_deadlines(&mut self) {
-        self.0 = Inner::Plain(match &mut self.0 {
-            Inner::Plain(_) => return,
-            Inner::Timed(timed) => timed.take_plain(),
-            Inner::Expiring(expiring) => std::mem::replace(&mut expiring.plain, PlainHash::new()),
-        });
-    }
-
-    /// Removes up to `count_max` fields whose deadlines are at or before `now_ms`, the earliest
-    /// first, and returns their names.
-    pub fn take_due(&mut self, now_ms: i64, count_max: usize) -> Vec<Box<[u8]>> {
-        match &mut self.0 {
-            Inner::Plain(_) => Vec::new(),
-            Inner::Timed(timed) => {
-                let due = timed.view().due(now_ms, count_max);
-                // Of fields with one deadline, the last leaves the fewest bytes to move.
-                for name in due.iter().rev() {
-                    timed.remove(name);
-                }
-                due
-            }
-            Inner::Expiring(expiring) => {
-                let due = std::iter::from_fn(|| expiring.deadlines.take_due(now_ms));
-                let due: Vec<_> = due.take(count_max).collect();
-                for name in &due {
-                    expiring.plain.remove(name);
-                }
-                due
-            }
-        }
-    }
-
-    /// Records the deadline under which the expiry index lists the hash.
-    pub fn set_noted_ms(&mut self, noted_ms: Option<i64>) {
-        match &mut self.0 {
-            Inner::Plain(_) => {}
-            Inner::Timed(timed) => timed.set_noted_ms(noted_ms),
-            Inner::Expiring(expiring) => expiring.noted_ms = noted_ms,
         }
     }
 
@@ -273,6 +198,78 @@ impl HashValue {
     }
 }
 
+impl Expiring for HashValue {
+    fn deadline_of(&self, name: &[u8]) -> Option<Option<i64>> {
+        self.as_ref().get_timed(name).map(|(_, at_ms)| at_ms)
+    }
+
+    fn remove_element(&mut self, name: &[u8]) -> bool {
+        self.remove(name)
+    }
+
+    fn set_deadline(&mut self, name: &[u8], at_ms: Option<i64>, seed: HashSeed) -> bool {
+        if let Inner::Timed(timed) = &mut self.0 {
+            return timed.set_deadline(name, at_ms);
+        }
+        if !self.as_ref().contains(name) {
+            return false;
+        }
+        match (&mut self.0, at_ms) {
+            (Inner::Plain(plain), Some(_)) => {
+                self.0 = match plain.take_listpack() {
+                    Some(block) => Inner::Timed(Box::new(Timed::new(block))),
+                    None => Inner::Expiring(Box::new(TimedTable {
+                        plain: std::mem::replace(plain, PlainHash::new()),
+                        deadlines: Deadlines::new(seed),
+                    })),
+                };
+                self.set_deadline(name, at_ms, seed);
+            }
+            (Inner::Expiring(expiring), Some(at_ms)) => expiring.deadlines.insert(name, at_ms),
+            (Inner::Expiring(expiring), None) => _ = expiring.deadlines.remove(name),
+            (Inner::Plain(_) | Inner::Timed(_), _) => {}
+        }
+        true
+    }
+
+    fn forget_deadlines(&mut self) {
+        self.0 = Inner::Plain(match &mut self.0 {
+            Inner::Plain(_) => return,
+            Inner::Timed(timed) => timed.take_plain(),
+            Inner::Expiring(expiring) => std::mem::replace(&mut expiring.plain, PlainHash::new()),
+        });
+    }
+
+    fn take_due(&mut self, now_ms: i64, count_max: usize) -> Vec<Box<[u8]>> {
+        match &mut self.0 {
+            Inner::Plain(_) => Vec::new(),
+            Inner::Timed(timed) => {
+                let due = timed.view().due(now_ms, count_max);
+                // Of fields with one deadline, the last leaves the fewest bytes to move.
+                for name in due.iter().rev() {
+                    timed.remove(name);
+                }
+                due
+            }
+            Inner::Expiring(expiring) => {
+                let due = expiring.deadlines.take_due(now_ms, count_max);
+                for name in &due {
+                    expiring.plain.remove(name);
+                }
+                due
+            }
+        }
+    }
+
+    fn set_noted_ms(&mut self, noted_ms: Option<i64>) {
+        match &mut self.0 {
+            Inner::Plain(_) => {}
+            Inner::Timed(timed) => timed.set_noted_ms(noted_ms),
+            Inner::Expiring(expiring) => expiring.deadlines.noted_ms = noted_ms,
+        }
+    }
+}
+
 impl Compact for HashValue {
     fn as_mere_block(&self) -> Option<CompactBlock<'_>> {
         match &self.0 {
@@ -297,7 +294,7 @@ pub struct HashRef<'a>(View<'a>);
 enum View<'a> {
     Plain(PlainRef<'a>),
     Timed(TimedRef<'a>),
-    Expiring(&'a Expiring),
+    Expiring(&'a TimedTable),
 }
 
 impl<'a> HashRef<'a> {
@@ -336,34 +333,14 @@ impl<'a> HashRef<'a> {
         })
     }
 
-    /// A copy with the TTLs of its fields translated. `None` if that changes none.
-    pub(crate) fn with_deadlines(self, translate: impl Fn(i64) -> i64) -> Option<HashValue> {
-        let seed = match self.0 {
-            View::Plain(_) => return None,
-            // A listpack has no use for a seed.
-            View::Timed(_) => HashSeed::default(),
-            View::Expiring(expiring) => expiring.deadlines.seed(),
-        };
-        let (mut copy, mut text) = (None, DecimalBuffer::new());
-        for (name, at_ms) in self.deadlines() {
-            let translated_ms = translate(at_ms);
-            if translated_ms != at_ms {
-                let copy = copy.get_or_insert_with(|| self.to_value());
-                copy.set_deadline(name.to_bytes(&mut text), Some(translated_ms), seed);
-            }
-        }
-        copy
-    }
-
     /// A read-only copy. It shares a table's deadlines and omits their index by time.
     pub fn to_captured(self) -> HashValue {
         let View::Expiring(expiring) = self.0 else {
             return self.to_value();
         };
-        HashValue(Inner::Expiring(Box::new(Expiring {
+        HashValue(Inner::Expiring(Box::new(TimedTable {
             plain: expiring.plain.clone(),
             deadlines: expiring.deadlines.to_captured(),
-            noted_ms: None,
         })))
     }
 
@@ -448,7 +425,7 @@ impl<'a> HashRef<'a> {
         let beside = match self.0 {
             View::Plain(_) => 0,
             View::Timed(timed) => timed.allocated_bytes(),
-            View::Expiring(it) => size_of::<Expiring>() + it.deadlines.allocated_bytes(),
+            View::Expiring(it) => size_of::<TimedTable>() + it.deadlines.allocated_bytes(),
         };
         self.plain().allocated_bytes() + beside
     }
@@ -468,18 +445,14 @@ impl<'a> HashRef<'a> {
         }
     }
 
-    /// Whether any field has a deadline.
-    pub fn has_deadlines(self) -> bool {
+    /// The deadlines of its fields.
+    #[inline]
+    pub fn ttls(self) -> Ttls<'a> {
         match self.0 {
-            View::Plain(_) => false,
-            View::Timed(timed) => timed.deadlines().any(|at_ms| at_ms.is_some()),
-            View::Expiring(expiring) => expiring.deadlines.len() > 0,
+            View::Plain(_) => Ttls::default(),
+            View::Timed(timed) => timed.ttls(),
+            View::Expiring(expiring) => Ttls::of_table(&expiring.deadlines, self.len()),
         }
-    }
-
-    /// Whether the expiry index lists the hash although no field has a deadline any longer.
-    pub(crate) fn has_lost_deadlines(self) -> bool {
-        self.noted_ms().is_some() && !self.has_deadlines()
     }
 
     /// When a field expires, in milliseconds since 1970.
@@ -523,63 +496,12 @@ impl<'a> HashRef<'a> {
             .chain(in_table.map(|(name, at_ms)| (Element::Text(name), at_ms)))
     }
 
-    /// The earliest deadline of all fields.
-    #[inline]
-    pub fn first_deadline(self) -> Option<i64> {
-        match self.0 {
-            View::Timed(timed) => timed.first(),
-            _ => self.indexes()?.first(),
-        }
-    }
-
-    /// The number of fields that have expired at `now_ms`.
-    fn due_count(self, now_ms: i64) -> usize {
-        match self.0 {
-            View::Timed(timed) => timed.due_count(now_ms),
-            _ => self.indexes().map_or(0, |it| it.due_count(now_ms)),
-        }
-    }
-
-    /// Whether more than `count` fields have expired at `now_ms`.
-    pub(crate) fn has_more_due_than(self, count: usize, now_ms: i64) -> bool {
-        match self.indexes() {
-            Some(deadlines) => deadlines.are_more_due_than(count, now_ms),
-            None => self.len() > count && self.due_count(now_ms) > count,
-        }
-    }
-
-    /// Visits at least the names that [`HashValue::take_due`] would return.
+    /// Visits at least the names that [`Expiring::take_due`] would return.
     pub(crate) fn for_each_due(self, now_ms: i64, count_max: usize, visit: &mut dyn FnMut(&[u8])) {
         match self.0 {
             View::Plain(_) => {}
             View::Timed(timed) => timed.due(now_ms, count_max).iter().for_each(|it| visit(it)),
             View::Expiring(it) => it.deadlines.for_each_due(now_ms, count_max, visit),
-        }
-    }
-
-    /// When the last field expires, if all of them do.
-    pub fn final_deadline(self) -> Option<i64> {
-        if let View::Timed(timed) = self.0 {
-            let mut deadlines = timed.deadlines();
-            let first = deadlines.next()??;
-            return deadlines.try_fold(first, |last, at_ms| Some(last.max(at_ms?)));
-        }
-        let deadlines = self.indexes()?;
-        deadlines.last().filter(|_| deadlines.len() == self.len())
-    }
-
-    /// Whether every field has expired at `now_ms`.
-    pub(crate) fn is_all_due(self, now_ms: i64) -> bool {
-        let is_due = |at_ms: Option<i64>| at_ms.is_some_and(|at_ms| at_ms <= now_ms);
-        is_due(self.first_deadline()) && is_due(self.final_deadline())
-    }
-
-    /// The deadline under which the expiry index lists the hash. No field expires earlier.
-    pub fn noted_ms(self) -> Option<i64> {
-        match self.0 {
-            View::Plain(_) => None,
-            View::Timed(timed) => timed.noted_ms(),
-            View::Expiring(expiring) => expiring.noted_ms,
         }
     }
 }

@@ -1,7 +1,11 @@
 //! Sets: an intset while the members are few and all integers, otherwise a block (`block`) while
 //! they are few, and a hash table after that. Clients cannot tell a block from a table.
+//! Members can have TTLs (`expiring`, `timed`).
 
 mod block;
+mod expiring;
+mod timed;
+mod unexpired;
 
 use holdfast_formats::{DecimalBuffer, Element, Intset, IntsetRef, parse_i64};
 
@@ -11,8 +15,10 @@ use crate::keyspace::{Compact, CompactBlock, CompactKind};
 use crate::options::Options;
 use crate::packed::Packed;
 use crate::relocate::{Mover, Reallocate};
-use crate::table::SharedTable;
+use crate::table::{POSITION_BITS, SharedTable};
 use block::{Block, BlockRef};
+use timed::TimedTable;
+pub(crate) use unexpired::UnexpiredMembers;
 
 /// A set.
 #[derive(Clone, Debug)]
@@ -23,6 +29,7 @@ enum Inner {
     Integers(Intset),
     Block(Block),
     Table(Box<Members>),
+    Timed(Box<TimedTable>),
 }
 
 /// Members in a table.
@@ -40,6 +47,14 @@ struct Members {
 struct Peaks {
     count: u32,
     member_bytes: u32,
+}
+
+impl Peaks {
+    fn raise(&mut self, count: usize, member: &[u8]) {
+        let raised = |peak: u32, now: usize| peak.max(u32::try_from(now).unwrap_or(u32::MAX));
+        self.count = raised(self.count, count);
+        self.member_bytes = raised(self.member_bytes, member.len());
+    }
 }
 
 type Member = Packed<()>;
@@ -85,9 +100,7 @@ impl Members {
         let rehash = |member: &Packed<()>| seed.hash(member.bytes());
         self.table
             .insert_paced(hash, member, 0, Packed::warm, rehash);
-        let raised = |peak: u32, now: usize| peak.max(u32::try_from(now).unwrap_or(u32::MAX));
-        self.peaks.count = raised(self.peaks.count, self.table.len());
-        self.peaks.member_bytes = raised(self.peaks.member_bytes, text.len());
+        self.peaks.raise(self.table.len(), text);
         true
     }
 
@@ -101,6 +114,10 @@ impl Members {
             self.bytes -= member.allocated_bytes();
         }
         removed.is_some()
+    }
+
+    fn allocated_bytes(&self) -> usize {
+        self.table.allocated_bytes() + self.bytes
     }
 }
 
@@ -133,6 +150,7 @@ impl SetValue {
             Inner::Integers(integers) => View::Integers(integers.view()),
             Inner::Block(block) => View::Block(block.view()),
             Inner::Table(members) => View::Table(members),
+            Inner::Timed(table) => View::Timed(table),
         })
     }
 
@@ -157,9 +175,13 @@ impl SetValue {
                 Inner::Integers(_) => self.convert(seed),
                 Inner::Block(block) => match block.add(member) {
                     Some(is_new) => return is_new,
-                    None => self.0 = Inner::Table(Box::new(Members::of_block(block.view()))),
+                    None if block.view().times().is_empty() => {
+                        self.0 = Inner::Table(Box::new(Members::of_block(block.view())));
+                    }
+                    None => self.0 = Inner::Timed(Box::new(TimedTable::of_block(block.view()))),
                 },
                 Inner::Table(members) => return members.add(member),
+                Inner::Timed(table) => return table.add(member),
             }
         }
     }
@@ -185,13 +207,19 @@ impl SetValue {
             }
             Inner::Block(block) => block.remove(member),
             Inner::Table(members) => members.remove(member),
+            Inner::Timed(table) => table.deadlines.remove(member) || table.lasting.remove(member),
         }
     }
 
     /// Copies the parts that it shares with a clone.
     pub(crate) fn unshare(&mut self) {
-        if let Inner::Table(members) = &mut self.0 {
-            members.table.unshare();
+        match &mut self.0 {
+            Inner::Integers(_) | Inner::Block(_) => {}
+            Inner::Table(members) => members.table.unshare(),
+            Inner::Timed(table) => {
+                table.lasting.table.unshare();
+                table.deadlines.unshare();
+            }
         }
     }
 
@@ -204,6 +232,13 @@ impl SetValue {
                 members.offer(mover);
                 members.table.relocate(mover);
             }
+            Inner::Timed(table) => {
+                table.offer(mover);
+                table.lasting.table.relocate(mover);
+                if mover.within_value.is_none() {
+                    table.deadlines.relocate(mover);
+                }
+            }
         }
     }
 }
@@ -213,7 +248,7 @@ impl Compact for SetValue {
         match &self.0 {
             Inner::Integers(integers) => Some(CompactKind::Intset.with(integers.bytes())),
             Inner::Block(block) => Some(CompactKind::Set.with(block.view().0)),
-            Inner::Table(_) => None,
+            Inner::Table(_) | Inner::Timed(_) => None,
         }
     }
 
@@ -231,6 +266,7 @@ enum View<'a> {
     Integers(IntsetRef<'a>),
     Block(BlockRef<'a>),
     Table(&'a Members),
+    Timed(&'a TimedTable),
 }
 
 impl<'a> SetRef<'a> {
@@ -252,6 +288,7 @@ impl<'a> SetRef<'a> {
             View::Integers(integers) => Inner::Integers(integers.to_intset()),
             View::Block(block) => Inner::Block(block.to_block()),
             View::Table(members) => Inner::Table(Box::new(members.clone())),
+            View::Timed(table) => Inner::Timed(Box::new(table.clone())),
         })
     }
 
@@ -259,7 +296,7 @@ impl<'a> SetRef<'a> {
     pub const fn as_intset(self) -> Option<IntsetRef<'a>> {
         match self.0 {
             View::Integers(integers) => Some(integers),
-            View::Block(_) | View::Table(_) => None,
+            View::Block(_) | View::Table(_) | View::Timed(_) => None,
         }
     }
 
@@ -268,6 +305,7 @@ impl<'a> SetRef<'a> {
         match self.0 {
             View::Integers(integers) => integers.len(),
             View::Block(block) => block.len(),
+            View::Timed(table) => table.len(),
             View::Table(members) => members.table.len(),
         }
     }
@@ -285,12 +323,17 @@ impl<'a> SetRef<'a> {
             }
             View::Block(block) => block.find(member).is_some(),
             View::Table(members) => members.contains(member),
+            View::Timed(table) => table.deadline_of(member).is_some(),
         }
     }
 
     /// All members: integers in order, others in no order.
     pub fn iter(self) -> impl Iterator<Item = Element<'a>> {
-        self.iter_by(|_| true, |members| members.table.iter())
+        let of_timed = |table: &'a TimedTable| {
+            let lasting = table.lasting.table.iter().map(Packed::bytes);
+            lasting.chain(table.deadlines.iter().map(|(member, _)| member))
+        };
+        self.iter_by(|_| true, |members| members.table.iter(), of_timed)
     }
 
     /// Like [`Self::iter`], but slower, and in an order that is the same on every node.
@@ -303,29 +346,35 @@ impl<'a> SetRef<'a> {
         self,
         keeps: impl Fn(Element<'_>) -> bool + Copy,
     ) -> impl Iterator<Item = Element<'a>> {
-        self.iter_by(keeps, move |members| {
+        let of_table = move |members: &'a Members| {
             members.table.in_order(Packed::warm, move |member| {
                 let text = member.bytes();
                 keeps(Element::Text(text)).then(|| members.seed.hash(text))
             })
-        })
+        };
+        // The box keeps the iterators of all other sets small.
+        let of_timed = |table: &'a TimedTable| Box::new(table.in_order(0).map(|(_, it)| it));
+        self.iter_by(keeps, of_table, of_timed)
     }
 
-    /// The members that `of_table` yields for a table, and otherwise those that `keeps` accepts.
-    fn iter_by<I: Iterator<Item = &'a Member>>(
+    /// The members that `of_table` yields for a plain table, and otherwise those that `keeps` accepts.
+    fn iter_by<I: Iterator<Item = &'a Member>, T: Iterator<Item = &'a [u8]>>(
         self,
         keeps: impl Fn(Element<'_>) -> bool,
         of_table: impl Fn(&'a Members) -> I,
+        of_timed: impl Fn(&'a TimedTable) -> T,
     ) -> impl Iterator<Item = Element<'a>> {
-        let (integers, block, members) = match self.0 {
-            View::Integers(integers) => (Some(integers), None, None),
-            View::Block(block) => (None, Some(block.iter_from(0)), None),
-            View::Table(members) => (None, None, Some(of_table(members))),
+        let (integers, block, members, timed) = match self.0 {
+            View::Integers(integers) => (Some(integers), None, None, None),
+            View::Block(block) => (None, Some(block.iter_from(0)), None, None),
+            View::Table(members) => (None, None, Some(of_table(members)), None),
+            View::Timed(table) => (None, None, None, Some(of_timed(table))),
         };
         let integers = integers.map(|it| (0..it.len()).filter_map(move |nth| it.get(nth)));
         let in_table = members.into_iter().flatten();
         (integers.into_iter().flatten().map(Element::Integer))
             .chain(block.into_iter().flatten().map(Element::Text))
+            .chain(timed.into_iter().flatten().map(Element::Text))
             .filter(move |&member| keeps(member))
             .chain(in_table.map(|member| Element::Text(member.bytes())))
     }
@@ -346,6 +395,10 @@ impl<'a> SetRef<'a> {
                     visit(Element::Text(member.bytes()));
                 })
             }
+            View::Timed(_) if from >> POSITION_BITS != 0 => None,
+            View::Timed(table) => block::visit_page(table.in_order(from), from, count, |it| {
+                visit(Element::Text(it));
+            }),
         }
     }
 
@@ -356,6 +409,10 @@ impl<'a> SetRef<'a> {
             View::Integers(integers) => integers.get(nth()?).map(Element::Integer),
             View::Block(block) => block.iter_from(nth()?).next().map(Element::Text),
             View::Table(members) => Some(Element::Text(members.table.random(random)?.bytes())),
+            View::Timed(table) => Some(Element::Text(match nth()? < table.deadlines.len() {
+                true => table.deadlines.table().random(random)?.bytes(),
+                false => table.lasting.table.random(random)?.bytes(),
+            })),
         }
     }
 
@@ -363,7 +420,7 @@ impl<'a> SetRef<'a> {
     pub const fn encoding_name(self) -> &'static str {
         match self.0 {
             View::Integers(_) => "intset",
-            View::Block(_) | View::Table(_) => "hashtable",
+            View::Block(_) | View::Table(_) | View::Timed(_) => "hashtable",
         }
     }
 
@@ -374,6 +431,7 @@ impl<'a> SetRef<'a> {
             View::Integers(_) => return false,
             View::Block(block) => block.peaks(),
             View::Table(members) => members.peaks,
+            View::Timed(table) => table.lasting.peaks,
         };
         options.compatibility.is_eight()
             && peaks.count as usize <= options.set_max_listpack_entries
@@ -394,8 +452,9 @@ impl<'a> SetRef<'a> {
         match self.0 {
             View::Integers(integers) => integers.bytes().len(),
             View::Block(block) => block.0.len(),
-            View::Table(members) => {
-                size_of::<Members>() + members.table.allocated_bytes() + members.bytes
+            View::Table(members) => size_of::<Members>() + members.allocated_bytes(),
+            View::Timed(TimedTable { lasting, deadlines }) => {
+                size_of::<TimedTable>() + lasting.allocated_bytes() + deadlines.allocated_bytes()
             }
         }
     }
@@ -404,7 +463,7 @@ impl<'a> SetRef<'a> {
     pub fn weight(self) -> usize {
         match self.0 {
             View::Integers(_) | View::Block(_) => 1,
-            View::Table(members) => members.table.len(),
+            View::Table(_) | View::Timed(_) => self.len(),
         }
     }
 }

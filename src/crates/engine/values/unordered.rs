@@ -6,6 +6,7 @@ use holdfast_formats::{DecimalBuffer, Element};
 use super::hash::HashRef;
 use super::set::SetRef;
 use super::sorted_set::SortedSetRef;
+use super::ttls::Ttls;
 use crate::value::ValueRef;
 
 /// A collection whose items are found by name.
@@ -28,7 +29,8 @@ pub(crate) enum Kind {
 pub(crate) enum Item<Text> {
     /// Name, value and expiry time.
     Field(Text, Text, Option<i64>),
-    Member(Text),
+    /// Name and expiry time.
+    Member(Text, Option<i64>),
     Scored(Text, f64),
 }
 
@@ -69,6 +71,23 @@ impl<'a> Unordered<'a> {
         }
     }
 
+    pub(crate) fn ttls(self) -> Ttls<'a> {
+        match self {
+            Self::Hash(hash) => hash.ttls(),
+            Self::Set(set) => set.ttls(),
+            Self::SortedSet(_) => Ttls::default(),
+        }
+    }
+
+    /// The deadline of an item. `None` if there is no such item.
+    pub(crate) fn deadline_of(self, name: &[u8]) -> Option<Option<i64>> {
+        match self {
+            Self::Hash(hash) => Some(hash.get_timed(name)?.1),
+            Self::Set(set) => set.get_timed(name),
+            Self::SortedSet(set) => set.score(name).map(|_| None),
+        }
+    }
+
     /// A copy of the named item.
     pub(crate) fn get(self, name: &[u8]) -> Option<Item<Box<[u8]>>> {
         match self {
@@ -76,7 +95,7 @@ impl<'a> Unordered<'a> {
                 let (value, at_ms) = hash.get_timed(name)?;
                 Some(Item::Field(name.into(), value.to_vec().into(), at_ms))
             }
-            Self::Set(set) => set.contains(name).then(|| Item::Member(name.into())),
+            Self::Set(set) => Some(Item::Member(name.into(), set.get_timed(name)?)),
             Self::SortedSet(set) => Some(Item::Scored(name.into(), set.score(name)?)),
         }
     }
@@ -89,7 +108,7 @@ impl<'a> Unordered<'a> {
             Self::Hash(hash) => hash
                 .iter()
                 .for_each(|(name, value)| field(name, value, |it| hash.deadline(it), visit)),
-            Self::Set(set) => set.iter().for_each(|name| member(name, visit)),
+            Self::Set(set) => set.iter().for_each(members(set, visit)),
             Self::SortedSet(set) => set.iter().for_each(|it| scored(it.0, it.1, visit)),
         }
     }
@@ -100,7 +119,7 @@ impl<'a> Unordered<'a> {
             Self::Hash(hash) => hash.scan(from, count, &mut |name, value| {
                 field(name, value, |it| hash.deadline(it), visit);
             }),
-            Self::Set(set) => set.scan(from, count, &mut |name| member(name, visit)),
+            Self::Set(set) => set.scan(from, count, &mut members(set, visit)),
             Self::SortedSet(set) => set.scan(from, count, &mut |name, it| scored(name, it, visit)),
         }
     }
@@ -120,8 +139,13 @@ fn field(
     visit(Item::Field(name, value, deadline(name)));
 }
 
-fn member(name: Element<'_>, visit: Visitor<'_>) {
-    visit(Item::Member(name.to_bytes(&mut DecimalBuffer::new())));
+fn members(set: SetRef<'_>, visit: Visitor<'_>) -> impl FnMut(Element<'_>) {
+    let (is_timed, mut text) = (set.is_timed(), DecimalBuffer::new());
+    move |name| {
+        let name = name.to_bytes(&mut text);
+        let at_ms = if is_timed { set.deadline(name) } else { None };
+        visit(Item::Member(name, at_ms));
+    }
 }
 
 fn scored(name: Element<'_>, score: f64, visit: Visitor<'_>) {
@@ -144,14 +168,22 @@ impl Kind {
 
 impl<Text> Item<Text> {
     pub(crate) const fn name(&self) -> &Text {
-        let (Self::Field(name, ..) | Self::Member(name) | Self::Scored(name, _)) = self;
+        let (Self::Field(name, ..) | Self::Member(name, _) | Self::Scored(name, _)) = self;
         name
+    }
+
+    /// Removes its expiry time, and returns it.
+    pub(crate) const fn take_deadline(&mut self) -> Option<i64> {
+        match self {
+            Self::Field(_, _, at_ms) | Self::Member(_, at_ms) => at_ms.take(),
+            Self::Scored(..) => None,
+        }
     }
 
     pub(crate) fn map<'s, New>(&'s self, mut convert: impl FnMut(&'s Text) -> New) -> Item<New> {
         match self {
             Self::Field(name, value, at_ms) => Item::Field(convert(name), convert(value), *at_ms),
-            Self::Member(name) => Item::Member(convert(name)),
+            Self::Member(name, at_ms) => Item::Member(convert(name), *at_ms),
             Self::Scored(name, score) => Item::Scored(convert(name), *score),
         }
     }
@@ -162,7 +194,7 @@ impl<Text: AsRef<[u8]>> Item<Text> {
     pub(crate) fn bytes(&self) -> usize {
         match self {
             Self::Field(name, value, _) => name.as_ref().len() + value.as_ref().len(),
-            Self::Member(name) | Self::Scored(name, _) => name.as_ref().len(),
+            Self::Member(name, _) | Self::Scored(name, _) => name.as_ref().len(),
         }
     }
 }

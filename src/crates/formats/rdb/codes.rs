@@ -14,6 +14,8 @@ pub(crate) const VERSION_OF_ARRAYS: u16 = 14;
 pub(crate) const VERSION_OF_KEY_METADATA: u32 = 13;
 /// The first version with hash templates (Redis 8.10).
 pub(crate) const VERSION_OF_TEMPLATES: u32 = 15;
+/// The auxiliary field that precedes a blessed key in a version without an opcode for that.
+pub(crate) const BLESSED_FIELD: &[u8] = b"hf-blessed";
 /// The newest version of Redis that the reader was tested with (Redis 8.12).
 pub(crate) const VERSION_REDIS_MAX: u32 = 17;
 /// The highest type code of that version.

@@ -7,7 +7,9 @@
 
 use std::io::{Read, Seek};
 
-use super::codes::{VERSION_OF_KEY_METADATA, VERSION_OF_TEMPLATES, opcode, type_code};
+use super::codes::{
+    BLESSED_FIELD, VERSION_OF_KEY_METADATA, VERSION_OF_TEMPLATES, opcode, type_code,
+};
 use super::collection::{Collection, ItemReader};
 use super::input::Input;
 use super::module;
@@ -100,6 +102,12 @@ impl KeyRecord {
     pub const fn is_unpacked_collection(&self) -> bool {
         use type_code::{HASH, QUICKLIST, SET, STREAM_2, ZSET};
         matches!(self.type_code, HASH | QUICKLIST | SET | STREAM_2 | ZSET)
+    }
+
+    /// Whether the value is a set in such an encoding.
+    #[must_use]
+    pub const fn is_unpacked_set(&self) -> bool {
+        self.type_code == type_code::SET
     }
 
     /// Resets the record, keeping its allocations.
@@ -298,7 +306,10 @@ impl<R: Read> RdbReader<R> {
                             .input
                             .corrupt("a TTL, LRU or LFU record that no key follows"));
                     }
-                    return self.read_other(code).map(Next::Other);
+                    match self.read_other(code)? {
+                        Record::Aux { name, .. } if name == BLESSED_FIELD => key.is_blessed = true,
+                        other => return Ok(Next::Other(other)),
+                    }
                 }
                 _ => {
                     let at = self.input.position().saturating_sub(1);

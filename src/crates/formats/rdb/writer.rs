@@ -8,7 +8,7 @@
 use std::io::{self, Write};
 
 use super::block_mark::{BLOCK_BYTES, BlockMark};
-use super::codes::{VERSION_WRITTEN, opcode};
+use super::codes::{BLESSED_FIELD, VERSION_WRITTEN, opcode};
 use super::output::{Compression, Output};
 use super::value_writer::ValueWriter;
 
@@ -21,7 +21,7 @@ pub struct KeyAttributes {
     pub idle_seconds: Option<u64>,
     /// The access frequency counter, written under the LFU policies.
     pub frequency: Option<u8>,
-    /// Whether BLESS protects it from eviction. That needs version 17 of Redis.
+    /// Whether BLESS protects it from eviction. Only version 17 of Redis tells that to Redis.
     pub is_blessed: bool,
 }
 
@@ -39,6 +39,7 @@ pub enum FileVersion {
 pub struct RdbWriter<W> {
     output: Output<W>,
     block: Option<Block>,
+    version: FileVersion,
 }
 
 /// The block that is being written.
@@ -78,6 +79,7 @@ impl<W: Write> RdbWriter<W> {
         Ok(Self {
             output,
             block: None,
+            version,
         })
     }
 
@@ -193,6 +195,10 @@ impl<W: Write> RdbWriter<W> {
         if let Some(block) = &mut self.block {
             block.keys = block.keys.saturating_add(1);
         }
+        let has_opcode = matches!(self.version, FileVersion::Redis(17..));
+        if attributes.is_blessed && !has_opcode {
+            self.aux(BLESSED_FIELD, b"")?;
+        }
         if let Some(at) = attributes.expires_at_ms {
             self.output.byte(opcode::EXPIRE_MS)?;
             self.output.i64_le(at)?;
@@ -205,7 +211,7 @@ impl<W: Write> RdbWriter<W> {
             self.output.byte(opcode::FREQUENCY)?;
             self.output.byte(frequency)?;
         }
-        if attributes.is_blessed {
+        if attributes.is_blessed && has_opcode {
             self.output.byte(opcode::BLESSED)?;
         }
         Ok(ValueWriter::new(&mut self.output, Some(key)))

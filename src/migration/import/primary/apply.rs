@@ -531,6 +531,7 @@ fn has_flush(config: &Config, blocks: &[Block]) -> bool {
 /// The format that a server reads. Valkey and Holdfast announce theirs.
 const fn format_of(origin: Origin, json_module: Option<JsonModule>) -> ExportTarget {
     match origin.redis_version() {
+        Some(81200..) => ExportTarget::Redis8_12,
         Some(80800..) => ExportTarget::Redis8_8,
         Some(80000..) => ExportTarget::Redis8,
         Some(70400..) if json_module.is_some() => ExportTarget::Stack,

@@ -13,6 +13,7 @@ use holdfast_engine::pieces::{self, Checksum, SharedValue, Splitter, Step, Uploa
 use holdfast_engine::saved::{self, KeyPrefix};
 use holdfast_engine::state::Route;
 use holdfast_engine::value::Value;
+use holdfast_engine::values::ttls::Expiring as _;
 use holdfast_files::Opened;
 use holdfast_formats::parse_i64;
 use holdfast_formats::rdb::{Compression, Content, DumpWriter, KeyRecord, RdbReader, Refused};
@@ -24,8 +25,6 @@ use crate::migration::import::shards;
 use crate::migration::import::volumes::Listed;
 use crate::platform::random;
 use crate::storage::export::volumes::ledger_listed_by;
-
-const BLESSED: &str = "protection from eviction (BLESS)";
 
 /// A key that is being read. It is held back until the fields that follow it have been read.
 pub(super) struct OpenKey {
@@ -118,8 +117,7 @@ impl Reader<'_> {
         let content =
             content.map_err(|error| failure.unwrap_or_else(|| format_error(path)(error)))?;
         let (name, has_metadata) = (&key.record.key, !key.record.metadata.is_empty());
-        let blessed = key.record.is_blessed.then_some(BLESSED);
-        if let Some(what) = absent.or(has_metadata.then_some(KEY_METADATA)).or(blessed) {
+        if let Some(what) = absent.or(has_metadata.then_some(KEY_METADATA)) {
             self.omit(path, settings.modules, name, Omitted::Data(what))?;
         }
         if absent.is_some() || content == Content::Empty {
@@ -212,7 +210,7 @@ impl Reader<'_> {
         key.late_ttls.into_iter().try_for_each(|it| self.push(it))
     }
 
-    /// Puts a fragment's field TTLs into the log's time, and removes the expired fields. Returns
+    /// Puts the TTLs of a fragment's elements into the log's time, and removes the expired ones. Returns
     /// whether the rest is to be imported.
     fn admit(
         &self,
@@ -225,11 +223,11 @@ impl Reader<'_> {
         if let Some(translated) = fragment.as_ref().with_deadlines(translate) {
             *fragment = translated;
         }
-        if let Value::Hash(hash) = fragment {
-            hash.take_due(key.now_ms, usize::MAX);
-            if hash.as_ref().is_empty() {
-                return Ok(false);
-            }
+        if fragment.as_ref().ttls().are_all_due(key.now_ms) {
+            return Ok(false);
+        }
+        if let Some(elements) = fragment.as_expiring() {
+            elements.take_due(key.now_ms, usize::MAX);
         }
         if key.record.expires_at_ms.is_some_and(|at| at <= key.now_ms) {
             return Ok(false);
@@ -314,10 +312,7 @@ impl Reader<'_> {
             key: record.key,
             payload: writer.finish(),
             expires_at_ms: record.expires_at_ms,
-            field_expires_at_ms: match value {
-                Value::Hash(hash) => hash.as_ref().first_deadline(),
-                _ => None,
-            },
+            is_blessed: record.is_blessed,
             idle_seconds: record.idle_seconds,
             frequency: record.frequency,
             digest,

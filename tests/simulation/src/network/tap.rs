@@ -136,6 +136,8 @@ pub(crate) fn blocking_ms(words: &[&str]) -> Option<u64> {
         ["ONCE", _, _, ref command @ ..] => return blocking_ms(command),
         ["BLPOP" | "BRPOP" | "BZPOPMIN" | "BZPOPMAX", .., seconds]
         | ["BLMOVE" | "BRPOPLPUSH", .., seconds]
+        | ["BLMOVEM", _, _, _, _, seconds, ..]
+        | ["BZMOVE", _, _, _, seconds, ..]
         | ["BLMPOP" | "BZMPOP", seconds, ..] => (seconds, 1.0),
         ["WAIT" | "WAITAOF", .., ms] => (ms, 1000.0),
         ["XREAD" | "XREADGROUP", ..]

@@ -44,6 +44,10 @@ const UNSENT: &[(&str, &str)] = &[
         "FLUSHALL; DEBUG; PFDEBUG; LEDGER.DROP; SHARD CLAIM; SHARD FORGET",
     ),
     (
+        "It lists the keys of all workloads, and takes no pattern",
+        "BLESS SCAN",
+    ),
+    (
         "It needs a script that runs in real time",
         "SCRIPT KILL; SCRIPT DEBUG; FUNCTION KILL",
     ),

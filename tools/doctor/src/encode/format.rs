@@ -316,13 +316,13 @@ impl<W: Write> FormWriter<W> {
         }
         let attributes = KeyAttributes {
             expires_at_ms: entry.expires_at_ms(),
+            is_blessed: entry.is_blessed() && self.form == Form::Rdb17,
             ..KeyAttributes::default()
         };
-        for loss in rdb_value::write_stored(
-            entry.value(),
-            *version,
-            writer.key(entry.key(), attributes)?,
-        )? {
+        let writer = writer.key(entry.key(), attributes)?;
+        let mut losses = rdb_value::write_stored(entry.value(), *version, writer)?;
+        losses.extend((entry.is_blessed() != attributes.is_blessed).then_some(Loss::Blessing));
+        for loss in losses {
             self.lose(loss.name(), Some(entry.key()));
         }
         Ok(())

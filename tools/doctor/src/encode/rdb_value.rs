@@ -106,6 +106,10 @@ pub(super) fn write_stored<W: Write>(
         (Some(Beyond::FieldDeadlines), FileVersion::Valkey(_)) => {
             saved::write_value_for_valkey(value, writer)?;
         }
+        (Some(Beyond::MemberDeadlines), FileVersion::Redis(..17) | FileVersion::Valkey(_)) => {
+            saved::write_stock_value(value, writer)?;
+            losses.push(Loss::MemberDeadlines);
+        }
         (Some(Beyond::FieldDeadlines), FileVersion::Redis(12..))
         | (_, FileVersion::Redis(14..)) => saved::write_value(value, writer)?,
         _ => {

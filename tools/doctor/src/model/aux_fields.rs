@@ -1,5 +1,5 @@
 //! What RDB files keep in auxiliary fields: the kinds of state that `holdfast_engine::state` declares,
-//! hash field TTLs and stream state.
+//! the TTLs of hash fields and set members, and stream state.
 //!
 //! Conversions to RDB keep these fields. They drop fields that describe the file itself, such as
 //! its log position and digest, because those do not hold for another file.
@@ -86,17 +86,23 @@ impl PendingFieldTtls {
             return Ok(());
         }
         let pieces = std::mem::take(&mut self.0);
-        let Some(Value::Hash(fields)) = value else {
-            return Err("hash field TTLs before a value that is not a hash");
+        let mut times: HashMap<&[u8], &mut Option<u64>> = match value {
+            Some(Value::Hash(fields)) => fields
+                .iter_mut()
+                .map(|it| (&*it.name, &mut it.expires_at_ms))
+                .collect(),
+            Some(Value::Set(members)) => members
+                .iter_mut()
+                .map(|it| (&*it.name, &mut it.expires_at_ms))
+                .collect(),
+            _ => return Err("TTLs before a value that is not a hash or set"),
         };
-        let names = fields.iter().zip(0..);
-        let places: HashMap<Vec<u8>, usize> =
-            names.map(|(field, at)| (field.name.clone(), at)).collect();
-        for piece in pieces {
-            for (at_ms, name) in field_deadlines(&piece).ok_or("a truncated hash field TTL")? {
-                let place = places.get(name).and_then(|at| fields.get_mut(*at));
-                let field = place.ok_or("a TTL for a hash field that does not exist")?;
-                field.expires_at_ms = u64::try_from(at_ms).ok();
+        for piece in &pieces {
+            for (at_ms, name) in field_deadlines(piece).ok_or("a truncated hash field TTL")? {
+                let time = times
+                    .get_mut(name)
+                    .ok_or("a TTL for a field or member that does not exist")?;
+                **time = u64::try_from(at_ms).ok();
             }
         }
         Ok(())

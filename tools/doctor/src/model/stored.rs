@@ -119,7 +119,7 @@ impl<'e> LargeKey<'e> {
             expires_at_ms: self.entry.expires_at_ms(),
             idle_seconds: None,
             frequency: None,
-            is_blessed: false,
+            is_blessed: self.entry.is_blessed(),
             metadata: Vec::new(),
             value: decode_payload(&payload_of(self.entry.value())),
         }

@@ -10,6 +10,7 @@ use crate::clock::{Now, translate_payload};
 use crate::command::Arity::{AtLeast, Exactly};
 use crate::command::{Argument, Categories, Command, Docs, Flags, Group, KeySpec, Spec};
 use crate::commands::json;
+use crate::commands::subkeys::MEMBER_TTLS;
 use crate::context::{ReadContext, WriteContext};
 use crate::error::{AtomicError, CommandError};
 use crate::execute::Handler;
@@ -17,10 +18,9 @@ use crate::keyspace::{Expiry, Key, Mode};
 use crate::notify::NotifyClasses;
 use crate::number::{self, DecimalBuffer};
 use crate::old_data::{self, STREAM_OF_8_6};
-use crate::pieces::{Step, Upload};
+use crate::pieces::{Step, Upload, VERSION_OF_MEMBER_TTLS};
 use crate::saved::{self, ValueBuilder};
-use crate::value::{Value, ValueRef};
-use crate::values::hash::UnexpiredFields;
+use crate::value::Value;
 
 pub(super) const DUMP: Command<Handler> = Command::read("dump", Group::Generic, dump)
     .tips(&["nondeterministic_output"])
@@ -78,10 +78,14 @@ fn dump(
     reply: &mut Reply,
 ) -> Result<(), CommandError> {
     let key = context.key(args.next()?);
-    match context.value(key) {
+    let now_ms = context.keyspace.expiry_ms();
+    match context
+        .value(key)
+        .filter(|it| !it.ttls().are_all_due(now_ms))
+    {
         None => reply.null(),
         Some(value) => {
-            let trimmed = without_expired_fields(context, value);
+            let trimmed = value.without_due(now_ms);
             let value = trimmed.as_ref().map_or(value, Value::as_ref);
             let now = context.keyspace.now();
             let shown = now
@@ -100,16 +104,6 @@ fn dump(
         }
     }
     Ok(())
-}
-
-/// A copy of a hash without its expired fields. `None` if there is nothing to leave out.
-fn without_expired_fields(context: &ReadContext<'_>, value: ValueRef<'_>) -> Option<Value> {
-    let ValueRef::Hash(hash) = value else {
-        return None;
-    };
-    let fields = UnexpiredFields::new(hash, context.keyspace.expiry_ms());
-    let has_expired = fields.as_stored().is_none();
-    has_expired.then(|| Value::Hash(fields.to_value(&context.keyspace.encodings)))
 }
 
 /// The access statistics given by IDLETIME or FREQ.
@@ -188,6 +182,8 @@ fn restore(
     };
     if let Value::Json(document) = &value {
         json::admit(context.keyspace, document)?;
+    } else if matches!(&value, Value::Set(set) if set.as_ref().ttls().any()) {
+        context.keyspace.require_level_ten(MEMBER_TTLS)?;
     }
     let is_past = deadline.is_some_and(|deadline| deadline <= context.keyspace.expiry_ms());
     if is_past && context.keyspace.mode() == Mode::Execute {
@@ -256,6 +252,9 @@ fn stage(
     piece: &[u8],
 ) -> Result<(), CommandError> {
     let keyspace = &mut *context.keyspace;
+    if rdb::payload_version(piece) == Some(VERSION_OF_MEMBER_TTLS) {
+        keyspace.require_level_ten(MEMBER_TTLS)?;
+    }
     match step {
         Step::Begin => keyspace.begin_upload(upload, piece)?,
         Step::Add => keyspace.add_piece(upload, piece)?,

@@ -87,7 +87,7 @@ fn randomkey(
     let any = || {
         let last = context.keyspace.last_to_expire(context.database)?;
         if context.keyspace.hides_all_fields(last) {
-            // This hash is hidden by its field TTLs, so other keys may still be live.
+            // This key is hidden by the TTLs of its elements, so other keys may still be live.
             let mut entries = context.keyspace.iter(context.database);
             return entries.find(|entry| is_visible(context, entry));
         }
@@ -128,6 +128,17 @@ fn scan(
         let own = || entry.value().type_name().as_bytes();
         options.shows(entry.key()) && type_name.is_none_or(|name| name.eq_ignore_ascii_case(own()))
     };
+    reply_page(context, &options, selects, reply);
+    Ok(())
+}
+
+/// Replies with the next cursor, and with those keys of a page that `selects` accepts.
+pub(super) fn reply_page(
+    context: &ReadContext<'_>,
+    options: &ScanOptions<'_>,
+    selects: impl Fn(&Entry) -> bool + Copy,
+    reply: &mut Reply,
+) {
     context.keyspace.observe_all();
     // Buffer the keys: the cursor comes first in the reply, but is known only after the scan.
     let mut keys = Reply::new(reply.protocol());
@@ -151,5 +162,4 @@ fn scan(
     reply.bulk_display(next.unwrap_or(0));
     reply.array(count);
     reply.append(&mut keys);
-    Ok(())
 }

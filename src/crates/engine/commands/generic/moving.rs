@@ -6,7 +6,7 @@
 use holdfast_resp::Reply;
 
 use crate::args::Args;
-use crate::command::Arity::{AtLeast, Exactly};
+use crate::command::Arity::{AtLeast, Exactly, WithOption};
 use crate::command::{Argument, Command, Databases, Flags, Group, KeyAccess, KeySpec, UnnamedKeys};
 use crate::commands::time_series::{self, links};
 use crate::context::WriteContext;
@@ -72,7 +72,7 @@ pub(super) const COPY: Command<Handler> = Command::write("copy", Group::Generic,
     );
 
 pub(super) const MOVE: Command<Handler> = Command::write("move", Group::Generic, move_key)
-    .arity(Exactly(3))
+    .arity(WithOption(3, "REPLACE"))
     .keys(&[KeySpec::UPDATE])
     .fast()
     .logs_arguments()
@@ -80,8 +80,12 @@ pub(super) const MOVE: Command<Handler> = Command::write("move", Group::Generic,
     .doc(
         "1.0.0",
         "O(1)",
-        "Moves a key to another database if that has no key of this name.",
-        &[Argument::key("key"), Argument::integer("db")],
+        "Moves a key to another database.",
+        &[
+            Argument::key("key"),
+            Argument::integer("db"),
+            Argument::word("replace", "REPLACE").optional(),
+        ],
     );
 
 fn rename(
@@ -132,7 +136,8 @@ fn give_name(context: &mut WriteContext<'_>, from: Key<'_>, to: Key<'_>) {
 
 /// Moves the value at `from` to `to` in `database`, replacing any existing value.
 fn relocate(context: &mut WriteContext<'_>, from: Key<'_>, to: Key<'_>, database: DatabaseIndex) {
-    let Some(access) = context.entry(from).map(crate::keyspace::Entry::access) else {
+    let Some((access, is_blessed)) = context.entry(from).map(|it| (it.access(), it.is_blessed()))
+    else {
         return;
     };
     if let Some((mut value, deadline)) = context.take(from) {
@@ -143,6 +148,7 @@ fn relocate(context: &mut WriteContext<'_>, from: Key<'_>, to: Key<'_>, database
             context.put_anew(to, value, deadline.map_or(Expiry::Never, Expiry::At));
             // Moving a key does not count as an access.
             context.set_access(to, access);
+            context.keyspace.set_blessed(database, to, is_blessed);
         });
     }
 }
@@ -175,19 +181,23 @@ fn copy(
     if database == context.database && from.bytes == to.bytes {
         return Err(CommandError::SameObject);
     }
-    let found = context
-        .reading(&[from])
-        .entry(from)
-        .map(|entry| (entry.value().to_value(), entry.expires_at_ms()));
+    let found = context.reading(&[from]).entry(from).map(|entry| {
+        (
+            entry.value().to_value(),
+            entry.expires_at_ms(),
+            entry.is_blessed(),
+        )
+    });
     let is_free = context.in_database(database, |context| !context.exists(to));
     let copied = found.filter(|_| is_free || replaces);
     reply.integer(i64::from(copied.is_some()));
-    if let Some((mut value, deadline)) = copied {
+    if let Some((mut value, deadline, is_blessed)) = copied {
         value.unshare();
         untie(&mut value);
         context.in_database(database, |context| {
             let old_type = context.type_before_overwrite(to);
             context.put_anew(to, value, deadline.map_or(Expiry::Never, Expiry::At));
+            context.keyspace.set_blessed(database, to, is_blessed);
             context.changed(to, NotifyClasses::GENERIC, "copy_to");
             context.notify_overwritten(to, old_type);
         });
@@ -201,22 +211,29 @@ fn move_key(
     args: &mut Args<'_>,
     reply: &mut Reply,
 ) -> Result<(), CommandError> {
-    let key = context.key(args.next()?);
+    let (key, number) = (context.key(args.next()?), args.next()?);
+    let replaces = args.accept("REPLACE");
+    args.finish()?;
     let database = context
         .keyspace
-        .destination(DatabaseIndex::parse(args.next()?)?)?;
+        .destination(DatabaseIndex::parse(number)?)?;
     if database == context.database {
         return Err(CommandError::SameObject);
     }
     let is_there = context.exists(key);
-    let moves = is_there && context.in_database(database, |context| !context.exists(key));
+    let is_taken = is_there && context.in_database(database, |context| context.exists(key));
+    let moves = is_there && (replaces || !is_taken);
     if moves {
+        if is_taken {
+            // Redis and release 0.8.0 have no REPLACE here.
+            context.in_database(database, |context| context.log(&[b"DEL", key.bytes]));
+        }
         relocate(context, key, key, database);
         context.changed(key, NotifyClasses::GENERIC, "move_from");
         context.in_database(database, |context| {
             context.changed(key, NotifyClasses::GENERIC, "move_to");
         });
-        context.log_as_given();
+        context.log(&context.given_words()[..3]);
     }
     reply.integer(i64::from(moves));
     Ok(())

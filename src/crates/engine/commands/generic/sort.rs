@@ -26,7 +26,7 @@ use crate::notify::NotifyClasses;
 use crate::value::{Collection, ValueRef};
 use crate::values::direction::Direction;
 use crate::values::list::{End, ListValue};
-use crate::values::set::SetRef;
+use crate::values::set::UnexpiredMembers;
 use crate::values::sorted_set::SortedSetRef;
 
 const CATEGORIES: Categories = Categories::SET
@@ -179,6 +179,7 @@ fn store(context: &mut WriteContext<'_>, target: Key<'_>, output: Output) {
     }
     context.overwrite(target, list.into_value());
     context.log(&effect);
+    context.log_blessing(target);
     context.changed(target, NotifyClasses::LIST, "sortstore");
 }
 
@@ -190,7 +191,7 @@ fn sorted(
 ) -> Result<Output, CommandError> {
     let value = context.value(key);
     let order = Order::of(value, options, context.caller);
-    let source = Source::of(value)?;
+    let source = Source::of(context, value)?;
     let (all, range) = (0..source.len(), options.range(source.len()));
     let chosen = match order {
         Order::AsStored if options.descending => source.elements(range, Direction::Backward),
@@ -247,16 +248,16 @@ impl Order {
 enum Source<'a> {
     Absent,
     List(&'a ListValue),
-    Set(SetRef<'a>),
+    Set(UnexpiredMembers<'a>),
     SortedSet(SortedSetRef<'a>),
 }
 
 impl<'a> Source<'a> {
-    const fn of(value: Option<ValueRef<'a>>) -> Result<Self, CommandError> {
+    fn of(context: &ReadContext<'a>, value: Option<ValueRef<'a>>) -> Result<Self, CommandError> {
         match value {
             None => Ok(Self::Absent),
             Some(ValueRef::List(list)) => Ok(Self::List(list)),
-            Some(ValueRef::Set(set)) => Ok(Self::Set(set)),
+            Some(ValueRef::Set(set)) => Ok(Self::Set(context.unexpired(set))),
             Some(ValueRef::SortedSet(set)) => Ok(Self::SortedSet(set)),
             Some(_) => Err(CommandError::WrongType),
         }

@@ -2,24 +2,23 @@
 
 use holdfast_resp::Reply;
 
-use super::expiry::{
-    FIELDS, deadlines_removed, deadlines_set, is_past, log_removed, read_deadline, read_fields,
-    removed_fields,
-};
-use super::field_list::Form;
+use super::expiry::FIELDS;
 use crate::args::Args;
 use crate::command::Arity::AtLeast;
 use crate::command::{Argument, Command, Flags, Group, KeySpec};
 use crate::commands::element::write_element;
 use crate::commands::output_budget::Repeats;
-use crate::commands::time_unit::{EX, EXAT, PX, PXAT, TimeUnit};
+use crate::commands::subkeys::{self, Expiration, Form, is_past, read_final_list};
+use crate::commands::time_unit::{EX, EXAT, PX, PXAT};
 use crate::context::WriteContext;
 use crate::error::CommandError;
 use crate::execute::Handler;
 use crate::keyspace::Key;
 use crate::notify::NotifyClasses;
 use crate::number::DecimalBuffer;
+use crate::subkey::Subkey;
 use crate::values::hash::{HashValue, Ttl};
+use crate::values::ttls::Expiring as _;
 
 pub(super) const HGETEX: Command<Handler> = Command::write("hgetex", Group::Hash, hgetex)
     .arity(AtLeast(5))
@@ -95,43 +94,6 @@ pub(super) const HGETDEL: Command<Handler> = Command::write("hgetdel", Group::Ha
         &[Argument::key("key"), FIELDS],
     );
 
-/// The expiration option of HGETEX or HSETEX.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Expiration {
-    Unsaid,
-    At(i64),
-    /// `PERSIST` of HGETEX, `KEEPTTL` of HSETEX.
-    Word,
-}
-
-impl Expiration {
-    /// Parses an expiration option. Returns whether one was next.
-    fn read(
-        &mut self,
-        context: &WriteContext<'_>,
-        args: &mut Args<'_>,
-        command: &'static str,
-        word: &'static str,
-    ) -> Result<bool, CommandError> {
-        let unit = TimeUnit::read(args);
-        if unit.is_none() && !args.accept(word) {
-            return Ok(false);
-        }
-        if *self != Self::Unsaid {
-            return Err(CommandError::FieldExpiries(word));
-        }
-        *self = match unit {
-            Some(unit) => {
-                let time = args.peek().ok_or(CommandError::ExpireTimeMissing)?;
-                args.next()?;
-                Self::At(read_deadline(context, (unit, time), command)?)
-            }
-            None => Self::Word,
-        };
-        Ok(true)
-    }
-}
-
 /// Replies with the value of each field, or null.
 fn reply_values(
     context: &mut WriteContext<'_>,
@@ -152,20 +114,6 @@ fn reply_values(
         }
     }
     Ok(())
-}
-
-/// Calls `change` for each field, and returns the fields for which it returned true.
-fn change_fields<'a>(
-    context: &mut WriteContext<'_>,
-    key: Key<'_>,
-    fields: &[&'a [u8]],
-    mut change: impl FnMut(&mut HashValue, &[u8]) -> bool,
-) -> Result<Vec<&'a [u8]>, CommandError> {
-    let Some(mut hash) = context.elements_mut::<HashValue>(key, fields.iter().copied())? else {
-        return Ok(Vec::new());
-    };
-    let changed = fields.iter().copied();
-    Ok(changed.filter(|field| change(&mut hash, field)).collect())
 }
 
 fn hgetex(
@@ -194,20 +142,16 @@ fn hgetex(
     match expiration {
         Expiration::Unsaid => {}
         Expiration::Word => {
-            let changed = change_fields(context, key, fields, |hash, field| {
+            let changed = subkeys::change::<HashValue>(context, key, fields, |hash, field| {
                 hash.as_ref().deadline(field).is_some() && hash.set_deadline(field, None, seed)
             })?;
-            if !changed.is_empty() {
-                deadlines_removed(context, key, &changed);
-            }
+            subkeys::persisted::<HashValue>(context, key, &changed);
         }
         Expiration::At(at_ms) => {
-            let changed = change_fields(context, key, fields, |hash, field| {
+            let changed = subkeys::change::<HashValue>(context, key, fields, |hash, field| {
                 hash.set_deadline(field, Some(at_ms), seed)
             })?;
-            if !changed.is_empty() {
-                deadlines_set(context, key, at_ms, &changed);
-            }
+            subkeys::given_deadline::<HashValue>(context, key, at_ms, &changed);
         }
     }
     Ok(())
@@ -239,9 +183,7 @@ fn take(
         taken.push(field);
     }
     drop(hash);
-    if !taken.is_empty() {
-        removed_fields(context, key, &taken);
-    }
+    subkeys::removed::<HashValue>(context, key, &taken);
     Ok(taken.len())
 }
 
@@ -252,7 +194,7 @@ fn hgetdel(
 ) -> Result<(), CommandError> {
     let key = context.key(args.next()?);
     context.get::<HashValue>(key)?;
-    let fields = read_fields(args)?;
+    let fields = read_final_list(Subkey::Field, args)?;
     take(context, key, fields, reply).map(|_count| ())
 }
 
@@ -272,7 +214,7 @@ impl Conditions {
         let must_exist = args.next_is("XX") || args.next_is("FXX");
         if args.accept("FNX") || args.accept("FXX") {
             if self.fields_exist.replace(must_exist).is_some() {
-                return Err(CommandError::FieldConditions);
+                return Err(CommandError::FieldConditions(Subkey::Field));
             }
         } else if args.accept("NX") || args.accept("XX") {
             if self.key_exists.replace(must_exist) == Some(!must_exist) {
@@ -351,12 +293,12 @@ fn set_in_the_past(
     }
     let names: Vec<&[u8]> = pairs.iter().step_by(2).copied().collect();
     context.notify_fields(key, "hset", &names);
-    let removed = change_fields(context, key, &names, HashValue::remove)?;
+    let removed = subkeys::change::<HashValue>(context, key, &names, HashValue::remove)?;
     context.notify_fields(key, "hdel", &names);
     context.keyspace.count_fields_expired_on_write(names.len());
     if !removed.is_empty() {
         context.changed_quietly(key);
-        log_removed(context, key, &removed);
+        subkeys::log_removed::<HashValue>(context, key, &removed);
     }
     if is_new {
         context.notify(key, NotifyClasses::GENERIC, "del");

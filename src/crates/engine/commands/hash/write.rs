@@ -145,7 +145,7 @@ fn set_pairs(
                 added += 1;
             }
         }
-        let lost_ttls = hash.as_ref().has_lost_deadlines();
+        let lost_ttls = hash.as_ref().ttls().are_lost();
         drop(hash);
         if lost_ttls {
             context.field_deadlines_changed(key);
@@ -243,7 +243,7 @@ fn hdel(
     let (mut removed, mut lost_ttls) = (SmallVec::<&[u8], 8>::new(), false);
     if let Some(mut hash) = context.elements_mut::<HashValue>(key, fields.iter().copied())? {
         removed.extend(fields.iter().copied().filter(|field| hash.remove(field)));
-        lost_ttls = hash.as_ref().has_lost_deadlines();
+        lost_ttls = hash.as_ref().ttls().are_lost();
     }
     if lost_ttls {
         context.field_deadlines_changed(key);

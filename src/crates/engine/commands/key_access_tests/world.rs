@@ -29,6 +29,8 @@ const NUMBER: &str = "SET K 1";
 const LIST: &str = "RPUSH K m a M";
 const NUMBERS: &str = "RPUSH K 1 2";
 const SET: &str = "SADD K m a M";
+const EXPIRING_SET: &str = "SADDEX K EX 100 MEMBERS 3 m a M";
+const BLESSED: &str = "SET K M; BLESS SET K NO-EVICT";
 const SORTED_SET: &str = "ZADD K 1 m 1 M 2 a";
 const PLACES: &str = "GEOADD K 1 1 m 1 1 M";
 const HASH: &str = "HSET K m M M M 1 1; HEXPIRE K 100 FIELDS 1 m";
@@ -244,7 +246,7 @@ fn types_for(spec: &Spec) -> &'static [&'static str] {
     match spec.group {
         Group::String | Group::Bitmap => &[TEXT, NUMBER],
         Group::List => &[LIST],
-        Group::Set => &[SET],
+        Group::Set => &[SET, EXPIRING_SET],
         Group::SortedSet => &[SORTED_SET, SORTED_SET, SET],
         Group::Hash => &[HASH],
         Group::Geo => &[PLACES],
@@ -254,7 +256,7 @@ fn types_for(spec: &Spec) -> &'static [&'static str] {
         Group::Module if spec.rules().reach == Reach::Ledger => &[LEDGER, LEDGER, TEXT],
         Group::Module => &[SERIES, SERIES, BLOOM],
         _ => &[
-            TEXT, NUMBER, LIST, NUMBERS, SET, SORTED_SET, HASH, STREAM, SERIES,
+            TEXT, NUMBER, LIST, NUMBERS, SET, SORTED_SET, HASH, STREAM, SERIES, BLESSED,
         ],
     }
 }

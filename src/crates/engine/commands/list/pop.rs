@@ -157,7 +157,7 @@ fn take_many(
     Ok(())
 }
 
-const fn pop_name(end: End) -> &'static [u8] {
+pub(super) const fn pop_name(end: End) -> &'static [u8] {
     match end {
         End::Front => b"LPOP",
         End::Back => b"RPOP",

@@ -399,3 +399,22 @@ fn writes_emit_keyspace_events() {
         assert_eq!(harness.heard(), heard, "{line}");
     }
 }
+
+#[test]
+fn lmovem_is_logged_as_a_pop_and_a_push() {
+    Harness::at_level_nine().expect_logged(&[
+        ("RPUSH l a b c d e", ":5", "RPUSH l a b c d e"),
+        (
+            "LMOVEM l m LEFT LEFT COUNT 2 BULK",
+            "*2|$1|a|$1|b",
+            "LPOP l 2; LPUSH m b a",
+        ),
+        (
+            "LMOVEM l m LEFT LEFT COUNT 2 OBO",
+            "*2|$1|d|$1|c",
+            "LPOP l 2; LPUSH m c d",
+        ),
+        ("LMOVEM l m LEFT LEFT EXACTLY 2 OBO", "*-1", ""),
+        ("LMOVEM l l RIGHT LEFT", "*1|$1|e", "LPUSH l e; RPOP l 1"),
+    ]);
+}

@@ -31,10 +31,12 @@ const VALUES: &str = "GET k|MGET k k|GETRANGE k 1 5|SUBSTR k 0 2|STRLEN k|LCS k 
     GEORADIUSBYMEMBER_RO g w1 9000 km|GEOSEARCH g FROMLONLAT l b BYRADIUS 9000 km|\
     HGETALL m|HTTL m FIELDS 1 q|HPTTL m FIELDS 1 q|HEXPIRETIME m FIELDS 1 q|\
     HPEXPIRETIME m FIELDS 1 q|BF.EXISTS b1 v|BF.MEXISTS b1 v v|BF.CARD b1|BF.INFO b1|\
-    BF.DEBUG b2|BF.SCANDUMP b1 0";
+    BF.DEBUG b2|BF.SCANDUMP b1 0|BLESS GET k|BLESS SCAN 0 NO-EVICT";
 const COLLECTIONS: &str = "LRANGE L 0 -1|LINDEX L 1|LLEN L|LPOS L v|SORT_RO L ALPHA|\
     SMEMBERS S|SCARD S|SISMEMBER S v|SMISMEMBER S v i|SSCAN S 0 COUNT 2|SINTER S S|SUNION S S|\
     SDIFF S S|SINTERCARD 2 S S|SORT_RO S BY nosort|SORT_RO S BY none* ALPHA|DUMP S|\
+    SUNIONCARD 2 S S|SDIFFCARD 2 S S|STTL S MEMBERS 1 q|SPTTL S MEMBERS 2 q v|\
+    SEXPIRETIME S MEMBERS 1 q|SPEXPIRETIME S MEMBERS 2 q i|\
     ZRANGE Z 0 -1 WITHSCORES|ZREVRANGE Z 0 3|ZRANGEBYSCORE Z 0 9|ZREVRANGEBYSCORE Z 9 0|\
     ZRANGEBYLEX Z [w1 +|ZREVRANGEBYLEX Z [w5 -|ZLEXCOUNT Z [w1 (w5|ZCARD Z|ZCOUNT Z 0 5|\
     ZSCORE Z v|ZMSCORE Z v v|ZRANK Z v|ZREVRANK Z v|ZSCAN Z 0 COUNT 2|ZDIFF 2 S Z|DUMP Z|\
@@ -241,7 +243,8 @@ impl Nodes {
         for database in (0..keyspace.databases_count()).map(DatabaseIndex) {
             for entry in keyspace.iter(database) {
                 let value = saved_and_loaded(entry.value(), &keyspace.encodings);
-                let key = ArrivingKey::new(database, entry.key(), value, entry.expires_at_ms(), 0);
+                let (at_ms, access) = (entry.expires_at_ms(), entry.access());
+                let key = ArrivingKey::new(database, entry.key(), value, at_ms, access);
                 assert!(loaded.put(key).is_ok());
             }
         }

@@ -216,6 +216,7 @@ impl Run {
 #[derive(Debug, PartialEq, Eq)]
 struct KeyState {
     expires_at_ms: Option<i64>,
+    is_blessed: bool,
     /// A string's bytes, which are quicker to copy than to hash, or the digest of any other value.
     value: Vec<u8>,
     /// What digests leave out: the order in a listpack, and the inner state of streams and series.
@@ -242,9 +243,15 @@ fn state(harness: &mut Harness) -> BTreeMap<(DatabaseIndex, String), KeyState> {
                 ValueRef::String(string) => string.bytes(&mut IntegerText::default()).to_vec(),
                 other => digest::of_value(other).to_string().into_bytes(),
             };
-            (name, entry.expires_at_ms(), value, reads)
+            (
+                name,
+                entry.expires_at_ms(),
+                entry.is_blessed(),
+                value,
+                reads,
+            )
         });
-        for (name, expires_at_ms, value, reads) in keys.collect::<Vec<_>>() {
+        for (name, expires_at_ms, is_blessed, value, reads) in keys.collect::<Vec<_>>() {
             let replies = reads.iter().map(|read| {
                 let line = read.replace('#', &name);
                 let words: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
@@ -256,6 +263,7 @@ fn state(harness: &mut Harness) -> BTreeMap<(DatabaseIndex, String), KeyState> {
                 (database, name),
                 KeyState {
                     expires_at_ms,
+                    is_blessed,
                     value,
                     details,
                 },

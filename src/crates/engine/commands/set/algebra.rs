@@ -8,6 +8,7 @@ use crate::command::Arity::AtLeast;
 use crate::command::{Argument, Command, Flags, Group, KeySpec};
 use crate::commands::difference::{set_of, unite_small};
 use crate::commands::element::write_element;
+use crate::commands::numbered_keys::read_positive;
 use crate::context::{ReadContext, WriteContext};
 use crate::error::CommandError;
 use crate::execute::Handler;
@@ -15,13 +16,16 @@ use crate::keyspace::Key;
 use crate::notify::NotifyClasses;
 use crate::value::Collection;
 use crate::values::encodings::Encodings;
-use crate::values::set::{SetRef, SetValue};
+use crate::values::set::{SetValue, UnexpiredMembers};
 
-const KEYS: &[Argument] = &[Argument::key("key").multiple()];
+const EACH_KEY: Argument = Argument::key("key").multiple();
+const KEYS: &[Argument] = &[EACH_KEY];
 const STORE: &[Argument] = &[
     Argument::key("destination"),
     Argument::new("key", crate::command::ArgumentKind::Key(1)).multiple(),
 ];
+const NUMKEYS: Argument = Argument::integer("numkeys");
+const LIMIT: Argument = Argument::integer("limit").token("LIMIT").optional();
 const READ_ALL: &[KeySpec] = &[KeySpec::READ.range(-1, 1)];
 const STORE_KEYS: &[KeySpec] = &[KeySpec::OVERWRITE, KeySpec::READ.index(2).range(-1, 1)];
 
@@ -56,11 +60,7 @@ pub(super) const SINTERCARD: Command<Handler> = Command::read("sintercard", Grou
         "7.0.0",
         "O(N*M) in the smallest set and the number of sets",
         "Counts the members in the intersection of the sets.",
-        &[
-            Argument::integer("numkeys"),
-            Argument::key("key").multiple(),
-            Argument::integer("limit").token("LIMIT").optional(),
-        ],
+        &[NUMKEYS, EACH_KEY, LIMIT],
     );
 
 pub(super) const SUNION: Command<Handler> = Command::read("sunion", Group::Set, sunion)
@@ -111,26 +111,49 @@ pub(super) const SDIFFSTORE: Command<Handler> =
             STORE,
         );
 
+pub(super) const SUNIONCARD: Command<Handler> = Command::read("sunioncard", Group::Set, sunioncard)
+    .arity(AtLeast(3))
+    .keys(&[KeySpec::READ.counted()])
+    .doc(
+        "8.10.0",
+        "O(N) in all members",
+        "Counts the members in the union of the sets.",
+        &[
+            NUMKEYS,
+            EACH_KEY,
+            Argument::word("approx", "APPROX").optional(),
+            LIMIT,
+        ],
+    );
+
+pub(super) const SDIFFCARD: Command<Handler> = Command::read("sdiffcard", Group::Set, sdiffcard)
+    .arity(AtLeast(3))
+    .keys(&[KeySpec::READ.counted()])
+    .doc(
+        "8.10.0",
+        "O(N) in all members",
+        "Counts the members of the first set that are in none of the others.",
+        &[NUMKEYS, EACH_KEY, LIMIT],
+    );
+
 /// A set operation.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, PartialEq, Eq)]
 enum Algebra {
     Intersection,
     Union,
     Difference,
 }
 
-type Sets<'a> = Vec<Option<SetRef<'a>>>;
+type Sets<'a> = Vec<Option<UnexpiredMembers<'a>>>;
 
 fn sets<'a>(context: &ReadContext<'a>, keys: &[Key<'_>]) -> Result<Sets<'a>, CommandError> {
-    keys.iter()
-        .map(|&key| context.get::<SetValue>(key))
-        .collect()
+    keys.iter().map(|&key| context.members(key)).collect()
 }
 
 /// An intersection or a difference: the members of one set that pass a test against the others.
 struct Filter<'a> {
-    source: SetRef<'a>,
-    others: Vec<SetRef<'a>>,
+    source: UnexpiredMembers<'a>,
+    others: Vec<UnexpiredMembers<'a>>,
     /// Members that are left out in any case.
     excluded: SetValue,
     /// Whether a member must be in all of the others, or in none.
@@ -158,7 +181,7 @@ impl<'a> Filter<'a> {
             source,
             excluded: unite_small(
                 (source, &mut others),
-                (SetRef::len, SetRef::iter),
+                (UnexpiredMembers::len, UnexpiredMembers::iter),
                 encodings,
             ),
             others,
@@ -171,7 +194,7 @@ impl<'a> Filter<'a> {
     }
 
     fn in_order(&self) -> impl Iterator<Item = Element<'a>> {
-        self.source.in_order_where(|member| self.keeps(member))
+        (self.source.stored).in_order_where(|it| self.source.shows(it) && self.keeps(it))
     }
 
     fn keeps(&self, member: Element<'_>) -> bool {
@@ -221,6 +244,44 @@ impl Algebra {
         };
         let members = filter.iter().flat_map(Filter::in_order);
         reply.set_of(|reply| members.inspect(|&it| write_element(reply, it)).count());
+        Ok(())
+    }
+
+    /// The count is exact, even with APPROX.
+    fn count(
+        self,
+        context: &ReadContext<'_>,
+        args: &mut Args<'_>,
+        reply: &mut Reply,
+    ) -> Result<(), CommandError> {
+        let keys_count = read_positive(args).ok_or(CommandError::NumkeysNotPositive)?;
+        let keys = args
+            .take(keys_count)
+            .map_err(|_| CommandError::NumkeysTooLarge)?;
+        let keys: Vec<Key<'_>> = keys.iter().map(|key| context.key(key)).collect();
+        let mut limit = 0;
+        while !args.is_done() {
+            if args.remaining() > 1 && args.accept("LIMIT") {
+                let wanted = args.next_i64().map_err(|_| CommandError::LimitNegative)?;
+                limit = usize::try_from(wanted).map_err(|_| CommandError::LimitNegative)?;
+            } else if self != Self::Union || !args.accept("APPROX") {
+                return Err(CommandError::Syntax);
+            }
+        }
+        let count_max = if limit == 0 { usize::MAX } else { limit };
+        let (sets, encodings) = (sets(context, &keys)?, &context.keyspace.encodings);
+        let count = |filter: Filter<'_>| filter.iter().take(count_max).count();
+        let found = match self {
+            Self::Intersection => Filter::intersection(&sets).map_or(0, count),
+            Self::Difference => Filter::difference(&sets, encodings).map_or(0, count),
+            Self::Union => {
+                let (mut seen, mut text) = (SetValue::new(), DecimalBuffer::new());
+                let members = sets.iter().flatten().flat_map(|set| set.iter());
+                let new = members.filter(|it| seen.add(it.to_bytes(&mut text), encodings));
+                new.take(count_max).count()
+            }
+        };
+        reply.integer(i64::try_from(found).unwrap_or(i64::MAX));
         Ok(())
     }
 
@@ -306,31 +367,21 @@ fn sintercard(
     args: &mut Args<'_>,
     reply: &mut Reply,
 ) -> Result<(), CommandError> {
-    let count = args
-        .next_i64()
-        .ok()
-        .filter(|&count| count > 0)
-        .ok_or(CommandError::NumkeysNotPositive)?;
-    let count = usize::try_from(count).unwrap_or(usize::MAX);
-    if count > args.remaining() {
-        return Err(CommandError::NumkeysTooLarge);
-    }
-    let keys: Vec<Key<'_>> = args
-        .take(count)?
-        .iter()
-        .map(|key| context.key(key))
-        .collect();
-    let mut limit = 0;
-    while !args.is_done() {
-        if args.remaining() < 2 || !args.accept("LIMIT") {
-            return Err(CommandError::Syntax);
-        }
-        let wanted = args.next_i64().map_err(|_| CommandError::LimitNegative)?;
-        limit = usize::try_from(wanted).map_err(|_| CommandError::LimitNegative)?;
-    }
-    let filter = Filter::intersection(&sets(context, &keys)?);
-    let count_max = if limit == 0 { usize::MAX } else { limit };
-    let found = filter.map_or(0, |filter| filter.iter().take(count_max).count());
-    reply.integer(i64::try_from(found).unwrap_or(i64::MAX));
-    Ok(())
+    Algebra::Intersection.count(context, args, reply)
+}
+
+fn sunioncard(
+    context: &ReadContext<'_>,
+    args: &mut Args<'_>,
+    reply: &mut Reply,
+) -> Result<(), CommandError> {
+    Algebra::Union.count(context, args, reply)
+}
+
+fn sdiffcard(
+    context: &ReadContext<'_>,
+    args: &mut Args<'_>,
+    reply: &mut Reply,
+) -> Result<(), CommandError> {
+    Algebra::Difference.count(context, args, reply)
 }

@@ -16,7 +16,7 @@ use crate::error::CommandError;
 use crate::execute::Handler;
 use crate::keyspace::Key;
 use crate::notify::NotifyClasses;
-use crate::value::Collection as _;
+use crate::value::{Collection as _, Value, ValueRef};
 use crate::values::set::{SetRef, SetValue};
 
 const KEY_AND_COUNT: &[Argument] = &[Argument::key("key"), Argument::integer("count").optional()];
@@ -53,9 +53,9 @@ fn srandmember(
     reply: &mut Reply,
 ) -> Result<(), CommandError> {
     let key = context.key(args.next()?);
-    let random = &mut || context.keyspace.random();
+    let (random, mut copy) = (&mut || context.keyspace.random(), None);
     if args.is_done() {
-        let set = context.get::<SetValue>(key)?;
+        let set = unexpired(context, key, &mut copy)?;
         match set.and_then(|set| set.random(random)) {
             Some(member) => write_element(reply, member),
             None => reply.null(),
@@ -65,7 +65,7 @@ fn srandmember(
     let count = args.next_i64()?;
     args.finish()?;
     let wanted = Wanted::from_count(count)?;
-    let Some(set) = context.get::<SetValue>(key)? else {
+    let Some(set) = unexpired(context, key, &mut copy)? else {
         reply.array(0);
         return Ok(());
     };
@@ -87,6 +87,23 @@ fn srandmember(
         }
     }
     Ok(())
+}
+
+/// The set at a key. If it has expired members, this puts a set without them into `copy`.
+fn unexpired<'a>(
+    context: &ReadContext<'a>,
+    key: Key<'_>,
+    copy: &'a mut Option<Value>,
+) -> Result<Option<SetRef<'a>>, CommandError> {
+    let Some(set) = context.members(key)? else {
+        return Ok(None);
+    };
+    // Otherwise they are removed, and the command runs again.
+    let now_ms = set.hides_at_ms.filter(|_| context.keyspace.hides_only);
+    *copy = now_ms.and_then(|now_ms| ValueRef::Set(set.stored).without_due(now_ms));
+    Ok(copy
+        .as_ref()
+        .map_or(Some(set.stored), |it| SetValue::of(it.as_ref())))
 }
 
 /// Samples up to `count` distinct members.

@@ -3,7 +3,7 @@
 use holdfast_resp::Reply;
 
 use crate::args::Args;
-use crate::command::Arity::{AtLeast, Exactly};
+use crate::command::Arity::{AtLeast, Exactly, WithOption};
 use crate::command::{Argument, ArgumentKind, Command, Group, KeySpec};
 use crate::commands::cursors::Scanned;
 use crate::commands::element::write_element;
@@ -12,17 +12,21 @@ use crate::context::ReadContext;
 use crate::error::CommandError;
 use crate::execute::Handler;
 use crate::table::POSITION_BITS;
-use crate::values::set::{SetRef, SetValue};
+use crate::values::set::UnexpiredMembers;
 
 pub(super) const SISMEMBER: Command<Handler> = Command::read("sismember", Group::Set, sismember)
-    .arity(Exactly(3))
+    .arity(WithOption(3, "XX"))
     .keys(&[KeySpec::PEEK])
     .fast()
     .doc(
         "1.0.0",
         "O(1)",
         "Checks whether a value is a member of a set.",
-        &[Argument::key("key"), Argument::string("member")],
+        &[
+            Argument::key("key"),
+            Argument::string("member"),
+            Argument::word("xx", "XX").optional(),
+        ],
     );
 
 pub(super) const SMISMEMBER: Command<Handler> = Command::read("smismember", Group::Set, smismember)
@@ -82,8 +86,10 @@ fn sismember(
     reply: &mut Reply,
 ) -> Result<(), CommandError> {
     let (key, member) = (context.key(args.next()?), args.next()?);
-    let set = context.get::<SetValue>(key)?;
-    reply.integer(i64::from(set.is_some_and(|set| set.contains(member))));
+    let without_key = if args.accept("XX") { -1 } else { 0 };
+    args.finish()?;
+    let set = context.members(key)?;
+    reply.integer(set.map_or(without_key, |set| set.contains(member).into()));
     Ok(())
 }
 
@@ -93,7 +99,7 @@ fn smismember(
     reply: &mut Reply,
 ) -> Result<(), CommandError> {
     let (key, members) = (context.key(args.next()?), args.take_rest());
-    let set = context.get::<SetValue>(key)?;
+    let set = context.members(key)?;
     reply.array(members.len());
     for member in members {
         reply.integer(i64::from(set.is_some_and(|set| set.contains(member))));
@@ -107,7 +113,7 @@ fn scard(
     reply: &mut Reply,
 ) -> Result<(), CommandError> {
     let key = context.key(args.next()?);
-    let count = context.get::<SetValue>(key)?.map_or(0, SetRef::len);
+    let count = context.members(key)?.map_or(0, UnexpiredMembers::len);
     reply.integer(i64::try_from(count).unwrap_or(i64::MAX));
     Ok(())
 }
@@ -118,10 +124,10 @@ fn smembers(
     reply: &mut Reply,
 ) -> Result<(), CommandError> {
     let key = context.key(args.next()?);
-    let set = context.get::<SetValue>(key)?;
-    reply.set(set.map_or(0, SetRef::len));
+    let set = context.members(key)?;
+    reply.set(set.map_or(0, UnexpiredMembers::len));
     // A `for` loop would descend through the iterator's layers for each member.
-    let members = set.into_iter().flat_map(SetRef::in_order);
+    let members = set.into_iter().flat_map(UnexpiredMembers::in_order);
     members.for_each(|member| write_element(reply, member));
     Ok(())
 }
@@ -135,11 +141,11 @@ fn sscan(
     let options = ScanOptions::cursor(context.keyspace, args)?;
     let mut found = Vec::new();
     let mut next = None;
-    if let Some(set) = context.get::<SetValue>(key)? {
+    if let Some(set) = context.members(key)? {
         let options = options.rest(context, args)?;
         // Redis returns a listpack at once, whatever the cursor and the count are. A set that has
         // shrunk to that size during a scan continues at the cursor.
-        let (from, count) = match set.fits_listpack(&context.keyspace.options) {
+        let (from, count) = match set.stored.fits_listpack(&context.keyspace.options) {
             true if options.from >> POSITION_BITS == 0 => (options.from, usize::MAX),
             true => (0, usize::MAX),
             false => (options.from, options.count),
@@ -148,9 +154,9 @@ fn sscan(
             context.keyspace,
             (from, count),
             &mut |from, count, admit| {
-                set.scan(from, count, &mut |member| {
-                    let member = member.to_vec();
-                    if admit(&member) && options.shows(&member) {
+                set.stored.scan(from, count, &mut |element| {
+                    let member = element.to_vec();
+                    if admit(&member) && options.shows(&member) && set.shows(element) {
                         found.push(member);
                     }
                 })

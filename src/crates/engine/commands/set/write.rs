@@ -10,6 +10,7 @@ use crate::error::CommandError;
 use crate::execute::Handler;
 use crate::notify::NotifyClasses;
 use crate::values::set::SetValue;
+use crate::values::ttls::Expiring as _;
 
 const KEY_AND_MEMBERS: &[Argument] = &[Argument::key("key"), Argument::string("member").multiple()];
 
@@ -83,9 +84,13 @@ fn srem(
     reply: &mut Reply,
 ) -> Result<(), CommandError> {
     let (key, members) = (context.key(args.next()?), args.take_rest());
-    let mut removed = 0;
+    let (mut removed, mut lost_ttls) = (0, false);
     if let Some(mut set) = context.elements_mut::<SetValue>(key, members.iter().copied())? {
         removed = members.iter().filter(|member| set.remove(member)).count();
+        lost_ttls = set.as_ref().ttls().are_lost();
+    }
+    if lost_ttls {
+        context.field_deadlines_changed(key);
     }
     if removed > 0 {
         context.changed(key, NotifyClasses::SET, "srem");
@@ -103,29 +108,44 @@ fn smove(
 ) -> Result<(), CommandError> {
     let (source, destination) = (context.key(args.next()?), context.key(args.next()?));
     let member = args.next()?;
-    let is_there = context
+    let found = context
         .get::<SetValue>(source)?
-        .map(|set| set.contains(member));
-    let Some(is_there) = is_there else {
-        reply.integer(0);
+        .map(|set| set.get_timed(member));
+    if found.is_some() {
+        context.get::<SetValue>(destination)?;
+    }
+    let Some(at_ms) = found
+        .flatten()
+        .filter(|_| source.bytes != destination.bytes)
+    else {
+        reply.integer(i64::from(found.flatten().is_some()));
         return Ok(());
     };
-    context.get::<SetValue>(destination)?;
-    if !is_there || source.bytes == destination.bytes {
-        reply.integer(i64::from(is_there));
-        return Ok(());
-    }
     if let Some(mut set) = context.elements_mut::<SetValue>(source, [member])? {
         set.remove(member);
     }
     context.changed(source, NotifyClasses::SET, "srem");
     context.remove_if_empty::<SetValue>(source);
     let encodings = context.encodings();
-    let is_new = context
-        .elements_or_create::<SetValue>(destination, [member])?
-        .add(member, &encodings);
+    let mut set = context.elements_or_create::<SetValue>(destination, [member])?;
+    let is_new = set.add(member, &encodings);
+    // The member brings its TTL, or its lack of one.
+    let changes_ttl = at_ms.is_some() || !is_new && set.as_ref().deadline(member).is_some();
+    if changes_ttl {
+        set.set_deadline(member, at_ms, encodings.seed);
+    }
+    drop(set);
     if is_new {
         context.changed(destination, NotifyClasses::SET, "sadd");
+    }
+    if changes_ttl {
+        context.field_deadlines_changed(source);
+        context.field_deadlines_changed(destination);
+        context.changed(
+            destination,
+            NotifyClasses::SET,
+            at_ms.map_or("spersist", |_| "sexpire"),
+        );
     }
     context.log_as_given();
     reply.integer(1);

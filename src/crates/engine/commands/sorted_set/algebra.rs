@@ -18,7 +18,7 @@ use crate::keyspace::Key;
 use crate::number::{parse_f64, parse_i64};
 use crate::value::ValueRef;
 use crate::values::encodings::Encodings;
-use crate::values::set::SetRef;
+use crate::values::set::UnexpiredMembers;
 use crate::values::sorted_set::{SortedSet, SortedSetRef};
 
 const NUMKEYS: Argument = Argument::integer("numkeys");
@@ -261,7 +261,7 @@ impl<'a> Operands<'a> {
 enum Source<'a> {
     Absent,
     Sorted(SortedSetRef<'a>),
-    Plain(SetRef<'a>),
+    Plain(UnexpiredMembers<'a>),
 }
 
 /// The score of every member of a plain set.
@@ -305,7 +305,7 @@ fn sources<'a>(
         .map(|&key| match context.value(key) {
             None => Ok(Source::Absent),
             Some(ValueRef::SortedSet(set)) => Ok(Source::Sorted(set)),
-            Some(ValueRef::Set(set)) => Ok(Source::Plain(set)),
+            Some(ValueRef::Set(set)) => Ok(Source::Plain(context.unexpired(set))),
             Some(_) => Err(CommandError::WrongType),
         })
         .collect()
@@ -366,7 +366,10 @@ fn subtract(sources: &[Source<'_>], encodings: &Encodings) -> Vec<(Vec<u8>, f64)
         (Source::len, Source::members),
         encodings,
     );
-    others.push(Source::Plain(small.as_ref()));
+    others.push(Source::Plain(UnexpiredMembers {
+        stored: small.as_ref(),
+        hides_at_ms: None,
+    }));
     let elements = first.iter().map(|(member, score)| (member.to_vec(), score));
     let is_left = |member: &[u8]| others.iter().all(|other| other.score(member).is_none());
     elements.filter(|(member, _)| is_left(member)).collect()

@@ -22,7 +22,7 @@ use crate::values::sorted_set::SortedSet;
 const KEY_AND_COUNT: &[Argument] = &[Argument::key("key"), Argument::integer("count").optional()];
 const KEYS_AND_TIMEOUT: &[Argument] =
     &[Argument::key("key").multiple(), Argument::double("timeout")];
-const ENDS: &[Argument] = &[Argument::word("min", "MIN"), Argument::word("max", "MAX")];
+pub(super) const ENDS: &[Argument] = &[Argument::word("min", "MIN"), Argument::word("max", "MAX")];
 const COST: &str = "O(M*log(N)) with M members returned";
 const SEVERAL_COST: &str = "O(K)+O(M*log(N)) with K keys and M members returned";
 
@@ -245,6 +245,27 @@ fn bzpopmax(
     blocking_pop(context, args, reply, Direction::Backward)
 }
 
+/// Reads MIN or MAX.
+pub(super) fn read_end(args: &mut Args<'_>) -> Result<Direction, CommandError> {
+    if args.accept("MIN") {
+        Ok(Direction::Forward)
+    } else if args.accept("MAX") {
+        Ok(Direction::Backward)
+    } else {
+        Err(CommandError::Syntax)
+    }
+}
+
+/// Writes members with their scores, as nested pairs in both protocols.
+pub(super) fn write_pairs(reply: &mut Reply, elements: &[(Vec<u8>, f64)]) {
+    reply.array(elements.len());
+    for (member, score) in elements {
+        reply.array(2);
+        reply.bulk(member);
+        reply.double(*score);
+    }
+}
+
 /// The arguments of ZMPOP and BZMPOP.
 struct Wanted<'a> {
     keys: &'a [&'a [u8]],
@@ -255,13 +276,7 @@ struct Wanted<'a> {
 impl<'a> Wanted<'a> {
     fn read(args: &mut Args<'a>) -> Result<Self, CommandError> {
         let keys = numbered_keys::read_before_where(args)?;
-        let direction = if args.accept("MIN") {
-            Direction::Forward
-        } else if args.accept("MAX") {
-            Direction::Backward
-        } else {
-            return Err(CommandError::Syntax);
-        };
+        let direction = read_end(args)?;
         let count = numbered_keys::read_pop_count(args)?;
         Ok(Self {
             keys,
@@ -282,13 +297,7 @@ impl<'a> Wanted<'a> {
         let popped = take(context, key, self.direction, self.count)?;
         reply.array(2);
         reply.bulk(key.bytes);
-        // The members are nested pairs in both protocols.
-        reply.array(popped.len());
-        for (member, score) in &popped {
-            reply.array(2);
-            reply.bulk(member);
-            reply.double(*score);
-        }
+        write_pairs(reply, &popped);
         Ok(true)
     }
 }

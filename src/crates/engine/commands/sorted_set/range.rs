@@ -31,6 +31,7 @@ const LIMIT: Argument = Argument::block(
 .token("LIMIT")
 .optional();
 const WITH_SCORES: Argument = Argument::word("withscores", "WITHSCORES").optional();
+const XX: Argument = Argument::word("xx", "XX").optional();
 const KEY: Argument = Argument::key("key");
 
 pub(super) const ZRANGE: Command<Handler> = Command::read("zrange", Group::SortedSet, zrange)
@@ -48,6 +49,7 @@ pub(super) const ZRANGE: Command<Handler> = Command::read("zrange", Group::Sorte
             REV,
             LIMIT,
             WITH_SCORES,
+            XX,
         ],
     );
 
@@ -85,6 +87,7 @@ pub(super) const ZREVRANGE: Command<Handler> =
                 Argument::integer("start"),
                 Argument::integer("stop"),
                 WITH_SCORES,
+                XX,
             ],
         )
         .deprecated("6.2.0", "`ZRANGE` with the `REV` argument");
@@ -103,6 +106,7 @@ pub(super) const ZRANGEBYSCORE: Command<Handler> =
                 Argument::double("max"),
                 WITH_SCORES,
                 LIMIT,
+                XX,
             ],
         )
         .deprecated("6.2.0", "`ZRANGE` with the `BYSCORE` argument");
@@ -121,6 +125,7 @@ pub(super) const ZREVRANGEBYSCORE: Command<Handler> =
                 Argument::double("min"),
                 WITH_SCORES,
                 LIMIT,
+                XX,
             ],
         )
         .deprecated("6.2.0", "`ZRANGE` with the `REV` and `BYSCORE` arguments");
@@ -133,7 +138,13 @@ pub(super) const ZRANGEBYLEX: Command<Handler> =
             "2.8.9",
             COST,
             "Returns the members in a lexicographical range.",
-            &[KEY, Argument::string("min"), Argument::string("max"), LIMIT],
+            &[
+                KEY,
+                Argument::string("min"),
+                Argument::string("max"),
+                LIMIT,
+                XX,
+            ],
         )
         .deprecated("6.2.0", "`ZRANGE` with the `BYLEX` argument");
 
@@ -145,7 +156,13 @@ pub(super) const ZREVRANGEBYLEX: Command<Handler> =
             "2.8.9",
             COST,
             "Returns a range of members in reverse lexicographical order.",
-            &[KEY, Argument::string("max"), Argument::string("min"), LIMIT],
+            &[
+                KEY,
+                Argument::string("max"),
+                Argument::string("min"),
+                LIMIT,
+                XX,
+            ],
         )
         .deprecated("6.2.0", "`ZRANGE` with the `REV` and `BYLEX` arguments");
 
@@ -165,7 +182,10 @@ fn answer(
     };
     let selection = Selection::read(args, form)?;
     let Some(set) = context.get::<SortedSet>(key)? else {
-        reply.array(0);
+        match selection.needs_key {
+            true => reply.null_array(),
+            false => reply.array(0),
+        }
         return Ok(());
     };
     let ranks = selection.ranks(set);

@@ -113,6 +113,8 @@ pub(super) struct Selection<'a> {
     pub(super) direction: Direction,
     /// The reply has scores.
     pub(super) with_scores: bool,
+    /// Valkey's XX: a missing key gets a null reply.
+    pub(super) needs_key: bool,
     /// How many elements to skip. `None`, for a negative offset, skips all of them.
     offset: Option<usize>,
     /// The maximum number of elements.
@@ -135,10 +137,12 @@ impl<'a> Selection<'a> {
     pub(super) fn read(args: &mut Args<'a>, form: Form) -> Result<Self, CommandError> {
         let (first, second) = (args.next()?, args.next()?);
         let (mut by, mut direction) = (form.by, form.direction);
-        let (mut with_scores, mut limits) = (false, (0, -1));
+        let (mut with_scores, mut needs_key, mut limits) = (false, false, (0, -1));
         while !args.is_done() {
             if !form.is_stored && args.accept("WITHSCORES") {
                 with_scores = true;
+            } else if !form.is_stored && args.accept("XX") {
+                needs_key = true;
             } else if args.remaining() >= 3 && args.accept("LIMIT") {
                 limits = (args.next_i64()?, args.next_i64()?);
             } else if direction.is_none() && args.accept("REV") {
@@ -173,6 +177,7 @@ impl<'a> Selection<'a> {
             },
             direction,
             with_scores,
+            needs_key,
             offset: usize::try_from(limits.0).ok(),
             limit: usize::try_from(limits.1).unwrap_or(usize::MAX),
         })

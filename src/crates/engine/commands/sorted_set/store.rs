@@ -34,14 +34,20 @@ pub(in crate::commands) fn store_resolved(
         context.log(&[b"DEL", destination.bytes]);
     }
     if !elements.is_empty() {
-        let scores: Vec<_> = elements.iter().map(|(_, it)| it.to_string()).collect();
-        let mut effect: Vec<&[u8]> = vec![b"ZADD", destination.bytes];
-        for (score, (member, _)) in scores.iter().zip(&elements) {
-            effect.extend([score.as_bytes(), member]);
-        }
-        context.log(&effect);
+        log_added(context, destination, &elements);
+        context.log_blessing(destination);
     }
     replace(context, destination, elements, event, reply);
+}
+
+/// Logs a ZADD of these members.
+pub(super) fn log_added(context: &mut WriteContext<'_>, key: Key<'_>, elements: &[(Vec<u8>, f64)]) {
+    let scores: Vec<_> = elements.iter().map(|(_, it)| it.to_string()).collect();
+    let mut effect: Vec<&[u8]> = vec![b"ZADD", key.bytes];
+    for (score, (member, _)) in scores.iter().zip(elements) {
+        effect.extend([score.as_bytes(), member]);
+    }
+    context.log(&effect);
 }
 
 /// Returns whether the key has changed.

@@ -27,6 +27,45 @@ pub(super) struct Reader<'a> {
     pub(super) count_max: usize,
 }
 
+/// What MAXCOUNT and MAXSIZE leave for the rest of a reply. Its first entry may be of any size.
+pub(super) struct Room {
+    count: usize,
+    /// The length of the reply buffer at which it is full.
+    end_bytes: usize,
+    is_used: bool,
+}
+
+impl Room {
+    pub(super) fn new(count: usize, bytes: usize, reply: &Reply) -> Self {
+        Self {
+            count,
+            end_bytes: reply.len().saturating_add(bytes),
+            is_used: false,
+        }
+    }
+
+    pub(super) fn is_full(&self, reply: &Reply) -> bool {
+        self.count == 0 || self.is_used && reply.len() >= self.end_bytes
+    }
+
+    /// Writes entries until it is full, and returns their number.
+    pub(super) fn fill<T>(
+        &mut self,
+        reply: &mut Reply,
+        mut entries: impl Iterator<Item = T>,
+        mut write: impl FnMut(&mut Reply, T),
+    ) -> usize {
+        let count_before = self.count;
+        while !self.is_full(reply)
+            && let Some(entry) = entries.next()
+        {
+            write(reply, entry);
+            (self.count, self.is_used) = (self.count - 1, true);
+        }
+        count_before - self.count
+    }
+}
+
 /// Where a read starts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum From {
@@ -165,6 +204,7 @@ impl<'a> Reader<'a> {
         &self,
         context: &mut WriteContext<'_>,
         key: Key<'a>,
+        room: &mut Room,
         reply: &mut Reply,
     ) -> bool {
         let (clock, place) = (Clock::of(context), self.place(key));
@@ -182,16 +222,17 @@ impl<'a> Reader<'a> {
         if found_any {
             write_key(reply, key);
             reply.array_of(|reply| {
-                for (entry, before) in pending
+                let claimed = pending
                     .iter()
-                    .filter_map(|(id, it)| Some((stream.get(*id)?, it)))
-                {
+                    .filter_map(|(id, it)| Some((stream.get(*id)?, it)));
+                let claimed_count = room.fill(reply, claimed, |reply, (entry, before)| {
                     self.write(&entry, (idle_ms(before, now_ms), before.deliveries), reply);
-                }
-                for entry in &mut unread {
+                });
+                pending.truncate(claimed_count);
+                room.fill(reply, &mut unread, |reply, entry| {
                     self.write(&entry, (0, 0), reply);
                     new.push(entry.id);
-                }
+                });
                 pending.len() + new.len()
             });
         }
@@ -237,25 +278,26 @@ impl<'a> Reader<'a> {
         context: &mut WriteContext<'_>,
         key: Key<'a>,
         after: StreamId,
+        room: &mut Room,
         reply: &mut Reply,
     ) -> bool {
         let (clock, place) = (Clock::of(context), self.place(key));
         let Ok(Some(stream)) = context.get_mut::<StreamValue>(key) else {
             return false;
         };
-        let mut own: Vec<StreamId> = self.own(stream, after).take(self.count_max).collect();
+        let (all, mut own) = (self.own(stream, after).take(self.count_max), Vec::new());
         write_key(reply, key);
-        reply.array(own.len());
-        own.retain(|&id| {
-            let entry = stream.get(id);
-            if let Some(entry) = &entry {
-                write_entry(reply, entry);
-            } else {
-                reply.array(2);
-                ids::write(reply, id);
-                reply.null_array();
-            }
-            entry.is_some()
+        reply.array_of(|reply| {
+            room.fill(reply, all, |reply, id| {
+                if let Some(entry) = stream.get(id) {
+                    write_entry(reply, &entry);
+                    own.push(id);
+                } else {
+                    reply.array(2);
+                    ids::write(reply, id);
+                    reply.null_array();
+                }
+            })
         });
         let Some(group) = stream.group_mut(self.group) else {
             return true;

@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use holdfast_formats::rdb::StreamId;
 use holdfast_resp::{Protocol, Reply};
 
-use super::delivery::{From, Reader};
+use super::delivery::{From, Reader, Room};
 use super::effects::PendingBudget;
 use super::{idempotence, ids, no_key_or_group, write_entry};
 use crate::args::Args;
@@ -24,6 +24,8 @@ use crate::values::direction::Direction;
 use crate::values::stream::StreamValue;
 
 const COUNT: Argument = Argument::integer("count").token("COUNT").optional();
+const MAXCOUNT: Argument = Argument::integer("maxcount").token("MAXCOUNT").optional();
+const MAXSIZE: Argument = Argument::integer("maxsize").token("MAXSIZE").optional();
 const BLOCK: Argument = Argument::integer("milliseconds").token("BLOCK").optional();
 const STREAMS: Argument = Argument::block(
     "streams",
@@ -45,7 +47,7 @@ pub(super) const XREAD: Command<Handler> =
             "5.0.0",
             "O(M) with M entries returned",
             "Returns entries of streams after ids, or blocks until there are any.",
-            &[COUNT, BLOCK, STREAMS],
+            &[COUNT, MAXCOUNT, MAXSIZE, BLOCK, STREAMS],
         );
 
 pub(super) const XREADGROUP: Command<Handler> =
@@ -66,6 +68,8 @@ pub(super) const XREADGROUP: Command<Handler> =
                 )
                 .token("GROUP"),
                 COUNT,
+                MAXCOUNT,
+                MAXSIZE,
                 BLOCK,
                 Argument::integer("min-idle-time").token("CLAIM").optional(),
                 Argument::word("noack", "NOACK").optional(),
@@ -76,6 +80,9 @@ pub(super) const XREADGROUP: Command<Handler> =
 /// The arguments that XREAD and XREADGROUP share.
 struct Wanted<'a> {
     count: usize,
+    /// MAXCOUNT and MAXSIZE.
+    total_count: usize,
+    total_bytes: usize,
     /// The BLOCK timeout in milliseconds. `Some(None)` blocks indefinitely.
     wait: Option<Option<u64>>,
     keys: &'a [&'a [u8]],
@@ -92,6 +99,8 @@ fn read<'a>(
     let is_eight = context.keyspace.options.compatibility.is_eight();
     let mut wanted = Wanted {
         count: usize::MAX,
+        total_count: usize::MAX,
+        total_bytes: usize::MAX,
         wait: None,
         keys: &[],
         after: &[],
@@ -114,6 +123,10 @@ fn read<'a>(
         } else if has_value && args.accept("COUNT") {
             let count = usize::try_from(args.next_i64()?).unwrap_or(0);
             wanted.count = if count == 0 { usize::MAX } else { count };
+        } else if has_value && args.accept("MAXCOUNT") {
+            wanted.total_count = read_limit(args, "MAXCOUNT")?;
+        } else if has_value && args.accept("MAXSIZE") {
+            wanted.total_bytes = read_limit(args, "MAXSIZE")?;
         } else if has_value && args.accept("STREAMS") {
             let count = args.remaining();
             if !count.is_multiple_of(2) {
@@ -138,12 +151,15 @@ fn read<'a>(
     if is_of_group && names.is_none() {
         return Err(CommandError::GroupMissing);
     }
+    if wanted.count != usize::MAX && wanted.total_count < wanted.count {
+        return Err(StreamError::MaxcountBelowCount.into());
+    }
     let reader = names.map(|(group, consumer)| Reader {
         group,
         consumer,
         no_ack,
         claim_idle_ms,
-        count_max: wanted.count,
+        count_max: wanted.count.min(wanted.total_count),
     });
     Ok((wanted, reader))
 }
@@ -156,13 +172,18 @@ fn stream_keys(words: &[&[u8]]) -> Vec<(usize, KeyAccess)> {
         at += match word.to_ascii_lowercase().as_slice() {
             b"streams" => break,
             b"group" => 3,
-            b"count" | b"block" | b"claim" => 2,
+            b"count" | b"maxcount" | b"maxsize" | b"block" | b"claim" => 2,
             _ => 1,
         };
     }
     let first = at + 1;
     let keys = first..first + words.len().saturating_sub(first) / 2;
     keys.map(|at| (at, KeySpec::READ.access)).collect()
+}
+
+fn read_limit(args: &mut Args<'_>, option: &'static str) -> Result<usize, CommandError> {
+    let limit = usize::try_from(args.next_i64()?).ok().filter(|&it| it > 0);
+    Ok(limit.ok_or(StreamError::LimitNotPositive(option))?)
 }
 
 fn read_idle_time(text: &[u8]) -> Result<i64, StreamError> {
@@ -261,11 +282,13 @@ fn xread(
         };
         streams.push((key, after, last_id));
     }
+    let room = &mut Room::new(wanted.total_count, wanted.total_bytes, reply);
     let (mut repeats, mut fits) = (Repeats::among(context.keyspace, wanted.keys), Ok(()));
     let found_any = write_streams(reply, |reply| {
         let written = streams.iter().map_while(|&(key, after, _)| {
             let before = reply.len();
-            let has_entries = write_after(context, key, after, wanted.count, reply);
+            let has_entries = !room.is_full(reply)
+                && write_after(context, key, after, (wanted.count, room), reply);
             fits = repeats.note(&key.bytes, reply.len() - before);
             fits.is_ok().then_some(usize::from(has_entries))
         });
@@ -290,7 +313,7 @@ fn write_after(
     context: &mut WriteContext<'_>,
     key: Key<'_>,
     after: StreamId,
-    count_max: usize,
+    (count_max, room): (usize, &mut Room),
     reply: &mut Reply,
 ) -> bool {
     // The caller has already refused keys of other types.
@@ -305,7 +328,7 @@ fn write_after(
     let entries = stream.range(first, StreamId::MAX, Direction::Forward);
     // One stream can be named thousands of times. A reply that has overflowed is discarded anyway.
     let entries = entries.take(if reply.has_overflowed() { 0 } else { count_max });
-    reply.array_of(|reply| entries.inspect(|entry| write_entry(reply, entry)).count());
+    reply.array_of(|reply| room.fill(reply, entries, |reply, entry| write_entry(reply, &entry)));
     true
 }
 
@@ -345,13 +368,15 @@ fn xreadgroup(
     if let Some(budget) = PendingBudget::of(context.caller, reply) {
         reader.check_effects(context, budget, &streams)?;
     }
+    let room = &mut Room::new(wanted.total_count, wanted.total_bytes, reply);
     let found_any = write_streams(reply, |reply| {
         let written = streams.iter().filter(|&&(key, from)| match from {
-            From::New => reader.deliver(context, key, reply),
+            _ if room.is_full(reply) => false,
+            From::New => reader.deliver(context, key, room, reply),
             From::Id(after) => {
                 // As in Redis, this also ends CLAIM for the streams that follow.
                 reader.claim_idle_ms = None;
-                reader.deliver_again(context, key, after, reply)
+                reader.deliver_again(context, key, after, room, reply)
             }
         });
         written.count()

@@ -169,7 +169,7 @@ fn a_hash_stays_inline_until_it_is_large() {
         let ValueRef::Hash(hash) = entry.value() else {
             panic!("{entry:?} is no hash")
         };
-        assert_eq!((hash.first_deadline(), hash.len()), (Some(9), 2));
+        assert_eq!((hash.ttls().first(), hash.len()), (Some(9), 2));
         let rest = (entry.key(), entry.expires_at_ms(), entry.access());
         assert_eq!(rest, (&b"key"[..], deadline, 5));
         assert_matches!(entry.into_value(), Value::Hash(_));

@@ -66,6 +66,21 @@ fn the_least_recently_used_go_first() {
 }
 
 #[test]
+fn blessed_keys_are_never_evicted() {
+    for policy in EVICTING {
+        let mut harness = filled();
+        for number in 10..100 {
+            harness.run(&format!("BLESS SET key:{number} NO-EVICT"));
+        }
+        let mut evicted = evict(&mut harness, policy, 100);
+        evicted.sort_unstable();
+        let others = (0..10).filter(|it| it % 2 == 1 || !policy.is_volatile());
+        assert_eq!(evicted, Vec::from_iter(others), "{policy:?}");
+        assert!(!harness.keyspace.has_evictable_keys(policy), "{policy:?}");
+    }
+}
+
+#[test]
 fn under_lrm_only_a_change_resets_the_idle_time() {
     for policy in [EvictionPolicy::AllKeysLrm, EvictionPolicy::VolatileLrm] {
         let mut harness = filled();

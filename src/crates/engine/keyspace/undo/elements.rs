@@ -9,6 +9,7 @@ use crate::values::encodings::Encodings;
 use crate::values::hash::HashValue;
 use crate::values::set::SetValue;
 use crate::values::sorted_set::SortedSet;
+use crate::values::ttls::Expiring as _;
 use crate::values::unordered::Unordered;
 
 /// A collection with no more elements than this is copied.
@@ -22,7 +23,8 @@ type Name = Box<[u8]>;
 #[derive(Debug)]
 pub(super) enum Elements {
     Hash(Vec<(Name, Option<Field>)>),
-    Set(Vec<(Name, bool)>),
+    /// With the deadline of each member.
+    Set(Vec<(Name, Option<Option<i64>>)>),
     SortedSet(Vec<(Name, Option<f64>)>),
 }
 
@@ -53,7 +55,7 @@ impl Elements {
                 };
                 Some(Self::Hash(states(names, field)))
             }
-            ValueRef::Set(set) => Some(Self::Set(states(names, |name| set.contains(name)))),
+            ValueRef::Set(set) => Some(Self::Set(states(names, |name| set.get_timed(name)))),
             ValueRef::SortedSet(set) => {
                 Some(Self::SortedSet(states(names, |name| set.score(name))))
             }
@@ -84,9 +86,10 @@ impl Elements {
             }
             Self::Set(members) => {
                 let mut set = entry.collection_mut::<SetValue>().expect(SAME_TYPE);
-                for (name, was_member) in members {
-                    if was_member {
+                for (name, member) in members {
+                    if let Some(at_ms) = member {
                         set.add(&name, encodings);
+                        set.set_deadline(&name, at_ms, encodings.seed);
                     } else {
                         set.remove(&name);
                     }

@@ -6,6 +6,7 @@ use holdfast_formats::DecimalBuffer;
 use holdfast_resp::encode_command;
 
 use super::{CopyPart, Piece, usage_option};
+use crate::commands::generic::bless;
 use crate::digest::streamed::ItemSums;
 use crate::digest::{self, Digest};
 use crate::error::MoveError;
@@ -114,6 +115,9 @@ impl Copier {
         let mut text = DecimalBuffer::new();
         let options = usage_option(head.usage, &mut text);
         emit(upload_of(&head).end(head.length, head.expires_at_ms, &options, unchecked))?;
+        if head.usage.is_blessed {
+            emit(unchecked(&bless::effect(&head.name)))?;
+        }
         self.keys_count += 1;
         Ok(Some(KeyToCompare {
             name: head.name,

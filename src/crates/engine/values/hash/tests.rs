@@ -49,7 +49,7 @@ fn setting_or_removing_a_field_clears_its_ttl() {
     assert!(hash.take_due(49, 9).is_empty());
     assert_eq!(hash.take_due(50, 9), [Box::from(*b"c")]);
     assert_eq!(
-        (hash.as_ref().len(), hash.as_ref().first_deadline()),
+        (hash.as_ref().len(), hash.as_ref().ttls().first()),
         (1, None)
     );
 }
@@ -136,11 +136,10 @@ fn apply(hash: &mut HashValue, model: &mut Model, name: &[u8], step: &Step, enco
             let mut due: Vec<_> = model.values().filter_map(|field| field.1).collect();
             due.retain(|&at_ms| at_ms <= now_ms);
             due.sort_unstable();
-            assert_eq!(hash.as_ref().due_count(now_ms), due.len());
-            assert_eq!(
-                hash.as_ref().has_more_due_than(count, now_ms),
-                due.len() > count
-            );
+            for count_max in [count, usize::MAX] {
+                let found = hash.as_ref().ttls().due_count(now_ms, count_max);
+                assert_eq!(found, due.len().min(count_max));
+            }
             due.truncate(count);
             let names = hash.take_due(now_ms, count);
             let taken = names
@@ -164,12 +163,12 @@ fn compare(hash: HashRef<'_>, model: &Model) {
     }
     let deadlines: Vec<_> = model.values().filter_map(|field| field.1).collect();
     assert_eq!(hash.deadlines().count(), deadlines.len());
-    assert_eq!(hash.has_deadlines(), !deadlines.is_empty());
+    assert_eq!(hash.ttls().any(), !deadlines.is_empty());
     let last = deadlines
         .iter()
         .max()
         .filter(|_| deadlines.len() == model.len());
-    assert_eq!(hash.final_deadline().as_ref(), last);
+    assert_eq!(hash.ttls().end().as_ref(), last);
 }
 
 proptest! {
@@ -198,8 +197,8 @@ proptest! {
             apply(&mut hash, &mut model, name.as_bytes(), step, &encodings);
             drop(hash);
             let hash = HashValue::of(entry.value()).unwrap();
-            prop_assert_eq!((hash.len(), hash.noted_ms()), (model.len(), noted_ms));
-            prop_assert_eq!(hash.first_deadline(), model.values().filter_map(|it| it.1).min());
+            prop_assert_eq!((hash.len(), hash.ttls().noted_ms()), (model.len(), noted_ms));
+            prop_assert_eq!(hash.ttls().first(), model.values().filter_map(|it| it.1).min());
             if number % 16 == 0 {
                 compare(hash, &model);
                 compare(hash.to_value().as_ref(), &model);

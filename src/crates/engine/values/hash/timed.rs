@@ -12,22 +12,10 @@ use super::plain::{PlainHash, pairs};
 use super::{SetField, Ttl};
 use crate::keyspace::{CompactBlock, CompactKind};
 use crate::relocate::{Mover, Reallocate};
+use crate::values::ttls::{NEVER, Time, Ttls, decode, encode};
 
 /// About as many of the smallest fields as fit into a key's allocation.
 pub(super) const UNINDEXED_LEN_MAX: usize = 48;
-
-/// An optional deadline. It has no alignment, so that it can be stored behind a listpack.
-type Time = [u8; 8];
-
-const NEVER: Time = i64::MIN.to_le_bytes();
-
-fn encode(at_ms: Option<i64>) -> Time {
-    at_ms.map_or(NEVER, |at_ms| at_ms.max(i64::MIN + 1).to_le_bytes())
-}
-
-fn decode(time: Time) -> Option<i64> {
-    (time != NEVER).then(|| i64::from_le_bytes(time))
-}
 
 /// Fields, values and deadlines.
 #[derive(Clone, Debug)]
@@ -266,35 +254,17 @@ impl<'a> TimedRef<'a> {
         decode(self.times()[1 + nth])
     }
 
-    /// The deadline of each field, in their order.
-    pub(super) fn deadlines(self) -> impl Iterator<Item = Option<i64>> {
-        self.times()[1..].iter().copied().map(decode)
-    }
-
-    pub(super) fn first(self) -> Option<i64> {
-        let first = || self.deadlines().flatten().min();
-        self.index()
-            .map_or_else(first, |index| *index.first_ms.get_or_init(first))
-    }
-
-    pub(super) fn due_count(self, now_ms: i64) -> usize {
-        let deadlines = self.deadlines().flatten();
-        deadlines.filter(|&at_ms| at_ms <= now_ms).count()
+    #[inline]
+    pub(super) fn ttls(self) -> Ttls<'a> {
+        Ttls::of_array(self.times(), self.index().map(|index| &index.first_ms))
     }
 
     /// The names of up to `count_max` fields that are due, the earliest first.
     pub(super) fn due(self, now_ms: i64, count_max: usize) -> Vec<Box<[u8]>> {
-        let mut due: Vec<_> = (self.deadlines().enumerate())
-            .filter_map(|(nth, at_ms)| Some((at_ms.filter(|&at_ms| at_ms <= now_ms)?, nth)))
-            .collect();
-        due.sort_unstable();
-        let pairs = due.into_iter().filter_map(|(_, nth)| self.pair(nth));
+        let numbers = self.ttls().due_numbers(now_ms);
+        let pairs = numbers.filter_map(|nth| self.pair(nth));
         let names = pairs.map(|(name, _)| name.to_vec().into());
         names.take(count_max).collect()
-    }
-
-    pub(super) fn noted_ms(self) -> Option<i64> {
-        decode(self.times()[0])
     }
 
     /// The heap size in bytes, without the listpack.

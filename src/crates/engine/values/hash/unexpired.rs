@@ -5,8 +5,7 @@
 
 use holdfast_formats::{DecimalBuffer, Element};
 
-use super::{HashRef, HashValue};
-use crate::values::encodings::Encodings;
+use super::HashRef;
 
 type Pair<'a> = (Element<'a>, Element<'a>);
 
@@ -22,7 +21,7 @@ impl<'a> UnexpiredFields<'a> {
     /// The fields of `hash` at `now_ms`.
     #[inline]
     pub(crate) fn new(hash: HashRef<'a>, now_ms: i64) -> Self {
-        let has_due = hash.first_deadline().is_some_and(|at_ms| at_ms <= now_ms);
+        let has_due = hash.ttls().is_any_due(now_ms);
         Self {
             hash,
             hides_at_ms: has_due.then_some(now_ms),
@@ -34,24 +33,10 @@ impl<'a> UnexpiredFields<'a> {
         self.hides_at_ms.is_none().then_some(self.hash)
     }
 
-    /// A copy of the fields and their TTLs.
-    pub(crate) fn to_value(self, encodings: &Encodings) -> HashValue {
-        let mut copy = HashValue::new();
-        let (mut name_text, mut value_text) = (DecimalBuffer::new(), DecimalBuffer::new());
-        for (name, value) in self.iter() {
-            let name = name.to_bytes(&mut name_text);
-            copy.set(name, value.to_bytes(&mut value_text), encodings);
-            copy.set_deadline(name, self.hash.deadline(name), encodings.seed);
-        }
-        copy
-    }
-
     /// The number of fields.
     pub(crate) fn len(self) -> usize {
-        self.hash.len()
-            - self
-                .hides_at_ms
-                .map_or(0, |now_ms| self.hash.due_count(now_ms))
+        let due_count = |now_ms| self.hash.ttls().due_count(now_ms, usize::MAX);
+        self.hash.len() - self.hides_at_ms.map_or(0, due_count)
     }
 
     /// The value of a field.
@@ -67,11 +52,6 @@ impl<'a> UnexpiredFields<'a> {
     /// Whether the field exists.
     pub(crate) fn contains(self, name: &[u8]) -> bool {
         self.hash.contains(name) && self.shows(name)
-    }
-
-    /// The value of a field, and when it expires in milliseconds since 1970.
-    pub(crate) fn get_timed(self, name: &[u8]) -> Option<(Element<'a>, Option<i64>)> {
-        self.hash.get_timed(name).filter(|_| self.shows(name))
     }
 
     /// All fields with their values, in the order of [`HashRef::in_order`].

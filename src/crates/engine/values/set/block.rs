@@ -4,12 +4,14 @@
 //! therefore shows whether a set is a block or a table, and nodes need not agree on it.
 //!
 //! The block has a header, then a [`Head`] for each member, then the members' bytes. The header is
-//! the hash seed, the number of members, and the [`Peaks`].
+//! the hash seed, the number of members, and the [`Peaks`]. Once a member has had a TTL, an array for
+//! [`Ttls::of_array`] follows the members.
 
 use super::Peaks;
 use crate::hashing::HashSeed;
 use crate::relocate::{Mover, Reallocate};
 use crate::table::position_of;
+use crate::values::ttls::{NEVER, Time, Ttls, decode, encode};
 
 /// The first byte of a member's hash, and its length.
 type Head = [u8; 2];
@@ -59,6 +61,9 @@ impl Block {
         if view.len() == COUNT_MAX || self.0.len() + member.len() > BYTES_MAX {
             return None;
         }
+        if !view.times().is_empty() {
+            self.insert(view.time_at(1 + nth), &NEVER);
+        }
         self.insert(at, member);
         self.insert(head_at(nth), &[tag_of(hash), member_bytes]);
         let header = &mut self.0[..HEADER_BYTES];
@@ -83,6 +88,10 @@ impl Block {
         let Some((nth, at)) = self.view().find(member) else {
             return false;
         };
+        if !self.view().times().is_empty() {
+            let time_at = self.view().time_at(1 + nth);
+            self.0.drain(time_at..time_at + size_of::<Time>());
+        }
         self.0.drain(at..at + member.len());
         self.0.drain(head_at(nth)..head_at(nth + 1));
         self.0[COUNT_AT] -= 1;
@@ -90,6 +99,22 @@ impl Block {
             self.0.shrink_to_fit();
         }
         true
+    }
+
+    /// Sets the time with this number in [`BlockRef::times`].
+    pub(super) fn set_time(&mut self, number: usize, at_ms: Option<i64>) {
+        if self.view().times().is_empty() {
+            if at_ms.is_none() {
+                return;
+            }
+            self.insert(self.0.len(), &NEVER.repeat(1 + self.view().len()));
+        }
+        let at = self.view().time_at(number);
+        self.0[at..at + size_of::<Time>()].copy_from_slice(&encode(at_ms));
+    }
+
+    pub(super) fn forget_times(&mut self) {
+        self.0.truncate(self.view().time_at(0));
     }
 
     pub(super) fn relocate(&mut self, mover: &mut Mover<'_>) {
@@ -142,23 +167,43 @@ impl<'a> BlockRef<'a> {
     }
 
     /// Visits the same members and returns the same position as [`crate::table::Table::scan`].
-    pub(super) fn scan(self, from: u64, count: usize, mut visit: impl FnMut(&[u8])) -> Option<u64> {
+    pub(super) fn scan(self, from: u64, count: usize, visit: impl FnMut(&[u8])) -> Option<u64> {
         if from == 0 && count >= self.len() {
             self.iter_from(0).for_each(visit);
             return None;
         }
-        let (mut left, mut last) = (count.max(1), None);
-        for member in self.iter_from(0) {
-            let position = position_of(self.seed().hash(member));
-            if left == 0 && last != Some(position) {
-                return Some(position);
-            }
-            if position >= from {
-                visit(member);
-                (left, last) = (left.saturating_sub(1), Some(position));
-            }
-        }
-        None
+        let hashed = self.iter_from(0).map(|it| (self.seed().hash(it), it));
+        visit_page(hashed, from, count, visit)
+    }
+
+    /// Empty unless a member has had a TTL.
+    pub(super) fn times(self) -> &'a [Time] {
+        self.0[self.time_at(0)..].as_chunks().0
+    }
+
+    fn time_at(self, number: usize) -> usize {
+        self.offset_of(self.len()) + number * size_of::<Time>()
+    }
+
+    pub(super) fn ttls(self) -> Ttls<'a> {
+        Ttls::of_array(self.times(), None)
+    }
+
+    /// The deadline of the member with this number.
+    pub(super) fn deadline_of(self, nth: usize) -> Option<i64> {
+        decode(*self.times().get(1 + nth)?)
+    }
+
+    /// The members that have a deadline, with it.
+    pub(super) fn deadlines(self) -> impl Iterator<Item = (&'a [u8], i64)> {
+        let timed = self.iter_from(0).zip(self.times().iter().skip(1));
+        timed.filter_map(|(member, &time)| Some((member, decode(time)?)))
+    }
+
+    /// The members that have expired at `now_ms`, the earliest first.
+    pub(super) fn due(self, now_ms: i64) -> impl Iterator<Item = &'a [u8]> {
+        let numbers = self.ttls().due_numbers(now_ms);
+        numbers.filter_map(move |nth| self.iter_from(nth).next())
     }
 
     /// The members with this tag, after the number and the offset at which they start.
@@ -179,6 +224,27 @@ impl<'a> BlockRef<'a> {
         let add = |sum: u16, &head: &Head| sum.wrapping_add(u16::from_le_bytes(head) >> u8::BITS);
         head_at(self.len()) + usize::from(self.heads()[..nth].iter().fold(0, add))
     }
+}
+
+/// Visits a page of a scan, given the members with their hashes in that order.
+pub(super) fn visit_page<'a>(
+    hashed: impl Iterator<Item = (u64, &'a [u8])>,
+    from: u64,
+    count: usize,
+    mut visit: impl FnMut(&[u8]),
+) -> Option<u64> {
+    let (mut left, mut last) = (count.max(1), None);
+    for (hash, member) in hashed {
+        let position = position_of(hash);
+        if left == 0 && last != Some(position) {
+            return Some(position);
+        }
+        if position >= from {
+            visit(member);
+            (left, last) = (left.saturating_sub(1), Some(position));
+        }
+    }
+    None
 }
 
 fn members<'a>(heads: &'a [Head], mut bytes: &'a [u8]) -> impl Iterator<Item = &'a [u8]> {

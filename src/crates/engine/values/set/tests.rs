@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use proptest::prelude::*;
 
 use super::*;
+use crate::values::ttls::Expiring as _;
 
 fn contents(set: SetRef<'_>) -> BTreeSet<Vec<u8>> {
     set.iter().map(Element::to_vec).collect()
@@ -59,24 +60,32 @@ proptest! {
         steps in steps(),
         seed in any::<u64>().prop_map(HashSeed),
         count in 0_usize..140,
+        has_ttls in any::<bool>(),
     ) {
         let mut small = SetValue(Inner::Block(Block::new(seed)));
         let mut table = SetValue(Inner::Table(Box::new(Members::new(seed))));
-        for (member, is_added) in steps {
+        for ((member, is_added), number) in steps.into_iter().zip(0..) {
             for set in [&mut small, &mut table] {
                 match is_added {
                     true => set.add_text(member.as_bytes(), seed),
                     false => set.remove(member.as_bytes()),
                 };
+                let at_ms = (has_ttls && number % 3 > 0).then_some(number * 7 % 401);
+                prop_assert_eq!(set.set_deadline(member.as_bytes(), at_ms, seed), is_added);
             }
         }
+        prop_assert_eq!(small.take_due(200, count), table.take_due(200, count));
         let (small, table) = (small.as_ref(), table.as_ref());
+        for member in contents(table) {
+            prop_assert_eq!(small.get_timed(&member), table.get_timed(&member));
+        }
         prop_assert!(small.in_order().eq(table.in_order()));
         prop_assert_eq!(pages(small, count), pages(table, count));
         let peaks = |set: SetRef<'_>| match set.0 {
             View::Integers(_) => None,
             View::Block(block) => Some(block.peaks()),
             View::Table(members) => Some(members.peaks),
+            View::Timed(table) => Some(table.lasting.peaks),
         };
         prop_assert_eq!(peaks(small), peaks(table));
     }

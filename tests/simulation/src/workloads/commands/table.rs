@@ -71,7 +71,7 @@ pub(super) const FAMILIES: &[Family] = &[
         "list",
         "RPUSH : % #; LPUSH : #",
         "LRANGE : 0 -1; LLEN :; LINDEX : #; LPOS : #; LPUSHX : %; RPUSHX : %; LSET : # %; LINSERT : BEFORE # %; LREM : 1 #; LTRIM : 0 #
-        LPOP :; RPOP : 2; LMPOP 2 :0 :1 LEFT; LMOVE : : LEFT RIGHT; RPOPLPUSH : :
+        LPOP :; RPOP : 2; LMPOP 2 :0 :1 LEFT; LMOVE : : LEFT RIGHT; RPOPLPUSH : :; LMOVEM : : LEFT LEFT COUNT 2 BULK; BLMOVEM : : RIGHT LEFT WAIT COUNT 2 OBO
         BLPOP :0 :1 WAIT; BRPOP : WAIT; BLMPOP WAIT 2 :1 :0 RIGHT COUNT 9; BLMOVE : : RIGHT LEFT WAIT; BRPOPLPUSH : : WAIT",
     ),
     family(
@@ -82,9 +82,12 @@ pub(super) const FAMILIES: &[Family] = &[
     ),
     family(
         "set",
-        "SADD : # m#",
+        "SADD : # m#; SADDEX : MNX PX MS MEMBERS 2 # m#",
         "SMEMBERS :; SCARD :; SISMEMBER : #; SMISMEMBER : # m#; SSCAN : 0; SRANDMEMBER :; SPOP :; SREM : # m#; SMOVE : : #
-        SINTER :0 :1; SUNION :0 :1; SDIFF :0 :1; SINTERCARD 2 :0 :1; SINTERSTORE : :0 :1; SUNIONSTORE : :0 :1; SDIFFSTORE : :0 :1",
+        SINTER :0 :1; SUNION :0 :1; SDIFF :0 :1; SINTERCARD 2 :0 :1; SINTERSTORE : :0 :1; SUNIONSTORE : :0 :1; SDIFFSTORE : :0 :1
+        SUNIONCARD 2 :0 :1; SDIFFCARD 2 :0 :1; SISMEMBER : # XX; SADDEX : MNX KEEPTTL MEMBERS 1 m#; SPERSIST : MEMBERS 1 m#
+        SEXPIRE : SECONDS NX MEMBERS 1 #; SPEXPIRE : MS NX MEMBERS 1 m#; SEXPIREAT : AT NX MEMBERS 1 #; SPEXPIREAT : AT_MS NX MEMBERS 1 m#
+        STTL : MEMBERS 1 #; SPTTL : MEMBERS 1 m#; SEXPIRETIME : MEMBERS 1 #; SPEXPIRETIME : MEMBERS 1 m#",
     ),
     family(
         "scores",
@@ -93,6 +96,7 @@ pub(super) const FAMILIES: &[Family] = &[
         ZCARD :; ZCOUNT : 0 2; ZLEXCOUNT : - +; ZSCORE : m#; ZMSCORE : m0 m1; ZRANK : m#; ZREVRANK : m#; ZSCAN : 0; ZRANDMEMBER :
         ZINCRBY : 1 m#; ZREM : m#; ZREMRANGEBYRANK : 0 0; ZREMRANGEBYSCORE : 0 #; ZREMRANGEBYLEX : - +; ZRANGESTORE : : 0 1
         ZPOPMIN :; ZPOPMAX : 2; ZMPOP 2 :0 :1 MIN; BZPOPMIN :0 :1 WAIT; BZPOPMAX : WAIT; BZMPOP WAIT 1 : MAX COUNT 9
+        ZMOVE : : MIN COUNT 2; ZMOVE : : BYSCORE 0 #; BZMOVE : : MAX WAIT; ZMOVEMEMBER : : MEMBERS 1 m#; ZRANGE : 0 -1 XX
         ZUNION 2 :0 :1; ZINTER 2 :0 :1; ZDIFF 2 :0 :1; ZINTERCARD 2 :0 :1
         ZUNIONSTORE : 2 :0 :1 AGGREGATE MAX; ZINTERSTORE : 2 :0 :1 AGGREGATE MIN; ZDIFFSTORE : 2 :0 :1",
     ),
@@ -109,7 +113,7 @@ pub(super) const FAMILIES: &[Family] = &[
         "XLEN :; XRANGE : - +; XREVRANGE : + - COUNT 1; XREAD STREAMS :0 :1 1-# 1-#; XREAD BLOCK WAIT_MS STREAMS : 1-#
         XINFO STREAM :; XINFO GROUPS :; XINFO CONSUMERS : g; XPENDING : g; XDEL : 1-#; XDELEX : ACKED IDS 1 1-#; XTRIM : MAXLEN #; XSETID : 1-9
         XGROUP SETID : g 0; XGROUP DESTROY : g; XGROUP CREATECONSUMER : g c#; XGROUP DELCONSUMER : g c#
-        XREADGROUP GROUP g c# NOACK STREAMS : >; XREADGROUP GROUP g c# STREAMS : 0
+        XREADGROUP GROUP g c# NOACK STREAMS : >; XREADGROUP GROUP g c# STREAMS : 0; XREAD MAXCOUNT 2 STREAMS :0 :1 0 0
         XACK : g 1-#; XACKDEL : g IDS 1 1-#; XNACK : g FAIL IDS 1 1-#; XCLAIM : g c# 0 1-#; XAUTOCLAIM : g c# 0 0 COUNT 2",
     ),
     family(
@@ -167,7 +171,7 @@ pub(super) const CODE: Family = unsharded(
 pub(super) const DATABASES: Family = unsharded(
     "thing",
     "SELECT ^; SET : %",
-    "GET :; MOVE : ^; COPY :0 :1 DB ^ REPLACE; SWAPDB 2 3; FLUSHDB; RANDOMKEY",
+    "GET :; MOVE : ^; MOVE : ^ REPLACE; COPY :0 :1 DB ^ REPLACE; SWAPDB 2 3; FLUSHDB; RANDOMKEY",
 );
 
 /// Its commands also appear among those of the others, in transactions and scripts.
@@ -184,7 +188,8 @@ pub(super) const MISPLACED: &str = "CLIENT REPLY OFF; CLIENT REPLY SKIP; CLIENT 
 /// For the keys of any family.
 pub(super) const GENERIC: &str = "DEL :; DEL :; DEL :0 :1; UNLINK :; RENAME : :; RENAMENX : :; COPY : :; COPY :0 :1 REPLACE
     EXPIRE : SECONDS; PEXPIRE : MS NX; EXPIREAT : AT NX; PEXPIREAT : AT_MS NX; PERSIST :; TTL :; PTTL :; EXPIRETIME :; PEXPIRETIME :
-    EXISTS :0 :1; TYPE :; TOUCH :; DUMP :; MEMORY USAGE :; OBJECT ENCODING :; OBJECT REFCOUNT :; OBJECT IDLETIME :; OBJECT FREQ :";
+    EXISTS :0 :1; TYPE :; TOUCH :; DUMP :; MEMORY USAGE :; OBJECT ENCODING :; OBJECT REFCOUNT :; OBJECT IDLETIME :; OBJECT FREQ :
+    BLESS SET : NO-EVICT; BLESS CLEAR : NO-EVICT; BLESS GET :";
 
 /// These see keys that they do not name.
 pub(super) const SURVEYS: &str = "KEYS :*; SCAN 0 MATCH :* COUNT 9999; DBSIZE";

@@ -173,8 +173,7 @@ impl Replay {
     /// Adds a key from an RDB image.
     pub fn put(&mut self, key: Key) {
         let database = u32::try_from(key.database).ok();
-        let Some(database) = database.filter(|number| *number < DATABASES && !key.is_blessed)
-        else {
+        let Some(database) = database.filter(|number| *number < DATABASES) else {
             self.keep_beside(key);
             return;
         };

@@ -57,7 +57,7 @@ pub(super) const fn is_rejection(error: &CommandError) -> bool {
             | CommandError::FunctionPayload
             | CommandError::RestorePolicy
             | CommandError::ScriptFlushMode
-            | CommandError::FieldsMissing
+            | CommandError::FieldsMissing(_)
             | CommandError::NotAnInteger
             | CommandError::NotAFloat
             | CommandError::InvalidStreamId

@@ -50,11 +50,7 @@ impl Comparison<'_, '_> {
             ValueRef::Hash(_) => "HLEN",
             _ => return Err(Stop::CannotTell),
         };
-        let now_ms = now_ms();
-        let expired_count = match entry.value() {
-            ValueRef::Hash(hash) => hash.deadlines().filter(|it| it.1 <= now_ms).count() as u64,
-            _ => 0,
-        };
+        let expired_count = entry.value().ttls().due_count(now_ms(), usize::MAX) as u64;
         same(
             self.read(length, [])?,
             [word(self.key.len() - expired_count)],
@@ -81,12 +77,22 @@ impl Comparison<'_, '_> {
                     elements,
                 )
             }
-            Value::Set(members) => {
-                let all = vec![word(1); members.len()];
-                same(
-                    self.read("SMISMEMBER", members.into_iter().map(|it| it.name))?,
-                    all,
-                )
+            Value::Set(mut members) => {
+                members.retain(|it| is_unexpired(it.expires_at_ms));
+                let (names, times): (Vec<_>, Vec<_>) = members
+                    .into_iter()
+                    .map(|it| (it.name, it.expires_at_ms))
+                    .unzip();
+                if names.is_empty() {
+                    return Ok(());
+                }
+                match self.compare_times(["SPEXPIRETIME", "MEMBERS"], &names, &times) {
+                    // Servers before Redis 8.12 have no TTLs on members.
+                    Err(Stop::CannotTell) if times.iter().all(Option::is_none) => {
+                        same(self.read("SMISMEMBER", names)?, vec![word(1); times.len()])
+                    }
+                    compared => compared,
+                }
             }
             Value::Zset(members) => {
                 let found = self.read("ZMSCORE", members.iter().map(|it| it.0.clone()))?;
@@ -96,27 +102,36 @@ impl Comparison<'_, '_> {
                 same(scores, members.iter().map(|it| Some(it.1)))
             }
             Value::Hash(mut fields) => {
-                let now_ms = now_ms().unsigned_abs();
-                fields.retain(|it| it.expires_at_ms.is_none_or(|at_ms| at_ms > now_ms));
+                fields.retain(|it| is_unexpired(it.expires_at_ms));
                 if fields.is_empty() {
                     return Ok(());
                 }
-                let names = fields.iter().map(|it| it.name.clone());
+                let (names, times): (Vec<_>, Vec<_>) = fields
+                    .iter()
+                    .map(|it| (it.name.clone(), it.expires_at_ms))
+                    .unzip();
                 same(
                     &self.read("HMGET", names.clone())?,
                     fields.iter().map(|it| &it.value),
                 )?;
-                let counted = [word("FIELDS"), word(fields.len())]
-                    .into_iter()
-                    .chain(names);
-                let times = fields
-                    .iter()
-                    .map(|it| it.expires_at_ms.map_or_else(|| word(-1), word));
-                same(self.read("HPEXPIRETIME", counted)?, times)
+                self.compare_times(["HPEXPIRETIME", "FIELDS"], &names, &times)
             }
             Value::Stream(stream) => self.compare_entries(&stream),
             Value::String(_) | Value::Module { .. } => Err(Stop::CannotTell),
         }
+    }
+
+    fn compare_times(
+        &mut self,
+        [command, keyword]: [&str; 2],
+        names: &[Word],
+        times: &[Option<u64>],
+    ) -> Result<(), Stop> {
+        let counted = [word(keyword), word(names.len())]
+            .into_iter()
+            .chain(names.iter().cloned());
+        let times = times.iter().map(|it| it.map_or_else(|| word(-1), word));
+        same(self.read(command, counted)?, times)
     }
 
     fn compare_groups(&mut self, stream: &StreamValue) -> Result<(), Stop> {
@@ -200,6 +215,10 @@ impl Comparison<'_, '_> {
             _ => Stop::CannotTell,
         })
     }
+}
+
+fn is_unexpired(at_ms: Option<u64>) -> bool {
+    at_ms.is_none_or(|at_ms| at_ms > now_ms().unsigned_abs())
 }
 
 fn same<T: PartialEq>(

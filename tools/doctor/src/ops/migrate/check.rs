@@ -1,6 +1,6 @@
 //! Looks for what would make the copy or the cut-over fail. It changes nothing.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::facts::Sentinels;
 use super::peer::{Listed, Peer, ips_of};
@@ -11,7 +11,7 @@ use crate::ops::live::nodes::{ENTRY_NODE, Nodes, Request};
 
 const BY_HAND: &str = "cut over by hand, as in docs/migration-by-hand.md#cut-over-without-failover";
 /// What TYPE may answer. A key that has just gone has `none`.
-const TYPES: &str = "none string list set zset hash stream ReJSON-RL MBbloom-- TSDB-TYPE";
+const TYPES: &str = "none string bitmap list set zset hash stream ReJSON-RL MBbloom-- TSDB-TYPE";
 /// The modules that have no data, or whose data is checked by its type or its indexes.
 const MODULES: &str = "ReJSON json bf timeseries search vectorset lua";
 /// The fields of INFO that bound Holdfast's data, each with what raises it.
@@ -51,6 +51,7 @@ impl Migration<'_> {
         if self.group.leader().info.text("holdfast_copy_state") != "complete" {
             findings.extend(self.of_data()?);
         }
+        self.note_missing_commands()?;
         for finding in self.of_cut_over()? {
             match self.options.goal {
                 Goal::Copy => say(&format!("note: before the cut-over: {finding}")),
@@ -152,6 +153,28 @@ impl Migration<'_> {
             "the source lists Holdfast under another address, and cannot tell it from other replicas; \
              give every Holdfast node its own host as `replica-announce-ip`, and restart it".to_owned()
         })
+    }
+
+    /// A command may have been sent only once, by hand, so this stops nothing.
+    fn note_missing_commands(&mut self) -> Result<(), String> {
+        let Ok(known) = self.group.leader_mut().try_ask(&["COMMAND", "LIST"])? else {
+            return Ok(());
+        };
+        let stats = self.source.nodes[0].try_ask(&["INFO", "commandstats"])?;
+        let stats = stats.unwrap_or_default().concat();
+        let called = stats
+            .lines()
+            .filter_map(|it| it.strip_prefix("cmdstat_")?.split_once(":calls="));
+        let is_missing = |name: &str| !known.iter().any(|it| it.eq_ignore_ascii_case(name));
+        let missing = called.filter(|(name, calls)| !calls.starts_with("0,") && is_missing(name));
+        let names = BTreeSet::from_iter(missing.map(|(name, _)| printable(name.as_bytes())));
+        if !names.is_empty() {
+            let names = Vec::from_iter(names).join(" ");
+            say(&format!(
+                "note: the source has run commands that Holdfast lacks: {names}"
+            ));
+        }
+        Ok(())
     }
 
     fn of_data(&mut self) -> Result<Vec<String>, String> {

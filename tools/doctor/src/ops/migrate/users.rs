@@ -39,6 +39,9 @@ pub(super) fn compare(
     for name in names.into_iter().filter(|it| !is_ignored(it, options)) {
         let (shown, both) = (printable(name), [theirs.get(name), present.get(name)]);
         let text = match both {
+            [Some(rules), None] if rules.iter().any(|it| it.starts_with(b"role=")) => format!(
+                "the user {shown} has an ACL role, which Holdfast lacks; give it the role's rules instead"
+            ),
             [_, None] if options.copies_users => {
                 found.copied.insert(name.clone());
                 continue;
@@ -165,10 +168,13 @@ impl Vocabulary {
     }
 }
 
-/// The inner error is the server's refusal. Each line is `user NAME RULE...`.
+/// The inner error is the server's refusal. A line is `user NAME RULE...`, or else a role.
 fn list(server: &mut Peer) -> Result<Result<Users, String>, String> {
     let user = |line: &Vec<u8>| {
-        let mut words = line.split(|byte| *byte == b' ').skip(1).map(<[u8]>::to_vec);
+        let mut words = line
+            .strip_prefix(b"user ")?
+            .split(|byte| *byte == b' ')
+            .map(<[u8]>::to_vec);
         Some((words.next()?, words.collect()))
     };
     Ok(match server.exchange(&[b"ACL", b"LIST"])? {

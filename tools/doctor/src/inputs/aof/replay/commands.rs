@@ -1,6 +1,7 @@
 //! Turns a replayed state back into commands, to spill it to temporary files or to move it into a
 //! keyspace with more databases.
 
+use holdfast_engine::commands::generic::bless;
 use holdfast_engine::control::is_restored;
 use holdfast_engine::keyspace::{DatabaseIndex, Entry};
 use holdfast_engine::pieces::{self, SharedValue, Upload};
@@ -82,6 +83,9 @@ impl Replay {
             restore_command((name, expires_at_ms, payload_of(value)), |it| self.run(it))
         };
         assert_eq!(ran, Ran::Done, "the engine takes what it gave");
+        if entry.is_blessed() {
+            self.run(&bless::effect(name));
+        }
     }
 
     /// The memory of the largest key, with that of a value that is about to replace it.
@@ -99,12 +103,16 @@ impl Replay {
             .unwrap_or(0) as u64
     }
 
-    /// Emits the RESTORE command for a key.
+    /// Emits the commands that create a key.
     pub(in crate::inputs::aof) fn restore_of<E>(key: &Key, each: Commands<'_, E>) -> Result<(), E> {
         let mut payload = DumpWriter::new(Compression::None);
         rdb_value::native(&key.value, payload.value());
         let words = (key.name.as_slice(), key.expires_at_ms, payload.finish());
-        restore_command(words, |words| each(key.database, words))
+        restore_command(words, |words| each(key.database, words))?;
+        if key.is_blessed {
+            each(key.database, &bless::effect(&key.name))?;
+        }
+        Ok(())
     }
 
     /// Emits commands that recreate this state, except for functions, auxiliary fields and the open
@@ -144,6 +152,12 @@ impl Replay {
             [SKIPPED, count, name, tag, text] => {
                 let count = parse_i64(count).and_then(|count| u64::try_from(count).ok());
                 self.skip(name, Fate::of_words(tag, text), count.unwrap_or(0));
+                return;
+            }
+            [b"BLESS", b"SET", name, _]
+                if let Some(key) = self.beside.get_mut(&(database, name.to_vec())) =>
+            {
+                key.is_blessed = true;
                 return;
             }
             [name, ..] if is_restored(name) => return self.execute_control(words),
@@ -217,6 +231,9 @@ fn restore_all<E>(keyspace: &Keyspace, each: Commands<'_, E>) -> Result<(), E> {
                 upload.end(length, expires_at_ms, &[b"REPLACE"], &mut run)?;
             } else {
                 restore_command((name, expires_at_ms, payload_of(value)), &mut run)?;
+            }
+            if entry.is_blessed() {
+                run(&bless::effect(name))?;
             }
         }
     }

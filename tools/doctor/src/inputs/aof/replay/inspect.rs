@@ -26,14 +26,10 @@ impl Replay {
         let Some(entry) = self.entry(database, name) else {
             return self.has(database, name);
         };
-        let last_field_ms = match entry.value() {
-            ValueRef::Hash(hash) => hash.final_deadline(),
-            _ => None,
-        };
         entry
             .expires_at_ms()
             .into_iter()
-            .chain(last_field_ms)
+            .chain(entry.value().ttls().end())
             .all(|at_ms| at_ms > time_ms)
     }
 

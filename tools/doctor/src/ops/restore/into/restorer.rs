@@ -6,6 +6,7 @@
 mod large;
 mod ledger;
 
+use holdfast_engine::commands::generic::bless;
 use holdfast_formats::rdb::{Compression, DumpWriter, FileVersion};
 
 pub(super) use self::ledger::STAGING;
@@ -304,17 +305,36 @@ impl<'p> Restorer<'p> {
             .iter()
             .map(|(job, live, _)| self.request(job, live))
             .collect();
+        let mut replies = self.nodes.exchange(self.database, &requests);
+        let written = writes.iter().map(|(job, ..)| &job.key).zip(&mut replies);
+        self.bless(
+            written
+                .filter(|(key, _)| key.is_blessed)
+                .map(|(key, reply)| (&*key.name, reply)),
+        );
         let mut result = Ok(());
-        for ((job, _, found), reply) in writes
-            .into_iter()
-            .zip(self.nodes.exchange(self.database, &requests))
-        {
+        for ((job, _, found), reply) in writes.into_iter().zip(replies) {
             result = result.and(self.count(job.subject(), &found, reply));
         }
         if !self.plan.is_dry_run {
             result = result.and(self.memory.count_evictions(&mut self.nodes, &self.plan));
         }
         result.and(fits)
+    }
+
+    /// Blesses the keys whose RESTORE has succeeded. A failure replaces that reply.
+    fn bless<'k>(&mut self, keys: impl IntoIterator<Item = (&'k [u8], &'k mut Reply)>) {
+        let written = keys.into_iter().filter(|(_, reply)| reply.is_ok());
+        let (requests, replies): (Vec<_>, Vec<_>) = written
+            .map(|(name, reply)| (Request::new(name, &[&bless::effect(name)]), reply))
+            .unzip();
+        for (reply, blessed) in replies
+            .into_iter()
+            .zip(self.nodes.exchange(self.database, &requests))
+        {
+            *reply = blessed
+                .map_err(|error| format!("ERR its value is restored, but BLESS fails: {error}"));
+        }
     }
 
     /// If not, the key is counted here.

@@ -5,7 +5,6 @@ use std::hash::{BuildHasher as _, RandomState};
 
 use holdfast_engine::keyspace::DatabaseIndex;
 use holdfast_engine::pieces::{Step, Upload};
-use holdfast_engine::value::ValueRef;
 use holdfast_formats::parse_i64;
 
 use super::{Found, INVALID_PAYLOAD, OnExisting, Restorer, Subject, cause_of, expires_soon};
@@ -24,27 +23,16 @@ impl Restorer<'_> {
     pub(super) fn put_large(&mut self, key: LargeKey<'_>, on_existing: OnExisting) {
         let LargeKey { database, entry } = key;
         let name = entry.key();
-        let last_field_expiry_ms = match entry.value() {
-            ValueRef::Hash(hash) => hash.final_deadline(),
-            _ => None,
-        };
+        let ttls = entry.value().ttls();
         if entry
             .expires_at_ms()
             .into_iter()
-            .chain(last_field_expiry_ms)
+            .chain(ttls.end())
             .any(|at| at <= now_ms())
         {
             return self.note_expired(on_existing);
         }
-        let first_field_expiry_ms = match entry.value() {
-            ValueRef::Hash(hash) => hash.first_deadline(),
-            _ => None,
-        };
-        let first_expiry_ms = entry
-            .expires_at_ms()
-            .into_iter()
-            .chain(first_field_expiry_ms)
-            .min();
+        let first_expiry_ms = entry.expires_at_ms().into_iter().chain(ttls.first()).min();
         if matches!(on_existing, OnExisting::Verify) && expires_soon(first_expiry_ms) {
             return;
         }
@@ -140,6 +128,7 @@ impl Restorer<'_> {
                 reply = self.upload_once(key, subject, live);
             }
         }
+        self.bless(key.entry.is_blessed().then_some((subject.name, &mut reply)));
         reply
     }
 
