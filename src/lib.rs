@@ -10,6 +10,7 @@
 //! | [`client`] | sessions, reply queues, the command table, ACL rules |
 //! | [`raft_group`] | one Raft group and its keyspace |
 //! | [`node`] | admits, forwards and executes commands; background tasks |
+//! | `ledger` | volumes on disk, reads of old entries, rollbacks and the alarm |
 //! | `shards` | cluster mode: slots, their moves, and the other groups |
 //! | `sentinel` | answers Sentinel clients |
 //! | `repair` | replaces a member whose directory is empty, damaged or outdated |
@@ -39,6 +40,7 @@
 
 pub mod client;
 pub mod commands;
+mod ledger;
 mod migration;
 mod monitoring;
 pub mod node;

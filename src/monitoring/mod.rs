@@ -4,8 +4,6 @@
 //! - `report`: counters and state
 //! - `cluster`: the members and shards
 //! - `catalog`: the change streams and search indexes
-//! - `ledgers`: the alarm for broken ledgers
-//! - `ledger_sizes`: the entries and bytes of each ledger
 //! - `settings`: options that differ, and changes that are pending or were dropped
 //! - `production`: the checks for production
 //! - `readiness`: whether this node can serve
@@ -18,8 +16,6 @@ mod backup_location;
 pub(crate) mod catalog;
 mod cluster;
 mod lag;
-mod ledger_sizes;
-pub(crate) mod ledgers;
 pub(crate) mod production;
 mod readiness;
 mod report;
@@ -34,6 +30,7 @@ use holdfast_http::{Access, Accounts, HttpServer, Settings};
 use holdfast_net::bind::BindError;
 
 use crate::client::acl::accounts::AccountList;
+use crate::ledger::sizes;
 use crate::node::core::{Core, Shared};
 use crate::platform::process_info;
 use crate::raft_group::clock;
@@ -47,7 +44,6 @@ const REPORT_INTERVAL: Duration = Duration::from_millis(100);
 pub(crate) struct Monitoring {
     /// Set if there is an HTTP port.
     pub(crate) http: Option<HttpServer>,
-    ledgers: ledgers::BrokenLedgers,
 }
 
 /// Starts the HTTP thread, if there is an HTTP port. It answers only the probes until
@@ -73,7 +69,7 @@ async fn publish(shared: Shared) {
     let Some(http) = shared.borrow().features.monitoring.http.clone() else {
         return;
     };
-    let (mut lag, mut survey) = (lag::Lag::default(), ledger_sizes::Survey::default());
+    let (mut lag, mut survey) = (lag::Lag::default(), sizes::Survey::default());
     http.watch_backup(shared.borrow().config.dir.clone());
     loop {
         http.set_change_streams(report::change_streams(&shared.borrow().group));

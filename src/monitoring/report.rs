@@ -145,7 +145,7 @@ fn data(core: &Core) -> Data {
         used_bytes: allocator::used_bytes() as u64,
         used_bytes_max: core.config.maxmemory as u64,
         evicts: core.config.maxmemory_policy != EvictionPolicy::NoEviction,
-        broken_ledgers_count: core.features.monitoring.ledgers.count() as u64,
+        broken_ledgers_count: core.features.ledgers.broken.count() as u64,
         damaged_volumes_count: core.group.volumes().damaged().len() as u64,
     }
 }

@@ -4,13 +4,12 @@
 //! [`check`] lists them, and `checks` has each one. An admitted command may still have to wait:
 //!
 //! - `backpressure` lists the reasons.
-//! - `fetch` waits for what the command needs from files, and `recall` for a ledger's old entries.
+//! - `fetch` waits for what the command needs from files.
 //! - `waiting` parks the command, and drops it if its client has gone.
 
 pub(crate) mod backpressure;
 pub(crate) mod checks;
 pub(crate) mod fetch;
-pub(crate) mod recall;
 pub(crate) mod waiting;
 
 use holdfast_engine::command::Flags;

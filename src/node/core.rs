@@ -29,7 +29,6 @@ use crate::node::maintenance::indexing::Indexing;
 use crate::node::process::{DebugSwitches, Process};
 use crate::node::settings::Settings;
 use crate::node::tasks::disk_check::DiskChecks;
-use crate::node::tasks::volumes::VolumeWriter;
 use crate::platform::clock;
 use crate::platform::latency::LatencyMonitor;
 use crate::platform::lazy_free::LazyFree;
@@ -54,7 +53,6 @@ pub struct Core {
     /// The room for the log on this disk.
     pub(crate) log_space: LogSpace,
     pub(crate) disk_checks: DiskChecks,
-    pub(crate) volume_writer: VolumeWriter,
     pub(crate) recovery: Recovery,
     /// Where the options come from, and their changes.
     pub(crate) settings: Settings,
@@ -88,7 +86,6 @@ impl Core {
             cluster: Cluster::default(),
             log_space: LogSpace::default(),
             disk_checks: DiskChecks::default(),
-            volume_writer: VolumeWriter::default(),
             recovery: Recovery::default(),
             settings: Settings::new(&config),
             stats: Stats::new(&config),

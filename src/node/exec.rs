@@ -10,7 +10,6 @@
 //! | `conditions`, `assertion` | evaluate the arguments of EXEC; ASSERT |
 //! | `atomic`, `limits` | roll a transaction or script back when it fails; when it reaches a limit |
 //! | `tentative` | rolls a command back if the disk has no room for its effects |
-//! | `ledgers`, `payments` | guard the keys of ledgers; make the writes beside a payment atomic |
 //! | `costs` | charges a call to COMMANDLOG, HOTKEYS and the slot statistics |
 //! | `file_writes` | makes a reply wait for the files that its command writes |
 //! | `flow` | ends the command, and passes its reply to `node::effects` |
@@ -24,12 +23,10 @@ mod costs;
 pub(crate) mod file_writes;
 pub(crate) mod flow;
 pub(crate) mod inspect;
-pub(crate) mod ledgers;
 mod limits;
 pub(crate) mod memory;
 pub(crate) mod once;
 pub(crate) mod pause;
-mod payments;
 pub(crate) mod scripts;
 pub(crate) mod state;
 mod tentative;

@@ -22,14 +22,14 @@ use crate::client::registry::Registered;
 use crate::client::requests::Wait;
 use crate::client::session::{Requirements, Session, SessionId};
 use crate::migration::state::migrating_keys::MigratingKeys;
-use crate::migration::state::primary_link::{Failover, Primary};
+use crate::migration::state::primary_link::{Failover, LinkState, Primary};
 use crate::migration::state::queue::{Job, Jobs};
 use crate::node::cluster::description::Finding;
 use crate::node::core::{Core, Shared};
 use crate::node::files::import_options::ImportOptions;
 use crate::raft_group::RaftGroup;
 use crate::raft_group::replication::ReplicationError;
-use crate::{migration, monitoring, repair, sentinel, shards};
+use crate::{ledger, migration, monitoring, repair, sentinel, shards};
 
 pub(crate) use crate::shards::events::ShardEvents;
 pub(crate) use crate::shards::link::Answer;
@@ -41,12 +41,28 @@ pub(crate) use crate::shards::strict::Placement;
 /// The state of each feature.
 #[derive(Debug, Default)]
 pub(crate) struct Features {
+    pub(crate) ledgers: ledger::Ledgers,
     pub(crate) shards: shards::Sharding,
     pub(crate) sentinel: sentinel::Sentinel,
     pub(crate) repair: repair::RepairWork,
     pub(crate) migration: migration::state::MigrationState,
     pub(crate) monitoring: monitoring::Monitoring,
 }
+
+// Ledgers
+
+pub(crate) use crate::ledger::alarm::on_error as on_command_error;
+pub(crate) use crate::ledger::calls::{
+    check as check_ledger_keys, end_recall, is_ahead_of_log, may_hold as may_wait_for_ledger,
+    name_sender, wait_for_moment,
+};
+pub(crate) use crate::ledger::recall::{
+    holds as waits_for_entries, holds_after as waits_for_entries_after,
+};
+pub(crate) use crate::ledger::rollbacks::{
+    Payments, declares_ledger, end as end_payments, note as note_writes, settle_refusals,
+};
+pub(crate) use crate::ledger::volumes::{pace_replay, plan as plan_volumes};
 
 // Shards
 
@@ -507,6 +523,14 @@ pub(crate) const fn migrating_keys_mut(core: &mut Core) -> &mut MigratingKeys {
     core.features.migration.migrating_keys_mut()
 }
 
+/// Whether an import, a full sync or a reload may have brought only a part of the keys.
+pub(crate) fn is_data_partial(core: &Core) -> bool {
+    core.features.migration.is_import_running()
+        || core.features.migration.is_loading_import()
+        || core.group.is_reloading()
+        || core.has_primary() && core.features.migration.primary().link != LinkState::Up
+}
+
 // Monitoring
 
 /// Passes the options and the users to the HTTP thread. Called whenever either changes, so that a
@@ -514,15 +538,4 @@ pub(crate) const fn migrating_keys_mut(core: &mut Core) -> &mut MigratingKeys {
 #[inline]
 pub(crate) fn configure_http(core: &Core) {
     monitoring::configure(core);
-}
-
-/// Raises the ledger alarm if a command has failed with `BROKEN`.
-#[inline]
-pub(crate) fn on_command_error(
-    core: &mut Core,
-    database: DatabaseIndex,
-    line: (&Registered, &[&[u8]]),
-    error: &CommandError,
-) {
-    monitoring::ledgers::on_error(core, database, line, error);
 }

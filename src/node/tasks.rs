@@ -7,7 +7,6 @@
 //! | `load`, `snapshot` | load snapshots; take them |
 //! | `reload`, `candidacy` | replace the keyspace of a running node; let another node lead meanwhile |
 //! | `disk_check` | finds and repairs damage in the snapshots, the log and the history |
-//! | `volumes` | writes the ledgers' volumes, and replaces those that are lost |
 //! | `history` | starts the history's thread; purges the history |
 //! | `probes` | finds out which members are down |
 //! | `admin`, `wait` | leadership transfers and membership changes; WAIT |
@@ -22,5 +21,4 @@ pub(crate) mod load;
 pub(crate) mod probes;
 mod reload;
 pub(crate) mod snapshot;
-pub(crate) mod volumes;
 pub(crate) mod wait;

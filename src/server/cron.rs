@@ -3,9 +3,9 @@
 use std::time::{Duration, Instant};
 
 use crate::client::audit::failures;
+use crate::ledger::{alarm, volumes};
 use crate::migration::state::{source, uploads};
 use crate::monitoring::catalog::Warnings;
-use crate::monitoring::ledgers;
 use crate::node::connection::idle;
 use crate::node::core::{Core, Shared};
 use crate::node::effects::completion;
@@ -22,7 +22,7 @@ use crate::node::routing::briefing;
 use crate::node::routing::resolve;
 use crate::node::routing::{retry, step_down};
 use crate::node::settings;
-use crate::node::tasks::{events, history, snapshot, volumes};
+use crate::node::tasks::{events, history, snapshot};
 use crate::node::timed;
 use crate::platform::allocator::Trimmer;
 use crate::platform::clock;
@@ -94,7 +94,7 @@ fn run_once(core: &mut Core, last_idle_check: &mut Instant) {
     leadership::transfer_if_disk_is_bad(&mut core.group, core.config.laggards.leader_sync_max);
     snapshot::shut_down_if_isolated(core);
     expiry::expire_due(core);
-    ledgers::check_some(core);
+    alarm::check_some(core);
     wake_timed_waiters(core);
     uploads::drop_abandoned(core);
     eviction::check_limit(core);

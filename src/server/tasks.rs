@@ -10,6 +10,7 @@ use tokio::task::{JoinHandle, LocalSet};
 use super::start::Claim;
 use super::{check_config, cron, self_repair};
 use crate::commands::file_inputs;
+use crate::ledger::volumes;
 use crate::migration::import::{self, primary};
 use crate::migration::{export, migrate, requests};
 use crate::node::core::Shared;
@@ -21,9 +22,7 @@ use crate::node::maintenance::expiry;
 use crate::node::maintenance::indexing;
 use crate::node::routing::survey;
 use crate::node::tasks::load::StartupLoad;
-use crate::node::tasks::{
-    admin, candidacy, commit, disk_check, events, history, snapshot, volumes, wait,
-};
+use crate::node::tasks::{admin, candidacy, commit, disk_check, events, history, snapshot, wait};
 use crate::node::timed;
 use crate::node::trunks::{accept, follower};
 use crate::repair;

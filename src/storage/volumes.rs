@@ -76,7 +76,7 @@ impl Store {
             .sum()
     }
 
-    /// Reports volumes that could not be read. `node::tasks::volumes` checks and replaces them.
+    /// Reports volumes that could not be read. `ledger::volumes` checks and replaces them.
     pub(crate) fn suspect(&self, names: impl IntoIterator<Item = VolumeName>) {
         self.known().suspects.extend(names);
     }

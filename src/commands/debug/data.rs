@@ -14,12 +14,12 @@ use holdfast_formats::rdb::Compression;
 use tracing::warn;
 
 use crate::client::session::Session;
+use crate::ledger::calls;
 use crate::node::core::Core;
 use crate::node::effects::internal;
 use crate::node::effects::internal::Present;
 use crate::node::effects::internal::{execute, record, restore};
 use crate::node::exec::file_writes;
-use crate::node::exec::ledgers;
 use crate::node::files::inputs::{self, Contents};
 use crate::node::log_space;
 use crate::node::settings::foreign_state;
@@ -122,7 +122,7 @@ const fn compression(config: &Config) -> Compression {
 }
 
 fn load_file(core: &mut Core, session: &mut Session, options: Options) -> Result<(), CommandError> {
-    ledgers::check_flush(core)?;
+    calls::check_flush(core)?;
     let path = core.config.dir.join(&core.config.dump_file);
     let image = inputs::value(core, session, &Contents(path));
     let image = image.map_err(|error| io_failed(io::Error::other(error)))?;

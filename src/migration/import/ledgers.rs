@@ -9,13 +9,13 @@ use super::execute::failed;
 use super::source;
 use super::source::Batch;
 use super::{ImportError, in_background};
+use crate::ledger::calls;
 use crate::migration::import::item::Item;
 use crate::node::core::{Core, Shared};
-use crate::node::exec::ledgers;
 
 /// From now until the import ends, only the ledgers that exist take calls.
 pub(super) fn note_kept(core: &mut Core) {
-    let kept = ledgers::guarded(core.group.keyspace());
+    let kept = calls::guarded(core.group.keyspace());
     let kept = kept.map(|(database, name)| (database, Box::from(name)));
     let kept = Arc::new(kept.collect());
     core.features.migration.queue_mut().kept_ledgers = Some(kept);

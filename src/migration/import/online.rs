@@ -16,6 +16,7 @@ use super::execute::{read_and_execute, write};
 use super::losses::{self, Reading};
 use super::source::{self, Commands};
 use super::{ImportError, as_long_as, identity, ledgers, state, volumes, wait_until};
+use crate::ledger::calls::check_flush;
 use crate::migration::state::queue::{Counts, Imported};
 use crate::migration::state::source::online as stage;
 use crate::node::core::{Core, Shared};
@@ -23,7 +24,6 @@ use crate::node::effects::completion;
 use crate::node::effects::hiding;
 use crate::node::effects::internal;
 use crate::node::exec::blocking;
-use crate::node::exec::ledgers::check_flush;
 use crate::node::files::import_options::{ImportOptions, Present};
 use crate::shards::plans::import::{is_for_all_shards, note_added_rules};
 

@@ -4,17 +4,16 @@
 use holdfast_engine::command::Flags;
 use holdfast_wal::mutants::{Mutant, has};
 
-use super::recall;
 use crate::client::calls::Call;
 use crate::client::keys;
 use crate::client::registry::Registered;
 use crate::client::requests::Wait;
 use crate::client::session::Session;
 use crate::node::core::Core;
+use crate::node::exec::inspect;
 use crate::node::exec::memory::eviction::Headroom;
 use crate::node::exec::memory::process_memory;
 use crate::node::exec::pause;
-use crate::node::exec::{inspect, ledgers};
 use crate::node::maintenance::expiry;
 use crate::node::maintenance::indexing;
 use crate::node::settings::change;
@@ -61,8 +60,8 @@ pub(crate) fn before_execution(
     if needs_lease && core.group.replication().awaits_lease() {
         return Some(Wait::Lease);
     }
-    let is_for_ledger = ledgers::may_hold(session, call);
-    if is_for_ledger && let Some(wait) = ledgers::wait_for_moment(core, session, call) {
+    let is_for_ledger = features::may_wait_for_ledger(session, call);
+    if is_for_ledger && let Some(wait) = features::wait_for_moment(core, session, call) {
         return Some(wait);
     }
     if expiry::holds(core, session, call) {
@@ -73,7 +72,7 @@ pub(crate) fn before_execution(
         return Some(Wait::Index);
     }
     // Last, because the command must run while its findings are in place.
-    (is_for_ledger && recall::holds(core, session, call)).then_some(Wait::Volumes)
+    (is_for_ledger && features::waits_for_entries(core, session, call)).then_some(Wait::Volumes)
 }
 
 #[inline]

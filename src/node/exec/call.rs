@@ -7,7 +7,7 @@ use holdfast_engine::pieces::Owner;
 use holdfast_engine::{Args, Caller, CommandError};
 
 use super::scripts::suspended;
-use super::{assertion, blocking, costs, ledgers, once, tentative};
+use super::{assertion, blocking, costs, once, tentative};
 use crate::client::acl::DatabaseScope;
 use crate::client::audit::Status;
 use crate::client::calls::Call;
@@ -141,7 +141,7 @@ fn run_guarded(
         return (core.group.keyspace().observed.take_need(), Some(error));
     }
     if command.writes_ledger {
-        ledgers::name_sender(core, session);
+        features::name_sender(core, session);
     }
     let before = core.group.replication().effects.mark();
     let (required_seq, error) = match session.usage.reached_memory_limit.get() {
@@ -244,7 +244,7 @@ fn refusal(
         keyspace.observe_all();
         return Some(error);
     }
-    if let Err(error) = ledgers::check(core, session, command, arguments) {
+    if let Err(error) = features::check_ledger_keys(core, session, command, arguments) {
         return Some(error);
     }
     let uses_any_key =

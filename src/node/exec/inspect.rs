@@ -9,8 +9,8 @@ use crate::client::calls::Call;
 use crate::client::registry::{Registered, Run};
 use crate::client::session::Session;
 use crate::node::core::Core;
-use crate::node::exec::payments;
 use crate::node::exec::scripts::flags_of_writer;
+use crate::node::features;
 use crate::raft_group::RaftGroup;
 
 /// Whether a command may change keys, itself or through a script.
@@ -98,6 +98,6 @@ pub(super) fn may_pay(
     arguments: &[&[u8]],
 ) -> bool {
     flags_of_writer(core, command, arguments).is_some_and(|flags| {
-        flags.mentions_ledger || payments::declares_ledger(core, database, arguments)
+        flags.mentions_ledger || features::declares_ledger(core, database, arguments)
     })
 }

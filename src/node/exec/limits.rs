@@ -12,9 +12,9 @@ use holdfast_engine::effects::Mark;
 use tracing::{info, warn};
 
 use super::atomic::{Held, Scope};
-use super::payments;
 use crate::node::access::users;
 use crate::node::core::Core;
+use crate::node::features;
 use crate::node::push::publish;
 use crate::platform::clock;
 use crate::raft_group::savepoint;
@@ -106,7 +106,7 @@ pub(super) fn end(core: &mut Core, scope: Scope) {
         open.held.deliver(core);
     }
     if !core.execution.limits().is_open() {
-        payments::end(core);
+        features::end_payments(core);
     }
 }
 

@@ -8,8 +8,8 @@ use holdfast_engine::command::Command;
 use crate::client::registry::{HandlerIndex, Registry};
 use crate::node::exec::atomic::{Block, Held, Scope};
 use crate::node::exec::limits::Limits;
-use crate::node::exec::payments::Payments;
 use crate::node::exec::scripts::Scripts;
+use crate::node::features::Payments;
 use crate::node::handlers::ServerHandler;
 use crate::platform::clock;
 

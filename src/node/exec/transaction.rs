@@ -1,6 +1,6 @@
 //! Queues the commands of a transaction, and runs them for EXEC. All their effects go into one
 //! batch, so a crash keeps all of them or none. With ATOMIC or ASSERT, the first error ends the
-//! transaction and rolls it back, as it does if a ledger and other keys change: see `payments`. A lack
+//! transaction and rolls it back, as it does if a ledger and other keys change: see `ledger::rollbacks`. A lack
 //! of disk space, or a limit that Redis lacks, does that to any transaction: see `disk` and `limits`.
 
 mod disk;
@@ -12,7 +12,7 @@ use holdfast_engine::{Caller, CommandError};
 
 use super::atomic::{self, Scope};
 use super::once::{self, actions_count};
-use super::{assertion, blocking, call, inspect, limits, payments};
+use super::{assertion, blocking, call, inspect, limits};
 use crate::client::acl::log::DenialContext;
 use crate::client::calls::{Call, Queued};
 use crate::client::refusal::Refusal;
@@ -21,6 +21,7 @@ use crate::client::session::{Session, Transaction};
 use crate::node::access::users;
 use crate::node::core::Core;
 use crate::node::exec::flow;
+use crate::node::features;
 use crate::node::log_space;
 use crate::platform::allocator;
 use crate::raft_group::watch;
@@ -139,7 +140,7 @@ pub(crate) fn execute(core: &mut Core, session: &mut Session, queued: Transactio
         return Ending::Ran;
     }
     limits::begin(core, Scope::Transaction);
-    let pays = payments::note(core, queued.writes);
+    let pays = features::note_writes(core, queued.writes);
     if is_atomic {
         atomic::begin(core, Scope::Transaction);
     } else {
@@ -261,7 +262,7 @@ fn roll_back(
     }
     log_space::end_transaction(core);
     let error = String::from_utf8_lossy(failure.error.trim_ascii_end());
-    let withdrawn = payments::settle_refusals(core, 0).in_place_of(&error);
+    let withdrawn = features::settle_refusals(core, 0).in_place_of(&error);
     let error = withdrawn.map_or_else(|| error.into_owned(), |it| it.to_string());
     limits::end(core, Scope::Transaction);
     session.database = progress.database;

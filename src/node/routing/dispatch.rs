@@ -14,13 +14,13 @@ use crate::client::registry::{Found, Registered};
 use crate::client::requests::Wait;
 use crate::client::session::{Closing, NO_COMMAND, Session};
 use crate::node::access::audit;
-use crate::node::admission::{backpressure, fetch, recall, waiting};
+use crate::node::admission::{backpressure, fetch, waiting};
 use crate::node::core::Core;
 use crate::node::effects::completion;
 use crate::node::exec::flow::{Flow, finish, hold_if_stale, refuse, write_refusal};
 use crate::node::exec::inspect::is_repeatable;
 use crate::node::exec::scripts::kept;
-use crate::node::exec::{blocking, call, ledgers, transaction};
+use crate::node::exec::{blocking, call, transaction};
 use crate::node::features::Objection;
 use crate::node::files::inputs;
 use crate::node::logins;
@@ -213,9 +213,9 @@ pub(crate) fn run_here(core: &mut Core, session: &mut Session, call: &Call<'_>) 
     // 6. Execute it: change the keyspace, record the effects, and write the reply.
     let executed = call::execute_top_level(core, session, call);
     if session.requests.current().is_some() {
-        ledgers::end_recall(core);
+        features::end_recall(core);
     } else if let Some(error) = &executed.error
-        && recall::holds_after(core, session, call, error)
+        && features::waits_for_entries_after(core, session, call, error)
     {
         session.out.reply.truncate(reply_start);
         // It may have released overdue holds first.

@@ -18,7 +18,6 @@ use crate::node::core::Core;
 use crate::node::effects::hiding;
 use crate::node::exec::flow;
 use crate::node::exec::flow::Flow;
-use crate::node::exec::ledgers;
 use crate::node::features;
 use crate::node::settings::change;
 use crate::raft_group::watch;
@@ -123,7 +122,7 @@ fn route_data_command(core: &mut Core, session: &mut Session, call: &Call<'_>) -
         // reads must see those writes. And the leader sends invalidations only for keys that were
         // read there.
         _ if is_observed || !call.command.only_reads() => {}
-        _ if ledgers::is_ahead_of_log(core, call.command, call.arguments) => {}
+        _ if features::is_ahead_of_log(core, call.command, call.arguments) => {}
         // The keyspace may hold writes that will be rolled back, or is empty during a reload.
         _ if core.group.is_stepping_down() || core.group.is_reloading() => {}
         Reads::Stale if !core.group.replication().has_regained_data() => {

@@ -8,7 +8,7 @@
 //! | After a snapshot transfer was rejected | The newest snapshot without a rate limit, and then all of that |
 //!
 //! The keyspace is in memory, so `repair` can replace whatever the next start would need. Volumes are not, and
-//! `volumes::repair` fetches them.
+//! `ledger::volumes::repair` fetches them.
 
 pub(crate) mod names;
 mod repair;
@@ -28,7 +28,7 @@ use crate::platform::{allocator, clock, simulation, thread};
 use crate::storage::history::Part;
 use crate::storage::reread::Rereader;
 use crate::storage::snapshot::{files, lower_priority};
-pub(super) use repair::report;
+pub(crate) use repair::report;
 
 /// How long the disk is left to the clients and followers that return after a restart.
 const START_DELAY: Duration = Duration::from_secs(2);

@@ -11,7 +11,7 @@ use tokio::sync::Mutex;
 use tracing::{error, info};
 
 use super::load::{self, StartupLoad};
-use super::{commit, reload, snapshot, volumes};
+use super::{commit, reload, snapshot};
 use crate::node::access::users;
 use crate::node::admission::waiting;
 use crate::node::core::{Core, Shared};
@@ -76,7 +76,7 @@ async fn apply_events(
         let mut rest = ready.drain(..).peekable();
         while rest.peek().is_some() {
             process_memory::pace_replay(shared).await;
-            volumes::pace_replay(shared).await;
+            features::pace_replay(shared).await;
             let due = now() + TIME_SLICE;
             let slice = std::iter::from_fn(|| rest.next_if(|it| !is_install(it) && now() < due));
             apply(&mut shared.borrow_mut(), slice)?;
@@ -159,7 +159,7 @@ fn apply(core: &mut Core, events: impl IntoIterator<Item = Event>) -> Result<(),
     if !core.group.replication().effects.is_empty() {
         core.group.group_commit_mut().schedule();
     }
-    volumes::plan(core);
+    features::plan_volumes(core);
     snapshot::start_if_requested(core);
     Ok(())
 }

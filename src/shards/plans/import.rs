@@ -13,8 +13,8 @@ use holdfast_files::OnLoss;
 
 use super::report::{self, Scope};
 use super::{all_ok, ask_each, number, refusal, text};
+use crate::ledger::calls;
 use crate::node::core::{Core, Shared};
-use crate::node::exec::ledgers;
 use crate::node::features;
 use crate::node::files::import_options::{ImportOptions, Present};
 use crate::node::files::paths::Resolved;
@@ -44,7 +44,7 @@ pub(crate) fn start_here(core: &mut Core, options: ImportOptions) -> Result<(), 
         return Err(CommandError::ImportNotEmpty);
     }
     if options.present == Present::Flushed {
-        ledgers::check_flush(core)?;
+        calls::check_flush(core)?;
     }
     if !features::begin_import(core, options) {
         return Err(CommandError::TransferUnderway);

@@ -11,9 +11,9 @@ use holdfast_engine::slots::recovery::Recovery;
 use holdfast_engine::slots::{LAST_SLOT, SlotMap, SlotRange};
 use serde::{Deserialize, Serialize};
 
+use crate::ledger::calls;
 use crate::node::cluster::description::Description;
 use crate::node::core::{Core, Shared};
-use crate::node::exec::ledgers;
 use crate::platform::{clock, digest};
 use crate::shards;
 use crate::shards::link::Answer;
@@ -104,7 +104,7 @@ impl Report {
             state: record.map_or("active", |it| it.state.name()).to_owned(),
             is_moving: plans.is_moving || moves::is_busy(core),
             keys_count: keyspace.len(DatabaseIndex(0)) as u64,
-            has_ledger: ledgers::first_to_keep(core).is_some(),
+            has_ledger: calls::first_to_keep(core).is_some(),
             users: digest::digest(users.iter().map(Vec::as_slice)),
             libraries: digest::digest(libraries.map(|library| &*library.code)),
             settings: settings

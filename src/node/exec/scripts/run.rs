@@ -26,7 +26,7 @@ use crate::node::core::Core;
 use crate::node::exec::atomic::{self, Scope};
 use crate::node::exec::scripts::busy;
 use crate::node::exec::state::Execution;
-use crate::node::exec::{blocking, call, limits, memory, once, payments};
+use crate::node::exec::{blocking, call, limits, memory, once};
 use crate::node::features::Placement;
 use crate::node::log_space::{NO_ROOM, SMALL_WRITE_BYTES};
 use crate::node::push::tracking;
@@ -194,8 +194,8 @@ pub(crate) fn start(
     limits::begin(core, Scope::Script);
     let is_read_only = start.is_read_only || start.flags.no_writes;
     let pays = !is_read_only
-        && payments::declares_ledger(core, session.database, start.command)
-        && payments::note(core, Writes::LEDGER);
+        && features::declares_ledger(core, session.database, start.command)
+        && features::note_writes(core, Writes::LEDGER);
     let may_pay =
         start.flags.mentions_ledger && core.group.keyspace().may_have_ledgers(session.database);
     let mut running = Running {
@@ -353,7 +353,7 @@ pub(super) fn finish(
     };
     if let (Err(CommandError::Script { text, .. }), true) = (&mut result, running.pays)
         && let Some(error) =
-            payments::settle_refusals(core, running.earlier_refusals_count).in_place_of(text)
+            features::settle_refusals(core, running.earlier_refusals_count).in_place_of(text)
     {
         *text = error.to_string().into();
     }
@@ -499,7 +499,7 @@ impl Running {
 
     /// Notes what a command would change, even if it is refused. Returns whether that is a ledger.
     fn note_writes(&mut self, core: &mut Core, vm: &Vm, command: &Registered) -> bool {
-        if self.is_read_only || !payments::note(core, Writes::of(command)) {
+        if self.is_read_only || !features::note_writes(core, Writes::of(command)) {
             return false;
         }
         if !self.pays && self.wrote && !core.execution.can_roll_back() {

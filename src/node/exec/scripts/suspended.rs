@@ -23,7 +23,8 @@ use crate::node::effects::completion;
 use crate::node::exec::call::{self, Executed};
 use crate::node::exec::scripts::busy;
 use crate::node::exec::transaction::{self, Ending, Progress};
-use crate::node::exec::{blocking, flow, ledgers, once};
+use crate::node::exec::{blocking, flow, once};
+use crate::node::features;
 use crate::platform::rare::Rare;
 use crate::platform::{clock, simulation};
 
@@ -215,7 +216,7 @@ fn end_suspended(core: &mut Core, suspended: Suspended) {
         if transaction::resume(core, &mut session, progress, reply_start) == Ending::Refused {
             attempt = None;
         }
-        ledgers::end_recall(core);
+        features::end_recall(core);
         required_seq = std::mem::take(&mut session.need);
     }
     for call in calls {

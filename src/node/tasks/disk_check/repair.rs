@@ -161,7 +161,7 @@ pub(super) async fn history(shared: &Shared, part: Part, damage: &str) {
     note_in_history(shared, part, damage.to_owned()).await;
 }
 
-pub(in crate::node::tasks) fn report(core: &mut Core, text: &str) {
+pub(crate) fn report(core: &mut Core, text: &str) {
     // An error may quote a key, and INFO has one line for each field.
     let text = text.replace(char::is_control, " ");
     error!("ALARM: {text}");

@@ -23,6 +23,7 @@ const CRATES: &[Layers] = &[
             "client",
             "raft_group",
             "node",
+            "ledger",
             "shards",
             "sentinel",
             "repair",

@@ -26,15 +26,15 @@ pub(crate) struct Payments {
 
 impl Payments {
     /// Whether a ledger and something else change, so that any failure takes back all.
-    pub(super) const fn are_mixed(&self) -> bool {
+    pub(crate) const fn are_mixed(&self) -> bool {
         self.writes.are_mixed()
     }
 
-    pub(super) fn error(&self) -> Option<&str> {
+    pub(crate) fn error(&self) -> Option<&str> {
         self.error.as_deref()
     }
 
-    pub(super) fn note_error(&mut self, text: &[u8]) {
+    pub(crate) fn note_error(&mut self, text: &[u8]) {
         let text = || String::from_utf8_lossy(text.trim_ascii_end()).into();
         self.error.get_or_insert_with(text);
     }
@@ -42,7 +42,7 @@ impl Payments {
 
 /// Notes what the running transaction or script is about to write. Returns whether that is a ledger.
 #[inline]
-pub(super) fn note(core: &mut Core, more: Writes) -> bool {
+pub(crate) fn note(core: &mut Core, more: Writes) -> bool {
     let writes = &mut core.execution.payments_mut().writes;
     writes.to_others |= more.to_others;
     if more.to_ledger && !std::mem::replace(&mut writes.to_ledger, true) {
@@ -53,7 +53,7 @@ pub(super) fn note(core: &mut Core, more: Writes) -> bool {
 
 /// Ends the outermost transaction or script.
 #[inline]
-pub(super) fn end(core: &mut Core) {
+pub(crate) fn end(core: &mut Core) {
     if std::mem::take(core.execution.payments_mut())
         .writes
         .to_ledger
@@ -64,7 +64,7 @@ pub(super) fn end(core: &mut Core) {
 
 /// Whether the call of a script declares a ledger as one of its keys.
 #[inline]
-pub(super) fn declares_ledger(core: &Core, database: DatabaseIndex, line: &[&[u8]]) -> bool {
+pub(crate) fn declares_ledger(core: &Core, database: DatabaseIndex, line: &[&[u8]]) -> bool {
     let keyspace = core.group.keyspace();
     let ([_, _, count, arguments @ ..], true) = (line, keyspace.may_have_ledgers(database)) else {
         return false;
@@ -75,7 +75,7 @@ pub(super) fn declares_ledger(core: &Core, database: DatabaseIndex, line: &[&[u8
 }
 
 /// After a rollback, settles the refusals that follow the first `earlier_count`.
-pub(super) fn settle_refusals(core: &mut Core, earlier_count: usize) -> Withdrawn {
+pub(crate) fn settle_refusals(core: &mut Core, earlier_count: usize) -> Withdrawn {
     let count = refusals::count(core.group.keyspace()).saturating_sub(earlier_count);
     let bytes = count * REFUSAL_BYTES_MAX;
     let may_log = count > 0

@@ -18,9 +18,9 @@ const SHOWN_COUNT_MAX: usize = 100;
 
 /// The results of the last round, and the progress of the current one.
 #[derive(Debug, Default)]
-pub(super) struct Survey {
+pub(crate) struct Survey {
     /// Those with a consumer that holds entries back, and then the largest.
-    pub(super) shown: Vec<Ledger>,
+    pub(crate) shown: Vec<Ledger>,
     found: Vec<Ledger>,
     /// The last ledger that was measured.
     cursor: (DatabaseIndex, Box<[u8]>),
@@ -28,7 +28,7 @@ pub(super) struct Survey {
 }
 
 impl Survey {
-    pub(super) fn step(&mut self, group: &RaftGroup) {
+    pub(crate) fn step(&mut self, group: &RaftGroup) {
         if self.pause_steps_count > 0 {
             self.pause_steps_count -= 1;
             return;

@@ -41,15 +41,15 @@ pub(crate) fn plan(core: &mut Core) {
     let volumes = &mut core.group.keyspace_mut().volumes;
     volumes.release();
     if volumes.to_write().next().is_some() {
-        core.volume_writer.due.notify_one();
+        core.features.ledgers.writer.due.notify_one();
     }
 }
 
 /// Keeps a replay from outrunning the disk. It goes on if that is full, since only a snapshot can then make room.
-pub(super) async fn pace_replay(shared: &Shared) {
+pub(crate) async fn pace_replay(shared: &Shared) {
     let must_pause = |core: &Core| {
         !core.group.is_leading()
-            && !core.volume_writer.is_failing
+            && !core.features.ledgers.writer.is_failing
             && core.group.unwritten_volume_bytes() > BACKLOG_BYTES_MAX
     };
     while must_pause(&shared.borrow()) {
@@ -59,7 +59,7 @@ pub(super) async fn pace_replay(shared: &Shared) {
 
 /// Runs until the process exits.
 pub(crate) async fn run(shared: Shared) {
-    let due = Rc::clone(&shared.borrow().volume_writer.due);
+    let due = Rc::clone(&shared.borrow().features.ledgers.writer.due);
     loop {
         due.notified().await;
         let result = write_some(&shared).await;
@@ -114,7 +114,10 @@ fn write_making_room(
 }
 
 fn note(core: &mut Core, result: &io::Result<()>) {
-    let was_failing = std::mem::replace(&mut core.volume_writer.is_failing, result.is_err());
+    let was_failing = std::mem::replace(
+        &mut core.features.ledgers.writer.is_failing,
+        result.is_err(),
+    );
     let path = core.group.volumes().folder().path().display();
     match (was_failing, result) {
         (false, Err(error)) => error!(

@@ -1,5 +1,5 @@
 //! What the server does around single commands for ledgers: it keeps other writes away from them, names the
-//! sender of a call, and lets BALANCE AT wait for its moment. `payments` has the rules for several commands.
+//! sender of a call, and lets BALANCE AT wait for its moment. `rollbacks` has the rules for several commands.
 
 use std::time::Duration;
 
@@ -10,12 +10,12 @@ use holdfast_engine::keyspace::DatabaseIndex;
 use holdfast_engine::ledger::guard;
 use holdfast_engine::{CommandError, Keyspace};
 
-use super::inspect;
 use crate::client::calls::Call;
 use crate::client::registry::Registered;
 use crate::client::requests::Wait;
 use crate::client::session::{Origin, Session};
 use crate::node::core::Core;
+use crate::node::exec::inspect;
 use crate::node::features;
 
 const IMPORT_RUNNING: &str =
@@ -25,7 +25,7 @@ const IMPORT_RUNNING: &str =
 ///
 /// # Errors
 /// It would change a ledger without being one of its commands, or one that is being imported.
-pub(super) fn check(
+pub(crate) fn check(
     core: &Core,
     session: &Session,
     command: &Registered,
@@ -68,7 +68,7 @@ pub(crate) fn guarded(keyspace: &Keyspace) -> impl Iterator<Item = (DatabaseInde
 }
 
 /// Names the user for the journal entries of the next call.
-pub(super) fn name_sender(core: &mut Core, session: &Session) {
+pub(crate) fn name_sender(core: &mut Core, session: &Session) {
     let user = &mut core.group.keyspace_mut().ledger_sender.user;
     user.clear();
     user.extend_from_slice(&session.user.name);

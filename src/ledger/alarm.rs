@@ -10,8 +10,8 @@ use holdfast_engine::{CommandError, ledger};
 use tracing::{error, info};
 
 use crate::client::registry::Registered;
-use crate::migration::state::primary_link::LinkState;
 use crate::node::core::Core;
+use crate::node::features::is_data_partial;
 
 /// How many ledgers one cron tick looks at. That takes a few tenths of a millisecond.
 const CHECKED_PER_TICK: usize = 128;
@@ -28,7 +28,7 @@ pub(crate) struct BrokenLedgers {
 }
 
 impl BrokenLedgers {
-    pub(super) fn count(&self) -> usize {
+    pub(crate) fn count(&self) -> usize {
         self.names.len()
     }
 }
@@ -38,7 +38,7 @@ pub(crate) fn check_some(core: &mut Core) {
     if is_data_partial(core) {
         return;
     }
-    let (keyspace, broken) = (core.group.keyspace(), &core.features.monitoring.ledgers);
+    let (keyspace, broken) = (core.group.keyspace(), &core.features.ledgers.broken);
     let (first, after) = &broken.cursor;
     let databases = (first.0..keyspace.served_databases_count()).map(DatabaseIndex);
     // A follower cannot know whether an import has brought only a part of a ledger so far.
@@ -55,7 +55,7 @@ pub(crate) fn check_some(core: &mut Core) {
         .chain(alarmed.cloned())
         .collect();
     let cursor = next.iter().nth(CHECKED_PER_TICK - 1).cloned();
-    core.features.monitoring.ledgers.cursor = cursor.unwrap_or_default();
+    core.features.ledgers.broken.cursor = cursor.unwrap_or_default();
     for name in next.into_iter().take(CHECKED_PER_TICK) {
         check(core, name);
     }
@@ -85,20 +85,13 @@ pub(crate) fn on_error(
     check(core, (database, name.into()));
 }
 
-fn is_data_partial(core: &Core) -> bool {
-    core.features.migration.is_import_running()
-        || core.features.migration.is_loading_import()
-        || core.group.is_reloading()
-        || core.has_primary() && core.features.migration.primary().link != LinkState::Up
-}
-
 fn check(core: &mut Core, name: Name) {
     let (keyspace, database) = (core.group.keyspace(), name.0.0);
     let is_served = database < keyspace.served_databases_count();
     let problem = is_served.then(|| ledger::damage(keyspace, name.0, &name.1));
     // No reply depends on this.
     keyspace.observed.take_need();
-    let names = &mut core.features.monitoring.ledgers.names;
+    let names = &mut core.features.ledgers.broken.names;
     let ledger = name.1.escape_ascii();
     match problem.flatten() {
         Some(problem) if !names.contains(&name) => {

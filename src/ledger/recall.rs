@@ -27,8 +27,8 @@ const OFFER_TIME: Duration = Duration::from_millis(100);
 /// How often a waiting command is dispatched again. A new leader may take it over, and the disk may never answer.
 const WAKE_INTERVAL: Duration = Duration::from_millis(100);
 
-/// Whether the command must wait. If not, its findings are in the keyspace until `ledgers::end_recall`.
-pub(super) fn holds(core: &mut Core, session: &mut Session, call: &Call<'_>) -> bool {
+/// Whether the command must wait. If not, its findings are in the keyspace until `calls::end_recall`.
+pub(crate) fn holds(core: &mut Core, session: &mut Session, call: &Call<'_>) -> bool {
     let keyspace = core.group.keyspace();
     let mut turn = None;
     if let Some(offer) = session.requests.current().and_then(|it| it.turn.upgrade()) {
