@@ -205,13 +205,14 @@ def test_a_copy_at_another_address_needs_a_takeover_although_no_uploader_runs(sc
     scene.backup(node)
     copy = copy_directory(node, Node(scene, "copy", []))
     assert scene.backup(copy)["bytes_uploaded"] == 0, "a volume's snapshot has added something"
-    follower = scene.spawn(["backup", copy.name, "--to", scene.url, "--follow", "--interval", "50ms"], "copy.log")
-    scene.wait_for_line("copy.log", "is stale")
+    follower = scene.spawn(["backup", copy.name, "--to", scene.url, "--follow", "--interval", "50ms"], "follow.log")
+    scene.wait_for_line("follow.log", "is stale")
     copy.launch().wait_until_serving().client.set("side", "copy")
     assert follower.wait(WAIT_SECONDS_MAX) == 4, "the uploader has not noticed that its node has started"
     node.kill()
     assert "runs on a copy" in scene.run("backup", copy.name, "--to", scene.url, status=4)
-    scene.backup(node.launch().wait_until_serving())
+    node.launch().wait_until_serving()
+    scene.run("backup", node.name, "--to", scene.url)
     scene.expect_backup_equals(node)
 
     node.kill()
