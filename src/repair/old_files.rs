@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use holdfast_ledger::volume::VolumeName;
 use holdfast_metadata::Folder;
-use holdfast_raft::{FormerLog, Raft, VolumeFiles};
+use holdfast_raft::{FormerLog, Raft};
 use holdfast_wal::archive::{HISTORY_DIRECTORY, directory_of};
 use tracing::{error, info, warn};
 
@@ -94,11 +94,11 @@ impl Successor {
         for source in [folder, &history].map(Folder::of_directory) {
             let mut names = source.list()?;
             names.retain(|it| self.owed.binary_search(it).is_ok());
+            names.retain(|it| self.volumes.confirm(*it).is_err());
             for name in names {
-                let own = self.volumes.confirm(name);
-                match own.or_else(|_| self.volumes.copy_from(&source, name)) {
-                    Err(error) if !VolumeFiles::is_loss(&error) => return Err(error),
-                    _ => {}
+                match source.read(name) {
+                    Err(error) if holdfast_wal::is_damage(&error) => {}
+                    _ => self.volumes.copy_from(&source, name)?,
                 }
             }
         }
