@@ -12,10 +12,11 @@ use std::io;
 use std::os::unix::fs::{FileExt as _, MetadataExt as _};
 use std::path::{Path, PathBuf};
 
+use holdfast_files::has_valid_checksum;
 use holdfast_formats::FormatError;
 use holdfast_metadata::SnapshotFields;
 use holdfast_wal::durable::{self, sync_directory};
-use holdfast_wal::is_media_error;
+use holdfast_wal::is_damage;
 use rustix::fs::{XattrFlags, getxattr, removexattr, setxattr};
 use tracing::{debug, error, info, warn};
 
@@ -30,8 +31,6 @@ const ABSENT: &str = "none";
 const DAMAGED_SUFFIX: &str = "damaged";
 /// The longest note: a file name, a log id and a log index.
 const NOTE_BYTES_MAX: usize = 512;
-/// This many bytes at the start of a snapshot contain several of its `hf-` fields.
-const FIELDS_BYTES: usize = 256;
 
 /// Who has put a dump into the directory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -39,7 +38,7 @@ enum Author {
     Node,
     /// It may be the node's own, and not renewed.
     Unknown,
-    /// Its start cannot be read, so it may be anybody's.
+    /// It has no readable position, and is damaged, so it may be anybody's.
     Illegible,
     Operator,
 }
@@ -175,21 +174,22 @@ fn author(dir: &Path, name: &str) -> Option<Author> {
     })
 }
 
-/// Tells a file with a damaged start from another server's file, which may be of a newer version.
+/// Tells a damaged file from another server's, which may be of a newer version.
 fn looks_damaged(path: &Path) -> bool {
     let Ok(file) = File::open(path) else {
         return false;
     };
-    let mut fields = SnapshotFields::default();
-    let is_unreadable = match fields.read_head(&file, file.metadata().ok().map(|it| it.len())) {
-        Ok(()) | Err(FormatError::Version { .. } | FormatError::Unsupported { .. }) => false,
-        Err(FormatError::Io { source, .. }) => is_media_error(&source),
-        Err(_) => true,
-    };
-    let mut start = [0; FIELDS_BYTES];
-    let has_own_field =
-        file.read_at(&mut start, 0).is_ok() && start.windows(3).any(|it| it == b"hf-");
-    is_unreadable || has_own_field
+    let size = file.metadata().map_or(0, |it| it.len());
+    match SnapshotFields::default().read_head(&file, Some(size)) {
+        Ok(()) | Err(FormatError::Version { .. } | FormatError::Unsupported { .. }) => {}
+        Err(FormatError::Io { source, .. }) => return is_damage(&source),
+        Err(_) => return true,
+    }
+    // Garbage can look like a key, or like the record of a newer server.
+    let mut checksum = [0; 8];
+    let read = file.read_exact_at(&mut checksum, size.saturating_sub(8));
+    let is_unchecked = read.is_ok() && checksum == [0; 8];
+    !is_unchecked && has_valid_checksum(path).map_or_else(|it| is_damage(&it), |is_valid| !is_valid)
 }
 
 fn fingerprint(stored: &LogPosition) -> String {

@@ -115,6 +115,7 @@ fn a_damaged_dump_is_set_aside_and_holds_up_a_purge() {
     for (damaged, byte, is_restarted) in [
         (0..300, 0xff, true),
         (9..300, 0xbf, true),
+        (9..300, 0, true),
         (0..300, 0, false),
     ] {
         let (mut host, mut bytes) = node_with_saved_dump(0);
