@@ -76,7 +76,7 @@ impl Store for Writing<'_, '_> {
             .log_with_substitutes(&[EFFECT, &keys.name, update.fact()], || {
                 let (name, mut commands) = (keys.name(), BytesMut::new());
                 let mut add = |write: Write<'_>| {
-                    commands_of(name, write, &mut |it| encode_command(it, &mut commands))
+                    commands_of(name, write, &mut |it| encode_command(it, &mut commands));
                 };
                 update.for_each_write(&mut add);
                 add(Write::Head(head));
