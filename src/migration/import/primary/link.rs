@@ -29,9 +29,9 @@ use crate::storage::snapshot::files::PRIMARY_IMAGE_PREFIX;
 
 /// How often the offset is acknowledged. This also serves as a heartbeat.
 const ACK_INTERVAL: Duration = Duration::from_millis(100);
-/// The Valkey version whose RDB files this node reads. Valkey sends hash field TTLs only to a replica
-/// that announces at least this, and fails the full sync of any other.
-const VALKEY_VERSION: &str = "9.0.0";
+/// The Valkey version whose RDB files this node reads. Valkey drops the link of a replica that announces too
+/// old a version for its data, without saying why.
+const VALKEY_VERSION: &str = "9.2.0";
 /// A diskless transfer has no length. A random delimiter of this size precedes and follows it.
 const END_MARK_BYTES: usize = 40;
 

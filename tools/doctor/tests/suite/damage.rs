@@ -246,7 +246,7 @@ fn an_implausible_version_is_damage_and_a_future_one_is_unsupported() {
     for at in [2000, 3000, 5000] {
         bad[at] ^= 1;
     }
-    for (version, is_supported) in [(b"0210", true), (b"0015", true), (b"0081", false)] {
+    for (version, is_supported) in [(b"0210", true), (b"0015", true), (b"0082", false)] {
         bad[5..9].copy_from_slice(version);
         fs::write(&path, &bad).expect("a file");
         let checked = check(&path, &Interrupt::default());

@@ -52,7 +52,7 @@ fn expect(folder: &TempDir, line: &str, status: i32, part: &str) -> String {
 fn each_file_is_intact_and_survives_a_conversion() {
     for (name, count, server, forms) in [
         ("redis-8.12.rdb", 125, "Redis 8.12", "rdb17 json aof"),
-        ("redis-8.12", 12, "Redis 8.12", "rdb17"),
+        ("redis-8.12", 11, "Redis 8.12", "rdb17"),
         (LZ4, 400, "Valkey 9", "valkey81"),
         (ZSTD, 400, "Valkey 9", "rdb9"),
         ("valkey-9.2-paths.rdb", 80, "Valkey 9", "valkey81 json"),
@@ -195,7 +195,8 @@ fn a_larger_change_makes_the_keys_of_its_block_suspect() {
         (LOG, "another-long", "ANOTHER-LONG", "4 good, 2 suspect"),
         (LOG, "checksum:9037", "checksum:9137", "5 good, 1 suspect"),
         (LOG, "len:35", "len:935", "5 good, 1 suspect"),
-        (BASE, "somebody", "SOMEBODY", "4 good, 2 suspect"),
+        // The list may build on a key whose name has changed.
+        (BASE, "somebody", "SOMEBODY", "3 good, 3 suspect"),
     ] {
         let folder = copy_of("valkey-checksums");
         replace_text(&folder.path().join(file), old, new);

@@ -26,7 +26,7 @@ use holdfast_engine::values::encodings::Encodings;
 use holdfast_engine::values::json;
 use holdfast_engine::{Caller, Engine, Keyspace};
 use holdfast_formats::parse_i64;
-use holdfast_formats::rdb::restore;
+use holdfast_formats::rdb::{restore, with_known_trailer};
 use holdfast_resp::{Protocol, Reply};
 
 use super::command_names;
@@ -307,9 +307,15 @@ impl Replay {
         if is_script_call(name) {
             return self.run_script(words);
         }
+        let is_restore = name.eq_ignore_ascii_case(b"restore");
+        let payload = words.get(3).filter(|_| is_restore);
+        let known = payload.and_then(|it| with_known_trailer(it));
+        let resealed = known.as_deref();
+        let resealed = resealed.map(|it| [&words[..3], &[it], &words[4..]].concat());
+        let words = resealed.as_deref().unwrap_or(words);
         let ran = self.run_translated(words);
         if let (Ran::Failed(_), [_, key, ttl, payload, options @ ..]) = (&ran, words)
-            && name.eq_ignore_ascii_case(b"restore")
+            && is_restore
             && options.iter().copied().all(is_option_of_restore)
             && self.restore_beside(
                 self.database.into(),
